@@ -54,10 +54,11 @@ import (
 
 	"weir/disk/record"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // GroupID identifies a Raft group of the node. An id may be used again once its group has ended with a Drop.
-type GroupID uint64
+type GroupID = ident.Group
 
 // Entry is a Raft entry.
 type Entry struct {

@@ -9,6 +9,7 @@ package event
 
 import (
 	"weir/node/auth"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -17,7 +18,7 @@ import (
 type ServerID = peerwire.ServerID
 
 // ConnID identifies a client connection. It is never reused while a node runs; clients see it as client_id and cid.
-type ConnID uint64
+type ConnID = ident.Conn
 
 // Ticket pairs a storage operation with its completion. It is never reused while a node runs; 0 means that no
 // completion is expected.

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// layers says what each top-level directory may import from this module, besides itself and spec/assert.
+// layers says what each top-level directory may import from this module, besides itself and the leaves.
 var layers = map[string][]string{
 	"model":           {},
 	"disk":            {},
@@ -19,6 +19,9 @@ var layers = map[string][]string{
 	"sim":             {"model", "disk", "transport", "node", "spec", "linearizability"},
 	"cmd":             {"model", "disk", "transport", "node", "spec", "linearizability", "sim"},
 }
+
+// leaves import nothing of this module, and every package may import them.
+var leaves = []string{"spec/assert", "spec/ident"}
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
 var edges = []string{"disk/osfs", "transport/tcp", "node/host", "sim/weirtest", "sim/weirtest/faultgen"}
@@ -76,14 +79,14 @@ func checkInside(r *report, s *source, pos token.Pos, target string) {
 		r.add(s, pos, "layer", s.dir+" imports the edge "+target+"; take the interface instead, node/host or cmd injects the edge")
 		return
 	}
-	if own == other || target == "spec/assert" || s.test && (other == "spec" || target == "sim/plants") || slices.Contains(layers[own], other) {
+	if own == other || slices.Contains(leaves, target) || s.test && (other == "spec" || target == "sim/plants") || slices.Contains(layers[own], other) {
 		return
 	}
 	allowed := "nothing else of ours"
 	if names := layers[own]; len(names) > 0 {
 		allowed = strings.Join(names, ", ")
 	}
-	r.add(s, pos, "layer", own+" imports "+target+"; "+own+" may import itself, spec/assert and "+allowed+
+	r.add(s, pos, "layer", own+" imports "+target+"; "+own+" may import itself, spec/assert, spec/ident and "+allowed+
 		": move the code up, or the shared part down")
 }
 

@@ -16,26 +16,11 @@ import (
 	"hash/crc32"
 
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
-// ServerID identifies a server: drawn at random when its data directory is made, never used again. A wiped disk is a new
-// server.
-type ServerID uint64
-
-// shortLen is the length of the form of an id that clients see, as in the reference server.
-const shortLen = 8
-
-const shortDigits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-
-// Short is the form of the id that clients see: eight letters and digits.
-func (s ServerID) Short() string {
-	var text [shortLen]byte
-	for i := range text {
-		text[i] = shortDigits[s%62]
-		s /= 62
-	}
-	return string(text[:])
-}
+// ServerID identifies a server.
+type ServerID = ident.Server
 
 // Kind tells frames apart. The values are part of the protocol.
 type Kind uint8

@@ -88,7 +88,7 @@ func TestShortIDsDiffer(t *testing.T) {
 	seen := map[string]bool{}
 	for id := range ServerID(10_000) {
 		short := (id * 0x9E3779B97F4A7C15).Short()
-		if len(short) != shortLen || seen[short] {
+		if len(short) != 8 || seen[short] {
 			t.Fatalf("the id %d is short for %q", id, short)
 		}
 		seen[short] = true
