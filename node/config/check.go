@@ -16,8 +16,8 @@ func (c *Config) Check() error {
 	if c.Port < -1 || c.Port > PortMax {
 		add("port %d is not within -1 and %d", c.Port, PortMax)
 	}
-	if c.HTTPPort < -1 || c.HTTPPort > PortMax {
-		add("http_port %d is not within -1 and %d", c.HTTPPort, PortMax)
+	if c.Monitoring.Port < -1 || c.Monitoring.Port > PortMax {
+		add("http_port %d is not within -1 and %d", c.Monitoring.Port, PortMax)
 	}
 	if int64(c.MaxPayloadBytes) > c.MaxPendingBytes {
 		add("max_payload (%v) cannot be higher than max_pending (%v)", c.MaxPayloadBytes, c.MaxPendingBytes)
@@ -26,8 +26,8 @@ func (c *Config) Check() error {
 		add("lame duck grace period (%v) should be strictly lower than lame duck duration (%v)",
 			seconds(c.LameDuckGraceNanos), seconds(c.LameDuckDurationNanos))
 	}
-	if c.HTTPBasePath != "" && !strings.HasPrefix(c.HTTPBasePath, "/") {
-		add("http_base_path %q does not start with a slash", c.HTTPBasePath)
+	if c.Monitoring.BasePath != "" && !strings.HasPrefix(c.Monitoring.BasePath, "/") {
+		add("http_base_path %q does not start with a slash", c.Monitoring.BasePath)
 	}
 	a := &c.Authorization
 	if a.Token != "" && a.User != "" {

@@ -52,29 +52,10 @@ type Config struct {
 	ServerTags     []string
 	ServerMetadata map[string]string
 
-	// HTTPHost and HTTPPort are where monitoring listens; port 0 turns it off, -1 takes any free one. An empty host
-	// means Host.
-	HTTPHost string
-	HTTPPort int
-	// HTTPBasePath precedes all paths of monitoring.
-	HTTPBasePath string
-
-	// ProfPort is where profiles of the process are served; port 0 turns it off, -1 takes any free one. ProfBlockRate is the rate at
-	// which waiting goroutines are sampled, as in runtime.SetBlockProfileRate.
-	ProfPort, ProfBlockRate int
-
-	// Debug and Trace show more log lines; TraceVerbose also traces the system account, TraceHeaders cuts traced messages
-	// after their headers.
-	Debug, Trace, TraceVerbose, TraceHeaders bool
-	// LogTime puts the time into log lines, LogTimeUTC in UTC.
-	LogTime, LogTimeUTC bool
-	// LogFile is where log lines go; "" is standard error. It is rotated at LogSizeLimitBytes, when that is not 0, and
-	// LogFilesMax rotated files are kept, 0 keeps all.
-	LogFile           string
-	LogSizeLimitBytes int64
-	LogFilesMax       int
-	// MaxTracedBytes cuts traced messages; 0 does not.
-	MaxTracedBytes int
+	// Monitoring configures the HTTP endpoints.
+	Monitoring Monitoring
+	// Log configures the server log.
+	Log Log
 	// PidFile receives the process id, and a file in PortsFileDir the addresses that the server listens on.
 	PidFile      string
 	PortsFileDir string
@@ -127,6 +108,37 @@ type Config struct {
 	WebSocket WebSocket
 	// LeafNodes is about servers that take part like clients.
 	LeafNodes LeafNodes
+}
+
+// Monitoring holds the options of the monitoring and profiling listeners. Port 0 disables a listener, -1 picks a free port.
+type Monitoring struct {
+	// Host and Port are the address of the monitoring listener. An empty host means Config.Host.
+	Host string
+	Port int
+	// BasePath is the prefix of all monitoring paths.
+	BasePath string
+	// ProfPort is the port of the pprof listener.
+	ProfPort int
+	// ProfBlockRate is passed to runtime.SetBlockProfileRate.
+	ProfBlockRate int
+}
+
+// Log holds the logging options.
+type Log struct {
+	// Debug and Trace enable the log levels of these names.
+	Debug, Trace bool
+	// TraceVerbose also traces the system account. TraceHeaders omits the payloads of traced messages.
+	TraceVerbose, TraceHeaders bool
+	// MaxTracedBytes truncates traced payloads; 0 means no limit.
+	MaxTracedBytes int
+	// Time adds a timestamp to each line, in UTC if TimeUTC is set.
+	Time, TimeUTC bool
+	// File is the path of the log; "" means standard error.
+	File string
+	// SizeLimitBytes is the size at which the file is rotated; 0 disables rotation.
+	SizeLimitBytes int64
+	// FilesMax is the number of files that rotation keeps; 0 keeps all.
+	FilesMax int
 }
 
 // JetStream is the jetstream block.
@@ -275,7 +287,7 @@ func Default() Config {
 	return Config{
 		Host:                  DefaultHost,
 		Port:                  DefaultPort,
-		LogTime:               true,
+		Log:                   Log{Time: true},
 		MaxControlLineBytes:   DefaultMaxControlLineBytes,
 		MaxPayloadBytes:       DefaultMaxPayloadBytes,
 		MaxPendingBytes:       DefaultMaxPendingBytes,

@@ -61,11 +61,11 @@ func (c *Config) listenOptions() []field {
 		{"port", func(v value) { v.integer(&c.Port, -1, PortMax) }},
 		{"server_name", func(v value) { v.text(&c.ServerName) }},
 		{"client_advertise", func(v value) { v.text(&c.ClientAdvertise) }},
-		{"http", func(v value) { v.listen(&c.HTTPHost, &c.HTTPPort) }},
-		{"http_port monitor_port", func(v value) { v.integer(&c.HTTPPort, -1, PortMax) }},
-		{"prof_port", func(v value) { v.integer(&c.ProfPort, -1, PortMax) }},
-		{"prof_block_rate", func(v value) { v.integer(&c.ProfBlockRate, 0, math.MaxInt32) }},
-		{"http_base_path", func(v value) { v.text(&c.HTTPBasePath) }},
+		{"http", func(v value) { v.listen(&c.Monitoring.Host, &c.Monitoring.Port) }},
+		{"http_port monitor_port", func(v value) { v.integer(&c.Monitoring.Port, -1, PortMax) }},
+		{"prof_port", func(v value) { v.integer(&c.Monitoring.ProfPort, -1, PortMax) }},
+		{"prof_block_rate", func(v value) { v.integer(&c.Monitoring.ProfBlockRate, 0, math.MaxInt32) }},
+		{"http_base_path", func(v value) { v.text(&c.Monitoring.BasePath) }},
 		{"server_tags", func(v value) { c.ServerTags = v.texts() }},
 		{"server_metadata", func(v value) {
 			pairs, _ := v.entries("a block of texts")
@@ -83,22 +83,22 @@ func (c *Config) listenOptions() []field {
 
 func (c *Config) logOptions() []field {
 	return []field{
-		{"debug", func(v value) { v.truth(&c.Debug) }},
-		{"trace", func(v value) { v.truth(&c.Trace) }},
+		{"debug", func(v value) { v.truth(&c.Log.Debug) }},
+		{"trace", func(v value) { v.truth(&c.Log.Trace) }},
 		{"trace_verbose", func(v value) {
-			v.truth(&c.TraceVerbose)
-			c.Trace = c.Trace || c.TraceVerbose
+			v.truth(&c.Log.TraceVerbose)
+			c.Log.Trace = c.Log.Trace || c.Log.TraceVerbose
 		}},
 		{"trace_headers", func(v value) {
-			v.truth(&c.TraceHeaders)
-			c.Trace = c.Trace || c.TraceHeaders
+			v.truth(&c.Log.TraceHeaders)
+			c.Log.Trace = c.Log.Trace || c.Log.TraceHeaders
 		}},
-		{"logtime", func(v value) { v.truth(&c.LogTime) }},
-		{"logtime_utc", func(v value) { v.truth(&c.LogTimeUTC) }},
-		{"log_file logfile", func(v value) { v.text(&c.LogFile) }},
-		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.LogSizeLimitBytes, 0, sizeMax) }},
-		{"log_max_num logfile_max_num", func(v value) { v.integer(&c.LogFilesMax, 0, math.MaxInt32) }},
-		{"max_traced_msg_len", func(v value) { v.integer(&c.MaxTracedBytes, -1, math.MaxInt32) }},
+		{"logtime", func(v value) { v.truth(&c.Log.Time) }},
+		{"logtime_utc", func(v value) { v.truth(&c.Log.TimeUTC) }},
+		{"log_file logfile", func(v value) { v.text(&c.Log.File) }},
+		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.Log.SizeLimitBytes, 0, sizeMax) }},
+		{"log_max_num logfile_max_num", func(v value) { v.integer(&c.Log.FilesMax, 0, math.MaxInt32) }},
+		{"max_traced_msg_len", func(v value) { v.integer(&c.Log.MaxTracedBytes, -1, math.MaxInt32) }},
 		// How often failed attempts to connect to servers are logged: the first is, always, and the others when debugging.
 		{"connect_error_reports reconnect_error_reports", func(v value) { v.number(0, math.MaxInt32) }},
 	}

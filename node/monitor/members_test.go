@@ -24,6 +24,14 @@ const (
 	inVarz      = "it is in varz"
 )
 
+// flatVarz has the JSON members of varz, which encodes itself.
+type flatVarz struct {
+	varzOptions
+	varzProcess
+	varzTraffic
+	varzStatus
+}
+
 // TestMonitoringHasAllMembers compares the types of monitoring with those of the reference server. known are the members that this
 // server does not have, and why.
 func TestMonitoringHasAllMembers(t *testing.T) {
@@ -31,7 +39,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		want, got any
 		known     map[string]string
 	}{
-		{want: server.Varz{}, got: varz{}, known: map[string]string{
+		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
 			"gateway": noGateways, "leaf": noLeafNodes, "mqtt": noMQTT, "ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies, "trusted_operators_claim": noClaims, "trusted_operators_jwt": noClaims,
 			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption, "feature_flags": noOption,

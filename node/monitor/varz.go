@@ -25,48 +25,78 @@ type ioWaits struct {
 	MaxWait  int64 `json:"max_wait_time"`
 }
 
-// varz is the document of /varz. The order of the fields is that of the document.
+// varz is the /varz document. Its sections are encoded as one flat JSON object, in this order.
 type varz struct {
-	ServerID         string            `json:"server_id"`
-	ServerName       string            `json:"server_name"`
-	Version          string            `json:"version"`
-	Proto            int               `json:"proto"`
-	GitCommit        string            `json:"git_commit,omitempty"`
-	Go               string            `json:"go"`
-	Host             string            `json:"host"`
-	Port             int               `json:"port"`
-	AuthRequired     bool              `json:"auth_required,omitempty"`
-	TLSRequired      bool              `json:"tls_required,omitempty"`
-	TLSVerify        bool              `json:"tls_verify,omitempty"`
-	ConnectURLs      []string          `json:"connect_urls,omitempty"`
-	WebURLs          []string          `json:"ws_connect_urls,omitempty"`
-	MaxConnections   int               `json:"max_connections"`
-	MaxSubscriptions int               `json:"max_subscriptions,omitempty"`
-	PingInterval     int64             `json:"ping_interval"`
-	PingMax          int               `json:"ping_max"`
-	HTTPHost         string            `json:"http_host"`
-	HTTPPort         int               `json:"http_port"`
-	HTTPBasePath     string            `json:"http_base_path"`
-	HTTPSPort        int               `json:"https_port"`
-	AuthTimeout      json.Number       `json:"auth_timeout"`
-	MaxControlLine   int               `json:"max_control_line"`
-	MaxPayload       int               `json:"max_payload"`
-	MaxPending       int64             `json:"max_pending"`
-	Cluster          varzCluster       `json:"cluster"`
-	Gateway          empty             `json:"gateway"`
-	Leaf             empty             `json:"leaf"`
-	MQTT             empty             `json:"mqtt"`
-	WebSocket        WebSocket         `json:"websocket"`
-	JetStream        varzJetStream     `json:"jetstream"`
-	TLSTimeout       json.Number       `json:"tls_timeout"`
-	WriteDeadline    int64             `json:"write_deadline"`
-	Start            jsapi.Time        `json:"start"`
-	Now              jsapi.Time        `json:"now"`
-	Uptime           string            `json:"uptime"`
-	Mem              int64             `json:"mem"`
-	Cores            int               `json:"cores"`
-	MaxProcs         int               `json:"gomaxprocs"`
-	CPU              float64           `json:"cpu"`
+	options varzOptions
+	process varzProcess
+	traffic varzTraffic
+	status  varzStatus
+}
+
+// MarshalJSON implements json.Marshaler.
+func (v *varz) MarshalJSON() ([]byte, error) {
+	doc := []byte{'{'}
+	for _, section := range []any{&v.options, &v.process, &v.traffic, &v.status} {
+		object, err := json.Marshal(section)
+		if err != nil {
+			return nil, err
+		}
+		doc = append(append(doc, object[1:len(object)-1]...), ',') // no section is empty
+	}
+	doc[len(doc)-1] = '}'
+	return doc, nil
+}
+
+// varzOptions describes the server's identity, listeners and limits.
+type varzOptions struct {
+	ServerID         string        `json:"server_id"`
+	ServerName       string        `json:"server_name"`
+	Version          string        `json:"version"`
+	Proto            int           `json:"proto"`
+	GitCommit        string        `json:"git_commit,omitempty"`
+	Go               string        `json:"go"`
+	Host             string        `json:"host"`
+	Port             int           `json:"port"`
+	AuthRequired     bool          `json:"auth_required,omitempty"`
+	TLSRequired      bool          `json:"tls_required,omitempty"`
+	TLSVerify        bool          `json:"tls_verify,omitempty"`
+	ConnectURLs      []string      `json:"connect_urls,omitempty"`
+	WebURLs          []string      `json:"ws_connect_urls,omitempty"`
+	MaxConnections   int           `json:"max_connections"`
+	MaxSubscriptions int           `json:"max_subscriptions,omitempty"`
+	PingInterval     int64         `json:"ping_interval"`
+	PingMax          int           `json:"ping_max"`
+	HTTPHost         string        `json:"http_host"`
+	HTTPPort         int           `json:"http_port"`
+	HTTPBasePath     string        `json:"http_base_path"`
+	HTTPSPort        int           `json:"https_port"`
+	AuthTimeout      json.Number   `json:"auth_timeout"`
+	MaxControlLine   int           `json:"max_control_line"`
+	MaxPayload       int           `json:"max_payload"`
+	MaxPending       int64         `json:"max_pending"`
+	Cluster          varzCluster   `json:"cluster"`
+	Gateway          empty         `json:"gateway"`
+	Leaf             empty         `json:"leaf"`
+	MQTT             empty         `json:"mqtt"`
+	WebSocket        WebSocket     `json:"websocket"`
+	JetStream        varzJetStream `json:"jetstream"`
+	TLSTimeout       json.Number   `json:"tls_timeout"`
+	WriteDeadline    int64         `json:"write_deadline"`
+}
+
+// varzProcess describes the operating system process.
+type varzProcess struct {
+	Start    jsapi.Time `json:"start"`
+	Now      jsapi.Time `json:"now"`
+	Uptime   string     `json:"uptime"`
+	Mem      int64      `json:"mem"`
+	Cores    int        `json:"cores"`
+	MaxProcs int        `json:"gomaxprocs"`
+	CPU      float64    `json:"cpu"`
+}
+
+// varzTraffic counts connections, messages and monitoring requests.
+type varzTraffic struct {
 	Connections      int               `json:"connections"`
 	TotalConnections uint64            `json:"total_connections"`
 	Routes           int               `json:"routes"`
@@ -85,15 +115,19 @@ type varz struct {
 	StalledClients   uint64            `json:"stalled_clients"`
 	Subscriptions    int               `json:"subscriptions"`
 	Requests         map[string]uint64 `json:"http_req_stats"`
-	ConfigLoadTime   jsapi.Time        `json:"config_load_time"`
-	ConfigDigest     string            `json:"config_digest"`
-	Tags             []string          `json:"tags,omitempty"`
-	Metadata         map[string]string `json:"metadata,omitempty"`
-	SystemAccount    string            `json:"system_account,omitempty"`
-	SlowStats        kinds             `json:"slow_consumer_stats"`
-	StaleStats       kinds             `json:"stale_connection_stats"`
-	IOWaits          ioWaits           `json:"disk_io_wait_stats"`
-	CertificateEnd   *jsapi.Time       `json:"tls_cert_not_after,omitempty"`
+}
+
+// varzStatus describes the loaded configuration and signs of trouble.
+type varzStatus struct {
+	ConfigLoadTime jsapi.Time        `json:"config_load_time"`
+	ConfigDigest   string            `json:"config_digest"`
+	Tags           []string          `json:"tags,omitempty"`
+	Metadata       map[string]string `json:"metadata,omitempty"`
+	SystemAccount  string            `json:"system_account,omitempty"`
+	SlowStats      kinds             `json:"slow_consumer_stats"`
+	StaleStats     kinds             `json:"stale_connection_stats"`
+	IOWaits        ioWaits           `json:"disk_io_wait_stats"`
+	CertificateEnd *jsapi.Time       `json:"tls_cert_not_after,omitempty"`
 }
 
 type varzJetStream struct {
@@ -167,31 +201,40 @@ func (j *JetStream) stats() jetStreamStats {
 
 func (r *request) varz() *varz {
 	s, n := r.source.Server(), r.source.Snapshot(Want{Links: true, Usage: true})
-	v := &varz{
+	v := &varz{}
+	v.options = varzOptions{
 		ServerID: s.ID, ServerName: s.Name, Version: s.Version, Proto: 1, GitCommit: s.GitCommit, Go: s.GoVersion,
 		Host: s.Host, Port: s.Port, AuthRequired: s.AuthRequired, ConnectURLs: n.connectURLs(), WebURLs: n.webURLs(), WebSocket: s.WebSocket,
 		MaxConnections: s.MaxConnections, MaxSubscriptions: s.MaxSubscriptions, PingInterval: s.PingIntervalNanos, PingMax: s.PingMax,
 		HTTPHost: s.HTTPHost, HTTPPort: s.HTTPPort, HTTPBasePath: s.HTTPBasePath,
 		AuthTimeout: Seconds(s.AuthTimeoutNanos), MaxControlLine: s.MaxControlLine, MaxPayload: s.MaxPayload, MaxPending: s.MaxPending,
 		TLSRequired: s.TLSRequired, TLSVerify: s.TLSVerify, TLSTimeout: Seconds(s.TLSTimeoutNanos), WriteDeadline: s.WriteDeadlineNanos,
+		Cluster: s.Cluster.varz(),
+	}
+	v.process = varzProcess{
 		Start: jsapi.Time(s.StartNanos), Now: jsapi.Time(n.NowNanos), Uptime: uptime(n.NowNanos - s.StartNanos),
 		Mem: s.MemoryBytes, Cores: s.Cores, MaxProcs: s.MaxProcs, CPU: s.CPU,
+	}
+	v.traffic = varzTraffic{
+		Routes: len(s.Routes), Remotes: s.remotes(),
 		Leafnodes: len(n.Links), Connections: n.Traffic.OpenConnections - len(n.Links), TotalConnections: n.Traffic.TotalConnections,
 		InMsgs: n.Traffic.InMsgs, InBytes: n.Traffic.InBytes, InClientMsgs: n.Traffic.InMsgs, InClientBytes: n.Traffic.InBytes,
 		OutMsgs: n.Traffic.OutMsgs, OutBytes: n.Traffic.OutBytes, OutClientMsgs: n.Traffic.OutMsgs, OutClientBytes: n.Traffic.OutBytes,
 		SlowConsumers: n.Traffic.SlowConsumers, StaleConnections: n.Traffic.StaleConnections,
 		Subscriptions: n.Subscriptions.Count, Requests: s.Requests,
+	}
+	v.status = varzStatus{
 		ConfigLoadTime: jsapi.Time(s.ConfigNanos), ConfigDigest: s.ConfigDigest, Tags: s.Tags, Metadata: s.Metadata,
-		SystemAccount: s.SystemAccount, Cluster: s.Cluster.varz(), Routes: len(s.Routes), Remotes: s.remotes(),
-		SlowStats: kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
+		SystemAccount: s.SystemAccount,
+		SlowStats:     kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
 	}
 	if s.CertificateEndNanos != 0 {
 		end := jsapi.Time(s.CertificateEndNanos)
-		v.CertificateEnd = &end
+		v.status.CertificateEnd = &end
 	}
 	if j := n.JetStream; j != nil {
 		stats, limits := j.stats(), j.Limits
-		v.JetStream = varzJetStream{Config: j.config(), Stats: &stats, Meta: n.meta(), Limits: &limits}
+		v.options.JetStream = varzJetStream{Config: j.config(), Stats: &stats, Meta: n.meta(), Limits: &limits}
 	}
 	return v
 }

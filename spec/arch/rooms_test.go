@@ -32,8 +32,6 @@ var larger = map[string]int{
 	"methods of node/session.Session": 112,
 	"methods of sim/world.World":      90,
 	"methods of sim/world.machine":    90,
-	"fields of node/config.Config":    50,
-	"fields of node/monitor.varz":     70,
 	"fields of node/replica.Replica":  72,
 }
 

@@ -34,7 +34,7 @@ func TestConfigurationsAreValid(t *testing.T) {
 		if err := c.Check(); err != nil {
 			t.Fatal(err)
 		}
-		if c.ServerName != Name(i) || c.Port != 4222+i || c.Cluster.Port != 6222+i || c.HTTPPort != 8222+i || len(c.Cluster.Routes) != o.Nodes ||
+		if c.ServerName != Name(i) || c.Port != 4222+i || c.Cluster.Port != 6222+i || c.Monitoring.Port != 8222+i || len(c.Cluster.Routes) != o.Nodes ||
 			c.AccountOf(AppUser) != "APP" || c.AccountOf(SystemUser) != c.SystemAccount || c.NoAuthUser != AppUser || seen[c.JetStream.StoreDir] {
 			t.Errorf("server %d has the configuration %+v", i, c)
 		}

@@ -69,9 +69,9 @@ func New(c *config.Config) (*Logger, error) {
 func (s *sink) Reload(c *config.Config) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.file != c.LogFile {
+	if s.file != c.Log.File {
 		old, before := s.opened, s.file
-		s.file, s.opened, s.out = c.LogFile, nil, os.Stderr
+		s.file, s.opened, s.out = c.Log.File, nil, os.Stderr
 		if s.file != "" {
 			if err := s.open(); err != nil {
 				s.file, s.opened = before, old
@@ -85,9 +85,9 @@ func (s *sink) Reload(c *config.Config) error {
 			s.complaint = old.Close()
 		}
 	}
-	s.withTime, s.utc, s.limit, s.filesMax = c.LogTime, c.LogTimeUTC, c.LogSizeLimitBytes, c.LogFilesMax
-	s.debug.Store(c.Debug)
-	s.trace.Store(c.Trace)
+	s.withTime, s.utc, s.limit, s.filesMax = c.Log.Time, c.Log.TimeUTC, c.Log.SizeLimitBytes, c.Log.FilesMax
+	s.debug.Store(c.Log.Debug)
+	s.trace.Store(c.Log.Trace)
 	return nil
 }
 

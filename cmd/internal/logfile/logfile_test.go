@@ -14,13 +14,13 @@ import (
 func testLog(t *testing.T, change func(*config.Config)) (*slog.Logger, *Logger, string) {
 	t.Helper()
 	c := config.Default()
-	c.LogFile = filepath.Join(t.TempDir(), "weir.log")
+	c.Log.File = filepath.Join(t.TempDir(), "weir.log")
 	change(&c)
 	l, err := New(&c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slog.New(l), l, c.LogFile
+	return slog.New(l), l, c.Log.File
 }
 
 func content(t *testing.T, file string) string {
@@ -33,7 +33,7 @@ func content(t *testing.T, file string) string {
 }
 
 func TestLinesHaveTheKnownForm(t *testing.T) {
-	log, _, file := testLog(t, func(c *config.Config) { c.Debug, c.Trace = true, true })
+	log, _, file := testLog(t, func(c *config.Config) { c.Log.Debug, c.Log.Trace = true, true })
 	log.Info("Server is ready")
 	log.Warn("careful", "n", 1)
 	log.With("a", 2).WithGroup("g").Error("bad", "b", 3)
@@ -52,7 +52,7 @@ func TestLinesHaveTheKnownForm(t *testing.T) {
 }
 
 func TestLevelsAreIndependent(t *testing.T) {
-	log, _, file := testLog(t, func(c *config.Config) { c.Trace, c.LogTime = true, false })
+	log, _, file := testLog(t, func(c *config.Config) { c.Log.Trace, c.Log.Time = true, false })
 	log.Debug("detail")
 	log.Log(t.Context(), slog.LevelDebug-4, "traced")
 	got := content(t, file)
@@ -81,7 +81,7 @@ func TestReopenFollowsAMovedFile(t *testing.T) {
 }
 
 func TestFullFileIsRotatedAndOldOnesGo(t *testing.T) {
-	log, _, file := testLog(t, func(c *config.Config) { c.LogSizeLimitBytes, c.LogFilesMax = 100, 3 })
+	log, _, file := testLog(t, func(c *config.Config) { c.Log.SizeLimitBytes, c.Log.FilesMax = 100, 3 })
 	for range 50 {
 		log.Info("a line that fills the file")
 	}

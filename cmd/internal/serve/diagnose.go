@@ -52,11 +52,11 @@ type profiler struct {
 
 // startProfiler listens when the configuration asks for it.
 func (p *process) startProfiler() (err error) {
-	profiling.SetBlockRate(p.ProfBlockRate)
-	if p.ProfPort == 0 {
+	profiling.SetBlockRate(p.Monitoring.ProfBlockRate)
+	if p.Monitoring.ProfPort == 0 {
 		return nil
 	}
-	if p.profiler.listener, err = net.Listen("tcp", net.JoinHostPort(p.Host, strconv.Itoa(max(p.ProfPort, 0)))); err != nil {
+	if p.profiler.listener, err = net.Listen("tcp", net.JoinHostPort(p.Host, strconv.Itoa(max(p.Monitoring.ProfPort, 0)))); err != nil {
 		return fmt.Errorf("listen for profiling: %w", err)
 	}
 	if a, ok := p.profiler.listener.Addr().(*net.TCPAddr); ok {

@@ -81,7 +81,7 @@ func (f *flags) register(set *flag.FlagSet) {
 	set.Func("profile", "", func(text string) error {
 		f.profile = text
 		if port, err := strconv.Atoi(text); err == nil {
-			f.settings = append(f.settings, func(c *config.Config) { c.ProfPort = port })
+			f.settings = append(f.settings, func(c *config.Config) { c.Monitoring.ProfPort = port })
 		}
 		return nil
 	})
@@ -134,7 +134,7 @@ func (f *flags) registerTexts(set *flag.FlagSet) {
 	f.texts(set, "client_advertise", func(c *config.Config) *string { return &c.ClientAdvertise })
 	f.texts(set, "P pid", func(c *config.Config) *string { return &c.PidFile })
 	f.texts(set, "ports_file_dir", func(c *config.Config) *string { return &c.PortsFileDir })
-	f.texts(set, "l log", func(c *config.Config) *string { return &c.LogFile })
+	f.texts(set, "l log", func(c *config.Config) *string { return &c.Log.File })
 	f.texts(set, "user", func(c *config.Config) *string { return &c.Authorization.User })
 	f.secrets(set, "pass", func(c *config.Config) *string { return &c.Authorization.Password })
 	f.secrets(set, "auth", func(c *config.Config) *string { return &c.Authorization.Token })
@@ -159,9 +159,9 @@ func (f *flags) numbers(set *flag.FlagSet, names string, take func(*config.Confi
 
 func (f *flags) registerNumbers(set *flag.FlagSet) {
 	f.numbers(set, "p port", func(c *config.Config, n int64) { c.Port = int(n) })
-	f.numbers(set, "m http_port", func(c *config.Config, n int64) { c.HTTPPort = int(n) })
-	f.numbers(set, "log_size_limit", func(c *config.Config, n int64) { c.LogSizeLimitBytes = n })
-	f.numbers(set, "max_traced_msg_len", func(c *config.Config, n int64) { c.MaxTracedBytes = int(n) })
+	f.numbers(set, "m http_port", func(c *config.Config, n int64) { c.Monitoring.Port = int(n) })
+	f.numbers(set, "log_size_limit", func(c *config.Config, n int64) { c.Log.SizeLimitBytes = n })
+	f.numbers(set, "max_traced_msg_len", func(c *config.Config, n int64) { c.Log.MaxTracedBytes = int(n) })
 }
 
 // switches registers a flag under several names that sets truths.
@@ -228,11 +228,11 @@ func (f *flags) registerTLS(set *flag.FlagSet) {
 
 func (f *flags) registerSwitches(set *flag.FlagSet) {
 	f.switches(set, "js jetstream", func(c *config.Config, on bool) { c.JetStream.Enabled = on })
-	f.switches(set, "D debug", func(c *config.Config, on bool) { c.Debug = on })
-	f.switches(set, "V trace", func(c *config.Config, on bool) { c.Trace = on })
-	f.switches(set, "VV", func(c *config.Config, on bool) { c.Trace, c.TraceVerbose = on, on })
-	f.switches(set, "DV", func(c *config.Config, on bool) { c.Debug, c.Trace = on, on })
-	f.switches(set, "DVV", func(c *config.Config, on bool) { c.Debug, c.Trace, c.TraceVerbose = on, on, on })
-	f.switches(set, "T logtime", func(c *config.Config, on bool) { c.LogTime = on })
-	f.switches(set, "logtime_utc", func(c *config.Config, on bool) { c.LogTimeUTC = on })
+	f.switches(set, "D debug", func(c *config.Config, on bool) { c.Log.Debug = on })
+	f.switches(set, "V trace", func(c *config.Config, on bool) { c.Log.Trace = on })
+	f.switches(set, "VV", func(c *config.Config, on bool) { c.Log.Trace, c.Log.TraceVerbose = on, on })
+	f.switches(set, "DV", func(c *config.Config, on bool) { c.Log.Debug, c.Log.Trace = on, on })
+	f.switches(set, "DVV", func(c *config.Config, on bool) { c.Log.Debug, c.Log.Trace, c.Log.TraceVerbose = on, on, on })
+	f.switches(set, "T logtime", func(c *config.Config, on bool) { c.Log.Time = on })
+	f.switches(set, "logtime_utc", func(c *config.Config, on bool) { c.Log.TimeUTC = on })
 }

@@ -62,7 +62,7 @@ func TestLogFlags(t *testing.T) {
 		}
 		c := config.Default()
 		f.apply(&c)
-		if got := [3]bool{c.Debug, c.Trace, c.TraceVerbose}; got != want {
+		if got := [3]bool{c.Log.Debug, c.Log.Trace, c.Log.TraceVerbose}; got != want {
 			t.Errorf("%q sets debug, trace, verbose to %v, want %v", args, got, want)
 		}
 	}
@@ -101,7 +101,7 @@ func TestFlagsOverrideTheFile(t *testing.T) {
 	if err != nil || len(warnings) > 0 {
 		t.Fatal(err, warnings)
 	}
-	if s.Port != -1 || s.ServerName != "from_file" || s.JetStream.StoreDir != "/flag" || s.HTTPPort != 8222 || s.MaxPayloadBytes != 1000 {
+	if s.Port != -1 || s.ServerName != "from_file" || s.JetStream.StoreDir != "/flag" || s.Monitoring.Port != 8222 || s.MaxPayloadBytes != 1000 {
 		t.Errorf("got %+v", s.Config)
 	}
 	if !strings.HasPrefix(s.digest, "sha256:") {

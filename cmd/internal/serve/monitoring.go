@@ -44,15 +44,15 @@ type monitoring struct {
 func startMonitoring(p *process) (*monitoring, error) {
 	m := &monitoring{process: p, requests: map[string]uint64{}}
 	m.metrics = metrics.New(m)
-	if p.HTTPPort == 0 {
+	if p.Monitoring.Port == 0 {
 		return m, nil
 	}
-	address := p.HTTPHost
+	address := p.Monitoring.Host
 	if address == "" {
 		address = p.Host
 	}
 	var err error
-	if m.listener, err = net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(max(p.HTTPPort, 0)))); err != nil {
+	if m.listener, err = net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(max(p.Monitoring.Port, 0)))); err != nil {
 		return nil, fmt.Errorf("listen for monitoring: %w", err)
 	}
 	p.log.Info("Starting http monitor on " + listening(address, m.listener.Addr()))
@@ -88,7 +88,7 @@ func (m *monitoring) close() error {
 
 // ServeHTTP answers any method, as the reference server does.
 func (m *monitoring) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	path, ok := strings.CutPrefix(r.URL.Path, m.process.HTTPBasePath)
+	path, ok := strings.CutPrefix(r.URL.Path, m.process.Monitoring.BasePath)
 	if !ok {
 		http.NotFound(w, r)
 		return
@@ -150,7 +150,7 @@ func (m *monitoring) Server() monitor.Server {
 	m.mu.Unlock()
 	s := monitor.Server{
 		ID: p.self.id, Name: c.ServerName, Version: jsapi.Version, GoVersion: runtime.Version(), GitCommit: commit(),
-		Host: c.Host, Port: c.Port, HTTPHost: c.HTTPHost, HTTPPort: c.HTTPPort, HTTPBasePath: c.HTTPBasePath,
+		Host: c.Host, Port: c.Port, HTTPHost: c.Monitoring.Host, HTTPPort: c.Monitoring.Port, HTTPBasePath: c.Monitoring.BasePath,
 		AuthRequired: authRequired(c), MaxConnections: c.MaxConnections, MaxSubscriptions: c.MaxSubscriptions, PingMax: c.PingMax,
 		MaxControlLine: c.MaxControlLineBytes, MaxPayload: c.MaxPayloadBytes, MaxPending: c.MaxPendingBytes,
 		PingIntervalNanos: c.PingIntervalNanos, AuthTimeoutNanos: c.Authorization.TimeoutNanos,

@@ -42,7 +42,7 @@ func (p *process) reload() error {
 		return err
 	}
 	p.current.Store(&next)
-	profiling.SetBlockRate(next.ProfBlockRate)
+	profiling.SetBlockRate(next.Monitoring.ProfBlockRate)
 	p.host.Reload(change)
 	p.renameFiles(was, &next)
 	for _, line := range difference.Lines {
@@ -67,7 +67,7 @@ func settle(next, started *settings) {
 // change is what the host is told.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
-		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), TraceBytes: max(next.MaxTracedBytes, 0),
+		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), TraceBytes: max(next.Log.MaxTracedBytes, 0),
 	}
 	limits := clientLimits(&next.Config)
 	c.Clients = event.Reload{

@@ -257,7 +257,7 @@ func (p *process) options() (host.Options, error) {
 		Claims:        p.answerClaims,
 		FindAccount:   p.accountFinder(),
 		Callout:       p.calloutServer(),
-		TraceBytes:    max(p.MaxTracedBytes, 0),
+		TraceBytes:    max(p.Log.MaxTracedBytes, 0),
 	}
 	if o.Web, err = hostWeb(p.settings); err != nil {
 		return o, err
