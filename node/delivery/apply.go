@@ -18,7 +18,7 @@ func (d *Desk) Apply(now int64, group uint64, e *effect.Effect) {
 		d.deliverEnded(group, e)
 	case effect.Wake:
 		if l := d.find(group, e.Consumer); l != nil {
-			d.mark(l)
+			l.mark()
 		}
 	case effect.ConsumerCreated:
 		state := d.world.Consumer(group, e.Consumer)
@@ -28,7 +28,7 @@ func (d *Desk) Apply(now int64, group uint64, e *effect.Effect) {
 	case effect.ConsumerUpdated:
 		state := d.world.Consumer(group, e.Consumer)
 		if l := d.find(group, e.Consumer); l != nil && state != nil {
-			d.configure(l, state)
+			l.configure(state)
 		}
 	case effect.ConsumerDeleted:
 		if l := d.find(group, e.Consumer); l != nil {
@@ -45,13 +45,13 @@ func (d *Desk) handoff(group uint64, e *effect.Effect) {
 	if l == nil {
 		return
 	}
-	if e.ConsumerSeq != l.handed+1 {
-		l.skipped = 0 // the consumer was reset, or this is the first handoff here
+	if e.ConsumerSeq != l.out.handed+1 {
+		l.out.skipped = 0 // the consumer was reset, or this is the first handoff here
 	}
-	l.handed = e.ConsumerSeq
+	l.out.handed = e.ConsumerSeq
 	if e.Deliveries == 1 {
-		if e.Seq <= l.confirmed {
-			l.confirmed = 0 // the consumer was sent back, or its stream began anew
+		if e.Seq <= l.out.confirmed {
+			l.out.confirmed = 0 // the consumer was sent back, or its stream began anew
 		}
 		l.pace.storedAt, l.pace.handedAt = e.Time, d.now
 	}
@@ -59,16 +59,16 @@ func (d *Desk) handoff(group uint64, e *effect.Effect) {
 	if l.push == nil {
 		if p := l.proposed(e.Token); p != nil {
 			p.count--
-			it.request = d.assign(l, p)
+			it.request = l.pull.assign(p)
 		}
 		if it.request == nil {
-			d.giveBack(l, &it)
+			l.out.giveBack(&it)
 			return
 		}
 	}
 	l.out.push(it)
 	if l.out.len() == 1 {
-		d.drain(l)
+		l.out.drain()
 	}
 }
 
@@ -85,14 +85,14 @@ func (d *Desk) deliverEnded(group uint64, e *effect.Effect) {
 	r := p.exclusive
 	l.withdraw(e.Token)
 	if l.push != nil {
-		d.judgeStop(l, e)
+		l.push.stopped(e)
 	}
 	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost {
-		l.remove(r)
-		if e.N == 0 && !l.pin.served && r.terms.pin == l.pin.id {
-			l.pin = pin{} // it was pinned for this message
+		l.pull.remove(r)
+		if e.N == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
+			l.pull.pin = pin{} // it was pinned for this message
 		}
-		d.end(l, r, statusSizeExceeded)
+		l.pull.end(r, statusSizeExceeded)
 	}
-	d.settle(l)
+	l.catchUp()
 }

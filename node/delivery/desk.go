@@ -13,6 +13,10 @@
 // A Desk is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
 // by Tick. Each may send at once. Proposals are made by Flush only, so that whatever comes together in one step is
 // proposed together; the owner calls it at the end of a step.
+//
+// The Desk only routes these events. Each consumer is served by a line, which proposes deliveries and keeps the deadlines. A
+// line has a puller (waiting requests, priority groups) or a pusher (interest, flow control), a pacer (rate limit, original
+// replay) and an outbox (reading and sending in order).
 package delivery
 
 import (
@@ -20,7 +24,6 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
-	"weir/model/jsapi"
 	"weir/spec/assert"
 )
 
@@ -116,23 +119,28 @@ type key struct{ group, id uint64 }
 
 // Desk serves the consumers of the streams that are led here. It is not safe for concurrent use.
 type Desk struct {
-	world   World
-	groups  map[uint64]*led
-	lines   map[key]*line
-	last    *line // the line of the last lookup
-	timers  timers
-	ready   []*line // those that may have something to propose, each once
-	tickets map[uint64]*line
-	flows   map[string]*line // by the reply subject of the flow control request that waits for its answer
-
-	uncheckedMax int // UncheckedBytesMax but for tests
-
-	lastToken, lastTicket uint64
-	now                   int64 // of the call that runs
-
-	// sending counts the messages that are being sent; postponed are the requests that arrived out of them.
-	sending   int
+	shared
+	groups map[uint64]*led
+	lines  map[key]*line
+	last   *line // the line of the last lookup
+	// postponed are the pull requests that arrived while a message was being sent.
 	postponed []postponed
+}
+
+// shared is the state that all lines of a Desk have in common: the node, the time, the indexes by which the Desk routes
+// events back to a line, and scratch memory.
+type shared struct {
+	world World
+	now   int64 // of the current call
+
+	timers  timers
+	ready   []*line          // lines that may have something to propose, each once
+	tickets map[uint64]*line // by the ticket of a read in progress
+	flows   map[string]*line // by the reply subject of an unanswered flow control request
+
+	uncheckedMax          int // UncheckedBytesMax, except in tests
+	lastToken, lastTicket uint64
+	sending               int // depth of the calls to World.Send in progress
 
 	spare   []*request
 	command command.Command
@@ -148,8 +156,11 @@ type led struct{ lines []*line }
 // NewDesk returns a Desk that serves nobody yet.
 func NewDesk(world World, config Config) *Desk {
 	return &Desk{
-		world: world, groups: make(map[uint64]*led), lines: make(map[key]*line), tickets: make(map[uint64]*line),
-		flows: make(map[string]*line), lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax,
+		groups: make(map[uint64]*led), lines: make(map[key]*line),
+		shared: shared{
+			world: world, tickets: make(map[uint64]*line), flows: make(map[string]*line),
+			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax,
+		},
 	}
 }
 
@@ -210,7 +221,7 @@ func (d *Desk) Shutdown(now int64) {
 	slices.Sort(ids)
 	for _, group := range ids {
 		for _, l := range d.groups[group].lines {
-			d.dismiss(l, statusServerShutdown)
+			l.pull.dismiss(statusServerShutdown)
 		}
 	}
 }
@@ -225,8 +236,8 @@ func (d *Desk) Activity(group, id uint64) (waiting int, bound bool) {
 	if l.push != nil {
 		return 0, l.push.active || d.world.Feeds(group, id)
 	}
-	d.dropUninterested(l, l.waiting.len())
-	return l.waiting.len(), false
+	l.pull.dropUninterested(l.pull.waiting.len())
+	return l.pull.waiting.len(), false
 }
 
 // open makes the line of a consumer.
@@ -234,38 +245,17 @@ func (d *Desk) open(group uint64, state *consumer.State) {
 	g := d.groups[group]
 	k := key{group, state.ID()}
 	assert.True(d.lines[k] == nil, "a consumer has one line", group, state.ID())
-	l := &line{key: k, stream: state.Stream(), name: state.Name(), active: d.now, delivered: d.now}
+	l := newLine(&d.shared, k, state)
 	d.lines[k] = l
 	g.lines = append(g.lines, l)
-	d.configure(l, state)
-}
-
-// configure makes the line follow the configuration of its consumer.
-func (d *Desk) configure(l *line, state *consumer.State) {
-	before := l.config
-	l.config = state.Config()
-	if before != nil && before.InactiveThreshold != l.config.InactiveThreshold {
-		l.active = d.now // else a new threshold could end at once what has not been used for as long
-		if l.push != nil {
-			l.push.idleSince = d.now
-		}
-	}
-	if l.config.PriorityPolicy != jsapi.PriorityPinnedClient {
-		l.pin = pin{}
-	}
-	d.configurePace(l, state)
-	if l.config.Push() {
-		d.configurePush(l)
-	}
-	d.mark(l)
-	d.rearm(l)
+	l.configure(state)
 }
 
 // close ends a line; whoever waits is told why.
 func (d *Desk) close(l *line, why status) {
-	d.dismiss(l, why)
+	l.pull.dismiss(why)
 	if l.push != nil {
-		d.forgetFlow(l)
+		l.forgetFlow()
 		d.world.Watch(l.key.group, l.key.id, "", "")
 	}
 	l.closed = true
@@ -278,14 +268,6 @@ func (d *Desk) close(l *line, why status) {
 	delete(d.lines, l.key)
 	if d.last == l {
 		d.last = nil
-	}
-}
-
-// mark notes that a line may have something to propose.
-func (d *Desk) mark(l *line) {
-	if !l.marked {
-		l.marked = true
-		d.ready = append(d.ready, l)
 	}
 }
 
@@ -302,7 +284,7 @@ func (d *Desk) Flush(now int64) {
 		d.ready[i] = nil
 		l.marked = false
 		if !l.closed {
-			d.pump(l)
+			l.pump()
 		}
 	}
 	d.ready = d.ready[:0]
@@ -321,7 +303,7 @@ func (d *Desk) Tick(now int64) {
 		}
 		if l := d.lines[t.key]; l != nil && l.armed == t.at {
 			l.armed = 0
-			d.tick(l)
+			l.tick()
 		}
 	}
 }

@@ -45,52 +45,52 @@ func termsOf(r *jsapi.PullRequest) terms {
 	return terms{group: r.Group, pin: r.ID, minPending: r.MinPending, minAckPending: r.MinAckPending, priority: r.Priority}
 }
 
-func (l *line) grouped() bool { return l.config.PriorityPolicy != jsapi.PriorityNone }
+func (p *puller) grouped() bool { return p.line.config.PriorityPolicy != jsapi.PriorityNone }
 
 // admitPinned prolongs the pin of the client that makes the request, or returns the status that refuses it because another
 // one is pinned.
-func (d *Desk) admitPinned(l *line, r *jsapi.PullRequest) (refusal string) {
+func (p *puller) admitPinned(r *jsapi.PullRequest) (refusal string) {
 	switch {
-	case l.pin.id == "" || r.ID == "":
+	case p.pin.id == "" || r.ID == "":
 		return ""
-	case r.ID != l.pin.id:
+	case r.ID != p.pin.id:
 		return jsapi.StatusPinMismatch
 	}
-	l.pin.until = after(d.now, int64(l.config.PriorityTimeout))
+	p.pin.until = after(p.now, int64(p.line.config.PriorityTimeout))
 	return ""
 }
 
 // pumpGroup proposes a Deliver for the request whose turn it is.
-func (d *Desk) pumpGroup(l *line, state *consumer.State, available uint64) {
-	if len(l.proposals) > 0 || l.waiting.len() == 0 {
+func (p *puller) pumpGroup(state *consumer.State, available uint64) {
+	if len(p.line.proposals) > 0 || p.waiting.len() == 0 {
 		return
 	}
-	d.dropUninterested(l, l.waiting.len())
-	if l.config.PriorityPolicy == jsapi.PriorityPinnedClient {
-		d.dropWrongPins(l)
+	p.dropUninterested(p.waiting.len())
+	if p.line.config.PriorityPolicy == jsapi.PriorityPinnedClient {
+		p.dropWrongPins()
 	}
-	r, most := l.choose(state)
+	r, most := p.choose(state)
 	if r == nil || r.bounded && r.unsent > 0 {
 		return // How many bytes are left is known once these are sent, which pumps again.
 	}
-	if l.config.PriorityPolicy == jsapi.PriorityPinnedClient && l.pin.id == "" {
-		d.pinClient(l, r)
+	if p.line.config.PriorityPolicy == jsapi.PriorityPinnedClient && p.pin.id == "" {
+		p.pinClient(r)
 	}
-	if count := d.replaying(l, state, min(r.left, int(min(most, available, DeliverBatchMax)))); count > 0 {
-		d.proposeAlone(l, r, count)
+	if count := p.line.pace.replaying(state, min(r.left, int(min(most, available, DeliverBatchMax)))); count > 0 {
+		p.proposeAlone(r, count)
 	}
 }
 
 // choose returns the request to be served next and how many messages it may get at most, nil when all have to wait.
-func (l *line) choose(state *consumer.State) (chosen *request, most uint64) {
-	for _, r := range l.waiting.all() {
-		switch l.config.PriorityPolicy {
+func (p *puller) choose(state *consumer.State) (chosen *request, most uint64) {
+	for _, r := range p.waiting.all() {
+		switch p.line.config.PriorityPolicy {
 		case jsapi.PriorityOverflow:
 			if most := overflowing(&r.terms, state); most > 0 {
 				return r, most
 			}
 		case jsapi.PriorityPinnedClient:
-			if r.terms.pin == l.pin.id {
+			if r.terms.pin == p.pin.id {
 				return r, DeliverBatchMax
 			}
 		default:
@@ -116,23 +116,23 @@ func overflowing(t *terms, state *consumer.State) uint64 {
 }
 
 // pinClient has the client of a request served alone from now on.
-func (d *Desk) pinClient(l *line, r *request) {
-	id := jsapi.EventID(d.world.Random(), d.world.Random())
+func (p *puller) pinClient(r *request) {
+	id := jsapi.EventID(p.world.Random(), p.world.Random())
 	r.terms.pin = id
-	l.pin = pin{id: id, group: r.terms.group, since: d.now, until: after(d.now, int64(l.config.PriorityTimeout))}
-	d.arm(l, l.pin.until)
-	d.world.Pinned(l.key.group, l.key.id, l.pin.group, id)
+	p.pin = pin{id: id, group: r.terms.group, since: p.now, until: after(p.now, int64(p.line.config.PriorityTimeout))}
+	p.line.arm(p.pin.until)
+	p.world.Pinned(p.line.key.group, p.line.key.id, p.pin.group, id)
 }
 
 // dropWrongPins ends the requests that name a client which is not pinned any more.
-func (d *Desk) dropWrongPins(l *line) {
-	wrong := func(r *request) bool { return r.terms.pin != "" && r.terms.pin != l.pin.id }
-	if !slices.ContainsFunc(l.waiting.all(), wrong) {
+func (p *puller) dropWrongPins() {
+	wrong := func(r *request) bool { return r.terms.pin != "" && r.terms.pin != p.pin.id }
+	if !slices.ContainsFunc(p.waiting.all(), wrong) {
 		return
 	}
-	l.waiting.filter(func(r *request) bool {
+	p.waiting.filter(func(r *request) bool {
 		if wrong(r) {
-			d.end(l, r, statusWrongPin)
+			p.end(r, statusWrongPin)
 			return false
 		}
 		return true
@@ -140,30 +140,30 @@ func (d *Desk) dropWrongPins(l *line) {
 }
 
 // expirePin ends a pin whose client has not asked for messages for too long.
-func (d *Desk) expirePin(l *line) {
-	if l.pin.id != "" && d.now >= l.pin.until {
-		d.unpin(l, l.pin.group, UnpinnedByTimeout)
+func (p *puller) expirePin() {
+	if p.pin.id != "" && p.now >= p.pin.until {
+		p.unpin(p.pin.group, UnpinnedByTimeout)
 	}
 }
 
-func (d *Desk) unpin(l *line, group, reason string) {
-	l.pin = pin{}
-	d.world.Unpinned(l.key.group, l.key.id, group, reason)
-	d.mark(l)
+func (p *puller) unpin(group, reason string) {
+	p.pin = pin{}
+	p.world.Unpinned(p.line.key.group, p.line.key.id, group, reason)
+	p.line.mark()
 }
 
 // Unpin has the consumer pin another client, which may be the same. The priority group is named in the advisory.
 func (d *Desk) Unpin(now int64, group, id uint64, priorityGroup string) {
 	d.now = now
 	if l := d.find(group, id); l != nil {
-		d.unpin(l, priorityGroup, UnpinnedByAdmin)
+		l.pull.unpin(priorityGroup, UnpinnedByAdmin)
 	}
 }
 
 // Pin returns the id of the client that a consumer has pinned, and since when, on the clock of the Desk; "" for none.
 func (d *Desk) Pin(group, id uint64) (pinID string, since int64) {
 	if l := d.find(group, id); l != nil {
-		return l.pin.id, l.pin.since
+		return l.pull.pin.id, l.pull.pin.since
 	}
 	return "", 0
 }

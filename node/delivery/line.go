@@ -11,49 +11,69 @@ import (
 
 // line is one consumer as its leader serves it.
 type line struct {
+	*shared
 	key          key
 	stream, name string
 	config       *jsapi.ConsumerConfig
-	// waiting are the pull requests that may still be assigned messages.
-	waiting queue
-	// push is set for push consumers only.
-	push *push
-	// pin is the client that is served alone, if the priority policy says so.
-	pin pin
-	// pace slows the line down.
-	pace pace
-	// out are the messages and statuses on their way out.
-	out outgoing
-	// proposals are the Delivers that are under way, InFlightMax at most. While there are any requests do not expire:
-	// they may bring messages for them.
-	proposals []proposal
-	// returns are Release commands that were refused. Bounded as out is: messages that are not sent are not proposed for.
-	returns []command.Command
-	// sentStream is the sequence of the message that was sent last.
-	sentStream uint64
-	// confirmed is the last message of a consumer without acks of which the stream was told that it has left.
-	confirmed uint64
-	// handed is the consumer sequence of the last handoff. skipped counts the handoffs since the consumer's sequence began
-	// whose message was removed before it could be sent, for a consumer without acknowledgements; see number.
-	handed, skipped uint64
 
+	pull puller  // stays empty for a push consumer
+	push *pusher // nil for a pull consumer
+	pace pacer
+	out  outbox
+
+	// proposals are the Delivers in flight, InFlightMax at most. Requests do not expire while there are any, because they may
+	// bring messages for them.
+	proposals []proposal
 	// active is when a client last showed interest, delivered when a message was last sent.
 	active, delivered int64
-	// armed is the deadline in the heap that counts; 0 for none.
-	armed int64
+	// armed is the deadline in the heap that counts, 0 for none; ticked is when tick was last called.
+	armed, ticked int64
 	// retryAt is when proposals may be made again after one was refused; 0 when they may be made.
 	retryAt int64
-	// heldUntil is when a client that did not keep up is looked at again, 0 when nothing waits for that; unchecked is how
-	// many bytes have been sent since the last look.
-	heldUntil int64
-	unchecked int
-	// swept is where dropUninterested goes on; ticked is when tick was last called.
-	swept  int
-	ticked int64
 	// overdue says that requests may have expired while a proposal was under way.
 	overdue bool
 	// marked says that the line is in the list of those that may propose.
 	marked, closed bool
+}
+
+func newLine(s *shared, k key, state *consumer.State) *line {
+	l := &line{shared: s, key: k, stream: state.Stream(), name: state.Name(), active: s.now, delivered: s.now}
+	l.pull = puller{shared: s, line: l}
+	l.pace = pacer{shared: s, line: l}
+	l.out = outbox{shared: s, line: l}
+	return l
+}
+
+// state returns the applied state of the consumer, or nil if it was deleted.
+func (l *line) state() *consumer.State { return l.world.Consumer(l.key.group, l.key.id) }
+
+// configure makes the line follow the configuration of its consumer.
+func (l *line) configure(state *consumer.State) {
+	before := l.config
+	l.config = state.Config()
+	if before != nil && before.InactiveThreshold != l.config.InactiveThreshold {
+		l.active = l.now // else a new threshold could end at once what has not been used for as long
+		if l.push != nil {
+			l.push.idleSince = l.now
+		}
+	}
+	if l.config.PriorityPolicy != jsapi.PriorityPinnedClient {
+		l.pull.pin = pin{}
+	}
+	l.pace.configure(state)
+	if l.config.Push() {
+		l.configurePush()
+	}
+	l.mark()
+	l.rearm()
+}
+
+// mark notes that a line may have something to propose.
+func (l *line) mark() {
+	if !l.marked {
+		l.marked = true
+		l.ready = append(l.ready, l)
+	}
 }
 
 // proposal is a Deliver that was proposed and not yet applied.
@@ -98,48 +118,48 @@ func (l *line) exclusive() *request {
 }
 
 // pump proposes a Deliver when somebody waits for messages and there are some.
-func (d *Desk) pump(l *line) {
+func (l *line) pump() {
 	if l.withoutAcks() {
-		d.confirmSent(l)
+		l.out.confirmSent()
 	}
 	switch {
 	case len(l.proposals) == InFlightMax || l.exclusive() != nil:
 		return
-	case l.pace.waitUntil > d.now && !d.redelivers(l):
+	case l.pace.waitUntil > l.now && !l.pace.redelivers():
 		return
-	case l.overdue || l.retryAt != 0 || l.out.len() > OutgoingMax || !d.giveBackRest(l):
+	case l.overdue || l.retryAt != 0 || l.out.len() > OutgoingMax || !l.out.giveBackRest():
 		return
 	}
-	state := d.world.Consumer(l.key.group, l.key.id)
+	state := l.state()
 	if state == nil {
 		return
 	}
 	if l.push != nil {
-		d.pumpPush(l, state)
+		l.push.pump(state)
 		return
 	}
-	d.pumpPull(l, state)
+	l.pull.pump(state)
 }
 
 // propose proposes a Deliver of so many messages and bytes.
-func (d *Desk) propose(l *line, exclusive *request, count, maxBytes int) {
-	d.lastToken++
-	token := d.lastToken
+func (l *line) propose(exclusive *request, count, maxBytes int) {
+	l.lastToken++
+	token := l.lastToken
 	count = min(count, DeliverBatchMax)
 	assert.True(exclusive == nil || len(l.proposals) == 0, "a request with its own Deliver is served alone")
 	l.proposals = append(l.proposals, proposal{token: token, count: count, exclusive: exclusive})
-	d.command = command.Command{Kind: command.Deliver, Consumer: l.key.id, Token: token, Count: uint64(count),
+	l.command = command.Command{Kind: command.Deliver, Consumer: l.key.id, Token: token, Count: uint64(count),
 		MaxBytes: uint64(maxBytes)}
-	if !d.world.Propose(l.key.group, &d.command) {
-		d.retryLater(l, token)
+	if !l.world.Propose(l.key.group, &l.command) {
+		l.retryLater(token)
 	}
 }
 
 // retryLater gives a proposal of the line up and tries again after a while.
-func (d *Desk) retryLater(l *line, token uint64) {
+func (l *line) retryLater(token uint64) {
 	l.withdraw(token)
-	l.retryAt = d.now + RetryNanos
-	d.arm(l, l.retryAt)
+	l.retryAt = l.now + RetryNanos
+	l.arm(l.retryAt)
 }
 
 // Dropped reports that a Deliver will never be applied, or that nobody can tell.
@@ -149,51 +169,51 @@ func (d *Desk) Dropped(now int64, group, id, token uint64) {
 	if l == nil || l.proposed(token) == nil {
 		return
 	}
-	d.retryLater(l, token)
-	d.settle(l)
+	l.retryLater(token)
+	l.catchUp()
 }
 
-// settle catches up, once no proposal is under way, with what had to wait for that.
-func (d *Desk) settle(l *line) {
+// catchUp catches up, once no proposal is under way, with what had to wait for that.
+func (l *line) catchUp() {
 	if l.overdue && len(l.proposals) == 0 {
 		l.overdue = false
-		d.expire(l)
-		d.rearm(l)
+		l.pull.expire()
+		l.rearm()
 	}
-	d.mark(l)
+	l.mark()
 }
 
 // tick acts on the deadlines of a line that have passed.
-func (d *Desk) tick(l *line) {
-	l.ticked = d.now
-	if l.retryAt != 0 && d.now >= l.retryAt {
+func (l *line) tick() {
+	l.ticked = l.now
+	if l.retryAt != 0 && l.now >= l.retryAt {
 		l.retryAt = 0
-		d.mark(l)
+		l.mark()
 	}
-	if l.pace.waitUntil != 0 && d.now >= l.pace.waitUntil {
+	if l.pace.waitUntil != 0 && l.now >= l.pace.waitUntil {
 		l.pace.waitUntil = 0
-		d.mark(l)
+		l.mark()
 	}
-	if l.heldUntil != 0 && d.now >= l.heldUntil {
-		d.drain(l)
+	if l.out.heldUntil != 0 && l.now >= l.out.heldUntil {
+		l.out.drain()
 	}
-	d.expirePin(l)
+	l.pull.expirePin()
 	if len(l.proposals) > 0 {
 		l.overdue = true
 	} else {
-		d.expire(l)
+		l.pull.expire()
 	}
 	if l.push != nil {
-		d.beatPush(l)
+		l.push.heartbeat()
 	} else {
-		d.beatPull(l)
+		l.pull.heartbeat()
 	}
-	d.retire(l)
-	d.rearm(l)
+	l.retire()
+	l.rearm()
 }
 
 // deadline is the earliest time at which tick has something to do; 0 when there is none.
-func (d *Desk) deadline(l *line) int64 {
+func (l *line) deadline() int64 {
 	next := l.retryAt
 	at := func(t int64) {
 		if t != 0 && (next == 0 || t < next) {
@@ -201,9 +221,9 @@ func (d *Desk) deadline(l *line) int64 {
 		}
 	}
 	at(l.pace.waitUntil)
-	at(l.heldUntil)
-	at(l.pin.until)
-	for _, r := range l.waiting.all() {
+	at(l.out.heldUntil)
+	at(l.pull.pin.until)
+	for _, r := range l.pull.waiting.all() {
 		if !l.overdue {
 			at(r.expiresAt)
 		}
@@ -212,57 +232,57 @@ func (d *Desk) deadline(l *line) int64 {
 	if l.push != nil {
 		at(l.push.heartbeatAt)
 	}
-	at(d.idleAt(l))
+	at(l.idleAt())
 	return next
 }
 
 // idleAt is when the consumer has to be looked at for inactivity; 0 when it never ends by itself.
-func (d *Desk) idleAt(l *line) int64 {
+func (l *line) idleAt() int64 {
 	threshold := int64(l.config.InactiveThreshold)
 	switch {
 	case threshold <= 0 || l.push != nil && l.push.active:
 		return 0
 	case l.push != nil:
 		return after(l.push.idleSince, threshold)
-	case l.waiting.len() > 0:
-		return after(d.now, threshold)
+	case l.pull.waiting.len() > 0:
+		return after(l.now, threshold)
 	}
 	return after(l.active, threshold)
 }
 
 // retire asks for the end of a consumer that nobody has been interested in for its inactive threshold. Messages that a
 // client of a pull consumer may still work on extend it by their ack wait.
-func (d *Desk) retire(l *line) {
+func (l *line) retire() {
 	threshold := int64(l.config.InactiveThreshold)
 	if threshold <= 0 {
 		return
 	}
 	if l.push != nil {
-		if l.push.active || d.now < after(l.push.idleSince, threshold) {
+		if l.push.active || l.now < after(l.push.idleSince, threshold) {
 			return
 		}
-		l.push.idleSince = d.now
-		if d.world.Feeds(l.key.group, l.key.id) {
+		l.push.idleSince = l.now
+		if l.world.Feeds(l.key.group, l.key.id) {
 			return
 		}
 	} else {
-		if d.now < after(l.active, threshold) {
+		if l.now < after(l.active, threshold) {
 			return
 		}
-		d.dropUninterested(l, l.waiting.len())
-		if l.waiting.len() > 0 {
-			l.active = d.now // somebody listens: the threshold counts from the end of that
+		l.pull.dropUninterested(l.pull.waiting.len())
+		if l.pull.waiting.len() > 0 {
+			l.active = l.now // somebody listens: the threshold counts from the end of that
 			return
 		}
-		state := d.world.Consumer(l.key.group, l.key.id)
-		if state != nil && state.NumAckPending() > 0 && d.now < after(after(l.delivered, longestWait(l.config)), threshold) {
+		state := l.state()
+		if state != nil && state.NumAckPending() > 0 && l.now < after(after(l.delivered, longestWait(l.config)), threshold) {
 			l.active = after(l.delivered, longestWait(l.config))
 			return
 		}
-		l.active = d.now
+		l.active = l.now
 	}
-	d.command = command.Command{Kind: command.DeleteConsumer, Name: []byte(l.name), Consumer: l.key.id}
-	d.world.Propose(l.key.group, &d.command)
+	l.command = command.Command{Kind: command.DeleteConsumer, Name: []byte(l.name), Consumer: l.key.id}
+	l.world.Propose(l.key.group, &l.command)
 }
 
 // longestWait is the longest time that the consumer gives a client to acknowledge.

@@ -36,16 +36,32 @@ type item struct {
 	timeNanos                                   int64
 }
 
-// outgoing is the first-in first-out queue of what leaves to the clients of one consumer.
-type outgoing struct {
+// outbox sends the messages and statuses of one consumer in order, reading messages from the disk where necessary.
+type outbox struct {
+	*shared
+	line *line
+
+	// items[head:] is the queue; reading counts its items in phase itemReading.
 	items   []item
 	head    int
 	reading int
+	// returns are Release commands that were refused. Nothing new is proposed while there are any, which bounds them.
+	returns []command.Command
+	// sentStream is the sequence of the message that was sent last.
+	sentStream uint64
+	// confirmed is the last message of a consumer without acks that was reported to the stream as sent.
+	confirmed uint64
+	// handed is the consumer sequence of the last handoff. skipped counts the handoffs of a consumer without acks whose message
+	// was removed before it could be sent; see number.
+	handed, skipped uint64
+	// heldUntil is when a congested client is checked again, 0 if none is; unchecked counts the bytes sent since the last check.
+	heldUntil int64
+	unchecked int
 }
 
-func (o *outgoing) len() int { return len(o.items) - o.head }
+func (o *outbox) len() int { return len(o.items) - o.head }
 
-func (o *outgoing) push(it item) {
+func (o *outbox) push(it item) {
 	if o.head > 0 && len(o.items) == cap(o.items) {
 		n := copy(o.items, o.items[o.head:])
 		clear(o.items[n:])
@@ -54,7 +70,7 @@ func (o *outgoing) push(it item) {
 	o.items = append(o.items, it)
 }
 
-func (o *outgoing) pop() {
+func (o *outbox) pop() {
 	o.items[o.head] = item{}
 	o.head++
 	if o.head == len(o.items) {
@@ -62,13 +78,13 @@ func (o *outgoing) pop() {
 	}
 }
 
-func (o *outgoing) reset() {
+func (o *outbox) reset() {
 	clear(o.items)
 	o.items, o.head = o.items[:0], 0
 }
 
 // firstMessage returns the first message that is not sent yet, or nil.
-func (o *outgoing) firstMessage() *item {
+func (o *outbox) firstMessage() *item {
 	for i := o.head; i < len(o.items); i++ {
 		if o.items[i].status == statusNone {
 			return &o.items[i]
@@ -79,87 +95,87 @@ func (o *outgoing) firstMessage() *item {
 
 // hold makes the line wait when whoever gets the next message has too much to read already: a client that asked for more
 // than its connection holds gets it at the rate at which it reads.
-func (d *Desk) hold(l *line, it *item) bool {
-	if l.unchecked < d.uncheckedMax {
+func (o *outbox) hold(it *item) bool {
+	if o.unchecked < o.uncheckedMax {
 		return false
 	}
 	var to []byte
 	switch {
 	case it.request != nil:
 		to = it.request.inbox
-	case l.push != nil:
-		to = l.push.subject
+	case o.line.push != nil:
+		to = o.line.push.subject
 	}
-	if !d.world.Congested(l.key.group, to) {
-		l.unchecked = 0
+	if !o.world.Congested(o.line.key.group, to) {
+		o.unchecked = 0
 		return false
 	}
-	l.heldUntil = after(d.now, CongestedNanos)
-	d.arm(l, l.heldUntil)
+	o.heldUntil = after(o.now, CongestedNanos)
+	o.line.arm(o.heldUntil)
 	return true
 }
 
 // drain sends what is at the head of the queue until something has to be read first, or a client does not keep up.
-func (d *Desk) drain(l *line) {
-	l.heldUntil = 0
-	for !l.closed && l.out.len() > 0 {
-		it := &l.out.items[l.out.head]
+func (o *outbox) drain() {
+	o.heldUntil = 0
+	for !o.line.closed && o.len() > 0 {
+		it := &o.items[o.head]
 		if it.status != statusNone {
-			d.sendStatus(l, it.request, it.status)
-			d.recycle(it.request)
-			l.out.pop()
+			o.line.pull.sendStatus(it.request, it.status)
+			o.recycle(it.request)
+			o.pop()
 			continue
 		}
-		if d.hold(l, it) {
+		if o.hold(it) {
 			return
 		}
-		if it.phase != itemReading && d.overtaken(l, it) {
+		if it.phase != itemReading && o.overtaken(it) {
 			it.phase = itemMissing
 		}
 		switch it.phase {
 		case itemNew:
-			if !d.fetch(l, it) {
-				d.readAhead(l)
+			if !o.fetch(it) {
+				o.readAhead()
 				return
 			}
 		case itemReading:
-			d.readAhead(l)
+			o.readAhead()
 			return
 		case itemRead:
-			d.deliver(l, it, it.stored)
+			o.deliver(it, it.stored)
 		case itemMissing:
-			d.miss(l, it)
+			o.miss(it)
 		default:
 			assert.Unreachable("phase of an outgoing message", uint64(it.phase))
 		}
-		if !l.closed {
-			l.out.pop()
+		if !o.line.closed {
+			o.pop()
 		}
 	}
-	d.mark(l)
+	o.line.mark()
 }
 
 // overtaken reports whether a redelivery is no longer due: the message was acknowledged while its bytes were read or the
 // line was held. What was confirmed must not come again.
-func (d *Desk) overtaken(l *line, it *item) bool {
+func (o *outbox) overtaken(it *item) bool {
 	if it.deliveries <= 1 {
 		return false // Nobody has seen the message, so nobody can have answered it.
 	}
-	state := d.world.Consumer(l.key.group, l.key.id)
+	state := o.line.state()
 	return state == nil || !state.Outstanding(it.streamSeq, it.deliveries)
 }
 
 // fetch gets the bytes of the message at the head and sends it, and reports false when they have to be read first.
-func (d *Desk) fetch(l *line, it *item) bool {
-	d.lastTicket++
-	stored, there := d.world.Fetch(l.key.group, it.streamSeq, d.lastTicket)
+func (o *outbox) fetch(it *item) bool {
+	o.lastTicket++
+	stored, there := o.world.Fetch(o.line.key.group, it.streamSeq, o.lastTicket)
 	switch there {
 	case Here:
-		d.deliver(l, it, stored)
+		o.deliver(it, stored)
 	case Missing:
-		d.miss(l, it)
+		o.miss(it)
 	case Coming:
-		d.reading(l, it)
+		o.startRead(it)
 		return false
 	default:
 		assert.Unreachable("presence of a message", uint64(there))
@@ -167,27 +183,27 @@ func (d *Desk) fetch(l *line, it *item) bool {
 	return true
 }
 
-func (d *Desk) reading(l *line, it *item) {
-	it.phase, it.ticket = itemReading, d.lastTicket
-	d.tickets[it.ticket] = l
-	l.out.reading++
+func (o *outbox) startRead(it *item) {
+	it.phase, it.ticket = itemReading, o.lastTicket
+	o.tickets[it.ticket] = o.line
+	o.reading++
 }
 
 // readAhead starts to read the messages behind the one that the queue waits for.
-func (d *Desk) readAhead(l *line) {
-	for i := l.out.head + 1; i < len(l.out.items) && l.out.reading < FetchesMax && i < l.out.head+FetchesMax; i++ {
-		it := &l.out.items[i]
+func (o *outbox) readAhead() {
+	for i := o.head + 1; i < len(o.items) && o.reading < FetchesMax && i < o.head+FetchesMax; i++ {
+		it := &o.items[i]
 		if it.status != statusNone || it.phase != itemNew {
 			continue
 		}
-		d.lastTicket++
-		_, there := d.world.Fetch(l.key.group, it.streamSeq, d.lastTicket)
+		o.lastTicket++
+		_, there := o.world.Fetch(o.line.key.group, it.streamSeq, o.lastTicket)
 		switch there {
 		case Here: // It is got again when its turn comes: its bytes are valid until the next call only.
 		case Missing:
 			it.phase = itemMissing
 		case Coming:
-			d.reading(l, it)
+			o.startRead(it)
 		default:
 			assert.Unreachable("presence of a message", uint64(there))
 		}
@@ -214,107 +230,79 @@ func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 		}
 		break
 	}
-	d.drain(l)
+	l.out.drain()
 }
 
 // deliver sends one message, to another request when the one it was meant for has nobody listening.
-func (d *Desk) deliver(l *line, it *item, stored Stored) {
-	d.reply = jsapi.AppendAckReply(d.reply[:0], &jsapi.AckReply{
-		Stream: l.stream, Consumer: l.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
-		ConsumerSeq: l.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
+func (o *outbox) deliver(it *item, stored Stored) {
+	o.reply = jsapi.AppendAckReply(o.reply[:0], &jsapi.AckReply{
+		Stream: o.line.stream, Consumer: o.line.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
+		ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
 	})
-	if l.config.HeadersOnly {
-		d.header = appendHeadersOnly(d.header[:0], stored.Header, len(stored.Payload))
-		stored.Header, stored.Payload = d.header, nil
+	if o.line.config.HeadersOnly {
+		o.header = appendHeadersOnly(o.header[:0], stored.Header, len(stored.Payload))
+		stored.Header, stored.Payload = o.header, nil
 	}
-	d.message = Message{Subject: stored.Subject, Reply: d.reply, Header: stored.Header, Payload: stored.Payload}
-	size := len(stored.Subject) + len(d.reply) + len(stored.Header) + len(stored.Payload)
-	l.sentStream, l.delivered = it.streamSeq, d.now
-	l.unchecked += size
+	o.message = Message{Subject: stored.Subject, Reply: o.reply, Header: stored.Header, Payload: stored.Payload}
+	size := len(stored.Subject) + len(o.reply) + len(stored.Header) + len(stored.Payload)
+	o.sentStream, o.line.delivered = it.streamSeq, o.now
+	o.unchecked += size
 	if it.request == nil {
-		if d.send(l.key.group, l.push.subject) > 0 {
-			d.sentPush(l, size)
+		if o.send(o.line.key.group, o.line.push.subject) > 0 {
+			o.line.push.sent(size)
 		}
 		return
 	}
 	if it.request != nil && it.request.terms.pin != "" {
-		d.pinned = appendPin(d.pinned[:0], d.message.Header, it.request.terms.pin)
-		d.message.Header, l.pin.served = d.pinned, true
+		o.pinned = appendPin(o.pinned[:0], o.message.Header, it.request.terms.pin)
+		o.message.Header, o.line.pull.pin.served = o.pinned, true
 	}
 	for it.request != nil {
 		r := it.request
-		if !r.lost && d.send(l.key.group, r.inbox) > 0 {
-			d.sentPull(l, r, size)
+		if !r.lost && o.send(o.line.key.group, r.inbox) > 0 {
+			o.line.pull.sent(r, size)
 			return
 		}
-		d.forsake(l, r)
-		it.request = d.another(l)
+		o.line.pull.abandon(r)
+		it.request = o.line.pull.substitute()
 	}
-	d.giveBack(l, it)
+	o.giveBack(it)
 }
 
-// send sends the message in d.message. Requests that arrive out of it wait, because they use the same memory.
-func (d *Desk) send(group uint64, to []byte) int {
-	d.sending++
-	taken := d.world.Send(group, to, &d.message)
-	d.sending--
+// send sends the message in s.message. Requests that arrive out of it wait, because they use the same memory.
+func (s *shared) send(group uint64, to []byte) int {
+	s.sending++
+	taken := s.world.Send(group, to, &s.message)
+	s.sending--
 	return taken
 }
 
-// forsake takes a message away from a request that nobody listens for, and ends the request.
-func (d *Desk) forsake(l *line, r *request) {
-	r.unsent--
-	if !r.lost {
-		r.lost = true
-		l.remove(r)
-	}
-}
-
-// another returns the next request that can take the message of one that is gone. Those with a bound of bytes are passed
-// over: the message was not measured for them.
-func (d *Desk) another(l *line) *request {
-	if l.grouped() {
-		return nil // it was meant for this one
-	}
-	r := l.nextUnbounded()
-	if r == nil {
-		return nil
-	}
-	r.left--
-	r.unsent++
-	r.got = true
-	if r.left > 0 {
-		l.waiting.push(r)
-	}
-	return r
-}
-
 // giveBack has a message that reached nobody delivered again with the same delivery count.
-func (d *Desk) giveBack(l *line, it *item) {
-	if l.config.AckPolicy == jsapi.AckNone {
+func (o *outbox) giveBack(it *item) {
+	if o.line.config.AckPolicy == jsapi.AckNone {
 		return
 	}
-	d.command = command.Command{Kind: command.Release, Consumer: l.key.id, StreamSeq: it.streamSeq,
+	o.command = command.Command{Kind: command.Release, Consumer: o.line.key.id, StreamSeq: it.streamSeq,
 		ConsumerSeq: it.consumerSeq, Deliveries: it.deliveries}
-	if len(l.returns) == 0 && d.world.Propose(l.key.group, &d.command) {
+	if len(o.returns) == 0 && o.world.Propose(o.line.key.group, &o.command) {
 		return
 	}
-	l.returns = append(l.returns, d.command)
-	l.retryAt = after(d.now, RetryNanos)
-	d.arm(l, l.retryAt)
+	o.returns = append(o.returns, o.command)
+	o.line.retryAt = after(o.now, RetryNanos)
+	o.line.arm(o.line.retryAt)
 }
 
 // giveBackRest proposes what could not be given back when it should have been, and reports false when some is left.
-func (d *Desk) giveBackRest(l *line) bool {
-	for i := range l.returns {
-		if !d.world.Propose(l.key.group, &l.returns[i]) {
-			l.returns = append(l.returns[:0], l.returns[i:]...)
-			l.retryAt = after(d.now, RetryNanos)
-			d.arm(l, l.retryAt)
+func (o *outbox) giveBackRest() bool {
+	for i := range o.returns {
+		if !o.world.Propose(o.line.key.group, &o.returns[i]) {
+			o.returns = append(o.returns[:0], o.returns[i:]...)
+			o.line.retryAt = after(o.now, RetryNanos)
+			o.line.arm(o.line.retryAt)
 			return false
 		}
 	}
-	l.returns = l.returns[:0]
+	o.returns = o.returns[:0]
 	return true
 }
 
@@ -323,12 +311,12 @@ func (d *Desk) giveBackRest(l *line) bool {
 // to keys that are written while a watcher reads the bucket from the disk, are not counted. With acknowledgements the
 // sequence has to be that of the state, which finds the delivery by it. A new leader counts as the state does: clients see
 // one gap, as they do when it has lost what the old one was about to send.
-func (l *line) number(consumerSeq uint64) uint64 { return consumerSeq - min(l.skipped, consumerSeq) }
+func (o *outbox) number(consumerSeq uint64) uint64 { return consumerSeq - min(o.skipped, consumerSeq) }
 
 // miss passes over a message that was removed before it could be sent, and gives its request the turn back.
-func (d *Desk) miss(l *line, it *item) {
-	if l.config.AckPolicy == jsapi.AckNone {
-		l.skipped++
+func (o *outbox) miss(it *item) {
+	if o.line.config.AckPolicy == jsapi.AckNone {
+		o.skipped++
 	}
 	r := it.request
 	if r == nil {
@@ -340,35 +328,9 @@ func (d *Desk) miss(l *line, it *item) {
 	}
 	r.left++
 	if r.left == 1 {
-		l.waiting.push(r)
+		o.line.pull.waiting.push(r)
 	}
-	d.rearm(l)
-}
-
-// sentPull keeps account of a message that was sent to a request, and ends the request when it has got everything.
-func (d *Desk) sentPull(l *line, r *request, size int) {
-	l.active = d.now // who waited for long works on the message now, and has the whole threshold for that
-	r.unsent--
-	if r.heartbeatNanos > 0 {
-		r.heartbeatAt = after(d.now, r.heartbeatNanos)
-	}
-	if r.bounded {
-		r.bytesLeft = max(r.bytesLeft-size, 0)
-		if r.bytesLeft == 0 && r.left > 0 {
-			r.left = 0
-			l.remove(r)
-		}
-	}
-	if r.left > 0 || r.unsent > 0 || r.ended {
-		return
-	}
-	r.ended = true
-	if r.bounded && r.bytesLeft > 0 {
-		d.sendStatus(l, r, statusBatchCompleted)
-	}
-	if l.exclusive() != r {
-		d.recycle(r)
-	}
+	o.line.rearm()
 }
 
 // appendHeadersOnly appends a header block with the size of the payload that it stands for.

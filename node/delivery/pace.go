@@ -18,8 +18,11 @@ const (
 	gapMin = 1_000_000
 )
 
-// pace slows a consumer down: to a rate in bits per second, or to the gaps in which its messages were stored.
-type pace struct {
+// pacer slows a consumer down: to a rate in bits per second, or to the gaps in which its messages were stored.
+type pacer struct {
+	*shared
+	line *line
+
 	// waitUntil is when the next Deliver may be proposed; 0 for at once. inGap says that it is a gap of a replay that the line
 	// waits for, not its rate.
 	waitUntil int64
@@ -37,79 +40,76 @@ type pace struct {
 	storedAt, handedAt int64
 }
 
-// configurePace makes the line follow the limits of its configuration. A replay covers what the stream holds when this
+// configure makes the line follow the limits of its configuration. A replay covers what the stream holds when this
 // node begins to serve the consumer.
-func (d *Desk) configurePace(l *line, state *consumer.State) {
-	l.pace.rate = 0
-	if bits := l.config.RateLimitBitsSec; bits > 0 && bits/8 < rateMax {
-		l.pace.rate = int64(max(bits/8, 1))
+func (p *pacer) configure(state *consumer.State) {
+	p.rate = 0
+	if bits := p.line.config.RateLimitBitsSec; bits > 0 && bits/8 < rateMax {
+		p.rate = int64(max(bits/8, 1))
 	}
-	if l.config.ReplayPolicy == jsapi.ReplayOriginal && l.pace.replayTo == 0 {
-		l.pace.replayTo = state.LastSeq()
+	if p.line.config.ReplayPolicy == jsapi.ReplayOriginal && p.replayTo == 0 {
+		p.replayTo = state.LastSeq()
 	}
 }
 
 // wait holds the proposals of a line back.
-func (d *Desk) wait(l *line, until int64) {
-	l.pace.waitUntil, l.pace.inGap = until, false
-	d.arm(l, until)
+func (p *pacer) wait(until int64) {
+	p.waitUntil, p.inGap = until, false
+	p.line.arm(until)
 }
 
 // bytesAllowed is how many bytes the rate limit lets through now, 0 when there is no limit. Without any it holds the line
 // back and returns false.
-func (d *Desk) bytesAllowed(l *line) (bytes int, ok bool) {
-	p := &l.pace
+func (p *pacer) bytesAllowed() (bytes int, ok bool) {
 	if p.rate == 0 {
 		return 0, true
 	}
 	burstNanos := burstBytes * 1_000_000_000 / p.rate
-	free := burstNanos - max(p.paidAt-d.now, 0)
+	free := burstNanos - max(p.paidAt-p.now, 0)
 	p.tried = max(free, 0) * p.rate / 1_000_000_000
 	if p.tried > 0 {
 		return int(p.tried), true
 	}
-	d.wait(l, p.paidAt-burstNanos+max(1_000_000_000/p.rate, paceNanos))
+	p.wait(p.paidAt - burstNanos + max(1_000_000_000/p.rate, paceNanos))
 	return 0, false
 }
 
 // waitForBytes holds a line back whose next message exceeds what the rate limit let through, until twice as much is at
 // hand or everything is paid for. It reports false when everything is.
-func (d *Desk) waitForBytes(l *line) bool {
-	p := &l.pace
-	if p.rate == 0 || p.paidAt <= d.now {
+func (p *pacer) waitForBytes() bool {
+	if p.rate == 0 || p.paidAt <= p.now {
 		return false
 	}
-	d.wait(l, min(after(d.now, max(p.tried*1_000_000_000/p.rate, paceNanos)), p.paidAt))
+	p.wait(min(after(p.now, max(p.tried*1_000_000_000/p.rate, paceNanos)), p.paidAt))
 	return true
 }
 
 // pay keeps account of bytes that were sent.
-func (p *pace) pay(now int64, bytes int) {
+func (p *pacer) pay(now int64, bytes int) {
 	if p.rate > 0 {
 		p.paidAt = max(p.paidAt, now) + int64(bytes)*1_000_000_000/p.rate
 	}
 }
 
 // redelivers reports whether a line that waits for the next message of a replay has redeliveries, which do not wait.
-func (d *Desk) redelivers(l *line) bool {
-	if !l.pace.inGap {
+func (p *pacer) redelivers() bool {
+	if !p.inGap {
 		return false
 	}
-	state := d.world.Consumer(l.key.group, l.key.id)
+	state := p.line.state()
 	return state != nil && state.NumQueued() > 0
 }
 
 // replaying returns how many messages may be proposed now: most when the consumer is not replaying, 1 when the gap before
 // the next message is over, 0 when it is not. Redeliveries do not wait, and come first.
-func (d *Desk) replaying(l *line, state *consumer.State, most int) int {
-	p := &l.pace
+func (p *pacer) replaying(state *consumer.State, most int) int {
 	if p.replayTo == 0 {
 		return most
 	}
 	if queued := state.NumQueued(); queued > 0 {
 		return min(queued, most)
 	}
-	if len(l.proposals) > 0 {
+	if len(p.line.proposals) > 0 {
 		return 0
 	}
 	seq, storedAt, ok := state.NextNew()
@@ -121,10 +121,10 @@ func (d *Desk) replaying(l *line, state *consumer.State, most int) int {
 		return most
 	}
 	gap := storedAt - p.storedAt
-	if p.storedAt == 0 || gap < gapMin || d.now >= after(p.handedAt, gap) {
+	if p.storedAt == 0 || gap < gapMin || p.now >= after(p.handedAt, gap) {
 		return 1
 	}
-	d.wait(l, after(p.handedAt, gap))
+	p.wait(after(p.handedAt, gap))
 	p.inGap = true
 	return 0
 }

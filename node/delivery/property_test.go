@@ -211,7 +211,7 @@ func (p *watcher) askForAll(inbox string) {
 
 // waits reports whether a request is still in the queue.
 func (w *fakeWorld) waits(inbox string) bool {
-	for _, r := range w.desk.lines[key{testGroup, 1}].waiting.all() {
+	for _, r := range w.desk.lines[key{testGroup, 1}].pull.waiting.all() {
 		if string(r.inbox) == inbox {
 			return true
 		}

@@ -28,7 +28,7 @@ func (d *Desk) Pull(now int64, r PullRequest) {
 		d.postponed = append(d.postponed, postponed{l.key, r.Reply, string(r.Body)})
 		return
 	}
-	if refusal := d.admit(l, r.Reply, r.Body); refusal != "" {
+	if refusal := l.pull.admit(r.Reply, r.Body); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
 	}
 }
@@ -39,58 +39,71 @@ type postponed struct {
 	reply, body string
 }
 
+// puller holds the waiting requests of a pull consumer and assigns messages to them.
+type puller struct {
+	*shared
+	line *line
+
+	// waiting are the requests that may still be assigned messages.
+	waiting queue
+	// swept is the position in waiting at which dropUninterested continues.
+	swept int
+	// pin is the pinned client, with the priority policy pinned_client.
+	pin pin
+}
+
 // admit queues a request, or returns the status that refuses it.
-func (d *Desk) admit(l *line, reply string, body []byte) (refusal string) {
-	if l.config.Push() {
+func (p *puller) admit(reply string, body []byte) (refusal string) {
+	if p.line.config.Push() {
 		return statuses[statusPushBased].text
 	}
 	parsed, refusal := jsapi.ParsePull(body)
 	if refusal == "" {
-		refusal = parsed.Check(l.config)
+		refusal = parsed.Check(p.line.config)
 	}
 	if refusal != "" {
 		return refusal
 	}
-	if refusal = d.admitPinned(l, &parsed); refusal != "" {
+	if refusal = p.admitPinned(&parsed); refusal != "" {
 		return refusal
 	}
-	l.active = d.now
+	p.line.active = p.now
 	if parsed.NoWait {
-		if s := d.refuseNoWait(l, &parsed); s != statusNone {
+		if s := p.refuseNoWait(&parsed); s != statusNone {
 			return statuses[s].text
 		}
 	}
-	r := d.claim(reply)
+	r := p.claim(reply)
 	r.terms = termsOf(&parsed)
 	r.left, r.bytesLeft, r.bounded, r.noWait = parsed.Batch, parsed.MaxBytes, parsed.MaxBytes > 0, parsed.NoWait
 	if parsed.Expires < 0 {
-		d.end(l, r, statusRequestTimeout)
+		p.end(r, statusRequestTimeout)
 		return ""
 	}
-	if d.full(l) {
-		d.recycle(r)
+	if p.full() {
+		p.recycle(r)
 		if parsed.IdleHeartbeat > 0 {
 			return "" // The client notices the missing heartbeats. An answer would make it ask again at once.
 		}
 		return statuses[statusMaxWaiting].text
 	}
 	if parsed.Expires > 0 {
-		r.expiresAt = after(d.now, int64(parsed.Expires))
+		r.expiresAt = after(p.now, int64(parsed.Expires))
 	}
 	if parsed.IdleHeartbeat > 0 {
 		r.heartbeatNanos = int64(parsed.IdleHeartbeat)
-		r.heartbeatAt = after(d.now, r.heartbeatNanos)
+		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}
-	l.waiting.push(r)
-	d.arm(l, r.expiresAt)
-	d.arm(l, r.heartbeatAt)
-	d.mark(l)
+	p.waiting.push(r)
+	p.line.arm(r.expiresAt)
+	p.line.arm(r.heartbeatAt)
+	p.line.mark()
 	return ""
 }
 
 // refuseNoWait holds a request that does not want to wait against what there is to deliver and who waits before it.
-func (d *Desk) refuseNoWait(l *line, r *jsapi.PullRequest) status {
-	state := d.world.Consumer(l.key.group, l.key.id)
+func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
+	state := p.line.state()
 	if state == nil {
 		return statusConsumerDeleted
 	}
@@ -101,39 +114,39 @@ func (d *Desk) refuseNoWait(l *line, r *jsapi.PullRequest) status {
 		}
 		return statusNone
 	}
-	if pending >= l.waiting.wanted {
+	if pending >= p.waiting.wanted {
 		return statusNone
 	}
-	d.dropUninterested(l, l.waiting.len())
-	if pending < l.waiting.wanted {
+	p.dropUninterested(p.waiting.len())
+	if pending < p.waiting.wanted {
 		return statusRequestsPending
 	}
 	return statusNone
 }
 
 // full reports whether the consumer has as many waiting requests as it may have, after forgetting those that are over.
-func (d *Desk) full(l *line) bool {
-	most := l.config.MaxWaiting
+func (p *puller) full() bool {
+	most := p.line.config.MaxWaiting
 	if most <= 0 {
 		most = WaitingDefaultMax
 	}
 	most = min(most, WaitingMax)
-	if l.waiting.len() < most {
+	if p.waiting.len() < most {
 		return false
 	}
-	if len(l.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
-		d.expire(l)
+	if len(p.line.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
+		p.expire()
 	}
-	d.dropUninterested(l, l.waiting.len())
-	return l.waiting.len() >= most
+	p.dropUninterested(p.waiting.len())
+	return p.waiting.len() >= most
 }
 
-// pumpPull proposes a Deliver for the requests that wait. One for all of them suffices: the messages are dealt out when
+// pump proposes a Deliver for the requests that wait. One for all of them suffices: the messages are dealt out when
 // they come, one to each request in turn. A request with a bound of bytes needs one of its own.
-func (d *Desk) pumpPull(l *line, state *consumer.State) {
+func (p *puller) pump(state *consumer.State) {
 	if state.Paused() {
-		if len(l.proposals) == 0 {
-			d.endNoWait(l)
+		if len(p.line.proposals) == 0 {
+			p.endNoWait()
 		}
 		return
 	}
@@ -142,57 +155,57 @@ func (d *Desk) pumpPull(l *line, state *consumer.State) {
 		available += state.NumPending()
 	}
 	if available == 0 {
-		if nothingLeft(state) && len(l.proposals) == 0 {
-			d.endNoWait(l)
+		if nothingLeft(state) && len(p.line.proposals) == 0 {
+			p.endNoWait()
 		}
 		return
 	}
-	if l.grouped() {
-		d.pumpGroup(l, state, available)
+	if p.grouped() {
+		p.pumpGroup(state, available)
 		return
 	}
-	promised := l.promised()
+	promised := p.line.promised()
 	if uint64(promised) >= available {
 		return
 	}
-	d.dropUninterested(l, int(min(available, DeliverBatchMax)))
-	if l.waiting.len() == 0 {
+	p.dropUninterested(int(min(available, DeliverBatchMax)))
+	if p.waiting.len() == 0 {
 		return
 	}
-	if head := l.waiting.all()[0]; head.bounded {
+	if head := p.waiting.all()[0]; head.bounded {
 		if head.unsent > 0 || promised > 0 {
 			return // Its turn, and how many bytes are left, is known once these are sent, which pumps again.
 		}
 		count := 1
-		if l.waiting.len() == 1 {
+		if p.waiting.len() == 1 {
 			count = head.left
 		}
-		if count = d.replaying(l, state, count); count > 0 {
-			d.proposeAlone(l, head, count)
+		if count = p.line.pace.replaying(state, count); count > 0 {
+			p.proposeAlone(head, count)
 		}
 		return
 	}
-	if count := d.replaying(l, state, d.sharedCount(l, promised)); count > 0 {
-		d.propose(l, nil, count, 0)
+	if count := p.line.pace.replaying(state, p.sharedCount(promised)); count > 0 {
+		p.line.propose(nil, count, 0)
 	}
 }
 
 // proposeAlone proposes a Deliver for one request. The state of a consumer measures whole messages: where only headers are delivered
 // a request with a bound of bytes gets one message at a time instead, and ends when the bound is reached.
-func (d *Desk) proposeAlone(l *line, r *request, count int) {
-	if r.bounded && l.config.HeadersOnly {
-		d.propose(l, r, 1, 0)
+func (p *puller) proposeAlone(r *request, count int) {
+	if r.bounded && p.line.config.HeadersOnly {
+		p.line.propose(r, 1, 0)
 		return
 	}
-	d.propose(l, r, count, r.bytesLeft)
+	p.line.propose(r, count, r.bytesLeft)
 }
 
 // sharedCount is how many messages the requests at the head of the queue can take, beside those that are promised, before
 // one with a bound of bytes has its turn.
-func (d *Desk) sharedCount(l *line, promised int) int {
+func (p *puller) sharedCount(promised int) int {
 	most := DeliverBatchMax + promised
 	total := 0
-	all := l.waiting.all()
+	all := p.waiting.all()
 	for i, r := range all[:min(len(all), most)] { // each can take one at least
 		if r.bounded {
 			return i - promised
@@ -203,15 +216,15 @@ func (d *Desk) sharedCount(l *line, promised int) int {
 }
 
 // assign deals the next message of a proposal out to a request, nil when there is none to take it.
-func (d *Desk) assign(l *line, p *proposal) *request {
-	r := p.exclusive
+func (p *puller) assign(from *proposal) *request {
+	r := from.exclusive
 	switch {
 	case r != nil && (r.ended || r.lost || r.left == 0):
 		return nil
 	case r != nil:
-		l.remove(r)
+		p.remove(r)
 	default:
-		r = l.nextUnbounded()
+		r = p.nextUnbounded()
 		if r == nil {
 			return nil
 		}
@@ -220,92 +233,92 @@ func (d *Desk) assign(l *line, p *proposal) *request {
 	r.unsent++
 	r.got = true
 	if r.left > 0 {
-		l.waiting.push(r)
+		p.waiting.push(r)
 	}
 	return r
 }
 
 // nextUnbounded takes the first request without a bound of bytes out of the queue.
-func (l *line) nextUnbounded() *request {
-	for i, r := range l.waiting.all() {
+func (p *puller) nextUnbounded() *request {
+	for i, r := range p.waiting.all() {
 		if r.bounded {
 			continue
 		}
 		if i == 0 {
-			return l.waiting.pop()
+			return p.waiting.pop()
 		}
-		l.remove(r)
+		p.remove(r)
 		return r
 	}
 	return nil
 }
 
-func (l *line) remove(r *request) {
-	if l.waiting.len() > 0 && l.waiting.all()[0] == r {
-		l.waiting.pop()
+func (p *puller) remove(r *request) {
+	if p.waiting.len() > 0 && p.waiting.all()[0] == r {
+		p.waiting.pop()
 		return
 	}
-	l.waiting.filter(func(o *request) bool { return o != r })
+	p.waiting.filter(func(o *request) bool { return o != r })
 }
 
 // end tells a request, which is not queued, that nothing more will come. The status follows the messages that are on
 // their way.
-func (d *Desk) end(l *line, r *request, s status) {
+func (p *puller) end(r *request, s status) {
 	r.ended = true
-	if l.out.len() == 0 {
-		d.sendStatus(l, r, s)
-		d.recycle(r)
+	if p.line.out.len() == 0 {
+		p.sendStatus(r, s)
+		p.recycle(r)
 		return
 	}
-	l.out.push(item{request: r, status: s})
+	p.line.out.push(item{request: r, status: s})
 }
 
 // expire ends the requests whose time is over.
-func (d *Desk) expire(l *line) {
-	l.waiting.filter(func(r *request) bool {
-		if r.expiresAt == 0 || d.now < r.expiresAt {
+func (p *puller) expire() {
+	p.waiting.filter(func(r *request) bool {
+		if r.expiresAt == 0 || p.now < r.expiresAt {
 			return true
 		}
-		l.active = max(l.active, r.expiresAt)
-		d.end(l, r, statusRequestTimeout)
+		p.line.active = max(p.line.active, r.expiresAt)
+		p.end(r, statusRequestTimeout)
 		return false
 	})
 }
 
 // endNoWait ends the requests that do not want to wait for more.
-func (d *Desk) endNoWait(l *line) {
-	l.waiting.filter(func(r *request) bool {
+func (p *puller) endNoWait() {
+	p.waiting.filter(func(r *request) bool {
 		if !r.impatient() {
 			return true
 		}
-		l.active = d.now
-		d.end(l, r, statusNoMessages)
+		p.line.active = p.now
+		p.end(r, statusNoMessages)
 		return false
 	})
 }
 
 // dropUninterested forgets those among the first n requests that nobody listens for any more. It looks at sweepMax of them
 // at most, and at the next ones when it is called again.
-func (d *Desk) dropUninterested(l *line, n int) {
-	all := l.waiting.all()
+func (p *puller) dropUninterested(n int) {
+	all := p.waiting.all()
 	all = all[:min(n, len(all))]
 	if len(all) > sweepMax {
-		from := l.swept % len(all)
-		l.swept = from + sweepMax
+		from := p.swept % len(all)
+		p.swept = from + sweepMax
 		all = all[from:min(from+sweepMax, len(all))]
 	}
 	lost := false
 	for _, r := range all {
-		if !d.world.HasInterest(l.key.group, r.inbox) {
+		if !p.world.HasInterest(p.line.key.group, r.inbox) {
 			r.lost, lost = true, true
 		}
 	}
 	if !lost {
 		return
 	}
-	l.waiting.filter(func(r *request) bool {
-		if r.lost && r.unsent == 0 && l.exclusive() != r {
-			d.recycle(r)
+	p.waiting.filter(func(r *request) bool {
+		if r.lost && r.unsent == 0 && p.line.exclusive() != r {
+			p.recycle(r)
 			return false
 		}
 		return !r.lost
@@ -313,29 +326,83 @@ func (d *Desk) dropUninterested(l *line, n int) {
 }
 
 // dismiss ends every waiting request at once.
-func (d *Desk) dismiss(l *line, s status) {
-	l.waiting.filter(func(r *request) bool {
+func (p *puller) dismiss(s status) {
+	p.waiting.filter(func(r *request) bool {
 		r.ended = true
-		d.sendStatus(l, r, s)
+		p.sendStatus(r, s)
 		return false
 	})
 }
 
-// beatPull sends the heartbeats that are due to idle requests. One that does not want to wait, and still does since
+// heartbeat sends the heartbeats that are due to idle requests. One that does not want to wait, and still does since
 // max_ack_pending is reached, gets its end instead: it was left the time for an acknowledgement.
-func (d *Desk) beatPull(l *line) {
-	if len(l.proposals) == 0 && slices.ContainsFunc(l.waiting.all(), func(r *request) bool {
-		return r.impatient() && r.heartbeatAt != 0 && d.now >= r.heartbeatAt
+func (p *puller) heartbeat() {
+	if len(p.line.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
+		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
 	}) {
-		d.endNoWait(l)
+		p.endNoWait()
 	}
-	for _, r := range l.waiting.all() {
-		if r.heartbeatAt == 0 || d.now < r.heartbeatAt {
+	for _, r := range p.waiting.all() {
+		if r.heartbeatAt == 0 || p.now < r.heartbeatAt {
 			continue
 		}
-		r.heartbeatAt = after(d.now, r.heartbeatNanos)
-		if d.world.HasInterest(l.key.group, r.inbox) {
-			d.sendHeartbeat(l, r.inbox, nil)
+		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+		if p.world.HasInterest(p.line.key.group, r.inbox) {
+			p.line.out.sendHeartbeat(r.inbox, nil)
 		}
+	}
+}
+
+// abandon takes a message away from a request that nobody listens for, and ends the request.
+func (p *puller) abandon(r *request) {
+	r.unsent--
+	if !r.lost {
+		r.lost = true
+		p.remove(r)
+	}
+}
+
+// substitute returns the next request that can take the message of one that is gone. Those with a bound of bytes are passed
+// over: the message was not measured for them.
+func (p *puller) substitute() *request {
+	if p.grouped() {
+		return nil // it was meant for this one
+	}
+	r := p.nextUnbounded()
+	if r == nil {
+		return nil
+	}
+	r.left--
+	r.unsent++
+	r.got = true
+	if r.left > 0 {
+		p.waiting.push(r)
+	}
+	return r
+}
+
+// sent keeps account of a message that was sent to a request, and ends the request when it has got everything.
+func (p *puller) sent(r *request, size int) {
+	p.line.active = p.now // who waited for long works on the message now, and has the whole threshold for that
+	r.unsent--
+	if r.heartbeatNanos > 0 {
+		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+	}
+	if r.bounded {
+		r.bytesLeft = max(r.bytesLeft-size, 0)
+		if r.bytesLeft == 0 && r.left > 0 {
+			r.left = 0
+			p.remove(r)
+		}
+	}
+	if r.left > 0 || r.unsent > 0 || r.ended {
+		return
+	}
+	r.ended = true
+	if r.bounded && r.bytesLeft > 0 {
+		p.sendStatus(r, statusBatchCompleted)
+	}
+	if p.line.exclusive() != r {
+		p.recycle(r)
 	}
 }

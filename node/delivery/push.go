@@ -19,8 +19,11 @@ const (
 	windowMax   = 32 << 20
 )
 
-// push is the state of a push consumer.
-type push struct {
+// pusher tracks the interest in the deliver subject of a push consumer, its heartbeats and its flow control window.
+type pusher struct {
+	*shared
+	line *line
+
 	subject []byte
 	group   string
 	// active says that there is interest on the subject; without it nothing is sent.
@@ -41,16 +44,17 @@ type push struct {
 }
 
 // configurePush makes the line follow the deliver subject of its configuration.
-func (d *Desk) configurePush(l *line) {
+func (l *line) configurePush() {
 	if p := l.push; p != nil && string(p.subject) == l.config.DeliverSubject && p.group == l.config.DeliverGroup {
 		return
 	}
-	d.forgetFlow(l)
-	l.push = &push{
-		subject: []byte(l.config.DeliverSubject), group: l.config.DeliverGroup, window: windowStart, idleSince: d.now,
+	l.forgetFlow()
+	l.push = &pusher{
+		shared: l.shared, line: l,
+		subject: []byte(l.config.DeliverSubject), group: l.config.DeliverGroup, window: windowStart, idleSince: l.now,
 	}
-	active := d.world.Watch(l.key.group, l.key.id, l.config.DeliverSubject, l.config.DeliverGroup)
-	d.setActive(l, active)
+	active := l.world.Watch(l.key.group, l.key.id, l.config.DeliverSubject, l.config.DeliverGroup)
+	l.push.setActive(active)
 }
 
 // Interest reports that the interest in the deliver subject of a push consumer has come or gone.
@@ -60,38 +64,36 @@ func (d *Desk) Interest(now int64, group, id uint64, interested bool) {
 	if l == nil || l.push == nil || l.push.active == interested {
 		return
 	}
-	d.setActive(l, interested)
-	d.rearm(l)
+	l.push.setActive(interested)
+	l.rearm()
 }
 
-func (d *Desk) setActive(l *line, active bool) {
-	p := l.push
-	p.active, p.idleSince, p.heartbeatAt = active, d.now, 0
-	if active && l.config.IdleHeartbeat > 0 {
-		p.heartbeatAt = after(d.now, int64(l.config.IdleHeartbeat))
+func (p *pusher) setActive(active bool) {
+	p.active, p.idleSince, p.heartbeatAt = active, p.now, 0
+	if active && p.line.config.IdleHeartbeat > 0 {
+		p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
 	}
-	d.mark(l)
+	p.line.mark()
 }
 
-// pumpPush proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
+// pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
-func (d *Desk) pumpPush(l *line, state *consumer.State) {
-	p := l.push
+func (p *pusher) pump(state *consumer.State) {
 	if !p.active || !state.Deliverable() {
 		return
 	}
-	if (l.config.FlowControl || l.pace.rate > 0) && len(l.proposals)+l.out.len() > 0 {
+	if (p.line.config.FlowControl || p.line.pace.rate > 0) && len(p.line.proposals)+p.line.out.len() > 0 {
 		return // How much of the window and of the rate is left is known once its messages are sent, which pumps again.
 	}
-	if promised := l.promised(); promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
+	if promised := p.line.promised(); promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
 		return
 	}
-	allowed, ok := d.bytesAllowed(l)
-	count := d.replaying(l, state, DeliverBatchMax)
+	allowed, ok := p.line.pace.bytesAllowed()
+	count := p.line.pace.replaying(state, DeliverBatchMax)
 	if !ok || count == 0 {
 		return
 	}
-	if l.config.FlowControl {
+	if p.line.config.FlowControl {
 		left := p.window - p.unanswered
 		if left < 0 {
 			return
@@ -104,33 +106,32 @@ func (d *Desk) pumpPush(l *line, state *consumer.State) {
 	if p.single {
 		count, allowed = 1, 0
 	}
-	d.propose(l, nil, count, allowed)
+	p.line.propose(nil, count, allowed)
 }
 
-// judgeStop draws the conclusion from a Deliver that could not fit its first message: if the window and the rate allow as
+// stopped draws the conclusion from a Deliver that could not fit its first message: if the window and the rate allow as
 // much as they ever will, the next message is sent alone, whatever its size; else it waits for the rate.
-func (d *Desk) judgeStop(l *line, e *effect.Effect) {
-	l.push.single = false
+func (p *pusher) stopped(e *effect.Effect) {
+	p.single = false
 	if e.Stop != effect.StopBytes || e.N > 0 {
 		return
 	}
-	l.push.single = !d.waitForBytes(l)
+	p.single = !p.line.pace.waitForBytes()
 }
 
-// sentPush keeps account of a message that was sent to a push consumer.
-func (d *Desk) sentPush(l *line, size int) {
-	p := l.push
-	if l.config.IdleHeartbeat > 0 {
-		p.heartbeatAt = after(d.now, int64(l.config.IdleHeartbeat))
+// sent keeps account of a message that was sent to a push consumer.
+func (p *pusher) sent(size int) {
+	if p.line.config.IdleHeartbeat > 0 {
+		p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
 	}
-	l.pace.pay(d.now, size)
-	if !l.config.FlowControl {
+	p.line.pace.pay(p.now, size)
+	if !p.line.config.FlowControl {
 		return
 	}
 	p.unanswered += size
 	switch {
-	case len(p.flow) == 0 && (p.unanswered > p.window/2 || d.stalledOnAcks(l)):
-		d.requestFlow(l)
+	case len(p.flow) == 0 && (p.unanswered > p.window/2 || p.stalledOnAcks()):
+		p.requestFlow()
 	case len(p.flow) > 0 && p.unanswered-p.flowBytes >= p.window:
 		p.flowBytes += size
 	}
@@ -138,31 +139,30 @@ func (d *Desk) sentPush(l *line, size int) {
 
 // stalledOnAcks reports whether a consumer that is acknowledged by flow control sends its last message before it has to wait for
 // that.
-func (d *Desk) stalledOnAcks(l *line) bool {
-	if l.config.AckPolicy != jsapi.AckFlowControl || l.out.len() > 1 {
+func (p *pusher) stalledOnAcks() bool {
+	if p.line.config.AckPolicy != jsapi.AckFlowControl || p.line.out.len() > 1 {
 		return false
 	}
-	state := d.world.Consumer(l.key.group, l.key.id)
-	return state != nil && state.AtMaxAckPending() && l.handed == state.Delivered().Consumer
+	state := p.line.state()
+	return state != nil && state.AtMaxAckPending() && p.line.out.handed == state.Delivered().Consumer
 }
 
 const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 // requestFlow asks the client to answer once it has worked through what was sent before.
-func (d *Desk) requestFlow(l *line) {
-	p := l.push
-	p.flow = append(append(append(p.flow[:0], "$JS.FC."...), l.stream...), '.')
-	p.flow = append(append(p.flow, l.name...), '.')
-	for n, i := d.world.Random(), 0; i < 4; i++ {
+func (p *pusher) requestFlow() {
+	p.flow = append(append(append(p.flow[:0], "$JS.FC."...), p.line.stream...), '.')
+	p.flow = append(append(p.flow, p.line.name...), '.')
+	for n, i := p.world.Random(), 0; i < 4; i++ {
 		p.flow = append(p.flow, base62[n%uint64(len(base62))])
 		n /= uint64(len(base62))
 	}
 	p.flowBytes = p.unanswered
-	d.flows[string(p.flow)] = l
-	d.header = append(append(d.header[:0], statusPrefix...), jsapi.StatusFlowControl...)
-	d.header = append(d.header, "\r\n\r\n"...)
-	d.message = Message{Subject: p.subject, Reply: p.flow, Header: d.header}
-	d.send(l.key.group, p.subject)
+	p.flows[string(p.flow)] = p.line
+	p.header = append(append(p.header[:0], statusPrefix...), jsapi.StatusFlowControl...)
+	p.header = append(p.header, "\r\n\r\n"...)
+	p.message = Message{Subject: p.subject, Reply: p.flow, Header: p.header}
+	p.send(p.line.key.group, p.subject)
 }
 
 // FlowControl takes the answer to a flow control request: a message on its reply subject. Only the latest request of a
@@ -181,40 +181,39 @@ func (d *Desk) FlowControl(now int64, subject, hdr []byte) bool {
 	p.unanswered = max(p.unanswered-p.flowBytes, 0)
 	p.flow, p.flowBytes = p.flow[:0], 0
 	if l.config.AckPolicy == jsapi.AckFlowControl {
-		d.ackByFlow(l, hdr)
+		l.push.ackByFlow(hdr)
 	}
-	d.mark(l)
+	l.mark()
 	return true
 }
 
 // ackByFlow proposes the acknowledgement in an answer to flow control. One that can not be proposed comes again with the next answer.
-func (d *Desk) ackByFlow(l *line, hdr []byte) {
+func (p *pusher) ackByFlow(hdr []byte) {
 	consumerSeq, _ := strconv.ParseUint(string(header.Get(hdr, header.LastConsumer)), 10, 64)
 	streamSeq, _ := strconv.ParseUint(string(header.Get(hdr, header.LastStream)), 10, 64)
 	if consumerSeq == 0 || streamSeq == 0 {
 		return
 	}
-	d.command = command.Command{Kind: command.Ack, Consumer: l.key.id, StreamSeq: streamSeq, ConsumerSeq: consumerSeq, Deliveries: 1}
-	d.world.Propose(l.key.group, &d.command)
+	p.command = command.Command{Kind: command.Ack, Consumer: p.line.key.id, StreamSeq: streamSeq, ConsumerSeq: consumerSeq, Deliveries: 1}
+	p.world.Propose(p.line.key.group, &p.command)
 }
 
 // forgetFlow stops waiting for an answer.
-func (d *Desk) forgetFlow(l *line) {
+func (l *line) forgetFlow() {
 	if l.push != nil && len(l.push.flow) > 0 {
-		delete(d.flows, string(l.push.flow))
+		delete(l.flows, string(l.push.flow))
 	}
 }
 
-// beatPush sends the heartbeat of an idle push consumer when it is due.
-func (d *Desk) beatPush(l *line) {
-	p := l.push
-	if p.heartbeatAt == 0 || d.now < p.heartbeatAt {
+// heartbeat sends the heartbeat of an idle push consumer when it is due.
+func (p *pusher) heartbeat() {
+	if p.heartbeatAt == 0 || p.now < p.heartbeatAt {
 		return
 	}
-	p.heartbeatAt = after(d.now, int64(l.config.IdleHeartbeat))
-	d.sendHeartbeat(l, p.subject, p.flow)
-	if state := d.world.Consumer(l.key.group, l.key.id); l.config.AckPolicy == jsapi.AckFlowControl && len(p.flow) == 0 &&
+	p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
+	p.line.out.sendHeartbeat(p.subject, p.flow)
+	if state := p.line.state(); p.line.config.AckPolicy == jsapi.AckFlowControl && len(p.flow) == 0 &&
 		state != nil && state.NumAckPending() > 0 {
-		d.requestFlow(l) // no further message asks for an answer, and with it for acknowledgements
+		p.requestFlow() // no further message asks for an answer, and with it for acknowledgements
 	}
 }

@@ -75,10 +75,10 @@ func (q *queue) filter(keep func(*request) bool) {
 }
 
 // claim returns an empty request.
-func (d *Desk) claim(inbox string) *request {
+func (s *shared) claim(inbox string) *request {
 	r := &request{}
-	if n := len(d.spare); n > 0 {
-		r, d.spare = d.spare[n-1], d.spare[:n-1]
+	if n := len(s.spare); n > 0 {
+		r, s.spare = s.spare[n-1], s.spare[:n-1]
 	}
 	*r = request{inbox: append(r.inbox[:0], inbox...)}
 	return r
@@ -88,8 +88,8 @@ func (d *Desk) claim(inbox string) *request {
 const spareMax = 1024
 
 // recycle gives a request back that is neither queued nor referred to by an outgoing message.
-func (d *Desk) recycle(r *request) {
-	if len(d.spare) < spareMax {
-		d.spare = append(d.spare, r)
+func (s *shared) recycle(r *request) {
+	if len(s.spare) < spareMax {
+		s.spare = append(s.spare, r)
 	}
 }

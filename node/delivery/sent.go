@@ -9,8 +9,8 @@ import (
 // retention keeps them until then, since their bytes may have to be read from the disk first. The owner calls Flush when
 // all effects of an entry have been handed to the Desk: what is not in the queue by then has been sent, or was handed out
 // by an earlier leader, whose clients are gone.
-func (d *Desk) confirmSent(l *line) {
-	state := d.world.Consumer(l.key.group, l.key.id)
+func (o *outbox) confirmSent() {
+	state := o.line.state()
 	if state == nil {
 		return
 	}
@@ -18,19 +18,19 @@ func (d *Desk) confirmSent(l *line) {
 	if !waits {
 		return
 	}
-	if next := l.out.firstMessage(); next != nil {
+	if next := o.firstMessage(); next != nil {
 		through = next.streamSeq - 1
 	}
-	if through <= l.confirmed {
+	if through <= o.confirmed {
 		return
 	}
-	d.command = command.Command{Kind: command.Ack, Consumer: l.key.id, StreamSeq: through}
-	if d.world.Propose(l.key.group, &d.command) {
-		l.confirmed = through
+	o.command = command.Command{Kind: command.Ack, Consumer: o.line.key.id, StreamSeq: through}
+	if o.world.Propose(o.line.key.group, &o.command) {
+		o.confirmed = through
 		return
 	}
-	l.retryAt = after(d.now, RetryNanos)
-	d.arm(l, l.retryAt)
+	o.line.retryAt = after(o.now, RetryNanos)
+	o.line.arm(o.line.retryAt)
 }
 
 // withoutAcks reports whether clients of the consumer do not acknowledge messages.

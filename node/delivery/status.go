@@ -46,49 +46,49 @@ var statuses = [...]struct {
 const statusPrefix = "NATS/1.0 "
 
 // sendText sends a message without body whose header block begins with the given status.
-func (d *Desk) sendText(group uint64, to []byte, text string) {
-	d.header = append(append(d.header[:0], statusPrefix...), text...)
-	d.header = append(d.header, "\r\n"...)
-	d.sendHeader(group, to)
+func (s *shared) sendText(group uint64, to []byte, text string) {
+	s.header = append(append(s.header[:0], statusPrefix...), text...)
+	s.header = append(s.header, "\r\n"...)
+	s.sendHeader(group, to)
 }
 
-// sendHeader closes the header block in d.header and sends it.
-func (d *Desk) sendHeader(group uint64, to []byte) {
-	d.header = header.AppendEnd(d.header)
-	d.message = Message{Subject: to, Header: d.header}
-	d.send(group, to)
+// sendHeader closes the header block in s.header and sends it.
+func (s *shared) sendHeader(group uint64, to []byte) {
+	s.header = header.AppendEnd(s.header)
+	s.message = Message{Subject: to, Header: s.header}
+	s.send(group, to)
 }
 
 // sendStatus tells a request how it ends.
-func (d *Desk) sendStatus(l *line, r *request, s status) {
+func (p *puller) sendStatus(r *request, s status) {
 	row := statuses[s]
-	d.header = append(append(d.header[:0], statusPrefix...), row.text...)
-	d.header = append(d.header, "\r\n"...)
+	p.header = append(append(p.header[:0], statusPrefix...), row.text...)
+	p.header = append(p.header, "\r\n"...)
 	if row.pending {
-		d.header = header.AppendUintField(d.header, header.PendingMessages, uint64(r.left))
-		d.header = header.AppendUintField(d.header, header.PendingBytes, uint64(r.bytesLeft))
+		p.header = header.AppendUintField(p.header, header.PendingMessages, uint64(r.left))
+		p.header = header.AppendUintField(p.header, header.PendingBytes, uint64(r.bytesLeft))
 	}
-	d.sendHeader(l.key.group, r.inbox)
+	p.sendHeader(p.line.key.group, r.inbox)
 }
 
 // sendHeartbeat tells an idle client how far the consumer is; stalled is the flow control subject that a push consumer
 // waits for.
-func (d *Desk) sendHeartbeat(l *line, to, stalled []byte) {
-	state := d.world.Consumer(l.key.group, l.key.id)
+func (o *outbox) sendHeartbeat(to, stalled []byte) {
+	state := o.line.state()
 	if state == nil {
 		return
 	}
 	at := state.Delivered()
 	consumerSeq, streamSeq := at.Consumer, at.Stream
-	if head := l.out.firstMessage(); head != nil {
-		consumerSeq, streamSeq = head.consumerSeq-1, l.sentStream
+	if head := o.firstMessage(); head != nil {
+		consumerSeq, streamSeq = head.consumerSeq-1, o.sentStream
 	}
-	d.header = append(append(d.header[:0], statusPrefix...), jsapi.StatusIdleHeartbeat...)
-	d.header = append(d.header, "\r\n"...)
-	d.header = header.AppendUintField(d.header, header.LastConsumer, l.number(consumerSeq))
-	d.header = header.AppendUintField(d.header, header.LastStream, streamSeq)
+	o.header = append(append(o.header[:0], statusPrefix...), jsapi.StatusIdleHeartbeat...)
+	o.header = append(o.header, "\r\n"...)
+	o.header = header.AppendUintField(o.header, header.LastConsumer, o.number(consumerSeq))
+	o.header = header.AppendUintField(o.header, header.LastStream, streamSeq)
 	if len(stalled) > 0 {
-		d.header = header.AppendField(d.header, header.ConsumerStalled, string(stalled))
+		o.header = header.AppendField(o.header, header.ConsumerStalled, string(stalled))
 	}
-	d.sendHeader(l.key.group, to)
+	o.sendHeader(o.line.key.group, to)
 }

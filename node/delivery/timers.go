@@ -44,18 +44,18 @@ func (t *timers) pop(now int64) (timer, bool) {
 }
 
 // arm makes sure that the line is ticked at the given time, or a little later when very many requests wait.
-func (d *Desk) arm(l *line, at int64) {
+func (l *line) arm(at int64) {
 	if at == 0 || l.armed != 0 && l.armed <= at {
 		return
 	}
-	if n := l.waiting.len(); n > WaitingDefaultMax && l.ticked != 0 {
+	if n := l.pull.waiting.len(); n > WaitingDefaultMax && l.ticked != 0 {
 		if at = max(at, l.ticked+int64(n)*restNanos); l.armed != 0 && l.armed <= at {
 			return
 		}
 	}
 	l.armed = at
-	d.timers.push(timer{at, l.key})
+	l.timers.push(timer{at, l.key})
 }
 
 // rearm arms the line for the earliest of all its deadlines.
-func (d *Desk) rearm(l *line) { d.arm(l, d.deadline(l)) }
+func (l *line) rearm() { l.arm(l.deadline()) }

@@ -27,7 +27,6 @@ var larger = map[string]int{
 	"methods of model/meta.Machine":   85,
 	"methods of model/stream.Machine": 225,
 	"methods of node/api.call":        110,
-	"methods of node/delivery.Desk":   98,
 	"methods of node/replica.Replica": 140,
 	"methods of node/session.Session": 112,
 	"methods of sim/world.World":      90,
