@@ -197,10 +197,10 @@ func (r *run) settle() []verdict.Finding {
 	limit := r.world.Now() + SettleMax
 	missing := ""
 	for r.world.Now() < limit && !r.stopped() {
-		if missing = r.world.Unsettled(); missing == "" {
+		if missing = r.world.Invariants.Unsettled(); missing == "" {
 			return nil
 		}
-		r.world.RunUntil(r.world.Now()+settleEvery, func() bool { return r.world.Violated() != nil })
+		r.world.RunUntil(r.world.Now()+settleEvery, func() bool { return r.world.Invariants.Violated() != nil })
 	}
 	if f := r.trouble("replicas", true); f != nil || r.stopped() { // a server may refuse to start on a damaged disk
 		return f
@@ -220,14 +220,14 @@ func (r *run) residue() []verdict.Finding {
 func (r *run) phase(n uint64) { r.trace.Add(trace.Phase, n, 0, nil) }
 
 // stopped says that going on is pointless.
-func (r *run) stopped() bool { return r.world.Refused() != nil || r.world.Violated() != nil }
+func (r *run) stopped() bool { return r.world.Refused() != nil || r.world.Invariants.Violated() != nil }
 
 // trouble returns what ended a phase early, or that it did not end in time.
 func (r *run) trouble(what string, done bool) []verdict.Finding {
 	finding := verdict.Finding{At: r.world.Now()}
 	switch {
-	case r.world.Violated() != nil:
-		finding.Class, finding.Detail = r.world.Violated().Class, r.world.Violated().Detail
+	case r.world.Invariants.Violated() != nil:
+		finding.Class, finding.Detail = r.world.Invariants.Violated().Class, r.world.Invariants.Violated().Detail
 	case r.world.Refused() != nil && !r.world.Rotten():
 		finding.Class, finding.Detail = "refuses-to-start", r.world.Refused().Error()
 	case r.world.Refused() != nil || done:
@@ -235,7 +235,7 @@ func (r *run) trouble(what string, done bool) []verdict.Finding {
 	default:
 		finding.Class = "no-progress"
 		finding.Detail = fmt.Sprintf("%s did not come to rest; nodes up: %d;%s", what, r.world.Up(), r.load.Waiting())
-		if unsettled := r.world.Unsettled(); unsettled != "" {
+		if unsettled := r.world.Invariants.Unsettled(); unsettled != "" {
 			finding.Detail += "; " + unsettled
 		}
 	}

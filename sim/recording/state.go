@@ -108,7 +108,7 @@ func consumersText(m *stream.Machine) string {
 
 // log records what has changed at the end of a replica's log.
 func (r *Recorder) log(k *known, key replicaKey) {
-	log := r.world.Log(key.node, wal.GroupID(key.group))
+	log := r.world.Invariants.Log(key.node, wal.GroupID(key.group))
 	end := log.End()
 	synced := min(max(k.synced, log.Base), end)
 	for synced > log.Base && !log.Entry(synced).Synced {

@@ -1,10 +1,13 @@
-// Package sidestreams drives streams with features of their own beside the operations whose history is judged: schedules and counters.
-// Clients write to them once, at the times of the plan, and read them back in the end.
+// Package sidestreams exercises one feature per stream, beside the operations whose history is checked for linearizability: batches,
+// counters, message TTLs, schedules, queues, and streams that are compared with the oracle (solos and medleys). Each is started with a
+// Client and its part of the plan, and records what package verdict needs.
 package sidestreams
 
 import (
-	"bytes"
 	"encoding/json"
+
+	"weir/sim/answers"
+	"weir/sim/keyed"
 )
 
 // Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
@@ -18,14 +21,48 @@ type Client interface {
 	Ask(r Request, done func(a *Answer))
 	// Once sends a request once. Without an answer done gets nil.
 	Once(r Request, done func(a *Answer))
-	// Publish publishes what nobody answers, right before the next call of Once.
+	// Publish sends a message without waiting for an answer.
 	Publish(r Request)
+	// Pull sends a pull request. done gets the message or status that ended it, or nil after a timeout or a lost connection.
+	Pull(p Pull, done func(last *Answer))
+	// Respond replies to a message from within its handler, without waiting for a confirmation.
+	Respond(to *Answer, body string)
+	// Subscribe subscribes on the current connection, unless sid is in use there. The client must be connected.
+	Subscribe(sid, subject string, each func(*Answer))
+	// WhenReady runs f once the client is connected, immediately if it is.
+	WhenReady(f func())
+	// Later runs f after the usual delay between two attempts.
+	Later(f func())
+	// Incarnation identifies the server process at the other end of the connection.
+	Incarnation() uint32
+	// Steady reports whether faults have ended and consumers should acknowledge everything.
+	Steady() bool
+	// Key returns the key of the run's random draws.
+	Key() keyed.Key
+	// Wrong reports an answer that no correct server gives.
+	Wrong(class, format string, args ...any)
+}
+
+// AnswerMax is how long a client waits for an answer, in virtual nanoseconds.
+const AnswerMax = 4 * second
+
+// Pull is a request for messages of a pull consumer.
+type Pull struct {
+	// Consumer is "STREAM.CONSUMER". Inbox is a prefix of two tokens, which a unique number completes to the reply subject.
+	Consumer, Inbox string
+	// Batch is the number of messages. ExpiresNanos is how long to wait for them; 0 means no_wait.
+	Batch        int
+	ExpiresNanos int64
+	// Each receives the delivered messages.
+	Each func(*Answer)
 }
 
 // Request is a message of the client.
 type Request struct {
 	Subject      string
 	Header, Body []byte
+	// Reply is the reply subject for Client.Publish. Requests get an inbox instead.
+	Reply string
 }
 
 // Answer is the answer to a request.
@@ -41,17 +78,8 @@ const second = int64(1_000_000_000)
 // retryNanos is how long to wait before something is tried again.
 const retryNanos = second / 2
 
-// ack is what the answers to publishes and to requests of the API have in common.
-type ack struct {
-	Error *struct {
-		Code    int `json:"code"`
-		ErrCode int `json:"err_code"`
-	} `json:"error"`
-	Seq uint64 `json:"seq"`
-}
-
 // ackOf reads an answer, and reports false when it is none of JetStream.
-func ackOf(a *Answer) (result ack, ok bool) {
+func ackOf(a *Answer) (result answers.Result, ok bool) {
 	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &result) == nil
 	return result, ok
 }
@@ -61,12 +89,25 @@ func refused(a *Answer) bool {
 	return !ok || result.Error != nil
 }
 
-// field is the value of a header line, "" when there is none.
-func field(header []byte, name string) string {
-	for line := range bytes.SplitSeq(header, []byte("\r\n")) {
-		if key, value, found := bytes.Cut(line, []byte(":")); found && string(key) == name {
-			return string(bytes.TrimSpace(value))
+// InTurn begins each step when the one before is done.
+func InTurn(steps []func(done func()), finish func()) {
+	if len(steps) == 0 {
+		finish()
+		return
+	}
+	steps[0](func() { InTurn(steps[1:], finish) })
+}
+
+// Together begins all steps at once.
+func Together(steps []func(done func()), finish func()) {
+	left := len(steps) + 1
+	end := func() {
+		if left--; left == 0 {
+			finish()
 		}
 	}
-	return ""
+	for _, step := range steps {
+		step(end)
+	}
+	end()
 }

@@ -137,7 +137,7 @@ func (m *medley) told(a *Answer) {
 }
 
 func (m *medley) publish(r *keyed.Rand) {
-	m.client.Once(Request{m.subject(r), []byte(m.header(r)), make([]byte, r.LogBetween(1, 60))}, m.told)
+	m.client.Once(Request{Subject: m.subject(r), Header: []byte(m.header(r)), Body: make([]byte, r.LogBetween(1, 60))}, m.told)
 }
 
 // batch publishes an atomic batch, whose messages now and then do not follow each other.
@@ -148,7 +148,7 @@ func (m *medley) batch(r *keyed.Rand) {
 		if i == count {
 			header += "Nats-Batch-Commit: 1\r\n"
 		}
-		ask := Request{m.subject(r), []byte(header + "\r\n"), make([]byte, r.Below(20))}
+		ask := Request{Subject: m.subject(r), Header: []byte(header + "\r\n"), Body: make([]byte, r.Below(20))}
 		switch {
 		case i < count && r.Chance(50): // it is lost on its way
 		case i == count:

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/world"
 )
@@ -149,15 +150,15 @@ func (s *Schedules) read(seq uint64, done func()) {
 			done()
 			return
 		}
-		at, err := time.Parse(time.RFC3339Nano, field(a.Header, "Nats-Time-Stamp"))
-		found, noSeq := strconv.ParseUint(field(a.Header, "Nats-Sequence"), 10, 64)
+		at, err := time.Parse(time.RFC3339Nano, answers.Field(a.Header, "Nats-Time-Stamp"))
+		found, noSeq := strconv.ParseUint(answers.Field(a.Header, "Nats-Sequence"), 10, 64)
 		i, noSchedule := strconv.Atoi(string(a.Payload))
 		if a.Status != 0 || err != nil || noSeq != nil || noSchedule != nil || i >= len(s.seen) {
 			s.later(func() { s.read(seq, done) })
 			return
 		}
 		fired := Fired{At: at.UnixNano() - world.Epoch}
-		if next, err := time.Parse(time.RFC3339Nano, field(a.Header, "Nats-Schedule-Next")); err == nil {
+		if next, err := time.Parse(time.RFC3339Nano, answers.Field(a.Header, "Nats-Schedule-Next")); err == nil {
 			fired.Next = next.UnixNano() - world.Epoch
 		}
 		s.seen[i].Fired = append(s.seen[i].Fired, fired)

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"weir/sim/plan"
+	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
@@ -9,7 +10,10 @@ import (
 // a fast one up to some message. What was acknowledged is there where the acknowledgement says, what was refused is not, and
 // no batch is there twice.
 func batches(p *plan.Plan, o *workload.Observations) []Finding {
-	final := o.Batches
+	if o.Batches == nil {
+		return nil
+	}
+	final := o.Batches.Final
 	if final == nil || !final.Whole {
 		return nil
 	}
@@ -18,7 +22,7 @@ func batches(p *plan.Plan, o *workload.Observations) []Finding {
 		found = append(found, Finding{Class: class, Detail: p.Batches.Name + ": " + sprintf(format, args...)})
 	}
 	type attempt struct{ batch, number int }
-	stored := map[attempt][]workload.StoredMember{}
+	stored := map[attempt][]sidestreams.StoredMember{}
 	for _, m := range final.Members {
 		key := attempt{m.Batch, m.Attempt}
 		stored[key] = append(stored[key], m)

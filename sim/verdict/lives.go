@@ -2,13 +2,17 @@ package verdict
 
 import (
 	"weir/sim/plan"
+	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
 // lives judges messages with life times: none ends before its time, or is there long after; a marker takes its place, once. Where clocks
 // jump nothing is known of the time, and a marker may have ended too.
 func lives(p *plan.Plan, o *workload.Observations) []Finding {
-	final := o.Lives
+	if o.Lives == nil {
+		return nil
+	}
+	final := o.Lives.Final
 	if final == nil {
 		return nil
 	}
@@ -22,19 +26,19 @@ func lives(p *plan.Plan, o *workload.Observations) []Finding {
 	for i, seen := range final.Seen {
 		life := int64(p.Lives.Messages[i].Seconds) * 1_000_000_000
 		least, most = least+uint64(seen.Final), most+uint64(seen.Final)
-		if clock.jump && life > 0 && seen.Final == workload.LifeNone && seen.SentAt != 0 {
-			most += uint64(workload.LifeMarked)
+		if clock.jump && life > 0 && seen.Final == sidestreams.LifeNone && seen.SentAt != 0 {
+			most += uint64(sidestreams.LifeMarked)
 			if seen.AckedAt != 0 {
-				least += uint64(workload.LifeStored)
+				least += uint64(sidestreams.LifeStored)
 			}
 		}
 		switch {
 		case seen.AckedAt == 0:
-		case seen.Final == workload.LifeNone && (timed || life == 0), life == 0 && seen.Final != workload.LifeStored:
+		case seen.Final == sidestreams.LifeNone && (timed || life == 0), life == 0 && seen.Final != sidestreams.LifeStored:
 			add(seen.FinalAt, "life-lost", "message %d, for %d s, has left nothing that it should", i, life/1_000_000_000)
 		case timed && life > 0 && seen.GoneAt != 0 && seen.GoneAt < clock.earliest(seen.SentAt+life):
 			add(seen.GoneAt, "life-short", "message %d ended %d ms before its time", i, (seen.SentAt+life-seen.GoneAt)/1_000_000)
-		case timed && life > 0 && seen.Final == workload.LifeStored && seen.FinalAt > clock.latest(seen.AckedAt+life):
+		case timed && life > 0 && seen.Final == sidestreams.LifeStored && seen.FinalAt > clock.latest(seen.AckedAt+life):
 			add(seen.FinalAt, "life-overdue", "message %d is there %d ms after its end", i, (seen.FinalAt-seen.AckedAt-life)/1_000_000)
 		}
 	}

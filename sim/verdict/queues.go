@@ -5,7 +5,7 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim/plan"
-	"weir/sim/workload"
+	"weir/sim/sidestreams"
 )
 
 // queue judges a stream with interest or work queue retention. A message is there until each consumer that wants it has
@@ -13,7 +13,7 @@ import (
 // not in a stream with interest retention.
 //
 // Without clocks that step, a consumer that is paused delivers nothing that is asked for meanwhile.
-func queue(q *workload.Queue, clock clocks) []Finding {
+func queue(q *sidestreams.Queue, clock clocks) []Finding {
 	j := &queueJudge{Queue: q}
 	for _, d := range q.Deliveries[0] {
 		if !clock.jump && q.Paused > 0 && d.Asked > q.Paused && d.At < clock.earliest(q.PausedUntil) {
@@ -35,7 +35,7 @@ func queue(q *workload.Queue, clock clocks) []Finding {
 }
 
 type queueJudge struct {
-	*workload.Queue
+	*sidestreams.Queue
 	found []Finding
 }
 
@@ -66,7 +66,9 @@ func (j *queueJudge) deliveries(i int) {
 	}
 }
 
-func wants(c *plan.QueueConsumer, m *workload.QueueMessage) bool { return c.Key < 0 || c.Key == m.Key }
+func wants(c *plan.QueueConsumer, m *sidestreams.QueueMessage) bool {
+	return c.Key < 0 || c.Key == m.Key
+}
 
 // acked returns when a consumer first acknowledged a message, and when that was first confirmed.
 func (j *queueJudge) acked(i, number int) (call, confirmed int64) {
@@ -115,7 +117,7 @@ func (j *queueJudge) goes(number int, from int64, done func(*plan.QueueConsumer)
 	return wanted || !j.Spec.Work
 }
 
-func (j *queueJudge) peek(p workload.QueuePeek) {
+func (j *queueJudge) peek(p sidestreams.QueuePeek) {
 	if !p.Found && j.stays(p.Number, p.Return) {
 		j.fail("queue-lost", p.Return, "message %d was not there, though a consumer has not acknowledged it", p.Number)
 	}

@@ -6,18 +6,22 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
+	"weir/sim/sidestreams"
 )
 
 // retryAfter is how long the administrator waits before it repeats a request.
 const retryAfter = second / 10
 
 // ask sends a request of the administrator until it is answered, and gives the answer to done.
-func (l *Workload) ask(r request, done func(m *message)) {
-	c := l.admin()
+func (l *Workload) ask(r request, done func(m *message)) { l.admin().ask(r, done) }
+
+// ask repeats a request until it is answered.
+func (c *client) ask(r request, done func(m *message)) {
 	c.whenReady(func() {
 		c.request(r, func(m *message) {
 			if m == nil || m.status == 503 {
-				l.later(func() { l.ask(r, done) })
+				c.load.later(func() { c.ask(r, done) })
 				return
 			}
 			done(m)
@@ -54,7 +58,7 @@ func (l *Workload) createStream(i int) {
 
 func refused(m *message) bool {
 	var answer struct {
-		Error *apiError `json:"error"`
+		Error *answers.Error `json:"error"`
 	}
 	return json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil
 }
@@ -97,6 +101,7 @@ func (l *Workload) streamConfig(i int, description string) []byte {
 func (l *Workload) createConsumer(i int) {
 	if i == len(l.plan.Consumers) {
 		l.ready = true
+		l.startSideStreams()
 		l.startMirrors()
 		for _, c := range l.clients[:l.plan.Clients] {
 			l.world.After(l.world.Now(), uint64(c.index), timerNext)
@@ -181,12 +186,12 @@ func (l *Workload) consumerInfoSubject(i int) string {
 // consumerState reads CONSUMER.INFO; nil when it is an error or nothing.
 func (l *Workload) consumerState(i int, call int64, m *message) *ConsumerState {
 	var answer struct {
-		Error       *apiError `json:"error"`
-		Delivered   SeqPair   `json:"delivered"`
-		AckFloor    SeqPair   `json:"ack_floor"`
-		AckPending  uint64    `json:"num_ack_pending"`
-		Redelivered uint64    `json:"num_redelivered"`
-		Pending     uint64    `json:"num_pending"`
+		Error       *answers.Error  `json:"error"`
+		Delivered   answers.SeqPair `json:"delivered"`
+		AckFloor    answers.SeqPair `json:"ack_floor"`
+		AckPending  uint64          `json:"num_ack_pending"`
+		Redelivered uint64          `json:"num_redelivered"`
+		Pending     uint64          `json:"num_pending"`
 	}
 	if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil {
 		return nil
@@ -209,7 +214,7 @@ func (l *Workload) readBack(i int, done *bool) {
 	}
 	c := l.admin()
 	c.whenReady(func() {
-		c.info(i, func(state *streamState) {
+		c.info(i, func(state *answers.StreamState) {
 			switch {
 			case state.Down != "" && l.world.Rotten():
 				l.Finals[i] = &Final{Down: state.Down}
@@ -225,7 +230,7 @@ func (l *Workload) readBack(i int, done *bool) {
 
 // readAll reads every sequence of a stream and the last message of every subject: all at once, or one after the other
 // for the second judge, whose search suffers from operations that overlap.
-func (l *Workload) readAll(stream int, state *streamState, done func()) {
+func (l *Workload) readAll(stream int, state *answers.StreamState, done func()) {
 	c := l.admin()
 	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}
 	final.Last = state.Last
@@ -244,9 +249,9 @@ func (l *Workload) readAll(stream int, state *streamState, done func()) {
 		done()
 	}
 	if l.plan.Porcupine {
-		inTurn(reads, finish)
+		sidestreams.InTurn(reads, finish)
 	} else {
-		together(reads, finish)
+		sidestreams.Together(reads, finish)
 	}
 }
 
@@ -270,27 +275,4 @@ func (l *Workload) readSeq(final *Final, stream int, seq uint64, done func()) {
 			done()
 		})
 	})
-}
-
-// inTurn begins each step when the one before is done.
-func inTurn(steps []func(done func()), finish func()) {
-	if len(steps) == 0 {
-		finish()
-		return
-	}
-	steps[0](func() { inTurn(steps[1:], finish) })
-}
-
-// together begins all steps at once.
-func together(steps []func(done func()), finish func()) {
-	left := len(steps) + 1
-	end := func() {
-		if left--; left == 0 {
-			finish()
-		}
-	}
-	for _, step := range steps {
-		step(end)
-	}
-	end()
 }

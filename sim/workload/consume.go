@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
 	"weir/sim/plan"
+	"weir/sim/sidestreams"
 	"weir/sim/trace"
 	"weir/transport/wire"
 )
@@ -17,57 +20,64 @@ import (
 func (c *client) fetch(consumer, n int, wait int64, done func()) {
 	l := c.load
 	spec := &l.plan.Consumers[consumer]
-	stream := l.plan.Streams[spec.Stream].Name
+	asked := l.world.Now()
+	p := sidestreams.Pull{Consumer: l.plan.Streams[spec.Stream].Name + "." + spec.Name, Inbox: "_F.f", Batch: n, ExpiresNanos: wait * 1_000_000}
+	c.pull(&p, func(m *message) { c.delivered(consumer, asked, m) }, func(*message) { done() })
+}
+
+// pull sends a pull request and passes the deliveries to each. done gets the message or status that ended the request, or nil.
+func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
+	l := c.load
 	l.tokens++
 	k := &call{client: c, token: l.tokens}
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
-	sid := fmt.Sprintf("f%d", k.token)
-	asked, got := l.world.Now(), 0
-	k.done = func(*message) {
+	inbox, got := fmt.Sprint(p.Inbox, k.token), 0
+	_, sid, _ := strings.Cut(inbox, ".")
+	k.done = func(m *message) {
 		c.unsubscribe(sid)
-		done()
+		done(m)
 	}
-	c.subscribe(sid, "_F."+sid, func(m *message) {
+	c.subscribe(sid, inbox, func(m *message) {
 		if m.status != 0 {
 			if m.status != 100 && l.calls[k.token] == k {
 				l.finish(k, m)
 			}
 			return
 		}
-		c.delivered(consumer, asked, m)
-		if got++; got == n && l.calls[k.token] == k {
+		each(m)
+		if got++; got == p.Batch && l.calls[k.token] == k {
 			l.finish(k, m)
 		}
 	})
-	body := fmt.Sprintf(`{"batch":%d,"no_wait":true}`, n)
-	if wait > 0 {
-		body = fmt.Sprintf(`{"batch":%d,"expires":%d}`, n, wait*1_000_000)
+	body := fmt.Sprintf(`{"batch":%d,"no_wait":true}`, p.Batch)
+	if p.ExpiresNanos > 0 {
+		body = fmt.Sprintf(`{"batch":%d,"expires":%d}`, p.Batch, p.ExpiresNanos)
 	}
 	c.out = wire.AppendPub(c.out, &wire.Msg{
-		Subject: []byte("$JS.API.CONSUMER.MSG.NEXT." + stream + "." + spec.Name), Reply: []byte("_F." + sid), Payload: []byte(body),
+		Subject: []byte("$JS.API.CONSUMER.MSG.NEXT." + p.Consumer), Reply: []byte(inbox), Payload: []byte(body),
 	})
 	c.flush()
-	l.world.After(l.world.Now()+wait*1_000_000+answerMax, uint64(c.index), timerCall|k.token)
+	l.world.After(l.world.Now()+p.ExpiresNanos+answerMax, uint64(c.index), timerCall|k.token)
 }
 
 // delivered writes down a delivery and answers it.
 func (c *client) delivered(consumer int, asked int64, m *message) {
 	l := c.load
-	meta, ok := parseReply(m.reply)
+	meta, ok := answers.ParseDelivery(m.reply)
 	if !ok {
 		return
 	}
 	l.Deliveries = append(l.Deliveries, Delivery{
-		At: l.world.Now(), Asked: asked, Consumer: consumer, StreamSeq: meta.streamSeq, ConsumerSeq: meta.consumerSeq,
-		Count: meta.count, Pending: meta.pending, Time: meta.time, Value: valueOf(m.payload), Subject: string(m.subject),
+		At: l.world.Now(), Asked: asked, Consumer: consumer, StreamSeq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq,
+		Count: meta.Count, Pending: meta.Pending, Time: meta.Time, Value: valueOf(m.payload), Subject: string(m.subject),
 		Boot: l.world.Boots(),
 	})
-	l.trace.Add(trace.Deliver, uint64(c.index), meta.streamSeq, nil)
+	l.trace.Add(trace.Deliver, uint64(c.index), meta.StreamSeq, nil)
 	index := len(l.Deliveries) - 1
 	reply := string(m.reply)
 	spec := &l.plan.Consumers[consumer]
-	roll := l.world.Key().Below(1000, "answer", uint64(consumer), meta.streamSeq, meta.count)
+	roll := l.world.Key().Below(1000, "answer", uint64(consumer), meta.StreamSeq, meta.Count)
 	switch {
 	case l.steady:
 		c.answer(response{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: true})
@@ -147,8 +157,8 @@ func (c *client) watch(op *plan.Op) {
 	c.request(ask, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error   *apiError `json:"error"`
-			Pending uint64    `json:"num_pending"`
+			Error   *answers.Error `json:"error"`
+			Pending uint64         `json:"num_pending"`
 		}
 		if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil {
 			c.unsubscribe(sid)
@@ -212,13 +222,13 @@ func (c *client) watched(w *Watch, m *message) {
 		return
 	}
 	if m.status == 100 {
-		last, err := strconv.ParseUint(field(m.header, "Nats-Last-Consumer"), 10, 64)
+		last, err := strconv.ParseUint(answers.Field(m.header, "Nats-Last-Consumer"), 10, 64)
 		if err == nil && c.gap(w, last, true) {
 			c.giveUp(w)
 			return
 		}
 		reply := m.reply
-		if stalled := field(m.header, "Nats-Consumer-Stalled"); stalled != "" {
+		if stalled := answers.Field(m.header, "Nats-Consumer-Stalled"); stalled != "" {
 			reply = []byte(stalled)
 		}
 		if len(reply) > 0 {
@@ -226,17 +236,17 @@ func (c *client) watched(w *Watch, m *message) {
 		}
 		return
 	}
-	meta, ok := parseReply(m.reply)
+	meta, ok := answers.ParseDelivery(m.reply)
 	if !ok {
 		return
 	}
-	if c.gap(w, meta.consumerSeq, false) {
+	if c.gap(w, meta.ConsumerSeq, false) {
 		c.giveUp(w)
 		return
 	}
 	w.Seen = append(w.Seen, Delivery{
-		At: c.load.world.Now(), StreamSeq: meta.streamSeq, ConsumerSeq: meta.consumerSeq, Count: meta.count,
-		Pending: meta.pending, Time: meta.time, Value: valueOf(m.payload), Subject: string(m.subject), Boot: c.load.world.Boots(),
+		At: c.load.world.Now(), StreamSeq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq, Count: meta.Count,
+		Pending: meta.Pending, Time: meta.Time, Value: valueOf(m.payload), Subject: string(m.subject), Boot: c.load.world.Boots(),
 	})
-	c.load.trace.Add(trace.Deliver, uint64(c.index), meta.streamSeq, nil)
+	c.load.trace.Add(trace.Deliver, uint64(c.index), meta.StreamSeq, nil)
 }

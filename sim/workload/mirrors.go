@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
 	"weir/sim/copies"
 	"weir/sim/sidestreams"
 )
@@ -28,19 +29,6 @@ type MirrorFinal struct {
 
 // startMirrors lets the administrator create the mirrors at their times, and ask their leaders to step down.
 func (l *Workload) startMirrors() {
-	l.startQueues()
-	l.startBatches()
-	l.startSolos()
-	l.startLives()
-	l.Move = copies.StartMove(l.plan.Move, &copies.Load{
-		Ask: func(subject string, header, body []byte, done func(status int, payload []byte)) {
-			l.ask(request{subject: subject, header: header, body: body}, func(m *message) { done(m.status, m.payload) })
-		},
-		Later: l.later, At: l.at, Rotten: l.world.Rotten,
-	})
-	l.Schedules = sidestreams.StartSchedules((*sideClient)(l), l.plan.Schedules)
-	l.Counters = sidestreams.StartCounters((*sideClient)(l), l.plan.Counters)
-	sidestreams.StartMedley((*sideClient)(l), l.plan.Medley)
 	for i := range l.plan.Rebirths {
 		b := &Reborn{load: l, spec: &l.plan.Rebirths[i]}
 		l.Rebirths = append(l.Rebirths, b)
@@ -101,20 +89,16 @@ func (l *Workload) createMirror(i int) {
 // ReadMirrors lets the administrator read everything that the mirrors hold, once they have what their streams have. done is
 // set when it has.
 func (l *Workload) ReadMirrors(done *bool) {
-	l.readBatches(func() {
-		l.readLives(func() {
-			l.Schedules.Read(func() { l.Counters.Read(func() { l.Move.Read(func() { l.readMirror(0, done) }) }) })
-		})
-	})
+	l.readSideStreams(func() { l.readMirror(0, done) })
 }
 
 // mirrorState is what STREAM.INFO says of a mirror.
 type mirrorState struct {
-	Error  *apiError   `json:"error"`
-	State  streamState `json:"state"`
+	Error  *answers.Error      `json:"error"`
+	State  answers.StreamState `json:"state"`
 	Mirror struct {
-		Lag   uint64    `json:"lag"`
-		Error *apiError `json:"error"`
+		Lag   uint64         `json:"lag"`
+		Error *answers.Error `json:"error"`
 	} `json:"mirror"`
 }
 
@@ -172,7 +156,7 @@ func (l *Workload) readMirrorAll(i int, info *mirrorState, final *MirrorFinal, d
 	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 		reads = append(reads, func(done func()) { l.readMirrorSeq(i, seq, final, done) })
 	}
-	together(reads, func() {
+	sidestreams.Together(reads, func() {
 		slices.SortFunc(final.Messages, func(a, b history.Message) int { return cmp.Compare(a.Seq, b.Seq) })
 		l.Mirrors[i] = final
 		done()
@@ -190,13 +174,13 @@ func (l *Workload) readMirrorSeq(i int, seq uint64, final *MirrorFinal, done fun
 		case m.status != 0: // it can not be read
 		default:
 			msg := history.Message{
-				Subject: field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: field(m.header, "Nats-Msg-Id"),
+				Subject: answers.Field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: answers.Field(m.header, "Nats-Msg-Id"),
 			}
-			msg.Seq, _ = strconv.ParseUint(field(m.header, "Nats-Sequence"), 10, 64)
-			if at, err := time.Parse(time.RFC3339Nano, field(m.header, "Nats-Time-Stamp")); err == nil {
+			msg.Seq, _ = strconv.ParseUint(answers.Field(m.header, "Nats-Sequence"), 10, 64)
+			if at, err := time.Parse(time.RFC3339Nano, answers.Field(m.header, "Nats-Time-Stamp")); err == nil {
 				msg.Time = at.UnixNano()
 			}
-			if origin := copies.OriginOf(field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
+			if origin := copies.OriginOf(answers.Field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
 				if final.origins == nil {
 					final.origins = map[uint64]copies.Gathered{}
 				}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/trace"
 )
@@ -56,7 +57,7 @@ func (c *client) read(op *plan.Op) {
 	case op.Kind == plan.OpInfo && form != 0:
 		c.countSubjects(op)
 	case op.Kind == plan.OpInfo:
-		c.info(op.Stream, func(*streamState) { c.finished() })
+		c.info(op.Stream, func(*answers.StreamState) { c.finished() })
 	case op.Kind == plan.OpSeq && form == 1:
 		c.getBatch(op)
 	case op.Kind == plan.OpSeq && form == 2:
@@ -104,16 +105,6 @@ func (c *client) end(i int, outcome history.Outcome) *history.Record {
 	return l.History.End(i, outcome, l.world.Now())
 }
 
-// apiError is the error object of an answer.
-type apiError struct {
-	Code        int    `json:"code"`
-	ErrCode     int    `json:"err_code"`
-	Description string `json:"description"`
-}
-
-// decides reports whether the error can only be given after deciding that the operation did not happen.
-func (e *apiError) decides() bool { return e.Code < 500 || e.ErrCode == 10077 || e.ErrCode == 10057 }
-
 func (c *client) publish(op *plan.Op, attempt int) {
 	l := c.load
 	stream := &l.plan.Streams[op.Stream]
@@ -159,21 +150,18 @@ func expect(newest uint64, delta int) history.Expected {
 	return history.Expected{Set: true, Seq: uint64(max(0, int64(newest)+int64(delta)))}
 }
 
-// NoResponders is the status of the answer that nobody listens.
-const NoResponders = 503
-
 // published reads a PubAck; it returns nil for an unknown outcome, and when nobody took the message: it may be sent again.
 func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 	var ack struct {
-		Error     *apiError `json:"error"`
-		Stream    string    `json:"stream"`
-		Seq       uint64    `json:"seq"`
-		Duplicate bool      `json:"duplicate"`
+		Error     *answers.Error `json:"error"`
+		Stream    string         `json:"stream"`
+		Seq       uint64         `json:"seq"`
+		Duplicate bool           `json:"duplicate"`
 	}
-	if m != nil && m.status == NoResponders {
+	if m != nil && m.status == answers.NoResponders {
 		// No stream has it, whatever it expected.
 		r := c.end(i, history.Rejected)
-		r.Code, r.ExpectLast, r.ExpectSubject = NoResponders, history.Expected{}, history.Expected{}
+		r.Code, r.ExpectLast, r.ExpectSubject = answers.NoResponders, history.Expected{}, history.Expected{}
 		return nil
 	}
 	if m == nil || m.status != 0 || json.Unmarshal(m.payload, &ack) != nil {
@@ -185,7 +173,7 @@ func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 		c.load.see(op.Stream, r.Subject, ack.Seq)
 		return r
 	}
-	if !ack.Error.decides() {
+	if !ack.Error.Definite() {
 		return c.end(i, history.Unknown)
 	}
 	r := c.end(i, history.Rejected)
@@ -243,23 +231,13 @@ func (c *client) getSeq(stream int, seq uint64, done func()) {
 	})
 }
 
-// streamState is the state of a stream in STREAM.INFO.
-type streamState struct {
-	Messages uint64 `json:"messages"`
-	Bytes    uint64 `json:"bytes"`
-	First    uint64 `json:"first_seq"`
-	Last     uint64 `json:"last_seq"`
-	// Down is why there is no state.
-	Down string `json:"-"`
-}
-
-func (c *client) info(stream int, done func(*streamState)) {
+func (c *client) info(stream int, done func(*answers.StreamState)) {
 	name := c.load.plan.Streams[stream].Name
 	i := c.begin(history.Record{Kind: history.Info, Stream: name})
 	c.request(request{subject: "$JS.API.STREAM.INFO." + name}, func(m *message) {
 		var answer struct {
-			Error  *apiError   `json:"error"`
-			State  streamState `json:"state"`
+			Error  *answers.Error      `json:"error"`
+			State  answers.StreamState `json:"state"`
 			Config struct {
 				Description string `json:"description"`
 			} `json:"config"`
@@ -270,7 +248,7 @@ func (c *client) info(stream int, done func(*streamState)) {
 			if answer.Error != nil {
 				down = answer.Error.Description
 			}
-			done(&streamState{Down: down})
+			done(&answers.StreamState{Down: down})
 			return
 		}
 		r := c.end(i, history.OK)
@@ -294,15 +272,15 @@ func (c *client) purge(op *plan.Op) {
 	c.request(request{subject: "$JS.API.STREAM.PURGE." + stream.Name, body: []byte("{" + body + "}")}, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error  *apiError `json:"error"`
-			Purged uint64    `json:"purged"`
+			Error  *answers.Error `json:"error"`
+			Purged uint64         `json:"purged"`
 		}
 		switch {
 		case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:
 			c.end(i, history.Unknown)
 		case answer.Error == nil:
 			c.end(i, history.OK).Messages = answer.Purged
-		case answer.Error.decides():
+		case answer.Error.Definite():
 			c.end(i, history.Rejected).Code = answer.Error.ErrCode
 		default:
 			c.end(i, history.Unknown)
@@ -317,14 +295,14 @@ func (c *client) deleteMsg(op *plan.Op) {
 	c.request(request{subject: "$JS.API.STREAM.MSG.DELETE." + name, body: fmt.Appendf(nil, `{"seq":%d}`, seq)}, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error *apiError `json:"error"`
+			Error *answers.Error `json:"error"`
 		}
 		switch {
 		case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:
 			c.end(i, history.Unknown)
 		case answer.Error == nil:
 			c.end(i, history.OK)
-		case answer.Error.decides():
+		case answer.Error.Definite():
 			c.end(i, history.Rejected).Code = answer.Error.ErrCode
 		default:
 			c.end(i, history.Unknown)

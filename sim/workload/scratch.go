@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"weir/sim/answers"
 	"weir/sim/plan"
 )
 
@@ -19,15 +20,6 @@ type scratch struct {
 	sent    int
 }
 
-// answer is what the requests of a scratch stream get.
-type answer struct {
-	Error     *apiError   `json:"error"`
-	Seq       uint64      `json:"seq"`
-	Success   bool        `json:"success"`
-	DidCreate bool        `json:"did_create"`
-	State     streamState `json:"state"`
-}
-
 func (c *client) scratch(op *plan.Op) {
 	c.load.tokens++
 	s := &scratch{client: c, name: fmt.Sprintf("SCRATCH%d", c.load.tokens), count: op.N}
@@ -35,17 +27,17 @@ func (c *client) scratch(op *plan.Op) {
 }
 
 // ask sends a request and gives its answer to next; the scratch ends when there is none that decides.
-func (s *scratch) ask(subject, body string, next func(*answer)) {
+func (s *scratch) ask(subject, body string, next func(*answers.Result)) {
 	s.askThrough(s.client, subject, body, next)
 }
 
 // askThrough is ask over the connection of another client, and so through another server.
-func (s *scratch) askThrough(other *client, subject, body string, next func(*answer)) {
+func (s *scratch) askThrough(other *client, subject, body string, next func(*answers.Result)) {
 	c := s.client
 	other.whenReady(func() {
 		other.request(request{subject: subject, body: []byte(body)}, func(m *message) {
-			var a answer
-			if m == nil || m.status != 0 || json.Unmarshal(m.payload, &a) != nil || a.Error != nil && !a.Error.decides() {
+			var a answers.Result
+			if m == nil || m.status != 0 || json.Unmarshal(m.payload, &a) != nil || a.Error != nil && !a.Error.Definite() {
 				c.finished()
 				return
 			}
@@ -55,7 +47,7 @@ func (s *scratch) askThrough(other *client, subject, body string, next func(*ans
 }
 
 // check notes a wrong answer; it reports whether the answer is right.
-func (s *scratch) check(ok bool, what string, a *answer) bool {
+func (s *scratch) check(ok bool, what string, a *answers.Result) bool {
 	if ok {
 		return true
 	}
@@ -68,8 +60,8 @@ func (s *scratch) check(ok bool, what string, a *answer) bool {
 
 func (s *scratch) create() {
 	s.life, s.sent, s.subject = s.life+1, 0, s.name+".x"
-	s.ask("$JS.API.STREAM.CREATE."+s.name, s.config(s.name+".>"), func(a *answer) {
-		if a.Error != nil && a.Error.ErrCode == noPeers {
+	s.ask("$JS.API.STREAM.CREATE."+s.name, s.config(s.name+".>"), func(a *answers.Result) {
+		if a.Error != nil && a.Error.ErrCode == answers.NoPeers {
 			s.client.finished() // there are not enough servers at the moment
 			return
 		}
@@ -93,7 +85,7 @@ func (s *scratch) config(subject string) string {
 // move gives the stream another subject. Once that is confirmed it counts at every server.
 func (s *scratch) move() {
 	s.subject = s.name + "-MOVED.x"
-	s.ask("$JS.API.STREAM.UPDATE."+s.name, s.config(s.subject), func(a *answer) {
+	s.ask("$JS.API.STREAM.UPDATE."+s.name, s.config(s.subject), func(a *answers.Result) {
 		if s.check(a.Error == nil, "update", a) {
 			s.publish()
 		}
@@ -110,7 +102,7 @@ func (s *scratch) publish() {
 		// What was confirmed to one client counts for all.
 		through = l.clients[(through.index+1+s.sent)%l.plan.Clients]
 	}
-	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *answer) {
+	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *answers.Result) {
 		s.sent++
 		if s.check(a.Error == nil && a.Seq == uint64(s.sent), "publish", a) {
 			s.publish()
@@ -119,7 +111,7 @@ func (s *scratch) publish() {
 }
 
 func (s *scratch) info() {
-	s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answer) {
+	s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answers.Result) {
 		if s.check(a.Error == nil && a.State.Messages == uint64(s.sent) && a.State.Last == uint64(s.sent), "info", a) {
 			s.remove()
 		}
@@ -127,12 +119,12 @@ func (s *scratch) info() {
 }
 
 func (s *scratch) remove() {
-	s.ask("$JS.API.STREAM.DELETE."+s.name, "", func(a *answer) {
+	s.ask("$JS.API.STREAM.DELETE."+s.name, "", func(a *answers.Result) {
 		if !s.check(a.Error == nil && a.Success, "delete", a) {
 			return
 		}
-		s.client.load.world.Ended(s.name)
-		s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answer) {
+		s.client.load.world.Invariants.StreamDeleted(s.name)
+		s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answers.Result) {
 			if !s.check(a.Error != nil && a.Error.ErrCode == streamNotFound, "info after delete", a) {
 				return
 			}
@@ -144,9 +136,6 @@ func (s *scratch) remove() {
 		})
 	})
 }
-
-// noPeers is the error code of a stream that can not be placed.
-const noPeers = 10005
 
 // streamNotFound is the error code of a stream that does not exist.
 const streamNotFound = 10059

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"weir/sim/answers"
 )
 
 // When nothing goes wrong, nobody is told that a request can not be served just now: whoever leads a stream, and whether it changes, is no
@@ -20,7 +22,7 @@ func (l *Workload) served(k *call, m *message) {
 	if m == nil || !l.faultless || !l.ready || k.subject == "" {
 		return
 	}
-	if m.status != NoResponders && (!bytes.Contains(m.payload, unavailable) || bytes.Contains(m.payload, full)) {
+	if m.status != answers.NoResponders && (!bytes.Contains(m.payload, unavailable) || bytes.Contains(m.payload, full)) {
 		return
 	}
 	if strings.HasPrefix(k.subject, "$JS.ACK.") {
@@ -29,7 +31,7 @@ func (l *Workload) served(k *call, m *message) {
 	if strings.Contains(k.subject, ".PEER.REMOVE.") || strings.Contains(k.subject, ".LEADER.STEPDOWN.") {
 		return // there may be no server for another replica, or no other that can lead
 	}
-	if slices.ContainsFunc(l.solos, func(s *solo) bool { return s.client == k.client }) {
+	if slices.Contains(l.soloClients, k.client) {
 		return // they publish what nobody wants too, and judge the answer themselves
 	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)

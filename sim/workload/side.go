@@ -1,31 +1,109 @@
 package workload
 
 import (
+	"weir/sim/copies"
+	"weir/sim/keyed"
 	"weir/sim/sidestreams"
 	"weir/transport/wire"
 )
 
-// sideClient is the administrator as the client of the streams in package sidestreams.
-type sideClient Workload
-
-func (s *sideClient) Now() int64              { return s.world.Now() }
-func (s *sideClient) Rotten() bool            { return s.world.Rotten() }
-func (s *sideClient) At(time int64, f func()) { (*Workload)(s).at(time, f) }
-
-func (s *sideClient) Ask(r sidestreams.Request, done func(*sidestreams.Answer)) {
-	(*Workload)(s).ask(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
+// startSideStreams starts the streams of the plan that exercise one feature each.
+func (l *Workload) startSideStreams() {
+	admin := sideClient{l.admin()}
+	for i := range l.plan.Queues {
+		l.Queues = append(l.Queues, sidestreams.StartQueue(admin, &l.plan.Queues[i]))
+	}
+	l.Batches = sidestreams.StartBatches(admin, l.plan.Batches)
+	for i, c := range l.soloClients {
+		l.solos = append(l.solos, sidestreams.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
+	}
+	l.Lives = sidestreams.StartLives(admin, l.plan.Lives)
+	l.Move = copies.StartMove(l.plan.Move, &copies.Load{
+		Ask: func(subject string, header, body []byte, done func(status int, payload []byte)) {
+			l.ask(request{subject: subject, header: header, body: body}, func(m *message) { done(m.status, m.payload) })
+		},
+		Later: l.later, At: l.at, Rotten: l.world.Rotten,
+	})
+	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
+	l.Counters = sidestreams.StartCounters(admin, l.plan.Counters)
+	sidestreams.StartMedley(admin, l.plan.Medley)
 }
 
-func (s *sideClient) Once(r sidestreams.Request, done func(*sidestreams.Answer)) {
-	c := (*Workload)(s).admin()
-	c.whenReady(func() {
-		c.request(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
+// readSideStreams reads back the side streams other than queues, then calls done.
+func (l *Workload) readSideStreams(done func()) {
+	sidestreams.InTurn([]func(func()){l.Batches.Read, l.Lives.Read, l.Schedules.Read, l.Counters.Read, l.Move.Read}, done)
+}
+
+// awaitQueues sets done once all queues are drained and all solos have ended.
+func (l *Workload) awaitQueues(begun int64, done *bool) {
+	busy := false
+	for _, q := range l.Queues {
+		q.Settled = q.Done()
+		busy = busy || !q.Settled
+	}
+	for _, s := range l.solos {
+		busy = busy || !s.Done()
+	}
+	if busy && (!l.world.Rotten() || l.world.Now()-begun < rottenDrainMax) {
+		l.later(func() { l.awaitQueues(begun, done) })
+		return
+	}
+	*done = true
+}
+
+// ReadQueues reads back the queues, and sets done when it has finished.
+func (l *Workload) ReadQueues(done *bool) {
+	var reads []func(func())
+	for _, q := range l.Queues {
+		reads = append(reads, q.ReadBack)
+	}
+	sidestreams.InTurn(reads, func() { *done = true })
+}
+
+// sideClient implements sidestreams.Client.
+type sideClient struct{ *client }
+
+func (s sideClient) Now() int64              { return s.load.world.Now() }
+func (s sideClient) Rotten() bool            { return s.load.world.Rotten() }
+func (s sideClient) Key() keyed.Key          { return s.load.world.Key() }
+func (s sideClient) Steady() bool            { return s.load.steady }
+func (s sideClient) Incarnation() uint32     { return s.link.Life() }
+func (s sideClient) At(time int64, f func()) { s.load.at(time, f) }
+func (s sideClient) Later(f func())          { s.load.later(f) }
+func (s sideClient) WhenReady(f func())      { s.whenReady(f) }
+
+func (s sideClient) Wrong(class, format string, args ...any) { s.load.wrong(class, format, args...) }
+
+func (s sideClient) Ask(r sidestreams.Request, done func(*sidestreams.Answer)) {
+	s.ask(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
+}
+
+func (s sideClient) Once(r sidestreams.Request, done func(*sidestreams.Answer)) {
+	s.whenReady(func() {
+		s.request(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
 	})
 }
 
-func (s *sideClient) Publish(r sidestreams.Request) {
-	c := (*Workload)(s).admin()
-	c.whenReady(func() { c.publishOnly(&wire.Msg{Subject: []byte(r.Subject), Header: r.Header, Payload: r.Body}) })
+func (s sideClient) Publish(r sidestreams.Request) {
+	s.whenReady(func() {
+		s.publishOnly(&wire.Msg{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})
+	})
+}
+
+func (s sideClient) Respond(to *sidestreams.Answer, body string) {
+	s.out = wire.AppendPub(s.out, &wire.Msg{Subject: to.Reply, Payload: []byte(body)})
+}
+
+func (s sideClient) Subscribe(sid, subject string, each func(*sidestreams.Answer)) {
+	if s.streams[sid] == nil {
+		s.subscribe(sid, subject, func(m *message) { each(answerOf(m)) })
+	}
+}
+
+func (s sideClient) Pull(p sidestreams.Pull, done func(*sidestreams.Answer)) {
+	s.whenReady(func() {
+		s.pull(&p, func(m *message) { p.Each(answerOf(m)) }, func(m *message) { done(answerOf(m)) })
+	})
 }
 
 func answerOf(m *message) *sidestreams.Answer {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/world"
 )
@@ -44,9 +45,9 @@ func (c *client) update(op *plan.Op) {
 	c.request(ask, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error *apiError `json:"error"`
+			Error *answers.Error `json:"error"`
 		}
-		if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil && !answer.Error.decides() {
+		if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil && !answer.Error.Definite() {
 			return
 		}
 		l.Updates[at].Return, l.Updates[at].Refused = l.world.Now(), answer.Error != nil
@@ -93,8 +94,8 @@ func (l *Workload) repair(names []string, done *bool) {
 		ask := request{subject: "$JS.API.SERVER.REMOVE", body: fmt.Appendf(nil, `{"peer":%q}`, names[0])}
 		l.system.request(ask, func(m *message) {
 			var answer struct {
-				Error   *apiError `json:"error"`
-				Success bool      `json:"success"`
+				Error   *answers.Error `json:"error"`
+				Success bool           `json:"success"`
 			}
 			switch {
 			case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/answers"
 	"weir/sim/copies"
 	"weir/sim/plan"
 	"weir/sim/sidestreams"
@@ -22,7 +23,7 @@ import (
 const (
 	second = 1_000_000_000
 	// answerMax is how long a client waits for an answer before it gives the operation up.
-	answerMax = 4 * second
+	answerMax = sidestreams.AnswerMax
 	// redialMin is how long it waits before it dials again.
 	redialMin = second / 100
 )
@@ -48,10 +49,10 @@ type Observations struct {
 	Bytes []uint64
 	// Mirrors are the read-backs of the mirrors, by index; nil when one was not available.
 	Mirrors []*MirrorFinal
-	// Batches is the read-back of the stream with batches; nil without one, or when it was not available.
-	Batches *BatchesFinal
-	// Lives is the read-back of the stream with life times; nil without one, or when it was not available.
-	Lives *LivesFinal
+	// Batches is the stream with batches; nil without one.
+	Batches *sidestreams.Batches
+	// Lives is the stream with life times; nil without one.
+	Lives *sidestreams.Lives
 	// Move is the plan's move; nil without one.
 	Move *copies.Moving
 	// Schedules is the stream with schedules, nil without one.
@@ -61,7 +62,7 @@ type Observations struct {
 	// Rebirths are what became of the plan's rebirths, by index.
 	Rebirths []*Reborn
 	// Queues are what became of the plan's queues, by index.
-	Queues []*Queue
+	Queues []*sidestreams.Queue
 	// Consumers are the last states of the plan's consumers, by index; nil when not available. States are those that
 	// clients saw on the way.
 	Consumers []*ConsumerState
@@ -157,32 +158,25 @@ type ConsumerState struct {
 	// Consumer is the index of the consumer; Call and Return are when it was asked for and answered.
 	Consumer                int
 	Call, Return            int64
-	Delivered, AckFloor     SeqPair
+	Delivered, AckFloor     answers.SeqPair
 	AckPending, Redelivered uint64
 	Pending                 uint64
-}
-
-// SeqPair is a position in consumer and stream sequences.
-type SeqPair struct {
-	Consumer uint64 `json:"consumer_seq"`
-	Stream   uint64 `json:"stream_seq"`
 }
 
 // Workload drives the clients of one run.
 type Workload struct {
 	Observations
-	plan     *plan.Plan
-	world    *world.World
-	trace    *trace.Trace
-	clients  []*client // the last one is the administrator
-	system   *client   // the operator of a cluster; nil for a single server
-	solos    []*solo
-	ids      uint64
-	numbers  int // client numbers of the history
-	calls    map[uint64]*call
-	tokens   uint64
-	batching *batching // nil without batches
-	living   *living   // nil without life times
+	plan        *plan.Plan
+	world       *world.World
+	trace       *trace.Trace
+	clients     []*client // the last one is the administrator
+	system      *client   // the operator of a cluster; nil for a single server
+	solos       []*sidestreams.Solo
+	soloClients []*client
+	ids         uint64
+	numbers     int // client numbers of the history
+	calls       map[uint64]*call
+	tokens      uint64
 
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
@@ -226,7 +220,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		c := &client{load: l, index: admin.index, user: p.Solos[i].Account}
 		admin.index++
 		l.clients = append(l.clients[:c.index:c.index], c, admin)
-		l.solos = append(l.solos, &solo{load: l, spec: &p.Solos[i], client: c})
+		l.soloClients = append(l.soloClients, c)
 	}
 	for i := range p.Ops {
 		c := l.clients[p.Ops[i].Client]

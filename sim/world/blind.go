@@ -5,7 +5,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/storage"
-	"weir/transport/peerwire"
+	"weir/sim/invariant"
 )
 
 // More catalogs than a cluster can do without may be damaged. Then nobody may take that for absence: streams stay as they are,
@@ -26,14 +26,14 @@ const blindTries = 16
 
 // blind damages the catalogs of all the machines, or of none.
 func (w *World) blind(fault int, machines []*machine) bool {
-	if !w.founded() {
+	if !w.Invariants.Founded() {
 		w.trace.Note("not now: blind")
 		return false
 	}
 	var places []blinded
 	for _, m := range machines {
 		place, found := m.blindSpot(fault)
-		if !found || m.node == nil || m.paused {
+		if !found || m.Node == nil || m.Paused {
 			w.trace.Note("not now: blind")
 			return false
 		}
@@ -43,9 +43,9 @@ func (w *World) blind(fault int, machines []*machine) bool {
 	for i := range places {
 		p := &places[i]
 		p.machine.kill(memfs.KeepAll)
-		p.whole = p.machine.disk.Crash(memfs.KeepAll, 0)
+		p.whole = p.machine.Disk.Crash(memfs.KeepAll, 0)
 		// What was under way when the process ended may have moved the bytes.
-		all = p.machine.disk.Damage(p.name, memfs.RotBit, p.off) == nil && p.machine.lacksCatalog(p.machine.disk) && all
+		all = p.machine.Disk.Damage(p.name, memfs.RotBit, p.off) == nil && p.machine.lacksCatalog(p.machine.Disk) && all
 	}
 	for i := range places {
 		if !all {
@@ -61,7 +61,7 @@ func (w *World) blind(fault int, machines []*machine) bool {
 
 // putBack gives the machine the disk that it had.
 func (p *blinded) putBack() {
-	p.machine.disk = p.whole
+	p.machine.Disk = p.whole
 	p.machine.watchDisk()
 	p.machine.applyDiskFaults()
 }
@@ -71,11 +71,11 @@ func (w *World) mend(fault int) {
 	for i := range w.blinded[fault] {
 		p := &w.blinded[fault][i]
 		m := p.machine
-		if m.node != nil {
+		if m.Node != nil {
 			m.kill(memfs.KeepAll)
 		}
-		if !m.lacksCatalog(m.disk) {
-			w.violate("catalog-removed", "what is left of the damaged catalog on node %d is gone, or there is another one", m.index)
+		if !m.lacksCatalog(m.Disk) {
+			w.Invariants.Violate("catalog-removed", "what is left of the damaged catalog on node %d is gone, or there is another one", m.Index)
 		}
 		p.putBack()
 		m.restartAfter(1_000_000, 0)
@@ -86,9 +86,9 @@ func (w *World) mend(fault int) {
 // blindSpot looks for a place whose damage costs the server the catalog, and no stream.
 func (m *machine) blindSpot(fault int) (blinded, bool) {
 	var names []string
-	for _, name := range m.disk.Files(Dir) {
-		catalog := strings.Contains(name, "/"+storage.GroupDir(catalogGroup)+"/checkpoint")
-		if size := m.disk.Size(name); size > 0 && (catalog || strings.Contains(name, "/wal/")) {
+	for _, name := range m.Disk.Files(Dir) {
+		catalog := strings.Contains(name, "/"+storage.GroupDir(invariant.CatalogGroup)+"/checkpoint")
+		if size := m.Disk.Size(name); size > 0 && (catalog || strings.Contains(name, "/wal/")) {
 			names = append(names, name)
 		}
 	}
@@ -96,9 +96,9 @@ func (m *machine) blindSpot(fault int) (blinded, bool) {
 		if len(names) == 0 {
 			break
 		}
-		name := names[m.w.key.Below(uint64(len(names)), "blind file", uint64(fault), m.life(), try)]
-		off := int64(m.w.key.Below(uint64(m.disk.Size(name)), "blind at", uint64(fault), m.life(), try))
-		image := m.disk.Crash(memfs.KeepAll, 0)
+		name := names[m.w.key.Below(uint64(len(names)), "blind file", uint64(fault), m.Life(), try)]
+		off := int64(m.w.key.Below(uint64(m.Disk.Size(name)), "blind at", uint64(fault), m.Life(), try))
+		image := m.Disk.Crash(memfs.KeepAll, 0)
 		if image.Damage(name, memfs.RotBit, off) == nil && m.lacksCatalog(image) {
 			return blinded{machine: m, name: name, off: off}, true
 		}
@@ -117,23 +117,11 @@ func (m *machine) lacksCatalog(disk *memfs.FS) bool {
 	lacks := false
 	for i := range groups {
 		if groups[i].Damage != nil {
-			if groups[i].ID != catalogGroup {
+			if groups[i].ID != invariant.CatalogGroup {
 				return false
 			}
 			lacks = true
 		}
 	}
 	return lacks && s.Hidden() == nil
-}
-
-// founder checks that a cluster has one catalog, founded once.
-func (w *World) founder(m *machine, hello *peerwire.Hello) {
-	switch {
-	case hello.Catalog == 0 || hello.Catalog == w.catalogOf:
-	case w.catalogOf == 0:
-		w.catalogOf = hello.Catalog
-	default:
-		w.violate("second-catalog", "node %d has the catalog founded by %s, that of the cluster was founded by %s",
-			m.index, hello.Catalog.Short(), w.catalogOf.Short())
-	}
 }

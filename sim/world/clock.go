@@ -14,7 +14,7 @@ const million = 1_000_000
 // mono is the node's monotone clock: nanoseconds since its start, at the rate of its drift.
 func (m *machine) mono() int64 {
 	elapsed := m.w.now - m.bootAt
-	rate := m.w.plan.Drift(m.index)
+	rate := m.w.plan.Drift(m.Index)
 	return 1 + elapsed + elapsed/million*rate + elapsed%million*rate/million
 }
 
@@ -34,7 +34,7 @@ func (c *clock) Wake(at int64) {
 		m.wakeAt = 0
 		return
 	}
-	scale := million + m.w.plan.Drift(m.index)
+	scale := million + m.w.plan.Drift(m.Index)
 	ticks := max(at-1, 0)
 	when := m.bootAt + ticks/scale*million + (ticks%scale*million+scale-1)/scale
 	when = max(when, m.w.now)

@@ -22,7 +22,7 @@ func (w *World) cutLinks(i int) {
 	}
 	if f.Kind == plan.FaultSessions {
 		for _, m := range w.hit(f) {
-			w.mesh.Reset(m.index)
+			w.mesh.Reset(m.Index)
 		}
 		return
 	}
@@ -79,7 +79,7 @@ func (w *World) toggle(i int) {
 func (w *World) ways(f *plan.Fault) []direction {
 	in := make([]bool, len(w.machines))
 	for _, m := range w.hit(f) {
-		in[m.index] = true
+		in[m.Index] = true
 	}
 	n := len(w.machines)
 	var all []direction

@@ -28,7 +28,7 @@ type worker struct {
 }
 
 // lane numbers a worker of a machine among all.
-func (m *machine) lane(at int) uint64 { return uint64(m.index*len(m.workers) + at) }
+func (m *machine) lane(at int) uint64 { return uint64(m.Index*len(m.workers) + at) }
 
 func (k *worker) busy() bool { return k.batch != nil || k.idling }
 
@@ -38,7 +38,7 @@ type submitter machine
 // Submit implements node.Worker: operations wait for the worker of their kind, which takes all that have gathered.
 func (s *submitter) Submit(ops []event.Op) {
 	m := (*machine)(s)
-	m.w.Watcher.Submits(m.index, ops)
+	m.w.Watcher.Submits(m.Index, ops)
 	for i := range ops {
 		at := storeWorker
 		m.orderedSave(&ops[i])
@@ -109,7 +109,7 @@ func (m *machine) diskEnd(at int) {
 	if k.idling {
 		more = m.idleLog()
 	} else {
-		done = m.node.Storage().Do(k.batch, nil)
+		done = m.Node.Storage().Do(k.batch, nil)
 		m.account(k.batch, done)
 	}
 	k.batch, k.idling, k.slow = nil, false, false
@@ -141,7 +141,7 @@ func (m *machine) account(batch []event.Op, done []event.Completion) {
 			next++
 		}
 		if next < len(done) && done[next].Err == nil {
-			m.synced(&batch[i])
+			m.monitor.Synced(&batch[i])
 		}
 	}
 }
@@ -162,7 +162,7 @@ func (m *machine) idle(ends uint64) {
 
 // idleLog is the work of the log for idle times; it reports whether there is more.
 func (m *machine) idleLog() bool {
-	more, err := m.node.Storage().IdleLog()
+	more, err := m.Node.Storage().IdleLog()
 	if err != nil {
 		m.w.trace.Add(trace.Log, uint64(event.Warn), 0, []byte("the log could not be prepared: "+err.Error()))
 		return false
@@ -179,7 +179,7 @@ type cut struct {
 // cutOf draws where the batch of a worker ends: near its beginning for a crash that was meant to fall into this very
 // work, else anywhere.
 func (m *machine) cutOf(at int) cut {
-	gen := m.life()
+	gen := m.Life()
 	if m.w.key.Chance(500, "cut at syncs", gen, uint64(at)) {
 		return cut{syncs: 1 + uint64(m.w.key.Exp(2, "syncs", gen, uint64(at)))}
 	}
@@ -195,27 +195,27 @@ func (m *machine) cutOf(at int) cut {
 func (m *machine) partly(at int, c cut) {
 	defer func() {
 		if recover() != nil {
-			m.disk.StopAfter(0)
+			m.Disk.StopAfter(0)
 			m.syncsLeft = 0
 		}
 	}()
 	if c.syncs > 0 {
 		m.syncsLeft = c.syncs
 	} else {
-		m.disk.StopAfter(max(m.disk.Ops()+c.calls, 1))
+		m.Disk.StopAfter(max(m.Disk.Ops()+c.calls, 1))
 	}
 	if k := &m.workers[at]; k.idling {
 		m.idleLog()
 	} else {
-		m.node.Storage().Do(k.batch, nil)
+		m.Node.Storage().Do(k.batch, nil)
 	}
-	m.disk.StopAfter(0)
+	m.Disk.StopAfter(0)
 	m.syncsLeft = 0
 }
 
 // watchDisk remembers where the log was appended to last, and turns the machine off when the syncs of a cut have been made.
 func (m *machine) watchDisk() {
-	m.disk.OnOp(func(op memfs.Op) {
+	m.Disk.OnOp(func(op memfs.Op) {
 		if op.Kind == memfs.OpSync {
 			m.checkpoints(op.Name)
 		}
@@ -225,14 +225,14 @@ func (m *machine) watchDisk() {
 			m.lastLogWrite = op
 		case op.Kind&(memfs.OpSync|memfs.OpSyncDir|memfs.OpRename) != 0 && m.syncsLeft > 0:
 			if m.syncsLeft--; m.syncsLeft == 0 {
-				m.disk.StopAfter(op.Number)
+				m.Disk.StopAfter(op.Number)
 			}
 		}
 	})
 }
 
 func (m *machine) crashDisk(strategy memfs.Strategy) {
-	m.disk = m.crashImage(strategy)
+	m.Disk = m.crashImage(strategy)
 	m.watchDisk()
 	m.applyDiskFaults()
 }
@@ -241,4 +241,20 @@ func (m *machine) crashDisk(strategy memfs.Strategy) {
 func (m *machine) strategy(domain string, ids ...uint64) memfs.Strategy {
 	all := memfs.Strategies()
 	return all[m.w.key.Below(uint64(len(all)), domain, ids...)]
+}
+
+// crashImage is the disk that a crash leaves.
+func (m *machine) crashImage(strategy memfs.Strategy) *memfs.FS {
+	key := m.w.key.Draw("crash", m.Life())
+	image := m.Disk.Crash(strategy, key)
+	if !m.Disk.Deceived(Dir + "/wal") {
+		return image
+	}
+	if m.mayLose && m.monitor.MayForget(image) {
+		m.monitor.Forgot, m.Rotten = true, true
+		m.w.trace.Note("what the disk said is not so")
+		return image
+	}
+	m.Disk.Undeceive()
+	return m.Disk.Crash(strategy, key)
 }

@@ -6,7 +6,10 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/replica"
+	"weir/sim/invariant"
 	"weir/sim/plan"
 	"weir/sim/sched"
 	"weir/sim/trace"
@@ -16,7 +19,7 @@ import (
 func (w *World) hit(f *plan.Fault) []*machine {
 	mask := f.Nodes
 	if f.Leads != 0 {
-		if leader := w.leaderOf(wal.GroupID(f.Leads)); leader >= 0 {
+		if leader := w.Invariants.Leader(wal.GroupID(f.Leads)); leader >= 0 {
 			mask |= 1 << leader
 		}
 	} else if mask == 0 {
@@ -24,7 +27,7 @@ func (w *World) hit(f *plan.Fault) []*machine {
 	}
 	var all []*machine
 	for i, m := range w.machines {
-		if mask>>i&1 == 1 && !m.gone && (!m.absent || f.Kind == plan.FaultJoin) {
+		if mask>>i&1 == 1 && !m.Gone && (!m.absent || f.Kind == plan.FaultJoin) {
 			all = append(all, m)
 		}
 	}
@@ -65,7 +68,7 @@ func (w *World) endLater(i int) {
 // beginFault carries out a fault on one machine and reports whether it lasts.
 func (m *machine) beginFault(i int) bool {
 	f := &m.w.plan.Faults[i]
-	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.w.bearable(m) {
+	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.monitor.Expendable() {
 		m.w.trace.Note("not now: " + f.Kind)
 		return false
 	}
@@ -78,21 +81,21 @@ func (m *machine) beginFault(i int) bool {
 			m.crash(f)
 		}
 	case plan.FaultStop:
-		if m.node != nil && !m.paused {
+		if m.Node != nil && !m.Paused {
 			m.leave(down)
 		}
 	case plan.FaultRot:
-		if m.node != nil && f.On == "running" {
+		if m.Node != nil && f.On == "running" {
 			m.rot(f)
 			return true
 		}
-		if m.node != nil {
+		if m.Node != nil {
 			m.kill(memfs.KeepAll)
 			m.rot(f)
 			m.restartAfter(down, 0)
 		}
 	case plan.FaultWipe:
-		if m.node != nil {
+		if m.Node != nil {
 			m.wipe()
 			m.restartAfter(down, 0)
 		}
@@ -122,7 +125,7 @@ func (m *machine) beginFault(i int) bool {
 	case plan.FaultReset:
 		m.w.reset(int(f.N))
 	case plan.FaultPause:
-		m.paused = m.node != nil
+		m.Paused = m.Node != nil
 		return true
 	}
 	return false
@@ -130,10 +133,10 @@ func (m *machine) beginFault(i int) bool {
 
 // crash ends the process, if it runs, and lets it start again later.
 func (m *machine) crash(f *plan.Fault) {
-	if m.node != nil {
+	if m.Node != nil {
 		strategy := strategyNamed(f.Disk)
 		if f.On == plan.Beyond {
-			m.w.beyond = true
+			m.w.Invariants.Waive()
 		} else {
 			strategy = m.bearableLoss(strategy)
 		}
@@ -182,18 +185,18 @@ func (m *machine) endFault(i int) {
 	case plan.FaultError, plan.FaultNoSpace, plan.FaultStray:
 		m.active = slices.DeleteFunc(m.active, func(n int) bool { return n == i })
 		m.applyDiskFaults()
-		if f.Kind == plan.FaultStray && f.On == "log" && m.node != nil {
+		if f.Kind == plan.FaultStray && f.On == "log" && m.Node != nil {
 			m.kill(memfs.KeepAll)
 			m.restartAfter(1_000_000, 0)
 		}
-		if len(m.active) == 0 && m.failed && m.node != nil {
+		if len(m.active) == 0 && m.failed && m.Node != nil {
 			// A node does not go on after a failed sync: somebody restarts it.
 			m.kill(memfs.KeepAll)
 			m.restartAfter(20_000_000, 0)
 		}
 		m.failed = m.failed && len(m.active) > 0
 	case plan.FaultRot:
-		if m.node != nil {
+		if m.Node != nil {
 			m.kill(memfs.KeepAll)
 			m.restartAfter(1_000_000, 0)
 		}
@@ -206,7 +209,7 @@ func (m *machine) endFault(i int) {
 
 // resume lets a paused node go on: its timers first, then everything that was held, in a burst.
 func (m *machine) resume() {
-	m.paused = false
+	m.Paused = false
 	held := m.held
 	m.held = nil
 	slices.SortStableFunc(held, func(a, b sched.Event) int { return rank(a.Kind) - rank(b.Kind) })
@@ -233,8 +236,8 @@ func (w *World) reset(client int) {
 
 // applyDiskFaults makes the disk fail as the faults under way say.
 func (m *machine) applyDiskFaults() {
-	m.disk.Heal()
-	m.disk.SetCapacity(0)
+	m.Disk.Heal()
+	m.Disk.SetCapacity(0)
 	for _, i := range m.active {
 		f := &m.w.plan.Faults[i]
 		under := ""
@@ -245,23 +248,23 @@ func (m *machine) applyDiskFaults() {
 			under = Dir + "/wal"
 		}
 		if f.Kind == plan.FaultLie {
-			m.disk.Inject(memfs.Fault{On: memfs.OpSync | memfs.OpSyncDir, Lie: true})
+			m.Disk.Inject(memfs.Fault{On: memfs.OpSync | memfs.OpSyncDir, Lie: true})
 			continue
 		}
 		if f.Kind == plan.FaultStray {
-			m.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: under, Times: int(f.N), Lose: f.Disk == "lost", Astray: f.Disk != "lost"})
+			m.Disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: under, Times: int(f.N), Lose: f.Disk == "lost", Astray: f.Disk != "lost"})
 			continue
 		}
 		if f.Kind == plan.FaultNoSpace && under != "" {
-			m.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: under, Err: vfs.ErrNoSpace})
+			m.Disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: under, Err: vfs.ErrNoSpace})
 			continue
 		}
 		if f.Kind == plan.FaultNoSpace {
-			m.disk.SetCapacity(m.disk.Used() + f.N)
+			m.Disk.SetCapacity(m.Disk.Used() + f.N)
 			continue
 		}
 		kinds := map[string]memfs.OpKind{"write": memfs.OpWrite | memfs.OpTruncate, "sync": memfs.OpSync | memfs.OpSyncDir, "read": memfs.OpRead}
-		m.disk.Inject(memfs.Fault{On: kinds[f.Disk], Under: under, Times: int(f.N), Err: vfs.ErrIO})
+		m.Disk.Inject(memfs.Fault{On: kinds[f.Disk], Under: under, Times: int(f.N), Err: vfs.ErrIO})
 	}
 }
 
@@ -272,4 +275,24 @@ func strategyNamed(name string) memfs.Strategy {
 		}
 	}
 	return memfs.KeepAll
+}
+
+// spoil makes the catalog in the memory of the machine a wrong one, or the state of a stream.
+func (m *machine) spoil(f *plan.Fault) {
+	if m.Node == nil {
+		return
+	}
+	if f.On != "stream" {
+		if c := m.monitor.Catalog(); c != nil {
+			c.Spoil()
+			m.monitor.Spoiled = invariant.CatalogGroup
+		}
+		return
+	}
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+		if s, ok := r.Machine().(*stream.Machine); ok && group == wal.GroupID(f.N) && len(r.Members()) > 2 && r.Broken() == nil {
+			s.Spoil()
+			m.monitor.Spoiled = group
+		}
+	})
 }

@@ -10,7 +10,7 @@ import (
 
 // lazy says whether the present incarnation is in lazy mode: the configuration changes between starts.
 func (m *machine) lazy() bool {
-	return m.w.plan.Cluster.LazyMillis > 0 && m.w.key.Chance(750, "lazy", m.life())
+	return m.w.plan.Cluster.LazyMillis > 0 && m.w.key.Chance(750, "lazy", m.Life())
 }
 
 // syncLater has the log synced after a time, if the process is in lazy mode.
@@ -27,10 +27,10 @@ func (m *machine) syncLazily() {
 		m.syncLater(again)
 		return
 	}
-	if m.node.Storage() == nil {
+	if m.Node.Storage() == nil {
 		return // a server without JetStream
 	}
-	if err := m.node.Storage().Sync(); err == nil {
+	if err := m.Node.Storage().Sync(); err == nil {
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
 	}
 }
@@ -38,7 +38,7 @@ func (m *machine) syncLazily() {
 // bearableLoss is what a crash does to the disk. In lazy mode the power may fail for one server at a time: what it loses has to be on the
 // others again before the next one. Until then only the process ends.
 func (m *machine) bearableLoss(strategy memfs.Strategy) memfs.Strategy {
-	if m.w.plan.Cluster.LazyMillis > 0 && m.w.Unsettled() != "" {
+	if m.w.plan.Cluster.LazyMillis > 0 && m.w.Invariants.Unsettled() != "" {
 		m.w.trace.Note("not now: power loss")
 		return memfs.KeepAll
 	}

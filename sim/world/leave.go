@@ -24,7 +24,7 @@ func (m *machine) leave(down int64) {
 
 // leaveOn ends the process if it has left, or its time is over.
 func (m *machine) leaveOn(e *sched.Event) {
-	if m.paused || m.w.now < m.leaveUntil && !m.node.Engine().Left((*clock)(m).Now()) {
+	if m.Paused || m.w.now < m.leaveUntil && !m.Node.Engine().Left((*clock)(m).Now()) {
 		m.pushLife(sched.Event{At: m.w.now + leavePoll, Kind: evLeave, N: e.N})
 		return
 	}
@@ -49,7 +49,7 @@ func (m *machine) stop() {
 		m.diskEnd(at)
 		at = 0
 	}
-	if disk := m.node.Storage(); disk != nil {
+	if disk := m.Node.Storage(); disk != nil {
 		if err := disk.Close(); err != nil {
 			w.trace.Add(trace.Log, uint64(event.Error), 0, []byte("close: "+err.Error()))
 		}

@@ -16,6 +16,7 @@ import (
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/storage"
+	"weir/sim/invariant"
 	"weir/sim/readers"
 	"weir/sim/sched"
 	"weir/sim/trace"
@@ -24,25 +25,22 @@ import (
 )
 
 // Dir is the data directory on the simulated disks.
-const Dir = "data"
+const Dir = invariant.Dir
 
 // machine is one computer: a disk, clocks, and the process of a node when it runs.
 type machine struct {
-	w     *World
-	index int
+	invariant.Machine
+	w       *World
+	monitor *invariant.Monitor
 
-	node    *node.Node
 	readers *readers.Readers
-	gen     uint32 // incarnation; events of earlier ones are dropped
 	bootAt  int64
 	wakeAt  int64 // world time of the timer that is armed, 0: none
 	wakes   uint64
 	absent  bool // it has not joined yet, or is gone
 	admits  bool // clients have been let in
-	gone    bool // it never runs again
 
-	paused bool
-	held   []sched.Event
+	held []sched.Event
 
 	wallOffset int64
 	slow       int64
@@ -52,8 +50,6 @@ type machine struct {
 	written    []event.Input // what connections have handed to the kernel since the last step
 	spare      [][]byte
 
-	disk  *memfs.FS
-	wipes uint64 // how often the disk was replaced
 	// lastLogWrite is the last write to a segment of the log.
 	lastLogWrite memfs.Op
 	syncsLeft    uint64 // of a cut; 0: none
@@ -63,13 +59,10 @@ type machine struct {
 
 	// refused is why the node does not start although nothing but time could mend it.
 	refused error
-	rotten  bool // bytes at rest were damaged: refusing is right
 	mayLose bool // the others can bear the loss of what is durable here
-	forgot  bool // the disk has lost, without a trace, what it had said is durable
 	unread  int  // starts in a row that ended as the disk did not read something
 	failed  bool // a disk error may have stopped the node; it is restarted when the error has gone
 	boots   int
-	spoiled wal.GroupID // whose state is not what its log leads to; 0: none
 	covered coverage
 	// inherited are the files that the process before left un-synced: what it wrote behind its last checkpoint stays so until it
 	// is written again, and a new checkpoint does not speak of it before.
@@ -77,7 +70,9 @@ type machine struct {
 }
 
 func newMachine(w *World, index int) *machine {
-	m := &machine{w: w, index: index, slow: 1}
+	m := &machine{w: w, slow: 1}
+	m.Index, m.Clock = index, (*clock)(m)
+	m.Name, m.monitor = m.name(), w.Invariants.Add(&m.Machine)
 	if clocks := w.plan.Cluster.ClocksMillis; index < len(clocks) {
 		m.wallOffset = clocks[index] * 1_000_000
 	}
@@ -88,32 +83,29 @@ func newMachine(w *World, index int) *machine {
 // newDisk gives the machine an empty disk.
 func (m *machine) newDisk() {
 	seed := m.w.plan.Seed
-	if m.index > 0 || m.wipes > 0 {
-		seed = m.w.key.Draw("disk of", uint64(m.index), m.wipes)
+	if m.Index > 0 || m.Wipes > 0 {
+		seed = m.w.key.Draw("disk of", uint64(m.Index), m.Wipes)
 	}
-	m.disk = memfs.New(memfs.Options{SectorBytes: m.w.plan.Disk.SectorBytes, Seed: seed})
-	m.lastLogWrite = memfs.Op{}
+	m.Disk = memfs.New(memfs.Options{SectorBytes: m.w.plan.Disk.SectorBytes, Seed: seed})
+	m.ID, m.lastLogWrite = m.serverID(), memfs.Op{}
 	m.watchDisk()
 }
-
-// life identifies the present incarnation in draws.
-func (m *machine) life() uint64 { return uint64(m.index)<<32 | uint64(m.gen) }
 
 // wipedKeepsIdentity is the planted fault of an operator who empties a disk and gives the server its old identity.
 const wipedKeepsIdentity = "wiped-keeps-identity"
 
 // serverID is the identity that a server makes when its data directory is made.
 func (m *machine) serverID() peerwire.ServerID {
-	wipes := m.wipes
+	wipes := m.Wipes
 	if m.w.plan.Plant == wipedKeepsIdentity {
 		wipes = 0
 	}
-	return peerwire.ServerID(m.w.key.Draw("server", uint64(m.index), wipes) | 1)
+	return peerwire.ServerID(m.w.key.Draw("server", uint64(m.Index), wipes) | 1)
 }
 
 // secretSeed is what the files of this start are bound to.
 func (m *machine) secretSeed() (seed record.Seed) {
-	binary.LittleEndian.PutUint64(seed[:], m.w.key.Draw("secrets", m.life(), uint64(m.boots)))
+	binary.LittleEndian.PutUint64(seed[:], m.w.key.Draw("secrets", m.Life(), uint64(m.boots)))
 	return seed
 }
 
@@ -121,31 +113,31 @@ func (m *machine) secretSeed() (seed record.Seed) {
 // recovery.
 func (m *machine) boot(again uint64) {
 	w := m.w
-	m.gen++
-	m.spoiled, m.covered = 0, nil
+	m.Gen++
+	m.covered = nil
 	m.boots++
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
-	m.inherited = m.disk.UnsyncedUnder(Dir + "/groups/")
+	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
 	m.workers = [2]worker{}
 	m.written, m.spare = nil, nil
 	if again > 0 {
-		m.disk.StopAfter(m.disk.Ops() + again)
+		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}
-	w.decisions.startsAgain(m.index, w.inspector.commits[catalogGroup])
+	m.monitor.Starting()
 	n, err := node.New(m.env(), m.config())
-	m.disk.StopAfter(0)
+	m.Disk.StopAfter(0)
 	switch {
 	case again > 0:
 		// The process ends here, wherever it has come to; what it handed out is gone with it.
-		m.gen++
+		m.Gen++
 		m.crashDisk(m.strategy("again", uint64(m.boots)))
 		m.restartAfter(1_000_000, 0)
 	case err == nil:
-		m.node, m.unread = n, 0
-		m.readers = readers.New(readers.Server{Node: n, Now: m.time, Send: (*network)(m).Send, Key: w.key, Life: m.life()})
-		w.trace.Add(trace.Boot, m.life(), 0, nil)
+		m.Node, m.unread = n, 0
+		m.readers = readers.New(readers.Server{Node: n, Now: m.time, Send: (*network)(m).Send, Key: w.key, Life: m.Life()})
+		w.trace.Add(trace.Boot, m.Life(), 0, nil)
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
-		m.recovered()
+		m.monitor.Started()
 		w.joined(m)
 	case m.patient() && errors.Is(err, vfs.ErrIO):
 		m.unread++
@@ -154,7 +146,7 @@ func (m *machine) boot(again uint64) {
 		// The disk fails at the moment: somebody tries again later.
 		m.restartAfter(100_000_000, 0)
 	default:
-		m.refused = fmt.Errorf("incarnation %d of node %d does not start: %w", m.gen, m.index, err)
+		m.refused = fmt.Errorf("incarnation %d of node %d does not start: %w", m.Gen, m.Index, err)
 	}
 }
 
@@ -167,23 +159,23 @@ func (m *machine) restartAfter(delay int64, again uint64) {
 
 // push schedules an event of the machine.
 func (m *machine) push(e sched.Event) {
-	e.Node = uint32(m.index)
+	e.Node = uint32(m.Index)
 	m.w.queue.Push(e)
 }
 
 // pushLife schedules an event of the present incarnation.
 func (m *machine) pushLife(e sched.Event) {
-	e.Gen = m.gen
+	e.Gen = m.Gen
 	m.push(e)
 }
 
 func (m *machine) env() node.Env {
 	tag := ""
 	if len(m.w.machines) > 1 {
-		tag = fmt.Sprintf("%d: ", m.index)
+		tag = fmt.Sprintf("%d: ", m.Index)
 	}
 	return node.Env{
-		Clock: (*clock)(m), Network: (*network)(m), Worker: (*submitter)(m), Disk: m.disk,
+		Clock: (*clock)(m), Network: (*network)(m), Worker: (*submitter)(m), Disk: m.Disk,
 		Log: func(line event.LogLine) { m.w.trace.Add(trace.Log, uint64(line.Level), 0, []byte(tag+line.Text)) },
 	}
 }
@@ -193,7 +185,7 @@ func (m *machine) name() string {
 	if len(m.w.machines) == 1 {
 		return "sim"
 	}
-	return Name(m.index)
+	return Name(m.Index)
 }
 
 // Name is the name of the server on a machine of a cluster.
@@ -202,7 +194,7 @@ func Name(node int) string { return fmt.Sprintf("sim-%d", node+1) }
 // config is the configuration of the next incarnation: what production uses, with the plan's knobs.
 func (m *machine) config() node.Config {
 	w := m.w
-	id := fmt.Sprintf("NSIM%052d", m.life())
+	id := fmt.Sprintf("NSIM%052d", m.Life())
 	limits := jsapi.Limits{Account: jsapi.Unlimited()}
 	everybody, err := auth.New(w.users())
 	if err != nil {
@@ -210,23 +202,21 @@ func (m *machine) config() node.Config {
 	}
 	c := node.Config{
 		Engine: engine.Config{
-			ServerID: id, ServerName: m.name(), Host: "127.0.0.1", Port: 4222, GoVersion: "go", Auth: everybody,
+			ServerID: id, ServerName: m.Name, Host: "127.0.0.1", Port: 4222, GoVersion: "go", Auth: everybody,
 			Limits: engine.Limits{
 				ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 1 << 16,
 				PingIntervalNanos: 120_000_000_000, PingsOut: 2, AuthTimeoutNanos: 2_000_000_000,
 			},
 			JetStream: engine.JetStream{
-				Enabled: m.index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
+				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
 				Reads: w.plan.Node.Reads, CacheBytes: w.plan.Node.CacheBytes, CheckpointBytes: w.plan.Node.CheckpointBytes,
 				BlockBytes: w.plan.Node.BlockBytes, ReadLease: w.plan.Cluster.ReadLease,
 			},
-			Seed:   w.key.Draw("node", m.life()),
-			Boot:   uint64(m.gen),
-			Server: m.serverID(),
-			Observe: func(group wal.GroupID, index uint64, digest func() uint64) {
-				w.observe(m, applied{group, index}, digest)
-			},
-			Reads: m.asked,
+			Seed:    w.key.Draw("node", m.Life()),
+			Boot:    uint64(m.Gen),
+			Server:  m.ID,
+			Observe: m.monitor.Applied,
+			Reads:   m.monitor.ReadStarted,
 			// A defect ends the run, whatever the server would do to live with it.
 			Panicked:     func(fault *replica.Fault) { panic(fault.Cause) },
 			ReadPanicked: func(cause any) { panic(cause) },
@@ -234,7 +224,7 @@ func (m *machine) config() node.Config {
 		Storage: storage.Options{
 			Log: wal.Options{
 				SegmentBytes: int64(w.plan.Node.SegmentBytes),
-				FirstSegment: 1 + w.key.Draw("first segment", uint64(m.index))>>16, // as in a log that is old
+				FirstSegment: 1 + w.key.Draw("first segment", uint64(m.Index))>>16, // as in a log that is old
 			},
 			Patient: m.patient(), Seed: m.secretSeed(),
 			ReserveBytes: int64(w.plan.Node.ReserveBytes), LogReserveBytes: int64(w.plan.Node.ReserveBytes),
@@ -288,12 +278,12 @@ func (w *World) tenants() []engine.Account {
 func (m *machine) clustered(c *node.Config) {
 	p := &m.w.plan.Cluster
 	c.Engine.Cluster = engine.Cluster{
-		Name: "SIM", Address: fmt.Sprintf("10.0.0.%d:6222", m.index+1), Expected: max(m.w.plan.Nodes, m.index+1),
-		ClientURLs: []string{fmt.Sprintf("10.0.0.%d:4222", m.index+1)},
+		Name: "SIM", Address: fmt.Sprintf("10.0.0.%d:6222", m.Index+1), Expected: max(m.w.plan.Nodes, m.Index+1),
+		ClientURLs: []string{fmt.Sprintf("10.0.0.%d:4222", m.Index+1)},
 		TickNanos:  p.TickMillis * 1_000_000, ElectionTicks: p.ElectionTicks, LogTailBytes: p.LogTailBytes,
 		DigestEvery: p.DigestEvery,
 	}
-	life, ticks := m.life(), uint64(p.ElectionTicks)
+	life, ticks := m.Life(), uint64(p.ElectionTicks)
 	c.Engine.Pin = func(group wal.GroupID, term uint64, role uint8) int {
 		return int(ticks + m.w.key.Below(ticks, "election", life, uint64(group), term, uint64(role)))
 	}
@@ -304,17 +294,17 @@ func (m *machine) step(in ...event.Input) {
 	m.inputs = m.readers.Settle(m.inputs[:0]) // which writes
 	m.inputs = append(append(m.inputs, m.written...), in...)
 	m.written = m.written[:0]
-	m.node.StepAll(m.inputs)
+	m.Node.StepAll(m.inputs)
 	clear(m.inputs)
-	m.w.inspect(m)
-	if m.node != nil {
-		m.w.Watcher.Stepped(m.index, m.node.Engine())
+	m.monitor.Stepped()
+	if m.Node != nil {
+		m.w.Watcher.Stepped(m.Index, m.Node.Engine())
 	}
 }
 
 // kill ends the process: batches under way are carried out in part, and the disk is left as the strategy says.
 func (m *machine) kill(strategy memfs.Strategy) {
-	life := m.life()
+	life := m.Life()
 	first := int(m.w.key.Below(2, "first worker", life))
 	for i := range m.workers {
 		at := (first + i) % len(m.workers)
@@ -327,30 +317,30 @@ func (m *machine) kill(strategy memfs.Strategy) {
 
 // end removes the process; the disk is left as the strategy says.
 func (m *machine) end(strategy memfs.Strategy) {
-	m.w.trace.Add(trace.Crash, m.life(), 1+uint64(strategy), nil)
+	m.w.trace.Add(trace.Crash, m.Life(), 1+uint64(strategy), nil)
 	m.w.left(m)
-	m.mayLose = m.w.mesh != nil && m.disk.Deceived(Dir+"/wal") && m.w.bearable(m)
-	m.node = nil
-	m.gen++
-	m.paused, m.held = false, nil
+	m.mayLose = m.w.mesh != nil && m.Disk.Deceived(Dir+"/wal") && m.monitor.Expendable()
+	m.Node = nil
+	m.Gen++
+	m.Paused, m.held = false, nil
 	m.crashDisk(strategy)
 	m.w.loseLinks(m)
 }
 
 // retire ends the server for good.
 func (m *machine) retire() {
-	if m.node != nil {
+	if m.Node != nil {
 		m.end(memfs.LoseAll)
 	}
-	m.absent, m.gone = true, true
+	m.absent, m.Gone = true, true
 }
 
 // wipe ends the process and replaces the disk by an empty one: the next incarnation is a new server.
 func (m *machine) wipe() {
-	if m.node != nil {
+	if m.Node != nil {
 		m.end(memfs.LoseAll)
 	}
-	m.wipes++
+	m.Wipes++
 	m.newDisk()
 	m.applyDiskFaults()
 }

@@ -28,16 +28,16 @@ func (m *machine) orderedSave(op *event.Op) {
 // compacts checks a compaction mark on its way to the log: the log may give up only what a durable checkpoint has, or a power loss
 // would take it. What counts is the checkpoint that the disk would have without everything that is not synced.
 func (m *machine) compacts(write *wal.Write) {
-	if write.Compact <= m.covered[write.Group] || m.rotten || m.forgot || len(m.active) > 0 {
+	if write.Compact <= m.covered[write.Group] || m.Rotten || m.monitor.Forgot || len(m.active) > 0 {
 		return // damaged, or about to be: then the owner has lost what the log was told of
 	}
-	if m.disk.Deceived(Dir + "/groups") {
+	if m.Disk.Deceived(Dir + "/groups") {
 		return // the disk said of a checkpoint that it is durable, and lost a write: the server can not know before it reads it
 	}
-	state, err := checkpoint.Load(m.disk.Crash(memfs.LoseAll, 0), Dir+"/"+storage.GroupDir(write.Group)+"/checkpoint", uint64(write.Group))
+	state, err := checkpoint.Load(m.Disk.Crash(memfs.LoseAll, 0), Dir+"/"+storage.GroupDir(write.Group)+"/checkpoint", uint64(write.Group))
 	if err != nil || state.Index < write.Compact {
-		m.w.violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint is at %d (%v)",
-			m.index, write.Group, write.Compact, state.Index, err)
+		m.w.Invariants.Violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint is at %d (%v)",
+			m.Index, write.Group, write.Compact, state.Index, err)
 		return
 	}
 	m.covered.cover(write.Group, state.Index)
@@ -72,12 +72,20 @@ func (m *machine) checkpoints(name string) {
 		return
 	}
 	group, file, found := strings.Cut(name, "/checkpoint/")
-	if !found || m.disk.Deceived(group) {
+	if !found || m.Disk.Deceived(group) {
 		return
 	}
 	fresh := func(name string) bool { return !slices.Contains(m.inherited, name) }
-	if !slices.ContainsFunc(m.disk.UnsyncedUnder(group+"/msgs/"), fresh) {
+	if !slices.ContainsFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), fresh) {
 		return
 	}
-	m.w.violate("checkpoint-before-blocks", "node %d syncs %s of %s, and the message blocks there are not durable", m.index, file, group)
+	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and the message blocks there are not durable", m.Index, file, group)
+}
+
+// submitted checks a log operation that the server hands to the disk.
+func (m *machine) submitted(op *event.Op) {
+	for i := range op.Writes {
+		m.compacts(&op.Writes[i])
+	}
+	m.monitor.Submitted(op)
 }

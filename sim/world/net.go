@@ -54,7 +54,7 @@ func (w *World) latency(l *Link, direction uint64) int64 {
 func (w *World) Dial(client, node int) *Link {
 	w.nextID++
 	m := w.machines[node]
-	l := &Link{ID: w.nextID, Client: client, machine: m, gen: m.gen, clientOpen: true}
+	l := &Link{ID: w.nextID, Client: client, machine: m, gen: m.Gen, clientOpen: true}
 	w.links[l.ID] = l
 	at := w.now + w.latency(l, 0)
 	l.toNode = at
@@ -74,10 +74,10 @@ const recoverMax = 600_000_000_000
 // admits reports whether the server takes connections. As "weir serve" does, one of its own opens its port once everything that it has
 // recovered is served.
 func admits(m *machine) bool {
-	if m.node == nil {
+	if m.Node == nil {
 		return false
 	}
-	m.admits = m.admits || m.node.Engine().Ready() || m.w.now-m.bootAt > recoverMax
+	m.admits = m.admits || m.Node.Engine().Ready() || m.w.now-m.bootAt > recoverMax
 	return m.admits
 }
 
@@ -92,7 +92,7 @@ func (w *World) Send(l *Link, data []byte) {
 			piece = 1 + int(w.key.Below(uint64(len(data)), "piece", uint64(l.Client), l.sends, uint64(len(data))))
 		}
 		l.toNode = max(l.toNode+1, w.now+w.latency(l, 0))
-		w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: l.machine.index, ToServer: true}, l.toNode, data[:piece])
+		w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: l.machine.Index, ToServer: true}, l.toNode, data[:piece])
 		l.machine.push(sched.Event{
 			At: l.toNode, Kind: evToNode, Gen: l.gen, Conn: uint64(l.ID), Bytes: append([]byte(nil), data[:piece]...),
 		})
@@ -140,7 +140,7 @@ func (w *World) loseLinks(m *machine) {
 			continue
 		}
 		l.nodeOpen = false
-		if w.key.Chance(700, "reset seen", uint64(l.Client), m.life()) {
+		if w.key.Chance(700, "reset seen", uint64(l.Client), m.Life()) {
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
 			w.queue.Push(sched.Event{At: l.toClient, Kind: evLost, Conn: uint64(l.ID)})
 		}
@@ -243,7 +243,7 @@ func (n *network) Send(out []event.ConnOut) {
 		if len(o.Bytes) > 0 {
 			w.trace.Add(trace.ToClient, uint64(o.Conn), uint64(len(o.Bytes)), o.Bytes)
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
-			w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: m.index}, l.toClient, o.Bytes)
+			w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: m.Index}, l.toClient, o.Bytes)
 			w.queue.Push(sched.Event{
 				At: l.toClient, Kind: evToClient, Conn: uint64(o.Conn), Bytes: append([]byte(nil), o.Bytes...),
 			})

@@ -14,12 +14,12 @@ func (n *network) SendPeers(out []event.PeerOut) {
 	for i := range out {
 		o := &out[i]
 		if to, known := m.w.servers[o.To]; known && m.w.mesh != nil {
-			m.w.trace.Add(trace.ToPeer, m.life(), uint64(to), o.Frames)
-			m.promises(o.Frames)
-			m.w.Watcher.Sends(m.index, to, o.Frames)
-			m.w.mesh.Send(m.index, to, o.To, o.Frames)
+			m.w.trace.Add(trace.ToPeer, m.Life(), uint64(to), o.Frames)
+			m.monitor.Sending(o.Frames)
+			m.w.Watcher.Sends(m.Index, to, o.Frames)
+			m.w.mesh.Send(m.Index, to, o.To, o.Frames)
 			if o.Close {
-				m.w.mesh.End(m.index, to)
+				m.w.mesh.End(m.Index, to)
 			}
 		}
 		m.recycle(o.Frames)
@@ -31,28 +31,20 @@ func (w *World) joined(m *machine) {
 	if w.mesh == nil {
 		return
 	}
-	id := m.hello().ID
-	if node, known := w.servers[id]; known && (node != m.index || w.disks[id] != m.wipes) {
-		w.violate("identity-reused", "server %s on disk %d of node %d was disk %d of node %d before: what that one promised is forgotten",
-			id.Short(), m.wipes, m.index, w.disks[id], node)
-	}
-	w.servers[id], w.disks[id] = m.index, m.wipes
-	w.mesh.Boot(m.index)
+	w.servers[m.hello().ID] = m.Index
+	w.mesh.Boot(m.Index)
 }
 
 // left lets the others learn that the process of a machine has ended.
 func (w *World) left(m *machine) {
-	if w.mesh != nil && m.node != nil {
-		w.mesh.Ended(m.index)
+	if w.mesh != nil && m.Node != nil {
+		w.mesh.Ended(m.Index)
 	}
 }
 
-// serverID is an identity in the form of package peerwire.
-func serverID(id uint64) peerwire.ServerID { return peerwire.ServerID(id) }
-
 // hello is how the server introduces itself.
 func (m *machine) hello() *peerwire.Hello {
-	h := m.node.Engine().Hello()
+	h := m.Node.Engine().Hello()
 	return &h
 }
 
@@ -72,8 +64,8 @@ func (p *peers) Push(e sched.Event) {
 
 // Running implements mesh.Host.
 func (p *peers) Running(node int) uint32 {
-	if m := p.machines[node]; m.node != nil {
-		return m.gen
+	if m := p.machines[node]; m.Node != nil {
+		return m.Gen
 	}
 	return 0
 }
@@ -81,32 +73,30 @@ func (p *peers) Running(node int) uint32 {
 // Hello implements mesh.Host.
 func (p *peers) Hello(node int) *peerwire.Hello {
 	hello := p.machines[node].hello()
-	(*World)(p).founder(p.machines[node], hello)
+	p.machines[node].monitor.CheckFounder(hello)
 	return hello
 }
 
 // Up implements mesh.Host.
 func (p *peers) Up(node int, peer *peerwire.Hello) {
 	m := p.machines[node]
-	p.trace.Add(trace.PeerUp, m.life(), uint64(p.servers[peer.ID]), nil)
+	p.trace.Add(trace.PeerUp, m.Life(), uint64(p.servers[peer.ID]), nil)
 	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
 }
 
 // Down implements mesh.Host.
 func (p *peers) Down(node int, peer peerwire.ServerID) {
 	m := p.machines[node]
-	p.trace.Add(trace.PeerDown, m.life(), uint64(p.servers[peer]), nil)
+	p.trace.Add(trace.PeerDown, m.Life(), uint64(p.servers[peer]), nil)
 	m.step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 
 // Frames implements mesh.Host.
 func (p *peers) Frames(node int, peer peerwire.ServerID, frames []byte) {
 	m := p.machines[node]
-	p.trace.Add(trace.FromPeer, m.life(), uint64(p.servers[peer]), nil)
+	p.trace.Add(trace.FromPeer, m.Life(), uint64(p.servers[peer]), nil)
 	p.Watcher.Arrives(node, frames)
-	if p.plan.Plant == reusedNumbers {
-		m.messages(frames, m.mistaken)
-	}
+	m.monitor.Receiving(frames)
 	m.step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 

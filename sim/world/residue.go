@@ -12,7 +12,7 @@ import (
 func (w *World) Idle() bool {
 	for _, m := range w.machines {
 		for i := range m.workers {
-			if m.node != nil && m.workers[i].busy() {
+			if m.Node != nil && m.workers[i].busy() {
 				return false
 			}
 		}
@@ -25,12 +25,12 @@ func (w *World) Idle() bool {
 // for a node that is not up or whose disk is damaged, and for a cluster, where a node need not host what the catalog holds.
 func (w *World) Residue() string {
 	m := w.machines[0]
-	if len(w.machines) > 1 || m.node == nil || w.Rotten() {
+	if len(w.machines) > 1 || m.Node == nil || w.Rotten() {
 		return ""
 	}
 	const catalog = 1
 	want := catalog
-	shown := m.node.Engine().Snapshot(m.time(), monitor.Want{Streams: true})
+	shown := m.Node.Engine().Snapshot(m.time(), monitor.Want{Streams: true})
 	for _, account := range shown.JetStream.Accounts {
 		for i := range account.Streams {
 			if account.Streams[i].Info.Config.Storage == jsapi.FileStorage {
@@ -38,7 +38,7 @@ func (w *World) Residue() string {
 			}
 		}
 	}
-	found, err := wal.Scan(m.disk, Dir+"/wal", nil)
+	found, err := wal.Scan(m.Disk, Dir+"/wal", nil)
 	if err != nil {
 		return fmt.Sprintf("the log cannot be read: %v", err)
 	}

@@ -16,8 +16,8 @@ func (m *machine) rot(f *plan.Fault) {
 	newest := f.On == "newest"
 	var names []string
 	var sizes []uint64
-	for _, name := range m.disk.Files(Dir) {
-		size := m.disk.Size(name)
+	for _, name := range m.Disk.Files(Dir) {
+		size := m.Disk.Size(name)
 		if newest && name != m.lastLogWrite.Name {
 			continue
 		}
@@ -42,14 +42,14 @@ func (m *machine) rot(f *plan.Fault) {
 		off = m.lastLogWrite.Off + int64(n/7%uint64(max(m.lastLogWrite.Len, 1)))
 	}
 	if m.w.mesh != nil && f.Disk == "log" {
-		image := m.disk.Crash(memfs.KeepAll, 0)
-		if err := image.Damage(names[at], kind, off); err != nil || !m.forgettable(image) {
+		image := m.Disk.Crash(memfs.KeepAll, 0)
+		if err := image.Damage(names[at], kind, off); err != nil || !m.monitor.MayForget(image) {
 			return
 		}
-		m.forgot = true
+		m.monitor.Forgot = true
 	}
-	if err := m.disk.Damage(names[at], kind, off); err == nil {
-		m.rotten = true
+	if err := m.Disk.Damage(names[at], kind, off); err == nil {
+		m.Rotten = true
 		m.w.trace.Note("rot of " + names[at])
 	}
 }

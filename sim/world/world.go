@@ -3,18 +3,20 @@
 //
 // It runs the same node.New as production, with simulated implementations of the node's interfaces, and injects the
 // faults of a plan. It promises that a run is a function of its plan: there is no goroutine, no clock and no draw that
-// is not keyed by content. It knows nothing of what clients say or of what is right; see packages workload and verdict.
+// is not keyed by content. It knows nothing of what clients say or of what is right; see packages workload,
+// invariant and verdict.
 package world
 
 import (
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/sim/invariant"
 	"weir/sim/keyed"
 	"weir/sim/mesh"
 	"weir/sim/plan"
 	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
+	"weir/sim/wellness"
 	"weir/transport/peerwire"
 )
 
@@ -83,25 +85,16 @@ type World struct {
 	nextID  event.ConnID
 
 	machines []*machine
-	mesh     *mesh.Mesh                   // nil for a single server
-	servers  map[peerwire.ServerID]int    // by the identities that were seen so far
-	disks    map[peerwire.ServerID]uint64 // how often the disk had been replaced
-	struck   map[int][]*machine           // by faults, by number
-	cuts     map[int]*cutState            // faults between servers that are under way, by number
+	mesh     *mesh.Mesh                // nil for a single server
+	servers  map[peerwire.ServerID]int // by the identities that were seen so far
+	struck   map[int][]*machine        // by faults, by number
+	cuts     map[int]*cutState         // faults between servers that are under way, by number
 	healed   bool
 
-	digests   digests
-	shadows   map[wal.GroupID]*followed
-	ledgers   ledgers
-	inspector inspector
-	// incarnations is for groups that the world does not look at otherwise.
-	incarnations incarnations
-	decisions    decisions
-	elections    elections
-	blinded      map[int][]blinded // catalogs that are damaged, by number of the fault
-	catalogOf    peerwire.ServerID // who founded the catalog; 0: nobody yet
-	violation    *Violation
-	beyond       bool // more was lost than the servers can make good for: what they were held to before counts no more
+	blinded map[int][]blinded // damaged catalogs, by fault number
+
+	// Invariants checks the servers from the inside.
+	Invariants *invariant.Checker
 	// Watcher looks at the run from inside.
 	Watcher watch.Watcher
 }
@@ -112,9 +105,10 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	key := keyed.Key(p.Seed)
 	w := &World{
 		plan: p, key: key, trace: tr, queue: sched.New(modes[p.Tie], key),
-		links: map[event.ConnID]*Link{}, servers: map[peerwire.ServerID]int{}, disks: map[peerwire.ServerID]uint64{},
+		links: map[event.ConnID]*Link{}, servers: map[peerwire.ServerID]int{}, blinded: map[int][]blinded{},
 		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{},
 	}
+	w.Invariants = invariant.New(p, tr, w)
 	w.machines = make([]*machine, p.Machines())
 	for i := range w.machines {
 		w.machines[i] = newMachine(w, i)
@@ -123,11 +117,6 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	if len(w.machines) > 1 {
 		w.mesh = mesh.New(w.meshConfig(), key, (*peers)(w))
 	}
-	w.inspector = newInspector(len(w.machines))
-	w.shadows = map[wal.GroupID]*followed{}
-	w.digests, w.ledgers = digests{map[applied]uint64{}, map[applied]uint64{}}, newLedgers()
-	w.incarnations, w.elections = newIncarnations(), newElections(len(w.machines))
-	w.decisions, w.blinded = newDecisions(len(w.machines)), map[int][]blinded{}
 	for i := range p.Faults {
 		w.queue.Push(sched.Event{At: p.Faults[i].AtMillis * 1_000_000, Kind: evFault, N: uint64(i)})
 	}
@@ -160,7 +149,7 @@ func (w *World) Machines() int { return len(w.machines) }
 func (w *World) Up() int {
 	n := 0
 	for _, m := range w.machines {
-		if m.node != nil {
+		if m.Node != nil {
 			n++
 		}
 	}
@@ -178,7 +167,7 @@ func (w *World) Refused() error {
 }
 
 // Rotten says whether bytes at rest have been damaged that no other server has, so that refusing to serve them is right.
-func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].rotten }
+func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rotten }
 
 // Heal ends what waits for an occasion: no fault begins any more.
 func (w *World) Heal() {
@@ -195,7 +184,7 @@ func (w *World) Heal() {
 // do without them from now on.
 func (w *World) Retire(nodes uint64) {
 	for i, m := range w.machines {
-		if nodes>>i&1 == 1 && w.bearable(m) {
+		if nodes>>i&1 == 1 && m.monitor.Expendable() {
 			m.retire()
 		}
 	}
@@ -205,8 +194,8 @@ func (w *World) Retire(nodes uint64) {
 func (w *World) Gone() []string {
 	var names []string
 	for _, m := range w.machines {
-		if m.gone {
-			names = append(names, m.name())
+		if m.Gone {
+			names = append(names, m.Name)
 		}
 	}
 	return names
@@ -249,7 +238,7 @@ func (w *World) RunUntil(limit int64, done func() bool) bool {
 			panic(Livelock{At: w.now})
 		}
 		w.handle(&e)
-		w.elect()
+		w.Invariants.CheckElections()
 	}
 }
 
@@ -257,16 +246,16 @@ func (w *World) handle(e *sched.Event) {
 	m := w.machines[e.Node]
 	switch e.Kind {
 	case evOpened, evToNode, evHangup, evClosed, evWake, evDisk, evIdle, evReaders, evSync:
-		if e.Gen != m.gen || m.node == nil {
+		if e.Gen != m.Gen || m.Node == nil {
 			return
 		}
-		if m.paused {
+		if m.Paused {
 			m.held = append(m.held, *e)
 			return
 		}
 		m.handle(e)
 	case mesh.Opened, mesh.Broken, mesh.Deliver:
-		if m.paused {
+		if m.Paused {
 			m.held = append(m.held, *e)
 			return
 		}
@@ -282,19 +271,19 @@ func (w *World) handle(e *sched.Event) {
 	case evFlap:
 		w.flap(int(e.N))
 	case evFire:
-		if e.Gen == m.gen && !w.healed {
+		if e.Gen == m.Gen && !w.healed {
 			m.sprung = true
 			m.crash(&w.plan.Faults[e.N])
 			m.sprung = false
 		}
 	case evLeave:
-		if e.Gen == m.gen && m.node != nil {
+		if e.Gen == m.Gen && m.Node != nil {
 			m.leaveOn(e)
 		}
 	case evFaultEnd:
 		w.endFault(int(e.N))
 	case evRestart:
-		if m.node == nil && m.refused == nil && !m.gone {
+		if m.Node == nil && m.refused == nil && !m.Gone {
 			m.absent = false
 			m.boot(e.N)
 		}
@@ -324,5 +313,21 @@ func (m *machine) handle(e *sched.Event) {
 		m.step()
 	case evSync:
 		m.syncLazily()
+	}
+}
+
+// RecordHealth implements invariant.World.
+func (w *World) RecordHealth(health *wellness.Record) {
+	health.Now = w.now
+	for i, m := range w.machines {
+		life := uint64(m.Gen)
+		if m.Node == nil || m.Paused || m.slow > 1 || m.workers[logWorker].slow || len(m.active) > 0 || m.failed || m.leaveUntil > 0 {
+			life = 0
+		}
+		health.Server(i, life)
+		for k := range i {
+			session, whole := w.mesh.Whole(k, i)
+			health.Link(k, i, session, whole)
+		}
 	}
 }

@@ -22,15 +22,11 @@ var larger = map[string]int{
 	"lines of model/stream":           6200,
 	"lines of node/api":               4250,
 	"lines of node/host":              3900,
-	"lines of sim/workload":           4300,
-	"lines of sim/world":              4100,
 	"methods of model/meta.Machine":   85,
 	"methods of model/stream.Machine": 225,
 	"methods of node/api.call":        110,
 	"methods of node/replica.Replica": 140,
 	"methods of node/session.Session": 112,
-	"methods of sim/world.World":      90,
-	"methods of sim/world.machine":    90,
 	"fields of node/replica.Replica":  72,
 }
 

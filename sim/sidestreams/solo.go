@@ -1,4 +1,4 @@
-package workload
+package sidestreams
 
 import (
 	"bytes"
@@ -9,17 +9,18 @@ import (
 	"strconv"
 
 	"weir/model/jsapi"
+	"weir/sim/answers"
 	"weir/sim/keyed"
 	"weir/sim/plan"
 	"weir/spec/oracle"
 )
 
-// solo is the only client of a stream. Every request is one that may be carried out twice without harm, and is repeated until an
+// Solo is the only client of a stream. Every request is one that may be carried out twice without harm, and is repeated until an
 // answer decides it: so the client always knows the state of the stream, and compares each answer with that of the oracle.
-type solo struct {
-	load   *Workload
+type Solo struct {
+	client Client
 	spec   *plan.Solo
-	client *client
+	plan   *plan.Plan
 
 	model     *oracle.Stream
 	config    map[string]any // as it was asked for last
@@ -44,56 +45,56 @@ const soloTime = 1
 // never is a duration that no run reaches, also when its clocks are set forward: 100 days in nanoseconds.
 const never = 100 * 24 * 3600 * second
 
-// startSolos lets the clients of the solos begin at their times.
-func (l *Workload) startSolos() {
-	for _, s := range l.solos {
-		l.at(s.spec.AtMillis*1_000_000, s.create)
-	}
+// StartSolo runs one of the solos of p on a client that nothing else uses.
+func StartSolo(client Client, p *plan.Plan, spec *plan.Solo) *Solo {
+	s := &Solo{client: client, plan: p, spec: spec}
+	client.At(spec.AtMillis*1_000_000, s.create)
+	return s
 }
 
+// Done reports whether all steps and the final comparison have ended.
+func (s *Solo) Done() bool { return s.done }
+
 // wrong notes an answer that is not that of the model, and ends the comparison.
-func (s *solo) wrong(class, format string, args ...any) {
-	s.load.Wrong = append(s.load.Wrong, Wrong{Class: class, At: s.load.world.Now(), Detail: s.spec.Name + ": " + fmt.Sprintf(format, args...)})
+func (s *Solo) wrong(class, format string, args ...any) {
+	s.client.Wrong(class, s.spec.Name+": "+format, args...)
 	s.over = true
 }
 
 // insist sends a request until decided accepts an answer. Without any fault in the run every request is served the first time.
-func (s *solo) insist(r request, decided func(m *message) bool) {
-	l := s.load
-	s.client.whenReady(func() {
-		s.client.request(r, func(m *message) {
-			if m != nil {
-				s.restarted()
-				if decided(m) {
-					s.repeated = false
-					return
-				}
-				if l.plan.Undisturbed() {
-					s.wrong("unserved", "step %d: %s %q was answered with status %d, %q", s.step, r.subject, r.body, m.status, m.payload)
-				}
-			}
-			if l.world.Rotten() || s.over {
-				s.done = true // what is damaged is not served
+func (s *Solo) insist(r Request, decided func(m *Answer) bool) {
+	s.client.Once(r, func(m *Answer) {
+		if m != nil {
+			s.restarted()
+			if decided(m) {
+				s.repeated = false
 				return
 			}
-			s.repeated = true
-			l.later(func() { s.insist(r, decided) })
-		})
+			if s.plan.Undisturbed() {
+				s.wrong("unserved", "step %d: %s %q was answered with status %d, %q", s.step, r.Subject, r.Body, m.Status, m.Payload)
+			}
+		}
+		if s.client.Rotten() || s.over {
+			s.done = true // what is damaged is not served
+			return
+		}
+		s.repeated = true
+		s.client.Later(func() { s.insist(r, decided) })
 	})
 }
 
 // api sends a request to the API until an answer decides it.
-func (s *solo) api(subject string, body any, next func(a *soloAnswer)) {
+func (s *Solo) api(subject string, body any, next func(a *soloAnswer)) {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("workload: a request of a solo cannot be encoded: " + err.Error())
+		panic("sidestreams: a request of a solo cannot be encoded: " + err.Error())
 	}
 	if body == nil {
 		data = nil
 	}
-	s.insist(request{subject: "$JS.API." + subject, body: data}, func(m *message) bool {
+	s.insist(Request{Subject: "$JS.API." + subject, Body: data}, func(m *Answer) bool {
 		var a soloAnswer
-		if !a.decode(m) || a.Error != nil && a.Error.ErrCode == noPeers {
+		if !a.decode(m) || a.Error != nil && a.Error.ErrCode == answers.NoPeers {
 			return false
 		}
 		next(&a)
@@ -103,23 +104,23 @@ func (s *solo) api(subject string, body any, next func(a *soloAnswer)) {
 
 // soloAnswer is the answer to a request of a solo.
 type soloAnswer struct {
-	Error     *apiError       `json:"error"`
-	Seq       uint64          `json:"seq"`
-	Duplicate bool            `json:"duplicate"`
-	Purged    uint64          `json:"purged"`
-	State     streamState     `json:"state"`
-	Config    json.RawMessage `json:"config"`
+	Error     *answers.Error      `json:"error"`
+	Seq       uint64              `json:"seq"`
+	Duplicate bool                `json:"duplicate"`
+	Purged    uint64              `json:"purged"`
+	State     answers.StreamState `json:"state"`
+	Config    json.RawMessage     `json:"config"`
 
-	Delivered   SeqPair `json:"delivered"`
-	AckFloor    SeqPair `json:"ack_floor"`
-	AckPending  int     `json:"num_ack_pending"`
-	Redelivered int     `json:"num_redelivered"`
-	Pending     uint64  `json:"num_pending"`
+	Delivered   answers.SeqPair `json:"delivered"`
+	AckFloor    answers.SeqPair `json:"ack_floor"`
+	AckPending  int             `json:"num_ack_pending"`
+	Redelivered int             `json:"num_redelivered"`
+	Pending     uint64          `json:"num_pending"`
 }
 
 // decode reports whether the message decides the request.
-func (a *soloAnswer) decode(m *message) bool {
-	return m.status == 0 && json.Unmarshal(m.payload, a) == nil && (a.Error == nil || a.Error.decides())
+func (a *soloAnswer) decode(m *Answer) bool {
+	return m.Status == 0 && json.Unmarshal(m.Payload, a) == nil && (a.Error == nil || a.Error.Definite())
 }
 
 // code is the error code of the answer, 0 when there is no error.
@@ -131,24 +132,24 @@ func (a *soloAnswer) code() int {
 }
 
 // restarted empties the model of a memory stream when the single server that holds it was started again.
-func (s *solo) restarted() {
-	if life := s.client.link.Life(); life != s.life {
+func (s *Solo) restarted() {
+	if life := s.client.Incarnation(); life != s.life {
 		s.life = life
-		if s.spec.Memory && s.model != nil && s.load.world.Machines() == 1 {
+		if s.spec.Memory && s.model != nil && s.plan.Machines() == 1 {
 			s.model, s.consumers = oracle.New(s.model.Config), nil
 			s.lastID = ""
 		}
 	}
 }
 
-func (s *solo) create() {
+func (s *Solo) create() {
 	storage := "file"
 	if s.spec.Memory {
 		storage = "memory"
 	}
 	s.config = map[string]any{
 		"name": s.spec.Name, "subjects": []string{s.spec.Name + ".>"}, "storage": storage, "retention": "limits", "discard": "old",
-		"allow_direct": true, "num_replicas": max(s.spec.Replicas, 1), "duplicate_window": int64(never),
+		"allow_direct": true, "num_replicas": max(s.spec.Replicas, 1), "duplicate_window": never,
 	}
 	s.api("STREAM.CREATE."+s.spec.Name, s.config, func(a *soloAnswer) {
 		if config := s.configured(a, "create"); config != nil {
@@ -159,7 +160,7 @@ func (s *solo) create() {
 }
 
 // configured returns the configuration of an answer, which has to have what was asked for; nil when it has not.
-func (s *solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
+func (s *Solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
 	config := new(jsapi.StreamConfig)
 	if a.Error != nil || json.Unmarshal(a.Config, config) != nil {
 		s.wrong("solo-refused", "step %d: %s of %v was answered with %+v", s.step, what, s.config, a.Error)
@@ -188,24 +189,23 @@ func differing(asked map[string]any, answered json.RawMessage) string {
 }
 
 // proceed begins the next step, at once when the faults are over.
-func (s *solo) proceed() {
-	l := s.load
+func (s *Solo) proceed() {
 	if s.over || s.step == len(s.spec.Steps) {
 		s.finish()
 		return
 	}
-	at := l.world.Now()
-	if !l.steady {
+	at := s.client.Now()
+	if !s.client.Steady() {
 		at += s.spec.EveryMillis * 1_000_000
 	}
-	l.at(at, func() {
+	s.client.At(at, func() {
 		step := &s.spec.Steps[s.step]
 		s.step++
 		s.perform(step.Kind, keyed.Key(step.Draw).Rand("solo"))
 	})
 }
 
-func (s *solo) perform(kind string, r *keyed.Rand) {
+func (s *Solo) perform(kind string, r *keyed.Rand) {
 	switch kind {
 	case plan.SoloPublish:
 		s.publish(r)
@@ -225,7 +225,7 @@ func (s *solo) perform(kind string, r *keyed.Rand) {
 }
 
 // finish compares everything that the stream holds in the end.
-func (s *solo) finish() {
+func (s *Solo) finish() {
 	if s.over || s.model == nil {
 		s.done = true
 		return
@@ -237,38 +237,38 @@ func (s *solo) finish() {
 	for _, c := range s.consumers {
 		steps = append(steps, func(done func()) { s.consumerInfo(c, done) })
 	}
-	inTurn(steps, func() { s.done = true })
+	InTurn(steps, func() { s.done = true })
 }
 
 // subject draws one of the subjects that the stream may capture.
-func (s *solo) subject(r *keyed.Rand) string { return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c") }
+func (s *Solo) subject(r *keyed.Rand) string { return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c") }
 
 // captures says whether the stream captures a subject.
-func (s *solo) captures(subject string) bool {
+func (s *Solo) captures(subject string) bool {
 	return slices.ContainsFunc(s.model.Config.Subjects, func(p string) bool { return p == subject || p == s.spec.Name+".>" })
 }
 
 // reusedIDs is how many of 1000 publishes have the id of the one before.
 const reusedIDs = 80
 
-func (s *solo) publish(r *keyed.Rand) {
+func (s *Solo) publish(r *keyed.Rand) {
 	if s.ids == 0 || !r.Chance(reusedIDs) {
 		s.ids++
 	}
 	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), r.Exp(60))
 	header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.ids)
-	s.insist(request{subject: subject, header: []byte(header), body: payload}, func(m *message) bool {
+	s.insist(Request{Subject: subject, Header: []byte(header), Body: payload}, func(m *Answer) bool {
 		var a soloAnswer
 		captured := s.captures(subject)
 		switch {
-		case m.status == NoResponders && !captured:
+		case m.Status == answers.NoResponders && !captured:
 			s.over = s.repeated // the first may arrive after another update
 			s.proceed()
 			return true
 		case !a.decode(m):
 			return false
 		case !captured:
-			s.wrong("solo-captured", "step %d: a message on %s was answered with %s, the subjects are %v", s.step, subject, m.payload, s.model.Config.Subjects)
+			s.wrong("solo-captured", "step %d: a message on %s was answered with %s, the subjects are %v", s.step, subject, m.Payload, s.model.Config.Subjects)
 			s.proceed()
 			return true
 		}
@@ -284,7 +284,7 @@ func (s *solo) publish(r *keyed.Rand) {
 			s.over = s.repeated // the first may arrive when there is room
 		}
 		if a.code() != code || a.Seq != ack.Seq {
-			s.wrong("solo-publish", "step %d: a message on %s was answered with %s, want %+v %v", s.step, subject, m.payload, ack, refused)
+			s.wrong("solo-publish", "step %d: a message on %s was answered with %s, want %+v %v", s.step, subject, m.Payload, ack, refused)
 		}
 		s.proceed()
 		return true
@@ -292,7 +292,7 @@ func (s *solo) publish(r *keyed.Rand) {
 }
 
 // store publishes to the model, within what the account may store.
-func (s *solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
+func (s *Solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
 	size := (s.model.Bytes() + s.model.Size(subject, header, payload)) * uint64(max(s.spec.Replicas, 1))
 	before := s.model.Last
 	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) && !s.stored(header) {
@@ -306,31 +306,31 @@ func (s *solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Err
 }
 
 // stored says whether a message with the header, which is an id alone, is known.
-func (s *solo) stored(header string) bool { return header == s.lastID }
+func (s *Solo) stored(header string) bool { return header == s.lastID }
 
 // read reads a message by its sequence.
-func (s *solo) read(seq uint64, done func()) {
-	ask := request{subject: "$JS.API.DIRECT.GET." + s.spec.Name, body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
-	s.insist(ask, func(m *message) bool {
-		if m.status != 0 && m.status != 404 {
+func (s *Solo) read(seq uint64, done func()) {
+	ask := Request{Subject: "$JS.API.DIRECT.GET." + s.spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
+	s.insist(ask, func(m *Answer) bool {
+		if m.Status != 0 && m.Status != 404 {
 			return false
 		}
 		want := s.model.Get(seq)
 		switch {
-		case want == nil && m.status == 404:
-		case want == nil || m.status == 404:
-			s.wrong("solo-read", "step %d: the read of message %d was answered with status %d, want %+v", s.step, seq, m.status, want)
-		case field(m.header, "Nats-Subject") != want.Subject || string(m.payload) != want.Payload || field(m.header, "Nats-Sequence") != strconv.FormatUint(seq, 10):
-			s.wrong("solo-read", "step %d: message %d is %q %q, want %+v", s.step, seq, m.header, m.payload, want)
+		case want == nil && m.Status == 404:
+		case want == nil || m.Status == 404:
+			s.wrong("solo-read", "step %d: the read of message %d was answered with status %d, want %+v", s.step, seq, m.Status, want)
+		case answers.Field(m.Header, "Nats-Subject") != want.Subject || string(m.Payload) != want.Payload || answers.Field(m.Header, "Nats-Sequence") != strconv.FormatUint(seq, 10):
+			s.wrong("solo-read", "step %d: message %d is %q %q, want %+v", s.step, seq, m.Header, m.Payload, want)
 		}
 		done()
 		return true
 	})
 }
 
-func (s *solo) info(done func()) {
+func (s *Solo) info(done func()) {
 	s.api("STREAM.INFO."+s.spec.Name, nil, func(a *soloAnswer) {
-		want := streamState{Messages: uint64(len(s.model.Messages)), Bytes: s.model.Bytes(), First: s.model.First, Last: s.model.Last}
+		want := answers.StreamState{Messages: uint64(len(s.model.Messages)), Bytes: s.model.Bytes(), First: s.model.First, Last: s.model.Last}
 		if a.Error != nil || a.State != want {
 			s.wrong("solo-state", "step %d: the state is %+v %+v, want %+v", s.step, a.State, a.Error, want)
 		} else {
@@ -341,7 +341,7 @@ func (s *solo) info(done func()) {
 }
 
 // update changes subjects and limits.
-func (s *solo) update(r *keyed.Rand) {
+func (s *Solo) update(r *keyed.Rand) {
 	if s.fixed {
 		s.proceed()
 		return
@@ -375,7 +375,7 @@ func (s *solo) update(r *keyed.Rand) {
 }
 
 // purge removes what lies below a sequence, of one subject or of all.
-func (s *solo) purge(r *keyed.Rand) {
+func (s *Solo) purge(r *keyed.Rand) {
 	seq, filter := uint64(r.Between(2, int(s.model.Last)+3)), keyed.Pick(r, "", "", s.subject(r))
 	s.api("STREAM.PURGE."+s.spec.Name, map[string]any{"seq": seq, "filter": filter}, func(a *soloAnswer) {
 		purged, refused := s.model.Purge(filter, seq, 0)
@@ -386,7 +386,7 @@ func (s *solo) purge(r *keyed.Rand) {
 	})
 }
 
-func (s *solo) remove(r *keyed.Rand) {
+func (s *Solo) remove(r *keyed.Rand) {
 	seq := uint64(r.Between(1, int(s.model.Last)+1))
 	s.api("STREAM.MSG.DELETE."+s.spec.Name, map[string]any{"seq": seq}, func(a *soloAnswer) {
 		refused := s.model.Delete(seq)

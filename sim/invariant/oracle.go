@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"weir/disk/wal"
@@ -16,11 +16,11 @@ type followed struct {
 }
 
 // follow has the oracle carry out an entry that no server had applied before, and compares the two streams.
-func (w *World) follow(m *machine, at applied) {
-	if at.group < firstStream || m.spoiled == at.group {
+func (ch *Checker) follow(m *Monitor, at applied) {
+	if at.group < firstStream || m.Spoiled == at.group {
 		return
 	}
-	f := w.shadows[at.group]
+	f := ch.shadows[at.group]
 	if f != nil && (f.lost || at.index > f.Applied()+1) {
 		return
 	}
@@ -31,12 +31,12 @@ func (w *World) follow(m *machine, at applied) {
 	}
 	machine := m.stream(at.group)
 	if machine == nil || e == nil || f == nil && at.index != 1 {
-		w.shadows[at.group] = &followed{lost: true} // its log is in memory only
+		ch.shadows[at.group] = &followed{lost: true} // its log is in memory only
 		return
 	}
 	if f == nil {
 		f = &followed{}
-		w.shadows[at.group] = f
+		ch.shadows[at.group] = f
 		if f.lost = e.kind != 0 || len(e.data) > 0; f.lost {
 			return // what it was before the first command is not known
 		}
@@ -50,17 +50,17 @@ func (w *World) follow(m *machine, at applied) {
 		data = nil // a change of the members
 	}
 	if err := f.Apply(data, machine); err != nil {
-		w.violate("oracle", "stream of group %d on node %d: %v", at.group, m.index, err)
+		ch.Violate("oracle", "stream of group %d on node %d: %v", at.group, m.Index, err)
 	}
 	f.lost = f.lost || f.Lost() != ""
 }
 
 // stream returns the state of a stream on the machine.
-func (m *machine) stream(group wal.GroupID) (found *stream.Machine) {
-	if m.node == nil {
+func (m *Monitor) stream(group wal.GroupID) (found *stream.Machine) {
+	if m.Node == nil {
 		return nil
 	}
-	m.node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
 		if id == group {
 			found, _ = r.Machine().(*stream.Machine)
 		}

@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"fmt"
@@ -11,25 +11,24 @@ import (
 	"weir/transport/peerwire"
 )
 
-// promises checks what a server is about to tell others of its disk: a vote that it grants and entries that it acknowledges
-// are durable by the simulator's own account.
-func (m *machine) promises(frames []byte) {
+// Sending checks outgoing frames: granted votes and acknowledged entries must be durable according to the ledger.
+func (m *Monitor) Sending(frames []byte) {
 	m.messages(frames, func(group wal.GroupID, data []byte) {
-		if m.w.hidden(group) {
-			m.made(group, data)
+		if m.checker.hidden(group) {
+			m.recordHiddenAppend(group, data)
 			return
 		}
 		m.promise(group, data)
 	})
 }
 
-// messages gives the messages of Raft in frames, and the groups that they are of, to each.
-func (m *machine) messages(frames []byte, each func(group wal.GroupID, data []byte)) {
+// messages calls each for every Raft message in frames, and checks forwarded proposals.
+func (m *Monitor) messages(frames []byte, each func(group wal.GroupID, data []byte)) {
 	var f peerwire.Frame
 	for rest := frames; len(rest) > 0; {
 		frame, after, err := peerwire.Split(rest)
 		if err != nil {
-			m.w.violate("malformed-frame", "node %d sends %d bytes that are no frame: %v", m.index, len(rest), err)
+			m.checker.Violate("malformed-frame", "node %d sends %d bytes that are no frame: %v", m.Index, len(rest), err)
 			return
 		}
 		rest = after
@@ -38,7 +37,7 @@ func (m *machine) messages(frames []byte, each func(group wal.GroupID, data []by
 			continue
 		}
 		if err := peerwire.Parse(frame, &f); err != nil {
-			m.w.violate("malformed-frame", "node %d sends a frame that can not be read: %v", m.index, err)
+			m.checker.Violate("malformed-frame", "node %d sends a frame that can not be read: %v", m.Index, err)
 			return
 		}
 		if kind == peerwire.Propose {
@@ -54,34 +53,34 @@ func (m *machine) messages(frames []byte, each func(group wal.GroupID, data []by
 }
 
 // promise checks one message of Raft.
-func (m *machine) promise(group wal.GroupID, data []byte) {
+func (m *Monitor) promise(group wal.GroupID, data []byte) {
 	kind := pb.MessageType(data[0])
 	if kind != pb.MsgVoteResp && kind != pb.MsgAppResp {
 		return
 	}
 	msg, err := replica.ParseMessage(data)
 	if err != nil {
-		m.w.violate("malformed-frame", "node %d sends a message of group %d that can not be read: %v", m.index, group, err)
+		m.checker.Violate("malformed-frame", "node %d sends a message of group %d that can not be read: %v", m.Index, group, err)
 		return
 	}
 	if msg.GetReject() {
 		return
 	}
 	// The step may have ended the replica that it speaks for.
-	key := ledgerKey{m.index, m.wipes, group}
-	class, text := promised(m.w.ledgers.logs[key], msg)
+	key := ledgerKey{m.Index, m.Wipes, group}
+	class, text := promised(m.checker.ledgers.logs[key], msg)
 	if class == "" {
 		return
 	}
-	if gone := m.w.ledgers.dropped[key]; gone != nil {
+	if gone := m.checker.ledgers.dropped[key]; gone != nil {
 		if class, _ := promised(gone, msg); class == "" {
 			return
 		}
 	}
-	m.w.violate(class, "group %d on node %d: %s", group, m.index, text)
+	m.checker.Violate(class, "group %d on node %d: %s", group, m.Index, text)
 }
 
-// promised holds what a message says against the account of a log: it returns what is broken, "" for nothing.
+// promised compares a Raft response with a ledger. It returns the violated invariant, or "" if there is none.
 func promised(l *ledger, msg *pb.Message) (class, text string) {
 	if l == nil {
 		l = &ledger{}

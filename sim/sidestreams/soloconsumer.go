@@ -1,4 +1,4 @@
-package workload
+package sidestreams
 
 import (
 	"encoding/json"
@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/sim/answers"
 	"weir/sim/keyed"
 	"weir/sim/plan"
 	"weir/spec/oracle"
-	"weir/transport/wire"
 )
 
 // soloConsumer is a pull consumer of a solo's stream.
@@ -37,7 +37,7 @@ const shutdown = 409
 const soloConsumersMax = 3
 
 // consume carries out a step that is about consumers.
-func (s *solo) consume(kind string, r *keyed.Rand) {
+func (s *Solo) consume(kind string, r *keyed.Rand) {
 	if kind == plan.SoloConsumer && (len(s.consumers) == 0 || len(s.consumers) < soloConsumersMax && r.Chance(500)) {
 		s.createConsumer(r)
 		return
@@ -58,7 +58,7 @@ func (s *solo) consume(kind string, r *keyed.Rand) {
 }
 
 // filters draws what a consumer wants.
-func (s *solo) filters(r *keyed.Rand, config map[string]any) {
+func (s *Solo) filters(r *keyed.Rand, config map[string]any) {
 	name := s.spec.Name
 	delete(config, "filter_subject")
 	delete(config, "filter_subjects")
@@ -70,11 +70,11 @@ func (s *solo) filters(r *keyed.Rand, config map[string]any) {
 	}
 }
 
-func (s *solo) createConsumer(r *keyed.Rand) {
+func (s *Solo) createConsumer(r *keyed.Rand) {
 	s.ids++
 	c := &soloConsumer{name: fmt.Sprintf("c%d", s.ids)}
 	c.config = map[string]any{
-		"durable_name": c.name, "ack_policy": keyed.Pick(r, "explicit", "explicit", "all", "none"), "ack_wait": int64(never),
+		"durable_name": c.name, "ack_policy": keyed.Pick(r, "explicit", "explicit", "all", "none"), "ack_wait": never,
 		"deliver_policy": keyed.Pick(r, "all", "all", "all", "last", "new", "by_start_sequence", "last_per_subject"),
 		"max_deliver":    -1, "max_ack_pending": r.Between(2, 12),
 	}
@@ -96,7 +96,7 @@ func (s *solo) createConsumer(r *keyed.Rand) {
 }
 
 // updateConsumer changes what a consumer wants and how much may be pending.
-func (s *solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
+func (s *Solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
 	if c.fixed {
 		s.proceed()
 		return
@@ -121,7 +121,7 @@ func (s *solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
 }
 
 // putConsumer asks for the consumer's configuration, and compares what the consumer says then.
-func (s *solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
+func (s *Solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
 	body := map[string]any{"stream_name": s.spec.Name, "config": c.config}
 	s.api("CONSUMER.DURABLE.CREATE."+s.spec.Name+"."+c.name, body, func(a *soloAnswer) {
 		config := new(jsapi.ConsumerConfig)
@@ -139,7 +139,7 @@ func (s *solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
 	})
 }
 
-func (s *solo) consumerInfo(c *soloConsumer, done func()) {
+func (s *Solo) consumerInfo(c *soloConsumer, done func()) {
 	s.api("CONSUMER.INFO."+s.spec.Name+"."+c.name, nil, func(a *soloAnswer) {
 		if slices.Contains(s.consumers, c) {
 			s.compare(c, a)
@@ -149,7 +149,7 @@ func (s *solo) consumerInfo(c *soloConsumer, done func()) {
 }
 
 // compare compares what a consumer says of itself with the model.
-func (s *solo) compare(c *soloConsumer, a *soloAnswer) {
+func (s *Solo) compare(c *soloConsumer, a *soloAnswer) {
 	m := c.model
 	got := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", a.Delivered, a.AckFloor, a.AckPending, a.Redelivered, a.Pending, a.code())
 	want := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", m.Delivered, m.Floor, len(m.Pending), m.NumRedelivered(), m.NumPending(), 0)
@@ -159,48 +159,29 @@ func (s *solo) compare(c *soloConsumer, a *soloAnswer) {
 }
 
 // forget gives up a consumer whose deliveries may have been lost on their way.
-func (s *solo) forget(c *soloConsumer) {
+func (s *Solo) forget(c *soloConsumer) {
 	s.consumers = slices.DeleteFunc(s.consumers, func(other *soloConsumer) bool { return other == c })
 }
 
 // fetch asks for messages without waiting, and compares those that come.
-func (s *solo) fetch(c *soloConsumer, count int) {
-	l := s.load
-	s.client.whenReady(func() {
-		l.tokens++
-		k := &call{client: s.client, token: l.tokens}
-		l.calls[k.token] = k
-		s.client.pending = append(s.client.pending, k.token)
-		sid := fmt.Sprintf("s%d", k.token)
-		var got []handoff
-		k.done = func(m *message) {
-			s.client.unsubscribe(sid)
-			s.fetched(c, count, got, m)
-			s.proceed()
+func (s *Solo) fetch(c *soloConsumer, count int) {
+	var got []handoff
+	s.client.Pull(Pull{Consumer: s.spec.Name + "." + c.name, Inbox: "_S.s", Batch: count, Each: func(m *Answer) {
+		if meta, ok := answers.ParseDelivery(m.Reply); ok {
+			got = append(got, handoff{oracle.Handoff{
+				Seq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq, Deliveries: meta.Count, Pending: meta.Pending,
+			}, string(m.Reply)})
 		}
-		s.client.subscribe(sid, "_S."+sid, func(m *message) {
-			if meta, ok := parseReply(m.reply); ok && m.status == 0 {
-				got = append(got, handoff{oracle.Handoff{
-					Seq: meta.streamSeq, ConsumerSeq: meta.consumerSeq, Deliveries: meta.count, Pending: meta.pending,
-				}, string(m.reply)})
-			}
-			if (m.status > 100 || len(got) == count) && l.calls[k.token] == k {
-				l.finish(k, m)
-			}
-		})
-		s.client.out = wire.AppendPub(s.client.out, &wire.Msg{
-			Subject: []byte("$JS.API.CONSUMER.MSG.NEXT." + s.spec.Name + "." + c.name), Reply: []byte("_S." + sid),
-			Payload: fmt.Appendf(nil, `{"batch":%d,"no_wait":true}`, count),
-		})
-		s.client.flush()
-		l.world.After(l.world.Now()+answerMax, uint64(s.client.index), timerCall|k.token)
+	}}, func(last *Answer) {
+		s.fetched(c, count, got, last)
+		s.proceed()
 	})
 }
 
 // fetched compares the deliveries of a request, whose last message is m; nil when there was none. Between servers messages may
 // be lost without a sign, and then the consumer is not compared any more.
-func (s *solo) fetched(c *soloConsumer, count int, got []handoff, m *message) {
-	if m == nil || m.status == NoResponders {
+func (s *Solo) fetched(c *soloConsumer, count int, got []handoff, m *Answer) {
+	if m == nil || m.Status == answers.NoResponders {
 		s.forget(c)
 		return
 	}
@@ -214,14 +195,14 @@ func (s *solo) fetched(c *soloConsumer, count int, got []handoff, m *message) {
 		return
 	}
 	s.forget(c)
-	ended := m.status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
-	if !ended && (s.load.world.Machines() == 1 || s.load.plan.Undisturbed()) {
+	ended := m.Status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
+	if !ended && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
 		s.wrong("solo-fetch", "step %d: %s delivered %+v, want %+v; its configuration is %v", s.step, c.name, got, want, c.config)
 	}
 }
 
 // acknowledge confirms a delivery, with ack policy all every one before it too.
-func (s *solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
+func (s *Solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
 	c.open = slices.DeleteFunc(c.open, func(h handoff) bool {
 		return !slices.ContainsFunc(c.model.Pending, func(p oracle.Pending) bool { return p.Seq == h.Seq })
 	})
@@ -230,12 +211,12 @@ func (s *solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
 		return
 	}
 	h := keyed.Pick(r, c.open...)
-	s.insist(request{subject: h.reply, body: []byte("+ACK")}, func(m *message) bool {
+	s.insist(Request{Subject: h.reply, Body: []byte("+ACK")}, func(m *Answer) bool {
 		if !slices.Contains(s.consumers, c) {
 			s.proceed() // the server has forgotten it, and nobody takes the ack any more
 			return true
 		}
-		if m.status != 0 {
+		if m.Status != 0 {
 			return false
 		}
 		c.model.Ack(h.Seq)

@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"encoding/json"
@@ -15,10 +15,10 @@ const reusedNumbers = "stale-incarnation"
 // firstStream is the group of the first stream.
 const firstStream = 16
 
-// hidden says whether the world itself must not look at a group: with reusedNumbers it would stumble over the numbers
-// before an entry goes astray. The streams of the plan are not deleted.
-func (w *World) hidden(group wal.GroupID) bool {
-	return w.plan.Plant == reusedNumbers && int(group) >= firstStream+len(w.plan.Streams)
+// hidden reports whether the ordinary checks skip a group. With reusedNumbers they would trip over the reused group id
+// before an entry reaches the wrong stream. The plan's own streams are never deleted, so they are always checked.
+func (ch *Checker) hidden(group wal.GroupID) bool {
+	return ch.plan.Plant == reusedNumbers && int(group) >= firstStream+len(ch.plan.Streams)
 }
 
 // incarnations tells entries of streams apart whose groups have one number, which only a planted fault gives them: an entry
@@ -45,9 +45,9 @@ func newIncarnations() incarnations {
 	return incarnations{map[ledgerKey]int64{}, map[strayEntry]int64{}, map[strayAppend]int64{}}
 }
 
-// foreign checks what is on its way to the log of a hidden group.
-func (m *machine) foreign(write *wal.Write) {
-	all, key := &m.w.incarnations, ledgerKey{m.index, m.wipes, write.Group}
+// checkHiddenWrite checks that a write to a hidden group contains no entries of another stream.
+func (m *Monitor) checkHiddenWrite(write *wal.Write) {
+	all, key := &m.checker.incarnations, ledgerKey{m.Index, m.Wipes, write.Group}
 	if write.Meta != nil {
 		var birth struct {
 			Created int64 `json:"created"`
@@ -65,36 +65,43 @@ func (m *machine) foreign(write *wal.Write) {
 		if made, known := all.entries[stray]; !known {
 			all.entries[stray] = all.of[key]
 		} else if made != all.of[key] {
-			m.w.violate("entry-astray", "group %d on node %d: entry %d of term %d was made for the stream created at %d, and gets into the log of that created at %d",
-				write.Group, m.index, e.Index, e.Term, made, all.of[key])
+			m.checker.Violate("entry-astray", "group %d on node %d: entry %d of term %d was made for the stream created at %d, and gets into the log of that created at %d",
+				write.Group, m.Index, e.Index, e.Term, made, all.of[key])
 		}
 	}
 }
 
-// made notes for which stream a message of a hidden group is made.
-func (m *machine) made(group wal.GroupID, data []byte) {
+// recordHiddenAppend records which stream an append message of a hidden group belongs to.
+func (m *Monitor) recordHiddenAppend(group wal.GroupID, data []byte) {
 	if pb.MessageType(data[0]) == pb.MsgApp {
-		m.w.incarnations.appends[strayAppend{group, sumOfBytes(data)}] = m.w.incarnations.of[ledgerKey{m.index, m.wipes, group}]
+		m.checker.incarnations.appends[strayAppend{group, sumOfBytes(data)}] = m.checker.incarnations.of[ledgerKey{m.Index, m.Wipes, group}]
 	}
 }
 
-// mistaken checks a message that arrives for a hidden group: entries must not be offered to a replica of another stream than
-// they were made for, if it takes them for those of its own leader.
-func (m *machine) mistaken(group wal.GroupID, data []byte) {
-	all := &m.w.incarnations
+// checkHiddenAppend checks that an append message of a hidden group is not offered to a replica of another stream that would
+// accept it.
+func (m *Monitor) checkHiddenAppend(group wal.GroupID, data []byte) {
+	all := &m.checker.incarnations
 	made, known := all.appends[strayAppend{group, sumOfBytes(data)}]
-	of, here := all.of[ledgerKey{m.index, m.wipes, group}]
-	if !m.w.hidden(group) || !known || !here || made == of {
+	of, here := all.of[ledgerKey{m.Index, m.Wipes, group}]
+	if !m.checker.hidden(group) || !known || !here || made == of {
 		return
 	}
 	msg, err := replica.ParseMessage(data)
 	if err != nil || len(msg.GetEntries()) == 0 {
 		return
 	}
-	m.node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
 		if id == group && r.ID() == msg.GetTo() && msg.GetTerm() >= r.Term() && r.Broken() == nil {
-			m.w.violate("entry-astray", "group %d: entries of the stream created at %d are offered to the replica on node %d, which is of that created at %d",
-				group, made, m.index, of)
+			m.checker.Violate("entry-astray", "group %d: entries of the stream created at %d are offered to the replica on node %d, which is of that created at %d",
+				group, made, m.Index, of)
 		}
 	})
+}
+
+// Receiving checks frames that are about to reach the server.
+func (m *Monitor) Receiving(frames []byte) {
+	if m.checker.plan.Plant == reusedNumbers {
+		m.messages(frames, m.checkHiddenAppend)
+	}
 }

@@ -1,7 +1,6 @@
-package world
+package invariant
 
 import (
-	"fmt"
 	"hash/crc32"
 
 	"weir/disk/wal"
@@ -10,21 +9,6 @@ import (
 	"weir/sim/watch"
 )
 
-// Violation is a broken invariant of the servers, seen from inside.
-type Violation struct {
-	// Class names the invariant, Detail the numbers.
-	Class, Detail string
-}
-
-// Violated is the first invariant that was broken, nil when none was.
-func (w *World) Violated() *Violation { return w.violation }
-
-func (w *World) violate(class, format string, args ...any) {
-	if w.violation == nil && !w.beyond {
-		w.violation = &Violation{class, fmt.Sprintf(format, args...)}
-	}
-}
-
 // ledgerKey names the log of one group on one disk.
 type ledgerKey struct {
 	machine int
@@ -32,8 +16,8 @@ type ledgerKey struct {
 	group   wal.GroupID
 }
 
-// ledger is what one disk was told to hold of one group's log. It is the simulator's own account, made from the
-// operations on their way to the disk.
+// ledger mirrors one group's log on one disk. It is built from the operations submitted to the disk, independently of the
+// server's own bookkeeping.
 type ledger struct {
 	base    uint64 // entries up to here are covered by a checkpoint that was installed
 	entries []ledgerEntry
@@ -41,7 +25,8 @@ type ledger struct {
 	meta    string        // which replica it is of
 }
 
-// ledgerEntry is one entry. What a crash took is still here until something takes its place.
+// ledgerEntry is one log entry. An entry lost in a crash stays in the ledger until it is overwritten or the log is
+// recovered.
 type ledgerEntry struct {
 	term   uint64
 	sum    uint64
@@ -51,8 +36,8 @@ type ledgerEntry struct {
 }
 
 // Log returns what a machine's disk holds of a group's log, for a watcher.
-func (w *World) Log(node int, group wal.GroupID) watch.Log {
-	l := w.ledgers.logs[ledgerKey{node, w.machines[node].wipes, group}]
+func (ch *Checker) Log(node int, group wal.GroupID) watch.Log {
+	l := ch.ledgers.logs[ledgerKey{node, ch.machines[node].Wipes, group}]
 	if l == nil {
 		return watch.Log{}
 	}
@@ -70,7 +55,7 @@ func (l *ledger) at(index uint64) *ledgerEntry {
 	return &l.entries[index-l.base-1]
 }
 
-// holds says whether the disk surely has the entry, or a checkpoint that covers it.
+// holds reports whether the entry, or a checkpoint that covers it, is durable.
 func (l *ledger) holds(index, term uint64) bool {
 	if index <= l.base {
 		return true
@@ -85,12 +70,12 @@ type entryKey struct {
 	index, term uint64
 }
 
-// entryFacts are what is the same for an entry wherever it is.
+// entryFacts must be equal in every copy of an entry: its checksum and the term of its predecessor.
 type entryFacts struct {
 	sum, before uint64
 }
 
-// committedEntry is what was applied at an index of a group.
+// committedEntry identifies the entry applied at an index of a group.
 type committedEntry struct {
 	term, sum uint64
 	by        int    // a machine that applied it
@@ -113,12 +98,12 @@ func newLedgers() ledgers {
 	}
 }
 
-func (m *machine) ledger(group wal.GroupID) *ledger {
-	key := ledgerKey{m.index, m.wipes, group}
-	l := m.w.ledgers.logs[key]
+func (m *Monitor) ledger(group wal.GroupID) *ledger {
+	key := ledgerKey{m.Index, m.Wipes, group}
+	l := m.checker.ledgers.logs[key]
 	if l == nil {
 		l = &ledger{}
-		m.w.ledgers.logs[key] = l
+		m.checker.ledgers.logs[key] = l
 	}
 	return l
 }
@@ -127,27 +112,26 @@ func sumOf(e *wal.Entry) uint64 {
 	return uint64(crc32.ChecksumIEEE(e.Data))<<32 | uint64(len(e.Data))<<8 | uint64(e.Type)
 }
 
-// submitted accounts for what is on its way to the log.
-func (m *machine) submitted(op *event.Op) {
+// Submitted records a log operation that the server has handed to its disk.
+func (m *Monitor) Submitted(op *event.Op) {
 	for i := range op.Writes {
 		write := &op.Writes[i]
-		m.compacts(write)
-		if m.w.hidden(write.Group) {
-			m.foreign(write)
+		if m.checker.hidden(write.Group) {
+			m.checkHiddenWrite(write)
 			continue
 		}
 		if write.Drop {
 			// The replica is gone; another one of the group may come later, with another id.
-			key := ledgerKey{m.index, m.wipes, write.Group}
-			if l := m.w.ledgers.logs[key]; l != nil {
-				m.w.ledgers.dropped[key] = l
+			key := ledgerKey{m.Index, m.Wipes, write.Group}
+			if l := m.checker.ledgers.logs[key]; l != nil {
+				m.checker.ledgers.dropped[key] = l
 			}
-			m.gaveUp(write.Group, m.w.ledgers.logs[key])
-			delete(m.w.ledgers.logs, key)
+			m.dropSubmitted(write.Group, m.checker.ledgers.logs[key])
+			delete(m.checker.ledgers.logs, key)
 			continue
 		}
 		if write.Meta != nil && write.Group >= firstStream {
-			m.begun(write.Group, write.Meta)
+			m.logCreated(write.Group, write.Meta)
 		}
 		l := m.ledger(write.Group)
 		if write.Reset {
@@ -172,8 +156,8 @@ func (m *machine) submitted(op *event.Op) {
 			if old := l.at(e.Index - 1); old != nil {
 				before = old.term
 			}
-			m.agree(entryKey{write.Group, e.Index, e.Term}, entryFacts{sumOf(e), before})
-			m.entered(write.Group, e)
+			m.checkLogMatching(entryKey{write.Group, e.Index, e.Term}, entryFacts{sumOf(e), before})
+			m.checkEntry(write.Group, e)
 			next := ledgerEntry{term: e.Term, sum: sumOf(e), kind: e.Type, data: e.Data}
 			if k < len(old) && old[k].term == next.term && old[k].sum == next.sum {
 				next.synced = old[k].synced // It is moved to the end of the log; until that is durable the old place counts.
@@ -183,29 +167,26 @@ func (m *machine) submitted(op *event.Op) {
 	}
 }
 
-// recovered replaces the account of a machine's log by what its log holds after a start: of what was under way when the
-// process ended, some is there and some is not.
-func (m *machine) recovered() {
-	if m.w.mesh == nil {
-		return
-	}
-	found, err := wal.Scan(m.disk, Dir+"/wal", nil)
+// recovered rebuilds the machine's ledgers from its log after a start, since a crash keeps an unknown part of the writes in
+// flight.
+func (m *Monitor) recovered() {
+	found, err := wal.Scan(m.Disk, Dir+"/wal", nil)
 	if err != nil {
 		return // The disk fails at the moment; the account stays as it was.
 	}
 	m.forget(&found)
 	for i := range found.Groups {
 		g := &found.Groups[i]
-		if m.w.hidden(g.ID) {
+		if m.checker.hidden(g.ID) {
 			continue
 		}
 		l := m.ledger(g.ID)
-		if m.forgot {
+		if m.Forgot {
 			l.base, l.hard = 0, wal.HardState{}
 		}
 		if l.hard.Term > g.HardState.Term || l.hard.Term == g.HardState.Term && l.hard.Vote != 0 && l.hard.Vote != g.HardState.Vote {
-			m.w.violate("vote-lost", "group %d on node %d: term %d with a vote for %d was durable, after a start it is term %d with a vote for %d",
-				g.ID, m.index, l.hard.Term, l.hard.Vote, g.HardState.Term, g.HardState.Vote)
+			m.checker.Violate("vote-lost", "group %d on node %d: term %d with a vote for %d was durable, after a start it is term %d with a vote for %d",
+				g.ID, m.Index, l.hard.Term, l.hard.Vote, g.HardState.Term, g.HardState.Vote)
 		}
 		l.hard, l.meta = g.HardState, string(g.Meta)
 		l.base, l.entries = max(g.Compact, l.base), l.entries[:0]
@@ -215,44 +196,43 @@ func (m *machine) recovered() {
 			}
 		}
 	}
-	m.node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
 		l := m.ledger(group)
 		for index := r.Applied().Index; l.base < index; l.base++ { // what a checkpoint covers
 			l.entries = l.entries[min(1, len(l.entries)):]
 		}
 	})
-	m.forgot = false
+	m.Forgot = false
 }
 
-// agree checks the log matching property: entries with one index and term are the same everywhere, and so are those
-// before them.
-func (m *machine) agree(key entryKey, facts entryFacts) {
-	all := m.w.ledgers.entries
+// checkLogMatching checks that entries with the same index and term, and their predecessors, are equal in all logs.
+func (m *Monitor) checkLogMatching(key entryKey, facts entryFacts) {
+	all := m.checker.ledgers.entries
 	known, ok := all[key]
 	switch {
 	case !ok:
 		all[key] = facts
 	case known.sum != facts.sum:
-		m.w.violate("log-matching", "group %d: entry %d of term %d on node %d is not what it is elsewhere", key.group, key.index, key.term, m.index)
+		m.checker.Violate("log-matching", "group %d: entry %d of term %d on node %d is not what it is elsewhere", key.group, key.index, key.term, m.Index)
 	case known.before == 0:
 		all[key] = facts
 	case facts.before != 0 && known.before != facts.before:
-		m.w.violate("log-matching", "group %d: entry %d of term %d on node %d follows term %d, elsewhere term %d",
-			key.group, key.index, key.term, m.index, facts.before, known.before)
+		m.checker.Violate("log-matching", "group %d: entry %d of term %d on node %d follows term %d, elsewhere term %d",
+			key.group, key.index, key.term, m.Index, facts.before, known.before)
 	}
 }
 
-// synced accounts for what the log has made durable.
-func (m *machine) synced(op *event.Op) {
+// Synced records that a log operation has become durable.
+func (m *Monitor) Synced(op *event.Op) {
 	for i := range op.Writes {
 		write := &op.Writes[i]
-		if m.w.hidden(write.Group) {
+		if m.checker.hidden(write.Group) {
 			continue
 		}
 		l := m.ledger(write.Group)
 		if write.Drop {
 			l.hard = wal.HardState{} // what was under way for the replica that is gone has ended before
-			m.ended(write.Group)
+			m.dropSynced(write.Group)
 			continue
 		}
 		for k := range write.Entries {
@@ -271,8 +251,8 @@ func (m *machine) synced(op *event.Op) {
 		}
 		old, now := l.hard, write.HardState
 		if now.Term < old.Term || now.Term == old.Term && old.Vote != 0 && now.Vote != old.Vote {
-			m.w.violate("vote-changed", "group %d on node %d: term %d with a vote for %d is followed by term %d with a vote for %d",
-				write.Group, m.index, old.Term, old.Vote, now.Term, now.Vote)
+			m.checker.Violate("vote-changed", "group %d on node %d: term %d with a vote for %d is followed by term %d with a vote for %d",
+				write.Group, m.Index, old.Term, old.Vote, now.Term, now.Vote)
 		}
 		l.hard = now
 	}
@@ -280,21 +260,21 @@ func (m *machine) synced(op *event.Op) {
 
 // appliedEntry accounts for an entry that a replica applied: at one index every replica applies the same one, after a
 // leader has committed it.
-func (m *machine) appliedEntry(at applied) {
-	all := &m.w.ledgers
+func (m *Monitor) appliedEntry(at applied) {
+	all := &m.checker.ledgers
 	e := m.ledger(at.group).at(at.index)
 	if e == nil {
 		return // It is of a checkpoint, or of a group that keeps no log.
 	}
 	known, ok := all.committed[at]
 	if !ok {
-		all.committed[at] = committedEntry{e.term, e.sum, m.index, m.w.inspector.newest[at.group].term}
+		all.committed[at] = committedEntry{e.term, e.sum, m.Index, m.checker.raft.newest[at.group].term}
 		all.newest[at.group] = max(all.newest[at.group], at.index)
-		m.w.inspector.due = append(m.w.inspector.due, at)
+		m.checker.raft.due = append(m.checker.raft.due, at)
 		return
 	}
 	if known.term != e.term || known.sum != e.sum {
-		m.w.violate("applied-differently", "group %d at index %d: node %d applied an entry of term %d, node %d one of term %d",
-			at.group, at.index, m.index, e.term, known.by, known.term)
+		m.checker.Violate("applied-differently", "group %d at index %d: node %d applied an entry of term %d, node %d one of term %d",
+			at.group, at.index, m.Index, e.term, known.by, known.term)
 	}
 }

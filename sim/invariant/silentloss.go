@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/replica"
 	"weir/node/storage"
+	"weir/transport/peerwire"
 )
 
 // A disk may say of an append that it is durable, and lose it without a trace: it lies about syncs, loses a write or puts it
@@ -22,42 +23,26 @@ import (
 //   - every entry that it had acknowledged is on the disks of a majority without it;
 //   - a majority without it has voted as it had, or is in a later term: nobody else can win the term of a forgotten vote.
 
-// crashImage is the disk that a crash leaves.
-func (m *machine) crashImage(strategy memfs.Strategy) *memfs.FS {
-	key := m.w.key.Draw("crash", m.life())
-	image := m.disk.Crash(strategy, key)
-	if !m.disk.Deceived(Dir + "/wal") {
-		return image
-	}
-	if m.mayLose && m.forgettable(image) {
-		m.forgot, m.rotten = true, true
-		m.w.trace.Note("what the disk said is not so")
-		return image
-	}
-	m.disk.Undeceive()
-	return m.disk.Crash(strategy, key)
-}
-
-// forgettable says whether the others can make good for what a server that starts on the image has forgotten without knowing.
-// Without its identity a server does not start until an operator has restored it, and there is none here.
-func (m *machine) forgettable(image *memfs.FS) bool {
-	if !bytes.Equal(identityOn(image), identityOn(m.disk.Crash(memfs.KeepAll, 0))) {
+// MayForget reports whether the other servers can compensate for everything that is silently missing from image. The
+// identity file must be intact, because only an operator could restore it.
+func (m *Monitor) MayForget(image *memfs.FS) bool {
+	if !bytes.Equal(identityOn(image), identityOn(m.Disk.Crash(memfs.KeepAll, 0))) {
 		return false
 	}
 	found, err := wal.Scan(image, Dir+"/wal", nil)
 	if err != nil {
 		return false
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(m.w.ledgers.logs), compareKeys) {
-		if key.machine != m.index || key.wipes != m.wipes || known(image, &found, key.group) {
+	for _, key := range slices.SortedFunc(maps.Keys(m.checker.ledgers.logs), compareKeys) {
+		if key.machine != m.Index || key.wipes != m.Wipes || lossDetected(image, &found, key.group) {
 			continue
 		}
 		var now wal.Group
 		if i := slices.IndexFunc(found.Groups, func(g wal.Group) bool { return g.ID == key.group }); i >= 0 {
 			now = found.Groups[i]
 		}
-		for _, seen := range m.w.inspector.seen {
-			if s := seen[key.group]; s != nil && !m.w.madeGood(m, s.members, forgotten{key.group, m.w.ledgers.logs[key], &now}) {
+		for _, seen := range m.checker.raft.seen {
+			if s := seen[key.group]; s != nil && !m.checker.compensated(m, s.members, forgotten{key.group, m.checker.ledgers.logs[key], &now}) {
 				return false
 			}
 		}
@@ -65,7 +50,7 @@ func (m *machine) forgettable(image *memfs.FS) bool {
 	return true
 }
 
-// identityOn is what a disk holds as the identity of the server; nil when there is none.
+// identityOn returns the contents of the identity file, or nil if there is none.
 func identityOn(disk *memfs.FS) []byte {
 	data, err := vfs.ReadFile(disk, Dir+"/"+storage.IdentityFile)
 	if err != nil {
@@ -78,8 +63,8 @@ func compareKeys(a, b ledgerKey) int {
 	return cmp.Or(a.machine-b.machine, cmp.Compare(a.wipes, b.wipes), cmp.Compare(a.group, b.group))
 }
 
-// known says whether a server that starts on the image learns that it has forgotten something of a group.
-func known(image *memfs.FS, found *wal.Recovered, group wal.GroupID) bool {
+// lossDetected reports whether a server that starts on image notices that it has lost data of a group.
+func lossDetected(image *memfs.FS, found *wal.Recovered, group wal.GroupID) bool {
 	if slices.ContainsFunc(found.Damaged, func(d wal.Damage) bool { return d.Group == group }) {
 		return true
 	}
@@ -89,15 +74,15 @@ func known(image *memfs.FS, found *wal.Recovered, group wal.GroupID) bool {
 	return found.Incomplete || len(image.Files(Dir+"/"+storage.GroupDir(group))) > 0
 }
 
-// forgotten is what a disk had of a group's log, and what it has.
+// forgotten holds a group's log before and after a silent loss.
 type forgotten struct {
 	group wal.GroupID
 	had   *ledger
 	has   *wal.Group
 }
 
-// madeGood says whether the others make good for what the machine has forgotten of a group with the given members.
-func (w *World) madeGood(m *machine, members []replica.Member, f forgotten) bool {
+// compensated reports whether a majority of the members, without m, has the entries and the vote that m has lost.
+func (ch *Checker) compensated(m *Monitor, members []replica.Member, f forgotten) bool {
 	index, term := f.had.lastSynced()
 	entry := index > 0 && !holdsEntry(f.has, index, term)
 	hard, now := f.had.hard, f.has.HardState
@@ -107,18 +92,18 @@ func (w *World) madeGood(m *machine, members []replica.Member, f forgotten) bool
 	}
 	voters, entries, votes, concerned := 0, 0, 0, false
 	for i := range members {
-		id := serverID(members[i].Server)
-		at, seen := w.servers[id]
+		id := peerwire.ServerID(members[i].Server)
+		at, seen := ch.servers[id]
 		if members[i].Learner {
 			continue
 		}
 		voters++
-		if seen && at == m.index && w.disks[id] == m.wipes {
+		if seen && at == m.Index && ch.disks[id] == m.Wipes {
 			concerned = true
 			continue
 		}
-		l := w.ledgers.logs[ledgerKey{at, w.disks[id], f.group}]
-		if !seen || l == nil || w.machines[at].rotten {
+		l := ch.ledgers.logs[ledgerKey{at, ch.disks[id], f.group}]
+		if !seen || l == nil || ch.machines[at].Rotten {
 			continue
 		}
 		if l.holds(index, term) {
@@ -141,7 +126,7 @@ func (l *ledger) lastSynced() (index, term uint64) {
 	return l.base, 0
 }
 
-// holdsEntry says whether a log has an entry, or a checkpoint that covers it.
+// holdsEntry reports whether a log has an entry, or a checkpoint that covers it.
 func holdsEntry(g *wal.Group, index, term uint64) bool {
 	if index <= g.Compact {
 		return true
@@ -154,13 +139,13 @@ func holdsEntry(g *wal.Group, index, term uint64) bool {
 	return false
 }
 
-// forget takes out of the account the groups that the disk has forgotten altogether.
-func (m *machine) forget(found *wal.Recovered) {
-	if !m.forgot {
+// forget clears the ledgers of groups that the disk has silently lost altogether.
+func (m *Monitor) forget(found *wal.Recovered) {
+	if !m.Forgot {
 		return
 	}
-	for key, l := range m.w.ledgers.logs { // order-free: changes each by itself
-		if key.machine == m.index && key.wipes == m.wipes && !known(m.disk, found, key.group) &&
+	for key, l := range m.checker.ledgers.logs { // order-free: changes each by itself
+		if key.machine == m.Index && key.wipes == m.Wipes && !lossDetected(m.Disk, found, key.group) &&
 			!slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return g.ID == key.group }) {
 			*l = ledger{}
 		}

@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"math/bits"
@@ -20,7 +20,7 @@ const (
 	lossyPerMille     = 20
 )
 
-// elections is what the world knows about how long groups have had no leader.
+// elections tracks how long groups have been without a leader.
 type elections struct {
 	next int64 // when it looks again
 	well wellness.Record
@@ -31,87 +31,71 @@ func newElections(machines int) elections {
 	return elections{well: wellness.New(machines), led: map[wal.GroupID]int64{}}
 }
 
-// electionUnit is in nanoseconds what the bounds count in.
-func (w *World) electionUnit() int64 { return w.plan.ElectionMillis() * 1_000_000 }
+// electionUnit returns the unit of the election bounds in nanoseconds.
+func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }
 
-// elect looks at every group a few times in each unit.
-func (w *World) elect() {
-	if w.now < w.elections.next || w.mesh == nil {
+// CheckElections checks, a few times per election unit, that no group has been without a leader for too long. It may be called after
+// every event.
+func (ch *Checker) CheckElections() {
+	if ch.world.Now() < ch.elections.next || !ch.clustered() {
 		return
 	}
-	w.elections.next = w.now + w.electionUnit()/4
-	w.examine()
-	groups, of := w.replicas()
+	ch.elections.next = ch.world.Now() + ch.electionUnit()/4
+	ch.world.RecordHealth(&ch.elections.well)
+	groups, of := ch.replicas()
 	for _, group := range groups {
-		if !w.hidden(group) {
-			w.hasLeader(group, of[group])
-		}
-	}
-}
-
-// examine notes which machines, and which links between them, are well.
-func (w *World) examine() {
-	e := &w.elections
-	e.well.Now = w.now
-	for i, m := range w.machines {
-		life := uint64(m.gen)
-		if m.node == nil || m.paused || m.slow > 1 || m.workers[logWorker].slow || len(m.active) > 0 || m.failed || m.leaveUntil > 0 {
-			life = 0
-		}
-		e.well.Server(i, life)
-		for k := range i {
-			session, whole := w.mesh.Whole(k, i)
-			e.well.Link(k, i, session, whole)
+		if !ch.hidden(group) {
+			ch.hasLeader(group, of[group])
 		}
 	}
 }
 
 // hasLeader checks that a group has not been without a leader for too long.
-func (w *World) hasLeader(group wal.GroupID, all []hosted) {
-	e := &w.elections
+func (ch *Checker) hasLeader(group wal.GroupID, all []hosted) {
+	e := &ch.elections
 	_, seen := e.led[group]
 	for _, h := range all {
-		if !seen || h.replica.Serving() && !h.machine.paused {
-			e.led[group] = w.now
+		if !seen || h.replica.Serving() && !h.machine.Paused {
+			e.led[group] = ch.world.Now()
 			return
 		}
 	}
-	if group == catalogGroup && w.inspector.commits[group] == 0 {
+	if group == CatalogGroup && ch.raft.commits[group] == 0 {
 		return // it is being founded
 	}
-	since, found := w.majorityWell(all)
+	since, found := ch.majorityWell(all)
 	since = max(since, e.led[group])
 	limit := int64(electionsMax)
-	if w.plan.Cluster.LossPerMille >= lossyPerMille {
+	if ch.plan.Cluster.LossPerMille >= lossyPerMille {
 		limit = electionsLossyMax
 	}
-	if found && w.now-since > limit*w.electionUnit() {
+	if found && ch.world.Now()-since > limit*ch.electionUnit() {
 		text := ""
 		for _, h := range all {
-			text += "; " + h.machine.name() + ": " + about(h.replica)
+			text += "; " + h.machine.Name + ": " + describe(h.replica)
 		}
-		w.violate("no-leader", "group %d has had no leader for %d ms, though a majority of its voters is well%s", group, (w.now-since)/1_000_000, text)
+		ch.Violate("no-leader", "group %d has had no leader for %d ms, though a majority of its voters is well%s", group, (ch.world.Now()-since)/1_000_000, text)
 	}
 }
 
 // majorityWell returns since when some set of servers has been well that has a majority of the voters, whichever of the memberships
 // counts that the replicas know.
-func (w *World) majorityWell(all []hosted) (since int64, found bool) {
+func (ch *Checker) majorityWell(all []hosted) (since int64, found bool) {
 	able := uint64(0)
 	for _, h := range all {
-		if w.elections.well.Well(h.machine.index) && h.replica.Broken() == nil {
-			able |= 1 << h.machine.index
+		if ch.elections.well.Well(h.machine.Index) && h.replica.Broken() == nil {
+			able |= 1 << h.machine.Index
 		}
 	}
 	for set := able; set != 0; set = (set - 1) & able {
-		if at, well := w.elections.well.Together(set); well && (!found || at < since) && majorityOfAll(set, all) {
+		if at, well := ch.elections.well.Together(set); well && (!found || at < since) && majorityOfAll(set, all) {
 			since, found = at, true
 		}
 	}
 	return since, found
 }
 
-// majorityOfAll says whether a set of servers has a majority of the voters by what each of the replicas knows.
+// majorityOfAll reports whether a set of servers has a majority of the voters by what each of the replicas knows.
 func majorityOfAll(set uint64, all []hosted) bool {
 	for _, h := range all {
 		if h.replica.Broken() == nil && !majorityOf(set, h.replica.Members(), all) {
@@ -129,8 +113,8 @@ func majorityOf(set uint64, members []replica.Member, all []hosted) bool {
 		}
 		voters++
 		for _, h := range all {
-			if h.replica.ID() == members[i].ID && set>>h.machine.index&1 == 1 {
-				there |= 1 << h.machine.index
+			if h.replica.ID() == members[i].ID && set>>h.machine.Index&1 == 1 {
+				there |= 1 << h.machine.Index
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package workload
+package sidestreams
 
 import (
 	"encoding/json"
@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/sim/answers"
 	"weir/sim/plan"
-	"weir/transport/wire"
 )
 
 // BatchAttempt is one attempt to publish a batch. The messages of an atomic batch have the same message ids in every attempt.
@@ -42,43 +42,46 @@ type BatchesFinal struct {
 // attemptsMax bounds how often a batch is published again after an outcome that allows it.
 const attemptsMax = 3
 
-// batching publishes the batches of the plan.
-type batching struct {
-	load     *Workload
+// Batches publishes the batches of the plan.
+type Batches struct {
+	// Final is the read-back; nil before Read has ended, or when it was not available.
+	Final *BatchesFinal
+
+	client   Client
 	spec     *plan.Batches
 	attempts []*BatchAttempt
 	busy     int
 }
 
-// startBatches creates the stream and publishes the batches at their times.
-func (l *Workload) startBatches() {
-	if l.plan.Batches == nil {
-		return
+// StartBatches creates the stream and publishes the batches at their times. It returns nil without a plan.
+func StartBatches(client Client, spec *plan.Batches) *Batches {
+	if spec == nil {
+		return nil
 	}
-	b := &batching{load: l, spec: l.plan.Batches}
-	l.batching = b
+	b := &Batches{client: client, spec: spec}
 	b.create()
+	return b
 }
 
-func (b *batching) create() {
+func (b *Batches) create() {
 	body := fmt.Appendf(nil, `{"name":%q,"subjects":["%s.>"],"storage":"file","allow_direct":true,"num_replicas":%d,"allow_atomic":true,"allow_batched":true}`,
 		b.spec.Name, b.spec.Name, max(b.spec.Replicas, 1))
 	b.busy++
-	b.load.ask(request{subject: "$JS.API.STREAM.CREATE." + b.spec.Name, body: body}, func(m *message) {
-		if refused(m) && !b.load.world.Rotten() {
+	b.client.Ask(Request{Subject: "$JS.API.STREAM.CREATE." + b.spec.Name, Body: body}, func(m *Answer) {
+		if refused(m) && !b.client.Rotten() {
 			b.busy--
-			b.load.later(b.create)
+			b.client.Later(b.create)
 			return
 		}
 		b.busy--
 		for i := range b.spec.Batches {
 			b.busy++
-			b.load.at(b.spec.Batches[i].AtMillis*1_000_000, func() { b.attempt(i, 1) })
+			b.client.At(b.spec.Batches[i].AtMillis*1_000_000, func() { b.attempt(i, 1) })
 		}
 	})
 }
 
-func (b *batching) attempt(i, number int) {
+func (b *Batches) attempt(i, number int) {
 	a := &BatchAttempt{Batch: i, Number: number}
 	b.attempts = append(b.attempts, a)
 	if b.spec.Batches[i].Fast {
@@ -88,22 +91,22 @@ func (b *batching) attempt(i, number int) {
 	}
 }
 
-func (b *batching) subject(a *BatchAttempt) []byte {
-	return fmt.Appendf(nil, "%s.%d", b.spec.Name, a.Batch%5)
+func (b *Batches) subject(a *BatchAttempt) string {
+	return fmt.Sprintf("%s.%d", b.spec.Name, a.Batch%5)
 }
 
 // next goes on with a batch after the gap between its messages.
-func (b *batching) next(a *BatchAttempt, f func()) {
+func (b *Batches) next(a *BatchAttempt, f func()) {
 	if gap := b.spec.Batches[a.Batch].GapMillis; gap > 0 {
-		b.load.at(b.load.world.Now()+gap*1_000_000, f)
+		b.client.At(b.client.Now()+gap*1_000_000, f)
 		return
 	}
 	f()
 }
 
 // sendAtomic sends the messages of an atomic batch from the n-th on; the last one asks for the acknowledgement.
-func (b *batching) sendAtomic(a *BatchAttempt, n int) {
-	spec, c := &b.spec.Batches[a.Batch], b.load.admin()
+func (b *Batches) sendAtomic(a *BatchAttempt, n int) {
+	spec, c := &b.spec.Batches[a.Batch], b.client
 	last := spec.Count
 	if spec.End {
 		last++
@@ -118,38 +121,38 @@ func (b *batching) sendAtomic(a *BatchAttempt, n int) {
 	if n == last {
 		header += "Nats-Batch-Commit: " + map[bool]string{true: "eob", false: "1"}[spec.End] + "\r\n"
 	}
-	ask := request{subject: string(b.subject(a)), header: []byte(header + "\r\n"), body: fmt.Appendf(nil, "%d %d %d", a.Batch, a.Number, n)}
-	c.whenReady(func() {
+	ask := Request{Subject: b.subject(a), Header: []byte(header + "\r\n"), Body: fmt.Appendf(nil, "%d %d %d", a.Batch, a.Number, n)}
+	c.WhenReady(func() {
 		if n < last {
-			c.publishOnly(&wire.Msg{Subject: []byte(ask.subject), Header: ask.header, Payload: ask.body})
+			c.Publish(ask)
 			b.next(a, func() { b.sendAtomic(a, n+1) })
 			return
 		}
-		c.request(ask, func(m *message) { b.answered(a, m) })
+		c.Once(ask, func(m *Answer) { b.answered(a, m) })
 	})
 }
 
 // answered takes the answer to the last message of an atomic batch. What can not have been stored, or may have been, is
 // published again: message ids keep it from being stored twice.
-func (b *batching) answered(a *BatchAttempt, m *message) {
+func (b *Batches) answered(a *BatchAttempt, m *Answer) {
 	var ack struct {
-		Error *apiError `json:"error"`
-		Seq   uint64    `json:"seq"`
-		Count int       `json:"count"`
+		Error *answers.Error `json:"error"`
+		Seq   uint64         `json:"seq"`
+		Count int            `json:"count"`
 	}
 	again := true
 	switch {
-	case m != nil && m.status == NoResponders:
+	case m != nil && m.Status == answers.NoResponders:
 		a.Refused = true
-	case m == nil || m.status != 0 || json.Unmarshal(m.payload, &ack) != nil:
+	case m == nil || m.Status != 0 || json.Unmarshal(m.Payload, &ack) != nil:
 	case ack.Error == nil:
 		a.Acked, a.Seq, a.Count, again = true, ack.Seq, ack.Count, false
-	case ack.Error.decides():
+	case ack.Error.Definite():
 		a.Refused = true
 		again = ack.Error.ErrCode == incompleteBatch
 	}
 	if again && a.Number < attemptsMax && !b.spec.Batches[a.Batch].Plain {
-		b.load.later(func() { b.attempt(a.Batch, a.Number+1) })
+		b.client.Later(func() { b.attempt(a.Batch, a.Number+1) })
 		return
 	}
 	b.busy--
@@ -159,14 +162,14 @@ func (b *batching) answered(a *BatchAttempt, m *message) {
 const incompleteBatch = 10176
 
 // sendFast sends the messages of a fast batch from the n-th on, unless the batch has ended.
-func (b *batching) sendFast(a *BatchAttempt, n int) {
-	spec, c := &b.spec.Batches[a.Batch], b.load.admin()
+func (b *Batches) sendFast(a *BatchAttempt, n int) {
+	spec, c := &b.spec.Batches[a.Batch], b.client
 	if a.Acked || a.Refused {
 		b.busy--
 		return
 	}
 	if n > spec.Count {
-		b.load.at(b.load.world.Now()+answerMax, func() { b.busy-- })
+		b.client.At(b.client.Now()+AnswerMax, func() { b.busy-- })
 		return
 	}
 	op := 1
@@ -177,28 +180,26 @@ func (b *batching) sendFast(a *BatchAttempt, n int) {
 		op = 0
 	}
 	inbox := fmt.Sprintf("FAST.%d", a.Batch)
-	c.whenReady(func() {
-		if c.streams[inbox] == nil {
-			c.subscribe(inbox, inbox+".>", func(m *message) { b.flowed(a, m) })
-		}
-		c.publishOnly(&wire.Msg{
-			Subject: b.subject(a), Reply: fmt.Appendf(nil, "%s.%d.2.fail.%d.%d.$FI", inbox, a.Batch, n, op),
-			Payload: fmt.Appendf(nil, "%d %d %d", a.Batch, a.Number, n),
+	c.WhenReady(func() {
+		c.Subscribe(inbox, inbox+".>", func(m *Answer) { b.flowed(a, m) })
+		c.Publish(Request{
+			Subject: b.subject(a), Reply: fmt.Sprintf("%s.%d.2.fail.%d.%d.$FI", inbox, a.Batch, n, op),
+			Body: fmt.Appendf(nil, "%d %d %d", a.Batch, a.Number, n),
 		})
 		b.next(a, func() { b.sendFast(a, n+1) })
 	})
 }
 
 // flowed takes what the publisher of a fast batch is told.
-func (b *batching) flowed(a *BatchAttempt, m *message) {
+func (b *Batches) flowed(a *BatchAttempt, m *Answer) {
 	var ack struct {
-		Type  string    `json:"type"`
-		Error *apiError `json:"error"`
-		Seq   uint64    `json:"seq"`
-		Count int       `json:"count"`
+		Type  string         `json:"type"`
+		Error *answers.Error `json:"error"`
+		Seq   uint64         `json:"seq"`
+		Count int            `json:"count"`
 	}
 	switch {
-	case m.status != 0 || json.Unmarshal(m.payload, &ack) != nil || a.Acked:
+	case m.Status != 0 || json.Unmarshal(m.Payload, &ack) != nil || a.Acked:
 	case ack.Type == "ack":
 		a.Flow = max(a.Flow, int(ack.Seq))
 	case ack.Type == "" && ack.Error == nil:
@@ -206,25 +207,24 @@ func (b *batching) flowed(a *BatchAttempt, m *message) {
 	}
 }
 
-// readBatches reads the stream with batches back once all of them are over.
-func (l *Workload) readBatches(done func()) {
-	b := l.batching
+// Read reads the stream with batches back once all of them are over.
+func (b *Batches) Read(done func()) {
 	if b == nil {
 		done()
 		return
 	}
-	again := func() { l.later(func() { l.readBatches(done) }) }
+	again := func() { b.client.Later(func() { b.Read(done) }) }
 	if b.busy > 0 {
 		again()
 		return
 	}
-	l.ask(request{subject: "$JS.API.STREAM.INFO." + b.spec.Name}, func(m *message) {
+	b.client.Ask(Request{Subject: "$JS.API.STREAM.INFO." + b.spec.Name}, func(m *Answer) {
 		var info struct {
-			Error *apiError   `json:"error"`
-			State streamState `json:"state"`
+			Error *answers.Error      `json:"error"`
+			State answers.StreamState `json:"state"`
 		}
 		switch {
-		case json.Unmarshal(m.payload, &info) != nil || info.Error != nil && !l.world.Rotten():
+		case json.Unmarshal(m.Payload, &info) != nil || info.Error != nil && !b.client.Rotten():
 			again()
 			return
 		case info.Error != nil:
@@ -236,23 +236,23 @@ func (l *Workload) readBatches(done func()) {
 		for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 			reads = append(reads, func(done func()) { b.read(seq, final, done) })
 		}
-		together(reads, func() {
+		Together(reads, func() {
 			slices.SortFunc(final.Members, func(x, y StoredMember) int { return int(x.Seq) - int(y.Seq) })
-			l.Batches = final
+			b.Final = final
 			done()
 		})
 	})
 }
 
-func (b *batching) read(seq uint64, final *BatchesFinal, done func()) {
-	ask := request{subject: "$JS.API.DIRECT.GET." + b.spec.Name, body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
-	b.load.ask(ask, func(m *message) {
-		if m.status != 0 && !b.load.world.Rotten() {
-			b.load.later(func() { b.read(seq, final, done) })
+func (b *Batches) read(seq uint64, final *BatchesFinal, done func()) {
+	ask := Request{Subject: "$JS.API.DIRECT.GET." + b.spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
+	b.client.Ask(ask, func(m *Answer) {
+		if m.Status != 0 && !b.client.Rotten() {
+			b.client.Later(func() { b.read(seq, final, done) })
 			return
 		}
-		parts := strings.Fields(string(m.payload))
-		if m.status != 0 || len(parts) != 3 {
+		parts := strings.Fields(string(m.Payload))
+		if m.Status != 0 || len(parts) != 3 {
 			final.Whole = false
 			done()
 			return

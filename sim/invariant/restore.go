@@ -1,4 +1,4 @@
-package world
+package invariant
 
 import (
 	"weir/disk/wal"
@@ -10,25 +10,25 @@ import (
 // the state.
 const twinEvery = 16
 
-// lookBehind checks what a digest may hide: the consumers of a stream are the same on all replicas, and a machine that is
-// restored from the state, without any planted fault, finds it to be what the digest says.
-func (w *World) lookBehind(m *machine, at applied) {
-	if at.index%twinEvery != 0 || m.node == nil || at.group == catalogGroup {
+// checkRestore checks state that a faulty digest could hide: consumers are equal on all replicas, and a copy restored from
+// the checkpoint sections matches the digest.
+func (ch *Checker) checkRestore(m *Monitor, at applied) {
+	if at.index%twinEvery != 0 || m.Node == nil || at.group == CatalogGroup {
 		return
 	}
-	m.node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
 		s, ok := r.Machine().(*stream.Machine)
 		if group != at.group || !ok || s.Applied() != at.index {
 			return
 		}
 		sum := consumersOf(s)
-		if known, seen := w.digests.consumers[at]; seen && known != sum && !m.forgets(group) {
-			w.violate("consumers-differ", "group %d at index %d: the consumers on node %d are not what they were elsewhere", at.group, at.index, m.index)
+		if known, seen := ch.digests.consumers[at]; seen && known != sum && !m.forgets(group) {
+			ch.Violate("consumers-differ", "group %d at index %d: the consumers on node %d are not what they were elsewhere", at.group, at.index, m.Index)
 		}
-		w.digests.consumers[at] = sum
+		ch.digests.consumers[at] = sum
 		if err := restored(s); err != nil {
-			w.violate("digest-of-twin", "group %d at index %d: a copy of the state on node %d is not what its digest says: %v",
-				at.group, at.index, m.index, err)
+			ch.Violate("digest-of-twin", "group %d at index %d: a copy of the state on node %d is not what its digest says: %v",
+				at.group, at.index, m.Index, err)
 		}
 	})
 }

@@ -1,0 +1,68 @@
+package invariant
+
+import (
+	"weir/disk/wal"
+	"weir/model/jsapi"
+	"weir/model/stream"
+	"weir/node/replica"
+	"weir/sim/trace"
+)
+
+// digestEvery is how many applied entries pass between two digests of a group: a digest costs in proportion to the
+// state. It counts indexes, so that all incarnations look at the same ones.
+const digestEvery = 4
+
+// digests remembers what each group's state was at each applied index, over all incarnations: applying the same entries
+// again, or restoring a checkpoint of them, must lead to the same state.
+type digests struct {
+	seen map[applied]uint64
+	// consumers are sums of the states of the consumers.
+	consumers map[applied]uint64
+}
+
+type applied struct {
+	group wal.GroupID
+	index uint64
+}
+
+// Applied checks an entry that a replica has just applied. digest computes the digest of the resulting state.
+func (m *Monitor) Applied(group wal.GroupID, index uint64, digest func() uint64) {
+	ch, at := m.checker, applied{group, index}
+	if ch.hidden(at.group) {
+		return
+	}
+	m.appliedEntry(at)
+	ch.follow(m, at)
+	if at.index%digestEvery != 0 {
+		return
+	}
+	now := digest()
+	ch.trace.Add(trace.Digest, uint64(at.group), now, nil)
+	before, known := ch.digests.seen[at]
+	if m.Spoiled != 0 && at.group == m.Spoiled {
+		if !known || before != now {
+			return // it is wrong, as the plan says, until it has been mended
+		}
+		m.Spoiled = 0
+	}
+	if known && before != now && !m.forgets(at.group) {
+		ch.Violate("digest", "group %d at index %d has the digest %016x in incarnation %d of node %d, it had %016x",
+			at.group, at.index, now, m.Gen, m.Index, before)
+	}
+	ch.digests.seen[at] = now
+	ch.checkRestore(m, at)
+}
+
+// forgets reports whether the group is a memory stream of a single server, which is empty after each start: its indexes begin anew.
+func (m *Monitor) forgets(group wal.GroupID) bool {
+	memory := false
+	if len(m.checker.machines) > 1 || m.Node == nil {
+		return false
+	}
+	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+		if s, ok := r.Machine().(*stream.Machine); ok && id == group {
+			memory = s.Config().Storage == jsapi.MemoryStorage
+		}
+	})
+	return memory
+}

@@ -1,0 +1,229 @@
+package invariant
+
+import (
+	"fmt"
+
+	"weir/disk/wal"
+	"weir/node/replica"
+	"weir/sim/trace"
+	"weir/transport/peerwire"
+)
+
+// lead identifies a term of a group.
+type lead struct {
+	group wal.GroupID
+	term  uint64
+}
+
+// replicaState is a replica's state after the previous step of its server.
+type replicaState struct {
+	gen     uint32
+	id      uint64
+	term    uint64
+	commit  uint64
+	applied uint64
+	leader  bool
+	members []replica.Member
+}
+
+// raftState tracks leaders and commit indexes across all servers.
+type raftState struct {
+	leaders map[lead]int // the machine
+	newest  map[wal.GroupID]lead
+	seen    []map[wal.GroupID]*replicaState // by machine
+	due     []applied                       // entries applied first in this step
+	commits map[wal.GroupID]uint64          // the highest commit of a leader
+}
+
+func newRaftState(machines int) raftState {
+	i := raftState{leaders: map[lead]int{}, commits: map[wal.GroupID]uint64{}, newest: map[wal.GroupID]lead{}, seen: make([]map[wal.GroupID]*replicaState, machines)}
+	for k := range i.seen {
+		i.seen[k] = map[wal.GroupID]*replicaState{}
+	}
+	return i
+}
+
+// Leader returns the machine that leads a group in the highest term seen, or -1 if there is none.
+func (ch *Checker) Leader(group wal.GroupID) int {
+	newest, ok := ch.raft.newest[group]
+	if !ok {
+		return -1
+	}
+	at := ch.raft.leaders[newest]
+	s := ch.raft.seen[at][group]
+	if m := ch.machines[at]; m.Node == nil || s == nil || s.gen != m.Gen || !s.leader || s.term != newest.term {
+		return -1
+	}
+	return at
+}
+
+// Stepped checks the invariants that must hold after every step of the server.
+func (m *Monitor) Stepped() {
+	ch := m.checker
+	if len(ch.machines) == 1 || m.Node == nil {
+		ch.raft.due = ch.raft.due[:0]
+		return
+	}
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+		if ch.hidden(group) {
+			return
+		}
+		s := ch.raft.seen[m.Index][group]
+		if s == nil || s.gen != m.Gen || s.id != r.ID() {
+			s = &replicaState{gen: m.Gen, id: r.ID()}
+			ch.raft.seen[m.Index][group] = s
+		}
+		ch.inspectReplica(m, r, s)
+	})
+	ch.checkCatalog(m)
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) { ch.checkServing(m, r) })
+	ch.raft.due = ch.raft.due[:0]
+	if group, asleep := m.Node.Engine().Asleep(); asleep {
+		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked", group, m.Index)
+	}
+	if group, misled := m.Node.Engine().Misled(); misled {
+		ch.Violate("misled", "node %d still acts as the leader of group %d, or has not begun to", m.Index, group)
+	}
+}
+
+// inspectReplica checks one replica: terms and commits do not go back, a term has one leader, and that leader has
+// everything that was committed.
+func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaState) {
+	group, term, leads := r.Group(), r.Term(), r.IsLeader()
+	now := r.Machine().Applied()
+	if term < s.term || r.Commit() < s.commit || now < s.applied {
+		ch.Violate("goes-back", "group %d on node %d: term %d, commit %d and state %d came after %d, %d and %d",
+			group, m.Index, term, r.Commit(), now, s.term, s.commit, s.applied)
+	}
+	if term != s.term || leads != s.leader {
+		ch.trace.Add(trace.Role, m.Life(), uint64(group), fmt.Appendf(nil, "node %d group %d: leads %v in term %d", m.Index, group, leads, term))
+	}
+	if leads && (!s.leader || s.term != term) {
+		ch.elected(m, r)
+	}
+	if leads {
+		ch.oneChange(m, r)
+	}
+	switch {
+	case leads && r.Commit() > s.commit:
+		ch.countCopies(m, r, s.members)
+		ch.ownTerm(m, r, s)
+	case s.leader:
+		// It committed, and left its office in the same step.
+		ch.raft.commits[group] = max(ch.raft.commits[group], r.Commit())
+	}
+	for _, at := range ch.raft.due {
+		if at.group == group && at.index > ch.raft.commits[group] {
+			ch.Violate("applied-before-commit", "group %d: node %d applies entry %d, no leader has committed more than %d",
+				group, m.Index, at.index, ch.raft.commits[group])
+		}
+	}
+	s.term, s.commit, s.applied, s.leader, s.members = term, r.Commit(), now, leads, r.Members()
+}
+
+// elected checks a new leader.
+func (ch *Checker) elected(m *Monitor, r *replica.Replica) {
+	group := r.Group()
+	key := lead{group, r.Term()}
+	if other, known := ch.raft.leaders[key]; known && other != m.Index && !r.Volatile() {
+		ch.Violate("two-leaders", "group %d has the leaders node %d and node %d in term %d", group, other, m.Index, key.term)
+	}
+	ch.raft.leaders[key] = m.Index
+	if key.term >= ch.raft.newest[group].term {
+		ch.raft.newest[group] = key
+	}
+	ch.leasesEnded(m, r)
+	newest := ch.ledgers.newest[group]
+	committed, known := ch.ledgers.committed[applied{group, newest}]
+	l := m.ledger(group)
+	e := l.at(newest)
+	if !known || key.term <= committed.in || committed.by == m.Index || newest <= l.base || r.Applied().Index >= newest {
+		return
+	}
+	if (e == nil || e.term != committed.term) && !r.Holds(newest, committed.term) {
+		ch.Violate("leader-incomplete", "group %d: node %d leads in term %d without the entry %d, which node %d has applied",
+			group, m.Index, key.term, newest, committed.by)
+	}
+}
+
+// oneChange checks that a leader does not begin a change of the membership before it has applied the one before.
+func (ch *Checker) oneChange(m *Monitor, r *replica.Replica) {
+	l, changes := m.ledger(r.Group()), 0
+	for index := r.Applied().Index + 1; index <= l.base+uint64(len(l.entries)); index++ {
+		if e := l.at(index); e != nil && e.kind != 0 && e.term == r.Term() {
+			changes++
+		}
+	}
+	if changes > 1 {
+		ch.Violate("two-changes", "group %d: the leader on node %d has begun %d changes of the membership that it has not applied",
+			r.Group(), m.Index, changes)
+	}
+}
+
+// countCopies checks that a majority of the voters has an entry on disk when the leader commits it. The step may have
+// changed the membership: one of the two, before and after, has to have the majority. A change counts for the leader from
+// when it has applied it.
+func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.Member) {
+	at := applied{r.Group(), r.Commit()}
+	ch.raft.commits[at.group] = max(ch.raft.commits[at.group], at.index)
+	e := m.ledger(at.group).at(at.index)
+	if e == nil {
+		return
+	}
+	copies, voters := ch.copies(at, e.term, r.Members())
+	if copies > voters/2 {
+		return
+	}
+	if copies, voters := ch.copies(at, e.term, before); copies > voters/2 {
+		return
+	}
+	ch.Violate("committed-before-durable", "group %d: node %d commits entry %d of term %d with %d copies on disk, the voters are %d:%s",
+		at.group, m.Index, at.index, e.term, copies, voters, ch.describeCopies(at, r.Members()))
+}
+
+// ownTerm checks that a leader commits by counting copies only what is of its own term, and with it what came before
+// (Raft, section 5.4.2).
+func (ch *Checker) ownTerm(m *Monitor, r *replica.Replica, s *replicaState) {
+	e := m.ledger(r.Group()).at(r.Commit())
+	if e != nil && s.leader && s.term == r.Term() && e.term != r.Term() {
+		ch.Violate("committed-of-earlier-term", "group %d: node %d commits entry %d of term %d by counting, as the leader of term %d",
+			r.Group(), m.Index, r.Commit(), e.term, r.Term())
+	}
+}
+
+// describeCopies lists the ledgers of an entry's members for a failure report.
+func (ch *Checker) describeCopies(at applied, members []replica.Member) string {
+	text := ""
+	for i := range members {
+		id := peerwire.ServerID(members[i].Server)
+		node := ch.servers[id]
+		l := ch.ledgers.logs[ledgerKey{node, ch.disks[id], at.group}]
+		text += fmt.Sprintf(" [node %d, learner %v", node, members[i].Learner)
+		if l != nil {
+			text += fmt.Sprintf(", base %d, %d entries", l.base, len(l.entries))
+			if e := l.at(at.index); e != nil {
+				text += fmt.Sprintf(", there with term %d, synced %v", e.term, e.synced)
+			}
+		}
+		text += "]"
+	}
+	return text
+}
+
+// copies counts the voters and how many of them have an entry on disk. A wiped disk still counts, because its
+// acknowledgement may arrive after the wipe.
+func (ch *Checker) copies(at applied, term uint64, members []replica.Member) (copies, voters int) {
+	for i := range members {
+		if members[i].Learner {
+			continue
+		}
+		voters++
+		id := peerwire.ServerID(members[i].Server)
+		key := ledgerKey{ch.servers[id], ch.disks[id], at.group}
+		l, gone := ch.ledgers.logs[key], ch.ledgers.dropped[key]
+		if l != nil && l.holds(at.index, term) || gone != nil && gone.holds(at.index, term) {
+			copies++
+		}
+	}
+	return copies, voters
+}

@@ -1,0 +1,75 @@
+package invariant
+
+import (
+	"maps"
+	"slices"
+
+	"weir/disk/wal"
+	"weir/node/replica"
+	"weir/transport/peerwire"
+)
+
+// Expendable reports whether the cluster must tolerate the loss of this machine's disk: every group keeps a majority of
+// voters with intact disks, under every membership that a replica last knew.
+func (m *Monitor) Expendable() bool {
+	ch := m.checker
+	if !ch.Founded() {
+		return false
+	}
+	for _, other := range ch.machines {
+		if other.Node != nil && other.changing() {
+			return false // The membership that counts is about to be another one.
+		}
+	}
+	for _, known := range ch.raft.seen {
+		for _, group := range slices.Sorted(maps.Keys(known)) {
+			if !ch.majorityWithout(known[group].members, m) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Founded reports whether all founding servers have become voters of the catalog. Until then the cluster tolerates no loss.
+func (ch *Checker) Founded() bool {
+	at := ch.Leader(CatalogGroup)
+	if at < 0 {
+		return false
+	}
+	c := ch.machines[at].Catalog()
+	return c != nil && c.Formed()
+}
+
+func (ch *Checker) majorityWithout(members []replica.Member, m *Monitor) bool {
+	voters, whole, concerned := 0, 0, false
+	for i := range members {
+		id := peerwire.ServerID(members[i].Server)
+		at, known := ch.servers[id]
+		if members[i].Learner {
+			continue
+		}
+		voters++
+		switch other := ch.machines[at]; {
+		case known && other == m && m.ID == id:
+			concerned = true
+		case known && other.ID == id && !other.Gone && !other.Rotten:
+			whole++
+		}
+	}
+	return !concerned || whole > voters/2
+}
+
+// changing reports whether a log of the machine has a change of the membership that is not applied.
+func (m *Monitor) changing() bool {
+	found := false
+	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+		l := m.ledger(group)
+		for index := r.Applied().Index + 1; index <= l.base+uint64(len(l.entries)); index++ {
+			if e := l.at(index); e != nil && e.kind != 0 {
+				found = true
+			}
+		}
+	})
+	return found
+}
