@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/nemesis"
 	"weir/cmd/internal/siege"
 	"weir/cmd/internal/torture"
 )
@@ -36,7 +37,7 @@ func tortureCommand() *cobra.Command {
 			"With --hostile there are no faults, but clients of another account that try to exhaust the servers. The run compares\n" +
 			"what the first account gets done with them and without: it must keep half of its throughput, and its 99th percentile\n" +
 			"may grow to five times as much. The hostile clients are a process of a lower priority: a real attacker has a machine\n" +
-			"of his own, so the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(torture.Kinds(), " "),
+			"of his own, so the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(nemesis.Kinds(), " "),
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			self, err := os.Executable()
@@ -47,10 +48,9 @@ func tortureCommand() *cobra.Command {
 				binary = self
 			}
 			if !c.Flags().Changed("seed") {
-				o.Seed = uint64(time.Now().UnixNano())
+				o.Nemesis.Seed = uint64(time.Now().UnixNano())
 			}
-			o.Command = []string{binary, "serve"}
-			o.Attack = []string{self, c.Name(), attackName}
+			o.Cluster.Command = []string{binary, "serve"}
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			// A first signal ends the faults early; a second one ends everything at once.
@@ -59,7 +59,7 @@ func tortureCommand() *cobra.Command {
 				stop()
 			}()
 			if hostile {
-				return withHostileClients(ctx, o)
+				return withHostileClients(ctx, o, []string{self, c.Name(), attackName})
 			}
 			report, err := torture.Run(ctx, o)
 			if err != nil {
@@ -75,17 +75,17 @@ func tortureCommand() *cobra.Command {
 	c.AddCommand(attackCommand())
 	f := c.Flags()
 	f.BoolVar(&hostile, "hostile", false, "no faults, but hostile clients in another account: judge what clients notice of them")
-	f.IntVar(&o.Nodes, "nodes", 3, "number of servers")
+	f.IntVar(&o.Cluster.Nodes, "nodes", 3, "number of servers")
 	f.DurationVar(&o.Duration, "duration", 10*time.Minute, "how long faults happen")
-	f.Uint64Var(&o.Seed, "seed", 0, "draws the faults and what clients do (default: from the clock)")
-	f.StringVar(&o.Dir, "dir", "", "directory for configurations, data, logs and the history, without those of an earlier run (default: a temporary one, removed when nothing is wrong)")
+	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "draws the faults and what clients do (default: from the clock)")
+	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for configurations, data, logs and the history, without those of an earlier run (default: a temporary one, removed when nothing is wrong)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
-	f.StringVar(&o.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
+	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
-	f.IntVar(&o.Port, "port", 52000, "first port, without network namespaces")
-	f.StringSliceVar(&o.Faults, "faults", nil, "kinds of faults to draw from, separated by commas (default: all)")
-	f.DurationVar(&o.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
-	f.DurationVar(&o.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
+	f.IntVar(&o.Cluster.Port, "port", 52000, "first port, without network namespaces")
+	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas (default: all)")
+	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
+	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
 	return c
 }
 
@@ -104,8 +104,8 @@ func attackCommand() *cobra.Command {
 }
 
 // withHostileClients runs servers under hostile clients, and prints what the clients of another account noticed.
-func withHostileClients(ctx context.Context, o torture.Options) error {
-	report, err := torture.RunHostile(ctx, o)
+func withHostileClients(ctx context.Context, o torture.Options, attack []string) error {
+	report, err := siege.Compare(ctx, siege.Options{Cluster: o.Cluster, Duration: o.Duration, Seed: o.Nemesis.Seed, Out: o.Out, Attack: attack})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,6 @@ const (
 // larger is what was larger when the limits came, and how large it may be. The numbers only go down: a change that takes something out
 // lowers them, and none raises one.
 var larger = map[string]int{
-	"lines of cmd/internal/torture":   5300,
 	"lines of model/jsapi":            4200,
 	"lines of model/stream":           6200,
 	"lines of node/api":               4250,

@@ -1,7 +1,9 @@
-// Package siege has hostile clients attack servers, in a process of their own: a real attacker has a machine of his own, so his clients
-// should not take processor time from the servers that they attack.
+//go:build unix
+
+// Package siege measures what hostile clients cost the clients of another account (Compare).
 //
-// The clients draw what they do from package hostile. Start begins such a process, which calls Run.
+// The hostile clients draw their operations from package hostile. They run in a process of their own at a lower priority,
+// because a real attacker does not share processors with the servers. Start launches that process, which calls Run.
 package siege
 
 import (
@@ -20,6 +22,7 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/testbed"
 	"weir/spec/hostile"
 )
 
@@ -33,7 +36,6 @@ const (
 	attackerWait  = 10 * time.Second
 	deafFor       = 2 * time.Second
 	dialMax       = 2 * time.Second
-	retryEvery    = 100 * time.Millisecond
 	recentMax     = 64 // operations that each remembers
 )
 
@@ -204,7 +206,7 @@ func (a *attacker) attack() {
 	for a.ctx.Err() == nil {
 		if a.conn == nil && a.login() != nil {
 			a.hangUp()
-			wait(a.ctx, retryEvery)
+			testbed.Sleep(a.ctx, testbed.RetryEvery)
 			continue
 		}
 		o := a.generator.Next()
@@ -219,14 +221,6 @@ func (a *attacker) attack() {
 			answered = a.carryOut(&o)
 		}
 		a.all.end(a.number, answered)
-	}
-}
-
-// wait waits until the time is over or the context has ended.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }
 
@@ -259,7 +253,7 @@ func (a *attacker) visit(o *hostile.Operation) {
 	defer func() { _ = conn.Close() }()
 	_, _ = conn.Write(o.Bytes) // the server may have closed it already
 	if o.Deaf {
-		wait(a.ctx, deafFor)
+		testbed.Sleep(a.ctx, deafFor)
 	}
 }
 
@@ -275,5 +269,5 @@ func (a *attacker) ignore(o *hostile.Operation) {
 		return
 	}
 	_, _ = conn.Write(append([]byte(login), o.Bytes...)) // the server may not take all of it
-	wait(a.ctx, deafFor)
+	testbed.Sleep(a.ctx, deafFor)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 )
 
@@ -26,7 +27,7 @@ func (c *client) keyValuer(ctx context.Context) {
 	var kv jetstream.KeyValue
 	for ctx.Err() == nil {
 		if kv == nil {
-			limit, cancel := context.WithTimeout(ctx, answerMax)
+			limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
 			bound, err := c.js.KeyValue(limit, bucketName)
 			cancel()
 			if err != nil {

@@ -4,9 +4,7 @@ package torture
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -15,14 +13,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 )
 
 // Bounds of what clients wait for.
 const (
-	// answerMax is how long a client waits for an answer, hastyMax how long one that gives up early.
-	answerMax = 3 * time.Second
-	hastyMax  = 30 * time.Millisecond
+	// hastyMax is how long an impatient client waits for an answer.
+	hastyMax = 30 * time.Millisecond
 	// pinnedPatience is the time between two pings of a client that knows one server only.
 	pinnedPatience = 15 * time.Second
 	// dialMax bounds a connection attempt.
@@ -51,19 +49,19 @@ type client struct {
 
 // newClient returns a client without a connection. Equal seeds and names draw equal operations.
 func (r *run) newClient(name string, home int) *client {
-	seed := r.options.Seed
+	seed := r.options.Nemesis.Seed
 	for _, b := range []byte(name) {
 		seed = seed*1_099_511_628_211 + uint64(b)
 	}
-	return &client{run: r, name: name, number: r.log.number(), rng: rand.New(rand.NewPCG(r.options.Seed, seed)), home: home % r.options.Nodes}
+	return &client{run: r, name: name, number: r.log.number(), rng: rand.New(rand.NewPCG(r.options.Nemesis.Seed, seed)), home: home % r.options.Cluster.Nodes}
 }
 
 // connect makes a new connection, whether or not any server answers now.
 func (c *client) connect() error {
 	c.close()
-	servers := []string{c.run.cluster.url(c.home)}
-	for i := 1; i < c.run.options.Nodes && !c.pinned; i++ {
-		servers = append(servers, c.run.cluster.url((c.home+i)%c.run.options.Nodes))
+	servers := []string{c.run.cluster.URL(c.home)}
+	for i := 1; i < c.run.options.Cluster.Nodes && !c.pinned; i++ {
+		servers = append(servers, c.run.cluster.URL((c.home+i)%c.run.options.Cluster.Nodes))
 	}
 	patience := time.Second
 	if c.pinned {
@@ -94,7 +92,7 @@ func (c *client) close() {
 
 // limit is the context of one operation: most clients are patient.
 func (c *client) limit() (context.Context, context.CancelFunc) {
-	wait := answerMax
+	wait := testbed.AnswerMax
 	if c.rng.IntN(50) == 0 {
 		wait = hastyMax
 	}
@@ -105,11 +103,11 @@ func (c *client) limit() (context.Context, context.CancelFunc) {
 func (c *client) refresh(failed bool) error {
 	switch {
 	case failed && !c.pinned && c.rng.IntN(2) == 0:
-		c.home = (c.home + 1) % c.run.options.Nodes
+		c.home = (c.home + 1) % c.run.options.Cluster.Nodes
 		return c.connect()
 	case c.rng.IntN(opsPerLife) == 0:
 		if !c.pinned {
-			c.home = c.rng.IntN(c.run.options.Nodes)
+			c.home = c.rng.IntN(c.run.options.Cluster.Nodes)
 		}
 		return c.connect()
 	}
@@ -163,40 +161,8 @@ func decides(e *jetstream.APIError) bool {
 func (c *client) ask(subject string, request, answer any) error {
 	ctx, cancel := c.limit()
 	defer cancel()
-	return ask(ctx, c.nc, call{subject, request, answer})
+	return c.api().Request(ctx, subject, request, answer)
 }
 
-// call is an API request.
-type call struct {
-	subject string
-	request any // encoded as JSON; nil is empty
-	answer  any // filled from JSON
-}
-
-// ask sends an API request on a connection.
-func ask(ctx context.Context, nc *nats.Conn, k call) error {
-	var body []byte
-	if k.request != nil {
-		var err error
-		if body, err = json.Marshal(k.request); err != nil {
-			return err
-		}
-	}
-	m, err := nc.RequestWithContext(ctx, "$JS.API."+k.subject, body)
-	if err != nil {
-		return err
-	}
-	var failed struct {
-		Error *jetstream.APIError `json:"error"`
-	}
-	if err := json.Unmarshal(m.Data, &failed); err != nil {
-		return fmt.Errorf("%s answered %q: %w", k.subject, m.Data, err)
-	}
-	if failed.Error != nil {
-		return failed.Error
-	}
-	if k.answer == nil {
-		return nil
-	}
-	return json.Unmarshal(m.Data, k.answer)
-}
+// api returns the connection as a client of the JetStream API.
+func (c *client) api() testbed.Admin { return testbed.Admin{Conn: c.nc} }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/workload"
@@ -55,7 +56,7 @@ func (c *client) consumer(ctx, until context.Context, index int) {
 	var from jetstream.Consumer
 	for until.Err() == nil {
 		if from == nil {
-			limit, cancel := context.WithTimeout(until, answerMax)
+			limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
 			bound, err := c.js.Consumer(limit, mainStream, consumers[index].Name)
 			cancel()
 			if err != nil {

@@ -41,14 +41,14 @@ func (r *run) judge(l *load) {
 	for _, wrong := range r.log.wrongs {
 		r.fail("wrong", 0, "%s", wrong)
 	}
-	for _, crash := range r.cluster.crashes {
+	for _, crash := range r.crashes {
 		r.fail("crash", 0, "%s", crash)
 	}
 	large := []check.Rules{
 		{Name: mainStream, Window: int64(duplicateWindow)},
 		{Name: bucket.name, MaxMsgsPerSubject: 1, Window: int64(duplicateWindow)},
 	}
-	for i := range r.options.Nodes {
+	for i := range r.options.Cluster.Nodes {
 		large = append(large, check.Rules{Name: quiet(i).name, Window: int64(duplicateWindow)})
 	}
 	for i := range large {

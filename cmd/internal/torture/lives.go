@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
 )
 
 // Bounds of the lives of a stream.
@@ -48,7 +50,7 @@ func (c *client) lives(ctx context.Context) {
 			names++
 			l.name, l.doubt = fmt.Sprintf("L%d", names), false
 		}
-		if c.refresh(false) != nil || !wait(ctx, livesEvery) {
+		if c.refresh(false) != nil || !testbed.Sleep(ctx, livesEvery) {
 			return
 		}
 	}
@@ -73,7 +75,7 @@ func (c *client) live(ctx context.Context, l *life) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			limit, cancel := context.WithTimeout(ctx, answerMax)
+			limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
 			ack, err := c.js.Publish(limit, l.name+".x", []byte(id), jetstream.WithMsgID(id))
 			cancel()
 			var refused jetstream.JetStreamError
@@ -108,22 +110,29 @@ func (c *client) live(ctx context.Context, l *life) error {
 	return nil
 }
 
+// call is an API request.
+type call struct {
+	subject string
+	request any // encoded as JSON; nil is empty
+	answer  any // filled from JSON
+}
+
 // insist sends an API request until an answer decides. What the connection or the cluster could not tell is asked again.
 func (c *client) insist(ctx context.Context, l *life, request call) error {
 	for {
-		limit, cancel := context.WithTimeout(ctx, answerMax)
-		err := ask(limit, c.nc, request)
+		limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
+		err := c.api().Request(limit, request.subject, request.request, request.answer)
 		cancel()
 		var api *jetstream.APIError
 		refused := errors.As(err, &api)
-		if refused && api.ErrorCode == noPeers && wait(ctx, retryEvery) {
+		if refused && api.ErrorCode == noPeers && testbed.Sleep(ctx, testbed.RetryEvery) {
 			continue // servers are away, and it was not done
 		}
 		if err == nil || ctx.Err() != nil || refused && decides(api) {
 			return err
 		}
 		l.doubt = true
-		if !wait(ctx, retryEvery) {
+		if !testbed.Sleep(ctx, testbed.RetryEvery) {
 			return nil
 		}
 		_ = c.connect() // what is wrong with it shows at its next use

@@ -4,12 +4,13 @@ package torture
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
 )
 
 // How many clients there are of each kind, besides one probe and one sentry per server.
@@ -48,7 +49,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 	replicas := r.options.usual()
 	limit, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
-	err := until(limit, func(ctx context.Context) error {
+	err := testbed.Retry(limit, func(ctx context.Context) error {
 		_, err := l.admin.js.CreateStream(ctx, jetstream.StreamConfig{
 			Name: mainStream, Subjects: []string{mainPrefix + ".>"}, Replicas: r.options.most(), Duplicates: duplicateWindow, AllowDirect: true,
 		})
@@ -57,16 +58,16 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = until(limit, func(ctx context.Context) error {
+	err = testbed.Retry(limit, func(ctx context.Context) error {
 		_, err := l.admin.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: bucketName, History: 1, Replicas: replicas})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	for i := range r.options.Nodes {
+	for i := range r.options.Cluster.Nodes {
 		q := quiet(i)
-		err = until(limit, func(ctx context.Context) error {
+		err = testbed.Retry(limit, func(ctx context.Context) error {
 			_, err := l.admin.js.CreateStream(ctx, jetstream.StreamConfig{
 				Name: q.name, Subjects: []string{q.prefix + ".>"}, Replicas: replicas, Duplicates: duplicateWindow, AllowDirect: true,
 			})
@@ -77,7 +78,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 		}
 	}
 	for i := range consumers {
-		err = until(limit, func(ctx context.Context) error {
+		err = testbed.Retry(limit, func(ctx context.Context) error {
 			_, err := l.admin.js.CreateConsumer(ctx, mainStream, consumerConfig(&consumers[i]))
 			return err
 		})
@@ -93,44 +94,29 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 // steadyStreams are the streams that exist from the beginning to the end.
 func (o *Options) steadyStreams() []string {
 	all := []string{mainStream, bucket.name}
-	for i := range o.Nodes {
+	for i := range o.Cluster.Nodes {
 		all = append(all, quiet(i).name)
 	}
 	return all
 }
 
-// replicasOf is how many replicas such a stream has, at rest.
-func (o *Options) replicasOf(stream string) int {
-	if stream == mainStream {
-		return o.most()
+// steadyReplicas returns the same streams with their numbers of replicas.
+func (o *Options) steadyReplicas() []testbed.Stream {
+	var all []testbed.Stream
+	for _, name := range o.steadyStreams() {
+		replicas := o.usual()
+		if name == mainStream {
+			replicas = o.most()
+		}
+		all = append(all, testbed.Stream{Name: name, Replicas: replicas})
 	}
-	return o.usual()
+	return all
 }
 
 // usual is how many replicas streams have, most how many the main stream has.
-func (o *Options) usual() int { return min(3, o.Nodes) }
+func (o *Options) usual() int { return min(3, o.Cluster.Nodes) }
 
-func (o *Options) most() int { return min(5, o.Nodes) }
-
-// retryEvery is the pause between attempts of what has to succeed in the end.
-const retryEvery = 100 * time.Millisecond
-
-// until tries until it succeeds or the context ends; each attempt has a few seconds.
-func until(ctx context.Context, try func(context.Context) error) error {
-	for {
-		limit, cancel := context.WithTimeout(ctx, answerMax)
-		err := try(limit)
-		cancel()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		case <-time.After(retryEvery):
-		}
-	}
-}
+func (o *Options) most() int { return min(5, o.Cluster.Nodes) }
 
 // start lets all clients begin.
 func (l *load) start() {
@@ -152,7 +138,7 @@ func (l *load) start() {
 	for i := range stormers {
 		begin(&l.working, fmt.Sprintf("stormer-%d", i), i, func(c *client) { c.stormer(l.work, main) })
 	}
-	for i := range l.run.options.Nodes {
+	for i := range l.run.options.Cluster.Nodes {
 		begin(&l.working, fmt.Sprintf("probe-%d", i), i, func(c *client) { c.prober(l.work, main) })
 		begin(&l.working, fmt.Sprintf("sentry-%d", i), i, func(c *client) { c.sentry(l.work, main) })
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 )
 
@@ -155,7 +156,7 @@ func (c *client) burst(t *target, count int) bool {
 		}
 		all = append(all, sent{pos, future})
 	}
-	limit := time.After(answerMax)
+	limit := time.After(testbed.AnswerMax)
 	good := true
 	for _, s := range all {
 		select {

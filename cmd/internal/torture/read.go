@@ -75,7 +75,7 @@ func (c *client) msgGetWithin(ctx context.Context, stream string, request map[st
 			Time    time.Time `json:"time"`
 		} `json:"message"`
 	}
-	err := ask(ctx, c.nc, call{"STREAM.MSG.GET." + stream, request, &answer})
+	err := c.api().Request(ctx, "STREAM.MSG.GET."+stream, request, &answer)
 	var api *jetstream.APIError
 	if errors.As(err, &api) && api.ErrorCode == jetstream.JSErrCodeMessageNotFound {
 		return found{}, jetstream.ErrMsgNotFound
@@ -157,7 +157,7 @@ func (c *client) info(t *target) bool {
 func (c *client) infoWithin(ctx context.Context, t *target) bool {
 	pos, _ := c.run.log.begin(history.Record{Client: c.number, Kind: history.Info, Stream: t.name})
 	var answer jetstream.StreamInfo
-	if err := ask(ctx, c.nc, call{"STREAM.INFO." + t.name, nil, &answer}); err != nil {
+	if err := c.api().Request(ctx, "STREAM.INFO."+t.name, nil, &answer); err != nil {
 		c.unknown(pos)
 		return false
 	}

@@ -53,7 +53,7 @@ func (t *Report) count(r *run) {
 	t.OK, t.Refused, t.Unknown = c.ok, c.refused, c.unknown
 	t.Deliveries, t.Acks, t.Unconfirmed, t.Nacked, t.Watched = c.deliveries, c.acks, c.unconfirmed, c.nacked, c.watched
 	t.Torn, t.Kinds, t.Outages = r.options.Duration, map[string]int{}, map[string]time.Duration{}
-	for _, e := range r.nemesis.events {
+	for _, e := range r.faults {
 		t.Kinds[e.Kind]++
 		if e.Error != "" {
 			t.Failed = append(t.Failed, fmt.Sprintf("%.1fs %s %s: %s", r.log.since(e.From), e.Kind, e.What, e.Error))
@@ -153,8 +153,8 @@ func (t *Report) writeHistory(r *run, path string) (err error) {
 	for i := range t.Findings {
 		put("finding", t.Findings[i])
 	}
-	for i := range r.nemesis.events {
-		put("fault", r.nemesis.events[i])
+	for i := range r.faults {
+		put("fault", r.faults[i])
 	}
 	for i := range r.log.history.Records {
 		put("operation", r.log.history.Records[i])

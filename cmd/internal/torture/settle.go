@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 	"weir/sim/workload"
 )
@@ -58,7 +59,7 @@ func (r *run) expect(ctx context.Context, d time.Duration, what string, try func
 	r.mu.Unlock()
 	limit, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	if err := until(limit, try); err != nil {
+	if err := testbed.Retry(limit, try); err != nil {
 		r.say("it is not so that %s: %v", what, err)
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -79,8 +80,7 @@ func (l *load) streams() []string {
 
 // allCurrent returns an error unless every replica of the streams that are always there is current.
 func (r *run) allCurrent(ctx context.Context, l *load) error {
-	n := &nemesis{run: r, client: l.admin}
-	return n.steadyCurrent(ctx)
+	return l.admin.api().CheckCurrent(ctx, r.options.steadyReplicas()...)
 }
 
 // drain waits until the consumers have nothing left and the watches have shown the newest update.
@@ -138,12 +138,12 @@ func (c *client) readBack(ctx context.Context, stream string) (*workload.Final, 
 			Last     uint64 `json:"last_seq"`
 		} `json:"state"`
 	}
-	if err := ask(ctx, c.nc, call{"STREAM.INFO." + stream, nil, &info}); err != nil {
+	if err := c.api().Request(ctx, "STREAM.INFO."+stream, nil, &info); err != nil {
 		return nil, err
 	}
 	final := &workload.Final{Final: history.Final{Last: info.State.Last}, First: info.State.First, Count: info.State.Messages}
 	for next := max(1, info.State.First); next <= info.State.Last; {
-		limit, cancel := context.WithTimeout(ctx, answerMax)
+		limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
 		batch, err := c.readBatch(limit, stream, next)
 		cancel()
 		if err != nil {
@@ -200,8 +200,8 @@ func (r *run) compare(ctx context.Context, l *load) {
 		if want == nil {
 			continue
 		}
-		for i := range r.options.Nodes {
-			r.expect(ctx, healMax, fmt.Sprintf("%s can lead %s and be read back", serverName(i), name), func(ctx context.Context) error {
+		for i := range r.options.Cluster.Nodes {
+			r.expect(ctx, healMax, fmt.Sprintf("%s can lead %s and be read back", testbed.ServerName(i), name), func(ctx context.Context) error {
 				return r.compareOn(ctx, l, replica{name, i, want})
 			})
 		}
@@ -216,17 +216,17 @@ type replica struct {
 }
 
 func (r *run) compareOn(ctx context.Context, l *load, at replica) error {
-	n := &nemesis{run: r, client: l.admin}
-	leader, err := n.leaderOf(at.stream)
+	admin := l.admin.api()
+	leader, err := admin.Leader(at.stream)
 	if err != nil {
 		return err
 	}
-	if leader != serverName(at.server) {
-		if r.options.Nodes > 3 && !n.holds(ctx, at) {
+	if leader != testbed.ServerName(at.server) {
+		if r.options.Cluster.Nodes > 3 && !l.admin.holds(ctx, at) {
 			return nil // it has no replica
 		}
-		request := map[string]any{"placement": map[string]any{"preferred": serverName(at.server)}}
-		if err := n.request("STREAM.LEADER.STEPDOWN."+at.stream, request); err != nil {
+		request := map[string]any{"placement": map[string]any{"preferred": testbed.ServerName(at.server)}}
+		if err := admin.Request(ctx, "STREAM.LEADER.STEPDOWN."+at.stream, request, nil); err != nil {
 			return err
 		}
 		return fmt.Errorf("%s leads", leader)
@@ -235,23 +235,23 @@ func (r *run) compareOn(ctx context.Context, l *load, at replica) error {
 	if err != nil {
 		return err
 	}
-	if after, err := n.leaderOf(at.stream); err != nil || after != leader {
+	if after, err := admin.Leader(at.stream); err != nil || after != leader {
 		return fmt.Errorf("%s led and %s leads: %w", leader, after, err)
 	}
 	if text := differ(at.want, got); text != "" {
-		r.wrong("%s: the replica on %s differs from what was read before: %s", at.stream, serverName(at.server), text)
+		r.wrong("%s: the replica on %s differs from what was read before: %s", at.stream, testbed.ServerName(at.server), text)
 	}
 	return nil
 }
 
 // holds says whether the server has a replica of the stream.
-func (n *nemesis) holds(ctx context.Context, at replica) bool {
-	s, err := n.client.js.Stream(ctx, at.stream)
+func (c *client) holds(ctx context.Context, at replica) bool {
+	s, err := c.js.Stream(ctx, at.stream)
 	if err != nil || s.CachedInfo().Cluster == nil {
 		return true
 	}
 	for _, p := range s.CachedInfo().Cluster.Replicas {
-		if p.Name == serverName(at.server) {
+		if p.Name == testbed.ServerName(at.server) {
 			return true
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/check"
 	"weir/linearizability/history"
 )
@@ -47,11 +48,11 @@ func (c *client) smallStreams(l *load) {
 			s.rules.MaxMsgsPerSubject = 3
 		}
 		replicas := c.run.options.usual()
-		if c.rng.IntN(5) == 0 && !c.run.options.wants("wipe") && !c.run.options.wants("rot") {
+		if c.rng.IntN(5) == 0 && !c.run.options.Nemesis.Wants("wipe") && !c.run.options.Nemesis.Wants("rot") {
 			replicas = 1 // nothing destroys the only one
 		}
 		s.replicas = replicas
-		err := until(l.work, func(ctx context.Context) error {
+		err := testbed.Retry(l.work, func(ctx context.Context) error {
 			_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{
 				Name: s.name, Subjects: []string{s.prefix + ".>"}, Replicas: replicas, Duplicates: duplicateWindow, AllowDirect: true,
 				MaxMsgs: int64(s.rules.MaxMsgs), MaxMsgsPerSubject: int64(s.rules.MaxMsgsPerSubject), AllowRollup: true,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 )
 
@@ -117,9 +118,9 @@ func (c *client) prober(ctx context.Context, t *target) {
 		case 0:
 			to, subject = &bucket, bucket.subject(bucketKeys+n/4%probeKeys)
 		case 1, 2:
-			to = quiet((n/4*2 + n%4) % one.run.options.Nodes)
+			to = quiet((n/4*2 + n%4) % one.run.options.Cluster.Nodes)
 			subject = to.subject(one.run.chapter())
-			if !one.run.leaders.apart(to.name, serverName(one.home)) && one.run.options.Nodes > 1 {
+			if !one.run.leaders.apart(to.name, testbed.ServerName(one.home)) && one.run.options.Cluster.Nodes > 1 {
 				return
 			}
 		}
@@ -136,7 +137,7 @@ func (c *client) prober(ctx context.Context, t *target) {
 // from what it knew, some question was asked late enough to show it.
 func (c *client) sentry(ctx context.Context, t *target) {
 	streams := []*target{t, &bucket}
-	for i := range c.run.options.Nodes {
+	for i := range c.run.options.Cluster.Nodes {
 		streams = append(streams, quiet(i))
 	}
 	c.steadily(ctx, sentryEvery, func(one *client, n int) {

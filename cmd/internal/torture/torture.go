@@ -3,8 +3,8 @@
 // Package torture runs a real cluster under real clients while everything around it breaks, and judges what the clients
 // saw with the checkers of the simulator.
 //
-// Servers are processes of their own, on a network of their own where the machine allows that (package-level type
-// fabric). Clients are those of nats.go: they publish with ids and expectations, ask again after an unknown outcome and
+// Servers are processes of their own, on a network of their own where the machine allows that (package
+// testbed). Clients are those of nats.go: they publish with ids and expectations, ask again after an unknown outcome and
 // long after a known one, use a bucket, watch it, and consume with confirmed acknowledgements. Others stay with one server
 // whatever happens to it and read and write there without waiting for answers, so that a deposed leader is asked while
 // its successor is written to. A nemesis kills, pauses, cuts off, and asks leaders to step down, by a schedule that a seed
@@ -22,49 +22,31 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
+	"weir/cmd/internal/nemesis"
+	"weir/cmd/internal/testbed"
 	"weir/sim/workload"
 )
 
-// Options is what a run is made of.
+// Options configures a run.
 type Options struct {
-	// Nodes is the number of servers.
-	Nodes int
+	// Cluster configures the servers. Its Dir also receives the history; if it is empty, a temporary directory is used and
+	// removed when nothing is wrong.
+	Cluster testbed.Options
+	// Nemesis configures the faults. Its Seed also determines what clients do.
+	Nemesis nemesis.Options
 	// Duration is how long faults happen; set-up, healing and judging come on top.
 	Duration time.Duration
-	// Seed draws the faults and what clients do.
-	Seed uint64
-	// Dir holds configurations, data and logs, and in the end the history when something is wrong; it holds none of an
-	// earlier run. "" is a temporary directory that is removed when nothing is wrong.
-	Dir string
-	// History has the history written in any case.
+	// History requests that the history is written even if nothing is wrong.
 	History bool
-	// Network is "on" for network namespaces, "off" for loopback with proxies between the servers, "auto" for namespaces
-	// where they can be had.
-	Network string
-	// Command starts a server when "-c" and a configuration file follow. Env is added to its environment.
-	Command, Env []string
-	// Attack is the command of hostile clients (package siege). Env is added to its environment, too.
-	Attack []string
-	// Port is the first of the ports that are used with proxies; about 200 follow.
-	Port int
-	// Faults names the kinds of faults to draw from; none are all.
-	Faults []string
-	// Quiet is the mean time between the end of a fault and the next one, Hold the mean time that a fault lasts.
-	Quiet, Hold time.Duration
 	// Out receives progress lines.
 	Out io.Writer
-
-	hostile bool // there is an account for hostile clients
 }
 
 // Bounds of a run.
 const (
-	// NodesMax bounds the servers.
-	NodesMax = 9
 	// startMax is how long a new cluster may take until its streams exist.
 	startMax = 2 * time.Minute
 	// healMax is how long a healed cluster may take until all replicas are current, drainMax until consumers and
@@ -81,80 +63,72 @@ const (
 type run struct {
 	options Options
 	started time.Time
-	cluster *cluster
+	cluster *testbed.Cluster
 	log     *recorder
 	outages *outages
-	nemesis *nemesis
-	load    *load
+	faults  []nemesis.Event
 	report  *Report
 	leaders leaders
-	storm   chan struct{}      // asks for a storm of publishes
-	enough  context.CancelFunc // ends the faults: something is wrong already
+	storm   chan struct{} // asks for a storm of publishes
 
 	// What was found after the load: read-backs by stream, states of consumers, and what did not happen in time.
-	finals map[string]*workload.Final
-	states []*workload.ConsumerState
-	mu     sync.Mutex // of late
-	late   []string
+	finals  map[string]*workload.Final
+	states  []*workload.ConsumerState
+	crashes []string
+	mu      sync.Mutex // of late
+	late    []string
 }
 
 // Run starts a cluster, tortures it, and judges it. The error is about the run itself; what is wrong with the servers is
 // in the report.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	if o.Nodes < 1 || o.Nodes > NodesMax {
-		return nil, fmt.Errorf("torture: between 1 and %d servers, not %d", NodesMax, o.Nodes)
-	}
-	temporary := o.Dir == ""
-	if temporary {
-		dir, err := os.MkdirTemp("", "weir-torture-")
-		if err != nil {
-			return nil, err
-		}
-		o.Dir = dir
-	}
-	dir, err := filepath.Abs(o.Dir)
+	temporary, err := o.Cluster.PrepareDir("weir-torture-")
 	if err != nil {
 		return nil, err
 	}
-	o.Dir = dir
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
-	r := &run{options: o, started: time.Now(), log: newRecorder(), outages: newOutages(), enough: enough,
-		storm: make(chan struct{}, stormers)}
-	r.report = &Report{Seed: o.Seed, Nodes: o.Nodes, Dir: o.Dir}
+	r := &run{options: o, started: time.Now(), log: newRecorder(), outages: newOutages(), storm: make(chan struct{}, stormers)}
+	r.options.Cluster.Crashed = func(description string) {
+		enough()
+		r.say("%s", description)
+	}
+	r.report = &Report{Seed: o.Nemesis.Seed, Nodes: o.Cluster.Nodes, Dir: o.Cluster.Dir}
 	err = r.whole(ctx)
 	if temporary && err == nil && len(r.report.Files) == 0 {
-		return r.report, os.RemoveAll(o.Dir)
+		return r.report, os.RemoveAll(o.Cluster.Dir)
 	}
 	return r.report, err
 }
 
 // whole is the run from the first server to the verdict.
 func (r *run) whole(ctx context.Context) (err error) {
-	r.cluster, err = newCluster(r)
+	r.cluster, err = testbed.New(r.options.Cluster)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.cluster.close()) }()
-	r.report.Network = r.cluster.net.describe()
-	r.say("%d servers, %s, seed %d, in %s", r.options.Nodes, r.report.Network, r.options.Seed, r.options.Dir)
-	if err := r.cluster.startAll(); err != nil {
+	defer func() { err = errors.Join(err, r.cluster.Close()) }()
+	r.report.Network = r.cluster.Network()
+	r.say("%d servers, %s, seed %d, in %s", r.options.Cluster.Nodes, r.report.Network, r.options.Nemesis.Seed, r.options.Cluster.Dir)
+	if err := r.cluster.StartAll(); err != nil {
 		return err
 	}
 	load, err := r.setUp(ctx)
 	if err != nil {
-		return fmt.Errorf("set up the streams: %w\n%s", err, r.cluster.tails())
+		return fmt.Errorf("set up the streams: %w\n%s", err, r.cluster.LogTails())
 	}
 	r.say("the cluster serves after %v", time.Since(r.started).Round(time.Millisecond))
-	r.load = load
 	load.start()
-	r.nemesis = newNemesis(r)
 	stop := r.progress()
-	r.nemesis.torture(ctx, r.options.Duration)
+	faulty, cancel := context.WithTimeout(ctx, r.options.Duration)
+	defer cancel()
+	r.faults, err = nemesis.New(r.cluster, r.options.Nemesis, load, observer{r}).Run(faulty)
+	if err != nil {
+		r.wrong("nemesis: %v", err)
+	}
 	close(stop)
-	r.say("everything heals")
-	r.nemesis.heal()
 	r.settle(load)
+	r.crashes = r.cluster.Crashes()
 	r.report.count(r)
 	r.judge(load)
 	return r.report.write(r)

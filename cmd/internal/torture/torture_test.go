@@ -3,10 +3,6 @@
 package torture
 
 import (
-	"bufio"
-	"errors"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"weir/cmd/internal/nemesis"
 	"weir/cmd/internal/serve"
+	"weir/cmd/internal/testbed"
 	"weir/linearizability/history"
 	"weir/sim/workload"
 )
@@ -29,23 +27,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// freePorts is the first of many ports that are free now.
 func freePorts(t *testing.T) int {
 	t.Helper()
-	for base := 53000; base < 60000; base += 250 {
-		free := true
-		for i := 0; i < 60+NodesMax*NodesMax && free; i++ {
-			l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: base + i})
-			if free = err == nil; free {
-				l.Close()
-			}
-		}
-		if free {
-			return base
-		}
+	port, err := testbed.FreePorts()
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("no free ports")
-	return 0
+	return port
 }
 
 // lines passes what is written to the log of the test.
@@ -63,9 +51,15 @@ func TestClusterSurvivesAShortTorture(t *testing.T) {
 		t.Skip("it runs a cluster of processes")
 	}
 	report, err := Run(t.Context(), Options{
-		Nodes: 3, Duration: 6 * time.Second, Seed: 1, Dir: t.TempDir(), Network: "off", Port: freePorts(t),
-		Command: []string{os.Args[0]}, Env: []string{asServer + "=1"}, Quiet: 300 * time.Millisecond, Hold: 700 * time.Millisecond,
-		Faults: []string{"kill-leader", "pause-leader", "isolate-leader", "isolate-kill-leader", "step-down", "one-way"}, Out: lines{t},
+		Duration: 6 * time.Second, Out: lines{t},
+		Cluster: testbed.Options{
+			Nodes: 3, Dir: t.TempDir(), Network: "off", Port: freePorts(t),
+			Command: []string{os.Args[0]}, Env: []string{asServer + "=1"},
+		},
+		Nemesis: nemesis.Options{
+			Seed: 1, Quiet: 300 * time.Millisecond, Hold: 700 * time.Millisecond,
+			Faults: []string{"kill-leader", "pause-leader", "isolate-leader", "isolate-kill-leader", "step-down", "one-way"},
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -79,39 +73,13 @@ func TestClusterSurvivesAShortTorture(t *testing.T) {
 	}
 }
 
-func TestEqualSeedsDrawEqualFaults(t *testing.T) {
-	draw := func(seed uint64) []fault {
-		r := &run{options: Options{Nodes: 3, Seed: seed, Quiet: time.Second, Hold: time.Second}, log: newRecorder()}
-		n := newNemesis(r)
-		var all []fault
-		for i := range 50 {
-			s := &n.breaks
-			if i%2 == 0 {
-				s = &n.asks
-			}
-			k, f := s.draw()
-			if k.name != f.kind {
-				t.Fatalf("kind %s has the name %s", k.name, f.kind)
-			}
-			all = append(all, f)
-		}
-		return all
-	}
-	if !slices.Equal(draw(1), draw(1)) {
-		t.Error("one seed drew two schedules")
-	}
-	if slices.Equal(draw(1), draw(2)) {
-		t.Error("two seeds drew one schedule")
-	}
-}
-
 // TestDataOfAnEarlierRunIsRefused: what it holds was published by nobody in this run.
 func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.Mkdir(filepath.Join(dir, serverName(1)), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(dir, testbed.ServerName(1)), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	_, err := Run(t.Context(), Options{Nodes: 3, Dir: dir, Network: "off", Port: freePorts(t)})
+	_, err := Run(t.Context(), Options{Cluster: testbed.Options{Nodes: 3, Dir: dir, Network: "off", Port: freePorts(t)}})
 	if err == nil || !strings.Contains(err.Error(), "is there already") {
 		t.Errorf("the run ended with %v", err)
 	}
@@ -119,7 +87,7 @@ func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 
 // TestOldIDsAreSentAgain: what was sent under an id is what is sent again, without expectations that time has overtaken.
 func TestOldIDsAreSentAgain(t *testing.T) {
-	r := &run{options: Options{Nodes: 3, Seed: 1}, log: newRecorder()}
+	r := &run{options: Options{Cluster: testbed.Options{Nodes: 3}, Nemesis: nemesis.Options{Seed: 1}}, log: newRecorder()}
 	c := r.newClient("publisher", 0)
 	subjects, again := map[string]string{}, 0
 	for range 3 * sentMax {
@@ -143,7 +111,7 @@ func TestProbesKeepAwayFromLeaders(t *testing.T) {
 	var l leaders
 	apart := func() (all []int) {
 		for i := range 3 {
-			if l.apart("Q0", serverName(i)) {
+			if l.apart("Q0", testbed.ServerName(i)) {
 				all = append(all, i)
 			}
 		}
@@ -152,12 +120,12 @@ func TestProbesKeepAwayFromLeaders(t *testing.T) {
 	if got := apart(); got != nil {
 		t.Errorf("nothing is known, and %v are apart", got)
 	}
-	l.note("Q0", serverName(1))
+	l.note("Q0", testbed.ServerName(1))
 	if got := apart(); !slices.Equal(got, []int{0, 2}) {
 		t.Errorf("n2 leads, and %v are apart", got)
 	}
-	l.note("Q0", serverName(2))
-	l.note("Q0", serverName(2))
+	l.note("Q0", testbed.ServerName(2))
+	l.note("Q0", testbed.ServerName(2))
 	if got := apart(); !slices.Equal(got, []int{0}) {
 		t.Errorf("n3 leads after n2, and %v are apart", got)
 	}
@@ -176,7 +144,7 @@ func TestStaleReadOfAQuietStreamIsSeen(t *testing.T) {
 		{Kind: history.GetLast, Subject: q.prefix + ".>"}, {Kind: history.GetLast, Subject: q.subject(0)}, {Kind: history.Info},
 	} {
 		r := rightRun()
-		r.options.Nodes = 3
+		r.options.Cluster.Nodes = 3
 		first, second := write(r, q.name, q.subject(0), 1), write(r, q.name, q.subject(0), 2)
 		r.finals[q.name] = final(q.name, q.subject(0), first)
 		r.finals[q.name].Count, r.finals[q.name].Last = 2, 2
@@ -196,80 +164,6 @@ func TestStaleReadOfAQuietStreamIsSeen(t *testing.T) {
 			t.Errorf("found only %+v", r.report.Findings)
 		}
 	}
-}
-
-// echo answers every line on the address with the same line until the listener is closed.
-func echo(t *testing.T, l net.Listener) {
-	for {
-		c, err := l.Accept()
-		if err != nil {
-			return
-		}
-		go func() {
-			defer c.Close()
-			if _, err := io.Copy(c, c); err != nil && !errors.Is(err, net.ErrClosed) {
-				t.Log(err)
-			}
-		}()
-	}
-}
-
-// TestProxyHoldsWhatACutLinkCarries: bytes of a cut direction wait, those of the other pass, and all come in the end.
-func TestProxyHoldsWhatACutLinkCarries(t *testing.T) {
-	f, err := newProxies(Options{Nodes: 2, Port: freePorts(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := f.(*proxies)
-	l, err := net.Listen("tcp", p.peer(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	go echo(t, l)
-	c, err := net.Dial("tcp", p.between(0, 1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	read := bufio.NewReader(c)
-	say := func(text string) {
-		t.Helper()
-		if _, err := io.WriteString(c, text+"\n"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	hear := func(want string) {
-		t.Helper()
-		got, err := read.ReadString('\n')
-		if err != nil || got != want+"\n" {
-			t.Fatalf("heard %q, %v, want %s", got, err, want)
-		}
-	}
-	say("one")
-	hear("one")
-	for _, way := range [][2]int{{0, 1}, {1, 0}} {
-		if err := p.cut(way[0], way[1], true); err != nil {
-			t.Fatal(err)
-		}
-		say("two")
-		if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if text, err := read.ReadString('\n'); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("heard %q, %v through a cut link", text, err)
-		}
-		if err := errors.Join(c.SetReadDeadline(time.Time{}), p.cut(way[0], way[1], false)); err != nil {
-			t.Fatal(err)
-		}
-		hear("two")
-	}
-	if err := p.close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := read.ReadString('\n'); err == nil {
-		t.Fatal("the connection outlived its network")
-	}
-	l.Close()
 }
 
 // TestOutageIsMeasuredWhileAMajorityCouldWork: time without a majority is nobody's fault.
@@ -324,7 +218,7 @@ func TestJudgeSeesWhatIsWrong(t *testing.T) {
 			r.finals[bucket.name].Last = 2
 		}},
 		{"wrong", func(r *run) { r.wrong("something") }},
-		{"crash", func(r *run) { r.cluster.crashes = append(r.cluster.crashes, "n1") }},
+		{"crash", func(r *run) { r.crashes = append(r.crashes, "n1") }},
 	} {
 		r := rightRun()
 		c.plant(r)
@@ -341,7 +235,7 @@ func TestJudgeSeesWhatIsWrong(t *testing.T) {
 
 // rightRun is a run of a correct cluster: one message, consumed and acknowledged, and one key, watched.
 func rightRun() *run {
-	r := &run{log: newRecorder(), report: &Report{}, cluster: &cluster{}, finals: map[string]*workload.Final{}}
+	r := &run{log: newRecorder(), report: &Report{}, finals: map[string]*workload.Final{}}
 	r.states = make([]*workload.ConsumerState, len(consumers))
 	subject := (&target{prefix: mainPrefix}).subject(3)
 	id := write(r, mainStream, subject, 1)

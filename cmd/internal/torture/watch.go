@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/testbed"
 	"weir/sim/workload"
 )
 
@@ -56,7 +57,7 @@ func (c *client) watcher(ctx, until context.Context) {
 		if c.connect() != nil {
 			return
 		}
-		limit, cancel := context.WithTimeout(until, answerMax)
+		limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
 		kv, err := c.js.KeyValue(limit, bucketName)
 		cancel()
 		if err != nil {
@@ -115,7 +116,7 @@ func (c *client) follower(ctx, until context.Context, t *target) {
 		if c.rng.IntN(4) == 0 {
 			next = 1
 		}
-		limit, cancel := context.WithTimeout(until, answerMax)
+		limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
 		from, err := c.js.OrderedConsumer(limit, t.name, jetstream.OrderedConsumerConfig{
 			DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: next,
 		})

@@ -1,10 +1,11 @@
 //go:build unix
 
-package torture
+package testbed
 
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os/exec"
 	"sync"
@@ -31,7 +32,7 @@ const (
 	chunkMax = 32 << 10
 )
 
-func newProxies(o Options) (fabric, error) {
+func newProxies(o Options) (network, error) {
 	p := &proxies{nodes: o.Nodes, base: o.Port, slows: make([]bool, o.Nodes), open: map[net.Conn]bool{}}
 	p.wake = sync.NewCond(&p.mu)
 	for range o.Nodes {
@@ -85,7 +86,7 @@ func (p *proxies) cut(from, to int, on bool) error {
 	return nil
 }
 
-func (p *proxies) unplug(int, bool) error { return errUnsupported }
+func (p *proxies) unplug(int, bool) error { return errors.ErrUnsupported }
 
 func (p *proxies) slow(i int, on bool) error {
 	p.mu.Lock()
@@ -200,4 +201,21 @@ func (p *proxies) close() error {
 	}
 	clear(p.open)
 	return all
+}
+
+// FreePorts returns a value for Options.Port whose ports are all free now. The ranges lie below the ephemeral ports, and
+// the search starts at a random one, so that concurrent runs rarely collide.
+func FreePorts() (int, error) {
+	const lowest, ranges, span = 12000, 128, 60 + NodesMax*NodesMax
+	for _, r := range rand.Perm(ranges) {
+		base, free := lowest+r*span, true
+		for i := 0; i < span && free; i++ {
+			l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: base + i})
+			free = err == nil && l.Close() == nil
+		}
+		if free {
+			return base, nil
+		}
+	}
+	return 0, errors.New("testbed: no free range of ports on loopback")
 }

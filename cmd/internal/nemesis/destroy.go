@@ -1,6 +1,6 @@
 //go:build unix
 
-package torture
+package nemesis
 
 import (
 	"context"
@@ -10,72 +10,60 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"weir/cmd/internal/testbed"
 )
 
 // What destroys data: it befalls one server alone in a run, because damage stays hidden until somebody reads, and a
 // cluster promises to survive what a minority of its servers lose.
 
 // weak is that server.
-func (n *nemesis) weak() *server {
-	return n.run.cluster.servers[n.run.options.Seed%uint64(n.run.options.Nodes)]
+func (n *Nemesis) weak() *testbed.Server {
+	return n.cluster.Servers[n.seed%uint64(len(n.cluster.Servers))]
 }
 
 // wipe ends a server and empties its disk: what starts then is a new server of the same name.
-func (n *nemesis) wipe(fault) (string, func() error, error) {
+func (n *Nemesis) wipe(fault) (string, func() error, error) {
 	s := n.weak()
-	return s.name, nil, n.destroy(s, func() error { return os.RemoveAll(filepath.Join(s.dir, "data")) })
+	return s.Name, nil, n.destroy(s, func() error { return os.RemoveAll(s.DataDir()) })
 }
 
 // rot ends a server and changes one byte of what it has stored.
-func (n *nemesis) rot(f fault) (string, func() error, error) {
+func (n *Nemesis) rot(f fault) (string, func() error, error) {
 	s := n.weak()
 	var where string
 	err := n.destroy(s, func() (err error) {
-		where, err = flip(filepath.Join(s.dir, "data"), f.at)
+		where, err = flip(s.DataDir(), f.at)
 		return err
 	})
-	return s.name + " " + where, nil, err
+	return s.Name + " " + where, nil, err
 }
 
 // destroy does something to the disk of a server while it is down and waits until everything is whole again.
-func (n *nemesis) destroy(s *server, harm func() error) error {
+func (n *Nemesis) destroy(s *testbed.Server, harm func() error) error {
 	n.whole.Lock()
 	defer n.whole.Unlock()
 	// What is to survive has to be there: a server that lags behind could be the one whose copy counts.
 	if err := n.mended(); err != nil {
 		return fmt.Errorf("nothing is destroyed: %w", err)
 	}
-	s.kill()
-	if err := errors.Join(harm(), n.run.cluster.start(s)); err != nil {
+	s.Kill()
+	if err := errors.Join(harm(), s.Start()); err != nil {
 		return err
 	}
-	n.run.outages.change(n.run.log.now(), n.quorum(), "after harm")
+	n.observer.Changed(n.cluster.HasQuorum(), "after harm")
 	if err := n.mended(); err != nil {
-		n.run.mu.Lock()
-		defer n.run.mu.Unlock()
-		n.run.late = append(n.run.late, fmt.Sprintf("what was destroyed on %s is not whole again after %v: %v", s.name, mendMax, err))
+		n.observer.Overdue(fmt.Errorf("what was destroyed on %s is not whole again after %v: %w", s.Name, mendMax, err))
 		return err
 	}
 	return nil
 }
 
 // mended waits until all streams have all their replicas.
-func (n *nemesis) mended() error {
+func (n *Nemesis) mended() error {
 	limit, cancel := context.WithTimeout(context.Background(), mendMax)
 	defer cancel()
-	return until(limit, func(ctx context.Context) error {
-		all := n.steadyCurrent(ctx)
-		n.run.load.mu.Lock()
-		small := n.run.load.small
-		n.run.load.mu.Unlock()
-		for i := range small {
-			if all != nil {
-				break
-			}
-			all = n.current(ctx, small[i].name, small[i].replicas)
-		}
-		return all
-	})
+	return testbed.Retry(limit, func(ctx context.Context) error { return n.app.CheckCurrent(ctx, n.workload.Streams()...) })
 }
 
 // flip changes a byte of a file below a directory; draw chooses both among the files of the log, of blocks and of

@@ -1,19 +1,19 @@
 //go:build unix
 
-package torture
+package siege
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"weir/cmd/internal/siege"
+	"weir/cmd/internal/testbed"
 )
 
 // Bounds that a run with hostile clients is judged by.
@@ -47,7 +47,7 @@ const (
 // tenant is the account of the hostile clients in the configuration of a server.
 func tenant() string {
 	return fmt.Sprintf("  TENANT { jetstream { max_mem: %d, max_file: %d, max_streams: 100, max_consumers: 1000 }, limits { max_connections: %d }, "+
-		"users: [ { user: %s, password: %s } ] }", tenantMemory, tenantFile, tenantConnections, siege.User, siege.User)
+		"users: [ { user: %s, password: %s } ] }", tenantMemory, tenantFile, tenantConnections, User, User)
 }
 
 // phase is what one account experienced during a part of the run.
@@ -74,8 +74,8 @@ func (p *phase) percentile(perMille int) time.Duration {
 	return p.latencies[(len(p.latencies)-1)*perMille/1000]
 }
 
-// HostileReport is what a run with hostile clients found.
-type HostileReport struct {
+// Report is what a run with hostile clients found.
+type Report struct {
 	Seed uint64
 	Dir  string
 	// Wrong is everything that must not be.
@@ -84,54 +84,75 @@ type HostileReport struct {
 	quiet, hostile phase
 	attacks        uint64 // so far
 	bytes          uint64 // the most memory that a server had
-	done           siege.Record
+	done           Record
 	worst          time.Duration // that a publish took with hostile clients
 }
 
-// RunHostile starts servers and has one account publish and consume, without and with hostile clients of another account.
-func RunHostile(ctx context.Context, o Options) (*HostileReport, error) {
-	temporary := o.Dir == ""
-	if temporary {
-		dir, err := os.MkdirTemp("", "weir-hostile-")
-		if err != nil {
-			return nil, err
-		}
-		o.Dir = dir
-	}
-	var err error
-	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+// Options configures Compare.
+type Options struct {
+	// Cluster configures the servers. If its Dir is empty, a temporary directory is used and removed when nothing is wrong.
+	Cluster testbed.Options
+	// Duration is the total time of the hostile phases.
+	Duration time.Duration
+	// Seed determines what the hostile clients do.
+	Seed uint64
+	// Attack is a command that calls Run. Cluster.Env is added to its environment.
+	Attack []string
+	// Out receives progress lines.
+	Out io.Writer
+}
+
+// run is one call of Compare.
+type run struct {
+	options Options
+	started time.Time
+	cluster *testbed.Cluster
+}
+
+// say prints a progress line with the time since the start.
+func (r *run) say(format string, args ...any) {
+	// Ignore write errors: nobody is reading the output any more.
+	_, _ = fmt.Fprintf(r.options.Out, "%7.1fs %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// Compare starts a cluster and measures how one account publishes and consumes with and without hostile clients in another
+// account. The error is about the run itself; violations are in the report.
+func Compare(ctx context.Context, o Options) (*Report, error) {
+	temporary, err := o.Cluster.PrepareDir("weir-hostile-")
+	if err != nil {
 		return nil, err
 	}
-	if o.Network == "" || o.Network == "auto" {
-		o.Network = "off"
+	if o.Cluster.Network == "" || o.Cluster.Network == "auto" {
+		o.Cluster.Network = "off"
 	}
-	o.hostile = true
-	ctx, enough := context.WithCancel(ctx)
-	defer enough()
-	r := &run{options: o, started: time.Now(), log: newRecorder(), outages: newOutages(), enough: enough}
-	report := &HostileReport{Seed: o.Seed, Dir: o.Dir}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	o.Cluster.Accounts, o.Cluster.Settings = tenant(), fmt.Sprintf("max_pending: %d", pendingMax)
+	o.Cluster.Crashed = func(string) { cancel() }
+	r := &run{options: o, started: time.Now()}
+	report := &Report{Seed: o.Seed, Dir: o.Cluster.Dir}
 	if err := r.besiege(ctx, report); err != nil {
 		return report, err
 	}
 	if temporary && len(report.Wrong) == 0 {
-		return report, os.RemoveAll(o.Dir)
+		return report, os.RemoveAll(o.Cluster.Dir)
 	}
 	return report, nil
 }
 
 // besiege is the run from the first server to the verdict.
-func (r *run) besiege(ctx context.Context, report *HostileReport) (err error) {
-	if r.cluster, err = newCluster(r); err != nil {
+func (r *run) besiege(ctx context.Context, report *Report) (err error) {
+	if r.cluster, err = testbed.New(r.options.Cluster); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.cluster.close()) }()
-	r.say("%d servers, seed %d, in %s", r.options.Nodes, r.options.Seed, r.options.Dir)
-	if err := r.cluster.startAll(); err != nil {
+	defer func() { err = errors.Join(err, r.cluster.Close()) }()
+	r.say("%d servers, seed %d, in %s", r.options.Cluster.Nodes, r.options.Seed, r.options.Cluster.Dir)
+	if err := r.cluster.StartAll(); err != nil {
 		return err
 	}
 	v, err := newVictim(ctx, r)
 	if err != nil {
-		return fmt.Errorf("set up the stream: %w\n%s", err, r.cluster.tails())
+		return fmt.Errorf("set up the stream: %w\n%s", err, r.cluster.LogTails())
 	}
 	defer v.close()
 	watch := newMemoryWatch(r)
@@ -144,7 +165,7 @@ func (r *run) besiege(ctx context.Context, report *HostileReport) (err error) {
 		if err := r.attack(ctx, v, report, r.options.Duration/rounds); err != nil {
 			return err
 		}
-		wait(ctx, breathFor)
+		testbed.Sleep(ctx, breathFor)
 	}
 	report.quiet.add(v.measure(ctx, quiet))
 	slices.Sort(report.quiet.latencies)
@@ -156,15 +177,15 @@ func (r *run) besiege(ctx context.Context, report *HostileReport) (err error) {
 }
 
 // attack has hostile clients attack all servers for a while.
-func (r *run) attack(ctx context.Context, v *victim, report *HostileReport, d time.Duration) error {
+func (r *run) attack(ctx context.Context, v *victim, report *Report, d time.Duration) error {
 	cmd := exec.Command(r.options.Attack[0], r.options.Attack[1:]...)
-	cmd.Env = append(os.Environ(), r.options.Env...)
-	cmd.SysProcAttr = ownGroup()
+	cmd.Env = append(os.Environ(), r.options.Cluster.Env...)
+	cmd.SysProcAttr = testbed.OwnProcessGroup()
 	var servers []string
-	for i := range r.options.Nodes {
-		servers = append(servers, r.cluster.net.place(i).client)
+	for i := range r.options.Cluster.Nodes {
+		servers = append(servers, r.cluster.Servers[i].Client)
 	}
-	attack, err := siege.Start(cmd, r.options.Seed+report.attacks, servers)
+	attack, err := Start(cmd, r.options.Seed+report.attacks, servers)
 	if err != nil {
 		return err
 	}
@@ -185,22 +206,18 @@ func (r *run) attack(ctx context.Context, v *victim, report *HostileReport, d ti
 }
 
 // judge notes what is wrong.
-func (t *HostileReport) judge(r *run, lost []string) {
+func (t *Report) judge(r *run, lost []string) {
 	wrong := func(format string, args ...any) { t.Wrong = append(t.Wrong, fmt.Sprintf(format, args...)) }
-	r.cluster.mu.Lock()
-	for _, crash := range r.cluster.crashes {
-		wrong("%s", crash)
-	}
-	r.cluster.mu.Unlock()
+	t.Wrong = append(t.Wrong, r.cluster.Crashes()...)
 	t.Wrong = append(t.Wrong, lost...)
-	for _, s := range r.cluster.servers {
-		text, err := os.ReadFile(filepath.Join(s.dir, "log"))
+	for _, s := range r.cluster.Servers {
+		text, err := os.ReadFile(s.LogFile())
 		if err != nil {
 			wrong("%v", err)
 		}
 		for line := range strings.Lines(string(text)) {
 			if strings.Contains(line, "panic") || strings.Contains(line, "defect") || strings.Contains(line, "assertion") || strings.Contains(line, "damage") {
-				wrong("%s: %.1000s", s.name, strings.TrimSpace(line))
+				wrong("%s: %.1000s", s.Name, strings.TrimSpace(line))
 			}
 		}
 	}
@@ -216,7 +233,7 @@ func (t *HostileReport) judge(r *run, lost []string) {
 }
 
 // String is the table of the phases, and the verdict.
-func (t *HostileReport) String() string {
+func (t *Report) String() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("%-26s %10s %10s %10s %10s %10s", "hostile clients", "acks/s", "reads/s", "median", "p99", "slowest")

@@ -1,6 +1,6 @@
 //go:build unix
 
-package torture
+package testbed
 
 import (
 	"bytes"
@@ -33,7 +33,7 @@ const (
 // subnetsMax bounds how many subnets are tried until one is free.
 const subnetsMax = 16
 
-func newNamespaces(o Options) (fabric, error) {
+func newNamespaces(o Options) (network, error) {
 	sweep()
 	pid := os.Getpid()
 	n := &namespaces{nodes: o.Nodes, prefix: fmt.Sprintf("wt%x", pid)}
@@ -42,15 +42,15 @@ func newNamespaces(o Options) (fabric, error) {
 		n.subnet = fmt.Sprintf("10.%d.%d", 128+(pid>>8+i)%100, pid&0xff)
 		out, err := exec.Command("ip", "-4", "addr", "show").Output()
 		if err != nil {
-			return nil, fmt.Errorf("torture: network namespaces need the command ip: %w", err)
+			return nil, fmt.Errorf("testbed: network namespaces need the command ip: %w", err)
 		}
 		free = !bytes.Contains(out, []byte("inet "+n.subnet+"."))
 	}
 	if !free {
-		return nil, errors.New("torture: no free subnet for network namespaces")
+		return nil, errors.New("testbed: no free subnet for network namespaces")
 	}
 	if err := n.build(); err != nil {
-		return nil, errors.Join(fmt.Errorf("torture: network namespaces cannot be had: %w", err), n.close())
+		return nil, errors.Join(fmt.Errorf("testbed: network namespaces cannot be had: %w", err), n.close())
 	}
 	n.tbf = n.rate(0, true) == nil && n.rate(0, false) == nil
 	return n, nil
@@ -156,7 +156,7 @@ func (n *namespaces) unplug(i int, on bool) error {
 
 func (n *namespaces) slow(i int, on bool) error {
 	if !n.tbf {
-		return errUnsupported
+		return errors.ErrUnsupported
 	}
 	return n.rate(i, on)
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package torture
+package siege
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/siege"
+	"weir/cmd/internal/testbed"
 )
 
 // The clients of the account that is not hostile: how many publish at a time, and how large their messages are.
@@ -25,6 +25,13 @@ const (
 	victimPublishers = 8
 	victimBytes      = 200
 	victimStream     = "V"
+)
+
+// How long the victim waits for the cluster to start, for an acknowledgement, and for its consumer to catch up at the end.
+const (
+	startMax   = 2 * time.Minute
+	publishMax = 6 * time.Second
+	drainMax   = 90 * time.Second
 )
 
 // victim is an account whose clients publish, each the next message after the last one was acknowledged, and consume.
@@ -35,8 +42,8 @@ type victim struct {
 	stop     context.CancelFunc
 	work     sync.WaitGroup
 
-	mu       sync.Mutex     // of everything below
-	watched  *siege.Process // asked what went on when a publish was slow; nil in quiet phases
+	mu       sync.Mutex // of everything below
+	watched  *Process   // asked what went on when a publish was slow; nil in quiet phases
 	now      phase
 	acked    []uint64 // sequences
 	seen     map[uint64]bool
@@ -51,7 +58,7 @@ func newVictim(ctx context.Context, r *run) (*victim, error) {
 	setUp, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
 	for i := range victimPublishers + 1 {
-		nc, err := nats.Connect(r.cluster.url(i%r.options.Nodes), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Name("victim "+strconv.Itoa(i)))
+		nc, err := nats.Connect(r.cluster.URL(i%r.options.Cluster.Nodes), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Name("victim "+strconv.Itoa(i)))
 		if err != nil {
 			return nil, err
 		}
@@ -62,8 +69,8 @@ func newVictim(ctx context.Context, r *run) (*victim, error) {
 		return nil, err
 	}
 	var consumer jetstream.Consumer
-	err = until(setUp, func(ctx context.Context) error {
-		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: victimStream, Subjects: []string{"v.>"}, Replicas: r.options.usual()})
+	err = testbed.Retry(setUp, func(ctx context.Context) error {
+		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: victimStream, Subjects: []string{"v.>"}, Replicas: min(3, r.options.Cluster.Nodes)})
 		if err != nil {
 			return err
 		}
@@ -90,7 +97,7 @@ func newVictim(ctx context.Context, r *run) (*victim, error) {
 func (v *victim) publish(ctx context.Context, js jetstream.JetStream, subject string) {
 	payload := []byte(strings.Repeat("v", victimBytes))
 	for ctx.Err() == nil {
-		limit, cancel := context.WithTimeout(context.Background(), steadyMax)
+		limit, cancel := context.WithTimeout(context.Background(), publishMax)
 		begin := time.Now()
 		ack, err := js.Publish(limit, subject, payload, jetstream.WithRetryAttempts(0))
 		took := time.Since(begin)
@@ -112,7 +119,7 @@ func (v *victim) publish(ctx context.Context, js jetstream.JetStream, subject st
 
 // watch has hostile clients asked what they did when a publish was slow; nil: there are none any more. It returns how long the slowest
 // publish took since the last call.
-func (v *victim) watch(a *siege.Process) (worst time.Duration) {
+func (v *victim) watch(a *Process) (worst time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	worst = v.worst
@@ -139,7 +146,7 @@ func (v *victim) measure(ctx context.Context, d time.Duration) phase {
 	v.now = phase{}
 	v.mu.Unlock()
 	begin := time.Now()
-	wait(ctx, d)
+	testbed.Sleep(ctx, d)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := v.now
@@ -165,7 +172,7 @@ func (v *victim) settle() (wrong []string) {
 	v.stop()
 	v.work.Wait()
 	missing := 0
-	for end := time.Now().Add(drainMax); time.Now().Before(end); time.Sleep(retryEvery) {
+	for end := time.Now().Add(drainMax); time.Now().Before(end); time.Sleep(testbed.RetryEvery) {
 		missing = 0
 		v.mu.Lock()
 		for _, seq := range v.acked {
@@ -215,8 +222,8 @@ func newMemoryWatch(r *run) *memoryWatch {
 	go func() {
 		var most uint64
 		for {
-			for i := range r.options.Nodes {
-				most = max(most, serverBytes("http://"+r.cluster.net.place(i).monitor+"/varz"))
+			for i := range r.options.Cluster.Nodes {
+				most = max(most, serverBytes("http://"+r.cluster.Servers[i].Monitor+"/varz"))
 			}
 			select {
 			case <-w.stop:
@@ -234,7 +241,7 @@ func (w *memoryWatch) close() uint64 { return w.once() }
 
 // serverBytes is the memory of a server, 0 if it does not answer.
 func serverBytes(url string) uint64 {
-	client := http.Client{Timeout: answerMax}
+	client := http.Client{Timeout: testbed.AnswerMax}
 	answer, err := client.Get(url)
 	if err != nil {
 		return 0

@@ -1,0 +1,110 @@
+//go:build unix
+
+package testbed
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+)
+
+// network is the network between the servers, and between them and the clients. Servers are counted from 0.
+type network interface {
+	// describe says on one line what kind of network it is.
+	describe() string
+	// place says where a server listens and whom it dials.
+	place(server int) place
+	// command is the command that runs argv as the server.
+	command(server int, argv []string) *exec.Cmd
+	// cut stops what one server sends to another, or lets it through again. Nobody is told.
+	cut(from, to int, on bool) error
+	// unplug cuts a server off from everybody, clients as well, or plugs it in again. It returns errors.ErrUnsupported where
+	// that cannot be done.
+	unplug(server int, on bool) error
+	// slow makes everything that a server sends to others slow, or fast again; errors.ErrUnsupported where that cannot be done.
+	slow(server int, on bool) error
+	// close takes the network down.
+	close() error
+}
+
+// place is where a server is in the network.
+type place struct {
+	// client, peer and monitor are the addresses it listens on.
+	client, peer, monitor string
+	// routes are the addresses of the other servers as this one has to dial them.
+	routes []string
+}
+
+// newNetwork makes the network that the options ask for.
+func newNetwork(o Options) (network, error) {
+	switch o.Network {
+	case "off":
+		return newProxies(o)
+	case "on":
+		return newNamespaces(o)
+	case "", "auto":
+		if os.Geteuid() == 0 {
+			if f, err := newNamespaces(o); err == nil {
+				return f, nil
+			}
+		}
+		return newProxies(o)
+	default:
+		return nil, fmt.Errorf("testbed: the network is on, off or auto, not %q", o.Network)
+	}
+}
+
+// Cut silently blocks, or unblocks, the traffic from one server to another.
+func (c *Cluster) Cut(from, to int, on bool) error {
+	return toggle(c.cuts, [2]int{from, to}, on, func(link [2]int, on bool) error { return c.net.cut(link[0], link[1], on) })
+}
+
+// Unplug disconnects a server from all servers and clients, or reconnects it. It may return errors.ErrUnsupported.
+func (c *Cluster) Unplug(server int, on bool) error {
+	return toggle(c.unplugged, server, on, c.net.unplug)
+}
+
+// Slow delays everything that a server sends, or stops doing so. It may return errors.ErrUnsupported.
+func (c *Cluster) Slow(server int, on bool) error { return toggle(c.slowed, server, on, c.net.slow) }
+
+// toggle switches a fault on or off with apply, unless it is in that state already, and records the new state.
+func toggle[K comparable](state map[K]bool, key K, on bool, apply func(K, bool) error) error {
+	if state[key] == on {
+		return nil
+	}
+	if err := apply(key, on); err != nil {
+		return err
+	}
+	state[key] = on
+	return nil
+}
+
+// HasQuorum reports whether some running server can talk in both directions with a majority of the servers.
+func (c *Cluster) HasQuorum() bool {
+	up := func(i int) bool { return c.Servers[i].Running() && !c.unplugged[i] }
+	for center := range c.Servers {
+		count := 0
+		for other := range c.Servers {
+			if up(other) && up(center) && !c.cuts[[2]int{center, other}] && !c.cuts[[2]int{other, center}] {
+				count++
+			}
+		}
+		if 2*count > len(c.Servers) {
+			return true
+		}
+	}
+	return false
+}
+
+// Heal removes all network faults and gets all servers running.
+func (c *Cluster) Heal() error {
+	var all error
+	for i := range c.Servers {
+		for other := range c.Servers {
+			all = errors.Join(all, c.Cut(i, other, false))
+		}
+		all = errors.Join(all, c.Unplug(i, false), c.Slow(i, false))
+	}
+	return errors.Join(all, c.StartAll())
+}

@@ -1,0 +1,91 @@
+//go:build unix
+
+package testbed
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"testing"
+	"time"
+)
+
+// echo answers every line on the address with the same line until the listener is closed.
+func echo(t *testing.T, l net.Listener) {
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer c.Close()
+			if _, err := io.Copy(c, c); err != nil && !errors.Is(err, net.ErrClosed) {
+				t.Log(err)
+			}
+		}()
+	}
+}
+
+// TestProxyHoldsWhatACutLinkCarries: bytes of a cut direction wait, those of the other pass, and all come in the end.
+func TestProxyHoldsWhatACutLinkCarries(t *testing.T) {
+	port, err := FreePorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := newProxies(Options{Nodes: 2, Port: port})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := f.(*proxies)
+	l, err := net.Listen("tcp", p.peer(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	go echo(t, l)
+	c, err := net.Dial("tcp", p.between(0, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	read := bufio.NewReader(c)
+	say := func(text string) {
+		t.Helper()
+		if _, err := io.WriteString(c, text+"\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	hear := func(want string) {
+		t.Helper()
+		got, err := read.ReadString('\n')
+		if err != nil || got != want+"\n" {
+			t.Fatalf("heard %q, %v, want %s", got, err, want)
+		}
+	}
+	say("one")
+	hear("one")
+	for _, way := range [][2]int{{0, 1}, {1, 0}} {
+		if err := p.cut(way[0], way[1], true); err != nil {
+			t.Fatal(err)
+		}
+		say("two")
+		if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := read.ReadString('\n'); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("heard %q, %v through a cut link", text, err)
+		}
+		if err := errors.Join(c.SetReadDeadline(time.Time{}), p.cut(way[0], way[1], false)); err != nil {
+			t.Fatal(err)
+		}
+		hear("two")
+	}
+	if err := p.close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := read.ReadString('\n'); err == nil {
+		t.Fatal("the connection outlived its network")
+	}
+	l.Close()
+}
