@@ -6,6 +6,8 @@
 // state but counters: everything it decides it reads through Backend at that moment. It does not serve pull requests,
 // which it only directs to their consumer.
 //
+// Its subpackages read stored messages (msgget), move leaders and replicas (admin), and publish events (advisory).
+//
 // Everything runs in the steps of one engine; callbacks may be called at once or in a later step, each exactly once.
 package api
 
@@ -14,6 +16,8 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/api/advisory"
+	"weir/node/api/msgget"
 	"weir/node/backup"
 )
 
@@ -52,7 +56,7 @@ type Groups interface {
 	// or when the group cannot tell. The effect is valid during the call.
 	Propose(group uint64, c *command.Command, done func(*effect.Effect))
 	// Fetch reads the bytes of a message.
-	Fetch(group, seq uint64, done func(Message, Reading))
+	Fetch(group, seq uint64, done func(msgget.Message, msgget.Reading))
 	// Later calls then in a later step, once others have had their turn: long work is done in slices. What is kept until then takes
 	// so many bytes. It reports false when too much waits already for the account; then the request has to be refused.
 	Later(account string, bytes int, then func()) bool
@@ -91,24 +95,6 @@ type Backend struct {
 	Archives
 	// Cluster is nil on a server on its own.
 	Cluster
-}
-
-// Reading is what became of a Fetch.
-type Reading uint8
-
-// The outcomes of a Fetch. A message that can not be read is not absent, and is never answered as if it were.
-const (
-	// ReadOK: the message is given.
-	ReadOK Reading = iota
-	// ReadGone: it was removed meanwhile.
-	ReadGone
-	// ReadFailed: it is stored and can not be read.
-	ReadFailed
-)
-
-// Message is a stored message. The slices are not changed by anybody.
-type Message struct {
-	Header, Payload []byte
 }
 
 // Request is a message published to an API subject.
@@ -158,6 +144,9 @@ type Config struct {
 
 // API answers requests. It is not safe for concurrent use.
 type API struct {
+	// Advisories publishes the events of JetStream.
+	Advisories *advisory.Publisher
+
 	config   Config
 	backend  Backend
 	counters map[string]*jsapi.APIStats
@@ -167,7 +156,9 @@ type API struct {
 
 // New returns an API on the backend.
 func New(config Config, backend Backend) *API {
-	return &API{config: config, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[streamName]deletion)}
+	a := &API{config: config, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[streamName]deletion)}
+	a.Advisories = &advisory.Publisher{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
+	return a
 }
 
 // SetPendingBytes changes Config.PendingBytes for batches that begin from now on.
@@ -200,14 +191,13 @@ func (a *API) Total() jsapi.APIStats {
 // largeBytes is the size from which on requests are charged to their account, and wait for its turn.
 const largeBytes = 8 << 10
 
-// About how long it takes to read and check a byte of a request, to make the shortest answer, a byte of one, to ask for a stream that is
-// listed, and to send a stored message.
+// About how long it takes to read and check a byte of a request, to make the shortest answer, a byte of one, and to ask for a stream
+// that is listed.
 const (
-	listedNanos  = 10_000
-	readNanos    = 100
-	answerNanos  = 20_000
-	writeNanos   = 30
-	messageNanos = 2500
+	listedNanos = 10_000
+	readNanos   = 100
+	answerNanos = 20_000
+	writeNanos  = 30
 )
 
 // Handle answers the request, now or later. In a cluster it belongs on the leader of the request's Target.
@@ -276,7 +266,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 }
 
 func (a *API) call(e *endpoint, args arguments, r *Request) *call {
-	c := &call{api: a, backend: a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
+	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
 	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
 	return c
 }

@@ -47,7 +47,7 @@ func (c *call) snapshot(body []byte) {
 			c.respond(jsapi.SnapshotResponse{Response: c.response(), Config: config, State: &state})
 			c.advise(jsapi.SubjectSnapshotCreate, func(client *jsapi.ClientInfo) any {
 				return jsapi.SnapshotCreateEvent{
-					Event: c.api.event(jsapi.TypeSnapshotCreate), Stream: entry.Name, State: state, Client: client, Domain: c.api.config.Domain,
+					Event: c.api.Advisories.Event(jsapi.TypeSnapshotCreate), Stream: entry.Name, State: state, Client: client, Domain: c.api.config.Domain,
 				}
 			})
 		}
@@ -59,7 +59,7 @@ func (c *call) snapshot(body []byte) {
 func (c *call) snapshotEnded(start jsapi.Time, why error) {
 	c.advise(jsapi.SubjectSnapshotComplete, func(client *jsapi.ClientInfo) any {
 		event := jsapi.SnapshotCompleteEvent{
-			Event: c.api.event(jsapi.TypeSnapshotComplete), Stream: c.stream, Start: start, Client: client, Domain: c.api.config.Domain,
+			Event: c.api.Advisories.Event(jsapi.TypeSnapshotComplete), Stream: c.stream, Start: start, Client: client, Domain: c.api.config.Domain,
 		}
 		event.End = event.Time
 		if why != nil {

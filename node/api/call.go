@@ -10,13 +10,14 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/api/msgget"
 	"weir/spec/assert"
 )
 
 // call is one request on its way to an answer.
 type call struct {
 	api      *API
-	backend  Backend
+	backend  *Backend
 	endpoint *endpoint
 
 	account, subject, reply string
@@ -41,18 +42,6 @@ type call struct {
 	kept *Request
 	// answered guards against two answers.
 	answered bool
-	// attempts counts how often the message that was asked for vanished while it was read.
-	attempts int
-}
-
-// attemptsMax bounds how often a get looks for its message again.
-const attemptsMax = 100
-
-// again reports whether to look for a message anew, because the one that was found vanished while it was read: another
-// may be the answer now, and absence would be wrong.
-func (c *call) again() bool {
-	c.attempts++
-	return c.attempts <= attemptsMax
 }
 
 // begin keeps what the audit needs, while the request is still there.
@@ -151,6 +140,15 @@ func (c *call) decodeOptional(body []byte, v any) bool {
 	return c.decode(body, v)
 }
 
+// decodeRequired is decode for a request that must not be empty.
+func (c *call) decodeRequired(body []byte, v any) bool {
+	if emptyBody(body) {
+		c.refuse(jsapi.CodeBadRequest.Err())
+		return false
+	}
+	return c.decode(body, v)
+}
+
 // requireEmpty refuses a request with a body.
 func (c *call) requireEmpty(body []byte) bool {
 	if !emptyBody(body) {
@@ -245,4 +243,23 @@ func (c *call) orGone(entry *meta.Stream, err *jsapi.Error) *jsapi.Error {
 func page(total, offset, limit int) (p jsapi.Page, lo, hi int) {
 	lo = min(max(offset, 0), total)
 	return jsapi.Page{Total: total, Offset: lo, Limit: limit}, lo, min(total, lo+limit)
+}
+
+// status answers with a status line and nothing else.
+func (c *call) status(line string) {
+	if c.reply != "" {
+		c.backend.Reply(c.account, c.reply, msgget.StatusHeader(line), nil)
+	}
+}
+
+// view returns this server's view of the cluster for a proposal about a stream; entry may be nil.
+func (c *call) view(entry *meta.Stream) *meta.View {
+	if !c.api.clustered() {
+		return new(meta.View)
+	}
+	v := &meta.View{Online: c.backend.Servers(), Cluster: c.api.config.Cluster, UniqueTag: c.api.config.UniqueTag}
+	if entry != nil {
+		v.Leader = c.backend.Leader(entry.Group)
+	}
+	return v
 }

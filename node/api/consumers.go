@@ -143,3 +143,28 @@ func (c *call) consumerDelete(body []byte) {
 		})
 	})
 }
+
+// next directs a pull request to its consumer. A consumer that does not exist has no responders.
+func (c *call) next(r *Request) Outcome {
+	entry := c.backend.Catalog().Stream(c.account, c.stream)
+	if entry == nil {
+		return NoResponders
+	}
+	s, ok := c.backend.Stream(entry.Group)
+	if !ok {
+		return NoResponders
+	}
+	state := s.ConsumerByName(c.consumer)
+	if state == nil {
+		return NoResponders
+	}
+	if r.Reply == "" {
+		return Handled
+	}
+	if !levelServed(r.Header) {
+		c.status(jsapi.StatusRequiredAPILevel)
+		return Handled
+	}
+	c.backend.Pull(entry.Group, state.ID(), r)
+	return Handled
+}

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/node/api/msgget"
 )
 
 // TestLongBatchesAreSentInSteps asks for more messages than one step sends, in both ways. Others are served between the steps. Once the
 // client has gone nothing more is read for it.
 func TestLongBatchesAreSentInSteps(t *testing.T) {
-	const messages, stepMax = 1000, int(batchStepNanos / messageNanos)
+	const messages, stepMax = 1000, msgget.StepMessagesMax
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", `{"name":"S","subjects":["a.*"],"allow_direct":true}`)
 	for i := range messages {
@@ -67,7 +69,7 @@ func TestLongSearchesGoOnInLaterSteps(t *testing.T) {
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", `{"name":"S","subjects":["a.>"],"allow_direct":true}`)
 	w.publish("a.0.first", nil, []byte("x"))
-	for i := range 4 * searchBudget {
+	for i := range 4 * msgget.SearchBudget {
 		w.publish(fmt.Sprintf("a.%d", i), nil, nil)
 	}
 	w.deferring = true

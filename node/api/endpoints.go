@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/node/api/admin"
 	"weir/spec/assert"
 )
 
@@ -86,7 +87,7 @@ func endpoints() []endpoint {
 	return []endpoint{
 		{words: "CONSUMER.MSG.NEXT.", form: consumerArgs, direct: (*call).next},
 		{words: "DIRECT.GET.", form: streamArg, direct: (*call).directGet},
-		{words: "DIRECT.GET.", form: streamTailArgs, direct: (*call).directGetLast},
+		{words: "DIRECT.GET.", form: streamTailArgs, direct: (*call).directGet},
 
 		{words: "INFO", catalog: true, kind: jsapi.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
 		{words: "STREAM.INFO.", form: streamArg, kind: jsapi.TypeStreamInfo, failed: failedStreamInfo, run: (*call).streamInfo},
@@ -115,19 +116,19 @@ func endpoints() []endpoint {
 		{words: "STREAM.SNAPSHOT.", form: streamArg, kind: jsapi.TypeStreamSnapshot, failed: bare, run: (*call).snapshot},
 		{words: "STREAM.RESTORE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRestore, failed: failedRestore, run: (*call).restore},
 		{words: "STREAM.LEADER.STEPDOWN.", form: streamArg, kind: jsapi.TypeStreamStepDown, failed: success,
-			run: (*call).streamStepDown},
+			run: administer((*admin.Handler).StreamStepDown)},
 		{words: "STREAM.PEER.REMOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRemovePeer, failed: success,
-			run: (*call).streamPeerRemove},
+			run: administer((*admin.Handler).StreamPeerRemove)},
 		{words: "STREAM.PEER.EVACUATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamEvacuate, failed: success,
-			run: (*call).streamPeerRemove},
+			run: administer((*admin.Handler).StreamPeerRemove)},
 		{words: "STREAM.CANCEL_MOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCancelMove, failed: bare,
-			run: (*call).cancelMove},
+			run: administer((*admin.Handler).CancelMove)},
 		{words: "CONSUMER.LEADER.STEPDOWN.", form: consumerArgs, kind: jsapi.TypeConsumerStepDown, failed: success,
-			run: (*call).consumerStepDown},
+			run: administer((*admin.Handler).ConsumerStepDown)},
 		{words: "CONSUMER.PEER.REMOVE.", form: consumerArgs, kind: jsapi.TypeConsumerRemove, failed: success,
-			run: (*call).consumerPeerRemove},
+			run: administer((*admin.Handler).ConsumerPeerRemove)},
 		{words: "CONSUMER.PEER.EVACUATE.", form: consumerArgs, kind: jsapi.TypeConsumerEvacuate, failed: success,
-			run: (*call).consumerPeerRemove},
+			run: administer((*admin.Handler).ConsumerPeerRemove)},
 		{words: "CONSUMER.PAUSE.", form: consumerArgs, kind: jsapi.TypeConsumerPause, failed: failedPause,
 			run: (*call).consumerPause},
 		{words: "CONSUMER.UNPIN.", form: consumerArgs, kind: jsapi.TypeConsumerUnpin, failed: bare,
@@ -140,15 +141,15 @@ func endpoints() []endpoint {
 // systemEndpoints are what the system account asks of a cluster.
 func systemEndpoints() []endpoint {
 	return []endpoint{
-		{words: "META.LEADER.STEPDOWN", kind: jsapi.TypeMetaStepDown, failed: success, run: (*call).metaStepDown},
-		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: (*call).serverRemove},
-		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: (*call).serverEvacuate},
+		{words: "META.LEADER.STEPDOWN", kind: jsapi.TypeMetaStepDown, failed: success, run: administer((*admin.Handler).MetaStepDown)},
+		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: administer((*admin.Handler).ServerRemove)},
+		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: administer((*admin.Handler).ServerEvacuate)},
 		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsapi.TypeAccountPurge, failed: failedPurgeAccount,
-			run: (*call).accountPurge},
+			run: administer((*admin.Handler).AccountPurge)},
 		{words: "ACCOUNT.STREAM.MOVE.", form: consumerArgs, kind: jsapi.TypeStreamUpdate, failed: bare,
-			run: (*call).accountStreamMove},
+			run: administer((*admin.Handler).AccountStreamMove)},
 		{words: "ACCOUNT.STREAM.CANCEL_MOVE.", form: consumerArgs, kind: jsapi.TypeStreamCancelMove, failed: bare,
-			run: (*call).accountStreamCancelMove},
+			run: administer((*admin.Handler).AccountStreamCancelMove)},
 	}
 }
 

@@ -323,9 +323,9 @@ func TestElectionsAreAdvisedInBothAccounts(t *testing.T) {
 		f.interest["$JS.EVENT.ADVISORY."+tail] = true
 	}
 	f.replies = nil
-	f.nodes[1].api.LeaderElected(group)
-	f.nodes[1].api.QuorumLost(group)
-	f.nodes[0].api.LeaderElected(1)
+	f.nodes[1].api.Advisories.LeaderElected(group)
+	f.nodes[1].api.Advisories.QuorumLost(group)
+	f.nodes[0].api.Advisories.LeaderElected(1)
 	var got []string
 	for _, p := range f.replies {
 		var event struct{ Type, Account, Stream, Consumer, Leader string }

@@ -1,17 +1,15 @@
 package api
 
-import "weir/model/jsapi"
+import (
+	"weir/model/jsapi"
+	"weir/node/api/msgget"
+)
 
 // Reads change nothing, so that a panic in one costs its answer only: the request gets an error, the operator a line in the log, and
 // everybody else is served. What changes something, or hands over to the node, is never guarded: its state could be half changed.
 
 // defect is the error for a request whose answer could not be made because of a panic.
-func defect() *jsapi.Error {
-	return jsapi.CodeStreamGeneralError.With("internal error, see the log of the server")
-}
-
-// statusDefect is the same as a status.
-const statusDefect = "500 Internal Error, See The Log Of The Server"
+func defect() *jsapi.Error { return msgget.Defect() }
 
 // guarded runs read, which changes nothing but the variables of its caller, for the request on a subject. It reports whether read
 // returned: after a panic it has not.

@@ -7,6 +7,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/node/api/msgget"
 )
 
 // streamPurge answers STREAM.PURGE.
@@ -50,12 +51,8 @@ func (c *call) purge(entry *meta.Stream, request *jsapi.PurgeRequest) {
 // msgDelete answers STREAM.MSG.DELETE. The bytes are overwritten unless the request says that they need not be; the
 // message is gone either way.
 func (c *call) msgDelete(body []byte) {
-	if emptyBody(body) {
-		c.refuse(jsapi.CodeBadRequest.Err())
-		return
-	}
 	var request jsapi.MsgDeleteRequest
-	if !c.decode(body, &request) {
+	if !c.decodeRequired(body, &request) {
 		return
 	}
 	c.lookup(func(entry *meta.Stream) {
@@ -75,16 +72,12 @@ func (c *call) msgDelete(body []byte) {
 
 // msgGet answers STREAM.MSG.GET.
 func (c *call) msgGet(body []byte) {
-	if emptyBody(body) {
-		c.refuse(jsapi.CodeBadRequest.Err())
-		return
-	}
 	var r jsapi.MsgGetRequest
-	if !c.decode(body, &r) {
+	if !c.decodeRequired(body, &r) {
 		return
 	}
 	if r.Batch > 0 || r.MaxBytes > 0 || r.Seq == 0 && r.LastFor == "" && r.NextFor == "" && r.StartTime == nil ||
-		conflicting(&r) {
+		msgget.Conflicting(&r) {
 		c.refuse(jsapi.CodeBadRequest.Err())
 		return
 	}
@@ -94,41 +87,52 @@ func (c *call) msgGet(body []byte) {
 // getOne answers STREAM.MSG.GET with the message that the request selects.
 func (c *call) getOne(r *jsapi.MsgGetRequest) {
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		c.pick(entry, s, r, func(known stream.Meta, err *jsapi.Error) {
+		c.get(entry).One(s, r, func(known stream.Meta, m msgget.Message, err *jsapi.Error) {
 			if err != nil {
 				c.refuse(err)
 				return
 			}
-			c.getKnown(entry, r, known)
+			stored := &jsapi.StoredMsg{Subject: known.Subject, Seq: known.Seq, Data: m.Payload, Time: jsapi.Time(known.Time)}
+			if !r.NoHeaders {
+				stored.Header = m.Header
+			}
+			if size := len(m.Header) + len(m.Payload); size >= largeBytes {
+				c.backend.Charge(c.account, int64(size)*writeNanos)
+			}
+			c.respondQuietly(jsapi.MsgGetResponse{Response: c.response(), Message: stored})
 		})
 	})
 }
 
-// getKnown answers STREAM.MSG.GET with a message that is there.
-func (c *call) getKnown(entry *meta.Stream, r *jsapi.MsgGetRequest, known stream.Meta) {
-	c.backend.Fetch(entry.Group, known.Seq, func(m Message, read Reading) {
-		if read == ReadGone && c.again() {
-			c.getOne(r)
-			return
-		}
-		if read != ReadOK {
-			c.refuse(jsapi.CodeStreamGeneralError.With("message can not be read"))
-			return
-		}
-		stored := &jsapi.StoredMsg{
-			Subject: known.Subject, Seq: known.Seq, Data: m.Payload, Time: jsapi.Time(known.Time),
-		}
-		if !r.NoHeaders {
-			stored.Header = m.Header
-		}
-		if size := len(m.Header) + len(m.Payload); size >= largeBytes {
-			c.backend.Charge(c.account, int64(size)*writeNanos)
-		}
-		c.respondQuietly(jsapi.MsgGetResponse{Response: c.response(), Message: stored})
-	})
+// directGet answers DIRECT.GET. Only streams that allow it respond.
+func (c *call) directGet(r *Request) Outcome {
+	switch entry := c.backend.Catalog().Stream(c.account, c.stream); {
+	case entry == nil || !entry.Config.AllowDirect:
+		return NoResponders
+	case r.Reply == "":
+	case !levelServed(r.Header):
+		c.status(jsapi.StatusRequiredAPILevel)
+	case c.tail != "":
+		c.get(entry).DirectLast(c.tail, r.Body)
+	default:
+		c.get(entry).Direct(r.Body)
+	}
+	return Handled
 }
 
-// conflicting reports whether the members that select one message exclude each other.
-func conflicting(r *jsapi.MsgGetRequest) bool {
-	return r.Seq > 0 && (r.LastFor != "" || r.StartTime != nil) || r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
+// get prepares a read of the messages of a stream.
+func (c *call) get(entry *meta.Stream) *msgget.Get {
+	return &msgget.Get{Node: c.backend, Source: source{c}, Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes}
+}
+
+// source implements msgget.Source.
+type source struct{ c *call }
+
+func (s source) Panicked(cause any) { s.c.api.config.Panicked(s.c.subject, cause) }
+
+func (s source) Stream(entry *meta.Stream) (msgget.Stream, *jsapi.Error) {
+	if state, ok := s.c.backend.Stream(entry.Group); ok {
+		return state, nil
+	}
+	return nil, s.c.orGone(entry, jsapi.CodeStreamOffline.Err())
 }

@@ -19,12 +19,8 @@ import (
 
 // restore answers STREAM.RESTORE with the subject to which the archive is to be sent.
 func (c *call) restore(body []byte) {
-	if emptyBody(body) {
-		c.refuse(jsapi.CodeBadRequest.Err())
-		return
-	}
 	var request jsapi.RestoreRequest
-	if !c.decode(body, &request) {
+	if !c.decodeRequired(body, &request) {
 		return
 	}
 	config := &request.Config
@@ -54,13 +50,24 @@ func (c *call) restore(body []byte) {
 		case r.Err != nil:
 			c.refuse(r.Err)
 		default:
-			c.receive(r.Group, config)
+			(&restoration{call: c, group: r.Group}).receive(config)
 		}
 	})
 }
 
+// restoration is a restore whose stream has been created.
+type restoration struct {
+	call  *call
+	group uint64
+	start jsapi.Time
+	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
+	bytes int64
+	reply string
+}
+
 // receive begins to take the archive, once the stream's group serves.
-func (c *call) receive(group uint64, config *jsapi.StreamConfig) {
+func (r *restoration) receive(config *jsapi.StreamConfig) {
+	c, group := r.call, r.group
 	entry := c.backend.Catalog().ByGroup(group)
 	if entry == nil {
 		c.refuse(jsapi.CodeStreamRestore.With(errRestoreEnded.Error()))
@@ -68,11 +75,11 @@ func (c *call) receive(group uint64, config *jsapi.StreamConfig) {
 	}
 	c.info(entry, 0, createWaitNanos, func(_ *jsapi.StreamInfo, err *jsapi.Error) {
 		if err != nil {
-			c.giveUp(group)
+			r.giveUp()
 			c.refuse(c.orGone(entry, err))
 			return
 		}
-		start := jsapi.Time(c.backend.Now())
+		r.start = jsapi.Time(c.backend.Now())
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group,
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
@@ -81,37 +88,36 @@ func (c *call) receive(group uint64, config *jsapi.StreamConfig) {
 				}
 				return consumer.Normalize(config, c.limits, false)
 			},
-			Carry:  func(batch []byte, done func(*jsapi.Error)) { c.carry(group, batch, done) },
-			Refuse: func(why error, reply string) { c.tellRestored(reply, nil, why) },
+			Carry:  r.carry,
+			Refuse: func(why error, reply string) { r.answer(reply, nil, why) },
 			End: func(why error, bytes int64, reply string) {
-				c.restored(&restored{group: group, start: start, bytes: bytes, reply: reply}, why)
+				r.bytes, r.reply = bytes, reply
+				r.complete(why)
 			},
 		})
 		if failed != nil {
-			c.giveUp(group)
+			r.giveUp()
 			c.refuse(jsapi.CodeStreamRestore.With(failed.Error()))
 			return
 		}
 		c.respond(jsapi.RestoreResponse{Response: c.response(), DeliverSubject: deliver})
 		c.advise(jsapi.SubjectRestoreCreate, func(client *jsapi.ClientInfo) any {
 			return jsapi.RestoreCreateEvent{
-				Event: c.api.event(jsapi.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
+				Event: c.api.Advisories.Event(jsapi.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
 			}
 		})
 	})
 }
 
 // giveUp removes a stream that is not complete. What fails here is done by the leader of the catalog later.
-func (c *call) giveUp(group uint64) {
-	remove := meta.EndRestore(group, false)
-	c.backend.Propose(meta.Group, &remove, func(*effect.Effect) {})
-}
+func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]uint64{r.group}) }
 
 // carryWaitNanos is how long the leader of a stream may take to apply commands of an archive.
 const carryWaitNanos = int64(10e9)
 
 // carry has commands applied by the stream's leader.
-func (c *call) carry(group uint64, batch []byte, done func(*jsapi.Error)) {
+func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
+	c, group := r.call, r.group
 	q := &Question{What: AskRestore, Group: group, Body: batch, WaitNanos: carryWaitNanos}
 	answered := func(answer []byte) {
 		var got asked
@@ -165,65 +171,59 @@ func (a *API) answerRestore(q *Question, done func(*jsapi.Error)) {
 	applied(&effect.Effect{})
 }
 
-// restored is a restore whose archive has come, or failed to.
-type restored struct {
-	group uint64
-	start jsapi.Time
-	bytes int64
-	reply string
-}
-
-// restored lets the stream appear, or removes it, and tells the client.
-func (c *call) restored(r *restored, why error) {
+// complete lets the stream appear, or removes it, and tells the client.
+func (r *restoration) complete(why error) {
+	c := r.call
 	if why != nil {
-		c.giveUp(r.group)
-		c.restoreEnded(r, nil, why)
+		r.giveUp()
+		r.ended(nil, why)
 		return
 	}
 	appear := meta.EndRestore(r.group, true)
 	c.backend.Propose(meta.Group, &appear, func(result *effect.Effect) {
 		entry := c.backend.Catalog().ByGroup(r.group)
 		if result.Err != nil || entry == nil {
-			c.restoreEnded(r, nil, errRestoreEnded)
+			r.ended(nil, errRestoreEnded)
 			return
 		}
 		c.info(entry, entry.Version, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
 			if err != nil {
-				c.restoreEnded(r, nil, errors.New(c.orGone(entry, err).Description))
+				r.ended(nil, errors.New(c.orGone(entry, err).Description))
 				return
 			}
-			c.api.adviseStream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
+			c.api.Advisories.Stream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
 			info.Config, info.Domain = info.Config.Shown(), ""
 			if !c.api.clustered() {
 				info.Cluster = nil
 			}
-			c.api.routed(entry, func() { c.restoreEnded(r, info, nil) })
+			c.api.routed(entry, func() { r.ended(info, nil) })
 		})
 	})
 }
 
-func (c *call) restoreEnded(r *restored, info *jsapi.StreamInfo, why error) {
+func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
+	c := r.call
 	c.advise(jsapi.SubjectRestoreComplete, func(client *jsapi.ClientInfo) any {
 		event := jsapi.RestoreCompleteEvent{
-			Event: c.api.event(jsapi.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
+			Event: c.api.Advisories.Event(jsapi.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
 			Domain: c.api.config.Domain,
 		}
 		event.End = event.Time
 		return event
 	})
 	if r.reply != "" {
-		c.tellRestored(r.reply, info, why)
+		r.answer(r.reply, info, why)
 	}
 }
 
-// tellRestored answers the last chunk of an archive.
-func (c *call) tellRestored(reply string, info *jsapi.StreamInfo, why error) {
+// answer answers the last chunk of an archive.
+func (r *restoration) answer(reply string, info *jsapi.StreamInfo, why error) {
 	assert.True(info != nil || why != nil, "a restore has a stream or an error")
 	response := jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.TypeStreamCreate}, StreamInfo: info}
 	if why != nil {
 		response.Error = jsapi.CodeStreamRestore.With(why.Error())
 	}
-	c.backend.Reply(c.account, reply, nil, jsapi.AppendJSON(nil, response))
+	r.call.backend.Reply(r.call.account, reply, nil, jsapi.AppendJSON(nil, response))
 }
 
 // RemoveUnfinished removes the streams whose restore was led by another server, or before a restart.

@@ -68,7 +68,7 @@ func (c *call) created(group uint64, isNew bool) {
 			return
 		}
 		if isNew {
-			c.api.adviseStream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
+			c.api.Advisories.Stream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
 		}
 		info.Config, info.Domain = info.Config.Shown(), ""
 		if !c.api.clustered() {
@@ -135,7 +135,7 @@ func (c *call) updated(group uint64) {
 			c.refuse(c.orGone(entry, err))
 			return
 		}
-		c.api.adviseStream(entry, jsapi.SubjectStreamUpdated, jsapi.AdvisoryModify)
+		c.api.Advisories.Stream(entry, jsapi.SubjectStreamUpdated, jsapi.AdvisoryModify)
 		info.Config = info.Config.Shown()
 		if !c.api.clustered() {
 			info.Cluster = nil

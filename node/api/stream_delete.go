@@ -47,9 +47,9 @@ func (c *call) streamDelete(body []byte) {
 				return
 			}
 			for _, name := range consumers {
-				c.api.ConsumerDeleted(c.account, c.stream, name)
+				c.api.Advisories.ConsumerDeleted(c.account, c.stream, name)
 			}
-			c.api.adviseStream(entry, jsapi.SubjectStreamDeleted, jsapi.AdvisoryDelete)
+			c.api.Advisories.Stream(entry, jsapi.SubjectStreamDeleted, jsapi.AdvisoryDelete)
 			c.deleted(deletion{entry, c.backend.Catalog().Applied()})
 		})
 	})

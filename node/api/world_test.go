@@ -10,6 +10,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/node/api/msgget"
 )
 
 // world is a node without log and disk: a proposal is applied at once, a barrier is always open. With defer_ set,
@@ -20,7 +21,7 @@ type world struct {
 	api      *API
 	catalog  *meta.Machine
 	streams  map[uint64]*stream.Machine
-	messages map[uint64]map[uint64]Message
+	messages map[uint64]map[uint64]msgget.Message
 	limits   jsapi.Limits
 	now      int64
 	random   uint64
@@ -50,7 +51,7 @@ type published struct {
 
 func newWorld() *world {
 	w := &world{
-		catalog: meta.New(), streams: map[uint64]*stream.Machine{}, messages: map[uint64]map[uint64]Message{},
+		catalog: meta.New(), streams: map[uint64]*stream.Machine{}, messages: map[uint64]map[uint64]msgget.Message{},
 		limits: jsapi.Limits{Account: jsapi.Unlimited()}, now: 1_700_000_000_000_000_000, interest: map[string]bool{},
 	}
 	config := Config{ServerName: "srv", Strict: true, PendingBytes: 64 << 20, Panicked: func(_ string, cause any) {
@@ -158,7 +159,7 @@ func (w *world) follow(out *effect.List) {
 				Account: entry.Account, Name: entry.Name, Config: entry.Config, ConfigVersion: entry.Version,
 				Created: entry.Created, Incarnation: entry.Group,
 			})
-			w.messages[e.Group] = map[uint64]Message{}
+			w.messages[e.Group] = map[uint64]msgget.Message{}
 		case effect.GroupDeleted:
 			delete(w.streams, e.Group)
 			delete(w.messages, e.Group)
@@ -170,29 +171,29 @@ func (w *world) keep(group uint64, out *effect.List) {
 	for _, e := range out.Effects {
 		switch e.Kind {
 		case effect.Store:
-			w.messages[group][e.Seq] = Message{Header: e.Header, Payload: e.Payload}
+			w.messages[group][e.Seq] = msgget.Message{Header: e.Header, Payload: e.Payload}
 		case effect.Forget:
 			for seq := e.Seq; seq <= e.N; seq++ {
 				delete(w.messages[group], seq)
 			}
 		case effect.ConsumerCreated:
-			w.api.ConsumerCreated("A", w.streams[group].Name(), e.Text)
+			w.api.Advisories.ConsumerCreated("A", w.streams[group].Name(), e.Text)
 		case effect.ConsumerDeleted:
-			w.api.ConsumerDeleted("A", w.streams[group].Name(), e.Text)
+			w.api.Advisories.ConsumerDeleted("A", w.streams[group].Name(), e.Text)
 		}
 	}
 }
 
-func (w *world) Fetch(group, seq uint64, done func(Message, Reading)) {
+func (w *world) Fetch(group, seq uint64, done func(msgget.Message, msgget.Reading)) {
 	w.later(func() {
 		m, ok := w.messages[group][seq]
 		switch {
 		case w.unreadable[seq]:
-			done(m, ReadFailed)
+			done(m, msgget.ReadFailed)
 		case ok:
-			done(m, ReadOK)
+			done(m, msgget.ReadOK)
 		default:
-			done(m, ReadGone)
+			done(m, msgget.ReadGone)
 		}
 	})
 }

@@ -11,10 +11,10 @@ import (
 func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 	switch f.Kind {
 	case effect.ConsumerCreated:
-		e.api.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Text)
+		e.api.Advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Text)
 		return
 	case effect.ConsumerDeleted:
-		e.api.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Text)
+		e.api.Advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Text)
 		return
 	}
 	consumer := g.Stream.Consumer(f.Consumer)

@@ -126,7 +126,7 @@ func (w jetstream) Undone(g *groups.Group, undone *replica.Batch) {
 // Elected implements groups.Observer: it runs what waited for a leader of the group.
 func (w jetstream) Elected(g *groups.Group) {
 	if len(g.Replica.Members()) > 1 {
-		w.e.api.LeaderElected(uint64(g.ID))
+		w.e.api.Advisories.LeaderElected(uint64(g.ID))
 		if g.Entry != nil {
 			w.e.logf(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
 		}
@@ -148,7 +148,7 @@ func (w jetstream) Serves(g *groups.Group) {
 // Lost implements groups.Observer.
 func (w jetstream) Lost(g *groups.Group, stalled bool) {
 	if stalled {
-		w.e.api.QuorumLost(uint64(g.ID))
+		w.e.api.Advisories.QuorumLost(uint64(g.ID))
 		if g.Entry != nil {
 			w.e.logf(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
 		}
@@ -218,5 +218,5 @@ func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
 
 // ServerRemoved implements groups.Observer.
 func (w jetstream) ServerRemoved(s *meta.Server) {
-	w.e.api.ServerRemoved(s.Name, event.ServerID(s.ID).Short())
+	w.e.api.Advisories.ServerRemoved(s.Name, event.ServerID(s.ID).Short())
 }

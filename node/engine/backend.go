@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/api"
+	"weir/node/api/msgget"
 	"weir/node/delivery"
 	"weir/node/quota"
 )
@@ -111,20 +112,20 @@ func (b backend) Propose(id uint64, c *command.Command, done func(*effect.Effect
 }
 
 // Fetch implements api.Groups.
-func (b backend) Fetch(id, seq uint64, done func(api.Message, api.Reading)) {
+func (b backend) Fetch(id, seq uint64, done func(msgget.Message, msgget.Reading)) {
 	g := b.e.groups.Get(wal.GroupID(id))
 	if g == nil || g.Health.Stopped() || !b.e.groups.CanRead() {
-		done(api.Message{}, api.ReadFailed)
+		done(msgget.Message{}, msgget.ReadFailed)
 		return
 	}
 	b.e.groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
 		switch {
 		case err != nil:
-			done(api.Message{}, api.ReadFailed)
+			done(msgget.Message{}, msgget.ReadFailed)
 		case m == nil:
-			done(api.Message{}, api.ReadGone)
+			done(msgget.Message{}, msgget.ReadGone)
 		default:
-			done(api.Message{Header: m.Header, Payload: m.Payload}, api.ReadOK)
+			done(msgget.Message{Header: m.Header, Payload: m.Payload}, msgget.ReadOK)
 		}
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/stream"
-	"weir/node/api"
+	"weir/node/api/msgget"
 	"weir/node/groups"
 	"weir/node/replica"
 	"weir/node/route"
@@ -18,7 +18,7 @@ func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effe
 		return // another server proposed it, or an update in the same entry has ended it
 	}
 	payload := f.Payload
-	hdr := api.AppendOrigin(nil, f.Header, g.Entry.Name, &stream.Meta{Seq: f.Seq, Time: f.Time, Subject: f.Text})
+	hdr := msgget.AppendOrigin(nil, f.Header, g.Entry.Name, &stream.Meta{Seq: f.Seq, Time: f.Time, Subject: f.Text})
 	hdr = header.AppendUintField(hdr, header.LastSequence, f.N)
 	if config.HeadersOnly {
 		hdr, payload = header.AppendUintField(hdr, header.MsgSize, uint64(len(payload))), nil

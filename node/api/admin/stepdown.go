@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"slices"
@@ -7,63 +7,48 @@ import (
 	"weir/model/meta"
 )
 
-// streamStepDown answers STREAM.LEADER.STEPDOWN.
-func (c *call) streamStepDown(body []byte) {
-	if !c.api.clustered() {
-		c.clusterOnly(body)
-		return
-	}
-	c.lookup(func(entry *meta.Stream) { c.stepDown(entry.Group, body) })
+// StreamStepDown answers STREAM.LEADER.STEPDOWN.
+func (h *Handler) StreamStepDown(body []byte) {
+	body = slices.Clone(body) // the lookup may wait
+	h.Call.Lookup(func(entry *meta.Stream) { h.stepDown(entry.Group, body) })
 }
 
-// consumerStepDown answers CONSUMER.LEADER.STEPDOWN: a consumer is led by whoever leads its stream.
-func (c *call) consumerStepDown(body []byte) {
-	if !c.api.clustered() {
-		c.clusterOnly(body)
-		return
-	}
+// ConsumerStepDown answers CONSUMER.LEADER.STEPDOWN: a consumer is led by whoever leads its stream.
+func (h *Handler) ConsumerStepDown(body []byte) {
 	body = slices.Clone(body)
-	c.withStream(func(entry *meta.Stream, s Stream) {
-		if s.ConsumerByName(c.consumer) == nil {
-			c.refuse(jsapi.CodeConsumerNotFound.Err())
-			return
-		}
-		c.stepDown(entry.Group, body)
-	})
+	h.Call.LookupConsumer(func(entry *meta.Stream) { h.stepDown(entry.Group, body) })
 }
 
-// metaStepDown answers META.LEADER.STEPDOWN.
-func (c *call) metaStepDown(body []byte) { c.stepDown(meta.Group, body) }
+// MetaStepDown answers META.LEADER.STEPDOWN.
+func (h *Handler) MetaStepDown(body []byte) { h.stepDown(meta.Group, body) }
 
 // stepDown moves the leadership of the group. A group of one replica has nobody else to lead it, and stays.
-func (c *call) stepDown(group uint64, body []byte) {
+func (h *Handler) stepDown(group uint64, body []byte) {
 	var request jsapi.StepDownRequest
-	if !c.decodeOptional(body, &request) {
+	if !h.Call.DecodeOptional(body, &request) {
 		return
 	}
-	members := c.backend.Members(group)
+	members := h.Cluster.Members(group)
 	if len(members.Replicas) == 0 {
-		c.succeed()
+		h.Call.Succeed()
 		return
 	}
-	to, err := c.successor(members, request.Placement)
+	to, err := h.successor(members, request.Placement)
 	if err != nil {
-		c.refuse(err)
+		h.Call.Refuse(err)
 		return
 	}
-	c.backend.StepDown(group, to, func(err *jsapi.Error) {
+	h.Cluster.StepDown(group, to, func(err *jsapi.Error) {
 		if err != nil {
-			c.refuse(err)
+			h.Call.Refuse(err)
 			return
 		}
-		c.succeed()
+		h.Call.Succeed()
 	})
 }
 
-func (c *call) succeed() { c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true}) }
-
 // successor returns the name of the server that shall lead, "" when all are equally good.
-func (c *call) successor(members *jsapi.ClusterInfo, wish *jsapi.Placement) (string, *jsapi.Error) {
+func (h *Handler) successor(members *jsapi.ClusterInfo, wish *jsapi.Placement) (string, *jsapi.Error) {
 	if wish != nil && wish.Preferred != "" {
 		if wish.Preferred == members.Leader {
 			return "", jsapi.CodeClusterNoPeers.With(`preferred server "` + wish.Preferred + `" is already leader`)
@@ -77,7 +62,7 @@ func (c *call) successor(members *jsapi.ClusterInfo, wish *jsapi.Placement) (str
 	var suited []string
 	free := wish == nil || wish.Cluster == "" && len(wish.Tags) == 0
 	for _, p := range members.Replicas {
-		if p.Offline || !free && !c.suited(p.Name, wish) {
+		if p.Offline || !free && !h.suited(p.Name, wish) {
 			continue
 		}
 		suited = append(suited, p.Name)
@@ -88,12 +73,12 @@ func (c *call) successor(members *jsapi.ClusterInfo, wish *jsapi.Placement) (str
 	case free:
 		return "", nil
 	}
-	return suited[c.backend.Random()%uint64(len(suited))], nil
+	return suited[h.Cluster.Random()%uint64(len(suited))], nil
 }
 
 // suited reports whether the server is one that the request wishes for.
-func (c *call) suited(name string, wish *jsapi.Placement) bool {
-	server := c.backend.Catalog().ServerNamed(name)
+func (h *Handler) suited(name string, wish *jsapi.Placement) bool {
+	server := h.Cluster.Catalog().ServerNamed(name)
 	if server == nil || wish.Cluster != "" && wish.Cluster != server.Cluster {
 		return false
 	}

@@ -1,16 +1,15 @@
-package api
+package msgget
 
 import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
 )
 
-// searchBudget is the number of subjects that a search looks at in one step: about a millisecond of work.
-const searchBudget = 8192
+// SearchBudget is the number of subjects that a search looks at in one step: about a millisecond of work.
+const SearchBudget = 8192
 
 // foundNanos is about how long it takes to look at a subject, or to find the last message of one.
 const foundNanos = int64(300)
@@ -26,18 +25,18 @@ type multi struct {
 }
 
 // directMulti answers with the last message of each of many subjects.
-func (c *call) directMulti(entry *meta.Stream, s Stream, r *jsapi.MsgGetRequest) {
+func (g *Get) directMulti(s Stream, r *jsapi.MsgGetRequest) {
 	for _, pattern := range r.MultiLast {
 		switch {
 		case !subject.Valid(pattern):
-			c.status(jsapi.StatusNoResults) // it matches nothing
+			g.status(jsapi.StatusNoResults) // it matches nothing
 			return
 		case !jsapi.ValidPattern(pattern):
-			c.status(jsapi.StatusBadRequest) // the search would index hundreds of thousands of tokens in one step
+			g.status(jsapi.StatusBadRequest) // the search would index hundreds of thousands of tokens in one step
 			return
 		}
 	}
-	m := &multi{batch: c.newBatch(entry, r), read: map[uint64]Message{}}
+	m := &multi{batch: g.newBatch(r), read: map[uint64]Message{}}
 	m.begin(s)
 }
 
@@ -47,7 +46,7 @@ func (m *multi) begin(s Stream) {
 	if m.request.UpToTime != nil {
 		upTo = s.SeqAtTime(int64(*m.request.UpToTime))
 		if upTo <= s.State().FirstSeq {
-			m.c.status(jsapi.StatusNoResults)
+			m.get.status(jsapi.StatusNoResults)
 			return
 		}
 		upTo--
@@ -60,30 +59,24 @@ func (m *multi) begin(s Stream) {
 // look goes on with the search, and reads what it has found.
 func (m *multi) look(s Stream) {
 	found := false
-	if !m.guarded(func() { found = s.SearchLast(m.search, searchBudget) }) {
+	if !m.guarded(func() { found = s.SearchLast(m.search, SearchBudget) }) {
 		return
 	}
 	if !found {
-		m.charge(searchBudget * foundNanos)
-		if !m.c.backend.Later(m.c.account, 0, func() {
-			if s, ok := m.stream(); ok {
-				m.look(s)
-			}
-		}) {
-			m.c.status("500 " + jsapi.CodeInsufficientResources.Err().Description)
-		}
+		m.charge(SearchBudget * foundNanos)
+		m.get.later(m.look)
 		return
 	}
 	seqs, ok := m.search.Result()
 	m.charge(int64(max(len(seqs), len(m.request.MultiLast))) * foundNanos)
 	if !ok {
 		m.charge(jsapi.MultiLastSubjectsMax * foundNanos)
-		m.c.status(jsapi.StatusTooManyResults)
+		m.get.status(jsapi.StatusTooManyResults)
 		return
 	}
 	seqs = slices.DeleteFunc(seqs, func(seq uint64) bool { return seq < m.request.Seq })
 	if len(seqs) == 0 {
-		m.c.status(jsapi.StatusNoResults)
+		m.get.status(jsapi.StatusNoResults)
 		return
 	}
 	if m.upTo == 0 {
@@ -114,7 +107,7 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 			m.waiting--
 			continue
 		}
-		m.c.backend.Fetch(m.entry.Group, seq, func(msg Message, read Reading) {
+		m.get.Node.Fetch(m.get.Entry.Group, seq, func(msg Message, read Reading) {
 			switch read {
 			case ReadOK:
 				kept[seq] = msg
@@ -135,11 +128,11 @@ func (m *multi) arrived() {
 	if m.waiting--; m.waiting > 0 {
 		return
 	}
-	s, ok := m.stream()
+	s, ok := m.get.stream()
 	switch {
 	case !ok:
-	case m.broken, m.gone && !m.c.again():
-		m.c.status(statusUnreadable)
+	case m.broken, m.gone && !m.get.again():
+		m.get.status(statusUnreadable)
 	case m.gone:
 		m.begin(s)
 	default:

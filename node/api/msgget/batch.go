@@ -1,11 +1,10 @@
-package api
+package msgget
 
 import (
 	"math"
 
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
 )
@@ -15,6 +14,10 @@ const (
 	windowMessages = 64
 	// batchStepNanos is about how long one step sends messages of a batch.
 	batchStepNanos = int64(500e3)
+	// messageNanos is about how long it takes to send a message.
+	messageNanos = 2500
+	// StepMessagesMax bounds the messages that a batch sends in one step.
+	StepMessagesMax = int(batchStepNanos / messageNanos)
 	// copyNanos is about how long it takes to copy a byte into an answer, and out of it.
 	copyNanos = 2
 )
@@ -22,8 +25,7 @@ const (
 // batch is a direct get that answers with several messages and a final status. Messages are read in windows; the next
 // window is read when the one before was sent. A long one is sent in several steps, between which others are served.
 type batch struct {
-	c       *call
-	entry   *meta.Stream
+	get     *Get
 	request *jsapi.MsgGetRequest
 	// bytesLeft is what may still be sent; the message that uses it up is sent.
 	bytesLeft int
@@ -33,7 +35,7 @@ type batch struct {
 	pending uint64
 	// lastSeq is the sequence of the message sent last.
 	lastSeq uint64
-	// upTo is reported at the end of the last messages of many subjects (direct_multi.go); 0 for other batches.
+	// upTo is reported at the end of the last messages of many subjects (multi.go); 0 for other batches.
 	upTo uint64
 	// broken says that the batch has ended with an error.
 	broken bool
@@ -56,10 +58,10 @@ type slot struct {
 	read  Reading
 }
 
-func (c *call) newBatch(entry *meta.Stream, r *jsapi.MsgGetRequest) *batch {
-	b := &batch{c: c, entry: entry, request: r, bytesLeft: r.MaxBytes, countLeft: r.Batch}
-	if b.bytesLeft <= 0 || b.bytesLeft > c.api.config.PendingBytes {
-		b.bytesLeft = c.api.config.PendingBytes
+func (g *Get) newBatch(r *jsapi.MsgGetRequest) *batch {
+	b := &batch{get: g, request: r, bytesLeft: r.MaxBytes, countLeft: r.Batch}
+	if b.bytesLeft <= 0 || b.bytesLeft > g.BytesMax {
+		b.bytesLeft = g.BytesMax
 	}
 	if b.countLeft <= 0 {
 		b.countLeft = math.MaxInt
@@ -68,14 +70,14 @@ func (c *call) newBatch(entry *meta.Stream, r *jsapi.MsgGetRequest) *batch {
 }
 
 // directBatch answers a batch of consecutive messages, of one filter or of all subjects.
-func (c *call) directBatch(entry *meta.Stream, s Stream, r *jsapi.MsgGetRequest) {
-	b := c.newBatch(entry, r)
+func (g *Get) directBatch(s Stream, r *jsapi.MsgGetRequest) {
+	b := g.newBatch(r)
 	b.next = r.Seq
 	if r.StartTime != nil {
 		b.next = s.SeqAtTime(int64(*r.StartTime))
 	}
 	if r.NextFor != "" && !subject.Valid(r.NextFor) {
-		c.status(jsapi.StatusMessageNotFound)
+		g.status(jsapi.StatusMessageNotFound)
 		return
 	}
 	if !b.guarded(func() { b.pending, b.grown = s.CountFrom(b.pattern(), b.next), s.State().LastSeq }) {
@@ -86,11 +88,11 @@ func (c *call) directBatch(entry *meta.Stream, s Stream, r *jsapi.MsgGetRequest)
 
 // guarded runs a part of the batch that only reads. It reports whether the batch can go on: after a panic it has ended.
 func (b *batch) guarded(read func()) bool {
-	if b.c.api.guarded(b.c.subject, read) {
+	if b.get.guarded(read) {
 		return true
 	}
 	b.broken = true
-	b.c.status(statusDefect)
+	b.get.status(statusDefect)
 	return false
 }
 
@@ -132,34 +134,21 @@ func (b *batch) run(s Stream) {
 	}
 }
 
-func (b *batch) charge(nanos int64) { b.c.backend.Charge(b.c.account, nanos) }
+func (b *batch) charge(nanos int64) { b.get.Node.Charge(b.get.Entry.Account, nanos) }
 
 // wanted reports whether anybody still takes the answers.
-func (b *batch) wanted() bool { return !b.sentAny || b.c.backend.HasInterest(b.c.account, b.c.reply) }
+func (b *batch) wanted() bool {
+	return !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo)
+}
 
 // rest has the batch go on in a later step.
 func (b *batch) rest(spent int64) {
 	b.charge(spent)
-	c := b.c
-	if !c.backend.Later(c.account, 0, func() {
-		if !b.wanted() {
-			return
-		}
-		if s, ok := b.stream(); ok {
+	b.get.later(func(s Stream) {
+		if b.wanted() {
 			b.run(s)
 		}
-	}) {
-		c.overloaded()
-	}
-}
-
-// stream returns the state of the stream, or answers that it is not there any more.
-func (b *batch) stream() (Stream, bool) {
-	s, ok := b.c.backend.Stream(b.entry.Group)
-	if !ok {
-		b.c.status("500 " + b.c.orGone(b.entry, jsapi.CodeStreamOffline.Err()).Description)
-	}
-	return s, ok
+	})
 }
 
 // read asks for the messages of the window.
@@ -167,7 +156,7 @@ func (b *batch) read() {
 	b.reading, b.waiting = true, len(b.window)
 	for i := range b.window {
 		at := &b.window[i]
-		b.c.backend.Fetch(b.entry.Group, at.known.Seq, func(m Message, read Reading) {
+		b.get.Node.Fetch(b.get.Entry.Group, at.known.Seq, func(m Message, read Reading) {
 			at.msg, at.read = m, read
 			b.fetched()
 		})
@@ -181,7 +170,7 @@ func (b *batch) fetched() {
 	if b.waiting > 0 || b.reading {
 		return
 	}
-	if s, ok := b.stream(); ok {
+	if s, ok := b.get.stream(); ok {
 		b.run(s)
 	}
 }
@@ -215,7 +204,7 @@ func (b *batch) send(at *slot) bool {
 	case ReadGone:
 		return false // removed since it was found
 	case ReadFailed:
-		b.c.status(statusUnreadable)
+		b.get.status(statusUnreadable)
 		b.broken = true
 		return true
 	}
@@ -224,18 +213,18 @@ func (b *batch) send(at *slot) bool {
 }
 
 func (b *batch) sendOne(at *slot) {
-	c := b.c
+	g := b.get
 	var hdr []byte
 	if !b.request.NoHeaders || b.upTo > 0 {
 		if b.pending > 0 {
 			b.pending--
 		}
-		hdr = AppendOrigin(make([]byte, 0, len(at.msg.Header)+headerRoom), at.msg.Header, b.entry.Name, &at.known)
+		hdr = AppendOrigin(make([]byte, 0, len(at.msg.Header)+headerRoom), at.msg.Header, b.get.Entry.Name, &at.known)
 		hdr = header.AppendUintField(hdr, header.NumPending, b.pending)
 		hdr = header.AppendUintField(hdr, header.LastSequence, b.lastSeq)
 		hdr = header.AppendEnd(hdr)
 	}
-	c.backend.Reply(c.account, c.reply, hdr, at.msg.Payload)
+	g.Node.Reply(g.Entry.Account, g.ReplyTo, hdr, at.msg.Payload)
 	b.sentAny = true
 	b.lastSeq = at.known.Seq
 	b.countLeft--
@@ -248,7 +237,7 @@ func (b *batch) end(s Stream) {
 		return
 	}
 	if !b.sentAny {
-		b.c.status(jsapi.StatusMessageNotFound)
+		b.get.status(jsapi.StatusMessageNotFound)
 		return
 	}
 	if b.upTo == 0 && s.State().LastSeq > b.grown {
@@ -260,5 +249,5 @@ func (b *batch) end(s Stream) {
 	if b.upTo > 0 {
 		hdr = header.AppendUintField(hdr, header.UpToSequence, b.upTo)
 	}
-	b.c.backend.Reply(b.c.account, b.c.reply, header.AppendEnd(hdr), nil)
+	b.get.Node.Reply(b.get.Entry.Account, b.get.ReplyTo, header.AppendEnd(hdr), nil)
 }

@@ -1,0 +1,49 @@
+// Package admin handles the JetStream API requests that administer a cluster: leader step-downs, moves of replicas, and the
+// removal of servers and accounts. It chooses the servers involved and proposes the changes to the catalog.
+package admin
+
+import (
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+)
+
+// Cluster is the part of the server that a Handler uses. Package api documents the methods.
+type Cluster interface {
+	Random() uint64
+	Catalog() *meta.Machine
+	Members(group uint64) *jsapi.ClusterInfo
+	StepDown(group uint64, to string, done func(*jsapi.Error))
+	Propose(group uint64, c *command.Command, done func(*effect.Effect))
+}
+
+// Call is the request being handled. A method that fails has answered the request with an error.
+type Call interface {
+	// Decode reads a JSON body into v. DecodeOptional also accepts a missing body; DecodeRequired refuses an empty object.
+	Decode(body []byte, v any) bool
+	DecodeOptional(body []byte, v any) bool
+	DecodeRequired(body []byte, v any) bool
+	// Lookup calls then with the stream that the request names. LookupConsumer also checks that the named consumer exists.
+	Lookup(then func(*meta.Stream))
+	LookupConsumer(then func(*meta.Stream))
+	// View returns this server's view of the cluster for a proposal about a stream; entry may be nil.
+	View(entry *meta.Stream) *meta.View
+	// Propose proposes a command to the catalog, or forwards the request if another server leads the catalog by now.
+	Propose(c *command.Command, done func(*effect.Effect))
+
+	// Refuse answers with an error, Succeed with success, Initiated with the notice that work has begun, and Updated with the
+	// info of the stream of a group.
+	Refuse(err *jsapi.Error)
+	Succeed()
+	Initiated()
+	Updated(group uint64)
+}
+
+// Handler handles one request. Its methods do not keep the body.
+type Handler struct {
+	Cluster Cluster
+	Call    Call
+	// Account and Stream are the arguments in the subject of a request of the system account.
+	Account, Stream string
+}

@@ -1,0 +1,216 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/transport/peerwire"
+)
+
+// server finds the server of that name or short id; "" is neither.
+func (h *Handler) server(name, id string) (uint64, bool) {
+	for _, s := range h.Cluster.Catalog().Servers() {
+		if name != "" && s.Name == name || id != "" && peerwire.ServerID(s.ID).Short() == id {
+			return s.ID, true
+		}
+	}
+	return 0, false
+}
+
+// StreamPeerRemove answers STREAM.PEER.REMOVE and STREAM.PEER.EVACUATE. Both put another server in the place of the one
+// that is named; that one keeps its replica until the new one has caught up.
+func (h *Handler) StreamPeerRemove(body []byte) {
+	peer, ok := h.peer(body)
+	if !ok {
+		return
+	}
+	h.Call.Lookup(func(entry *meta.Stream) {
+		server, known := h.server(peer, peer)
+		if !known {
+			h.Call.Refuse(jsapi.CodeClusterPeerNotMember.Err())
+			return
+		}
+		take := h.Call.View(entry).TakeOff(entry, server)
+		h.Call.Propose(&take, func(r *effect.Effect) {
+			if r.Err != nil {
+				h.Call.Refuse(r.Err)
+				return
+			}
+			h.Call.Succeed()
+		})
+	})
+}
+
+// peer reads the body of a request that names a server, by its name or its short id.
+func (h *Handler) peer(body []byte) (string, bool) {
+	var request jsapi.PeerRequest
+	switch {
+	case !h.Call.DecodeRequired(body, &request):
+		return "", false
+	case request.Peer == "":
+		h.Call.Refuse(jsapi.CodeBadRequest.Err())
+		return "", false
+	}
+	return request.Peer, true
+}
+
+// ConsumerPeerRemove answers CONSUMER.PEER.REMOVE and CONSUMER.PEER.EVACUATE. A consumer is where its stream is: there is
+// never another server of the stream's that it could go to.
+func (h *Handler) ConsumerPeerRemove(body []byte) {
+	peer, ok := h.peer(body)
+	if !ok {
+		return
+	}
+	h.Call.LookupConsumer(func(entry *meta.Stream) {
+		server, known := h.server(peer, peer)
+		if known {
+			_, known = entry.Member(server)
+		}
+		if !known {
+			h.Call.Refuse(jsapi.CodeClusterPeerNotMember.Err())
+			return
+		}
+		h.Call.Refuse(jsapi.CodePeerRemap.Err())
+	})
+}
+
+// CancelMove answers STREAM.CANCEL_MOVE. A change of placement that has begun is completed.
+func (h *Handler) CancelMove([]byte) {
+	h.Call.Lookup(h.keepMoving)
+}
+
+func (h *Handler) keepMoving(entry *meta.Stream) {
+	if entry.IsSettled() {
+		h.Call.Refuse(jsapi.CodeStreamReconfigureNotInProgress.Err())
+		return
+	}
+	h.Call.Refuse(jsapi.CodeStreamGeneralError.With("cancelling a move is not supported by this server"))
+}
+
+// member reads the body of a request about a server of the cluster: by its short id or, without one, its name.
+func (h *Handler) member(body []byte) (uint64, bool) {
+	var request jsapi.ServerRequest
+	switch {
+	case !h.Call.DecodeRequired(body, &request):
+		return 0, false
+	case request.Peer != "":
+		request.Server = ""
+	case request.Server == "":
+		h.Call.Refuse(jsapi.CodeBadRequest.Err())
+		return 0, false
+	}
+	server, known := h.server(request.Server, request.Peer)
+	if !known {
+		h.Call.Refuse(jsapi.CodeClusterServerNotMember.Err())
+	}
+	return server, known
+}
+
+// ServerRemove answers SERVER.REMOVE: the server belongs to the cluster no longer.
+func (h *Handler) ServerRemove(body []byte) {
+	server, ok := h.member(body)
+	if !ok {
+		return
+	}
+	remove := h.Call.View(nil).Remove(server)
+	h.Call.Propose(&remove, func(r *effect.Effect) {
+		if r.Err != nil {
+			h.Call.Refuse(r.Err)
+			return
+		}
+		h.Call.Succeed()
+	})
+}
+
+// ServerEvacuate answers SERVER.EVACUATE: another server takes the place of the one that is named in every stream that has one to
+// spare. Like the reference server it does not wait until they have moved; unlike that it says so when some have nowhere to go.
+func (h *Handler) ServerEvacuate(body []byte) {
+	server, ok := h.member(body)
+	if !ok {
+		return
+	}
+	open, kept := 1, 0
+	done := func() {
+		if open--; open > 0 {
+			return
+		}
+		if kept > 0 {
+			refused := *jsapi.CodePeerRemap.Err()
+			refused.Description += fmt.Sprintf(": no other server can take %d of its streams", kept)
+			h.Call.Refuse(&refused)
+			return
+		}
+		h.Call.Succeed()
+	}
+	for _, entry := range slices.Clone(h.Cluster.Catalog().All()) {
+		if _, member := entry.Member(server); !member {
+			continue
+		}
+		open++
+		take := h.Call.View(entry).TakeOff(entry, server)
+		h.Cluster.Propose(meta.Group, &take, func(r *effect.Effect) {
+			if jsapi.CodePeerRemap.Is(r.Err) {
+				kept++
+			}
+			done()
+		})
+	}
+	done()
+}
+
+// AccountPurge answers ACCOUNT.PURGE: the streams of the account are deleted.
+func (h *Handler) AccountPurge([]byte) {
+	for _, entry := range h.Cluster.Catalog().Streams(h.Account) {
+		del := meta.Delete(entry)
+		h.Cluster.Propose(meta.Group, &del, func(*effect.Effect) {})
+	}
+	h.Call.Initiated()
+}
+
+// AccountStreamMove answers ACCOUNT.STREAM.MOVE: the stream leaves the server that is named.
+func (h *Handler) AccountStreamMove(body []byte) {
+	var request jsapi.MoveRequest
+	if !h.Call.Decode(body, &request) {
+		return
+	}
+	entry := h.accountStream()
+	if entry == nil {
+		return
+	}
+	server, known := h.server(request.Server, "")
+	switch {
+	case request.Server == "":
+		h.Call.Refuse(jsapi.CodeStreamGeneralError.With("a move has to name a server, or to be an update of the stream's placement"))
+		return
+	case !known:
+		h.Call.Refuse(jsapi.CodeClusterServerNotMember.Err())
+		return
+	}
+	take := h.Call.View(entry).TakeOff(entry, server)
+	h.Call.Propose(&take, func(r *effect.Effect) {
+		if r.Err != nil {
+			h.Call.Refuse(r.Err)
+			return
+		}
+		h.Call.Updated(r.Group)
+	})
+}
+
+// AccountStreamCancelMove answers ACCOUNT.STREAM.CANCEL_MOVE.
+func (h *Handler) AccountStreamCancelMove([]byte) {
+	if entry := h.accountStream(); entry != nil {
+		h.keepMoving(entry)
+	}
+}
+
+// accountStream finds the stream of a request that names an account and a stream of it, or refuses.
+func (h *Handler) accountStream() *meta.Stream {
+	entry := h.Cluster.Catalog().Stream(h.Account, h.Stream)
+	if entry == nil {
+		h.Call.Refuse(jsapi.CodeStreamNotFound.Err())
+	}
+	return entry
+}

@@ -1,0 +1,99 @@
+package advisory
+
+import (
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/transport/peerwire"
+)
+
+// LeaderElected announces that this node leads a group of several members from now on.
+func (p *Publisher) LeaderElected(group uint64) {
+	if group == meta.Group {
+		p.adviseSystem(jsapi.SubjectDomainLeaderElected, func() any {
+			all := p.everybody(p.World.Members(meta.Group))
+			event := jsapi.DomainLeaderEvent{
+				Event: p.Event(jsapi.TypeDomainLeaderElected), Replicas: all, Cluster: p.Cluster, Domain: p.Domain,
+			}
+			if len(all) > 0 {
+				event.Leader = all[0].Peer // by its id, other than in the advisories about streams
+			}
+			return event
+		})
+		return
+	}
+	p.adviseGroup(group,
+		[2]string{jsapi.SubjectStreamLeaderElected, jsapi.TypeStreamLeaderElected},
+		[2]string{jsapi.SubjectConsumerLeaderElected, jsapi.TypeConsumerLeaderElected})
+}
+
+// QuorumLost announces that this node leads the group no longer because too few of the others answer.
+func (p *Publisher) QuorumLost(group uint64) {
+	if group != meta.Group {
+		p.adviseGroup(group,
+			[2]string{jsapi.SubjectStreamQuorumLost, jsapi.TypeStreamQuorumLost},
+			[2]string{jsapi.SubjectConsumerQuorumLost, jsapi.TypeConsumerQuorumLost})
+	}
+}
+
+// ServerRemoved announces that the server belongs to the cluster no longer. The leader of the catalog calls it.
+func (p *Publisher) ServerRemoved(name, id string) {
+	p.adviseSystem(jsapi.SubjectServerRemoved, func() any {
+		return jsapi.ServerRemovedEvent{
+			Event: p.Event(jsapi.TypeServerRemoved), Server: name, ServerID: id, Cluster: p.Cluster, Domain: p.Domain,
+		}
+	})
+}
+
+func (p *Publisher) adviseSystem(subject string, build func() any) {
+	if p.World.HasInterest(p.SystemAccount, subject) {
+		p.World.Reply(p.SystemAccount, subject, nil, jsapi.AppendJSON(nil, build()))
+	}
+}
+
+// adviseGroup advises about the stream of a group, then about its consumers, which are in the same group. Each of stream
+// and consumer is a subject and a type.
+func (p *Publisher) adviseGroup(group uint64, stream, consumer [2]string) {
+	entry := p.World.Catalog().ByGroup(group)
+	if entry == nil {
+		return
+	}
+	members := p.World.Members(group)
+	e := jsapi.GroupEvent{Stream: entry.Name, Leader: members.Leader, Replicas: p.everybody(members), Domain: p.Domain}
+	if stream[1] == jsapi.TypeStreamQuorumLost {
+		e.Leader = ""
+	}
+	p.adviseBoth(entry.Account, stream, e)
+	for _, state := range p.World.Consumers(group) {
+		e.Consumer = state.Name()
+		p.adviseBoth(entry.Account, consumer, e)
+	}
+}
+
+// adviseBoth publishes an event in the account of the stream and, naming the account, in the system account.
+func (p *Publisher) adviseBoth(account string, as [2]string, e jsapi.GroupEvent) {
+	subject := as[0] + e.Stream
+	if e.Consumer != "" {
+		subject += "." + e.Consumer
+	}
+	if p.World.HasInterest(account, subject) {
+		e.Event = p.Event(as[1])
+		p.World.Reply(account, subject, nil, jsapi.AppendJSON(nil, e))
+	}
+	p.adviseSystem(subject, func() any {
+		e.Event, e.Account = p.Event(as[1]), account
+		return e
+	})
+}
+
+// everybody are the members of a group with its leader, as advisories list them.
+func (p *Publisher) everybody(members *jsapi.ClusterInfo) []*jsapi.PeerInfo {
+	list := []*jsapi.PeerInfo{}
+	if members.Leader != "" {
+		leader := &jsapi.PeerInfo{Name: members.Leader, Current: true}
+		if server := p.World.Catalog().ServerNamed(members.Leader); server != nil {
+			leader.Peer = peerwire.ServerID(server.ID).Short()
+		}
+		list = append(list, leader)
+	}
+	return append(list, members.Replicas...)
+}

@@ -1,0 +1,160 @@
+package msgget
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/stream"
+	"weir/model/subject"
+)
+
+// headerRoom is the expected size of the fields that a direct get adds.
+const headerRoom = 192
+
+// Direct answers DIRECT.GET.stream. It does not keep body.
+func (g *Get) Direct(body []byte) {
+	var request jsapi.MsgGetRequest
+	switch {
+	case len(body) == 0:
+		g.status(jsapi.StatusEmptyRequest)
+	case json.Unmarshal(body, &request) != nil:
+		g.status(jsapi.StatusMalformedRequest)
+	case request.Seq == 0 && request.LastFor == "" && request.NextFor == "" && len(request.MultiLast) == 0 &&
+		request.StartTime == nil:
+		g.status(jsapi.StatusEmptyRequest)
+	case Conflicting(&request) || request.LastFor != "" && (request.Batch > 0 || len(request.MultiLast) > 0) ||
+		request.NextFor != "" && len(request.MultiLast) > 0 || request.UpToSeq > 0 && request.UpToTime != nil:
+		g.status(jsapi.StatusBadRequest)
+	default:
+		g.direct(&request)
+	}
+}
+
+// DirectLast answers DIRECT.GET.stream.subject with the last message on the subject. It does not keep body.
+func (g *Get) DirectLast(subject string, body []byte) {
+	var request jsapi.MsgGetRequest
+	if len(body) > 0 && json.Unmarshal(body, &request) != nil {
+		g.status(jsapi.StatusMalformedRequest)
+		return
+	}
+	if request.LastFor != "" || request.NextFor != "" || len(request.MultiLast) > 0 || request.Seq != 0 ||
+		request.Batch != 0 || request.StartTime != nil || request.UpToSeq != 0 || request.UpToTime != nil {
+		g.status(jsapi.StatusBadRequest)
+		return
+	}
+	request.LastFor = subject
+	g.direct(&request)
+}
+
+// direct answers a valid direct get behind a barrier of the stream.
+func (g *Get) direct(r *jsapi.MsgGetRequest) {
+	g.Node.Barrier(g.Entry.Group, func(err *jsapi.Error) {
+		s, missing := g.Source.Stream(g.Entry)
+		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
+			err = missing
+		}
+		long := len(r.MultiLast) > 0 || r.Batch > 0 || subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor)
+		switch {
+		case err != nil:
+			g.status("500 " + err.Description)
+		case long && !g.Node.Turn(g.Entry.Account):
+			g.later(func(s Stream) { g.answer(s, r) })
+		default:
+			g.answer(s, r)
+		}
+	})
+}
+
+func (g *Get) answer(s Stream, r *jsapi.MsgGetRequest) {
+	switch {
+	case len(r.MultiLast) > 0:
+		g.directMulti(s, r)
+	case r.Batch > 0:
+		g.directBatch(s, r)
+	default:
+		g.directOne(s, r)
+	}
+}
+
+// directOne answers with one message.
+func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
+	g.One(s, r, func(known stream.Meta, m Message, err *jsapi.Error) {
+		switch {
+		case err == nil && r.NoHeaders:
+			g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, m.Payload)
+		case err == nil:
+			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerRoom), m.Header, g.Entry.Name, &known)
+			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
+		case jsapi.CodeNoMessageFound.Is(err):
+			g.status(jsapi.StatusMessageNotFound)
+		case err == errUnreadable:
+			g.status(statusUnreadable)
+		case jsapi.CodeStreamGeneralError.Is(err):
+			g.status(statusDefect)
+		default:
+			g.status("500 " + err.Description)
+		}
+	})
+}
+
+// originFields are the fields that only an answer has. Clients believe the first one of a name, whatever its case.
+var originFields = [...]string{
+	header.Stream, header.Subject, header.Sequence, header.TimeStamp, header.NumPending, header.LastSequence, header.UpToSequence,
+}
+
+func isOriginField(name []byte) bool {
+	name = bytes.TrimSpace(name)
+	for _, field := range originFields {
+		if len(name) == len(field) && strings.EqualFold(string(name), field) {
+			return true
+		}
+	}
+	return false
+}
+
+// AppendOrigin appends the stored header and the fields that say where a message is from. The block is left open. What the publisher
+// said in fields of the same names is left out: it could pass for another revision of a key.
+func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
+	forged := false
+	for field := range header.Fields(stored) {
+		forged = forged || isOriginField(field)
+	}
+	if forged {
+		dst = header.AppendStart(dst)
+		for field, value := range header.Fields(stored) {
+			if !isOriginField(field) {
+				dst = header.AppendField(dst, string(field), string(value))
+			}
+		}
+	} else {
+		dst = header.AppendOpen(dst, stored)
+	}
+	dst = header.AppendField(dst, header.Stream, name)
+	dst = header.AppendField(dst, header.Subject, known.Subject)
+	dst = header.AppendUintField(dst, header.Sequence, known.Seq)
+	var stamp [len("2006-01-02T15:04:05.999999999Z07:00")]byte
+	return header.AppendField(dst, header.TimeStamp, string(jsapi.AppendTime(stamp[:0], jsapi.Time(known.Time))))
+}
+
+// status answers with a status line and nothing else.
+func (g *Get) status(line string) { g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil) }
+
+// StatusHeader returns the header block for a status line such as "404 Message Not Found".
+func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }
+
+// statusUnreadable is the status for a stored message that can not be read.
+const statusUnreadable = "500 Message Can Not Be Read"
+
+// appendStatus appends the first line of a block for a status such as "404 Message Not Found", or "503" for no responders.
+func appendStatus(dst []byte, line string) []byte {
+	number, description, _ := strings.Cut(line, " ")
+	code, err := strconv.Atoi(number)
+	if err != nil {
+		code = 500
+	}
+	return header.AppendStatusStart(dst, code, description)
+}

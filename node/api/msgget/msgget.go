@@ -1,0 +1,136 @@
+// Package msgget reads stored messages for STREAM.MSG.GET and DIRECT.GET: a single message, a batch, or the last message of
+// each of many subjects.
+//
+// Long searches and large answers are spread over several engine steps and charged to the account. A message that cannot be
+// read is reported as an error, never as absent.
+package msgget
+
+import (
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+)
+
+// Node is the part of the server that a Get uses. Package api documents the methods.
+type Node interface {
+	Barrier(group uint64, then func(*jsapi.Error))
+	Fetch(group, seq uint64, done func(Message, Reading))
+	Later(account string, bytes int, then func()) bool
+	Turn(account string) bool
+	Charge(account string, nanos int64)
+	Reply(account, subject string, header, body []byte)
+	HasInterest(account, subject string) bool
+}
+
+// Source gives access to the applied state of streams.
+type Source interface {
+	// Stream returns the state of a stream, or the reason why it is not available. It is valid during the current step.
+	Stream(entry *meta.Stream) (Stream, *jsapi.Error)
+	// Panicked reports a panic during a read of that state, while its stack is still there.
+	Panicked(cause any)
+}
+
+// Get is one request. Set its fields and call one of its methods.
+type Get struct {
+	Node   Node
+	Source Source
+	// Entry is the stream to read.
+	Entry *meta.Stream
+	// ReplyTo is the subject for the answers to a direct get.
+	ReplyTo string
+	// BytesMax is the default and the limit for the size of a batch.
+	BytesMax int
+
+	attempts int // how often a message was removed while it was being read
+}
+
+// Reading is what became of a Fetch.
+type Reading uint8
+
+// The outcomes of a Fetch. A message that can not be read is not absent, and is never answered as if it were.
+const (
+	// ReadOK: the message is given.
+	ReadOK Reading = iota
+	// ReadGone: it was removed meanwhile.
+	ReadGone
+	// ReadFailed: it is stored and can not be read.
+	ReadFailed
+)
+
+// Message is a stored message. The slices are not changed by anybody.
+type Message struct {
+	Header, Payload []byte
+}
+
+// Stream finds the messages of a stream. Patterns have to be valid.
+type Stream interface {
+	// State is the state without Subjects and Deleted.
+	State() jsapi.StreamState
+	// Get returns what is known of a message besides its bytes.
+	Get(seq uint64) (stream.Meta, bool)
+	// Search goes on with a search for one message and reports whether it is complete.
+	Search(s *stream.Search, budget int) bool
+	// NextBySubject returns the first message at or after seq that matches the pattern.
+	NextBySubject(pattern string, seq uint64) (stream.Meta, bool)
+	// SeqAtTime returns the first sequence stored at or after the time, one more than the last when there is none.
+	SeqAtTime(unixNanos int64) uint64
+	// CountFrom returns the number of messages at or after seq that match the pattern.
+	CountFrom(pattern string, seq uint64) uint64
+	// SearchLast goes on with a search for the last messages of many subjects and reports whether it is complete.
+	SearchLast(s *stream.LastSearch, budget int) bool
+}
+
+// attemptsMax bounds how often a get looks for its message again.
+const attemptsMax = 100
+
+// again reports whether to look for a message anew, because the one that was found vanished while it was read: another
+// may be the answer now, and absence would be wrong.
+func (g *Get) again() bool {
+	g.attempts++
+	return g.attempts <= attemptsMax
+}
+
+// statusDefect answers a request whose read panicked.
+const statusDefect = "500 Internal Error, See The Log Of The Server"
+
+// Conflicting reports whether the members that select one message exclude each other.
+func Conflicting(r *jsapi.MsgGetRequest) bool {
+	return r.Seq > 0 && (r.LastFor != "" || r.StartTime != nil) || r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
+}
+
+// Defect returns the error for a request whose read panicked.
+func Defect() *jsapi.Error {
+	return jsapi.CodeStreamGeneralError.With("internal error, see the log of the server")
+}
+
+// guarded runs read, which must not change shared state, and reports whether it returned without a panic.
+func (g *Get) guarded(read func()) (ok bool) {
+	defer func() {
+		if !ok {
+			g.Source.Panicked(recover())
+		}
+	}()
+	read()
+	return true
+}
+
+// later continues a direct get in a later step, or ends it with a status if the account has too much waiting or the stream
+// is gone by then.
+func (g *Get) later(then func(Stream)) {
+	if !g.Node.Later(g.Entry.Account, 0, func() {
+		if s, ok := g.stream(); ok {
+			then(s)
+		}
+	}) {
+		g.status("503 " + jsapi.CodeInsufficientResources.Err().Description)
+	}
+}
+
+// stream returns the state of the stream, or ends a direct get with a status.
+func (g *Get) stream() (Stream, bool) {
+	s, err := g.Source.Stream(g.Entry)
+	if err != nil {
+		g.status("500 " + err.Description)
+	}
+	return s, err == nil
+}
