@@ -68,7 +68,7 @@ func (r *Router) Parcels() []session.Parcel { return r.parcels }
 // congested.
 func (r *Router) Finish(now event.Time, stalls int) {
 	r.dispatch.Stalls = uint64(stalls)
-	if r.dispatch.InMsgs > 0 && r.from.Sent(now, &r.dispatch) {
+	if r.dispatch.InMsgs > 0 && r.from.Direct().Sent(now, &r.dispatch) {
 		r.unsettled = append(r.unsettled, r.from)
 	}
 	for i := range r.parcels {
@@ -81,7 +81,7 @@ func (r *Router) Finish(now event.Time, stalls int) {
 // Settle has the accounts know of everything that was sent. It is called before the engine works, and before anybody looks at its counts.
 func (r *Router) Settle() {
 	for _, s := range r.unsettled {
-		s.Settle()
+		s.Direct().Settle()
 	}
 	clear(r.unsettled)
 	r.unsettled = r.unsettled[:0]
@@ -89,11 +89,11 @@ func (r *Router) Settle() {
 
 // publish routes a message, or reports false and leaves it to the engine.
 func (r *Router) publish(op *wire.Op) bool {
-	if !r.from.IsDirect(op) {
+	if !r.from.Direct().Routable(op) {
 		return false
 	}
 	found, direct, hit := r.finder.Find(r.from.Table(), op.Subject)
-	if !direct || found.Empty() && r.from.AwaitsNotice(op) || !r.allTake(found) {
+	if !direct || found.Empty() && r.from.Direct().AwaitsNotice(op) || !r.allTake(found) {
 		return false
 	}
 	r.dispatch.Matches++
@@ -125,13 +125,13 @@ func (r *Router) publish(op *wire.Op) bool {
 // allTake reports whether all subscriptions take the message without the engine, so that every member of a group is equally likely to get it.
 func (r *Router) allTake(found *route.Result) bool {
 	for _, sub := range found.Plain {
-		if !sub.Receiver.(*session.Session).TakesDirectly(sub, r.from) {
+		if !sub.Receiver.(*session.Session).Direct().Accepts(sub, r.from) {
 			return false
 		}
 	}
 	for i := range found.Groups {
 		for _, sub := range found.Groups[i].Members {
-			if !sub.Receiver.(*session.Session).TakesDirectly(sub, r.from) {
+			if !sub.Receiver.(*session.Session).Direct().Accepts(sub, r.from) {
 				return false
 			}
 		}

@@ -11,16 +11,28 @@ import (
 
 // What clients send each other need not enter the engine, see package direct. While the engine rests, several may work with sessions at a
 // time. They only read what the engine decides about: who a client is and what it subscribes to. What they change, the counts and what is on
-// its way to a client, they change for one session one after the other: Parcel.Arrive and Session.Sent.
+// its way to a client, they change for one session one after the other: Parcel.Arrive and Direct.Sent.
 
-// PublishesDirectly reports whether messages of the client may go to other clients without the engine: none of them is answered.
-func (s *Session) PublishesDirectly() bool {
+// Direct is the part of a session that routers use outside the engine.
+type Direct struct {
+	session *Session
+	// unsettled counts published messages that have not been added to the account's totals yet.
+	unsettled Dispatch
+}
+
+// Direct returns the session as routers use it.
+func (s *Session) Direct() *Direct { return &s.direct }
+
+// MayPublish reports whether messages of the client may go to other clients without the engine: none of them is answered.
+func (d *Direct) MayPublish() bool {
+	s := d.session
 	return s.reason == 0 && s.leaf == nil && s.admitted && s.timers.authAt == 0 && !s.connect.Verbose
 }
 
-// IsDirect reports whether an operation of a client that PublishesDirectly is a message for others, and no error. Permissions to answer are
-// used up, which is left to the engine, as are headers by which a client may have the server do more than it may do itself, see errand.
-func (s *Session) IsDirect(op *wire.Op) bool {
+// Routable reports whether an operation of a client that MayPublish is a message for others, and no error. Permissions to answer are
+// used up, which is left to the engine, as are headers by which a client may have the server do more than it may do itself, see policy.
+func (d *Direct) Routable(op *wire.Op) bool {
+	s := d.session
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
 		return false
 	}
@@ -35,12 +47,16 @@ func (s *Session) IsDirect(op *wire.Op) bool {
 var serverFields = []byte("Nats-")
 
 // AwaitsNotice reports whether the client is to be told when nobody takes a message.
-func (s *Session) AwaitsNotice(op *wire.Op) bool { return len(op.Reply) > 0 && s.connect.NoResponders }
+func (d *Direct) AwaitsNotice(op *wire.Op) bool {
+	s := d.session
+	return len(op.Reply) > 0 && s.connect.NoResponders
+}
 
-// TakesDirectly reports whether a subscription of the client takes every message of another one, or of the client itself if that is who
+// Accepts reports whether a subscription of the client takes every message of another one, or of the client itself if that is who
 // publishes, without the engine: no permission is to be checked or granted, and it does not end with the message.
-func (s *Session) TakesDirectly(sub *route.Sub, from *Session) bool {
-	return s.reason == 0 && sub.Max == 0 && !s.filtered && s.replies == nil && len(s.behind) == 0 && (s != from || s.connect.Echo)
+func (d *Direct) Accepts(sub *route.Sub, from *Session) bool {
+	s := d.session
+	return s.reason == 0 && sub.Max == 0 && !s.policy.filtered && s.policy.replies == nil && len(s.lagging.subs) == 0 && (s != from || s.connect.Echo)
 }
 
 // Parcel is what one client gets of messages that were routed together.
@@ -116,21 +132,23 @@ type Dispatch struct {
 
 // Sent counts what the client has published. It reports whether the account has to be told by Settle: it does not know of anything yet that
 // the client has sent without the engine.
-func (s *Session) Sent(now event.Time, d *Dispatch) (first bool) {
-	s.stats.InMsgs += d.InMsgs
-	s.stats.InBytes += d.InBytes
-	s.stats.Stalls += d.Stalls
+func (d *Direct) Sent(now event.Time, sent *Dispatch) (first bool) {
+	s := d.session
+	s.stats.InMsgs += sent.InMsgs
+	s.stats.InBytes += sent.InBytes
+	s.stats.Stalls += sent.Stalls
 	s.stats.LastActivityWall, s.timers.lastIn = now.Wall, now.Mono
-	first = s.dispatched == Dispatch{}
-	s.dispatched.add(d)
+	first = d.unsettled == Dispatch{}
+	d.unsettled.add(sent)
 	return first
 }
 
 // Settle tells the account of what the client has published without the engine. The engine does not work meanwhile, and nobody else does.
-func (s *Session) Settle() {
-	s.traffic.Add(&s.dispatched.Traffic)
-	s.table.Count(s.dispatched.Matches, s.dispatched.Hits)
-	s.dispatched = Dispatch{}
+func (d *Direct) Settle() {
+	s := d.session
+	s.traffic.Add(&d.unsettled.Traffic)
+	s.table.Count(d.unsettled.Matches, d.unsettled.Hits)
+	d.unsettled = Dispatch{}
 }
 
 func (d *Dispatch) add(o *Dispatch) {

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"bytes"
-
 	"weir/node/route"
 	"weir/spec/assert"
 	"weir/transport/wire"
@@ -25,7 +23,7 @@ func (s *Session) operate(op *wire.Op) {
 	}
 	s.timers.authAt = 0
 	if s.leaf != nil {
-		s.operateLeaf(op)
+		s.leaf.handle(op)
 		return
 	}
 	switch op.Kind {
@@ -72,7 +70,7 @@ func (s *Session) handleConnect(args []byte) {
 		s.Close(wire.ProtocolViolation, "")
 		return
 	}
-	s.timers.connected(now.Mono, s.pingInterval(), s.params.Random)
+	s.timers.connected(now.Mono, s.config.pingInterval(&s.params), s.params.Random)
 	s.dropSubs()
 	s.headers = s.config.Info.Headers && s.connect.Headers
 	identity, ok, _ := s.authenticate()
@@ -118,22 +116,12 @@ func (s *Session) ping() {
 	}
 }
 
-// mayDeliver reports whether the client may receive a message: neither the subject that it is routed to may be denied, nor the one
-// that it shows.
-func (s *Session) mayDeliver(m *route.Message, queue string) bool {
-	p := s.identity.Permissions
-	return p.MayDeliver(m.To, queue) && (bytes.Equal(m.To, m.Subject) || p.MayDeliver(m.Subject, queue))
-}
-
 // Deliver sends a message to the client. It implements route.Receiver.
 func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
-	if s.leaf != nil {
-		return s.gather(sub, m)
-	}
 	if s.reason != 0 || (m.From == s.params.ID && !s.connect.Echo) {
 		return false
 	}
-	if s.filtered && !s.mayDeliver(m, sub.Queue) {
+	if s.policy.filtered && !s.policy.mayDeliver(m, sub.Queue) {
 		return false
 	}
 	assert.True(sub.Max == 0 || sub.Delivered < sub.Max, "deliveries < max of an active subscription", sub.Delivered, sub.Max)
@@ -149,8 +137,8 @@ func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
 	s.traffic.out(bytes)
 	now := s.host.Now()
 	s.stats.LastActivityWall = now.Wall
-	if s.replies != nil && len(m.Reply) > 0 {
-		s.replies.Grant(m.Reply, now.Mono)
+	if s.policy.replies != nil && len(m.Reply) > 0 {
+		s.policy.replies.Grant(m.Reply, now.Mono)
 	}
 	if sub.Delivered == sub.Max {
 		s.removeSub(sub)
@@ -159,7 +147,7 @@ func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
 	if s.reason == 0 {
 		s.slowDown(m.From)
 		if m.Routed {
-			s.fallBehind(sub)
+			s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
 		}
 	}
 	return true

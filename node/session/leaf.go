@@ -24,7 +24,8 @@ import (
 
 // leaf is what a session is besides when it is such a link.
 type leaf struct {
-	link route.Link
+	session *Session
+	link    route.Link
 	// uplink is how this server joined a hub; nil: the other server has joined this one.
 	uplink *event.Uplink
 	// greeted says that the hub has said INFO, linked that interest is told.
@@ -57,12 +58,9 @@ const deniedMax = 1024
 // localSubjects belong to each JetStream by itself: other systems ask for it by its domain.
 var localSubjects = []string{"$JS.API.>", "$KV.>", "$OBJ.>", "$SYS.>"}
 
-// Uplink reports whether the other side of a link is the hub.
-func (s *Session) Uplink() bool { return s.leaf != nil && s.leaf.link.Up }
-
-func (s *Session) openLeaf() {
-	l := &leaf{uplink: s.params.Uplink}
-	l.link = route.Link{Conn: s.params.ID, Up: l.uplink != nil, Announce: s.announce}
+func openLeaf(s *Session) {
+	l := &leaf{session: s, uplink: s.params.Uplink}
+	l.link = route.Link{Conn: s.params.ID, Up: l.uplink != nil, Announce: l.announce}
 	l.denied = slices.Clone(localSubjects)
 	if domain := s.config.Info.Domain; domain != "" {
 		l.denied = append(l.denied, "$JS."+domain+".API.>")
@@ -78,16 +76,8 @@ func (s *Session) openLeaf() {
 	s.orders.Gate = true
 }
 
-// appendInfo appends INFO for this connection.
-func (s *Session) appendInfo(info *wire.Info) {
-	if s.leaf == nil {
-		s.out = wire.AppendInfo(s.out, info)
-		return
-	}
-	s.out = wire.AppendLeafInfo(s.out, s.leafInfo(info))
-}
-
-func (s *Session) leafInfo(info *wire.Info) *wire.LeafInfo {
+func (l *leaf) info(info *wire.Info) *wire.LeafInfo {
+	s := l.session
 	made := wire.LeafInfo{Info: *info, InfoOnConnect: true}
 	made.AuthRequired, made.ConnectURLs, made.Nonce = true, nil, s.params.Nonce
 	made.Host, made.Port = s.config.LeafNodes.Host, s.config.LeafNodes.Port
@@ -100,14 +90,15 @@ func (s *Session) leafInfo(info *wire.Info) *wire.LeafInfo {
 	return &made
 }
 
-// operateLeaf carries out an operation of the other server.
-func (s *Session) operateLeaf(op *wire.Op) {
+// handle carries out an operation of the other server.
+func (l *leaf) handle(op *wire.Op) {
+	s := l.session
 	s.active()
 	switch op.Kind {
 	case wire.KindPub:
-		s.publishFromLeaf(op)
+		l.publish(op)
 	case wire.KindSub:
-		s.subscribeFromLeaf(op)
+		l.subscribe(op)
 	case wire.KindUnsub:
 		if sub := s.bySid[string(op.Sid)]; sub != nil {
 			s.removeSub(sub)
@@ -117,9 +108,9 @@ func (s *Session) operateLeaf(op *wire.Op) {
 	case wire.KindPong:
 		s.timers.pong(s.host.Now().Mono)
 	case wire.KindConnect:
-		s.joined(op.Args)
+		l.joined(op.Args)
 	case wire.KindInfo:
-		s.hubInfo(op.Args)
+		l.hubInfo(op.Args)
 	case wire.KindErr:
 		if bytes.Contains(op.Args, []byte("Permissions Violation")) {
 			return // one message or subscription was refused
@@ -130,9 +121,10 @@ func (s *Session) operateLeaf(op *wire.Op) {
 }
 
 // joined takes what a leaf node says of itself, decides about it, and begins the link.
-func (s *Session) joined(args []byte) {
+func (l *leaf) joined(args []byte) {
+	s := l.session
 	var said wire.LeafConnect
-	if err := json.Unmarshal(args, &said); err != nil || s.leaf.uplink != nil || s.connected {
+	if err := json.Unmarshal(args, &said); err != nil || l.uplink != nil || s.connected {
 		s.Close(wire.ProtocolViolation, "")
 		return
 	}
@@ -153,40 +145,41 @@ func (s *Session) joined(args []byte) {
 		return
 	}
 	s.connect.Verbose, s.connect.Pedantic, s.connect.Echo, s.connect.Lang = false, false, false, ""
-	s.leaf.denied = append(s.leaf.denied, said.DenyPub...)
-	s.leaf.link.Up = said.Hub
+	l.denied = append(l.denied, said.DenyPub...)
+	l.link.Up = said.Hub
 	info := s.info()
 	info.ConnectInfo, info.RemoteAccount = true, s.identity.Account
 	info.IsSystemAccount = s.identity.Account == s.config.SystemAccount
 	s.begin()
 	s.appendInfo(&info)
-	s.linkUp()
+	l.linkUp()
 }
 
 // hubInfo takes what the hub says of itself. The first time this server says who it is, and when the hub has let it in the link begins.
-func (s *Session) hubInfo(args []byte) {
+func (l *leaf) hubInfo(args []byte) {
+	s := l.session
 	var info wire.LeafInfo
-	if err := json.Unmarshal(args, &info); err != nil || s.leaf.uplink == nil {
+	if err := json.Unmarshal(args, &info); err != nil || l.uplink == nil {
 		s.Close(wire.ProtocolViolation, "")
 		return
 	}
 	if info.Import != nil || info.Export != nil {
-		s.leaf.permissions = permitted(info.Export, info.Import)
+		l.permissions = permitted(info.Export, info.Import)
 	}
-	if !s.leaf.greeted {
+	if !l.greeted {
 		if info.ClientID == 0 || info.LeafURLs == nil && !info.InfoOnConnect {
 			s.refusal = errors.New("the other port is not for leaf nodes")
 			s.Close(wire.ProtocolViolation, "")
 			return
 		}
-		s.leaf.greeted, s.headers = true, s.config.Info.Headers && info.Headers
-		s.introduce(&info)
+		l.greeted, s.headers = true, s.config.Info.Headers && info.Headers
+		l.introduce(&info)
 	}
-	if !s.leaf.linked && (info.ConnectInfo || !info.InfoOnConnect) {
+	if !l.linked && (info.ConnectInfo || !info.InfoOnConnect) {
 		s.connected = true
 		s.connect.Name = info.ServerName
-		s.timers.connected(s.host.Now().Mono, s.pingInterval(), s.params.Random)
-		s.linkUp()
+		s.timers.connected(s.host.Now().Mono, s.config.pingInterval(&s.params), s.params.Random)
+		l.linkUp()
 	}
 }
 
@@ -207,8 +200,9 @@ func permitted(publish, subscribe *wire.SubjectRules) *auth.Permissions {
 }
 
 // introduce says who this server is, and signs what the hub asks it to.
-func (s *Session) introduce(info *wire.LeafInfo) {
-	u, own := s.leaf.uplink, &s.config.Info
+func (l *leaf) introduce(info *wire.LeafInfo) {
+	s := l.session
+	u, own := l.uplink, &s.config.Info
 	c := wire.LeafConnect{
 		Version: own.Version, ServerID: own.ServerID, Name: own.ServerName, Domain: own.Domain, Cluster: own.Cluster, Headers: own.Headers,
 		JetStream: own.JetStream, RemoteAccount: u.Account, Protocol: 1, User: u.User, Pass: u.Password, Token: u.Token, JWT: u.JWT,
@@ -236,23 +230,26 @@ func (s *Session) introduce(info *wire.LeafInfo) {
 }
 
 // linkUp begins to tell the other server what is subscribed to here.
-func (s *Session) linkUp() {
-	s.leaf.linked = true
+func (l *leaf) linkUp() {
+	s := l.session
+	l.linked = true
 	s.begin()
-	s.out = wire.AppendLeafSub(s.out, s.loopSubject(), "", 1)
-	s.table.Link(&s.leaf.link)
-	s.tellMore()
+	s.out = wire.AppendLeafSub(s.out, l.loopSubject(), "", 1)
+	s.table.Link(&l.link)
+	l.tellMore()
 }
 
 // tellMore tells more of the interest that there was before the link, as long as the other server takes it.
-func (s *Session) tellMore() {
-	if s.leaf.linked && s.reason == 0 && s.PendingBytes() < s.config.PendingBytesMax/behindShare {
-		s.table.Tell(&s.leaf.link, toldAtOnce)
+func (l *leaf) tellMore() {
+	s := l.session
+	if l.linked && s.reason == 0 && s.PendingBytes() < s.config.PendingBytesMax/behindShare {
+		s.table.Tell(&l.link, toldAtOnce)
 	}
 }
 
 // loopSubject is subscribed to by the account of this server alone. When it comes back over a link, messages would too.
-func (s *Session) loopSubject() string {
+func (l *leaf) loopSubject() string {
+	s := l.session
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(s.identity.Account)) // it takes everything
 	return fmt.Sprintf("%s%s%x", loopPrefix, s.config.Info.ServerID, h.Sum64())
@@ -261,24 +258,26 @@ func (s *Session) loopSubject() string {
 const loopPrefix = "$LDS."
 
 // announce tells the other server how many subscriptions there are to a pattern.
-func (s *Session) announce(pattern, queue string, count uint64) {
-	if s.reason != 0 || slices.ContainsFunc(s.leaf.refused, func(p string) bool { return subject.Subset(pattern, p) }) {
+func (l *leaf) announce(pattern, queue string, count uint64) {
+	s := l.session
+	if s.reason != 0 || slices.ContainsFunc(l.refused, func(p string) bool { return subject.Subset(pattern, p) }) {
 		return
 	}
-	if p := s.leaf.permissions; p != nil && !strings.HasPrefix(pattern, loopPrefix) && !p.MaySubscribe([]byte(pattern), []byte(queue)) {
+	if p := l.permissions; p != nil && !strings.HasPrefix(pattern, loopPrefix) && !p.MaySubscribe([]byte(pattern), []byte(queue)) {
 		return
 	}
 	s.begin()
 	s.out = wire.AppendLeafSub(s.out, pattern, queue, count)
 }
 
-// subscribeFromLeaf takes what is subscribed to over there.
-func (s *Session) subscribeFromLeaf(op *wire.Op) {
-	if !s.leaf.linked {
+// subscribe takes what is subscribed to over there.
+func (l *leaf) subscribe(op *wire.Op) {
+	s := l.session
+	if !l.linked {
 		s.Close(wire.ProtocolViolation, "Authorization Violation")
 		return
 	}
-	if string(op.Subject) == s.loopSubject() {
+	if string(op.Subject) == l.loopSubject() {
 		s.refusal = errors.New("the link closes a loop: messages would come back")
 		s.Close(wire.ProtocolViolation, fmt.Sprintf("Loop detected for leafnode account=%q. Delaying attempt to reconnect for 30s", s.identity.Account))
 		return
@@ -292,11 +291,12 @@ func (s *Session) subscribeFromLeaf(op *wire.Op) {
 	s.subscribe(op)
 }
 
-// publishFromLeaf hands on a message of the other server. What a consumer there delivers names in its reply what receivers are to see as
+// publish hands on a message of the other server. What a consumer there delivers names in its reply what receivers are to see as
 // the subject.
-func (s *Session) publishFromLeaf(op *wire.Op) {
+func (l *leaf) publish(op *wire.Op) {
+	s := l.session
 	s.stats.in(len(op.Header) + len(op.Payload))
-	if !s.leaf.linked || matchesAny(op.Subject, localSubjects) {
+	if !l.linked || matchesAny(op.Subject, localSubjects) {
 		return
 	}
 	s.traffic.in(len(op.Header) + len(op.Payload))
@@ -307,7 +307,7 @@ func (s *Session) publishFromLeaf(op *wire.Op) {
 		renamed := *op
 		renamed.Subject, op = to, &renamed
 	}
-	if !s.mayPublish(op.Subject) {
+	if !s.policy.mayPublish(op.Subject) {
 		s.sendErr(fmt.Sprintf("Permissions Violation for Publish to %q", op.Subject))
 		return
 	}
@@ -315,13 +315,13 @@ func (s *Session) publishFromLeaf(op *wire.Op) {
 	if at := shownAt(reply); at > 0 {
 		shown, reply = reply[at+1:], reply[:at]
 	}
-	if refused := s.errand(op.Subject, reply, op.Header, op.Payload); refused != "" {
+	if refused := s.policy.checkIndirect(op.Subject, reply, op.Header, op.Payload); refused != "" {
 		s.sendErr(refused)
 		return
 	}
 	s.message = route.Message{
-		From: s.params.ID, To: op.Subject, Subject: shown, Reply: reply, Header: s.limited(op.Subject, op.Header), Payload: op.Payload,
-		Near: s.leaf.link.Up, Chosen: true, Groups: op.Args,
+		From: s.params.ID, To: op.Subject, Subject: shown, Reply: reply, Header: s.policy.markLimited(op.Subject, op.Header), Payload: op.Payload,
+		Near: l.link.Up, Chosen: true, Groups: op.Args,
 	}
 	s.host.Publish(s, &s.message)
 	s.message = route.Message{}
@@ -348,19 +348,19 @@ func matchesAny(literal []byte, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return subject.Matches(literal, p) })
 }
 
-// gather notes that the other server gets a message, for a subscription there.
-func (s *Session) gather(sub *route.Sub, m *route.Message) bool {
-	l := s.leaf
+// Deliver notes that the other server gets a message, for a subscription there.
+func (l *leaf) Deliver(sub *route.Sub, m *route.Message) bool {
+	s := l.session
 	if s.reason != 0 || m.From == s.params.ID || matchesAny(m.To, l.denied) || l.permissions != nil && !l.permissions.MayPublish(m.To) {
 		return false
 	}
-	if s.filtered && !s.mayDeliver(m, sub.Queue) {
+	if s.policy.filtered && !s.policy.mayDeliver(m, sub.Queue) {
 		return false
 	}
 	at := slices.IndexFunc(l.gathered, func(g gathered) bool { return g.m == m && bytes.Equal(g.to, m.To) })
 	if at < 0 {
 		if !slices.ContainsFunc(l.gathered, func(g gathered) bool { return g.m == m }) {
-			m.Gathered = append(m.Gathered, s)
+			m.Gathered = append(m.Gathered, l)
 		}
 		at = len(l.gathered)
 		if at == cap(l.gathered) {
@@ -382,12 +382,12 @@ func (s *Session) gather(sub *route.Sub, m *route.Message) bool {
 }
 
 // Finish sends what has been gathered of a message. It implements route.Finisher.
-func (s *Session) Finish(m *route.Message) {
-	l := s.leaf
+func (l *leaf) Finish(m *route.Message) {
+	s := l.session
 	kept := 0
 	for i := range l.gathered {
 		if g := &l.gathered[i]; g.m == m {
-			s.sendOver(g)
+			l.sendOver(g)
 			g.m = nil
 			continue
 		}
@@ -401,7 +401,8 @@ func (s *Session) Finish(m *route.Message) {
 	}
 }
 
-func (s *Session) sendOver(g *gathered) {
+func (l *leaf) sendOver(g *gathered) {
+	s := l.session
 	if s.reason != 0 {
 		return
 	}

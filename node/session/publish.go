@@ -40,7 +40,7 @@ func (s *Session) publish(op *wire.Op) {
 		renamed := *op
 		renamed.Subject, op = to, &renamed
 	}
-	if !s.mayPublish(op.Subject) {
+	if !s.policy.mayPublish(op.Subject) {
 		s.sendErr("Permissions Violation for Publish to " + strconv.Quote(string(op.Subject)))
 		return
 	}
@@ -48,7 +48,7 @@ func (s *Session) publish(op *wire.Op) {
 		s.sendErr("Permissions Violation for Publish with Reply of " + strconv.Quote(string(op.Reply)))
 		return
 	}
-	if refused := s.errand(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
+	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
 		s.sendErr(refused)
 		return
 	}
@@ -59,27 +59,12 @@ func (s *Session) publish(op *wire.Op) {
 	// Field by field: to build and to clear a whole message is a tenth of what it costs to publish to nobody.
 	m := &s.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
-	m.Header = s.limited(op.Subject, op.Header)
+	m.Header = s.policy.markLimited(op.Subject, op.Header)
 	taken := s.host.Publish(s, m)
 	m.To, m.Subject, m.Reply, m.Header, m.Payload = nil, nil, nil, nil, nil
 	if !taken && len(op.Reply) > 0 && s.connect.NoResponders && s.reason == 0 {
 		s.sendNoResponders(op)
 	}
-}
-
-// mayPublish reports whether permissions and reserved prefixes allow the subject.
-func (s *Session) mayPublish(to []byte) bool {
-	if (to[0] == '_' || to[0] == '$') && reserved(to, s.identity.Account == s.config.SystemAccount) {
-		return false
-	}
-	p := s.identity.Permissions
-	if p == nil {
-		return true
-	}
-	if to[0] == '$' && s.deniedByDomain(to) {
-		return false
-	}
-	return p.MayPublish(to) || s.replies != nil && s.replies.Spend(to, s.host.Now().Mono)
 }
 
 // reserved reports whether only servers publish to the subject; the system account shares some with them.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"weir/node/auth"
-	"weir/node/route"
 	"weir/transport/wire"
 )
 
@@ -89,17 +88,10 @@ func (s *Session) Judge(j *auth.Judgement) { s.judgement = j }
 // answer at all.
 func (s *Session) become(identity auth.Identity) {
 	s.identity = identity
-	s.timers.endAt, s.timers.accountEndAt = s.ends(identity.EndNanos), s.ends(identity.AccountEndNanos)
+	s.timers.expireWith(&identity, s.host.Now())
 	s.begin()
 	s.setLimits()
-	p := identity.Permissions
-	switch {
-	case p == nil || p.Responses() == nil:
-		s.replies = nil
-	case s.replies == nil:
-		s.replies = auth.NewReplies(*p.Responses())
-	}
-	s.filtered = p != nil && slices.ContainsFunc(s.subs, func(sub *route.Sub) bool { return p.Filters([]byte(sub.Pattern)) })
+	s.policy.setPermissions(identity.Permissions, s.subs)
 }
 
 // KeepBound closes the client when its account has more clients than it may have now.

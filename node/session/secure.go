@@ -24,7 +24,7 @@ func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
 		return
 	}
 	s.unsettled, s.tls, s.cookies = false, protection, cookies
-	s.timers.start(s.host.Now().Mono, s.pingInterval(), s.authTimeout())
+	s.timers.start(s.host.Now().Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if !s.silent {
 		return
 	}
@@ -45,21 +45,21 @@ func (s *Session) said(args []byte) (wire.Connect, error) {
 	connect := s.connect
 	err := connect.Decode(args)
 	if err == nil {
-		s.takeCookies(&connect)
+		takeCookies(&connect, s.cookies)
 	}
 	return connect, err
 }
 
 // takeCookies takes from cookies what the client did not say in CONNECT.
-func (s *Session) takeCookies(said *wire.Connect) {
-	if s.cookies == nil {
+func takeCookies(said *wire.Connect, cookies *auth.Cookies) {
+	if cookies == nil {
 		return
 	}
 	for _, one := range []struct {
 		said   *string
 		cookie string
 	}{
-		{&said.JWT, s.cookies.JWT}, {&said.User, s.cookies.User}, {&said.Password, s.cookies.Password}, {&said.Token, s.cookies.Token},
+		{&said.JWT, cookies.JWT}, {&said.User, cookies.User}, {&said.Password, cookies.Password}, {&said.Token, cookies.Token},
 	} {
 		if *one.said == "" {
 			*one.said = one.cookie

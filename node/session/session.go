@@ -16,33 +16,6 @@ import (
 	"weir/transport/wire"
 )
 
-// Config is what sessions of one server share. It does not change; a reload hands sessions another one.
-type Config struct {
-	// Info is what INFO says to every client; the session fills in what is the client's own.
-	Info wire.Info
-	// Auth decides who clients are.
-	Auth *auth.Authenticator
-	// Limits are the parser's.
-	Limits wire.Limits
-	// PendingBytesMax bounds the bytes that wait to be sent; a client that falls further behind is closed.
-	PendingBytesMax int
-	// SubscriptionsMax bounds the subscriptions of a connection; 0 means no limit.
-	SubscriptionsMax int
-	// AuthTimeoutNanos is how long a client may take to send credentials.
-	AuthTimeoutNanos int64
-	// PingIntervalNanos is the time between pings of a silent client.
-	PingIntervalNanos int64
-	// PingOutstandingMax is how many pings may be unanswered when the next one is due.
-	PingOutstandingMax int
-	// SystemAccount is the name of the system account.
-	SystemAccount string
-	// WebSockets is what differs for clients that connect by WebSocket, WebURLs what their INFO says in place of ConnectURLs.
-	WebSockets event.Door
-	WebURLs    []string
-	// LeafNodes is what leaf nodes are told.
-	LeafNodes event.Door
-}
-
 // Host is the engine as a session sees it.
 type Host interface {
 	// Now is the time of the present step.
@@ -66,26 +39,6 @@ type Host interface {
 	Ready(s *Session) []byte
 	// Session is the session of another connection; nil when it is gone.
 	Session(id event.ConnID) *Session
-}
-
-// Params is what distinguishes a session from others of the server.
-type Params struct {
-	// ID identifies the connection, never 0.
-	ID event.ConnID
-	// Address is the client's address without port, as INFO and monitoring show it.
-	Address string
-	// Port is the client's port.
-	Port int
-	// Random spreads the first ping; any number will do.
-	Random uint64
-	// Start is how the connection begins.
-	Start event.Start
-	// Way is how the client connects.
-	Way auth.Way
-	// Nonce is what the client has to sign, when it has to.
-	Nonce string
-	// Uplink is set when this server has connected, as the leaf node of a hub.
-	Uplink *event.Uplink
 }
 
 // Session is the state of one client connection.
@@ -120,23 +73,15 @@ type Session struct {
 	holder *route.Holder
 	// traffic counts what all clients of the account do.
 	traffic *Traffic
-	// filtered says that deliveries have to be checked against permissions.
-	filtered bool
-	// replies are the reply subjects that the client may publish to; nil without allow_responses.
-	replies *auth.Replies
+	policy  policy
 	message route.Message
-	// local is scratch space for subjects without their domain.
-	local []byte
 	// limits are the parser's for this client.
 	limits wire.Limits
 	// judgement is what was decided about the client beside the engine, until it is used; nil without.
 	judgement *auth.Judgement
 	// refusal is why the client was not let in, for the operator; nil when there is no more to say.
 	refusal error
-	// behind are subscriptions of which other servers know that the client does not keep up; ended of them are in no table any
-	// more and wait to be removed from the list. Invariant: 2*ended <= len(behind).
-	behind []*route.Sub
-	ended  int
+	lagging lagging
 
 	// out are bytes that wait for Take; ready says that the host knows.
 	out   []byte
@@ -150,8 +95,7 @@ type Session struct {
 
 	timers timers
 	stats  Stats
-	// dispatched is what was published without the engine and the account does not know of.
-	dispatched Dispatch
+	direct Direct
 	// leaf is set when the other side is a server: see leaf.go.
 	leaf *leaf
 }
@@ -162,14 +106,15 @@ func New(params Params, config *Config, host Host) *Session {
 	assert.True(config.PingIntervalNanos > 0, "ping interval > 0")
 	now := host.Now()
 	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
+	s.direct.session = s
 	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
 	s.unsettled, s.silent = params.Start != event.Plain, params.Start == event.Silent
-	s.timers.start(now.Mono, s.pingInterval(), s.authTimeout())
+	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if s.unsettled {
 		s.timers.authAt = 0
 	}
 	if params.Way == auth.LeafNode {
-		s.openLeaf()
+		openLeaf(s)
 	} else if identity, ok := config.Auth.Anonymous(params.Way); ok {
 		s.bind(identity)
 	} else {
@@ -242,18 +187,6 @@ func (s *Session) setLimits() {
 	s.orders.Limits = s.limits
 }
 
-// subscriptionsMax is how many subscriptions the client may have; negative: any number.
-func (s *Session) subscriptionsMax() int64 {
-	most := int64(s.config.SubscriptionsMax)
-	if most == 0 {
-		most = -1
-	}
-	if l := s.identity.Limits; l != nil && l.Subscriptions >= 0 && (most < 0 || l.Subscriptions < most) {
-		most = l.Subscriptions
-	}
-	return most
-}
-
 // Refusal is why the client was not let in, for the operator; nil when there is no more to say.
 func (s *Session) Refusal() error { return s.refusal }
 
@@ -277,9 +210,9 @@ func (s *Session) Flushed(n int) {
 	assert.True(n <= s.flightBytes, "bytes flushed <= bytes taken", uint64(n), uint64(s.flightBytes))
 	s.flightBytes -= n
 	if s.leaf != nil {
-		s.tellMore()
+		s.leaf.tellMore()
 	}
-	s.catchUp()
+	s.lagging.catchUp(s.table, s.PendingBytes(), s.config.PendingBytesMax)
 	s.checkPending() // see Parcel.Arrive
 }
 
@@ -341,21 +274,10 @@ func (s *Session) bind(identity auth.Identity) {
 	s.member = true
 	s.identity = identity
 	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
-	s.timers.endAt, s.timers.accountEndAt = s.ends(identity.EndNanos), s.ends(identity.AccountEndNanos)
-	s.filtered, s.replies = false, nil
-	if p := identity.Permissions; p != nil && p.Responses() != nil {
-		s.replies = auth.NewReplies(*p.Responses())
-	}
+	s.timers.expireWith(&identity, s.host.Now())
+	s.policy = policy{host: s.host, conn: s.params.ID, table: s.table, system: identity.Account == s.config.SystemAccount}
+	s.policy.setPermissions(identity.Permissions, nil)
 	s.admitted = true
-}
-
-// ends is the monotone time at which something ends; 0: never.
-func (s *Session) ends(wall int64) int64 {
-	if wall == 0 {
-		return 0
-	}
-	now := s.host.Now()
-	return now.Mono + max(wall-now.Wall, 1)
 }
 
 // begin tells the host that there is something to take, once.
@@ -411,28 +333,6 @@ func (s *Session) info() wire.Info {
 // Way is how the client connects.
 func (s *Session) Way() auth.Way { return s.params.Way }
 
-// authTimeout is how long the client may take to send credentials; 0 for ever. A leaf node always has to say who it is.
-func (s *Session) authTimeout() int64 {
-	if s.params.Way == auth.LeafNode && s.params.Uplink == nil {
-		return s.config.AuthTimeoutNanos
-	}
-	if !s.config.Auth.Secured(s.params.Way) {
-		return 0
-	}
-	if own := s.config.WebSockets.AuthTimeoutNanos; own != 0 && s.params.Way == auth.WebSocket {
-		return own
-	}
-	return s.config.AuthTimeoutNanos
-}
-
-// pingInterval is the time between two pings.
-func (s *Session) pingInterval() int64 {
-	if own := s.config.WebSockets.PingIntervalNanos; own != 0 && s.params.Way == auth.WebSocket {
-		return own
-	}
-	return s.config.PingIntervalNanos
-}
-
 // SendInfo sends INFO again, because it changed, to a client that expects it at any time. Before the first PONG clients
 // expect nothing else, and what follows that is up to date.
 func (s *Session) SendInfo() { s.sendInfo(false) }
@@ -449,4 +349,16 @@ func (s *Session) sendInfo(lameDuck bool) {
 	s.begin()
 	s.out = wire.AppendInfo(s.out, &info)
 	s.checkPending()
+}
+
+// Uplink reports whether the other side of a link is the hub.
+func (s *Session) Uplink() bool { return s.leaf != nil && s.leaf.link.Up }
+
+// appendInfo appends INFO for this connection.
+func (s *Session) appendInfo(info *wire.Info) {
+	if s.leaf == nil {
+		s.out = wire.AppendInfo(s.out, info)
+		return
+	}
+	s.out = wire.AppendLeafInfo(s.out, s.leaf.info(info))
 }

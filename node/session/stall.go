@@ -17,7 +17,9 @@ const (
 
 // Congested reports that the client is close to being closed as too slow: three quarters of the pending bytes it may have
 // wait to be sent.
-func (s *Session) Congested() bool { return s.PendingBytes() > s.config.PendingBytesMax/4*3 }
+func (s *Session) Congested() bool { return congested(s.PendingBytes(), s.config.PendingBytesMax) }
+
+func congested(pending, limit int) bool { return pending > limit/4*3 }
 
 // slowDown makes the client that published to this one wait when this one is congested. The server itself, which paces
 // deliveries by other means, is not slowed down.
@@ -67,52 +69,59 @@ const (
 	steadyShare   = 2
 )
 
+// lagging lists the subscriptions that other servers know to be behind.
+type lagging struct {
+	subs []*route.Sub
+	// ended counts those in subs that have been unsubscribed. Invariant: 2*ended <= len(subs).
+	ended int
+}
+
 // fallBehind lets the other servers of the cluster know that the client does not keep up with a message of theirs, so that
 // streams there hold back what they have for it, and clients there that publish to a slow one are slowed down.
-func (s *Session) fallBehind(sub *route.Sub) {
+func (l *lagging) fallBehind(table *route.Table, sub *route.Sub, pending, limit int) {
 	lag := route.KeepsUp
 	switch {
-	case s.Congested():
+	case congested(pending, limit):
 		lag = route.Slow
-	case s.PendingBytes() > s.config.PendingBytesMax/behindShare:
+	case pending > limit/behindShare:
 		lag = route.Behind
 	}
 	if lag <= sub.Lag() || !sub.Active() {
 		return
 	}
 	if sub.Lag() == route.KeepsUp {
-		s.behind = append(s.behind, sub)
+		l.subs = append(l.subs, sub)
 	}
-	s.table.SetLag(sub, lag)
+	table.SetLag(sub, lag)
 }
 
 // catchUp takes that back.
-func (s *Session) catchUp() {
-	if len(s.behind) == 0 || s.PendingBytes() >= s.config.PendingBytesMax/steadyShare {
+func (l *lagging) catchUp(table *route.Table, pending, limit int) {
+	if len(l.subs) == 0 || pending >= limit/steadyShare {
 		return
 	}
-	if s.PendingBytes() < s.config.PendingBytesMax/caughtUpShare {
-		for _, sub := range s.behind {
+	if pending < limit/caughtUpShare {
+		for _, sub := range l.subs {
 			if sub.Active() {
-				s.table.SetLag(sub, route.KeepsUp)
+				table.SetLag(sub, route.KeepsUp)
 			}
 		}
-		clear(s.behind)
-		s.behind, s.ended = s.behind[:0], 0
+		clear(l.subs)
+		l.subs, l.ended = l.subs[:0], 0
 		return
 	}
-	for _, sub := range s.behind {
+	for _, sub := range l.subs {
 		if sub.Active() && sub.Lag() == route.Slow {
-			s.table.SetLag(sub, route.Behind)
+			table.SetLag(sub, route.Behind)
 		}
 	}
 }
 
-// forgetBehind notes that one of the subscriptions in behind has ended. They are removed together once they are half of the
+// forget notes that one of the subscriptions has ended. They are removed together once they are half of the
 // list, so that a client with many ends in linear time.
-func (s *Session) forgetBehind() {
-	if s.ended++; 2*s.ended > len(s.behind) {
-		s.behind = slices.DeleteFunc(s.behind, func(sub *route.Sub) bool { return !sub.Active() })
-		s.ended = 0
+func (l *lagging) forget() {
+	if l.ended++; 2*l.ended > len(l.subs) {
+		l.subs = slices.DeleteFunc(l.subs, func(sub *route.Sub) bool { return !sub.Active() })
+		l.ended = 0
 	}
 }

@@ -23,7 +23,7 @@ func (s *Session) subscribe(op *wire.Op) {
 		s.sendErr(text)
 		return
 	}
-	if most := s.subscriptionsMax(); most >= 0 && int64(len(s.subs)) >= most {
+	if most := s.config.subscriptionsMax(s.identity.Limits); most >= 0 && int64(len(s.subs)) >= most {
 		s.sendErr("maximum subscriptions exceeded")
 		return
 	}
@@ -47,12 +47,13 @@ func (s *Session) addSub(op *wire.Op) {
 	}
 	sub.Holder = s.holder
 	if s.leaf != nil {
+		sub.Receiver = s.leaf
 		sub.Link, sub.Members, sub.Home = true, uint32(op.Max), s.leaf.link.Up
 	}
 	s.bySid[sid] = sub
 	s.subs = append(s.subs, sub)
 	if p := s.identity.Permissions; p != nil && p.Filters(op.Subject) {
-		s.filtered = true
+		s.policy.filtered = true
 	}
 	s.table.Subscribe(sub)
 }
@@ -83,7 +84,7 @@ func (s *Session) removeSub(sub *route.Sub) {
 	lagged := sub.Lag() != route.KeepsUp
 	s.table.Unsubscribe(sub)
 	if lagged {
-		s.forgetBehind()
+		s.lagging.forget()
 	}
 }
 
@@ -94,6 +95,6 @@ func (s *Session) dropSubs() []*route.Sub {
 	if len(ended) > 0 && s.table.End(s.holder, ended) {
 		s.host.Sweep(s.identity.Account)
 	}
-	s.subs, s.bySid, s.holder, s.behind, s.ended = nil, nil, nil, nil, 0
+	s.subs, s.bySid, s.holder, s.lagging = nil, nil, nil, lagging{}
 	return ended
 }

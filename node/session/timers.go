@@ -1,6 +1,8 @@
 package session
 
 import (
+	"weir/node/auth"
+	"weir/node/event"
 	"weir/transport/wire"
 )
 
@@ -96,7 +98,7 @@ func (s *Session) Tick() {
 	if now < s.timers.pingAt {
 		return
 	}
-	interval := s.pingInterval()
+	interval := s.config.pingInterval(&s.params)
 	s.timers.pingAt = now + interval
 	if s.unsettled {
 		return // nothing may be sent yet; the edge bounds how long
@@ -161,4 +163,15 @@ func (s *Session) Stats() Stats {
 	stats := s.stats
 	stats.RoundTripNanos = s.timers.roundTrip
 	return stats
+}
+
+// expireWith sets the deadlines at which the credentials of the user and of the account expire.
+func (t *timers) expireWith(identity *auth.Identity, now event.Time) {
+	monotonic := func(wall int64) int64 {
+		if wall == 0 {
+			return 0
+		}
+		return now.Mono + max(wall-now.Wall, 1)
+	}
+	t.endAt, t.accountEndAt = monotonic(identity.EndNanos), monotonic(identity.AccountEndNanos)
 }

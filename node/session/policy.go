@@ -4,55 +4,92 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/node/auth"
+	"weir/node/event"
+	"weir/node/route"
 )
 
 // What a client publishes can make the server publish in turn: an answer to the reply subject, what a consumer delivers, what a
 // stream publishes again. The server does so for a client only where the client may publish itself, or in an inbox that it may
 // subscribe to. Clients without permissions may do everything, and cost nothing here.
 
+// policy enforces the permissions of one connection.
+type policy struct {
+	host  Host
+	conn  event.ConnID
+	table *route.Table
+	// permissions is nil if everything is allowed.
+	permissions *auth.Permissions
+	// system is set for connections of the system account.
+	system bool
+	// filtered is set once a subscription overlaps a deny rule, so that each delivery must be checked.
+	filtered bool
+	// replies holds the reply subjects that the client may publish to; nil without allow_responses.
+	replies *auth.Replies
+	// local is scratch space for a subject without its domain.
+	local []byte
+}
+
+// setPermissions replaces the permissions. Replies that were granted stay valid as long as responses are allowed at all.
+func (p *policy) setPermissions(permissions *auth.Permissions, subs []*route.Sub) {
+	p.permissions = permissions
+	switch {
+	case permissions == nil || permissions.Responses() == nil:
+		p.replies = nil
+	case p.replies == nil:
+		p.replies = auth.NewReplies(*permissions.Responses())
+	}
+	p.filtered = permissions != nil && slices.ContainsFunc(subs, func(sub *route.Sub) bool { return permissions.Filters([]byte(sub.Pattern)) })
+}
+
+// mayDeliver reports whether the client may receive m: neither the subject it is routed to nor the one it shows may be denied.
+func (p *policy) mayDeliver(m *route.Message, queue string) bool {
+	return p.permissions.MayDeliver(m.To, queue) && (bytes.Equal(m.To, m.Subject) || p.permissions.MayDeliver(m.Subject, queue))
+}
+
 // inboxPrefix begins the first token of inboxes, whatever a client adds to it.
 var inboxPrefix = []byte("_INBOX")
 
-// errand returns why a client may not publish a message whose subject it may publish to: what the server would do
+// checkIndirect returns why a client may not publish a message whose subject it may publish to: what the server would do
 // in turn is not permitted. It returns "" when it is.
-func (s *Session) errand(to, reply, hdr, payload []byte) string {
-	if s.identity.Permissions == nil {
+func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
+	if p.permissions == nil {
 		return ""
 	}
 	if bytes.HasPrefix(reply, ackPrefix) {
 		reply = nil // of a leaf node: for whoever acknowledges what a consumer over there delivers
 	}
-	if len(reply) > 0 && !s.mayBeSent(reply) && s.table.Served(to) && !s.table.OnlyOf(s.params.ID, reply) {
+	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {
 		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
 	}
 	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler, header.TraceDest} { // the schedule that is named ends
-		if target := header.Get(hdr, name); len(target) > 0 && !s.mayCause(target) {
+		if target := header.Get(hdr, name); len(target) > 0 && !p.mayCause(target) {
 			return violation(target)
 		}
 	}
 	// A schedule may copy the last message of a subject to where the client reads it.
-	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !s.identity.Permissions.MaySubscribe(source, nil) {
+	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
 		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
 	}
 	for _, target := range targets(to, payload) {
-		if !s.mayBeSent([]byte(target)) {
+		if !p.mayBeSent([]byte(target)) {
 			return violation([]byte(target))
 		}
 	}
 	return ""
 }
 
-// limited returns the header of a message, with a mark if it asks for a restore and the client may not publish to every subject: where
+// markLimited returns the header of a message, with a mark if it asks for a restore and the client may not publish to every subject: where
 // the consumers of an archive deliver to is known to the server alone that reads it.
-func (s *Session) limited(to, hdr []byte) []byte {
-	p := s.identity.Permissions
-	if p == nil || !bytes.HasPrefix(to, []byte("$JS.")) || !bytes.Contains(to, []byte(".STREAM.RESTORE.")) || p.MayPublishAll([]byte(">")) {
+func (p *policy) markLimited(to, hdr []byte) []byte {
+	if p.permissions == nil || !bytes.HasPrefix(to, []byte("$JS.")) || !bytes.Contains(to, []byte(".STREAM.RESTORE.")) || p.permissions.MayPublishAll([]byte(">")) {
 		return hdr
 	}
 	return header.Set(hdr, header.LimitedClient, "true")
@@ -63,21 +100,20 @@ func violation(to []byte) string {
 }
 
 // mayBeSent reports whether the server may publish to a subject, or to those of a pattern, because the client asks it to.
-func (s *Session) mayBeSent(to []byte) bool {
-	return bytes.HasPrefix(to, inboxPrefix) && s.identity.Permissions.MaySubscribe(to, nil) || s.mayCause(to)
+func (p *policy) mayBeSent(to []byte) bool {
+	return bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil) || p.mayCause(to)
 }
 
 // mayCause reports whether the client may itself publish to a subject, or to all of a pattern, under each of its names.
-func (s *Session) mayCause(to []byte) bool {
-	p := s.identity.Permissions
-	return !reserved(to, s.identity.Account == s.config.SystemAccount) && p.MayPublishAll(to) && !s.deniedByDomain(to)
+func (p *policy) mayCause(to []byte) bool {
+	return !reserved(to, p.system) && p.permissions.MayPublishAll(to) && !p.deniedByDomain(to)
 }
 
 // deniedByDomain reports whether a subject names a domain and the client may not publish to what it stands for.
-func (s *Session) deniedByDomain(to []byte) bool {
-	local, aliased := jsapi.AppendLocal(s.local[:0], to)
-	s.local = local[:0]
-	return aliased && s.identity.Permissions.Denies(local)
+func (p *policy) deniedByDomain(to []byte) bool {
+	local, aliased := jsapi.AppendLocal(p.local[:0], to)
+	p.local = local[:0]
+	return aliased && p.permissions.Denies(local)
 }
 
 // targets are the subjects to which an API request has the server publish later on, by what its body says.
@@ -152,4 +188,18 @@ func (p *publishing) targets(list []string) []string {
 		}
 	}
 	return list
+}
+
+// mayPublish reports whether permissions and reserved prefixes allow the subject.
+func (p *policy) mayPublish(to []byte) bool {
+	if (to[0] == '_' || to[0] == '$') && reserved(to, p.system) {
+		return false
+	}
+	if p.permissions == nil {
+		return true
+	}
+	if to[0] == '$' && p.deniedByDomain(to) {
+		return false
+	}
+	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.host.Now().Mono)
 }
