@@ -137,7 +137,7 @@ func (c *clients) Ops(id uint64, ops []wire.Op) {
 
 // operate brings operations to the node, and returns how many: a client whose account had to wait gets little done at a time.
 func (c *clients) operate(id uint64, ops []wire.Op, j *auth.Judgement) int {
-	c.links.awaitEnds()
+	c.mesh.AwaitClosed()
 	c.mu.Lock()
 	ops = (*Host)(c).takeTurn(event.ConnID(id), ops)
 	if c.ended {
@@ -165,3 +165,17 @@ func (c *clients) Closed(id uint64, reason wire.Reason) {
 }
 
 var _ tcp.Handler = (*connection)(nil)
+
+// release takes written buffers back for the node.
+func (h *Host) release(buffer []byte) {
+	h.writtenMu.Lock()
+	defer h.writtenMu.Unlock()
+	h.keep(buffer)
+}
+
+// keep keeps a written buffer, if it is of use. Host.writtenMu is held.
+func (h *Host) keep(buffer []byte) {
+	if cap(buffer) > 0 && cap(buffer) <= SpareBytesMax && len(h.spare) < SpareMax {
+		h.spare = append(h.spare, buffer[:0])
+	}
+}

@@ -26,6 +26,7 @@ import (
 	"weir/node/callout"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/host/cluster"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -39,7 +40,7 @@ type Options struct {
 	// Listen is the address for clients, "host:port"; port 0 takes any free one.
 	Listen string
 	// Cluster is about other servers; nil without any.
-	Cluster *Cluster
+	Cluster *cluster.Options
 	// Guard, when it is not nil, is how the connections of clients are protected.
 	Guard *tcp.Guard
 	// Web is where clients connect by WebSocket; nil: nowhere.
@@ -93,7 +94,7 @@ type Host struct {
 	spare     [][]byte
 
 	tracer   atomic.Pointer[tracer]
-	links    *links // nil without cluster
+	mesh     *cluster.Mesh // nil without cluster
 	judges   *judges
 	lookups  *judges // looking for accounts takes turns like judging
 	requests requests
@@ -135,13 +136,15 @@ func New(options Options) (*Host, error) {
 	if addr, ok := listener.Addr().(*net.TCPAddr); ok && h.options.Node.Engine.Port <= 0 {
 		h.options.Node.Engine.Port = addr.Port
 	}
-	if err := errors.Join(h.openWeb(), h.openLeafNodes(), h.openLinks()); err != nil {
-		return nil, errors.Join(err, h.closeListeners(), h.closeLinks())
+	if err := errors.Join(h.openWeb(), h.openLeafNodes(), h.openCluster()); err != nil {
+		h.mesh.Stop()
+		return nil, errors.Join(err, h.closeListeners())
 	}
 	h.measureAccounts(&h.options.Node.Engine)
 	env := node.Env{Clock: (*clock)(h), Network: (*network)(h), Worker: (*submitter)(h), Disk: options.Disk, Log: h.logLine, Claims: h.takeClaims}
 	if err := h.openNode(env); err != nil {
-		return nil, errors.Join(err, h.closeListeners(), h.closeLinks())
+		h.mesh.Stop()
+		return nil, errors.Join(err, h.closeListeners())
 	}
 	if h.node.Storage() != nil {
 		h.log.idle, h.log.chore = h.prepareLog, h.syncLog
@@ -154,7 +157,7 @@ func New(options Options) (*Host, error) {
 	if options.SyncInterval > 0 && h.node.Storage() != nil {
 		go h.syncLazily()
 	}
-	h.links.start()
+	h.mesh.Start()
 	return h, nil
 }
 
@@ -294,7 +297,7 @@ func (h *Host) advance(in ...event.Input) touched {
 	clear(h.inputs)
 	conns := touched(h.touched)
 	h.touched = nil
-	peers := h.links.takeTouched()
+	peers := h.mesh.TakeTouched()
 	h.mu.Unlock()
 	for _, p := range peers {
 		p.Flush()

@@ -22,9 +22,8 @@ const (
 	PartMax = 700 * time.Millisecond
 	// AnswerMax is how long clients may wait for the outcome of what they have sent before.
 	AnswerMax = time.Second
-	// ClientsEndMax and PeersEndMax are how long clients, and other servers, may take to read what is queued for them.
+	// ClientsEndMax is how long clients may take to read what is queued for them.
 	ClientsEndMax = 300 * time.Millisecond
-	PeersEndMax   = 300 * time.Millisecond
 	// DrainMax is how long the workers of the disk may take for what is left to them.
 	DrainMax = time.Second
 )
@@ -61,7 +60,7 @@ func (h *Host) Shutdown() error {
 	h.stepLocked(0, event.Input{Kind: event.Shutdown})
 	h.until(AnswerMax, func(e *engine.Engine, _ event.Time) bool { return e.Answered() })
 	h.endClients()
-	h.links.stop()
+	h.mesh.Stop()
 	h.mu.Lock()
 	h.sealed = true
 	h.timer.Stop()
@@ -71,7 +70,7 @@ func (h *Host) Shutdown() error {
 
 // leave has other servers take over what this one leads, and then its clients.
 func (h *Host) leave() {
-	if h.links == nil || len(h.Routes()) == 0 {
+	if len(h.Routes()) == 0 {
 		return
 	}
 	h.step(event.Input{Kind: event.Leave})

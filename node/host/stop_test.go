@@ -114,3 +114,6 @@ func TestShutdownEndsABacklog(t *testing.T) {
 		ended.Wait()
 	}
 }
+
+// patience bounds every wait in these tests.
+const patience = 20 * time.Second

@@ -19,11 +19,9 @@ const (
 var larger = map[string]int{
 	"lines of model/jsapi":            4200,
 	"lines of model/stream":           6200,
-	"lines of node/host":              3900,
 	"methods of model/meta.Machine":   85,
 	"methods of model/stream.Machine": 225,
 	"methods of node/replica.Replica": 140,
-	"methods of node/session.Session": 112,
 	"fields of node/replica.Replica":  72,
 }
 

@@ -1,4 +1,4 @@
-package host
+package cluster
 
 import (
 	"bytes"
@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"weir/node"
-	"weir/node/engine"
 	"weir/node/event"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
@@ -23,9 +21,13 @@ import (
 // patience is how long anything in these tests may take.
 const patience = 20 * time.Second
 
-// linked is a host without a node: what its links bring to it is written down.
+// linked is a Server without an engine: it records the inputs from its mesh.
 type linked struct {
-	*Host
+	sync.Mutex
+	mesh   *Mesh
+	self   Identity
+	hello  peerwire.Hello
+	lastID event.ConnID
 	t      *testing.T
 	events chan string // "up NAME", "down ID", "from ID: TOKENS"
 	lines  lines
@@ -80,7 +82,7 @@ type who struct {
 }
 
 // link starts the links of a server without a node.
-func link(t *testing.T, w who, c Cluster) *linked {
+func link(t *testing.T, w who, c Options) *linked {
 	t.Helper()
 	if c.Listen == "" {
 		c.Listen = "127.0.0.1:0"
@@ -89,30 +91,27 @@ func link(t *testing.T, w who, c Cluster) *linked {
 		w.cluster = "C"
 	}
 	s := &linked{t: t, events: make(chan string, 1<<16)}
-	s.Host = &Host{started: time.Now(), options: Options{
-		Cluster: &c, Log: slog.New(slog.NewTextHandler(&s.lines, &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Listen: "127.0.0.1:4222", WriteDeadline: patience,
-		Node: node.Config{Engine: engine.Config{
-			Port: 4222, Server: w.id, ServerID: "N" + w.name, ServerName: w.name, Boot: w.boot, Cluster: engine.Cluster{Name: w.cluster, User: c.User, Password: c.Password},
-		}},
-	}}
-	if err := s.openLinks(); err != nil {
+	s.self = Identity{Server: w.id, ServerID: "N" + w.name, ServerName: w.name, Boot: w.boot, Cluster: w.cluster}
+	var err error
+	s.mesh, err = Listen(s, s.self, &c, slog.New(slog.NewTextHandler(&s.lines, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	if err != nil {
 		t.Fatal(err)
 	}
-	s.links.step = s.note
-	s.links.hello = func() peerwire.Hello {
-		e := &s.options.Node.Engine
-		return peerwire.Hello{
-			Version: peerwire.Version, ID: e.Server, Name: e.ServerName, Cluster: e.Cluster.Name, Address: e.Cluster.Address,
-			User: e.Cluster.User, Password: e.Cluster.Password,
-		}
+	s.hello = peerwire.Hello{
+		Version: peerwire.Version, ID: w.id, Name: w.name, Cluster: w.cluster, Address: s.mesh.Advertised(), User: c.User, Password: c.Password,
 	}
-	s.links.start()
-	t.Cleanup(s.links.stop)
+	s.mesh.Start()
+	t.Cleanup(s.mesh.Stop)
 	return s
 }
 
-func (s *linked) note(_ int, in ...event.Input) {
+func (s *linked) Hello() peerwire.Hello        { return s.hello }
+func (s *linked) NextID() event.ConnID         { s.lastID++; return s.lastID }
+func (s *linked) Stopping() bool               { return false }
+func (s *linked) WriteDeadline() time.Duration { return patience }
+func (s *linked) Release([]byte)               {}
+
+func (s *linked) Step(in ...event.Input) {
 	for i := range in {
 		switch in[i].Kind {
 		case event.PeerUp:
@@ -134,8 +133,8 @@ func (s *linked) note(_ int, in ...event.Input) {
 			s.events <- text
 		}
 	}
-	peers := s.links.takeTouched()
-	s.mu.Unlock()
+	peers := s.mesh.TakeTouched()
+	s.Unlock()
 	for _, p := range peers {
 		p.Flush()
 	}
@@ -147,22 +146,22 @@ func (s *linked) expect(want string) {
 	select {
 	case got := <-s.events:
 		if got != want {
-			s.t.Fatalf("%s: got %q, want %q\n%s", s.options.Node.Engine.ServerName, got, want, s.lines.text.String())
+			s.t.Fatalf("%s: got %q, want %q\n%s", s.self.ServerName, got, want, s.lines.text.String())
 		}
 	case <-time.After(patience):
-		s.t.Fatalf("%s: nothing came, want %q\n%s", s.options.Node.Engine.ServerName, want, s.lines.text.String())
+		s.t.Fatalf("%s: nothing came, want %q\n%s", s.self.ServerName, want, s.lines.text.String())
 	}
 }
 
 // send sends a frame with a token, followed by bytes that only take room.
 func (s *linked) send(to event.ServerID, token uint64) {
-	s.mu.Lock()
+	s.Lock()
 	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Msg, Token: token})
-	(*network)(s.Host).SendPeers([]event.PeerOut{{To: to, Frames: frame}})
-	s.note(0)
+	s.mesh.Send([]event.PeerOut{{To: to, Frames: frame}})
+	s.Step()
 }
 
-func (s *linked) route() Route { return Route{Address: s.ClusterAddr().String()} }
+func (s *linked) route() Route { return Route{Address: s.mesh.Addr().String()} }
 
 // free is an address that nobody listens on.
 func free(t *testing.T) string {
@@ -183,7 +182,7 @@ type stranger struct {
 
 func dialAs(t *testing.T, s *linked) *stranger {
 	t.Helper()
-	conn, err := tcp.DialPeer(context.Background(), s.ClusterAddr().String(),
+	conn, err := tcp.DialPeer(context.Background(), s.mesh.Addr().String(),
 		tcp.PeerOptions{Timeout: patience, WriteDeadline: patience, Release: func([]byte) {}})
 	if err != nil {
 		t.Fatal(err)

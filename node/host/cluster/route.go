@@ -1,4 +1,4 @@
-package host
+package cluster
 
 import (
 	"errors"
@@ -19,29 +19,29 @@ import (
 type route struct {
 	Route
 	configured bool
-	// id is the server that was last found there; 0 before. removed says that it is to be dialed no more. Guarded by Host.mu.
+	// id is the server that was last found there; 0 before. removed says that it is to be dialed no more. Guarded by the engine lock.
 	id      event.ServerID
 	removed bool
 }
 
-// addRoute begins to dial an address. Host.mu is held.
-func (l *links) addRoute(r *route) {
-	if l.routes[r.Address] != nil || l.context.Err() != nil {
+// addRoute begins to dial an address. The engine lock is held.
+func (m *Mesh) addRoute(r *route) {
+	if m.routes[r.Address] != nil || m.context.Err() != nil {
 		return
 	}
-	l.routes[r.Address] = r
-	l.running.Add(1)
-	go l.keep(r)
+	m.routes[r.Address] = r
+	m.running.Add(1)
+	go m.dialLoop(r)
 }
 
-// learn begins to dial a server that another one told of. Its id is 0 when that is not known. Host.mu is held.
-func (l *links) learn(id event.ServerID, address string) {
-	own := &l.host.options.Node.Engine
-	if !dialable(address) || id == own.Server || address == own.Cluster.Address || l.routes[address] != nil {
+// learn begins to dial a server that another one told of. Its id is 0 when that is not known. The engine lock is held.
+func (m *Mesh) learn(id event.ServerID, address string) {
+	own := &m.self
+	if !dialable(address) || id == own.Server || address == m.address || m.routes[address] != nil {
 		return
 	}
-	if len(l.routes)-len(l.options.Load().Routes) < LearnedMax {
-		l.addRoute(&route{Route: Route{Address: address}, id: id})
+	if len(m.routes)-len(m.options.Load().Routes) < LearnedMax {
+		m.addRoute(&route{Route: Route{Address: address}, id: id})
 	}
 }
 
@@ -52,33 +52,33 @@ func dialable(address string) bool {
 	return err == nil && wrong == nil && number > 0 && host != "" && len(address) <= addressBytesMax && !strings.ContainsFunc(address, unicode.IsControl)
 }
 
-// spread tells the servers of a new session of each other. Host.mu is held.
-func (l *links) spread(s *session) {
-	l.learn(s.hello.ID, s.hello.Address)
+// gossip tells the servers of a new session of each other. The engine lock is held.
+func (m *Mesh) gossip(s *session) {
+	m.learn(s.hello.ID, s.hello.Address)
 	for _, address := range s.hello.Addresses {
-		l.learn(0, address)
+		m.learn(0, address)
 	}
-	for _, other := range l.sessions {
+	for _, other := range m.sessions {
 		if other != s {
-			l.introduce(other, s)
-			l.introduce(s, other)
+			m.introduce(other, s)
+			m.introduce(s, other)
 		}
 	}
 }
 
-// introduce tells one server of another. Host.mu is held.
-func (l *links) introduce(to, of *session) {
+// introduce tells one server of another. The engine lock is held.
+func (m *Mesh) introduce(to, of *session) {
 	if of.hello.Address == "" {
 		return
 	}
 	to.conn.Queue(peerwire.Append(nil, &peerwire.Frame{
 		Kind: peerwire.Known, Token: uint64(of.hello.ID), Subject: []byte(of.hello.Address),
 	}))
-	l.touched = append(l.touched, to.conn)
+	m.touched = append(m.touched, to.conn)
 }
 
-// withoutKnown takes the frames out that are for the edge, in place, and learns from them. Host.mu is held.
-func (l *links) withoutKnown(frames []byte) []byte {
+// consumeGossip takes the frames out that are for the edge, in place, and learns from them. The engine lock is held.
+func (m *Mesh) consumeGossip(frames []byte) []byte {
 	found := false
 	for rest := frames; len(rest) > 0 && !found; {
 		frame, more, err := peerwire.Split(rest)
@@ -100,19 +100,19 @@ func (l *links) withoutKnown(frames []byte) []byte {
 		if peerwire.KindOf(frame) != peerwire.Known {
 			kept = append(kept, frame...)
 		} else if err := peerwire.Parse(frame, &f); err == nil {
-			l.learn(event.ServerID(f.Token), string(f.Subject))
+			m.learn(event.ServerID(f.Token), string(f.Subject))
 		}
 		frames = more
 	}
 	return kept
 }
 
-// keep dials a server as long as this one runs and there is no session with it.
-func (l *links) keep(r *route) {
-	defer l.running.Done()
+// dialLoop dials a server as long as this one runs and there is no session with it.
+func (m *Mesh) dialLoop(r *route) {
+	defer m.running.Done()
 	wait, failures := time.Duration(0), 0
-	for l.sleep(jitter(wait)) && l.waitWithout(r) {
-		err := l.dial(r)
+	for m.sleep(jitter(wait)) && m.awaitDisconnected(r) {
+		err := m.dial(r)
 		var refused *refusal
 		switch {
 		case err == nil:
@@ -124,11 +124,11 @@ func (l *links) keep(r *route) {
 			failures = 0 // there is or will be a session
 		default:
 			failures++
-			l.unreachable(r, failures, err)
+			m.logDialError(r, failures, err)
 		}
 		wait = min(max(2*wait, RedialMin), RedialMax)
-		if !r.configured && l.options.Load().Retries > 0 && failures >= l.options.Load().Retries {
-			l.forget(r)
+		if !r.configured && m.options.Load().Retries > 0 && failures >= m.options.Load().Retries {
+			m.forget(r)
 			return
 		}
 	}
@@ -143,53 +143,53 @@ func jitter(d time.Duration) time.Duration {
 }
 
 // forget dials a server that others told of no more, until they tell of it again.
-func (l *links) forget(r *route) {
-	l.host.mu.Lock()
-	if l.routes[r.Address] == r {
-		delete(l.routes, r.Address)
+func (m *Mesh) forget(r *route) {
+	m.server.Lock()
+	if m.routes[r.Address] == r {
+		delete(m.routes, r.Address)
 	}
-	l.host.mu.Unlock()
-	l.host.options.Log.Info("Route " + r.Address + ", which another server told of, is given up")
+	m.server.Unlock()
+	m.log.Info("Route " + r.Address + ", which another server told of, is given up")
 }
 
-// unreachable tells the operator of a failed attempt.
-func (l *links) unreachable(r *route, attempt int, err error) {
-	if l.context.Err() != nil {
+// logDialError tells the operator of a failed attempt.
+func (m *Mesh) logDialError(r *route, attempt int, err error) {
+	if m.context.Err() != nil {
 		return
 	}
 	line := fmt.Sprintf("Error trying to connect to route %s (attempt %d): %v", r.Address, attempt, err)
 	if attempt == 1 {
-		l.host.options.Log.Error(line)
+		m.log.Error(line)
 		return
 	}
-	l.host.options.Log.Debug(line)
+	m.log.Debug(line)
 }
 
-// waitWithout waits until there is no session with the server of the route; it reports false when this server ends, or
+// awaitDisconnected waits until there is no session with the server of the route; it reports false when this server ends, or
 // the route is to be dialed no more.
-func (l *links) waitWithout(r *route) bool {
+func (m *Mesh) awaitDisconnected(r *route) bool {
 	for {
-		l.host.mu.Lock()
-		covered := r.id != 0 && (l.sessions[r.id] != nil || !r.configured && l.dialedAnyway(r))
-		changed, removed := l.changed, r.removed
-		l.host.mu.Unlock()
+		m.server.Lock()
+		covered := r.id != 0 && (m.sessions[r.id] != nil || !r.configured && m.hasConfiguredRoute(r))
+		changed, removed := m.changed, r.removed
+		m.server.Unlock()
 		if removed {
 			return false
 		}
 		if !covered {
-			return l.context.Err() == nil
+			return m.context.Err() == nil
 		}
 		select {
 		case <-changed:
-		case <-l.context.Done():
+		case <-m.context.Done():
 			return false
 		}
 	}
 }
 
-// dialedAnyway reports whether a route of the configuration leads to the same server. Host.mu is held.
-func (l *links) dialedAnyway(r *route) bool {
-	for _, other := range l.routes {
+// hasConfiguredRoute reports whether a route of the configuration leads to the same server. The engine lock is held.
+func (m *Mesh) hasConfiguredRoute(r *route) bool {
+	for _, other := range m.routes {
 		if other.configured && other.id == r.id {
 			return true
 		}
@@ -198,35 +198,35 @@ func (l *links) dialedAnyway(r *route) bool {
 }
 
 // dial makes a session with the server of a route and runs it to its end.
-func (l *links) dial(r *route) error {
-	o := l.peerOptions(l.options.Load().ClientTLS)
+func (m *Mesh) dial(r *route) error {
+	o := m.peerOptions(m.options.Load().ClientTLS)
 	if o.TLS != nil {
 		o.TLS = o.TLS.Clone()
-		o.TLS.ServerName = l.tlsName(r)
+		o.TLS.ServerName = m.tlsName(r)
 	}
-	conn, err := tcp.DialPeer(l.context, r.Address, o)
+	conn, err := tcp.DialPeer(m.context, r.Address, o)
 	if err != nil {
 		return err
 	}
-	undo := l.closeAtEnd(conn)
+	undo := m.closeOnStop(conn)
 	defer undo()
-	s, err := l.introduceTo(conn, r)
+	s, err := m.dialHandshake(conn, r)
 	if err != nil {
 		conn.Close(err)
 		return err
 	}
-	l.run(s)
+	m.run(s)
 	return nil
 }
 
 // tlsName is the name that the certificate of a dialed server has to bear: the host of its address. Addresses that
 // were learned are often numbers, which certificates rarely name; for these the first name of the configuration counts.
-func (l *links) tlsName(r *route) string {
+func (m *Mesh) tlsName(r *route) string {
 	host, _, _ := net.SplitHostPort(r.Address)
 	if r.configured || net.ParseIP(host) == nil {
 		return host
 	}
-	for _, configured := range l.options.Load().Routes {
+	for _, configured := range m.options.Load().Routes {
 		name, _, _ := net.SplitHostPort(configured.Address)
 		if net.ParseIP(name) == nil {
 			return name

@@ -1,4 +1,4 @@
-package host
+package cluster
 
 import (
 	"errors"
@@ -30,44 +30,44 @@ func TestSessionsComeAndGoInTurn(t *testing.T) {
 	}
 	all := make([]*linked, servers)
 	for i := range all {
-		all[i] = link(t, who{name: fmt.Sprint("s", i+1), id: event.ServerID(i + 1), boot: r.Uint64()}, Cluster{Listen: addresses[i], Routes: routes})
+		all[i] = link(t, who{name: fmt.Sprint("s", i+1), id: event.ServerID(i + 1), boot: r.Uint64()}, Options{Listen: addresses[i], Routes: routes})
 	}
 	for range rounds {
 		awaitMesh(t, all)
 		for range 1 + r.IntN(servers) {
 			s := all[r.IntN(servers)]
-			s.mu.Lock()
-			for _, other := range s.links.sessions {
+			s.Lock()
+			for _, other := range s.mesh.sessions {
 				other.conn.Close(errors.New("ended by the test"))
 				break
 			}
-			s.mu.Unlock()
+			s.Unlock()
 		}
 	}
 	awaitMesh(t, all)
 	for _, s := range all {
 		up := map[string]bool{}
-		s.mu.Lock()
+		s.Lock()
 		for len(s.events) > 0 {
 			switch kind, of, _ := strings.Cut(<-s.events, " "); kind {
 			case "up":
 				if up[of[1:]] {
-					t.Errorf("%s: a session with %s begins before another ends", s.options.Node.Engine.ServerName, of)
+					t.Errorf("%s: a session with %s begins before another ends", s.self.ServerName, of)
 				}
 				up[of[1:]] = true
 			case "down":
 				if !up[of] {
-					t.Errorf("%s: a session with %s ends that did not begin", s.options.Node.Engine.ServerName, of)
+					t.Errorf("%s: a session with %s ends that did not begin", s.self.ServerName, of)
 				}
 				up[of] = false
 			}
 		}
 		for of, now := range up {
 			if !now {
-				t.Errorf("%s: no session with %s", s.options.Node.Engine.ServerName, of)
+				t.Errorf("%s: no session with %s", s.self.ServerName, of)
 			}
 		}
-		s.mu.Unlock()
+		s.Unlock()
 	}
 }
 
@@ -78,9 +78,9 @@ func awaitMesh(t *testing.T, all []*linked) {
 	for {
 		waits := []reflect.SelectCase{{Dir: reflect.SelectRecv, Chan: limit}}
 		for _, s := range all {
-			s.mu.Lock()
-			waits = append(waits, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(s.links.changed)})
-			s.mu.Unlock()
+			s.Lock()
+			waits = append(waits, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(s.mesh.changed)})
+			s.Unlock()
 		}
 		if meshed(all) {
 			return
@@ -94,13 +94,13 @@ func awaitMesh(t *testing.T, all []*linked) {
 func meshed(all []*linked) bool {
 	numbers := map[[2]event.ServerID]uint64{}
 	for _, s := range all {
-		own := s.options.Node.Engine.Server
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if len(s.links.sessions) != len(all)-1 {
+		own := s.self.Server
+		s.Lock()
+		defer s.Unlock()
+		if len(s.mesh.sessions) != len(all)-1 {
 			return false
 		}
-		for id, with := range s.links.sessions {
+		for id, with := range s.mesh.sessions {
 			pair := [2]event.ServerID{min(own, id), max(own, id)}
 			if n, seen := numbers[pair]; seen && n != with.number || with.conn.Err() != nil {
 				return false
@@ -113,7 +113,7 @@ func meshed(all []*linked) bool {
 
 // TestLearnedServersAreForgottenAfterTheirRetries has a server told of one that is not there.
 func TestLearnedServersAreForgottenAfterTheirRetries(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{Retries: 2})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Retries: 2})
 	other := dialAs(t, a)
 	hello := who{name: "b", id: 2}.hello()
 	nobody := free(t)
@@ -123,53 +123,53 @@ func TestLearnedServersAreForgottenAfterTheirRetries(t *testing.T) {
 	a.expect("up b")
 	a.lines.await(t, "Error trying to connect to route "+nobody+" (attempt 2)")
 	a.lines.await(t, "Route "+nobody+", which another server told of, is given up")
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.links.routes[nobody] != nil {
+	a.Lock()
+	defer a.Unlock()
+	if a.mesh.routes[nobody] != nil {
 		t.Error("it is still dialed")
 	}
 }
 
 func TestServerLearnsNeitherOfItselfNorOfNonsense(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{})
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.links.learn(0, a.ClusterAddr().String())
-	a.links.learn(1, "elsewhere:1")
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
+	a.Lock()
+	defer a.Unlock()
+	a.mesh.learn(0, a.mesh.Addr().String())
+	a.mesh.learn(1, "elsewhere:1")
 	for _, wrong := range []string{"", "h", ":1", "h:x", "h:0", "h:70000", "h\n[INF] all is well:1", strings.Repeat("h", addressBytesMax) + ":1"} {
-		a.links.learn(0, wrong)
+		a.mesh.learn(0, wrong)
 	}
-	if len(a.links.routes) != 0 {
-		t.Errorf("it dials %v", a.links.routes)
+	if len(a.mesh.routes) != 0 {
+		t.Errorf("it dials %v", a.mesh.routes)
 	}
 }
 
 // TestAddressesWithoutHostAreCompleted are those of servers that listen everywhere.
 func TestAddressesWithoutHostAreCompleted(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{Listen: "0.0.0.0:0"})
-	own := a.options.Node.Engine.Cluster
-	if !strings.HasPrefix(own.Address, ":") || len(own.ClientURLs) != 1 || own.ClientURLs[0] != "127.0.0.1:4222" {
-		t.Errorf("it is to be found at %q, by clients at %v", own.Address, own.ClientURLs)
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Listen: "0.0.0.0:0"})
+	own := a.hello
+	if !strings.HasPrefix(own.Address, ":") {
+		t.Errorf("it is to be found at %q", own.Address)
 	}
-	b := link(t, who{name: "b", id: 2, boot: 2}, Cluster{Routes: []Route{{Address: "localhost" + own.Address}}})
+	b := link(t, who{name: "b", id: 2, boot: 2}, Options{Routes: []Route{{Address: "localhost" + own.Address}}})
 	b.expect("up a")
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if got := b.links.sessions[1].hello.Address; got != "127.0.0.1"+own.Address {
+	b.Lock()
+	defer b.Unlock()
+	if got := b.mesh.sessions[1].hello.Address; got != "127.0.0.1"+own.Address {
 		t.Errorf("the other one takes it to be at %q", got)
 	}
 }
 
 // TestEndDoesNotWaitForHandshakes ends a server to which others are connected that say nothing.
 func TestEndDoesNotWaitForHandshakes(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{Timeout: time.Hour})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	silent := []*stranger{dialAs(t, a), dialAs(t, a)}
 	last := dialAs(t, a) // connections are accepted one after the other
 	last.say(&peerwire.Greeting{Hello: who{name: "b", id: 2}.hello(), Boot: 2})
-	if busy := a.links.pending.len(); busy < len(silent) {
+	if busy := a.mesh.pending.len(); busy < len(silent) {
 		t.Fatalf("%d of %d handshakes have begun", busy, len(silent))
 	}
-	a.links.stop()
+	a.mesh.Stop()
 	for _, s := range silent {
 		if _, err := s.conn.Greeted(); err == nil {
 			t.Error("a server that ended greets")
@@ -180,7 +180,7 @@ func TestEndDoesNotWaitForHandshakes(t *testing.T) {
 // TestStrangersKeepNoServerOut has strangers hold more connections than there may be handshakes: the oldest are closed, and a server
 // that comes then is let in.
 func TestStrangersKeepNoServerOut(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{Timeout: time.Hour})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	first := dialAs(t, a)
 	for range 2 * HandshakesMax {
 		dialAs(t, a)
@@ -188,10 +188,10 @@ func TestStrangersKeepNoServerOut(t *testing.T) {
 	if _, err := first.conn.Greeted(); err == nil {
 		t.Error("who says nothing is greeted")
 	}
-	if busy := a.links.pending.len(); busy > HandshakesMax {
+	if busy := a.mesh.pending.len(); busy > HandshakesMax {
 		t.Errorf("%d handshakes", busy)
 	}
-	b := link(t, who{name: "b", id: 2, boot: 2}, Cluster{Routes: []Route{a.route()}})
+	b := link(t, who{name: "b", id: 2, boot: 2}, Options{Routes: []Route{a.route()}})
 	b.expect("up a")
 	a.expect("up b")
 }
@@ -199,11 +199,11 @@ func TestStrangersKeepNoServerOut(t *testing.T) {
 // TestTheNameOfTheClusterProvesNothing has strangers hold more connections than there may be handshakes. They introduce themselves as
 // servers of the cluster, which asks for neither a password nor a certificate, and never end their handshakes.
 func TestTheNameOfTheClusterProvesNothing(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{Timeout: time.Hour})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	for i := range HandshakesMax + 1 {
 		dialAs(t, a).say(&peerwire.Greeting{Hello: who{name: fmt.Sprint("x", i), id: event.ServerID(100 + i)}.hello(), Boot: 2})
 	}
-	b := link(t, who{name: "b", id: 2, boot: 2}, Cluster{Routes: []Route{a.route()}})
+	b := link(t, who{name: "b", id: 2, boot: 2}, Options{Routes: []Route{a.route()}})
 	b.expect("up a")
 	a.expect("up b")
 }
@@ -253,7 +253,7 @@ func TestStrangersAreNotBelieved(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	a := link(t, who{name: "a", id: 100, boot: 1}, Cluster{User: "u", Password: "p", Timeout: time.Second})
+	a := link(t, who{name: "a", id: 100, boot: 1}, Options{User: "u", Password: "p", Timeout: time.Second})
 	believable := 0
 	for i := range 150 {
 		s := dialAs(t, a)
@@ -284,7 +284,7 @@ func TestStrangersAreNotBelieved(t *testing.T) {
 			believable++
 		}
 	}
-	a.links.stop()
+	a.mesh.Stop()
 	begun := 0
 	for len(a.events) > 0 {
 		switch e := <-a.events; e {

@@ -1,4 +1,4 @@
-package host
+package cluster
 
 import (
 	"context"
@@ -35,15 +35,15 @@ func refuse(code peerwire.Refusal, text string, args ...any) *refusal {
 
 var errEnding = errors.New("this server shuts down")
 
-// closeAtEnd closes a connection when the server ends while its handshake is made; the result undoes that.
-func (l *links) closeAtEnd(conn *tcp.PeerConn) (undo func() bool) {
-	return context.AfterFunc(l.context, func() {
-		l.host.mu.Lock()
+// closeOnStop closes a connection when the server ends while its handshake is made; the result undoes that.
+func (m *Mesh) closeOnStop(conn *tcp.PeerConn) (undo func() bool) {
+	return context.AfterFunc(m.context, func() {
+		m.server.Lock()
 		runs := false
-		for _, s := range l.sessions {
+		for _, s := range m.sessions {
 			runs = runs || s.conn == conn
 		}
-		l.host.mu.Unlock()
+		m.server.Unlock()
 		if !runs {
 			conn.Close(errEnding)
 		}
@@ -51,62 +51,62 @@ func (l *links) closeAtEnd(conn *tcp.PeerConn) (undo func() bool) {
 }
 
 // introduction is the greeting that introduces this server. Only who dials shows the password.
-func (l *links) introduction(r *route) *peerwire.Greeting {
-	l.host.mu.Lock()
-	defer l.host.mu.Unlock()
-	hello := l.hello()
-	hello.Server = l.host.options.Node.Engine.ServerID
+func (m *Mesh) introduction(r *route) *peerwire.Greeting {
+	m.server.Lock()
+	defer m.server.Unlock()
+	hello := m.server.Hello()
+	hello.Server = m.self.ServerID
 	switch {
 	case r == nil:
 		hello.User, hello.Password = "", ""
 	case r.User != "":
 		hello.User, hello.Password = r.User, r.Password
 	}
-	return &peerwire.Greeting{Hello: &hello, Boot: l.boot}
+	return &peerwire.Greeting{Hello: &hello, Boot: m.self.Boot}
 }
 
-// introduceTo makes the handshake of a connection that this server dialed.
-func (l *links) introduceTo(conn *tcp.PeerConn, r *route) (*session, error) {
-	if err := conn.Greet(l.introduction(r)); err != nil {
+// dialHandshake makes the handshake of a connection that this server dialed.
+func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
+	if err := conn.Greet(m.introduction(r)); err != nil {
 		return nil, err
 	}
-	answer, err := l.greeted(conn)
+	answer, err := m.readGreeting(conn)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{conn: conn, solicited: true, route: r}
-	if wrong := l.judge(s, answer); wrong != nil {
-		return nil, l.turnDown(conn, wrong)
+	if wrong := m.checkHello(s, answer); wrong != nil {
+		return nil, m.reject(conn, wrong)
 	}
-	l.host.mu.Lock()
+	m.server.Lock()
 	r.id = s.hello.ID
-	l.host.mu.Unlock()
-	if l.decides(s) {
-		return s, l.decide(s, answer.Session)
+	m.server.Unlock()
+	if m.decides(s) {
+		return s, m.decide(s, answer.Session)
 	}
-	if err := conn.Greet(&peerwire.Greeting{Session: l.sessionWith(s.hello.ID)}); err != nil {
+	if err := conn.Greet(&peerwire.Greeting{Session: m.sessionWith(s.hello.ID)}); err != nil {
 		return nil, err
 	}
-	return s, l.obey(s)
+	return s, m.awaitDecision(s)
 }
 
-// accepted makes the handshake of a connection that another server dialed, and runs the session.
-func (l *links) accepted(sock *net.TCPConn, pending *handshake) {
-	defer l.running.Done()
-	conn, err := tcp.AcceptPeer(sock, l.peerOptions(l.options.Load().ServerTLS))
+// serveAccepted makes the handshake of a connection that another server dialed, and runs the session.
+func (m *Mesh) serveAccepted(sock *net.TCPConn, pending *handshake) {
+	defer m.running.Done()
+	conn, err := tcp.AcceptPeer(sock, m.peerOptions(m.options.Load().ServerTLS))
 	if err != nil {
-		if l.pending.end(pending) {
+		if m.pending.end(pending) {
 			err = errCrowded
 		}
-		l.error(fmt.Sprintf("Route from %s: %v", hostOf(sock.RemoteAddr()), err))
+		m.logError(fmt.Sprintf("Route from %s: %v", hostOf(sock.RemoteAddr()), err))
 		return
 	}
-	undo := l.closeAtEnd(conn)
+	undo := m.closeOnStop(conn)
 	defer undo()
-	s, err := l.receive(conn, pending)
-	evicted := l.pending.end(pending)
+	s, err := m.acceptHandshake(conn, pending)
+	evicted := m.pending.end(pending)
 	if err == nil {
-		l.run(s)
+		m.run(s)
 		return
 	}
 	if evicted {
@@ -115,11 +115,11 @@ func (l *links) accepted(sock *net.TCPConn, pending *handshake) {
 	conn.Close(err)
 	var refused *refusal
 	if errors.As(err, &refused) && (refused.code == peerwire.RefusedDuplicate || refused.code == peerwire.RefusedSelf) {
-		l.host.options.Log.Debug(fmt.Sprintf("%s - Route refused: %v", conn.Address(), err))
+		m.log.Debug(fmt.Sprintf("%s - Route refused: %v", conn.Address(), err))
 		return
 	}
-	if l.context.Err() == nil {
-		l.error(fmt.Sprintf("Route from %s: %v", hostOf(conn.Address()), err))
+	if m.context.Err() == nil {
+		m.logError(fmt.Sprintf("Route from %s: %v", hostOf(conn.Address()), err))
 	}
 }
 
@@ -132,43 +132,43 @@ func hostOf(address net.Addr) string {
 	return host
 }
 
-func (l *links) receive(conn *tcp.PeerConn, pending *handshake) (*session, error) {
-	first, err := l.greeted(conn)
+func (m *Mesh) acceptHandshake(conn *tcp.PeerConn, pending *handshake) (*session, error) {
+	first, err := m.readGreeting(conn)
 	if err != nil {
 		return nil, err
 	}
 	s := &session{conn: conn}
-	wrong := l.authorize(first.Hello)
+	wrong := m.authorize(first.Hello)
 	if wrong == nil {
-		wrong = l.judge(s, first)
+		wrong = m.checkHello(s, first)
 	}
 	if wrong != nil {
-		return nil, l.turnDown(conn, wrong)
+		return nil, m.reject(conn, wrong)
 	}
-	if l.proves() {
-		l.pending.know(pending)
+	if m.authenticatesPeers() {
+		m.pending.know(pending)
 	}
-	answer := l.introduction(nil)
-	answer.Session = l.sessionWith(s.hello.ID)
+	answer := m.introduction(nil)
+	answer.Session = m.sessionWith(s.hello.ID)
 	if err := conn.Greet(answer); err != nil {
 		return nil, err
 	}
-	if !l.decides(s) {
-		return s, l.obey(s)
+	if !m.decides(s) {
+		return s, m.awaitDecision(s)
 	}
-	third, err := l.greeted(conn)
+	third, err := m.readGreeting(conn)
 	if err != nil {
 		return nil, err
 	}
-	return s, l.decide(s, third.Session)
+	return s, m.decide(s, third.Session)
 }
 
-// greeted waits for a greeting that does not end the handshake.
-func (l *links) greeted(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
+// readGreeting waits for a greeting that does not end the handshake.
+func (m *Mesh) readGreeting(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
 	g, err := conn.Greeted()
 	switch {
 	case errors.Is(err, peerwire.ErrVersion):
-		return nil, l.turnDown(conn, refuse(peerwire.RefusedProtocol, "%v", err))
+		return nil, m.reject(conn, refuse(peerwire.RefusedProtocol, "%v", err))
 	case err != nil:
 		return nil, fmt.Errorf("handshake: %w", err)
 	case g.Refused != "":
@@ -177,25 +177,25 @@ func (l *links) greeted(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
 	return g, nil
 }
 
-// turnDown tells the other side why there will be no session. What it can not be told it sees.
-func (l *links) turnDown(conn *tcp.PeerConn, r *refusal) error {
+// reject tells the other side why there will be no session. What it can not be told it sees.
+func (m *Mesh) reject(conn *tcp.PeerConn, r *refusal) error {
 	_ = conn.Greet(&peerwire.Greeting{Refused: r.code, Text: r.text})
 	return r
 }
 
-// judge takes the introduction of the other side if a session with it is possible.
-func (l *links) judge(s *session, g *peerwire.Greeting) *refusal {
-	own := &l.host.options.Node.Engine
+// checkHello takes the introduction of the other side if a session with it is possible.
+func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
+	own := &m.self
 	hello := g.Hello
 	switch {
 	case hello == nil:
 		return refuse(peerwire.RefusedProtocol, "a greeting lacks the introduction")
-	case hello.ID == own.Server && g.Boot == l.boot:
+	case hello.ID == own.Server && g.Boot == m.self.Boot:
 		return refuse(peerwire.RefusedSelf, "both ends are the server %q", own.ServerName)
 	case hello.ID == own.Server:
 		return refuseTwin(own.ServerName, hello.Name)
-	case hello.Cluster != own.Cluster.Name:
-		return refuse(peerwire.RefusedCluster, "the server %q is in cluster %q, not in %q", own.ServerName, own.Cluster.Name, hello.Cluster)
+	case hello.Cluster != own.Cluster:
+		return refuse(peerwire.RefusedCluster, "the server %q is in cluster %q, not in %q", own.ServerName, own.Cluster, hello.Cluster)
 	case hello.Name == own.ServerName:
 		return refuse(peerwire.RefusedName, "both servers are named %q", hello.Name)
 	}
@@ -203,28 +203,28 @@ func (l *links) judge(s *session, g *peerwire.Greeting) *refusal {
 	hello.User, hello.Password = "", "" // checked with the greeting, and not to be kept
 	s.hello, s.boot = hello, g.Boot
 	// Looked at again before the session begins; here there is still a greeting to answer with.
-	l.host.mu.Lock()
-	defer l.host.mu.Unlock()
-	if now := l.sessions[hello.ID]; twins(now, s) {
+	m.server.Lock()
+	defer m.server.Unlock()
+	if now := m.sessions[hello.ID]; isClone(now, s) {
 		return refuseTwin(now.hello.Name, hello.Name)
 	}
 	return nil
 }
 
-// proves reports whether a connection that was not refused so far is from a member of the cluster: it has shown a password or a
+// authenticatesPeers reports whether a connection that was not refused so far is from a member of the cluster: it has shown a password or a
 // certificate. The name of a cluster, which every greeting tells, proves nothing.
-func (l *links) proves() bool {
-	o := l.options.Load()
+func (m *Mesh) authenticatesPeers() bool {
+	o := m.options.Load()
 	return o.User != "" || o.Password != "" || o.ServerTLS != nil
 }
 
 // authorize checks user and password, without telling by its time how much of them was right.
-func (l *links) authorize(hello *peerwire.Hello) *refusal {
-	if l.options.Load().User == "" && l.options.Load().Password == "" || hello == nil {
+func (m *Mesh) authorize(hello *peerwire.Hello) *refusal {
+	if m.options.Load().User == "" && m.options.Load().Password == "" || hello == nil {
 		return nil // judge turns down who does not introduce itself
 	}
-	right := subtle.ConstantTimeCompare([]byte(hello.User), []byte(l.options.Load().User)) &
-		subtle.ConstantTimeCompare([]byte(hello.Password), []byte(l.options.Load().Password))
+	right := subtle.ConstantTimeCompare([]byte(hello.User), []byte(m.options.Load().User)) &
+		subtle.ConstantTimeCompare([]byte(hello.Password), []byte(m.options.Load().Password))
 	if right == 1 {
 		return nil
 	}
@@ -232,13 +232,13 @@ func (l *links) authorize(hello *peerwire.Hello) *refusal {
 }
 
 // decides reports whether this server decides for both which connection is their session.
-func (l *links) decides(s *session) bool { return l.host.options.Node.Engine.Server < s.hello.ID }
+func (m *Mesh) decides(s *session) bool { return m.self.Server < s.hello.ID }
 
 // sessionWith is the number of the session with a server, 0 for none.
-func (l *links) sessionWith(id event.ServerID) uint64 {
-	l.host.mu.Lock()
-	defer l.host.mu.Unlock()
-	if s := l.sessions[id]; s != nil {
+func (m *Mesh) sessionWith(id event.ServerID) uint64 {
+	m.server.Lock()
+	defer m.server.Unlock()
+	if s := m.sessions[id]; s != nil {
 		return s.number
 	}
 	return 0
@@ -247,33 +247,32 @@ func (l *links) sessionWith(id event.ServerID) uint64 {
 // decide makes the connection the session of the two servers, unless they have one already: the number that the other
 // side gave says whether both think of the same. One that has only just begun is not replaced, because the other side may
 // not know of it yet.
-func (l *links) decide(s *session, theirs uint64) error {
-	h := l.host
-	h.mu.Lock()
-	now := l.sessions[s.hello.ID]
+func (m *Mesh) decide(s *session, theirs uint64) error {
+	m.server.Lock()
+	now := m.sessions[s.hello.ID]
 	var wrong *refusal
 	switch {
-	case h.ended || l.context.Err() != nil:
-		wrong = refuse(peerwire.RefusedEnding, "the server %q shuts down", h.options.Node.Engine.ServerName)
-	case l.namesake(s) != nil:
+	case m.server.Stopping() || m.context.Err() != nil:
+		wrong = refuse(peerwire.RefusedEnding, "the server %q shuts down", m.self.ServerName)
+	case m.sameName(s) != nil:
 		wrong = refuse(peerwire.RefusedName, "another server named %q is connected", s.hello.Name)
-	case twins(now, s):
+	case isClone(now, s):
 		wrong = refuseTwin(now.hello.Name, s.hello.Name)
 	case now != nil && now.boot == s.boot && (now.number == theirs || time.Since(now.started) < SettleTime):
 		wrong = refuse(peerwire.RefusedDuplicate, "there is a session of the two servers already")
 	}
 	if wrong != nil {
-		h.mu.Unlock()
-		return l.turnDown(s.conn, wrong)
+		m.server.Unlock()
+		return m.reject(s.conn, wrong)
 	}
-	l.number++
-	s.number = l.number
-	return l.begin(s, &peerwire.Greeting{Verdict: s.number})
+	m.number++
+	s.number = m.number
+	return m.begin(s, &peerwire.Greeting{Verdict: s.number})
 }
 
-// obey waits for the decision of the other side and follows it. Of two that come at the same time the newer counts.
-func (l *links) obey(s *session) error {
-	verdict, err := l.greeted(s.conn)
+// awaitDecision waits for the decision of the other side and follows it. Of two that come at the same time the newer counts.
+func (m *Mesh) awaitDecision(s *session) error {
+	verdict, err := m.readGreeting(s.conn)
 	if err != nil {
 		return err
 	}
@@ -281,28 +280,28 @@ func (l *links) obey(s *session) error {
 		return refuse(peerwire.RefusedProtocol, "a greeting lacks the decision")
 	}
 	s.number = verdict.Verdict
-	l.host.mu.Lock()
-	now := l.sessions[s.hello.ID]
+	m.server.Lock()
+	now := m.sessions[s.hello.ID]
 	switch {
-	case l.host.ended || l.context.Err() != nil:
+	case m.server.Stopping() || m.context.Err() != nil:
 		err = errEnding
-	case l.namesake(s) != nil:
+	case m.sameName(s) != nil:
 		err = refuse(peerwire.RefusedName, "another server named %q is connected", s.hello.Name)
-	case twins(now, s):
+	case isClone(now, s):
 		err = refuseTwin(now.hello.Name, s.hello.Name)
 	case now != nil && now.boot == s.boot && now.number > s.number:
 		err = refuse(peerwire.RefusedDuplicate, "a newer session of the two servers has begun")
 	}
 	if err != nil {
-		l.host.mu.Unlock()
+		m.server.Unlock()
 		return err
 	}
-	return l.begin(s, nil)
+	return m.begin(s, nil)
 }
 
-// twins reports whether two processes under one id are not one server that was started again: that would have its name and
+// isClone reports whether two processes under one id are not one server that was started again: that would have its name and
 // its address still. A copy of a data directory would vote in the place of the original.
-func twins(now, s *session) bool {
+func isClone(now, s *session) bool {
 	return now != nil && now.boot != s.boot && (now.hello.Name != s.hello.Name || now.hello.Address != s.hello.Address)
 }
 
@@ -310,9 +309,9 @@ func refuseTwin(one, other string) *refusal {
 	return refuse(peerwire.RefusedTwin, "the servers %q and %q have the same identity: one data directory is a copy of the other's", one, other)
 }
 
-// namesake is a session with another server of the same name. Host.mu is held.
-func (l *links) namesake(s *session) *session {
-	for _, other := range l.sessions {
+// sameName is a session with another server of the same name. The engine lock is held.
+func (m *Mesh) sameName(s *session) *session {
+	for _, other := range m.sessions {
 		if other.hello.Name == s.hello.Name && other.hello.ID != s.hello.ID {
 			return other
 		}

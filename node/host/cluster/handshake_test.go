@@ -1,4 +1,4 @@
-package host
+package cluster
 
 import (
 	"net"
@@ -15,17 +15,17 @@ import (
 func TestServersThatDialEachOtherHaveOneSession(t *testing.T) {
 	for range 20 {
 		addresses := [2]string{free(t), free(t)}
-		a := link(t, who{name: "a", id: 1, boot: 10}, Cluster{Listen: addresses[0], Routes: []Route{{Address: addresses[1]}}})
-		b := link(t, who{name: "b", id: 2, boot: 20}, Cluster{Listen: addresses[1], Routes: []Route{{Address: addresses[0]}, {Address: addresses[1]}}})
+		a := link(t, who{name: "a", id: 1, boot: 10}, Options{Listen: addresses[0], Routes: []Route{{Address: addresses[1]}}})
+		b := link(t, who{name: "b", id: 2, boot: 20}, Options{Listen: addresses[1], Routes: []Route{{Address: addresses[0]}, {Address: addresses[1]}}})
 		a.expect("up b")
 		b.expect("up a")
 		a.send(2, 7)
 		b.expect("from 1: 7")
 		b.send(1, 8)
 		a.expect("from 2: 8")
-		a.links.stop()
+		a.mesh.Stop()
 		b.expect("down 1")
-		b.links.stop()
+		b.mesh.Stop()
 		if len(a.events)+len(b.events) > 0 {
 			t.Fatalf("%d and %d more events", len(a.events), len(b.events))
 		}
@@ -33,26 +33,26 @@ func TestServersThatDialEachOtherHaveOneSession(t *testing.T) {
 }
 
 func TestServerThatComesBackIsFoundAgain(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 10}, Cluster{})
-	b := link(t, who{name: "b", id: 2, boot: 20}, Cluster{Routes: []Route{a.route()}})
+	a := link(t, who{name: "a", id: 1, boot: 10}, Options{})
+	b := link(t, who{name: "b", id: 2, boot: 20}, Options{Routes: []Route{a.route()}})
 	b.expect("up a")
 	a.expect("up b")
-	address := a.ClusterAddr().String()
-	a.links.stop()
+	address := a.mesh.Addr().String()
+	a.mesh.Stop()
 	b.expect("down 1")
-	a = link(t, who{name: "a", id: 1, boot: 11}, Cluster{Listen: address})
+	a = link(t, who{name: "a", id: 1, boot: 11}, Options{Listen: address})
 	b.expect("up a")
 	a.expect("up b")
-	b.links.stop()
+	b.mesh.Stop()
 	a.expect("down 2")
 }
 
 // TestServersLearnOfEachOther starts servers that know one of them only.
 func TestServersLearnOfEachOther(t *testing.T) {
-	seed := link(t, who{name: "a", id: 5, boot: 1}, Cluster{})
+	seed := link(t, who{name: "a", id: 5, boot: 1}, Options{})
 	all := []*linked{seed}
 	for i, name := range []string{"b", "c", "d"} {
-		all = append(all, link(t, who{name: name, id: event.ServerID(10 - 3*i), boot: 1}, Cluster{Routes: []Route{seed.route()}}))
+		all = append(all, link(t, who{name: name, id: event.ServerID(10 - 3*i), boot: 1}, Options{Routes: []Route{seed.route()}}))
 	}
 	for _, s := range all {
 		var met []string
@@ -61,13 +61,13 @@ func TestServersLearnOfEachOther(t *testing.T) {
 		}
 		slices.Sort(met)
 		want := slices.DeleteFunc([]string{"up a", "up b", "up c", "up d"}, func(up string) bool {
-			return up == "up "+s.options.Node.Engine.ServerName
+			return up == "up "+s.self.ServerName
 		})
 		if !slices.Equal(met, want) {
-			t.Errorf("%s met %v, want %v", s.options.Node.Engine.ServerName, met, want)
+			t.Errorf("%s met %v, want %v", s.self.ServerName, met, want)
 		}
 	}
-	if routes := seed.Routes(); len(routes) != 3 || routes[0].Solicited || routes[0].ID >= routes[1].ID || routes[0].RemoteID == "" {
+	if routes := seed.mesh.Routes(); len(routes) != 3 || routes[0].Solicited || routes[0].ID >= routes[1].ID || routes[0].RemoteID == "" {
 		t.Errorf("the first server shows the routes %+v", routes)
 	}
 }
@@ -84,9 +84,9 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 		"password": {who{name: "b", id: 2, boot: 2}, Route{User: "u", Password: "q"}, "authorization violation"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{User: "u", Password: "p"})
-			c.route.Address = a.ClusterAddr().String()
-			b := link(t, c.other, Cluster{Routes: []Route{c.route}, User: "u", Password: "p"})
+			a := link(t, who{name: "a", id: 1, boot: 1}, Options{User: "u", Password: "p"})
+			c.route.Address = a.mesh.Addr().String()
+			b := link(t, c.other, Options{Routes: []Route{c.route}, User: "u", Password: "p"})
 			a.lines.await(t, c.text)
 			b.lines.await(t, c.text)
 			b.lines.await(t, "refused by the other server")
@@ -98,7 +98,7 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 }
 
 func TestSecretsAreNeitherShownNorKept(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{User: "u", Password: "secret"})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{User: "u", Password: "secret"})
 	other := who{name: "b", id: 2, boot: 2}
 	hello := other.hello()
 	if answer := dialAs(t, a).say(&peerwire.Greeting{Hello: hello, Boot: 2}); answer.Refused != peerwire.RefusedUser || answer.Hello != nil {
@@ -114,9 +114,9 @@ func TestSecretsAreNeitherShownNorKept(t *testing.T) {
 		t.Fatalf("the verdict is %+v", verdict)
 	}
 	a.expect("up b")
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if kept := a.links.sessions[2].hello; kept.Password != "" || kept.User != "" {
+	a.Lock()
+	defer a.Unlock()
+	if kept := a.mesh.sessions[2].hello; kept.Password != "" || kept.User != "" {
 		t.Error("the password is kept")
 	}
 	a.lines.mu.Lock()
@@ -128,7 +128,7 @@ func TestSecretsAreNeitherShownNorKept(t *testing.T) {
 
 // TestSessionIsReplacedOnlyByProof plays a server of a higher id, for which the other one decides.
 func TestSessionIsReplacedOnlyByProof(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	other := who{name: "b", id: 2}
 	first := dialAs(t, a)
 	first.say(&peerwire.Greeting{Hello: other.hello(), Boot: 2})
@@ -149,9 +149,9 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 		t.Fatalf("a duplicate of a new session is answered %+v", answer)
 	}
 	// The session gets older: now it is one that the other side has lost.
-	a.mu.Lock()
-	a.links.sessions[2].started = a.links.sessions[2].started.Add(-SettleTime)
-	a.mu.Unlock()
+	a.Lock()
+	a.mesh.sessions[2].started = a.mesh.sessions[2].started.Add(-SettleTime)
+	a.Unlock()
 	again = dialAs(t, a)
 	again.say(&peerwire.Greeting{Hello: other.hello(), Boot: 2})
 	if answer := again.say(&peerwire.Greeting{}); answer.Verdict <= number {
@@ -188,7 +188,7 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 
 // TestOtherVersionIsRefusedWithTheReason plays a server of the future.
 func TestOtherVersionIsRefusedWithTheReason(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	hello := who{name: "b", id: 2}.hello()
 	hello.Version++
 	if answer := dialAs(t, a).say(&peerwire.Greeting{Hello: hello}); answer.Refused != peerwire.RefusedProtocol {
@@ -202,8 +202,8 @@ func TestOtherVersionIsRefusedWithTheReason(t *testing.T) {
 
 // TestOtherProtocolsAreTurnedAway plays a client that took the port for another one.
 func TestOtherProtocolsAreTurnedAway(t *testing.T) {
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{})
-	sock, err := net.Dial("tcp", a.ClusterAddr().String())
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
+	sock, err := net.Dial("tcp", a.mesh.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,18 +217,18 @@ func TestOtherProtocolsAreTurnedAway(t *testing.T) {
 // TestServersProveThemselvesByCertificates has two servers with TLS meet, and one without be turned away.
 func TestServersProveThemselvesByCertificates(t *testing.T) {
 	server, client := certificates(t)
-	a := link(t, who{name: "a", id: 1, boot: 1}, Cluster{ServerTLS: server, ClientTLS: client})
-	b := link(t, who{name: "b", id: 2, boot: 2}, Cluster{ServerTLS: server, ClientTLS: client, Routes: []Route{a.route()}})
+	a := link(t, who{name: "a", id: 1, boot: 1}, Options{ServerTLS: server, ClientTLS: client})
+	b := link(t, who{name: "b", id: 2, boot: 2}, Options{ServerTLS: server, ClientTLS: client, Routes: []Route{a.route()}})
 	a.expect("up b")
 	b.expect("up a")
 	a.send(2, 7)
 	b.expect("from 1: 7")
-	plain := link(t, who{name: "c", id: 3, boot: 3}, Cluster{Routes: []Route{a.route()}})
+	plain := link(t, who{name: "c", id: 3, boot: 3}, Options{Routes: []Route{a.route()}})
 	a.lines.await(t, "TLS route handshake")
 	plain.lines.await(t, "Error trying to connect to route")
 	nobody := client.Clone()
 	nobody.Certificates = nil
-	link(t, who{name: "d", id: 4, boot: 4}, Cluster{ClientTLS: nobody, Routes: []Route{a.route()}})
+	link(t, who{name: "d", id: 4, boot: 4}, Options{ClientTLS: nobody, Routes: []Route{a.route()}})
 	a.lines.await(t, "client didn't provide a certificate")
 	if len(a.events) > 0 {
 		t.Errorf("another event: %s", <-a.events)

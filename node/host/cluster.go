@@ -1,0 +1,92 @@
+package host
+
+import (
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"weir/node/event"
+	"weir/node/host/cluster"
+	"weir/node/monitor"
+	"weir/transport/peerwire"
+)
+
+// openCluster opens the cluster port, if there is one, and completes the engine's configuration with the addresses to advertise.
+func (h *Host) openCluster() (err error) {
+	o, e := h.options.Cluster, &h.options.Node.Engine
+	if o == nil {
+		return nil
+	}
+	self := cluster.Identity{Server: e.Server, Boot: e.Boot, ServerID: e.ServerID, ServerName: e.ServerName, Cluster: e.Cluster.Name}
+	if h.mesh, err = cluster.Listen(meshServer{&h.mu, h}, self, o, h.options.Log); err != nil {
+		return err
+	}
+	e.Cluster.Address = h.mesh.Advertised()
+	if len(e.Cluster.ClientURLs) == 0 && !o.NoAdvertise {
+		e.Cluster.ClientURLs = clientURLs(h.options.Listen, e.Port)
+	}
+	return nil
+}
+
+// ClusterAddr returns the address of the cluster port, or nil without a cluster.
+func (h *Host) ClusterAddr() net.Addr { return h.mesh.Addr() }
+
+// Routes lists the connections to other servers. It does not take the engine lock, so the engine may call it.
+func (h *Host) Routes() []monitor.Route { return h.mesh.Routes() }
+
+// SendPeers implements node.Network.
+func (n *network) SendPeers(out []event.PeerOut) { n.mesh.Send(out) }
+
+// meshServer adapts a Host to cluster.Server.
+type meshServer struct {
+	sync.Locker
+	host *Host
+}
+
+// Step implements cluster.Server. Small appends that frames cause run on the reader's goroutine, which saves a hand-over.
+func (s meshServer) Step(in ...event.Input) {
+	inlineBytes := 0
+	if in[0].Kind == event.FromPeer {
+		inlineBytes = InlinePeerBytesMax
+	}
+	s.host.stepLocked(inlineBytes, in...)
+}
+
+// Hello implements cluster.Server.
+func (s meshServer) Hello() peerwire.Hello { return s.host.node.Engine().Hello() }
+
+// NextID implements cluster.Server.
+func (s meshServer) NextID() event.ConnID {
+	s.host.nextID++
+	return s.host.nextID
+}
+
+// Stopping implements cluster.Server.
+func (s meshServer) Stopping() bool { return s.host.ended }
+
+// WriteDeadline implements cluster.Server.
+func (s meshServer) WriteDeadline() time.Duration { return s.host.options.WriteDeadline }
+
+// Release implements cluster.Server.
+func (s meshServer) Release(buffer []byte) { s.host.release(buffer) }
+
+// clientURLs are where clients reach the server: at the host that it listens on, or at all addresses of the machine.
+func clientURLs(listen string, port int) []string {
+	name, _, err := net.SplitHostPort(listen)
+	format := func(host string) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+	if ip := net.ParseIP(name); err == nil && name != "" && (ip == nil || !ip.IsUnspecified()) {
+		return []string{format(name)}
+	}
+	own, err := net.InterfaceAddrs()
+	var list []string
+	for _, a := range own {
+		if n, ok := a.(*net.IPNet); ok && err == nil && !n.IP.IsLoopback() && !n.IP.IsLinkLocalUnicast() {
+			list = append(list, format(n.IP.String()))
+		}
+	}
+	if len(list) == 0 {
+		return []string{format("127.0.0.1")}
+	}
+	return list
+}
