@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
+	"weir/cmd/internal/serveflags"
 )
 
 // rootContext is what the commands run under; signals end it where a command asks for that.
@@ -68,7 +69,7 @@ func serveCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Print(serve.Usage) })
+	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Print(serveflags.Usage) })
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 
 	"weir/model/jsapi"
 	"weir/node/config"
@@ -110,5 +111,43 @@ func (p *process) announceCluster() {
 	p.log.Info("Listening for route connections on " + listening(host, addr))
 	if t := p.Cluster.TLS; t != nil && t.Insecure {
 		p.log.Warn("TLS certificate chain and hostname of solicited routes will not be verified. DO NOT USE IN PRODUCTION!")
+	}
+}
+
+// announceTLS tells the operator which clients are let in.
+func (p *process) announceTLS() {
+	t := p.TLS
+	if t == nil {
+		return
+	}
+	only := t.HandshakeFirst && t.FallbackNanos == 0
+	if p.AllowNonTLS && !only {
+		p.log.Info("TLS available for client connections")
+	} else {
+		p.log.Info("TLS required for client connections")
+	}
+	if only {
+		p.log.Warn("Clients that are not using \"TLS Handshake First\" option will fail to connect")
+	}
+}
+
+// sizeText writes bytes as operators know them.
+func sizeText(n int64) string {
+	if n < 1<<10 {
+		return strconv.FormatInt(n, 10) + " B"
+	}
+	const units = "KMGTPE"
+	unit := 0
+	value := float64(n) / (1 << 10)
+	for ; value >= 1<<10 && unit < len(units)-1; unit++ {
+		value /= 1 << 10
+	}
+	return strconv.FormatFloat(value, 'f', 2, 64) + " " + units[unit:unit+1] + "B"
+}
+
+// announceLeafNodes writes where leaf nodes are accepted.
+func (p *process) announceLeafNodes() {
+	if addr := p.host.LeafAddr(); addr != nil {
+		p.log.Info("Listening for leafnode connections on " + listening(leafHost(&p.Config), addr))
 	}
 }

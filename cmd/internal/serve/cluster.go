@@ -1,15 +1,14 @@
 package serve
 
 import (
-	"crypto/tls"
-	"fmt"
 	"net"
 	"strconv"
 	"time"
 
+	"weir/cmd/internal/tlsconfig"
 	"weir/node/config"
 	"weir/node/engine"
-	"weir/node/host"
+	"weir/node/host/cluster"
 	"weir/node/monitor"
 )
 
@@ -73,7 +72,7 @@ func leadsHere(address string, port int) bool {
 }
 
 // hostCluster is what the host needs to connect to others; nil without cluster.
-func hostCluster(c *config.Config) (*host.Cluster, error) {
+func hostCluster(c *config.Config) (*cluster.Options, error) {
 	k := &c.Cluster
 	if k.Port == 0 {
 		return nil, nil
@@ -82,7 +81,7 @@ func hostCluster(c *config.Config) (*host.Cluster, error) {
 	if address == "" {
 		address = config.DefaultHost
 	}
-	made := &host.Cluster{
+	made := &cluster.Options{
 		Listen: net.JoinHostPort(address, strconv.Itoa(max(k.Port, 0))), NoAdvertise: k.NoAdvertise, User: k.User, Password: k.Password,
 		Timeout: time.Duration(k.TimeoutNanos), WriteDeadline: time.Duration(k.WriteDeadlineNanos), Retries: k.ConnectRetries,
 	}
@@ -90,27 +89,15 @@ func hostCluster(c *config.Config) (*host.Cluster, error) {
 		made.Advertise = advertised(k.Advertise, k.Port)
 	}
 	for _, r := range k.Routes {
-		made.Routes = append(made.Routes, host.Route{Address: r.Address, User: r.User, Password: r.Password})
+		made.Routes = append(made.Routes, cluster.Route{Address: r.Address, User: r.User, Password: r.Password})
 	}
 	if k.TLS == nil {
 		return made, nil
 	}
 	made.Timeout += time.Duration(k.TLS.TimeoutNanos)
 	var err error
-	made.ServerTLS, made.ClientTLS, err = clusterTLS(k.TLS)
+	made.ServerTLS, made.ClientTLS, err = tlsconfig.Cluster(k.TLS)
 	return made, err
-}
-
-// clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and
-// check the other's.
-func clusterTLS(t *config.TLS) (server, client *tls.Config, err error) {
-	if server, err = serverTLS(t); err != nil {
-		return nil, nil, fmt.Errorf("cluster: %w", err)
-	}
-	client = &tls.Config{
-		Certificates: server.Certificates, RootCAs: server.ClientCAs, MinVersion: server.MinVersion, InsecureSkipVerify: t.Insecure,
-	}
-	return server, client, nil
 }
 
 // clusterOptions is what monitoring shows of the configuration of a cluster.

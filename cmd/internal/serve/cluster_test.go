@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/cmd/internal/tlsconfig"
 	"weir/node/config"
 )
 
@@ -83,7 +84,7 @@ func TestFilesOfTLSAreChecked(t *testing.T) {
 	} {
 		k := *good
 		change(&k)
-		server, client, err := clusterTLS(&k)
+		server, client, err := tlsconfig.Cluster(&k)
 		if name == "" {
 			if err != nil || server.ClientAuth != tls.RequireAndVerifyClientCert || client.InsecureSkipVerify || client.MinVersion != tls.VersionTLS13 {
 				t.Errorf("good files give %+v, %+v, %v", server, client, err)

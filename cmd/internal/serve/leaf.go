@@ -2,7 +2,6 @@ package serve
 
 import (
 	"cmp"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"os"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"weir/cmd/internal/tlsconfig"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
@@ -104,38 +104,11 @@ func hubOf(c *config.Config, r *config.LeafRemote) (host.Hub, error) {
 		hub.Uplink.Seed = string(seed)
 	}
 	if r.TLS != nil {
-		made, err := dialingTLS(r.TLS)
+		made, err := tlsconfig.Client(r.TLS)
 		if err != nil {
 			return hub, err
 		}
 		hub.TLS, hub.First = made, r.TLS.HandshakeFirst
 	}
 	return hub, nil
-}
-
-// dialingTLS protects connections that this server dials. A certificate of its own is optional.
-func dialingTLS(t *config.TLS) (*tls.Config, error) {
-	made := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Insecure}
-	if t.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
-		if err != nil {
-			return nil, err
-		}
-		made.Certificates = []tls.Certificate{pair}
-	}
-	if t.CAFile != "" {
-		pool, err := certificatePool(t.CAFile)
-		if err != nil {
-			return nil, err
-		}
-		made.RootCAs = pool
-	}
-	return made, nil
-}
-
-// announceLeafNodes writes where leaf nodes are accepted.
-func (p *process) announceLeafNodes() {
-	if addr := p.host.LeafAddr(); addr != nil {
-		p.log.Info("Listening for leafnode connections on " + listening(leafHost(&p.Config), addr))
-	}
 }

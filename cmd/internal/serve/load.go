@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 
+	"weir/cmd/internal/serveflags"
+	"weir/cmd/internal/tlsconfig"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/transport/tcp"
@@ -31,11 +33,11 @@ type settings struct {
 
 // load reads the configuration file, if any, and lets the flags override it. Warnings do not keep a server from
 // starting. kept are those of the settings before.
-func load(f *flags, kept []string) (settings, config.Problems, error) {
-	s := settings{Config: config.Default(), file: f.file, loaded: time.Now(), kept: kept}
+func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error) {
+	s := settings{Config: config.Default(), file: f.File, loaded: time.Now(), kept: kept}
 	var warnings config.Problems
-	if f.file != "" {
-		tree, digest, err := conf.ParseFileWithChecksDigest(f.file)
+	if f.File != "" {
+		tree, digest, err := conf.ParseFileWithChecksDigest(f.File)
 		if err != nil {
 			return s, nil, err
 		}
@@ -43,11 +45,11 @@ func load(f *flags, kept []string) (settings, config.Problems, error) {
 			return s, warnings, err
 		}
 		if len(tree) == 0 {
-			warnings = append(warnings, config.Problem{Text: f.file + ": config has no values or is empty"})
+			warnings = append(warnings, config.Problem{Text: f.File + ": config has no values or is empty"})
 		}
 		s.digest = digest
 	}
-	f.apply(&s.Config)
+	f.Apply(&s.Config)
 	s.Complete()
 	if err := s.Check(); err != nil {
 		return s, warnings, err
@@ -65,27 +67,27 @@ func load(f *flags, kept []string) (settings, config.Problems, error) {
 	for _, line := range unusable {
 		warnings = append(warnings, config.Problem{Text: line})
 	}
-	if s.guard, err = clientGuard(s.TLS); err != nil {
+	if s.guard, err = tlsconfig.Guard(s.TLS); err != nil {
 		return s, warnings, err
 	}
 	if s.guard != nil {
 		s.guard.Optional = s.AllowNonTLS
 	}
-	if s.web, err = clientGuard(s.WebSocket.TLS); err != nil {
+	if s.web, err = tlsconfig.Guard(s.WebSocket.TLS); err != nil {
 		return s, warnings, fmt.Errorf("websocket: %w", err)
 	}
 	if s.web != nil {
 		s.web.First = true
 	}
-	if s.leafs, err = clientGuard(s.LeafNodes.TLS); err != nil {
+	if s.leafs, err = tlsconfig.Guard(s.LeafNodes.TLS); err != nil {
 		return s, warnings, fmt.Errorf("leafnodes: %w", err)
 	}
 	return s, warnings, nil
 }
 
 // checkOnly is the -t flag: it says whether a configuration could be served, and counts warnings as errors unless they are advice.
-func checkOnly(f *flags) error {
-	if f.file == "" {
+func checkOnly(f *serveflags.Flags) error {
+	if f.File == "" {
 		return errors.New("must specify [-c, --config] option to check configuration file syntax")
 	}
 	s, warnings, err := load(f, nil)

@@ -10,6 +10,7 @@ import (
 
 	"weir/cmd/internal/accountfiles"
 	"weir/cmd/internal/accountserver"
+	"weir/cmd/internal/tlsconfig"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
@@ -151,7 +152,7 @@ func lookupDue(now *settings, account string, asked time.Time) bool {
 func fetchFrom(t *config.Trust, account string) (string, error) {
 	var protection *tls.Config
 	if t.TLS != nil {
-		made, err := dialingTLS(t.TLS)
+		made, err := tlsconfig.Client(t.TLS)
 		if err != nil {
 			return "", fmt.Errorf("resolver_tls: %w", err)
 		}

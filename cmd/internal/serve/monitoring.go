@@ -14,8 +14,10 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/machine"
 	"weir/cmd/internal/metrics"
 	"weir/cmd/internal/profiling"
+	"weir/cmd/internal/tlsconfig"
 	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/node/engine"
@@ -156,8 +158,8 @@ func (m *monitoring) Server() monitor.Server {
 		PingIntervalNanos: c.PingIntervalNanos, AuthTimeoutNanos: c.Authorization.TimeoutNanos,
 		WriteDeadlineNanos: c.WriteDeadlineNanos, StartNanos: p.started.UnixNano(), ConfigNanos: c.loaded.UnixNano(),
 		ConfigDigest: c.digest, Tags: c.ServerTags, Metadata: c.ServerMetadata, SystemAccount: c.SystemAccount,
-		MemoryBytes: residentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
-		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: certificateEnd(c.guard),
+		MemoryBytes: machine.ResidentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
+		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: tlsconfig.Expiry(c.guard),
 	}
 	s.WebSocket = shownWeb(c, m.attached())
 	shown := protection(&c.Config)
@@ -275,7 +277,7 @@ func (u *usage) percent() float64 {
 	if !u.at.IsZero() && now.Sub(u.at) < usageEach {
 		return u.last
 	}
-	used, err := processorTime()
+	used, err := machine.CPUTime()
 	if err != nil {
 		return u.last
 	}

@@ -18,7 +18,7 @@ import (
 func (p *process) reload() error {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
-	if p.flags.file == "" {
+	if p.flags.File == "" {
 		return errors.New("can only reload config when a file is provided using -c or --config")
 	}
 	next, warnings, err := load(p.flags, p.current.Load().kept)

@@ -21,6 +21,7 @@ import (
 	"github.com/pkg/profile"
 
 	"weir/cmd/internal/logfile"
+	"weir/cmd/internal/serveflags"
 	"weir/disk/osfs"
 	"weir/node/config"
 	"weir/node/engine"
@@ -31,26 +32,26 @@ import (
 
 // Run is the server command: it reads the command line and serves until a signal ends it. The result is the exit code.
 func Run(args []string) int {
-	f, err := parseFlags(args)
-	var wrong usageError
+	f, err := serveflags.Parse(args)
+	var wrong serveflags.UsageError
 	switch {
 	case errors.As(err, &wrong):
-		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, Usage)
+		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, serveflags.Usage)
 		return 2
 	case err != nil:
 		return failed(err)
-	case f.help:
-		fmt.Print(Usage)
+	case f.Help:
+		fmt.Print(serveflags.Usage)
 		return 0
-	case f.version:
+	case f.Version:
 		fmt.Println(VersionLine())
 		return 0
-	case f.signal != "":
-		if err := sendSignal(f.signal); err != nil {
+	case f.Signal != "":
+		if err := sendSignal(f.Signal); err != nil {
 			return failed(err)
 		}
 		return 0
-	case f.check:
+	case f.Check:
 		if err := checkOnly(f); err != nil {
 			return failed(err)
 		}
@@ -84,7 +85,7 @@ type process struct {
 	// reloading is held while current is replaced.
 	reloading sync.Mutex
 	lookups   lookups
-	flags     *flags
+	flags     *serveflags.Flags
 	self      identity
 	log       *slog.Logger
 	sink      *logfile.Logger
@@ -96,7 +97,7 @@ type process struct {
 	ports     string // name of the ports file
 }
 
-func run(s *settings, f *flags) int {
+func run(s *settings, f *serveflags.Flags) int {
 	sink, err := logfile.New(&s.Config)
 	if err != nil {
 		return failed(err)
@@ -309,17 +310,17 @@ var profiles = map[string]func(*profile.Profile){
 }
 
 // startProfile returns what ends and writes the profile.
-func startProfile(f *flags) (func(), error) {
-	if _, err := strconv.Atoi(f.profile); f.profile == "" || err == nil { // a number is the port where profiles are served
+func startProfile(f *serveflags.Flags) (func(), error) {
+	if _, err := strconv.Atoi(f.Profile); f.Profile == "" || err == nil { // a number is the port where profiles are served
 		return func() {}, nil
 	}
-	mode, known := profiles[f.profile]
+	mode, known := profiles[f.Profile]
 	if !known {
 		return nil, fmt.Errorf("--profile %s: it takes a port, or cpu, mem, heap, allocs, block, mutex, "+
-			"goroutine, trace, clock or thread", f.profile)
+			"goroutine, trace, clock or thread", f.Profile)
 	}
-	if err := os.MkdirAll(f.profileDir, 0o755); err != nil {
+	if err := os.MkdirAll(f.ProfileDir, 0o755); err != nil {
 		return nil, err
 	}
-	return profile.Start(mode, profile.ProfilePath(f.profileDir), profile.NoShutdownHook, profile.Quiet).Stop, nil
+	return profile.Start(mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet).Stop, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"weir/cmd/internal/machine"
 	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
@@ -106,10 +107,10 @@ func advertised(address string, port int) string {
 
 func jetStream(j *config.JetStream, dir string) engine.JetStream {
 	if j.MaxMemoryBytes == config.Dynamic {
-		j.MaxMemoryBytes = memoryLimit()
+		j.MaxMemoryBytes = machine.MemoryLimit()
 	}
 	if j.MaxFileBytes == config.Dynamic {
-		j.MaxFileBytes = diskLimit(dir)
+		j.MaxFileBytes = machine.DiskLimit(dir)
 	}
 	if j.SyncAlways {
 		j.SyncIntervalNanos = 0
@@ -237,4 +238,12 @@ func permissions(p *config.Permissions) *auth.Permissions {
 		panic("checked permissions are refused: " + err.Error())
 	}
 	return made
+}
+
+// protection is what INFO says about it.
+func protection(c *config.Config) event.Protection {
+	if c.TLS == nil {
+		return event.Protection{}
+	}
+	return event.Protection{Required: !c.AllowNonTLS, Available: c.AllowNonTLS, Verify: c.TLS.Verify}
 }

@@ -1,9 +1,7 @@
-package serve
+package serveflags
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -16,12 +14,12 @@ func TestFlagsTakeOneDashOrTwoAndBothForms(t *testing.T) {
 		"-p 4333 -js -sd /d -a ::1 -n s1", "--port=4333 --jetstream --store_dir=/d --net=::1 --name s1",
 		"-port 4333 -js=true -store_dir /d -addr ::1 --server_name=s1",
 	} {
-		f, err := parseFlags(strings.Fields(args))
+		f, err := Parse(strings.Fields(args))
 		if err != nil {
 			t.Fatalf("%s: %v", args, err)
 		}
 		c := config.Default()
-		f.apply(&c)
+		f.Apply(&c)
 		if c.Port != 4333 || !c.JetStream.Enabled || c.JetStream.StoreDir != "/d" || c.Host != "::1" || c.ServerName != "s1" {
 			t.Errorf("%s: got %+v", args, c)
 		}
@@ -38,13 +36,13 @@ func TestClusterFlags(t *testing.T) {
 			Routes: []config.Route{{Address: "a:1"}, {Address: "b:2", User: "u", Password: "p"}},
 		},
 	} {
-		f, err := parseFlags(strings.Fields(args))
+		f, err := Parse(strings.Fields(args))
 		if err != nil {
 			t.Errorf("%s: %v", args, err)
 			continue
 		}
 		c := config.Config{Cluster: config.Cluster{User: "file", Password: "file"}}
-		f.apply(&c)
+		f.Apply(&c)
 		if !reflect.DeepEqual(c.Cluster, want) {
 			t.Errorf("%s gives %+v, want %+v", args, c.Cluster, want)
 		}
@@ -56,12 +54,12 @@ func TestLogFlags(t *testing.T) {
 		"-D": {true, false, false}, "-V": {false, true, false}, "-VV": {false, true, true}, "-DV": {true, true, false},
 		"-DVV": {true, true, true}, "--debug=false": {}, "": {},
 	} {
-		f, err := parseFlags(strings.Fields(args))
+		f, err := Parse(strings.Fields(args))
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := config.Default()
-		f.apply(&c)
+		f.Apply(&c)
 		if got := [3]bool{c.Log.Debug, c.Log.Trace, c.Log.TraceVerbose}; got != want {
 			t.Errorf("%q sets debug, trace, verbose to %v, want %v", args, got, want)
 		}
@@ -70,67 +68,19 @@ func TestLogFlags(t *testing.T) {
 
 func TestWrongFlagsAreUsageErrors(t *testing.T) {
 	for _, args := range []string{"-foo", "-p", "-p x", "-js=perhaps", "-cluster x", "-cluster nats://u@h:1", "-routes h:1"} {
-		if _, err := parseFlags(strings.Fields(args)); !errors.As(err, &usageError{}) {
+		if _, err := Parse(strings.Fields(args)); !errors.As(err, &UsageError{}) {
 			t.Errorf("%q: got %v", args, err)
 		}
 	}
 	for args, want := range map[string]string{
 		"-js -syslog": "flag -syslog is", "-s": "flag -s is",
 	} {
-		_, err := parseFlags(strings.Fields(args))
-		if err == nil || errors.As(err, &usageError{}) || !strings.HasPrefix(err.Error(), want+" not supported") {
+		_, err := Parse(strings.Fields(args))
+		if err == nil || errors.As(err, &UsageError{}) || !strings.HasPrefix(err.Error(), want+" not supported") {
 			t.Errorf("%q: got %v", args, err)
 		}
 	}
-	if _, err := parseFlags([]string{"foo"}); err == nil || errors.As(err, &usageError{}) {
+	if _, err := Parse([]string{"foo"}); err == nil || errors.As(err, &UsageError{}) {
 		t.Errorf("an unknown command gave %v", err)
-	}
-}
-
-func TestFlagsOverrideTheFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "a.conf")
-	text := "port: 4555\nserver_name: from_file\njetstream { store_dir: \"/file\" }\nmax_payload: 1000\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	f, err := parseFlags([]string{"-c", file, "-p", "-1", "-sd", "/flag", "-m", "8222"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, warnings, err := load(f, nil)
-	if err != nil || len(warnings) > 0 {
-		t.Fatal(err, warnings)
-	}
-	if s.Port != -1 || s.ServerName != "from_file" || s.JetStream.StoreDir != "/flag" || s.Monitoring.Port != 8222 || s.MaxPayloadBytes != 1000 {
-		t.Errorf("got %+v", s.Config)
-	}
-	if !strings.HasPrefix(s.digest, "sha256:") {
-		t.Errorf("digest is %q", s.digest)
-	}
-	if dir, temporary := storeDir(&s.JetStream); dir != "/flag/jetstream" || temporary {
-		t.Errorf("data goes to %s, temporary %v", dir, temporary)
-	}
-}
-
-func TestCheckCountsWarningsAsErrors(t *testing.T) {
-	dir := t.TempDir()
-	for text, want := range map[string]string{
-		"port: 4222\n":      "",
-		"max_payload: 64M":  "",
-		"ping_interval: 2m": "should be converted to a duration",
-		"prot: 4222\n":      `a.conf:1:0: unknown field "prot"`,
-		"# nothing\n":       "a.conf: config has no values or is empty",
-	} {
-		file := filepath.Join(dir, "a.conf")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		err := checkOnly(&flags{file: file})
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %q", text, err, want)
-		}
-	}
-	if checkOnly(&flags{}) == nil {
-		t.Error("-t without -c is no error")
 	}
 }

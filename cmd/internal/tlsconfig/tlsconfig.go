@@ -1,4 +1,5 @@
-package serve
+// Package tlsconfig turns the tls blocks of a configuration into crypto/tls settings, reading the files that they name.
+package tlsconfig
 
 import (
 	"crypto/tls"
@@ -9,12 +10,11 @@ import (
 	"time"
 
 	"weir/node/config"
-	"weir/node/event"
 	"weir/transport/tcp"
 )
 
-// clientGuard is how the connections of clients are protected; nil when they are not.
-func clientGuard(t *config.TLS) (*tcp.Guard, error) {
+// Guard returns the TLS settings of a listener, or nil if t is nil.
+func Guard(t *config.TLS) (*tcp.Guard, error) {
 	if t == nil {
 		return nil, nil
 	}
@@ -36,14 +36,6 @@ func clientGuard(t *config.TLS) (*tcp.Guard, error) {
 		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
 		PerSecond: t.RateLimit,
 	}, nil
-}
-
-// protection is what INFO says about it.
-func protection(c *config.Config) event.Protection {
-	if c.TLS == nil {
-		return event.Protection{}
-	}
-	return event.Protection{Required: !c.AllowNonTLS, Available: c.AllowNonTLS, Verify: c.TLS.Verify}
 }
 
 // serverTLS reads the files of a tls block for the side that accepts.
@@ -110,25 +102,8 @@ func curves(names []string) (ids []tls.CurveID, err error) {
 	return ids, nil
 }
 
-// announceTLS tells the operator which clients are let in.
-func (p *process) announceTLS() {
-	t := p.TLS
-	if t == nil {
-		return
-	}
-	only := t.HandshakeFirst && t.FallbackNanos == 0
-	if p.AllowNonTLS && !only {
-		p.log.Info("TLS available for client connections")
-	} else {
-		p.log.Info("TLS required for client connections")
-	}
-	if only {
-		p.log.Warn("Clients that are not using \"TLS Handshake First\" option will fail to connect")
-	}
-}
-
-// certificateEnd is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
-func certificateEnd(g *tcp.Guard) int64 {
+// Expiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
+func Expiry(g *tcp.Guard) int64 {
 	if g == nil {
 		return 0
 	}
@@ -137,4 +112,36 @@ func certificateEnd(g *tcp.Guard) int64 {
 		return 0 // it was parsed when it was loaded
 	}
 	return leaf.NotAfter.UnixNano()
+}
+
+// Client returns the TLS settings of an outgoing connection. The client certificate is optional.
+func Client(t *config.TLS) (*tls.Config, error) {
+	made := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Insecure}
+	if t.CertFile != "" {
+		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		made.Certificates = []tls.Certificate{pair}
+	}
+	if t.CAFile != "" {
+		pool, err := certificatePool(t.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		made.RootCAs = pool
+	}
+	return made, nil
+}
+
+// Cluster makes the two sides of connections between servers. Each server is both, so both show a certificate and
+// check the other's.
+func Cluster(t *config.TLS) (server, client *tls.Config, err error) {
+	if server, err = serverTLS(t); err != nil {
+		return nil, nil, fmt.Errorf("cluster: %w", err)
+	}
+	client = &tls.Config{
+		Certificates: server.Certificates, RootCAs: server.ClientCAs, MinVersion: server.MinVersion, InsecureSkipVerify: t.Insecure,
+	}
+	return server, client, nil
 }

@@ -1,4 +1,5 @@
-package serve
+// Package machine reports the memory, disk space and CPU time of the machine and process, and derives default storage limits.
+package machine
 
 import (
 	"io/fs"
@@ -20,9 +21,9 @@ const (
 	diskUnknown   = 1 << 40
 )
 
-// memoryLimit is what memory streams may hold by default: three quarters of the machine's memory, or of what the control
+// MemoryLimit is what memory streams may hold by default: three quarters of the machine's memory, or of what the control
 // group allows.
-func memoryLimit() int64 {
+func MemoryLimit() int64 {
 	total := memoryUnknown * machineShares / machineShare
 	text, err := os.ReadFile("/proc/meminfo")
 	if err != nil {
@@ -44,10 +45,10 @@ func memoryLimit() int64 {
 	return int64(total / machineShares * machineShare)
 }
 
-// diskLimit is what file streams may hold by default: three quarters of what is free where dir is, or will be, and of what dir
+// DiskLimit is what file streams may hold by default: three quarters of what is free where dir is, or will be, and of what dir
 // holds itself. Without the latter the limit would shrink with each start, and a server with half a disk of messages would take no
 // more after a restart.
-func diskLimit(dir string) int64 {
+func DiskLimit(dir string) int64 {
 	held := heldBytes(dir)
 	for ; ; dir = filepath.Dir(dir) {
 		if free, err := osfs.FreeBytes(dir); err == nil {
@@ -73,22 +74,8 @@ func heldBytes(dir string) (total int64) {
 	return total
 }
 
-// sizeText writes bytes as operators know them.
-func sizeText(n int64) string {
-	if n < 1<<10 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	const units = "KMGTPE"
-	unit := 0
-	value := float64(n) / (1 << 10)
-	for ; value >= 1<<10 && unit < len(units)-1; unit++ {
-		value /= 1 << 10
-	}
-	return strconv.FormatFloat(value, 'f', 2, 64) + " " + units[unit:unit+1] + "B"
-}
-
-// residentBytes is the memory that the process holds, 0 where the system does not say.
-func residentBytes() int64 {
+// ResidentBytes is the memory that the process holds, 0 where the system does not say.
+func ResidentBytes() int64 {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return 0

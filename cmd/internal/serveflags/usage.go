@@ -1,4 +1,4 @@
-package serve
+package serveflags
 
 // Usage is the help of the server. The caller prints it.
 const Usage = `

@@ -1,4 +1,5 @@
-package serve
+// Package serveflags parses the command line of the server, which is compatible with that of nats-server.
+package serveflags
 
 import (
 	"errors"
@@ -11,81 +12,81 @@ import (
 	"weir/node/config"
 )
 
-// flags is a command line that has been read.
-type flags struct {
-	file       string // configuration file
-	check      bool   // only check it
-	version    bool
-	help       bool
-	signal     string // signal to send to another process
-	profile    string // profiling mode
-	profileDir string
+// Flags is a command line that has been read.
+type Flags struct {
+	File       string // configuration file
+	Check      bool   // only check it
+	Version    bool
+	Help       bool
+	Signal     string // signal to send to another process
+	Profile    string // profiling mode
+	ProfileDir string
 	settings   []func(*config.Config) // to be applied after the file, in the order given
 	// unsupported is the name of a flag that only other versions have, "" when there is none.
 	unsupported string
 }
 
-// apply overrides what the file says.
-func (f *flags) apply(c *config.Config) {
+// Apply overrides what the file says.
+func (f *Flags) Apply(c *config.Config) {
 	for _, set := range f.settings {
 		set(c)
 	}
 }
 
-// usageError is an error of the command line itself.
-type usageError struct{ error }
+// UsageError is an error of the command line itself.
+type UsageError struct{ error }
 
-// parseFlags reads a command line in the form of the standard flag package: one dash or two, "-x v" or "-x=v".
-func parseFlags(args []string) (*flags, error) {
-	f := &flags{}
+// Parse reads a command line in the form of the standard flag package: one dash or two, "-x v" or "-x=v".
+func Parse(args []string) (*Flags, error) {
+	f := &Flags{}
 	set := flag.NewFlagSet("weir", flag.ContinueOnError)
 	set.SetOutput(io.Discard)
 	set.Usage = func() {}
 	f.register(set)
 	if err := set.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
-			f.help = true
+			f.Help = true
 			return f, nil
 		}
 		if f.unsupported != "" {
 			return nil, fmt.Errorf("flag -%s is not supported by this version of weir (weir -h lists what is)", f.unsupported)
 		}
-		return nil, usageError{err}
+		return nil, UsageError{err}
 	}
 	switch rest := set.Args(); {
 	case len(rest) == 0:
 	case strings.EqualFold(rest[0], "version"):
-		f.version = true
+		f.Version = true
 	case strings.EqualFold(rest[0], "help"):
-		f.help = true
+		f.Help = true
 	default:
 		return nil, fmt.Errorf("unrecognized command: %q", rest[0])
 	}
 	return f, nil
 }
 
-func (f *flags) register(set *flag.FlagSet) {
+func (f *Flags) register(set *flag.FlagSet) {
 	for name := range strings.FieldsSeq("c config") {
-		set.StringVar(&f.file, name, "", "")
+		set.StringVar(&f.File, name, "", "")
 	}
 	for name := range strings.FieldsSeq("sl signal") {
-		set.StringVar(&f.signal, name, "", "")
+		set.StringVar(&f.Signal, name, "", "")
 	}
 	for name := range strings.FieldsSeq("v version") {
-		set.BoolVar(&f.version, name, false, "")
+		set.BoolVar(&f.Version, name, false, "")
 	}
 	for name := range strings.FieldsSeq("h help") {
-		set.BoolVar(&f.help, name, false, "")
+		set.BoolVar(&f.Help, name, false, "")
 	}
-	set.BoolVar(&f.check, "t", false, "")
+	set.BoolVar(&f.Check, "t", false, "")
 	set.Func("profile", "", func(text string) error {
-		f.profile = text
+		f.Profile = text
 		if port, err := strconv.Atoi(text); err == nil {
 			f.settings = append(f.settings, func(c *config.Config) { c.Monitoring.ProfPort = port })
 		}
 		return nil
 	})
-	set.StringVar(&f.profileDir, "profile_dir", ".", "")
+	set.StringVar(&f.ProfileDir, "profile_dir", ".", "")
 	f.registerTexts(set)
 	f.registerNumbers(set)
 	f.registerSwitches(set)
@@ -102,13 +103,13 @@ func (f *flags) register(set *flag.FlagSet) {
 var errUnsupported = errors.New("not supported by this version of weir")
 
 // refuse remembers a flag that this version does not have, since package flag words the errors of values only.
-func (f *flags) refuse(name string) error {
+func (f *Flags) refuse(name string) error {
 	f.unsupported = name
 	return errUnsupported
 }
 
 // texts registers a flag under several names that sets a text.
-func (f *flags) texts(set *flag.FlagSet, names string, field func(*config.Config) *string) {
+func (f *Flags) texts(set *flag.FlagSet, names string, field func(*config.Config) *string) {
 	for name := range strings.FieldsSeq(names) {
 		set.Func(name, "", func(text string) error {
 			f.settings = append(f.settings, func(c *config.Config) { *field(c) = text })
@@ -118,7 +119,7 @@ func (f *flags) texts(set *flag.FlagSet, names string, field func(*config.Config
 }
 
 // secrets is texts for secrets: an empty one, as when a variable of the shell is not set, would let in everybody.
-func (f *flags) secrets(set *flag.FlagSet, name string, field func(*config.Config) *string) {
+func (f *Flags) secrets(set *flag.FlagSet, name string, field func(*config.Config) *string) {
 	set.Func(name, "", func(text string) error {
 		if text == "" {
 			return errors.New("it is empty, which would protect nothing; leave the flag out if that is meant")
@@ -128,7 +129,7 @@ func (f *flags) secrets(set *flag.FlagSet, name string, field func(*config.Confi
 	})
 }
 
-func (f *flags) registerTexts(set *flag.FlagSet) {
+func (f *Flags) registerTexts(set *flag.FlagSet) {
 	f.texts(set, "a addr net", func(c *config.Config) *string { return &c.Host })
 	f.texts(set, "n name server_name", func(c *config.Config) *string { return &c.ServerName })
 	f.texts(set, "client_advertise", func(c *config.Config) *string { return &c.ClientAdvertise })
@@ -142,7 +143,7 @@ func (f *flags) registerTexts(set *flag.FlagSet) {
 }
 
 // numbers registers a flag under several names that sets a number; 0 changes nothing, as in the reference server.
-func (f *flags) numbers(set *flag.FlagSet, names string, take func(*config.Config, int64)) {
+func (f *Flags) numbers(set *flag.FlagSet, names string, take func(*config.Config, int64)) {
 	for name := range strings.FieldsSeq(names) {
 		set.Func(name, "", func(text string) error {
 			n, err := strconv.ParseInt(text, 0, 64)
@@ -157,7 +158,7 @@ func (f *flags) numbers(set *flag.FlagSet, names string, take func(*config.Confi
 	}
 }
 
-func (f *flags) registerNumbers(set *flag.FlagSet) {
+func (f *Flags) registerNumbers(set *flag.FlagSet) {
 	f.numbers(set, "p port", func(c *config.Config, n int64) { c.Port = int(n) })
 	f.numbers(set, "m http_port", func(c *config.Config, n int64) { c.Monitoring.Port = int(n) })
 	f.numbers(set, "log_size_limit", func(c *config.Config, n int64) { c.Log.SizeLimitBytes = n })
@@ -165,7 +166,7 @@ func (f *flags) registerNumbers(set *flag.FlagSet) {
 }
 
 // switches registers a flag under several names that sets truths.
-func (f *flags) switches(set *flag.FlagSet, names string, take func(*config.Config, bool)) {
+func (f *Flags) switches(set *flag.FlagSet, names string, take func(*config.Config, bool)) {
 	for name := range strings.FieldsSeq(names) {
 		set.BoolFunc(name, "", func(text string) error {
 			on, err := strconv.ParseBool(text)
@@ -178,7 +179,7 @@ func (f *flags) switches(set *flag.FlagSet, names string, take func(*config.Conf
 	}
 }
 
-func (f *flags) registerCluster(set *flag.FlagSet) {
+func (f *Flags) registerCluster(set *flag.FlagSet) {
 	for name := range strings.FieldsSeq("cluster cluster_listen") {
 		set.Func(name, "", func(text string) error {
 			var listen config.Cluster
@@ -204,7 +205,7 @@ func (f *flags) registerCluster(set *flag.FlagSet) {
 }
 
 // registerTLS registers the flags about the protection of clients. Each of them asks for it.
-func (f *flags) registerTLS(set *flag.FlagSet) {
+func (f *Flags) registerTLS(set *flag.FlagSet) {
 	block := func(c *config.Config) *config.TLS {
 		if c.TLS == nil {
 			c.TLS = config.NewTLS()
@@ -226,7 +227,7 @@ func (f *flags) registerTLS(set *flag.FlagSet) {
 	})
 }
 
-func (f *flags) registerSwitches(set *flag.FlagSet) {
+func (f *Flags) registerSwitches(set *flag.FlagSet) {
 	f.switches(set, "js jetstream", func(c *config.Config, on bool) { c.JetStream.Enabled = on })
 	f.switches(set, "D debug", func(c *config.Config, on bool) { c.Log.Debug = on })
 	f.switches(set, "V trace", func(c *config.Config, on bool) { c.Log.Trace = on })
