@@ -9,8 +9,17 @@ import (
 )
 
 // Requests of a consumer with a priority policy (ADR-42) are not equal: overflow serves some only while much waits,
-// prioritized serves the most urgent first, and pinned_client serves one client alone. So each Deliver is proposed for one
-// request, which is chosen when there is something to deliver, and what it brings goes to no other.
+// prioritized serves the most urgent first, and pinned_client serves one client alone. One Deliver is in flight at a
+// time, for no more messages than the requests that qualify can take. Requests of equal rank take turns, message by message.
+
+// groupScanMax bounds the requests that are examined to assign the messages of one Deliver.
+const groupScanMax = 1 << 16
+
+// backlog is the state of a consumer that the thresholds of overflow requests are compared with.
+type backlog struct {
+	// pending counts the messages that were never delivered, queued those that are due again, unacked those that await an ack.
+	pending, queued, unacked uint64
+}
 
 // The reasons for which a client is pinned no longer, as advisories name them.
 const (
@@ -60,59 +69,109 @@ func (p *puller) admitPinned(r *jsapi.PullRequest) (refusal string) {
 	return ""
 }
 
-// pumpGroup proposes a Deliver for the request whose turn it is.
+// pumpGroup proposes a Deliver for the requests that the priority policy serves now.
 func (p *puller) pumpGroup(state *consumer.State, available uint64) {
 	if len(p.line.proposals) > 0 || p.waiting.len() == 0 {
 		return
 	}
 	p.dropUninterested(p.waiting.len())
-	if p.line.config.PriorityPolicy == jsapi.PriorityPinnedClient {
+	pins := p.line.config.PriorityPolicy == jsapi.PriorityPinnedClient
+	if pins {
 		p.dropWrongPins()
 	}
-	r, most := p.choose(state)
-	if r == nil || r.bounded && r.unsent > 0 {
+	p.backlog = backlog{pending: state.NumPending(), queued: uint64(state.NumQueued()), unacked: uint64(state.NumAckPending())}
+	next := p.choose(true)
+	if next == nil || next.bounded && next.unsent > 0 {
 		return // How many bytes are left is known once these are sent, which pumps again.
 	}
-	if p.line.config.PriorityPolicy == jsapi.PriorityPinnedClient && p.pin.id == "" {
-		p.pinClient(r)
+	if pins && p.pin.id == "" {
+		p.pinClient(next)
 	}
-	if count := p.line.pace.replaying(state, min(r.left, int(min(most, available, DeliverBatchMax)))); count > 0 {
-		p.proposeAlone(r, count)
+	// Messages are measured for one request at a time, so they can not be shared while any has a bound of bytes.
+	alone := pins || slices.ContainsFunc(p.waiting.all(), func(r *request) bool { return r.bounded })
+	most := min(uint64(next.left), p.allowance(next))
+	if !alone {
+		most = p.groupAllowance()
+	}
+	switch count := p.line.pace.replaying(state, int(min(most, available, DeliverBatchMax))); {
+	case count == 0:
+	case alone:
+		p.proposeAlone(next, count)
+	default:
+		p.line.propose(nil, count, 0)
 	}
 }
 
-// choose returns the request to be served next and how many messages it may get at most, nil when all have to wait.
-func (p *puller) choose(state *consumer.State) (chosen *request, most uint64) {
-	for _, r := range p.waiting.all() {
-		switch p.line.config.PriorityPolicy {
-		case jsapi.PriorityOverflow:
-			if most := overflowing(&r.terms, state); most > 0 {
-				return r, most
-			}
-		case jsapi.PriorityPinnedClient:
-			if r.terms.pin == p.pin.id {
-				return r, DeliverBatchMax
-			}
-		default:
-			if chosen == nil || r.terms.priority < chosen.terms.priority {
-				chosen, most = r, DeliverBatchMax
+// choose returns the request to be served next, or nil if all have to wait. Requests that do not qualify lose their turn.
+// Requests with a bound of bytes qualify only if the messages can still be measured.
+func (p *puller) choose(measured bool) (chosen *request) {
+	qualifies := func(r *request) bool { return (measured || !r.bounded) && p.allowance(r) > 0 }
+	if p.line.config.PriorityPolicy == jsapi.PriorityPrioritized {
+		for _, r := range p.waiting.all() {
+			if qualifies(r) && (chosen == nil || r.terms.priority < chosen.terms.priority) {
+				chosen = r
 			}
 		}
+		return chosen
 	}
-	return chosen, most
+	at := slices.IndexFunc(p.waiting.all(), qualifies)
+	if at < 0 {
+		return nil
+	}
+	for range at {
+		p.waiting.push(p.waiting.pop())
+	}
+	return p.waiting.all()[0]
 }
 
-// overflowing is how many messages an overflow request may get now: those that are pending above its threshold, or any
-// number when enough wait to be acknowledged, or without a threshold.
-func overflowing(t *terms, state *consumer.State) uint64 {
-	pending, least := state.NumPending(), uint64(max(t.minPending, 0))
-	switch {
-	case t.minPending <= 0 && t.minAckPending <= 0, t.minAckPending > 0 && int64(state.NumAckPending()) >= t.minAckPending:
-		return DeliverBatchMax
-	case least > 0 && pending >= least:
-		return pending - least + 1
+// allowance returns for how many of the next messages a request qualifies.
+func (p *puller) allowance(r *request) uint64 {
+	t, b := &r.terms, &p.backlog
+	switch p.line.config.PriorityPolicy {
+	case jsapi.PriorityPinnedClient:
+		if t.pin != p.pin.id {
+			return 0
+		}
+	case jsapi.PriorityOverflow:
+		if t.minPending <= 0 && t.minAckPending <= 0 || t.minAckPending > 0 && b.unacked >= uint64(t.minAckPending) {
+			break
+		}
+		// The message at hand counts as pending, also if it is a redelivery.
+		if t.minPending <= 0 || b.pending+1 < uint64(t.minPending) {
+			return 0
+		}
+		return b.queued + b.pending + 1 - uint64(t.minPending)
 	}
-	return 0
+	return DeliverBatchMax
+}
+
+// groupAllowance returns how many messages are sure to find a request that qualifies.
+func (p *puller) groupAllowance() uint64 {
+	wanted, most := uint64(0), uint64(max(groupScanMax/p.waiting.len(), 1))
+	for _, r := range p.waiting.all() {
+		if allowed := p.allowance(r); allowed > 0 {
+			wanted, most = wanted+uint64(min(r.left, DeliverBatchMax)), min(most, allowed)
+		}
+	}
+	return min(wanted, most)
+}
+
+// nextInGroup takes the request out of the queue that gets the next message of a shared Deliver. It returns nil if there is none.
+func (p *puller) nextInGroup() *request {
+	r := p.choose(false) // a request with a bound of bytes may have come after the proposal
+	if r == nil {
+		return nil
+	}
+	p.remove(r)
+	if b := &p.backlog; b.queued > 0 {
+		b.queued--
+	} else if b.pending > 0 {
+		b.pending--
+		if !p.line.withoutAcks() {
+			b.unacked++
+		}
+	}
+	return r
 }
 
 // pinClient has the client of a request served alone from now on.

@@ -50,6 +50,8 @@ type puller struct {
 	swept int
 	// pin is the pinned client, with the priority policy pinned_client.
 	pin pin
+	// backlog is the state of the consumer before the next message of a priority group.
+	backlog backlog
 }
 
 // admit queues a request, or returns the status that refuses it.
@@ -223,11 +225,13 @@ func (p *puller) assign(from *proposal) *request {
 		return nil
 	case r != nil:
 		p.remove(r)
+	case p.grouped():
+		r = p.nextInGroup()
 	default:
 		r = p.nextUnbounded()
-		if r == nil {
-			return nil
-		}
+	}
+	if r == nil {
+		return nil
 	}
 	r.left--
 	r.unsent++

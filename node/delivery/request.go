@@ -39,7 +39,8 @@ func (q *queue) len() int { return len(q.items) - q.head }
 func (q *queue) all() []*request { return q.items[q.head:] }
 
 func (q *queue) push(r *request) {
-	if q.head > 0 && len(q.items) == cap(q.items) {
+	// Compact only when that frees half of the memory: a full queue that rotates would be copied for every push otherwise.
+	if q.head > 0 && q.head >= q.len() && len(q.items) == cap(q.items) {
 		n := copy(q.items, q.items[q.head:])
 		clear(q.items[n:])
 		q.items, q.head = q.items[:n], 0

@@ -3,9 +3,11 @@ package sidebyside
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -16,6 +18,7 @@ func (s *sequence) compare() {
 		want, got := deliveries(s.reference.t, s.reference.read(client)), deliveries(s.reference.t, s.weir.read(client))
 		for _, d := range want {
 			if strings.HasPrefix(d.reply, "$JS.ACK.") {
+				d.at = time.Now()
 				s.handed = append(s.handed, d)
 			}
 		}
@@ -31,8 +34,13 @@ func (s *sequence) compare() {
 				forgive(g, d.forgive)
 			}
 		}
-		if diff := cmp.Diff(w, g); diff != "" {
-			s.difference = fmt.Sprintf("client %d: -reference +weir\n%s", client, diff)
+		if !reflect.DeepEqual(w, g) {
+			s.difference = fmt.Sprintf("client %d: -reference +weir\n%s", client, cmp.Diff(w, g))
+			for _, d := range differences {
+				if d.explains != nil && d.explains(s, want, got) {
+					s.explanation = d.what
+				}
+			}
 			return
 		}
 	}
@@ -44,12 +52,19 @@ var consumerSeq = regexp.MustCompile(`^(\$JS\.ACK\..*\.)\d+(\.\d+\.\d+)$`)
 // pinID is the random name of a pinned client.
 var pinID = regexp.MustCompile(`Nats-Pin-Id: \S+`)
 
-// times are those in subjects of acknowledgements, and in JSON and headers.
-var times = regexp.MustCompile(`(\$JS\.ACK\..*\.)(\d{15})\d{3}(\.\d+)$|2000-\d\d-\d\dT\d\d:\d\d:[\d.]+Z`)
+// The times in subjects of acknowledgements, and in JSON and headers.
+var (
+	ackTimes  = regexp.MustCompile(`(\$JS\.ACK\..*\.)(\d{15})\d{3}(\.\d+)$`)
+	textTimes = regexp.MustCompile(`2000-\d\d-\d\dT\d\d:\d\d:[\d.]+Z`)
+)
 
 // rounded cuts times to microseconds: everything here happens at whole ones, and Weir puts a nanosecond between two entries of the
 // log. It leaves out times and numbers of pending messages that can not be compared.
 func (s *sequence) rounded(text string) string {
+	times := textTimes
+	if strings.HasPrefix(text, "$JS.ACK.") {
+		times = ackTimes
+	}
 	return times.ReplaceAllStringFunc(text, func(at string) string {
 		switch {
 		case s.marks && at[0] == '$':
@@ -115,12 +130,12 @@ func (s *sequence) expectsNoReport(d delivery) bool {
 	if s.copied || len(s.steps) == 0 {
 		return s.copied
 	}
-	last := s.steps[len(s.steps)-1].text
+	last := s.steps[len(s.steps)-1]
 	switch {
 	case strings.Contains(d.body, "Unacknowledged message was deleted"):
-		return s.marks || strings.Contains(last, "STREAM.PURGE") || strings.Contains(last, "Nats-Rollup")
+		return s.marks || last.purges()
 	case strings.HasPrefix(d.subject, "$JS.EVENT.ADVISORY.CONSUMER.PAUSE."):
-		return strings.Contains(last, "CONSUMER.CREATE")
+		return strings.Contains(last.text, "CONSUMER.CREATE")
 	}
 	return false
 }
@@ -148,6 +163,9 @@ func (s *sequence) normal(d delivery) any {
 
 // soften changes JSON objects of both servers so that what can not be compared does not show.
 func (s *sequence) soften(said object) {
+	if pending, _ := said["num_ack_pending"].(float64); pending > 0 && slices.ContainsFunc(s.steps, step.purges) {
+		delete(said, "ack_floor") // see the table of differences
+	}
 	if nanos, ok := said["ack_time"].(float64); ok {
 		said["ack_time"] = int64(nanos) / 1000      // as in rounded
 		if s.delayed || said["deliveries"] != 1.0 { // several that are due again at once have one time in the reference server

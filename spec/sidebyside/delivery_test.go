@@ -6,10 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // delivery is one message that a client gets. Other operations have their text as the subject.
-type delivery struct{ sid, subject, reply, header, body string }
+type delivery struct {
+	sid, subject, reply, header, body string
+	at                                time.Time // set for deliveries of consumers
+}
 
 func (d delivery) String() string {
 	return fmt.Sprintf("%s %s reply %q header %q body %s", d.sid, d.subject, d.reply, d.header, d.body)

@@ -2,6 +2,7 @@ package sidebyside
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,7 +12,7 @@ import (
 type difference struct {
 	what, why string
 	// script shows it: the last answer of the reference server contains reference, that of Weir contains weir. An empty reference means
-	// that the reference server does not say what Weir says.
+	// that the reference server does not say what Weir says, and the other way round.
 	script, reference, weir string
 	// avoid keeps random configurations of streams away from it; nil if nothing has to.
 	avoid func(stream object)
@@ -19,10 +20,16 @@ type difference struct {
 	ignore []string
 	// forgive changes JSON objects of both servers so that it does not show.
 	forgive func(said object)
+	// explains recognises a difference that can be neither avoided nor hidden, from what one client got in the last step. The servers
+	// are in different states afterwards, so the sequence ends there.
+	explains func(s *sequence, want, got []delivery) bool
 }
 
 // differences are all differences that are known. Whatever else random sequences find is a fault.
-var differences = []difference{
+var differences = slices.Concat(stateDifferences, orderDifferences)
+
+// stateDifferences concern what streams and consumers keep and report.
+var stateDifferences = []difference{
 	{
 		what: "a sign of progress is no delivery",
 		why: "last_active of delivered is documented as the time of the last delivery. The reference server also sets it when a client " +
@@ -419,7 +426,7 @@ func TestDifferencesAreStillThere(t *testing.T) {
 				defer p.reference.close()
 				p.send(receiver, "SUB in in\r\n")
 				want, got := p.run(t, d.script)
-				if d.reference == "" && shows(want, d.weir) || d.reference != "" && (!shows(want, d.reference) || shows(got, d.reference)) || !shows(got, d.weir) {
+				if d.reference == "" && shows(want, d.weir) || d.reference != "" && (!shows(want, d.reference) || shows(got, d.reference)) || d.weir != "" && !shows(got, d.weir) {
 					t.Errorf("expected %q of the reference server and %q of Weir", d.reference, d.weir)
 				}
 			})

@@ -170,6 +170,15 @@ func (s *sequence) putConsumer() {
 	s.api("CONSUMER.CREATE."+s.stream()+"."+name, encode(request))
 }
 
+// drawID draws a message id. With interest retention none is used again after time has passed: see the table of differences.
+func (s *sequence) drawID() string {
+	id := pick(s, "i1", "i2", "i3")
+	if s.retention == "interest" {
+		return fmt.Sprint(id, "-", s.idEpoch)
+	}
+	return id
+}
+
 func (s *sequence) drawHeader() string {
 	header := ""
 	for range pick(s, 0, 0, 1, 1, 2) {
@@ -179,13 +188,13 @@ func (s *sequence) drawHeader() string {
 			lives = lives[:4]
 		}
 		header += pick(s,
-			"Nats-Msg-Id: "+pick(s, "i1", "i2", "i3"),
+			"Nats-Msg-Id: "+s.drawID(),
 			"Plain: value",
 			"Nats-TTL: "+pick(s, lives...),
 			"Nats-Expected-Last-Sequence: "+seq,
 			"Nats-Expected-Last-Subject-Sequence: "+seq,
 			"Nats-Expected-Stream: "+pick(s, s.stream(), "T"),
-			"Nats-Expected-Last-Msg-Id: "+pick(s, "i1", "i2"),
+			"Nats-Expected-Last-Msg-Id: "+s.drawID(),
 			"Nats-Rollup: "+pick(s, "sub", "all", "bad"),
 			"KV-Operation: "+pick(s, "PURGE", "DEL"),
 		) + "\r\n"
@@ -226,7 +235,7 @@ func (s *sequence) ack() {
 	if kind == "-NAK" && strings.HasPrefix(d.sid, "p") { // a pull consumer may have delivered it for the last time: see the table of differences
 		kind = "+ACK"
 	}
-	s.delayed = s.delayed || len(kind) > len("-NAK why")
+	s.delayed = s.delayed || len(kind) > len("-NAK why") || time.Since(d.at) > 3*time.Second
 	s.request(d.reply, "", kind)
 }
 
@@ -243,6 +252,9 @@ func (s *sequence) ask() {
 	case "STREAM.INFO":
 		s.api("STREAM.INFO."+stream, one(object{}, object{"deleted_details": true}, object{"subjects_filter": s.drawFilter()}))
 	case "CONSUMER.INFO", "CONSUMER.DELETE":
+		if api == "CONSUMER.DELETE" && time.Now().Before(s.pausedUntil) { // see the table of differences
+			s.wait(100 * time.Second)
+		}
 		s.api(api+"."+stream+"."+consumer, "")
 	case "CONSUMER.LIST", "CONSUMER.NAMES":
 		s.api(api+"."+stream, "")
@@ -254,7 +266,8 @@ func (s *sequence) ask() {
 		s.api(api+"."+stream, one(object{}, object{"filter": s.drawFilter()}, object{"seq": seq}, object{"keep": 1}, object{"filter": s.drawFilter(), "keep": 2},
 			object{"filter": s.drawFilter(), "seq": seq}))
 	case "CONSUMER.PAUSE":
-		s.api(api+"."+stream+"."+consumer, encode(object{"pause_until": time.Now().Add(33 * time.Second).UTC()}))
+		s.pausedUntil = time.Now().Add(33 * time.Second)
+		s.api(api+"."+stream+"."+consumer, encode(object{"pause_until": s.pausedUntil.UTC()}))
 	}
 }
 

@@ -65,7 +65,7 @@ func (s *sequence) publishFast() {
 	publish := func(seq, operation int) {
 		header := ""
 		if gap == "fail" && pick(s, false, false, true) {
-			header = "NATS/1.0\r\n" + pick(s, "Nats-Msg-Id: i1", "Nats-Msg-Id: i2", "Plain: value", "Nats-Expected-Stream: T") + "\r\n\r\n"
+			header = "NATS/1.0\r\n" + pick(s, "Nats-Msg-Id: "+s.drawID(), "Nats-Msg-Id: "+s.drawID(), "Plain: value", "Nats-Expected-Stream: T") + "\r\n\r\n"
 		}
 		reply := fmt.Sprintf("reply.f%d.%d.%s.%d.%d.$FI", s.replies, flow, gap, seq, operation)
 		s.do(caller, publication(s.drawSubject(), reply, header, strings.Repeat("x", pick(s, 1, 0, 10))))
@@ -101,18 +101,26 @@ func (s *sequence) publishSchedule() {
 func (s *sequence) putGrouped() {
 	config := object{"durable_name": "g", "ack_policy": "explicit", "priority_groups": []string{"A"}, "priority_policy": s.policy}
 	if s.policy == "pinned_client" {
-		config["priority_timeout"] = 17 * second
+		config["priority_timeout"] = 36_000 * second
+		if s.pinsExpire {
+			config["priority_timeout"] = 17 * second
+		}
 	}
 	s.api("CONSUMER.CREATE."+s.stream()+".g", encode(object{"stream_name": s.stream(), "config": config}))
 }
 
 func (s *sequence) pullGrouped() {
-	request := object{"batch": pick(s, 1, 2), "expires": pick(s, 11*second, 43*second)}
+	request := object{"batch": pick(s, 1, 2)}
 	options{"group": {"A", "A", "A", "A", "A", "A", "B"}}.draw(s, request, "group")
 	switch s.policy {
 	case "overflow":
 		options{"min_pending": {1, 3}, "min_ack_pending": {1, 2}}.draw(s, request, "min_pending", "min_ack_pending")
+	case "pinned_client":
+		if s.pinsExpire { // see the table of differences
+			request["batch"] = 1
+		}
 	case "prioritized":
+		request["expires"] = pick(s, 11*second, 43*second)
 		options{"priority": {1, 2, 9, 10}}.draw(s, request, "priority")
 	}
 	s.do(receiver, publication("$JS.API.CONSUMER.MSG.NEXT."+s.stream()+".g", s.name+"_in."+pick(s, "p1", "p2"), "", encode(request)))

@@ -21,6 +21,11 @@ func (s step) String() string {
 	return strings.ReplaceAll(strings.TrimSpace(s.text), "\r\n", "\n    ")
 }
 
+// purges reports whether the step asks for a purge or a rollup.
+func (s step) purges() bool {
+	return strings.Contains(s.text, "STREAM.PURGE") || strings.Contains(s.text, "Nats-Rollup")
+}
+
 // gist is what the difference is about, without numbers.
 func (s *sequence) gist() string {
 	var lines []string

@@ -70,6 +70,8 @@ type sequence struct {
 	trace []string
 	// difference is what the servers did otherwise in the last step; empty if they agree.
 	difference string
+	// explanation names the row of the table of differences that accounts for difference; empty if none does.
+	explanation string
 	// replies counts the subjects for replies.
 	replies int
 	// orderly says that messages are removed from the front only. Then consumers acknowledge all messages at once: see the table of
@@ -85,6 +87,12 @@ type sequence struct {
 	kind       *kind
 	// policy is the priority policy of consumers with groups.
 	policy string
+	// pinsExpire says that the priority timeout is short enough to pass.
+	pinsExpire bool
+	// pausedUntil is the end of the last pause.
+	pausedUntil time.Time
+	// idEpoch is part of message ids, see drawID.
+	idEpoch int
 	// filter and filters are those of the consumers c2 and c3.
 	filter  string
 	filters []string
@@ -101,7 +109,7 @@ type sequence struct {
 type leniency struct {
 	// marks says that the stream had delete markers at some time: the reference server stores them up to a second late.
 	marks bool
-	// delayed says that a delivery was refused with a delay: see the table of differences.
+	// delayed says that a delivery was refused with a delay, or acknowledged late: see the table of differences.
 	delayed bool
 	// copied says that other streams copy this one: the reference server reports the consumers that it makes for that.
 	copied bool
@@ -116,6 +124,7 @@ func (s *sequence) take(next step) {
 	}
 	s.steps, s.trace = append(s.steps, next), append(s.trace, next.String())
 	if next.wait > 0 {
+		s.idEpoch++
 		s.sleep(next.wait)
 	} else {
 		s.send(next.client, next.text)

@@ -48,7 +48,9 @@ func TestSequencesAreAnsweredAlike(t *testing.T) {
 				p := startPair(t)
 				defer p.reference.close()
 				for seed := first; seed <= last; seed++ {
-					if s := p.runSequence(seed); s.difference != "" {
+					if s := p.runSequence(seed); s.explanation != "" {
+						t.Logf("sequence %d ends after %d steps at a known difference: %s", seed, len(s.steps), s.explanation)
+					} else if s.difference != "" {
 						t.Errorf("sequence %d: the servers differ for %s", seed, p.reduce(s))
 					}
 				}
@@ -76,6 +78,7 @@ func (p *pair) runSequence(seed int) *sequence {
 		s.filters = append(s.filters, s.name+tail) // no two of them select one subject
 	}
 	s.kind, s.policy = &kinds[seed%len(kinds)], pick(s, "overflow", "pinned_client", "prioritized")
+	s.pinsExpire = pick(s, true, false)
 	if s.kind.name == "schedules" { // messages come by themselves, a little earlier in one of the servers
 		s.orderly, s.aging = false, true
 	}
@@ -101,7 +104,7 @@ func (p *pair) clear(s *sequence) {
 	for _, copied := range []string{"M", "T", "A"} {
 		p.send(caller, publication("$JS.API.STREAM.DELETE."+s.name+copied, "none", "", ""))
 	}
-	p.sleep(time.Second)
+	p.sleep(max(time.Until(s.pausedUntil), 0) + time.Second)
 	for _, client := range []int{caller, receiver, observer} {
 		p.reference.read(client)
 		p.weir.read(client)

@@ -1,0 +1,146 @@
+package sidebyside
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+)
+
+// orderDifferences are the rows of the table of differences that concern who gets a message, and when.
+var orderDifferences = []difference{
+	{
+		what: "redeliveries come in the order of the stream",
+		why:  "The reference server redelivers in the order in which messages became due, so that a newer message can overtake an older one.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
+			pub s.a x
+			pub s.a x
+			next S.c {"no_wait":true,"batch":2}
+			ack -NAK
+			wait 40s
+			next S.c {"no_wait":true}`,
+		reference: `$JS.ACK.S.c.2.2.3`, weir: `$JS.ACK.S.c.2.1.3`,
+		explains: func(_ *sequence, want, got []delivery) bool {
+			w, g := ackReplies(want), ackReplies(got)
+			for i := range min(len(w), len(g)) {
+				if w[i].StreamSeq != g[i].StreamSeq {
+					return w[i].Consumer == g[i].Consumer && w[i].Delivered > 1 && g[i].Delivered > 1 && g[i].StreamSeq < w[i].StreamSeq
+				}
+			}
+			return false
+		},
+	},
+	{
+		what: "requests of a priority group keep their order when one of them expires",
+		why:  "The reference server moves the oldest waiting request to the end when it finds an expired one while it can serve none.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","priority_groups":["A"],"priority_policy":"overflow"}}
+			pub s.a x
+			next S.c {"group":"A","min_pending":2,"batch":5,"expires":20000000000}
+			next S.c {"group":"A","min_pending":2,"batch":9,"expires":20000000000}
+			next S.c {"group":"A","min_pending":2,"expires":1000000000}
+			wait 2s
+			pub s.a x
+			wait 20s`,
+		reference: `Nats-Pending-Messages: 8`, weir: `Nats-Pending-Messages: 4`, // random requests that may be passed over do not expire
+	},
+	{
+		what: "a client that lost its pin learns so with the next message",
+		why:  "The reference server lets its request wait until it reaches the head of the queue.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","priority_groups":["A"],"priority_policy":"pinned_client"}}
+			next S.c {"group":"A","batch":2}
+			next S.c {"group":"A","batch":2}
+			pub s.a x
+			api CONSUMER.UNPIN.S.c {"group":"A"}
+			pub s.a x`,
+		reference: "", weir: `423 Nats-Wrong-Pin-Id`, // where random pins expire, requests take one message
+	},
+	{
+		what: "a purge that makes room under max_ack_pending lets the next message through",
+		why:  "The reference server delivers it only when something else wakes the consumer.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			sub to
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","max_ack_pending":1}}
+			pub s.a x
+			pub s.b x
+			api STREAM.PURGE.S {"filter":"s.a"}`,
+		reference: "", weir: `$JS.ACK.S.c.1.2.2`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.bounded && s.steps[len(s.steps)-1].purges() && len(ackReplies(got)) > len(ackReplies(want))
+		},
+	},
+	{
+		what: "a purge does not move the ack floor over an unacknowledged message",
+		why:  "The reference server sets the floor to the delivery of a purged message, whatever is pending before it.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
+			pub s.a x
+			pub s.b x
+			next S.c {"no_wait":true,"batch":2}
+			api STREAM.PURGE.S {"filter":"s.b"}
+			api CONSUMER.INFO.S.c`,
+		reference: `"ack_floor":{"consumer_seq":2`, weir: `"ack_floor":{"consumer_seq":0`, // see soften
+	},
+	{
+		what: "the id of a message that nobody wants stays in the duplicate window",
+		why:  "With interest retention the reference server forgets it early, so that a repeated publish takes a second sequence.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"retention":"interest"}
+			pub s.a [Nats-Msg-Id: 1] x
+			api STREAM.UPDATE.S {"name":"S","subjects":["s.>"],"retention":"interest","duplicate_window":60000000000}
+			pub s.a [Nats-Msg-Id: 1] x`,
+		reference: `"seq":2`, weir: `"duplicate"`, // see drawID
+	},
+	{
+		what: "a mirror does not answer reads of its origin",
+		why:  "It may lack acknowledged messages, and reads are linearizable.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"allow_direct":true}
+			api STREAM.CREATE.M {"name":"M","mirror":{"name":"S"}}
+			pub s.a x
+			wait 20s
+			api STREAM.UPDATE.S {"name":"S","subjects":["s.>"]}
+			api DIRECT.GET.S {"seq":1}`,
+		reference: `Nats-Stream: M`, weir: `NATS/1.0 503`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			direct := strings.Contains(s.steps[len(s.steps)-1].text, "DIRECT.GET")
+			return s.copied && direct && (shows(want, "Nats-Stream: "+s.name+"M") || shows(want, "NATS/1.0 404") && shows(got, "NATS/1.0 503"))
+		},
+	},
+	{
+		what: "the pause of a deleted consumer does not end",
+		why:  "The reference server reports its end all the same.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c"}}
+			api CONSUMER.PAUSE.S.c {"pause_until":"2000-01-01T00:00:30Z"}
+			api CONSUMER.DELETE.S.c
+			wait 40s`,
+		reference: `"paused":false`, // random sequences let pauses end before they delete
+	},
+	{
+		what: "the time until a late acknowledgement counts from the delivery",
+		why:  "The reference server counts from the end of the ack wait.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3000000000,"sample_freq":"100"}}
+			pub s.a x
+			pub s.a x
+			next S.c {"no_wait":true,"batch":2}
+			wait 4s
+			ack +ACK`,
+		reference: `"ack_time":1`, weir: `"ack_time":4`, // see sequence.ack
+	},
+}
+
+// ackReplies returns the ack reply subjects of the deliveries, by consumer and consumer sequence.
+func ackReplies(all []delivery) (replies []jsapi.AckReply) {
+	for _, d := range all {
+		if r, ok := jsapi.ParseAckReply(d.reply); ok {
+			replies = append(replies, r)
+		}
+	}
+	slices.SortFunc(replies, func(a, b jsapi.AckReply) int {
+		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.ConsumerSeq, b.ConsumerSeq))
+	})
+	return replies
+}
