@@ -13,10 +13,10 @@ import (
 // globalAccount is the account of every client of a server without accounts.
 const globalAccount = "$G"
 
-// systemAccount is the system account of a configuration that names no other.
+// systemAccount is the default name of the system account.
 const systemAccount = "$SYS"
 
-// Account is one account of the configuration. Accounts share nothing but the server: neither subjects nor streams.
+// Account is one configured account. Each has its own subjects and streams.
 type Account struct {
 	// Name is the name, unique.
 	Name string
@@ -24,8 +24,8 @@ type Account struct {
 	JetStream *jsapi.AccountLimits
 }
 
-// openAccounts makes the accounts of the configuration. A server without accounts has the global account, which may use
-// all that the server allows; the system account is always there.
+// openAccounts creates the configured accounts. Without any, the global account gets the server's limits. The global and system accounts
+// always exist.
 func (e *Engine) openAccounts() {
 	e.shared = e.config.takesTurns()
 	configured := slices.Clone(e.config.Accounts)
@@ -67,9 +67,8 @@ func (e *Engine) storageLimits(name string, storage *jsapi.AccountLimits) *jsapi
 	return &limits
 }
 
-// SetAccounts takes the accounts of a configuration that was read again, and what they share now. New accounts are added, and streams
-// allowed where they were not before; accounts that are gone stay without users. The configuration has been checked. The owner calls it
-// before the step that reloads the users.
+// SetAccounts applies the validated accounts, exports and imports of a reloaded configuration. Removed accounts stay, without users. The
+// host calls it before the Reloaded input.
 func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	e.config.Accounts = all
 	e.shared = e.shared || e.config.takesTurns()
@@ -85,7 +84,7 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 				e.groups.Adopt(a)
 			}
 		case a.Limits() != nil && c.JetStream == nil:
-			a.Limit(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // what it has stays, and nothing comes to it
+			a.Limit(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // keep the data, but accept no more
 		}
 	}
 	if len(shared)+len(e.config.Shared) > 0 && !reflect.DeepEqual(shared, e.config.Shared) {
@@ -94,7 +93,7 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	}
 }
 
-// limitStorage takes the limits of accounts from a configuration that was read again. What is stored beyond them stays.
+// limitStorage applies reloaded account limits. Data beyond a lowered limit is kept.
 func (e *Engine) limitStorage(of map[string]*jsapi.AccountLimits) {
 	for _, a := range e.accounts {
 		if l := of[a.Name()]; l != nil && a.Limits() != nil {

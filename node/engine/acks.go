@@ -9,7 +9,7 @@ import (
 	"weir/node/route"
 )
 
-// acknowledge proposes what an acknowledgement says, here or at the server that leads the stream.
+// acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
 func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path requestPath) bool {
 	ack, ok := jsapi.ParseAckReply(string(m.Subject))
 	if !ok {
@@ -31,7 +31,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	}
 	e.desk.Active(e.now.Mono, uint64(g.ID), consumer.ID())
 	if e.groups.Refuses(g) != nil {
-		// Nothing is recorded, so nothing is answered: the client does not know, and asks again.
+		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
 		return true
 	}
 	body := jsapi.ParseAckBody(m.Payload)
@@ -62,6 +62,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 		}
 	}
 	if c.Kind == command.Ack && done == nil && !next && g.Durable() && !consumer.AtMaxAckPending() {
+		// Neither the client nor a delivery waits for this ack, so it can share a later sync.
 		e.groups.ProposeLazily(g, &c)
 	} else {
 		e.groups.Propose(g, &c, done)
@@ -74,8 +75,8 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	return true
 }
 
-// isForeign reports whether an acknowledgement is about a message of another system, where a stream and a consumer have the same names:
-// it comes over the link of a leaf node, and the message here has another time.
+// isForeign reports whether an ack came over a leaf link for a stream and consumer of the same names in another system. The message's
+// timestamp tells them apart.
 func (e *Engine) isForeign(g *groups.Group, ack *jsapi.AckReply) bool {
 	stored, held := g.Stream.Get(ack.StreamSeq)
 	return held && stored.Time != ack.TimeNanos

@@ -6,8 +6,7 @@ import (
 	"weir/node/groups"
 )
 
-// advise publishes the advisory or metric that an effect of a consumer stands for, if anybody listens. Only the leader
-// advises, and only about what happened while it led.
+// advise publishes the advisory or metric for a consumer effect. Only the leader does so, and only for entries that it proposed.
 func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 	switch f.Kind {
 	case effect.ConsumerCreated:
@@ -67,7 +66,7 @@ func (e *Engine) deliveryEvent(event jsapi.Event, g *groups.Group, f *effect.Eff
 	}
 }
 
-// publishEvent publishes an event if anybody listens.
+// publishEvent builds and publishes an event if the subject has subscribers.
 func (e *Engine) publishEvent(a *groups.Account, subject string, build func(jsapi.Event) any) {
 	to := []byte(subject)
 	if !a.HasInterest(to) {

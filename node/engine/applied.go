@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// jetstream is the engine as the world of the groups: it carries out what their entries and leaderships mean for clients.
+// jetstream adapts the engine to groups.World. It turns applied entries and leadership changes into replies, deliveries and advisories.
 type jetstream struct{ e *Engine }
 
 var _ groups.World = jetstream{}
@@ -37,7 +37,7 @@ func (w jetstream) WorkFor(a *groups.Account) { w.e.workFor(a) }
 // Release implements groups.World.
 func (w jetstream) Release(g *groups.Group) { w.e.broker.Release(uint64(g.ID)) }
 
-// majorityNanos is how long the leader of a stream may take to say whether it hears of a majority.
+// majorityNanos is the timeout of AskMajority.
 const majorityNanos = int64(1e9)
 
 // AskMajority implements groups.World.
@@ -67,7 +67,7 @@ func (w jetstream) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effec
 			w.e.batches.answerFlow(g, batch, f)
 		}
 	case effect.StreamUpdated:
-		if g.Serving() { // one that was restored begins to be served so
+		if g.Serving() { // the end of a restore arrives as an update
 			w.e.desk.StreamLed(w.e.now.Mono, uint64(g.ID))
 		}
 		w.e.mirrors.Configure(uint64(g.ID))
@@ -89,7 +89,7 @@ func (w jetstream) Applied(g *groups.Group, stored, changed bool) {
 	w.e.batches.noteFast(g)
 }
 
-// answer tells the origin of a command what became of it.
+// answer passes the result of a command to its callback, or sends it as a PubAck.
 func (e *Engine) answer(g *groups.Group, batch *replica.Batch, result *effect.Effect) {
 	origin := batch.Origin(result.Cmd)
 	if origin.Done != nil {
@@ -108,22 +108,22 @@ func (e *Engine) answer(g *groups.Group, batch *replica.Batch, result *effect.Ef
 	if result.N > 0 {
 		ack.Batch = result.Text
 	} else {
-		ack.Val = result.Text // a batch is not told the totals of its counters
+		ack.Val = result.Text // counter values are not reported for batches
 	}
 	e.scratch = jsapi.AppendPubAck(e.scratch[:0], ack)
 	g.Account.Send(reply, nil, e.scratch)
 }
 
-// Undone implements groups.Observer: publishers learn that nobody took their messages, and may send them again.
+// Undone implements groups.Observer. Publishers get a no-responders status and can safely retry.
 func (w jetstream) Undone(g *groups.Group, undone *replica.Batch) {
 	for i := range undone.Len() {
-		if reply := undone.Reply(int32(i)); !batches.IsFast(reply) { // publishers of fast batches ask when they miss an answer
+		if reply := undone.Reply(int32(i)); !batches.IsFast(reply) { // fast batch publishers detect gaps themselves
 			w.e.nobody(g.Account, string(reply))
 		}
 	}
 }
 
-// Elected implements groups.Observer: it runs what waited for a leader of the group.
+// Elected implements groups.Observer. It releases the messages that were waiting for a leader.
 func (w jetstream) Elected(g *groups.Group) {
 	if len(g.Replica.Members()) > 1 {
 		w.e.api.Advisories.LeaderElected(uint64(g.ID))
@@ -156,14 +156,14 @@ func (w jetstream) Lost(g *groups.Group, stalled bool) {
 	w.e.batches.atomic.Drop(uint64(g.ID))
 	w.e.broker.Resign(uint64(g.ID))
 	if g.ID == groups.MetaID {
-		w.e.archives.backups.Abandon() // another server removes what is not complete
+		w.e.archives.backups.Abandon() // the next leader removes incomplete restores
 		return
 	}
 	w.e.mirrors.Lost(uint64(g.ID))
 	w.e.desk.StreamLost(w.e.now.Mono, uint64(g.ID))
 }
 
-// Appeared implements groups.Observer: the streams that copy this one go on.
+// Appeared implements groups.Observer. It resumes the stream's mirrors and sources.
 func (w jetstream) Appeared(entry *meta.Stream) { w.e.originFound(entry) }
 
 // Changes implements groups.Observer.
@@ -190,9 +190,8 @@ func (w jetstream) Ending(g *groups.Group) {
 	e.batches.forgetBatches(g)
 }
 
-// Ended implements groups.Observer. Publishers who still wait learn that no
-// stream takes their messages, once no server can serve the stream any more: until then another one might bring them about, and show
-// them to somebody.
+// Ended implements groups.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
+// server could still commit and serve their messages.
 func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
 	e := w.e
 	var replies []string

@@ -14,24 +14,23 @@ import (
 	"weir/transport/peerwire"
 )
 
-// askRetryNanos is the time after which a question is asked again that could not be asked or answered, stepDownNanos how
-// long another replica may take to lead a group in the place of this one.
+// askRetryNanos is the retry interval of queries to other servers. stepDownNanos is the timeout of a leadership transfer.
 const (
 	askRetryNanos = int64(50e6)
 	stepDownNanos = int64(3e9)
 )
 
-// inquiring is what the API waits for in a cluster: answers of other servers, leaders, and the end of leaderships.
+// inquiring holds the requests that wait for other servers or for a leader.
 type inquiring struct {
 	inquiries *inquiry.Desk
 	askArmed  bool         // a timer is set
-	relay     *relay.Relay // of what is for leaders
-	awaits    await.List   // what requests wait for that comes about here
-	// returnedAt is the monotone time at which something was returned last that others took this server for the leader of.
+	relay     *relay.Relay // messages on their way to leaders
+	awaits    await.List   // requests waiting for a local condition
+	// returnedAt is the monotonic time at which a forwarded message was last returned because this server is not the leader.
 	returnedAt int64
 }
 
-// asking is the engine as the world of its questions to other servers.
+// asking adapts the engine to inquiry.World.
 type asking struct{ e *Engine }
 
 var _ inquiry.World = asking{}
@@ -59,7 +58,7 @@ func (b backend) Ask(q *api.Question, done func([]byte)) {
 	b.e.armAsks()
 }
 
-// endedNanos is how long a question about the end of a group waits.
+// endedNanos is the timeout of Ended.
 const endedNanos = int64(5e9)
 
 // Ended implements api.Cluster.
@@ -79,7 +78,7 @@ func (b backend) LeasesEnd(done func()) {
 	b.e.awaits.Add(over, func() bool { return false }, func(bool) { done() })
 }
 
-// asked answers the question of another server.
+// asked answers a query from another server.
 func (e *Engine) asked(from event.ServerID, f *peerwire.Frame) {
 	token := f.Token
 	if string(f.Text) == settleQuestion {
@@ -99,7 +98,7 @@ func (e *Engine) asked(from event.ServerID, f *peerwire.Frame) {
 	}, answer)
 }
 
-// answered takes the answer of another server.
+// answered handles the response to a query.
 func (e *Engine) answered(from event.ServerID, f *peerwire.Frame) {
 	var answer []byte
 	if f.Flag {
@@ -108,7 +107,7 @@ func (e *Engine) answered(from event.ServerID, f *peerwire.Frame) {
 	e.inquiries.Answered(from, f.Token, answer)
 }
 
-// leaderFound lets go on what waited for the leader of a group.
+// leaderFound resumes everything that was waiting for the group's leader.
 func (e *Engine) leaderFound(id uint64) {
 	g := e.groups.Get(wal.GroupID(id))
 	if g == nil || e.groups.Leader(g.ID) == 0 {
@@ -128,7 +127,7 @@ func (e *Engine) armAsks() {
 	}
 }
 
-// askAgain asks again what could not be asked or answered, and gives up what has waited for long enough.
+// askAgain retries or expires queries and relayed messages.
 func (e *Engine) askAgain() {
 	e.askArmed = false
 	e.inquiries.Tick(e.now.Mono)

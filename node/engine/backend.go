@@ -15,7 +15,7 @@ import (
 	"weir/node/quota"
 )
 
-// backend is the engine as what the API needs of its node.
+// backend adapts the engine to the interfaces of package api.
 type backend struct{ e *Engine }
 
 // Now implements api.State.

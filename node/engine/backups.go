@@ -10,16 +10,16 @@ import (
 	"weir/node/timers"
 )
 
-// archiving is what the engine knows of archives that are on their way.
+// archiving holds the backups and restores in progress.
 type archiving struct {
 	engine  *Engine
 	backups *backup.Desk
 	packs   map[event.Ticket]func(*event.Completion) // operations under way
-	// chunks are the tokens of the listeners of sessions, watched those of their watches, by session.
+	// chunks and watched map each backup session to the tokens of its subscription and its interest watch.
 	chunks, watched map[uint64]uint64
-	// holds are operations that precede everything else of the step: they keep what the step may remove.
+	// holds are emitted before all other operations of the step, because they protect blocks that the step may remove.
 	holds []event.Op
-	// looking says that a timer is set to look for restores that were given up and are still in the catalog.
+	// looking is set while the timer for abandoned restores is armed.
 	looking bool
 }
 
@@ -35,7 +35,7 @@ func (b backend) Backup(order *backup.Backup) {
 	e, g := b.e, b.e.groups.Get(order.Group)
 	var blocks []msgstore.BlockWrite
 	if order.View, blocks, order.Current = e.groups.View(g); len(blocks) > 0 {
-		// Messages are read from the disk, also those that the step removes after this.
+		// The backup reads from disk, so write the blocks before this step can remove messages.
 		e.archives.holds = append(e.archives.holds, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
 	}
 	e.archives.backups.Send(order)
@@ -61,16 +61,16 @@ func (b backend) HasRoom(id uint64, bytes int) *jsapi.Error {
 	return e.groups.RefusesSize(g, nil, uint64(bytes))
 }
 
-// tickArchives looks after the archives, and after what failed ones have left.
+// tickArchives drives backups and restores, and cleans up after failed ones.
 func (ar *archiving) tickArchives() {
 	ar.backups.Tick()
 	ar.looking = false
 	ar.removeUnfinished(unfinishedNanos)
 }
 
-// removeUnfinished removes the streams whose restore nobody completes any more: that of a server which led the catalog before,
-// or of an earlier run of this one, and those whose removal has failed. The leader of the catalog calls it when it begins to
-// serve, and again as long as there are any. Those that are younger than age may still be on their way; 0: none is.
+// removeUnfinished deletes the streams of abandoned restores, left by a former catalog leader, a restart or a failed cleanup. The catalog
+// leader calls it when elected and then periodically while there are any. Streams younger than age nanoseconds are spared, since their
+// restore may be starting.
 func (ar *archiving) removeUnfinished(age int64) {
 	restoring := ar.engine.groups.Catalog().Restoring()
 	if len(restoring) == 0 || !ar.engine.groups.Meta().Leads() {
@@ -89,10 +89,10 @@ func (ar *archiving) removeUnfinished(age int64) {
 	ar.engine.api.RemoveUnfinished(groups)
 }
 
-// unfinishedNanos is the time between two looks for restores that were given up, and longer than one takes to begin.
+// unfinishedNanos is the interval between checks for abandoned restores. It exceeds the time that a restore takes to start.
 const unfinishedNanos = int64(10e9)
 
-// packed passes the end of an operation about an archive on.
+// packed dispatches the completion of an archive operation.
 func (ar *archiving) packed(c *event.Completion) {
 	done := ar.packs[c.Ticket]
 	delete(ar.packs, c.Ticket)
@@ -101,7 +101,7 @@ func (ar *archiving) packed(c *event.Completion) {
 	}
 }
 
-// backupWorld is the engine as the world of the archives.
+// backupWorld adapts the engine to backup.World.
 type backupWorld struct{ e *Engine }
 
 // Now implements backup.World.

@@ -13,14 +13,14 @@ import (
 	"weir/node/timers"
 )
 
-// batching is what the engine knows of the batches that publishers have not committed.
+// batching holds the uncommitted atomic and fast batches.
 type batching struct {
 	engine *Engine
 	atomic *batch.Stage
 	armed  int64 // monotone time of the timer for idle batches; 0: none
 	// fast counts the open fast batches of each stream that has a replica here, fastTotal all of them.
 	fast      map[wal.GroupID]int
-	fastOf    map[*groups.Account]int // those of its streams
+	fastOf    map[*groups.Account]int // open fast batches per account
 	fastTotal int
 }
 
@@ -29,8 +29,7 @@ func newBatching(e *Engine, limits batch.Limits) batching {
 		engine: e, atomic: batch.NewStage(limits), fast: map[wal.GroupID]int{}, fastOf: map[*groups.Account]int{}}
 }
 
-// publishInBatch takes a message that belongs to a batch. It reports false for others.
-// size is what the message will take in the stream.
+// publishInBatch handles a message that belongs to a batch, and returns false for any other. size is its stored size.
 func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint64) bool {
 	if batch.IsFast(m.Reply) {
 		bs.publishFast(g, m, size)
@@ -39,7 +38,7 @@ func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint6
 	config := g.Stream.Config()
 	if !config.AllowAtomic || config.Sealed || len(m.Header) == 0 ||
 		config.MaxMsgSize >= 0 && len(m.Header)+len(m.Payload) > int(config.MaxMsgSize) {
-		return false // what is refused anyway is refused like any message, in the order of the log
+		return false // the state machine rejects it, in log order
 	}
 	id := header.Get(m.Header, header.BatchID)
 	if len(id) == 0 {
@@ -56,18 +55,18 @@ func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint6
 	case outcome.Members != nil:
 		c := command.Command{Kind: command.PublishBatch, Text: id, Payload: outcome.Members}
 		whole := sizeOfBatch(g, &c)
-		if refused := bs.engine.groups.RefusesSize(g, nil, whole); refused != nil { // there was room for each message alone
+		if refused := bs.engine.groups.RefusesSize(g, nil, whole); refused != nil { // so far each message was checked alone
 			bs.engine.pubAckError(g, m.Reply, refused)
 			return true
 		}
 		bs.engine.groups.ProposeFor(g, &c, m.Reply, whole)
 	case len(m.Reply) > 0 && !config.NoAck:
-		g.Account.Send(m.Reply, nil, nil) // the publisher may go on; nothing is promised before the commit
+		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
 	return true
 }
 
-// sizeOfBatch is what the messages of a PublishBatch will take in the stream.
+// sizeOfBatch returns the stored size of the messages of a PublishBatch.
 func sizeOfBatch(g *groups.Group, c *command.Command) (size uint64) {
 	r := c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
@@ -76,7 +75,7 @@ func sizeOfBatch(g *groups.Group, c *command.Command) (size uint64) {
 	return size
 }
 
-// publishFast proposes a message of a fast batch. Its place in the batch is judged when it is applied.
+// publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.
 func (bs *batching) publishFast(g *groups.Group, m *route.Message, size uint64) {
 	config := g.Stream.Config()
 	place, refused := batch.ParseFast(m.Reply)
@@ -108,7 +107,7 @@ func (bs *batching) publishFast(g *groups.Group, m *route.Message, size uint64) 
 	bs.engine.groups.ProposeFor(g, &c, reply, size)
 }
 
-// sharer is the account of a group when it shares the server with others, or else "".
+// sharer returns the name of the group's account, or "" if the server has only one account.
 func (bs *batching) sharer(g *groups.Group) string {
 	if bs.engine.shared {
 		return g.Account.Name()
@@ -116,7 +115,7 @@ func (bs *batching) sharer(g *groups.Group) string {
 	return ""
 }
 
-// fastShare is how many of the open fast batches count for the account of a group alone; 0 when it has the server to itself.
+// fastShare returns the number of open fast batches of the group's account, or 0 if the server has only one account.
 func (bs *batching) fastShare(g *groups.Group) int {
 	if bs.engine.shared {
 		return bs.fastOf[g.Account]
@@ -124,7 +123,7 @@ func (bs *batching) fastShare(g *groups.Group) int {
 	return 0
 }
 
-// answerFlow tells the publisher of a fast batch how its messages fare.
+// answerFlow sends a flow control response to the publisher of a fast batch.
 func (bs *batching) answerFlow(g *groups.Group, b *replica.Batch, f *effect.Effect) {
 	reply := b.Reply(f.Cmd)
 	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
@@ -141,7 +140,7 @@ func (bs *batching) answerFlow(g *groups.Group, b *replica.Batch, f *effect.Effe
 	g.Account.Send(reply, nil, bs.engine.scratch)
 }
 
-// noteFast counts the open fast batches of a stream after something was applied, or its replica here has ended.
+// noteFast recounts a stream's open fast batches after an entry was applied or its replica was dropped.
 func (bs *batching) noteFast(g *groups.Group) {
 	open := 0
 	if g.Stream != nil && bs.engine.groups.Get(g.ID) == g {
@@ -177,7 +176,7 @@ func (bs *batching) armBatches() {
 	}
 }
 
-// abandonIdle ends the atomic batches whose publishers say nothing any more.
+// abandonIdle discards the atomic batches that have timed out.
 func (bs *batching) abandonIdle() {
 	bs.armed = 0
 	bs.atomic.Expire(bs.engine.now.Mono, func(stream uint64, id string) {

@@ -12,7 +12,7 @@ import (
 	"weir/node/session"
 )
 
-// clients is the engine as the world of the broker.
+// clients adapts the engine to broker.World.
 type clients struct{ e *Engine }
 
 var _ broker.World = clients{}
@@ -69,14 +69,14 @@ func (c clients) Requested(a *broker.Account, m *route.Message) bool {
 	return c.e.requested(c.e.accounts[a.Number()], m, path)
 }
 
-// listening is what JetStream has asked the broker for, by tokens that are never used again.
+// listening holds JetStream's internal subscriptions and interest watches. Tokens are never reused.
 type listening struct {
 	lastToken uint64
 	listeners map[uint64]func(m *route.Message) bool
 	watchers  map[uint64]func(interested bool)
 }
 
-// subscribe has take called with the messages of clients on the subjects of a pattern, until unsubscribe is called with the token.
+// subscribe calls take for each message that matches pattern, until unsubscribe is called with the token.
 func (e *Engine) subscribe(a *groups.Account, pattern string, take func(m *route.Message) bool) (token uint64) {
 	e.lastToken++
 	e.listeners[e.lastToken] = take
@@ -92,8 +92,7 @@ func (e *Engine) unsubscribe(token uint64) {
 // Heard implements broker.JetStream.
 func (c clients) Heard(token uint64, m *route.Message) bool { return c.e.listeners[token](m) }
 
-// watch has told called when interest in a subject begins or ends, until unwatch is called with the token. It reports whether there is
-// any now.
+// watch calls told when a subject gains or loses interest, until unwatch is called with the token. It also returns the current state.
 func (e *Engine) watch(a *groups.Account, w *route.Watch, told func(interested bool)) (token uint64, interested bool) {
 	e.lastToken++
 	e.watchers[e.lastToken] = told
@@ -101,7 +100,7 @@ func (e *Engine) watch(a *groups.Account, w *route.Watch, told func(interested b
 	return w.Token, a.Watch(w)
 }
 
-// unwatch ends a watch, if there is one of the token.
+// unwatch cancels a watch. Unknown tokens are ignored.
 func (e *Engine) unwatch(token uint64) {
 	delete(e.watchers, token)
 	e.broker.Unwatch(token)

@@ -23,30 +23,30 @@ import (
 type Config struct {
 	// ServerID is the id that clients see, new at each start; ServerName is the configured name or the id.
 	ServerID, ServerName string
-	// Host and Port are what INFO tells clients to connect to.
+	// Host and Port are the client address in INFO.
 	Host string
 	Port int
-	// AdvertiseHost and AdvertisePort, when they are set, stand for Host and for Port in INFO.
+	// AdvertiseHost and AdvertisePort, if set, override Host and Port in INFO.
 	AdvertiseHost string
 	AdvertisePort int
 	// GoVersion is shown in INFO.
 	GoVersion string
-	// Auth decides who may connect.
+	// Auth authenticates clients.
 	Auth *auth.Authenticator
-	// Protection is what INFO says about TLS; the edge provides it.
+	// Protection holds the TLS fields of INFO.
 	Protection event.Protection
-	// WebSockets is what clients that connect by WebSocket are told.
+	// WebSockets describes the WebSocket listener.
 	WebSockets event.Door
-	// LeafNodes is what leaf nodes are told, and Linked says that there may be links to leaf nodes or hubs.
+	// LeafNodes describes the leaf node listener. Linked is set if leaf links in either direction are configured.
 	LeafNodes event.Door
 	Linked    bool
 	// Accounts are the accounts; empty: all clients share one, "$G". SystemAccount is the name of the system account;
 	// empty means "$SYS".
 	Accounts      []Account
 	SystemAccount string
-	// Shared is what accounts export, import and rename. It has been checked, and names no account that is not there.
+	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
-	// Claims says that the owner answers requests about accounts, and may add some.
+	// Claims is set if the host resolves account JWTs and may add accounts at run time.
 	Claims bool
 	// Limits bound what clients may do.
 	Limits Limits
@@ -54,48 +54,44 @@ type Config struct {
 	JetStream JetStream
 	// Seed feeds the engine's choices (queue group members, names of ephemeral consumers, message ids of advisories).
 	Seed uint64
-	// BlockSecrets is what message blocks are bound to; see msgstore.IndexOptions.
+	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
-	// Observe, when it is not nil, is told of every applied entry: its group, its index, and how to compute the digest
-	// of the group's state. It is for the simulator, which compares the states of one index.
+	// Observe, if not nil, is called for every applied entry. The simulator uses it to compare the replicas' digests at each index.
 	Observe func(group wal.GroupID, index uint64, digest func() uint64)
-	// Reads, when it is not nil, is told of every read that a replica is asked for; what it returns is called when the read is
-	// answered. It is for the simulator, which knows what was committed when.
+	// Reads, if not nil, is called when a read starts, and its result when the read is answered. The simulator uses it to detect stale
+	// reads.
 	Reads func(r *replica.Replica) (answered func())
-	// Roles, when it is not nil, is told when a replica here leads its group, or no longer, or knows another leader. It is
-	// for the simulator.
+	// Roles, if not nil, is called when a replica's role or leader changes. It is for the simulator.
 	Roles func(r *replica.Replica)
-	// Panicked, when it is not nil, is told that a state machine has panicked, while the stack of that is there. The simulator ends
-	// the run with it, a process writes it to its log.
+	// Panicked, if not nil, is called when a state machine panics, before the stack unwinds. The simulator fails the run; a server logs it.
 	Panicked func(fault *replica.Fault)
-	// ReadPanicked, when it is not nil, is told that a panic has cost somebody an answer, in the same way and for the same reasons.
+	// ReadPanicked is like Panicked, for a panic while answering a read-only request.
 	ReadPanicked func(cause any)
-	// WorkFor, when it is not nil and there are several accounts, is told for which one the engine works from now on, "" for none, so that
-	// the owner can measure how long it does. Nothing in the engine depends on that.
+	// WorkFor, if not nil, is called when the engine starts working for another account ("" for none), so that the host can measure time
+	// per account. It does not affect the engine.
 	WorkFor func(account string)
-	// Process completes what clients of the system account are told; nil leaves it at what the engine knows.
+	// Process adds process information to system account responses. It may be nil.
 	Process view.Process
 	// Server is the identity of the data directory; not 0 with JetStream.
 	Server event.ServerID
-	// Hidden, when it is not nil, is the damage that may have taken groups from what storage recovered: a group that the
-	// catalog knows and that was not recovered is damaged then, not new. A server without a cluster can not start so.
+	// Hidden, if not nil, is log damage that may have destroyed whole groups; see groups.Config. A standalone server refuses to start then.
 	Hidden error
-	// Cluster says which cluster the server is a part of; its zero value: none.
+	// Cluster configures clustering. The zero value means a standalone server.
 	Cluster Cluster
 	// Pin, when it is not nil, decides how many ticks a replica waits before it campaigns: at least ElectionTicks and less
 	// than twice that. It is for the simulator; production leaves it to Raft.
 	Pin func(group wal.GroupID, term uint64, role uint8) int
 }
 
-// Cluster says which cluster a server is a part of.
+// Cluster configures a server's membership in a cluster.
 type Cluster struct {
 	// Name is the name of the cluster; "" without one.
 	Name string
 	// Address is where other servers reach this one, "host:port".
 	Address string
-	// Expected is how many servers found the catalog of streams together, this one included.
+	// Expected is the number of servers that bootstrap the catalog together, including this one.
 	Expected int
 	// ClientURLs are where clients reach this server, as others are to advertise it.
 	ClientURLs []string
@@ -103,7 +99,7 @@ type Cluster struct {
 	WebURLs []string
 	// Tags are the server's tags, for placement.
 	Tags []string
-	// User and Password introduce this server to others.
+	// User and Password are the route credentials.
 	User, Password string
 	// TickNanos is the time between two ticks of Raft; 0 means TickNanosDefault.
 	TickNanos int64
@@ -123,13 +119,13 @@ const (
 	ElectionTicksDefault = 10
 )
 
-// Limits bound what clients may do. Numbers have to be set, unless they say otherwise.
+// Limits are the limits on clients. Fields have no defaults unless stated.
 type Limits struct {
 	// ControlLineBytes and PayloadBytes bound one operation.
 	ControlLineBytes, PayloadBytes int
-	// PendingBytes bounds what waits to be written to one client.
+	// PendingBytes limits the unsent output of one client.
 	PendingBytes int
-	// Connections bounds the clients; 0 refuses everybody.
+	// Connections limits the number of clients; 0 rejects all.
 	Connections int
 	// Subscriptions bounds the subscriptions of one connection; 0: no bound.
 	Subscriptions int

@@ -14,7 +14,7 @@ import (
 	"weir/node/turns"
 )
 
-// desk is the engine as the world of the delivery desk.
+// desk adapts the engine to delivery.World.
 type desk struct{ e *Engine }
 
 // Consumer implements delivery.World.
@@ -48,11 +48,11 @@ func (d desk) Fetch(id, seq, ticket uint64) (delivery.Stored, delivery.Presence)
 	return delivery.Stored{}, delivery.Coming
 }
 
-// readRetryNanos is the time after which a message is read again that could not be read.
+// readRetryNanos is the delay before a failed message read is retried.
 const readRetryNanos = int64(1e9)
 
-// fetchFor reads a message for the desk. One that is stored and can not be read holds up its consumer, which must not
-// skip it: it is read again after a while, until it can be or is removed.
+// fetchFor reads a message for delivery. A consumer must not skip an unreadable message, so the read is retried until it succeeds or the
+// message is removed.
 func (e *Engine) fetchFor(g *groups.Group, seq, ticket uint64) {
 	e.groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
 		switch {
@@ -73,8 +73,7 @@ type unreadable struct {
 	seq, ticket uint64
 }
 
-// readAgain reads again what could not be read, as far as it is still here: consumers of a stream that has moved away wait for
-// it no more.
+// readAgain retries the failed reads of streams that still have a replica here.
 func (e *Engine) readAgain() {
 	again := e.unreadable
 	e.unreadable = nil
@@ -184,8 +183,8 @@ func (d desk) advisePin(id, consumer uint64, subject string, pin jsapi.PinEvent)
 	})
 }
 
-// deliverable passes an effect on to the desk and to whoever listens to advisories. Handoffs of an entry that was not
-// proposed in this run of the process have no request here.
+// deliverable passes a consumer effect to the desk and publishes its advisory. Deliveries are passed on only if this process proposed them
+// (ours); otherwise no request is waiting here.
 func (e *Engine) deliverable(g *groups.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
@@ -200,7 +199,7 @@ func (e *Engine) deliverable(g *groups.Group, ours bool, f *effect.Effect) {
 			e.advise(g, f)
 		}
 		if f.Kind == effect.Wake || f.Kind == effect.ConsumerUpdated || f.Kind == effect.ConsumerDeleted {
-			e.mirrors.Stored(uint64(g.ID)) // it may be the consumer of a copy
+			e.mirrors.Stored(uint64(g.ID)) // the consumer may feed a mirror or source
 		}
 		e.desk.Apply(e.now.Mono, uint64(g.ID), f)
 	}

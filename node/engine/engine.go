@@ -1,9 +1,8 @@
-// Package engine is a whole server without its edges: it joins the rooms below it (clients, streams, the JetStream API, Raft replicas and
-// their state machines) to one pure function Step(now, input) -> outputs.
+// Package engine wires the broker, the Raft groups, the JetStream API and message delivery into one deterministic function, Step(now,
+// input) -> outputs.
 //
-// It promises that equal inputs at equal times give equal outputs, byte for byte; that nothing it answers refers to
-// anything that is not durable; and that no step does work in proportion to what is stored. There is no goroutine,
-// lock, clock, file or socket here: see package event for the seam.
+// Equal inputs at equal times give equal outputs, byte for byte. No reply refers to anything that is not durable, and no step does work in
+// proportion to the stored data. The engine has no goroutine, lock, clock, file or socket; package event defines its inputs and outputs.
 //
 // The walk of one publish: Step hands the operations to the broker, which routes the message (package route). If a stream captures the
 // subject, the message comes back by clients.Captured and is added to the batch of its group (ingest.go). Finish has package groups propose
@@ -31,25 +30,24 @@ import (
 	"weir/spec/assert"
 )
 
-// Engine is a whole server without its edges. It is not safe for concurrent use. The embedded parts are declared beside the
-// code that works on them.
+// Engine is a server without its I/O. It is not safe for concurrent use. The embedded structs are declared next to the code that uses them.
 type Engine struct {
 	config  Config
 	now     event.Time // of the step
-	wall    int64      // the time that counts
+	wall    int64      // cluster time; see package clock
 	random  random.Source
 	timers  timers.Timers
 	started int64 // wall-clock time of the start
 	view    *view.View
-	scratch []byte // for an answer that is copied at once
+	scratch []byte // reused for encoding replies
 	logs    []event.LogLine
 
 	// Clients.
 	broker       *broker.Broker
 	accounts     []*groups.Account // by their numbers
 	accountNamed map[string]*groups.Account
-	shared       bool            // by several accounts
-	working      *groups.Account // for which the engine works; nil: for none
+	shared       bool            // several accounts compete for the engine's time
+	working      *groups.Account // the account charged for the current work, or nil
 	listening
 
 	// JetStream; desk and api are nil without it.
@@ -58,19 +56,19 @@ type Engine struct {
 	desk      *delivery.Desk
 	mirrors   *mirror.Copier
 	firing    *firing.Runner
-	unsettled bool // the step left something to the next, which has to come at once
+	unsettled bool // work is left over, so another step is needed immediately
 
 	peering
 	inquiring
-	unreadable []unreadable           // what consumers wait for and could not be read
+	unreadable []unreadable           // failed reads that consumers are waiting for
 	watches    map[consumerKey]uint64 // tokens of the watches of deliver subjects
 	slicing
 	batches  batching
 	archives archiving
 }
 
-// New starts an engine on what storage recovered. What it asks for at once is in out; it serves streams once the
-// completions have come back.
+// New starts an engine from the recovered groups and writes its first outputs to out. Streams are served once those operations have
+// completed.
 func New(config Config, recovered []event.Group, now event.Time, out *event.Outputs) (*Engine, error) {
 	if config.SystemAccount == "" {
 		config.SystemAccount = systemAccount
@@ -113,12 +111,10 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	return e, nil
 }
 
-// Ready reports whether everything that was recovered is served. A server of a cluster takes clients at once: what it can
-// not serve others may.
+// Ready reports whether all recovered groups are served; see groups.Groups.Ready.
 func (e *Engine) Ready() bool { return e.groups.Ready() }
 
-// Step takes one input. What it causes is handed out by Finish, so that inputs that come together are answered,
-// proposed and persisted together.
+// Step handles one input. Finish emits the outputs, so that inputs that arrive together are proposed, persisted and answered together.
 func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	e.tell(now)
 	switch in.Kind {
@@ -137,7 +133,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		}
 		e.accountNamed[e.config.SystemAccount].Send([]byte(in.Text), nil, body)
 	case event.Ask:
-		if a := e.accountNamed[in.Request.Account]; a != nil { // else it is gone since a reload, and nobody answers
+		if a := e.accountNamed[in.Request.Account]; a != nil { // a reload may have removed the account
 			a.Ask(in.Request)
 		}
 	case event.Reloaded:
@@ -157,7 +153,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	}
 }
 
-// tell takes the time of the step.
+// tell sets the time of the step.
 func (e *Engine) tell(now event.Time) {
 	e.now, e.wall = now, e.groups.Begin(now)
 }
@@ -171,16 +167,17 @@ func (e *Engine) done(c *event.Completion) {
 	}
 }
 
-// Finish hands out everything that the inputs since the last Finish caused.
+// Finish emits the outputs of all inputs since the last Finish.
 func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.tell(now)
 	e.broker.Tick()
 	e.fire()
 	e.groups.Resume()
-	e.groups.EachNewLeader(e.leaderFound) // also of a server without JetStream, which hears of leaders as all do
+	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
 	if e.desk != nil {
 		e.awaits.Check(e.now.Mono)
 		e.settle()
+		// Stop panicked replicas before Flush can checkpoint their state.
 		if e.groups.Fence() {
 			e.unsettled = true
 		}
@@ -208,11 +205,11 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	}
 }
 
-// settleMax bounds how often one Finish lets groups that need no disk answer each other's proposals.
+// settleMax bounds the rounds of proposals in one Finish.
 const settleMax = 16
 
-// settle proposes what the inputs and what follows from them ask for. The entries of groups in memory are applied at
-// once and may ask for more; what is left after settleMax rounds waits for the next step.
+// settle proposes all pending commands. Memory streams apply their entries immediately, which can produce further commands; those left
+// after settleMax rounds wait for the next step.
 func (e *Engine) settle() {
 	e.unsettled = false
 	for range settleMax {
@@ -234,7 +231,7 @@ func (e *Engine) logf(level event.Level, text string) {
 	e.logs = append(e.logs, event.LogLine{Level: level, Text: text})
 }
 
-// noteReadPanic tells the operator that the answer to a request could not be made. Nothing was changed.
+// noteReadPanic logs a panic in a read-only request. No state has changed.
 func (e *Engine) noteReadPanic(subject string, cause any) {
 	if e.config.ReadPanicked != nil {
 		e.config.ReadPanicked(cause)

@@ -19,15 +19,15 @@ var (
 	flowPrefix = []byte("$JS.FC.")
 )
 
-// requestPath is how a request came here.
+// requestPath describes how a request reached this server.
 type requestPath struct {
-	// taken is the group whose leader this server is, as which it has to answer; 0 when that is not known.
+	// taken is the group for which the request was accepted as leader, so that it is not forwarded again; 0 if none.
 	taken wal.GroupID
 	// client describes the client; it may be nil.
 	client func() *jsapi.ClientInfo
 }
 
-// requested carries out a message on a subject of JetStream itself that came to this server as the leader of a group.
+// requested dispatches a message on a $JS subject: an ack, a flow control response or an API request.
 func (e *Engine) requested(a *groups.Account, m *route.Message, path requestPath) bool {
 	switch {
 	case bytes.HasPrefix(m.Subject, ackPrefix):
@@ -39,8 +39,7 @@ func (e *Engine) requested(a *groups.Account, m *route.Message, path requestPath
 	}
 }
 
-// elsewhere sends a message on to the leader of its group, unless this server is that one and nothing waits before it. It
-// reports whether it did.
+// elsewhere hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
 func (e *Engine) elsewhere(g *groups.Group, a *groups.Account, m *route.Message, path requestPath) bool {
 	if !e.clustered() || path.taken == g.ID || e.groups.Takes(g) && !e.relay.Busy(uint64(g.ID)) {
 		return false
@@ -53,8 +52,7 @@ func (e *Engine) elsewhere(g *groups.Group, a *groups.Account, m *route.Message,
 	return true
 }
 
-// request answers an API request, here or at the leader of the group that decides. It reports false when the requester is
-// to learn that nobody listens.
+// request answers an API request or forwards it to the responsible leader. It returns false if the requester should get no-responders.
 func (e *Engine) request(a *groups.Account, m *route.Message, path requestPath) bool {
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.client,
@@ -65,7 +63,7 @@ func (e *Engine) request(a *groups.Account, m *route.Message, path requestPath) 
 	return e.api.Handle(&request) != api.NoResponders
 }
 
-// decides is the group whose leader answers a request; nil when any server may.
+// decides returns the group whose leader must answer a request, or nil if any server can.
 func (e *Engine) decides(r *api.Request) *groups.Group {
 	if !e.clustered() {
 		return nil
@@ -77,13 +75,13 @@ func (e *Engine) decides(r *api.Request) *groups.Group {
 	return e.groups.Get(wal.GroupID(id))
 }
 
-// streamOfFlow is the stream in a subject of flow control: $JS.FC.<stream>.<consumer>.<token>.
+// streamOfFlow extracts the stream name from $JS.FC.<stream>.<consumer>.<token>.
 func streamOfFlow(subject []byte) string {
 	name, _, _ := bytes.Cut(subject[len(flowPrefix):], []byte("."))
 	return string(name)
 }
 
-// flowControl takes the answer of a client to a request of flow control.
+// flowControl handles a client's flow control response.
 func (e *Engine) flowControl(a *groups.Account, m *route.Message, path requestPath) bool {
 	if g := e.groups.Named(a.Name(), streamOfFlow(m.Subject)); g != nil && e.elsewhere(g, a, m, path) {
 		return true
@@ -91,18 +89,18 @@ func (e *Engine) flowControl(a *groups.Account, m *route.Message, path requestPa
 	return e.desk.FlowControl(e.now.Mono, m.Subject, m.Header)
 }
 
-// origin names a request that another server passed on, by where its answer goes.
+// origin identifies a forwarded request by its reply subject.
 type origin struct{ account, reply string }
 
-// originsMax bounds the requests passed on whose answer has not been given; beyond it answers take the way of any message.
+// originsMax bounds the unanswered forwarded requests that are tracked. Replies to untracked ones are routed like any message.
 const originsMax = 10_000
 
-// directGets are the requests whose answer may have many messages. They come by the catalog's leader when the server of the
-// client does not know their stream yet.
+// directGets is the prefix of requests whose response can have several messages. They are forwarded to the catalog leader if the client's
+// server does not know the stream yet.
 const directGets = "$JS.API.DIRECT.GET."
 
-// noteOrigin remembers which server a request for the catalog came from. The messages of an answer with many have to take
-// one way, or the first would wait for the catalog and come behind the others.
+// noteOrigin records which server forwarded a catalog request. Direct gets are excluded: their first message would wait for the catalog and
+// be overtaken by the rest.
 func (e *Engine) noteOrigin(from event.ServerID, f *peerwire.Frame) {
 	if f.Group == uint64(groups.MetaID) && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
 		if len(e.origins) >= originsMax {
@@ -112,8 +110,8 @@ func (e *Engine) noteOrigin(from event.ServerID, f *peerwire.Frame) {
 	}
 }
 
-// replyTo publishes an answer of the API. One to a request for the catalog that another server passed on goes back there,
-// with the index that the catalog has here: whoever gets the answer finds what it says at that server too.
+// replyTo sends an API response. The response to a forwarded catalog request returns to its server with the applied catalog index, so that
+// the client can read its own write there.
 func (e *Engine) replyTo(a *groups.Account, subject string, hdr, body []byte) {
 	key := origin{a.Name(), subject}
 	from, ok := e.origins[key]
@@ -127,14 +125,14 @@ func (e *Engine) replyTo(a *groups.Account, subject string, hdr, body []byte) {
 	})
 }
 
-// heldRepliesMax bounds the answers that wait for the catalog, each of which costs a look in every step; heldNanos is how long one does.
-// What does not wait, or no longer, is given all the same, as it is true.
+// heldRepliesMax bounds the responses waiting for the local catalog, each of which is checked in every step. heldNanos bounds the wait.
+// Beyond either limit a response is sent anyway, since it is still correct.
 const (
 	heldRepliesMax = 1000
 	heldNanos      = int64(2e9)
 )
 
-// replied takes the answer to a request that this server passed on. It waits until the catalog here is as new as the one it speaks of.
+// replied handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
 func (e *Engine) replied(f *peerwire.Frame) {
 	a := e.accountNamed[string(f.Account)]
 	if a == nil {
@@ -142,7 +140,7 @@ func (e *Engine) replied(f *peerwire.Frame) {
 	}
 	key := origin{a.Name(), string(f.Subject)}
 	if from, ok := e.origins[key]; ok && e.peers.Get(from) != nil {
-		delete(e.origins, key) // the request was passed on here, and from here to the next leader
+		delete(e.origins, key) // the request was forwarded twice; send the response back the same way
 		e.peers.Send(from, f)
 		return
 	}

@@ -9,11 +9,10 @@ import (
 	"weir/node/route"
 )
 
-// StoredBytesMax bounds a message of a stream, whatever max_payload says: with others of its batch it has to fit into one entry
-// of the log.
+// StoredBytesMax limits a stored message regardless of max_payload, so that it fits in one log entry with the rest of its batch.
 const StoredBytesMax = command.BatchSizeMax - 2*replica.BatchBytesMax
 
-// publish proposes a message to its stream, here or at the server that leads it. It reports false when there is none.
+// publish proposes a message to its stream or forwards it to the leader. It returns false if the stream has no leader and no quorum.
 func (e *Engine) publish(g *groups.Group, m *route.Message) bool {
 	if len(m.Subject)+len(m.Header)+len(m.Payload) > StoredBytesMax {
 		e.pubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())

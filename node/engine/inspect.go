@@ -6,16 +6,15 @@ import (
 	"weir/node/replica"
 )
 
-// EachReplica shows every replica of the server, in the order of their start. It is for the simulator, which checks what
-// must hold after every step; the caller changes nothing.
+// EachReplica visits the local replicas in the order in which they started. The simulator uses it to check invariants; visit must not
+// modify them.
 func (e *Engine) EachReplica(visit func(group wal.GroupID, r *replica.Replica)) {
 	for _, g := range e.groups.All() {
 		visit(g.ID, g.Replica)
 	}
 }
 
-// Asleep returns a group that nothing drives although its replica does not rest: it would wait for ever for what it needs of
-// the others. It is for the simulator, too; false when all is well.
+// Asleep is an invariant check for the simulator; see groups.Groups.Asleep.
 func (e *Engine) Asleep() (wal.GroupID, bool) { return e.groups.Asleep() }
 
 // Serves reports whether the server serves a group as its leader.
@@ -24,7 +23,7 @@ func (e *Engine) Serves(group wal.GroupID) bool {
 	return g != nil && g.Leads()
 }
 
-// Misled returns a group for which the server acts as its leader although it is not; false when all is well.
+// Misled returns a group that is served here without being led here. The simulator checks that there is none.
 func (e *Engine) Misled() (wal.GroupID, bool) {
 	for _, g := range e.groups.All() {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {

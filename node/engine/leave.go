@@ -2,19 +2,18 @@ package engine
 
 import "weir/node/event"
 
-// quietNanos is how long a server waits before it ends once it leads nothing: others may hear of that a little later, and
-// send something here until then.
+// quietNanos is how long a stopping server waits after the last misdirected message, since others may not know the new leaders yet.
 const quietNanos = int64(30e6)
 
-// Left reports whether a server that leaves leads nothing that another one could lead, and nobody waits for it.
+// Left reports whether a stopping server has transferred its leaderships and answered all requests.
 func (e *Engine) Left(now event.Time) bool {
 	return e.groups.Left() && now.Mono-e.returnedAt >= quietNanos && e.Answered()
 }
 
-// Answered reports whether nobody waits for the outcome of a command or read that reached this server.
+// Answered reports whether no caller is waiting for a command or a read.
 func (e *Engine) Answered() bool { return !e.broker.Busy() && e.groups.Answered() }
 
-// shutdown tells waiting requests that the server ends, and has its state saved, so that the next start has little to replay.
+// shutdown ends waiting pull requests and starts the final checkpoints.
 func (e *Engine) shutdown() {
 	e.view.TellEnd("SHUTDOWN")
 	if e.desk != nil {

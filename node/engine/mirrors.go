@@ -15,7 +15,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// mirrorWorld is the engine as the world of the copier of mirrors, and of the runner of schedules.
+// mirrorWorld adapts the engine to mirror.World and firing.World.
 type mirrorWorld struct{ e *Engine }
 
 func (w mirrorWorld) group(id uint64) *groups.Group { return w.e.groups.Get(wal.GroupID(id)) }
@@ -150,7 +150,7 @@ func (w mirrorWorld) Heard(server event.ServerID) int64 {
 	return 0
 }
 
-// Send implements mirror.World. Responses count as messages that are under way; requests are small and bounded in number.
+// Send implements mirror.World. Responses count against the peer's window; requests are small and bounded in number.
 func (w mirrorWorld) Send(to event.ServerID, f *peerwire.Frame) bool {
 	e := w.e
 	if f.Kind == peerwire.Copies {
@@ -167,15 +167,14 @@ func (w mirrorWorld) Send(to event.ServerID, f *peerwire.Frame) bool {
 	return true
 }
 
-// originFound resumes the streams that copy one that was created, or whose leader is known now.
+// originFound resumes the mirrors and sources of a stream that was created or has a new leader.
 func (e *Engine) originFound(stream *meta.Stream) {
 	for _, entry := range e.groups.Catalog().Copiers(stream.Account, stream.Name) {
 		e.mirrors.OriginFound(entry.Group)
 	}
 }
 
-// copyChanged has the consumers removed by which a stream took messages of others, as far as it does not copy them any more; now is nil
-// when the stream is deleted.
+// copyChanged removes the sourcing consumers that a stream no longer needs after an update. now is nil if the stream is deleted.
 func (e *Engine) copyChanged(g *groups.Group, now *meta.Stream) {
 	if g == nil || now != nil && now.Config == g.Entry.Config {
 		return

@@ -8,14 +8,14 @@ import (
 	"weir/transport/peerwire"
 )
 
-// peering is what the engine knows about the other servers.
+// peering holds the engine's state about other servers.
 type peering struct {
 	peers *peers.Table
-	// origins is which server passed on the request that a reply subject belongs to.
+	// origins maps forwarded requests to the servers that they came from.
 	origins map[origin]event.ServerID
 }
 
-// Hello is how the server introduces itself to others now.
+// Hello returns this server's current handshake.
 func (e *Engine) Hello() peerwire.Hello {
 	c := &e.config.Cluster
 	h := peerwire.Hello{
@@ -37,7 +37,7 @@ func (e *Engine) Hello() peerwire.Hello {
 // clustered reports whether the server is, or may become, a part of a cluster.
 func (e *Engine) clustered() bool { return e.config.Cluster.Name != "" }
 
-// peerUp begins a session.
+// peerUp starts a session with another server, replacing any earlier one.
 func (e *Engine) peerUp(in *event.Input) {
 	if old := e.peers.Get(in.Peer); old != nil {
 		e.peerDown(in.Peer)
@@ -47,8 +47,7 @@ func (e *Engine) peerUp(in *event.Input) {
 	e.groups.ServerUp(p.ID)
 }
 
-// peerDown ends a session. What was asked of the peer is not answered any more, and groups that it leads look out for
-// another leader.
+// peerDown ends a session. Queries to the peer fail, and the groups that it led start elections.
 func (e *Engine) peerDown(id event.ServerID) {
 	p := e.peers.Get(id)
 	if p == nil {
@@ -62,14 +61,14 @@ func (e *Engine) peerDown(id event.ServerID) {
 	e.groups.ServerDown(id)
 }
 
-// fromPeer takes frames of a session.
+// fromPeer handles frames from another server.
 func (e *Engine) fromPeer(in *event.Input) {
 	if p := e.peers.Get(in.Peer); p != nil {
 		e.peers.Receive(p, in.Frames, e.now.Mono)
 	}
 }
 
-// take carries out one frame.
+// take dispatches one frame.
 func (e *Engine) take(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,

@@ -15,7 +15,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// relaying is the engine as the world of the relay.
+// relaying adapts the engine to relay.World.
 type relaying struct{ e *Engine }
 
 var _ relay.World = relaying{}
@@ -64,15 +64,14 @@ func (w relaying) Pass(to event.ServerID, id uint64, m *relay.Message) bool {
 	return w.e.broker.Pass(to, &f, m.From)
 }
 
-// settleQuestion asks a server to have taken or returned what was passed to it. Frames are dealt with in order, so that any
-// answer will do.
+// settleQuestion is a barrier query. Frames are handled in order, so any response proves that all earlier messages were accepted or
+// returned.
 const settleQuestion = "settle"
 
-// settleNanos is how long a server may take to settle. One that is too slow, or does not answer, may return messages later;
-// these then come behind others.
+// settleNanos is the timeout of the barrier. Messages that a server returns after it may be reordered.
 const settleNanos = int64(500e6)
 
-// tellNanos is how long a server may take to deal with a part of the interest that it is told.
+// tellNanos is the time allowed for a server to process one batch of subscription interest.
 const tellNanos = int64(10e9)
 
 // Settle implements relay.World.
@@ -99,14 +98,14 @@ func (w relaying) Refuse(_ uint64, m *relay.Message) {
 	e.nobody(a, string(m.Reply))
 }
 
-// nobody tells a requester that nobody listens.
+// nobody sends a no-responders status to reply.
 func (e *Engine) nobody(a *groups.Account, reply string) {
 	if a != nil {
 		a.SendNoResponders([]byte(reply))
 	}
 }
 
-// clientOf reads what describes a client; nil without it.
+// clientOf decodes the client information of a forwarded request. It returns nil if there is none.
 func clientOf(data []byte) func() *jsapi.ClientInfo {
 	if len(data) == 0 {
 		return nil
@@ -118,21 +117,21 @@ func clientOf(data []byte) func() *jsapi.ClientInfo {
 	return func() *jsapi.ClientInfo { return info }
 }
 
-// send brings a message of a client to the leader of a group, or has it wait for one.
+// send forwards a client's message to the group's leader, or queues it until there is one.
 func (e *Engine) send(g *groups.Group, a *groups.Account, m *route.Message, out relay.Message) {
 	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
 	e.relay.Send(e.now.Mono, uint64(g.ID), &out)
 	e.armRelay()
 }
 
-// armRelay sees to it that what waits for leaders is tried again.
+// armRelay sets the retry timer if messages are waiting for a leader.
 func (e *Engine) armRelay() {
 	if e.relay.Waiting() > 0 {
 		e.armAsks()
 	}
 }
 
-// mayBeLed reports whether a majority of the servers that hold a stream are there: otherwise nobody is going to lead it soon.
+// mayBeLed reports whether a majority of the stream's servers is online, so that a leader can be expected soon.
 func (e *Engine) mayBeLed(g *groups.Group) bool {
 	there := 0
 	for _, r := range g.Entry.Replicas {
@@ -143,7 +142,7 @@ func (e *Engine) mayBeLed(g *groups.Group) bool {
 	return there > len(g.Entry.Replicas)/2
 }
 
-// passedOn takes a message for the leader of a group from the server where it arose, or returns it.
+// passedOn handles a forwarded message, or returns it if this server is not the leader.
 func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
 	g, a := e.groups.Get(wal.GroupID(f.Group)), e.accountNamed[string(f.Account)]
 	m := route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload}
@@ -160,7 +159,7 @@ func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
 	}
 }
 
-// giveBack returns what another server passed on.
+// giveBack returns a forwarded message to its sender.
 func (e *Engine) giveBack(p *peers.Peer, f *peerwire.Frame) {
 	back := *f
 	back.Kind, back.Count = peerwire.NotLeader, uint64(f.Kind)
@@ -168,7 +167,7 @@ func (e *Engine) giveBack(p *peers.Peer, f *peerwire.Frame) {
 	e.peers.Send(p.ID, &back)
 }
 
-// givenBack takes back what this server passed on.
+// givenBack handles a forwarded message that the other server has returned.
 func (e *Engine) givenBack(p *peers.Peer, f *peerwire.Frame) error {
 	m := relay.Message{
 		Request: f.Count == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,

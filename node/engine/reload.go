@@ -2,7 +2,7 @@ package engine
 
 import "weir/node/event"
 
-// reload takes what the operator changed about clients.
+// reload applies reloaded client settings.
 func (e *Engine) reload(r *event.Reload) {
 	e.config.Cluster.Tags = r.Tags
 	e.limitStorage(r.Storage)

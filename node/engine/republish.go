@@ -10,8 +10,8 @@ import (
 	"weir/node/route"
 )
 
-// republish publishes a message again that a stream has stored, with fields that say what it is there. The server that proposed
-// the message does so once. Subscribers see from the last sequence of the subject if they missed one.
+// republish publishes a stored message with headers that identify it in the stream. Only the proposing server does so, at most once;
+// subscribers can detect gaps from Nats-Last-Sequence.
 func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effect) {
 	config := g.Stream.Config().Republish
 	if batch == nil || config == nil {

@@ -10,8 +10,8 @@ import (
 	"weir/node/route"
 )
 
-// routesBy reports whether messages for a stream are routed by a configuration here, or by a later one. A server with a
-// replica routes by what its stream has applied, others by the catalog (see capture).
+// routesBy reports whether this server routes by the given version of a stream's configuration or a later one. With a replica it routes by
+// the applied configuration, otherwise by the catalog (see capture in package groups).
 func (e *Engine) routesBy(r *api.Routed) bool {
 	if e.groups.Catalog().Applied() < r.Index {
 		return false
@@ -20,7 +20,7 @@ func (e *Engine) routesBy(r *api.Routed) bool {
 	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
 }
 
-// Routed implements api.Cluster. Whoever asked gives up after a while, without an answer.
+// Routed implements api.Cluster. On timeout done is not called; the caller has its own deadline.
 func (b backend) Routed(r api.Routed, done func()) {
 	b.e.awaits.Add(b.e.now.Mono+waitRoutedNanos, func() bool { return b.e.routesBy(&r) }, func(met bool) {
 		if met {
@@ -29,12 +29,12 @@ func (b backend) Routed(r api.Routed, done func()) {
 	})
 }
 
-// waitRoutedNanos is how long a question about a configuration is remembered.
+// waitRoutedNanos is the timeout of Routed.
 const waitRoutedNanos = int64(2e9)
 
-// storeRouted stores a message that another server, or this one a while ago, took for one of the stream. It may have been routed by an
-// older configuration: then the message goes to whoever has the subject now. That is still this stream if it has not applied
-// the newer configuration yet. To route the message to it once more would have it wait behind itself in the relay, for ever.
+// storeRouted stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
+// still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
+// itself in the relay.
 func (e *Engine) storeRouted(g *groups.Group, m *route.Message) bool {
 	has := func(pattern string) bool { return subject.Matches(m.Subject, pattern) }
 	if slices.ContainsFunc(g.Entry.Config.Subjects, has) {

@@ -13,23 +13,23 @@ import (
 	"weir/node/view"
 )
 
-// seen is the engine as the view.World.
+// seen adapts the engine to view.World.
 type seen struct{ e *Engine }
 
 var _ view.World = seen{}
 
-// tlsTimeoutNanos is shown as the bound of handshakes where nobody knows of one.
+// tlsTimeoutNanos is the TLS handshake timeout that monitoring reports by default.
 const tlsTimeoutNanos = int64(2e9)
 
-// Snapshot describes the engine to monitoring. It costs what is asked for.
+// Snapshot collects the monitoring data selected by want.
 func (e *Engine) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 	return e.view.Snapshot(now, want)
 }
 
-// View is what is seen of the server.
+// View returns the monitoring view of the server.
 func (e *Engine) View() *view.View { return e.view }
 
-// Broker serves the clients.
+// Broker returns the broker, which serves the clients.
 func (e *Engine) Broker() *broker.Broker { return e.broker }
 
 // Now implements view.World.

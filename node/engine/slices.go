@@ -5,13 +5,13 @@ import (
 	"weir/node/turns"
 )
 
-// slicing is work that is too long for one step. It is done in slices with pauses between them, in which others are served.
+// slicing spreads long work over several steps, with pauses in which other clients are served.
 type slicing struct {
 	turns   turns.Turns // of accounts with requests
 	sliceAt int64       // the time of the next slice; 0: there is none
 }
 
-// sliceRestNanos is the time between two slices: about as long as one takes.
+// sliceRestNanos is the pause between slices, about as long as one slice.
 const sliceRestNanos = int64(1e6)
 
 // Later implements api.Groups.
@@ -39,7 +39,7 @@ func (e *Engine) armSlices() {
 	}
 }
 
-// slice does one slice of what requests wait for, unless its timer was replaced by an earlier one. Accounts take turns.
+// slice runs one slice of deferred requests, round robin by account. It ignores superseded timers.
 func (e *Engine) slice(at int64) {
 	if at != e.sliceAt {
 		return

@@ -2,10 +2,10 @@ package engine
 
 import "weir/node/timers"
 
-// statisticsNanos is how often the server tells the system account how it does.
+// statisticsNanos is the interval of the STATSZ broadcast.
 const statisticsNanos = int64(10e9)
 
-// fire acts on the deadlines that have passed.
+// fire handles expired timers.
 func (e *Engine) fire() {
 	for {
 		t, ok := e.timers.Pop(e.now.Mono)

@@ -2,7 +2,7 @@ package engine
 
 import "weir/node/groups"
 
-// workFor notes for which account the engine works from now on; nil for none.
+// workFor charges the following work to an account; nil for none.
 func (e *Engine) workFor(a *groups.Account) {
 	if a == e.working || !e.shared {
 		return
@@ -18,10 +18,10 @@ func (e *Engine) workFor(a *groups.Account) {
 	}
 }
 
-// Shared reports whether accounts share the time of the engine, which then tells Config.WorkFor for whom it works.
+// Shared reports whether several accounts compete for the engine's time. Only then is Config.WorkFor called.
 func (e *Engine) Shared() bool { return e.shared }
 
-// takesTurns reports whether clients of several accounts use the engine, the system account apart.
+// takesTurns reports whether there may be more than one account besides the system account.
 func (c *Config) takesTurns() bool {
 	count := 0
 	for i := range c.Accounts {

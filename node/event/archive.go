@@ -5,26 +5,26 @@ import (
 	"weir/model/archive"
 )
 
-// Packing is the order of a Pack: a piece of an archive that is written.
+// Packing holds the arguments of a Pack operation, which writes one piece of an archive.
 type Packing struct {
-	// Pin keeps the blocks of the messages; 0 for a stream in memory.
+	// Pin protects the message blocks from removal; 0 for a memory stream.
 	Pin PinID
-	// First says that the archive begins with the piece, Last that it ends with it.
+	// First and Last mark the first and the last piece of the archive.
 	First, Last bool
-	// Entries are entries that precede the messages, ready to be compressed; Consumers follow them.
+	// Entries are encoded archive entries that precede the messages; Consumers follow them.
 	Entries   []byte
 	Consumers []archive.Consumer
-	// Locs are the places of the messages, Messages the messages of a stream in memory.
+	// Locs locate the messages of a file stream; Messages holds those of a memory stream.
 	Locs     []msgstore.Loc
 	Messages []msgstore.Msg
 	// Now is the time of the archive in unix nanoseconds.
 	Now int64
 }
 
-// Unpacking is the order of an Unpack: a piece of an archive that is read. It belongs to the storage until the completion.
+// Unpacking holds the arguments of an Unpack operation, which reads one piece of an archive. Storage owns it until the completion.
 type Unpacking struct {
 	// Reader reads the archive.
 	Reader *archive.Reader
-	// Batch is the outcome. It is valid until the next Unpack with the reader.
+	// Batch is the result. It is valid until the next Unpack with the same reader.
 	Batch archive.Batch
 }

@@ -5,61 +5,60 @@ import (
 	"weir/node/auth"
 )
 
-// Start is how a connection begins: a closed set.
+// Start describes how a connection begins with respect to TLS.
 type Start uint8
 
 // The ways in which connections begin.
 const (
-	// Plain: it is not protected.
+	// Plain is a connection without TLS.
 	Plain Start = iota
-	// Guarded: after INFO nothing is sent until Secured.
+	// Guarded sends INFO and then nothing until the Secured input.
 	Guarded
-	// Silent: nothing is sent, not even INFO, until Greet or Secured.
+	// Silent sends nothing, not even INFO, until the Greet or Secured input.
 	Silent
 )
 
-// TLS is how a connection is protected, in the words of monitoring.
+// TLS describes the TLS session of a connection, as monitoring reports it.
 type TLS struct {
 	// Version and Cipher are the names of the version and of the cipher suite.
 	Version, Cipher string
-	// First says that the handshake came before INFO.
+	// First is set if the handshake preceded INFO.
 	First bool
-	// Certificate is what the client proved to hold; nil without one.
+	// Certificate is the verified client certificate, or nil.
 	Certificate *auth.Certificate
 }
 
-// Protection is what INFO says about TLS.
+// Protection holds the TLS fields of INFO.
 type Protection struct {
-	// Required says that clients have to begin a handshake after INFO, Available that they may. Verify says that they have to
-	// show a certificate.
+	// Required means that clients must start a handshake after INFO, Available that they may. Verify requires a client certificate.
 	Required, Available, Verify bool
 }
 
-// Door is what clients that connect by WebSocket are told of where they connect.
+// Door describes an additional listener, for WebSocket clients or leaf nodes, as INFO advertises it.
 type Door struct {
 	// Host and Port are the listening address.
 	Host string
 	Port int
-	// Protected says that it takes TLS, Verify that clients have to show a certificate.
+	// Protected requires TLS; Verify requires a client certificate.
 	Protected, Verify bool
-	// AuthTimeoutNanos is how long a client may take to send credentials; 0: as long as others.
+	// AuthTimeoutNanos is the time allowed for sending credentials; 0 selects the server's setting.
 	AuthTimeoutNanos int64
-	// PingIntervalNanos is the time between two pings; 0: as for others.
+	// PingIntervalNanos is the ping interval; 0 selects the server's setting.
 	PingIntervalNanos int64
 }
 
-// Reload is what an operator can change about clients while the server runs. All of it counts from now on.
+// Reload holds the client settings that a configuration reload can change. They take effect immediately.
 type Reload struct {
-	// Users decides who clients are; nil leaves it as it is. Those that are there prove themselves again by what they said
-	// when they connected.
+	// Users authenticates clients; nil keeps the current authenticator. Connected clients are checked again, using their original CONNECT.
 	Users *auth.Authenticator
-	// Storage are what the accounts may store, by their names; those that are not named keep their limits.
+	// Storage maps account names to JetStream limits. Accounts that are not listed keep their limits.
 	Storage map[string]*jsapi.AccountLimits
-	// Judgements are what the edge decided by Users about clients that are there; the engine decides about the others.
+	// Judgements are authentication results for connected clients, computed outside the engine with Users. The engine checks the other
+	// clients.
 	Judgements map[ConnID]*auth.Judgement
-	// ControlLineBytes, PayloadBytes and PendingBytes bound operations, and what waits for one client.
+	// ControlLineBytes and PayloadBytes limit one operation; PendingBytes limits the unsent output of one client.
 	ControlLineBytes, PayloadBytes, PendingBytes int
-	// Connections bounds the clients; the newest ones beyond it are closed.
+	// Connections limits the number of clients. The newest connections beyond the limit are closed.
 	Connections int
 	// PingIntervalNanos is the time between two pings of an idle connection, PingsOut how many may be unanswered.
 	PingIntervalNanos int64
@@ -69,10 +68,10 @@ type Reload struct {
 	// AdvertiseHost and AdvertisePort are the address in INFO, as in the configuration of the engine.
 	AdvertiseHost string
 	AdvertisePort int
-	// Tags are those of the server.
+	// Tags are the server's placement tags.
 	Tags []string
-	// Protection is what INFO says about TLS.
+	// Protection holds the TLS fields of INFO.
 	Protection Protection
-	// WebSockets is about clients that connect by WebSocket; its address does not change.
+	// WebSockets describes the WebSocket listener. Its address cannot change.
 	WebSockets Door
 }

@@ -1,4 +1,4 @@
-// Package event is the seam of a node: everything that enters and leaves its engine. Read this first.
+// Package event defines the inputs and outputs of the engine. It is the best place to start reading.
 //
 // The engine is a pure function of its state, the time and one input. Sockets, disks and clocks are on the other side
 // of this package: in production node/host feeds inputs and carries out outputs, in simulation sim does, and nothing
@@ -24,33 +24,31 @@ type ConnID = ident.Conn
 // completion is expected.
 type Ticket uint64
 
-// Time is the frozen time of one step, read once by the caller.
+// Time is the time of one step. The caller reads the clocks once, and time stands still during the step.
 type Time struct {
-	// Mono is nanoseconds of a clock that never steps; timers of connections and requests use it.
+	// Mono is the monotonic clock in nanoseconds. Connection and request timers use it.
 	Mono int64
-	// Wall is unix nanoseconds; leaders stamp commands with it, clamped to be monotone. It may step either way.
+	// Wall is unix nanoseconds and may jump in either direction. Leaders stamp commands with it, clamped so that it never decreases.
 	Wall int64
 }
 
-// InputKind tells inputs apart.
+// InputKind identifies the type of an Input.
 type InputKind uint8
 
-// The closed set of inputs.
+// The input kinds. Each comment lists the fields of Input that the kind uses.
 const (
-	// Woke brings nothing but time: a deadline that the engine asked for may have passed.
+	// Woke only advances the time: a deadline that the engine asked for may have passed.
 	Woke InputKind = iota
 	// Opened reports a new client connection: Conn, Text (remote address), Start, Way, Nonce.
 	Opened
 	// Greet asks for INFO on a connection that was opened Silent, because the client waits for it: Conn.
 	Greet
-	// Secured reports that it is settled whether a connection that was opened Guarded or Silent is protected: Conn, TLS (nil:
-	// it is not), Cookies (nil: there are none). Its first Ops come later.
+	// Secured reports the end of TLS negotiation on a connection that was not opened Plain: Conn, TLS (nil without TLS), Cookies (may be
+	// nil). It precedes the connection's first Ops.
 	Secured
-	// Ops brings operations that the connection's parser read: Conn, Ops. The slices inside are the parser's and are
-	// valid during the step only.
+	// Ops carries parsed protocol operations: Conn, Ops. The slices belong to the parser and are valid only during the step.
 	Ops
-	// Refused reports bytes that are not the protocol: Conn, Failure. Operations that preceded them have been brought
-	// before.
+	// Refused reports a protocol violation: Conn, Failure. The operations before it have already been delivered.
 	Refused
 	// Closed reports that a connection is gone: Conn, Reason.
 	Closed
@@ -58,59 +56,60 @@ const (
 	Flushed
 	// Done reports the end of a storage operation: Done.
 	Done
-	// LameDuck asks to tell clients to leave for other servers.
+	// LameDuck enters lame duck mode: clients are asked to move to other servers.
 	LameDuck
-	// Leave announces the end of the server: others are to take over what it leads. Everybody is served until Shutdown.
+	// Leave starts a graceful shutdown by transferring all leaderships. Clients are served until Shutdown.
 	Leave
-	// Part sends all clients to other servers: nothing that leaves for them arrives any more, while their Ops still come.
+	// Part disconnects all clients so that they move to other servers. Output no longer reaches them, but their Ops may still arrive.
 	Part
-	// Shutdown asks to tell waiting clients that the server ends. No Opened, Ops and PeerUp may follow.
+	// Shutdown ends waiting requests with a shutdown status. No Opened, Ops or PeerUp may follow.
 	Shutdown
 	// PeerUp reports that a session with another server began: Peer, Hello.
 	PeerUp
-	// PeerDown reports that the session ended: Peer. Frames that it brought have been given before.
+	// PeerDown reports that the session ended: Peer. All its frames have already been delivered.
 	PeerDown
-	// Reloaded brings what the operator changed about clients: Reload. Those that may not stay are closed.
+	// Reloaded applies a configuration reload: Reload. Clients that are no longer authorized are closed.
 	Reloaded
 	// Answer publishes Frames to the subject Text of the system account. When N is not 0, Frames are the fields of a JSON object to which
 	// a description of the server is added.
 	Answer
 	// Ask publishes Request.
 	Ask
-	// FromPeer brings frames of a session: Peer, Frames. Those of a kind that is no datagram come in the order in which
-	// they were sent, without gaps, until PeerDown.
+	// FromPeer carries frames from another server: Peer, Frames. Except for datagram kinds, frames arrive in order and without gaps until
+	// PeerDown.
 	FromPeer
 )
 
 // Input is one event that enters the engine.
 type Input struct {
-	// Kind says which fields count.
+	// Kind determines which fields are used.
 	Kind InputKind
 	// Conn is the connection that the input is about.
 	Conn ConnID
 	// Ops are the operations of an Ops input, in order.
 	Ops []wire.Op
-	// Judgement is what the edge decided about a client whose CONNECT is the first of Ops; nil: the engine decides.
+	// Judgement is the authentication result for a CONNECT at the start of Ops, computed outside the engine. If nil, the engine
+	// authenticates.
 	Judgement *auth.Judgement
 	// Start is how the connection begins.
 	Start Start
-	// Way is how the client connects.
+	// Way is the connection type.
 	Way auth.Way
-	// Nonce is what the client has to sign when it proves to hold a key: text that nobody can know before.
+	// Nonce is the unpredictable text that the client signs to prove possession of an nkey.
 	Nonce string
-	// TLS is how the connection is protected. The engine keeps it.
+	// TLS describes the TLS session. The engine retains it.
 	TLS *TLS
-	// Uplink is set when this server has connected, to a hub. The engine keeps it.
+	// Uplink is set for an outgoing leaf node connection. The engine retains it.
 	Uplink *Uplink
-	// Cookies are what the client sent before it spoke the protocol. The engine keeps them.
+	// Cookies are credentials from the WebSocket handshake. The engine retains them.
 	Cookies *auth.Cookies
 	// N is a number of bytes.
 	N int
-	// Reload is what the operator changed about clients.
+	// Reload holds the new settings.
 	Reload *Reload
 	// Text is a remote address, "host:port".
 	Text string
-	// Request is what the owner of the engine asks clients or other servers. The engine does not keep it.
+	// Request is a request from the host to clients or other servers. The engine does not retain it.
 	Request *Request
 	// Failure is why the parser refused the bytes.
 	Failure wire.Failure
@@ -120,31 +119,30 @@ type Input struct {
 	Done Completion
 	// Peer is the server that the input is about.
 	Peer ServerID
-	// Hello is how that server introduced itself. The engine keeps it.
+	// Hello is the handshake of that server. The engine retains it.
 	Hello *peerwire.Hello
 	// Frames are whole frames (package peerwire), one after the other. They are valid during the step only.
 	Frames []byte
 }
 
-// Reading is whether a connection is read.
+// Reading controls backpressure on a connection's reader.
 type Reading uint8
 
 // The values of Reading.
 const (
-	// Unchanged leaves it as it is. Connections are read from the start.
+	// Unchanged keeps the current state. New connections are read.
 	Unchanged Reading = iota
-	// Paused: what is sent waits in the socket.
+	// Paused stops reading, so input accumulates in the socket.
 	Paused
-	// Resumed ends that.
+	// Resumed continues reading.
 	Resumed
 )
 
-// ConnOut is what leaves for one connection.
+// ConnOut is the output for one connection.
 type ConnOut struct {
 	// Conn is the connection.
 	Conn ConnID
-	// Bytes are to be written in order after everything that left before. The receiver owns them; it may hand the
-	// memory back through Outputs.Spare.
+	// Bytes are written after all earlier output. The receiver owns them and may return the buffer through Outputs.Spare.
 	Bytes []byte
 	// Close asks to close the connection for Reason once Bytes are written, or at once when Abort is set as well.
 	Close bool
@@ -156,20 +154,19 @@ type ConnOut struct {
 	Gate, Admit bool
 	// Limits, when they are not zero, are new limits for the connection's parser.
 	Limits wire.Limits
-	// Reading is whether the connection's reader should go on. Nothing but speed and memory depend on it.
+	// Reading pauses or resumes the reader. It affects speed and memory use, never correctness.
 	Reading Reading
-	// StallNanos is how long the connection's reader should wait before it reads on, because it publishes faster than
-	// somebody takes; 0: not at all. Nothing but speed depends on it.
+	// StallNanos delays the reader of a publisher that outpaces a subscriber; 0 means no delay. It affects only speed.
 	StallNanos int64
 }
 
-// PeerOut is what leaves for another server.
+// PeerOut is the output for another server.
 type PeerOut struct {
 	// To is the server. Without a session with it the frames are lost.
 	To ServerID
 	// Frames are whole frames, one after the other, in the order of their sending. The receiver owns them.
 	Frames []byte
-	// Close asks to end the session: what came in it is not to be trusted.
+	// Close ends the session because the peer sent invalid data.
 	Close bool
 }
 
@@ -193,19 +190,19 @@ type LogLine struct {
 	Text string
 }
 
-// Outputs collects what leaves the engine in one or more steps. The owner resets and reuses it.
+// Outputs collects the output of one or more steps. The caller resets and reuses it.
 type Outputs struct {
-	// Conns are bytes and orders for connections; at most one element per connection and step.
+	// Conns is the output for connections; at most one element per connection and step.
 	Conns []ConnOut
-	// Peers is what leaves for other servers; at most one element per server and step.
+	// Peers is the output for other servers; at most one element per server and step.
 	Peers []PeerOut
 	// Storage are operations for the storage of the node, to be carried out in this order.
 	Storage []Op
-	// Claims are requests about the accounts of operators. The owner answers them later.
+	// Claims are system requests that the host answers later.
 	Claims []Claims
 	// Logs are lines for the operator.
 	Logs []LogLine
-	// WakeAt is the monotone time at which the engine wants to be stepped again at the latest; 0: it has no deadline.
+	// WakeAt is the monotonic time by which the engine must be stepped again, or 0 if it has no deadline.
 	WakeAt int64
 	// Spare are buffers whose bytes have been written and that the engine may use again. The owner adds to it between
 	// steps; the engine takes from it.

@@ -15,28 +15,28 @@ const SectionsPart = uint64(0)
 // PinID identifies a pinned checkpoint while the node runs; 0 is none.
 type PinID uint64
 
-// Snapshot is the order of an operation about a snapshot of a group; the kinds of operations say which fields count.
+// Snapshot holds the arguments of snapshot operations. Each OpKind lists the fields that it uses.
 type Snapshot struct {
 	// Pin is the pinned checkpoint.
 	Pin PinID
 	// Manifest describes the snapshot that is staged or installed.
 	Manifest snapshot.Manifest
-	// Verify asks to read whole the local blocks that could stand for parts of the snapshot. Without it a look at the
-	// table of each is enough, which finds no damage to messages.
+	// Verify reads local blocks in full before reusing them as parts of the snapshot. Otherwise only their tables are compared, which does
+	// not detect damaged messages.
 	Verify bool
-	// Part, Offset and Max say which bytes of which part; Max is in [1, PieceBytesMax].
+	// Part, Offset and Max select a byte range of a part; Max is in [1, PieceBytesMax].
 	Part   uint64
 	Offset uint64
 	Max    int
 	// Data are the bytes of a StagePart. They are not changed until the completion.
 	Data []byte
-	// Scrub is the order of a Scrub.
+	// Scrub holds the arguments of a Scrub.
 	Scrub msgstore.Scrub
 }
 
 // Pinned is the outcome of a Pin.
 type Pinned struct {
-	// Pin is to be given back by an Unpin.
+	// Pin must be released with Unpin.
 	Pin PinID
 	// Manifest describes the snapshot for the receiver.
 	Manifest snapshot.Manifest
@@ -44,10 +44,10 @@ type Pinned struct {
 
 // Staged is the outcome of a Stage or StagePart.
 type Staged struct {
-	// Missing are the parts that are still to be brought, ascending; for a StagePart, the part that it was about unless it
-	// is complete now. A part is brought from its offset on, without gaps.
+	// Missing lists the incomplete parts in ascending order. After a StagePart it lists only that part, unless it is now complete. Each
+	// part must be continued at its offset, without gaps.
 	Missing []MissingPart
-	// More says that a Stage has done a bounded piece of its work and is to be ordered again before Missing counts.
+	// More means that Stage has done a bounded amount of work and must be repeated before Missing is valid.
 	More bool
 }
 

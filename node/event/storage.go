@@ -8,18 +8,18 @@ import (
 	"weir/disk/wal"
 )
 
-// OpKind tells storage operations apart.
+// OpKind identifies the type of a storage operation.
 type OpKind uint8
 
-// The closed set of storage operations.
+// The storage operations. Each comment lists the fields of Op that the operation uses.
 const (
 	// Persist appends to the log and makes it durable before it completes: Ticket, Writes. Consecutive operations may be
 	// carried out as one append; their completions are delivered in order.
 	Persist OpKind = iota
-	// Probe looks whether space on the disk is still short: Ticket. The completion has Short.
+	// Probe checks whether disk space is still low: Ticket. The completion has Short.
 	Probe
-	// Keep writes ranges of message blocks behind the log, without making them durable: Group, Blocks. It has no
-	// completion; a failure shows at the next Save of the group.
+	// Keep writes ranges of message blocks without syncing them: Group, Blocks. It has no completion; a failure is reported by the group's
+	// next Save.
 	Keep
 	// Fetch reads one message: Ticket, Group, Loc.
 	Fetch
@@ -35,40 +35,35 @@ const (
 	// Drop removes the files of a group that has ended in the log: Ticket, Group. They are renamed to a quarantine and
 	// reaped later.
 	Drop
-	// Pin keeps the files of the newest durable checkpoint of a group, and describes it: Ticket, Group. The completion has
-	// Pinned. Pinned files outlive every Save and Rewrite; an Install or Drop of the group ends the pin, as does Unpin.
-	// Each pin costs the disk what it keeps: the owner bounds their number and time (PinsMax). Without a checkpoint the
-	// completion fails with ErrNoCheckpoint.
+	// Pin protects the files of a group's latest durable checkpoint from removal: Ticket, Group. The completion has Pinned. The files
+	// survive Save and Rewrite; Unpin, Install and Drop release the pin. Pins occupy disk space, so the caller limits their number
+	// (PinsMax) and duration. Without a checkpoint it fails with ErrNoCheckpoint.
 	Pin
 	// ReadPart reads bytes of a pinned snapshot: Ticket, Group, Snapshot.Pin, Part, Offset, Max. The completion has Data,
 	// which has Max bytes unless the part of the sections ends before. It fails with ErrUnpinned when the pin has ended,
 	// and with an error that wraps ErrCorrupt when the bytes are damaged here.
 	ReadPart
-	// Unpin ends a pin, and removes what it alone kept: Group, Snapshot.Pin. It has no completion.
+	// Unpin releases a pin and removes the files that only it protected: Group, Snapshot.Pin. It has no completion.
 	Unpin
-	// Stage begins to receive a snapshot, or goes on with one, also after a restart and also with the manifest of another
-	// server: Ticket, Group, Snapshot.Manifest, Verify. The completion has Staged: while part 0 is not there, it alone is
-	// missing; after that, the blocks that are neither staged nor among the blocks of this replica. The engine orders
-	// Stage, brings what is missing by StagePart, and orders Stage again, until nothing is missing. What was staged for
-	// another manifest and fits this one is used. The group may run meanwhile.
+	// Stage starts or resumes receiving a snapshot, even after a restart or with another server's manifest: Ticket, Group,
+	// Snapshot.Manifest, Verify. The completion has Staged, which lists only part 0 until that has arrived, and then the blocks that are
+	// neither staged nor present in this replica. The engine alternates Stage and StagePart until nothing is missing. Matching parts staged
+	// for another manifest are reused. The group may keep running meanwhile.
 	Stage
-	// StagePart brings the next bytes of a part: Ticket, Group, Snapshot.Part, Offset, Data. The completion has Staged: the
-	// part is missing as long as more is to come. A part that is complete is verified and made durable; when it does not
-	// stand the test it is thrown away and the completion fails with ErrCorrupt: the source is damaged, or was changed
-	// while it was read (by an Erase), and the part has to be brought again from its start. Bytes that do not follow what
-	// is there are ignored: the completion says what is missing.
+	// StagePart appends bytes to a part: Ticket, Group, Snapshot.Part, Offset, Data. The completion has Staged, which lists the part until
+	// it is complete. A complete part is verified and synced. If verification fails, because the source is damaged or an Erase changed it
+	// during the transfer, the part is discarded with ErrCorrupt and must be sent again from its start. Bytes at the wrong offset are
+	// ignored.
 	StagePart
-	// Unstage gives up what was staged: Ticket, Group.
+	// Unstage discards the staged snapshot: Ticket, Group.
 	Unstage
-	// Install makes the staged snapshot the state of the group: Ticket, Group, Snapshot.Manifest. Nothing of it may be
-	// missing. The completion has Installed, whose Log is empty. A crash leaves the old state or the new one. After the
-	// order, operations on the message index of the old state must not be ordered any more (Keep, Erase, Save, Rewrite,
-	// Fetch), and after the completion the engine appends a wal.Write with Reset, HardState, Meta and Compact at the
-	// manifest's index. If the process ends between the two, the group is recovered with a checkpoint that is newer than
-	// its log. The index may be below that of the checkpoint that is replaced only when that one, or the log, is damaged.
-	// A failure before the switch leaves everything as it was, the staged parts too. A failure with ErrHalfInstalled
-	// comes after the switch: the group is the new one, but what the disk has of it must not be used before an Install
-	// succeeds, ordered again with the same manifest, or in a group without blocks with any.
+	// Install atomically replaces the group's state with the completely staged snapshot: Ticket, Group, Snapshot.Manifest. The completion
+	// has Installed, whose Log is empty. Once it is submitted, no operation may refer to the old message index (Keep, Erase, Save, Rewrite,
+	// Fetch). After it completes, the engine appends a wal.Write with Reset, HardState, Meta and Compact at the manifest's index; a crash
+	// in between leaves a checkpoint that is newer than the log. The index may be below that of the replaced checkpoint only if that
+	// checkpoint or the log is damaged. A failure before the switch changes nothing and keeps the staged parts. ErrHalfInstalled reports a
+	// failure after the switch: the files must not be used until an Install with the same manifest succeeds (with any manifest, if the
+	// group has no blocks).
 	Install
 	// Scrub verifies the checksums of one message block, or of the checkpoint: Ticket, Group, Snapshot.Scrub. The
 	// completion fails with an error that wraps ErrCorrupt when something is damaged. It reads one block at most.
@@ -107,33 +102,33 @@ func (k OpKind) Log() bool { return k == Persist || k == Probe }
 
 // Op is one storage operation.
 type Op struct {
-	// Kind says which fields count.
+	// Kind determines which fields are used.
 	Kind OpKind
 	// Ticket pairs the operation with its completion.
 	Ticket Ticket
 	// Group is the Raft group that the operation is about.
 	Group wal.GroupID
-	// Writes are what a Persist appends, in order.
+	// Writes are the records that a Persist appends, in order.
 	Writes []wal.Write
-	// Resume says that the engine knows of the failure of an earlier Persist and begins anew with this one. Without it
-	// every Persist after a failed one fails as well, so that nothing is appended behind a gap.
+	// Resume acknowledges the failure of an earlier Persist. Without it, every Persist after a failed one fails too, so that the log has no
+	// gaps.
 	Resume bool
 	// Blocks are the ranges that a Keep writes. The bytes are frozen: the engine does not change them any more.
 	Blocks []msgstore.BlockWrite
-	// Loc is the place of the message that a Fetch reads.
+	// Loc locates the message that a Fetch reads.
 	Loc msgstore.Loc
 	// Save is the checkpoint.
 	Save Checkpoint
-	// Block is the order of a Rewrite.
+	// Block holds the arguments of a Rewrite.
 	Block msgstore.Rewrite
-	// Snapshot is the order of an operation about a snapshot.
+	// Snapshot holds the arguments of a snapshot operation.
 	Snapshot Snapshot
-	// Pack and Unpack are the orders of operations about archives.
+	// Pack and Unpack hold the arguments of archive operations.
 	Pack   *Packing
 	Unpack *Unpacking
 }
 
-// Checkpoint is what a Save makes durable.
+// Checkpoint holds the arguments of a Save.
 type Checkpoint struct {
 	// Update holds the sections that changed since the last Save, and the log index that they stand for.
 	Update checkpoint.Update
@@ -141,7 +136,7 @@ type Checkpoint struct {
 	Blocks []msgstore.BlockID
 }
 
-// Completion is the end of a storage operation.
+// Completion is the result of a storage operation.
 type Completion struct {
 	// Ticket is the ticket of the operation.
 	Ticket Ticket
@@ -152,18 +147,18 @@ type Completion struct {
 	// Err is why the operation failed. After a failed Persist nothing of it may be taken as durable, and every later
 	// Persist fails as well.
 	Err error
-	// Short, of a Persist or Probe, says that the log has found no room, and uses that which is kept for freeing the disk.
+	// Short, after a Persist or Probe, means that the disk is full and the log is using the space reserved for deletions.
 	Short bool
-	// Message is what a Fetch read. The slices belong to the receiver.
+	// Message is the result of a Fetch. The slices belong to the receiver.
 	Message msgstore.Msg
 	// Rewritten says where the messages of a Rewrite are now.
 	Rewritten msgstore.Rewritten
 	// Pinned is the outcome of a Pin.
 	Pinned Pinned
-	// Data is what a ReadPart read or a Pack wrote. It belongs to the receiver.
+	// Data is the result of a ReadPart or Pack. It belongs to the receiver.
 	Data []byte
 	// Staged is the outcome of a Stage or StagePart.
 	Staged Staged
-	// Installed is what an Install leaves, for restoring the group.
+	// Installed is the result of an Install, from which the group is restored.
 	Installed *Group
 }

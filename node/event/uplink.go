@@ -1,15 +1,14 @@
 package event
 
-// Claims is a request of the system account that the owner of the engine answers: about the accounts that an operator has signed, or
-// about the process.
+// Claims is a system account request that the host answers, because it concerns account JWTs or the process.
 type Claims struct {
-	// Subject is what is asked, Reply where the answer goes, "" nowhere.
+	// Subject and Reply are the subjects of the request. Reply is empty if no response is wanted.
 	Subject, Reply string
-	// Body is the request. The owner keeps it.
+	// Body is the payload. The host may retain it.
 	Body []byte
 }
 
-// Request is a request of the owner of the engine. The answers come as Claims whose Subject is Reply.
+// Request is a request that the host publishes. Responses arrive as Claims whose Subject is Reply.
 type Request struct {
 	// Account is where it is published, to Subject.
 	Account, Subject string
@@ -19,10 +18,10 @@ type Request struct {
 	Header, Body []byte
 }
 
-// Replies begins the subjects of answers to requests of servers. The id of the server follows, and a number.
+// Replies is the inbox prefix for requests made by servers. The server id and a number follow it.
 const Replies = "$SYS._INBOX."
 
-// Uplink is how this server joins a hub as its leaf node.
+// Uplink configures an outgoing leaf node connection to a hub.
 type Uplink struct {
 	// Account is the account here that the link belongs to.
 	Account string

@@ -8,22 +8,23 @@ import (
 	"weir/node/syncs"
 )
 
-// Account is one account: its clients, and what its streams may hold.
+// Account combines the clients of an account with its JetStream limits and usage.
 type Account struct {
 	*broker.Account
 	limits *jsapi.Limits // nil without JetStream
-	// used is what its streams hold, every replica counted, at 0; with tiers that of the streams with so many replicas, each counted once.
+	// used[0] is the storage used by all streams, counting every replica. With tiered limits, used[n] covers the streams with n replicas,
+	// each counted once.
 	used [jsapi.ReplicasMax + 1]quota.Sum
-	// tiers are the limits for streams with so many replicas; nil without tiers.
+	// tiers[n] are the limits for streams with n replicas; nil without tiered limits.
 	tiers   []*jsapi.Limits
 	syncs   syncs.Account
 	portion portions.Account
 }
 
-// Limits are the limits of the account's streams; nil without JetStream. They are not changed.
+// Limits returns the account's JetStream limits, or nil without JetStream. The caller must not modify them.
 func (a *Account) Limits() *jsapi.Limits { return a.limits }
 
-// Limit gives the account other limits; nil takes JetStream from it.
+// Limit sets the account's JetStream limits; nil disables JetStream for it.
 func (a *Account) Limit(limits *jsapi.Limits) {
 	a.limits, a.tiers = limits, nil
 	if limits == nil || limits.Account.Tiers == nil {
@@ -33,7 +34,7 @@ func (a *Account) Limit(limits *jsapi.Limits) {
 	for replicas := range a.tiers {
 		tier, err := limits.For(replicas)
 		if err != nil {
-			tier = new(jsapi.Limits) // nothing comes to streams for which there is no tier
+			tier = new(jsapi.Limits) // streams without a tier accept no messages
 		}
 		a.tiers[replicas] = tier
 	}

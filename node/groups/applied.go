@@ -7,8 +7,8 @@ import (
 	"weir/node/replica"
 )
 
-// Applied implements replica.Sink: it carries out what one applied entry asks of this node. Effects are handled in
-// their order, so that an acknowledgement never overtakes what it acknowledges.
+// Applied implements replica.Sink. It executes the effects of one applied entry in order, so that a message is stored before it is
+// acknowledged.
 func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g := gs.byID[r.Group()]
 	gs.world.WorkFor(g.Account)
@@ -18,6 +18,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest)
 	}
 	if g.ID == MetaID {
+		// Start and stop groups first: a caller that is told of its new stream must find it.
 		gs.lifecycle.catalogApplied(effects)
 		gs.resolve(g, batch, effects)
 		gs.repairs.Applied(g.ID, r.Machine().Applied())
@@ -37,6 +38,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 		case effect.Forget:
 			changed = true
 			if f.Flag {
+				// Look up the bytes to overwrite while the index still knows where they are.
 				gs.saver.erase(g, f.Seq, f.N)
 			}
 			g.Index.ForgetRange(f.Seq, f.N)
@@ -56,7 +58,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	gs.usage.noteUse(g)
 	gs.repairs.Applied(g.ID, r.Machine().Applied())
 	if batch != nil {
-		g.ticking = false // a Tick that was proposed was in this batch at the latest
+		g.ticking = false // any proposed Tick was in this batch or an earlier one
 	}
 	if g.Leads() {
 		gs.serve(g)
@@ -64,7 +66,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	}
 }
 
-// resolve answers the callers of an entry of the catalog.
+// resolve delivers the results of a catalog entry to the waiting callers.
 func (gs *Groups) resolve(g *Group, batch *replica.Batch, effects *effect.List) {
 	if batch == nil {
 		return
@@ -83,7 +85,8 @@ func (gs *Groups) Undone(r *replica.Replica, batch *replica.Batch) {
 	}
 }
 
-// capture has clients publish to the stream's subjects, also when other servers hold the stream. One that is being restored takes nothing.
+// capture subscribes the stream to its subjects on this server, even if it has no replica here. A stream that is being restored captures
+// nothing.
 func (l *lifecycle) capture(g *Group) {
 	config := g.Entry.Config
 	if g.Stream != nil {
@@ -96,7 +99,7 @@ func (l *lifecycle) capture(g *Group) {
 	g.Account.Capture(uint64(g.ID), config.Subjects)
 }
 
-// serve begins to serve a group that this server leads, unless it does already.
+// serve starts serving a group that this server leads. It is idempotent.
 func (gs *Groups) serve(g *Group) {
 	if g.serving {
 		return
@@ -119,8 +122,7 @@ func (gs *Groups) serve(g *Group) {
 	gs.world.Serves(g)
 }
 
-// endMemoryConsumers ends the consumers that were asked to be kept in memory, when the process that had them in memory is
-// gone and no other replica had: clients look out for that, and make them anew.
+// endMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
 func (l *lifecycle) endMemoryConsumers(g *Group) {
 	for _, c := range g.Stream.Consumers() {
 		if c.Config().MemoryStorage {
@@ -129,7 +131,7 @@ func (l *lifecycle) endMemoryConsumers(g *Group) {
 	}
 }
 
-// resign ends the service of a group that this server leads no longer.
+// resign stops serving a group after this server has lost its leadership.
 func (gs *Groups) resign(g *Group) {
 	if !g.serving {
 		return

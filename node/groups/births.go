@@ -8,7 +8,7 @@ import (
 	"weir/node/replica"
 )
 
-// emptyStateOf is a machine and an index of messages for a group to be restored.
+// emptyStateOf returns a fresh state machine and message index to restore a snapshot into.
 func (l *lifecycle) emptyStateOf(g *Group) (replica.Machine, *msgstore.Index) {
 	if g == l.groups.meta {
 		return meta.New(), nil

@@ -5,14 +5,14 @@ import (
 	"weir/node/event"
 )
 
-// The bounds of message bytes that are in memory and in the log only. A group's blocks are written once that is worth a
-// call, before its checkpoint, or when all groups together have much to write.
+// Limits on message bytes that are in the log and in memory but not yet in block files. A group's blocks are written when it has
+// KeepBytesMin, before its checkpoint, or when all groups together exceed UnwrittenBytesMax.
 const (
 	KeepBytesMin      = 64 << 10
 	UnwrittenBytesMax = 64 << 20
 )
 
-// touch notes that the group's index may have something to write.
+// touch marks the group as possibly having blocks to write.
 func (sv *saver) touch(g *Group) {
 	if !g.touched {
 		g.touched = true
@@ -20,7 +20,7 @@ func (sv *saver) touch(g *Group) {
 	}
 }
 
-// flushBlocks hands out the message blocks that are worth it, behind the append that has the same messages.
+// flushBlocks emits the block writes that are due. They follow the log append that holds the same messages.
 func (sv *saver) flushBlocks(out *event.Outputs) {
 	for _, g := range sv.touched {
 		g.touched = false
@@ -38,12 +38,12 @@ func (sv *saver) flushBlocks(out *event.Outputs) {
 	}
 	clear(sv.touched)
 	sv.touched = sv.touched[:0]
-	// After the blocks: what is overwritten may have been laid out in this step.
+	// Erase last: the bytes to overwrite may have been written in this step.
 	out.Storage = append(out.Storage, sv.erases...)
 	sv.erases = sv.erases[:0]
 }
 
-// keep hands out what a group's blocks have to be written.
+// keep emits a group's pending block writes.
 func (sv *saver) keep(g *Group, out *event.Outputs) {
 	g.keepDue = false
 	if g.Index == nil || !g.Durable() {
@@ -54,34 +54,34 @@ func (sv *saver) keep(g *Group, out *event.Outputs) {
 	}
 }
 
-// takeWrites returns what a group's blocks have to be written.
+// takeWrites removes and returns a group's pending block writes.
 func (sv *saver) takeWrites(g *Group) []msgstore.BlockWrite {
 	blocks := g.Index.TakeWrites(nil)
 	sv.noteUnwritten(g)
 	return blocks
 }
 
-// noteUnwritten keeps account of what a group has to write.
+// noteUnwritten updates the total of unwritten bytes for one group.
 func (sv *saver) noteUnwritten(g *Group) {
 	sv.unwritten -= g.unwritten
 	g.unwritten = g.Index.Unwritten()
 	sv.unwritten += g.unwritten
 }
 
-// forget leaves out the messages of a group whose index ends or is replaced.
+// forget removes a group from the totals when its index is dropped or replaced.
 func (sv *saver) forget(g *Group) {
 	sv.cached -= g.cached
 	sv.unwritten -= g.unwritten
 	g.cached, g.unwritten = 0, 0
 }
 
-// erase has the bytes of messages in [first, last] overwritten that are about to be forgotten. Copies in the log are
-// overwritten when its segments are used again.
+// erase schedules overwriting the messages in [first, last], which are about to be removed. Their copies in the log are overwritten when
+// its segments are recycled.
 func (sv *saver) erase(g *Group, first, last uint64) {
 	if !g.Durable() {
 		return
 	}
-	g.keepDue = true // what is overwritten is in its file
+	g.keepDue = true // the bytes must be in the file before they can be overwritten
 	sv.touch(g)
 	for seq := first; seq <= last; seq++ {
 		if loc, ok := g.Index.Lookup(seq); ok {
@@ -90,8 +90,7 @@ func (sv *saver) erase(g *Group, first, last uint64) {
 	}
 }
 
-// boundCache keeps the memory of message blocks on disk within the cache's budget: a group that makes it overflow gives
-// up its own oldest blocks.
+// boundCache enforces the block cache budget. The group that exceeds it evicts its own oldest blocks.
 func (sv *saver) boundCache(g *Group) {
 	if !g.Durable() {
 		return

@@ -17,18 +17,18 @@ import (
 	"weir/node/replica"
 )
 
-// lifecycle starts and ends the replicas of groups, as the catalog says.
+// lifecycle starts and stops replicas as the catalog dictates.
 type lifecycle struct {
 	groups    *Groups
 	recovered map[wal.GroupID]*event.Group // not yet claimed by the catalog
-	opened    bool                         // the groups of the catalog have been started
-	asking    bool                         // whether the catalog is current is being asked
-	replacing bool                         // another catalog is being taken over, and its groups have not been claimed yet
-	drops     []event.Op                   // files of groups that have ended
+	opened    bool                         // the catalog has been up to date once since startup
+	asking    bool                         // a read barrier on the catalog is in flight
+	replacing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
+	drops     []event.Op                   // pending removals of the files of deleted groups
 }
 
-// openMeta starts the catalog from what was recovered, or founds that of a server alone. A server of a cluster without
-// catalog waits until it is founded or joined.
+// openMeta starts the catalog from its recovered state, or creates it on a standalone server. A clustered server without a catalog waits to
+// found or join one.
 func (l *lifecycle) openMeta() error {
 	found := l.recoveredOf(MetaID)
 	delete(l.recovered, MetaID)
@@ -43,7 +43,7 @@ func (l *lifecycle) openMeta() error {
 	case found != nil && found.Damage != nil && !l.groups.clustered():
 		return fmt.Errorf("the catalog of streams is damaged, restore the data directory from a copy: %w", found.Damage)
 	case found != nil && found.Damage != nil:
-		// Its replica may have promised what it no longer knows: another one takes its place.
+		// The replica may have forgotten votes and acknowledgements, so it rejoins under a new id.
 		l.groups.world.Log(event.Error, "The catalog of streams is damaged here, it is fetched from the other servers: "+found.Damage.Error())
 		return nil
 	case found == nil && l.groups.clustered() && (l.groups.config.Expected > 1 || len(l.recovered) > 0):
@@ -94,8 +94,8 @@ func (l *lifecycle) openStreams() {
 	}
 }
 
-// becomeCurrent ends, once the catalog is known to be as new as that of its leader, the groups that this server has and
-// should not have: streams that were deleted, or moved away, while it was down.
+// becomeCurrent waits for the catalog to catch up with its leader, then drops the streams that were deleted or moved while this server was
+// down and starts serving the rest.
 func (l *lifecycle) becomeCurrent() {
 	if l.opened || l.asking || l.groups.meta == nil || l.groups.meta.Replica == nil || !l.groups.clockCompared() {
 		return
@@ -117,7 +117,7 @@ func (l *lifecycle) becomeCurrent() {
 	})
 }
 
-// endUnknown ends what was found on the disk and the catalog does not name.
+// endUnknown drops the recovered groups that the catalog does not place here.
 func (l *lifecycle) endUnknown() {
 	for _, id := range slices.Sorted(maps.Keys(l.recovered)) {
 		l.endLog(id)
@@ -125,7 +125,7 @@ func (l *lifecycle) endUnknown() {
 	l.recovered = nil
 }
 
-// openStream makes a stream of the catalog known here, and starts its replica if this server is to have one.
+// openStream registers a stream of the catalog and starts its replica if it is placed on this server.
 func (l *lifecycle) openStream(entry *meta.Stream) {
 	g := &Group{ID: wal.GroupID(entry.Group), Entry: entry, Account: l.groups.world.Account(entry.Account)}
 	g.Health = l.groups.repairs.Watch(g.ID)
@@ -145,7 +145,7 @@ func (l *lifecycle) openStream(entry *meta.Stream) {
 	l.groups.usage.noteUse(g)
 }
 
-// recoveredOf returns what storage found of a group, nil for one that is new here.
+// recoveredOf returns the recovered state of a group, or nil if the group is new here.
 func (l *lifecycle) recoveredOf(id wal.GroupID) *event.Group {
 	found := l.recovered[id]
 	if found == nil && l.groups.config.Hidden != nil && !l.opened {
@@ -154,15 +154,15 @@ func (l *lifecycle) recoveredOf(id wal.GroupID) *event.Group {
 	return found
 }
 
-// startHere starts this server's replica of a stream from what was recovered.
+// startHere starts this server's replica of a stream from its recovered state.
 func (l *lifecycle) startHere(g *Group) {
 	found := l.recoveredOf(g.ID)
 	if g.kept != nil {
 		found, g.kept = g.kept, nil
 	}
 	if l.ahead(g.Entry, found) {
-		// The catalog is still an old one here, and says so again once it has learned of the replica whose log this is. To
-		// begin with the one that it knows would end that log, and with it what the replica has promised.
+		// The local catalog is stale; startHere runs again once it learns of the replica that owns this log. Starting the older replica
+		// would drop the log, and with it votes and acknowledgements.
 		if g.Account != nil {
 			l.capture(g)
 		}
@@ -174,6 +174,7 @@ func (l *lifecycle) startHere(g *Group) {
 	}
 	if err := l.startStream(g, found); err != nil {
 		if l.groups.clustered() && g.Account != nil && g.Account.limits != nil {
+			// In a cluster the replica can be replaced from the others.
 			l.groups.repairs.Fence(g.ID, err)
 			return
 		}
@@ -189,8 +190,7 @@ func (l *lifecycle) startHere(g *Group) {
 	}
 }
 
-// ahead reports whether a log is that of a later replica than the one which the catalog's entry has here. The ids of replicas
-// ascend.
+// ahead reports whether a log belongs to a newer replica than the one that the catalog places here. Replica ids only increase.
 func (l *lifecycle) ahead(entry *meta.Stream, found *event.Group) bool {
 	mine, here := entry.On(uint64(l.groups.config.Server))
 	if !here || found == nil || len(found.Log.Meta) == 0 {
@@ -212,7 +212,7 @@ func (l *lifecycle) startStream(g *Group, found *event.Group) error {
 		return err
 	}
 	if found != nil && first.Stale {
-		// What is left of a replica that the group has given up.
+		// The log belongs to a replica that has been removed from the group.
 		l.endLog(g.ID)
 		found = nil
 	}
@@ -230,8 +230,8 @@ func (l *lifecycle) startStream(g *Group, found *event.Group) error {
 	return nil
 }
 
-// groupChanged follows a change of a stream in the catalog. Later commands of the same entry have been applied too: a stream
-// may be gone before it is begun.
+// groupChanged reacts to a catalog change of one stream. The rest of the entry has been applied too, so a new stream may already be
+// deleted.
 func (l *lifecycle) groupChanged(f *effect.Effect) {
 	g, entry := l.groups.byID[wal.GroupID(f.Group)], l.groups.catalog.ByGroup(f.Group)
 	if g != nil {
@@ -251,7 +251,7 @@ func (l *lifecycle) groupChanged(f *effect.Effect) {
 		g.Entry = entry
 		l.groups.usage.noteUse(g)
 		l.followCatalog(g)
-		l.groups.world.Appeared(entry) // it may have appeared just now, by a restore
+		l.groups.world.Appeared(entry) // the update may be the end of a restore
 		if g.Replica == nil && g.Account != nil && !g.Health.Stopped() {
 			l.capture(g)
 		}
@@ -260,7 +260,7 @@ func (l *lifecycle) groupChanged(f *effect.Effect) {
 	}
 }
 
-// catalogApplied carries out what an entry of the catalog asks of the groups.
+// catalogApplied executes the effects of a catalog entry.
 func (l *lifecycle) catalogApplied(effects *effect.List) {
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
@@ -282,7 +282,7 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 	l.becomeCurrent()
 }
 
-// born has a new group led by the server that the catalog prefers.
+// born starts the first election of a new group if this server is its preferred leader.
 func (l *lifecycle) born(g *Group) {
 	if !l.groups.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || event.ServerID(g.Entry.Replicas[0].Server) != l.groups.config.Server {
 		return
@@ -291,8 +291,7 @@ func (l *lifecycle) born(g *Group) {
 	l.groups.ticker.campaign(g)
 }
 
-// placed follows a change of where a stream's replicas are: this server begins one, goes on, or gives up what the group has
-// already removed.
+// placed reacts to a new placement of a stream by starting, keeping or dropping the local replica.
 func (l *lifecycle) placed(g *Group, entry *meta.Stream) {
 	g.Entry = entry
 	mine, here := entry.On(uint64(l.groups.config.Server))
@@ -306,13 +305,13 @@ func (l *lifecycle) placed(g *Group, entry *meta.Stream) {
 		}
 	case g.Replica == nil && (here || g.Health.Stopped() && l.opened):
 		if g.Health.Stopped() && !l.opened {
-			// The catalog may still be an old one here, and a damaged log does not say whose it is: maybe that of this one.
+			// The local catalog may be stale, and a damaged log does not reveal its replica id. Assume that it is this one.
 			g.stoppedID = mine.ID
 		}
 		if g.Health.Stopped() && here && mine.ID == g.stoppedID {
-			return // it waits for another replica
+			return // still waiting to be replaced
 		}
-		if g.Health.Stopped() { // what is left of it is of a replica that the group has given up
+		if g.Health.Stopped() { // the remaining files belong to a replica that has been removed
 			g.kept = nil
 			l.endLog(g.ID)
 			l.groups.repairs.Watch(g.ID)

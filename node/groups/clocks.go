@@ -7,13 +7,13 @@ import (
 	"weir/node/event"
 )
 
-// Each group has a time of its own, that of its newest entry or later: entries of an earlier run, or of a leader whose clock was ahead,
-// may carry times that the clock here has not reached. Other groups have nothing to do with that.
+// Each group has its own time, never earlier than its latest entry. Entries from an earlier run, or from a leader with a fast clock, may be
+// ahead of the local clock; that must not affect other groups.
 
-// newestTime is the time of an entry that was ahead of the clock when it was applied, at a monotone time.
+// newestTime is the timestamp of an entry that was ahead of the local clock, and the monotonic time at which it was applied.
 type newestTime struct{ wall, mono int64 }
 
-// noteTime notes the time of the group's newest entry. One that this server has proposed, its own, has been proposed at that time.
+// noteTime records the timestamp of the group's latest entry. For an entry proposed here (own), it also reports the commit latency.
 func (gs *Groups) noteTime(g *Group, own bool) {
 	if r := g.Replica; r != nil {
 		t := r.Machine().LastTime()
@@ -27,8 +27,8 @@ func (gs *Groups) noteTime(g *Group, own bool) {
 	}
 }
 
-// Time is the time by which deadlines of the group are judged, and which its next entry carries. While the clock is behind the
-// newest entry it goes on from that at the rate of the monotone clock.
+// Time returns the group's time in unix nanoseconds, used for its deadlines and its next entry. While the local clock is behind the latest
+// entry, time advances from that entry at the rate of the monotonic clock.
 func (gs *Groups) Time(g *Group) int64 {
 	if g.newest.wall == 0 {
 		return gs.wall
@@ -36,12 +36,12 @@ func (gs *Groups) Time(g *Group) int64 {
 	return max(gs.wall, g.newest.wall+gs.now.Mono-g.newest.mono)
 }
 
-// compareNanos is how long a server that has started waits for the clocks of a majority. After that one other clock is enough: the
-// server may reach the leader of the catalog and nobody else.
+// compareNanos is how long a starting server waits for the clocks of a majority. After that one other clock suffices, because the catalog
+// leader may be the only reachable server.
 const compareNanos = int64(5e9)
 
-// clockCompared reports whether the server may serve streams as far as its clock is concerned. What a wrong clock expires is gone,
-// so that a server of a cluster hears other clocks first. It waits for no server that the catalog would not need as well.
+// clockCompared reports whether enough clocks have been compared to serve streams. A wrong clock would expire messages irreversibly. The
+// check needs no server that the catalog does not need anyway.
 func (gs *Groups) clockCompared() bool {
 	others, members := gs.clock.Others(), len(gs.meta.Replica.Members())
 	if 2*(others+1) > members {
@@ -50,7 +50,7 @@ func (gs *Groups) clockCompared() bool {
 	return others > 0 && gs.now.Mono-gs.start.Mono > compareNanos
 }
 
-// checkClock tells the operator when the clock of this server begins, or ceases, to differ from those of the others.
+// checkClock logs when the local clock starts or stops disagreeing with the majority.
 func (gs *Groups) checkClock() {
 	wrong := gs.ClockTrouble()
 	if (wrong != "") == gs.ticker.clockWrong {
@@ -64,7 +64,7 @@ func (gs *Groups) checkClock() {
 	gs.world.Log(event.Info, "Clock agrees with the other servers again")
 }
 
-// ClockTrouble is why this server does not go by its own clock, "" when it does.
+// ClockTrouble explains why the local clock is being ignored, or returns "" if it is used.
 func (gs *Groups) ClockTrouble() string {
 	ahead := gs.clock.Ahead()
 	switch {

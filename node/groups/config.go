@@ -11,7 +11,7 @@ import (
 
 // Config is the configuration of the groups of a server.
 type Config struct {
-	// Enabled says that the server has JetStream.
+	// Enabled is set if the server runs JetStream.
 	Enabled bool
 	// Server is the identity of the data directory, Name the name of the server.
 	Server event.ServerID
@@ -19,7 +19,7 @@ type Config struct {
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
 
-	// Cluster is the name of the cluster, "" without one; Expected is how many servers found its catalog together.
+	// Cluster is the cluster name, "" for a standalone server. Expected is the number of servers that bootstrap the catalog together.
 	Cluster  string
 	Expected int
 	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
@@ -38,18 +38,16 @@ type Config struct {
 	CacheBytes, ReadsMax int
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed, BlockBytes the size of a message block.
 	CheckpointBytes, BlockBytes int
-	// BlockSecrets is what message blocks are bound to; see msgstore.IndexOptions.
+	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
-	// Hidden, when it is not nil, is the damage that may have taken groups from what storage recovered: a group that the
-	// catalog knows and that was not recovered is damaged then, not new.
+	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then
+	// treated as damaged, not as new.
 	Hidden error
 
-	// Panicked, when it is not nil, is told that a state machine has panicked, while the stack of that is there.
+	// Panicked, if not nil, is called when a state machine panics, before the stack unwinds.
 	Panicked func(fault *replica.Fault)
-	// The rest is for the simulator, and may be nil. Observe is told of every applied entry: its group, its index, and how to compute the
-	// digest of the group's state. Reads is told of every read that a replica is asked for; what it returns is called when the read is
-	// answered. Roles is told when a replica leads its group, or no longer, or knows another leader. Pin decides how many ticks a replica
-	// waits before it campaigns.
+	// Optional hooks for the simulator. Observe is called for every applied entry. Reads is called when a read starts, and its result when
+	// the read is answered. Roles is called when a replica's role or leader changes. Pin chooses the election timeout in ticks.
 	Observe func(group wal.GroupID, index uint64, digest func() uint64)
 	Reads   func(r *replica.Replica) (answered func())
 	Roles   func(r *replica.Replica)
@@ -59,7 +57,7 @@ type Config struct {
 // digestEveryDefault is the default of DigestEvery.
 const digestEveryDefault = 1 << 10
 
-// repairs says how data is watched over.
+// repairs derives the configuration of package repair.
 func (c *Config) repairs() repair.Config {
 	out := repair.Config{Server: c.Server}
 	if c.Cluster == "" {
@@ -71,7 +69,7 @@ func (c *Config) repairs() repair.Config {
 	return out
 }
 
-// placement says what part this server has in its cluster.
+// placement derives the configuration of package placement.
 func (c *Config) placement() placement.Config {
 	return placement.Config{
 		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, JetStream: c.Enabled, UniqueTag: c.UniqueTag,

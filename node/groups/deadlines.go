@@ -9,15 +9,14 @@ import (
 // may jump while the timer waits.
 const recheckNanos = int64(10e9)
 
-// tickNanosMin is the least time between two Ticks of a group: deadlines that lie close together, as those of messages
-// that expire one after the other, share a Tick.
+// tickNanosMin is the minimum interval between Tick commands of a group, so that nearby deadlines, such as consecutive expiries, share one
+// entry.
 const tickNanosMin = int64(20e6)
 
-// retryNanos is how long to wait before something that can not be decided now is tried again.
+// retryNanos is the delay before a deadline is checked again while the group cannot propose.
 const retryNanos = int64(1e9)
 
-// armGroup sets the timer for the deadline of the group's machine, when it has to fire earlier than the one that is
-// set.
+// armGroup sets the timer for the group's next deadline, unless an earlier timer is already set.
 func (p *proposals) armGroup(g *Group) {
 	deadline := int64(0)
 	if !g.ticking {
@@ -46,7 +45,7 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 	}
 	g.armed = 0
 	if !g.Leads() || p.groups.Refuses(g) != nil {
-		// Without leadership, log or a clock that was compared nothing can be decided now; look again later.
+		// Proposing needs leadership, a working log and a verified clock. Try again later.
 		g.armed = p.groups.now.Mono + retryNanos
 		p.groups.timers.Set(g.armed, timers.GroupDeadline, uint64(g.ID))
 		return

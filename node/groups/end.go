@@ -9,7 +9,7 @@ import (
 	"weir/spec/assert"
 )
 
-// giveUp ends this server's replica of a stream that others hold on to, and removes its files.
+// giveUp drops the local replica of a stream that lives on elsewhere, and removes its files.
 func (l *lifecycle) giveUp(g *Group) {
 	l.groups.world.Release(g)
 	l.groups.resign(g)
@@ -22,12 +22,12 @@ func (l *lifecycle) giveUp(g *Group) {
 	l.endLog(g.ID)
 }
 
-// endStream ends a stream whose deletion is committed.
+// endStream removes a stream whose deletion is committed.
 func (l *lifecycle) endStream(g *Group) {
 	l.groups.leaders.Forget(uint64(g.ID))
 	l.groups.world.Ending(g)
 	g.serving = false
-	if key := (streamKey{g.Entry.Account, g.Entry.Name}); l.groups.byName[key] == g { // another one may have the name already
+	if key := (streamKey{g.Entry.Account, g.Entry.Name}); l.groups.byName[key] == g { // a new stream may already have the name
 		delete(l.groups.byName, key)
 	}
 	delete(l.groups.byID, g.ID)
@@ -42,7 +42,7 @@ func (l *lifecycle) endStream(g *Group) {
 	l.groups.world.Ended(g, waiting)
 }
 
-// endReplica takes the replica of a group out of everything that drives it. It returns what was under way.
+// endReplica retires a group's replica and returns its batches in flight.
 func (l *lifecycle) endReplica(g *Group) []*replica.Batch {
 	if g.Replica == nil {
 		return nil
@@ -54,17 +54,17 @@ func (l *lifecycle) endReplica(g *Group) []*replica.Batch {
 	return waiting
 }
 
-// endLog ends a group in the log and removes its files.
+// endLog drops a group from the log and removes its files.
 func (l *lifecycle) endLog(id wal.GroupID) {
 	assert.True(id != MetaID || l.groups.placement.Damaged(), "the catalog never ends, unless others have it")
 	if id != MetaID && l.groups.meta.Replica != nil {
-		// What the catalog says is known after a restart too, or the group would begin anew there, empty and forgetful of
-		// its votes, until the catalog has caught up.
+		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
+		// its votes.
 		l.groups.journal.Append(l.groups.meta.Replica.Commitment())
 	}
 	l.groups.journal.End(id)
 	l.drops = append(l.drops, event.Op{Kind: event.Drop, Ticket: l.groups.journal.Ticket(), Group: id})
 }
 
-// Ending reports whether the end of a group is still on its way to the log.
+// Ending reports whether the drop of a group is not yet durable.
 func (gs *Groups) Ending(id wal.GroupID) bool { return gs.journal.Ending(id) }

@@ -9,7 +9,7 @@ import (
 	"weir/node/undone"
 )
 
-// logWorld is the groups as the world of the log.
+// logWorld adapts Groups to journal.World.
 type logWorld struct{ gs *Groups }
 
 // Now implements journal.World.
@@ -18,15 +18,15 @@ func (w logWorld) Now() int64 { return w.gs.now.Mono }
 // Log implements journal.World.
 func (w logWorld) Log(level event.Level, text string) { w.gs.world.Log(level, text) }
 
-// Failed implements journal.World. Nothing more is proposed; what is applied can be read.
+// Failed implements journal.World. Proposals stop; the applied state stays readable.
 func (w logWorld) Failed(err error) {
 	for _, g := range w.gs.order {
 		g.Replica.Fail(err)
 	}
 }
 
-// Full implements journal.World. Reads that wait for what can not be appended are answered
-// with what is applied: nothing behind that is acknowledged.
+// Full implements journal.World. Reads blocked behind entries that cannot be appended are answered from the applied state, since nothing
+// later was acknowledged.
 func (w logWorld) Full() {
 	for _, g := range w.gs.order {
 		g.Replica.AnswerReads()
@@ -37,7 +37,7 @@ func (w logWorld) Full() {
 // Short implements journal.World.
 func (w logWorld) Short() { w.gs.ticker.leaveToOthers() }
 
-// leaveToOthers hands over what the server leads: others may have space.
+// leaveToOthers transfers all leaderships, because other servers may still have disk space.
 func (t *ticker) leaveToOthers() {
 	for _, g := range t.groups.order {
 		if g.Leads() && len(g.Replica.Members()) > 1 {
@@ -46,13 +46,14 @@ func (t *ticker) leaveToOthers() {
 	}
 }
 
-// Trouble is what is wrong with the log, as far as it is: it failed for good, the disk is full, or there is only room to remove something.
+// Trouble returns the state of the log: failed permanently, out of space, or down to the space reserved for deletions. Each is nil if it
+// does not apply.
 func (gs *Groups) Trouble() (failed, full, short error) {
 	return gs.journal.Failure(), gs.journal.Full(), gs.journal.Short()
 }
 
-// notePanic has the replica of a stream stopped whose state machine has panicked; others are served on. The catalog decides which
-// streams there are: a server whose catalog may be half changed could end streams that exist, so it stops altogether.
+// notePanic stops the replica whose state machine panicked; other streams are unaffected. A panic in the catalog ends the process, because
+// a half-updated catalog could delete live streams.
 func (l *lifecycle) notePanic(g *Group, fault *replica.Fault) {
 	if l.groups.config.Panicked != nil {
 		l.groups.config.Panicked(fault)
@@ -64,7 +65,7 @@ func (l *lifecycle) notePanic(g *Group, fault *replica.Fault) {
 	l.groups.repairs.Condemn(g.ID, fault)
 }
 
-// noteForgotten fences a replica whose log turned out to lack what it had acknowledged, or to hold what most others have forgotten.
+// noteForgotten fences a replica whose log lacks entries that it acknowledged, or holds entries that a majority has lost.
 func (l *lifecycle) noteForgotten(g *Group) {
 	err := g.Replica.Broken()
 	if lost := errors.Is(err, replica.ErrForgotten) || errors.Is(err, undone.Err); lost && g.Entry != nil && !g.Health.Stopped() {

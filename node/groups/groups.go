@@ -1,12 +1,11 @@
-// Package groups has the Raft groups of a server: the catalog of streams, and the streams. It starts and ends their replicas as the catalog
-// says, proposes what is asked of them, brings what all of them append to the log into one write for each step, applies what is committed,
-// and keeps checkpoints and message blocks.
+// Package groups runs the Raft groups of a server: the catalog and the streams. It starts and stops replicas as the catalog dictates,
+// proposes commands, combines the appends of all groups into one write per step, applies committed entries, and maintains checkpoints and
+// message blocks.
 //
-// What an applied entry means for clients is decided elsewhere: World is told of each effect, and of leaderships that begin and end.
+// It does not talk to clients. Effects of applied entries and leadership changes are reported to World.
 //
-// Several types share the work. Groups knows which groups there are and is what others call; lifecycle starts and ends their replicas,
-// proposals has what they are to propose, saver their checkpoints and message blocks, ticker what time does to them (elections, heartbeats,
-// rest), and usage the storage that they use.
+// Groups is the registry and the entry point. It delegates to lifecycle (starting and stopping replicas), proposals (pending commands),
+// saver (checkpoints and blocks), ticker (elections, heartbeats, quiescence) and usage (storage accounting).
 package groups
 
 import (
@@ -30,60 +29,60 @@ import (
 	"weir/transport/peerwire"
 )
 
-// World is what groups need of the server around them.
+// World is the interface to the rest of the server.
 type World interface {
-	// Log tells the operator something.
+	// Log writes a line to the server log.
 	Log(level event.Level, text string)
-	// Hello is how this server introduces itself to others now.
+	// Hello returns this server's current handshake.
 	Hello() peerwire.Hello
 	// Account returns the account of a name; nil when it is not configured.
 	Account(name string) *Account
-	// Shared reports whether several accounts share the time of the server.
+	// Shared reports whether several accounts compete for the server's time.
 	Shared() bool
-	// WorkFor is told for which account the server works from now on; nil for none.
+	// WorkFor charges the following work to an account; nil for none.
 	WorkFor(a *Account)
-	// Release has clients publish to a stream no more; see broker.Account.Capture.
+	// Release unsubscribes a stream from its subjects; see broker.Account.Capture.
 	Release(g *Group)
-	// AskMajority asks the leader of a stream whether it hears of a majority. done gets false when no answer comes in time.
+	// AskMajority asks the stream's leader whether it is in contact with a majority. done gets false on timeout.
 	AskMajority(g *Group, done func(heard bool))
-	// Schedule is when the next schedule of a stream is due, by the time of the stream; 0: there is none. Fire runs those that are due.
+	// Schedule returns the stream time at which its next message schedule is due, or 0. Fire runs the schedules that are due.
 	Schedule(g *Group) int64
 	Fire(g *Group)
 	Observer
 }
 
-// Observer is told what happens to groups.
+// Observer receives the events of groups.
 type Observer interface {
-	// Committed tells how long an entry took that this server proposed.
+	// Committed reports the commit latency of an entry proposed here.
 	Committed(nanos int64)
 	// Effect carries out an effect of an applied entry, in the order of the log. batch has the callers that wait for results; it is nil
 	// when the entry was not proposed here in this run of the process.
 	Effect(g *Group, batch *replica.Batch, f *effect.Effect)
-	// Applied tells that all effects of an entry of a stream were carried out, and whether messages were stored, or something else of the
-	// stream was changed.
+	// Applied is called after all effects of a stream entry. stored means that messages were added, changed that messages were removed or
+	// the configuration changed.
 	Applied(g *Group, stored, changed bool)
-	// Undone tells that none of the commands of a batch will ever be carried out.
+	// Undone reports that no command of the batch will ever be applied.
 	Undone(g *Group, batch *replica.Batch)
-	// Elected tells that this server begins to lead a group, and Serves that a stream is up to date with the catalog and can be served.
+	// Elected is called when this server starts leading a group. For a stream, Serves follows once it can be served.
 	Elected(g *Group)
 	Serves(g *Group)
-	// Lost tells that this server leads the group no longer. stalled says that nobody can, as no majority is there.
+	// Lost is called when this server stops leading the group. stalled means that there is no quorum.
 	Lost(g *Group, stalled bool)
-	// Changes tells that the catalog's entry of a stream is about to be replaced by next; nil: the stream is deleted.
+	// Changes is called before a stream's catalog entry is replaced by next, which is nil if the stream is deleted.
 	Changes(g *Group, next *meta.Stream)
-	// Appeared tells that a stream was created or restored.
+	// Appeared reports that a stream was created or restored.
 	Appeared(entry *meta.Stream)
-	// GivenUp tells that this server has given up its replica of a stream, which others still have.
+	// GivenUp reports that the local replica was dropped while the stream lives on elsewhere.
 	GivenUp(g *Group)
-	// Ending tells that a stream which was deleted is about to end here, while it can still be reached.
+	// Ending is called just before a deleted stream is removed, while it can still be looked up.
 	Ending(g *Group)
-	// Ended tells that this server's replica of a stream is gone. waiting are the batches whose outcome is not known.
+	// Ended is called after the local replica of a deleted stream is removed. waiting are the batches whose outcome is unknown.
 	Ended(g *Group, waiting []*replica.Batch)
-	// ServerRemoved tells the leader of the catalog that a server was removed from the cluster.
+	// ServerRemoved is called on the catalog leader when a server is removed from the cluster.
 	ServerRemoved(s *meta.Server)
 }
 
-// Parts are the parts of the server that its groups share with others.
+// Parts are the components that Groups shares with the rest of the server.
 type Parts struct {
 	Peers  *peers.Table
 	Random *random.Source
@@ -100,20 +99,20 @@ type Groups struct {
 	timers *timers.Timers
 	turns  *turns.Turns
 	now    event.Time // of the step
-	wall   int64      // the time that counts, by clock
+	wall   int64      // cluster time; see package clock
 	start  event.Time
 	clock  clock.Clock
-	body   []byte // for contents of frames that are copied at once
+	body   []byte // scratch buffer for frame payloads
 
 	catalog  *meta.Machine
 	meta     *Group // of the catalog; nil without JetStream
 	byID     map[wal.GroupID]*Group
 	byName   map[streamKey]*Group
 	order    []*Group // every group with a replica, in the order of their start
-	stopping bool     // the server ends
-	leaving  bool     // others are to take over what this server leads
+	stopping bool     // the server is shutting down
+	leaving  bool     // leaderships are being transferred for a shutdown
 
-	orders []event.Op // about snapshots and archives, behind the checkpoints of the step
+	orders []event.Op // snapshot and archive operations, emitted after the step's checkpoints
 
 	leaders   *leaders.Table
 	reads     *reads.Queue
@@ -131,7 +130,7 @@ type Groups struct {
 
 type streamKey struct{ account, stream string }
 
-// New returns the groups of a server that has just started. Without JetStream it has none, and knows of leaders only.
+// New returns the groups of a starting server. Without JetStream there are none, and only leaders are tracked.
 func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs := &Groups{
 		world: world, config: config, peers: parts.Peers, random: parts.Random, timers: parts.Timers, turns: parts.Turns,
@@ -151,7 +150,7 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	return gs
 }
 
-// Open starts the groups on what storage recovered.
+// Open starts the groups from their recovered state.
 func (gs *Groups) Open(recovered []event.Group) error {
 	for i := range recovered {
 		gs.lifecycle.recovered[recovered[i].ID] = &recovered[i]
@@ -164,15 +163,14 @@ func (gs *Groups) Open(recovered []event.Group) error {
 	return nil
 }
 
-// Begin takes the time of a step, and returns the wall-clock time that counts.
+// Begin sets the time of a step and returns the cluster time in unix nanoseconds.
 func (gs *Groups) Begin(now event.Time) int64 {
 	gs.wall = gs.clock.Read(now.Mono, now.Wall)
 	gs.now = now
 	return gs.wall
 }
 
-// Ready reports whether everything that was recovered is served. A server of a cluster takes clients at once: what it can
-// not serve others may.
+// Ready reports whether all recovered groups are served. A clustered server is always ready, because other servers can serve its clients.
 func (gs *Groups) Ready() bool {
 	if gs.clustered() {
 		return true

@@ -7,14 +7,13 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Leads reports whether this server serves the group as its leader.
-// A server of a cluster serves no stream before its catalog has been current once since it started: the stream may have
-// been deleted meanwhile, and another one of the name may be there.
+// Leads reports whether this server serves the group as leader. After a start, a clustered server serves no stream until its catalog has
+// caught up: the stream may have been deleted and recreated meanwhile.
 func (g *Group) Leads() bool {
 	return g.Replica != nil && g.Replica.Serving() && (g.opened == nil || *g.opened)
 }
 
-// leading is the groups as the world of what is known of leaders.
+// leading adapts Groups to leaders.World.
 type leading struct{ gs *Groups }
 
 var _ leaders.World = leading{}
@@ -38,7 +37,8 @@ func (w leading) Elected(id uint64) event.ServerID {
 // Reachable implements leaders.World.
 func (w leading) Reachable(server event.ServerID) bool { return w.gs.peers.Get(server) != nil }
 
-// Leader is the server that leads a group, this one only while it serves it; 0 when none is known that can be reached.
+// Leader returns the server that leads a group, or 0 if no reachable leader is known. It returns this server only while it serves the
+// group.
 func (gs *Groups) Leader(id wal.GroupID) event.ServerID {
 	if gs.byID[id] == nil {
 		return 0
@@ -67,8 +67,8 @@ func (t *ticker) announce(g *Group) {
 	}
 }
 
-// askLeader has a replica that hears nothing of a leader ask the one that its server says it is, once in an election timeout:
-// a replica that has just started hears so what it is thought to have, before it stands for election.
+// askLeader contacts the last announced leader once per election timeout if the replica has not heard from one. A restarted replica thus
+// learns which entries it is believed to have before it campaigns.
 func (t *ticker) askLeader(g *Group) {
 	if (t.ticks+uint64(g.ID))%uint64(t.groups.config.ElectionTicks) != 0 || t.groups.placement.Removed() {
 		return

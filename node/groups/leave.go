@@ -5,14 +5,14 @@ import (
 	"weir/spec/assert"
 )
 
-// Leave begins to hand over everything that other servers can lead.
+// Leave starts transferring all leaderships to other servers.
 func (gs *Groups) Leave() {
 	gs.leaving = true
 	gs.ticker.handOverAll()
 }
 
-// handOverAll hands over each group that this server leads and another one can. It is called again with each tick while
-// the server leaves: a transfer may fail, or the server be elected once more.
+// handOverAll transfers the leadership of every replicated group. It runs on each tick during a shutdown, because a transfer may fail or
+// this server may be elected again.
 func (t *ticker) handOverAll() {
 	if !t.groups.leaving {
 		return
@@ -24,7 +24,7 @@ func (t *ticker) handOverAll() {
 	}
 }
 
-// Left reports whether this server leads nothing that another one could lead.
+// Left reports whether all transferable leaderships have been transferred.
 func (gs *Groups) Left() bool {
 	for _, g := range gs.order {
 		if g.Replica.IsLeader() && len(g.Replica.Members()) > 1 && gs.placement.Successor(g.ID, 0) != 0 {
@@ -34,7 +34,7 @@ func (gs *Groups) Left() bool {
 	return true
 }
 
-// Answered reports whether nobody waits for the outcome of a command or read.
+// Answered reports whether no caller is waiting for a command or a read.
 func (gs *Groups) Answered() bool {
 	if gs.reads.UnderWay()+gs.reads.Waiting() > 0 {
 		return false
@@ -47,11 +47,11 @@ func (gs *Groups) Answered() bool {
 	return true
 }
 
-// ReplayBytesMin is how much of a group's log makes a checkpoint at the end worth while: to replay less at the next start
-// takes less time than the syncs of a checkpoint, of which a server with many small streams would make thousands.
+// ReplayBytesMin is the amount of log that justifies a checkpoint at shutdown. Replaying less is faster than syncing a checkpoint, and a
+// server may have thousands of small streams.
 const ReplayBytesMin = 64 << 10
 
-// Shutdown has a checkpoint made where none covers much of the log, so that the next start has little to replay.
+// Shutdown checkpoints the groups with a long log, so that the next start has little to replay.
 func (gs *Groups) Shutdown() {
 	gs.stopping = true
 	for _, g := range gs.order {
@@ -61,8 +61,8 @@ func (gs *Groups) Shutdown() {
 	}
 }
 
-// StepDown hands the leadership of a group over, to the preferred server if that can have it; 0: to any. someone is false when no other
-// replica can lead, and begun when the leadership can not move now.
+// StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
+// successor, the second whether the transfer has started.
 func (gs *Groups) StepDown(g *Group, preferred event.ServerID) (someone, begun bool) {
 	successor := gs.placement.Successor(g.ID, preferred)
 	if successor == 0 {
@@ -72,12 +72,12 @@ func (gs *Groups) StepDown(g *Group, preferred event.ServerID) (someone, begun b
 	return true, gs.transferLead(g, successor)
 }
 
-// transferLead has another replica of the group lead it. It reports false when that can not begin now.
+// transferLead starts a leadership transfer and reports whether it could.
 func (gs *Groups) transferLead(g *Group, to uint64) bool {
-	g.ledSince = gs.now.Mono // if it does not work, not again at once
+	g.ledSince = gs.now.Mono // back off in case it fails
 	if !g.Replica.Transfer(to, gs) {
 		return false
 	}
-	gs.proposals.markDirty(g) // it hands over once it has proposed everything
+	gs.proposals.markDirty(g) // the transfer waits for the open batch
 	return true
 }

@@ -9,28 +9,28 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Get returns a group; nil when there is none of the id.
+// Get returns the group with the given id, or nil.
 func (gs *Groups) Get(id wal.GroupID) *Group { return gs.byID[id] }
 
-// Named returns the group of a stream; nil when the catalog has none of the name.
+// Named returns the group of the named stream, or nil.
 func (gs *Groups) Named(account, stream string) *Group { return gs.byName[streamKey{account, stream}] }
 
-// All returns every group with a replica, in the order of their start. The caller changes nothing.
+// All returns the groups with a local replica, in the order in which they started. The caller must not modify the slice.
 func (gs *Groups) All() []*Group { return gs.order }
 
-// Meta is the group of the catalog; nil without JetStream. It may have no replica.
+// Meta returns the catalog's group, or nil without JetStream. It may have no replica.
 func (gs *Groups) Meta() *Group { return gs.meta }
 
-// Catalog is what this server knows of the catalog of streams; nil without JetStream.
+// Catalog returns the local copy of the catalog, which may be stale, or nil without JetStream.
 func (gs *Groups) Catalog() *meta.Machine { return gs.catalog }
 
-// LeaderSince is the wall-clock time from which on a group has its leader; 0 when that is not known.
+// LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
 func (gs *Groups) LeaderSince(group uint64) int64 { return gs.leaders.Since(group) }
 
-// EachNewLeader shows the groups for which a leader was found since the last call.
+// EachNewLeader calls do for each group whose leader has become known since the last call.
 func (gs *Groups) EachNewLeader(do func(group uint64)) { gs.leaders.EachNew(do) }
 
-// Recovering is how many groups of this server may still have to start; 0 when all were started.
+// Recovering returns the number of groups that may still have to start; 0 once recovery is complete.
 func (gs *Groups) Recovering() int {
 	if gs.lifecycle.opened {
 		return 0
@@ -41,7 +41,7 @@ func (gs *Groups) Recovering() int {
 // Removed reports whether this server was removed from its cluster.
 func (gs *Groups) Removed() bool { return gs.placement.Removed() }
 
-// Describe completes how this server introduces itself to others.
+// Describe adds the catalog's fields to a handshake.
 func (gs *Groups) Describe(h *peerwire.Hello) { gs.placement.Describe(h) }
 
 // Online reports whether a server can be reached.
@@ -49,8 +49,8 @@ func (gs *Groups) Online(id event.ServerID) bool {
 	return id == gs.config.Server || gs.peers.Get(id) != nil
 }
 
-// LeasesEnd is the monotone time at which the last lease has ended that another server may have by now; 0 when there are no leases. A
-// lease is shorter than an election timeout by more than clocks are trusted to differ.
+// LeasesEnd returns the monotonic time by which all current read leases will have expired, or 0 if leases are off. A lease is shorter than
+// an election timeout by more than the tolerated clock drift.
 func (gs *Groups) LeasesEnd() int64 {
 	if gs.ticker.leaseNanos() == 0 {
 		return 0
@@ -58,14 +58,14 @@ func (gs *Groups) LeasesEnd() int64 {
 	return gs.now.Mono + int64(gs.config.ElectionTicks)*gs.config.TickNanos
 }
 
-// Reads is how many messages are to be read from the disk, and how many are being read.
+// Reads returns the numbers of queued and running disk reads.
 func (gs *Groups) Reads() (waiting, underWay int) { return gs.reads.Waiting(), gs.reads.UnderWay() }
 
 // CanRead reports whether another message may be read from the disk.
 func (gs *Groups) CanRead() bool { return gs.reads.Waiting() < reads.WaitingMax }
 
-// View returns the places of the messages of a stream as they are now, and what has to be written to the disk first so that they can be
-// read there. current reports whether the stream still has that index.
+// View returns a snapshot of a stream's message locations, and the block writes that must precede reading them. current reports whether the
+// stream still uses the same index.
 func (gs *Groups) View(g *Group) (view *msgstore.View, blocks []msgstore.BlockWrite, current func() bool) {
 	index := g.Index
 	if g.Durable() {
@@ -74,12 +74,11 @@ func (gs *Groups) View(g *Group) (view *msgstore.View, blocks []msgstore.BlockWr
 	return index.View(), blocks, func() bool { return gs.byID[g.ID] == g && g.Index == index && !gs.transfers.Installing(g.ID) }
 }
 
-// Adopt starts the streams of an account that this server did not know, or that had none: another server of the cluster may have
-// learned of the account earlier.
+// Adopt starts the streams of an account that was just added or given JetStream. They exist if another server learned of the account first.
 func (gs *Groups) Adopt(a *Account) { gs.lifecycle.adoptStreams(a) }
 
-// Asleep returns a group that nothing drives although its replica does not rest: it would wait for ever for what it needs of
-// the others. It is for the simulator; false when all is well.
+// Asleep returns a group that is not ticked although it is not quiescent, and would therefore never make progress. The simulator checks
+// that there is none.
 func (gs *Groups) Asleep() (wal.GroupID, bool) {
 	for _, g := range gs.order {
 		r := g.Replica

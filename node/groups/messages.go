@@ -10,12 +10,12 @@ import (
 	"weir/node/reads"
 )
 
-// stores are the groups as the world of reads.
+// stores adapts Groups to reads.World.
 type stores struct{ gs *Groups }
 
 var _ reads.World = stores{}
 
-// errReplaced is why messages can not be read while this server has no replica of their stream that is whole.
+// errReplaced is returned for reads while this server has no complete replica of the stream.
 var errReplaced = errors.New("the replica of the stream on this server is being replaced")
 
 // Locate implements reads.World.
@@ -45,9 +45,8 @@ func (w stores) Failed(id wal.GroupID, seq uint64, err error) {
 	w.gs.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
 }
 
-// Fetch gets the bytes of a message: at once when they are in memory, else from the disk in a later step. done gets nil
-// when the message is not there any more, and an error when it is and can not be read: damage is not absence. What it
-// gets is valid during the call and not changed.
+// Fetch reads a message: immediately from the cache, or from disk in a later step. done gets nil if the message has been removed, and an
+// error if it exists but is unreadable. The message is read-only and valid only during the call.
 func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err error)) {
 	if m, ok := g.Index.Cached(seq); ok {
 		done(&m, nil)

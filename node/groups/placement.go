@@ -10,7 +10,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// placementWorld is the groups as the world of the placement of groups.
+// placementWorld adapts Groups to placement.World.
 type placementWorld struct{ gs *Groups }
 
 var _ placement.World = placementWorld{}
@@ -80,7 +80,8 @@ func (w placementWorld) Leader(id wal.GroupID) event.ServerID { return w.gs.Lead
 // LedNanos implements placement.World.
 func (w placementWorld) LedNanos(id wal.GroupID) int64 { return w.gs.now.Mono - w.gs.byID[id].ledSince }
 
-// proposeMeta proposes a command to the catalog, wherever it is led. Nobody waits: who needs the change looks again.
+// proposeMeta proposes a command to the catalog, forwarding it to the leader if necessary. It may be lost; callers check the catalog and
+// retry.
 func (l *lifecycle) proposeMeta(c *command.Command) {
 	if l.groups.meta.Leads() {
 		if l.groups.Refuses(l.groups.meta) == nil {
@@ -93,7 +94,7 @@ func (l *lifecycle) proposeMeta(c *command.Command) {
 	}
 }
 
-// proposeFor proposes a command of another server to the catalog, if that is led here.
+// proposeFor proposes a command forwarded by another server, if this server leads the catalog.
 func (l *lifecycle) proposeFor(f *peerwire.Frame) error {
 	c, err := command.Parse(f.Payload)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"weir/node/replica"
 )
 
-// applyPortions has steps apply portions for a group while its account shares the server with others.
+// applyPortions limits how much of a group's log one step applies while its account competes with others.
 func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 	if g.Account != nil {
 		config.Shares, config.BatchBytes, config.Postpones = gs.world.Shared, portions.Bytes, func(bytes int) bool {
@@ -15,7 +15,7 @@ func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 	}
 }
 
-// applyPostponed goes on with the groups of which earlier steps have not applied everything.
+// applyPostponed continues applying the entries that earlier steps deferred.
 func (p *proposals) applyPostponed() {
 	for _, id := range p.portions.Take() {
 		if g := p.groups.byID[id]; g != nil && g.Replica != nil {
@@ -28,7 +28,8 @@ func (p *proposals) applyPostponed() {
 	}
 }
 
-// outOfTime reports whether a stream in memory waits, as its account has had more than its share of the time. One on the disk waits for that.
+// outOfTime reports whether a memory stream must wait because its account has exceeded its time share. File streams are throttled by their
+// syncs instead.
 func (g *Group) outOfTime(gs *Groups) bool {
 	if !gs.world.Shared() || g.Account == nil || !g.Replica.Volatile() || gs.stopping {
 		return false

@@ -6,17 +6,18 @@ import (
 	"weir/node/timers"
 )
 
-// proposals are what groups have to propose, and what makes them propose something later.
+// proposals tracks the groups that have commands to propose.
 type proposals struct {
 	groups     *Groups
-	dirty      []*Group // those with commands to propose
-	dirtySpare []*Group // the memory of the last dirty
+	dirty      []*Group // groups with commands to propose
+	dirtySpare []*Group // reused as the next dirty
 	portions   portions.Portions
 }
 
-// proposeAll proposes what the step gathered. It reports whether anything was proposed.
+// proposeAll proposes the commands collected in this step and reports whether there were any.
 func (p *proposals) proposeAll() bool {
 	proposed := false
+	// Swap the lists: flushing a group can mark groups dirty again.
 	dirty := p.dirty
 	p.dirty = p.dirtySpare[:0]
 	for _, g := range dirty {
@@ -43,7 +44,7 @@ func (p *proposals) proposeAll() bool {
 	return proposed
 }
 
-// awaitGathered sets a timer for messages that wait for company: nothing else may happen until their time is over.
+// awaitGathered sets the timer that ends a group commit delay, since no other input may arrive before then.
 func (p *proposals) awaitGathered(g *Group, at int64) {
 	if at != 0 && (g.gatherAt == 0 || at < g.gatherAt) {
 		g.gatherAt = at
@@ -51,7 +52,7 @@ func (p *proposals) awaitGathered(g *Group, at int64) {
 	}
 }
 
-// gathered has a group proposed whose messages have waited long enough.
+// gathered ends a group commit delay.
 func (p *proposals) gathered(g *Group, at int64) {
 	if g.gatherAt == at {
 		g.gatherAt = 0
@@ -69,10 +70,10 @@ func (p *proposals) markDirty(g *Group) {
 	}
 }
 
-// lazyNanos is how long a command that nobody waits for may stay in the open batch for the company of others.
+// lazyNanos is how long a lazy proposal may wait for other commands to share its entry.
 const lazyNanos = int64(2e6)
 
-// markLazy notes that the group has a command that nobody waits for; see ProposeLazily.
+// markLazy sets the timer for a lazy proposal; see ProposeLazily.
 func (p *proposals) markLazy(g *Group) {
 	if g.dirty || g.lazy {
 		return

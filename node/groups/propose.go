@@ -7,20 +7,20 @@ import (
 	"weir/node/replica"
 )
 
-// Crowded reports whether the append of the step is so large that groups wait for the next one.
+// Crowded reports whether this step's log append is full, so that groups must wait for the next one.
 func (gs *Groups) Crowded() bool { return gs.journal.Crowded() }
 
-// ProposeAll proposes what the step gathered. It reports whether anything was proposed.
+// ProposeAll proposes the commands collected in this step and reports whether there were any.
 func (gs *Groups) ProposeAll() bool { return gs.proposals.proposeAll() }
 
-// Takes reports whether this server leads the group and takes commands for it now.
+// Takes reports whether this server leads the group and currently accepts commands for it.
 func (gs *Groups) Takes(g *Group) bool { return g.Leads() && !g.Replica.Yields() && gs.Formed(g) }
 
-// Formed reports whether all servers that found the cluster are in its catalog. Before that the catalog takes no commands of clients;
-// streams always do.
+// Formed reports whether all founding servers have joined the catalog, which rejects client commands until then. It is always true for
+// streams.
 func (gs *Groups) Formed(g *Group) bool { return g != gs.meta || gs.placement.Formed() }
 
-// Refuses reports why the group takes no commands, or nil.
+// Refuses returns the error with which the group currently rejects commands, or nil.
 func (gs *Groups) Refuses(g *Group) *jsapi.Error {
 	switch {
 	case g.Health.Stopped():
@@ -34,7 +34,8 @@ func (gs *Groups) Refuses(g *Group) *jsapi.Error {
 	}
 }
 
-// RefusesMessages reports why the group stores no messages, or nil. It may still take commands that free space on the disk.
+// RefusesMessages returns the error with which the group currently rejects messages, or nil. Commands that free disk space may still be
+// accepted.
 func (gs *Groups) RefusesMessages(g *Group) *jsapi.Error {
 	if refused := gs.Refuses(g); refused != nil || gs.journal.Short() == nil {
 		return refused
@@ -42,27 +43,26 @@ func (gs *Groups) RefusesMessages(g *Group) *jsapi.Error {
 	return jsapi.CodeInsufficientResources.Err()
 }
 
-// RefusesSize returns why a stream has no room for a message that takes so many bytes there, or nil. hdr are its headers: a message that is
-// stored already is let through, to be answered as a duplicate.
+// RefusesSize returns an error if storing size more bytes would exceed a storage limit. A message whose headers hdr identify a duplicate
+// passes, so that it is acknowledged as one.
 func (gs *Groups) RefusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 	return gs.usage.refusesSize(g, hdr, size)
 }
 
-// Propose proposes a command to a group that has a replica here. done, which may be nil, gets the result; nil: nobody knows.
+// Propose proposes a command to a group with a local replica. done is optional; it gets the result, or nil if the outcome is unknown.
 func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect)) {
 	g.Replica.Propose(c, done)
 	gs.proposals.markDirty(g)
 }
 
-// ProposeLazily proposes a command that nobody waits for: an acknowledgement without a reply. It goes with
-// the next command that somebody waits for, or alone after lazyNanos, so that a stream of them does not keep the disk
-// busy. Nothing was promised about it before it is durable.
+// ProposeLazily proposes a command that no caller waits for, such as an ack without a reply subject. It joins the next regular proposal, or
+// goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
 func (gs *Groups) ProposeLazily(g *Group, c *command.Command) {
 	g.Replica.Propose(c, nil)
 	gs.proposals.markLazy(g)
 }
 
-// ProposeFor proposes a command that stores messages of so many bytes, for a publisher who is answered at reply.
+// ProposeFor proposes a command that stores size bytes of messages. The PubAck goes to reply.
 func (gs *Groups) ProposeFor(g *Group, c *command.Command, reply []byte, size uint64) {
 	g.Replica.ProposeFor(c, reply, size)
 	gs.usage.noteUse(g)
@@ -76,16 +76,17 @@ func (gs *Groups) Publish(g *Group, m *replica.Published) {
 	gs.proposals.markDirty(g)
 }
 
-// Read calls then once everything is applied here that was acknowledged before the call. ok is false when that can not be known.
+// Read is a linearizable read barrier: it calls then once every write acknowledged before the call is applied here. ok is false if that
+// cannot be established.
 func (gs *Groups) Read(g *Group, then func(ok bool)) {
 	g.Replica.Read(then)
 	if g.Replica.Dirty() {
-		gs.proposals.markDirty(g) // the read waits for what the open batch holds
+		gs.proposals.markDirty(g) // the read waits for the open batch
 	}
 }
 
-// Barrier is Read for clients. While the disk is full a server alone answers with what is applied: what waits for the disk is not
-// acknowledged, and may be so for long.
+// Barrier is Read for clients. On a full disk, a sole replica answers from its applied state: the blocked entries are unacknowledged and
+// may stay blocked for long.
 func (gs *Groups) Barrier(g *Group, then func(ok bool)) {
 	if gs.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1 {
 		then(true)
@@ -94,7 +95,7 @@ func (gs *Groups) Barrier(g *Group, then func(ok bool)) {
 	gs.Read(g, then)
 }
 
-// ReadCatalog is Read for the catalog, also while this server has no replica of it.
+// ReadCatalog is Read for the catalog. It fails if this server has no replica of it.
 func (gs *Groups) ReadCatalog(then func(ok bool)) {
 	if gs.meta == nil || gs.meta.Replica == nil {
 		then(false)
@@ -103,7 +104,7 @@ func (gs *Groups) ReadCatalog(then func(ok bool)) {
 	gs.Read(gs.meta, then)
 }
 
-// Consult asks the members of a group that this server leads whether a majority follows.
+// Consult checks that a majority still follows this server as leader of the group.
 func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 	if g == nil || !g.Leads() || g.Health.Stopped() {
 		done(false)

@@ -12,34 +12,33 @@ import (
 	"weir/transport/peerwire"
 )
 
-// usage is the storage that streams use. A server reads the use of the streams that it has
-// a replica of from their state machines, and is told that of the others by the servers that lead them.
+// usage accounts for the storage of streams. Local replicas report their own size; the sizes of other streams come from their leaders.
 type usage struct {
 	groups *Groups
 	book   quota.Book
-	news   []*Group // led here, whose use the other servers have to be told
+	news   []*Group // groups led here whose size must be broadcast
 	warned int64    // monotone time of the last warning about a limit
 }
 
-// groupUse is what one stream uses.
+// groupUse is the storage usage of one stream.
 type groupUse struct {
 	quota.Use
-	told      uint64 // bytes, as the leader said when it had applied toldIndex
+	told      uint64 // bytes reported by the leader at log index toldIndex
 	toldIndex uint64
 	inNews    bool // in usage.news
-	tier      int  // of Account.used in which it counts
+	tier      int  // index into Account.used
 }
 
 const (
 	// warnLimitNanos is the time between two warnings about limits, and between two attempts to have another server lead a
 	// stream because this one is over its limit.
 	warnLimitNanos = int64(10e9)
-	// useTicks is the number of ticks between two frames about changed uses, useAllTicks between two about all.
+	// useTicks is the interval between broadcasts of changed sizes, useAllTicks between broadcasts of all sizes.
 	useTicks    = 4
 	useAllTicks = 256
 )
 
-// noteUse brings the sums up to date with one stream.
+// noteUse updates the totals for one stream.
 func (u *usage) noteUse(g *Group) {
 	if g.Account == nil || g.Entry == nil {
 		return
@@ -58,7 +57,7 @@ func (u *usage) noteUse(g *Group) {
 	if g.Account.tiers != nil {
 		tier, now.Replicas = max(g.Entry.Config.Replicas, 1), min(now.Replicas, 1)
 	}
-	if tier != g.use.tier { // it was scaled, or the account has tiers now, or none any more
+	if tier != g.use.tier { // the stream was scaled, or tiers were added or removed
 		u.book.Change(&g.Account.used[g.use.tier], &g.use.Use, quota.Use{Storage: g.use.Storage})
 		g.use.tier = tier
 	}
@@ -84,14 +83,13 @@ func (u *usage) refusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 			u.groups.describe(g), g.use.Storage, refused.Description))
 	}
 	if jsapi.CodeInsufficientResources.Is(refused) && len(g.Replica.Members()) > 1 && u.groups.now.Mono-g.ledSince > warnLimitNanos {
-		g.ledSince = u.groups.now.Mono // if there is nobody to take it, not again at once
+		g.ledSince = u.groups.now.Mono // back off in case there is no successor
 		u.groups.placement.HandOver(g.ID)
 	}
 	return refused
 }
 
-// reportUse has the other servers told what a stream uses that is led here. They need it for streams that they have no
-// replica of, and only if the account has a limit.
+// reportUse queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, if there is one.
 func (u *usage) reportUse(g *Group) {
 	if g.use.inNews || !u.groups.clustered() || g.Account == nil || g.Account.limits == nil {
 		return
@@ -103,10 +101,10 @@ func (u *usage) reportUse(g *Group) {
 	u.news = append(u.news, g)
 }
 
-// tellUse tells the other servers what has changed.
+// tellUse broadcasts the queued sizes.
 func (u *usage) tellUse() {
 	if u.groups.ticker.ticks%useAllTicks == 0 {
-		for _, g := range u.groups.order { // for servers that learned of a stream after they were told what it uses
+		for _, g := range u.groups.order { // a server may have received a size before it knew the stream
 			u.reportUse(g)
 		}
 	}
@@ -132,14 +130,14 @@ func (u *usage) tellUse() {
 	}
 }
 
-// LimitsChanged brings the use of all accounts up to date: tiers may have come or gone.
+// LimitsChanged recomputes the totals, because tiers may have been added or removed.
 func (gs *Groups) LimitsChanged() {
 	for _, g := range gs.order {
 		gs.usage.noteUse(g)
 	}
 }
 
-// peerUses takes what another server says that the streams use which it leads.
+// peerUses records the stream sizes that another server reports.
 func (u *usage) peerUses(payload []byte) error {
 	for len(payload) > 0 {
 		var values [3]uint64 // group, index, bytes

@@ -12,11 +12,11 @@ import (
 	"weir/node/replica"
 )
 
-// A replica of the catalog whose log lacks what it had acknowledged may have forgotten a vote too: its id must not go on. It
-// can not wait for the catalog to give it another one, as replicas of streams do. But what it has applied was committed and
-// is right: a replica with an id of its own goes on from there, as one that has just fetched it, and asks to be a member.
+// A catalog replica whose log lacks acknowledged entries may have forgotten a vote too, so its id must be retired. Unlike a stream replica,
+// it cannot wait for the catalog to assign a new one. Its applied state is committed and correct, so a replica with a fresh id continues
+// from that state, as if from a snapshot, and asks to join.
 
-// rejoinCatalog puts another replica of the catalog in the place of one that has forgotten what it acknowledged.
+// rejoinCatalog replaces a catalog replica that has lost acknowledged entries.
 func (l *lifecycle) rejoinCatalog() {
 	g := l.groups.meta
 	if g == nil || g.Replica == nil || g.saving || l.groups.transfers.Installing(g.ID) || l.groups.journal.Failure() != nil || !errors.Is(g.Replica.Broken(), replica.ErrForgotten) {
@@ -29,7 +29,7 @@ func (l *lifecycle) rejoinCatalog() {
 	l.groups.byID[MetaID] = l.groups.meta
 	birth := l.groups.placement.Renewed(l.groups.random.Uint64()>>1 | 1)
 	if mark.Index == 0 {
-		// There is nothing to go on from: it waits to be invited.
+		// There is no state to continue from; wait for an invitation.
 		l.groups.placement.Await(birth.Replica, true)
 		l.groups.placement.Introduce()
 		return
@@ -38,12 +38,12 @@ func (l *lifecycle) rejoinCatalog() {
 		l.groups.world.Log(event.Error, "The catalog of streams can not be joined again: "+err.Error())
 		return
 	}
-	l.groups.meta.moved = true // the checkpoint that the log now begins with is still to be made
+	l.groups.meta.moved = true // the new log starts at a checkpoint that is not written yet
 	l.groups.saver.wantSave(l.groups.meta)
 	l.groups.placement.Introduce()
 }
 
-// continueMeta starts a replica of the catalog on the state that this server has.
+// continueMeta starts a new catalog replica on the current in-memory state.
 func (l *lifecycle) continueMeta(birth *placement.Birth, s starting) error {
 	initial, err := json.Marshal(birth)
 	if err != nil {
@@ -54,7 +54,7 @@ func (l *lifecycle) continueMeta(birth *placement.Birth, s starting) error {
 	return l.startGroup(l.groups.meta, &s)
 }
 
-// goesOn is the log of a replica that takes the place of another in memory.
+// goesOn returns the initial log of a replica that continues from its predecessor's in-memory state.
 func (s *starting) goesOn() (wal.Group, checkpoint.Mark) {
 	return wal.Group{HardState: wal.HardState{Term: s.term, Commit: s.mark.Index}}, s.mark
 }

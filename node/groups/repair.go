@@ -9,7 +9,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// repairWorld is the groups as the world of the repair of its data.
+// repairWorld adapts Groups to repair.World.
 type repairWorld struct{ gs *Groups }
 
 var _ repair.World = repairWorld{}
@@ -50,7 +50,7 @@ func (w repairWorld) Shared(id wal.GroupID) bool {
 		return false
 	case g == gs.meta:
 		members := g.Replica.Members()
-		return len(members) > 1 || !membership.Has(members, g.Replica.ID()) // one that still learns who they are
+		return len(members) > 1 || !membership.Has(members, g.Replica.ID()) // a joining replica does not know the members yet
 	}
 	return len(g.Entry.Replicas) > 1
 }
@@ -79,9 +79,8 @@ func (w repairWorld) Stop(id wal.GroupID, why error) {
 	}
 }
 
-// Replace implements repair.World. What the damaged replica has goes once there is another one. So the group's leader has to hear of a
-// majority first: where too many are damaged the group would never get the others, and what is left of its log may be all that there is of
-// something acknowledged. It stays for somebody to mend.
+// Replace implements repair.World. Replacing a replica deletes its data, so the leader must first confirm that it has a majority. Without
+// one, the damaged log may be the last copy of acknowledged messages and is kept for manual recovery.
 func (w repairWorld) Replace(id wal.GroupID) bool {
 	gs, g := w.gs, w.gs.byID[id]
 	stopped, here := g.Entry.Member(uint64(gs.config.Server))

@@ -10,7 +10,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Persist implements replica.Sink: everything that one step appends shares one ticket.
+// Persist implements replica.Sink. All appends of one step share one ticket.
 func (gs *Groups) Persist(w wal.Write) event.Ticket {
 	g := gs.byID[w.Group]
 	if gs.world.Shared() {
@@ -29,7 +29,7 @@ func (gs *Groups) persisted(g *Group, ticket event.Ticket) {
 	}
 }
 
-// Send implements replica.Sink: a message of Raft goes to the server of the member. Heartbeats of the step travel together.
+// Send implements replica.Sink. The heartbeats of one step are coalesced per server.
 func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	server := event.ServerID(to.Server)
 	if b, ok := replica.BeatOf(r, m); ok {
@@ -51,13 +51,13 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	}
 }
 
-// sendMessage sends a message of Raft to the server of a member.
+// sendMessage sends a Raft message to a member's server.
 func (gs *Groups) sendMessage(r *replica.Replica, to replica.Member, m *pb.Message) {
 	gs.body = replica.AppendMessage(gs.body[:0], m)
 	gs.peers.Send(event.ServerID(to.Server), &peerwire.Frame{Kind: peerwire.Raft, Group: uint64(r.Group()), Payload: gs.body})
 }
 
-// commitWorld is the groups as the world of messages about commits.
+// commitWorld adapts Groups to commits.World.
 type commitWorld struct{ logWorld }
 
 // Current implements commits.World.
@@ -105,7 +105,7 @@ func (gs *Groups) Woke(r *replica.Replica) {
 	}
 }
 
-// raftMessage takes a message of Raft from another server.
+// raftMessage handles a Raft message from another server.
 func (gs *Groups) raftMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.byID[wal.GroupID(f.Group)]
 	if g == nil || g.Replica == nil || gs.transfers.Holds(g.ID) {
@@ -116,7 +116,7 @@ func (gs *Groups) raftMessage(p *peers.Peer, f *peerwire.Frame) error {
 		return err
 	}
 	if m.GetTo() != g.Replica.ID() || m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.journal.HasRoom() {
-		return nil // for a replica that this server had before, or as if it had been lost
+		return nil // addressed to a former replica, or no room to append; Raft resends
 	}
 	if g.Replica.Receive(uint64(p.ID), m, gs) {
 		gs.transfers.Offered(g.ID, p.ID, m)

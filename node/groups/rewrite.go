@@ -7,11 +7,11 @@ import (
 	"weir/node/event"
 )
 
-// GoneBlocksMax is how many blocks without a living message wait for the next checkpoint to remove their files.
+// GoneBlocksMax is the number of empty blocks that triggers a checkpoint, which removes their files.
 const GoneBlocksMax = 8
 
-// wantRewrite notes that a group, whose checkpoint has become durable, may have blocks that are worth copying. One copy
-// is made after each checkpoint, and one checkpoint after each copy, so that the work comes in pieces of bounded size.
+// wantRewrite marks a group for block compaction after a checkpoint. Rewrites and checkpoints alternate, which keeps each piece of work
+// bounded.
 func (sv *saver) wantRewrite(g *Group) {
 	if g.Index != nil && !g.rewriting && !g.rewriteDue {
 		g.rewriteDue = true
@@ -19,7 +19,7 @@ func (sv *saver) wantRewrite(g *Group) {
 	}
 }
 
-// flushRewrites orders the copies that are worth it, of blocks that are in their files.
+// flushRewrites emits the block rewrites that are worthwhile.
 func (sv *saver) flushRewrites(out *event.Outputs) {
 	for i, g := range sv.copies {
 		sv.copies[i] = nil
@@ -38,8 +38,8 @@ func (sv *saver) flushRewrites(out *event.Outputs) {
 	sv.copies = sv.copies[:0]
 }
 
-// rewritten handles the end of a copy of blocks. What it replaces is removed with the next checkpoint. After a failure
-// everything is where it was, and the next checkpoint tries again.
+// rewritten handles the completion of a block rewrite. The next checkpoint removes the old blocks. A failure changes nothing and is retried
+// after the next checkpoint.
 func (sv *saver) rewritten(c *event.Completion) {
 	g := sv.groups.byID[c.Group]
 	if g == nil || g.Index == nil {

@@ -10,22 +10,22 @@ import (
 	"weir/node/timers"
 )
 
-// logBytesRatio is how far the log may run ahead of what a group has in it, in sizes of CheckpointBytes: a group at rest
-// must not keep old log segments alive.
+// logBytesRatio limits how far the log may grow past a group's oldest entry, in multiples of CheckpointBytes, so that an idle group does
+// not pin old segments.
 const logBytesRatio = 8
 
-// saver has the checkpoints and the message blocks of all groups.
+// saver writes the checkpoints and message blocks of all groups.
 type saver struct {
 	groups     *Groups
 	saves      map[event.Ticket]saving
-	due        []*Group // those that want a checkpoint, in the order in which they get it
-	copies     []*Group // those that may have blocks to copy
-	active     []*Group // those that applied something since they last rested
+	due        []*Group // groups waiting for a checkpoint, in order
+	copies     []*Group // groups that may have blocks to rewrite
+	active     []*Group // groups that applied entries since they were last idle
 	logBytes   int64    // of all groups since the start of the process
-	laggardsAt int64    // logBytes when groups that lag behind with their checkpoints were last looked for
+	laggardsAt int64    // logBytes at the last search for groups with old entries
 
-	touched   []*Group   // those whose index may have blocks to write
-	unwritten int        // bytes of messages that no Keep has handed out
+	touched   []*Group   // groups that may have blocks to write
+	unwritten int        // message bytes not yet submitted for writing
 	cached    int        // bytes of message blocks in memory
 	erases    []event.Op // messages to be overwritten
 }
@@ -37,12 +37,10 @@ type saving struct {
 	save    event.Checkpoint
 }
 
-// SavesMax bounds the checkpoints under way: reads of the disk are behind them, and when many groups want one they take
-// their turns.
+// SavesMax bounds the checkpoints in flight, because disk reads queue behind them.
 const SavesMax = 4
 
-// flushSaves starts the checkpoints that are due, each behind a Keep, so that the blocks hold everything that the
-// checkpoint's index refers to.
+// flushSaves starts the checkpoints that are due. Each follows the group's block writes, so that it refers only to written messages.
 func (sv *saver) flushSaves(out *event.Outputs) {
 	n := 0
 	for n < len(sv.due) && len(sv.saves) < SavesMax {
@@ -69,7 +67,7 @@ func (sv *saver) flushSaves(out *event.Outputs) {
 	sv.due = sv.due[:rest]
 }
 
-// noteAppended looks after an entry was applied whether its group, or one that lags behind, wants a checkpoint.
+// noteAppended accounts for an applied entry and schedules checkpoints: for its group, and for groups that pin old log segments.
 func (sv *saver) noteAppended(g *Group, bytes int) {
 	if !g.Durable() {
 		return
@@ -88,7 +86,7 @@ func (sv *saver) noteAppended(g *Group, bytes int) {
 	}
 	for _, other := range sv.groups.order {
 		if sv.groups.Crowded() {
-			return // the rest has its turn soon
+			return // the next entry continues the search
 		}
 		if other.Durable() && other.firstUnsaved > 0 && sv.logBytes-other.firstUnsaved > most/2 {
 			sv.catchUp(other)
@@ -97,7 +95,7 @@ func (sv *saver) noteAppended(g *Group, bytes int) {
 	sv.laggardsAt = sv.logBytes
 }
 
-// catchUp moves what the log holds of a group to the end of the log, or into a checkpoint if that is much.
+// catchUp frees a group's old log segments by appending its entries again, or by a checkpoint if they are many.
 func (sv *saver) catchUp(g *Group) {
 	if w, ok := g.Replica.Again(); ok && !g.saving && sv.groups.journal.Full() == nil {
 		sv.groups.journal.Append(w)
@@ -107,7 +105,7 @@ func (sv *saver) catchUp(g *Group) {
 	sv.wantSave(g)
 }
 
-// wantSave has a checkpoint of the group made soon.
+// wantSave schedules a checkpoint of the group.
 func (sv *saver) wantSave(g *Group) {
 	if !g.saving && !g.saveDue {
 		g.saveDue = true
@@ -115,8 +113,8 @@ func (sv *saver) wantSave(g *Group) {
 	}
 }
 
-// reportSaveFailed tells the operator that a checkpoint could not be made. The log keeps what it would have covered; a
-// later checkpoint is tried when the group has written more, or after a while.
+// reportSaveFailed logs a failed checkpoint. The log keeps the entries, and the checkpoint is retried after more writes or when the group
+// is idle.
 func (sv *saver) reportSaveFailed(g *Group, err error) {
 	first := g.saveFailed == nil
 	g.saveFailed = err
@@ -126,7 +124,7 @@ func (sv *saver) reportSaveFailed(g *Group, err error) {
 	g.firstUnsaved = max(1, sv.logBytes)
 }
 
-// saved handles the end of a checkpoint.
+// saved handles the completion of a checkpoint.
 func (sv *saver) saved(c *event.Completion) {
 	s, ok := sv.saves[c.Ticket]
 	if !ok {
@@ -139,6 +137,7 @@ func (sv *saver) saved(c *event.Completion) {
 	}
 	g.saving = false
 	if c.Err != nil {
+		// Checkpoints are incremental, so the next one must include these sections again.
 		g.Replica.SnapshotFailed(sections.Machine(s.save.Update))
 		if g.Index != nil {
 			g.Index.StateFailed(sections.Gone(s.save.Update))
@@ -146,7 +145,7 @@ func (sv *saver) saved(c *event.Completion) {
 		g.moved = true
 		sv.reportSaveFailed(g, c.Err)
 		sv.groups.transfers.SaveFailed(g.ID, c.Err)
-		sv.groups.repairs.Failed(g.ID, c.Err) // the checkpoint before does not hold what was written
+		sv.groups.repairs.Failed(g.ID, c.Err) // the failure may reveal damage to earlier writes
 		sv.noteActive(g)                      // to try again after a while
 		return
 	}
@@ -154,10 +153,11 @@ func (sv *saver) saved(c *event.Completion) {
 	g.Replica.SnapshotSaved()
 	sv.groups.transfers.Saved(g.ID)
 	sv.wantRewrite(g)
+	// Only now is it safe to drop the entries that the checkpoint covers.
 	sv.groups.journal.Append(wal.Write{Group: g.ID, Compact: s.save.Update.Index})
 }
 
-// restNanos is how long a group has to rest before it may be checkpointed and gives up the memory of its message blocks.
+// restNanos is how long a group must be idle before it is checkpointed and its blocks are evicted.
 const restNanos = int64(10e9)
 
 // noteActive notes that a group is in use.
@@ -173,8 +173,7 @@ func (sv *saver) noteActive(g *Group) {
 	}
 }
 
-// settleResting looks for groups that have come to rest: what a restart would replay of them goes into a checkpoint,
-// so that it has little to do, and their blocks leave the memory.
+// settleResting handles the groups that have become idle.
 func (sv *saver) settleResting() {
 	still := sv.active[:0]
 	for _, g := range sv.active {
@@ -195,7 +194,7 @@ func (sv *saver) settleResting() {
 	}
 }
 
-// rest looks after a group that has come to rest.
+// rest checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
 func (sv *saver) rest(g *Group) {
 	if g.Replica.UnsavedBytes() >= ReplayBytesMin || g.saveFailed != nil || g.Index != nil && g.Index.Gone() > 0 {
 		sv.wantSave(g)

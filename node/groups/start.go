@@ -12,15 +12,14 @@ import (
 	"weir/node/replica"
 )
 
-// starting is what a replica starts from.
+// starting is the initial state of a replica.
 type starting struct {
 	machine replica.Machine
 	found   *event.Group
 	initial []byte
 	id      uint64
 	members []replica.Member
-	// mark is how far the machine has come already, and term the newest term that is known, of a replica that takes the
-	// place of another while the server runs.
+	// mark and term are the applied position and the latest term of a replica that replaces another one without a restart.
 	mark checkpoint.Mark
 	term uint64
 }
@@ -76,7 +75,7 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 	return nil
 }
 
-// complete compares the machine that a checkpoint restored with the index of messages from the same checkpoint.
+// complete checks that the restored state machine and message index agree.
 func (g *Group) complete() error {
 	if g.Index == nil {
 		return nil
@@ -87,8 +86,7 @@ func (g *Group) complete() error {
 	return nil
 }
 
-// restore loads the sections of a checkpoint into a fresh machine. It returns the members of the group if the checkpoint
-// knows of other ones than the first.
+// restore loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.
 func restore(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark, []replica.Member, error) {
 	if state.Index == 0 {
 		return checkpoint.Mark{}, nil, nil
@@ -116,10 +114,10 @@ func restore(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark,
 	return checkpoint.Mark{Index: state.Index, Term: state.Term}, members, nil
 }
 
-// errNoStorage is why a stream is not served whose account has no JetStream.
+// errNoStorage is the reason for not serving a stream whose account has no JetStream.
 var errNoStorage = errors.New("its account has no JetStream in the configuration")
 
-// adoptStreams starts the streams of an account that is new, or was allowed streams; see Groups.Adopt.
+// adoptStreams implements Groups.Adopt.
 func (l *lifecycle) adoptStreams(a *Account) {
 	if l.groups.catalog == nil || a.limits == nil {
 		return

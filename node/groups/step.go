@@ -12,7 +12,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Take carries out a frame of another server that is about groups.
+// Take handles a frame about groups from another server.
 func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft:
@@ -43,7 +43,7 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 	return nil
 }
 
-// Done takes the end of an operation that the storage carried out for groups.
+// Done handles the completion of a storage operation.
 func (gs *Groups) Done(c *event.Completion) {
 	switch c.Kind {
 	case event.Persist:
@@ -69,7 +69,7 @@ func (gs *Groups) Done(c *event.Completion) {
 	}
 }
 
-// Fire acts on a deadline of groups.
+// Fire handles an expired timer.
 func (gs *Groups) Fire(t timers.Timer) {
 	g := gs.byID[wal.GroupID(t.Owner)] // nil for deadlines that belong to no group
 	switch t.Kind {
@@ -104,7 +104,7 @@ func (gs *Groups) Fire(t timers.Timer) {
 	}
 }
 
-// Deadline is the monotone time at which the next step has to come, besides the timers; 0: there is none.
+// Deadline returns the monotonic time by which another step is needed, apart from timers, or 0.
 func (gs *Groups) Deadline() int64 {
 	if gs.leaders.HasNews() || gs.proposals.portions.Behind() {
 		return gs.now.Mono
@@ -112,28 +112,27 @@ func (gs *Groups) Deadline() int64 {
 	return timers.Earliest(gs.transfers.Deadline(), gs.journal.Deadline())
 }
 
-// armScrub sets the timer of the next look for damage.
+// armScrub sets the timer for the next scrub.
 func (gs *Groups) armScrub() { gs.timers.Set(gs.now.Mono+repair.ScrubNanos, timers.Scrub, 0) }
 
-// Resume goes on, at the end of a step, with what earlier steps and the inputs of this one have left to do.
+// Resume runs deferred work at the end of a step.
 func (gs *Groups) Resume() {
 	gs.proposals.applyPostponed()
 	gs.repairs.FenceCondemned()
 	gs.reads.AnswerMissing()
 }
 
-// WakeTransfers goes on with snapshots whose time has come.
+// WakeTransfers continues the snapshot transfers that are due.
 func (gs *Groups) WakeTransfers() {
 	if at := gs.transfers.Deadline(); at != 0 && at <= gs.now.Mono {
 		gs.transfers.Wake()
 	}
 }
 
-// Fence stops the replicas whose state machines have panicked, before anything is read or saved of their states. It reports whether there
-// were any.
+// Fence stops the replicas whose state machines have panicked, before their state can be read or saved. It reports whether there were any.
 func (gs *Groups) Fence() bool { return gs.repairs.FenceCondemned() }
 
-// Flush hands out the operations of the storage that the step asks for. It reports whether the next step has to come at once.
+// Flush emits the step's storage operations and reports whether another step is needed immediately.
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.journal.Flush(out, gs.stopping)
 	gs.saver.flushBlocks(out)
@@ -149,18 +148,18 @@ func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	return again
 }
 
-// EndStep has the accounts begin anew with what a step may apply for them.
+// EndStep resets the per-step apply budgets of the accounts.
 func (gs *Groups) EndStep() { gs.proposals.portions.EndStep() }
 
-// Order hands out an operation behind the checkpoints of the step.
+// Order queues a storage operation to follow the step's checkpoints.
 func (gs *Groups) Order(op event.Op) { gs.orders = append(gs.orders, op) }
 
-// Ticket returns a ticket for an operation of the storage.
+// Ticket allocates a ticket for a storage operation.
 func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
 
-// ServerUp begins a session with another server.
+// ServerUp handles a new session with another server.
 func (gs *Groups) ServerUp(id event.ServerID) {
-	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.now.Mono)}) // to know its clock before it matters
+	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.now.Mono)}) // compare clocks as early as possible
 	gs.ticker.announceLed(id)
 	for _, g := range gs.order {
 		gs.usage.reportUse(g)
@@ -168,7 +167,7 @@ func (gs *Groups) ServerUp(id event.ServerID) {
 	gs.placement.FoundOrJoin()
 }
 
-// ServerDown ends a session: groups that the server led look out for another leader.
+// ServerDown handles the end of a session. The groups led by that server start an election.
 func (gs *Groups) ServerDown(id event.ServerID) {
 	gs.clock.Forget(uint64(id))
 	gs.leaders.Lost(id)

@@ -7,18 +7,17 @@ import (
 	"weir/node/replica"
 )
 
-// A replica that has heard nothing of a leader for a while stands for election. Two occasions need not wait for that
-// silence: the birth of a group, and the end of the session with the server that led it, as the kernel reports at once that a
-// process is gone.
+// Normally a replica campaigns after an election timeout. Two cases skip the wait: a new group, and a closed connection to the leader's
+// server, which the kernel reports as soon as the process dies.
 
-// bornTicks is how many ticks the first leader of a new group is looked for at once, instead of after a silence.
+// bornTicks is how long the preferred leader of a new group campaigns on every tick.
 const bornTicks = 20
 
-// successionTicks is how many ticks the members of a group take turns to stand for election after they lost their leader.
+// successionTicks is how long the members take turns campaigning after their leader has disconnected.
 const successionTicks = 8
 
-// campaign has the preferred member of a new group stand for election as long as the group has had no leader: the others
-// may learn of the group a little later. In a group that lost its leader the members take turns.
+// campaign starts an early election if one is due. The preferred leader of a new group keeps trying, because the others may learn of the
+// group later.
 func (t *ticker) campaign(g *Group) {
 	if g.Replica == nil {
 		return
@@ -36,9 +35,8 @@ func (t *ticker) campaign(g *Group) {
 	g.Replica.Campaign(t.groups)
 }
 
-// succeed looks for new leaders of the groups that a server led whose session ended. The member with the first id among
-// the others stands at once. It does not win when the others still count on the old leader, as their sessions with it end a
-// little later, or when its log is behind: then it is the turn of the next one with each tick.
+// succeed starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
+// once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on with each tick.
 func (t *ticker) succeed(g *Group, gone event.ServerID) {
 	r := g.Replica
 	leader, ok := r.Member(r.Leader())
@@ -51,7 +49,7 @@ func (t *ticker) succeed(g *Group, gone event.ServerID) {
 	t.takeTurn(g)
 }
 
-// takeTurn has this server's member of a group that lost its leader stand for election if it is its turn.
+// takeTurn campaigns if it is the local replica's turn.
 func (t *ticker) takeTurn(g *Group) {
 	r := g.Replica
 	turn := t.ticks + 1 - g.orphaned

@@ -11,20 +11,20 @@ import (
 	"weir/transport/peerwire"
 )
 
-// restAfterTicks is how many ticks a group has nothing to do before it rests: it then costs neither ticks nor messages.
+// restAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
 const restAfterTicks = 20
 
-// ticker drives the groups that have several members and do not rest: elections, heartbeats, and what followers are told.
+// ticker drives elections and heartbeats of the replicated groups that are not quiescent.
 type ticker struct {
 	groups     *Groups
 	ticks      uint64   // since the start of the process
-	awake      []*Group // those that Raft ticks drive
-	awakeSpare []*Group // the memory of the last awake
-	clockWrong bool     // the operator was told that this server's clock does not count
+	awake      []*Group // groups that are ticked
+	awakeSpare []*Group // reused as the next awake
+	clockWrong bool     // the clock warning has been logged
 }
 
-// leaseNanos is how long a leader may answer reads after the beginning of a round; 0 without leases. A follower elects
-// nobody else for an election timeout, less a tick, as it counts it: what is left is for clocks of different rates.
+// leaseNanos returns the duration of a read lease, counted from the start of a heartbeat round, or 0 if leases are off. A follower grants
+// no vote for an election timeout less one tick; a fifth of that is left as margin for clock drift.
 func (t *ticker) leaseNanos() int64 {
 	if !t.groups.config.ReadLease || !t.groups.clustered() {
 		return 0
@@ -32,7 +32,7 @@ func (t *ticker) leaseNanos() int64 {
 	return int64(t.groups.config.ElectionTicks-1) * t.groups.config.TickNanos / 5 * 4
 }
 
-// leasesAgreed reports whether no server that is there has leases off.
+// leasesAgreed reports whether all connected JetStream servers have leases enabled.
 func (t *ticker) leasesAgreed() bool {
 	return !slices.ContainsFunc(t.groups.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && !p.Hello.ReadLease })
 }
@@ -44,8 +44,7 @@ func (t *ticker) armTicks() {
 	}
 }
 
-// awaken has a group ticked again. One that has come to rest since the last tick is still among those that are ticked, and
-// wakes up all the same.
+// awaken resumes ticking a group. It also wakes a replica that quiesced after the last tick and is still in the list.
 func (t *ticker) awaken(g *Group) {
 	if g.Replica == nil || !t.groups.clustered() {
 		return
@@ -57,11 +56,12 @@ func (t *ticker) awaken(g *Group) {
 	g.Replica.Wake(t.groups)
 }
 
-// tick drives elections, heartbeats, membership and the look-out for silent servers.
+// tick drives elections, heartbeats, membership changes and failure detection.
 func (t *ticker) tick() {
 	t.ticks++
 	t.listen()
 	t.groups.checkClock()
+	// Swap the lists: ticking one group can wake others.
 	awake := t.awake
 	t.awake = t.awakeSpare[:0]
 	for _, g := range awake {
@@ -95,8 +95,8 @@ func (t *ticker) tick() {
 	t.armTicks()
 }
 
-// rests reports whether the group rests from now on. Its leader decides that, when all members have all and nothing is
-// under way for a while, and tells them; a group without anybody to tell never ticks.
+// rests reports whether the group needs no more ticks. The leader quiesces a group once it has been idle for a while and all followers have
+// caught up.
 func (t *ticker) rests(g *Group) bool {
 	if g.Replica.Quiesced() {
 		return true
@@ -105,7 +105,7 @@ func (t *ticker) rests(g *Group) bool {
 		return false
 	}
 	if len(g.Replica.Members()) == 1 {
-		return true // there is nobody to tell
+		return true // no followers, so no heartbeats
 	}
 	if t.groups.now.Mono-g.lastActive < restAfterTicks*t.groups.config.TickNanos || !g.Replica.CanQuiesce() {
 		return false
@@ -114,7 +114,7 @@ func (t *ticker) rests(g *Group) bool {
 	return g.Replica.Quiesced()
 }
 
-// listen pings the other servers and notices those that say nothing any more.
+// listen pings the other servers and detects unresponsive ones.
 func (t *ticker) listen() {
 	patience := int64(t.groups.config.ElectionTicks) * t.groups.config.TickNanos
 	for _, p := range t.groups.peers.All() {
@@ -125,8 +125,7 @@ func (t *ticker) listen() {
 	}
 }
 
-// wakeLedBy has the groups ticked that rest and have a member on the server: they may need another leader, or have to
-// notice that it is gone.
+// wakeLedBy wakes the groups with a member on an unresponsive server, since they may need a new leader.
 func (t *ticker) wakeLedBy(id event.ServerID) {
 	for _, g := range t.groups.order {
 		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return event.ServerID(m.Server) == id }) {
@@ -135,15 +134,15 @@ func (t *ticker) wakeLedBy(id event.ServerID) {
 	}
 }
 
-// addBeat adds a heartbeat, or the answer to one, to those of the step for a server.
+// addBeat queues a heartbeat or heartbeat response for a server.
 func (t *ticker) addBeat(to event.ServerID, b *replica.Beat) {
 	beats := t.groups.peers.Beats(to)
 	*beats = replica.AppendBeat(*beats, b)
 }
 
-// beatsFrom takes heartbeats of many groups.
+// beatsFrom handles a frame of coalesced heartbeats.
 func (t *ticker) beatsFrom(p *peers.Peer, payload []byte) error {
-	payload = append([]byte(nil), payload...) // contexts of heartbeats are kept
+	payload = append([]byte(nil), payload...) // Raft retains heartbeat contexts
 	var b replica.Beat
 	for len(payload) > 0 {
 		var err error

@@ -13,7 +13,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// transferWorld is the groups as the world of snapshots on their way.
+// transferWorld adapts Groups to transfer.World.
 type transferWorld struct{ gs *Groups }
 
 var _ transfer.World = transferWorld{}
@@ -75,7 +75,7 @@ func (w transferWorld) Save(id wal.GroupID) bool {
 func (w transferWorld) Writing(id wal.GroupID) bool {
 	g := w.gs.byID[id]
 	if g.Replica.Behind() {
-		g.Replica.CatchUp(w.gs) // what it applied later would go into the files of the snapshot
+		g.Replica.CatchUp(w.gs) // entries applied later would be written into the snapshot's files
 		return true
 	}
 	return g.saving || g.rewriting
@@ -92,13 +92,13 @@ func (w transferWorld) Refused(id wal.GroupID, why transfer.Refusal) {
 	switch {
 	case why == transfer.Damaged:
 		gs.repairs.Suspect(id)
-	case g != gs.meta: // which of the catalogs is right is judged by their digests
+	case g != gs.meta: // for the catalog, digests decide which replica is right
 		gs.placement.HandOver(g.ID)
 	}
 }
 
-// HalfInstalled implements transfer.World. The blocks of a stream belong to neither state: its replica stops, and another one begins anew.
-// The catalog is all in memory, and its log has what it promised: it goes on until what is on the disk is whole.
+// HalfInstalled implements transfer.World. A stream's blocks now match neither state, so its replica is fenced and replaced. The catalog is
+// entirely in memory and its log is intact, so it keeps running while the install is retried.
 func (w transferWorld) HalfInstalled(id wal.GroupID, err error) (again bool) {
 	gs, g := w.gs, w.gs.byID[id]
 	if g != gs.meta {
@@ -131,7 +131,7 @@ func (w transferWorld) Installed(id wal.GroupID, s *transfer.Snapshot) error {
 		if agreed {
 			gs.lifecycle.catalogReplaced(old)
 		} else {
-			gs.catalog = old // that the other has no entry of a stream says nothing about the stream
+			gs.catalog = old // a rejected catalog must not delete streams
 		}
 	} else {
 		g.Stream, g.Index = machine.(*stream.Machine), index
@@ -142,7 +142,7 @@ func (w transferWorld) Installed(id wal.GroupID, s *transfer.Snapshot) error {
 	return nil
 }
 
-// adopt has the replica go on from the state that was installed. It reports false when that contradicts its own.
+// adopt switches the replica to an installed snapshot. It returns false if the snapshot contradicts the replica's own state.
 func (l *lifecycle) adopt(g *Group, done *replica.Installation, repaired bool) bool {
 	switch old := g.Replica.Machine(); {
 	case !repaired || done.Mark.Index != old.Applied():
@@ -159,8 +159,7 @@ func (l *lifecycle) adopt(g *Group, done *replica.Installation, repaired bool) b
 	return true
 }
 
-// catalogReplaced follows a catalog that came as a whole: what its changes would have asked of the groups is found by
-// comparing.
+// catalogReplaced starts, updates and stops groups after a catalog snapshot, by comparing it with the old catalog.
 func (l *lifecycle) catalogReplaced(old *meta.Machine) {
 	for _, entry := range old.All() {
 		if g := l.groups.byID[wal.GroupID(entry.Group)]; g != nil && l.groups.catalog.ByGroup(entry.Group) == nil {
