@@ -1,10 +1,8 @@
 // Package node is one server: it joins the pure engine with its storage and runs both against a clock, a network and a
 // disk.
 //
-// The three interfaces have a real implementation each (node/host for time and scheduling, transport/tcp, disk/osfs)
-// and a simulated one each in sim; New is the same for both. The node promises to hand outputs over in the order in
-// which they arose, and to read the clock once per batch of inputs. It is not safe for concurrent use: the owner calls
-// Step from one place at a time.
+// Each of the three interfaces has a real implementation (node/host, transport/tcp, disk/osfs) and a simulated one in sim. A node emits
+// outputs in the order in which they arose and reads the clock once per batch of inputs. It is not safe for concurrent use.
 package node
 
 import (
@@ -20,7 +18,7 @@ import (
 
 // Clock tells the time.
 type Clock interface {
-	// Now is the present time.
+	// Now returns the current time.
 	Now() event.Time
 	// Wake asks for a Woke input once the monotone time is at or after at. A later call replaces an earlier one.
 	Wake(at int64)
@@ -28,24 +26,24 @@ type Clock interface {
 
 // Network carries bytes to clients.
 type Network interface {
-	// Send takes what leaves for connections. It owns the bytes, not the slice of elements.
+	// Send writes output to connections. It takes ownership of the bytes, but not of the slice out.
 	Send(out []event.ConnOut)
-	// SendPeers takes what leaves for other servers. It owns the bytes, not the slice of elements.
+	// SendPeers sends frames to other servers. It takes ownership of the bytes, but not of the slice out.
 	SendPeers(out []event.PeerOut)
-	// Spare returns buffers that Send took and whose bytes have been written, appended to dst.
+	// Spare appends to dst the buffers that Send has finished writing, for reuse.
 	Spare(dst [][]byte) [][]byte
 }
 
-// Worker has storage operations carried out.
+// Worker runs storage operations.
 type Worker interface {
-	// Submit takes operations to be carried out by Storage, in order per kind of worker (event.OpKind.Log), each
-	// followed by a Done input when it has a ticket. It owns what the operations refer to, not the slice.
+	// Submit queues operations for Storage. Log operations (event.OpKind.Log) run in order, and so do all others. Each one with a ticket
+	// yields a Done input. Submit takes ownership of the data, but not of the slice ops.
 	Submit(ops []event.Op)
 }
 
-// Env is the world of a node.
+// Env is the environment that a node runs in.
 type Env struct {
-	// Clock, Network and Worker are the owner's.
+	// Clock, Network and Worker are supplied by the host or the simulator.
 	Clock   Clock
 	Network Network
 	Worker  Worker
@@ -77,9 +75,8 @@ type Node struct {
 	inputs  [1]event.Input
 }
 
-// PatienceMax is how many starts in a row are given up because the device does not read something, PatienceNanos the time
-// between them, before what is not readable is taken for damaged (storage.Options.Patient): a server that comes back after
-// a fault of its disk better waits a little than to be built anew from the others, who may have the same trouble.
+// After a read error, startup is attempted PatienceMax times, PatienceNanos apart, before the data is treated as damaged
+// (storage.Options.Patient). Waiting out a transient disk fault is safer than rebuilding from servers that may have the same fault.
 const (
 	PatienceMax   = 3
 	PatienceNanos = int64(1e9)
@@ -121,21 +118,20 @@ func New(env Env, config Config) (*Node, error) {
 	return n, nil
 }
 
-// Engine is the node's engine, for reading what monitoring shows; the caller does not step it.
+// Engine returns the engine for monitoring. The caller must not step it.
 func (n *Node) Engine() *engine.Engine { return n.engine }
 
 // Storage carries out storage operations; it is nil without JetStream.
 func (n *Node) Storage() *storage.Storage { return n.storage }
 
-// Step takes one input and hands over what it causes.
+// Step handles one input and emits its outputs.
 func (n *Node) Step(in event.Input) {
 	n.inputs[0] = in
 	n.StepAll(n.inputs[:])
 	n.inputs[0] = event.Input{}
 }
 
-// StepAll takes inputs in order, all at one time, and hands over what they cause. Whatever they propose is persisted
-// together.
+// StepAll handles several inputs as one step, so that their proposals are persisted together.
 func (n *Node) StepAll(inputs []event.Input) {
 	now := n.env.Clock.Now()
 	for i := range inputs {
@@ -145,7 +141,7 @@ func (n *Node) StepAll(inputs []event.Input) {
 	n.deliver()
 }
 
-// deliver hands the collected outputs to the world.
+// deliver passes the collected outputs to the environment.
 func (n *Node) deliver() {
 	out := &n.out
 	if n.env.Log != nil {

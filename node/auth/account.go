@@ -10,18 +10,18 @@ import (
 
 // Account is an account as its operator signed it.
 type Account struct {
-	// Claims are what was signed. They are only read.
+	// Claims are the signed claims. They are read-only.
 	Claims *jwt.AccountClaims
 
 	permissions *Permissions // of users without their own
 }
 
-// DecodeAccount reads the JWT of an account and checks everything but who signed it, and when. What this version does not
-// have is refused, so that no account is less than it says.
+// DecodeAccount parses an account JWT and validates everything but its issuer and validity period. Unsupported features are rejected, not
+// ignored.
 func DecodeAccount(text string) (*Account, error) {
 	claims, err := jwt.DecodeAccountClaims(text)
 	if err != nil {
-		return nil, errors.New("invalid account JWT") // the text may be anything, and is not to be shown
+		return nil, errors.New("invalid account JWT") // the input is untrusted; do not quote it
 	}
 	refused := func(what string) (*Account, error) {
 		return nil, fmt.Errorf("account %s has %s, which are not supported by this version of weir", claims.Subject, what)
@@ -44,7 +44,7 @@ func DecodeAccount(text string) (*Account, error) {
 	return a, nil
 }
 
-// tag is the name for people.
+// tag returns the display name.
 func (a *Account) tag() string {
 	if a.Claims.Name != "" {
 		return a.Claims.Name
@@ -52,7 +52,7 @@ func (a *Account) tag() string {
 	return a.Claims.Subject
 }
 
-// revoked reports whether what a user was given at a time, in seconds, no longer counts.
+// revoked reports whether a user JWT issued at the given unix time has been revoked.
 func (a *Account) revoked(user string, issued int64) bool {
 	for _, name := range []string{jwt.All, user} {
 		if at, found := a.Claims.Revocations[name]; found && at >= issued {
@@ -62,7 +62,7 @@ func (a *Account) revoked(user string, issued int64) bool {
 	return false
 }
 
-// permissionsOf makes permissions of what was signed; nil when that says nothing.
+// permissionsOf converts JWT permissions. It returns nil if they are empty.
 func permissionsOf(p *jwt.Permissions) (*Permissions, error) {
 	if len(p.Pub.Allow)+len(p.Pub.Deny)+len(p.Sub.Allow)+len(p.Sub.Deny) == 0 && p.Resp == nil {
 		return nil, nil

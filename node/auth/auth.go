@@ -1,8 +1,7 @@
-// Package auth knows who a client is and what it may do.
+// Package auth authenticates clients and evaluates their permissions.
 //
-// It promises that secrets are compared in constant time, that an unknown name and a wrong password look alike, and
-// that permissions depend on the configuration and the subject alone. It does not talk to clients: what a violation
-// looks like on the wire belongs to the session.
+// Secrets are compared in constant time, an unknown user is indistinguishable from a wrong password, and permissions depend only on the
+// configuration and the subject. Protocol errors are left to package session.
 package auth
 
 import (
@@ -24,28 +23,28 @@ const GlobalAccount = "$G"
 // redacted stands for a token wherever names of users are shown.
 const redacted = "[REDACTED]"
 
-// Identity is who a client is.
+// Identity describes an authenticated client.
 type Identity struct {
 	// User is the name to be shown, empty for an anonymous client; a token is never shown.
 	User string
 	// Account is the name of the account that the client is bound to.
 	Account string
-	// Permissions are what the client may do; nil means everything.
+	// Permissions restrict the client; nil allows everything.
 	Permissions *Permissions
 
-	// Limits are nil without any.
+	// Limits is nil if there are none.
 	Limits *Limits
 
-	// The rest is of users of operators.
+	// The remaining fields apply to JWT users.
 
-	// Name is that of the user for people, AccountTag that of the account, "" when Account is.
+	// Name and AccountTag are the display names of the user and the account. AccountTag is "" if Account serves as one.
 	Name, AccountTag string
-	// Issuer is the key that signed the user, Tags are what the signer said of it.
+	// Issuer is the key that signed the user JWT; Tags are its tags.
 	Issuer string
 	Tags   []string
-	// EndNanos and AccountEndNanos are when the user, and its account, are no more, in unix nanoseconds; 0: never.
+	// EndNanos and AccountEndNanos are the expiry times of the user and the account, in unix nanoseconds; 0: never.
 	EndNanos, AccountEndNanos int64
-	// Delegated says that a service decided who the client is, and not the configuration.
+	// Delegated is set if an auth callout service assigned the identity.
 	Delegated bool
 }
 
@@ -59,15 +58,15 @@ type User struct {
 	Account string
 	// Permissions are the user's own; nil means the defaults.
 	Permissions *Permissions
-	// Ways are the names of the ways in which the user may connect; empty means all.
+	// Ways lists the allowed connection types; empty allows all.
 	Ways []string
-	// Limits bound the user's clients; nil does not.
+	// Limits restricts the user's connections; nil means no limits.
 	Limits *Limits
-	// Nkey says that Name is a public key, and that the client has to sign what it is asked to.
+	// Nkey means that Name is a public key and the client must sign the nonce.
 	Nkey bool
 }
 
-// Override is who may connect in one way, in place of what Config says of tokens and of clients without credentials.
+// Override replaces the server's authorization for one connection type.
 type Override struct {
 	// User and Password are the one pair that may connect, Token is the one token; empty: there is none.
 	User, Password, Token string
@@ -75,7 +74,7 @@ type Override struct {
 	NoAuthUser string
 }
 
-// Config is the authorization of a server. The zero value lets everybody do everything.
+// Config is the authorization configuration. The zero value allows everything.
 type Config struct {
 	// Users are users with a password.
 	Users []User
@@ -89,19 +88,19 @@ type Config struct {
 	DefaultPermissions *Permissions
 	// MapCertificates finds users by their certificates alone.
 	MapCertificates bool
-	// Trust, when it is not nil, decides about all clients; there are no users, tokens and overrides then.
+	// Trust, if not nil, selects operator mode, which excludes users, tokens and overrides.
 	Trust *TrustConfig
-	// WebSockets, when it is not nil, is about clients that connect by WebSocket. MapWebSockets is MapCertificates for them.
+	// WebSockets, if not nil, applies to WebSocket clients. MapWebSockets is their MapCertificates.
 	WebSockets    *Override
 	MapWebSockets bool
-	// LeafNodes, when it is not nil, is who may join as a leaf node in place of all that.
+	// LeafNodes, if not nil, replaces the settings above for leaf nodes.
 	LeafNodes *LeafNodes
-	// Callout, when it is not nil, is asked about clients that connect otherwise; Zone is as in TrustConfig, for its answers.
+	// Callout, if not nil, enables auth callout. Zone resolves time zones in its responses, as in TrustConfig.
 	Callout *Callout
 	Zone    func(name string) (*time.Location, error)
 }
 
-// LeafNodes is who may join as a leaf node.
+// LeafNodes is the authorization of incoming leaf node connections.
 type LeafNodes struct {
 	// Users are users of leaf nodes alone; without any every leaf node may join.
 	Users []User
@@ -109,26 +108,26 @@ type LeafNodes struct {
 	Account string
 }
 
-// Authenticator decides who clients are. It is not safe for concurrent use, except for Judgement.Decide.
+// Authenticator authenticates clients. It is not safe for concurrent use, except for Judgement.Decide.
 type Authenticator struct {
 	users  map[string]*account
 	byCert []distinguished // users whose names are distinguished names, sorted; nil unless certificates are mapped
 	doors  [ways]door
-	trust  *trust // nil: the rest counts
+	trust  *trust // nil unless in operator mode
 	nkeys  bool   // there are users with keys
-	maps   bool   // certificates are mapped by some way
+	maps   bool   // some connection type maps certificates to users
 	// callout is asked about clients; nil: the configuration decides.
 	callout *Callout
 	zone    func(name string) (*time.Location, error)
 }
 
-// door is what differs from way to way.
+// door is the authorization of one connection type.
 type door struct {
 	token     *account
 	only      *account // the one user of an override; nil: all users
 	onlyName  string
-	own       map[string]*account // users of this way alone; nil: all users
-	anonymous *account            // who a client without credentials becomes; nil refuses it
+	own       map[string]*account // users specific to this type; nil: the server's users
+	anonymous *account            // the user for clients without credentials; nil rejects them
 	required  bool
 	maps      bool
 }
@@ -136,7 +135,7 @@ type door struct {
 // account is a secret and the identity that it proves.
 type account struct {
 	secret
-	// proven is the SHA-256 of the password that last proved the hash, nil without one. What it points to does not change.
+	// proven caches the SHA-256 of the last password that matched the bcrypt hash, or is nil. The array is immutable.
 	proven   *[sha256.Size]byte
 	identity Identity
 	ways     []string // empty: all
@@ -144,7 +143,7 @@ type account struct {
 	empty    bool     // there is no password
 }
 
-// mayUse reports whether it may connect in a way.
+// mayUse reports whether the user may use a connection type.
 func (a *account) mayUse(w Way) bool { return len(a.ways) == 0 || slices.Contains(a.ways, w.String()) }
 
 // New checks the configuration and returns its authenticator.
@@ -212,7 +211,7 @@ func New(config Config) (*Authenticator, error) {
 	return a, nil
 }
 
-// admitLeafNodes has a way be for leaf nodes.
+// admitLeafNodes configures the authorization of leaf nodes.
 func (a *Authenticator) admitLeafNodes(d *door, l *LeafNodes) {
 	*d = door{required: len(l.Users) > 0}
 	accountOf := func(name string) string {
@@ -235,7 +234,7 @@ func tokenAccount(token string, permissions *Permissions) *account {
 	return &account{secret: newSecret(token), identity: Identity{User: redacted, Account: GlobalAccount, Permissions: permissions}}
 }
 
-// setAnonymous has clients without credentials become a user; without a name it changes nothing.
+// setAnonymous sets the user for clients without credentials. An empty name changes nothing.
 func (a *Authenticator) setAnonymous(d *door, name string) error {
 	if name == "" {
 		return nil
@@ -248,7 +247,7 @@ func (a *Authenticator) setAnonymous(d *door, name string) error {
 	return nil
 }
 
-// override changes who may come by one way.
+// override applies an Override to one connection type.
 func (a *Authenticator) override(d *door, o *Override, permissions *Permissions) error {
 	d.token, d.anonymous, d.required = nil, nil, true
 	switch {
@@ -261,7 +260,7 @@ func (a *Authenticator) override(d *door, o *Override, permissions *Permissions)
 	return a.setAnonymous(d, o.NoAuthUser)
 }
 
-// Secured reports whether users or a token are configured for a way, so that clients are expected to say who they are.
+// Secured reports whether users or a token are configured for a connection type.
 func (a *Authenticator) Secured(w Way) bool {
 	return a.trust != nil || a.callout != nil || a.doors[w].required
 }
@@ -269,7 +268,7 @@ func (a *Authenticator) Secured(w Way) bool {
 // Signs reports whether clients may be asked to sign a nonce.
 func (a *Authenticator) Signs() bool { return a.trust != nil || a.nkeys }
 
-// Revoked reports whether a client that was let in once is refused because what it was given was taken back.
+// Revoked reports whether the client was rejected because its credentials have been revoked.
 func (p *Proof) Revoked() bool { return errors.Is(p.Refusal, errRevoked) }
 
 // Required reports whether a client has to send credentials before anything else.
@@ -278,15 +277,15 @@ func (a *Authenticator) Required(w Way) bool {
 	return !anonymous
 }
 
-// Anonymous returns who a client is that has sent no credentials; false when it has to.
+// Anonymous returns the identity of a client without credentials, or false if they are required.
 func (a *Authenticator) Anonymous(w Way) (Identity, bool) {
-	if a.callout != nil { // it is asked about what CONNECT says
+	if a.callout != nil { // the service needs the CONNECT
 		return Identity{}, false
 	}
 	return a.anonymous(w)
 }
 
-// anonymous is who a client without credentials is by the configuration.
+// anonymous returns the configured identity for clients without credentials.
 func (a *Authenticator) anonymous(w Way) (Identity, bool) {
 	user := a.doors[w].anonymous
 	if user == nil || !user.mayUse(w) {
@@ -295,8 +294,8 @@ func (a *Authenticator) anonymous(w Way) (Identity, bool) {
 	return user.identity, true
 }
 
-// Authenticate decides by the credentials in CONNECT, or by what the client proved, who the client is; false refuses it.
-// Credentials that no configuration asks for are ignored.
+// Authenticate returns the client's identity from its CONNECT and connection properties, or false to reject it. Credentials that the
+// configuration does not ask for are ignored.
 func (a *Authenticator) Authenticate(c *wire.Connect, p *Proof) (identity Identity, ok bool) {
 	j := a.Consider(c, p)
 	j.Decide()
@@ -304,7 +303,7 @@ func (a *Authenticator) Authenticate(c *wire.Connect, p *Proof) (identity Identi
 	return identity, ok
 }
 
-// decide is what a judgement comes to. It changes nothing but the judgement.
+// decide computes the result. It modifies only j.
 func (a *Authenticator) decide(j *Judgement) (Identity, bool) {
 	c, p := &j.connect, &j.proof
 	if a.trust != nil {
@@ -321,7 +320,7 @@ func (a *Authenticator) decide(j *Judgement) (Identity, bool) {
 	return identity, ok
 }
 
-// known is who a client is by the configuration.
+// known authenticates against the configuration, without callout.
 func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 	c, p := &j.connect, &j.proof
 	d := &a.doors[p.Way]
@@ -336,7 +335,7 @@ func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 	return user.identity, true
 }
 
-// user finds the user that a client proves to be; nil for none.
+// user returns the user whose credentials the client presents, or nil.
 func (a *Authenticator) user(d *door, j *Judgement) *account {
 	c, p := &j.connect, &j.proof
 	if a.nkeys && d.token == nil && d.only == nil && d.own == nil && c.Nkey != "" {
@@ -360,7 +359,7 @@ func (a *Authenticator) user(d *door, j *Judgement) *account {
 	return user
 }
 
-// claimed is who a client says that it is, and the secret that it gives for that; nil when there is nobody of the name.
+// claimed returns the user that the client names, or nil, and the secret that it presents.
 func (a *Authenticator) claimed(d *door, c *wire.Connect) (user *account, given string) {
 	switch {
 	case d.token != nil:
@@ -390,8 +389,7 @@ func newSecret(configured string) secret {
 	return secret{sum: sha256.Sum256([]byte(configured))}
 }
 
-// proves reports whether the client gave the right secret. Sums of equal length are compared, so that not even the length of a
-// secret shows in the time that this takes.
+// proves reports whether the secret is correct. It compares fixed-size digests, so timing does not reveal even the length.
 func (j *Judgement) proves(user *account, given string) bool {
 	sum := sha256.Sum256([]byte(given))
 	if user.hash == nil {

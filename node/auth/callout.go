@@ -10,29 +10,28 @@ import (
 	"weir/transport/wire"
 )
 
-// CalloutSubject is where a service is asked who a client is. Nobody else in its account may publish there.
+// CalloutSubject is the subject of auth callout requests. Clients of the callout account may not publish to it.
 const CalloutSubject = "$SYS.REQ.USER.AUTH"
 
-// Callout leaves the decision about clients to a service that is asked over NATS.
+// Callout delegates authentication to a NATS service (ADR-26).
 type Callout struct {
 	// Account is where the service is, Issuer the public key of the account that signs its answers.
 	Account, Issuer string
 	// Key is the public curve key of the service; without one requests are not encrypted.
 	Key string
-	// Users are names of users about whom the configuration alone decides: the service is one of them.
+	// Users bypass the callout. The service itself connects as one of them.
 	Users []string
-	// Delegated, when there are any, are the accounts whose users the service decides about. Clients that the configuration does not
-	// know are left to it in any case.
+	// Delegated, if not empty, limits the callout to users of these accounts. Unknown clients always go to the service.
 	Delegated []string
 	// Accounts are all accounts of the server, in which the service may place clients, with the limits of their clients or nil.
 	Accounts map[string]*Limits
 }
 
-// Question is a client about whom a service is to decide.
+// Question is a pending auth callout request.
 type Question struct {
-	// Callout says who is asked.
+	// Callout identifies the service.
 	Callout
-	// Connect is what the client said, Proof what it proved.
+	// Connect and Proof describe the client.
 	Connect wire.Connect
 	Proof   Proof
 	// Operators says that accounts are signed by operators: the account of the service may sign with other keys of its own.
@@ -48,10 +47,10 @@ func (q *Question) Signs(key string) bool {
 
 var errUnanswered = errors.New("authorization callout: no answer")
 
-// Question returns what is to be decided by a service, once Decide was called; nil when there is nothing.
+// Question returns the callout request that Decide produced, or nil.
 func (j *Judgement) Question() *Question { return j.question }
 
-// Answer takes the answer of the service: who the client is, or why it is not let in.
+// Answer records the service's response: a user, or the reason for rejection.
 func (j *Judgement) Answer(user *jwt.UserClaims, err error) {
 	q := j.question
 	if q == nil {
@@ -77,7 +76,7 @@ func (a *Authenticator) delegate(j *Judgement, identity Identity, ok bool) (Iden
 	return Identity{}, false
 }
 
-// delegate does that for users of an account that says so. Those that the account does not let in itself do not get so far.
+// delegate does the same in operator mode, for accounts with external authorization. The account has already accepted the user JWT.
 func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
 	a := t.accounts[identity.Account]
 	external := &a.Claims.Authorization
@@ -94,7 +93,7 @@ func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
 	return Identity{}, false
 }
 
-// guarded keeps a user of the service's account from asking the service in the name of a server.
+// guarded denies CalloutSubject to users of the callout account, so that they cannot impersonate the server.
 func guarded(identity Identity, account string) Identity {
 	if identity.Account != account {
 		return identity
@@ -106,13 +105,13 @@ func guarded(identity Identity, account string) Identity {
 	config.Publish.Deny = append(slices.Clip(config.Publish.Deny), CalloutSubject)
 	made, err := NewPermissions(config)
 	if err != nil {
-		return Identity{} // not to happen: they have been made before
+		return Identity{} // cannot happen: the rules were validated before
 	}
 	identity.Permissions = made
 	return identity
 }
 
-// place makes the identity of a client of what a service has signed.
+// place builds an identity from the user JWT that the service returned.
 func (a *Authenticator) place(q *Question, user *jwt.UserClaims) (identity Identity, err error) {
 	if q.Operators {
 		identity, err = a.trust.place(q, user)
@@ -177,8 +176,7 @@ func (t *trust) place(q *Question, user *jwt.UserClaims) (Identity, error) {
 	return identityOf(user, a, end)
 }
 
-// Keeps reports whether a client stays what a service has said that it is when the users of the server change: the service is not asked
-// anew about everybody.
+// Keeps reports whether an identity assigned by callout survives a reload. The service is not asked again.
 func (a *Authenticator) Keeps(identity *Identity) bool {
 	switch {
 	case !identity.Delegated:

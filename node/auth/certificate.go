@@ -7,20 +7,19 @@ import (
 	"strings"
 )
 
-// Certificate is what a client's certificate, which has been verified, says about its holder. Users are looked up by it
-// in the order of the fields.
+// Certificate holds the identities in a verified client certificate. Users are looked up in the order of the fields.
 type Certificate struct {
 	// Names are the alternative names: e-mail addresses, names of hosts, then URIs.
 	Names []string
 	// Subject is the distinguished name, its most specific part first; nil when it has attributes without a known name.
 	Subject Name
-	// Texts are ways to write the distinguished name that operators know.
+	// Texts are the common spellings of the distinguished name.
 	Texts []string
 	// Peers describe the certificates that the client sent, its own first.
 	Peers []PeerCertificate
 }
 
-// PeerCertificate is one certificate in the words of monitoring.
+// PeerCertificate describes a certificate for monitoring.
 type PeerCertificate struct {
 	// Subject is the distinguished name as text.
 	Subject string

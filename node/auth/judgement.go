@@ -9,28 +9,28 @@ import (
 	"weir/transport/wire"
 )
 
-// Judgement is the decision about one client, in three steps: Consider notes what is known, Decide proves the secret or the
-// signatures, Conclude takes the result. Decide may take a tenth of a second and touches nothing that changes, so the edge does it
-// beside everything else; the other two are for the owner of the Authenticator.
+// Judgement is the authentication of one client, in three steps. Consider captures the inputs, Decide verifies the secret or signatures,
+// and Conclude returns the result. Decide can take 100 ms and touches no shared mutable state, so the host runs it outside the engine's
+// lock. The other two require exclusive access to the Authenticator.
 type Judgement struct {
 	by      *Authenticator
 	connect wire.Connect
 	proof   Proof
-	// proven is the sum of the password that last proved the hash of the user, nil without one.
+	// proven is the cached digest of the user's last valid password, or nil.
 	proven *[sha256.Size]byte
 
-	// question is left to a service; nil: there is none, or it is answered.
+	// question is the pending callout request, or nil.
 	question *Question
 
 	decided  bool
 	identity Identity
 	ok       bool
-	// user is whose hash has been proved, sum that of the password.
+	// user and sum record a successful bcrypt check for the cache.
 	user *account
 	sum  [sha256.Size]byte
 }
 
-// Consider begins to judge a client by the credentials in CONNECT and by what it proved.
+// Consider starts authenticating a client.
 func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *Judgement {
 	j := &Judgement{by: a, connect: *c, proof: *p}
 	if a.trust == nil {
@@ -41,7 +41,7 @@ func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *Judgement {
 	return j
 }
 
-// Costly reports whether Decide takes long enough for strangers to wait for each other.
+// Costly reports whether Decide is slow enough that concurrent calls must be limited.
 func (j *Judgement) Costly() bool {
 	if j.by.trust != nil {
 		return j.connect.JWT != "" || j.by.trust.Sentinel != ""
@@ -60,7 +60,7 @@ func (j *Judgement) Costly() bool {
 	return user != nil && user.hash != nil && (j.proven == nil || *j.proven != sha256.Sum256([]byte(given)))
 }
 
-// Account names the account that the client says to be of, "" unless its JWT is whole. That proves nothing yet.
+// Account returns the unverified account that the client's JWT names, or "" if the JWT is malformed.
 func (j *Judgement) Account() string {
 	if j.by.trust == nil {
 		return ""
@@ -72,20 +72,20 @@ func (j *Judgement) Account() string {
 	return cmp.Or(user.IssuerAccount, user.Issuer)
 }
 
-// Decide decides.
+// Decide verifies the credentials. It is safe to call concurrently with other uses of the Authenticator.
 func (j *Judgement) Decide() {
 	j.identity, j.ok = j.by.decide(j)
 	j.decided = true
 }
 
-// By reports whether the judgement is one of the Authenticator about a client that says and proves the same.
+// By reports whether j was made by a for the same credentials and connection properties.
 func (j *Judgement) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
 	return j != nil && j.decided && j.by == a && j.connect == *c && j.proof.Way == p.Way && j.proof.Nonce == p.Nonce &&
 		j.proof.Address == p.Address && j.proof.Certificate == p.Certificate
 }
 
-// Conclude returns who the client is; false refuses it. The refusal tells the operator more when it is not nil. The password that
-// proved a hash is remembered by its sum, so that a client that comes back costs little.
+// Conclude returns the identity, or false with an optional reason for the log. It caches the digest of a valid password, so that reconnects
+// skip bcrypt.
 func (j *Judgement) Conclude() (identity Identity, ok bool, refusal error) {
 	if j.user != nil {
 		sum := j.sum
@@ -97,7 +97,7 @@ func (j *Judgement) Conclude() (identity Identity, ok bool, refusal error) {
 	return j.identity, j.ok, j.proof.Refusal
 }
 
-// Inherit takes over which passwords proved which hashes, from the Authenticator that this one takes the place of.
+// Inherit copies the password cache from the Authenticator that a replaces.
 func (a *Authenticator) Inherit(from *Authenticator) {
 	for name, user := range a.users { // order-free: each by itself
 		if old := from.users[name]; old != nil && old.proven != nil && string(old.hash) == string(user.hash) {

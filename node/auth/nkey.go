@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// signed reports whether sig is the signature of the nonce by the holder of a public key. Without a nonce nothing is.
+// signed reports whether sig is a valid signature of the nonce by key. An empty nonce is never valid.
 func signed(key, nonce, sig string) bool {
 	if nonce == "" || sig == "" {
 		return false

@@ -22,10 +22,10 @@ type Responses struct {
 	ExpiresNanos int64
 }
 
-// DefaultResponses are what a bare allow_responses means.
+// DefaultResponses are the limits of a bare allow_responses.
 var DefaultResponses = Responses{Max: 1, ExpiresNanos: 2 * 60 * 1e9}
 
-// PermissionsConfig is what the configuration says.
+// PermissionsConfig is the configured form of Permissions.
 type PermissionsConfig struct {
 	// Publish and Subscribe are the rules; the zero value allows everything.
 	Publish, Subscribe Rules
@@ -40,7 +40,7 @@ type rule struct {
 	queue string
 }
 
-// Permissions are what a client may do. They do not change.
+// Permissions are a client's compiled publish and subscribe rules. They are immutable.
 type Permissions struct {
 	config                        PermissionsConfig
 	publishAllow, publishDeny     []rule
@@ -83,10 +83,10 @@ func parseRule(entry string, queues bool) (rule, error) {
 	return rule{pattern: fields[0]}, nil
 }
 
-// Config returns what the permissions were made of. Its slices are only read.
+// Config returns the configured form. Its slices are read-only.
 func (p *Permissions) Config() PermissionsConfig { return p.config }
 
-// Responses returns what allow_responses says, nil without it.
+// Responses returns the allow_responses limits, or nil.
 func (p *Permissions) Responses() *Responses { return p.config.Responses }
 
 // MayPublish reports whether a message may be published to the subject. A reply that Responses allow may be published
@@ -106,7 +106,7 @@ func (p *Permissions) MayPublish(to []byte) bool {
 	return false
 }
 
-// Denies reports whether a rule forbids to publish to the subject, whatever others allow.
+// Denies reports whether a publish deny rule matches the subject.
 func (p *Permissions) Denies(to []byte) bool {
 	return slices.ContainsFunc(p.publishDeny, func(r rule) bool { return subject.Matches(to, r.pattern) })
 }

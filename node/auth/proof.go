@@ -1,15 +1,15 @@
 package auth
 
-// Way is how a client connects: a closed set.
+// Way is a connection type.
 type Way uint8
 
-// The ways to connect.
+// The connection types.
 const (
-	// Standard is a connection that carries the protocol as it is.
+	// Standard is a plain NATS client connection.
 	Standard Way = iota
-	// WebSocket is one that carries it in the frames of a WebSocket.
+	// WebSocket is a client connection over WebSocket.
 	WebSocket
-	// LeafNode is one to another server, of which one is the leaf node of the other.
+	// LeafNode is a link between a leaf node and its hub.
 	LeafNode
 
 	ways = iota
@@ -20,31 +20,31 @@ func (w Way) String() string {
 	return [ways]string{"STANDARD", "WEBSOCKET", "LEAFNODE"}[w]
 }
 
-// Short is what numbers of connections are called in the log.
+// Short returns the label of connection ids in the log.
 func (w Way) Short() string { return [ways]string{"cid", "wid", "lid"}[w] }
 
-// Cookies are credentials that a browser sends with the request for a WebSocket. Each stands for what CONNECT does not say.
+// Cookies are credentials from a WebSocket handshake. Each is the default for the corresponding CONNECT field.
 type Cookies struct {
 	JWT, User, Password, Token string
 }
 
-// Proof is what shows who a client is besides what it says in CONNECT.
+// Proof holds the inputs of authentication other than CONNECT.
 type Proof struct {
-	// Way is how it connects.
+	// Way is the connection type.
 	Way Way
-	// Certificate is what it proved to hold; nil without one.
+	// Certificate is the verified client certificate, or nil.
 	Certificate *Certificate
-	// Nonce is what it was asked to sign; "" is never signed.
+	// Nonce is the text that the client was asked to sign.
 	Nonce string
 	// Address is its address without port.
 	Address string
 	// Wall is the time in unix nanoseconds.
 	Wall int64
-	// Refusal is set to why it is not let in, for the operator; nil when there is no more to say.
+	// Refusal receives the reason for a rejection, for the log. It may stay nil.
 	Refusal error
 }
 
-// Limits bound a client; negative ones do not.
+// Limits restrict a client. Negative values mean unlimited.
 type Limits struct {
 	// Subscriptions and PayloadBytes bound the client, Connections all clients of its account on one server.
 	Subscriptions, PayloadBytes, Connections int64

@@ -27,7 +27,7 @@ type numbered struct {
 	number uint64
 }
 
-// NewReplies returns no grants yet.
+// NewReplies returns an empty set of grants.
 func NewReplies(rights Responses) *Replies {
 	return &Replies{rights: rights, grants: make(map[string]grant)}
 }
@@ -72,7 +72,7 @@ func (r *Replies) expired(g grant, now int64) bool {
 	return r.rights.ExpiresNanos > 0 && now-g.atNanos > r.rights.ExpiresNanos
 }
 
-// expire drops what is at the head of the order and no longer means anything.
+// expire drops expired and superseded grants from the head of the queue.
 func (r *Replies) expire(now int64) {
 	for r.head < len(r.order) {
 		oldest := r.order[r.head]

@@ -12,8 +12,7 @@ import (
 // expansionsMax bounds the subjects that one list of a template stands for.
 const expansionsMax = 4096
 
-// applyScope gives a user whose issuer is a signing key with a role what the template of the role says, which is all that
-// such a user may have.
+// applyScope replaces the permissions and limits of a user issued by a scoped signing key with the scope's template.
 func applyScope(user *jwt.UserClaims, a *Account) error {
 	scope, known := a.Claims.SigningKeys.GetScope(user.Issuer)
 	if !known || scope == nil {
@@ -47,7 +46,7 @@ func applyScope(user *jwt.UserClaims, a *Account) error {
 	return nil
 }
 
-// template fills in the functions of a role for one user.
+// template expands the functions of a scope's template for one user.
 type template struct {
 	user    *jwt.UserClaims
 	account *Account
@@ -117,7 +116,7 @@ func (t *template) fill(entry string) ([]string, error) {
 	return out, nil
 }
 
-// plain reports whether a value can not make more of a subject than the template says: it is one literal or several.
+// plain reports whether a value is a literal subject, which cannot widen the template.
 func plain(value string) bool { return subject.ValidLiteral(value) }
 
 // values are those of one function.

@@ -15,20 +15,19 @@ import (
 	"weir/transport/wire"
 )
 
-// TrustConfig says whose word counts about accounts and their users.
+// TrustConfig configures operator mode.
 type TrustConfig struct {
-	// Keys are the public keys of operators. What they have signed about accounts counts.
+	// Keys are the public keys trusted to sign accounts.
 	Keys []string
-	// Accounts are the accounts that there are. Those that no key has signed let nobody in.
+	// Accounts are the known accounts. Those without a trusted signature reject all users.
 	Accounts []*Account
 	// Texts are their JWTs, in the same order.
 	Texts []string
-	// Sentinel is the JWT that counts for clients without one; "" for none.
+	// Sentinel is the default JWT for clients without one, or "".
 	Sentinel string
 	// Pinned, when there are any, are the only accounts whose users may connect.
 	Pinned []string
-	// Zone finds a time zone by its name; "" is that of the server. nil knows none, and users who may connect only at some
-	// times of a day may not.
+	// Zone resolves a time zone name; "" is the server's. If nil, users with time-of-day restrictions are rejected.
 	Zone func(name string) (*time.Location, error)
 }
 
@@ -37,7 +36,7 @@ func (t *TrustConfig) Has(account string) bool {
 	return slices.ContainsFunc(t.Accounts, func(a *Account) bool { return a.Claims.Subject == account })
 }
 
-// trust decides about users by what operators and accounts have signed.
+// trust authenticates users in operator mode.
 type trust struct {
 	TrustConfig
 	accounts map[string]*Account
@@ -56,7 +55,7 @@ func newTrust(config *TrustConfig) (*trust, error) {
 	return t, nil
 }
 
-// Why users are not let in, as the operator is told. None of it says anything that is secret.
+// Reasons for rejection, for the log. They contain no secrets.
 var (
 	errNoJWT      = errors.New("authentication requires a user JWT")
 	errJWT        = errors.New("user JWT not valid")
@@ -78,7 +77,7 @@ var (
 // secondNanos converts the times of JWTs.
 const secondNanos = int64(time.Second)
 
-// authenticate decides by the user JWT who the client is.
+// authenticate verifies the user JWT and returns its identity.
 func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	text := cmp.Or(c.JWT, t.Sentinel)
 	if text == "" {
@@ -86,7 +85,7 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	}
 	user, err := jwt.DecodeUserClaims(text)
 	if err != nil {
-		return Identity{}, errJWT // not why: that may quote what the client sent
+		return Identity{}, errJWT // omit the cause, which may quote client input
 	}
 	results := jwt.CreateValidationResults()
 	user.User.Validate(results)
@@ -114,13 +113,13 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	return identity, err
 }
 
-// counts reports whether the time is within that of claims.
+// counts reports whether the claims are valid at the given time.
 func counts(c *jwt.ClaimsData, wall int64) bool {
 	now := wall / secondNanos
 	return (c.Expires == 0 || now < c.Expires) && (c.NotBefore == 0 || now >= c.NotBefore)
 }
 
-// accountOf finds the account that a user is said to be of, and checks who signed what.
+// accountOf returns the user's account after verifying the chain of signatures.
 func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
 	name := user.IssuerAccount
 	if name == "" {
@@ -142,7 +141,7 @@ func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
 	return a, nil
 }
 
-// check asks everything else of a user. It returns until when the user may stay, in unix nanoseconds; 0 for ever.
+// check performs the remaining checks on a user. It returns the connection's expiry in unix nanoseconds, or 0.
 func (t *trust) check(user *jwt.UserClaims, a *Account, c *wire.Connect, p *Proof) (end int64, err error) {
 	switch {
 	case user.ProxyRequired:
@@ -183,7 +182,7 @@ func (t *trust) span(user *jwt.UserClaims, p *Proof) (end int64, err error) {
 	return end, nil
 }
 
-// fromSource reports whether one of the networks holds the address; no networks hold all.
+// fromSource reports whether the address is in one of the networks. An empty list allows all.
 func fromSource(networks jwt.CIDRList, address string) bool {
 	if len(networks) == 0 {
 		return true
@@ -195,7 +194,7 @@ func fromSource(networks jwt.CIDRList, address string) bool {
 	})
 }
 
-// dayTimeEnd returns when the present one of the times at which a user may connect ends; 0 when there is none.
+// dayTimeEnd returns the end of the current allowed time range, or 0 if none applies now.
 func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 	if t.Zone == nil {
 		return 0
@@ -228,7 +227,7 @@ func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 	return 0
 }
 
-// identityOf is who a user is that has passed all checks.
+// identityOf builds the identity of a verified user.
 func identityOf(user *jwt.UserClaims, a *Account, end int64) (Identity, error) {
 	permissions, err := permissionsOf(&user.Permissions)
 	if err != nil {

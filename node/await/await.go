@@ -1,11 +1,10 @@
-// Package await keeps callbacks until something has come about that other parts of the server bring about: a version that is applied, a
-// group that has ended.
+// Package await defers callbacks until a condition holds, such as a catalog index being applied.
 //
-// It promises to call each callback once: when its condition is met, or when its time is over. Conditions are asked again and again, so
-// they have to be cheap, and nobody has to remember who waits for what.
+// Each callback runs exactly once: when its condition holds or its deadline passes. Conditions are polled, so they must be cheap; in
+// return, the code that makes them true need not know about waiters.
 package await
 
-// List is the callbacks of a server, in the order in which they were added. The zero value is empty. It is not safe for concurrent use.
+// List holds pending callbacks in insertion order. The zero value is empty. It is not safe for concurrent use.
 type List struct {
 	waiting []waiting
 }
@@ -19,8 +18,7 @@ type waiting struct {
 // Len returns how many callbacks wait.
 func (l *List) Len() int { return len(l.waiting) }
 
-// Add calls done once met returns true, or with false when it has not by the deadline, in monotone nanoseconds: at once if it returns true
-// now, or else from Check.
+// Add calls done(true) once met returns true, immediately if it already does, or done(false) at the deadline (monotonic nanoseconds).
 func (l *List) Add(deadline int64, met func() bool, done func(met bool)) {
 	if met() {
 		done(true)
@@ -29,7 +27,7 @@ func (l *List) Add(deadline int64, met func() bool, done func(met bool)) {
 	l.waiting = append(l.waiting, waiting{deadline, met, done})
 }
 
-// Check calls the callbacks whose time has come. What they add waits for the next Check. It costs O(n) for n that wait.
+// Check runs the callbacks that are due. Callbacks that they add wait for the next Check. It costs O(Len).
 func (l *List) Check(now int64) {
 	if len(l.waiting) == 0 {
 		return

@@ -1,11 +1,10 @@
-// Package backup carries archives of streams between this server and clients: `nats stream backup` and `restore`.
+// Package backup transfers stream archives between the server and clients, for `nats stream backup` and `nats stream restore`.
 //
-// It promises that an archive is the state of its stream at one index of the log, whatever happens to the stream while it
-// is sent; that a restored stream appears whole or not at all; and that what waits is bounded on either way, since each
-// side waits for the answers of the other. It does no I/O: messages are read, and archives packed and unpacked, by storage
-// operations, so that no step of the engine does more than hand bytes on.
+// An archive is the state of its stream at one log index, whatever happens during the transfer. A restored stream appears completely or not
+// at all. Flow control bounds the buffered data in both directions. Reading, packing and unpacking are storage operations, so engine steps
+// only pass bytes along.
 //
-// It does not know how streams are stored, nor how commands reach the leader of a stream: orders bring functions for that.
+// Access to the stream is injected through the callbacks of Backup and Restore.
 package backup
 
 import (
@@ -14,29 +13,28 @@ import (
 	"weir/node/event"
 )
 
-// SessionsMax bounds the archives that are sent at a time, and those that are received.
+// SessionsMax bounds concurrent backups, and separately concurrent restores.
 const SessionsMax = event.PinsMax / 2
 
 // World is what the package needs of its node.
 type World interface {
 	// Now is the time of the step.
 	Now() event.Time
-	// Random is a number that nobody can guess.
+	// Random returns a pseudo-random number.
 	Random() uint64
 	// Publish publishes a message of the server in the account. It keeps nothing of m.
 	Publish(account string, m *Message)
-	// HasInterest reports whether anybody in the account listens on the subject, by whatever pattern.
+	// HasInterest reports whether any subscription in the account matches the subject.
 	HasInterest(account, subject string) bool
-	// Watch has Interest called when subscriptions to exactly that subject come or go, until Unwatch, and returns whether
-	// there is one now.
+	// Watch reports changes of literal interest in the subject to Desk.Interest, until Unwatch. It returns the current state.
 	Watch(account, subject string, session uint64) bool
 	// Unwatch ends Watch.
 	Unwatch(session uint64)
-	// Listen has messages of clients on the pattern given to Received with the id of the session, until Unlisten.
+	// Listen delivers client messages that match the pattern to Desk.Received, until Unlisten.
 	Listen(account, pattern string, session uint64)
 	// Unlisten ends Listen.
 	Unlisten(session uint64)
-	// Order has the storage carry out an operation and calls done with its completion, unless done is nil.
+	// Order submits a storage operation. done, if not nil, gets its completion.
 	Order(op *event.Op, done func(*event.Completion))
 	// WakeAt asks for a Tick at a time on the monotone clock.
 	WakeAt(mono int64)
@@ -44,13 +42,13 @@ type World interface {
 	Log(level event.Level, text string)
 }
 
-// Message is what is published.
+// Message is a NATS message to or from the client.
 type Message struct {
 	Subject, Reply  string
 	Header, Payload []byte
 }
 
-// Desk has the archives that are on their way. It is not safe for concurrent use.
+// Desk runs the backup and restore sessions. It is not safe for concurrent use.
 type Desk struct {
 	world     World
 	sending   []*sending
@@ -62,7 +60,7 @@ type Desk struct {
 // NewDesk returns a Desk without sessions.
 func NewDesk(world World) *Desk { return &Desk{world: world} }
 
-// tickNanos is how often sessions are looked after.
+// tickNanos is the interval between timeout checks.
 const tickNanos = int64(250e6)
 
 func (d *Desk) arm() {
@@ -72,7 +70,7 @@ func (d *Desk) arm() {
 	}
 }
 
-// Tick ends sessions whose client says nothing any more.
+// Tick ends the sessions whose client has timed out.
 func (d *Desk) Tick() {
 	if d.tickAt == 0 || d.tickAt > d.world.Now().Mono {
 		return
@@ -87,7 +85,7 @@ func (d *Desk) Tick() {
 	d.arm()
 }
 
-// Interest notes that the client of a session has begun to listen, or does not any more.
+// Interest reports that a session's client has subscribed or unsubscribed.
 func (d *Desk) Interest(session uint64, interested bool) {
 	for _, s := range d.sending {
 		if s.id == session {
@@ -97,7 +95,7 @@ func (d *Desk) Interest(session uint64, interested bool) {
 	}
 }
 
-// Received takes a message of a client for a session.
+// Received handles a client message for a session.
 func (d *Desk) Received(session uint64, m *Message) {
 	for _, s := range d.sending {
 		if s.id == session {
@@ -113,7 +111,7 @@ func (d *Desk) Received(session uint64, m *Message) {
 	}
 }
 
-// token is a text that nobody can guess, for subjects.
+// token formats two random numbers as a subject token.
 func token(a, b uint64) string {
 	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	text := make([]byte, 22)

@@ -16,58 +16,56 @@ import (
 const (
 	// stallNanos is how long a client may take to send the next chunk.
 	stallNanos = int64(5e9)
-	// waitingBytesMax bounds the chunks of a client that does not wait for its answers.
+	// waitingBytesMax bounds the buffered chunks of a client that ignores flow control.
 	waitingBytesMax = 32 << 20
 	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
 	consumerBytesMax = 64 << 20
 )
 
-// Restore is the order to take an archive from a client into a stream that is being restored.
+// Restore describes a restore session: an archive that a client uploads into a new stream.
 type Restore struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
 	Group           uint64
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
-	// Carry has commands applied by the stream, in their order, and calls done when they are. batch is a batch of package
-	// command; it is kept.
+	// Carry applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
 	Carry func(batch []byte, done func(*jsapi.Error))
-	// End lets the stream appear, or removes it when why is not nil. bytes is the size of the archive. reply is where the
-	// client waits for the outcome, "" when it does not.
+	// End makes the stream visible, or removes it if why is not nil. bytes is the archive size. reply is the subject for the result, or "".
 	End func(why error, bytes int64, reply string)
-	// Refuse tells a client that goes on after End why the restore has failed.
+	// Refuse reports the failure to a client that keeps sending after End.
 	Refuse func(why error, reply string)
 }
 
-// receiving is an archive on its way from a client.
+// receiving is a restore in progress.
 type receiving struct {
 	desk  *Desk
 	order *Restore
 	id    uint64
 
-	reader  *archive.Reader // the storage's while unpacking
-	held    int             // bytes that reader was fed and had not read when it was here last
-	chunks  []byte          // that have come since reader was fed
+	reader  *archive.Reader // owned by storage while unpacking
+	held    int             // unread bytes in reader when it was last returned
+	chunks  []byte          // received since reader was last fed
 	replies []string        // of chunks that are not answered yet
 	final   string          // reply of the empty chunk that ends the archive
-	whole   bool            // it has come
+	whole   bool            // the final chunk has arrived
 	heardAt int64           // monotone time of the last chunk, or answer
 	bytes   int64
 
 	unpacking, carrying bool
-	more                bool   // the reader has something to do
-	batch               []byte // commands that wait for those under way
+	more                bool   // the reader has unread input
+	batch               []byte // commands queued behind the batch in flight
 	state               *jsapi.StreamState
 	last                uint64 // sequence up to which commands were made
 	consumers           [][]byte
 	consumerBytes       int
-	closing             bool   // the consumers are on their way
+	closing             bool   // the consumers are being restored
 	retry               []byte // commands that the stream could not take yet
-	retryUntil          int64  // monotone time at which that is given up
-	failed              error  // the client has still to be told
+	retryUntil          int64  // monotonic deadline for retry
+	failed              error  // not yet reported to the client
 }
 
-// Receive begins to take an archive from a client. It returns the subject for the chunks.
+// Receive starts a restore and returns the subject to which the client sends chunks.
 func (d *Desk) Receive(order *Restore) (string, error) {
 	if len(d.receiving) >= SessionsMax {
 		return "", errors.New("too many restores are under way")
@@ -81,19 +79,19 @@ func (d *Desk) Receive(order *Restore) (string, error) {
 	return to, nil
 }
 
-// Restores reports whether an archive for the stream of the group is on its way.
+// Restores reports whether the group is being restored here.
 func (d *Desk) Restores(group uint64) bool {
 	return slices.ContainsFunc(d.receiving, func(r *receiving) bool { return r.order.Group == group })
 }
 
-// Abandon ends every restore: this server is not the one any more that may complete them.
+// Abandon fails all restores, because this server no longer leads the catalog.
 func (d *Desk) Abandon() {
 	for _, r := range slices.Clone(d.receiving) {
 		r.forget()
 	}
 }
 
-// received takes a chunk.
+// received handles a chunk.
 func (r *receiving) received(m *Message) {
 	r.heardAt = r.desk.world.Now().Mono
 	switch {
@@ -117,7 +115,7 @@ func (r *receiving) received(m *Message) {
 	}
 }
 
-// proceed does what can be done next.
+// proceed advances the restore as far as possible.
 func (r *receiving) proceed() {
 	if len(r.batch) > 0 && !r.carrying {
 		r.carry()
@@ -146,7 +144,7 @@ func (r *receiving) answer() {
 	}
 }
 
-// unpack has the storage read what has come. Chunks that come meanwhile wait: the reader is the storage's until then.
+// unpack submits the received bytes for decoding. Storage owns the reader until it completes, so new chunks are buffered.
 func (r *receiving) unpack() {
 	r.unpacking = true
 	r.reader.Feed(r.chunks)
@@ -174,7 +172,7 @@ func (r *receiving) unpack() {
 
 func (r *receiving) there() bool { return slices.Contains(r.desk.receiving, r) }
 
-// waits is where the client waits for an answer.
+// waits returns the reply subject on which the client is waiting.
 func (r *receiving) waits() string {
 	if r.whole {
 		return r.final
@@ -185,7 +183,7 @@ func (r *receiving) waits() string {
 	return ""
 }
 
-// carry has the waiting commands applied.
+// carry proposes the queued commands.
 func (r *receiving) carry() {
 	batch := r.batch
 	r.batch, r.carrying = nil, true
@@ -196,7 +194,7 @@ func (r *receiving) carry() {
 // retryNanos is how long a stream may have no leader, or be too busy, before a restore is given up.
 const retryNanos = int64(20e9)
 
-// send has a batch applied. Commands that come twice change nothing, so it is sent again when its fate is not known.
+// send proposes a batch. The commands are idempotent, so the batch is resent if its outcome is unknown.
 func (r *receiving) send(batch []byte) {
 	r.order.Carry(batch, func(refused *jsapi.Error) {
 		if r.there() && r.desk.world.Now().Mono < r.retryUntil &&
@@ -225,7 +223,7 @@ func (r *receiving) add(c *command.Command) {
 	r.batch = command.Append(r.batch, c)
 }
 
-// through adds the command that the stream has no messages up to a sequence.
+// through queues a command that skips the sequences up to seq.
 func (r *receiving) through(seq uint64, time int64) {
 	if seq > r.last {
 		r.add(&command.Command{Kind: command.Copy, From: r.last, StreamSeq: seq, Time: time})
@@ -233,7 +231,7 @@ func (r *receiving) through(seq uint64, time int64) {
 	}
 }
 
-// take makes commands of a part of the archive.
+// take converts a decoded part of the archive to commands.
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
@@ -264,7 +262,7 @@ func (r *receiving) take(b *archive.Batch) error {
 	return nil
 }
 
-// check refuses messages that no client can have published: others would get them as they are.
+// check rejects messages that could not have been published, since consumers would receive them verbatim.
 func check(m *archive.Message) error {
 	if !subject.Valid(m.Subject) || subject.TokenCount(m.Subject) > subject.TokensMax {
 		return fmt.Errorf("%w: message %d has no valid subject", archive.ErrMalformed, m.Seq)
@@ -288,7 +286,7 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	return nil
 }
 
-// complete adds what comes after the messages, and lets the stream appear.
+// complete restores the state that follows the messages and makes the stream visible.
 func (r *receiving) complete() {
 	if err := r.reader.Complete(); err != nil {
 		r.fail(err, r.final)
@@ -311,11 +309,11 @@ func (r *receiving) complete() {
 	r.carry()
 }
 
-// fail gives the stream up and tells the client: with its next chunk, when it does not wait for an answer now.
+// fail aborts the restore and tells the client, now if it is waiting or else in response to its next chunk.
 func (r *receiving) fail(why error, reply string) {
 	if reply == "" {
 		r.failed, r.batch, r.consumers, r.retry, r.chunks = why, nil, nil, nil, nil
-		r.reader = nil // the storage may have it still
+		r.reader = nil // storage may still be using it
 	} else {
 		r.forget()
 	}
@@ -328,7 +326,7 @@ func (r *receiving) forget() {
 	r.desk.world.Unlisten(r.id)
 }
 
-// tick gives up a client that sends nothing.
+// tick times out a stalled client.
 func (r *receiving) tick() {
 	stalled := r.desk.world.Now().Mono-r.heardAt >= stallNanos
 	switch {

@@ -13,7 +13,7 @@ import (
 	"weir/node/event"
 )
 
-// The sizes of chunks, and of what is under way, as the reference server bounds them.
+// Limits on chunk and window sizes, as in the reference server.
 const (
 	chunkBytesDefault  = 128 << 10
 	chunkBytesMin      = 1 << 10
@@ -23,9 +23,9 @@ const (
 )
 
 const (
-	// interestNanos is how long a client may take to listen.
+	// interestNanos is the time allowed for the client to subscribe.
 	interestNanos = int64(2e9)
-	// ackNanos is how long a client may take to acknowledge a chunk when no more may be under way.
+	// ackNanos is the time allowed for an acknowledgement once the window is full.
 	ackNanos = int64(5e9)
 	// pieceBytes is about how many bytes of messages one operation packs, readyBytesMax how many packed ones may wait for the
 	// client, beyond one chunk.
@@ -33,29 +33,29 @@ const (
 	readyBytesMax = 2 << 20
 )
 
-// Backup is the order to send a stream to a client. All of it is of one index of the stream's log.
+// Backup describes a backup session. All fields reflect the same index of the stream's log.
 type Backup struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
 	Group           wal.GroupID
-	// View is the messages, State the state that fits them.
+	// View locates the messages; State is the matching stream state.
 	View  *msgstore.View
 	State jsapi.StreamState
-	// Consumers are those that the archive is to have.
+	// Consumers are the consumers to include.
 	Consumers []archive.Consumer
 	// Deliver is the subject to which chunks go.
 	Deliver string
-	// ChunkBytes and WindowBytes are what the client asked for, 0 for the defaults.
+	// ChunkBytes and WindowBytes are the requested sizes; 0 selects the defaults.
 	ChunkBytes, WindowBytes int
-	// Began is called before the first chunk leaves, or with the reason for which there will be none.
+	// Began is called before the first chunk is sent, or with the error that prevents the backup.
 	Began func(error)
-	// Ended is called when the last chunk has left, or with the reason for which it did not.
+	// Ended is called after the last chunk is sent, or with the error that stopped the backup.
 	Ended func(error)
 	// Current reports whether the messages are still where View says.
 	Current func() bool
 }
 
-// sending is an archive on its way to a client.
+// sending is a backup in progress.
 type sending struct {
 	desk  *Desk
 	order *Backup
@@ -69,7 +69,7 @@ type sending struct {
 	first         bool   // nothing is packed yet
 	sent, acked   int    // full chunks
 	began         int64
-	heard         bool  // the client listens, or had its time to begin
+	heard         bool  // the client has subscribed, or its time to do so is up
 	lastSent      int64 // monotone time
 }
 
@@ -118,13 +118,13 @@ func (s *sending) begin(err error) {
 	s.order.Began(nil)
 	s.began = world.Now().Mono
 	s.desk.arm()
-	// Clients subscribe when they have the answer. They may have a subscription to all of their inboxes before, which drops
-	// what comes for one that they do not know yet.
+	// Clients subscribe after they get the response. Wait for that literal subscription: an existing wildcard inbox subscription would drop
+	// the chunks.
 	s.heard = world.Watch(s.order.Account, s.order.Deliver, s.id)
 	s.pump()
 }
 
-// interest notes that the client begins to listen, or has left.
+// interest handles the client subscribing or leaving.
 func (s *sending) interest(interested bool) {
 	if !interested {
 		s.fail("408 No Interest", errNoInterest)
@@ -136,7 +136,7 @@ func (s *sending) interest(interested bool) {
 
 var errNoInterest = errors.New("no interest")
 
-// pump sends what may be sent and has more packed.
+// pump sends as much as the window allows and requests more data.
 func (s *sending) pump() {
 	world := s.desk.world
 	for s.heard && len(s.ready) >= s.chunk && s.sent-s.acked < s.window {
@@ -157,7 +157,7 @@ func (s *sending) pump() {
 	}
 }
 
-// pack orders the next piece of the archive.
+// pack submits the next piece of the archive for packing.
 func (s *sending) pack() {
 	if !s.order.Current() {
 		s.fail("500 the stream has moved", errors.New("the stream has moved"))
@@ -229,7 +229,7 @@ func (s *sending) end(header []byte, why error) {
 	s.order.Ended(why)
 }
 
-// forget ends a session and what it holds of the disk.
+// forget ends a session and releases its pinned blocks.
 func (d *Desk) forget(s *sending) {
 	d.sending = slices.DeleteFunc(d.sending, func(o *sending) bool { return o == s })
 	if s.pin != 0 {
@@ -237,7 +237,7 @@ func (d *Desk) forget(s *sending) {
 	}
 }
 
-// tick looks whether the client is still there.
+// tick checks the client's timeouts.
 func (s *sending) tick() {
 	now := s.desk.world.Now().Mono
 	switch {
@@ -247,7 +247,7 @@ func (s *sending) tick() {
 		s.fail("408 No Interest", errNoInterest)
 	case s.sent-s.acked >= s.window && now-s.lastSent >= ackNanos:
 		s.fail("408 No Flow Response", errors.New("no flow response"))
-	case !s.heard: // it listens by a pattern
+	case !s.heard: // assume a wildcard subscription
 		s.heard = true
 		s.pump()
 	}

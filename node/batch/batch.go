@@ -1,9 +1,8 @@
 // Package batch gathers the messages of atomic batches until their publishers commit them (ADR-50), and reads the reply
 // subjects of fast batches.
 //
-// Only the leader of a stream gathers, in memory: nothing was promised about a batch before its commit, which goes into the
-// log as one command. A leader that is replaced, or that restarts, forgets the batches that are open; their publishers are told
-// that the batch is incomplete.
+// Batches are staged in the leader's memory only, since nothing is promised before the commit, which is one log command. After a restart or
+// a leader change, publishers of open batches get an "incomplete" error.
 package batch
 
 import (
@@ -66,9 +65,9 @@ const (
 	Unsupported = "unsupported"
 )
 
-// Outcome is what became of a message of an atomic batch.
+// Outcome is the result of staging one message.
 type Outcome struct {
-	// Refused is the answer to the publisher, nil when the message was taken.
+	// Refused is the error for the publisher, or nil if the message was accepted.
 	Refused *jsapi.Error
 	// Abandoned is the reason for which the batch ended without a commit; "" when it did not.
 	Abandoned string
@@ -83,7 +82,7 @@ type key struct {
 	id     string
 }
 
-// place is a batch and the account that it counts for, as in Owner.
+// place is a batch and the account that it is charged to; see Owner.
 type place struct {
 	key
 	account string
@@ -107,11 +106,10 @@ type Stage struct {
 	limits    Limits
 	batches   map[key]*open
 	perStream map[uint64]int
-	// shares are those of the accounts that share the server and have open batches, bytes counts for all.
+	// shares is the usage of each account with open batches; bytes is the total.
 	shares map[string]*share
 	bytes  int
-	// oldest and newest are the ends of the batches in the order of until: all may be idle for the same time, so a message
-	// moves its batch to the end.
+	// oldest and newest are the ends of the expiry list. All batches have the same timeout, so each message moves its batch to the end.
 	oldest, newest *open
 }
 
@@ -195,7 +193,7 @@ func (s *Stage) batchOf(now int64, at place, size, seq uint64) (*open, *jsapi.Er
 	return b, nil
 }
 
-// link puts a batch that had a message at the monotone time now behind all others.
+// link moves a batch to the end of the expiry list.
 func (s *Stage) link(b *open, now int64) {
 	b.until, b.older, b.newer = now+s.limits.Idle(), s.newest, nil
 	if s.newest != nil {
@@ -219,7 +217,7 @@ func (s *Stage) unlink(b *open) {
 	}
 }
 
-// size is the number of messages that a batch has with the one at seq; a mere end of it does not count.
+// size returns the number of messages in a batch including the one at seq, unless that is only an end-of-batch marker.
 func (s *Stage) size(seq uint64, ends bool) uint64 {
 	if ends {
 		return max(seq, 1) - 1
@@ -239,7 +237,7 @@ func (s *Stage) add(b *open, m *route.Message, hdr []byte) {
 	s.use(b, 0, len(b.members)-b.lastStart)
 }
 
-// markLast gives the last message of a batch that was ended by a message of its own the field of a commit.
+// markLast adds the commit header to the last message of a batch that was ended by a separate marker.
 func (s *Stage) markLast(b *open) {
 	last := command.Command{Payload: b.members[b.lastStart:]}
 	r := last.Members()
@@ -275,7 +273,7 @@ func (s *Stage) Drop(stream uint64) {
 	}
 }
 
-// Deadline is the monotone time at which Expire has something to do; 0 when no batch is open.
+// Deadline returns the monotonic time of the next expiry, or 0 if no batch is open.
 func (s *Stage) Deadline() int64 {
 	if s.oldest == nil {
 		return 0

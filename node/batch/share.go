@@ -1,17 +1,17 @@
 package batch
 
-// Owner says what a batch belongs to.
+// Owner identifies the stream and account of a batch.
 type Owner struct {
 	Stream uint64
 	// Account is the account that the batch counts for; empty when the server has only one, which may use everything.
 	Account string
 }
 
-// share is what the open batches of one account take.
+// share is the usage of one account's open batches.
 type share struct{ batches, bytes int }
 
-// Fits reports whether more may be added to what all accounts use, of most that there is. One of several accounts may have no more than
-// what it leaves free: so the others can always begin, however many use as much as they can. own is what the account has, 0 for an only one.
+// Fits reports whether an account may add more to a shared resource of capacity most, of which used is taken. An account may hold no more
+// than it leaves free, so others can always start. own is the account's usage, or 0 if it is the only account.
 func Fits(own, used, more, most int) bool {
 	free := most - used
 	return more <= free && (own == 0 || own+more <= free)
@@ -24,7 +24,7 @@ func (s *Stage) shareOf(account string) share {
 	return share{}
 }
 
-// use notes that a batch was opened or has ended, or that it takes more or fewer bytes.
+// use adjusts the usage counters by the given deltas.
 func (s *Stage) use(b *open, batches, bytes int) {
 	s.bytes += bytes
 	if b.account == "" {

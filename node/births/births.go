@@ -1,4 +1,4 @@
-// Package births says what the replica of a stream begins with: its log describes it, and a new one is described by the catalog.
+// Package births determines the initial state of a stream replica: from its log if it has one, otherwise from the catalog.
 package births
 
 import (
@@ -12,9 +12,8 @@ import (
 	"weir/node/replica"
 )
 
-// Birth is what the log keeps about a stream's group from its first append on: the catalog entry and the members that the
-// machine starts with. Replaying the group's log has to start from this one, not from the newest, or messages would be
-// judged by limits that came later.
+// Birth is the metadata that a stream's group writes with its first append: its initial catalog entry and members. Replay must start from
+// this configuration, not the latest, or old messages would be checked against newer limits.
 type Birth struct {
 	Account string          `json:"account"`
 	Name    string          `json:"name"`
@@ -26,7 +25,7 @@ type Birth struct {
 	Members []replica.Member `json:"members"`
 }
 
-// Beginning is what a stream's machine and replica begin with.
+// Beginning is the initial state of a stream's state machine and replica.
 type Beginning struct {
 	// Config and Version are the configuration of the machine.
 	Config  *jsapi.StreamConfig
@@ -34,17 +33,17 @@ type Beginning struct {
 	// Replica is the Raft id of the replica, Members are those of its group.
 	Replica uint64
 	Members []replica.Member
-	// Data is the Birth as the log keeps it.
+	// Data is the encoded Birth.
 	Data []byte
-	// Stale says that what the log holds belongs to an earlier replica.
+	// Stale is set if the existing log belongs to an earlier replica.
 	Stale bool
 }
 
 // aloneID is the Raft id of the replica of a stream in a catalog that knows no servers.
 const aloneID = 1
 
-// Of returns what the stream's machine starts from on a server: what the log says, or the catalog's entry when the log does not have the
-// group, or has an earlier replica of it. The error wraps wal.ErrCorrupt when the log holds the group and does not say what it is.
+// Of returns the initial state of the stream on a server. It comes from the log, or from the catalog entry if the log is missing or stale.
+// The error wraps wal.ErrCorrupt if the log has the group but not its metadata.
 func Of(entry *meta.Stream, server uint64, found *event.Group) (Beginning, error) {
 	mine := uint64(aloneID)
 	if r, ok := entry.On(server); ok {
@@ -52,7 +51,7 @@ func Of(entry *meta.Stream, server uint64, found *event.Group) (Beginning, error
 	}
 	if found != nil {
 		if len(found.Log.Meta) == 0 {
-			// Every group writes its description with its first append. To begin anew here would remove what the group has.
+			// Every group writes its metadata first, so this is damage. Starting afresh would delete the group's data.
 			return Beginning{}, fmt.Errorf("the log holds the group without its description: %w", wal.ErrCorrupt)
 		}
 		var b Birth

@@ -1,23 +1,23 @@
-// Package buffers keeps memory that was used for the next who needs some.
+// Package buffers is a small deterministic pool of byte buffers.
 package buffers
 
 import "slices"
 
-// Bounds of what a Pool keeps.
+// Limits of a Pool.
 const (
 	// CountMax is how many buffers it keeps.
 	CountMax = 8
-	// BytesMax is how large one of them is at most.
+	// BytesMax is the capacity of the largest buffer that it keeps.
 	BytesMax = 2 << 20
 )
 
-// Pool is some buffers. The zero value is empty.
+// Pool holds buffers for reuse. The zero value is empty.
 type Pool struct{ kept [][]byte }
 
 // Len is how many buffers there are.
 func (p *Pool) Len() int { return len(p.kept) }
 
-// Take returns an empty buffer with room for so many bytes, or, when none is kept, a new one with the other room.
+// Take returns an empty pooled buffer with a capacity of at least bytes, or else a new one with capacity anew.
 func (p *Pool) Take(bytes, anew int) []byte {
 	for i, b := range slices.Backward(p.kept) {
 		if cap(b) >= bytes {
@@ -30,7 +30,7 @@ func (p *Pool) Take(bytes, anew int) []byte {
 	return make([]byte, 0, anew)
 }
 
-// GiveBack keeps a buffer that nobody uses any more. When there are enough the smallest goes.
+// GiveBack returns a buffer to the pool. A full pool drops its smallest buffer.
 func (p *Pool) GiveBack(b []byte) {
 	if cap(b) > BytesMax {
 		return

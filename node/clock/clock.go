@@ -1,13 +1,11 @@
-// Package clock decides what time it is for the streams of a server. Time decides about what is deleted (max_age), repeated
-// (ack_wait) and taken for a duplicate, so that one wrong clock of a cluster must not decide alone.
+// Package clock derives the cluster time that streams use. Time drives expiry (max_age), redelivery (ack_wait) and deduplication, so one
+// wrong clock must not decide alone.
 //
-// Servers ask each other for their clocks. One whose clock differs from the median by more than Tolerance goes by the median
-// until its own is right again. Two servers can not tell which clock is right; then one that jumps is not followed unless the other
-// agrees. A server that can not reach the others any more does not follow a jump of its own clock either. One that has just
-// started has no history: of two clocks it takes the earlier, which deletes nothing too soon, unless the log is newer than that.
-// A server that never had others has only its own clock.
+// Servers sample each other's clocks. A server that is more than Tolerance from the median uses the median until its clock is corrected.
+// With only two clocks, or while isolated, a server ignores a jump that no other server confirms. A server that has just started prefers
+// the earlier of two clocks, which expires nothing early, unless its log is newer. A standalone server uses its own clock.
 //
-// It reads no clock: the caller brings the readings. All times are in nanoseconds, wall clocks since 1970.
+// The caller supplies all clock readings, in nanoseconds; wall times are unix times.
 package clock
 
 import (
@@ -16,24 +14,24 @@ import (
 )
 
 const (
-	// Tolerance is how far a clock may be from the median and still count: what differs less is the network, or harmless.
+	// Tolerance is the largest accepted distance from the median. Smaller differences are network delay, or harmless.
 	Tolerance = int64(1e9)
-	// roundMax is the longest exchange that says anything: the answer may have been read anywhere in it.
+	// roundMax is the longest usable round trip: the remote clock may have been read at any point in it.
 	roundMax = int64(1e9)
-	// samplesMax is how many exchanges with a server count, the quickest of them most.
+	// samplesMax is the number of samples kept per server.
 	samplesMax = 8
 )
 
 // Clock is the time of one server.
 type Clock struct {
-	// own is what the server's wall clock shows less its monotone clock, trusted the same of the time that counts.
+	// own is the local wall clock minus the monotonic clock; trusted is the same offset for cluster time.
 	own, trusted int64
 	// last is the newest time that was read, at the monotone time lastMono.
 	last, lastMono int64
 	peers          []peer
-	// wrong says that the server's own clock does not count.
+	// wrong is set while the local clock is ignored.
 	wrong bool
-	// compared says that the clock of another server has been heard since the start, so that trusted means something.
+	// compared is set once another server's clock has been sampled, which makes trusted meaningful.
 	compared bool
 	// logged is the newest time in the server's logs.
 	logged int64
@@ -48,7 +46,7 @@ type peer struct {
 // sample is one exchange: the wall clock of the other server less the monotone clock of this one, and how long it took.
 type sample struct{ offset, round int64 }
 
-// offset is what the quickest of the newest exchanges says.
+// offset returns the offset of the recent sample with the shortest round trip.
 func (p *peer) offset() int64 {
 	known := p.samples[:min(p.count, samplesMax)]
 	return slices.MinFunc(known, func(a, b sample) int { return cmp.Compare(a.round, b.round) }).offset
@@ -59,7 +57,7 @@ func New(mono, wall int64) Clock {
 	return Clock{own: wall - mono, trusted: wall - mono, last: wall, lastMono: mono}
 }
 
-// Read returns the time that counts. It goes back only when the server's own clock, which it went by, turns out to be wrong.
+// Read returns the cluster time. It moves backwards only when the local clock, in use until then, is found to be wrong.
 func (c *Clock) Read(mono, wall int64) int64 {
 	jumped := wall - mono - c.own
 	c.own = wall - mono
@@ -73,7 +71,7 @@ func (c *Clock) Read(mono, wall int64) int64 {
 	return c.last
 }
 
-// Heard takes what another server's wall clock showed between the monotone times sent and mono of this one.
+// Heard records a reading of another server's wall clock, taken between the local monotonic times sent and mono.
 func (c *Clock) Heard(server uint64, sent, mono, wall int64) {
 	if sent > mono || mono-sent > roundMax || wall == 0 {
 		return
@@ -89,7 +87,7 @@ func (c *Clock) Heard(server uint64, sent, mono, wall int64) {
 	c.decide()
 }
 
-// Logged takes the time of an entry in one of the server's logs: it was later than that when the server stopped.
+// Logged records the timestamp of a log entry, which is a lower bound for the current time.
 func (c *Clock) Logged(wall int64) { c.logged = max(c.logged, wall) }
 
 // Others is the number of other servers whose clocks are known now.
@@ -113,9 +111,9 @@ func (c *Clock) decide() {
 	}
 	switch {
 	case len(offsets) == 1:
-		offsets = append(offsets, c.trusted, c.trusted) // nobody confirms a jump
+		offsets = append(offsets, c.trusted, c.trusted) // an unconfirmed jump is outvoted
 	case len(offsets) == 2 && c.compared:
-		offsets = append(offsets, c.trusted) // what was right so far is the third opinion
+		offsets = append(offsets, c.trusted) // the previous cluster time breaks the tie
 	case len(offsets) == 2:
 		offsets = append(offsets, c.likelier(offsets[0], offsets[1]))
 	}
@@ -129,11 +127,11 @@ func (c *Clock) decide() {
 	}
 	if c.trusted-median > Tolerance || median-c.trusted > Tolerance {
 		c.trusted = median
-		c.last = min(c.last, c.lastMono+median) // nothing may be decided by what it showed
+		c.last = min(c.last, c.lastMono+median) // discard the readings of the wrong clock
 	}
 }
 
-// likelier chooses between two clocks when nothing is known but what the log says.
+// likelier chooses between two clocks using only the log's timestamps.
 func (c *Clock) likelier(a, b int64) int64 {
 	if earlier := min(a, b); c.lastMono+earlier+Tolerance >= c.logged {
 		return earlier
@@ -141,8 +139,7 @@ func (c *Clock) likelier(a, b int64) int64 {
 	return max(a, b)
 }
 
-// Ahead returns by how much the server's own clock is ahead of the time that counts, negative when it is behind; 0 as long as it
-// is right.
+// Ahead returns how far the local clock is ahead of cluster time (negative if behind), or 0 while it is trusted.
 func (c *Clock) Ahead() int64 {
 	if !c.wrong {
 		return 0

@@ -1,8 +1,7 @@
-// Package commits holds messages of Raft back that tell followers of a commit and nothing else.
+// Package commits delays Raft messages that only announce a new commit index.
 //
-// A leader sends one for each commit. In a busy group the next entries tell the followers as well, so such a message waits a little for
-// them: half of all messages between servers are saved. Followers apply later by that time, which nobody sees: clients are answered by the
-// leader.
+// In a busy group the next append carries the commit index too, so a short delay saves half of all messages between servers. Followers
+// apply slightly later, which clients cannot observe because the leader answers them.
 package commits
 
 import (
@@ -14,7 +13,7 @@ import (
 	"weir/node/timers"
 )
 
-// World is the groups that the messages are of.
+// World is the interface to the server's groups.
 type World interface {
 	// Now is the monotone time.
 	Now() int64
@@ -27,11 +26,11 @@ type World interface {
 const (
 	// WaitNanos is how long a message may wait for entries to the same follower.
 	WaitNanos = int64(4e6)
-	// Max bounds the messages that wait, so that it is quick to look for one.
+	// Max bounds the delayed messages, which are searched linearly.
 	Max = 64
 )
 
-// held is a message that waits.
+// held is a delayed message.
 type held struct {
 	replica *replica.Replica
 	to      replica.Member
@@ -39,13 +38,13 @@ type held struct {
 	at      int64 // monotone time at which it leaves
 }
 
-// Queue is the messages that wait, in the order in which they leave.
+// Queue holds the delayed messages in sending order.
 type Queue struct {
 	world  World
 	timers *timers.Timers
 	held   []held
-	// at is when the timer for them fires, 0 without one. It is left alone when what waited leaves with entries: in
-	// a busy group that is nearly always so, and a timer of their own for all that wait would step the engine once for each.
+	// at is when the single timer fires, or 0. It is not reset when a message is superseded: in a busy group nearly all are, and a timer
+	// each would cost an engine step each.
 	at int64
 }
 
@@ -54,8 +53,8 @@ func New(world World, deadlines *timers.Timers) *Queue {
 	return &Queue{world: world, timers: deadlines}
 }
 
-// Hold reports whether the message waits: the caller must not send it then. One that carries entries, or asks what a follower has, does not,
-// and takes the place of what waits for the same follower.
+// Hold reports whether it has delayed the message, in which case the caller must not send it. Appends with entries and probes are never
+// delayed, and supersede a delayed message to the same follower.
 func (q *Queue) Hold(r *replica.Replica, to replica.Member, m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp {
 		return false
@@ -80,7 +79,7 @@ func (q *Queue) Hold(r *replica.Replica, to replica.Member, m *pb.Message) bool 
 	return true
 }
 
-// await has a timer set for the message that leaves first.
+// await sets the timer for the oldest message.
 func (q *Queue) await() {
 	if q.at == 0 && len(q.held) > 0 {
 		q.at = q.held[0].at
@@ -88,7 +87,7 @@ func (q *Queue) await() {
 	}
 }
 
-// Release sends what has waited long enough.
+// Release sends the messages whose delay has passed.
 func (q *Queue) Release() {
 	q.at = 0
 	due := 0

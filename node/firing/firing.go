@@ -1,8 +1,8 @@
 // Package firing publishes the messages of schedules (ADR-51) in the streams that this server leads.
 //
-// A stream's machine knows when each schedule is due, but no payloads. A Runner reads the schedules that are due, and the last
-// messages of their sources, and proposes the copies to the stream (command.Fire). The machine takes each copy once, so that all
-// that a Runner knows may be lost at any time: the next leader of the stream begins again with what is still due.
+// The state machine knows when schedules are due but holds no payloads. A Runner reads the due schedules, or the last messages of their
+// sources, and proposes copies (command.Fire). The state machine accepts each firing once, so the Runner's state is soft: a new leader
+// starts over with what is still due.
 //
 // The owner calls Run once the time that Deadline returns has come. A Runner reads no clock.
 package firing
@@ -20,7 +20,7 @@ const (
 	CountMax = 256
 	// BytesMax bounds their bytes, beyond the first schedule.
 	BytesMax = 4 << 20
-	// retryNanos is how long after its beginning a round that failed, or that has not ended, is looked at again.
+	// retryNanos is the delay before a failed or unfinished round is checked again.
 	retryNanos = int64(1e9)
 )
 
@@ -56,7 +56,7 @@ type round struct {
 	// open counts the schedules that are not done, failed says that one of them was not fired.
 	open   int
 	failed bool
-	// again is when the next round may begin that does not follow from the success of this one, unix nanoseconds.
+	// again is the earliest start of the next round if this one does not succeed, in unix nanoseconds.
 	again int64
 }
 
@@ -84,7 +84,7 @@ func (r *Runner) Run(group uint64) {
 		last.again = now + retryNanos // the disk is slow, or a majority is missing
 		return
 	}
-	current := &round{group: group, term: term, open: 1, again: now + retryNanos} // open for this call: reads may end at once
+	current := &round{group: group, term: term, open: 1, again: now + retryNanos} // this call holds one count, since reads may complete immediately
 	r.rounds[group] = current
 	defer r.done(current)
 	if !r.world.StoresMessages(group) || !r.world.CanFetch() {
@@ -105,7 +105,7 @@ func (r *Runner) fire(in *round, due stream.DueSchedule) {
 	in.open++
 	r.world.Fetch(in.group, due.Seq, func(m *msgstore.Msg, err error) {
 		if m == nil || err != nil {
-			r.fail(in) // it was removed, or the disk fails: the next round sees
+			r.fail(in) // removed or unreadable; the next round finds out
 			return
 		}
 		kept := *m
@@ -137,7 +137,7 @@ func (r *Runner) source(group uint64, hdr []byte) (seq uint64, found bool) {
 // publish proposes the copy of a schedule with the content of a message.
 func (r *Runner) publish(in *round, due stream.DueSchedule, scheduled, content *msgstore.Msg) {
 	if r.world.Term(in.group) != in.term {
-		r.done(in) // another server leads the stream, or this one anew
+		r.done(in) // the term has changed
 		return
 	}
 	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: r.world.Time(in.group)}
@@ -148,7 +148,7 @@ func (r *Runner) publish(in *round, due stream.DueSchedule, scheduled, content *
 	r.world.Propose(in.group, &c, func(*effect.Effect) { r.done(in) })
 }
 
-// fail is done for a schedule that was not fired.
+// fail marks a schedule as finished without firing.
 func (r *Runner) fail(in *round) {
 	in.failed = true
 	r.done(in)

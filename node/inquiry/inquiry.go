@@ -1,8 +1,8 @@
-// Package inquiry asks other servers questions, and asks again when leadership moves or a server is lost.
+// Package inquiry sends queries to other servers and retries them when leadership moves or a server is lost.
 //
-// A question is for one server, or for the leader of a Raft group. It promises to call back once: with an answer, or without one when the
-// time of the question is over, its server is gone or its group has ended. A question may reach several servers, one after the other, so
-// what it asks for has to bear that. Only the answer of the one that was asked last counts.
+// A query addresses one server or the leader of a group. Its callback runs exactly once: with the response, or with nil on timeout or if
+// the target is gone. A query may be executed by several servers in turn, so it must be idempotent. Only the response of the server asked
+// last is accepted.
 package inquiry
 
 import (
@@ -31,7 +31,7 @@ type World interface {
 	Answer(q *api.Question, done func(answer []byte))
 }
 
-// Desk is the questions of one server. It is not safe for concurrent use.
+// Desk tracks the outstanding queries of one server. It is not safe for concurrent use.
 type Desk struct {
 	world World
 	self  event.ServerID
@@ -41,16 +41,16 @@ type Desk struct {
 	last       uint64 // token
 }
 
-// question is one that is not answered.
+// question is an outstanding query.
 type question struct {
 	*api.Question
 	token    uint64
 	done     func([]byte)
 	deadline int64          // monotone
-	to       event.ServerID // who was asked; 0: nobody yet, or in vain
+	to       event.ServerID // the server asked; 0: none yet, or it could not answer
 }
 
-// New returns the questions of the server self, which are none.
+// New returns an empty Desk for the server self.
 func New(world World, self event.ServerID) *Desk {
 	return &Desk{world: world, self: self, asked: map[uint64]*question{}, leaderless: map[uint64][]uint64{}}
 }
@@ -70,7 +70,7 @@ func (d *Desk) Ask(now int64, q *api.Question, done func(answer []byte)) {
 	d.put(asked)
 }
 
-// put puts a question to the server that it is for. A question for a leader waits when none is known.
+// put sends a query to its target, or parks it until the leader is known.
 func (d *Desk) put(q *question) {
 	if q.Group != 0 && d.world.Ended(q.Group) {
 		d.finish(q, nil)
@@ -95,8 +95,7 @@ func (d *Desk) put(q *question) {
 	}
 }
 
-// Answered takes the answer of a server, nil when it can not answer: then the question is asked again by the next Tick. Answers that are
-// no longer waited for change nothing.
+// Answered handles a response. A nil answer means that the server could not answer, and the next Tick retries. Late responses are ignored.
 func (d *Desk) Answered(from event.ServerID, token uint64, answer []byte) {
 	q := d.asked[token]
 	switch {
@@ -113,7 +112,7 @@ func (d *Desk) finish(q *question, answer []byte) {
 	q.done(answer)
 }
 
-// Lost asks others what was asked of a server that can not be reached any more.
+// Lost redirects the queries that were sent to a disconnected server.
 func (d *Desk) Lost(server event.ServerID) {
 	for _, token := range slices.Sorted(maps.Keys(d.asked)) {
 		if q := d.asked[token]; q != nil && q.to == server {
@@ -122,7 +121,7 @@ func (d *Desk) Lost(server event.ServerID) {
 	}
 }
 
-// LeaderKnown asks the leader of a group, which is known now, what has waited for it.
+// LeaderKnown sends the queries that were waiting for the group's leader.
 func (d *Desk) LeaderKnown(group uint64) {
 	tokens := d.leaderless[group]
 	delete(d.leaderless, group)
@@ -133,11 +132,11 @@ func (d *Desk) LeaderKnown(group uint64) {
 	}
 }
 
-// Tick asks again what could not be asked or answered, and gives up what has waited for long enough.
+// Tick retries unanswered queries and expires overdue ones.
 func (d *Desk) Tick(now int64) {
 	for _, token := range slices.Sorted(maps.Keys(d.asked)) {
 		switch q := d.asked[token]; {
-		case q == nil: // it ended with another one
+		case q == nil: // completed by an earlier callback
 		case q.deadline <= now:
 			d.finish(q, nil)
 		case q.to == 0:

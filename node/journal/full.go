@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// retryNanos is the time between two attempts to append to a full disk, and between two looks for space. The former doubles until
-	// it is retryNanosMax.
+	// retryNanos is the interval between space probes, and the initial delay between appends to a full disk, which doubles up to
+	// retryNanosMax.
 	retryNanos    = int64(1e9)
 	retryNanosMax = 8 * retryNanos
-	// StalledBytesMax bounds the appends that are kept while the disk is full. A leader proposes nothing then; a follower takes no more
-	// of its leader's entries, which are sent again until they have been taken.
+	// StalledBytesMax bounds the appends buffered while the disk is full. A leader proposes nothing then; a follower drops further entries,
+	// which its leader resends.
 	StalledBytesMax = 16 << 20
 )
 
-// errShort is what is wrong while the log lives on its reserve.
+// errShort is reported while the log is using its reserved space.
 var errShort = errors.New("the disk is full: no messages are stored, what removes some is still taken")
 
-// Failure is why the log can not be written any more; nil when it can.
+// Failure returns the error that has permanently stopped the log, or nil.
 func (j *Journal) Failure() error { return j.failure }
 
-// Full is why the log can not be written at the moment; nil when it can.
+// Full returns the out-of-space error that currently blocks the log, or nil.
 func (j *Journal) Full() error { return j.full }
 
-// Short is what is wrong while the log has only room for writes that free the disk; nil when it has more.
+// Short returns an error while the log has room only for writes that free space, and nil otherwise.
 func (j *Journal) Short() error {
 	if j.short {
 		return errShort
@@ -37,7 +37,7 @@ func (j *Journal) Short() error {
 	return nil
 }
 
-// HasRoom reports whether there is room for entries of a leader, on the disk or until there is some.
+// HasRoom reports whether a follower can accept more entries, on disk or in the buffer.
 func (j *Journal) HasRoom() bool { return j.stalledBytes < StalledBytesMax }
 
 // failed handles an append that failed.
@@ -67,7 +67,7 @@ func (j *Journal) awaitSpace(p persisting) {
 	j.stalled = append(j.stalled, p)
 }
 
-// noteFull begins to keep what is to be appended, because the disk is full.
+// noteFull starts buffering appends because the disk is full.
 func (j *Journal) noteFull(err error) {
 	j.full = err
 	if j.fullNanos == 0 {
@@ -86,7 +86,7 @@ func (j *Journal) noteSpace() {
 	}
 }
 
-// NoteShort notes whether the log has found no room and lives on its reserve.
+// NoteShort records whether the log is using its reserved space.
 func (j *Journal) NoteShort(short bool) {
 	if short && !j.probing {
 		j.probing = true
@@ -104,10 +104,10 @@ func (j *Journal) NoteShort(short bool) {
 	j.world.Short()
 }
 
-// Probe has the next Flush ask whether the log still lives on its reserve.
+// Probe makes the next Flush check whether space is still low.
 func (j *Journal) Probe() { j.probing, j.probe = false, j.short }
 
-// Retry hands out again what did not fit on the disk, once nothing else is under way.
+// Retry resubmits the appends that found no space, once none is in flight.
 func (j *Journal) Retry() {
 	if j.failure != nil || len(j.stalled) == 0 {
 		return
@@ -116,7 +116,7 @@ func (j *Journal) Retry() {
 		j.timers.Set(j.world.Now()+retryNanos, timers.AppendRetry, 0)
 		return
 	}
-	// Appends that failed one after the other and those that were held back meanwhile are in the order of their tickets.
+	// Ticket order restores the original order of failed and buffered appends.
 	slices.SortFunc(j.stalled, func(a, b persisting) int { return cmp.Compare(a.ticket, b.ticket) })
 	j.retries = append(j.retries, j.stalled...)
 	j.stalled = nil

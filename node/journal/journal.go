@@ -1,8 +1,8 @@
-// Package journal has the log that all groups of a server write to: it gathers what they write in a step, hands that out as one append, and
-// tells them when it is durable.
+// Package journal manages the write-ahead log that all groups of a server share. It combines the writes of one step into one append and
+// reports when they are durable.
 //
-// Appends end in the order in which they were handed out. A full disk is a state that passes: what was to be appended is kept, in order,
-// and tried again. Any other failure is for good: nothing that waits for it is ever acknowledged by this server.
+// Appends complete in submission order. A full disk is transient: appends are buffered in order and retried. Any other failure is
+// permanent, and this server never acknowledges the affected writes.
 package journal
 
 import (
@@ -16,17 +16,17 @@ import (
 	"weir/spec/assert"
 )
 
-// World is the groups that write.
+// World is the interface to the groups that write.
 type World interface {
 	// Now is the monotone time of the step.
 	Now() int64
 	// Log tells the operator something.
 	Log(level event.Level, text string)
-	// Failed tells that the log can not be written any more.
+	// Failed reports that the log has failed permanently.
 	Failed(err error)
-	// Full tells that the disk is full: until there is space nothing is acknowledged here.
+	// Full reports that the disk is full. Nothing is acknowledged until there is space.
 	Full()
-	// Short tells that the log lives on its reserve, which is kept for writes that free the disk.
+	// Short reports that the log is using the space reserved for deletions.
 	Short()
 }
 
@@ -38,24 +38,24 @@ type Journal struct {
 
 	writes     []wal.Write          // of the step
 	writeBytes int                  // of writes
-	writers    []func(event.Ticket) // who waits for writes
+	writers    []func(event.Ticket) // callbacks of writes
 	ticket     event.Ticket         // of writes
 	lastTicket event.Ticket         // of any storage operation
 	ending     map[wal.GroupID]event.Ticket
 
 	appends []persisting // under way, oldest first
 	syncs   syncs.Log
-	turn    bool         // an append has ended in this step: the disk goes on with all that are handed out until its end
+	turn    bool         // an append completed in this step, so the disk starts all that the step submits
 	stalled []persisting // those that wait for space on the disk, oldest first
-	// stalledBytes is the size of the appends that found no space and have not gone well since.
+	// stalledBytes is the size of the appends that are waiting for space.
 	stalledBytes int
 	retries      []persisting // those of them that are tried again in this step
 	failure      error        // why the log can not be written any more
 	full         error        // why the log can not be written at the moment
 	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
-	short        bool         // the log lives on its reserve
-	probing      bool         // a timer is set for looking whether it still does
-	probe        bool         // this step is to look
+	short        bool         // the log is using its reserved space
+	probing      bool         // the timer for the next space probe is set
+	probe        bool         // probe in this step
 }
 
 // persisting is an append under way.
@@ -74,13 +74,13 @@ func New(world World, deadlines *timers.Timers) *Journal {
 	return &Journal{world: world, timers: deadlines, ending: map[wal.GroupID]event.Ticket{}}
 }
 
-// StepBytesMax is the size of a step's append from which groups wait for the next step. The log bounds an append.
+// StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
 const StepBytesMax = 32 << 20
 
-// Crowded reports whether the append of the step is so large that groups wait for the next one.
+// Crowded reports whether this step's append has reached StepBytesMax.
 func (j *Journal) Crowded() bool { return j.writeBytes >= StepBytesMax }
 
-// Load is what replicas know of how busy the log is. All share it.
+// Load returns the log's load statistics, which all replicas share.
 func (j *Journal) Load() *replica.Load { return &j.load }
 
 // Ticket returns the ticket of the next storage operation.
@@ -89,17 +89,17 @@ func (j *Journal) Ticket() event.Ticket {
 	return j.lastTicket
 }
 
-// Persist adds a write to the append of the step, and has done called once it is durable. All writes of a step share one ticket.
+// Persist adds a write to this step's append and calls done once it is durable. All writes of a step share one ticket.
 func (j *Journal) Persist(w wal.Write, done func(event.Ticket)) event.Ticket {
 	j.Append(w)
 	j.writers = append(j.writers, done)
 	return j.ticket
 }
 
-// Share notes that a write of the step is for an account that shares the log with others; nil: for none.
+// Share charges a write to an account (nil for none); see package syncs.
 func (j *Journal) Share(a *syncs.Account, w *wal.Write) { j.syncs.Write(a, j.world.Now(), w) }
 
-// Append adds a write that nobody waits for.
+// Append adds a write without a callback.
 func (j *Journal) Append(w wal.Write) {
 	if len(j.writes) == 0 {
 		j.ticket = j.Ticket()
@@ -110,22 +110,22 @@ func (j *Journal) Append(w wal.Write) {
 	j.writes = append(j.writes, w)
 }
 
-// End ends a group in the log.
+// End drops a group from the log.
 func (j *Journal) End(group wal.GroupID) {
 	j.Append(wal.Write{Group: group, Drop: true})
 	j.ending[group] = j.ticket
 }
 
-// Ending reports whether the end of a group is not durable yet.
+// Ending reports whether the drop of a group is not yet durable.
 func (j *Journal) Ending(group wal.GroupID) bool {
 	_, ending := j.ending[group]
 	return ending
 }
 
-// Deadline is the monotone time at which an append that waits for another account has waited long enough; 0 when none does.
+// Deadline returns the monotonic time until which the append waits for another account, or 0.
 func (j *Journal) Deadline() int64 { return j.syncs.Deadline() }
 
-// Flush hands out the append of the step, unless it waits for the writes of another account. last says that there are none to wait for.
+// Flush emits this step's append unless it should wait for another account's writes. last disables the wait.
 func (j *Journal) Flush(out *event.Outputs, last bool) {
 	j.flushRetries(out)
 	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.world.Now(), j.load.SyncNanos())) {
@@ -148,7 +148,7 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 	j.probe = false
 }
 
-// Persisted takes the end of an append.
+// Persisted handles the completion of an append.
 func (j *Journal) Persisted(c *event.Completion) {
 	assert.True(len(j.appends) > 0 && j.appends[0].ticket == c.Ticket, "appends end in order", uint64(c.Ticket))
 	p := j.appends[0]

@@ -1,8 +1,7 @@
-// Package leaders knows which server leads each Raft group.
+// Package leaders tracks which server leads each Raft group.
 //
-// Servers say so when they begin to serve a group, and replicas here hear it from Raft. Both carry the term; the newest counts. It
-// promises to name no server that can not be reached, and this one only while it serves the group. Of a group that nobody has spoken of it
-// knows no leader, and clients are told that.
+// It learns from leaders' announcements and from the local replicas; the highest term wins. It never names an unreachable server, and names
+// this server only while it serves the group.
 package leaders
 
 import (
@@ -13,7 +12,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Max bounds the groups whose leader is remembered. Servers may speak of groups that the catalog has not brought here yet.
+// Max bounds the tracked groups. Announcements may name groups that the local catalog does not have yet.
 const Max = 1 << 20
 
 // World is what a Table needs of its server.
@@ -31,7 +30,7 @@ type Table struct {
 	world World
 	self  event.ServerID
 	known map[uint64]*leader
-	// news are the groups of which something new is known.
+	// news lists the groups whose leader has changed since the last EachNew.
 	news []uint64
 }
 
@@ -43,7 +42,7 @@ type leader struct {
 	ended  bool  // it leads no more
 }
 
-// New returns a table of the server self that knows nothing.
+// New returns an empty table for the server self.
 func New(world World, self event.ServerID) *Table {
 	return &Table{world: world, self: self, known: map[uint64]*leader{}}
 }
@@ -68,7 +67,7 @@ func (t *Table) Note(group uint64, server event.ServerID, term uint64, now int64
 	t.news = append(t.news, group)
 }
 
-// Appeared is called when a group becomes known here, of whose leader others may have spoken before.
+// Appeared is called when a group becomes known here. Its leader may have been announced earlier.
 func (t *Table) Appeared(group uint64) {
 	if t.known[group] != nil {
 		t.news = append(t.news, group)
@@ -92,7 +91,7 @@ func (t *Table) Resigned(group uint64) {
 // Forget forgets a group that has ended.
 func (t *Table) Forget(group uint64) { delete(t.known, group) }
 
-// Last returns the server that led a group last, as far as it still may; 0 if none is known. It may be out of reach.
+// Last returns the most recent leader of a group that is not known to have resigned, or 0. It may be unreachable.
 func (t *Table) Last(group uint64) event.ServerID {
 	if l := t.known[group]; l != nil && !l.ended {
 		return l.server
@@ -121,10 +120,10 @@ func (t *Table) Since(group uint64) int64 {
 	return 0
 }
 
-// HasNews reports whether EachNew has something to tell.
+// HasNews reports whether EachNew has any groups to visit.
 func (t *Table) HasNews() bool { return len(t.news) > 0 }
 
-// EachNew calls do with the groups of whose leader something new is known since the last call. What do brings about may add more.
+// EachNew calls do for each group whose leader has changed since the last call. do may cause further changes.
 func (t *Table) EachNew(do func(group uint64)) {
 	for i := 0; i < len(t.news); i++ {
 		do(t.news[i])
@@ -132,12 +131,12 @@ func (t *Table) EachNew(do func(group uint64)) {
 	t.news = t.news[:0]
 }
 
-// Append appends to a frame of kind peerwire.Lead that this server leads a group in a term.
+// Append appends a leadership announcement to the payload of a peerwire.Lead frame.
 func Append(dst []byte, group, term uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, group), term)
 }
 
-// Learn notes what another server has appended to a frame.
+// Learn records the announcements in the payload of a peerwire.Lead frame.
 func (t *Table) Learn(from event.ServerID, payload []byte, now int64) error {
 	for len(payload) > 0 {
 		group, n := binary.Uvarint(payload)

@@ -1,10 +1,8 @@
-// Package mailbox keeps answers for clients that change their server, until they can be delivered at the other one.
+// Package mailbox holds replies for clients that are moving to another server during a shutdown.
 //
-// A server that ends closes its side of each connection first. What the client has asked for until it notices is carried out
-// like everything else, but its answer finds nobody: the client has left this server and is not known at another yet. So
-// this server goes on to take what is for the client's inboxes, and sends it on as soon as another server has interest in
-// them. An answer may arrive twice then, as whoever sent it may have known of the new interest already; clients ignore that.
-// Messages of consumers, which ask for an acknowledgement, are sent on only if nobody else was interested when they came.
+// A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
+// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
+// interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
 package mailbox
 
 import (
@@ -17,23 +15,21 @@ import (
 	"weir/node/route"
 )
 
-// InboxPrefix is what the subjects begin with that NATS clients make up for answers. Other subscriptions may be those of
-// several clients, and miss what is published while a client is away, as always.
+// InboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
 const InboxPrefix = "_INBOX."
 
-// LettersMax and BytesMax bound what a mailbox keeps; what comes beyond is lost.
+// LettersMax and BytesMax bound a mailbox. Further messages are dropped.
 const (
 	LettersMax = 10_000
 	BytesMax   = 64 << 20
 )
 
-// Mailbox takes what is for the inboxes of clients that have left. It is not safe for concurrent use.
+// Mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
 type Mailbox struct {
 	inboxes []*inbox
 	letters []letter
 	bytes   int
-	// changed says that other servers have told of interest since the last Forward; forwarding that something is being sent on,
-	// which is not to come back.
+	// changed is set if remote interest has changed since the last Forward. forwarding keeps a forwarded message from being captured again.
 	changed, forwarding bool
 }
 
@@ -46,14 +42,14 @@ type inbox struct {
 	arrived bool
 }
 
-// letter is a message that waits.
+// letter is a held message.
 type letter struct {
 	table   *route.Table
 	to      []byte
 	message route.Message
 }
 
-// Keep begins to take what comes for a subscription of a client that is about to leave, if it is an inbox.
+// Keep takes over a departing client's subscription if it is an inbox.
 func (m *Mailbox) Keep(table *route.Table, pattern string) {
 	if !strings.HasPrefix(pattern, InboxPrefix) {
 		return
@@ -72,7 +68,7 @@ func (i *inbox) Deliver(_ *route.Sub, msg *route.Message) bool {
 	}
 	to := msg.Subject
 	if !subject.HasWildcard(i.sub.Pattern) {
-		to = []byte(i.sub.Pattern) // it may show another subject than the one that it was sent to
+		to = []byte(i.sub.Pattern) // a delivery shows the stored subject, not the inbox
 	} else if !subject.Matches(string(to), i.sub.Pattern) {
 		return false
 	}
@@ -112,11 +108,10 @@ func elsewhere(t *route.Table, to []byte) bool {
 	return t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(event.ServerID) bool { return true })
 }
 
-// InterestChanged tells that another server has said something of its interest.
+// InterestChanged reports that another server's subscriptions have changed.
 func (m *Mailbox) InterestChanged() { m.changed = len(m.inboxes) > 0 }
 
-// Forward sends on what another server has interest in by now. It is called once after any number of changes, and reports
-// whether there were any.
+// Forward sends the held messages that now have remote interest. It reports whether interest had changed since the last call.
 func (m *Mailbox) Forward() bool {
 	if !m.changed {
 		return false

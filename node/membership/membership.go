@@ -1,9 +1,8 @@
-// Package membership decides how the leader of a Raft group brings the members that the group has to those that it should have: one
-// change at a time, and never one that the group could not survive.
+// Package membership plans the membership changes of a Raft group: one at a time, and never one that would cost the group its quorum.
 //
-// The catalog says which servers should hold a group; the group's own log says which do. A new replica learns first and votes once it
-// has caught up; replicas that are no longer wanted leave last. The package only decides. It keeps nothing: who asks again with each
-// tick gets there, also when a change was refused or another server leads by then.
+// The catalog has the desired members and the group's log the actual ones. A new replica joins as a learner and is promoted once it has
+// caught up; unwanted replicas are removed last. The planner is stateless, so calling it on each tick converges despite rejected changes
+// and new leaders.
 package membership
 
 import (
@@ -13,7 +12,7 @@ import (
 	"weir/node/replica"
 )
 
-// Group is what the leader of a group knows.
+// Group is the leader's view of its group.
 type Group struct {
 	// Self is the Raft id of the leader.
 	Self uint64
@@ -21,23 +20,23 @@ type Group struct {
 	Have, Want []replica.Member
 	// Commit is the index up to which the log is committed.
 	Commit uint64
-	// Founding, when it is not nil, says that the group is the catalog itself.
+	// Founding is non-nil only for the catalog's group.
 	Founding *Founding
-	// Progress returns how far a member has come.
+	// Progress returns a member's replication progress.
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
 	Online func(server event.ServerID) bool
 }
 
-// Founding is how far the founding of the catalog has come.
+// Founding is the bootstrap state of the catalog.
 type Founding struct {
-	// Formed says that it was complete once.
+	// Formed is set once the bootstrap has completed.
 	Formed bool
-	// Founders is how many servers are to found it together.
+	// Founders is the number of servers that bootstrap the catalog together.
 	Founders int
 }
 
-// Kind is what a Step is.
+// Kind is the type of a Step.
 type Kind uint8
 
 // The closed set of steps.
@@ -77,12 +76,12 @@ func (g *Group) Next() Step {
 		at := slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID })
 		switch {
 		case at < 0 && g.Founding != nil && !g.Online(event.ServerID(w.Server)):
-			// It joins when it is there.
+			// Add it once its server is online.
 		case at < 0:
 			w.Learner = true
 			return Step{Add, w}
 		case !g.Have[at].Learner || w.Learner:
-			voting++ // or it is only to hear
+			voting++ // includes members that are meant to stay learners
 		case g.forming():
 		case g.caughtUp(w.ID):
 			return Step{Promote, w}
@@ -111,9 +110,8 @@ func Has(members []replica.Member, id uint64) bool {
 	return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == id })
 }
 
-// useless returns a member that does nothing for the group any more: a learner that is not wanted, as its server has begun another
-// replica or has left; or a voter that is not wanted and not there. A voter that is gone counts against the others: with it and with
-// the one that takes its place one more loss would end the group.
+// useless returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
+// contributing to it, so one more failure could stall the group.
 func (g *Group) useless() *replica.Member {
 	for i := range g.Have {
 		m := &g.Have[i]
@@ -128,8 +126,8 @@ func (g *Group) useless() *replica.Member {
 	return nil
 }
 
-// remove removes a member if the group still has a majority that is there without it. A voter whose session is broken for a moment may
-// be one that the group needs, because another one is gone for good.
+// remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another
+// one is gone for good.
 func (g *Group) remove(leaving replica.Member) Step {
 	if leaving.Learner {
 		return Step{Remove, leaving}
@@ -150,8 +148,8 @@ func (g *Group) remove(leaving replica.Member) Step {
 	return Step{Remove, leaving}
 }
 
-// forming reports whether a catalog that is being founded still waits for servers: until all that found it together have
-// caught up its founder alone decides, so that the loss of one server does not end it.
+// forming reports whether the catalog's bootstrap is still waiting for servers. The founder stays the only voter until all have caught up,
+// so that losing one of them does not stall it.
 func (g *Group) forming() bool {
 	if g.Founding == nil || g.Founding.Formed {
 		return false
@@ -170,14 +168,14 @@ func (g *Group) forming() bool {
 // caughtUpEntries is how many entries a learner may lack when it becomes a voter.
 const caughtUpEntries = 16
 
-// caughtUp reports whether a learner has what the group has, so that its vote does not hold the group up.
+// caughtUp reports whether a learner is close enough to the leader to vote without delaying commits.
 func (g *Group) caughtUp(id uint64) bool {
 	p, ok := g.Progress(id)
 	return ok && p.Active && p.State == replica.Replicating && p.Match+caughtUpEntries >= g.Commit
 }
 
-// hopeless reports whether members that are not wanted leave although not all wanted ones vote: a server of the catalog
-// was replaced or removed, and the ones that vote are a majority of what is wanted.
+// hopeless reports whether unwanted members may be removed before all wanted ones vote: a catalog server was replaced or removed, and a
+// majority of the wanted members already votes.
 func (g *Group) hopeless() bool {
 	voting := 0
 	for _, m := range g.Have {
@@ -188,8 +186,8 @@ func (g *Group) hopeless() bool {
 	return g.Founding != nil && voting > len(g.Want)/2
 }
 
-// Successor returns the Raft id of the voter that is most up to date among the wanted members whose servers are there, the leader left
-// out; 0 without one. With preferred, it is that server or none.
+// Successor returns the Raft id of the most up-to-date wanted, online voter other than the leader, or 0. If preferred is set, only that
+// server qualifies.
 func (g *Group) Successor(preferred event.ServerID) uint64 {
 	var best, bestMatch uint64
 	for _, w := range g.Want {

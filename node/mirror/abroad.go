@@ -13,21 +13,21 @@ import (
 	"weir/model/jsapi"
 )
 
-// A stream in another account or domain is no stream of this cluster: it is asked by the JetStream API, like a client does. A push
-// consumer of it delivers its messages, which wait here until the follower asks for them. Everything else is as with other origins.
+// An external origin, in another account or domain, is read through the JetStream API as a client would. A push consumer delivers its
+// messages, which are buffered here until the follower requests them. The follower treats it like any other origin.
 
-// The bounds of what is kept of a stream abroad.
+// Limits for external origins.
 const (
-	// keptMax and keptBytesMax bound the messages that wait for the follower. The consumer is given up beyond them, and made anew behind
-	// the last message when they have been copied: it can not be asked to wait in every account.
+	// keptMax and keptBytesMax bound the buffer. Flow control is not available across all accounts, so on overflow the consumer is dropped
+	// and recreated once the buffer has been copied.
 	keptMax      = 8192
 	keptBytesMax = 8 << 20
-	// heartbeatNanos is how often the consumer says that it is there, silenceNanos how long it may say nothing.
+	// heartbeatNanos is the consumer's idle heartbeat interval; silenceNanos is the timeout.
 	heartbeatNanos = int64(2e9)
 	silenceNanos   = int64(7e9)
 )
 
-// abroad is the consumer by which a follower gets the messages of a stream in another account or domain.
+// abroad is the push consumer through which a follower reads an external origin.
 type abroad struct {
 	f *follower
 	// waiting is the open request of the follower; nil without one.
@@ -36,7 +36,7 @@ type abroad struct {
 	stops []func()
 	// ready says that the consumer has been made.
 	ready bool
-	// base is the sequence behind which everything is kept, up to through; delivered that of the consumer.
+	// The buffer covers the stream sequences (base, through]. delivered is the consumer sequence.
 	base, through, delivered uint64
 	kept                     []keptMessage
 	keptBytes                int
@@ -53,14 +53,14 @@ type keptMessage struct {
 	command  []byte
 }
 
-// incarnationAbroad stands for a stream abroad. That another one took its name can not be known.
+// incarnationAbroad derives an incarnation from the name of an external origin. A recreated stream cannot be detected.
 func incarnationAbroad(s *jsapi.StreamSource) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(s.External.APIPrefix + " " + s.Name)) // it takes everything
+	_, _ = h.Write([]byte(s.External.APIPrefix + " " + s.Name)) // never fails
 	return h.Sum64() | 1<<62
 }
 
-// ask hands the request of a follower to its consumer abroad, and begins anew when that is not where the follower is.
+// ask serves a follower's request from its external consumer, recreating the consumer if it is at another position.
 func (c *Copier) ask(f *follower, q *request) {
 	a := f.abroad
 	if a == nil {
@@ -83,7 +83,7 @@ func (c *Copier) ask(f *follower, q *request) {
 	}
 }
 
-// consume makes a consumer that delivers what the follower does not have.
+// consume creates a consumer that starts after the follower's last message.
 func (c *Copier) consume(a *abroad, q *request, begun bool) {
 	a.stop()
 	external, token := a.f.config.External, c.world.Token()
@@ -123,7 +123,7 @@ func (c *Copier) consume(a *abroad, q *request, begun bool) {
 	}
 }
 
-// stop ends the consumer: nobody listens to it any more.
+// stop unsubscribes from the consumer, which then expires.
 func (a *abroad) stop() {
 	for _, stop := range a.stops {
 		stop()
@@ -132,7 +132,7 @@ func (a *abroad) stop() {
 	a.stops, a.kept, a.keptBytes = nil, a.kept[:0], 0
 }
 
-// failAbroad tells the follower why nothing comes. It asks again later.
+// failAbroad reports an error to the follower, which retries later.
 func (c *Copier) failAbroad(a *abroad, reason string) {
 	a.stop()
 	if q := a.waiting; q != nil {
@@ -141,7 +141,7 @@ func (c *Copier) failAbroad(a *abroad, reason string) {
 	}
 }
 
-// created takes the answer to the request for a consumer.
+// created handles the response to the consumer create request.
 func (c *Copier) created(a *abroad, m *Delivery) {
 	var answer struct {
 		Error   *jsapi.Error `json:"error"`
@@ -164,7 +164,7 @@ func (c *Copier) created(a *abroad, m *Delivery) {
 		return
 	}
 	if ack := answer.Config.AckPolicy; ack != "" && ack != "none" {
-		// It would stop after some messages, which nobody acknowledges, and stay.
+		// Without acks this consumer would stall after a few messages and linger.
 		prefix := strings.TrimSuffix(a.f.config.External.APIPrefix, ".")
 		c.world.Publish(a.f.group, prefix+".CONSUMER.DELETE."+a.f.config.Name+"."+answer.Name, "", nil)
 		c.failAbroad(a, "a stream elsewhere that keeps its messages for consumers can not be copied")
@@ -174,7 +174,7 @@ func (c *Copier) created(a *abroad, m *Delivery) {
 	c.hand(a)
 }
 
-// delivered takes a message of the consumer, or a sign that it is there.
+// delivered handles a message or heartbeat from the consumer.
 func (c *Copier) delivered(a *abroad, m *Delivery) {
 	a.heard = c.world.Now()
 	if code, _ := header.Status(m.Header); len(code) > 0 {
@@ -204,7 +204,7 @@ func (c *Copier) delivered(a *abroad, m *Delivery) {
 	c.hand(a)
 }
 
-// lapse gives the consumer up, and keeps what it has delivered. It is made anew when that has been copied.
+// lapse drops the consumer but keeps the buffer. The consumer is recreated once the buffer has been copied.
 func (a *abroad) lapse() {
 	for _, stop := range a.stops {
 		stop()
@@ -212,7 +212,7 @@ func (a *abroad) lapse() {
 	a.stops = nil
 }
 
-// hand answers the follower with what has come.
+// hand answers the follower's request from the buffer.
 func (c *Copier) hand(a *abroad) {
 	q := a.waiting
 	if q == nil {
@@ -220,7 +220,7 @@ func (c *Copier) hand(a *abroad) {
 	}
 	incarnation := incarnationAbroad(a.f.config)
 	if q.incarnation != incarnation {
-		// Where the stream begins shows with its first message.
+		// The first message reveals where the stream starts.
 		if len(a.kept) > 0 {
 			a.waiting = nil
 			c.respond(q, &response{incarnation: incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1})

@@ -1,21 +1,17 @@
 // Package mirror copies the messages of streams to their mirrors, and to the streams that have them as sources.
 //
-// The leader of a mirror asks the leader of its origin for the messages behind the last one that it has, proposes them to
-// the mirror's own group, and asks again once they are applied. A request for which there is nothing new waits at the
-// origin until there is, so that a mirror that has everything costs no traffic.
+// The mirror's leader requests the next messages from the origin's leader, proposes them to its own group, and repeats once they are
+// applied. A request waits at the origin until there are new messages, so an up-to-date mirror causes no traffic.
 //
-// It promises that a mirror gets the messages of its origin in order and without a gap, each once; and that a mirror that
-// can not go on says why. What it sends is applied at the origin, and so committed: no acknowledged message of a mirror is
-// ever missing in its origin.
+// Messages are copied in order, without gaps and exactly once, and a stuck mirror reports why. Only committed messages are sent.
 //
-// How far a mirror has come is a part of its replicated state (model/stream). All that a Copier knows may be lost at any
-// time. It reads no clock and does not know how frames travel.
+// The copy position is replicated state (model/stream); everything in a Copier is soft state. It reads no clock and does no I/O.
 //
-// A source differs from a mirror in what is proposed alone: its messages get sequences of the stream that stores them, and a field
-// that says where they are from. Each source of a stream is copied by itself.
+// A source differs from a mirror only in the proposed commands: its messages get new sequences and a Nats-Stream-Source header. Each source
+// is copied independently.
 //
-// A Copier is driven by its owner: Configure and Lost follow the leadership of streams, Stored, Changed and OriginFound
-// what happens to them, Request and Response take frames, and Flush and Tick do what is due.
+// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed and OriginFound on stream events; Request and
+// Response for frames; Flush and Tick for due work.
 package mirror
 
 import (
@@ -41,13 +37,12 @@ type World interface {
 	Stream(group uint64) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
 	Term(group uint64) uint64
-	// Incarnation identifies a stream that is led here for as long as its sequences go on. It is not 0, and changes when a
-	// stream in memory begins anew with its process.
+	// Incarnation returns a nonzero id for the sequence space of a stream led here. It changes when a restart empties a memory stream.
 	Incarnation(group uint64) uint64
 	// Origin finds a stream by its name in the account of a mirror, and the server that leads it, 0 when that is not known.
 	// The group is 0 when there is no such stream.
 	Origin(mirror uint64, name string) (group uint64, leader event.ServerID)
-	// Identity tells a stream from others of its name, as clients see it.
+	// Identity returns the client-visible id that distinguishes streams of the same name.
 	Identity(group uint64) string
 	// Copier describes a stream that copies others; nil when the catalog has none here.
 	Copier(group uint64) *jsapi.Copier
@@ -67,16 +62,16 @@ type World interface {
 	// Fetch reads a message, at once or in a later step. done gets nil when the message is gone, and an error when it is
 	// stored but can not be read. Nobody changes its bytes.
 	Fetch(group, seq uint64, done func(m *msgstore.Msg, err error))
-	// Listen has take called with each message to a subject in the account of a stream that is led here, which keeps nothing of it, until
-	// stop is called. Other servers, accounts and domains see that somebody listens.
+	// Listen subscribes to a subject in the stream's account until stop is called. take must not retain the message. The interest is
+	// propagated to other servers, accounts and domains.
 	Listen(group uint64, subject string, take func(m *Delivery)) (stop func())
-	// Publish sends a message in the account of a stream, and reports whether anybody takes it.
+	// Publish publishes in the stream's account and reports whether there was a subscriber.
 	Publish(group uint64, to, reply string, payload []byte) bool
-	// Token returns a subject token that nobody else has.
+	// Token returns a unique subject token.
 	Token() string
 	// KeepsUp reports whether another server should be sent more messages. It is true for one without a session.
 	KeepsUp(server event.ServerID) bool
-	// Heard is the monotone time at which something came from another server last; 0 without a session.
+	// Heard returns the monotonic time of the last frame from a server, or 0 without a session.
 	Heard(server event.ServerID) int64
 	// Send sends a frame to another server, which keeps nothing of f. Without a session with that server the frame is lost.
 	// It reports false, and sends nothing, when f has messages and too many bytes are already on their way there.
@@ -118,8 +113,8 @@ func New(world World, config Config) *Copier {
 	}
 }
 
-// Configure starts or stops to copy into a stream that is led here, as its configuration asks. The owner calls it when this
-// server begins to lead a stream, and when the configuration of one has changed.
+// Configure starts or stops copying into a stream according to its configuration. Call it when this server becomes the leader and after
+// each update.
 func (c *Copier) Configure(group uint64) {
 	if c.world.Term(group) == 0 {
 		c.unfollow(group)
@@ -146,7 +141,7 @@ func (c *Copier) Configure(group uint64) {
 		f.config = origin
 		all = append(all, f)
 	}
-	for _, f := range c.followers[group] { // in their order: other servers hear of what ends
+	for _, f := range c.followers[group] { // in a fixed order, since stopping one sends frames
 		if before[f.source] == f {
 			c.end(f)
 		}
@@ -159,8 +154,7 @@ func (c *Copier) Configure(group uint64) {
 	}
 }
 
-// Lost stops to serve a stream that this server does not lead any more, or that was deleted. Other servers whose mirrors
-// wait for its messages are told to look for the new leader.
+// Lost stops serving a stream that is deleted or no longer led here. Waiting mirrors are told to find the new leader.
 func (c *Copier) Lost(group uint64) {
 	c.unfollow(group)
 	maps.DeleteFunc(c.feeds.used, func(k feedKey, _ int64) bool { return k.group == group })
@@ -171,7 +165,7 @@ func (c *Copier) Lost(group uint64) {
 	}
 }
 
-// Stored has the requests looked at again that wait for a new message in a stream, or for a change of a consumer.
+// Stored wakes the requests that wait for a new message or a consumer change in the stream.
 func (c *Copier) Stored(group uint64) {
 	if waiting := c.waiting[group]; len(waiting) > 0 {
 		c.due = append(c.due, waiting...)
@@ -180,7 +174,7 @@ func (c *Copier) Stored(group uint64) {
 	}
 }
 
-// Changed resumes what had stopped to copy into a stream, since messages of it were removed or its configuration has changed.
+// Changed resumes a stream's stopped followers after a removal or a configuration change.
 func (c *Copier) Changed(group uint64) {
 	for _, f := range c.followers[group] {
 		if f.stopped {
@@ -190,7 +184,7 @@ func (c *Copier) Changed(group uint64) {
 	}
 }
 
-// OriginFound resumes to copy into a stream, as one that it copies was created, or has a known leader now.
+// OriginFound resumes a stream's followers after an origin was created or elected a leader.
 func (c *Copier) OriginFound(group uint64) {
 	for _, f := range c.followers[group] {
 		f.stopped = false
@@ -198,7 +192,7 @@ func (c *Copier) OriginFound(group uint64) {
 	}
 }
 
-// ServerLost forgets what a server asked whose session has ended, and asks again what was asked of it.
+// ServerLost drops a disconnected server's requests and resends those addressed to it.
 func (c *Copier) ServerLost(id event.ServerID) {
 	for _, group := range slices.Sorted(maps.Keys(c.followers)) {
 		for _, f := range c.followers[group] {
@@ -246,7 +240,7 @@ type timer struct {
 // postponed is the group of the timer for postponed requests: no stream has it.
 const postponed = 0
 
-// Before orders by time; timers of one time have an order of their own, so that runs can be repeated.
+// Before orders by time and breaks ties deterministically.
 func (t timer) Before(o timer) bool {
 	return cmp.Or(cmp.Compare(t.at, o.at), cmp.Compare(t.group, o.group), cmp.Compare(t.source, o.source)) < 0
 }

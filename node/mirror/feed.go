@@ -11,12 +11,11 @@ import (
 	"weir/model/subject"
 )
 
-// A stream with interest or work queue retention keeps a message until its consumers have acknowledged it. A stream that copies it is
-// such a consumer: its feed, which is made when the first request comes. Each request says up to where the copy has stored the messages,
-// and that acknowledges them, so that nothing leaves the origin before it is durable at the copy. Messages are still sent as answers to
-// requests, never to the deliver subject of the feed.
+// An interest or work queue stream keeps a message until its consumers have acknowledged it. A stream that copies it therefore has a
+// consumer there, its feed, created by the first request. Each request acknowledges the messages stored so far, so nothing leaves the
+// origin before it is durable in the copy. Messages still travel in responses, never on the feed's deliver subject.
 //
-// The user may name a consumer of his own instead, for an origin of any retention. It then says which messages are copied.
+// The configuration may name an existing consumer instead, for any retention policy. Its filter then selects the messages.
 
 // usedNanos is how long a feed counts as in use after a request.
 const usedNanos = int64(2e9)
@@ -24,12 +23,11 @@ const usedNanos = int64(2e9)
 // feedKey names a consumer of an origin.
 type feedKey struct{ group, consumer uint64 }
 
-// feeds is what a Copier knows about the consumers by which streams that are led here are copied.
+// feeds tracks the sourcing consumers of the streams led here.
 type feeds struct {
 	// used is when each was last asked for.
 	used map[feedKey]int64
-	// abandoned are the names of feeds that no stream uses any more, by the group of the origin, which may be led elsewhere. Whoever
-	// leads it removes them.
+	// abandoned holds the names of unused feeds by origin. The origin's leader removes them.
 	abandoned map[uint64][]string
 }
 
@@ -46,13 +44,13 @@ func (c *Copier) Feeds(group, consumer uint64) bool {
 	return c.world.Now()-used < usedNanos || slices.ContainsFunc(c.waiting[group], waits)
 }
 
-// feed returns the consumer by which the stream that asks takes messages, nil when the origin keeps them whoever has read them. It reports
-// false when the request can not go on now: it is answered, or will be looked at again.
+// feed returns the requester's sourcing consumer, or nil if the origin's retention needs none. ready is false if the request has been
+// answered or deferred.
 func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State, ready bool) {
 	copier := c.world.Copier(q.mirror)
 	source := q.sourceOf(copier)
 	if source == nil {
-		c.respond(q, &response{unknown: true}) // the catalog of this server is older than that of the copy, or newer
+		c.respond(q, &response{unknown: true}) // the two servers' catalogs differ
 		return nil, false
 	}
 	wanted := copier.Consumer(source)
@@ -80,10 +78,10 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 	return nil, false
 }
 
-// reasonAckPolicy is the failure of a response that has an error of its own.
+// reasonAckPolicy is a failure reason that maps to its own API error.
 const reasonAckPolicy = "consumer requires flow control ack policy"
 
-// sourceOf finds what the request is for in the configuration of the stream that asks.
+// sourceOf returns the requester's configuration of this origin.
 func (q *request) sourceOf(copier *jsapi.Copier) *jsapi.StreamSource {
 	switch {
 	case copier == nil:
@@ -99,7 +97,7 @@ func (q *request) sourceOf(copier *jsapi.Copier) *jsapi.StreamSource {
 	return nil
 }
 
-// makeFeed makes the consumer of a request, which begins where the copy does.
+// makeFeed creates the sourcing consumer at the copy's start position.
 func (c *Copier) makeFeed(q *request, copier *jsapi.Copier, source *jsapi.StreamSource) {
 	config := copier.ConsumerConfig(source)
 	start := q.start
@@ -138,13 +136,13 @@ func (c *Copier) ackCopied(q *request, feed *consumer.State) {
 	var done func(*effect.Effect)
 	done = func(result *effect.Effect) {
 		if result != nil && result.Err == nil && !result.Flag && c.world.Takes(q.group) {
-			c.world.Propose(q.group, &ack, done) // there was more than one command does
+			c.world.Propose(q.group, &ack, done) // one command acknowledges only a bounded number
 		}
 	}
 	c.world.Propose(q.group, &ack, done)
 }
 
-// Abandoned hears that a stream which copied the one of the group by the consumer does not do so any more.
+// Abandoned reports that a stream has stopped copying the group through the given consumer.
 func (c *Copier) Abandoned(group uint64, by jsapi.CopyConsumer) {
 	if state := c.world.Stream(group).ConsumerByName(by.Name); state != nil {
 		delete(c.feeds.used, feedKey{group, state.ID()})
@@ -155,7 +153,7 @@ func (c *Copier) Abandoned(group uint64, by jsapi.CopyConsumer) {
 	}
 }
 
-// abandon has a feed removed unless it is used again.
+// abandon schedules the removal of a feed, unless it is used again.
 func (c *Copier) abandon(group uint64, name string) {
 	if names := c.feeds.abandoned[group]; len(names) < abandonedMax && !slices.Contains(names, name) {
 		c.feeds.abandoned[group] = append(names, name)
@@ -163,8 +161,8 @@ func (c *Copier) abandon(group uint64, name string) {
 	c.removeFeeds(group)
 }
 
-// removeFeeds removes the feeds of a stream that is led here and that nobody uses any more. What the catalog says is read behind a barrier,
-// since one that is older here could miss a stream that uses the feed again.
+// removeFeeds deletes the unused feeds of a stream led here. It reads the catalog behind a barrier, because a stale one could miss a new
+// user of a feed.
 func (c *Copier) removeFeeds(group uint64) {
 	if len(c.feeds.abandoned[group]) == 0 || c.world.Term(group) == 0 {
 		return
@@ -198,7 +196,7 @@ func (c *Copier) removeFeeds(group uint64) {
 // removal is the source of the timer for the removal of feeds: no source has the name.
 const removal = "removal"
 
-// feedsOf calls yield with the feed of each way in which the streams copy the origin.
+// feedsOf yields each feed through which the copiers read the origin.
 func feedsOf(copiers []*jsapi.Copier, origin string, yield func(jsapi.CopyConsumer) bool) bool {
 	for _, copier := range copiers {
 		for _, source := range copier.Config.Origins() {
@@ -210,8 +208,8 @@ func feedsOf(copiers []*jsapi.Copier, origin string, yield func(jsapi.CopyConsum
 	return true
 }
 
-// fed reports whether every stream that copies the origin has its feed. A stream whose sources have changed gets the new one before the old
-// one goes, or messages in between would find nobody interested.
+// fed reports whether every copier of the origin has its feed. After an update the new feed must exist before the old one is removed, or
+// messages in between would be dropped for lack of interest.
 func fed(origin *stream.Machine, copiers []*jsapi.Copier) bool {
 	return feedsOf(copiers, origin.Name(), func(f jsapi.CopyConsumer) bool { return f.Own || origin.ConsumerByName(f.Name) != nil })
 }

@@ -28,8 +28,7 @@ const (
 	failuresMax = 10
 )
 
-// follower copies the messages of an origin into a mirror, or into a stream that has it as a source, which is led here. It has an open request, or commands that are
-// proposed and not applied, or waits for its alarm, or has stopped.
+// follower copies one origin into a stream led here. It is waiting for a response, for its proposals or for its alarm, or it has stopped.
 type follower struct {
 	group uint64
 	// source is the index name of the source, "" for a mirror; config is what the configuration says of it, and mappings are its
@@ -37,14 +36,14 @@ type follower struct {
 	source   string
 	config   *jsapi.StreamSource
 	mappings []*subject.Mapping
-	ended    bool // it copies nothing any more
+	ended    bool // permanently stopped
 	// token identifies the open request, 0: none; to is the server that it was sent to.
 	token uint64
 	to    event.ServerID
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
 	proposed int
 	refused  *jsapi.Error
-	// origin is the group of the stream that was asked last, and identity what tells clients which one of its name it is.
+	// origin and identity are the group and the client-visible identity of the stream asked last.
 	origin   uint64
 	identity string
 	// scanned is the sequence up to which the origin has no further message for the mirror.
@@ -54,19 +53,18 @@ type follower struct {
 	// alarm is the time at which the request is sent (again), 0: never. armed is the time of the timer for it, which may fire
 	// earlier: a busy mirror sends thousands of requests in the life of one timer.
 	alarm, armed int64
-	failures     int // requests that failed since the last that did not
+	failures     int // consecutive failed requests
 
 	// abroad is set for an origin in another account or domain.
 	abroad *abroad
 
-	// What Info shows: why nothing is copied, how many messages the origin has behind the last response, and the time of that,
-	// 0 before the first.
+	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
 	err   *jsapi.Error
 	lag   uint64
 	heard int64
 }
 
-// unfollow stops to copy into a stream that is not led here any more.
+// unfollow stops copying into a stream that is no longer led here.
 func (c *Copier) unfollow(group uint64) {
 	for _, f := range c.followers[group] {
 		c.end(f)
@@ -116,7 +114,7 @@ func (c *Copier) request(f *follower) {
 		after: max(copied.Through, f.scanned), filters: config.Filters(),
 		behind: f.lag > 0 || f.err != nil,
 	}
-	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 { // it begins (anew) where its configuration says
+	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 { // start at the configured position
 		q.start = config.OptStartSeq
 		if config.OptStartTime != nil {
 			q.startTime = int64(*config.OptStartTime)
@@ -175,7 +173,7 @@ func (c *Copier) tick(t timer) {
 	c.request(f)
 }
 
-// receive takes the response of a server. One to a request that is not open any more changes nothing.
+// receive handles a response. Responses to superseded requests are ignored.
 func (c *Copier) receive(from event.ServerID, r *response) {
 	f := c.requests[r.token]
 	if f == nil || f.to != from {
@@ -261,8 +259,7 @@ func (c *Copier) propose(f *follower, m *command.Command, done func(*effect.Effe
 	c.world.Propose(f.group, m, done)
 }
 
-// applied returns what is to be done with the result of each command that is proposed now. After the last one the next
-// request is sent.
+// applied returns the callback for the commands being proposed. It sends the next request after the last result.
 func (c *Copier) applied(f *follower) func(*effect.Effect) {
 	f.refused = nil
 	return func(result *effect.Effect) {
@@ -285,7 +282,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 			f.scanned = 0
 			c.retry(f)
 		case jsapi.CodeInsufficientResources.Is(refused):
-			// The stream remembers as many message ids as it may. Nothing but time makes room for another one.
+			// The deduplication window is full. Only expiry makes room.
 			f.err, f.scanned, f.failures = refused, 0, failuresMax
 			c.retry(f)
 		default:
@@ -295,7 +292,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 	}
 }
 
-// Info describes how far a mirror has come; nil for a stream that is none.
+// Info returns the progress of a mirror, or nil if the stream is not one.
 func (c *Copier) Info(group uint64) *jsapi.StreamSourceInfo {
 	mirror := c.world.Stream(group)
 	if mirror == nil || mirror.Config().Mirror == nil {
@@ -304,7 +301,7 @@ func (c *Copier) Info(group uint64) *jsapi.StreamSourceInfo {
 	return c.describe(group, "", mirror.Config().Mirror)
 }
 
-// Sources describes how far a stream has come with each of its sources; nil for a stream without.
+// Sources returns the progress of each source of a stream, or nil if it has none.
 func (c *Copier) Sources(group uint64) (list []*jsapi.StreamSourceInfo) {
 	if c.world.Stream(group) == nil {
 		return nil
@@ -336,7 +333,7 @@ func (c *Copier) describe(group uint64, source string, config *jsapi.StreamSourc
 	case f.token != 0 && f.to == c.config.Server:
 		heard = c.world.Now()
 	case f.token != 0:
-		heard = max(heard, c.world.Heard(f.to)) // a request that waits there for something new is no silence
+		heard = max(heard, c.world.Heard(f.to)) // a pending long poll counts as active
 	}
 	info.Active = time.Duration(max(c.world.Now()-heard, 1)) // 0 would mean never
 	return info

@@ -13,17 +13,17 @@ import (
 const (
 	// CountMax is how many messages a response has at most.
 	CountMax = 1024
-	// scanMax is how many messages are looked at for a response before others have their turn.
+	// scanMax bounds the messages scanned for one request in one step.
 	scanMax = 4096
 	// ReadsMax is how many responses are read at a time.
 	ReadsMax = 16
-	// busyNanos is how long a request waits whose server, or the disk, has too much to do.
+	// busyNanos is the delay for a request while its server or the disk is overloaded.
 	busyNanos = int64(50e6)
-	// messageRoom is about what a message of a response takes beside its header and payload.
+	// messageRoom estimates the per-message overhead in a response.
 	messageRoom = 64
 )
 
-// take queues a request in the place of the last one for the same mirror. Flush answers it.
+// take queues a request for Flush, replacing any earlier one from the same follower.
 func (c *Copier) take(q *request) {
 	q.patterns = subject.NewPatterns(q.filters)
 	if c.world.Term(q.group) == 0 {
@@ -104,13 +104,13 @@ func (c *Copier) answer(q *request) (more bool) {
 	return false
 }
 
-// begin is the sequence behind which a mirror begins that has copied nothing of this incarnation of a stream yet.
+// begin returns the sequence after which a new copy of this incarnation starts.
 func (q *request) begin(origin *stream.Machine, feed *consumer.State) uint64 {
 	state := origin.State()
 	first := state.FirstSeq
 	switch {
 	case q.incarnation == 0 && q.after > 0:
-		// The stream comes from an archive and has messages of this one up to there; or this one is from an older archive.
+		// The copy was restored from an archive and already has messages up to there; the origin may come from an older archive.
 		first = max(min(q.after, state.LastSeq)+1, first)
 	case feed != nil:
 		first = feed.AckFloor().Stream + 1
@@ -134,7 +134,7 @@ type reading struct {
 	through uint64 // the sequence up to which the response is complete
 }
 
-// read is the outcome of reading one message. Without both it is gone.
+// read is the result of reading one message. With neither a message nor an error, it has been removed.
 type read struct {
 	msg *msgstore.Msg
 	err error
@@ -143,7 +143,7 @@ type read struct {
 // add adds a message to the response and reports false if it has no room.
 func (r *reading) add(m stream.Meta) bool {
 	if r.feed != nil && !r.feed.Owes(m.Seq) {
-		return true // its consumer was to begin behind it, or somebody has acknowledged it
+		return true // before the consumer's start, or already acknowledged
 	}
 	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > BytesMax {
 		return false
@@ -161,7 +161,7 @@ func (c *Copier) read(r *reading) {
 	}
 	c.reads++
 	r.msgs = make([]read, len(r.known))
-	r.open = len(r.known) + 1 // one for this call, so that the response is complete at the end of it at the earliest
+	r.open = len(r.known) + 1 // this call holds one count, since reads may complete immediately
 	for i := range r.known {
 		c.world.Fetch(r.request.group, r.known[i].Seq, func(m *msgstore.Msg, err error) {
 			r.msgs[i].err = err

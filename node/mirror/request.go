@@ -11,7 +11,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// request asks the leader of a stream for the messages behind a sequence.
+// request asks a stream's leader for the messages after a sequence.
 type request struct {
 	// from is the server that asks, mirror the group for which it does, and token its own number of the request.
 	from   event.ServerID
@@ -21,18 +21,18 @@ type request struct {
 	// group is that of the origin; incarnation that of the stream which the mirror has copied so far, 0: none.
 	group       uint64
 	incarnation uint64
-	// after is the sequence behind which messages are wanted; patterns select them by their subjects, all without one.
+	// after is the last sequence that the requester has. patterns filter by subject; none selects all.
 	after    uint64
 	patterns *subject.Patterns
 	filters  []string // the patterns
-	// behind says that the mirror believes to lack messages: it is answered at once, even if there is nothing new.
+	// behind is set if the requester believes that it lags. It is answered immediately, even without new messages.
 	behind bool
 	// start and startTime say where a mirror begins that has copied nothing of this incarnation; 0, 0: with the first message.
 	start     uint64
 	startTime int64
 
-	// feed is the consumer of the origin by which the mirror takes messages, 0: none; acked says that it was told what the mirror has.
-	// Only the server that answers knows them.
+	// feed is the sourcing consumer at the origin (0: none); acked is set once this request has acknowledged it. Both are local to the
+	// responder.
 	feed  uint64
 	acked bool
 }
@@ -40,7 +40,7 @@ type request struct {
 // response answers a request.
 type response struct {
 	token uint64
-	// unknown says that the server does not lead the stream: another one is to be asked, or this one later.
+	// unknown means that the server does not lead the stream; the requester retries.
 	unknown bool
 	// failed says why messages could not be read; "" when they could.
 	failed string

@@ -28,7 +28,7 @@ func newFollower(group uint64, source string, config *jsapi.StreamSource) *follo
 	return f
 }
 
-// copied is what the stream has of the origin.
+// copied returns the stream's position in this origin.
 func (f *follower) copied(into *stream.Machine) stream.Copied {
 	if f.source == "" {
 		return into.Copied()
@@ -57,9 +57,8 @@ func (f *follower) failure(reason string) *jsapi.Error {
 	return jsapi.CodeSourceConsumerSetupFailed.With(reason)
 }
 
-// gather makes a message of the origin one of the stream that has it as a source: under the subject that the transforms give it, and
-// with the field Nats-Stream-Source, in which clients find the stream, the sequence there, filter, transform, subject and identity there. A
-// message whose header has no room for the field goes without.
+// gather converts an origin's message for the sourcing stream. It applies the subject transforms and adds the Nats-Stream-Source header
+// (stream, sequence, filter, transform, subject, identity), unless the headers would become too large.
 func (f *follower) gather(m *command.Command) {
 	m.Kind, m.Name = command.CopySource, []byte(f.source)
 	name, selection, _ := strings.Cut(f.source, " ")

@@ -7,31 +7,29 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Bounds of the bytes of messages that are under way to a server, each far below what the connection queues: other
-// frames need it too.
+// Limits on the message bytes in flight to a server. They are far below the connection's queue limit, which other frames share.
 const (
-	// WindowBytes is where clients that publish more are slowed down, and messages of streams wait.
+	// WindowBytes is the level above which publishers are slowed down and stream messages wait.
 	WindowBytes = 8 << 20
-	// WindowBytesMax is where messages are dropped.
+	// WindowBytesMax is the level above which messages are dropped.
 	WindowBytesMax = 24 << 20
-	// ReserveBytes is what an account may send beyond that, if it has sent no more since the server stopped keeping up: the
-	// messages of the others are not dropped because one account fills the window. ReservesMax accounts have a reserve.
+	// ReserveBytes is each account's allowance while the server is congested, so that one account filling the window does not cause drops
+	// for the others. At most ReservesMax accounts get one.
 	ReserveBytes = 2 << 20
 	ReservesMax  = 16
-	// takenBytes is how much a server takes before it reports that.
+	// takenBytes is the number of received bytes after which a window update is sent.
 	takenBytes = 256 << 10
 )
 
 // flow counts the bytes of messages to and from a server since the session began.
 type flow struct {
-	// sent went there, taken of it has been reported as dealt with. Invariant: taken <= sent.
+	// sent counts bytes sent; taken those that the peer has confirmed. Invariant: taken <= sent.
 	sent, taken uint64
-	// received came from there, reported of it has been reported. Invariant: reported <= received.
+	// received counts bytes received; reported those confirmed to the peer. Invariant: reported <= received.
 	received, reported uint64
 	// dropped counts messages that were dropped since too much was under way.
 	dropped uint64
-	// crowd is how many bytes each account has sent since the server stopped keeping up; empty while it does. It has at most
-	// ReservesMax accounts.
+	// crowd counts the bytes per account since the congestion began; it is empty otherwise. It has at most ReservesMax entries.
 	crowd map[string]uint64
 }
 
@@ -81,7 +79,7 @@ func (t *Table) Pass(p *Peer, f *peerwire.Frame) bool {
 // Count counts a frame with a message that is sent to the server by Send.
 func (p *Peer) Count(f *peerwire.Frame) { p.flow.sent += peerwire.MsgCost(f) }
 
-// Passed counts a frame that the server sent by Pass, and tells it from time to time.
+// Passed counts a received message frame and sends a window update when one is due.
 func (t *Table) Passed(p *Peer, f *peerwire.Frame) {
 	p.flow.received += peerwire.MsgCost(f)
 	if p.flow.received-p.flow.reported >= takenBytes {
@@ -90,7 +88,7 @@ func (t *Table) Passed(p *Peer, f *peerwire.Frame) {
 	}
 }
 
-// Taken notes what the server says that it has dealt with. After an error the session has to end.
+// Taken handles a window update. After an error the session must end.
 func (t *Table) Taken(p *Peer, f *peerwire.Frame) error {
 	if f.Count < p.flow.taken || f.Count > p.flow.sent {
 		return fmt.Errorf("%w: %d of %d bytes taken, %d before", peerwire.ErrMalformed, f.Count, p.flow.sent, p.flow.taken)

@@ -1,8 +1,7 @@
-// Package peers keeps one record for each other server of the cluster with which there is a session: how it introduced itself, when
-// something came from it last, what the present step has for it, and how many bytes of messages are under way to it.
+// Package peers keeps one record per connected server: its handshake, its liveness, the frames queued for it in this step, and its flow
+// control window.
 //
-// It promises that frames for a server leave in the order in which they were given, and that what is under way to one that does not
-// keep up is bounded. What frames mean is the business of others.
+// Frames to a server are sent in order, and the bytes in flight to a slow server are bounded. The package does not interpret frames.
 package peers
 
 import (
@@ -20,40 +19,39 @@ import (
 type Peer struct {
 	// ID identifies it. It does not change.
 	ID event.ServerID
-	// Hello is its newest introduction.
+	// Hello is its latest handshake.
 	Hello *peerwire.Hello
 	// ClientURLs are where clients reach it, WebURLs where they do by WebSocket, as it said when the session began.
 	ClientURLs, WebURLs []string
-	// HeardNanos is the monotone time at which something came from it last. Silent says that this is so long ago that groups
-	// which it leads no longer rest.
+	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
 	HeardNanos int64
 	Silent     bool
-	// Interest belongs to the part that shares subscriptions, Catalog to the one that places streams.
+	// Interest is owned by package interest, Catalog by package placement.
 	Interest Interest
 	Catalog  Catalog
 
-	// frames are what the step has for it; beats are heartbeats that leave together behind them.
+	// frames is this step's output for it; beats are coalesced heartbeats, sent last.
 	frames, beats []byte
 	ready         bool            // in Table.ready
-	pieces        peerwire.Joiner // what has come of a large frame
-	// untrusted says that a frame was not what it should be: the session is to end, and nothing more of it counts.
+	pieces        peerwire.Joiner // reassembles a large frame
+	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
 	untrusted bool
 	flow      flow
 }
 
-// Interest is how far two servers have told each other which messages they want.
+// Interest is the state of subscription propagation with a peer.
 type Interest struct {
 	// Count is how many different interests the peer has, over all accounts.
 	Count int
-	// ToldAccounts is of how many accounts the peer knows the interest here, Untold how many interests of the next one it does not.
+	// ToldAccounts is the number of accounts whose interest has been sent; Untold the number of subjects left in the next one.
 	ToldAccounts, Untold int
-	// Overflowed says that the operator was told that the peer has more interests than are remembered.
+	// Overflowed is set once the warning about too many remote subscriptions has been logged.
 	Overflowed bool
 }
 
-// Catalog is what matters of a peer for the catalog of streams.
+// Catalog is the state of a peer's admission to the catalog.
 type Catalog struct {
-	// Foreign says that the operator was told that the peer has another catalog.
+	// Foreign is set once the warning that the peer belongs to another catalog has been logged.
 	Foreign bool
 	// Inviting says that the peer is to be invited once a majority of the catalog has answered.
 	Inviting bool
@@ -65,9 +63,9 @@ type Catalog struct {
 type Config struct {
 	// Log writes a line for the operator.
 	Log func(level event.Level, text string)
-	// Buffer returns an empty buffer for output; nil is one.
+	// Buffer returns an empty output buffer, possibly nil.
 	Buffer func() []byte
-	// Take carries out a frame that came from a server, and keeps nothing of it. After an error the session ends.
+	// Take handles a received frame and must not retain it. An error ends the session.
 	Take func(p *Peer, f *peerwire.Frame) error
 }
 
@@ -77,9 +75,9 @@ type Table struct {
 	all    []*Peer // ascending by ID
 	byID   map[event.ServerID]*Peer
 	ready  []*Peer // those with output of this step, each once
-	lost   []byte  // where frames for servers without a session go
+	lost   []byte  // sink for frames to disconnected servers
 	frame  peerwire.Frame
-	// heard is when something came last from servers without a session, on the monotone clock.
+	// heard holds the monotonic time of the last frame from each disconnected server.
 	heard map[event.ServerID]int64
 }
 
@@ -117,7 +115,7 @@ func (t *Table) End(p *Peer) {
 	t.heard[p.ID] = p.HeardNanos
 }
 
-// Heard returns when something came from a server last, on the monotone clock; false when nothing ever did.
+// Heard returns the monotonic time of the last frame from a server, and whether there ever was one.
 func (t *Table) Heard(id event.ServerID) (mono int64, ever bool) {
 	if p := t.byID[id]; p != nil {
 		return p.HeardNanos, true
@@ -126,7 +124,7 @@ func (t *Table) Heard(id event.ServerID) (mono int64, ever bool) {
 	return mono, ever
 }
 
-// FallsSilent reports whether the server has just become Silent, because nothing came from it for longer than the patience.
+// FallsSilent marks the peer Silent after patienceNanos without a frame, and reports whether that has just happened.
 func (p *Peer) FallsSilent(mono, patienceNanos int64) bool {
 	if p.Silent || mono-p.HeardNanos <= patienceNanos {
 		return false
@@ -159,8 +157,8 @@ func (t *Table) Beats(to event.ServerID) *[]byte {
 	return frames
 }
 
-// Send appends one frame for a server. One that is too large for the protocol is lost; what clients can make large is
-// checked before, where somebody can be told.
+// Send queues a frame for a server. An oversized frame is dropped; sizes that clients control are checked earlier, where an error can be
+// returned.
 func (t *Table) Send(to event.ServerID, f *peerwire.Frame) {
 	if !peerwire.Fits(f) {
 		t.config.Log(event.Error, fmt.Sprintf("Something for server %s is too large to be sent, it is lost", to.Short()))
@@ -170,7 +168,7 @@ func (t *Table) Send(to event.ServerID, f *peerwire.Frame) {
 	*out = peerwire.Append(*out, f)
 }
 
-// Flush hands out what the step has for other servers.
+// Flush emits this step's frames.
 func (t *Table) Flush(out *event.Outputs) {
 	for i, p := range t.ready {
 		t.ready[i] = nil
@@ -187,9 +185,7 @@ func (t *Table) Flush(out *event.Outputs) {
 	t.ready = t.ready[:0]
 }
 
-// Receive gives each frame that came from a server, at a monotone time, to Config.Take. A frame that is not what it should be, by its
-// form or by what Take says, ends the session with the step: what came behind it in order would build on a gap. The next session
-// begins anew.
+// Receive passes each frame to Config.Take. A malformed or rejected frame ends the session, because later frames would follow a gap.
 func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 	if p.untrusted {
 		return
@@ -204,7 +200,7 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 		if err != nil {
 			t.config.Log(event.Error, fmt.Sprintf("The session with server %q ends: %v", p.Hello.Name, err))
 			p.untrusted = true
-			t.Frames(p.ID) // so that Flush says it
+			t.Frames(p.ID) // so that Flush emits the close
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"weir/node/replica"
 )
 
-// CheckAlone returns an error if other servers have a say in a group, for a server without a cluster: it would wait for them for ever.
+// CheckAlone returns an error if a group of a standalone server has other voters, for which it would wait forever.
 func CheckAlone(members []replica.Member) error {
 	if others := len(members) - 1; others > 0 {
 		return fmt.Errorf("the data directory belongs to a cluster, in which %d other servers have replicas: start with the cluster in the "+

@@ -5,12 +5,10 @@ import (
 	"weir/node/event"
 )
 
-// The servers that a stream is placed on do not matter to its leader's work, but leading costs more than following: after a server was away
-// the others lead what it led. Leadership goes back to the servers that the catalog prefers, slowly, and only as far as that evens out how
-// much each leads.
+// Leading costs more than following, and after an outage the other servers keep the leaderships that they took over. These move back to the
+// catalog's preferred servers gradually, and only while that improves the balance.
 
-// The pace of balancing: how often it is looked at, how long a group stays where it is after a change, and from which
-// difference on two servers are not even.
+// The pace of balancing: the check interval, the minimum tenure of a leader, and the difference that counts as unbalanced.
 const (
 	balanceTicks     = 64
 	balanceRestNanos = int64(60e9)
@@ -51,8 +49,8 @@ func (c *Controller) balance() {
 // missingTicks is how many ticks pass between two looks for streams that lack replicas.
 const missingTicks = 50
 
-// placeMissing has replicas placed that streams lack: there was no room for them, or no server, when the one before was lost. The
-// leader of the catalog looks for them, since nothing else tells of room that has become free.
+// placeMissing places the replicas that could not be replaced earlier for lack of servers or space. The catalog leader polls, because no
+// event announces free space.
 func (c *Controller) placeMissing() {
 	if c.ticks%missingTicks != 0 || !c.world.CanChange(catalog) || !c.Formed() {
 		return

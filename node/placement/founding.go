@@ -13,12 +13,11 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The catalog of a cluster is founded once, by one server: the one with the first name among all that were configured, when every one of
-// them is there and none has a catalog. It begins alone, and the others join as any server does later: they are invited by the leader, begin
-// a replica of their own, are registered in the catalog, and become members by changes of membership. Nobody else decides who is a member, so
-// that two catalogs can not arise from one configuration.
+// The catalog is bootstrapped (founded) once, by the configured server whose name sorts first, when all are connected and none has a
+// catalog. It starts as the only member. The others join as any later server does: the leader invites them, registers them and adds them by
+// membership changes. Only the leader admits members, so one configuration cannot produce two catalogs.
 
-// Birth is what the log keeps about the group of the catalog.
+// Birth is the metadata of the catalog's group in the log.
 type Birth struct {
 	// Founder is the server that founded the catalog.
 	Founder event.ServerID `json:"founder,string"`
@@ -26,12 +25,11 @@ type Birth struct {
 	Replica uint64 `json:"replica,string"`
 	// Members are the members at the founding.
 	Members []replica.Member `json:"members"`
-	// Servers is how many servers founded the catalog together: those of the configuration that have JetStream. 0 in logs of
-	// earlier versions, where the configuration is what is known.
+	// Servers is the number of configured JetStream servers at bootstrap. It is 0 in old logs, where the current configuration is used.
 	Servers int `json:"servers,omitempty"`
 }
 
-// founding is what this server knows about the founding of the catalog.
+// founding is this server's view of the catalog's bootstrap.
 type founding struct {
 	// founder is the server that founded the catalog; 0 as long as this server has no replica of it. first are the members then, and
 	// servers how many founded it together; 0: as many as are configured.
@@ -43,8 +41,8 @@ type founding struct {
 	// damaged says that the disk has a replica of the catalog that is not usable.
 	damaged  bool
 	toldLost bool  // the operator was told that no server has the catalog
-	formsAt  int64 // monotone time from which on it may be proposed again that the catalog is formed
-	removed  bool  // the catalog has this server no more
+	formsAt  int64 // earliest monotonic time at which FormCatalog is proposed again
+	removed  bool  // this server has been removed from the catalog
 }
 
 // Begin notes that this server's replica of the catalog begins.
@@ -52,11 +50,11 @@ func (c *Controller) Begin(b *Birth) {
 	c.founder, c.first, c.servers, c.replica, c.damaged = b.Founder, slices.Clone(b.Members), b.Servers, b.Replica, false
 }
 
-// Await notes that this server has no replica of the catalog, and begins one with the Raft id when it founds or joins it. Damaged says that
-// the disk has one that is not usable.
+// Await records that this server has no catalog replica and will use the Raft id when it founds or joins one. damaged means that an
+// unusable replica is on disk.
 func (c *Controller) Await(id uint64, damaged bool) { c.founder, c.replica, c.damaged = 0, id, damaged }
 
-// Renewed describes another replica of the catalog in the place of the one here.
+// Renewed returns the metadata for a replica that replaces the local one.
 func (c *Controller) Renewed(id uint64) *Birth {
 	return &Birth{Founder: c.founder, Replica: id, Members: c.first, Servers: c.servers}
 }
@@ -64,7 +62,7 @@ func (c *Controller) Renewed(id uint64) *Birth {
 // Damaged reports whether the disk has a replica of the catalog that is not usable.
 func (c *Controller) Damaged() bool { return c.damaged }
 
-// Describe adds to an introduction of this server what it has of the catalog.
+// Describe adds the catalog's fields to a handshake.
 func (c *Controller) Describe(h *peerwire.Hello) {
 	h.Catalog, h.Lost, h.Replica = c.founder, c.lost(), c.replica
 	if c.founder == 0 {
@@ -72,10 +70,10 @@ func (c *Controller) Describe(h *peerwire.Hello) {
 	}
 }
 
-// lost reports whether this server had a catalog and can not read it: another one would know nothing of its streams, and end them.
+// lost reports whether this server had a catalog that it cannot read. A new catalog would not know its streams and would delete them.
 func (c *Controller) lost() bool { return c.damaged || c.founder == 0 && c.world.Unclaimed() > 0 }
 
-// founders is how many servers found the catalog together, or have.
+// founders returns the number of servers that bootstrap the catalog.
 func (c *Controller) founders() int {
 	if c.servers > 0 {
 		return c.servers
@@ -83,7 +81,7 @@ func (c *Controller) founders() int {
 	return c.config.Expected
 }
 
-// FoundOrJoin founds the catalog if that is this server's part.
+// FoundOrJoin bootstraps the catalog if this server is the designated founder.
 func (c *Controller) FoundOrJoin() {
 	others := c.peers.All()
 	if !c.config.JetStream || c.config.Cluster == "" || c.world.Replica(catalog) != nil || len(others)+1 < c.config.Expected {
@@ -114,7 +112,7 @@ func (c *Controller) FoundOrJoin() {
 	}
 }
 
-// tellLost tells the operator once that no catalog is founded.
+// tellLost logs once why no catalog is created.
 func (c *Controller) tellLost(server string) {
 	if c.toldLost {
 		return
@@ -124,7 +122,7 @@ func (c *Controller) tellLost(server string) {
 		"server %q, which can not read the one that it had: restore the data directory of a server from a copy", server))
 }
 
-// found founds the catalog with this server as its only member, and so many that are to be.
+// found creates the catalog with this server as its only member, expecting the given number of servers.
 func (c *Controller) found(servers int) {
 	own := replica.Member{ID: c.replica, Server: uint64(c.config.Server)}
 	if err := c.world.Start(&Birth{Founder: c.config.Server, Replica: own.ID, Members: []replica.Member{own}, Servers: servers}); err != nil {
@@ -135,7 +133,7 @@ func (c *Controller) found(servers int) {
 	c.Introduce()
 }
 
-// Introduce tells the other servers what has changed about this one.
+// Introduce broadcasts this server's updated handshake.
 func (c *Controller) Introduce() {
 	hello := c.world.Hello()
 	body := introduction(&hello)
@@ -144,13 +142,13 @@ func (c *Controller) Introduce() {
 	}
 }
 
-// introduction is a Hello for a server with a session, without what only a handshake needs.
+// introduction encodes a Hello for an established session, omitting the fields that only the handshake needs.
 func introduction(hello *peerwire.Hello) []byte {
 	hello.User, hello.Password = "", ""
 	return jsapi.AppendJSON(nil, hello)
 }
 
-// Introduced takes what another server says about itself, and its invitation to the catalog. The error wraps peerwire.ErrMalformed.
+// Introduced handles another server's updated handshake or its invitation to the catalog. The error wraps peerwire.ErrMalformed.
 func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 	hello := &peerwire.Hello{}
 	if err := json.Unmarshal(f.Payload, hello); err != nil {

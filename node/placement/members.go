@@ -7,11 +7,10 @@ import (
 	"weir/node/replica"
 )
 
-// The catalog says which servers should hold a group; the group's own log says which do. The leader of the group brings the second to the
-// first, one change of membership at a time: a new replica learns, votes once it has caught up, and replicas that are no longer wanted leave
-// last. Then the catalog is told, and the servers that left drop their files.
+// The leader of each group reconciles its actual members with those in the catalog (see package membership). It then reports the placement
+// as settled, and the removed servers drop their files.
 
-// settlement is a placement that the catalog was told to be reached, and until when it is not told again.
+// settlement is a placement that was reported as reached, and the time before which the report is not repeated.
 type settlement struct {
 	placement uint64
 	until     int64
@@ -53,9 +52,8 @@ func (c *Controller) wanted(group wal.GroupID, dst []replica.Member) []replica.M
 	return dst
 }
 
-// leaving appends the members of the catalog on servers that were removed, are there, and still have streams. The leader of a stream moves
-// it by the catalog: a server that hears nothing of it any more would keep what only it has. One that was removed while it was down, and
-// comes back with the only replica of a stream, is told of the catalog again without a vote.
+// leaving appends the catalog members on removed servers that are online and still hold streams. They need catalog updates to hand those
+// streams over. A server that was removed while down, and returns with the only replica of a stream, rejoins as a learner.
 func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 	known := c.world.Catalog()
 	for _, m := range c.world.Replica(catalog).Members() {
@@ -73,9 +71,8 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 	return dst
 }
 
-// Reconcile takes one step towards the members that a group should have, if this server leads it. What the catalog wants is read behind a
-// barrier: a leader that has just started may know an older catalog than the one that it acted on before, and must not bring members back that
-// others have been told to have left.
+// Reconcile makes one membership change towards the desired placement, if this server leads the group. It reads the catalog behind a
+// barrier: after a restart a stale catalog could bring back members that have already been removed.
 func (c *Controller) Reconcile(group wal.GroupID) {
 	if !c.world.CanChange(group) || c.Settled(group) || c.reading[group] || c.world.Replica(catalog) == nil {
 		return
@@ -94,7 +91,7 @@ func (c *Controller) Reconcile(group wal.GroupID) {
 	})
 }
 
-// step takes one step. A change that is refused, because another one is under way, is proposed again at a later tick.
+// step proposes the next membership change. If another is in progress, a later tick retries.
 func (c *Controller) step(group wal.GroupID) {
 	want := c.wanted(group, nil)
 	if len(want) == 0 {
@@ -116,7 +113,7 @@ func (c *Controller) step(group wal.GroupID) {
 	}
 }
 
-// membership is what this server knows about a group that it leads.
+// membership returns the planner's view of a group led here.
 func (c *Controller) membership(group wal.GroupID, want []replica.Member) membership.Group {
 	own := c.world.Replica(group)
 	m := membership.Group{

@@ -1,10 +1,8 @@
-// Package placement brings the servers of a cluster together in one catalog of streams, and brings the replicas of every Raft group to the
-// servers where the catalog wants them.
+// Package placement joins the servers of a cluster into one catalog and moves replicas to where the catalog places them.
 //
-// The catalog itself decides where streams are placed (model/meta). A Controller does what one server can do about it: it founds the catalog
-// or joins it, enters servers in it, changes the members of the groups that this server leads, one at a time, and hands leadership over
-// to the servers that the catalog prefers. It promises that two catalogs do not arise from one configuration, that none is founded where one was
-// lost, and that no change of members costs a group its majority (node/membership).
+// The catalog makes the decisions (model/meta); a Controller executes one server's part. It founds or joins the catalog, registers servers,
+// changes the members of the groups led here and rebalances leadership. One configuration never produces two catalogs, a lost catalog is
+// never replaced by an empty one, and no membership change costs a group its quorum (node/membership).
 package placement
 
 import (
@@ -20,7 +18,7 @@ import (
 // catalog is the group of the catalog of streams.
 const catalog = wal.GroupID(meta.Group)
 
-// retryNanos is how long to wait before something that had no effect is proposed again.
+// retryNanos is the delay before a proposal without effect is repeated.
 const retryNanos = int64(1e9)
 
 // World is what a Controller needs of its server.
@@ -29,9 +27,9 @@ type World interface {
 	Now() int64
 	// Log writes a line for the operator.
 	Log(level event.Level, text string)
-	// Hello is how this server introduces itself.
+	// Hello returns this server's current handshake.
 	Hello() peerwire.Hello
-	// Unclaimed is how many groups were found on the disk that no catalog has named yet.
+	// Unclaimed returns the number of recovered groups that no catalog has claimed yet.
 	Unclaimed() int
 	// Start starts this server's replica of the catalog, which has none, and calls Controller.Begin.
 	Start(b *Birth) error
@@ -48,11 +46,11 @@ type World interface {
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
 	Leads(group wal.GroupID) bool
 	CanChange(group wal.GroupID) bool
-	// Wake has the members of a group that is led here looked at again, though it rests.
+	// Wake wakes a quiescent group so that its membership is reconciled.
 	Wake(group wal.GroupID)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
 	Change(group wal.GroupID, c replica.Change)
-	// Transfer begins to hand the leadership of a group over to a member. It reports false when that can not be.
+	// Transfer starts a leadership transfer and reports whether it could.
 	Transfer(group wal.GroupID, to uint64) bool
 	// Leader is the server that leads a group; 0 when that is not known. LedNanos is for how long this one has led it, counted anew from
 	// each Transfer.
@@ -84,7 +82,7 @@ type Config struct {
 	UniqueTag string
 }
 
-// Controller does one server's part. It is not safe for concurrent use.
+// Controller executes one server's part of placement. It is not safe for concurrent use.
 type Controller struct {
 	world  World
 	config Config
@@ -95,7 +93,7 @@ type Controller struct {
 	registering map[uint64]int64 // by server: the monotone time until which its registration is not proposed again
 
 	reading     map[wal.GroupID]bool       // groups that wait for the catalog to be current
-	settled     map[wal.GroupID]settlement // what the catalog was told last
+	settled     map[wal.GroupID]settlement // the placements reported last
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
 }
@@ -120,7 +118,7 @@ func (c *Controller) Tick() {
 	c.enterServers()
 }
 
-// View is what this server sees of the cluster, for commands of the catalog.
+// View returns this server's view of the cluster, which catalog commands carry.
 func (c *Controller) View() meta.View {
 	v := meta.View{Cluster: c.config.Cluster, UniqueTag: c.config.UniqueTag, Online: []uint64{uint64(c.config.Server)}}
 	for _, p := range c.peers.All() {

@@ -10,8 +10,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// enterServers invites servers without a catalog, and registers those that have begun a replica, until the catalog is formed and after
-// that. Only the leader of the catalog does.
+// enterServers invites servers without a catalog and registers those that have started a replica. Only the catalog leader does this.
 func (c *Controller) enterServers() {
 	if !c.world.Leads(catalog) {
 		return
@@ -37,7 +36,7 @@ func (c *Controller) enterServers() {
 	c.form()
 }
 
-// Register proposes to enter a server in the catalog, or what has changed about it.
+// Register proposes to add a server to the catalog or to update its entry.
 func (c *Controller) Register(h *peerwire.Hello) {
 	s := serverOf(h)
 	if known := c.world.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
@@ -58,9 +57,8 @@ func serverOf(h *peerwire.Hello) meta.Server {
 	}
 }
 
-// invite asks a server to begin a replica of the catalog. What it has of a damaged one goes then, so that the others have to
-// have the catalog without it: a majority of them answers first. One that leads without knowing better that too many are
-// damaged would have those removed which somebody might still mend.
+// invite asks a server to start a catalog replica, which deletes any damaged one there. The leader first confirms that it has a majority;
+// without one, the damaged copies may be needed for manual recovery.
 func (c *Controller) invite(p *peers.Peer) {
 	if p.Catalog.Inviting {
 		return
@@ -79,7 +77,7 @@ func (c *Controller) invite(p *peers.Peer) {
 	})
 }
 
-// tellForeign tells the operator once that a server has what another catalog has put there.
+// tellForeign logs once that a server holds the data of another catalog.
 func (c *Controller) tellForeign(p *peers.Peer) {
 	if !p.Catalog.Foreign {
 		p.Catalog.Foreign = true
@@ -88,13 +86,13 @@ func (c *Controller) tellForeign(p *peers.Peer) {
 	}
 }
 
-// Formed reports whether as many servers hold the catalog as were to found it, or did once: before that nothing is decided by it, as one disk
-// would be all that remembers.
+// Formed reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
+// one disk only.
 func (c *Controller) Formed() bool {
 	return c.config.Cluster == "" || c.world.Replica(catalog) != nil && c.world.Catalog().Formed()
 }
 
-// form has it noted that the catalog is formed, once it is.
+// form proposes FormCatalog once all founding servers have joined.
 func (c *Controller) form() {
 	known := c.world.Catalog()
 	if c.Formed() || c.formsAt > c.world.Now() || !c.world.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
@@ -113,8 +111,8 @@ func (c *Controller) form() {
 	}
 }
 
-// A server that was removed from the cluster, or whose place another one has taken, hears nothing of the catalog any more: it would go on
-// with what it knew last, and neither its operator nor its clients would notice. The leader of the catalog tells it, in every session.
+// A removed or replaced server gets no more catalog entries and would keep serving stale state unnoticed. The catalog leader therefore
+// notifies it in every session.
 
 // tellRemoved tells another server that it was removed.
 func (c *Controller) tellRemoved(p *peers.Peer) {
@@ -126,11 +124,11 @@ func (c *Controller) tellRemoved(p *peers.Peer) {
 	hello.Removed = p.ID
 	c.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Join, Payload: introduction(&hello)})
 	if !c.Settled(catalog) {
-		c.world.Wake(catalog) // it may have streams that nobody else has, and has to hear where they are to go
+		c.world.Wake(catalog) // it may hold the only replica of a stream and must learn where that goes
 	}
 }
 
-// Removed reports whether the catalog has this server no more.
+// Removed reports whether this server has been removed from the cluster.
 func (c *Controller) Removed() bool { return c.removed }
 
 // NoteRemoved notes that this server was removed from the cluster.

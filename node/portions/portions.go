@@ -1,8 +1,7 @@
-// Package portions bounds what a step applies for each account.
+// Package portions limits the log entries that one step applies per account.
 //
-// A client that publishes without waiting for answers fills entries of the log as fast as it can send, and to apply megabytes of small
-// messages takes tens of milliseconds. So a step applies only a portion for each account. The groups with more wait for the next step, and
-// others are served in between.
+// An asynchronous publisher fills log entries as fast as it can send, and applying megabytes of small messages takes tens of milliseconds.
+// Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between.
 package portions
 
 import "weir/disk/wal"
@@ -11,20 +10,19 @@ import "weir/disk/wal"
 // not be larger, as an entry is applied in one piece.
 const Bytes = 8 << 10
 
-// Account is what the newest step has applied for an account. The zero value is ready to use.
+// Account is one account's use of the current step's budget. The zero value is ready to use.
 type Account struct {
 	step  uint64
 	bytes int
 }
 
-// Portions is the steps of one server. The zero value is ready to use.
+// Portions tracks the budgets of one server. The zero value is ready to use.
 type Portions struct {
 	step   uint64
 	behind []wal.GroupID
 }
 
-// Postpones reports whether an entry of so many bytes, which is the next one of a group, is left to a later step. The first entry of an
-// account is applied whatever its size.
+// Postpones reports whether a group's next entry must wait for a later step. An account's first entry in a step is always applied.
 func (p *Portions) Postpones(a *Account, group wal.GroupID, bytes int) bool {
 	if a.step != p.step {
 		*a = Account{step: p.step}
@@ -40,12 +38,12 @@ func (p *Portions) Postpones(a *Account, group wal.GroupID, bytes int) bool {
 // Behind reports whether a group has an entry that waits for the next step.
 func (p *Portions) Behind() bool { return len(p.behind) > 0 }
 
-// Take returns the groups that wait, some of them perhaps more than once, and forgets them: the caller goes on with each.
+// Take removes and returns the waiting groups, possibly with duplicates.
 func (p *Portions) Take() []wal.GroupID {
 	behind := p.behind
 	p.behind = nil
 	return behind
 }
 
-// EndStep has the next step begin.
+// EndStep resets the budgets.
 func (p *Portions) EndStep() { p.step++ }

@@ -20,7 +20,7 @@ func Oversized(c *command.Command) *jsapi.Error {
 	text := fmt.Sprintf("request of %d bytes exceeds the maximum of %d", size, ProposalBytesMax)
 	switch c.Kind {
 	case command.PutStream:
-		return nil // the catalog has taken it already, and its form there may be a little longer
+		return nil // the catalog has accepted it, and its canonical form may be slightly longer
 	case command.CreateStream, command.UpdateStream:
 		return jsapi.CodeStreamInvalidConfig.With(text)
 	case command.PutConsumer:

@@ -1,9 +1,8 @@
 // Package quota sums the bytes that streams hold, for each account and for this server, and decides whether another
 // message fits.
 //
-// The sums change with each stream whose use changes, so that a publish costs no walk over streams. What a stream holds is
-// read from its state machine, or told by the server that leads it; the package keeps no other truth. Messages that are
-// proposed and not yet applied count as well: publishers that do not wait for acknowledgements get no more than others.
+// The totals are updated incrementally, so a publish never iterates over streams. Proposed messages count before they are applied, so
+// asynchronous publishers cannot overshoot a limit.
 package quota
 
 import (
@@ -17,11 +16,11 @@ type Sum [2]uint64
 // Of returns the bytes in one storage type.
 func (s *Sum) Of(storage jsapi.StorageType) uint64 { return s[storage] }
 
-// Use is what one stream takes.
+// Use is the storage usage of one stream.
 type Use struct {
 	// Storage is where its messages are.
 	Storage jsapi.StorageType
-	// Bytes is the size of the stored messages of one replica, and of those on their way.
+	// Bytes is the size of one replica, including proposed messages.
 	Bytes uint64
 	// Replicas is how many replicas the account pays for; 0 for a stream that does not count.
 	Replicas uint64
@@ -31,7 +30,7 @@ type Use struct {
 
 // Book holds the sums of one server. The zero value is ready to use.
 type Book struct {
-	// Server is what the replicas on this server take.
+	// Server is the total of the replicas on this server.
 	Server Sum
 }
 
@@ -56,9 +55,8 @@ func take(from *Sum, storage jsapi.StorageType, bytes uint64) {
 	from[storage] -= bytes
 }
 
-// Refuses returns why a message of the size is not stored in a stream with the use, or nil. As in the reference server an
-// account never holds more than its limit, while a server refuses messages once its streams hold more than its limit.
-// Reservations by max_bytes do not matter here, nor whether the stream would discard older messages.
+// Refuses returns an error if a message of the given size exceeds a limit. As in the reference server, an account never exceeds its limit,
+// while a server rejects messages once it is over its limit. max_bytes reservations and discard policies are not considered.
 func (b *Book) Refuses(account *Sum, of *Use, size uint64, limits *jsapi.Limits) *jsapi.Error {
 	server, most := limits.ServerMaxStore, limits.Account.MaxStore
 	if of.Storage == jsapi.MemoryStorage {

@@ -1,4 +1,4 @@
-// Package random draws numbers that depend on a seed alone.
+// Package random is a seeded pseudo-random generator. It is predictable and must not be used for secrets.
 package random
 
 // Source is a generator of uniform numbers (splitmix64).

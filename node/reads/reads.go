@@ -1,7 +1,7 @@
-// Package reads brings stored messages from the disk, a bounded number at a time.
+// Package reads schedules disk reads of stored messages, a bounded number at a time.
 //
-// It promises to call back each read once, in a later step: with the message, without one if it has been removed, or with an error if it
-// can not be read or this server has ceased to hold the stream. What is not here is not taken for removed.
+// Each callback runs exactly once, in a later step: with the message, with nil if it has been removed, or with an error if it is unreadable
+// or this server no longer holds the stream. An unavailable message is never reported as removed.
 package reads
 
 import (
@@ -12,36 +12,36 @@ import (
 	"weir/node/event"
 )
 
-// The bounds of reads. Those under way are bounded by number and bytes, beyond the first; more wait for their turn. Beyond WaitingMax
-// callers have to refuse what they are asked for, except for consumers, which have bounds of their own.
+// Limits on reads. Reads in flight are bounded in number and, beyond the first, in bytes; the rest are queued. At WaitingMax callers must
+// reject requests, except consumers, which have their own bounds.
 const (
 	Max        = 1024
 	BytesMax   = 32 << 20
 	WaitingMax = 100_000
 )
 
-// ErrGone is why a message is not read that has been removed.
+// ErrGone reports that a message has been removed.
 var ErrGone = errors.New("the message has been removed")
 
 // World is what reads need of their server.
 type World interface {
-	// Locate returns where a message is, ErrGone, or why it is not known whether the message exists.
+	// Locate returns the location of a message, ErrGone, or another error if its existence is unknown.
 	Locate(group wal.GroupID, seq uint64) (msgstore.Loc, error)
 	// Ticket returns a new ticket for an operation of the storage.
 	Ticket() event.Ticket
-	// Succeeded and Failed tell what the disk says about the messages of a group.
+	// Succeeded and Failed report the outcome of each disk read.
 	Succeeded(group wal.GroupID)
 	Failed(group wal.GroupID, seq uint64, err error)
 }
 
-// Queue is the reads of one server. It is not safe for concurrent use.
+// Queue holds the reads of one server. It is not safe for concurrent use.
 type Queue struct {
 	world    World
 	most     int
 	underWay map[event.Ticket]read
 	bytes    int    // of underWay
-	wanted   []read // those that wait for their turn
-	missing  []read // those whose message was not here when it was their turn
+	wanted   []read // queued
+	missing  []read // reads whose message could not be located
 }
 
 type read struct {
@@ -60,30 +60,29 @@ func (r *read) answer(err error) {
 	r.done(nil, err)
 }
 
-// New returns a queue that has at most so many reads under way.
+// New returns a queue with at most the given number of reads in flight.
 func New(world World, most int) *Queue {
 	return &Queue{world: world, most: most, underWay: map[event.Ticket]read{}}
 }
 
-// Waiting returns how many reads wait for their turn, UnderWay how many are under way.
+// Waiting returns the number of queued reads.
 func (q *Queue) Waiting() int { return len(q.wanted) }
 
-// UnderWay returns how many reads the storage works at.
+// UnderWay returns the number of reads in flight.
 func (q *Queue) UnderWay() int { return len(q.underWay) }
 
-// Add reads a message of so many bytes. What done gets is valid during the call and not changed.
+// Add queues a read of the given size. The message passed to done is read-only and valid only during the call.
 func (q *Queue) Add(group wal.GroupID, seq uint64, bytes int, done func(m *msgstore.Msg, err error)) {
 	q.wanted = append(q.wanted, read{group: group, seq: seq, bytes: bytes, done: done})
 }
 
-// Flush appends the reads that have their turn to the operations of a step. It reports whether AnswerMissing has something to
-// answer.
+// Flush appends the next reads to ops. missing reports that AnswerMissing has work to do.
 func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 	n := 0
 	for n < len(q.wanted) && len(q.underWay) < q.most && (q.bytes == 0 || q.bytes+q.wanted[n].bytes <= BytesMax) {
 		r := q.wanted[n]
 		n++
-		loc, err := q.world.Locate(r.group, r.seq) // only now, as blocks are copied meanwhile
+		loc, err := q.world.Locate(r.group, r.seq) // as late as possible, since blocks may be rewritten
 		if err != nil {
 			r.err = err
 			q.missing = append(q.missing, r)
@@ -100,7 +99,7 @@ func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 	return ops, len(q.missing) > 0
 }
 
-// AnswerMissing answers the reads whose message was not here when it was their turn.
+// AnswerMissing completes the reads whose message could not be located.
 func (q *Queue) AnswerMissing() {
 	missing := q.missing
 	q.missing = nil

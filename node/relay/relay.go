@@ -1,11 +1,9 @@
-// Package relay brings what clients send for the leader of a Raft group to that leader, also while leadership changes.
+// Package relay forwards client messages to the leader of a Raft group, in order and across leadership changes.
 //
-// The server where a message arises is the only one that keeps it: whoever gets it from there takes it or returns it at
-// once. So a message waits in one place, for a bounded time, and messages of one server for one group are taken in the
-// order in which they arose. To that end nothing goes to a new leader before the last one has settled: it has taken or
-// returned everything that was passed to it.
+// Only the server that received a message from the client queues it, for a bounded time; the target accepts or returns it immediately. To
+// preserve order, nothing is sent to a new leader until the previous one has settled, that is, accepted or returned everything sent to it.
 //
-// A message is passed on again only when it was returned. What was lost with a server may have been taken.
+// A message is resent only if it was returned. One that was lost with a server may have been stored.
 package relay
 
 import (
@@ -15,20 +13,19 @@ import (
 	"weir/node/event"
 )
 
-// The bounds of what waits for leaders, over all groups, and how long a message does: an election or two, and less than
-// clients wait.
+// Limits on the queued messages of all groups. The timeout covers an election or two and is shorter than clients wait.
 const (
 	WaitingMax      = 10_000
 	WaitingBytesMax = 64 << 20
 	WaitNanos       = int64(4e9)
 )
 
-// ReturningMax bounds the pairs of server and group of which a relay remembers that it returned something.
+// ReturningMax bounds the (server, group) pairs whose messages are being returned.
 const ReturningMax = 1 << 16
 
-// Message is something that a client sent for the leader of a group. Its slices are valid during the call only.
+// Message is a client message for the leader of a group. Its slices are valid only during the call.
 type Message struct {
-	// Request says that it is for JetStream itself; without it a stream is to store the message.
+	// Request marks an API request or ack, as opposed to a message to store.
 	Request bool
 	// Account is the name of the client's account.
 	Account string
@@ -38,7 +35,7 @@ type Message struct {
 	Client []byte
 	// From is the connection that it came on; 0 when that is not known.
 	From event.ConnID
-	// Until is the monotone time at which it is refused; 0 begins the wait.
+	// Until is the monotonic deadline; 0 starts a new timeout.
 	Until int64
 }
 
@@ -52,13 +49,13 @@ type World interface {
 	Self() event.ServerID
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
 	Leader(group uint64) event.ServerID
-	// Take has this server, which leads the group, carry a message out.
+	// Take executes a message on this server, which leads the group.
 	Take(group uint64, m *Message)
-	// Pass sends a message to another server. It reports false when nothing more fits on the way to it.
+	// Pass sends a message to another server. It returns false if the flow control window is full.
 	Pass(to event.ServerID, group uint64, m *Message) bool
 	// Settle calls Relay.Settled once the server has taken or returned all that was passed to it, or is gone.
 	Settle(server event.ServerID, group uint64)
-	// Refuse tells the sender of a message that nobody takes it.
+	// Refuse tells the client that its message could not be delivered.
 	Refuse(group uint64, m *Message)
 }
 
@@ -80,13 +77,13 @@ type sender struct {
 	group  uint64
 }
 
-// line is the way to the leader of one group.
+// line is the queue for the leader of one group.
 type line struct {
-	// last is the server that something was passed to since it last settled; 0: none.
+	// last is the server that has been sent messages and has not settled since; 0: none.
 	last event.ServerID
 	// settling says that last was asked to settle, forwarding that held is being passed on.
 	settling, forwarding bool
-	// shy is a server that returned something. It is not tried again before the leader changes, or the next Tick.
+	// shy is a server that returned a message. It is not tried again until the leader changes or the next Tick.
 	shy event.ServerID
 	// returned are the messages that came back since last was asked to settle, held those behind them, in order.
 	returned, held []Message
@@ -100,10 +97,10 @@ func New(w World) *Relay {
 // Waiting is how many messages wait.
 func (r *Relay) Waiting() int { return r.waiting }
 
-// Busy reports whether messages for the group have to go through the relay even if this server leads it: others wait.
+// Busy reports whether the group has queued messages, so that new ones must use the relay even on the leader.
 func (r *Relay) Busy(group uint64) bool { return len(r.busy) > 0 && r.busy[group] }
 
-// Send brings a message to the leader of the group: at once if one is known and nothing waits, else later.
+// Send forwards a message to the group's leader, or queues it if there is none or earlier messages are waiting.
 func (r *Relay) Send(now int64, group uint64, m *Message) {
 	if m.Until == 0 {
 		m.Until = now + WaitNanos
@@ -114,7 +111,7 @@ func (r *Relay) Send(now int64, group uint64, m *Message) {
 	r.keep(group, m, false)
 }
 
-// Returned takes a message back that a server did not take.
+// Returned requeues a message that a server did not accept.
 func (r *Relay) Returned(now int64, from event.ServerID, group uint64, m *Message) {
 	if m.Until <= 0 || m.Until > now+WaitNanos {
 		m.Until = now + WaitNanos
@@ -128,12 +125,12 @@ func (r *Relay) Returned(now int64, from event.ServerID, group uint64, m *Messag
 	r.settle(group, l)
 }
 
-// Accepts reports whether this server may take a message that another server passed on, and leads says that it could. After
-// it has returned one it returns what follows, until the other server asks it to settle: otherwise that would be taken first.
+// Accepts reports whether this server may accept a forwarded message, given whether it leads the group. After returning one message it
+// returns all that follow until the sender asks it to settle; otherwise they would overtake it.
 func (r *Relay) Accepts(from event.ServerID, group uint64, leads bool) bool {
 	if !leads {
 		if len(r.returning) >= ReturningMax {
-			clear(r.returning) // memory counts for more than the order of what so many groups get
+			clear(r.returning) // bounded memory takes priority over ordering
 		}
 		r.returning[sender{from, group}] = true
 		return false
@@ -141,7 +138,7 @@ func (r *Relay) Accepts(from event.ServerID, group uint64, leads bool) bool {
 	return len(r.returning) == 0 || !r.returning[sender{from, group}]
 }
 
-// Settles tells that another server asked this one to settle.
+// Settles handles another server's request to settle.
 func (r *Relay) Settles(from event.ServerID, group uint64) { delete(r.returning, sender{from, group}) }
 
 // Gone tells that the session with another server ended.
@@ -161,7 +158,7 @@ func (r *Relay) Settled(server event.ServerID, group uint64) {
 	r.forward(group, l)
 }
 
-// LeaderChanged has what waits for the leader of a group go on. It is called before the new leader gets anything else.
+// LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
 func (r *Relay) LeaderChanged(group uint64) {
 	if l := r.lines[group]; l != nil {
 		l.shy = 0
@@ -169,7 +166,7 @@ func (r *Relay) LeaderChanged(group uint64) {
 	}
 }
 
-// Forget refuses what waits for a group that has ended.
+// Forget rejects the queued messages of a deleted group.
 func (r *Relay) Forget(group uint64) {
 	l := r.lines[group]
 	if l == nil {
@@ -182,8 +179,7 @@ func (r *Relay) Forget(group uint64) {
 	r.drop(group, ended)
 }
 
-// Tick tries again what could not be passed on, and refuses what has waited for too long. It is called some times in a
-// second while anything waits.
+// Tick retries queued messages and rejects expired ones. Call it several times a second while any are waiting.
 func (r *Relay) Tick(now int64) {
 	groups := make([]uint64, 0, len(r.busy))
 	for group := range r.busy { // order-free: sorted below
@@ -193,7 +189,7 @@ func (r *Relay) Tick(now int64) {
 	for _, group := range groups {
 		l := r.lines[group]
 		if l == nil {
-			continue // what was refused before has ended the group
+			continue // an earlier rejection removed the group
 		}
 		l.shy = 0
 		var late []Message
@@ -237,7 +233,7 @@ func (r *Relay) deliver(group uint64, m *Message) bool {
 	return true
 }
 
-// keep has a message wait, if there is room.
+// keep queues a message if there is room.
 func (r *Relay) keep(group uint64, m *Message, back bool) {
 	if r.waiting >= WaitingMax || r.bytes+m.bytes() > WaitingBytesMax {
 		r.world.Refuse(group, m)
@@ -269,7 +265,7 @@ func (r *Relay) settle(group uint64, l *line) {
 	}
 }
 
-// forward passes on what waits for the group as far as that is possible now.
+// forward sends as many of the group's queued messages as possible.
 func (r *Relay) forward(group uint64, l *line) {
 	if l.settling || l.forwarding {
 		return
@@ -279,7 +275,7 @@ func (r *Relay) forward(group uint64, l *line) {
 		r.settle(group, l)
 		return
 	}
-	l.forwarding = true // to take a message may bring further ones
+	l.forwarding = true // executing a message may produce more
 	for len(l.held) > 0 && r.deliver(group, &l.held[0]) {
 		r.waiting--
 		r.bytes -= l.held[0].bytes()
@@ -307,8 +303,8 @@ func expire(now int64, all, late []Message) (left, _ []Message) {
 	return left, late
 }
 
-// drop refuses messages that have waited and are in no list any more: the answer to one may be a message for the same group, as
-// clients choose the subjects of answers, and then Refuse calls Send.
+// drop rejects messages that are already unlinked from their queue. They must be, because Refuse can re-enter Send: a reply subject may
+// belong to the same stream.
 func (r *Relay) drop(group uint64, messages []Message) {
 	for i := range messages {
 		r.waiting--

@@ -9,16 +9,16 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The servers of a group tell each other the digests of their states at the same entries. What a majority agrees on is right, whoever leads.
-// A stream's replica that differs stops, having handed over what it leads.
+// Replicas exchange state digests at the same log indexes. The majority is right, even against the leader. A stream replica that differs
+// transfers its leadership and stops.
 //
-// A leader whose catalog has gone wrong must not have the others take it over, and end streams by it. The log of the server that differs,
-// and with it what it has promised, is not in doubt: it stays the member that it is, does not lead, and takes the state of the leader.
+// A corrupt catalog must not spread from its leader and delete streams. The log of the differing server is still sound, so it stays a
+// member, gives up leadership and installs the new leader's state.
 
 // catalogDigestEvery is the distance in log entries between two comparisons of the catalog, which is small and seldom changes.
 const catalogDigestEvery = 8
 
-// Applied compares the states of a group's replicas if the entry that was applied last is one at which that is done.
+// Applied starts a digest comparison if index is one of the comparison points.
 func (r *Repairer) Applied(group wal.GroupID, index uint64) {
 	switch every := r.config.DigestEvery; {
 	case every == 0:
@@ -27,7 +27,7 @@ func (r *Repairer) Applied(group wal.GroupID, index uint64) {
 	}
 }
 
-// compare tells the other servers of the group which state this one has, and judges it by what they have told.
+// compare sends the local digest to the other replicas and checks it against theirs.
 func (r *Repairer) compare(group wal.GroupID) { r.judge(group, r.tell(group)) }
 
 func (r *Repairer) tell(group wal.GroupID) (index uint64) {
@@ -42,7 +42,7 @@ func (r *Repairer) tell(group wal.GroupID) (index uint64) {
 	return index
 }
 
-// Told takes the digest that another server has of its state at an entry.
+// Told records another server's digest at an index.
 func (r *Repairer) Told(group wal.GroupID, from event.ServerID, index, digest uint64) {
 	h, own := r.groups[group], r.world.Replica(group)
 	if h == nil || own == nil {
@@ -51,7 +51,7 @@ func (r *Repairer) Told(group wal.GroupID, from event.ServerID, index, digest ui
 	before, known := h.digests.Of(index, uint64(from))
 	h.digests.Note(index, uint64(from), digest)
 	if group == catalog && index == own.Machine().Applied() {
-		// The other server may be in doubt about its own: it gets an answer if it has not had one, or when what it says is news.
+		// The sender may be verifying its own state. Reply unless it already has our digest and sent nothing new.
 		mine, told := h.digests.Of(index, uint64(r.config.Server))
 		if news := !known || before != digest; !told || news && mine != digest {
 			r.tell(group)
@@ -68,14 +68,14 @@ func (r *Repairer) judge(group wal.GroupID, index uint64) {
 	switch {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:
 	case verdict == replica.Undecided:
-		// One of the states is wrong and nobody can tell which. To stop them all would help nobody.
+		// There is no majority, so the wrong replica is unknown. Stopping all of them would only cost availability.
 		if h.undecided == nil {
 			h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
 			r.world.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.world.Name(group), h.undecided))
 		}
 	case verdict == replica.Agreed && digest == right:
 		h.undecided = nil
-		h.note(confirmed, nil) // it is the leader's that is wrong, if that was the question
+		h.note(confirmed, nil) // in a dispute, it is the leader that is wrong
 	case verdict == replica.Agreed && group != catalog:
 		r.Condemn(group, fmt.Errorf("its state at entry %d differs from that of the other replicas", index))
 	case verdict == replica.Agreed:
@@ -83,7 +83,7 @@ func (r *Repairer) judge(group wal.GroupID, index uint64) {
 	}
 }
 
-// overrule has the catalog fetched from the leader, as a majority has another one, the leader among them.
+// overrule fetches the catalog from the leader, because a majority that includes it has a different one.
 func (r *Repairer) overrule(index, right uint64) {
 	h, own := r.groups[catalog], r.world.Replica(catalog)
 	if !own.IsLeader() {

@@ -9,11 +9,11 @@ import (
 	"weir/spec/assert"
 )
 
-// A replica whose log, checkpoint or state turns out to be wrong may have forgotten what it promised to its group: it stops for good, and
-// another one takes its place under a new Raft id, on the same server, and fetches everything anew. Its files stay until the group has that
-// replica. A stream that has no other replica stays stopped, with its data.
+// A replica with a corrupt log, checkpoint or state may have forgotten votes or acknowledgements. It is fenced: it stops for good, and a
+// replica with a new Raft id on the same server fetches everything again. Its files are kept until then. The only replica of a stream stays
+// stopped, with its data.
 
-// Fence stops this server's replica of a stream, says why, and asks for another one in its place.
+// Fence stops the local replica of a stream, logs the reason and requests a replacement.
 func (r *Repairer) Fence(group wal.GroupID, why error) {
 	assert.True(group != catalog, "the catalog is repaired, or joined again: nobody else gives it another replica")
 	if !r.groups[group].note(fenced, why) {
@@ -28,10 +28,10 @@ func (r *Repairer) Fence(group wal.GroupID, why error) {
 	r.replaceStopped()
 }
 
-// Unavailable notes that a stream can not be served here for a reason that another replica would not change.
+// Unavailable marks a stream as stopped for a reason that a new replica would not fix.
 func (r *Repairer) Unavailable(group wal.GroupID, why error) { r.groups[group].note(fenced, why) }
 
-// replaceStopped asks for new replicas in the place of those that were stopped, until there are some.
+// replaceStopped requests replacements for fenced replicas until they exist.
 func (r *Repairer) replaceStopped() {
 	r.stopped = slices.DeleteFunc(r.stopped, func(group wal.GroupID) bool {
 		h := r.groups[group]
@@ -51,8 +51,8 @@ type condemned struct {
 	why     error
 }
 
-// Condemn has a replica fenced by the next FenceCondemned: not at once, as the replica is at work further up, and could not hand over what
-// it leads.
+// Condemn marks a replica for FenceCondemned. It cannot be fenced immediately, because it is running higher up the call stack and could not
+// transfer its leadership.
 func (r *Repairer) Condemn(group wal.GroupID, why error) {
 	r.condemned = append(r.condemned, condemned{group, r.world.Replica(group), why})
 }

@@ -6,25 +6,24 @@ import (
 	"weir/node/replica"
 )
 
-// State is the condition of the data that a server has of a Raft group.
+// State is the condition of a server's copy of a Raft group.
 type State uint8
 
 // The closed set of states. Those from Repairing to Outvoted end when the leader's data has been installed.
 const (
 	// Whole says that nothing is known to be wrong.
 	Whole State = iota
-	// Unreadable says that the disk failed to give some of the data. The next read may succeed.
+	// Unreadable means that a read failed. The next one may succeed.
 	Unreadable
-	// Damaged says that the disk has other bytes than were written, and that no other server has the data. What can be read is served.
+	// Damaged means that data is corrupt and no other server has it. The readable part is served.
 	Damaged
 	// Repairing says that damaged data is being fetched from the leader.
 	Repairing
-	// Disputed says that the catalog here is not the leader's, and that no majority has said which of them is right. It is kept, and no
-	// checkpoint is made of it.
+	// Disputed means that the local catalog differs from the leader's and no majority has decided yet. It is kept but not checkpointed.
 	Disputed
-	// Outvoted says that a majority has another catalog: the leader's takes the place of the one here.
+	// Outvoted means that a majority has a different catalog, so the leader's replaces the local one.
 	Outvoted
-	// Stopped says that the replica does not run, and that only another one in its place will.
+	// Stopped means that the replica is fenced and must be replaced.
 	Stopped
 	states // how many there are
 )
@@ -39,18 +38,18 @@ func (s State) String() string {
 	return stateNames[s]
 }
 
-// occurrence is something that may change a State.
+// occurrence is an event that may change a State.
 type occurrence uint8
 
 // The closed set of events.
 const (
-	// readFailed says that the disk failed to give data, which need not be damaged.
+	// readFailed is an I/O error, which need not mean corruption.
 	readFailed occurrence = iota
-	// readSucceeded says that the disk gave some of the data.
+	// readSucceeded is a successful read.
 	readSucceeded
-	// damageFound says that the disk has other bytes than were written, of data that no other server has.
+	// damageFound is corruption of data that no other server has.
 	damageFound
-	// repairNeeded says that data is damaged here that other servers have.
+	// repairNeeded is corruption of data that other servers have.
 	repairNeeded
 	// contradicted says that the leader has another state at the same entry.
 	contradicted
@@ -61,7 +60,7 @@ const (
 	verified
 	// repaired says that the leader's data was installed.
 	repaired
-	// fenced says that the replica may have forgotten what it promised, or has a wrong state, or can not start.
+	// fenced means that the replica has lost acknowledged state, has diverged, or cannot start.
 	fenced
 	events // how many there are
 )
@@ -78,7 +77,7 @@ func (e occurrence) String() string {
 	return eventNames[e]
 }
 
-// transitions has the state that follows each event, by the state before. Nothing but a new replica ends Stopped.
+// transitions maps an event and the current state to the next state. Only a new replica leaves Stopped.
 var transitions = [events][states]State{
 	//              Whole       Unreadable  Damaged    Repairing  Disputed   Outvoted  Stopped
 	readFailed:    {Unreadable, Unreadable, Damaged, Repairing, Disputed, Outvoted, Stopped},
@@ -93,14 +92,14 @@ var transitions = [events][states]State{
 	fenced:        {Stopped, Stopped, Stopped, Stopped, Stopped, Stopped, Stopped},
 }
 
-// Health is the State of what a server has of one group. Its Repairer alone changes it. The zero value is that of a new replica.
+// Health tracks the State of one group on this server. Only the Repairer changes it. The zero value is Whole.
 type Health struct {
 	state State
 	cause error
 
 	digests   replica.Tally // of the states that the servers of the group have
 	undecided error
-	askAt     int64 // monotone time from which on another replica is asked for in the place of one that is stopped
+	askAt     int64 // earliest monotonic time at which a replacement is requested again
 }
 
 // State returns the state.
@@ -109,19 +108,19 @@ func (h *Health) State() State { return h.state }
 // Cause returns the newest error that says what is wrong, or why the replica was stopped; nil when it is Whole.
 func (h *Health) Cause() error { return h.cause }
 
-// Undecided returns how the states of the group's servers differ when no majority says which is right; nil otherwise.
+// Undecided describes a digest mismatch that has no majority, or returns nil.
 func (h *Health) Undecided() error { return h.undecided }
 
 // Stopped reports whether the replica does not run.
 func (h *Health) Stopped() bool { return h.state == Stopped }
 
-// Fetches reports whether the leader's data is to take the place of what is here.
+// Fetches reports whether the local data is being replaced with the leader's.
 func (h *Health) Fetches() bool { return h.state >= Repairing && h.state <= Outvoted }
 
 // Doubtful reports whether the state in memory may be wrong. No checkpoint is made of such a state.
 func (h *Health) Doubtful() bool { return h.state == Disputed || h.state == Outvoted }
 
-// note has the state follow an event and reports whether that changed it. The cause may be nil if the event is a good one.
+// note applies an event and reports whether the state changed. cause may be nil for a recovery.
 func (h *Health) note(event occurrence, cause error) (changed bool) {
 	before := h.state
 	h.state = transitions[event][before]

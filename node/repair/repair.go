@@ -1,12 +1,11 @@
-// Package repair finds data of Raft groups that is damaged, or is not what the other replicas have, and decides what becomes of it.
+// Package repair detects damaged or diverged replicas and decides how they recover.
 //
-// A replica with damaged files keeps its log, its vote and its state in memory. It goes on as a member, does not lead, and fetches what is
-// damaged from the leader. A replica whose log or state is wrong may have forgotten what it promised: it stops for good, and another one
-// takes its place. Only the catalog of streams is never stopped: it is asked which server is right instead, and takes the state of the
-// leader if a majority has the same.
+// A replica with damaged files keeps its log, vote and in-memory state. It stays a member, does not lead, and fetches the damaged parts
+// from the leader. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
+// once a majority confirms it.
 //
-// Three searches find damage: reads of the disk that fail, a slow walk over all files (Scrub), and digests of the states that the servers of
-// a group tell each other (Applied). The package promises that nothing is given up here that no other server has.
+// Damage is found by failed reads, by a background scan of all files (Scrub), and by comparing digests (Applied). Data that no other server
+// has is never discarded.
 package repair
 
 import (
@@ -47,17 +46,16 @@ type World interface {
 	Shared(group wal.GroupID) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
 	Fetch(group wal.GroupID, from event.ServerID)
-	// Postpone has no data of a group fetched for a while, and Postponed reports whether that is so.
+	// Postpone suspends fetching for a group; Postponed reports whether it is suspended.
 	Postpone(group wal.GroupID, nanos int64)
 	Postponed(group wal.GroupID) bool
-	// Stop ends the replica of a stream, whose files stay.
+	// Stop stops a stream's replica and keeps its files.
 	Stop(group wal.GroupID, why error)
-	// Replace asks for another replica of a stream in the place of the one that was stopped here. It reports false when there can not be
-	// one.
+	// Replace requests a replacement for the stopped replica. It returns false if there can be none.
 	Replace(group wal.GroupID) bool
 	// NextOnDisk returns the group with the lowest id, from the given one on, whose files can be verified now; 0 without one.
 	NextOnDisk(from wal.GroupID) wal.GroupID
-	// NextBlock returns the order to verify the block of a group that follows the given one; false behind the last.
+	// NextBlock returns the scrub arguments for the block after the given one, or false after the last.
 	NextBlock(group wal.GroupID, after msgstore.BlockID) (msgstore.Scrub, bool)
 	// Order hands an operation to the storage and returns its ticket.
 	Order(op event.Op) event.Ticket
@@ -84,24 +82,23 @@ type Config struct {
 	DigestEvery uint64
 }
 
-// Repairer watches over the data of one server. It is not safe for concurrent use.
+// Repairer monitors the data of one server. It is not safe for concurrent use.
 type Repairer struct {
 	world  World
 	config Config
 	groups map[wal.GroupID]*Health
-	// fetching are groups whose data is to be fetched, stopped those whose replica waits for another one in its place.
+	// fetching lists the groups under repair; stopped those waiting for a replacement.
 	fetching, stopped []wal.GroupID
 	condemned         []condemned
 	scrub             scrub
 }
 
-// New returns a Repairer that watches over nothing yet.
+// New returns a Repairer without groups.
 func New(world World, config Config) *Repairer {
 	return &Repairer{world: world, config: config, groups: map[wal.GroupID]*Health{}}
 }
 
-// Watch begins to watch over what this server has of a group, or begins anew with another replica of it. The Health that it returns stays
-// that of the group until Forget.
+// Watch starts monitoring a group, or resets its health for a new replica. The returned Health stays valid until Forget.
 func (r *Repairer) Watch(group wal.GroupID) *Health {
 	h := r.groups[group]
 	if h == nil {
@@ -112,16 +109,16 @@ func (r *Repairer) Watch(group wal.GroupID) *Health {
 	return h
 }
 
-// Forget ends the watch over a group that has ended.
+// Forget stops monitoring a deleted group.
 func (r *Repairer) Forget(group wal.GroupID) { delete(r.groups, group) }
 
-// Tick goes on with what is to be repaired or replaced. The owner calls it every few milliseconds.
+// Tick advances repairs and replacements. It is called on every Raft tick.
 func (r *Repairer) Tick() {
 	r.replaceStopped()
 	r.fetchAll()
 }
 
-// ReadFailed takes the failure to read some data of a group, which what describes.
+// ReadFailed handles a failed read. what names the data for the log.
 func (r *Repairer) ReadFailed(group wal.GroupID, what string, err error) {
 	if h := r.groups[group]; h != nil && h.note(readFailed, err) {
 		r.world.Log(event.Error, fmt.Sprintf("%s of %s can not be read: %v", what, r.world.Name(group), err))
@@ -136,7 +133,7 @@ func (r *Repairer) ReadSucceeded(group wal.GroupID) {
 	}
 }
 
-// Failed takes the outcome of an operation on the files of a group, and acts on it if the error tells of damage.
+// Failed handles the error of a file operation, and starts a repair if it indicates corruption.
 func (r *Repairer) Failed(group wal.GroupID, err error) {
 	if !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		return
@@ -155,8 +152,8 @@ func (r *Repairer) Failed(group wal.GroupID, err error) {
 	r.fetchLater(group, h)
 }
 
-// Accepts decides whether a state that was fetched for a repair, and is of the same entry as the one here, may take its place. States that
-// differ contradict each other: the replica of a stream is stopped then, the catalog keeps its own until others have said which is right.
+// Accepts reports whether a state fetched for repair may replace the local state at the same index. If they differ, a stream's replica is
+// fenced, while the catalog keeps its state until a majority decides.
 func (r *Repairer) Accepts(group wal.GroupID, fetched replica.Machine) bool {
 	switch {
 	case fetched.Digest() == r.world.Replica(group).Machine().Digest() || r.groups[group].state == Outvoted:
@@ -169,11 +166,11 @@ func (r *Repairer) Accepts(group wal.GroupID, fetched replica.Machine) bool {
 	return false
 }
 
-// Installed notes that a replica has gone on from a state that came from its leader; whole says that all files were verified with it.
+// Installed records that the leader's snapshot was installed. whole means that all files were verified with it.
 func (r *Repairer) Installed(group wal.GroupID, whole bool) {
 	h := r.groups[group]
 	if group == catalog {
-		h.digests.Forget(uint64(r.config.Server)) // they were those of the state before
+		h.digests.Forget(uint64(r.config.Server)) // they describe the replaced state
 		whole = true                              // it has no blocks that may be damaged still
 	}
 	if whole && h.note(repaired, nil) {
@@ -181,7 +178,7 @@ func (r *Repairer) Installed(group wal.GroupID, whole bool) {
 	}
 }
 
-// fetchLater has the data of a group fetched if its health asks for that.
+// fetchLater queues a group for repair if its health requires one.
 func (r *Repairer) fetchLater(group wal.GroupID, h *Health) {
 	if h.Fetches() && !slices.Contains(r.fetching, group) {
 		r.fetching = append(r.fetching, group)
@@ -189,7 +186,7 @@ func (r *Repairer) fetchLater(group wal.GroupID, h *Health) {
 	}
 }
 
-// fetchAll goes on with all groups whose data is to be fetched.
+// fetchAll advances all queued repairs.
 func (r *Repairer) fetchAll() {
 	r.fetching = slices.DeleteFunc(r.fetching, func(group wal.GroupID) bool {
 		h := r.groups[group]
@@ -203,7 +200,7 @@ func (r *Repairer) fetchAll() {
 	}
 }
 
-// fetch hands over what the replica leads, or begins to fetch what it lacks from the server that leads.
+// fetch transfers the leadership if this server has it, and otherwise starts fetching from the leader.
 func (r *Repairer) fetch(group wal.GroupID) {
 	if r.world.Leads(group) {
 		r.world.HandOver(group)
@@ -211,7 +208,7 @@ func (r *Repairer) fetch(group wal.GroupID) {
 	}
 	if r.groups[group].state == Disputed {
 		if !r.world.Postponed(group) {
-			r.dispute() // the servers that were asked may not have come as far, or are gone
+			r.dispute() // ask again: the others may have been behind or offline
 		}
 		return
 	}

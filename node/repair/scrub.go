@@ -6,19 +6,18 @@ import (
 	"weir/node/event"
 )
 
-// ScrubNanos is the time between two calls of Scrub: bytes that nobody reads are found damaged while other replicas still have them.
+// ScrubNanos is the interval between calls of Scrub, which finds damage in cold data while other replicas still have it.
 const ScrubNanos = int64(5e9)
 
-// scrub is how far the search for damage has come. It goes over the groups in the order of their ids, and in each over its message blocks
-// and then its checkpoint.
+// scrub is the position of the background scan. It visits groups by id, and in each the blocks and then the checkpoint.
 type scrub struct {
 	group  wal.GroupID      // whose files are next
 	after  msgstore.BlockID // the block of it that was verified last; 0: none
-	damage bool             // some of it was found damaged since its first block
+	damage bool             // damage was found in this pass over the group
 	ticket event.Ticket     // of the verification under way; 0: there is none
-	last   bool             // that is the last one of the group that is verified
+	last   bool             // that verification is the last of its group
 	of     wal.GroupID      // that group
-	// suspect is a group that is verified without pauses, because somebody says that it is damaged; 0: there is none.
+	// suspect is a group that is scanned without pauses because a peer reported damage; 0: none.
 	suspect wal.GroupID
 }
 
@@ -30,7 +29,7 @@ func (r *Repairer) Suspect(group wal.GroupID) {
 	}
 }
 
-// Scrub orders the next block, or the checkpoint of the next group, to be verified, unless that is under way.
+// Scrub submits the verification of the next block or checkpoint, unless one is in flight.
 func (r *Repairer) Scrub() {
 	s := &r.scrub
 	if s.ticket != 0 {
@@ -57,19 +56,19 @@ func (r *Repairer) Scrub() {
 		s.group, s.after = next+1, 0
 	}
 	if next == catalog && r.config.DigestEvery != 0 {
-		r.compare(catalog) // what is in memory may not be what it was either
+		r.compare(catalog) // memory can be corrupted too
 	}
 	s.ticket = r.world.Order(event.Op{Kind: event.Scrub, Group: next, Snapshot: event.Snapshot{Scrub: order}})
 }
 
-// Scrubbed takes the outcome of a verification.
+// Scrubbed handles the result of a verification.
 func (r *Repairer) Scrubbed(c *event.Completion) {
 	s := &r.scrub
 	s.ticket = 0
 	s.damage = s.damage || c.Err != nil
 	r.Failed(s.of, c.Err)
 	if h := r.groups[s.of]; h != nil && s.last && !s.damage {
-		h.note(verified, nil) // what could not be read is gone: it was deleted, or its disk reads again
+		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered
 	}
 	switch s.suspect {
 	case 0:

@@ -1,4 +1,4 @@
-// Package sections tells the sections of a checkpoint apart: those of a state machine, and those of its index of messages.
+// Package sections separates the checkpoint sections of a state machine from those of its message index.
 package sections
 
 import (
@@ -9,7 +9,7 @@ import (
 	"weir/node/event"
 )
 
-// AppendIndex adds what changed in the index of messages.
+// AppendIndex appends the changed and deleted sections of the message index.
 func AppendIndex(x *msgstore.Index, put []checkpoint.Section, gone []uint64) ([]checkpoint.Section, []uint64) {
 	for _, s := range x.TakeState() {
 		id := event.IndexSections + s.ID
@@ -22,7 +22,7 @@ func AppendIndex(x *msgstore.Index, put []checkpoint.Section, gone []uint64) ([]
 	return put, gone
 }
 
-// Machine leaves out of an update what is not the machine's.
+// Machine returns the state machine's part of an update.
 func Machine(u checkpoint.Update) checkpoint.Update {
 	u.Put = slices.DeleteFunc(slices.Clone(u.Put), func(s checkpoint.Section) bool { return s.ID >= event.IndexSections })
 	u.Delete = slices.DeleteFunc(slices.Clone(u.Delete), func(id uint64) bool { return id >= event.IndexSections })

@@ -1,39 +1,38 @@
 // Package shares divides the time of an engine among accounts.
 //
-// An engine does one thing at a time, so an account whose clients never pause would keep the clients of all others waiting. While
-// other accounts are served too, each may therefore use the engine for half of the time: an account that has used more than that, and
-// more than a burst, rests as long as it has worked. An account that is alone never rests.
+// The engine is single-threaded, so one busy account could starve the others. While several accounts are active, each may use half of the
+// time: beyond a burst allowance, it pauses for as long as it has worked. An account that is alone never pauses.
 //
-// The longer a piece of work is, the longer do others wait that come meanwhile, and the more of them. So long pieces count several times.
+// A long piece of work delays more clients and delays each for longer, so it is charged at a multiple.
 //
-// The caller measures how long the engine worked for whom, and has the connections of an account that rests wait: what their clients
-// send stays in the sockets, and slows down nobody but them.
+// The caller measures the time per account and stops reading the connections of a paused account, so that backpressure reaches only its
+// clients.
 package shares
 
 import "weir/spec/assert"
 
 const (
-	// burstNanos is the time that an account may be ahead of its part.
+	// burstNanos is how far an account may exceed its share before it pauses.
 	burstNanos = int64(20e6)
 	// A piece of work that is n times as long as longNanos counts n times, but no more than longMax times.
 	longNanos = int64(1e6)
 	longMax   = 4
-	// presentNanos is how long an account counts as served after the engine has worked for it.
+	// presentNanos is how long an account counts as active after its last work.
 	presentNanos = int64(250e6)
 )
 
 // Shares is the time that accounts have used. The zero value is ready to use.
 type Shares struct {
-	// Pause is how many times as long as it has worked an account rests; 0 means once.
+	// Pause is the ratio of pause to work; 0 means 1.
 	Pause int64
 
-	restUntil map[string]int64 // by account: the monotone time at which it has rested for all of its work
+	restUntil map[string]int64 // by account: the monotonic time at which its debt is paid off
 	last      string           // the account that the engine worked for last, at lastAt
 	lastAt    int64
-	otherAt   int64 // when it worked last for an account that is not last
+	otherAt   int64 // when another account was last served
 }
 
-// Charge notes that the engine has worked for an account for so many nanoseconds until now.
+// Charge records nanos of work for an account, ending now.
 func (s *Shares) Charge(account string, now, nanos int64) {
 	assert.True(nanos >= 0, "work takes time", uint64(nanos))
 	if s.restUntil == nil {
@@ -51,7 +50,7 @@ func (s *Shares) Charge(account string, now, nanos int64) {
 	s.restUntil[account] = max(s.restUntil[account], now-nanos-burstNanos) + nanos + max(s.Pause, 1)*weight*nanos
 }
 
-// Shared reports whether the engine works for others than the account these days.
+// Shared reports whether another account was active recently.
 func (s *Shares) Shared(account string, now int64) bool {
 	at := s.lastAt
 	if account == s.last {

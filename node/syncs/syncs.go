@@ -1,11 +1,10 @@
 // Package syncs has accounts share the syncs of the log.
 //
-// The log syncs one append after the other. Clients that publish and wait for the answer are back a moment after a sync. When the
-// append of another account has begun meanwhile, they wait for that sync too, and get half as much done. Therefore an append that
-// holds nothing but writes of accounts that have written much lately waits for an account that has written less, if that one is
-// expected back before the append would be durable. Then both share one sync.
+// The log syncs one append at a time. A synchronous publisher returns just after a sync; if another account's append has started by then,
+// it waits for two syncs per message. An append with only heavy writers therefore waits for a light writer that is expected back before the
+// sync would end, and both share it.
 //
-// The package measures nothing: it is told the time and sizes, so equal inputs give equal runs.
+// Times and sizes come from the caller, so the package is deterministic.
 package syncs
 
 import (
@@ -19,26 +18,26 @@ const (
 	WaitMax = int64(10e6)
 	// presentNanos is how long after its last write an account may be expected back.
 	presentNanos = int64(100e6)
-	// halfNanos is the time after which a written byte counts half.
+	// halfNanos is the half-life of an account's recent write volume.
 	halfNanos = int64(1e9)
-	// muchMore is how many times as much as another account one has to have written to wait for it.
+	// muchMore is the ratio of write volumes at which one account waits for another.
 	muchMore = 3
-	// writeBytes is what a write counts beside its bytes.
+	// writeBytes is the fixed cost of a write, in bytes.
 	writeBytes = 256
 )
 
-// Account is what one account does to the log. The zero value is ready to use.
+// Account holds the write statistics of one account. The zero value is ready to use.
 type Account struct {
 	used    int64 // bytes written lately, as of the period usedIn
 	usedIn  int64 // periods of halfNanos since the start
 	pending int   // appends under way that hold writes of the account
 	endedAt int64 // when the last of them ended; 0: the account has written since
-	// returns is about how long after that the account writes again.
+	// returns estimates the delay from then until the account's next write.
 	returns  int64
 	gathered bool // it has a write in Log.gathered
 }
 
-// Log is the appends of one log. The zero value is ready to use.
+// Log schedules the appends of one log. The zero value is ready to use.
 type Log struct {
 	gathered []*Account // those with writes in the next append
 	urgent   bool       // it holds a write of no account
@@ -76,7 +75,7 @@ func (l *Log) Write(a *Account, now int64, w *wal.Write) {
 	}
 }
 
-// usedNow is what the account has written lately.
+// usedNow returns the account's decayed write volume.
 func (a *Account) usedNow(now int64) int64 {
 	return a.used >> min(now/halfNanos-a.usedIn, 63)
 }
@@ -101,8 +100,8 @@ func (l *Log) End(accounts []*Account, now int64) {
 	}
 }
 
-// Waits reports whether the next append waits for another account. It is asked again when anything has happened, or at the Deadline. A sync
-// takes about so many nanoseconds.
+// Waits reports whether the next append should wait for another account. Call it again after each input and at the Deadline. sync is the
+// estimated sync time in nanoseconds.
 func (l *Log) Waits(now, sync int64) bool {
 	l.until = l.waitUntil(now, sync)
 	return l.until != 0
@@ -137,7 +136,7 @@ func (l *Log) waitUntil(now, sync int64) (until int64) {
 	return until
 }
 
-// expected is the time until which others wait for a write of the account, if that is to come before a sync that begins now would end.
+// expected returns how long to wait for the account's next write, if that is due before a sync starting now would end.
 func (a *Account) expected(now, sync int64) int64 {
 	if a.pending > 0 {
 		return now + WaitMax // for the end of its append

@@ -1,7 +1,6 @@
-// Package timers holds the deadlines of a server: one heap for all of its rooms, so that what comes at one time has one order, and runs can
-// be repeated.
+// Package timers keeps all deadlines of a server in one heap, so that simultaneous timers fire in a deterministic order.
 //
-// An entry is never removed before its time. An owner that no longer wants one notices when it fires, by its own record of what is set.
+// Timers cannot be cancelled. An owner recognizes an obsolete timer when it fires and ignores it.
 package timers
 
 import "weir/model/heap"
@@ -23,24 +22,24 @@ type Kind uint8
 
 // The kinds of deadlines.
 const (
-	GroupDeadline Kind = iota // the state machine of a group, or a schedule of its stream, has something to do
-	AppendRetry               // what did not fit on the disk is appended again
-	SpaceProbe                // the log is asked whether it still lives on its reserve
-	Rest                      // groups that have come to rest are looked for
-	Lazy                      // acknowledgements of a group have waited long enough for company
-	Unreadable                // messages that could not be read are read again
+	GroupDeadline Kind = iota // a deadline of a state machine, or a message schedule
+	AppendRetry               // retry appends after a full disk
+	SpaceProbe                // check whether disk space is still low
+	Rest                      // checkpoint and evict idle groups
+	Lazy                      // propose a group's lazy acks
+	Unreadable                // retry failed message reads
 	Tick                      // Raft
-	Scrub                     // the next look for damage
-	Ask                       // questions to other servers, and messages for leaders, are tried again
-	Commits                   // messages that tell followers of commits leave
-	Gather                    // messages of a group have waited long enough for company
+	Scrub                     // verify the next block
+	Ask                       // retry queries and relayed messages
+	Commits                   // send delayed commit notifications
+	Gather                    // end a group commit delay
 	Slice                     // the next slice of long work
-	Batches                   // atomic batches whose publishers have fallen silent are given up
+	Batches                   // expire idle atomic batches
 	Archives                  // backups and restores
-	Statistics                // what the server tells its system account
+	Statistics                // broadcast STATSZ
 )
 
-// Before orders by time; what comes at one time has an order of its own.
+// Before orders by time and breaks ties deterministically.
 func (t Timer) Before(o Timer) bool {
 	if t.At != o.At {
 		return t.At < o.At

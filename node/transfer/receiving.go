@@ -32,14 +32,14 @@ type receiving struct {
 	spare          [][]byte // memory of pieces that have been written, at most piecesMax
 	failures       int
 	installing     bool
-	// repair says that Raft did not offer it: it is to replace damaged data. held says that the replica is kept from messages
-	// meanwhile, so that a snapshot can be as new as what it has.
+	// repair is set if the snapshot replaces damaged data and was not offered by Raft. held is set while Raft messages are withheld from
+	// the replica, so that a snapshot can catch up with it.
 	repair, held bool
 	until        int64
 }
 
-// A snapshot is fetched in pieces of pieceBytes, of which piecesMax are on their way: enough for a network that is far or
-// fast, and so small that messages go between them. failuresMax is how often a part may turn out damaged.
+// A snapshot is fetched in pieces of pieceBytes, with piecesMax in flight: enough to fill a fast or distant link, yet small enough to
+// interleave with messages. failuresMax bounds the retries after a corrupt part.
 const (
 	pieceBytes  = 256 << 10
 	piecesMax   = 16
@@ -49,10 +49,10 @@ const (
 // ReceivingsMax bounds the snapshots that are fetched at a time.
 const ReceivingsMax = 4
 
-// spareNanos is how long no snapshot of a group is fetched after the disk here has failed to take one: each attempt fetches all again.
+// spareNanos is the backoff after the local disk failed to store a snapshot, since each attempt transfers everything again.
 const spareNanos = int64(4e9)
 
-// refusedNanos is how long a server is not asked again that has refused.
+// refusedNanos is the backoff after a sender refused.
 const refusedNanos = int64(1e9)
 
 // staging is an operation of the storage for a snapshot, and the piece that it writes.
@@ -61,8 +61,8 @@ type staging struct {
 	data      []byte
 }
 
-// Offered begins to fetch a snapshot that a leader offers to the replica here by a message of Raft, or goes on with the newer offer. Where
-// there is no room for another one it does nothing: the leader offers it again.
+// Offered starts fetching the snapshot announced by a Raft message, or updates a running transfer with it. At ReceivingsMax it does
+// nothing; the leader offers again.
 func (t *Transfers) Offered(group wal.GroupID, from event.ServerID, offer *pb.Message) {
 	r := t.receivingOf(group)
 	if r == nil {
@@ -97,12 +97,12 @@ type pause struct {
 	from  event.ServerID // not from this server; 0: not from any
 }
 
-// Spare has no snapshot of a group fetched for a while.
+// Spare suspends snapshot fetches for a group.
 func (t *Transfers) Spare(group wal.GroupID, nanos int64) {
 	t.spared[group] = pause{until: t.world.Now() + nanos}
 }
 
-// Spares reports whether no snapshot of a group is fetched at present, whoever leads it.
+// Spares reports whether snapshot fetches for a group are suspended.
 func (t *Transfers) Spares(group wal.GroupID) bool { return t.spares(group, 0) }
 
 func (t *Transfers) spares(group wal.GroupID, from event.ServerID) bool {
@@ -114,19 +114,19 @@ func (t *Transfers) spares(group wal.GroupID, from event.ServerID) bool {
 	return spared && (p.from == 0 || p.from == from)
 }
 
-// Holds reports whether messages are to be kept from the replica of a group, as a snapshot is about to take the place of its state.
+// Holds reports whether Raft messages must be withheld from the replica because a snapshot is about to replace its state.
 func (t *Transfers) Holds(group wal.GroupID) bool {
 	r := t.receivingOf(group)
 	return r != nil && (r.installing || r.held)
 }
 
-// Installing reports whether a snapshot is taking the place of a group's files: until that has ended nothing is written to them, or read.
+// Installing reports whether a snapshot is replacing the group's files, which must not be read or written meanwhile.
 func (t *Transfers) Installing(group wal.GroupID) bool {
 	r := t.receivingOf(group)
 	return r != nil && r.installing
 }
 
-// Forget ends what is fetched for the replica of a group, which has ended.
+// Forget cancels the fetch for a retired replica.
 func (t *Transfers) Forget(group wal.GroupID) {
 	if r := t.receivingOf(group); r != nil {
 		t.endReceiving(r, nil)
@@ -149,7 +149,7 @@ func (t *Transfers) askManifest(r *receiving) {
 	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: uint64(r.group), Text: textManifest})
 }
 
-// refused ends a transfer that the sender does not go on with.
+// refused ends a transfer that the sender has aborted.
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 	if !r.installing && !f.Flag {
 		t.world.Log(event.Warn, fmt.Sprintf("Server %q gives no snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Text))
@@ -174,7 +174,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 		return nil
 	}
 	if f.Token != r.pin || r.asked == 0 {
-		return nil // of an earlier snapshot, or nobody has asked for it
+		return nil // stale or unsolicited
 	}
 	r.asked--
 	r.staging++
@@ -184,7 +184,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 	return nil
 }
 
-// memory is empty memory for a piece.
+// memory returns an empty buffer for a piece.
 func (r *receiving) memory() []byte {
 	n := len(r.spare)
 	if n == 0 {
@@ -200,13 +200,13 @@ func (t *Transfers) order(r *receiving, op event.Op) {
 	t.stagings[t.world.Order(op)] = staging{r, op.Snapshot.Data}
 }
 
-// stage looks what of the snapshot is still to be fetched.
+// stage asks storage which parts are still missing.
 func (t *Transfers) stage(r *receiving) {
 	r.missing, r.next, r.offset, r.asked = nil, 0, 0, 0
 	t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{Manifest: r.manifest, Verify: r.failures > 0 || r.repair}})
 }
 
-// staged goes on after an operation of the storage.
+// staged continues after a storage operation.
 func (t *Transfers) staged(c *event.Completion) {
 	s := t.stagings[c.Ticket]
 	r := s.receiving
@@ -238,7 +238,7 @@ func (t *Transfers) staged(c *event.Completion) {
 	}
 }
 
-// askParts asks for the next pieces, and looks again once all have come.
+// askParts requests the next pieces, and stages again once all have arrived.
 func (t *Transfers) askParts(r *receiving) {
 	for r.asked+r.staging < piecesMax && r.next < len(r.missing) {
 		part := &r.missing[r.next]
@@ -261,7 +261,7 @@ func (t *Transfers) askParts(r *receiving) {
 	}
 }
 
-// retry looks again what is missing after a failure, a few times.
+// retry stages again after a failure, up to failuresMax times.
 func (t *Transfers) retry(r *receiving, err error) {
 	r.failures++
 	if r.failures < failuresMax {
@@ -277,11 +277,11 @@ func (t *Transfers) retry(r *receiving, err error) {
 		t.endReceiving(r, textDamaged)
 		return
 	}
-	t.Spare(r.group, spareNanos) // what fails is the disk here
+	t.Spare(r.group, spareNanos) // the local disk is at fault
 	t.endReceiving(r, nil)
 }
 
-// endReceiving gives a snapshot up, and tells the sender why if that is at fault.
+// endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
 	t.remove(r)
 	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Text: why})
@@ -291,22 +291,22 @@ func (t *Transfers) remove(r *receiving) {
 	t.receivings = slices.DeleteFunc(t.receivings, func(o *receiving) bool { return o == r })
 }
 
-// install has the snapshot take the place of the group's files, if the replica has not got further meanwhile.
+// install replaces the group's files with the snapshot, unless the replica has advanced past it.
 func (t *Transfers) install(r *receiving) {
 	own := t.world.Replica(r.group)
 	switch {
 	case r.brings(own):
 	case r.repair && !r.held && !own.IsLeader() && own.Broken() == nil:
-		// Under load it is never new enough: the replica stands still for another attempt.
+		// Under load the replica always outruns the snapshot. Pause it for the next attempt.
 		r.held = true
 		t.askManifest(r)
 		return
 	default:
-		t.endReceiving(r, nil) // the log brought meanwhile what the snapshot has, or this replica leads
+		t.endReceiving(r, nil) // the log has caught up, or this replica now leads
 		return
 	}
 	if t.world.Writing(r.group) {
-		t.stage(r) // look again when that has ended, as blocks may be gone then that were to be used
+		t.stage(r) // check again afterwards: the write may remove blocks that were to be reused
 		return
 	}
 	r.installing = true
@@ -320,13 +320,13 @@ func (r *receiving) brings(own Replica) bool {
 	}
 	leader, known := own.Member(own.Leader())
 	if !known || own.IsLeader() || own.Broken() != nil || r.manifest.Index < own.Commit() {
-		return false // entries that are committed and on their way to the disk would be applied before it is there
+		return false // committed entries in flight would overtake the snapshot
 	}
 	r.offer = &pb.Message{Type: pb.MsgSnap.Enum(), To: new(own.ID()), From: new(leader.ID), Term: new(own.Term())}
 	return true
 }
 
-// installed has the replica go on from the state that was installed.
+// installed switches the replica to the installed state.
 func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	r.installing = false
 	err := c.Err
@@ -336,7 +336,7 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Flag: true})
 			return
 		}
-		// Every byte is what the leader has written, so its state is wrong in memory. It may lead no longer, or nobody gets it.
+		// The bytes match the manifest, so the leader's in-memory state is corrupt. Tell it to step down.
 		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Text: textUnusable})
 		err = fmt.Errorf("the snapshot of its leader: %w: %w", event.ErrHalfInstalled, err)
 	}

@@ -23,7 +23,7 @@ type sending struct {
 	// pinning says that a Pin is under way, saving that a checkpoint has to be made first.
 	pinning, saving bool
 	until           int64
-	// asked are the pieces that the receiver has asked for and not got yet; the next one is read from freeAt on.
+	// asked are the requested pieces not yet sent. The next one is read no earlier than freeAt.
 	asked  []read
 	freeAt int64
 }
@@ -37,13 +37,13 @@ type read struct {
 	size         int
 }
 
-// The pace of snapshots while clients publish. Each byte costs the processors and the disks of both servers about as much as
-// one that is published, and only the latter is waited for.
+// Snapshots are rate-limited while clients publish: a snapshot byte costs about as much as a published one, and only publishers are
+// waiting.
 const (
 	// busyBytesPerSecond bounds what one receiver gets while something was proposed within busyNanos.
 	busyBytesPerSecond = 192 << 20
 	busyNanos          = int64(20e6)
-	// paceSlackNanos is how much time that was not used counts for the next pieces.
+	// paceSlackNanos is the burst allowance of the rate limit.
 	paceSlackNanos = int64(4e6)
 	// askedMax bounds the pieces that a receiver may have asked for.
 	askedMax = 4 * piecesMax
@@ -81,7 +81,7 @@ func (t *Transfers) SaveFailed(group wal.GroupID, err error) {
 	}
 }
 
-// Wake gives the receivers what they had to wait for. The owner calls it at the Deadline.
+// Wake sends the pieces that the rate limit delayed. Call it at the Deadline.
 func (t *Transfers) Wake() {
 	t.piecesAt = 0
 	for _, s := range t.sendings {
@@ -138,7 +138,7 @@ func (t *Transfers) refuse(to event.ServerID, group wal.GroupID, why string) {
 	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(group), Text: []byte(why)})
 }
 
-// give reads what a receiver has asked for, all of it or as much as its pace allows.
+// give reads the requested pieces as far as the rate limit allows.
 func (t *Transfers) give(s *sending) {
 	n, now := 0, t.world.Now()
 	for ; n < len(s.asked) && s.freeAt <= now; n++ {
@@ -157,8 +157,7 @@ func (t *Transfers) give(s *sending) {
 	}
 }
 
-// manifest has the newest checkpoint kept for a receiver, after one is made that holds all there is: what comes after it is then in
-// memory.
+// manifest pins a checkpoint for a receiver. It first makes a current one, so that all later entries are still in memory.
 func (t *Transfers) manifest(s *sending) {
 	if s.pinning || s.saving {
 		return
@@ -181,7 +180,7 @@ func (t *Transfers) unpin(s *sending) {
 	}
 }
 
-// pinned tells the receiver what the snapshot consists of.
+// pinned sends the manifest to the receiver.
 func (t *Transfers) pinned(c *event.Completion) {
 	s := t.pins[c.Ticket]
 	delete(t.pins, c.Ticket)
@@ -222,7 +221,7 @@ func (t *Transfers) partRead(c *event.Completion) {
 	})
 }
 
-// ended takes what a receiver says at its end.
+// ended handles the receiver's final frame.
 func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	t.endSending(s, f.Flag)
 	switch name := t.world.Name(s.group); {
@@ -235,7 +234,7 @@ func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	}
 }
 
-// endSending ends what was sent to a receiver and tells Raft how it went.
+// endSending ends a transfer and reports its outcome to Raft.
 func (t *Transfers) endSending(s *sending, ok bool) {
 	t.unpin(s)
 	t.sendings = slices.DeleteFunc(t.sendings, func(o *sending) bool { return o == s })

@@ -1,11 +1,10 @@
-// Package transfer brings snapshots of Raft groups from the server that leads a group to servers that lag behind, or whose data is damaged.
+// Package transfer copies snapshots from the leader of a Raft group to replicas that lag behind or have damaged data.
 //
-// Raft only offers a snapshot. What is in it travels beside: the receiver asks for the manifest of the leader's newest checkpoint, and
-// then for the parts that it lacks, piece by piece. It sets the pace, goes on after an interruption, and says when it is done.
+// Raft only announces a snapshot; the data travels separately. The receiver requests the manifest of the leader's latest checkpoint and
+// then the parts that it lacks. It controls the pace and resumes after interruptions.
 //
-// The package promises that a snapshot is installed only when every part of it is there and holds what the manifest says, and only if the
-// replica has not got further meanwhile. It does not know why a snapshot is needed, and what it means for a replica that one was
-// installed is the business of the owner.
+// A snapshot is installed only if all parts match the manifest and the replica has not advanced past it. Switching the replica to the new
+// state is left to World.
 package transfer
 
 import (
@@ -37,16 +36,16 @@ type World interface {
 	Replica(group wal.GroupID) Replica
 	// Leads reports whether this server serves a group as its leader.
 	Leads(group wal.GroupID) bool
-	// Save has a checkpoint made that holds all there is of a group, and Transfers.Saved or SaveFailed called then. It reports false, and
-	// does nothing, when the newest one does.
+	// Save starts a checkpoint, after which Transfers.Saved or SaveFailed is called. It returns false if the latest checkpoint is already
+	// current.
 	Save(group wal.GroupID) bool
-	// Writing reports whether files of a group are being written, so that nothing can take their place.
+	// Writing reports whether the group's files are being written and so cannot be replaced.
 	Writing(group wal.GroupID) bool
-	// Installed has the replica go on from a snapshot that has taken the place of its files. It fails when the snapshot holds no valid
-	// state: then the leader's own is wrong.
+	// Installed switches the replica to an installed snapshot. It fails if the snapshot's state is invalid, which means that the leader's
+	// is.
 	Installed(group wal.GroupID, s *Snapshot) error
-	// HalfInstalled tells that a group's files are neither those from before nor those of the snapshot. It reports whether another
-	// attempt to install one may mend that.
+	// HalfInstalled reports that the group's files match neither the old state nor the snapshot. It returns whether the install should be
+	// retried.
 	HalfInstalled(group wal.GroupID, err error) (again bool)
 	// ReadFailed tells that data of a group could not be read here.
 	ReadFailed(group wal.GroupID, err error)
@@ -65,13 +64,13 @@ type Replica interface {
 	Commit() uint64
 	// Broken returns why the replica has stopped; nil while it runs.
 	Broken() error
-	// Takes reports whether a snapshot at the index brings what the log will not.
+	// Takes reports whether a snapshot at the index is ahead of the replica's log.
 	Takes(index uint64) bool
 	// SnapshotDone tells the leader how a snapshot ended that Raft had offered to a member.
 	SnapshotDone(member uint64, ok bool)
 }
 
-// Snapshot is one that was installed.
+// Snapshot describes an installed snapshot.
 type Snapshot struct {
 	// From is the server that it came from, Offer the message by which Raft offered it. For a repair, which Raft knows nothing of, the
 	// message is made up.
@@ -79,18 +78,18 @@ type Snapshot struct {
 	Offer *pb.Message
 	// Repair says that it was fetched because data was damaged here.
 	Repair bool
-	// State is what the disk has now.
+	// State is the group's new on-disk state.
 	State *event.Group
 }
 
-// Refusal is why a receiver does not take a snapshot.
+// Refusal is the reason for which a receiver rejects a snapshot.
 type Refusal uint8
 
 // The closed set of refusals.
 const (
-	// Damaged says that bytes came which are not what the manifest says.
+	// Damaged means that the data does not match the manifest.
 	Damaged Refusal = iota
-	// Unusable says that everything came as it should, and that the state in it contradicts itself.
+	// Unusable means that the data is intact but the state is inconsistent.
 	Unusable
 )
 
@@ -115,15 +114,15 @@ type Transfers struct {
 	sendings  []*sending
 	reads     map[event.Ticket]read
 	pins      map[event.Ticket]*sending
-	busyUntil int64 // until then pieces leave at a pace
-	piecesAt  int64 // when the next piece is read that has to wait; 0: none has to
+	busyUntil int64 // the rate limit applies until then
+	piecesAt  int64 // when the next delayed piece is read; 0: none
 
 	receivings []*receiving // at most one for each group
 	stagings   map[event.Ticket]staging
 	spared     map[wal.GroupID]pause
 }
 
-// New returns Transfers of which none is under way.
+// New returns an idle Transfers.
 func New(world World) *Transfers {
 	return &Transfers{
 		world: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
@@ -164,7 +163,7 @@ func (t *Transfers) Done(c *event.Completion) {
 	}
 }
 
-// Tick ends what has stood still for too long, or has lost the other server. The owner calls it every few milliseconds.
+// Tick aborts stalled transfers and those with disconnected servers. It is called on every Raft tick.
 func (t *Transfers) Tick() {
 	for _, s := range slices.Clone(t.sendings) {
 		if s.until <= t.world.Now() || !t.world.Online(s.to) || t.world.Replica(s.group) == nil {

@@ -1,9 +1,8 @@
-// Package turns shares the engine's time among accounts that ask for much.
+// Package turns schedules expensive requests fairly among accounts.
 //
-// Everything runs under one lock, so a request with a large answer keeps all clients waiting while it is answered, and many of them
-// keep them waiting for long. Therefore a step does little of such work, and the rest waits for later steps, in which accounts take
-// turns. What is done is charged to the account it is done for: while others are served, an account that has used more than its share of the
-// time waits until it has rested (package shares). What an account does now and then is done at once.
+// The engine runs under one lock, so a large response delays all clients. Each step therefore has a small budget for such work, and the
+// rest runs in later steps, round robin by account. While others are active, an account that exceeds its share must pause (package shares).
+// Occasional requests run immediately.
 //
 // Costs are estimates that the caller derives from sizes, never measured times: equal inputs give equal runs.
 package turns
@@ -11,14 +10,13 @@ package turns
 import "weir/node/shares"
 
 const (
-	// pause is how many times as long as such work took an account rests, while others are served: nothing of it is urgent.
+	// pause is the ratio of pause to work while other accounts are active. It is high because this work is not urgent.
 	pause = 3
 	// stepNanos is how much such work one step does. The piece that exceeds it is still done.
 	stepNanos = int64(1e6)
-	// pieceNanos is the least that a piece of work counts for, whatever is charged for it.
+	// pieceNanos is the minimum charge for a piece of work.
 	pieceNanos = int64(20e3)
-	// DeliveryNanos is what a message to a consumer counts: about a third of the time that it takes, as an account rests for several times as
-	// long as is charged.
+	// DeliveryNanos is the charge for one delivery: about a third of its real cost, to offset the pause ratio.
 	DeliveryNanos = int64(2500)
 	// WaitingMax bounds the pieces of work that wait for one account.
 	WaitingMax = 4096
@@ -26,20 +24,20 @@ const (
 	BytesMax = 16 << 20
 )
 
-// line is the work of one account that waits.
+// line is the work queue of one account.
 type line struct {
 	account string
 	waiting []work
 	bytes   int // held by what waits
 }
 
-// work is something to do, and how much memory it holds meanwhile.
+// work is a deferred function and the memory that it retains.
 type work struct {
 	do    func()
 	bytes int
 }
 
-// Turns is the work of all accounts. The zero value is ready to use.
+// Turns holds the work queues of all accounts. The zero value is ready to use.
 type Turns struct {
 	shares shares.Shares
 	of     map[string]*line
@@ -59,7 +57,7 @@ func (t *Turns) line(account string) *line {
 	return l
 }
 
-// Serve notes that an account is served: others have to leave time for it.
+// Serve marks an account as active, so that others must leave time for it.
 func (t *Turns) Serve(account string, now int64) { t.shares.Charge(account, now, 0) }
 
 // Over reports whether this step has no time left for such work.
@@ -71,23 +69,22 @@ func (t *Turns) Rest(account string, now int64) int64 { return t.shares.Rest(acc
 // Alone reports whether no other account was served lately.
 func (t *Turns) Alone(account string, now int64) bool { return !t.shares.Shared(account, now) }
 
-// Charge notes that work of so many nanoseconds is done for the account.
+// Charge records nanos of work for the account.
 func (t *Turns) Charge(account string, now, nanos int64) {
 	t.spent += nanos
 	t.shares.Pause = pause
 	t.shares.Charge(account, now, nanos)
 }
 
-// EndStep has the next step begin.
+// EndStep resets the step's budget.
 func (t *Turns) EndStep() { t.spent = 0 }
 
-// Ready reports whether the account may do something in this step: there is time left, it need not rest, and nothing of it waits.
+// Ready reports whether the account may work in this step: budget is left, it is not paused, and its queue is empty.
 func (t *Turns) Ready(account string, now int64) bool {
 	return t.spent < stepNanos && len(t.line(account).waiting) == 0 && t.shares.Rest(account, now) == 0
 }
 
-// Add has something done in a later step, when the account's turn has come. It holds so many bytes until then. Add reports false when
-// too much waits already; then it is never done.
+// Add queues do, which retains the given bytes, for the account's next turn. It returns false, and drops do, if the queue is full.
 func (t *Turns) Add(account string, bytes int, do func()) bool {
 	l := t.line(account)
 	if len(l.waiting) >= WaitingMax || len(l.waiting) > 0 && l.bytes+bytes > BytesMax {
@@ -111,7 +108,7 @@ func (t *Turns) Next(now int64) (at int64, waits bool) {
 	return at, len(t.lines) > 0
 }
 
-// Run does what waits for accounts that need not rest, in turns, as long as the step has time.
+// Run runs queued work round robin until the step's budget is spent, skipping paused accounts.
 func (t *Turns) Run(now int64) {
 	for t.spent < stepNanos {
 		before := t.spent

@@ -1,8 +1,8 @@
-// Package undone finds out when most replicas of a group have forgotten entries that were committed.
+// Package undone detects that a majority of a group has lost committed entries.
 //
-// Servers that sync at an interval may lose the newest entries together when all of them lose power. One whose disk has kept more, or that
-// has them in a checkpoint, then knows entries to be committed that the new leader does not have. Raft takes it for granted that this can
-// not be: the leader would count copies of entries that nobody has. The package promises that neither side takes an entry for another.
+// With sync_interval, a power loss on all servers can destroy the latest entries. A server that kept more then has committed entries that
+// the new leader lacks. Raft assumes that this is impossible and would count that server's acknowledgements for different entries. These
+// checks keep both sides from confusing the two.
 package undone
 
 import (
@@ -15,7 +15,7 @@ import (
 // Err says that a leader has replaced what a replica knows to be committed.
 var Err = errors.New("most of the replicas have forgotten entries that were committed")
 
-// Terms are those of the entries in a log. The error is for entries that it has no more, or not yet.
+// Terms looks up the terms of log entries. It fails for indexes outside the log.
 type Terms interface {
 	Term(index uint64) (uint64, error)
 }
@@ -46,8 +46,8 @@ func (l *Log) Check(m *pb.Message) error {
 	return err
 }
 
-// compare compares an entry with the applied one. Terms do not fall in a log: an entry of a higher term than that of the newest applied one
-// stands behind it, or in another log.
+// compare checks an entry against the applied log. Terms never decrease, so an entry with a term above the applied one either follows it or
+// belongs to another log.
 func (l *Log) compare(index, term uint64) error {
 	if index > l.Applied || index == 0 {
 		return nil
@@ -58,8 +58,8 @@ func (l *Log) compare(index, term uint64) error {
 	return fmt.Errorf("%w: entry %d of term %d takes the place of another one", Err, index, term)
 }
 
-// Foreign reports whether a follower acknowledges what its leader does not have, or has another entry in the place of: that is no copy of
-// anything. The answer, nil if there is none, tells the follower what the leader has there.
+// Foreign reports whether a follower acknowledges an entry that the leader does not have, which must not count as a copy. answer, if not
+// nil, tells the follower the leader's entry at that index.
 func (l *Log) Foreign(m *pb.Message) (answer *pb.Message, foreign bool) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() {
 		return nil, false
@@ -75,7 +75,7 @@ func (l *Log) Foreign(m *pb.Message) (answer *pb.Message, foreign bool) {
 	return &pb.Message{Type: pb.MsgApp.Enum(), To: m.From, From: m.To, Term: m.Term, Index: new(at), LogTerm: new(own), Commit: new(uint64(0))}, true
 }
 
-// Sign has an acknowledgement name the term of the entry that it is about, so that the leader can tell whether it is the one that it has.
+// Sign adds the entry's term to an acknowledgement, so that the leader can check that it is the same entry.
 func Sign(m *pb.Message, terms Terms) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() {
 		return
