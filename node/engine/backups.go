@@ -55,7 +55,7 @@ func (b backend) HasRoom(id uint64, bytes int) *jsapi.Error {
 	if refused := e.groups.RefusesMessages(g); refused != nil {
 		return refused
 	}
-	if g.Replica.Full() {
+	if g.Replica.Proposals.Full() {
 		return jsapi.CodeStreamTooManyRequests.Err()
 	}
 	return e.groups.RefusesSize(g, nil, uint64(bytes))

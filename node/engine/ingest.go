@@ -37,7 +37,7 @@ func (e *Engine) store(g *groups.Group, m *route.Message) bool {
 		e.pubAckError(g, m.Reply, refused)
 		return true
 	}
-	if g.Replica.Full() {
+	if g.Replica.Proposals.Full() {
 		e.pubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
 		return true
 	}

@@ -95,13 +95,13 @@ func (w mirrorWorld) Current(then func(ok bool)) { w.e.groups.ReadCatalog(then) 
 // Takes implements mirror.World.
 func (w mirrorWorld) Takes(id uint64) bool {
 	e, g := w.e, w.group(id)
-	return g != nil && g.Leads() && e.groups.Refuses(g) == nil && !g.Replica.Full()
+	return g != nil && g.Leads() && e.groups.Refuses(g) == nil && !g.Replica.Proposals.Full()
 }
 
 // StoresMessages implements mirror.World.
 func (w mirrorWorld) StoresMessages(id uint64) bool {
 	e, g := w.e, w.group(id)
-	return e.groups.RefusesMessages(g) == nil && !g.Replica.Full() && e.groups.RefusesSize(g, nil, 1) == nil
+	return e.groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && e.groups.RefusesSize(g, nil, 1) == nil
 }
 
 // Propose implements mirror.World.

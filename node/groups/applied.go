@@ -12,7 +12,7 @@ import (
 func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g := gs.byID[r.Group()]
 	gs.world.WorkFor(g.Account)
-	gs.saver.noteAppended(g, r.LastEntryBytes())
+	gs.saver.noteAppended(g, r.Checkpoints.LastEntryBytes())
 	gs.noteTime(g, batch != nil)
 	if gs.config.Observe != nil {
 		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest)

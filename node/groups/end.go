@@ -60,7 +60,7 @@ func (l *lifecycle) endLog(id wal.GroupID) {
 	if id != MetaID && l.groups.meta.Replica != nil {
 		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
 		// its votes.
-		l.groups.journal.Append(l.groups.meta.Replica.Commitment())
+		l.groups.journal.Append(l.groups.meta.Replica.CommitWrite())
 	}
 	l.groups.journal.End(id)
 	l.drops = append(l.drops, event.Op{Kind: event.Drop, Ticket: l.groups.journal.Ticket(), Group: id})

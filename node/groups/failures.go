@@ -29,7 +29,7 @@ func (w logWorld) Failed(err error) {
 // later was acknowledged.
 func (w logWorld) Full() {
 	for _, g := range w.gs.order {
-		g.Replica.AnswerReads()
+		g.Replica.Reads.SkipProposals()
 	}
 	w.gs.ticker.leaveToOthers()
 }

@@ -18,7 +18,7 @@ func (t *ticker) handOverAll() {
 		return
 	}
 	for _, g := range t.groups.order {
-		if g.Replica.IsLeader() && len(g.Replica.Members()) > 1 && !g.Replica.Yields() {
+		if g.Replica.IsLeader() && len(g.Replica.Members()) > 1 && !g.Replica.Transferring() {
 			t.groups.placement.HandOver(g.ID)
 		}
 	}
@@ -40,7 +40,7 @@ func (gs *Groups) Answered() bool {
 		return false
 	}
 	for _, g := range gs.order {
-		if g.Replica.Awaited() {
+		if g.Replica.HasWaiters() {
 			return false
 		}
 	}
@@ -55,7 +55,7 @@ const ReplayBytesMin = 64 << 10
 func (gs *Groups) Shutdown() {
 	gs.stopping = true
 	for _, g := range gs.order {
-		if g.Durable() && g.Replica.UnsavedBytes() >= ReplayBytesMin {
+		if g.Durable() && g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin {
 			gs.saver.wantSave(g)
 		}
 	}

@@ -14,7 +14,7 @@ func (gs *Groups) Crowded() bool { return gs.journal.Crowded() }
 func (gs *Groups) ProposeAll() bool { return gs.proposals.proposeAll() }
 
 // Takes reports whether this server leads the group and currently accepts commands for it.
-func (gs *Groups) Takes(g *Group) bool { return g.Leads() && !g.Replica.Yields() && gs.Formed(g) }
+func (gs *Groups) Takes(g *Group) bool { return g.Leads() && !g.Replica.Transferring() && gs.Formed(g) }
 
 // Formed reports whether all founding servers have joined the catalog, which rejects client commands until then. It is always true for
 // streams.
@@ -27,7 +27,7 @@ func (gs *Groups) Refuses(g *Group) *jsapi.Error {
 		return jsapi.CodeStreamOffline.Err()
 	case gs.journal.Failure() != nil || gs.journal.Full() != nil:
 		return jsapi.CodeInsufficientResources.Err()
-	case g.Replica.Jammed():
+	case g.Replica.Proposals.Overloaded():
 		return jsapi.CodeStreamTooManyRequests.Err()
 	default:
 		return nil
@@ -51,27 +51,27 @@ func (gs *Groups) RefusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 
 // Propose proposes a command to a group with a local replica. done is optional; it gets the result, or nil if the outcome is unknown.
 func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect)) {
-	g.Replica.Propose(c, done)
+	g.Replica.Proposals.Propose(c, done)
 	gs.proposals.markDirty(g)
 }
 
 // ProposeLazily proposes a command that no caller waits for, such as an ack without a reply subject. It joins the next regular proposal, or
 // goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
 func (gs *Groups) ProposeLazily(g *Group, c *command.Command) {
-	g.Replica.Propose(c, nil)
+	g.Replica.Proposals.Propose(c, nil)
 	gs.proposals.markLazy(g)
 }
 
 // ProposeFor proposes a command that stores size bytes of messages. The PubAck goes to reply.
 func (gs *Groups) ProposeFor(g *Group, c *command.Command, reply []byte, size uint64) {
-	g.Replica.ProposeFor(c, reply, size)
+	g.Replica.Proposals.ProposeFor(c, reply, size)
 	gs.usage.noteUse(g)
 	gs.proposals.markDirty(g)
 }
 
 // Publish proposes a message to a stream.
 func (gs *Groups) Publish(g *Group, m *replica.Published) {
-	g.Replica.Publish(m)
+	g.Replica.Proposals.Publish(m)
 	gs.usage.noteUse(g)
 	gs.proposals.markDirty(g)
 }
@@ -79,7 +79,7 @@ func (gs *Groups) Publish(g *Group, m *replica.Published) {
 // Read is a linearizable read barrier: it calls then once every write acknowledged before the call is applied here. ok is false if that
 // cannot be established.
 func (gs *Groups) Read(g *Group, then func(ok bool)) {
-	g.Replica.Read(then)
+	g.Replica.Reads.Read(then)
 	if g.Replica.Dirty() {
 		gs.proposals.markDirty(g) // the read waits for the open batch
 	}
@@ -110,7 +110,7 @@ func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 		done(false)
 		return
 	}
-	g.Replica.Consult(done)
+	g.Replica.Reads.ReadQuorum(done)
 	if g.Replica.Dirty() {
 		gs.proposals.markDirty(g)
 	}

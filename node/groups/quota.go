@@ -50,7 +50,7 @@ func (u *usage) noteUse(g *Group) {
 	if g.Stream != nil {
 		now.Bytes, now.Here = g.Stream.Bytes(), now.Replicas > 0
 		if g.Replica != nil {
-			now.Bytes += g.Replica.Storing()
+			now.Bytes += g.Replica.Proposals.Storing()
 		}
 	}
 	tier := 0

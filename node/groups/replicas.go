@@ -7,6 +7,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/node/replica/raftwire"
 	"weir/transport/peerwire"
 )
 
@@ -53,7 +54,7 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 
 // sendMessage sends a Raft message to a member's server.
 func (gs *Groups) sendMessage(r *replica.Replica, to replica.Member, m *pb.Message) {
-	gs.body = replica.AppendMessage(gs.body[:0], m)
+	gs.body = raftwire.AppendMessage(gs.body[:0], m)
 	gs.peers.Send(event.ServerID(to.Server), &peerwire.Frame{Kind: peerwire.Raft, Group: uint64(r.Group()), Payload: gs.body})
 }
 
@@ -111,7 +112,7 @@ func (gs *Groups) raftMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if g == nil || g.Replica == nil || gs.transfers.Holds(g.ID) {
 		return nil // a group that this server does not have, or not yet
 	}
-	m, err := replica.ParseMessage(f.Payload)
+	m, err := raftwire.ParseMessage(f.Payload)
 	if err != nil {
 		return err
 	}

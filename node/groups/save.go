@@ -48,12 +48,12 @@ func (sv *saver) flushSaves(out *event.Outputs) {
 		n++
 		g.saveDue = false
 		if sv.groups.byID[g.ID] != g || g.Replica == nil || g.saving || sv.groups.transfers.Installing(g.ID) || g.Health.Stopped() || g.Health.Doubtful() ||
-			g.Replica.UnsavedBytes() == 0 && !g.moved {
+			g.Replica.Checkpoints.UnsavedBytes() == 0 && !g.moved {
 			continue
 		}
 		g.saving, g.moved, g.firstUnsaved = true, false, 0
 		sv.keep(g, out)
-		save := event.Checkpoint{Update: g.Replica.Snapshot()}
+		save := event.Checkpoint{Update: g.Replica.Checkpoints.Take()}
 		if g.Index != nil {
 			save.Update.Put, save.Update.Delete = sections.AppendIndex(g.Index, save.Update.Put, save.Update.Delete)
 			save.Blocks = g.Index.Blocks(nil)
@@ -77,7 +77,7 @@ func (sv *saver) noteAppended(g *Group, bytes int) {
 	if g.firstUnsaved == 0 {
 		g.firstUnsaved = sv.logBytes
 	}
-	if g.Replica.UnsavedBytes() >= sv.groups.config.CheckpointBytes {
+	if g.Replica.Checkpoints.UnsavedBytes() >= sv.groups.config.CheckpointBytes {
 		sv.wantSave(g)
 	}
 	most := logBytesRatio * int64(sv.groups.config.CheckpointBytes)
@@ -97,7 +97,7 @@ func (sv *saver) noteAppended(g *Group, bytes int) {
 
 // catchUp frees a group's old log segments by appending its entries again, or by a checkpoint if they are many.
 func (sv *saver) catchUp(g *Group) {
-	if w, ok := g.Replica.Again(); ok && !g.saving && sv.groups.journal.Full() == nil {
+	if w, ok := g.Replica.RewriteTail(); ok && !g.saving && sv.groups.journal.Full() == nil {
 		sv.groups.journal.Append(w)
 		g.firstUnsaved = sv.logBytes
 		return
@@ -138,7 +138,7 @@ func (sv *saver) saved(c *event.Completion) {
 	g.saving = false
 	if c.Err != nil {
 		// Checkpoints are incremental, so the next one must include these sections again.
-		g.Replica.SnapshotFailed(sections.Machine(s.save.Update))
+		g.Replica.Checkpoints.Failed(sections.Machine(s.save.Update))
 		if g.Index != nil {
 			g.Index.StateFailed(sections.Gone(s.save.Update))
 		}
@@ -150,7 +150,7 @@ func (sv *saver) saved(c *event.Completion) {
 		return
 	}
 	g.saveFailed = nil
-	g.Replica.SnapshotSaved()
+	g.Replica.Checkpoints.Saved()
 	sv.groups.transfers.Saved(g.ID)
 	sv.wantRewrite(g)
 	// Only now is it safe to drop the entries that the checkpoint covers.
@@ -196,7 +196,7 @@ func (sv *saver) settleResting() {
 
 // rest checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
 func (sv *saver) rest(g *Group) {
-	if g.Replica.UnsavedBytes() >= ReplayBytesMin || g.saveFailed != nil || g.Index != nil && g.Index.Gone() > 0 {
+	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.saveFailed != nil || g.Index != nil && g.Index.Gone() > 0 {
 		sv.wantSave(g)
 	}
 	if g.Index != nil {

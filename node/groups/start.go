@@ -10,6 +10,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/node/replica/raftwire"
 )
 
 // starting is the initial state of a replica.
@@ -32,8 +33,8 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 		Volatile:      g.Entry != nil && l.volatile(g.Entry),
 		ElectionTicks: l.groups.config.ElectionTicks, LogTailBytes: l.groups.config.LogTailBytes,
 		LeaseNanos: l.groups.ticker.leaseNanos(), Leases: l.groups.ticker.leasesAgreed, Asked: l.groups.config.Reads,
-		Wanted:   func(*replica.Replica) { l.groups.saver.wantSave(g) },
-		Panicked: func(fault *replica.Fault) { l.notePanic(g, fault) },
+		NeedCheckpoint: func(*replica.Replica) { l.groups.saver.wantSave(g) },
+		Panicked:       func(fault *replica.Fault) { l.notePanic(g, fault) },
 	}
 	g.applyPortions(l.groups, &config)
 	if pin := l.groups.config.Pin; pin != nil {
@@ -99,7 +100,7 @@ func restore(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark,
 		}
 		var err error
 		if section.ID == event.MembersSection {
-			members, err = replica.ParseMembers(section.Data)
+			members, err = raftwire.ParseMembers(section.Data)
 		} else {
 			err = machine.RestoreSection(section.ID, section.Data)
 		}

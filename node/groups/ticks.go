@@ -7,6 +7,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/node/replica/raftwire"
 	"weir/node/timers"
 	"weir/transport/peerwire"
 )
@@ -135,18 +136,18 @@ func (t *ticker) wakeLedBy(id event.ServerID) {
 }
 
 // addBeat queues a heartbeat or heartbeat response for a server.
-func (t *ticker) addBeat(to event.ServerID, b *replica.Beat) {
+func (t *ticker) addBeat(to event.ServerID, b *raftwire.Beat) {
 	beats := t.groups.peers.Beats(to)
-	*beats = replica.AppendBeat(*beats, b)
+	*beats = raftwire.AppendBeat(*beats, b)
 }
 
 // beatsFrom handles a frame of coalesced heartbeats.
 func (t *ticker) beatsFrom(p *peers.Peer, payload []byte) error {
 	payload = append([]byte(nil), payload...) // Raft retains heartbeat contexts
-	var b replica.Beat
+	var b raftwire.Beat
 	for len(payload) > 0 {
 		var err error
-		if payload, err = replica.NextBeat(payload, &b); err != nil {
+		if payload, err = raftwire.NextBeat(payload, &b); err != nil {
 			return err
 		}
 		g := t.groups.byID[wal.GroupID(b.Group)]

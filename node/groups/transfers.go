@@ -64,7 +64,7 @@ func (w transferWorld) Leads(id wal.GroupID) bool {
 // Save implements transfer.World.
 func (w transferWorld) Save(id wal.GroupID) bool {
 	g := w.gs.byID[id]
-	if !g.saving && g.Replica.UnsavedBytes() == 0 && !g.moved {
+	if !g.saving && g.Replica.Checkpoints.UnsavedBytes() == 0 && !g.moved {
 		return false
 	}
 	w.gs.saver.wantSave(g)

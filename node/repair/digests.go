@@ -5,7 +5,6 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/replica"
 	"weir/transport/peerwire"
 )
 
@@ -67,18 +66,18 @@ func (r *Repairer) judge(group wal.GroupID, index uint64) {
 	verdict, right := h.digests.Judge(index, own.Members())
 	switch {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:
-	case verdict == replica.Undecided:
+	case verdict == tallySplit:
 		// There is no majority, so the wrong replica is unknown. Stopping all of them would only cost availability.
 		if h.undecided == nil {
 			h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
 			r.world.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.world.Name(group), h.undecided))
 		}
-	case verdict == replica.Agreed && digest == right:
+	case verdict == tallyAgreed && digest == right:
 		h.undecided = nil
 		h.note(confirmed, nil) // in a dispute, it is the leader that is wrong
-	case verdict == replica.Agreed && group != catalog:
+	case verdict == tallyAgreed && group != catalog:
 		r.Condemn(group, fmt.Errorf("its state at entry %d differs from that of the other replicas", index))
-	case verdict == replica.Agreed:
+	case verdict == tallyAgreed:
 		r.overrule(index, right)
 	}
 }

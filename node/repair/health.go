@@ -2,8 +2,6 @@ package repair
 
 import (
 	"fmt"
-
-	"weir/node/replica"
 )
 
 // State is the condition of a server's copy of a Raft group.
@@ -97,7 +95,7 @@ type Health struct {
 	state State
 	cause error
 
-	digests   replica.Tally // of the states that the servers of the group have
+	digests   digestTally // of the states that the servers of the group have
 	undecided error
 	askAt     int64 // earliest monotonic time at which a replacement is requested again
 }

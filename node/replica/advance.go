@@ -1,24 +1,71 @@
 package replica
 
 import (
+	"slices"
+
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/replica/raftlog"
 	"weir/spec/assert"
 )
 
-// Advance carries out everything that Raft has ready: messages and appends leave through the sink, committed entries are
-// applied.
+// Dirty reports whether Flush has work: commands to propose, or reads that need a round.
+func (r *Replica) Dirty() bool { return r.Proposals.unproposed() || r.Reads.needRound() }
+
+// Flush starts a round for pending reads, and proposes pending commands unless group commit holds them back. It reports whether it
+// did either. Commands wait on a replica that is about to lead, and are undone if another replica may be the leader.
+func (r *Replica) Flush(now event.Time, sink Sink) bool {
+	if r.broken != nil || !r.Dirty() {
+		return false
+	}
+	reading := r.Reads.needRound()
+	if reading {
+		r.Wake(sink)
+		if !r.Reads.answerByLease(now) {
+			r.startReadRound(now, sink)
+		}
+	}
+	if !r.leader && !r.members.soleVoter {
+		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.Undone(r, b) })
+	}
+	if !r.serving || r.writer.saturated() || !r.Proposals.due(r.writer.newest(), now.Mono) {
+		return reading
+	}
+	r.Wake(sink)
+	now.Wall = max(now.Wall, r.applier.machine.LastTime()+1) // an earlier leader's clock may have been ahead
+	proposed := r.Proposals.submit(now, r.node.Step)
+	r.Advance(sink)
+	r.continueTransfer(sink)
+	return reading || proposed
+}
+
+// GatherUntil returns the monotonic time at which Flush must be called for messages that group commit holds back, or 0.
+func (r *Replica) GatherUntil() int64 {
+	if open := r.Proposals.open; open == nil || !open.messages || !r.serving || r.writer.saturated() {
+		return 0
+	}
+	return r.Proposals.pacer.Deadline()
+}
+
+// startReadRound asks Raft for a read index. now may lie in the past, which only shortens the resulting lease.
+func (r *Replica) startReadRound(now event.Time, sink Sink) {
+	context := r.Reads.nextRound(now)
+	r.node.ReadIndex(context)
+	r.Advance(sink)
+}
+
+// Advance processes everything that Raft has ready: it passes messages and writes to the sink, and applies committed entries.
 func (r *Replica) Advance(sink Sink) {
 	if r.advancing {
-		return // the call further up goes on; what it holds comes first
+		return // called from the sink: the outer call must finish its Ready first, and then continues
 	}
 	r.advancing = true
-	if len(r.committed.messages) > 0 {
+	if len(r.applier.queue) > 0 {
 		r.apply(sink)
-		r.standAlone()
+		r.campaignIfSoleVoter()
 	}
 	for r.broken == nil && r.node.HasReady() {
 		ready := r.node.Ready()
@@ -27,147 +74,104 @@ func (r *Replica) Advance(sink Sink) {
 			r.term, r.commit = ready.HardState.GetTerm(), ready.HardState.GetCommit()
 		}
 		if ready.SoftState != nil {
-			r.follow(ready.SoftState, sink)
+			r.changeRole(ready.SoftState, sink)
 		}
 		for i := range ready.ReadStates {
-			r.confirm(&ready.ReadStates[i])
+			r.Reads.confirm(&ready.ReadStates[i])
 		}
 		for _, m := range ready.Messages {
 			switch m.GetTo() {
 			case raft.LocalAppendThread:
 				r.persist(m, sink)
 			case raft.LocalApplyThread:
-				assert.True(len(r.committed.messages) > 0 || m.Entries[0].GetIndex() == r.raftApplied+1, "Raft hands out entries one after the other",
-					m.Entries[0].GetIndex(), r.raftApplied)
-				r.committed.messages = append(r.committed.messages, m)
+				r.applier.enqueue(m)
 				r.apply(sink)
 			default:
 				r.send(m, sink)
 			}
 		}
-		r.runReads()
-		r.standAlone()
+		r.Reads.answerReady()
+		r.campaignIfSoleVoter()
 	}
 	r.advancing = false
 }
 
-// standAlone lets the only voter of a group stand for election at once. It may become the only one without leading, when
-// a leader completes its own removal.
-func (r *Replica) standAlone() {
-	if !r.started || r.rounds || r.leader || r.broken != nil || r.node.HasReady() {
-		return
-	}
-	if r.node.BasicStatus().RaftState != raft.StateFollower {
-		return
-	}
-	if err := r.node.Campaign(); err != nil {
-		assert.Unreachable("a replica can not campaign: " + err.Error())
-	}
-}
-
-// follow notes the role that Raft gives this replica.
-func (r *Replica) follow(state *raft.SoftState, sink Sink) {
+// changeRole handles a change of this replica's role or of the known leader.
+func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 	was, known := r.leader, r.leaderID
 	r.leader, r.leaderID = state.RaftState == raft.StateLeader, state.Lead
 	if !was && r.leader {
-		r.settledBy = r.last + 1 // the entry that begins a term
+		r.members.settledBy = r.last + 1 // the empty entry that starts the term
 		r.ledTerm = r.term
 	}
 	if was && !r.leader {
-		r.serving, r.yielding = false, yielding{}
-		r.depose(sink)
-		r.keepReads()
+		r.serving, r.transfer = false, leaderTransfer{}
+		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.Undone(r, b) })
+		r.Reads.stepDown()
 	}
 	if r.leaderID != known {
-		r.askAgain()
+		r.Reads.retry()
 	}
 	if was != r.leader || r.leaderID != known {
 		sink.Role(r)
 	}
 }
 
-// takeMeta is what the next append has to write for the group beside its entries, and the log has not got.
-func (r *Replica) takeMeta() []byte {
-	meta := r.meta
-	r.meta = nil
-	return meta
-}
-
-// persist hands out one MsgStorageAppend. Raft asks that its responses leave after the write is durable, in order. A
-// message that changes nothing but the commit index needs no write of its own: its responses ride with the append
-// before it.
+// persist handles a MsgStorageAppend. Raft requires that its responses are delivered in order, after the write is durable.
 func (r *Replica) persist(m *pb.Message, sink Sink) {
-	r.handover.fill(m.Entries)
-	hard := r.hard
-	if m.Term != nil {
-		hard = wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
-	}
-	durable := len(m.Entries) > 0 || m.Snapshot != nil || hard.Term != r.hard.Term || hard.Vote != r.hard.Vote
-	r.hard = hard
+	r.Proposals.restoreWithheld(m.Entries)
+	mustSync := r.writer.updateHardState(m) || len(m.Entries) > 0 || m.Snapshot != nil
 	if n := len(m.Entries); n > 0 {
 		r.last = m.Entries[n-1].GetIndex()
-		r.noteChanges(m.Entries)
+		r.members.noteAppended(m.Entries)
 	}
-	if !durable || r.config.Volatile {
-		if n := len(r.inFlight); n > 0 {
-			last := &r.inFlight[n-1]
-			last.responses = append(last.responses, m.Responses...)
-			return
+	if !mustSync || r.config.Volatile {
+		// A new commit index needs no write of its own, but its responses must not overtake earlier ones.
+		if !r.writer.deferResponses(m.Responses) {
+			r.log.Append(m.Entries)
+			r.respond(m.Responses, sink)
 		}
-		r.log.append(m.Entries)
-		r.respond(m.Responses, sink)
 		return
 	}
-	w := wal.Write{Group: r.config.Group, HasHardState: true, HardState: hard}
+	var w wal.Write
 	if m.Snapshot != nil {
-		r.restored(m, &w, sink)
+		w = r.restartLog(m, sink)
 	} else {
-		w.Meta = r.takeMeta()
+		w = r.writer.write()
 	}
 	w.Entries = make([]wal.Entry, len(m.Entries))
 	for i, e := range m.Entries {
-		w.Entries[i] = wal.Entry{Term: e.GetTerm(), Index: e.GetIndex(), Type: uint8(e.GetType()), Data: e.GetData()}
+		w.Entries[i] = raftlog.ToWAL(e)
 	}
-	ticket := sink.Persist(w)
-	r.inFlight = append(r.inFlight, appendInFlight{
-		ticket: ticket, entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses})
+	r.writer.submit(w, pendingAppend{entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses}, sink)
 }
 
-// Persisted notes that every append up to and including the one with the ticket is durable.
+// Persisted reports that all writes up to and including the one with the given ticket are durable.
 func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
-	r.beginRound(r.config.Load.syncedAt, r.config.Load.syncNanos)
+	r.Proposals.pacer.Synced()
 	done := 0
-	for done < len(r.inFlight) && r.inFlight[done].ticket <= ticket {
-		f := &r.inFlight[done]
+	for ; done < len(r.writer.pending) && r.writer.pending[done].ticket <= ticket; done++ {
+		f := &r.writer.pending[done]
 		if f.snapshot != nil {
-			r.log.restore(f.snapshot)
+			r.log.Reset(markOf(f.snapshot))
 		}
-		r.log.append(f.entries)
-		if f.settles {
-			r.unsettled--
+		r.log.Append(f.entries)
+		if f.commitsMembers {
+			r.members.unsynced--
 		}
 		r.respond(f.responses, sink)
-		done++
 	}
-	rest := copy(r.inFlight, r.inFlight[done:])
-	clear(r.inFlight[rest:])
-	r.inFlight = r.inFlight[:rest]
+	r.writer.pending = slices.Delete(r.writer.pending, 0, done)
 	r.Advance(sink)
 }
 
-// respond delivers what had to wait for an append, or for entries to be applied.
+// respond delivers messages that had to wait until entries were durable or applied.
 func (r *Replica) respond(responses []*pb.Message, sink Sink) {
 	for _, m := range responses {
-		if m.GetTo() != r.config.ID {
+		if m.GetTo() == r.config.ID {
+			_ = r.node.Step(m) // fails only if this replica has been removed since
+		} else {
 			r.send(m, sink)
-			continue
-		}
-		if err := r.node.Step(m); err != nil {
-			// Responses of an earlier term are ignored by Raft, as they should be.
-			continue
 		}
 	}
 }
-
-// entryOverheadBytes is what an entry costs in the log beside its data.
-const entryOverheadBytes = 40

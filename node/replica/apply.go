@@ -1,38 +1,100 @@
 package replica
 
 import (
-	pb "go.etcd.io/raft/v3/raftpb"
+	"cmp"
+	"fmt"
 
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"weir/disk/checkpoint"
+	"weir/model/effect"
 	"weir/spec/assert"
 )
 
-// Raft hands out committed entries in messages, each of which wants an answer when all of its entries are applied. A replica applies
-// them at once, unless its owner says that this would take too long for one step (Config.Postpones). Then the rest waits until Advance
-// is called again. For everybody else this is a log that takes a little longer.
+// applier owns the state machine and the committed entries that it has yet to apply. Entries stay in the queue only if
+// Config.Postpones asks for that.
+type applier struct {
+	machine   Machine
+	term      uint64      // of the machine's last entry, which the log may no longer have
+	raftIndex uint64      // applied index as reported to Raft; below the machine's while a snapshot is installed
+	effects   effect.List // of the last entry
 
-// committed is the entries that are committed and not yet applied.
-type committed struct {
-	messages []*pb.Message // from Raft, oldest first
-	next     int           // the first entry of the oldest message that is not applied
-	hurry    bool          // nothing is postponed
+	queue  []*pb.Message // MsgStorageApply, oldest first
+	next   int           // position of the next entry in queue[0]
+	urgent bool          // Config.Postpones is ignored
 }
 
-// Behind reports whether committed entries wait for a later step.
-func (r *Replica) Behind() bool { return len(r.committed.messages) > 0 && r.broken == nil }
+func (a *applier) index() uint64 { return a.machine.Applied() }
 
-// CatchUp applies what was postponed.
+func (a *applier) mark() checkpoint.Mark { return checkpoint.Mark{Index: a.index(), Term: a.term} }
+
+func (a *applier) enqueue(m *pb.Message) {
+	first := m.Entries[0].GetIndex()
+	assert.True(len(a.queue) > 0 || first == a.raftIndex+1, "Raft hands out committed entries without gaps", first, a.raftIndex)
+	a.queue = append(a.queue, m)
+}
+
+// dequeue removes the oldest message, all of whose entries are applied.
+func (a *applier) dequeue() {
+	m := shift(&a.queue)
+	a.next, a.raftIndex = 0, m.Entries[len(m.Entries)-1].GetIndex()
+}
+
+// execute applies e to the machine. It turns a panic into a Fault, because the process serves other groups too.
+func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
+	data := e.GetData()
+	if e.GetType() != pb.EntryNormal {
+		assert.True(e.GetType() == pb.EntryConfChangeV2, "entries are commands or membership changes", uint64(e.GetType()))
+		data = nil
+	}
+	defer func() {
+		if cause := recover(); cause != nil {
+			fault = &Fault{Index: e.GetIndex(), Command: a.machine.Applying(), Cause: cause}
+			if panicked != nil {
+				panicked(fault)
+			}
+		}
+	}()
+	a.effects.Reset()
+	a.term = e.GetTerm()
+	a.machine.Apply(e.GetIndex(), data, &a.effects)
+	return nil
+}
+
+// Fault is the error of a replica whose state machine panicked. A command may be half applied, so the state cannot be trusted. The
+// log is intact.
+type Fault struct {
+	// Index and Command identify the entry and the command that were being applied.
+	Index   uint64
+	Command string
+	// Cause is the value of the panic.
+	Cause any
+}
+
+// Error implements error.
+func (f *Fault) Error() string {
+	return fmt.Sprintf("entry %d of its log can not be applied, because of a defect (%s: %v)", f.Index, f.Command, f.Cause)
+}
+
+// Behind reports whether committed entries have been postponed.
+func (r *Replica) Behind() bool { return len(r.applier.queue) > 0 && r.broken == nil }
+
+// CatchUp applies all postponed entries.
 func (r *Replica) CatchUp(sink Sink) {
-	r.committed.hurry = true
+	r.applier.urgent = true
 	r.Advance(sink)
-	r.committed.hurry = false
+	r.applier.urgent = false
 }
 
-// apply applies committed entries, oldest first.
+// apply applies committed entries in order, until none is left or one is postponed.
 func (r *Replica) apply(sink Sink) {
-	for len(r.committed.messages) > 0 && r.broken == nil {
-		m := r.committed.messages[0]
-		for ; r.committed.next < len(m.Entries); r.committed.next++ {
-			e := m.Entries[r.committed.next]
+	a := &r.applier
+	for r.Behind() {
+		m := a.queue[0]
+		for ; a.next < len(m.Entries); a.next++ {
+			e := m.Entries[a.next]
 			if r.postpones(e) {
 				return
 			}
@@ -40,70 +102,90 @@ func (r *Replica) apply(sink Sink) {
 				return
 			}
 		}
-		r.committed.next = 0
-		n := copy(r.committed.messages, r.committed.messages[1:])
-		r.committed.messages[n] = nil
-		r.committed.messages = r.committed.messages[:n]
-		r.raftApplied = m.Entries[len(m.Entries)-1].GetIndex()
-		r.trim()
+		a.dequeue()
+		r.compactLog()
 		r.respond(m.Responses, sink)
 	}
 }
 
-// postpones reports whether an entry waits for a later step. What a leader has to apply before it serves does not, nor what is in memory
-// only.
+// postpones reports whether e must wait for a later step. Entries that delay startup or a new leader never do.
 func (r *Replica) postpones(e *pb.Entry) bool {
-	if r.config.Postpones == nil || !r.shares() || !r.started || r.committed.hurry || r.config.Volatile || r.leader && !r.serving {
+	if r.config.Postpones == nil || !r.config.throttled() || !r.started || r.applier.urgent || r.config.Volatile || r.leader && !r.serving {
 		return false
 	}
 	return r.config.Postpones(len(e.GetData()))
 }
 
-// shares reports whether batches and what is applied at once have to be small.
-func (r *Replica) shares() bool { return r.config.Shares == nil || r.config.Shares() }
-
-// applyNext applies an entry. The machine is ahead of it when it came with a snapshot whose index the log has too.
+// applyNext applies one entry and delivers its effects.
 func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
-	applied := r.machine.Applied()
+	applied := r.applier.index()
 	assert.True(e.GetIndex() <= applied+1, "entries are applied one after the other", e.GetIndex(), applied)
-	known := e.GetIndex() <= applied
-	data := e.GetData()
-	if e.GetType() != pb.EntryNormal {
-		assert.True(e.GetType() == pb.EntryConfChangeV2, "entries are commands or changes of the members", uint64(e.GetType()))
-		data = nil
-	}
-	r.effects.Reset()
-	if !known {
-		r.log.noteTerm(e.GetIndex(), e.GetTerm())
-		if fault := r.applyEntry(e.GetIndex(), data); fault != nil {
+	// The machine is ahead if it came from a snapshot whose entries the log has too.
+	inSnapshot := e.GetIndex() <= applied
+	if !inSnapshot {
+		if fault := r.applier.execute(e, r.config.Panicked); fault != nil {
 			r.Fail(fault)
 			return
 		}
-		r.lastBytes = len(e.GetData()) + entryOverheadBytes
-		r.unsavedBytes += r.lastBytes
-		r.tail.add(e, r.lastBytes, &r.config)
+		r.Checkpoints.noteApplied(e)
 	}
-	if r.leader && e.GetTerm() == r.term {
-		r.serving = true
+	ownTerm := r.leader && e.GetTerm() == r.term
+	r.serving = r.serving || ownTerm
+	batch := r.Proposals.resolveLate(e, func(b *Batch) { sink.Undone(r, b) })
+	if batch == nil && ownTerm {
+		batch = r.Proposals.resolve(e)
 	}
-	batch := r.resolveLate(e, sink)
-	if batch == nil {
-		batch = r.resolve(e)
-	}
-	if e.GetIndex() >= r.changing {
-		r.changing = 0
-	}
+	r.members.noteApplied(e.GetIndex())
 	if e.GetType() != pb.EntryNormal {
 		r.applyChange(e, sink)
 	}
 	switch {
-	case !known:
-		sink.Applied(r, batch, &r.effects)
+	case !inSnapshot:
+		sink.Applied(r, batch, &r.applier.effects)
 	case batch != nil:
-		batch.forget()
+		batch.abandon() // a snapshot has no results
 	}
 	if batch != nil {
-		r.recycle(batch)
+		r.Proposals.recycle(batch)
 	}
-	r.runReads()
+	r.Reads.answerReady()
+}
+
+// Bounds of the applied entries that are kept in memory for lagging followers.
+const (
+	// LogTailBytesDefault is the default of Config.LogTailBytes, the bound for one group.
+	LogTailBytesDefault = 16 << 20
+	// LogTailsBytesMax is the total for a server above which every group keeps less.
+	LogTailsBytesMax = 256 << 20
+
+	followerDivisor  = 4  // a follower keeps some entries because it may become the leader
+	pressureDivisor  = 16 // applies above LogTailsBytesMax
+	installingFactor = 8  // a follower that installs a snapshot should not need another one afterwards
+)
+
+// compactLog drops applied entries from memory if no follower needs them or if they exceed the bound.
+func (r *Replica) compactLog() {
+	applied := r.applier.raftIndex
+	if r.members.sole {
+		r.log.Compact(applied)
+		return
+	}
+	limit := cmp.Or(r.config.LogTailBytes, LogTailBytesDefault)
+	if r.config.Load.logBytes > LogTailsBytesMax {
+		limit /= pressureDivisor
+	}
+	if !r.leader {
+		r.log.Shrink(limit/followerDivisor, applied)
+		return
+	}
+	replicated, installing := applied, false
+	r.node.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) {
+		replicated = min(replicated, p.Match)
+		installing = installing || p.RecentActive && p.Match+1 < r.log.First()
+	})
+	if installing {
+		limit *= installingFactor
+	}
+	r.log.Compact(replicated)
+	r.log.Shrink(limit, applied)
 }

@@ -9,6 +9,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/node/event"
+	"weir/node/replica/raftwire"
 )
 
 // idler is a machine that does nothing with entries.
@@ -41,7 +42,7 @@ func (s *instant) Members(*Replica)                       {}
 func (s *instant) Woke(*Replica)                          {}
 
 func (s *instant) Send(_ *Replica, to Member, m *pb.Message) {
-	*s.queue = append(*s.queue, envelope{to.ID, AppendMessage(make([]byte, 0, MessageBytes(m)), m)})
+	*s.queue = append(*s.queue, envelope{to.ID, raftwire.AppendMessage(nil, m)})
 }
 
 // BenchmarkReplicate publishes batches of 1 and of 100 messages of 100 bytes through a group of one and of three replicas.
@@ -83,7 +84,7 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 			for len(queue) > 0 {
 				e := queue[0]
 				queue = queue[1:]
-				m, err := ParseMessage(e.data)
+				m, err := raftwire.ParseMessage(e.data)
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -101,7 +102,7 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 	wall := int64(1)
 	for range b.N {
 		for range batch {
-			leader.self.Publish(&message)
+			leader.self.Proposals.Publish(&message)
 		}
 		wall++
 		leader.self.Flush(event.Time{Wall: wall}, leader)

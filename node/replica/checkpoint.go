@@ -1,76 +1,137 @@
 package replica
 
 import (
-	"fmt"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/disk/checkpoint"
+	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/replica/raftlog"
+	"weir/node/replica/raftwire"
 	"weir/spec/assert"
 )
 
-// snapshot is a checkpoint as others are told of it.
-type snapshot struct {
-	mark    checkpoint.Mark
-	members []Member
-	put     bool // its update has the members
+// Bounds of the entries that are kept for RewriteTail, for one replica and for a server.
+const (
+	tailBytesMax  = 16 << 10
+	tailsBytesMax = 32 << 20
+)
+
+// Checkpoints takes incremental checkpoints of the state machine and tracks what they do not cover yet.
+type Checkpoints struct {
+	config  *Config
+	members *membership
+	applier *applier
+
+	saved        snapshot // the newest durable checkpoint
+	taken        snapshot // the checkpoint that is being saved
+	takenBytes   int      // unsavedBytes when it was taken
+	takenMembers bool     // membersDirty when it was taken
+
+	membersDirty bool // the membership has changed since the last Take
+	unsavedBytes int
+	lastBytes    int
+
+	tail        []wal.Entry // the entries applied since the last Take, unless tailDropped
+	tailBytes   int
+	tailDropped bool
 }
 
-// Snapshot takes the sections that changed since the last Snapshot, as they are at the applied index, and the members if
-// they have changed. The caller saves them and calls SnapshotSaved or SnapshotFailed before it takes the next.
-func (r *Replica) Snapshot() checkpoint.Update {
-	mark := r.Applied()
+// UnsavedBytes returns the size of the entries applied since the last checkpoint was taken.
+func (c *Checkpoints) UnsavedBytes() int { return c.unsavedBytes }
+
+// LastEntryBytes returns how much the last applied entry added to UnsavedBytes.
+func (c *Checkpoints) LastEntryBytes() int { return c.lastBytes }
+
+// Take returns the sections that changed since the last Take, as of the applied index. The caller saves them, and calls Saved or
+// Failed before it calls Take again.
+func (c *Checkpoints) Take() checkpoint.Update {
+	machine, mark := c.applier.machine, c.applier.mark()
 	u := checkpoint.Update{Index: mark.Index, Term: mark.Term}
 	var data []byte
-	for _, id := range r.machine.DirtySections(nil) {
+	for _, id := range machine.DirtySections(nil) {
 		start := len(data)
 		var ok bool
-		if data, ok = r.machine.AppendSection(data, id); !ok {
-			assert.True(len(data) == start, "a section that is gone has no bytes", id)
+		if data, ok = machine.AppendSection(data, id); !ok {
+			assert.True(len(data) == start, "a deleted section has no bytes", id)
 			u.Delete = append(u.Delete, id)
 			continue
 		}
 		u.Put = append(u.Put, checkpoint.Section{ID: id, Data: data[start:len(data):len(data)]})
 	}
-	r.machine.MarkClean()
-	r.taken = snapshot{mark: mark, members: r.members, put: r.membersDirty}
-	if r.membersDirty {
-		u.Put = append(u.Put, checkpoint.Section{ID: event.MembersSection, Data: AppendMembers(nil, r.members)})
-		r.membersDirty = false
+	machine.MarkClean()
+	if c.membersDirty {
+		u.Put = append(u.Put, checkpoint.Section{ID: event.MembersSection, Data: raftwire.AppendMembers(nil, c.members.list)})
 	}
-	r.takenBytes, r.unsavedBytes = r.unsavedBytes, 0
-	r.tail.drop(&r.config)
-	r.tail.cut = false
+	unsaved := c.unsavedBytes
+	c.clearUnsaved()
+	c.taken, c.takenBytes = snapshot{mark: mark, members: c.members.list}, unsaved
+	c.takenMembers, c.membersDirty = c.membersDirty, false
 	return u
 }
 
-// SnapshotSaved notes that the last Snapshot is durable: followers may be told of it.
-func (r *Replica) SnapshotSaved() {
-	if r.taken.mark.Index > 0 {
-		r.taken.put = false
-		r.saved, r.taken = r.taken, snapshot{}
+// Saved records that the result of the last Take is durable, so that it can be offered to followers.
+func (c *Checkpoints) Saved() {
+	if c.taken.mark.Index > 0 { // otherwise a snapshot was installed in the meantime
+		c.setSaved(c.taken)
 	}
 }
 
-// SnapshotFailed takes back a Snapshot whose update did not become durable.
-func (r *Replica) SnapshotFailed(u checkpoint.Update) {
+func (c *Checkpoints) setSaved(s snapshot) { c.saved, c.taken, c.takenMembers = s, snapshot{}, false }
+
+// Failed reverts the last Take, whose result u could not be saved.
+func (c *Checkpoints) Failed(u checkpoint.Update) {
 	ids := append([]uint64(nil), u.Delete...)
 	for i := range u.Put {
 		if id := u.Put[i].ID; id != event.MembersSection {
 			ids = append(ids, id)
 		}
 	}
-	r.membersDirty = r.membersDirty || r.taken.put
-	r.taken = snapshot{}
-	r.machine.MarkDirty(ids)
-	r.tail.drop(&r.config)
-	r.unsavedBytes += r.takenBytes
-	r.takenBytes = 0
+	c.applier.machine.MarkDirty(ids)
+	c.membersDirty = c.membersDirty || c.takenMembers
+	c.unsavedBytes += c.takenBytes
+	c.taken, c.takenBytes, c.takenMembers = snapshot{}, 0, false
+	c.dropTail()
 }
 
-func raftPanic(v ...any) {
-	assert.Unreachable("raft: " + fmt.Sprint(v...))
+// clearUnsaved records that a checkpoint covers all applied entries.
+func (c *Checkpoints) clearUnsaved() {
+	c.dropTail()
+	c.tailDropped, c.unsavedBytes, c.takenBytes = false, 0, 0
 }
 
-func raftPanicf(format string, v ...any) {
-	assert.Unreachable("raft: " + fmt.Sprintf(format, v...))
+func (c *Checkpoints) noteApplied(e *pb.Entry) {
+	bytes, load := raftlog.Size(e), c.config.Load
+	c.lastBytes = bytes
+	c.unsavedBytes += bytes
+	switch {
+	case c.tailDropped || c.config.Volatile:
+	case c.tailBytes+bytes > tailBytesMax || load.tailBytes+bytes > tailsBytesMax:
+		c.dropTail()
+	default:
+		c.tailBytes += bytes
+		load.tailBytes += bytes
+		c.tail = append(c.tail, raftlog.ToWAL(e))
+	}
+}
+
+func (c *Checkpoints) dropTail() {
+	c.config.Load.tailBytes -= c.tailBytes
+	c.tail, c.tailBytes, c.tailDropped = nil, 0, true
+}
+
+// RewriteTail returns a write that repeats all entries after the newest checkpoint, which must be durable. It frees the old log
+// segments of a quiet group much more cheaply than a checkpoint. It returns false if the replica is busy or the entries are too large.
+func (r *Replica) RewriteTail() (wal.Write, bool) {
+	tail := r.Checkpoints.tail
+	n := len(tail)
+	if n == 0 || r.broken != nil || r.leader != r.serving || !r.Idle() {
+		return wal.Write{}, false
+	}
+	if r.applier.raftIndex != r.last || r.log.Last() != r.last || tail[n-1].Index != r.last {
+		return wal.Write{}, false // the write would truncate the entries after the tail
+	}
+	first := tail[0].Index
+	assert.True(first+uint64(n)-1 == r.applier.index(), "the tail ends with the applied index", first, uint64(n), r.applier.index())
+	return wal.Write{Group: r.config.Group, Entries: tail[:n:n], Compact: first - 1}, true
 }

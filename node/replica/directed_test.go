@@ -267,7 +267,7 @@ func TestTailIsBounded(t *testing.T) {
 	}
 	w.only(1, 2)
 	propose(5)
-	if a.replica.log.bytes == 0 {
+	if a.replica.log.Bytes() == 0 {
 		t.Fatal("the leader keeps nothing for a follower that lags")
 	}
 	w.only(1, 2, 3)
@@ -275,12 +275,12 @@ func TestTailIsBounded(t *testing.T) {
 		a.tick()
 		w.work(1, 2, 3)
 	}
-	if c.machine.index != a.machine.index || w.snaps != 0 || a.replica.log.bytes != 0 {
-		t.Fatalf("the follower has %d of %d after %d snapshots, the leader keeps %d bytes", c.machine.index, a.machine.index, w.snaps, a.replica.log.bytes)
+	if c.machine.index != a.machine.index || w.snaps != 0 || a.replica.log.Bytes() != 0 {
+		t.Fatalf("the follower has %d of %d after %d snapshots, the leader keeps %d bytes", c.machine.index, a.machine.index, w.snaps, a.replica.log.Bytes())
 	}
 	w.only(1, 2)
 	propose(60)
-	if n := a.replica.log.bytes; n == 0 || n > 2000+1200 {
+	if n := a.replica.log.Bytes(); n == 0 || n > 2000+1200 {
 		t.Fatalf("the leader keeps %d bytes", n)
 	}
 	w.only(1, 2, 3)

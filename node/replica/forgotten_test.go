@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/node/replica/raftwire"
 )
 
 // TestFollowerThatForgotStopsInsteadOfGoingOn tells a follower that it has acknowledged more than its log holds.
@@ -14,7 +16,7 @@ func TestFollowerThatForgotStopsInsteadOfGoingOn(t *testing.T) {
 	w.host(1).propose()
 	w.work(1, 2, 3)
 	leader, follower := w.host(1).replica, w.host(2)
-	beat := Beat{Group: leader.Group(), From: leader.ID(), To: 2, Term: leader.Term(), Commit: follower.replica.LastIndex()}
+	beat := raftwire.Beat{Group: leader.Group(), From: leader.ID(), To: 2, Term: leader.Term(), Commit: follower.replica.LastIndex()}
 	follower.replica.ReceiveBeat(1, &beat, follower)
 	beat.Acked = follower.replica.LastIndex()
 	follower.replica.ReceiveBeat(1, &beat, follower)

@@ -1,116 +1,134 @@
 package replica
 
 import (
-	"fmt"
-
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
+	"weir/node/replica/raftwire"
 	"weir/spec/assert"
 )
 
-// A follower that lags behind what the leader's log still holds gets a snapshot. Raft's message says only which one: the
-// newest durable checkpoint, and the members in it. The owner of the follower fetches the content from the owner of the
-// leader, makes it durable, and calls Install.
+// A follower that needs entries which the leader has compacted gets a snapshot. Raft's MsgSnap only names the leader's newest
+// durable checkpoint and its membership. The follower's owner fetches the content, makes it durable, and calls Install.
 
-// Installation is a snapshot that has become durable here.
+// snapshot describes a checkpoint to other replicas.
+type snapshot struct {
+	mark    checkpoint.Mark
+	members []Member
+}
+
+func (s *snapshot) toRaft() *pb.Snapshot {
+	return &pb.Snapshot{
+		Data:     raftwire.AppendMembers(nil, s.members),
+		Metadata: &pb.SnapshotMetadata{Index: new(s.mark.Index), Term: new(s.mark.Term), ConfState: confState(s.members)},
+	}
+}
+
+// snapshotOf decodes the snapshot of a message.
+func snapshotOf(m *pb.Message) (checkpoint.Mark, []Member, error) {
+	members, err := raftwire.ParseMembers(m.GetSnapshot().GetData())
+	return markOf(m.GetSnapshot()), members, err
+}
+
+func markOf(s *pb.Snapshot) checkpoint.Mark {
+	return checkpoint.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+}
+
+// Installation is a fetched snapshot that is durable on this server.
 type Installation struct {
-	// Machine is restored from it.
+	// Machine is restored from the snapshot.
 	Machine Machine
-	// Mark is its index and term, Members its members.
+	// Mark and Members are the position and the membership of the snapshot.
 	Mark    checkpoint.Mark
 	Members []Member
-	// Server is who sent Message, which told of the snapshot, or of one that is not newer than this.
+	// Server sent Message, the MsgSnap that announced this snapshot or an older one.
 	Server  uint64
 	Message *pb.Message
 }
 
-// SnapshotOf says which snapshot a message about one tells of. The error wraps ErrMembers.
-func SnapshotOf(m *pb.Message) (checkpoint.Mark, []Member, error) {
-	s := m.GetSnapshot()
-	members, err := ParseMembers(s.GetData())
-	if err != nil {
-		return checkpoint.Mark{}, nil, fmt.Errorf("snapshot from %d: %w", m.GetFrom(), err)
-	}
-	return checkpoint.Mark{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}, members, nil
-}
-
-// Takes reports whether a snapshot at the index brings what the log will not: the owner asks before it makes a snapshot
-// the state of the group, and from then on keeps messages from the replica until Install.
+// Takes reports whether the replica needs a snapshot at index. The owner checks this before it replaces the stored state of the
+// group, and then withholds all messages from the replica until Install.
 func (r *Replica) Takes(index uint64) bool {
-	return r.broken == nil && !r.leader && index > r.commit && index > r.machine.Applied()
+	return r.broken == nil && !r.leader && index > r.commit && index > r.applier.index()
 }
 
-// Install replaces the state machine by that of a snapshot, and what the log holds up to there. It returns false, and
-// leaves the machine as it is, when that is as new as the snapshot. What it calls back already sees the new machine.
+// Install replaces the state machine, and the log up to the snapshot's index. Callbacks already see the new machine. If the current
+// machine is at least as new, Install keeps it and returns false.
 func (r *Replica) Install(s *Installation, sink Sink) bool {
 	if r.broken != nil {
 		return false
 	}
-	newer := s.Mark.Index > r.machine.Applied()
+	installed := snapshot{mark: s.Mark, members: s.Members}
+	newer := s.Mark.Index > r.applier.index()
 	if newer {
 		assert.True(s.Machine.Applied() == s.Mark.Index, "the machine is that of the snapshot", s.Machine.Applied(), s.Mark.Index)
-		r.machine = s.Machine
-		r.forgetLate() // what they wait for may be in the snapshot
-		r.log.noteTerm(s.Mark.Index, s.Mark.Term)
-		r.tail.drop(&r.config)
-		r.tail.cut = false
-		r.unsavedBytes, r.takenBytes = 0, 0
-		r.taken, r.saved = snapshot{}, snapshot{mark: s.Mark, members: s.Members}
+		r.applier.machine, r.applier.term = s.Machine, s.Mark.Term
+		r.Proposals.abandonLate() // the snapshot may or may not contain them
+		r.Checkpoints.clearUnsaved()
+		r.Checkpoints.setSaved(installed)
 	}
-	m := &pb.Message{Type: pb.MsgSnap.Enum(), To: new(r.config.ID), From: s.Message.From, Term: s.Message.Term,
-		Snapshot: snapshotMessage(&snapshot{mark: s.Mark, members: s.Members})}
+	m := &pb.Message{Type: pb.MsgSnap.Enum(), To: new(r.config.ID), From: s.Message.From, Term: s.Message.Term, Snapshot: installed.toRaft()}
 	r.step(s.Server, m, sink)
 	return newer
 }
 
-// snapshotMessage tells of a snapshot, in Raft's form.
-func snapshotMessage(s *snapshot) *pb.Snapshot {
-	return &pb.Snapshot{
-		Data: AppendMembers(nil, s.members),
-		Metadata: &pb.SnapshotMetadata{
-			Index: new(s.mark.Index), Term: new(s.mark.Term), ConfState: confState(s.members)},
-	}
+// Swap replaces a damaged or diverged state machine with a snapshot of the same applied index.
+func (r *Replica) Swap(s *Installation) {
+	assert.True(s.Mark.Index == r.applier.index(), "a replacement has the same applied index", s.Mark.Index, r.applier.index())
+	r.applier.machine = s.Machine
+	r.Checkpoints.clearUnsaved()
 }
 
-// restored makes an append the beginning of a log behind a snapshot, as Raft took the snapshot for the log. The machine
-// may be ahead of that, if Raft did not take the snapshot that it came with, which was of an earlier leader.
-func (r *Replica) restored(m *pb.Message, w *wal.Write, sink Sink) {
-	index := m.Snapshot.GetMetadata().GetIndex()
-	assert.True(r.machine.Applied() >= index, "the machine has what the snapshot has", r.machine.Applied(), index)
-	members, err := ParseMembers(m.Snapshot.GetData())
-	if err != nil {
-		assert.Unreachable("Raft took a snapshot without members", index)
-	}
-	*w = r.resetTo(index)
+// restartLog adopts the snapshot of a MsgStorageAppend, and returns the write that restarts the log after it.
+func (r *Replica) restartLog(m *pb.Message, sink Sink) wal.Write {
+	mark, members, err := snapshotOf(m)
+	assert.True(err == nil, "a snapshot that Raft accepted has members", mark.Index)
+	// The machine is ahead if Raft ignored the snapshot that it came from, because a former leader sent it.
+	assert.True(r.applier.index() >= mark.Index, "the machine covers the snapshot", r.applier.index(), mark.Index)
+	w := r.writer.reset(mark.Index)
 	if len(m.Entries) == 0 {
-		r.last = index
+		r.last = mark.Index
 	}
-	r.raftApplied = index
-	r.membersIndex = index
-	r.setMembers(members)
-	r.membersDirty = false
+	r.applier.raftIndex = mark.Index
+	r.members.set(members, mark.Index)
+	r.Reads.membersChanged()
+	r.Checkpoints.membersDirty = false
 	sink.Members(r)
-}
-
-// resetTo is a write that makes the log begin behind the index of a checkpoint.
-func (r *Replica) resetTo(index uint64) wal.Write {
-	w := wal.Write{Group: r.config.Group, HasHardState: true, HardState: r.hard, Reset: true, Compact: index, Meta: r.kept}
-	if w.Meta == nil {
-		w.Meta = []byte{}
-	}
-	r.meta = nil
 	return w
 }
 
-// Swap puts the machine of a snapshot of the applied index in the place of the one that stands there: what that refers to at
-// rest was damaged, or it is not what the log leads to.
-func (r *Replica) Swap(s *Installation) {
-	assert.True(s.Mark.Index == r.machine.Applied(), "the state that takes the place of another is that of the same entry",
-		s.Mark.Index, r.machine.Applied())
-	r.machine = s.Machine
-	r.tail.drop(&r.config)
-	r.tail.cut = false
-	r.unsavedBytes, r.takenBytes = 0, 0
+// SnapshotDone tells a leader whether a member has installed the snapshot that it was offered.
+func (r *Replica) SnapshotDone(id uint64, ok bool) {
+	if !r.IsLeader() {
+		return
+	}
+	status := raft.SnapshotFinish
+	if !ok {
+		status = raft.SnapshotFailure
+	}
+	r.node.ReportSnapshot(id, status)
+}
+
+// snapshotElections is the interval of retrySnapshots, in election timeouts.
+const snapshotElections = 2
+
+// retrySnapshots periodically reports outstanding snapshots as failed. The offer or its outcome may have been lost, and Raft sends
+// the member nothing until it learns the outcome. A transfer that is still running is not affected.
+func (r *Replica) retrySnapshots() {
+	if r.snapshotTicks++; r.snapshotTicks < snapshotElections*r.config.ElectionTicks {
+		return
+	}
+	r.snapshotTicks = 0
+	var outstanding []uint64
+	r.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if p.State == tracker.StateSnapshot {
+			outstanding = append(outstanding, id)
+		}
+	})
+	for _, id := range outstanding {
+		r.node.ReportSnapshot(id, raft.SnapshotFailure)
+	}
 }

@@ -1,57 +1,59 @@
 package replica
 
 import (
-	pb "go.etcd.io/raft/v3/raftpb"
+	"slices"
 
 	"weir/node/event"
 )
 
-// A lease lets a leader answer reads without a round: a quorum that answered a round promised with that to elect nobody
-// else for an election timeout, counted from when the round began. It is an option (Raft thesis, section 6.4.1), because it
-// trusts clocks where everything else does not:
+// A lease lets a leader answer reads without a round. A quorum that answers a round promises to elect no other leader for an
+// election timeout, counted from the start of the round (Raft thesis, section 6.4.1). Leases are optional, because unlike everything
+// else they rely on clocks. They assume that:
 //
-//   - the monotone clocks of the servers run at rates that differ by less than a tenth, and do not stand still while a
-//     machine is suspended;
-//   - every server of the cluster has the option on, so that none forgets its promise earlier.
+//   - the rates of the servers' monotonic clocks differ by less than a tenth, and the clocks keep running during a suspend;
+//   - all servers of the cluster have leases enabled, so that all keep the promise.
 //
-// A step of the wall clock does not matter. A replica that has just started may have promised before: it neither votes nor
-// stands for an election timeout. A leader that has handed over, or tried to, has no lease for the rest of its term, as the
-// order to the successor may arrive late.
+// Steps of the wall clock do not matter.
 
-// lease is what a leader knows about its lease.
+// lease is the lease state of one replica.
 type lease struct {
-	asked   int64 // monotone time at which the newest round began
-	until   int64 // monotone time at which the lease ends; 0: none
-	revoked uint64
-	started int // ticks since the start, up to the election timeout
+	until       int64  // monotonic time at which the lease expires
+	revokedTerm uint64 // term in which no lease may be used
+	uptimeTicks int    // stops counting after an election timeout
 }
 
-// leased reports whether reads can be answered without a round.
-func (r *Replica) leased(now event.Time) bool {
-	return r.config.LeaseNanos > 0 && r.leader && r.serving && r.lease.revoked != r.term && now.Mono < r.lease.until &&
-		(r.config.Leases == nil || r.config.Leases())
+// revoke gives up the lease for the rest of the term.
+func (l *lease) revoke(term uint64) { l.revokedTerm, l.until = term, 0 }
+
+func (l *lease) tick(electionTicks int) { l.uptimeTicks = min(l.uptimeTicks, electionTicks) + 1 }
+
+// Leased reports whether the replica may answer reads without a round.
+func (q *Reads) Leased(now event.Time) bool {
+	s := q.status
+	return q.config.LeaseNanos > 0 && s.broken == nil && s.leader && s.serving && q.lease.revokedTerm != s.term &&
+		now.Mono < q.lease.until && (q.config.Leases == nil || q.config.Leases())
 }
 
-// Leased reports whether the replica may answer reads without a round. It is for the simulator.
-func (r *Replica) Leased(now event.Time) bool { return r.broken == nil && r.leased(now) }
+// answerByLease confirms all pending reads if the lease allows it, and reports whether it did.
+func (q *Reads) answerByLease(now event.Time) bool {
+	if !q.Leased(now) || slices.ContainsFunc(q.queue, func(rd read) bool { return rd.needsQuorum }) {
+		return false
+	}
+	q.confirmAll(q.status.commit)
+	return true
+}
 
-// extendLease notes that a quorum has answered a round.
-func (r *Replica) extendLease(round uint64) {
-	if r.config.LeaseNanos > 0 && r.leader && round == r.round {
-		r.lease.until = r.lease.asked + r.config.LeaseNanos
+// extendLease records that a quorum has answered a round. Only the start of the newest round is known.
+func (q *Reads) extendLease(round uint64) {
+	if q.config.LeaseNanos > 0 && q.status.leader && round == q.round {
+		q.lease.until = q.roundStart.Mono + q.config.LeaseNanos
 	}
 }
 
-// revokeLease gives up the lease for the rest of the term.
-func (r *Replica) revokeLease() { r.lease.revoked, r.lease.until = r.term, 0 }
+// grantsLeases reports whether another replica may hold a lease that relies on this one.
+func (q *Reads) grantsLeases() bool { return q.config.LeaseNanos > 0 && !q.members.soleVoter }
 
-// bound reports whether this replica, since its start, may still be bound by a promise that it has forgotten.
-func (r *Replica) bound() bool {
-	return r.config.LeaseNanos > 0 && r.rounds && r.lease.started <= r.config.ElectionTicks
-}
-
-// promised reports whether a message asks for a vote that the replica may have promised not to give.
-func (r *Replica) promised(m *pb.Message) bool {
-	t := m.GetType()
-	return (t == pb.MsgVote || t == pb.MsgPreVote || t == pb.MsgTimeoutNow) && r.bound()
+// mayHavePromised reports whether a promise from before the restart may still hold. If so, the replica must not vote or campaign.
+func (q *Reads) mayHavePromised() bool {
+	return q.grantsLeases() && q.lease.uptimeTicks <= q.config.ElectionTicks
 }

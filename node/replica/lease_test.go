@@ -62,7 +62,7 @@ func (w *leaseWorld) carry(h *leaseHost) {
 	for moved := true; moved; {
 		moved = false
 		for id := uint64(1); id <= 3; id++ {
-			if r := w.replicas[id]; len(r.inFlight) > 0 {
+			if r := w.replicas[id]; len(r.writer.pending) > 0 {
 				r.Persisted(h.ticket, h)
 				moved = true
 			}
@@ -101,7 +101,7 @@ func (w *leaseWorld) lead(h *leaseHost, id uint64) *Replica {
 
 // read reports whether a read at a time is answered, and how many messages it took.
 func (w *leaseWorld) read(h *leaseHost, r *Replica, mono int64) (answered bool, messages int) {
-	r.Read(func(ok bool) { answered = ok })
+	r.Reads.Read(func(ok bool) { answered = ok })
 	r.Flush(event.Time{Mono: mono}, h)
 	messages = len(w.sent)
 	w.carry(h)
@@ -131,11 +131,11 @@ func TestLeaseCountsFromTheRoundThatWasAnswered(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	r := w.lead(h, 1)
 	first, second := 0, 0
-	r.Read(func(bool) { first++ })
+	r.Reads.Read(func(bool) { first++ })
 	r.Flush(event.Time{Mono: 1000}, h)
 	early := w.sent
 	w.sent = nil
-	r.Read(func(bool) { second++ })
+	r.Reads.Read(func(bool) { second++ })
 	r.Flush(event.Time{Mono: 1600}, h)
 	w.sent = early // what the second round sent is lost
 	w.carry(h)
@@ -157,7 +157,7 @@ func TestTickJudgesNoLease(t *testing.T) {
 	}
 	w.lost[1] = true // and others lead by now
 	answered := false
-	r.Read(func(ok bool) { answered = ok })
+	r.Reads.Read(func(ok bool) { answered = ok })
 	for range 3 {
 		r.Tick(h)
 		w.carry(h)
@@ -174,7 +174,7 @@ func TestLeaseTellsNothingOfAMajority(t *testing.T) {
 	w.read(h, r, 1000)
 	there := 0
 	consult := func(mono int64) {
-		r.Consult(func(ok bool) { there++ })
+		r.Reads.ReadQuorum(func(ok bool) { there++ })
 		r.Flush(event.Time{Mono: mono}, h)
 		w.carry(h)
 	}

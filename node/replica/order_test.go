@@ -131,11 +131,11 @@ func (l *life) propose() {
 	text := binary.LittleEndian.AppendUint64(nil, number)
 	c := command.Command{Kind: command.Publish, Subject: []byte("s"), Payload: text}
 	if l.rng.IntN(2) == 0 {
-		l.replica.Publish(&Published{Subject: c.Subject, Payload: c.Payload, Reply: text})
+		l.replica.Proposals.Publish(&Published{Subject: c.Subject, Payload: c.Payload, Reply: text})
 		return
 	}
 	l.told[number] = 0
-	l.replica.Propose(&c, func(result *effect.Effect) {
+	l.replica.Proposals.Propose(&c, func(result *effect.Effect) {
 		l.told[number]++
 		if result != nil && result.Seq != number {
 			l.t.Fatalf("command %d is answered to the caller of %d", result.Seq, number)
@@ -146,7 +146,7 @@ func (l *life) propose() {
 func (l *life) read() {
 	seen := &readSeen{after: l.proposed}
 	l.reads[len(l.reads)] = seen
-	l.replica.Read(func(ok bool) {
+	l.replica.Reads.Read(func(ok bool) {
 		seen.told++
 		if ok && l.machine.commands < seen.after {
 			l.t.Fatalf("a read was answered after %d commands, %d were proposed before it", l.machine.commands, seen.after)

@@ -4,23 +4,24 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"weir/node/replica/raftwire"
 )
 
-// A group at rest is quiesced: no replica of it ticks, and no heartbeats are sent. The leader says so in its last
-// heartbeat. From then on somebody else has to notice that its server is gone: the owner, who wakes the groups that are
-// led there. Whatever a group has to do wakes it as well, and the owner learns of that, as it has to tick it again: what a
-// leader sends when it wakes may be lost, and so may the answers.
+// An idle group is quiesced: its replicas do not tick and send no heartbeats. The leader announces this in its last heartbeat. From
+// then on the owner must detect a failure of the leader's server and wake the group. Any work wakes it too. Sink.Woke asks the owner
+// to resume ticks, because the messages that are sent on waking may be lost.
 
 // wakeContext marks a heartbeat response that wakes the leader. For Raft it acknowledges no read.
 var wakeContext = make([]byte, 8)
 
-// Quiesced reports whether the replica rests.
+// Quiesced reports whether the replica is quiesced.
 func (r *Replica) Quiesced() bool { return r.quiesced }
 
-// CanQuiesce reports whether the replica leads a group in which nothing is under way and everybody has everything.
+// CanQuiesce reports whether the replica leads an idle group in which every member has every entry.
 func (r *Replica) CanQuiesce() bool {
-	if !r.Serving() || r.sole || r.quiesced || !r.Idle() || r.changing != 0 ||
-		r.commit != r.last || r.raftApplied != r.last || r.node.BasicStatus().LeadTransferee != raft.None {
+	if !r.Serving() || r.members.sole || r.quiesced || !r.Idle() || r.members.pending != 0 ||
+		r.commit != r.last || r.applier.raftIndex != r.last || r.node.BasicStatus().LeadTransferee != raft.None {
 		return false
 	}
 	ready := true
@@ -32,16 +33,16 @@ func (r *Replica) CanQuiesce() bool {
 	return ready
 }
 
-// Quiesce lets the group rest. The heartbeats that it sends say so: a leader that is quiesced sends no others.
+// Quiesce quiesces the group, if possible, by sending a last round of heartbeats.
 func (r *Replica) Quiesce(sink Sink) {
 	if r.CanQuiesce() {
 		r.quiesced = true
-		r.tick()
+		r.tickRaft()
 		r.Advance(sink)
 	}
 }
 
-// Wake ends the rest. A leader sends heartbeats at once; a follower wakes its leader, to hear whether it is there.
+// Wake ends quiescence. A leader sends heartbeats at once; a follower asks its leader for one.
 func (r *Replica) Wake(sink Sink) {
 	if !r.quiesced {
 		return
@@ -49,44 +50,38 @@ func (r *Replica) Wake(sink Sink) {
 	r.quiesced = false
 	sink.Woke(r)
 	if r.leader {
-		r.tick()
+		r.tickRaft()
 		r.Advance(sink)
 		return
 	}
-	r.wakeLeader(sink)
+	r.requestHeartbeat(r.leaderID, sink)
 }
 
-func (r *Replica) wakeLeader(sink Sink) {
-	if r.leaderID != 0 && r.broken == nil {
-		r.wake(r.leaderID, sink)
+// requestHeartbeat wakes the presumed leader with the given id, unless that is 0.
+func (r *Replica) requestHeartbeat(id uint64, sink Sink) {
+	if id == 0 || r.broken != nil {
+		return
 	}
-}
-
-func (r *Replica) wake(id uint64, sink Sink) {
-	term := max(r.term, 1) // a new replica knows of none, and there is no leader of a lower one
+	term := max(r.term, 1) // a new replica has term 0, which Raft reserves for local messages
 	r.send(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), To: new(id), From: new(r.config.ID), Term: new(term), Context: wakeContext}, sink)
 }
 
-// AskLeader lets a replica that has heard of no leader ask for a heartbeat where its owner knows the leader to be. A leader
-// that rests would not say anything of itself, and one that may not vote would not ask.
+// AskLeader requests a heartbeat from the member on the given server, if the replica knows no leader. A learner has no other way to
+// find a quiesced leader, because it never campaigns.
 func (r *Replica) AskLeader(server uint64, sink Sink) {
 	if r.leaderID != 0 || r.broken != nil {
 		return
 	}
-	for i := range r.members {
-		if m := &r.members[i]; m.Server == server && m.ID != r.config.ID {
-			r.wake(m.ID, sink)
+	for i := range r.members.list {
+		if m := &r.members.list[i]; m.Server == server && m.ID != r.config.ID {
+			r.requestHeartbeat(m.ID, sink)
 			return
 		}
 	}
 }
 
-// wakes reports whether a message ends the rest. What was under way when it began does not: heartbeats that say nothing
-// new, and the answers to them.
-func (r *Replica) wakes(m *pb.Message) bool {
-	if !r.quiesced {
-		return false
-	}
+// endsQuiescence reports whether m wakes a quiesced replica. Messages that were in flight when the group quiesced do not.
+func (r *Replica) endsQuiescence(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		return m.GetTerm() > r.term || m.GetTerm() == r.term && (len(m.GetContext()) > 0 || m.GetCommit() > r.commit)
@@ -99,14 +94,14 @@ func (r *Replica) wakes(m *pb.Message) bool {
 	}
 }
 
-// ReceiveBeat takes a heartbeat, or the answer to one, that the server sent. When it ends the leader's activity, the
-// follower rests too, if its log is what the leader thinks that it is; else it tells the leader.
-func (r *Replica) ReceiveBeat(server uint64, b *Beat, sink Sink) {
-	m := b.message()
+// ReceiveBeat handles a heartbeat or a heartbeat response from the given server. If it announces quiescence, a follower that is up
+// to date quiesces too, and any other follower wakes the leader.
+func (r *Replica) ReceiveBeat(server uint64, b *raftwire.Beat, sink Sink) {
+	m := b.Message()
 	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID {
 		return
 	}
-	if !b.Response && r.forgot(m, max(b.Acked, b.Commit)) {
+	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit)) {
 		return
 	}
 	r.step(server, m, sink)
@@ -116,9 +111,27 @@ func (r *Replica) ReceiveBeat(server uint64, b *Beat, sink Sink) {
 	if !b.Quiesce || b.Response || r.leader || r.leaderID != b.From || b.Term != r.term {
 		return
 	}
-	if b.Commit == r.last && r.raftApplied == r.last && r.Idle() {
+	if b.Commit == r.last && r.applier.raftIndex == r.last && r.Idle() {
 		r.quiesced = true
 		return
 	}
-	r.wakeLeader(sink)
+	r.requestHeartbeat(r.leaderID, sink)
+}
+
+// BeatOf converts an outgoing message of r to a Beat. It returns false unless m is a heartbeat or a heartbeat response.
+func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
+	response := m.GetType() == pb.MsgHeartbeatResp
+	if !response && m.GetType() != pb.MsgHeartbeat {
+		return raftwire.Beat{}, false
+	}
+	b := raftwire.Beat{
+		Group: r.config.Group, Response: response, Quiesce: r.quiesced && r.leader && !response,
+		From: m.GetFrom(), To: m.GetTo(), Term: m.GetTerm(), Commit: m.GetCommit(), Context: m.GetContext(),
+	}
+	if !response && r.commit != r.last { // otherwise Commit already equals what the follower acknowledged
+		if p, ok := r.Progress(b.To); ok && p.Match > b.Commit {
+			b.Acked = p.Match
+		}
+	}
+	return b, true
 }

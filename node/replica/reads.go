@@ -9,217 +9,183 @@ import (
 	"weir/node/event"
 )
 
-// read waits until everything that was proposed before it is applied, and everything that was committed before it.
-type read struct {
-	after uint64 // token of the last batch to wait for
-	round uint64 // the first in which the read index was asked for; 0: not yet
-	// index is what has to be applied, once it is confirmed.
-	index     uint64
-	confirmed bool
-	unleased  bool // a lease does not answer it
-	ticks     int  // since the read was asked
-	done      func(ok bool)
-}
-
-// asking is what a replica knows about reads. With several voters a read takes a round: the leader's commit index, and
-// the word of a quorum that it led after the read was asked (Raft thesis, section 6.4). One round serves all reads that
-// came before it.
-type asking struct {
-	reads   []read // in the order in which they were asked and are answered
-	unasked int    // of them without a round
-	again   bool   // some of those with one need another
-	round   uint64 // newest; never used twice on a replica, as answers may be very late
-
-	asked event.Time // when the newest round began
-}
-
-// ReadsMax bounds the reads of one group that may wait.
+// ReadsMax bounds the pending reads of one group.
 const ReadsMax = 10_000
 
-// Read calls done with true once this replica's state is at least as new as everything acknowledged, by anyone, and
-// everything proposed here before the call; that may be at once. It calls done with false when it cannot know. Followers
-// can read as well: they ask the leader, and give up after a while.
-func (r *Replica) Read(done func(ok bool)) { r.await(read{done: done}) }
+// Reads queues linearizable reads until the state machine is recent enough for them.
+//
+// With several voters a read needs a ReadIndex round: the leader notes its commit index, and a quorum confirms that it was still the
+// leader after the read started (Raft thesis, section 6.4). One round serves all reads that started before it.
+type Reads struct {
+	config    *Config
+	status    *status
+	members   *membership
+	proposals *Proposals
+	applier   *applier
+	observe   func() (answered func()) // see Config.Asked
 
-// Consult is Read for one who asks whether a majority is there: no lease answers it.
-func (r *Replica) Consult(done func(ok bool)) { r.await(read{done: done, unleased: true}) }
-
-func (r *Replica) await(rd read) {
-	done := rd.done
-	if r.config.Asked != nil {
-		done = r.watched(done)
-	}
-	if !r.rounds && r.serving && len(r.reads) == 0 && len(r.waiting) == 0 && r.open == nil {
-		done(true)
-		return
-	}
-	if len(r.reads) >= ReadsMax || r.rounds && r.broken != nil {
-		done(false)
-		return
-	}
-	rd.after, rd.done = r.token, done
-	r.reads = append(r.reads, rd)
-	r.unasked++
+	queue      []read // answered in order
+	unassigned int    // unconfirmed reads without a round
+	repeat     bool   // a round may have been lost
+	round      uint64 // number of the newest round; never reused, because responses can be very late
+	roundStart event.Time
+	lease      lease
 }
 
-// watched is done, of which the simulator hears.
-func (r *Replica) watched(done func(ok bool)) func(ok bool) {
-	answered := r.config.Asked(r)
-	return func(ok bool) {
-		if ok {
-			answered()
-		}
-		done(ok)
-	}
+type read struct {
+	after       uint64 // token of the last batch that must be applied first
+	round       uint64 // first round that started after the read, or 0
+	index       uint64 // the read index, if confirmed
+	confirmed   bool
+	needsQuorum bool // a lease is not enough
+	ticks       int  // age, counted on followers only
+	done        func(ok bool)
 }
 
-// mustAsk reports whether reads wait for a round that can begin.
-func (r *Replica) mustAsk() bool {
-	return (r.unasked > 0 || r.again) && r.rounds && (r.leader || r.leaderID != 0)
-}
+// Read calls done(true), possibly at once, when the state machine includes everything that any replica acknowledged and everything
+// that was proposed here before the call. It calls done(false) if that cannot be established. A follower asks the leader, and gives
+// up after two election timeouts.
+func (q *Reads) Read(done func(ok bool)) { q.add(read{done: done}) }
 
-// ask begins a round for all reads without one.
-func (r *Replica) ask(now event.Time, sink Sink) bool {
-	if !r.mustAsk() {
-		return false
-	}
-	r.Wake(sink)
-	if r.leased(now) && !slices.ContainsFunc(r.reads, func(rd read) bool { return rd.unleased }) {
-		r.confirmAll(r.commit)
-		r.runReads()
-		return true
-	}
-	r.begin(now, sink)
-	return true
-}
+// ReadQuorum is like Read but never uses the lease, so success proves that a quorum is reachable.
+func (q *Reads) ReadQuorum(done func(ok bool)) { q.add(read{done: done, needsQuorum: true}) }
 
-// begin begins a round. A time that has passed since does no harm: a lease counts from it.
-func (r *Replica) begin(now event.Time, sink Sink) {
-	r.round++
-	r.asked, r.lease.asked = now, now.Mono
-	for i := range r.reads {
-		if r.reads[i].round == 0 && !r.reads[i].confirmed {
-			r.reads[i].round = r.round
+func (q *Reads) add(rd read) {
+	if q.observe != nil {
+		answered, done := q.observe(), rd.done
+		rd.done = func(ok bool) {
+			if ok {
+				answered()
+			}
+			done(ok)
 		}
 	}
-	r.unasked, r.again = 0, false
-	r.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, r.round))
-	r.Advance(sink)
+	switch {
+	case q.members.soleVoter && q.status.serving && len(q.queue) == 0 && q.proposals.empty():
+		rd.done(true)
+	case len(q.queue) >= ReadsMax || !q.members.soleVoter && q.status.broken != nil:
+		rd.done(false)
+	default:
+		rd.after = q.proposals.token
+		q.queue = append(q.queue, rd)
+		q.unassigned++
+	}
 }
 
-// confirm takes the answer to a round. Reads of earlier rounds, whose answers may be lost, were asked before it too.
-func (r *Replica) confirm(state *raft.ReadState) {
+// SkipProposals stops a leader's pending reads from waiting for earlier proposals, which a full disk blocks. The reads still see
+// everything that was acknowledged.
+func (q *Reads) SkipProposals() {
+	if !q.status.serving {
+		return
+	}
+	for i := range q.queue {
+		q.queue[i].after = 0
+	}
+	q.answerReady()
+}
+
+// needRound reports whether reads are waiting for a round, and there is a leader to run it.
+func (q *Reads) needRound() bool {
+	return (q.unassigned > 0 || q.repeat) && !q.members.soleVoter && (q.status.leader || q.status.leaderID != 0)
+}
+
+// nextRound assigns a new round to the reads that have none, and returns its context for Raft.
+func (q *Reads) nextRound(now event.Time) []byte {
+	q.round++
+	q.roundStart = now
+	for i := range q.queue {
+		if rd := &q.queue[i]; rd.round == 0 && !rd.confirmed {
+			rd.round = q.round
+		}
+	}
+	q.unassigned, q.repeat = 0, false
+	return binary.LittleEndian.AppendUint64(nil, q.round)
+}
+
+// confirm handles the result of a round. It also confirms the reads of earlier rounds, whose results may have been lost.
+func (q *Reads) confirm(state *raft.ReadState) {
 	if len(state.RequestCtx) != 8 {
 		return
 	}
 	round := binary.LittleEndian.Uint64(state.RequestCtx)
-	for i := range r.reads {
-		rd := &r.reads[i]
+	for i := range q.queue {
+		rd := &q.queue[i]
 		if !rd.confirmed && rd.round != 0 && rd.round <= round {
 			rd.confirmed, rd.index = true, state.Index
 		}
 	}
-	r.extendLease(round)
+	q.extendLease(round)
 }
 
-// confirmAll lets every read that waits be answered at the index.
-func (r *Replica) confirmAll(index uint64) {
-	for i := range r.reads {
-		if !r.reads[i].confirmed {
-			r.reads[i].confirmed, r.reads[i].index = true, index
+// confirmAll gives all unconfirmed reads the same read index, and answers those that are ready.
+func (q *Reads) confirmAll(index uint64) {
+	for i := range q.queue {
+		if rd := &q.queue[i]; !rd.confirmed {
+			rd.confirmed, rd.index = true, index
 		}
 	}
-	r.unasked, r.again = 0, false
+	q.unassigned, q.repeat = 0, false
+	q.answerReady()
 }
 
-// askAgain has a further round begun for the reads that wait for one, as theirs may be lost. The answer to any round since
-// a read was asked will do: rounds may take longer than the time after which they are repeated.
-func (r *Replica) askAgain() {
-	for i := range r.reads {
-		if rd := &r.reads[i]; !rd.confirmed && rd.round != 0 {
-			r.again = true
-			return
+// retry requests another round if one is outstanding. Reads keep their first round, as a round may outlast the retry interval.
+func (q *Reads) retry() {
+	q.repeat = q.repeat || slices.ContainsFunc(q.queue, func(rd read) bool { return !rd.confirmed && rd.round != 0 })
+}
+
+// membersChanged retries outstanding rounds with the new quorum.
+func (q *Reads) membersChanged() {
+	if !q.members.soleVoter {
+		q.retry()
+	}
+}
+
+// tick expires and retries the reads of a follower, and reports whether a round must start. A leader needs neither: its heartbeats
+// repeat its rounds.
+func (q *Reads) tick() bool {
+	if len(q.queue) == 0 {
+		return false
+	}
+	if !q.status.leader {
+		expired := 0
+		for i := range q.queue {
+			q.queue[i].ticks++
+			if expired == i && q.queue[i].ticks > 2*q.config.ElectionTicks {
+				expired++
+			}
 		}
+		q.answer(expired, false)
+		q.retry()
 	}
+	return q.needRound()
 }
 
-// tickReads lets a follower ask again what may be lost, and give up what it has asked for too long. A leader's rounds
-// ride with its heartbeats, and end with its leadership.
-func (r *Replica) tickReads(sink Sink) {
-	if len(r.reads) == 0 {
-		return
+// answerReady answers the reads at the front of the queue that have nothing left to wait for.
+func (q *Reads) answerReady() {
+	sole := q.members.soleVoter
+	if len(q.queue) == 0 || q.status.leader && !q.status.serving || !q.status.leader && sole {
+		return // a new leader does not know the commit index until it has applied an entry of its term
 	}
-	if r.leader {
-		r.askLate(sink)
-		return
-	}
-	stale := 0
-	for i := range r.reads {
-		r.reads[i].ticks++
-		if stale == i && r.reads[i].ticks > 2*r.config.ElectionTicks {
-			stale++
-		}
-	}
-	r.answer(stale, false)
-	r.askAgain()
-	r.askLate(sink)
-}
-
-// askLate is ask for one who does not know the time, but only when the last round began: no lease may be judged by that. A
-// server that was paused for long would find its lease valid.
-func (r *Replica) askLate(sink Sink) {
-	if r.mustAsk() {
-		r.Wake(sink)
-		r.begin(r.asked, sink)
-	}
-}
-
-// AnswerReads answers the reads that wait for what was proposed before them, without that: it can not be appended at the
-// moment. It is for a leader whose log has no room, and what it answers is as new as everything acknowledged.
-func (r *Replica) AnswerReads() {
-	if !r.serving {
-		return
-	}
-	for i := range r.reads {
-		r.reads[i].after = 0
-	}
-	r.runReads()
-}
-
-// runReads answers the reads whose turn has come.
-func (r *Replica) runReads() {
-	if len(r.reads) == 0 || r.leader && !r.serving || !r.leader && !r.rounds {
-		return
-	}
-	applied := r.token
-	if len(r.waiting) > 0 {
-		applied = r.waiting[0].token - 1
-	} else if r.open != nil {
-		applied = r.open.token - 1
-	}
-	n := 0
-	for n < len(r.reads) {
-		rd := &r.reads[n]
-		if rd.after > applied || r.rounds && (!rd.confirmed || rd.index > r.machine.Applied()) {
+	resolved, n := q.proposals.resolvedToken(), 0
+	for ; n < len(q.queue); n++ {
+		if rd := &q.queue[n]; rd.after > resolved || !sole && (!rd.confirmed || rd.index > q.applier.index()) {
 			break
 		}
-		n++
 	}
-	r.answer(n, true)
+	q.answer(n, true)
 }
 
-// answer answers the oldest n reads.
-func (r *Replica) answer(n int, ok bool) {
+// answer completes the oldest n reads.
+func (q *Reads) answer(n int, ok bool) {
 	if n == 0 {
 		return
 	}
-	due := append([]read(nil), r.reads[:n]...)
-	rest := copy(r.reads, r.reads[n:])
-	clear(r.reads[rest:])
-	r.reads = r.reads[:rest]
+	// Update the queue first: the callbacks may start new reads.
+	due := slices.Clone(q.queue[:n])
+	q.queue = slices.Delete(q.queue, 0, n)
 	for i := range due {
 		if due[i].round == 0 && !due[i].confirmed {
-			r.unasked--
+			q.unassigned--
 		}
 	}
 	for i := range due {
@@ -227,17 +193,15 @@ func (r *Replica) answer(n int, ok bool) {
 	}
 }
 
-// keepReads has the reads of a leader that was deposed go on as those of a follower: the next leader is asked for what was
-// not confirmed.
-func (r *Replica) keepReads() {
-	if !r.rounds {
-		r.failReads()
+// stepDown turns the reads of a former leader into follower reads.
+func (q *Reads) stepDown() {
+	if q.members.soleVoter {
+		q.failAll() // there is no other leader to ask
 		return
 	}
-	for i := range r.reads {
-		r.reads[i].after, r.reads[i].ticks = 0, 0
+	for i := range q.queue {
+		q.queue[i].after, q.queue[i].ticks = 0, 0
 	}
 }
 
-// failReads tells everybody who waits for a read that it can not be answered here.
-func (r *Replica) failReads() { r.answer(len(r.reads), false) }
+func (q *Reads) failAll() { q.answer(len(q.queue), false) }

@@ -15,7 +15,7 @@ func TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition(t *testing.T) {
 	w.lead(h, 1)
 	follower := w.replicas[2]
 	answered, ok := false, false
-	follower.Read(func(read bool) { answered, ok = true, read })
+	follower.Reads.Read(func(read bool) { answered, ok = true, read })
 	follower.Flush(event.Time{Mono: 1}, h)
 	const late = 3 // ticks
 	var underWay [late][]*pb.Message

@@ -8,20 +8,21 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/node/event"
+	"weir/node/replica/raftwire"
 )
 
 // Each large message is copied into memory that has room for it, once. Memory that was made for the first ones serves the next, but
 // for messages that keep theirs.
 func TestLargeMessagesAreCopiedOnce(t *testing.T) {
 	for _, bytes := range []int{8 << 10, 64 << 10} {
-		r := &Replica{config: Config{Load: &Load{}}}
+		r := unstarted(t, &Load{}, 2)
 		m := &Published{Subject: []byte("s.a"), Payload: make([]byte, bytes)}
 		const count = 128
 		publish := func() (allocated float64) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			for range count {
-				r.Publish(m)
+				r.Proposals.Publish(m)
 			}
 			runtime.ReadMemStats(&after)
 			return float64(after.TotalAlloc-before.TotalAlloc) / float64(count*bytes)
@@ -32,11 +33,11 @@ func TestLargeMessagesAreCopiedOnce(t *testing.T) {
 		if bytes >= ApartBytesDefault {
 			continue
 		}
-		r.close()
-		for _, b := range r.waiting {
+		r.Proposals.close()
+		for _, b := range r.Proposals.closed {
 			r.config.Load.buffers.GiveBack(b.data)
 		}
-		r.waiting = nil
+		r.Proposals.closed = nil
 		if got := publish(); got > 1 {
 			t.Errorf("with memory for %d batches messages of %d bytes take %.1f times their size anew", r.config.Load.buffers.Len(), bytes, got)
 		}
@@ -71,7 +72,7 @@ func TestLargeMessagesBecomeEntries(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for i, p := range payloads {
 		p[len(p)-1] = byte(i)
-		r.Publish(&Published{Subject: []byte("s.a"), Payload: p})
+		r.Proposals.Publish(&Published{Subject: []byte("s.a"), Payload: p})
 	}
 	r.Flush(event.Time{Wall: 5}, s)
 	runtime.ReadMemStats(&after)
@@ -116,11 +117,11 @@ func TestLargeMessagesReachNewMembers(t *testing.T) {
 	}
 	postponed = false
 	payload := bytes.Repeat([]byte("x"), ApartBytesDefault)
-	r.Publish(&Published{Subject: []byte("s.a"), Payload: payload})
+	r.Proposals.Publish(&Published{Subject: []byte("s.a"), Payload: payload})
 	index, sent := r.LastIndex()+1, 0
 	r.Flush(event.Time{Wall: 5}, s)
 	for _, e := range queue {
-		m, err := ParseMessage(e.data)
+		m, err := raftwire.ParseMessage(e.data)
 		if err != nil {
 			t.Fatal(err)
 		}

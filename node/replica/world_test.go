@@ -15,6 +15,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/node/event"
+	"weir/node/replica/raftwire"
 )
 
 // ledger is a machine that keeps the numbers of the commands applied, and a hash over the entries.
@@ -233,7 +234,7 @@ func (h *host) start() {
 	r, err := New(Config{
 		Group: 9, ID: h.id, Members: members, Machine: machine, Log: log, Snapshot: h.disk.ckpt.mark, Meta: []byte("birth"),
 		Boot: h.disk.boot<<8 | h.id, Load: &w.load, LogTailBytes: 2_000, ApartBytes: 60,
-		Wanted: func(*Replica) { h.wanted = true },
+		NeedCheckpoint: func(*Replica) { h.wanted = true },
 		Postpones: func(int) bool {
 			h.postponed = w.busy.IntN(4) == 0
 			return h.postponed
@@ -320,9 +321,9 @@ func (h *host) Send(r *Replica, to Member, m *pb.Message) {
 	}
 	p := packet{from: h.id, to: to.Server}
 	if b, ok := BeatOf(r, m); ok {
-		p.beat, p.data = true, AppendBeat(nil, &b)
+		p.beat, p.data = true, raftwire.AppendBeat(nil, &b)
 	} else {
-		p.data = AppendMessage(nil, m)
+		p.data = raftwire.AppendMessage(nil, m)
 	}
 	w.net = append(w.net, p)
 }
@@ -351,7 +352,7 @@ func (h *host) Members(r *Replica) {
 	h.world.changes++
 	for _, m := range h.known {
 		if _, ok := r.Member(m.ID); !ok {
-			h.world.removed[m.ID] = r.membersIndex
+			h.world.removed[m.ID] = r.members.index
 		}
 	}
 	h.known = r.Members()
@@ -384,8 +385,8 @@ func (w *world) deliver() {
 		return
 	}
 	if p.beat {
-		var b Beat
-		rest, err := NextBeat(p.data, &b)
+		var b raftwire.Beat
+		rest, err := raftwire.NextBeat(p.data, &b)
 		w.check(err == nil && len(rest) == 0, "beat: %v", err)
 		h.replica.ReceiveBeat(p.from, &b, h)
 		if h.replica.Quiesced() {
@@ -393,7 +394,7 @@ func (w *world) deliver() {
 		}
 		return
 	}
-	m, err := ParseMessage(p.data)
+	m, err := raftwire.ParseMessage(p.data)
 	w.check(err == nil, "message: %v", err)
 	if h.replica.Receive(p.from, m, h) {
 		h.fetch = m
@@ -408,7 +409,7 @@ func (h *host) install() {
 	}
 	if h.content.machine == nil {
 		from := w.host(h.fetch.GetFrom())
-		told, members, err := SnapshotOf(h.fetch)
+		told, members, err := snapshotOf(h.fetch)
 		w.check(err == nil && len(members) > 0, "snapshot: %v", err)
 		if from == nil || from.disk.ckpt.mark.Index < told.Index || from.disk.ckpt.mark.Index <= h.machine.index {
 			h.fetch = nil
@@ -437,9 +438,9 @@ func (h *host) checkpoint() {
 	if h.replica == nil || h.content.machine != nil || h.machine.index <= h.disk.ckpt.mark.Index {
 		return
 	}
-	u := h.replica.Snapshot()
+	u := h.replica.Checkpoints.Take()
 	if h.world.rng.IntN(5) == 0 {
-		h.replica.SnapshotFailed(u)
+		h.replica.Checkpoints.Failed(u)
 		return
 	}
 	members := h.disk.ckpt.members
@@ -449,13 +450,13 @@ func (h *host) checkpoint() {
 	for _, s := range u.Put {
 		if s.ID == event.MembersSection {
 			var err error
-			members, err = ParseMembers(s.Data)
+			members, err = raftwire.ParseMembers(s.Data)
 			h.world.check(err == nil, "members: %v", err)
 		}
 	}
 	h.disk.ckpt = savedState{checkpoint.Mark{Index: u.Index, Term: u.Term}, members, h.machine.copy()}
 	h.wanted = false
-	h.replica.SnapshotSaved()
+	h.replica.Checkpoints.Saved()
 	h.pending = append(h.pending, pendingWrite{0, wal.Write{Group: 9, Compact: u.Index}})
 }
 
@@ -469,7 +470,7 @@ func (h *host) propose() {
 	text := make([]byte, 8+w.rng.IntN(100))
 	binary.LittleEndian.PutUint64(text, number)
 	told := false
-	h.replica.Propose(&command.Command{Kind: command.Publish, Subject: []byte("s"), Payload: text}, func(result *effect.Effect) {
+	h.replica.Proposals.Propose(&command.Command{Kind: command.Publish, Subject: []byte("s"), Payload: text}, func(result *effect.Effect) {
 		w.check(!told, "command %d is answered twice", number)
 		told = true
 		if result != nil {
@@ -489,7 +490,7 @@ func (h *host) read() {
 		return
 	}
 	w, after, told := h.world, h.world.ackedTo, false
-	h.replica.Read(func(ok bool) {
+	h.replica.Reads.Read(func(ok bool) {
 		w.check(!told, "a read is answered twice")
 		told = true
 		if ok {

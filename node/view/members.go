@@ -200,7 +200,7 @@ func (v *View) cluster(c *Cluster) *monitor.Cluster {
 	} else if m.Behind == "" && c.Undecided != nil {
 		m.Behind = c.Undecided.Error()
 	}
-	m.UnsavedBytes = uint64(g.Replica.UnsavedBytes())
+	m.UnsavedBytes = uint64(g.Replica.Checkpoints.UnsavedBytes())
 	return &shown
 }
 

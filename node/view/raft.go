@@ -60,7 +60,7 @@ func (v *View) describeGroup(id uint64, r *replica.Replica, shown *monitor.RaftG
 		shown.State = monitor.RaftFollower
 	}
 	shown.Committed, shown.Applied, shown.Last = r.Commit(), r.Machine().Applied(), r.LastIndex()
-	shown.Term, shown.Unsaved = r.Term(), uint64(r.UnsavedBytes())
+	shown.Term, shown.Unsaved = r.Term(), uint64(r.Checkpoints.UnsavedBytes())
 	for _, m := range r.Members() {
 		if !m.Learner {
 			shown.Voters++

@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/replica"
+	"weir/node/replica/raftwire"
 )
 
 // reusedNumbers is the planted fault that lets an entry of a deleted stream be taken for one of its successor.
@@ -87,7 +88,7 @@ func (m *Monitor) checkHiddenAppend(group wal.GroupID, data []byte) {
 	if !m.checker.hidden(group) || !known || !here || made == of {
 		return
 	}
-	msg, err := replica.ParseMessage(data)
+	msg, err := raftwire.ParseMessage(data)
 	if err != nil || len(msg.GetEntries()) == 0 {
 		return
 	}

@@ -14,7 +14,7 @@ func (ch *Checker) StreamDeleted(name string) {
 		}
 		m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
 			s, ok := r.Machine().(*stream.Machine)
-			if ok && s.Name() == name && !ch.hidden(group) && ch.deleted(group) && m.Node.Engine().Serves(group) && r.Leased(m.Clock.Now()) {
+			if ok && s.Name() == name && !ch.hidden(group) && ch.deleted(group) && m.Node.Engine().Serves(group) && r.Reads.Leased(m.Clock.Now()) {
 				ch.Violate("lease-outlives-stream", "node %d answers reads of group %d by a lease, a client knows that stream %s is deleted", m.Index, group, name)
 			}
 		})
@@ -45,7 +45,7 @@ func (ch *Checker) leasesEnded(leader *Monitor, elected *replica.Replica) {
 			continue
 		}
 		m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
-			if group == elected.Group() && r.Term() < elected.Term() && r.Leased(m.Clock.Now()) {
+			if group == elected.Group() && r.Term() < elected.Term() && r.Reads.Leased(m.Clock.Now()) {
 				ch.Violate("lease-outlives-term", "group %d: node %d is elected in term %d, node %d has a lease of term %d",
 					group, leader.Index, elected.Term(), m.Index, r.Term())
 			}

@@ -7,7 +7,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/model/command"
-	"weir/node/replica"
+	"weir/node/replica/raftwire"
 	"weir/transport/peerwire"
 )
 
@@ -58,7 +58,7 @@ func (m *Monitor) promise(group wal.GroupID, data []byte) {
 	if kind != pb.MsgVoteResp && kind != pb.MsgAppResp {
 		return
 	}
-	msg, err := replica.ParseMessage(data)
+	msg, err := raftwire.ParseMessage(data)
 	if err != nil {
 		m.checker.Violate("malformed-frame", "node %d sends a message of group %d that can not be read: %v", m.Index, group, err)
 		return

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/model/command"
-	"weir/node/replica"
+	"weir/node/replica/raftwire"
 	"weir/transport/peerwire"
 )
 
@@ -61,13 +61,13 @@ func (r *Recorder) describeFrame(m *message, data []byte) {
 	switch f.Kind {
 	case peerwire.Raft:
 		m.group = r.group(f.Group)
-		if msg, err := replica.ParseMessage(f.Payload); err == nil {
+		if msg, err := raftwire.ParseMessage(f.Payload); err == nil {
 			m.kind, m.term, m.text = raftKind(msg), int(msg.GetTerm()), r.texts.add(raftText(msg))
 		}
 	case peerwire.Beat:
 		m.kind, m.text = Heartbeat, r.texts.add(beatText(f.Payload))
-		var b replica.Beat
-		if rest, err := replica.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
+		var b raftwire.Beat
+		if rest, err := raftwire.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
 			m.group, m.term = r.group(uint64(b.Group)), int(b.Term)
 		}
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
@@ -135,9 +135,9 @@ func raftText(m *pb.Message) string {
 
 // beatText says what heartbeats of several groups say.
 func beatText(data []byte) string {
-	n, b := 0, replica.Beat{}
+	n, b := 0, raftwire.Beat{}
 	for len(data) > 0 {
-		rest, err := replica.NextBeat(data, &b)
+		rest, err := raftwire.NextBeat(data, &b)
 		if err != nil {
 			break
 		}

@@ -21,8 +21,6 @@ var larger = map[string]int{
 	"lines of model/stream":           6200,
 	"methods of model/meta.Machine":   85,
 	"methods of model/stream.Machine": 225,
-	"methods of node/replica.Replica": 140,
-	"fields of node/replica.Replica":  72,
 }
 
 // entity is a type with what belongs to it.

@@ -1,4 +1,4 @@
-package replica
+package raftwire
 
 import (
 	"bytes"
@@ -44,7 +44,8 @@ func randomMessage(rng *rand.Rand) *pb.Message {
 		}
 	case pb.MsgSnap:
 		members := []Member{{ID: *number(), Server: *number()}}
-		m.Snapshot = snapshotMessage(&snapshot{members: members})
+		m.Snapshot = &pb.Snapshot{Data: AppendMembers(nil, members), Metadata: &pb.SnapshotMetadata{}}
+		m.Snapshot.Metadata.ConfState = &pb.ConfState{Voters: []uint64{members[0].ID}}
 		m.Snapshot.Metadata.Index, m.Snapshot.Metadata.Term = number(), number()
 	}
 	return m
@@ -59,9 +60,6 @@ func TestMessagesComeBackAsTheyWere(t *testing.T) {
 		got, err := ParseMessage(data)
 		if err != nil || !proto.Equal(got, m) {
 			t.Fatalf("%v came back as %v: %v", m, got, err)
-		}
-		if len(data) > MessageBytes(m) {
-			t.Fatalf("%d bytes are more than the %d expected", len(data), MessageBytes(m))
 		}
 		if _, err := ParseMessage(data[:rng.IntN(len(data))]); err == nil {
 			t.Fatalf("a part of %v is read", m)

@@ -1,4 +1,4 @@
-package replica
+package raftwire
 
 import (
 	"encoding/binary"
@@ -10,15 +10,15 @@ import (
 	"weir/model/fields"
 )
 
-// Beat is a heartbeat of a group, or the answer to one. Those of many groups travel together, one after the other.
+// Beat is a heartbeat or a heartbeat response. The beats of many groups are concatenated in one frame.
 type Beat struct {
 	// Group is the group.
 	Group wal.GroupID
-	// Response says that it is an answer, Quiesce that the group rests from now on.
+	// Response is set for a response. Quiesce is set if the group quiesces with this heartbeat.
 	Response, Quiesce bool
 	// From and To are Raft ids, Term is the sender's, Commit what the receiver may commit.
 	From, To, Term, Commit uint64
-	// Acked, when it is not 0, is what the receiver has acknowledged behind Commit.
+	// Acked is the index that the receiver has acknowledged if that is above Commit, and otherwise 0.
 	Acked uint64
 	// Context is Raft's: eight bytes, or none.
 	Context []byte
@@ -32,31 +32,8 @@ const (
 	beatAcked    = 8
 )
 
-// BeatOf returns the beat that stands for a message of the replica; false when it is no heartbeat.
-func BeatOf(r *Replica, m *pb.Message) (Beat, bool) {
-	response := m.GetType() == pb.MsgHeartbeatResp
-	if !response && m.GetType() != pb.MsgHeartbeat {
-		return Beat{}, false
-	}
-	return Beat{
-		Group: r.config.Group, Response: response, Quiesce: r.quiesced && r.leader && !response,
-		From: m.GetFrom(), To: m.GetTo(), Term: m.GetTerm(), Commit: m.GetCommit(), Context: m.GetContext(), Acked: r.ackedBehind(m),
-	}, true
-}
-
-// ackedBehind is what the receiver of a heartbeat has acknowledged behind the commit index that it names; 0: nothing. Where
-// everything is committed that index says it.
-func (r *Replica) ackedBehind(m *pb.Message) uint64 {
-	if m.GetType() != pb.MsgHeartbeat || r.commit == r.last {
-		return 0
-	}
-	if p, ok := r.Progress(m.GetTo()); ok && p.Match > m.GetCommit() {
-		return p.Match
-	}
-	return 0
-}
-
-func (b *Beat) message() *pb.Message {
+// Message converts b to a Raft message.
+func (b *Beat) Message() *pb.Message {
 	kind := pb.MsgHeartbeat
 	if b.Response {
 		kind = pb.MsgHeartbeatResp
@@ -68,8 +45,7 @@ func (b *Beat) message() *pb.Message {
 	return m
 }
 
-// AppendBeat appends a beat: flags (a byte), group, from, to, term, commit (uvarints), what is acknowledged behind that, and the
-// context, if there are any.
+// AppendBeat encodes b: a byte of flags; Group, From, To, Term and Commit as uvarints; then Acked and Context, if set.
 func AppendBeat(dst []byte, b *Beat) []byte {
 	flags := byte(0)
 	if b.Quiesce {
@@ -97,8 +73,7 @@ func AppendBeat(dst []byte, b *Beat) []byte {
 	return dst
 }
 
-// NextBeat reads the first beat of data, which is not empty, into b, and returns what follows. The context is a part of
-// data. The error wraps ErrMessage.
+// NextBeat decodes the first beat of data into b and returns the rest. b.Context aliases data. The error wraps ErrMessage.
 func NextBeat(data []byte, b *Beat) ([]byte, error) {
 	r := reader{fields.NewReader(data)}
 	flags := r.Byte()
@@ -113,8 +88,7 @@ func NextBeat(data []byte, b *Beat) ([]byte, error) {
 	if flags&beatContext != 0 {
 		b.Context = r.Take(8)
 	}
-	bad := flags&^(beatQuiesces|beatResponds|beatContext|beatAcked) != 0 || b.From == 0 || b.From >= idMax || b.To == 0 || b.To >= idMax ||
-		b.Term == 0
+	bad := flags&^(beatQuiesces|beatResponds|beatContext|beatAcked) != 0 || !ValidID(b.From) || !ValidID(b.To) || b.Term == 0
 	if r.Failed() || bad {
 		return nil, fmt.Errorf("%w: a heartbeat in %d bytes", ErrMessage, len(data))
 	}

@@ -1,27 +1,31 @@
-package replica
+package repair
 
-import "testing"
+import (
+	"testing"
+
+	"weir/node/replica"
+)
 
 func TestTallyFollowsTheMajorityOfTheVoters(t *testing.T) {
-	members := []Member{{ID: 1, Server: 11}, {ID: 2, Server: 12}, {ID: 3, Server: 13}, {ID: 4, Server: 14, Learner: true}}
+	members := []replica.Member{{ID: 1, Server: 11}, {ID: 2, Server: 12}, {ID: 3, Server: 13}, {ID: 4, Server: 14, Learner: true}}
 	const right, wrong = 7, 8
-	var tally Tally
-	judge := func(want Verdict, digest uint64) {
+	var tally digestTally
+	judge := func(want tallyResult, digest uint64) {
 		t.Helper()
 		if got, its := tally.Judge(100, members); got != want || its != digest {
 			t.Fatalf("verdict %d with digest %d, want %d with %d", got, its, want, digest)
 		}
 	}
-	judge(Open, 0)
+	judge(tallyOpen, 0)
 	tally.Note(100, 11, wrong)
 	tally.Note(100, 14, wrong) // has no vote
-	judge(Open, 0)
+	judge(tallyOpen, 0)
 	tally.Note(100, 12, right)
-	judge(Open, 0)
+	judge(tallyOpen, 0)
 	tally.Note(100, 13, 9)
-	judge(Undecided, 0)
+	judge(tallySplit, 0)
 	tally.Note(100, 13, right)
-	judge(Agreed, right)
+	judge(tallyAgreed, right)
 	for i := range uint64(tallyRoundsMax) {
 		tally.Note(200+i, 11, right)
 	}

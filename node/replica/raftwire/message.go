@@ -1,4 +1,6 @@
-package replica
+// Package raftwire encodes Raft messages, heartbeats and lists of members. The decoders validate their input, which comes from the
+// network or the disk.
+package raftwire
 
 import (
 	"encoding/binary"
@@ -11,7 +13,7 @@ import (
 	"weir/spec/assert"
 )
 
-// ErrMessage says that bytes are no message of Raft that travels between servers.
+// ErrMessage reports a malformed Raft message.
 var ErrMessage = errors.New("malformed message of Raft")
 
 // Flags of an encoded message.
@@ -20,11 +22,11 @@ const (
 	flagSnapshot = 2
 )
 
-// entryBytesMin is the least that an entry takes: type, term, index and length.
+// entryBytesMin is the minimum size of an encoded entry: type, term, index and length.
 const entryBytesMin = 4
 
-// travels reports whether messages of the type go from server to server.
-func travels(t pb.MessageType) bool {
+// isRemote reports whether messages of the type go from server to server.
+func isRemote(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgSnap, pb.MsgHeartbeat, pb.MsgHeartbeatResp,
 		pb.MsgTimeoutNow, pb.MsgReadIndex, pb.MsgReadIndexResp, pb.MsgPreVote, pb.MsgPreVoteResp:
@@ -33,14 +35,14 @@ func travels(t pb.MessageType) bool {
 	return false
 }
 
-// AppendMessage appends a message that Sink.Send was given:
+// AppendMessage encodes a message for another replica:
 //
 //	type, flags (a byte each); to, from, term, log term, index, commit, reject hint; context; entries; with
 //	flagSnapshot the index and term of the snapshot, its voters, its learners and its data
 //
-// Numbers are uvarints; bytes and lists come behind their length. An entry is type (a byte), term, index and data.
+// Numbers are uvarints; bytes and lists are prefixed with their length. An entry is type (a byte), term, index and data.
 func AppendMessage(dst []byte, m *pb.Message) []byte {
-	assert.True(travels(m.GetType()), "the message is one that travels", uint64(m.GetType()))
+	assert.True(isRemote(m.GetType()), "the message is for another server", uint64(m.GetType()))
 	flags := byte(0)
 	if m.GetReject() {
 		flags |= flagReject
@@ -70,15 +72,6 @@ func AppendMessage(dst []byte, m *pb.Message) []byte {
 	return dst
 }
 
-// MessageBytes is about the size that AppendMessage needs.
-func MessageBytes(m *pb.Message) int {
-	n := 128 + len(m.GetContext())
-	for _, e := range m.Entries {
-		n += len(e.GetData()) + entryOverheadBytes
-	}
-	return n
-}
-
 func appendBytes(dst, data []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(data))), data...)
 }
@@ -91,11 +84,11 @@ func appendIDs(dst []byte, ids []uint64) []byte {
 	return dst
 }
 
-// ParseMessage reads what AppendMessage wrote, and nothing else. It copies what it keeps. The error wraps ErrMessage.
+// ParseMessage decodes the output of AppendMessage. The result does not alias data. The error wraps ErrMessage.
 func ParseMessage(data []byte) (*pb.Message, error) {
 	r := reader{fields.NewReader(data)}
 	kind, flags := pb.MessageType(r.Byte()), r.Byte()
-	if !travels(kind) || flags&^(flagReject|flagSnapshot) != 0 || (flags&flagSnapshot != 0) != (kind == pb.MsgSnap) {
+	if !isRemote(kind) || flags&^(flagReject|flagSnapshot) != 0 || (flags&flagSnapshot != 0) != (kind == pb.MsgSnap) {
 		return nil, fmt.Errorf("%w: type %d, flags %d", ErrMessage, kind, flags)
 	}
 	m := &pb.Message{Type: kind.Enum(), Reject: new(flags&flagReject != 0)}
@@ -117,14 +110,14 @@ func ParseMessage(data []byte) (*pb.Message, error) {
 	if kind == pb.MsgSnap {
 		m.Snapshot = r.snapshot()
 	}
-	if id := m.GetFrom(); !r.Done() || id == 0 || id >= idMax || m.GetTo() == 0 || m.GetTo() >= idMax {
+	if id := m.GetFrom(); !r.Done() || !ValidID(id) || !ValidID(m.GetTo()) {
 		return nil, fmt.Errorf("%w: type %d of %d bytes from %d", ErrMessage, kind, len(data), id)
 	}
-	return m, consistent(m)
+	return m, validate(m)
 }
 
-// consistent refuses what Raft takes for granted about a message.
-func consistent(m *pb.Message) error {
+// validate rejects messages that violate Raft's assumptions.
+func validate(m *pb.Message) error {
 	entries := m.Entries
 	switch m.GetType() {
 	case pb.MsgApp:
@@ -145,7 +138,7 @@ func consistent(m *pb.Message) error {
 	return nil
 }
 
-// boxed is an entry with its numbers, in one piece of memory.
+// boxed holds an entry and the fields that it points to in one allocation.
 type boxed struct {
 	entry       pb.Entry
 	term, index uint64
@@ -167,10 +160,10 @@ func (r *reader) snapshot() *pb.Snapshot {
 	return &pb.Snapshot{Metadata: meta, Data: r.copied()}
 }
 
-// reader reads the parts of the forms of this package; after a failure it returns zero values.
+// reader decodes the parts of a message. After a failure it returns zero values.
 type reader struct{ fields.Reader }
 
-// copied returns a copy; nil for no bytes.
+// copied returns a copy of a length-prefixed field, or nil if it is empty.
 func (r *reader) copied() []byte { return append([]byte(nil), r.Bytes()...) }
 
 func (r *reader) ids() []uint64 {

@@ -1,0 +1,125 @@
+package repair
+
+import (
+	"slices"
+
+	"weir/node/replica"
+)
+
+// digestTally compares the states of a group's replicas. Each server reports the digest of its state at the same entries; the digest
+// that a majority of the voters has is right, whoever leads. The zero value is ready.
+type digestTally struct {
+	// rounds are the newest entries that anybody reported a digest of, ascending by index.
+	rounds []tallyRound
+}
+
+type tallyRound struct {
+	index    uint64
+	reported []reportedDigest
+}
+
+type reportedDigest struct{ server, digest uint64 }
+
+// tallyRoundsMax bounds the entries that a digestTally remembers: a replica that lags behind reports its digests later than the others.
+const tallyRoundsMax = 8
+
+// tallyResult is the state of the comparison at one entry.
+type tallyResult uint8
+
+const (
+	// tallyOpen means that there is no majority yet, and that voters are missing.
+	tallyOpen tallyResult = iota
+	// tallyAgreed means that a majority of the voters has one digest.
+	tallyAgreed
+	// tallySplit means that all voters have reported their digests and that no majority agrees.
+	tallySplit
+)
+
+// Note takes the digest that a server has of its state at an entry. It reports false when the entry is older than all that are
+// remembered.
+func (t *digestTally) Note(index, server, digest uint64) bool {
+	at, found := slices.BinarySearchFunc(t.rounds, index, func(r tallyRound, index uint64) int {
+		switch {
+		case r.index < index:
+			return -1
+		case r.index > index:
+			return 1
+		}
+		return 0
+	})
+	if !found {
+		if len(t.rounds) == tallyRoundsMax {
+			if at == 0 {
+				return false
+			}
+			t.rounds = slices.Delete(t.rounds, 0, 1)
+			at--
+		}
+		t.rounds = slices.Insert(t.rounds, at, tallyRound{index: index})
+	}
+	r := &t.rounds[at]
+	for i := range r.reported {
+		if r.reported[i].server == server {
+			r.reported[i].digest = digest
+			return true
+		}
+	}
+	r.reported = append(r.reported, reportedDigest{server, digest})
+	return true
+}
+
+// Forget removes what a server has reported: it has another state now.
+func (t *digestTally) Forget(server uint64) {
+	for i := range t.rounds {
+		r := &t.rounds[i]
+		r.reported = slices.DeleteFunc(r.reported, func(d reportedDigest) bool { return d.server == server })
+	}
+}
+
+// Of returns the digest that a server has reported of an entry.
+func (t *digestTally) Of(index, server uint64) (digest uint64, ok bool) {
+	for i := range t.rounds {
+		if t.rounds[i].index != index {
+			continue
+		}
+		for _, d := range t.rounds[i].reported {
+			if d.server == server {
+				return d.digest, true
+			}
+		}
+	}
+	return 0, false
+}
+
+// Judge counts the voters among the members, and returns the digest of the majority when there is one.
+func (t *digestTally) Judge(index uint64, members []replica.Member) (tallyResult, uint64) {
+	voters, reported := 0, 0
+	for _, m := range members {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if _, ok := t.Of(index, m.Server); ok {
+			reported++
+		}
+	}
+	for _, m := range members {
+		candidate, ok := t.Of(index, m.Server)
+		if !ok || m.Learner {
+			continue
+		}
+		equal := 0
+		for _, other := range members {
+			if digest, ok := t.Of(index, other.Server); ok && !other.Learner && digest == candidate {
+				equal++
+			}
+		}
+		if equal > voters/2 {
+			return tallyAgreed, candidate
+		}
+	}
+	if voters > 0 && reported == voters {
+		return tallySplit, 0
+	}
+	return tallyOpen, 0
+}

@@ -1,0 +1,152 @@
+package replica
+
+import (
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/disk/checkpoint"
+	"weir/disk/wal"
+	"weir/model/effect"
+	"weir/node/buffers"
+	"weir/node/event"
+	"weir/node/replica/groupcommit"
+)
+
+// Machine is a deterministic state machine driven by a log.
+type Machine interface {
+	// Apply applies one entry and appends its effects to out. It cannot fail, and depends only on the state and the entry. Indexes
+	// are consecutive. An empty entry changes nothing but Applied.
+	Apply(index uint64, entry []byte, out *effect.List)
+	// Applied returns the index of the last applied entry.
+	Applied() uint64
+	// Applying describes the command that Apply is executing, or was when it panicked. It contains no client data.
+	Applying() string
+	// LastTime returns the newest applied timestamp, in Unix nanoseconds.
+	LastTime() int64
+	// Deadline returns when a Tick command next has work to do, in Unix nanoseconds, or 0 for never.
+	Deadline() int64
+	// Digest returns a hash of the complete logical state; equal states have equal digests.
+	Digest() uint64
+	Sections
+}
+
+// Sections exposes the state of a machine in pieces, for incremental checkpoints.
+type Sections interface {
+	// DirtySections appends the ids of the sections that changed since the last MarkClean, in ascending order.
+	DirtySections(dst []uint64) []uint64
+	// AppendSection appends the canonical encoding of a section. It returns false if the section no longer exists.
+	AppendSection(dst []byte, id uint64) ([]byte, bool)
+	// MarkClean marks all sections as unchanged.
+	MarkClean()
+	// MarkDirty reverts MarkClean for sections that could not be saved.
+	MarkDirty(ids []uint64)
+	// RestoreSection loads a section into a new machine.
+	RestoreSection(id uint64, data []byte) error
+	// Restored validates the state after the last RestoreSection.
+	Restored() error
+}
+
+// Sink receives the output of a replica. Its methods may propose and read, but must not call Flush.
+type Sink interface {
+	// Persist adds a write to the next append to the log. The owner passes the ticket to Persisted once the write is durable.
+	Persist(w wal.Write) event.Ticket
+	// Applied delivers the effects of one applied entry. batch is nil unless this process proposed the entry. Both are valid during
+	// the call only.
+	Applied(r *Replica, batch *Batch, effects *effect.List)
+	// Undone reports that no command of the batch will ever be applied: it was never proposed, or its entry was overwritten. The
+	// batch is valid during the call only. Its Done callbacks run afterwards.
+	Undone(r *Replica, batch *Batch)
+	// Send sends a message to another replica, unreliably. m is not modified afterwards.
+	Send(r *Replica, to Member, m *pb.Message)
+	// Role reports that the replica gained or lost leadership, or learned of another leader.
+	Role(r *Replica)
+	// Members reports that an applied entry or a snapshot changed the membership.
+	Members(r *Replica)
+	// Woke reports that the replica is no longer quiesced and needs ticks again.
+	Woke(r *Replica)
+}
+
+// Config identifies a replica and holds its initial state and its options. All callbacks are optional.
+type Config struct {
+	// Group is the Raft group.
+	Group wal.GroupID
+	// ID is the Raft id of this replica in its group. It is not 0.
+	ID uint64
+	// Members is the membership of the checkpoint (event.MembersSection), or else the initial membership of the group, in ascending
+	// order of id. A replica that joins later is not in the initial membership.
+	Members []Member
+	// Machine is the state machine, restored from the newest checkpoint.
+	Machine Machine
+	// Log is the state of the group that was recovered from the write-ahead log.
+	Log wal.Group
+	// Snapshot is the index and term of the checkpoint that Machine was restored from, or zero.
+	Snapshot checkpoint.Mark
+	// NeedCheckpoint asks the owner for a checkpoint, because a follower needs a newer snapshot. It may be called repeatedly.
+	NeedCheckpoint func(r *Replica)
+	// Meta is opaque data that is written with the first append. It is nil if the log already has it.
+	Meta []byte
+	// Volatile keeps the log in memory only, so that the group ends with the process. Such a group has one member.
+	Volatile bool
+	// Boot distinguishes this run of the process from earlier ones. Batch tokens and read rounds derive from it.
+	Boot uint64
+	// Load is shared by all replicas of the server.
+	Load *Load
+	// ElectionTicks is the minimum election timeout; the actual one is up to twice as long. 0 means ElectionTicksDefault. A leader
+	// sends heartbeats on every tick.
+	ElectionTicks int
+	// Pin chooses the election timeout, in ticks, in place of Raft's random number generator.
+	Pin func(term uint64, role Role) int
+	// LeaseNanos is the duration of a read lease, shorter than an election timeout. 0 disables leases; see lease.go.
+	LeaseNanos int64
+	// Leases reports whether a lease may be used at the moment.
+	Leases func() bool
+	// Asked lets the simulator observe reads. It is called when a read starts, and its result when the read succeeds.
+	Asked func(r *Replica) (answered func())
+	// Postpones is called before a committed entry of the given size is applied. If it returns true, the entry waits until the owner
+	// calls Advance again.
+	Postpones func(bytes int) bool
+	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
+	BatchBytes int
+	// Shares reports whether accounts compete for the server at the moment. If not, Postpones and BatchBytes are ignored.
+	Shares func() bool
+	// ApartBytes is the size from which a message gets its own entry, so that a reference to its payload retains no other data.
+	// 0 means ApartBytesDefault.
+	ApartBytes int
+	// LogTailBytes bounds the applied entries that are kept in memory for followers. 0 means LogTailBytesDefault.
+	LogTailBytes int
+	// Panicked is called on the panicking stack if the machine panics. The replica stops afterwards.
+	Panicked func(fault *Fault)
+}
+
+// ElectionTicksDefault is the default of Config.ElectionTicks.
+const ElectionTicksDefault = 10
+
+// throttled reports whether Postpones and BatchBytes are in effect.
+func (c *Config) throttled() bool { return c.Shares == nil || c.Shares() }
+
+// batchBytes returns the size at which a batch is closed at the moment.
+func (c *Config) batchBytes() int {
+	if c.BatchBytes == 0 || !c.throttled() {
+		return BatchBytesMax
+	}
+	return c.BatchBytes
+}
+
+// Load accounts for the resources that all replicas of a server share. The zero value is ready to use.
+type Load struct {
+	groupcommit.Disk
+
+	bytes     int // pending proposals
+	tailBytes int // entries kept for RewriteTail
+	logBytes  int // entries kept for Raft
+	buffers   buffers.Pool
+}
+
+// Role is the Raft role of a replica.
+type Role uint8
+
+// The roles.
+const (
+	Follower Role = iota
+	Candidate
+	Leader
+)

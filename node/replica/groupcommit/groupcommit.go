@@ -1,0 +1,89 @@
+// Package groupcommit decides when a leader proposes its open batch, and when it holds the batch back so that more commands share
+// one sync. It affects latency and throughput only, never durability. A lone publisher is never delayed.
+//
+// There is one policy for a group with a single voter (local.go) and one for several voters (replicated.go). All times are
+// monotonic nanoseconds.
+package groupcommit
+
+import (
+	"slices"
+
+	"weir/node/event"
+)
+
+// Disk tracks the progress and the latency of the write-ahead log. All groups of a server share one.
+type Disk struct {
+	begun     event.Ticket // newest append that the disk is assumed to have started
+	syncNanos int64        // moving average of the duration of an append
+	syncedAt  int64        // when the last append completed
+}
+
+// NoteSync records that an append submitted at began completed now, and that the disk continues with all appends up to next.
+func (d *Disk) NoteSync(began, now int64, next event.Ticket) {
+	d.syncNanos += (now - began - d.syncNanos) / 8
+	d.syncedAt = now
+	d.NoteBegun(next)
+}
+
+// NoteBegun records that the disk has started all appends up to newest.
+func (d *Disk) NoteBegun(newest event.Ticket) { d.begun = max(d.begun, newest) }
+
+// SyncNanos returns the average duration of an append.
+func (d *Disk) SyncNanos() int64 { return d.syncNanos }
+
+// publishersMax bounds the publishers that are tracked for one batch. A batch with that many is not held back.
+const publishersMax = 64
+
+// Publishers is the set of local clients that have a message in a batch.
+type Publishers []event.ConnID
+
+// Add adds a client, unless the set is full or the id is 0.
+func (p *Publishers) Add(id event.ConnID) {
+	if id != 0 && len(*p) < publishersMax && !slices.Contains(*p, id) {
+		*p = append(*p, id)
+	}
+}
+
+// Backlog describes the unfinished work of a leader.
+type Backlog struct {
+	// Large is set if enough bytes are waiting to justify an append of their own.
+	Large bool
+	// Messages is set if the open batch holds a published message.
+	Messages bool
+	// Commands and Publishers count the commands of the open batch and the local clients that sent them.
+	Commands, Publishers int
+	// Uncommitted is set if an earlier batch is proposed and not yet applied.
+	Uncommitted bool
+	// Appending is the ticket of the group's newest append that is not yet durable, or 0.
+	Appending event.Ticket
+	// Volatile is set if the group's log is not written to disk.
+	Volatile bool
+}
+
+// Pacer holds the group commit state of one leader.
+type Pacer struct {
+	disk     *Disk
+	deadline int64
+
+	// With a single voter:
+	awaited    Publishers // acknowledged by the last append, and have not published since
+	missing    int        // len(awaited) at the last call of sampleReturns
+	returnedAt int64      // when the last of them returned, or else when they were acknowledged
+	gapNanos   int64      // moving average of the time between two returning publishers
+
+	// With several voters:
+	proposedAt int64  // time of the newest proposal
+	counts     [2]int // number of commands in the two newest proposals
+}
+
+// NewPacer returns the pacer of a group that writes to disk.
+func NewPacer(disk *Disk) Pacer { return Pacer{disk: disk} }
+
+// Deadline returns when a batch that was held back must be proposed even if nothing else happens, or 0.
+func (p *Pacer) Deadline() int64 { return p.deadline }
+
+// Proposed records that the leader has proposed the given number of commands.
+func (p *Pacer) Proposed(commands int, now int64) {
+	p.proposedAt, p.deadline = now, 0
+	p.counts[0], p.counts[1] = commands, p.counts[0]
+}

@@ -1,0 +1,91 @@
+package groupcommit
+
+import (
+	"slices"
+
+	"weir/node/event"
+)
+
+// A single voter acknowledges as soon as its disk has synced. Syncs are sequential, so messages that arrive during one share the
+// next. The remaining choice is whether an idle disk waits for the publishers that were just acknowledged:
+//
+//	start now: publishers that return during this sync wait for the rest of it and for the next one
+//	wait:      publishers that are here wait for the others, and all share one sync
+//
+// If n publishers return one gap apart, waiting wins when n gaps take less time than a sync. Otherwise the processors are the
+// bottleneck, and it is better to overlap their work with the sync.
+
+// MaySync reports whether the single voter of a group should propose its backlog now.
+func (p *Pacer) MaySync(b Backlog, now int64) bool {
+	p.sampleReturns(now)
+	p.deadline = 0
+	switch {
+	case b.Large:
+		return true // prepare a large append while the previous one is synced
+	case b.Appending != 0:
+		// A message can still join an append that is queued behind those of other groups.
+		return b.Messages && b.Appending > p.disk.begun
+	case !b.Messages || b.Volatile:
+		return true
+	}
+	if at := p.waitUntil(b.Publishers); at > now {
+		p.deadline = at
+		return false
+	}
+	return true
+}
+
+// waitUntil returns how long to wait for the next publisher, or 0. The wait costs the publishers that are present no more than it
+// can save the missing ones, and no more than one sync.
+func (p *Pacer) waitUntil(publishers int) int64 {
+	present, missing, sync := int64(max(publishers, 1)), int64(len(p.awaited)), p.disk.syncNanos
+	if missing == 0 || present == publishersMax || missing == publishersMax || (present+missing)*p.gapNanos >= sync {
+		return 0
+	}
+	return p.returnedAt + min(missing*sync/present, sync)
+}
+
+// Published records that a client has published.
+func (p *Pacer) Published(from event.ConnID) {
+	if i := slices.Index(p.awaited, from); i >= 0 {
+		last := len(p.awaited) - 1
+		p.awaited[i] = p.awaited[last]
+		p.awaited = p.awaited[:last]
+	}
+}
+
+// Synced records that an append of the group is durable. Publishers of earlier appends are no longer awaited.
+func (p *Pacer) Synced() {
+	now := p.disk.syncedAt
+	p.sampleReturns(now)
+	if p.missing > 0 { // they stayed away for a whole sync
+		p.sampleGap(now - p.returnedAt)
+	}
+	p.awaited, p.missing, p.returnedAt = p.awaited[:0], 0, now
+}
+
+// Acknowledged starts waiting for the acknowledged publishers, except for those that already have a message in the open batch.
+func (p *Pacer) Acknowledged(acknowledged, open Publishers) {
+	for _, id := range acknowledged {
+		if len(p.awaited) < publishersMax && !slices.Contains(open, id) {
+			p.awaited = append(p.awaited, id)
+			p.missing++
+		}
+	}
+}
+
+// sampleReturns updates the average gap with the publishers that have returned since the last call.
+func (p *Pacer) sampleReturns(now int64) {
+	returned := p.missing - len(p.awaited)
+	if returned <= 0 {
+		return
+	}
+	p.missing = len(p.awaited)
+	p.sampleGap((now - p.returnedAt) / int64(returned))
+	p.returnedAt = now
+}
+
+// sampleGap adds a gap to the average. It is capped at one sync, so that one pause of a client does not distort many rounds.
+func (p *Pacer) sampleGap(gap int64) {
+	p.gapNanos += (min(gap, p.disk.syncNanos) - p.gapNanos) / 16
+}

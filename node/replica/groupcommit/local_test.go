@@ -1,0 +1,115 @@
+package groupcommit
+
+import (
+	"testing"
+
+	"weir/node/event"
+)
+
+// leader is a pacer with the backlog that it decides about.
+type leader struct {
+	Pacer
+	Backlog
+}
+
+// soleVoter returns a single voter whose syncs take 1 ms. It acknowledged publishers 1 to n at time 0, and expects one back every 25 us.
+func soleVoter(n int) *leader {
+	r := &leader{Pacer: NewPacer(&Disk{syncNanos: 1e6})}
+	r.gapNanos = 25e3
+	var acknowledged Publishers
+	for id := range n {
+		acknowledged.Add(event.ConnID(id + 1))
+	}
+	r.Acknowledged(acknowledged, nil)
+	return r
+}
+
+// comeBack adds a message from each of the publishers first to last.
+func comeBack(r *leader, first, last event.ConnID) {
+	for id := first; id <= last; id++ {
+		r.Messages = true
+		r.Publishers++
+		r.Published(id)
+	}
+}
+
+func TestAppendWaitsForPublishersWhoAreAboutToComeBack(t *testing.T) {
+	r := soleVoter(4)
+	comeBack(r, 1, 1)
+	if r.MaySync(r.Backlog, 50e3) || r.Deadline() != 50e3+1e6 {
+		t.Fatalf("the first of four does not wait for as long as a sync takes, but until %d", r.Deadline())
+	}
+	comeBack(r, 2, 3)
+	if r.MaySync(r.Backlog, 60e3) || r.Deadline() != 60e3+1_000_000/3 {
+		t.Fatalf("three of four wait for the last one until %d, which costs more than it saves", r.Deadline())
+	}
+	comeBack(r, 4, 4)
+	if !r.MaySync(r.Backlog, 70e3) {
+		t.Error("the append waits though all are back")
+	}
+}
+
+func TestAppendDoesNotWaitForPublishersWhoHaveGone(t *testing.T) {
+	r := soleVoter(4)
+	comeBack(r, 1, 1)
+	r.MaySync(r.Backlog, 50e3)
+	if !r.MaySync(r.Backlog, r.Deadline()) {
+		t.Error("the append waits for ever")
+	}
+}
+
+func TestLonePublisherWaitsForNobodyElse(t *testing.T) {
+	r := soleVoter(1)
+	comeBack(r, 1, 1)
+	if !r.MaySync(r.Backlog, 1) {
+		t.Error("the only publisher waits for itself")
+	}
+	r = soleVoter(0)
+	comeBack(r, 9, 9)
+	if !r.MaySync(r.Backlog, 1) {
+		t.Error("a publisher waits though nobody was answered")
+	}
+}
+
+func TestAppendDoesNotWaitWhereThatCostsMoreThanASync(t *testing.T) {
+	r := soleVoter(8)
+	r.gapNanos = 70e3
+	comeBack(r, 9, 16)
+	if !r.MaySync(r.Backlog, 1) {
+		t.Error("sixteen who need 70 us each wait for each other instead of a sync of 1 ms")
+	}
+	r = soleVoter(4)
+	r.disk.syncNanos = 20e3 // nothing is synced in lazy mode
+	comeBack(r, 1, 1)
+	if !r.MaySync(r.Backlog, 1) {
+		t.Error("an append waits that takes less time than that")
+	}
+}
+
+func TestTimeToComeBackIsLearned(t *testing.T) {
+	r := soleVoter(4)
+	comeBack(r, 1, 2)
+	r.MaySync(r.Backlog, 210e3)
+	if r.gapNanos != 30e3 {
+		t.Errorf("two who come back within 210 us make 25 us %d us", r.gapNanos/1e3)
+	}
+	r.disk.syncedAt = 90e6
+	r.Synced()
+	if want := int64(30e3 + (1e6-30e3)/16); r.gapNanos != want || len(r.awaited) != 0 {
+		t.Errorf("two who stay away for 90 ms leave %d ns, not %d, and %d who are awaited", r.gapNanos, want, len(r.awaited))
+	}
+}
+
+func TestMessageJoinsAnAppendThatWaitsForItsTurn(t *testing.T) {
+	r := soleVoter(0)
+	r.Appending = 7
+	comeBack(r, 1, 1)
+	r.disk.NoteBegun(6)
+	if !r.MaySync(r.Backlog, 1) {
+		t.Error("a message does not leave though the append before it has not begun")
+	}
+	r.disk.NoteBegun(7)
+	if r.MaySync(r.Backlog, 1) {
+		t.Error("a message leaves during a sync that it can not share")
+	}
+}

@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"go.etcd.io/raft/v3"
+
+	"weir/spec/assert"
+)
+
+// Tick advances the replica's clock by one heartbeat interval. It does nothing while the replica is quiesced or the only member.
+func (r *Replica) Tick(sink Sink) {
+	if r.broken != nil || r.quiesced || r.members.sole {
+		return
+	}
+	r.tickRaft()
+	if r.Reads.tick() {
+		// The current time is unknown here, so the lease must not be used: after a long pause it would still look valid.
+		r.startReadRound(r.Reads.roundStart, sink)
+	}
+	r.Proposals.tick()
+	r.transfer.tick(r.node, r.config.ElectionTicks)
+	r.Advance(sink)
+	if r.leader {
+		r.retrySnapshots()
+		r.compactLog()
+	}
+}
+
+func (r *Replica) tickRaft() {
+	r.Reads.lease.tick(r.config.ElectionTicks)
+	if r.electionTimeout != nil {
+		role := Follower
+		switch {
+		case r.leader:
+			role = Leader
+		case r.leaderID == 0:
+			role = Candidate
+		}
+		*r.electionTimeout = r.config.Pin(r.term, role)
+	}
+	r.node.Tick()
+}
+
+// Campaign starts an election without waiting for the election timeout. It does nothing if that could violate a leader's lease.
+func (r *Replica) Campaign(sink Sink) {
+	if r.broken != nil || r.leader || r.Reads.mayHavePromised() || r.Reads.grantsLeases() && r.leaderID != 0 {
+		return
+	}
+	r.Wake(sink)
+	if err := r.node.Campaign(); err == nil {
+		r.Advance(sink)
+	}
+}
+
+// campaignIfSoleVoter starts an election if this follower is the only voter: at startup, or after the leader has removed itself.
+func (r *Replica) campaignIfSoleVoter() {
+	if !r.started || !r.members.soleVoter || r.leader || r.broken != nil || r.node.HasReady() {
+		return
+	}
+	if r.node.BasicStatus().RaftState != raft.StateFollower {
+		return
+	}
+	if err := r.node.Campaign(); err != nil {
+		assert.Unreachable("a single voter cannot campaign: " + err.Error())
+	}
+}
+
+// ForgetLeader tells a follower that its leader is down, so that it grants votes without waiting for the election timeout. It does
+// nothing if leases are enabled.
+func (r *Replica) ForgetLeader(sink Sink) {
+	if r.broken != nil || r.leader || r.leaderID == 0 || r.config.LeaseNanos > 0 {
+		return
+	}
+	r.Wake(sink)
+	if err := r.node.ForgetLeader(); err == nil {
+		r.Advance(sink)
+	}
+}
+
+// leaderTransfer is a leadership transfer in progress. Raft drops proposals during a transfer, so the leader first proposes the
+// commands that it has accepted. The successor then commits them.
+type leaderTransfer struct {
+	successor uint64 // 0 if there is no transfer
+	started   bool   // Raft has been told
+	ticks     int
+}
+
+// tick ends a transfer that Raft has aborted, or that could not start within an election timeout.
+func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
+	if t.successor == 0 {
+		return
+	}
+	t.ticks++
+	if t.started && node.BasicStatus().LeadTransferee == raft.None || !t.started && t.ticks > electionTicks {
+		*t = leaderTransfer{}
+	}
+}
+
+// Transferring reports whether a leadership transfer is in progress. Commands that are added now are undone if it succeeds.
+func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
+
+// Transfer starts a leadership transfer, which takes at most two election timeouts. It returns false unless this replica is the
+// leader and the target is another voter.
+func (r *Replica) Transfer(to uint64, sink Sink) bool {
+	m, ok := r.Member(to)
+	if !r.IsLeader() || !ok || m.Learner || to == r.config.ID {
+		return false
+	}
+	r.Wake(sink)
+	r.Reads.lease.revoke(r.term) // even if the transfer fails, its MsgTimeoutNow may still arrive
+	r.transfer = leaderTransfer{successor: to}
+	r.continueTransfer(sink)
+	return true
+}
+
+// continueTransfer passes a requested transfer to Raft once all commands are proposed.
+func (r *Replica) continueTransfer(sink Sink) {
+	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() {
+		return
+	}
+	r.transfer.started = true
+	r.node.TransferLeader(r.transfer.successor)
+	r.Advance(sink)
+}

@@ -1,0 +1,378 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/node/event"
+	"weir/node/replica/groupcommit"
+	"weir/spec/assert"
+)
+
+// Size limits of proposals.
+const (
+	// BatchBytesMax is the default of Config.BatchBytes.
+	BatchBytesMax = 1 << 20
+	// ApartBytesDefault is the default of Config.ApartBytes.
+	ApartBytesDefault = 32 << 10
+	// WaitingBytesMax bounds the commands of one group that are accepted and not yet applied; see Proposals.Full.
+	WaitingBytesMax = 128 << 20
+	// LoadBytesMax is the same bound for all groups of a server together.
+	LoadBytesMax = 2 * WaitingBytesMax
+	// ProposedBytesMax is the size at which one Flush stops proposing, which keeps an append within the limit of the log.
+	ProposedBytesMax = 8 << 20
+
+	// overlapBytesMin is the size from which the open batch is proposed even while another append is in flight.
+	overlapBytesMin = 16 << 10
+	// A message of mediumBytesMin or more does not make a sizeable batch grow. It opens a new one with mediumBatchBytes of capacity.
+	mediumBytesMin   = 4 << 10
+	mediumBatchBytes = BatchBytesMax / 4
+	// singleHeadBytes is the initial capacity of a batch for one large message. The payload deliberately does not fit: append then
+	// allocates the final buffer without zeroing it first.
+	singleHeadBytes = 256
+	// commandBytes estimates the encoding overhead of a command.
+	commandBytes = 64
+	// spareBatchesMax bounds the batches that are kept for reuse.
+	spareBatchesMax = 4
+)
+
+// lateElections is the number of election timeouts after which late batches are abandoned.
+const lateElections = 10
+
+// Proposals queues the commands that a replica has accepted until their outcome is known.
+//
+// A batch is first open, then closed, then proposed, and is resolved when its entry is applied. If the replica loses leadership,
+// batches that were not proposed are undone at once. Proposed ones become late: the next leader may commit or overwrite them, and
+// the entries that this replica applies afterwards show which.
+type Proposals struct {
+	config  *Config
+	members *membership
+	pacer   groupcommit.Pacer
+
+	open      *Batch
+	closed    []*Batch // oldest first
+	proposed  int      // length of the prefix of closed that Raft has accepted
+	withheld  []*Batch // proposed batches whose entries lack their data, oldest first
+	late      []*Batch // oldest first
+	lateTicks int      // ticks since the last batch became late
+	spare     []*Batch
+
+	token     uint64 // of the newest batch
+	time      int64  // timestamp of the newest proposed batch
+	bytes     int    // memory of open, closed and late batches
+	storing   uint64
+	lastBytes int         // size of the last closed batch
+	message   *pb.Message // reused for every proposal
+}
+
+// Published is a message to be stored.
+type Published struct {
+	Subject, Header, Payload []byte
+	// Reply is the subject for the acknowledgement, or empty.
+	Reply []byte
+	// Size is the number of bytes that the message will occupy in the stream.
+	Size uint64
+	// From is the publishing client, or 0 if it is not a client of this server.
+	From event.ConnID
+}
+
+// Publish adds a message to the open batch. The slices are copied.
+func (p *Proposals) Publish(m *Published) {
+	b := p.batchFor(len(m.Subject) + len(m.Header) + len(m.Payload))
+	before := b.bytes()
+	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
+	b.addOrigin(m.Reply, nil)
+	b.publishers.Add(m.From)
+	p.pacer.Published(m.From)
+	p.countMessages(b, m.Size)
+	p.countBytes(b.bytes() - before)
+}
+
+// ProposeFor adds a command that stores size bytes of messages. Its result goes to reply, which is copied and may be empty.
+func (p *Proposals) ProposeFor(c *command.Command, reply []byte, size uint64) {
+	p.countMessages(p.add(c, reply, nil), size)
+}
+
+// Propose adds a command to the open batch. done may be nil; see Origin.
+func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)) {
+	p.add(c, nil, done)
+}
+
+func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
+	b := p.batchFor(len(c.Payload))
+	before := b.bytes()
+	b.data = command.Append(b.data, c)
+	b.addOrigin(reply, done)
+	p.countBytes(b.bytes() - before)
+	return b
+}
+
+// Full reports whether the backlog of the group or of the server is so large that messages must be refused.
+func (p *Proposals) Full() bool {
+	return p.bytes >= WaitingBytesMax || p.config.Load.bytes >= LoadBytesMax
+}
+
+// Overloaded reports whether all commands must be refused. Its limit is above that of Full, so that consumers can still acknowledge
+// while publishers are too fast.
+func (p *Proposals) Overloaded() bool {
+	return p.bytes >= WaitingBytesMax/4*5 || p.config.Load.bytes >= LoadBytesMax/4*5
+}
+
+// Storing returns the total Size of the messages that this leader has accepted and not yet applied.
+func (p *Proposals) Storing() uint64 { return p.storing }
+
+func (p *Proposals) countBytes(delta int) {
+	p.bytes += delta
+	p.config.Load.bytes += delta
+}
+
+func (p *Proposals) countMessages(b *Batch, size uint64) {
+	b.messages = true
+	b.storing += size
+	p.storing += size
+}
+
+// empty reports whether there is no open or closed batch.
+func (p *Proposals) empty() bool { return p.open == nil && len(p.closed) == 0 }
+
+// unproposed reports whether any batch has yet to be proposed.
+func (p *Proposals) unproposed() bool { return p.open != nil || p.proposed < len(p.closed) }
+
+// resolvedToken returns the highest token up to which no batch is open or closed.
+func (p *Proposals) resolvedToken() uint64 {
+	switch {
+	case len(p.closed) > 0:
+		return p.closed[0].token - 1
+	case p.open != nil:
+		return p.open.token - 1
+	}
+	return p.token
+}
+
+// batchFor returns an open batch that can take a command of the given size.
+func (p *Proposals) batchFor(bytes int) *Batch {
+	single := bytes >= cmp.Or(p.config.ApartBytes, ApartBytesDefault)
+	if b := p.open; b != nil {
+		costlyGrowth := len(b.data)+bytes+commandBytes > cap(b.data) && bytes >= mediumBytesMin && len(b.data) >= overlapBytesMin
+		if !single && !b.single && len(b.data) < p.config.batchBytes() && !costlyGrowth {
+			return b
+		}
+		p.close()
+	}
+	if n := len(p.spare); n > 0 {
+		p.open, p.spare = p.spare[n-1], p.spare[:n-1]
+	} else {
+		p.open = &Batch{}
+	}
+	p.token++
+	p.open.token, p.open.single = p.token, single
+	p.open.data = command.AppendHeader(p.buffer(bytes, single), 0, p.token)
+	p.countBytes(len(p.open.data))
+	return p.open
+}
+
+// buffer returns the memory for a new batch whose first command has the given size.
+func (p *Proposals) buffer(bytes int, single bool) []byte {
+	pool := &p.config.Load.buffers
+	switch {
+	case single && p.members.sole: // the entry keeps the buffer; see withhold
+		return make([]byte, 0, singleHeadBytes)
+	case single:
+		return pool.Take(singleHeadBytes+bytes, singleHeadBytes)
+	case bytes >= mediumBytesMin:
+		return pool.Take(mediumBatchBytes, mediumBatchBytes)
+	}
+	// Expect a little more than last time, so that the batch rarely has to grow.
+	capacity := min(max(512, p.lastBytes*5/4), mediumBatchBytes)
+	return pool.Take(capacity, capacity)
+}
+
+// close closes the open batch, if there is one.
+func (p *Proposals) close() {
+	if p.open != nil {
+		p.lastBytes = len(p.open.data)
+		p.closed = append(p.closed, p.open)
+		p.open = nil
+	}
+}
+
+// due reports whether there are batches to propose now. appending is the ticket of the newest append in flight, or 0.
+func (p *Proposals) due(appending event.Ticket, mono int64) bool {
+	if !p.unproposed() {
+		return false
+	}
+	backlog := groupcommit.Backlog{
+		Large:       p.proposed < len(p.closed) || len(p.open.data) >= overlapBytesMin,
+		Uncommitted: p.proposed > 0, Appending: appending, Volatile: p.config.Volatile,
+	}
+	if b := p.open; b != nil {
+		backlog.Messages, backlog.Commands, backlog.Publishers = b.messages, b.Len(), len(b.publishers)
+	}
+	if p.members.soleVoter {
+		return p.pacer.MaySync(backlog, mono)
+	}
+	return p.pacer.MayReplicate(backlog, mono)
+}
+
+// submit timestamps the batches that are not yet proposed and passes them to Raft's step function. It reports whether Raft accepted any.
+func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
+	p.time = max(now.Wall, p.time+1)
+	p.close()
+	if p.message == nil {
+		// Raft copies the entry and its data, so one message serves all proposals.
+		p.message = &pb.Message{Type: pb.MsgProp.Enum(), From: new(p.config.ID), Entries: []*pb.Entry{{}}}
+	}
+	before, commands := p.proposed, 0
+	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
+		b := p.closed[p.proposed]
+		bytes, commands = bytes+len(b.data), commands+b.Len()
+		command.SetTime(b.data, p.time)
+		p.message.Entries[0].Data = b.data
+		if b.single && p.members.sole && p.members.pending == 0 { // a joining member would be sent the entry at once
+			p.message.Entries[0].Data = p.withhold(b)
+		}
+		if err := step(p.message); err != nil {
+			// Raft drops proposals during a leadership transfer. The batches wait for its outcome.
+			assert.True(!p.members.soleVoter, "a single voter accepts every proposal")
+			break
+		}
+		if b.withheld == nil {
+			p.config.Load.buffers.GiveBack(b.data)
+		}
+		b.data, b.dataBytes = nil, len(b.data)
+	}
+	if p.proposed == before {
+		return false
+	}
+	p.pacer.Proposed(commands, now.Mono)
+	return true
+}
+
+// withhold returns only the header of b, to be proposed in place of its data. This avoids the copy that Raft makes of every
+// proposal. restoreWithheld completes the entry before anything reads it.
+func (p *Proposals) withhold(b *Batch) []byte {
+	p.withheld = append(p.withheld, b)
+	b.withheld = b.data
+	return b.data[:command.HeaderSize]
+}
+
+// restoreWithheld attaches the withheld data to the entries that Raft hands out for appending.
+func (p *Proposals) restoreWithheld(entries []*pb.Entry) {
+	restored := 0
+	for _, e := range entries {
+		if restored < len(p.withheld) && p.withheld[restored].matches(e) {
+			b := p.withheld[restored]
+			e.Data, b.withheld = b.withheld, nil
+			restored++
+		}
+	}
+	assert.True(restored == len(p.withheld), "Raft hands out all new entries at once", uint64(restored), uint64(len(p.withheld)))
+	p.withheld = slices.Delete(p.withheld, 0, restored)
+}
+
+// resolve removes and returns the batch of e, an applied entry of this leader's current term. It returns nil if e has no batch.
+func (p *Proposals) resolve(e *pb.Entry) *Batch {
+	if p.proposed == 0 || !p.closed[0].matches(e) {
+		return nil
+	}
+	b := shift(&p.closed)
+	p.proposed--
+	if p.members.soleVoter {
+		var open groupcommit.Publishers
+		if p.open != nil {
+			open = p.open.publishers
+		}
+		p.pacer.Acknowledged(b.publishers, open)
+	}
+	p.storing -= b.storing
+	p.countBytes(-b.bytes())
+	return b
+}
+
+// resolveLate removes and returns the late batch of the applied entry e, or nil. It undoes late batches of terms before that of e:
+// terms never decrease along a log, so these can no longer be committed.
+func (p *Proposals) resolveLate(e *pb.Entry, undone func(*Batch)) *Batch {
+	for len(p.late) > 0 && p.late[0].endedTerm < e.GetTerm() {
+		p.undo(shift(&p.late), undone)
+	}
+	if len(p.late) == 0 || p.late[0].endedTerm != e.GetTerm() || !p.late[0].matches(e) {
+		return nil
+	}
+	b := shift(&p.late)
+	p.countBytes(-b.bytes())
+	return b
+}
+
+// stepDown makes the batches proposed in term late, and undoes those that were not proposed.
+func (p *Proposals) stepDown(term uint64, undone func(*Batch)) {
+	p.close()
+	closed, proposed := p.closed, p.proposed
+	p.closed, p.proposed, p.storing = nil, 0, 0
+	for _, b := range closed[:proposed] {
+		b.endedTerm = term
+		p.late = append(p.late, b)
+		p.lateTicks = 0
+	}
+	for _, b := range closed[proposed:] {
+		p.undo(b, undone)
+	}
+}
+
+// undo reports a batch that will never be applied, and releases it.
+func (p *Proposals) undo(b *Batch, undone func(*Batch)) {
+	p.countBytes(-b.bytes())
+	undone(b)
+	b.abandon()
+	p.recycle(b)
+}
+
+// tick abandons late batches whose outcome has been unknown for too long.
+func (p *Proposals) tick() {
+	if len(p.late) == 0 {
+		return
+	}
+	if p.lateTicks++; p.lateTicks > lateElections*p.config.ElectionTicks {
+		p.abandonLate()
+	}
+}
+
+// abandonLate abandons the late batches and returns them.
+func (p *Proposals) abandonLate() []*Batch {
+	late := p.late
+	p.late = nil
+	for _, b := range late {
+		p.countBytes(-b.bytes())
+		b.abandon()
+	}
+	return late
+}
+
+// abandonAll abandons all batches and returns them.
+func (p *Proposals) abandonAll() []*Batch {
+	p.close()
+	p.late = append(p.late, p.closed...)
+	p.closed, p.proposed, p.storing = nil, 0, 0
+	abandoned := p.abandonLate()
+	assert.True(p.bytes == 0, "a stopped replica has no pending commands", uint64(p.bytes))
+	return abandoned
+}
+
+// recycle keeps a resolved batch for reuse.
+func (p *Proposals) recycle(b *Batch) {
+	if len(p.spare) < spareBatchesMax {
+		clear(b.origins)
+		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], publishers: b.publishers[:0]}
+		p.spare = append(p.spare, b)
+	}
+}
+
+// shift removes and returns the first element of a queue, keeping its capacity.
+func shift[T any](queue *[]T) T {
+	first := (*queue)[0]
+	*queue = slices.Delete(*queue, 0, 1)
+	return first
+}

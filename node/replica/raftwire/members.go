@@ -1,0 +1,87 @@
+package raftwire
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3"
+
+	"weir/model/fields"
+	"weir/spec/assert"
+)
+
+// idMax is the first of the ids that Raft reserves for itself.
+const idMax = min(raft.LocalAppendThread, raft.LocalApplyThread)
+
+// ValidID reports whether id can be the Raft id of a replica.
+func ValidID(id uint64) bool { return id != 0 && id < idMax }
+
+// Member is a replica of a group.
+type Member struct {
+	// ID is the Raft id in the group; never 0, never used twice in the group.
+	ID uint64
+	// Server is the id of the server that it is on.
+	Server uint64
+	// Learner is set if the member receives the log but does not vote.
+	Learner bool
+}
+
+// MembersMax bounds the members of a group, including those that are about to leave.
+const MembersMax = 64
+
+// ErrMembers reports a malformed encoding of members.
+var ErrMembers = errors.New("malformed members of a group")
+
+// AppendMembers encodes members, which are in ascending order of id, for a checkpoint or a snapshot.
+func AppendMembers(dst []byte, members []Member) []byte {
+	assert.True(len(members) <= MembersMax, "a group has a bounded number of members", uint64(len(members)))
+	dst = binary.AppendUvarint(dst, uint64(len(members)))
+	for i := range members {
+		assert.True(i == 0 || members[i-1].ID < members[i].ID, "members are ordered by id", members[i].ID)
+		dst = AppendMember(dst, &members[i])
+	}
+	return dst
+}
+
+// AppendMember appends the encoding of one member.
+func AppendMember(dst []byte, m *Member) []byte {
+	dst = binary.AppendUvarint(dst, m.ID)
+	dst = binary.AppendUvarint(dst, m.Server)
+	if m.Learner {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// ParseMembers decodes the output of AppendMembers. The error wraps ErrMembers.
+func ParseMembers(data []byte) ([]Member, error) {
+	r := fields.NewReader(data)
+	n := r.Uvarint()
+	if n > MembersMax {
+		return nil, fmt.Errorf("%w: %d members", ErrMembers, n)
+	}
+	members := make([]Member, 0, n)
+	for range n {
+		m := ReadMember(&r)
+		if k := len(members); k > 0 && members[k-1].ID >= m.ID {
+			r.Fail()
+		}
+		members = append(members, m)
+	}
+	if !r.Done() {
+		return nil, fmt.Errorf("%w: %d bytes", ErrMembers, len(data))
+	}
+	return members, nil
+}
+
+// ReadMember decodes one member. It marks r as failed if the member is invalid.
+func ReadMember(r *fields.Reader) Member {
+	m := Member{ID: r.Uvarint(), Server: r.Uvarint()}
+	flag := r.Byte()
+	if !ValidID(m.ID) || flag > 1 {
+		r.Fail()
+	}
+	m.Learner = flag == 1
+	return m
+}

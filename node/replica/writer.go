@@ -1,0 +1,114 @@
+package replica
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/disk/wal"
+	"weir/node/event"
+)
+
+// InFlightMax is the number of pending appends at which a leader stops proposing. Batches therefore grow with the latency of the disk.
+const InFlightMax = 2
+
+// logWriter builds the group's writes to the write-ahead log and tracks them until they are durable.
+type logWriter struct {
+	group     wal.GroupID
+	hard      wal.HardState // goes out with the next write
+	meta      []byte        // see Config.Meta
+	metaDirty bool          // meta has not been written
+	pending   []pendingAppend
+}
+
+// pendingAppend is a write that is not yet durable.
+type pendingAppend struct {
+	ticket         event.Ticket
+	entries        []*pb.Entry
+	snapshot       *pb.Snapshot  // if set, the log restarts after it
+	commitsMembers bool          // it records the commit of a membership change
+	responses      []*pb.Message // to be delivered once it is durable
+}
+
+func newLogWriter(c *Config, hard wal.HardState) logWriter {
+	if c.Meta != nil {
+		return logWriter{group: c.Group, hard: hard, meta: c.Meta, metaDirty: true}
+	}
+	return logWriter{group: c.Group, hard: hard, meta: c.Log.Meta}
+}
+
+// updateHardState takes the hard state from a MsgStorageAppend, and reports whether the term or the vote changed.
+func (l *logWriter) updateHardState(m *pb.Message) bool {
+	old := l.hard
+	if m.Term != nil {
+		l.hard = wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
+	}
+	return l.hard.Term != old.Term || l.hard.Vote != old.Vote
+}
+
+// write returns a write of the current hard state. The caller must persist it.
+func (l *logWriter) write() wal.Write {
+	w := wal.Write{Group: l.group, HasHardState: true, HardState: l.hard}
+	if l.metaDirty {
+		w.Meta, l.metaDirty = l.meta, false
+	}
+	return w
+}
+
+// reset returns a write that discards the log and restarts it after index. The caller must persist it.
+func (l *logWriter) reset(index uint64) wal.Write {
+	w := l.write()
+	w.Reset, w.Compact, w.Meta = true, index, l.meta
+	if w.Meta == nil {
+		w.Meta = []byte{} // a reset requires it
+	}
+	return w
+}
+
+// submit passes w to the sink and keeps p until w is durable.
+func (l *logWriter) submit(w wal.Write, p pendingAppend, sink Sink) {
+	p.ticket = sink.Persist(w)
+	l.pending = append(l.pending, p)
+}
+
+// deferResponses attaches responses to the newest pending write. It returns false if there is none.
+func (l *logWriter) deferResponses(responses []*pb.Message) bool {
+	n := len(l.pending)
+	if n > 0 {
+		l.pending[n-1].responses = append(l.pending[n-1].responses, responses...)
+	}
+	return n > 0
+}
+
+func (l *logWriter) saturated() bool { return len(l.pending) >= InFlightMax }
+
+// newest returns the ticket of the newest pending write, or 0.
+func (l *logWriter) newest() event.Ticket {
+	if n := len(l.pending); n > 0 {
+		return l.pending[n-1].ticket
+	}
+	return 0
+}
+
+// resetting reports whether a pending write replaces the log with a snapshot.
+func (l *logWriter) resetting() bool {
+	return slices.ContainsFunc(l.pending, func(p pendingAppend) bool { return p.snapshot != nil })
+}
+
+// CommitWrite returns a write that records the commit of everything applied so far; the commit index is otherwise written lazily.
+// The caller puts it in the same append as any write that must not survive a restart without that commit.
+func (r *Replica) CommitWrite() wal.Write {
+	r.writer.hard.Commit = max(r.writer.hard.Commit, r.applier.index())
+	return r.writer.write()
+}
+
+// Holds reports whether the log has the given entry, durable or not. Compacted entries count as present.
+func (r *Replica) Holds(index, term uint64) bool {
+	for _, p := range slices.Backward(r.writer.pending) {
+		if n := len(p.entries); n > 0 && p.entries[0].GetIndex() <= index {
+			return index <= p.entries[n-1].GetIndex() && p.entries[index-p.entries[0].GetIndex()].GetTerm() == term
+		}
+	}
+	found, err := r.log.Term(index)
+	return err == nil && found == term || index < r.log.First()
+}
