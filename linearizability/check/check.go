@@ -25,7 +25,7 @@ const (
 	NotLinearizable Class = "not-linearizable"
 	// Lost: an acknowledged message is gone without anything that may have removed it.
 	Lost Class = "acknowledged-lost"
-	// Invented: a message or sequence that nobody is known to have written, or with other bytes than were written.
+	// Invented: a message or sequence without a known writer, or with other bytes than were written.
 	Invented Class = "invented"
 	// Repeated: one publish, or one message id within the duplicate window, is stored twice.
 	Repeated Class = "stored-twice"
@@ -53,7 +53,7 @@ type Violation struct {
 	HTML []byte
 }
 
-// Rules are what the checker must know of a stream's configuration.
+// Rules are the parts of a stream's configuration that the checker needs.
 type Rules struct {
 	// Name is the stream's name; records of other streams are ignored.
 	Name string

@@ -15,7 +15,7 @@ import (
 // Never is the return time of an operation whose outcome is unknown: it may take effect at any time after its call.
 const Never int64 = math.MaxInt64
 
-// Kind is what a client asked for.
+// Kind is the type of an operation.
 type Kind uint8
 
 // The closed set of operations. The comments name the fields of Record that each kind uses besides the common ones.
@@ -55,7 +55,7 @@ func (k Kind) String() string {
 	}
 }
 
-// Outcome is what the client knows in the end.
+// Outcome is the result of an operation as the client knows it.
 type Outcome uint8
 
 // The closed set of outcomes.
@@ -85,7 +85,7 @@ type Record struct {
 	Client int
 	// Call and Return bound the closed interval in nanoseconds; Return is Never exactly when Outcome is Unknown.
 	Call, Return int64
-	// Kind is what was asked.
+	// Kind is the type of the operation.
 	Kind Kind
 	// Outcome is how it ended.
 	Outcome Outcome

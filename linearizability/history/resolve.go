@@ -1,7 +1,6 @@
 package history
 
-// Final is what a complete read-back of one stream found after the run: the truth that unknown outcomes are held
-// against.
+// Final is a complete read-back of one stream after the run. It resolves unknown outcomes.
 type Final struct {
 	// Messages are all messages that were there, by ascending sequence.
 	Messages []Message

@@ -17,7 +17,7 @@ type Limits struct {
 	Forgets bool
 }
 
-// message is what the model keeps of a message.
+// message is the model's record of a message.
 type message struct {
 	seq, id uint64
 	subject string

@@ -7,33 +7,33 @@ import (
 	"weir/spec/assert"
 )
 
-// Account is an account as far as its clients are concerned: who subscribes to what. Accounts have nothing in common but what they
-// export to each other. The methods that JetStream uses are in seam.go.
+// Account holds the subscriptions and client statistics of one account. Accounts share only what they export. The methods for JetStream are
+// in seam.go.
 type Account struct {
 	broker *Broker
 	name   string
 	number uint64
 	routes *route.Table
-	// mappings rename what clients publish; nil without any.
+	// mappings rewrite published subjects; nil if there are none.
 	mappings *exports.Mappings
-	// jetStream says that the account may have streams, api are the subscriptions by which JetStream takes its requests.
+	// jetStream is set if the account may have streams. api holds the subscriptions of the JetStream API.
 	jetStream bool
 	api       []*route.Sub
 	// localizing says that a request which named the domain is being routed without it.
 	localizing bool
-	// asks says that the owner of the server has asked something in the account, and that answers are listened for.
+	// asks is set once the host has made a request in the account and its inbox is subscribed.
 	asks bool
-	// leafs counts the links to leaf nodes and hubs, members the clients, traffic what they have done, slow those that were closed because they did not keep up.
+	// leafs and members count leaf links and clients; traffic counts their messages; slow counts closed slow consumers.
 	leafs   int
 	members int
 	traffic session.Traffic
 	slow    uint64
-	// sending are the messages that the server publishes now, one for each depth: a receiver may make it publish again.
+	// sending is the stack of messages that the server is publishing, since a receiver may publish in turn.
 	sending []*route.Message
 	depth   int
 }
 
-// Add adds an account, with streams or without. Once the broker is open, Serve has to follow.
+// Add adds an account. If the broker is already open, Serve must follow.
 func (b *Broker) Add(name string, jetStream bool) *Account {
 	assert.True(b.named[name] == nil, "names of accounts are unique", uint64(len(b.accounts)))
 	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: route.NewTable(b.config.Random), jetStream: jetStream}
@@ -42,13 +42,13 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	if b.config.Linked {
 		a.routes.Outline()
 	}
-	if b.config.Sessions.Info.Cluster != "" { // a server alone has nobody to tell
+	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.Join(name, a.routes)
 	}
 	return a
 }
 
-// Open has the accounts that were added share what they export, and answers their clients.
+// Open connects the accounts' imports and exports and starts their internal services.
 func (b *Broker) Open() {
 	b.importServices()
 	for _, a := range b.accounts {
@@ -57,21 +57,20 @@ func (b *Broker) Open() {
 	b.importStreams() // after the subscriptions of the server itself, which do not listen to other accounts
 }
 
-// Serve subscribes the parts of the server that answer clients of an account. An account without streams may ask JetStream too, and is
-// told that it has none.
+// Serve subscribes the internal services of an account. Without JetStream, API requests get a "not enabled" error.
 func (b *Broker) Serve(a *Account) {
 	b.world.Serve(a)
 	b.serveClaims(a)
 	b.serveAPI(a)
 }
 
-// GrantStreams lets an account have streams that had none.
+// GrantStreams enables JetStream for an account.
 func (b *Broker) GrantStreams(a *Account) {
 	a.jetStream = true
 	b.serveAPI(a)
 }
 
-// serveAPI subscribes JetStream to the subjects of its own that it takes in an account, in place of those that it took before.
+// serveAPI replaces an account's JetStream API subscriptions.
 func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
@@ -88,7 +87,7 @@ func (b *Broker) serveAPI(a *Account) {
 	}
 }
 
-// apiSubjects returns the subjects of JetStream itself that this server takes in an account.
+// apiSubjects returns the $JS subjects that this server handles in an account.
 func (b *Broker) apiSubjects(a *Account) []string {
 	switch {
 	case !b.config.Sessions.Info.JetStream:
@@ -120,7 +119,7 @@ func (a *Account) Routes() *route.Table { return a.routes }
 // Leafs returns how many links to leaf nodes and hubs the account has.
 func (a *Account) Leafs() int { return a.leafs }
 
-// Clients returns how many clients there are, what they have done, and how many were closed because they did not keep up.
+// Clients returns the number of clients, their traffic, and the number of closed slow consumers.
 func (a *Account) Clients() (members int, traffic *session.Traffic, slow uint64) {
 	return a.members, &a.traffic, a.slow
 }

@@ -6,8 +6,7 @@ import (
 	"weir/node/peers"
 )
 
-// advertise tells clients where else they can connect when that has changed. A server that does not tell others where
-// clients reach it does not tell clients of others either.
+// advertise sends clients the cluster's URLs if they have changed. With no_advertise it sends none.
 func (b *Broker) advertise() {
 	urls, web := b.config.Sessions.Info.ConnectURLs, b.config.Sessions.WebURLs
 	b.tellURLs()
@@ -19,14 +18,13 @@ func (b *Broker) advertise() {
 	}
 }
 
-// tellURLs has clients told where they can connect.
+// tellURLs sends an INFO with the current URLs to the clients.
 func (b *Broker) tellURLs() {
 	b.config.Sessions.Info.ConnectURLs = b.connectURLs(b.config.ClientURLs, func(p *peers.Peer) []string { return p.ClientURLs })
 	b.config.Sessions.WebURLs = b.connectURLs(b.config.WebURLs, func(p *peers.Peer) []string { return p.WebURLs })
 }
 
-// connectURLs are the addresses of all servers that clients may connect to: this one's first, unless it wants to get rid
-// of them, then those of the others, sorted.
+// connectURLs returns this server's URLs, unless it is in lame duck mode, followed by those of the other servers, sorted.
 func (b *Broker) connectURLs(own []string, of func(*peers.Peer) []string) []string {
 	if !b.together || len(own) == 0 {
 		return nil

@@ -9,18 +9,17 @@ import (
 	"weir/transport/wire"
 )
 
-// backlog is what a client has sent and what takes too long for one step: a message for very many subscriptions, or many that each take
-// long to route. It is carried out in slices, between which others are served, and in order, so that everybody gets the client's messages
-// as they were sent. Meanwhile the connection is not read, so that the backlog is no larger than what was read at once.
+// backlog is client input that takes too long for one step: a message with a huge fanout, or many that are expensive to route. It is
+// processed in order, in slices between which other clients are served. The connection is not read meanwhile, so a backlog never exceeds
+// one read.
 type backlog struct {
 	fanout *route.Fanout // a message that has not reached all of its subscriptions; nil without one
-	inputs []event.Input // what came after it, with operations of their own
+	inputs []event.Input // later inputs, with copied operations
 }
 
 func (b *backlog) waits() bool { return b.fanout != nil || len(b.inputs) > 0 }
 
-// routingMax is how many subscriptions the messages of a client may find and reach in one step before the rest of what it has sent
-// waits: about four milliseconds of work.
+// routingMax is the number of subscriptions that one client's messages may touch in one step: about four milliseconds of work.
 const routingMax = 2 * route.FanoutMax
 
 // handle carries out operations of a client, and returns how many: the others have to wait.
@@ -62,7 +61,7 @@ func (c *client) hold(in event.Input) {
 	c.backlog.inputs = append(c.backlog.inputs, in)
 }
 
-// fallBehind has the backlog of a client carried out from the next step on.
+// fallBehind schedules a client's backlog for the following steps.
 func (b *Broker) fallBehind(id event.ConnID, c *client) {
 	c.session.Read(event.Paused)
 	b.behind = append(b.behind, id)
@@ -75,12 +74,12 @@ func (b *Broker) armBacklogs() {
 	}
 }
 
-// workOff carries out a part of the backlog of one client. Clients take turns.
+// workOff processes a slice of one client's backlog, round robin.
 func (b *Broker) workOff() {
 	b.timers.behind = 0
 	id := b.behind[0]
 	b.behind = slices.Delete(b.behind, 0, 1)
-	c := b.clients[id] // a client with a backlog is there until that is done
+	c := b.clients[id] // a client is kept until its backlog is done
 	b.workFor(c)
 	switch {
 	case c.backlog.fanout == nil:

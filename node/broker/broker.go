@@ -1,12 +1,12 @@
-// Package broker serves clients: it knows their connections and accounts, who subscribes to what, here and at the other servers of the
-// cluster, and hands each published message to those who get it. This is core NATS; it works without JetStream.
+// Package broker implements core NATS. It manages connections and accounts, tracks local and remote subscriptions, and delivers published
+// messages. It works without JetStream.
 //
 // JetStream is on the other side of a seam. Both sides own their state, and what crosses is a closed set of messages: the methods of
 // JetStream one way, those of Account the other way (seam.go). Their arguments are valid during the call, and none refers to state of the
 // other side, so that the two can be run under locks of their own.
 //
-// A broker promises that each subscription gets the messages of one publisher in the order in which they were sent, also when they take
-// several steps to hand out. It reads no socket and no clock: see package event.
+// Each subscription receives the messages of one publisher in order, even when a fanout takes several steps. The broker does no I/O; see
+// package event.
 package broker
 
 import (
@@ -22,7 +22,7 @@ import (
 
 // Config is the configuration of a broker.
 type Config struct {
-	// Sessions is the configuration of connections, with what INFO says of the server. A reload replaces it.
+	// Sessions configures connections and holds the server's INFO. A reload replaces it.
 	Sessions session.Config
 	// Connections bounds the connections; 0 refuses all.
 	Connections int
@@ -33,12 +33,11 @@ type Config struct {
 	ClientURLs, WebURLs []string
 	// Linked says that there may be links to leaf nodes or hubs.
 	Linked bool
-	// Claims says that requests about the accounts of operators are answered by the owner of the server.
+	// Claims is set if the host answers requests about account JWTs.
 	Claims bool
-	// TakesTurns reports whether the accounts share the time of the server, which then has to know for which of them it works; nil: they
-	// do not.
+	// TakesTurns reports whether work must be charged to accounts. nil means no.
 	TakesTurns func() bool
-	// Shared is what accounts export, import and rename. It has been checked, and names no account that is not there.
+	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
 	// Random chooses members of queue groups, and destinations of mappings.
 	Random route.Random
@@ -50,7 +49,7 @@ type World interface {
 	JetStream
 	// Now returns the time of the present step.
 	Now() event.Time
-	// WorkFor notes for which account the server works from now on; nil for none.
+	// WorkFor charges the following work to an account; nil for none.
 	WorkFor(a *Account)
 	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.
 	Settled(server event.ServerID, done func())
@@ -58,9 +57,9 @@ type World interface {
 	Log(level event.Level, text string)
 }
 
-// Monitor keeps account of connections and answers questions about the server.
+// Monitor records connections and answers system requests.
 type Monitor interface {
-	// Serve subscribes to the questions that clients of a new account may ask.
+	// Serve subscribes to the system requests of a new account.
 	Serve(a *Account)
 	// Opened counts a new connection, Connected is told when its CONNECT is accepted.
 	Opened()
@@ -84,18 +83,18 @@ type Broker struct {
 	clients map[event.ConnID]*client
 	ready   []*session.Session // those with output of this step, each once
 	spare   [][]byte           // buffers for their output, and for that of sessions with other servers
-	claims  []event.Claims     // requests of the step that the owner answers
+	claims  []event.Claims     // this step's requests for the host
 	behind  []event.ConnID     // clients with a backlog, each once, in the order of their turns
 	swept   []*Account         // accounts whose tables hold subscriptions that have ended
 
-	together bool            // there has been a session with another server, so that clients are told where else to connect
+	together bool            // another server has connected at least once, so INFO lists URLs
 	mail     mailbox.Mailbox // of clients that are sent to other servers
-	mailAt   int64           // monotone time at which one may have arrived last
+	mailAt   int64           // monotonic time at which a client last appeared elsewhere
 
 	intake
 }
 
-// New returns a broker without accounts, which Add brings; then Open is called.
+// New returns a broker without accounts. Call Add for each, then Open.
 func New(world World, table *peers.Table, config Config) *Broker {
 	b := &Broker{
 		config: config, world: world, peers: table, named: map[string]*Account{}, clients: map[event.ConnID]*client{},
@@ -106,7 +105,7 @@ func New(world World, table *peers.Table, config Config) *Broker {
 	return b
 }
 
-// Sessions returns the configuration of connections, with what INFO says of the server. The caller only reads it.
+// Sessions returns the connection configuration, which is read-only.
 func (b *Broker) Sessions() *session.Config { return &b.config.Sessions }
 
 // Step takes an input that is about clients.
@@ -135,7 +134,7 @@ func (b *Broker) Step(in *event.Input) {
 	}
 }
 
-// Finish hands out what the step has for connections, and for the owner of the server.
+// Finish emits this step's output for connections and for the host.
 func (b *Broker) Finish(out *event.Outputs) {
 	b.spare = append(b.spare, out.Spare[:min(len(out.Spare), max(SpareMax-len(b.spare), 0))]...)
 	clear(out.Spare)
@@ -153,7 +152,7 @@ func (b *Broker) Finish(out *event.Outputs) {
 // SpareMax bounds the buffers that are kept for output to clients and to other servers.
 const SpareMax = 256
 
-// Buffer returns an empty buffer for output; nil is one.
+// Buffer returns an empty output buffer, possibly nil.
 func (b *Broker) Buffer() []byte {
 	n := len(b.spare)
 	if n == 0 {

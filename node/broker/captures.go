@@ -8,7 +8,7 @@ import (
 	"weir/node/route"
 )
 
-// intake is what JetStream has asked to be handed of the messages of clients.
+// intake holds JetStream's subscriptions and watches.
 type intake struct {
 	interest  *interest.Exchange
 	captures  map[uint64]*capture // by stream
@@ -49,7 +49,7 @@ func (i *intake) Unwatch(token uint64) {
 	}
 }
 
-// capture is what a stream takes of the messages of an account. The stream may be at other servers.
+// capture holds the subscriptions of one stream, which may have no replica here.
 type capture struct {
 	account *Account
 	subs    []*route.Sub
@@ -57,7 +57,7 @@ type capture struct {
 	name string
 }
 
-// captureOf returns what a stream takes; nothing as yet for one that is new.
+// captureOf returns a stream's capture, creating it if necessary.
 func (a *Account) captureOf(stream uint64) *capture {
 	c := a.broker.captures[stream]
 	if c == nil {
@@ -67,7 +67,7 @@ func (a *Account) captureOf(stream uint64) *capture {
 	return c
 }
 
-// Capture hands the messages on the subjects of a stream to JetStream.Captured, and those on the stream's former subjects no more.
+// Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects.
 func (a *Account) Capture(stream uint64, subjects []string) {
 	c := a.captureOf(stream)
 	former := c.subs
@@ -83,20 +83,19 @@ func (a *Account) Capture(stream uint64, subjects []string) {
 	a.broker.forgetUnused(stream, c)
 }
 
-// takeHome subscribes JetStream to what clients publish at this server, and at servers that have no JetStream. led is 1 for a stream that is
-// led here.
+// takeHome subscribes JetStream to messages published on this server or on servers without JetStream. led is 1 for a stream led here.
 func (a *Account) takeHome(sub *route.Sub, led int) {
 	a.routes.Subscribe(sub)
 	a.broker.interest.ChangeHome(a.name, sub.Pattern, interest.Home{Count: 1, Led: led})
 }
 
-// leaveHome ends what takeHome began.
+// leaveHome undoes takeHome.
 func (a *Account) leaveHome(sub *route.Sub, led int) {
 	a.routes.Unsubscribe(sub)
 	a.broker.interest.ChangeHome(a.name, sub.Pattern, interest.Home{Count: -1, Led: -led})
 }
 
-// Release ends what Capture began, if it did.
+// Release undoes Capture. Unknown streams are ignored.
 func (i *intake) Release(stream uint64) {
 	c := i.captures[stream]
 	if c == nil {
@@ -115,14 +114,14 @@ func (i *intake) forgetUnused(stream uint64, c *capture) {
 	}
 }
 
-// Lead says that this server begins to lead a stream: it takes the messages for it that arise at servers without JetStream.
+// Lead marks a stream as led here, so that servers without JetStream send its messages to this one.
 func (a *Account) Lead(stream uint64, name string) {
 	c := a.captureOf(stream)
 	c.name = name
 	c.eachLed(1, a.broker.interest.ChangeHome)
 }
 
-// Resign says that this server leads a stream no more. It does nothing if it did not.
+// Resign undoes Lead. It is idempotent.
 func (i *intake) Resign(stream uint64) {
 	if c := i.captures[stream]; c != nil && c.name != "" {
 		c.eachLed(-1, i.interest.ChangeHome)
@@ -139,7 +138,7 @@ func (c *capture) led() int {
 	return 0
 }
 
-// eachLed calls change for all that goes to the leader of a stream: the stream's subjects, and those of JetStream itself that name it.
+// eachLed calls change for each subject that should go to the stream's leader: its own subjects and its $JS subjects.
 func (c *capture) eachLed(by int, change func(account, pattern string, by interest.Home)) {
 	for _, sub := range c.subs {
 		change(c.account.name, sub.Pattern, interest.Home{Led: by})
@@ -149,14 +148,14 @@ func (c *capture) eachLed(by int, change func(account, pattern string, by intere
 	}
 }
 
-// leaderSubjects are the subjects of JetStream itself about one stream, around its name.
+// leaderSubjects are the $JS subjects of one stream, split around its name.
 var leaderSubjects = [...]struct{ before, after string }{
 	{"$JS.API.STREAM.*.", ""}, {"$JS.API.STREAM.*.*.", ""}, {"$JS.API.DIRECT.GET.", ""}, {"$JS.API.DIRECT.GET.", ".>"},
 	{"$JS.API.CONSUMER.*.", ""}, {"$JS.API.CONSUMER.*.", ".>"}, {"$JS.API.CONSUMER.*.*.", ".>"},
 	{"$JS.ACK.", ".>"}, {"$JS.FC.", ".>"},
 }
 
-// Homes implements interest.World: everything that JetStream takes here of what clients publish.
+// Homes implements interest.World. It lists JetStream's local subscriptions.
 func (h *host) Homes(add func(account, pattern string, by interest.Home)) {
 	for _, a := range h.accounts {
 		for _, sub := range a.api {
@@ -174,13 +173,13 @@ func (h *host) Homes(add func(account, pattern string, by interest.Home)) {
 	}
 }
 
-// captured is an account as the receiver of messages that streams capture.
+// captured is the route.Receiver for an account's streams.
 type captured Account
 
 // Deliver implements route.Receiver.
 func (c *captured) Deliver(sub *route.Sub, m *route.Message) bool {
 	if m.Stream == sub.Handler {
-		return false // a stream does not take what its own consumers deliver, or it would store and deliver it for ever
+		return false // capturing its own consumers' deliveries would loop forever
 	}
 	return c.broker.world.Captured(sub.Handler, m)
 }

@@ -8,7 +8,7 @@ import (
 // claimsMax bounds the requests about accounts within a step.
 const claimsMax = 64
 
-// claimRequests is the broker as the receiver of requests that the owner of the server answers.
+// claimRequests is the route.Receiver for requests that the host answers.
 type claimRequests Broker
 
 // Deliver implements route.Receiver.
@@ -20,7 +20,7 @@ func (r *claimRequests) Deliver(_ *route.Sub, m *route.Message) bool {
 	return true
 }
 
-// serveClaims subscribes to requests that the owner answers: about accounts, about the process, and to read the configuration again.
+// serveClaims subscribes to the requests that the host answers: account JWTs, process information and reload.
 func (b *Broker) serveClaims(a *Account) {
 	if a.name != b.config.Sessions.SystemAccount {
 		return
@@ -38,10 +38,10 @@ func (b *Broker) serveClaims(a *Account) {
 	}
 }
 
-// answersMax bounds the answers to requests of the owner within a step.
+// answersMax bounds the responses to the host's requests in one step.
 const answersMax = 4096
 
-// answers is the broker as the receiver of answers to requests of the owner.
+// answers is the route.Receiver for responses to the host's requests.
 type answers Broker
 
 // Deliver implements route.Receiver.
@@ -53,10 +53,10 @@ func (r *answers) Deliver(_ *route.Sub, m *route.Message) bool {
 	return true
 }
 
-// Ask publishes a request of the owner.
+// Ask publishes a request on behalf of the host.
 func (a *Account) Ask(r *event.Request) {
 	b := a.broker
-	if !a.asks { // from the first time on, so that servers which ask nobody have no such subscription
+	if !a.asks { // subscribe lazily, since most servers never ask
 		a.asks = true
 		pattern := event.Replies + b.config.Sessions.Info.ServerID + ".*"
 		a.routes.Subscribe(&route.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number})

@@ -9,8 +9,8 @@ import (
 	"weir/transport/wire"
 )
 
-// closedLine returns what the log says of a connection that has ended: the operator has to find out why a client is refused or too slow.
-// It is empty for connections that clients close themselves. What a client says about itself is quoted.
+// closedLine returns the log line that explains why the server closed a connection. It is empty if the client closed it. Client-supplied
+// text is quoted.
 func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	level, text := event.Error, ""
 	switch reason := s.Closed(); reason {
@@ -37,7 +37,7 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	return event.LogLine{Level: level, Text: fmt.Sprintf("%s:%d - %s:%d%s - %s", s.Address(), s.Port(), s.Way().Short(), s.ID(), who, text)}
 }
 
-// refusedUser names who was not let in by what it said, which is no secret, and says why as far as that helps.
+// refusedUser describes a rejected client by its claimed name and the reason, without secrets.
 func refusedUser(s *session.Session) string {
 	said, text := s.Connect(), ""
 	switch {

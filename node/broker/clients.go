@@ -38,14 +38,14 @@ func (b *Broker) connect(in *event.Input) {
 	b.arm(in.Conn, c)
 }
 
-// greet says INFO on a connection that began silently.
+// greet sends the deferred INFO of a TLS-first connection.
 func (b *Broker) greet(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil {
 		c.session.Greet()
 	}
 }
 
-// secured notes how a connection is protected.
+// secured records the result of TLS negotiation.
 func (b *Broker) secured(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil {
 		c.session.Secured(in.TLS, in.Cookies)
@@ -53,7 +53,7 @@ func (b *Broker) secured(in *event.Input) {
 	}
 }
 
-// operate carries out what a client sent.
+// operate executes a client's operations.
 func (b *Broker) operate(in *event.Input) {
 	c := b.clients[in.Conn]
 	if c == nil {
@@ -73,14 +73,14 @@ func (b *Broker) operate(in *event.Input) {
 	b.arm(in.Conn, c)
 }
 
-// workFor notes that the server works for the account of a client, which has none until it has logged in.
+// workFor charges the following work to the client's account, if it has authenticated.
 func (b *Broker) workFor(c *client) {
 	if b.config.TakesTurns != nil && b.config.TakesTurns() {
 		b.world.WorkFor(b.named[c.session.Identity().Account])
 	}
 }
 
-// refuse takes the news that a client sent something that is not the protocol.
+// refuse handles a protocol violation.
 func (b *Broker) refuse(in *event.Input) {
 	c := b.clients[in.Conn]
 	switch {
@@ -92,7 +92,7 @@ func (b *Broker) refuse(in *event.Input) {
 	}
 }
 
-// closed takes the end of a connection. What the client has sent before is still carried out.
+// closed handles a closed connection. Its backlog is still processed.
 func (b *Broker) closed(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil && c.backlog.waits() {
 		c.hold(*in)
@@ -112,7 +112,7 @@ func (b *Broker) disconnect(id event.ConnID, reason wire.Reason) {
 		b.world.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
-	if a := b.named[c.session.Identity().Account]; b.world.Closed(c.session) && a != nil { // nil: nobody learned who it was
+	if a := b.named[c.session.Identity().Account]; b.world.Closed(c.session) && a != nil { // nil: the client never authenticated
 		a.slow++
 	}
 }

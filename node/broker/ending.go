@@ -2,8 +2,7 @@ package broker
 
 import "weir/node/event"
 
-// quietNanos is how long a server waits before it ends once its clients have arrived elsewhere: others may hear of that a little later,
-// and send something here until then.
+// quietNanos is how long a stopping server waits after its clients have reconnected, since other servers may still send replies here.
 const quietNanos = int64(30e6)
 
 // lameDuck asks all clients to go to other servers.
@@ -15,7 +14,7 @@ func (b *Broker) lameDuck() {
 	}
 }
 
-// part sends all clients to other servers. Answers to what they have asked for follow them.
+// part disconnects all clients. Pending replies are forwarded to their new servers.
 func (b *Broker) part() {
 	for _, id := range b.ids() {
 		s := b.clients[id].session
@@ -27,10 +26,10 @@ func (b *Broker) part() {
 	b.mail.InterestChanged()
 }
 
-// Parted reports whether all clients have arrived at other servers since the broker was told to part with them.
+// Parted reports whether all disconnected clients have reconnected elsewhere.
 func (b *Broker) Parted(now event.Time) bool {
 	return now.Mono-b.mailAt >= quietNanos && b.mail.Arrived()
 }
 
-// Busy reports whether something that clients have sent is still to be carried out.
+// Busy reports whether any client has a backlog.
 func (b *Broker) Busy() bool { return len(b.behind) > 0 }

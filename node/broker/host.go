@@ -9,7 +9,7 @@ import (
 	"weir/spec/assert"
 )
 
-// host is the broker as the packages below see it: sessions, services of other accounts, and the exchange of interest.
+// host adapts the broker to the interfaces of packages session, exports and interest.
 type host Broker
 
 var (
@@ -62,7 +62,7 @@ func (h *host) Rename(s *session.Session, to []byte) ([]byte, bool) {
 func (h *host) Publish(s *session.Session, m *route.Message) bool {
 	to := m.Subject
 	if m.To != nil {
-		to = m.To // what a consumer elsewhere delivers has another subject
+		to = m.To // a consumer delivery shows another subject than it is routed to
 	}
 	taken, rest := s.Table().RouteInParts(to, m)
 	if rest != nil {

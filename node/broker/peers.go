@@ -22,10 +22,10 @@ func (b *Broker) PeerDown(p *peers.Peer) {
 	b.advertise()
 }
 
-// Learn takes what another server says of its interest.
+// Learn handles an interest update from another server.
 func (b *Broker) Learn(p *peers.Peer, f *peerwire.Frame) error { return b.interest.Learn(p, f) }
 
-// Deliver hands a message of a client of another server to subscriptions of this one.
+// Deliver delivers a message from another server to local subscriptions.
 func (b *Broker) Deliver(f *peerwire.Frame) {
 	if b.config.TakesTurns != nil && b.config.TakesTurns() {
 		b.world.WorkFor(b.named[string(f.Account)])

@@ -9,7 +9,7 @@ import (
 	"weir/transport/wire"
 )
 
-// configure takes what a reload says about connections. It reports whether clients have to be told.
+// configure applies reloaded connection settings and reports whether clients need a new INFO.
 func (b *Broker) configure(r *event.Reload) (tells bool) {
 	s := &b.config.Sessions
 	before, payload := s.Info, s.Limits.PayloadBytes
@@ -30,7 +30,7 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 	return payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
 }
 
-// Reload takes what the operator changed about clients. Those that may not stay are closed.
+// Reload applies reloaded settings and closes the clients that they no longer allow.
 func (b *Broker) Reload(r *event.Reload) {
 	tells := b.configure(r)
 	for i, id := range b.ids() {
@@ -58,8 +58,8 @@ func (b *Broker) Reload(r *event.Reload) {
 	}
 }
 
-// Consider begins to judge a client by a CONNECT that it has sent, nil when there is nothing to decide. The caller decides beside the
-// broker, and hands the judgement over with the operation.
+// Consider starts authenticating a CONNECT, or returns nil if that is unnecessary. The caller runs Decide outside the lock and passes the
+// result in with the operation.
 func (b *Broker) Consider(id event.ConnID, args []byte) *auth.Judgement {
 	if c := b.clients[id]; c != nil {
 		return c.session.Consider(args)
@@ -67,8 +67,8 @@ func (b *Broker) Consider(id event.ConnID, args []byte) *auth.Judgement {
 	return nil
 }
 
-// Reconsider adds to begun the judgements of the clients that are there by other users, as far as they are missing and take long to
-// decide, and returns which it added, in order.
+// Reconsider starts reauthenticating connected clients against new users. It adds the costly judgements that begun lacks and returns their
+// connections in order.
 func (b *Broker) Reconsider(users *auth.Authenticator, begun map[event.ConnID]*auth.Judgement) (added []event.ConnID) {
 	users.Inherit(b.config.Sessions.Auth)
 	for _, id := range b.ids() {

@@ -7,16 +7,14 @@ import (
 	"weir/node/route"
 )
 
-// JetStream is the other side of the seam as the broker sees it: everything that clients do reaches it by these messages. Messages of
-// clients are valid during the call; what is kept of them is copied.
+// JetStream is the broker's view of the other side of the seam. Messages are valid only during the call.
 type JetStream interface {
-	// Captured hands over a message on a subject of a stream, see Account.Capture. It reports false when nobody can store the message
-	// now, so that a publisher who waits for an acknowledgement learns it at once.
+	// Captured delivers a message on a stream's subject; see Account.Capture. It returns false if the message cannot be stored now, so that
+	// the publisher gets no-responders.
 	Captured(stream uint64, m *route.Message) bool
-	// Requested hands over a message on a subject of JetStream itself: a request to its API, an acknowledgement, or an answer to flow
-	// control. It reports false when the client is to learn that nobody listens.
+	// Requested delivers an API request, an ack or a flow control response. It returns false for no-responders.
 	Requested(a *Account, m *route.Message) bool
-	// Heard hands over a message on a subject for which Account.Listen has asked, and reports whether it was of use.
+	// Heard delivers a message for an Account.Listen subscription and reports whether it was accepted.
 	Heard(token uint64, m *route.Message) bool
 	// InterestChanged tells that a subject which is watched has gained its first subscription, or lost the last one.
 	InterestChanged(token uint64, interested bool)
@@ -27,8 +25,8 @@ func (a *Account) Send(to, hdr, payload []byte) {
 	a.Publish(to, route.Message{Subject: to, Header: hdr, Payload: payload})
 }
 
-// Publish publishes a message of the server itself to a subject, which may be another one than receivers see. It returns how many
-// subscriptions took it, and allocates nothing.
+// Publish routes a server message to the subject to, which may differ from m.Subject. It returns the number of receivers and does not
+// allocate.
 func (a *Account) Publish(to []byte, m route.Message) int {
 	if a.depth == len(a.sending) {
 		a.sending = append(a.sending, new(route.Message))
@@ -42,28 +40,27 @@ func (a *Account) Publish(to []byte, m route.Message) int {
 	return taken
 }
 
-// SendNoResponders tells a client that asked for an answer that nobody listens. It does nothing without a reply subject.
+// SendNoResponders sends a 503 status to reply, unless reply is empty.
 func (a *Account) SendNoResponders(reply []byte) {
 	if len(reply) > 0 {
 		a.Send(reply, []byte(noResponders), nil)
 	}
 }
 
-// noResponders is the header of the answer that nobody listens.
+// noResponders is the header of a no-responders status.
 const noResponders = "NATS/1.0 503\r\n\r\n"
 
-// RouteHome hands a message of a client, which another server took for one of its streams, to whom it is for here. It returns how many
-// took it.
+// RouteHome delivers a forwarded client message to the local streams and API, and returns the number of receivers.
 func (a *Account) RouteHome(m *route.Message) int { return a.routes.RouteHome(m.Subject, m) }
 
 // HasInterest reports whether anybody subscribes to a subject, here or at another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
 
-// congestedShare is the part of the bytes that may wait for a client beyond which the server sends no more messages of streams: the rest
-// is for what can not wait.
+// Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. The rest is kept for messages that cannot
+// wait.
 const congestedShare = 4
 
-// Congested reports whether nobody who subscribes to a subject keeps up with what is sent. It is false without a subscription.
+// Congested reports whether all subscribers of a subject are falling behind. It is false if there are none.
 func (a *Account) Congested(subject []byte) bool {
 	b := a.broker
 	found := a.routes.Match(subject)
@@ -74,15 +71,14 @@ func (a *Account) Congested(subject []byte) bool {
 	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.KeepsUp)
 }
 
-// Listen hands the messages on the subjects of a pattern to JetStream.Heard, under a token that names no other listener.
+// Listen routes messages that match pattern to JetStream.Heard. The token must be unique.
 func (a *Account) Listen(token uint64, pattern string) {
 	sub := &route.Sub{Receiver: (*heard)(a), Pattern: pattern, Handler: token}
 	a.routes.Subscribe(sub)
 	a.broker.listeners[token] = listener{a.routes, sub}
 }
 
-// Watch has JetStream.InterestChanged called when interest in a subject begins or ends, and returns whether there is any now. The token
-// of w names no other watch.
+// Watch reports changes of interest in a subject to JetStream.InterestChanged, and returns the current state. w.Token must be unique.
 func (a *Account) Watch(w *route.Watch) bool {
 	a.routes.Watch(w)
 	a.broker.watches[w.Token] = watch{a.routes, w}
@@ -99,14 +95,14 @@ func (b *Broker) TellInterest() (more bool) {
 		more = more || left
 	}
 	for _, w := range b.changed {
-		if _, watched := b.watches[w.Token]; watched { // one that was told of another may have ended this watch
+		if _, watched := b.watches[w.Token]; watched { // an earlier callback may have cancelled this watch
 			b.world.InterestChanged(w.Token, w.Interested())
 		}
 	}
 	return more
 }
 
-// heard is an account as the receiver of messages for listeners.
+// heard is the route.Receiver for Listen.
 type heard Account
 
 // Deliver implements route.Receiver.
@@ -114,7 +110,7 @@ func (h *heard) Deliver(sub *route.Sub, m *route.Message) bool {
 	return h.broker.world.Heard(sub.Handler, m)
 }
 
-// requests is an account as the receiver of requests to JetStream.
+// requests is the route.Receiver for $JS subjects.
 type requests Account
 
 // Deliver implements route.Receiver.
@@ -122,8 +118,8 @@ func (r *requests) Deliver(_ *route.Sub, m *route.Message) bool {
 	return m.FromClient() && r.broker.world.Requested((*Account)(r), addressed(m))
 }
 
-// addressed returns the message as JetStream takes it, which goes by its subject. A leaf node may have receivers see another subject than
-// the one that it may publish to.
+// addressed returns the message with the subject that it was routed to. A leaf node may show another subject than the one that permissions
+// were checked for, and JetStream must not act on that.
 func addressed(m *route.Message) *route.Message {
 	if bytes.Equal(m.Subject, m.To) {
 		return m
@@ -133,7 +129,7 @@ func addressed(m *route.Message) *route.Message {
 	return &own
 }
 
-// domainRequests is an account as the receiver of requests that name the domain of this server.
+// domainRequests is the route.Receiver for API requests with this server's domain prefix.
 type domainRequests Account
 
 // Deliver routes the message again under the subject that it has without a domain. Buckets have their subjects there too:

@@ -28,7 +28,7 @@ func (h *host) Describe(client event.ConnID, share bool) []byte {
 	return jsapi.AppendJSON(nil, info)
 }
 
-// Reshare takes what accounts share now in place of what they shared before. It has been checked, and all its accounts have been added.
+// Reshare replaces the exports, imports and mappings. They are validated, and all their accounts have been added.
 func (b *Broker) Reshare(shared []exports.Account) {
 	b.services.Clear()
 	b.config.Shared, b.renames = shared, false
@@ -40,7 +40,7 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	b.importServices()
 	for _, a := range b.accounts {
 		if !a.jetStream {
-			b.serveAPI(a) // which depends on what the account asks others
+			b.serveAPI(a) // depends on whether the account imports the API
 		}
 	}
 	b.importStreams()
@@ -52,7 +52,7 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	b.eachSubscription((*route.Table).Relisten)
 }
 
-// eachSubscription calls do with the subscriptions of clients and of JetStream, but those to its own subjects.
+// eachSubscription visits all subscriptions except those of the JetStream API.
 func (b *Broker) eachSubscription(do func(*route.Table, *route.Sub)) {
 	for _, id := range b.ids() {
 		s := b.clients[id].session
@@ -71,7 +71,7 @@ func (b *Broker) eachSubscription(do func(*route.Table, *route.Sub)) {
 	}
 }
 
-// importServices has accounts ask the services that others export, and makes their mappings ready. The configuration has been checked.
+// importServices sets up service imports and mappings.
 func (b *Broker) importServices() {
 	for i := range b.config.Shared {
 		shared := &b.config.Shared[i]
@@ -92,7 +92,7 @@ func (b *Broker) importServices() {
 	})
 }
 
-// importStreams has the subscriptions that are made from now on listen to what other accounts export.
+// importStreams sets up stream imports for subsequent subscriptions.
 func (b *Broker) importStreams() {
 	b.imports(exports.Stream, func(a, from *Account, _ *exports.Import, names *subject.Renaming) {
 		a.routes.Import(from.routes, names)
@@ -115,8 +115,7 @@ func (b *Broker) imports(kind exports.Kind, do func(a, from *Account, i *exports
 	}
 }
 
-// importsAPI reports whether an account asks another one for JetStream under the subjects of the API itself. Then this server does not
-// answer there that the account has none.
+// importsAPI reports whether an account imports $JS.API from another one. The local "not enabled" responder must then stay silent.
 func (b *Broker) importsAPI(a *Account) bool {
 	for i := range b.config.Shared {
 		shared := &b.config.Shared[i]

@@ -15,7 +15,7 @@ type timers struct {
 	sweep   int64               // when the next part of a table is swept; 0: none is
 }
 
-// deadline is that of one connection. It is not removed before its time: the connection knows which one counts.
+// deadline is a connection's timer. It is never cancelled; the client ignores obsolete ones.
 type deadline struct {
 	at   int64
 	conn event.ConnID
@@ -66,7 +66,7 @@ func (b *Broker) now() int64 { return b.world.Now().Mono }
 // sweepRestNanos is the time between two parts of sweeping: about as long as one takes, so that clients are served in between.
 const sweepRestNanos = int64(1e6)
 
-// sweepLater has subscriptions that have ended removed from the table of an account.
+// sweepLater schedules the removal of closed subscriptions from an account's table.
 func (b *Broker) sweepLater(a *Account) {
 	if !slices.Contains(b.swept, a) {
 		b.swept = append(b.swept, a)

@@ -46,8 +46,8 @@ func (x *Exchange) Pass(to event.ServerID, f *peerwire.Frame, publisher event.Co
 	return x.peers.Pass(p, f)
 }
 
-// Deliver hands a message of another server to subscriptions of this one. Streams and the API get it where it arose, unless
-// it arose at a server that has neither.
+// Deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no
+// JetStream.
 func (x *Exchange) Deliver(f *peerwire.Frame) {
 	a := x.named[string(f.Account)]
 	if a == nil {

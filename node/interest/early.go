@@ -5,14 +5,14 @@ import (
 	"weir/node/route"
 )
 
-// Servers of a cluster learn of a new account one after the other, as their configurations are read again. What the first ones announce of
-// its subscriptions comes to the others once, so they keep it until they have the account too.
+// Servers learn of a new account one at a time, as each reloads. Interest is announced only once, so a server keeps it until it has the
+// account too.
 
 // early is the interest of other servers in accounts that this one does not have.
 type early map[event.ServerID]map[string]*waiting
 
-// waiting is that of one server in one account, in the order in which it was announced.
-// Invariant: at[k] is the index of k in list, and the list is not empty.
+// waiting is one server's interest in one unknown account, in announcement order. Invariant: at[k] is the index of k in list, which is not
+// empty.
 type waiting struct {
 	list []route.Interest
 	at   map[interestKey]int

@@ -11,22 +11,21 @@ import (
 	"weir/spec/assert"
 )
 
-// A server without JetStream has neither streams nor an API, and still its clients are to reach both. The servers that have
-// JetStream announce to it what they take of messages that arise at a client: as members of one queue group, so that one of
-// them gets each message, which handles it as if it had arisen there. The leader of a stream comes before the others, so that
-// a publisher's messages keep their order and what a client subscribes to is known before it has to be answered there;
-// without a leader another one answers, and says so. Nothing of that is kept while there is no such server.
+// Clients of a server without JetStream still need streams and the API. JetStream servers announce those subjects to it as members of one
+// queue group, so exactly one gets each message and handles it as if it had been published there. The stream's leader has priority, which
+// keeps a publisher's messages in order and behind its subscriptions; without a leader another server answers with an error. No state is
+// kept unless such a server is connected.
 
 // Home counts subscriptions of JetStream to one pattern, and those of them whose stream is led here. Invariant: Led <= Count.
 type Home struct{ Count, Led int }
 
-// homes is what is announced to servers without JetStream.
+// homes holds the subjects announced to servers without JetStream.
 type homes struct {
 	guests []event.ServerID // those servers, in the order of their sessions
-	taken  map[homeKey]Home // nil without guests
+	taken  map[homeKey]Home // nil if there are none
 }
 
-// homeKey is what is announced: a pattern in an account.
+// homeKey is a pattern in an account.
 type homeKey struct{ account, pattern string }
 
 func (k homeKey) compare(o homeKey) int {
@@ -37,7 +36,7 @@ func (h Home) shown(k homeKey) route.Interest {
 	return route.Interest{Pattern: k.pattern, Queue: route.HomeGroup, Count: uint64(min(h.Count, 1)), First: h.Led > 0}
 }
 
-// TellHomes announces to a server without JetStream, with which a session has begun, what JetStream takes here.
+// TellHomes announces JetStream's subjects to a newly connected server without JetStream.
 func (x *Exchange) TellHomes(p *peers.Peer) {
 	h := &x.homes
 	if h.taken == nil {
@@ -51,7 +50,7 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 	}
 }
 
-// leave ends what TellHomes began.
+// leave undoes TellHomes.
 func (x *Exchange) leave(id event.ServerID) {
 	h := &x.homes
 	h.guests = slices.DeleteFunc(h.guests, func(guest event.ServerID) bool { return guest == id })
@@ -60,7 +59,7 @@ func (x *Exchange) leave(id event.ServerID) {
 	}
 }
 
-// ChangeHome counts subscriptions of JetStream in, or out, and tells the servers without JetStream what is different by that.
+// ChangeHome adjusts the counts of a JetStream subject and announces the change.
 func (x *Exchange) ChangeHome(account, pattern string, by Home) {
 	h := &x.homes
 	if h.taken == nil {

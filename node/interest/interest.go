@@ -1,8 +1,7 @@
-// Package interest shares with the other servers of a cluster who takes messages, and carries messages between them.
+// Package interest propagates subscription interest between the servers of a cluster and forwards messages accordingly.
 //
-// Each server knows of each other one which subjects of an account have subscriptions there, and sends it the messages that they take,
-// each once. It promises that a change of interest leaves before every message that is published behind it, and that the interests
-// which are remembered of a server are bounded. The subscriptions themselves are in package route, the sessions in package peers.
+// A message is sent once to each interested server. An interest change is sent before any message published after it, and the interest
+// stored per server is bounded. Subscriptions live in package route, sessions in package peers.
 package interest
 
 import (
@@ -26,13 +25,13 @@ type World interface {
 	Stall(publisher event.ConnID)
 	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.
 	Settled(server event.ServerID, done func())
-	// Changed tells that another server takes other messages than before.
+	// Changed reports that another server's interest has changed.
 	Changed()
-	// Sweep has the table of an account swept (see route.Table) until nothing is left to remove.
+	// Sweep schedules route.Table.Sweep for an account until it is done.
 	Sweep(account string)
-	// Unheard tells a requester that nobody listens.
+	// Unheard sends a no-responders status to reply.
 	Unheard(account string, reply []byte)
-	// Homes calls add for everything that JetStream takes here of what clients publish.
+	// Homes calls add for each of JetStream's local subscriptions.
 	Homes(add func(account, pattern string, by Home))
 	// Log writes a line for the operator.
 	Log(level event.Level, text string)
@@ -46,7 +45,7 @@ type Exchange struct {
 	named    map[string]*account
 	early    early
 	homes    homes
-	routing  route.Outgoing // what came from another server and is on its way to subscriptions
+	routing  route.Outgoing // the remote message being delivered
 	routed   route.Message  // of routing
 }
 
@@ -88,7 +87,7 @@ func (a *account) announce(to event.ServerID, i *route.Interest) {
 	})
 }
 
-// The bits of what a frame says of an interest: it has a slow client, it comes first.
+// The flag bits of an Interest frame: slow and first.
 const (
 	slowInterest  = 1
 	firstInterest = 2
@@ -104,14 +103,13 @@ func marks(i *route.Interest) (bits uint64) {
 	return bits
 }
 
-// ToldBytesMax is how much interest a server is told at a time when a session begins: what waits for it is bounded.
+// ToldBytesMax is the batch size of the initial interest transfer, which bounds the output queued for a new session.
 const ToldBytesMax = 8 << 20
 
-// toldCost is about what an interest takes in a frame beside its names.
+// toldCost estimates the per-interest overhead in a frame.
 const toldCost = 32
 
-// Tell tells a server with which a session has begun of the interest that this one has, some at a time: more when it has dealt with
-// that. Changes are told meanwhile as they come.
+// Tell sends the local interest to a newly connected server, one acknowledged batch at a time. Changes are sent as they happen.
 func (x *Exchange) Tell(p *peers.Peer) {
 	bytes, told := 0, &p.Interest
 	for ; told.ToldAccounts < len(x.accounts); told.ToldAccounts++ {
@@ -146,8 +144,8 @@ func (x *Exchange) Forget(p *peers.Peer) {
 	assert.True(count == 0, "interests of a server are those of all accounts", uint64(p.ID))
 }
 
-// Learn takes what another server says of its interest. Interest beyond Max is not remembered: to end the session would not make it
-// less, and streams need the session.
+// Learn records another server's interest. Interest beyond Max is ignored: closing the session would not reduce it, and streams depend on
+// the session.
 func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	if !subject.Valid(f.Subject) {
 		return fmt.Errorf("%w: interest in an invalid subject of %d bytes", peerwire.ErrMalformed, len(f.Subject))

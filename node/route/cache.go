@@ -14,18 +14,16 @@ const (
 	familySlots = 256
 )
 
-// cachedSubjectBytesMax is the longest subject whose result is cached, cachedResultMax the number of subscriptions up to which
-// it is: slots keep their memory, and to find many subscriptions anew costs little beside handing the message to them.
+// cachedSubjectBytesMax and cachedResultMax limit what is cached, because slots retain their memory. Recomputing a large result costs
+// little compared to delivering to it.
 const (
 	cachedSubjectBytesMax = 256
 	cachedResultMax       = 1024
 )
 
-// cache remembers the results of subjects, and of families: all subjects that have everything but the last token in
-// common, where no pattern says what that token is. The inboxes of one client are a family, so that an answer to a
-// subject that was never seen before needs no walk through the sublist. The cache is direct-mapped: a subject has one slot,
-// which it takes from whatever subject had it before, with its memory. So a stream of ever new subjects allocates nothing
-// once the slots are warm, and nothing depends on an order of eviction.
+// cache holds match results for subjects and for families. A family is the set of subjects that differ only in a last token that no pattern
+// names, such as the inboxes of one client; a reply to a new inbox therefore needs no sublist walk. The cache is direct-mapped and reuses
+// the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
 type cache struct {
 	slots []slot
 	// seen holds for each slot the hash of the subject that was looked up last. A subject gets the slot when it comes twice
@@ -36,7 +34,7 @@ type cache struct {
 	version uint64
 }
 
-// slot is the result of one subject, or of one family by what its subjects have in common, up to the last dot.
+// slot holds the result of one subject, or of one family keyed by its prefix up to the last dot.
 type slot struct {
 	// version is the cache's version when the result was made, 0 for no result.
 	version uint64
@@ -96,7 +94,7 @@ func (c *cache) claim(at *slot, to []byte) {
 // expire drops all results.
 func (c *cache) expire() { c.version++ }
 
-// invalidate drops what a change of the pattern makes wrong: one subject and its family for a literal, everything otherwise.
+// invalidate drops the results affected by a pattern: one subject and its family for a literal, everything for a wildcard.
 func (c *cache) invalidate(pattern string) {
 	if c.slots == nil {
 		return
@@ -105,7 +103,7 @@ func (c *cache) invalidate(pattern string) {
 		c.version++
 		return
 	}
-	// A long literal has no slot of its own, but what it has in common with its family may be short.
+	// A long literal has no slot, but its family's prefix may be short enough for one.
 	var room [cachedSubjectBytesMax + 1]byte
 	if n := strings.LastIndexByte(pattern, '.') + 1; n < len(room) {
 		// One byte of the last token stands for it: findFamily only wants to see that there is one.

@@ -17,9 +17,8 @@ type Fanout struct {
 	left    []*Sub
 }
 
-// RouteInParts is Route for a message of a client. When very many subscriptions match, it hands the message to the server's own, to leaf nodes, to
-// groups, to other servers and to FanoutMax others. The rest is to be continued, and the client's next message has to wait for that, so
-// that each subscription gets its messages in their order; rest is nil when there is none.
+// RouteInParts is Route with a bounded fanout. It delivers to internal subscriptions, leaf nodes, queue groups, other servers and up to
+// FanoutMax plain subscriptions. If rest is not nil, the caller must finish it before routing the client's next message.
 func (t *Table) RouteInParts(to []byte, m *Message) (taken int, rest *Fanout) {
 	assert.True(t.depth == 0, "a client's message is not routed in answer to another", uint64(t.depth))
 	t.parts = true
@@ -33,7 +32,7 @@ func (t *Table) divide(plain []*Sub, to []byte, m *Message) []*Sub {
 	if !t.parts || t.depth > 0 || len(plain) <= FanoutMax {
 		return plain
 	}
-	// So many results are not cached: the order in them may change.
+	// A result this large is not cached, so it may be reordered.
 	own := 0
 	for i, s := range plain {
 		if s.Conn == 0 || s.Link {

@@ -7,11 +7,10 @@ import (
 	"weir/model/subject"
 )
 
-// Finder finds the subscriptions that get a message, like Table.Match, but it only reads the table and remembers results by itself. So
-// several finders can look at one table at the same time, as long as nobody changes the table meanwhile. A finder is not safe for
-// concurrent use.
+// Finder is like Table.Match, but keeps its own cache and only reads the table. Several finders may use a table concurrently while it is
+// not modified. One Finder is not safe for concurrent use.
 //
-// It is for messages that go from clients to clients of this server. Of subjects in which anybody else is interested it remembers just that.
+// It serves messages between local clients. For subjects with other receivers it caches only that fact.
 type Finder struct {
 	// subjects and families are direct-mapped, as in the cache of a table.
 	subjects [findingSlots]finding
@@ -64,7 +63,7 @@ func (f *Finder) Find(t *Table, to []byte) (result *Result, direct, hit bool) {
 			family.remember(t, changes, to[:n])
 			return &family.result, family.direct, false
 		}
-		// What was found is the subject's own. The two slots change their results, so that neither loses its memory.
+		// The result is specific to the subject. Swap the slots so that both keep their memory.
 		family.table = nil
 		own.result, family.result = family.result, own.result
 		own.direct = family.direct
@@ -121,8 +120,7 @@ func (r *Result) direct() bool {
 // ofClient reports whether the subscription is that of a client, for messages of its own account.
 func (s *Sub) ofClient() bool { return s.Conn != 0 && !s.Link && !s.shadow && s.Through == nil }
 
-// changes counts what may make results wrong that somebody remembers: changes of patterns with wildcards, and for each slot those of
-// literal patterns whose hash, or that of their family, belongs to it.
+// changes holds version counters for cached results: one for wildcard patterns, and one per hash slot for literals and their families.
 type changes struct {
 	wild    uint64
 	literal [changeSlots]uint64
@@ -131,7 +129,7 @@ type changes struct {
 // changeSlots is a power of two.
 const changeSlots = 64
 
-// of is another number than before if the result of a subject, or of a family, with this hash may have changed.
+// of returns a number that changes whenever the result for the hash may have.
 func (c *changes) of(hash uint64) uint64 { return c.wild + c.literal[hash%changeSlots] }
 
 // note notes a change of the subscriptions to a pattern.

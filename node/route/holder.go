@@ -2,16 +2,15 @@ package route
 
 import "slices"
 
-// Holder is a client or another server whose subscriptions may end together. There may be very many, more than can be removed from
-// a table in one step: when they end, none of them matches anything any more, and they are removed a few at a time.
+// Holder is a client or server whose subscriptions end together. They stop matching immediately but are removed in batches, since there may
+// be too many for one step.
 type Holder struct{ ended bool }
 
 // RemovedMax bounds how many subscriptions End and Sweep remove.
 const RemovedMax = 1024
 
-// End ends all subscriptions of a holder in this table: subs, whose Holder it is, which nobody changes any more. Nothing is delivered
-// to them from now on. Up to RemovedMax are removed at once. For more it reports true: then the caller has to call Sweep until
-// nothing is left.
+// End stops delivery to subs, the holder's subscriptions in this table, and takes ownership of the slice. It removes up to RemovedMax of
+// them; if it returns true, the caller must Sweep the rest.
 func (t *Table) End(h *Holder, subs []*Sub) (sweep bool) {
 	if len(subs) <= RemovedMax {
 		for _, s := range slices.Backward(subs) {
@@ -41,7 +40,7 @@ func (t *Table) Sweep() (more bool) {
 	return len(t.ending) > 0
 }
 
-// discard removes a subscription for good. Monitoring remembers it longer than its receiver.
+// discard detaches a subscription from its receiver, since monitoring may retain it.
 func (t *Table) discard(s *Sub) {
 	t.remove(s)
 	s.Receiver, s.Holder = nil, nil

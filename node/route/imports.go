@@ -7,21 +7,21 @@ import (
 	"weir/spec/assert"
 )
 
-// Passage is a receiver that hands messages on to another table. Whether there is interest in them is known there.
+// Passage is a receiver that forwards messages to another table, where the real interest is.
 type Passage interface {
-	// Reaches reports whether somebody would get a message that is routed to the subject.
+	// Reaches reports whether a message on the subject would have a receiver.
 	Reaches(to []byte) bool
 }
 
-// imported is a pattern of another account's table on which subscriptions of this one listen, under names of this account.
+// imported is a stream import: a pattern in another account's table, and its local name.
 type imported struct {
 	from  *Table
 	names *subject.Renaming
 	buf   []byte // scratch for names here
 }
 
-// Import has subscriptions of this table listen to messages of another one: as far as their patterns cover names.Here, they get what is
-// routed there to names.There. It is called before there are subscriptions.
+// Import makes subscriptions that overlap names.Here receive the messages routed to names.There in another table. Call it before there are
+// subscriptions.
 func (t *Table) Import(from *Table, names *subject.Renaming) {
 	assert.True(from != t, "an account imports from others")
 	t.imports = append(t.imports, &imported{from: from, names: names})
@@ -41,15 +41,15 @@ func (t *Table) Unimport() []*Sub {
 	return listening
 }
 
-// Relisten has a subscription listen to imports that were made after it.
+// Relisten applies new imports to an existing subscription.
 func (t *Table) Relisten(s *Sub) {
 	if s.table == t && len(t.shadows[s]) == 0 {
 		t.listen(s)
 	}
 }
 
-// listen adds to the other tables what a subscription here listens to there. Its shadows are plain subscriptions of those tables: other
-// servers learn of them, and consumers there see that somebody listens.
+// listen adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
+// consumers.
 func (t *Table) listen(s *Sub) {
 	if s.remote != nil || s.shadow {
 		return
@@ -72,7 +72,7 @@ func (t *Table) listen(s *Sub) {
 	}
 }
 
-// unlisten ends what listen began.
+// unlisten removes a subscription's shadows.
 func (t *Table) unlisten(s *Sub) {
 	if len(t.shadows) == 0 {
 		return
@@ -84,14 +84,14 @@ func (t *Table) unlisten(s *Sub) {
 	}
 }
 
-// shadow is a subscription of another table as the receiver of messages here.
+// shadow forwards messages to a subscription in the importing table.
 type shadow struct {
 	of *Sub
 	by *imported
 }
 
-// Deliver implements Receiver. The message has the names of the account that gets it; what consumers deliver keeps the subject of the
-// stream's message. What came by the import of a service is exported to nobody else.
+// Deliver implements Receiver. It translates the subject for the importing account, except that consumer deliveries keep their stored
+// subject. Messages that arrived through a service import are not exported again.
 func (h *shadow) Deliver(_ *Sub, m *Message) bool {
 	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
 		return false

@@ -9,15 +9,14 @@ import (
 
 // Mesh carries an account's messages and interest to the other servers of the cluster. Its methods change no table.
 type Mesh interface {
-	// Announce says that the interest of this server is different from now on.
+	// Announce broadcasts a change of local interest.
 	Announce(i *Interest)
 	// Forward sends a message to another server. What it is given is valid during the call only. It reports false when the
 	// message is dropped instead.
 	Forward(to event.ServerID, out *Outgoing) bool
 }
 
-// Interest is what a server has of subscriptions to one pattern outside of any group, or of members of one queue group
-// with one pattern.
+// Interest summarizes a server's subscriptions to one pattern, either plain or in one queue group.
 type Interest struct {
 	// Pattern is a valid subject; Queue is the group, empty outside of any.
 	Pattern, Queue string
@@ -27,7 +26,7 @@ type Interest struct {
 	Behind bool
 	// Slow says that one of their clients is about to be closed because it does not keep up.
 	Slow bool
-	// First says that a message goes there rather than to the members of the group at servers that do not say so.
+	// First gives these members priority over the group's members on other servers.
 	First bool
 }
 
@@ -68,8 +67,7 @@ type Peer struct {
 	slow   bool
 }
 
-// remote is what a subscription stands for that is the interest of another server: all its subscriptions to one pattern,
-// or all its members of a queue group with one pattern.
+// remote holds the details of a subscription that represents another server's Interest.
 type remote struct {
 	peer event.ServerID
 	// queue is the group's name.
@@ -92,14 +90,13 @@ type peerInterest struct {
 	subs []*Sub
 }
 
-// announced is an interest of this server that others know: how many subscriptions there are, of how many the client does
-// not keep up, and of how many of these it is slow.
+// announced counts the local subscriptions of one Interest: all, those that are behind, and of these the slow ones.
 type announced struct {
 	interestKey
 	count, behind, slow uint64
 }
 
-// shown is what others know of it.
+// shown returns the Interest that other servers see.
 func (a *announced) shown() Interest {
 	i := Interest{Pattern: a.pattern, Queue: a.queue, Count: a.count, Behind: a.count > 0 && a.behind == a.count, Slow: a.slow > 0}
 	if a.queue == "" {
@@ -108,7 +105,7 @@ func (a *announced) shown() Interest {
 	return i
 }
 
-// mesh is what a table has of a cluster; without one it is empty and costs nothing.
+// mesh is the cluster state of a table. It is empty on a standalone server.
 type mesh struct {
 	Mesh
 	peers []*peerInterest // in the order of their first interest
@@ -127,8 +124,7 @@ func (t *Table) Join(m Mesh) {
 	t.mesh.Mesh, t.mesh.at = m, map[interestKey]int{}
 }
 
-// SetInterest says what another server has. It returns by how much the number of different interests of that server grew:
-// 1, 0 or -1.
+// SetInterest records another server's interest. It returns the change in that server's number of interests: 1, 0 or -1.
 func (t *Table) SetInterest(peer event.ServerID, i *Interest) int {
 	p := t.peer(peer)
 	key := interestKey{i.Pattern, i.Queue}
@@ -172,13 +168,12 @@ func (t *Table) DropPeer(peer event.ServerID) (dropped int, more bool) {
 	return 0, false
 }
 
-// Announced calls yield with the interests of this server that others have to know, in an order that depends on the operations
-// alone, until it returns false. It leaves out all but the first left of them and returns how many it has not come to. These
-// are the ones to go on with later, whatever has changed meanwhile: changes are announced by themselves.
+// Announced yields the first left local interests, in a deterministic order, until yield returns false. It returns the number that remain,
+// with which the caller can resume later; changes in between are announced separately.
 func (t *Table) Announced(left int, yield func(*Interest) bool) int {
 	left = min(left, len(t.mesh.local))
 	for left > 0 {
-		left-- // from the end: when one is forgotten the last one takes its place, which has been told
+		left-- // backwards, because a removal moves the last entry, which is already announced
 		if shown := t.mesh.local[left].shown(); !yield(&shown) {
 			break
 		}
@@ -214,7 +209,7 @@ func (t *Table) removeInterest(p *peerInterest, s *Sub) {
 	t.remove(s)
 }
 
-// change counts a subscription of this server in or out of what the other servers know, and notes its lag.
+// change updates the announced counts for a local subscription and its lag.
 func (m *mesh) change(s *Sub, subscriptions int, lag Lag) {
 	was := s.lag
 	s.lag = lag
@@ -244,7 +239,7 @@ func (m *mesh) change(s *Sub, subscriptions int, lag Lag) {
 	}
 }
 
-// one counts what is so. Differences wrap around and add up all the same.
+// one converts a bool to 0 or 1. Negative differences wrap around and still sum correctly.
 func one(so bool) uint64 {
 	if so {
 		return 1
@@ -264,8 +259,8 @@ func (m *mesh) forget(at int) {
 	m.local = m.local[:last]
 }
 
-// forward sends the message to other servers: to those with plain subscriptions, and for each group that no local member
-// took it for, missed from base on, to one of those with members. It returns to how many.
+// forward sends the message to the servers with plain subscriptions, and to one server for each queue group in missed[base:]. It returns
+// the number of servers.
 func (t *Table) forward(result *Result, base int, to []byte, m *Message) int {
 	for _, at := range t.mesh.missed[base:] {
 		chosen := t.choose(result.Groups[at].Remotes)
@@ -295,8 +290,7 @@ func (t *Table) forward(result *Result, base int, to []byte, m *Message) int {
 	return sent
 }
 
-// choose picks one of the interests of other servers in a queue group, each as likely as it has members. Those that come
-// first leave nothing to the others.
+// choose picks a remote interest of a queue group, weighted by members. Those marked First exclude the others.
 func (t *Table) choose(remotes []*Sub) *Sub {
 	assert.True(len(remotes) > 0, "a member is chosen among some")
 	if len(remotes) == 1 {
@@ -355,12 +349,12 @@ func (t *Table) RouteLocal(in *Outgoing) int {
 	return taken
 }
 
-// HomeGroup is the queue group as which a server announces what its subscriptions at home take, to servers that have none
-// for the same: there a message arises that is to be handed to RouteHome of one server. No client can name it.
+// HomeGroup is the queue group in which Home subscriptions are announced to servers without JetStream, so that exactly one server gets each
+// of their messages. Clients cannot use the name, because it contains a space.
 const HomeGroup = " home"
 
-// RouteHome hands a message that arose at another server to the subscriptions at home, as if it had arisen here. It returns
-// how many took it.
+// RouteHome delivers a message from another server to the Home subscriptions, as if it had been published here. It returns the number of
+// receivers.
 func (t *Table) RouteHome(to []byte, m *Message) int {
 	if t.tooDeep() {
 		return 0
@@ -378,8 +372,8 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 	return taken
 }
 
-// KeepsUp reports whether somebody should get more: a matching subscription of this server for which here says so, or one
-// of another server for which there says so and that is not behind.
+// KeepsUp reports whether any receiver can take more: a local subscription for which here is true, or a remote one that is not behind and
+// for which there is true.
 func (r *Result) KeepsUp(here func(*Sub) bool, there func(event.ServerID) bool) bool {
 	remote := func(s *Sub) bool { return !s.remote.behind && there(s.remote.peer) }
 	if slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, remote) {

@@ -1,16 +1,13 @@
-// Package route knows which subscriptions of one account receive a message, and hands it to them.
+// Package route matches messages to the subscriptions of one account and delivers them.
 //
-// It promises that a message goes once to each matching plain subscription and to one member of each queue group whose
-// name matches (whatever patterns its members use), that results depend on the operations and the given random numbers
-// alone, and that routing to a subject seen before allocates nothing. It also tells when a watched subject gains or
+// A message goes once to each matching plain subscription and to one member of each matching queue group. Results depend only on the
+// operations and the supplied random numbers, and routing to a known subject does not allocate. Watches report when a subject gains or
 // loses interest.
 //
-// In a cluster a table also holds the interest of other servers, and hands each of them a message at most once: for its
-// subscriptions outside of groups, and for one member of each group that has no member here which takes it. What comes
-// from another server reaches subscriptions of this one only.
+// In a cluster a table also holds the interest of other servers. Each gets a message at most once, for its plain subscriptions and for
+// queue groups without a local receiver. Messages from other servers reach only local subscriptions.
 //
-// It knows neither permissions nor the protocol: what a receiver does with a message, and whether it takes it, is the
-// receiver's business.
+// Permissions and the protocol are left to the receivers.
 package route
 
 import (
@@ -21,14 +18,13 @@ import (
 	"weir/spec/assert"
 )
 
-// Message is what is routed. Receivers only read it and keep nothing of it.
+// Message is a message being routed. Receivers must not modify or retain it.
 type Message struct {
 	// From is the publishing connection, 0 when the server itself publishes.
 	From event.ConnID
 	// To is the subject routed to. The table sets it.
 	To []byte
-	// Subject is what receivers see as the subject. It may differ from the subject routed to: a stream's message is
-	// delivered under the subject that it was stored with.
+	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
 	Subject []byte
 	// Reply is the reply subject; empty without one.
 	Reply []byte
@@ -40,7 +36,7 @@ type Message struct {
 	Routed bool
 	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
 	Stream uint64
-	// Own says that the server asks for something on its own behalf, like a client.
+	// Own marks a request that the server makes on its own behalf, like a client.
 	Own bool
 	// Imported says that the message comes from another account, by the import of a service.
 	Imported bool
@@ -53,8 +49,8 @@ type Message struct {
 	Gathered []Finisher
 }
 
-// FromClient reports whether a client published the message, here or at a server that handed it to this one for its parts. The
-// server's own messages go where clients want them to go: what they seem to ask for is not carried out.
+// FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
+// executing them would bypass permissions.
 func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
 
 // Receiver takes messages for subscriptions: a client's session, or a part of the server.
@@ -71,7 +67,7 @@ type Sub struct {
 	Conn event.ConnID
 	// Receiver gets the messages.
 	Receiver Receiver
-	// Pattern is what is subscribed to, a valid subject.
+	// Pattern is the subscribed subject. It is valid.
 	Pattern string
 	// Queue is the queue group; empty for a plain subscription.
 	Queue string
@@ -81,7 +77,7 @@ type Sub struct {
 	Handler uint64
 	// Holder ends the subscription together with others; nil if that never happens.
 	Holder *Holder
-	// Home says that only messages which arise at this server reach the subscription, and that others do not learn of it.
+	// Home subscriptions receive only messages published on this server and are not propagated. Streams and the API use them.
 	Home bool
 	// Link says that the subscription stands for the interest of a leaf node, or of a hub. In a queue group it stands for Members, and gets
 	// only what nobody else takes.
@@ -124,7 +120,7 @@ type Group struct {
 	Remotes []*Sub
 }
 
-// Result is what matches one subject. It belongs to the table and is valid until the table is used again.
+// Result holds the matches of one subject. It belongs to the table and is valid until the table is used again.
 type Result struct {
 	// Plain are the matching subscriptions outside of any group.
 	Plain []*Sub
@@ -145,7 +141,7 @@ const namedMin = 16
 // Empty reports whether nothing matches.
 func (r *Result) Empty() bool { return len(r.Plain)+len(r.Groups)+len(r.Peers) == 0 }
 
-// Random is where choices between members of a queue group come from.
+// Random supplies the random numbers that choose queue group members.
 type Random interface {
 	Uint64() uint64
 }
@@ -159,7 +155,7 @@ type Table struct {
 	watches watches
 	mesh    mesh
 	outline outline
-	// imports are what subscriptions listen to in other tables, shadows the subscriptions there for those here.
+	// imports are the stream imports; shadows maps local subscriptions to their shadows in other tables.
 	imports []*imported
 	shadows map[*Sub][]*Sub
 	// listened numbers the shadows, which have it as their Slot.
@@ -278,11 +274,10 @@ func (t *Table) Match(to []byte) *Result {
 	return &slot.result
 }
 
-// depthMax bounds how deep receivers may route messages in answer to messages. What goes deeper reaches nobody: clients choose the
-// subjects of answers, and so whom an answer reaches.
+// depthMax bounds nested routing by receivers. Deeper messages are dropped, because clients can build cycles out of reply subjects.
 const depthMax = 16
 
-// tooDeep reports whether a message reaches nobody any more. Every way of handing messages to receivers asks it first.
+// tooDeep reports whether depthMax is reached. Every delivery path checks it first.
 func (t *Table) tooDeep() bool { return t.depth >= depthMax }
 
 // spare returns the result that lookups at the present depth may overwrite.
@@ -434,15 +429,14 @@ func (t *Table) routeToGroup(members []*Sub, m *Message) bool {
 	return false
 }
 
-// Served reports whether a part of the server takes what clients publish to the subject: here or, when this server has no streams,
-// at another one.
+// Served reports whether a stream or an internal service receives the subject, here or, without local JetStream, on another server.
 func (t *Table) Served(to []byte) bool {
 	result := t.Match(to)
 	return slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.Conn == 0 }) || result.groupNamed(HomeGroup) != nil
 }
 
-// OnlyOf reports whether the connection has a subscription that matches the subject, and nobody else asks for it by name. Patterns
-// that begin with a wildcard are not asked by name: who listens to everything listens to this too.
+// OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns that start with a wildcard are
+// ignored, since they match everything.
 func (t *Table) OnlyOf(conn event.ConnID, to []byte) bool {
 	result, own := t.Match(to), false
 	others := func(s *Sub) bool {
@@ -480,8 +474,7 @@ func (t *Table) HasGroupInterest(to []byte, group string) bool {
 	return t.Match(to).groupNamed(group) != nil
 }
 
-// PlainOf returns the first subscription of the connection, outside of any group, that matches the subject; nil without
-// one. The notice that nobody received a request goes to it.
+// PlainOf returns the connection's first plain subscription that matches the subject, or nil. A no-responders status is sent to it.
 func (t *Table) PlainOf(conn event.ConnID, to []byte) *Sub {
 	for _, s := range t.Match(to).Plain {
 		if s.Conn == conn {

@@ -5,9 +5,8 @@ import (
 	"weir/spec/assert"
 )
 
-// Watch follows the interest in one literal subject: of plain subscriptions, or of one queue group. A push consumer has
-// one on its deliver subject. Only subscriptions to exactly that subject count, as in the reference server: somebody who
-// looks at everything is not the client that the consumer's messages are for.
+// Watch tracks the interest in one literal subject, such as a push consumer's deliver subject. As in the reference server, wildcard
+// subscriptions do not count: an observer of all subjects is not the consumer's client.
 type Watch struct {
 	// Subject is the literal subject.
 	Subject string
@@ -15,7 +14,7 @@ type Watch struct {
 	Group string
 	// Except is the Handler of Home subscriptions that do not count: a stream is no client of its own consumers.
 	Except uint64
-	// Token is the creator's.
+	// Token is an opaque value for the creator.
 	Token uint64
 
 	// of is the interest that is watched, nil unless the watch is active; slot is the index of the watch there.
@@ -31,8 +30,8 @@ func (w *Watch) subscriptions() int { return w.of.others + w.of.homes - w.of.hom
 // Interested reports whether there is interest now. The watch is active.
 func (w *Watch) Interested() bool { return w.subscriptions() > 0 }
 
-// watched is the interest in one subject, outside of groups or of one group, for all who watch it. So a subscription costs the same
-// however many watch its subject.
+// watched is the state that all watches of one subject and queue group share, so that a subscription's cost does not depend on their
+// number.
 type watched struct {
 	interestKey
 	// homes counts the matching subscriptions that are Home, home[h] those of them with Handler h, others the rest. Invariant: equal
@@ -40,7 +39,7 @@ type watched struct {
 	homes, others int
 	home          map[uint64]int
 	watches       []*Watch
-	// unchecked watches, from the index next on and then from the start, may have been reported otherwise.
+	// unchecked is the number of watches, starting at index next and wrapping around, whose report may be outdated.
 	unchecked, next int
 }
 

@@ -12,7 +12,7 @@ import (
 	"weir/disk/vfs"
 )
 
-// Server is the identity of the data directory, made with it and never changed. A directory that was wiped has another.
+// Server returns the id of the data directory, assigned when it was created.
 func (s *Storage) Server() uint64 { return s.server }
 
 const (
@@ -51,15 +51,15 @@ func (s *Storage) identify() error {
 	if s.server == 0 {
 		s.server = loneServer
 	}
-	return s.writeDurably(name, appendIdentity(nil, s.server)) // nothing but a first start that was cut off is replaced
+	return s.writeDurably(name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
 }
 
 // ErrForeign says that the data directory is one of nats-server.
 var ErrForeign = errors.New("the data directory holds streams of nats-server, which Weir does not read in place: give Weir another " +
 	"store_dir, run nats-server on this one, and copy its streams with \"weir import --from nats://HOST:PORT\"")
 
-// refuseForeign refuses a directory in which nats-server keeps the streams of an account, ACCOUNT/streams: to begin beside them
-// with an empty server would look as if they were lost. Nothing is written into it.
+// refuseForeign rejects, without modifying it, a directory that holds nats-server streams (ACCOUNT/streams). Starting empty next to them
+// would look like data loss.
 func (s *Storage) refuseForeign() error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -77,7 +77,7 @@ func (s *Storage) refuseForeign() error {
 	return nil
 }
 
-// settleIdentity makes durable what a killed process may have left un-synced: what follows depends on it.
+// settleIdentity syncs an identity file that a killed process may have left unsynced.
 func (s *Storage) settleIdentity(name string) error {
 	file, err := s.fs.Open(name)
 	if err == nil {

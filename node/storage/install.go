@@ -37,7 +37,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if err != nil && !errors.Is(err, checkpoint.ErrSwitched) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
-	// What the old state had still to write would go into blocks of the new one.
+	// Drop the old state's pending writes; they would go into the new blocks.
 	g.half, g.blocks, st.local = true, g.blocks.Anew(), nil
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
@@ -47,7 +47,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
 	g.half = false
-	// What is left in the directory is empty or worthless; a later start or Save removes what can not be removed now.
+	// The leftovers are useless. If this fails, a later start or Save removes them.
 	_ = s.unstage(g)
 	_ = s.removeIncoming(g, st.number)
 	return installed, nil
@@ -66,7 +66,7 @@ func (st *staging) ready() bool {
 	return true
 }
 
-// durable makes the names of what was staged durable; the bytes are since they were verified.
+// durable syncs the directories of the staged files. Their contents were synced when they were verified.
 func (st *staging) durable(s *Storage, g *groupFiles) error {
 	if err := st.blocks.Sync(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (st *staging) durable(s *Storage, g *groupFiles) error {
 	return s.fs.SyncDir(g.dir)
 }
 
-// finishInstall does what follows the switch.
+// finishInstall performs the steps after the switch.
 func (s *Storage) finishInstall(id wal.GroupID, g *groupFiles, st *staging) (*event.Group, error) {
 	fresh := msgstore.NewFiles(s.fs, g.dir+"/"+blocksDir, uint64(id))
 	if err := fresh.Adopt(st.blocks); err != nil {
@@ -108,8 +108,7 @@ func (s *Storage) finishInstall(id wal.GroupID, g *groupFiles, st *staging) (*ev
 	return installed, old.Close()
 }
 
-// resumeInstall goes on with an install that a crash has cut off behind the switch; state is the checkpoint found. It does
-// no harm to one that was finished.
+// resumeInstall completes an install that a crash interrupted after the switch. state is the recovered checkpoint. It is idempotent.
 func (s *Storage) resumeInstall(id wal.GroupID, g *groupFiles, state *checkpoint.State) error {
 	number := installNumber(state.Meta)
 	if number == 0 {

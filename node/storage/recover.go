@@ -19,11 +19,11 @@ import (
 // ReapMax bounds the files that one start removes from the quarantine of ended groups.
 const ReapMax = 10_000
 
-// Hidden is not nil when damage of the log may hide groups that have no files yet, so that Open did not return them. Then
-// a group that is known from elsewhere and was not returned is damaged, not new.
+// Hidden returns log damage that may have destroyed groups without files, or nil. If it is set, a group that Open did not return is
+// damaged, not new.
 func (s *Storage) Hidden() error { return s.hidden }
 
-// recoverGroups joins what the log and the checkpoints say about each group.
+// recoverGroups combines each group's log with its checkpoint.
 func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	if found.Incomplete {
 		s.hidden = fmt.Errorf("damage in the log may hide groups: %w", wal.ErrCorrupt)
@@ -54,8 +54,8 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	return groups, s.reap()
 }
 
-// orphans finds groups that have files and are not in the log: either their end is in the log already, and the files
-// were still to be moved away, or the log has lost them. Which of the two it is only the catalog knows.
+// orphans finds groups that have files but no log. Either they were dropped and their files not yet moved, or the log has lost them; only
+// the catalog can tell.
 func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 	names, err := s.fs.List(path.Join(s.dir, "groups"))
 	if errors.Is(err, fs.ErrNotExist) {

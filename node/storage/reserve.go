@@ -10,31 +10,29 @@ import (
 	"weir/node/event"
 )
 
-// A full disk must not keep anybody from freeing it: a purge has to be written to the log, and what it removes goes with the
-// next checkpoint, which has to be written as well. So two files of zeros are held in readiness. One is given up for a
-// checkpoint that finds no room and frees more than it takes, the other for an append to the log that finds none; from then
-// on the owner of the storage is told that space is short, until there is plenty and the file is made again.
+// A full disk must not prevent its own cleanup: a purge needs a log entry and then a checkpoint. Two zero-filled files reserve room for
+// that. One is released for a checkpoint that frees more than it takes, the other for a log append. Storage then reports that space is
+// short until the file can be recreated.
 
 const (
 	// ReserveBytesDefault is the reserve of a server for checkpoints.
 	ReserveBytesDefault = 4 << 20
-	// LogReserveBytesDefault is the reserve of a server for the log: what may be under way when the disk is full, and
-	// then many requests to remove something.
+	// LogReserveBytesDefault is the log's reserve: enough for the writes in flight plus many delete requests.
 	LogReserveBytesDefault = 16 << 20
 	// reserveFreeFactor is how many times a reserve has to be free before it is made.
 	reserveFreeFactor = 4
 )
 
-// reserve is room that a file takes on the disk, to be given up when there is no other.
+// reserve is a file that holds disk space for an emergency.
 type reserve struct {
 	fs    vfs.FS
 	path  string
 	bytes int64 // 0: there is never a reserve
 	held  bool
-	spent bool // it was given up, also by an earlier process, and is not made again yet
+	spent bool // released, possibly by an earlier process, and not yet recreated
 }
 
-// open looks for what an earlier process has left, and makes the reserve if it can.
+// open recovers the reserve's state and creates it if possible.
 func (r *reserve) open() {
 	if r.bytes == 0 {
 		return
@@ -49,8 +47,7 @@ func (r *reserve) open() {
 	}
 }
 
-// make makes the reserve when there is room for it. It is an attempt: without a reserve everything works but the freeing
-// of a full disk.
+// make creates the reserve if there is room. Failure is harmless until the disk is full.
 func (r *reserve) make() {
 	if r.held || r.bytes == 0 {
 		return
@@ -79,8 +76,7 @@ func (r *reserve) make() {
 	r.held, r.spent = true, false
 }
 
-// giveUp frees the room. An empty file stays, from which a later process knows that there was a reserve; should it not
-// become durable, that process takes what is free for plenty.
+// giveUp releases the space. An empty file remains as a marker for later processes; if it is lost, they assume that space is not short.
 func (r *reserve) giveUp() error {
 	r.held, r.spent = false, true
 	if err := r.fs.Remove(r.path); err != nil {

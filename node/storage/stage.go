@@ -17,7 +17,7 @@ const StageBytesMax = 64 << 20
 // lookBytes is what a look at one block counts for beside the bytes read.
 const lookBytes = 4096
 
-// stage says what is missing of a snapshot, after having looked for what there is.
+// stage determines which parts of a snapshot are still missing.
 func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 	g := s.files(op.Group)
 	if g.staging != nil && g.staging.manifest != op.Snapshot.Manifest {
@@ -65,8 +65,8 @@ func (st *staging) appendMissing(dst []event.MissingPart, i int) []event.Missing
 	return append(dst, event.MissingPart{Part: uint64(state.ID), Bytes: uint64(state.Length()), Offset: st.found[i].have})
 }
 
-// look looks for the blocks of the snapshot, first among those of the replica, then among those that were staged. more
-// says that it has read a good deal and is to be called again.
+// look searches for the snapshot's blocks among the replica's own and then among the staged ones. more means that its read budget is spent
+// and it must be called again.
 func (st *staging) look(g *groupFiles) (more bool, err error) {
 	local := g.blocks
 	left := int64(StageBytesMax)
@@ -78,7 +78,7 @@ func (st *staging) look(g *groupFiles) (more bool, err error) {
 		if found.whole {
 			continue // staged and verified before the blocks were looked for again
 		}
-		// A block that the device does not give is brought like one that is not there.
+		// An unreadable block is fetched like a missing one.
 		suits, read, err := local.Suits(state, st.verify || !g.knows(state))
 		left -= read + lookBytes
 		if err == nil && suits {
@@ -100,8 +100,8 @@ func (st *staging) look(g *groupFiles) (more bool, err error) {
 	return false, st.sweep()
 }
 
-// lookAgain has the blocks of the replica that stand for parts verified whole, and forgets those that were taken without. The
-// replica may have come to blocks meanwhile of which pieces were staged: these go, or they would move into the place of those.
+// lookAgain restarts the search with full verification of local blocks. It removes partly staged blocks that the replica now has itself,
+// since the install would move them over the good ones.
 func (st *staging) lookAgain(g *groupFiles) error {
 	local := st.local
 	st.verify, st.looked, st.local, st.swept = true, 0, nil, false
@@ -223,11 +223,10 @@ func (st *staging) takeBlock(i int, offset uint64, data []byte) (event.Staged, e
 	return event.Staged{}, nil
 }
 
-// lost throws away what was staged of a block because of a failure, which it returns. Files that failed for good are opened
-// anew: what they hold is verified before it counts.
+// lost discards a block's staged data after a failure, which it returns. Failed files are reopened and verified before use.
 func (st *staging) lost(i int, err error) error {
 	for j := range st.found {
-		st.found[j].have = 0 // also of others: what was not synced may be gone
+		st.found[j].have = 0 // unsynced data of other blocks may be gone too
 	}
 	if discardErr := st.blocks.Discard(st.states[i].ID); discardErr != nil {
 		err = errors.Join(err, discardErr)

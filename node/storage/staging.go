@@ -43,11 +43,11 @@ type staging struct {
 	looked int // how many blocks were looked for
 	swept  bool
 	verify bool // blocks of the replica are read whole
-	// local are blocks of the replica that stand for parts; they are pinned.
+	// local are the replica's own blocks that are reused as parts. They are pinned.
 	local []msgstore.BlockID
 }
 
-// stagedBlock says what is there of a block.
+// stagedBlock is the progress of one block.
 type stagedBlock struct {
 	whole bool
 	local bool   // in the directory of the replica
@@ -225,7 +225,7 @@ func (st *staging) allSections() func(yield func(checkpoint.Section, error) bool
 	}
 }
 
-// leave lets go of a snapshot that is being received; what was staged stays for a later one.
+// leave stops receiving a snapshot. The staged data is kept for a later attempt.
 func (g *groupFiles) leave() error {
 	st := g.staging
 	if st == nil {
@@ -236,7 +236,7 @@ func (g *groupFiles) leave() error {
 	return errors.Join(st.close(), g.blocks.Unpin(st.local))
 }
 
-// unstage gives up what was staged.
+// unstage discards the staged data.
 func (s *Storage) unstage(g *groupFiles) error {
 	if err := g.leave(); err != nil {
 		return err
@@ -247,7 +247,7 @@ func (s *Storage) unstage(g *groupFiles) error {
 	}
 	for _, n := range numbers {
 		if n == installNumber(g.checkpoints.Meta()) {
-			continue // what it became may not be durable yet without it
+			continue // an unfinished install may still need it
 		}
 		if err := s.removeIncoming(g, n); err != nil {
 			return err
@@ -276,7 +276,7 @@ func (s *Storage) noteLeftover(g *groupFiles) error {
 	return nil
 }
 
-// installMeta is what a checkpoint says that was received in the directory with the number.
+// installMeta returns the metadata that marks a checkpoint as installed from the numbered directory.
 func installMeta(number uint64) []byte { return binary.LittleEndian.AppendUint64([]byte{'I'}, number) }
 
 // installNumber reads installMeta; 0 where a checkpoint was not received.

@@ -1,9 +1,8 @@
-// Package storage carries out what an engine asks of the disk: one write-ahead log for all groups, and for each group
-// its checkpoint and its message blocks.
+// Package storage executes the engine's disk operations: one write-ahead log for all groups, and a checkpoint and message blocks for each
+// group.
 //
-// It promises that an operation that completes without error is durable where its kind says so, that a failure is
-// reported and never repaired by removing anything, and that what Open returns is what was durable or newer, with
-// damage told apart from absence. It works synchronously and decides nothing.
+// A successful operation is durable where its kind says so. Failures are reported and never repaired by deleting data. Open returns a state
+// at least as new as the durable one and distinguishes damage from absence. The package is synchronous and makes no policy decisions.
 //
 // The data directory:
 //
@@ -51,10 +50,10 @@ type Options struct {
 	// NewServer is the identity that a directory gets when it is made: a random number that no other server has. 0 is for
 	// a server that is never part of a cluster.
 	NewServer uint64
-	// Seed is what the secrets are drawn from that the files are bound to: random bytes that no client knows, others at each start.
+	// Seed derives the files' checksum keys. It must be secret and new at each start.
 	Seed record.Seed
-	// Patient ends Open with an error that wraps vfs.ErrIO when the device does not read something: it may do so later.
-	// Without it, what is not readable is damaged.
+	// Patient makes Open fail with an error that wraps vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts
+	// as damaged.
 	Patient bool
 	// ReserveBytes and LogReserveBytes are the room that is held in readiness for checkpoints and for the log on a full
 	// disk; 0: none.
@@ -270,7 +269,7 @@ func (s *Storage) save(op *event.Op) error {
 		return fmt.Errorf("write checkpoint at index %d: %w", op.Save.Update.Index, err)
 	}
 	if g.staging == nil && g.leftover > 0 && g.leftover <= op.Save.Update.Index {
-		// The log has brought what a snapshot was to bring. Should this fail, a later start tries again.
+		// The log has caught up with the staged snapshot. If this fails, a later start retries.
 		_ = s.unstage(g)
 		g.leftover = 0
 	}

@@ -12,8 +12,8 @@ import (
 	"weir/node/session"
 )
 
-// There may be tens of thousands of connections and hundreds of thousands of subscriptions, and nobody is served while they are looked
-// at. So only those on the page that is shown are described.
+// The engine is blocked while connections are listed, and there may be tens of thousands. Only those on the requested page are described in
+// full.
 
 // sessions returns all connections in the order of their ids.
 func (v *View) sessions() (all []*session.Session) {
@@ -133,7 +133,7 @@ func (v *View) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connec
 	return page
 }
 
-// matching does that for subscriptions that match a subject, which the tables of the accounts know.
+// matching is like subscriptions, filtered by subject through the accounts' tables.
 func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection) {
 	var matching []*route.Sub
 	add := func(subs []*route.Sub) {
@@ -168,12 +168,12 @@ func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection)
 	return page
 }
 
-// showHolder describes some subscriptions of a client, and the client no further than that needs.
+// showHolder describes some subscriptions of a client, with minimal connection details.
 func showHolder(s *session.Session, subs []*route.Sub) monitor.Connection {
 	return monitor.Connection{ID: uint64(s.ID()), Account: s.Identity().Account, AccountTag: s.Identity().AccountTag, List: showSubs(subs)}
 }
 
-// summarize sets what connections are selected and sorted by.
+// summarize sets the fields used for filtering and sorting.
 func summarize(s *session.Session, c *monitor.Connection) {
 	stats := s.Stats()
 	c.ID, c.StartNanos, c.LastNanos, c.RTTNanos = uint64(s.ID()), stats.StartWall, stats.LastActivityWall, stats.RoundTripNanos

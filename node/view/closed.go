@@ -24,7 +24,7 @@ type closedClients struct {
 	slow, stale uint64
 }
 
-// closedClient is a connection that is closed. Its subscriptions are described only when somebody asks.
+// closedClient is a closed connection. Its subscriptions are described on demand.
 type closedClient struct {
 	monitor.Connection
 	subs []*route.Sub

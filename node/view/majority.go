@@ -5,19 +5,19 @@ import (
 	"weir/node/event"
 )
 
-// Majority is who leads the catalog of streams, and which servers that vote there can not be reached.
+// Majority describes the catalog's leader and quorum.
 type Majority struct {
 	// Leader is the name of the server that leads, "" when none is known.
 	Leader string
 	// Voters is how many servers vote; 0 while this server has no replica of the catalog.
 	Voters int
-	// Away are the names of those of them that can not be reached.
+	// Away lists the names of unreachable voters.
 	Away []string
 	// There counts the servers that can be reached, this one included.
 	There int
 }
 
-// Majority says whether the catalog of a cluster can be changed. It costs little.
+// Majority returns the quorum state of the catalog. It is cheap.
 func (v *View) Majority() (m Majority) {
 	c, g := v.world.Cluster(), v.world.Group(meta.Group)
 	if c == nil || g == nil {

@@ -14,7 +14,7 @@ import (
 	"weir/node/replica"
 )
 
-// lagMax is how many entries a replica may be behind and still count as current: what is under way at any moment.
+// lagMax is the lag in entries up to which a replica counts as current. It allows for entries in flight.
 const lagMax = 1024
 
 // Members describes the members of a group to clients, on a server without a cluster too.
@@ -25,8 +25,7 @@ func (v *View) Members(id uint64) *jsapi.ClusterInfo {
 	return v.clusterInfo(id)
 }
 
-// membersOf are the members of a group: those that its log says when there is a replica here, otherwise those that the
-// catalog asks for.
+// membersOf returns a group's members, from the local replica if there is one and otherwise from the catalog.
 func (v *View) membersOf(id uint64) []replica.Member {
 	if g := v.world.Group(id); g != nil && g.Replica != nil {
 		return g.Replica.Members()
@@ -69,7 +68,7 @@ func (v *View) clusterInfo(id uint64) *jsapi.ClusterInfo {
 	return info
 }
 
-// member describes a member that does not lead. What it has of the log is known to the leader, and of itself.
+// member describes a follower. Its progress is known only to the leader and to itself.
 func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader event.ServerID) *jsapi.PeerInfo {
 	server := event.ServerID(m.Server)
 	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Learner}
@@ -105,7 +104,7 @@ func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader e
 	return info
 }
 
-// coming describes a server that is to have a replica of the group and is no member yet.
+// coming describes a server that is placed in the group but is not a member yet.
 func (v *View) coming(server event.ServerID) *jsapi.PeerInfo {
 	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.world.Contact(server).Online}
 }
@@ -116,7 +115,7 @@ func (g *Group) lag() uint64 {
 	return commit - min(applied, commit)
 }
 
-// behind is why the replica here is not what the leader's is, "" when it is.
+// behind explains why the local replica is not current, or returns "".
 func (v *View) behind(g *Group) string {
 	switch {
 	case g.Replica == nil:
@@ -126,7 +125,7 @@ func (v *View) behind(g *Group) string {
 	case g.Replica.IsLeader() && g.Replica.Serving():
 		return ""
 	case v.leaderOf(g) == 0 || g.Replica.Leader() == 0:
-		// A server that said once that it leads need not do so any more: the group's own silence counts more.
+		// An old leadership announcement may be outdated; trust the replica, which hears no leader.
 		return v.leaderless(g)
 	}
 	if lag := g.lag(); lag > lagMax {
@@ -157,7 +156,7 @@ func (v *View) serverName(server event.ServerID) string {
 // groupNameMix spreads the numbers of groups over the letters of their names.
 const groupNameMix = 0x9e3779b97f4a7c15
 
-// groupName is the name of a group as clients see it: with the number of replicas that it began with, so that it stays.
+// groupName returns the Raft group name shown to clients. It uses the initial number of replicas, so that it never changes.
 func groupName(id uint64, entry *meta.Stream) string {
 	if entry == nil {
 		return "_meta_"

@@ -71,8 +71,8 @@ func (v *View) account(a *Account, shown *monitor.JetStream, want monitor.Want) 
 	return account
 }
 
-// Streams describes streams of an account that this server has, of the first most of those whose names come after the given one.
-// It returns the last of these names, empty when there are no more.
+// Streams describes the local streams among the next most streams of an account whose names sort after the given one. last is the cursor
+// for the next call, or "" at the end.
 func (v *View) Streams(account, after string, most int, want monitor.Want) (shown []monitor.Stream, last string) {
 	entries := v.world.Catalog().Streams(account)
 	from, found := slices.BinarySearchFunc(entries, after, func(s *meta.Stream, name string) int { return cmp.Compare(s.Name, name) })
@@ -123,7 +123,7 @@ func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Acc
 	}
 }
 
-// stream describes a stream that is served, unless only those with which something is wrong are wanted.
+// stream describes a served stream. ok is false if want selects only unhealthy streams and this one is healthy.
 func (v *View) stream(g *Group, want monitor.Want) (s monitor.Stream, ok bool) {
 	s = monitor.Stream{Led: g.Leads, Damage: g.damage(), Unsaved: g.unsaved()}
 	clustered := v.world.Self().Cluster != ""

@@ -12,9 +12,9 @@ import (
 	"weir/node/replica"
 )
 
-// What operators are told about a stream that is not well: what happened, and what they can do, or that nothing is to be done.
+// Health messages for operators. Each says what happened and what to do, or that no action is needed.
 
-// trouble is why the disk takes no changes, "" when it does.
+// trouble explains why the disk rejects writes, or returns "".
 func (j *JetStream) trouble() string {
 	switch {
 	case j.Failed != nil:
@@ -32,7 +32,7 @@ func (v *View) notServed(g *Group) string {
 	var fault *replica.Fault
 	switch {
 	case errors.As(g.Damaged, &fault):
-		// All replicas come to the same entry: another one would only help if the memory of this server was at fault.
+		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
 		return g.Damaged.Error() + "; its data is left as it is: report this, and start a version without the defect, or delete the stream"
 	case g.Orphan:
 		return g.Damaged.Error()
@@ -42,7 +42,7 @@ func (v *View) notServed(g *Group) string {
 	return g.Damaged.Error() + "; its data is left as it is and no other server has it: restore the data directory from a copy, or delete the stream"
 }
 
-// damage is what of the stream is damaged here, "" when all can be read.
+// damage describes the stream's local damage, or returns "".
 func (g *Group) damage() string {
 	switch {
 	case g.Contradicted != nil:
@@ -87,8 +87,8 @@ func (v *View) leaderless(g *Group) string {
 		"or delete the stream if those are lost", unknown, len(away), len(holders), strings.Join(away, ", "))
 }
 
-// holders are the servers that vote in the group of a stream, as far as the replica here knows. One that has never heard from
-// the group takes those that the catalog names besides it, or named before.
+// holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
+// placements.
 func (v *View) holders(g *Group) []event.ServerID {
 	var servers []event.ServerID
 	if members := g.Replica.Members(); membership.Has(members, g.Replica.ID()) {
@@ -107,7 +107,7 @@ func (v *View) holders(g *Group) []event.ServerID {
 	return servers
 }
 
-// nameOfLost is the name of a server that is not there. Another one may have its name by now.
+// nameOfLost returns a display name for an absent server, whose name may have been reused.
 func (v *View) nameOfLost(server event.ServerID) string {
 	name := v.serverName(server)
 	if s := v.world.Catalog().Server(uint64(server)); s != nil && s.Removed {

@@ -6,7 +6,7 @@ import (
 	"weir/node/route"
 )
 
-// userInfoSubject is where a client asks who it is; every account has it.
+// userInfoSubject returns a client's own identity. Every account serves it.
 const userInfoSubject = "$SYS.REQ.USER.INFO"
 
 // serverInfo is how a server describes itself in answers on $SYS.
@@ -27,7 +27,7 @@ type serverInfo struct {
 // flagJetStream is the bit of serverInfo.Flags for a server with JetStream.
 const flagJetStream = 1
 
-// userInfo says who a client is and what it may do.
+// userInfo describes a client's identity and permissions.
 type userInfo struct {
 	User        string           `json:"user"`
 	Account     string           `json:"account"`
@@ -53,10 +53,10 @@ type userResponses struct {
 	TTLNanos int64 `json:"ttl"`
 }
 
-// userInfos is the view as the receiver of requests on userInfoSubject.
+// userInfos is the route.Receiver for userInfoSubject.
 type userInfos View
 
-// Deliver tells the requester who it is. The server itself does not ask.
+// Deliver answers a client's request. Messages from the server itself are ignored.
 func (u *userInfos) Deliver(sub *route.Sub, m *route.Message) bool {
 	v := (*View)(u)
 	c := v.world.Session(m.From)
@@ -84,7 +84,7 @@ func (u *userInfos) Deliver(sub *route.Sub, m *route.Message) bool {
 	return true
 }
 
-// signature is how the server signs an answer.
+// signature returns the server block of a response.
 func (v *View) signature() serverInfo {
 	self := v.world.Self()
 	v.answer++

@@ -1,7 +1,7 @@
-// Package view looks at a running server: it takes the snapshots that package monitor makes documents of, describes streams and the
-// members of their groups to clients, says in words what is wrong and what to do about it, and answers questions on $SYS.
+// Package view observes a running server. It takes the snapshots that package monitor renders, describes streams and their replicas,
+// explains health problems, and answers requests on $SYS.
 //
-// It changes nothing but its own memory of connections that are gone, and sees the server through a small interface, World.
+// Its only state is the history of closed connections and some counters. It sees the server through World.
 package view
 
 import (
@@ -10,7 +10,7 @@ import (
 	"weir/node/monitor"
 )
 
-// View is what is seen of one server. It is not safe for concurrent use.
+// View observes one server. It is not safe for concurrent use.
 type View struct {
 	world  World
 	closed closedClients
@@ -22,7 +22,7 @@ type View struct {
 // New returns the view of a server.
 func New(world World) *View { return &View{world: world} }
 
-// Snapshot describes the server to monitoring. It costs what is asked for.
+// Snapshot collects the monitoring data selected by want.
 func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 	s := monitor.Snapshot{NowNanos: now.Wall}
 	s.Traffic = monitor.Traffic{
@@ -72,5 +72,5 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 	return s
 }
 
-// now is the time that counts, as documents have it.
+// now returns the cluster time as a JSON timestamp.
 func (v *View) now() jsapi.Time { return jsapi.Time(v.world.Wall()) }

@@ -11,7 +11,7 @@ import (
 	"weir/node/session"
 )
 
-// World is the running server as far as it is seen. Nothing that it returns is changed or kept.
+// World is the interface to the running server. Its results are neither modified nor retained.
 type World interface {
 	Clients
 	Streams
@@ -24,7 +24,7 @@ type World interface {
 	Publish(account uint64, to, payload []byte)
 	// Token returns an id that no other event has.
 	Token() string
-	// Queues returns what waits for its turn.
+	// Queues returns the lengths of the internal queues.
 	Queues() []monitor.Queue
 	// Log writes a line for the operator.
 	Log(level event.Level, text string)
@@ -44,13 +44,13 @@ type Clients interface {
 
 // Streams is the part of the World that stores.
 type Streams interface {
-	// JetStream returns what is configured and what the disk allows; nil on a server without JetStream.
+	// JetStream returns the JetStream configuration and disk state, or nil without JetStream.
 	JetStream() *JetStream
 	// Catalog returns the catalog of streams; nil on a server without JetStream.
 	Catalog() *meta.Machine
-	// Group returns what this server has of a Raft group, or nil.
+	// Group returns the local state of a Raft group, or nil.
 	Group(id uint64) *Group
-	// Complete adds what is known only to those who copy other streams, and CompleteConsumer what is known only to those who deliver.
+	// Complete adds the progress of mirrors and sources; CompleteConsumer adds the delivery state.
 	Complete(group uint64, info *jsapi.StreamInfo)
 	CompleteConsumer(group, consumer uint64, info *jsapi.ConsumerInfo)
 	// Requests counts the requests to the API of an account; "" stands for all accounts.
@@ -79,7 +79,7 @@ type Self struct {
 	Tags    []string
 }
 
-// Process is what the edge knows about the process and the engine does not.
+// Process supplies information about the process that the engine does not have.
 type Process interface {
 	// Server describes the server.
 	Server() monitor.Server
@@ -100,14 +100,13 @@ type Account struct {
 type JetStream struct {
 	// Configured has the fields that follow from the configuration.
 	Configured monitor.JetStream
-	// Failed is why nothing can be written until the next start, Full why nothing can until there is space, Short why only what
-	// makes space can; nil when it can.
+	// Failed blocks writes until a restart, Full until there is space, and Short all but deletions. Each is nil if it does not apply.
 	Failed, Full, Short error
 	// Recovering counts the groups that are not open yet after a start.
 	Recovering int
 }
 
-// Group is what this server has of a Raft group.
+// Group is the local state of a Raft group.
 type Group struct {
 	// Entry is the stream in the catalog; nil for the catalog itself.
 	Entry *meta.Stream
@@ -120,10 +119,10 @@ type Group struct {
 	Durable bool
 	// Orphan says that the stream's account is not configured or has no JetStream.
 	Orphan bool
-	// Damaged is why the group is not served here, ReadFailed why some of its messages can not be read, SaveFailed why the last
-	// checkpoint failed, Contradicted why nobody knows which replica is right.
+	// Damaged stops the group on this server. ReadFailed affects some messages, SaveFailed the last checkpoint. Contradicted is a digest
+	// mismatch without a majority.
 	Damaged, ReadFailed, SaveFailed, Contradicted error
-	// Mending says that what can not be read is being fetched from other servers.
+	// Mending is set while damaged data is fetched from other servers.
 	Mending bool
 }
 
@@ -137,11 +136,11 @@ type Cluster struct {
 	Undecided error
 }
 
-// Contact is what is known of whether another server is there.
+// Contact is the connection state of another server.
 type Contact struct {
 	// Online says that there is a session with it, or that it is this server.
 	Online bool
-	// HeardNanos is the monotone time at which something came from it last, if Heard.
+	// HeardNanos is the monotonic time of its last frame, if Heard is set.
 	HeardNanos int64
 	Heard      bool
 }

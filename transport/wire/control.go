@@ -4,7 +4,7 @@ import (
 	"weir/spec/assert"
 )
 
-// verb is what a control line begins with.
+// verb is the first word of a control line.
 type verb uint8
 
 const (

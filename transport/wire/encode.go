@@ -4,7 +4,7 @@ import "strconv"
 
 // Msg is a message to be encoded. Its slices are only read.
 type Msg struct {
-	// Subject is what the receiver sees as subject.
+	// Subject is the subject that the receiver sees.
 	Subject []byte
 	// Sid is the receiver's name for the subscription; empty in a publish.
 	Sid []byte
@@ -87,8 +87,7 @@ func AppendStatus(dst []byte, code int, description string) []byte {
 	return append(dst, "\r\n\r\n"...)
 }
 
-// AppendNoResponders appends the delivery that tells a requester that nobody received its request: status 503 and the
-// subject of the request. The slices are only read.
+// AppendNoResponders appends a status 503 message that names the subject of the request. The slices are only read.
 func AppendNoResponders(dst, reply, sid, subject []byte) []byte {
 	const before, after = "NATS/1.0 503\r\nNats-Subject: ", "\r\n\r\n"
 	size := len(before) + len(subject) + len(after)

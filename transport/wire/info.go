@@ -7,7 +7,7 @@ import (
 	"weir/spec/assert"
 )
 
-// Info is what a server says about itself in INFO. The fields and their names are those that clients know.
+// Info is the JSON of the INFO operation.
 type Info struct {
 	// ServerID is the public key of the server, new at each start.
 	ServerID string `json:"server_id"`
@@ -43,7 +43,7 @@ type Info struct {
 	ClientID uint64 `json:"client_id,omitempty"`
 	// ClientIP is the address of the client as the server sees it.
 	ClientIP string `json:"client_ip,omitempty"`
-	// Nonce is what the client has to sign, when keys are in use.
+	// Nonce is the text that a client with an nkey must sign.
 	Nonce string `json:"nonce,omitempty"`
 	// Cluster is the name of the cluster.
 	Cluster string `json:"cluster,omitempty"`
@@ -79,7 +79,7 @@ func AppendInfo(dst []byte, info *Info) []byte {
 	return append(dst, " \r\n"...)
 }
 
-// Connect is what a client says about itself in CONNECT.
+// Connect is the JSON of the CONNECT operation.
 type Connect struct {
 	// Verbose asks for +OK after each operation.
 	Verbose bool `json:"verbose"`
@@ -113,9 +113,9 @@ type Connect struct {
 	NewAccount bool `json:"new_account,omitempty"`
 	// Headers says that the client takes HMSG.
 	Headers bool `json:"headers"`
-	// NoResponders asks for status 503 when a request reaches nobody.
+	// NoResponders asks for status 503 when a request has no subscriber.
 	NoResponders bool `json:"no_responders"`
-	// Echo says that the client wants what it publishes itself.
+	// Echo asks to receive the client's own messages.
 	Echo bool `json:"echo"`
 }
 

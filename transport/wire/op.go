@@ -40,8 +40,7 @@ const (
 	KindErr
 )
 
-// Op is one operation of the protocol. Its slices alias the chunk given to Feed or the parser's own memory and are
-// valid until the next call of Feed; whoever keeps one copies it.
+// Op is one protocol operation. Its slices alias the chunk given to Feed or the parser's memory, and are valid until the next Feed.
 type Op struct {
 	// Kind selects which of the other fields mean something; the rest are zero.
 	Kind Kind

@@ -46,7 +46,7 @@ const (
 	phasePayload
 )
 
-// sender is who speaks: a closed set.
+// sender identifies the kind of peer whose operations are parsed.
 type sender uint8
 
 const (
@@ -242,7 +242,7 @@ func (p *Parser) takePayload(data []byte) int {
 	p.carry = append(p.carry, data[:n]...)
 	p.missingBytes -= n
 	if p.missingBytes == 1 && p.carry[len(p.carry)-1] != '\r' {
-		// Whoever ends lines by LF alone would wait for an answer, and the parser for the byte behind it.
+		// Fail now: a client that ends lines with LF alone would otherwise wait forever.
 		p.failure = FailureVerb
 	}
 	return n
