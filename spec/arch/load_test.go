@@ -48,6 +48,20 @@ func (f finding) String() string {
 	return fmt.Sprintf("%s:%d: %s: %s", f.name, f.line, f.rule, f.text)
 }
 
+// parseDeclarations parses a file and drops its function bodies.
+func parseDeclarations(fset *token.FileSet, name string, text []byte) (*ast.File, error) {
+	file, err := parser.ParseFile(fset, name, text, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	for _, decl := range file.Decls {
+		if fn, ok := decl.(*ast.FuncDecl); ok {
+			fn.Body = nil
+		}
+	}
+	return file, nil
+}
+
 // load reads and type-checks the module rooted at root.
 func load(t *testing.T, root string) *module {
 	t.Helper()
@@ -60,7 +74,14 @@ func load(t *testing.T, root string) *module {
 		Dir:  root,
 		Fset: fset,
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedSyntax |
-			packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports | packages.NeedModule,
+			packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports | packages.NeedModule | packages.NeedDeps,
+		// Type-checking only the declarations of dependencies is much faster than compiling everything for export data.
+		ParseFile: func(fset *token.FileSet, name string, text []byte) (*ast.File, error) {
+			if strings.HasPrefix(name, root+string(filepath.Separator)) {
+				return parser.ParseFile(fset, name, text, parser.ParseComments)
+			}
+			return parseDeclarations(fset, name, text)
+		},
 	}
 	loaded, err := packages.Load(cfg, "./...")
 	if err != nil {
