@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"weir/spec/assert"
 )
@@ -55,7 +56,10 @@ func (s Strategy) String() string { return strategyNames[s] }
 // un-synced. The strategy decides which sectors survive; directory entries survive not at all under LoseAll, all under KeepAll, and each by its
 // own coin otherwise. The disk itself does not change; faults and hooks are not taken over. The result is a pure
 // function of the disk, the strategy and the key.
-func (f *FS) Crash(strategy Strategy, key uint64) *FS {
+func (f *FS) Crash(strategy Strategy, key uint64) *FS { return f.CrashUnder("", strategy, key) }
+
+// CrashUnder is like Crash, but the result has only the files whose names start with prefix. It saves copying the rest of the disk.
+func (f *FS) CrashUnder(prefix string, strategy Strategy, key uint64) *FS {
 	changed := map[*node]map[string]*node{}
 	entries := func(d *node) map[string]*node {
 		m := changed[d]
@@ -72,7 +76,7 @@ func (f *FS) Crash(strategy Strategy, key uint64) *FS {
 		}
 	}
 	image := New(f.opts)
-	image.rebuild(f.root, entries, func(name string, c *content) *content {
+	image.rebuild(f.root, prefix, entries, func(name string, c *content) *content {
 		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes})
 		if strategy == KeepAll {
 			return &content{data: survived, synced: slices.Clone(c.synced), writes: slices.Clone(c.writes), claimed: c.claimed,
@@ -93,8 +97,8 @@ func keepsName(op *nameOp, strategy Strategy, key uint64) bool {
 	return Hash(key, op.fromName+"\x00"+op.toName, uint64(op.kind))&1 == 1
 }
 
-// rebuild fills an empty disk with the tree below root.
-func (f *FS) rebuild(root *node, entries func(*node) map[string]*node, survivor func(string, *content) *content) {
+// rebuild fills an empty disk with the tree below root, as far as names start with prefix or lead to it.
+func (f *FS) rebuild(root *node, prefix string, entries func(*node) map[string]*node, survivor func(string, *content) *content) {
 	type step struct {
 		name     string
 		from, to *node
@@ -106,6 +110,9 @@ func (f *FS) rebuild(root *node, entries func(*node) map[string]*node, survivor 
 		children := entries(s.from)
 		for _, base := range slices.Sorted(maps.Keys(children)) {
 			child, name := children[base], path.Join(s.name, base)
+			if !strings.HasPrefix(name, prefix) && !strings.HasPrefix(prefix, name+"/") {
+				continue
+			}
 			var n *node
 			if child.file == nil {
 				n = newDir()

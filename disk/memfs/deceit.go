@@ -1,6 +1,7 @@
 package memfs
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
@@ -29,12 +30,11 @@ func (f *FS) Deceived(under string) bool {
 // UnsyncedUnder returns the files under the name that have changes which a crash may lose.
 func (f *FS) UnsyncedUnder(under string) []string {
 	var found []string
-	f.each(func(name string, c *content) {
-		if len(c.writes) > 0 && strings.HasPrefix(name, under) {
+	for _, name := range f.Files(path.Dir(under)) {
+		if strings.HasPrefix(name, under) && len(f.lookup(name).file.writes) > 0 {
 			found = append(found, name)
 		}
-	})
-	slices.Sort(found)
+	}
 	return found
 }
 

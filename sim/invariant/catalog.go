@@ -67,8 +67,8 @@ func (d *decisions) restart(machine int, committed uint64) {
 func (m *Monitor) Catalog() *meta.Machine {
 	var found *meta.Machine
 	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
-		if c, ok := r.Machine().(*meta.Machine); ok && group == CatalogGroup {
-			found = c
+		if group == CatalogGroup {
+			found, _ = r.Machine().(*meta.Machine)
 		}
 	})
 	return found

@@ -18,6 +18,8 @@ type digests struct {
 	seen map[applied]uint64
 	// consumers are sums of the states of the consumers.
 	consumers map[applied]uint64
+	// restored holds checksums of the states that a copy was restored from.
+	restored map[uint64]bool
 }
 
 type applied struct {

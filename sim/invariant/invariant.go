@@ -89,7 +89,7 @@ func New(p *plan.Plan, tr *trace.Trace, world World) *Checker {
 	n := p.Machines()
 	return &Checker{
 		world: world, plan: p, trace: tr, servers: map[peerwire.ServerID]int{}, disks: map[peerwire.ServerID]uint64{},
-		ledgers: newLedgers(), raft: newRaftState(n), digests: digests{map[applied]uint64{}, map[applied]uint64{}},
+		ledgers: newLedgers(), raft: newRaftState(n), digests: digests{map[applied]uint64{}, map[applied]uint64{}, map[uint64]bool{}},
 		shadows: map[wal.GroupID]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
 	}
 }
@@ -120,6 +120,7 @@ func (ch *Checker) clustered() bool { return len(ch.machines) > 1 }
 type Monitor struct {
 	*Machine
 	checker *Checker
+	states  []*replicaState // cache of stateOf
 
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
 	Spoiled wal.GroupID

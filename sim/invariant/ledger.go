@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"hash/crc32"
+	"slices"
 
 	"weir/disk/wal"
 	"weir/node/event"
@@ -148,8 +149,8 @@ func (m *Monitor) Submitted(op *event.Op) {
 			// The log begins behind what the ledger knows: the disk was recovered with a checkpoint that covers more.
 			l.base, l.entries = first-1, nil
 		}
-		old := l.entries[first-l.base-1:]
-		l.entries = append([]ledgerEntry(nil), l.entries[:first-l.base-1]...)
+		old := slices.Clone(l.entries[first-l.base-1:])
+		l.entries = l.entries[:first-l.base-1]
 		for k := range write.Entries {
 			e := &write.Entries[k]
 			before := uint64(0)

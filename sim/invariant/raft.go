@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/disk/wal"
 	"weir/node/replica"
@@ -17,11 +18,13 @@ type lead struct {
 
 // replicaState is a replica's state after the previous step of its server.
 type replicaState struct {
+	group   wal.GroupID
 	gen     uint32
 	id      uint64
 	term    uint64
 	commit  uint64
 	applied uint64
+	last    uint64
 	leader  bool
 	members []replica.Member
 }
@@ -64,19 +67,21 @@ func (m *Monitor) Stepped() {
 		ch.raft.due = ch.raft.due[:0]
 		return
 	}
+	position := 0
 	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
 		if ch.hidden(group) {
 			return
 		}
-		s := ch.raft.seen[m.Index][group]
-		if s == nil || s.gen != m.Gen || s.id != r.ID() {
-			s = &replicaState{gen: m.Gen, id: r.ID()}
-			ch.raft.seen[m.Index][group] = s
+		// A step changes few of the replicas, and this runs for all of them after each step.
+		if s := m.stateOf(position, r); len(ch.raft.due) > 0 || s.differs(r) {
+			ch.inspectReplica(m, r, s)
 		}
-		ch.inspectReplica(m, r, s)
+		position++
 	})
 	ch.checkCatalog(m)
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) { ch.checkServing(m, r) })
+	if ch.decisions.looked[m.Index] < ch.decisions.atStart[m.Index] {
+		m.Node.Engine().EachReplica(func(_ wal.GroupID, r *replica.Replica) { ch.checkServing(m, r) })
+	}
 	ch.raft.due = ch.raft.due[:0]
 	if group, asleep := m.Node.Engine().Asleep(); asleep {
 		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked", group, m.Index)
@@ -84,6 +89,31 @@ func (m *Monitor) Stepped() {
 	if group, misled := m.Node.Engine().Misled(); misled {
 		ch.Violate("misled", "node %d still acts as the leader of group %d, or has not begun to", m.Index, group)
 	}
+}
+
+// stateOf returns the recorded state of the replica at a position in the engine's order. Positions rarely change, which saves a map lookup.
+func (m *Monitor) stateOf(position int, r *replica.Replica) *replicaState {
+	if position == len(m.states) {
+		m.states = append(m.states, nil)
+	}
+	s, seen := m.states[position], m.checker.raft.seen[m.Index]
+	if s == nil || s.group != r.Group() {
+		if s = seen[r.Group()]; s == nil {
+			s = new(replicaState)
+			seen[r.Group()] = s
+		}
+		m.states[position] = s
+	}
+	if s.gen != m.Gen || s.id != r.ID() {
+		*s = replicaState{group: r.Group(), gen: m.Gen, id: r.ID()}
+	}
+	return s
+}
+
+// differs reports whether the replica has changed since s was recorded.
+func (s *replicaState) differs(r *replica.Replica) bool {
+	return s.term != r.Term() || s.commit != r.Commit() || s.last != r.LastIndex() || s.leader != r.IsLeader() ||
+		s.applied != r.Machine().Applied() || !slices.Equal(s.members, r.Members())
 }
 
 // inspectReplica checks one replica: terms and commits do not go back, a term has one leader, and that leader has
@@ -118,6 +148,7 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 				group, m.Index, at.index, ch.raft.commits[group])
 		}
 	}
+	s.last = r.LastIndex()
 	s.term, s.commit, s.applied, s.leader, s.members = term, r.Commit(), now, leads, r.Members()
 }
 

@@ -1,6 +1,8 @@
 package invariant
 
 import (
+	"hash/crc32"
+
 	"weir/disk/wal"
 	"weir/model/stream"
 	"weir/node/replica"
@@ -26,7 +28,7 @@ func (ch *Checker) checkRestore(m *Monitor, at applied) {
 			ch.Violate("consumers-differ", "group %d at index %d: the consumers on node %d are not what they were elsewhere", at.group, at.index, m.Index)
 		}
 		ch.digests.consumers[at] = sum
-		if err := restored(s); err != nil {
+		if err := ch.digests.restore(s); err != nil {
 			ch.Violate("digest-of-twin", "group %d at index %d: a copy of the state on node %d is not what its digest says: %v",
 				at.group, at.index, m.Index, err)
 		}
@@ -56,16 +58,24 @@ const (
 	fnvPrime uint64 = 1099511628211
 )
 
-// restored restores a copy of a machine from its sections.
-func restored(s *stream.Machine) error {
+// restore restores a copy of a machine from its sections, unless another replica has produced the same bytes before.
+func (d *digests) restore(s *stream.Machine) error {
+	ids := s.Sections(nil)
+	sections, sum := make([][]byte, len(ids)), s.Digest()
+	for i, id := range ids {
+		sections[i], _ = s.AppendSection(nil, id)
+		sum = (sum ^ id ^ uint64(crc32.ChecksumIEEE(sections[i]))) * fnvPrime
+	}
+	if d.restored[sum] {
+		return nil
+	}
+	d.restored[sum] = true
 	twin := stream.New(stream.Options{
 		Account: s.Account(), Name: s.Name(), Config: s.Config(), ConfigVersion: s.ConfigVersion(), Created: s.Created(),
 		Incarnation: s.Incarnation(),
 	})
-	var section []byte
-	for _, id := range s.Sections(nil) {
-		section, _ = s.AppendSection(section[:0], id)
-		if err := twin.RestoreSection(id, section); err != nil {
+	for i, id := range ids {
+		if err := twin.RestoreSection(id, sections[i]); err != nil {
 			return err
 		}
 	}

@@ -31,11 +31,12 @@ func (m *machine) compacts(write *wal.Write) {
 	if write.Compact <= m.covered[write.Group] || m.Rotten || m.monitor.Forgot || len(m.active) > 0 {
 		return // damaged, or about to be: then the owner has lost what the log was told of
 	}
-	if m.Disk.Deceived(Dir + "/groups") {
-		return // the disk said of a checkpoint that it is durable, and lost a write: the server can not know before it reads it
-	}
-	state, err := checkpoint.Load(m.Disk.Crash(memfs.LoseAll, 0), Dir+"/"+storage.GroupDir(write.Group)+"/checkpoint", uint64(write.Group))
+	dir := Dir + "/" + storage.GroupDir(write.Group) + "/checkpoint"
+	state, err := checkpoint.Load(m.Disk.CrashUnder(dir, memfs.LoseAll, 0), dir, uint64(write.Group))
 	if err != nil || state.Index < write.Compact {
+		if m.Disk.Deceived(Dir + "/groups") {
+			return // the disk said of a checkpoint that it is durable, and lost a write: the server can not know before it reads it
+		}
 		m.w.Invariants.Violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint is at %d (%v)",
 			m.Index, write.Group, write.Compact, state.Index, err)
 		return
@@ -72,11 +73,11 @@ func (m *machine) checkpoints(name string) {
 		return
 	}
 	group, file, found := strings.Cut(name, "/checkpoint/")
-	if !found || m.Disk.Deceived(group) {
+	if !found {
 		return
 	}
 	fresh := func(name string) bool { return !slices.Contains(m.inherited, name) }
-	if !slices.ContainsFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), fresh) {
+	if !slices.ContainsFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), fresh) || m.Disk.Deceived(group) {
 		return
 	}
 	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and the message blocks there are not durable", m.Index, file, group)

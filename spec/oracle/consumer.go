@@ -145,8 +145,7 @@ func (c *Consumer) lastOfEach() []uint64 {
 func (c *Consumer) undelivered() []Message {
 	var left []Message
 	for _, m := range c.stream.Messages {
-		ahead := m.Seq >= c.cursor && matchesAny(m.Subject, c.Config.Filters())
-		if ahead || slices.Contains(c.chosen, m.Seq) {
+		if c.awaits(&m) {
 			left = append(left, m)
 		}
 	}
@@ -154,7 +153,19 @@ func (c *Consumer) undelivered() []Message {
 }
 
 // NumPending is the number of messages still to be handed out for the first time.
-func (c *Consumer) NumPending() uint64 { return uint64(len(c.undelivered())) }
+func (c *Consumer) NumPending() (n uint64) {
+	for i := range c.stream.Messages {
+		if c.awaits(&c.stream.Messages[i]) {
+			n++
+		}
+	}
+	return n
+}
+
+// awaits reports whether a stored message is still to be handed out for the first time.
+func (c *Consumer) awaits(m *Message) bool {
+	return m.Seq >= c.cursor && matchesAny(m.Subject, c.Config.Filters()) || slices.Contains(c.chosen, m.Seq)
+}
 
 // NumRedelivered is the number of pending messages that were handed out more than once.
 func (c *Consumer) NumRedelivered() int {

@@ -91,11 +91,26 @@ func (s *Shadow) consumer(c *command.Command) {
 	of.Exceeded = nil
 }
 
+// streamSummary and consumerSummary hold the numbers that are compared after every entry.
+type (
+	streamSummary struct {
+		messages, bytes, first, last uint64
+		consumers                    int
+	}
+	consumerSummary struct {
+		deliveredConsumer, deliveredStream, floorConsumer, floorStream uint64
+		ackPending, redelivered                                        int
+		pending                                                        uint64
+		deliverable                                                    bool
+		lowestOwed                                                     uint64
+	}
+)
+
 // compare says how the stream differs from what the oracle has, "" when it does not.
 func (s *Shadow) compare(m *stream.Machine) string {
 	o, state := s.stream, m.State()
-	got := fmt.Sprintf("%d messages of %d bytes from %d to %d, %d consumers", state.Msgs, state.Bytes, state.FirstSeq, state.LastSeq, state.Consumers)
-	want := fmt.Sprintf("%d messages of %d bytes from %d to %d, %d consumers", len(o.Messages), o.Bytes(), o.First, o.Last, len(o.Consumers))
+	got := streamSummary{state.Msgs, state.Bytes, state.FirstSeq, state.LastSeq, state.Consumers}
+	want := streamSummary{uint64(len(o.Messages)), o.Bytes(), o.First, o.Last, len(o.Consumers)}
 	if got != want {
 		return differ("the stream has", got, want)
 	}
@@ -110,17 +125,17 @@ func (s *Shadow) compare(m *stream.Machine) string {
 		if has == nil {
 			return "consumer " + c.Name + " is not there"
 		}
-		got := fmt.Sprint(has.Delivered().Consumer, has.Delivered().Stream, has.AckFloor().Consumer, has.AckFloor().Stream,
-			has.NumAckPending(), has.NumRedelivered(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed())
-		want := fmt.Sprint(c.Delivered.Consumer, c.Delivered.Stream, c.Floor.Consumer, c.Floor.Stream,
-			len(c.Pending), c.NumRedelivered(), c.NumPending(), c.Deliverable(), c.LowestOwed())
+		got := consumerSummary{has.Delivered().Consumer, has.Delivered().Stream, has.AckFloor().Consumer, has.AckFloor().Stream,
+			has.NumAckPending(), has.NumRedelivered(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed()}
+		want := consumerSummary{c.Delivered.Consumer, c.Delivered.Stream, c.Floor.Consumer, c.Floor.Stream,
+			len(c.Pending), c.NumRedelivered(), c.NumPending(), c.Deliverable(), c.LowestOwed()}
 		if got != want {
-			return differ("consumer "+c.Name+" has (delivered, floor, pending acks, redelivered, pending, deliverable, owed)", got, want)
+			return differ("consumer "+c.Name+" has", got, want)
 		}
 	}
 	return ""
 }
 
-func differ(what, got, want string) string {
-	return fmt.Sprintf("%s %s, the oracle has %s", what, got, want)
+func differ(what string, got, want any) string {
+	return fmt.Sprintf("%s %+v, the oracle has %+v", what, got, want)
 }
