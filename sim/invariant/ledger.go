@@ -181,6 +181,9 @@ func (m *Monitor) recovered() {
 		if m.checker.hidden(g.ID) {
 			continue
 		}
+		if m.Gen == 1 { // the log was written before this run
+			m.checker.raft.commits[g.ID] = max(m.checker.raft.commits[g.ID], g.HardState.Commit)
+		}
 		l := m.ledger(g.ID)
 		if m.Forgot {
 			l.base, l.hard = 0, wal.HardState{}

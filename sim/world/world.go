@@ -8,6 +8,7 @@
 package world
 
 import (
+	"weir/disk/memfs"
 	"weir/node/event"
 	"weir/sim/invariant"
 	"weir/sim/keyed"
@@ -331,3 +332,6 @@ func (w *World) RecordHealth(health *wellness.Record) {
 		}
 	}
 }
+
+// Disk returns the current disk of a machine. Files created on it before Start are there when the server first starts.
+func (w *World) Disk(node int) *memfs.FS { return w.machines[node].Disk }
