@@ -18,7 +18,7 @@ func (l *lifecycle) giveUp(g *Group) {
 	l.groups.repairs.Watch(g.ID)
 	l.groups.usage.noteUse(g)
 	l.groups.world.GivenUp(g)
-	g.saving, g.moved, g.firstUnsaved, g.rewriting = false, false, 0, false
+	g.saving, g.moved, g.firstUnsaved, g.rewrite = false, false, 0, 0
 	l.endLog(g.ID)
 }
 

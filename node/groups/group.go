@@ -38,19 +38,19 @@ type Group struct {
 	ticking  bool  // a Tick is proposed and not yet applied
 	lastTick int64 // monotone time at which the last Tick was proposed
 
-	cached       int   // bytes of Index in memory that saver.cached counts
-	touched      bool  // in saver.touched: the index may have pending writes
-	saving       bool  // a checkpoint is under way
-	saveDue      bool  // in saver.due
-	active       bool  // in saver.active
-	lastActive   int64 // monotone time at which it last applied something
-	saveFailed   error // why the last checkpoint failed
-	rewriting    bool  // blocks are being copied
-	rewriteDue   bool  // in saver.copies
-	unwritten    int   // bytes of Index not yet submitted for writing
-	keepDue      bool  // write them at the end of this step
-	moved        bool  // the state needs a checkpoint even without new entries
-	firstUnsaved int64 // saver.logBytes at the first entry that no checkpoint covers; 0: none
+	cached       int          // bytes of Index in memory that saver.cached counts
+	touched      bool         // in saver.touched: the index may have pending writes
+	saving       bool         // a checkpoint is under way
+	saveDue      bool         // in saver.due
+	active       bool         // in saver.active
+	lastActive   int64        // monotone time at which it last applied something
+	saveFailed   error        // why the last checkpoint failed
+	rewrite      event.Ticket // of the block rewrite in flight; 0: none
+	rewriteDue   bool         // in saver.copies
+	unwritten    int          // bytes of Index not yet submitted for writing
+	keepDue      bool         // write them at the end of this step
+	moved        bool         // the state needs a checkpoint even without new entries
+	firstUnsaved int64        // saver.logBytes at the first entry that no checkpoint covers; 0: none
 
 	use       groupUse // the storage that it uses
 	serving   bool     // this server leads the group and has announced it

@@ -13,7 +13,7 @@ const GoneBlocksMax = 8
 // wantRewrite marks a group for block compaction after a checkpoint. Rewrites and checkpoints alternate, which keeps each piece of work
 // bounded.
 func (sv *saver) wantRewrite(g *Group) {
-	if g.Index != nil && !g.rewriting && !g.rewriteDue {
+	if g.Index != nil && g.rewrite == 0 && !g.rewriteDue {
 		g.rewriteDue = true
 		sv.copies = append(sv.copies, g)
 	}
@@ -32,8 +32,8 @@ func (sv *saver) flushRewrites(out *event.Outputs) {
 		if !ok {
 			continue
 		}
-		g.rewriting = true
-		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: sv.groups.journal.Ticket(), Group: g.ID, Block: order})
+		g.rewrite = sv.groups.journal.Ticket()
+		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: g.rewrite, Group: g.ID, Block: order})
 	}
 	sv.copies = sv.copies[:0]
 }
@@ -42,10 +42,10 @@ func (sv *saver) flushRewrites(out *event.Outputs) {
 // after the next checkpoint.
 func (sv *saver) rewritten(c *event.Completion) {
 	g := sv.groups.byID[c.Group]
-	if g == nil || g.Index == nil {
-		return
+	if g == nil || g.rewrite != c.Ticket {
+		return // the stream was deleted, or its replica replaced, in the meantime
 	}
-	g.rewriting = false
+	g.rewrite = 0
 	if c.Err == nil {
 		g.Index.Rewritten(c.Rewritten)
 		g.moved = true

@@ -78,7 +78,7 @@ func (w transferWorld) Writing(id wal.GroupID) bool {
 		g.Replica.CatchUp(w.gs) // entries applied later would be written into the snapshot's files
 		return true
 	}
-	return g.saving || g.rewriting
+	return g.saving || g.rewrite != 0
 }
 
 // ReadFailed implements transfer.World.
