@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -107,5 +108,33 @@ func TestPullRequestLearnsThatItsStreamIsDeleted(t *testing.T) {
 	r.pub(1, "$JS.API.STREAM.DELETE.S", "in.delete", "")
 	if got := r.read(1); !strings.Contains(got, "NATS/1.0 409 Consumer Deleted") || !strings.Contains(got, `"success":true`) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// A flow control response opens a consumer's window and can acknowledge its messages, so knowing the subject must not be enough.
+func TestFlowControlResponsesStayInTheirAccount(t *testing.T) {
+	r := twoAccounts(t)
+	r.open(1, `"user":"a","headers":true`)
+	r.open(2, `"user":"c"`)
+	r.send(1, "SUB out 1\r\n")
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S"}`)
+	r.pub(1, "$JS.API.CONSUMER.CREATE.S.C", "in", `{"stream_name":"S","config":{"name":"C","deliver_subject":"out",`+
+		`"ack_policy":"none","flow_control":true,"idle_heartbeat":60000000000}}`)
+	var delivered string
+	for range 40 {
+		r.pub(1, "S", "", strings.Repeat("x", 100_000))
+		delivered += r.read(1)
+	}
+	response := regexp.MustCompile(`\$JS\.FC\.\S+`).FindString(delivered)
+
+	r.pub(2, response, "", "")
+	r.pub(2, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S"}`)
+	r.pub(2, response, "", "")
+	if got := r.read(1); got != "" {
+		t.Fatalf("another account opened the window: %d bytes were delivered", len(got))
+	}
+	r.pub(1, response, "", "")
+	if r.read(1) == "" {
+		t.Errorf("the response on %q did not open the window", response)
 	}
 }

@@ -168,10 +168,10 @@ func (p *pusher) requestFlow() {
 // FlowControl takes the answer to a flow control request: a message on its reply subject. Only the latest request of a
 // consumer counts; for others it returns false. The header of the answer says up to which message a consumer with the ack policy
 // flow_control is acknowledged.
-func (d *Desk) FlowControl(now int64, subject, hdr []byte) bool {
+func (d *Desk) FlowControl(now int64, group uint64, subject, hdr []byte) bool {
 	d.now = now
 	l := d.flows[string(subject)]
-	if l == nil {
+	if l == nil || l.key.group != group { // the subject may come from another account
 		return false
 	}
 	delete(d.flows, string(subject))

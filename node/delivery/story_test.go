@@ -113,7 +113,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 		w.refuses = word(d, 0) == "on"
 	case "flow":
 		hdr := "NATS/1.0\r\n" + strings.ReplaceAll(strings.TrimSpace(d.Input), "\n", "\r\n") + "\r\n\r\n"
-		w.desk.FlowControl(w.now, w.desk.lines[key{testGroup, number(d, 0)}].push.flow, []byte(hdr))
+		w.desk.FlowControl(w.now, testGroup, w.desk.lines[key{testGroup, number(d, 0)}].push.flow, []byte(hdr))
 	case "activity":
 		waiting, bound := w.desk.Activity(testGroup, number(d, 0))
 		return fmt.Sprintf("waiting %d, bound %v\n", waiting, bound)

@@ -83,10 +83,11 @@ func streamOfFlow(subject []byte) string {
 
 // flowControl handles a client's flow control response.
 func (e *Engine) flowControl(a *groups.Account, m *route.Message, path requestPath) bool {
-	if g := e.groups.Named(a.Name(), streamOfFlow(m.Subject)); g != nil && e.elsewhere(g, a, m, path) {
-		return true
+	g := e.groups.Named(a.Name(), streamOfFlow(m.Subject))
+	if g == nil {
+		return false
 	}
-	return e.desk.FlowControl(e.now.Mono, m.Subject, m.Header)
+	return e.elsewhere(g, a, m, path) || e.desk.FlowControl(e.now.Mono, uint64(g.ID), m.Subject, m.Header)
 }
 
 // origin identifies a forwarded request by its reply subject.
