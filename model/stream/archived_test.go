@@ -12,6 +12,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream/admit"
 	"weir/sim/plants"
 )
 
@@ -96,10 +97,10 @@ func archived(m *Machine, now int64) string {
 		}
 		add(gap)
 	}
-	for seq, ok := m.log.live.First(); ok; seq, ok = m.log.live.Next(seq + 1) {
-		r := m.log.pages.at(seq)
-		c := command.Command{StreamSeq: seq, Time: r.time, Subject: []byte(m.log.subjectOf(seq)), Payload: make([]byte, r.bytes())}
-		if r.hasHeader() {
+	for seq, ok := m.index.Live().First(); ok; seq, ok = m.index.Live().Next(seq + 1) {
+		r := m.index.Size(seq)
+		c := command.Command{StreamSeq: seq, Time: m.index.Time(seq), Subject: []byte(m.index.Subject(seq)), Payload: make([]byte, r.Bytes())}
+		if r.HasHeader() {
 			c.Header, c.Payload = c.Payload[:1], c.Payload[1:]
 		}
 		add(c)
@@ -122,8 +123,8 @@ func archived(m *Machine, now int64) string {
 // holds.
 func TestArchiveWithWhatNoStreamCanHold(t *testing.T) {
 	for name, c := range map[string]command.Command{ // order-free: each by itself
-		"subject": {Subject: []byte(strings.Repeat("s", subjectBytesMax+1))},
-		"header":  {Subject: []byte("s"), Header: make([]byte, headerBytesMax+1)},
+		"subject": {Subject: []byte(strings.Repeat("s", admit.SubjectBytesMax+1))},
+		"header":  {Subject: []byte("s"), Header: make([]byte, admit.HeaderBytesMax+1)},
 	} {
 		for _, storage := range []jsapi.StorageType{jsapi.FileStorage, jsapi.MemoryStorage} {
 			config := unlimited()

@@ -7,6 +7,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream/section"
 	"weir/model/subject"
 )
 
@@ -37,10 +38,10 @@ func restoreOldHead(t *testing.T, version byte, lacks int) {
 	for _, id := range m.Sections(nil) {
 		data, _ := m.AppendSection(nil, id)
 		data[0] = version
-		if id == rowSection {
+		if id == section.Rows {
 			data[len(data)-1] /= 4 // the size of the one message was in front of one flag, not of three
 		}
-		if id == headSection {
+		if id == section.Head {
 			const digestBytes = 8
 			at := len(data) - digestBytes
 			data = append(data[:at-lacks:at-lacks], data[at:]...)
@@ -76,7 +77,7 @@ func TestWhatAMirrorCopiedComesBack(t *testing.T) {
 	if restored.Copied() != want || m.Copied() != want || m.Digest() == before {
 		t.Fatalf("copied %+v, restored %+v, digests %#x and %#x", m.Copied(), restored.Copied(), before, m.Digest())
 	}
-	m.copied.Through++
+	m.mirror.Through++
 	if m.Digest() == restored.Digest() {
 		t.Fatal("the digest does not cover what is copied")
 	}

@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/counter"
 )
 
 // TestTotalsAreBounded adds numbers that are too long, and has a total grow to its bound.
@@ -26,11 +27,11 @@ func TestTotalsAreBounded(t *testing.T) {
 		}
 		return nil
 	}
-	nines := strings.Repeat("9", totalDigitsMax)
+	nines := strings.Repeat("9", counter.DigitsMax)
 	for _, c := range []struct {
 		incr, total string
 	}{
-		{nines + "9", ""}, {"-" + nines, ""}, {nines, nines}, {"1", ""}, {"-" + nines[1:], "9" + strings.Repeat("0", totalDigitsMax-1)},
+		{nines + "9", ""}, {"-" + nines, ""}, {nines, nines}, {"1", ""}, {"-" + nines[1:], "9" + strings.Repeat("0", counter.DigitsMax-1)},
 	} {
 		result := add(c.incr)
 		if refused := jsapi.CodeStreamMessageExceedsMaximum.Is(result.Err); result.Text != c.total || refused != (c.total == "") {
@@ -64,15 +65,16 @@ func TestSourcesOfACounterThatAreNoObject(t *testing.T) {
 	if err := apply(&copied); err != nil {
 		t.Fatal(err)
 	}
-	m.log.dropCounted(1)
-	m.log.setCounted(1, counted{total: "1", sources: "null"}) // as of an archive
+	m.index.Counters.Remove(1)
+	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: "null"}) // as of an archive
 	copied.From, copied.StreamSeq = 1, 2
 	if err := apply(&copied); !jsapi.CodeMessageCounterBroken.Is(err) {
 		t.Fatalf("%v, want a broken counter", err)
 	}
-	m.log.dropCounted(1)
-	m.log.setCounted(1, counted{total: "1", sources: `{"O":{"x":"7x"}}`}) // no number counts as none
-	if err := apply(&copied); err != nil || m.log.counters[2].total != "2" {
-		t.Fatalf("%v, the total is %q, want 2", err, m.log.counters[2].total)
+	m.index.Counters.Remove(1)
+	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: `{"O":{"x":"7x"}}`}) // no number counts as none
+	err := apply(&copied)
+	if value, _ := m.index.Counters.Get(2); err != nil || value.Total != "2" {
+		t.Fatalf("%v, the total is %q, want 2", err, value.Total)
 	}
 }

@@ -4,47 +4,11 @@ import (
 	"fmt"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
 )
-
-func TestDedupTableAgreesWithMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		const window = 1000
-		table := newDedupTable(newDirtySet())
-		naive := make(map[string]dedupEntry)
-		now := int64(0)
-		for seq := uint64(1); seq < 400; seq++ {
-			now += rapid.SampledFrom([]int64{0, 1, 5, 5, 700}).Draw(t, "time")
-			for range rapid.SampledFrom([]int{1, 1, 1, 300}).Draw(t, "burst") {
-				id := fmt.Sprintf("id%d", (now*7+int64(seq))%997)
-				entry := dedupEntry{key: keyOf([]byte(id)), seq: seq, time: now}
-				old, known := naive[id]
-				known = known && now-old.time < window
-				got, found := table.find(entry.key, now, window)
-				if found != known || found && got != old.seq {
-					t.Fatalf("id %s at %d: found %v at %d, the map says %v at %d", id, now, found, got, known, old.seq)
-				}
-				if !known {
-					table.insert(entry, window)
-					naive[id] = entry
-				}
-				seq++
-			}
-			if rapid.IntRange(0, 5).Draw(t, "tick") == 0 {
-				table.forget(now, window, ExpireMax)
-			}
-		}
-		table.forget(now+window, window, DedupEntriesMax)
-		if table.len() != 0 || len(table.index) != 0 || table.chunks != nil || table.sum != 0 {
-			t.Fatalf("%d entries, %d keys, sum %#x are left of an expired table", table.len(), len(table.index), table.sum)
-		}
-	})
-}
 
 func publishID(m *Machine, time int64, id string) effect.Effect {
 	batch := command.AppendPublish(command.AppendHeader(nil, time, 0), []byte("a"), header.Append(nil, header.MsgID, id), nil)
@@ -66,7 +30,7 @@ func dedupConfig() *jsapi.StreamConfig {
 
 func TestFullDedupTableRefusesInsteadOfForgetting(t *testing.T) {
 	m := New(Options{Name: "S", Config: dedupConfig()})
-	m.dedup.entriesMax = 2
+	m.window.Capacity = 2
 	publishID(m, 1, "x")
 	publishID(m, 50, "y")
 	if got := publishID(m, 60, "z"); !jsapi.CodeInsufficientResources.Is(got.Err) {
@@ -85,7 +49,7 @@ func TestFullDedupTableHasSourcesWait(t *testing.T) {
 	config := dedupConfig()
 	config.Sources = []*jsapi.StreamSource{{Name: "O"}}
 	m := New(Options{Name: "S", Config: config})
-	m.dedup.entriesMax = 1
+	m.window.Capacity = 1
 	name := []byte(config.Sources[0].IndexName())
 	copied := func(time int64, seq uint64) *jsapi.Error {
 		c := command.Command{
@@ -131,7 +95,7 @@ func TestIdleWindowAsksForOneTickAndGivesItsMemoryBack(t *testing.T) {
 	}
 	var out effect.List
 	m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1100, 0), &command.Command{Kind: command.Tick}), &out)
-	if m.Deadline() != 0 || m.dedup.len() != 0 {
-		t.Fatalf("deadline %d, %d entries are left", m.Deadline(), m.dedup.len())
+	if m.Deadline() != 0 || m.window.Len() != 0 {
+		t.Fatalf("deadline %d, %d entries are left", m.Deadline(), m.window.Len())
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/stream/admit"
 )
 
 // TestAddedFieldsFitTheBlock publishes headers of every size near the largest, to which the stream adds fields.
@@ -17,7 +18,7 @@ func TestAddedFieldsFitTheBlock(t *testing.T) {
 		config.SubjectDeleteMarkerTTL = time.Hour
 		m := New(Options{Account: "A", Name: "S", Config: &config, Incarnation: 3})
 		stored, refused := 0, 0
-		for size := headerBytesMax - 40; size <= headerBytesMax+1; size++ {
+		for size := admit.HeaderBytesMax - 40; size <= admit.HeaderBytesMax+1; size++ {
 			hdr := "NATS/1.0\r\n" + fields + "\r\nPad:"
 			hdr += strings.Repeat("x", size-len(hdr)-len("\r\n\r\n")) + "\r\n\r\n"
 			var out effect.List
@@ -25,7 +26,7 @@ func TestAddedFieldsFitTheBlock(t *testing.T) {
 			m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &publish), &out)
 			for _, e := range out.Effects {
 				switch {
-				case e.Kind == effect.Store && len(e.Header) > headerBytesMax:
+				case e.Kind == effect.Store && len(e.Header) > admit.HeaderBytesMax:
 					t.Fatalf("a header of %d bytes becomes one of %d", size, len(e.Header))
 				case e.Kind == effect.Store:
 					stored++

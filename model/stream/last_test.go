@@ -10,6 +10,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -27,7 +28,7 @@ func TestLastSearchFindsOneStateOfTheStream(t *testing.T) {
 			for range rapid.IntRange(0, most).Draw(t, "changes") {
 				c := command.Command{Kind: command.Publish, Subject: []byte(rapid.SampledFrom(subjects).Draw(t, "subject"))}
 				if rapid.IntRange(0, 3).Draw(t, "delete") == 0 {
-					c = command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(1, m.log.last+1).Draw(t, "seq")}
+					c = command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(1, m.index.Last()+1).Draw(t, "seq")}
 				}
 				var out effect.List
 				m.Apply(m.applied+1, command.Append(command.AppendHeader(nil, int64(m.applied+1), 1), &c), &out)
@@ -36,13 +37,13 @@ func TestLastSearchFindsOneStateOfTheStream(t *testing.T) {
 		change(40)
 		wanted := rapid.SliceOfN(rapid.SampledFrom(patterns), 1, 8).Draw(t, "patterns")
 		upTo := rapid.SampledFrom([]uint64{0, 0, 5, 30}).Draw(t, "up to")
-		s := NewLastSearch(wanted, upTo, 100)
-		for !s.Step(m, rapid.IntRange(2, 30).Draw(t, "budget")) {
+		s := query.NewLastSearch(wanted, upTo, 100)
+		for !m.SearchLast(s, rapid.IntRange(2, 30).Draw(t, "budget")) {
 			change(3)
 		}
 		last := map[string]uint64{}
-		for seq, ok := m.log.live.First(); ok && (upTo == 0 || seq <= upTo); seq, ok = m.log.live.Next(seq + 1) {
-			text := m.log.subjectOf(seq)
+		for seq, ok := m.index.Live().First(); ok && (upTo == 0 || seq <= upTo); seq, ok = m.index.Live().Next(seq + 1) {
+			text := m.index.Subject(seq)
 			if slices.ContainsFunc(wanted, func(p string) bool { return subject.Matches(text, p) }) {
 				last[text] = seq
 			}

@@ -1,39 +1,68 @@
-// Package stream is the state machine of one stream group: the stream, its consumers, its duplicate window.
+// Package stream is the replicated state machine of one stream and its consumers.
 //
-// It promises that Apply is total and depends on nothing but the state and the entry, so that all replicas agree; that
-// a refused command changes nothing; that the indexes (sequences per subject, sequences per filter, counts) are exact at
-// every applied index; and that no single command costs more than what it touches.
+// Apply depends only on the state and the log entry, so all replicas agree. A rejected command has no visible effect, indexes and
+// counts are exact after every entry, and the cost of a command is proportional to what it touches.
 //
-// It keeps metadata only. Bodies of messages pass through as effects; whoever carries them out stores and reads them.
-// Proposing, replying and the clock are the concern of the node.
+// The machine holds metadata only. Headers and payloads pass through it as effects, and the node stores them. The node also proposes
+// commands, supplies the time and sends the replies.
+//
+// Machine connects the subpackages, each of which owns a part of the state with its digest and its checkpoint encoding:
+//
+//	index      which messages exist; their subjects, times, sizes and TTLs
+//	counter    totals of counter streams
+//	timetable  due times of message schedules
+//	dedup      the duplicate window
+//	consumers  the consumers and their filtered views of the index
+//	retention  removal: limits, purges, rollups, expiry, interest
+//	fastbatch  flow control of fast batches
+//	origin     positions of a mirror and of sources
+//
+// Package admit decides whether a message is accepted, and package query answers reads.
 package stream
 
 import (
+	"fmt"
+
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/seqset"
+	"weir/model/stream/admit"
+	"weir/model/stream/consumers"
+	"weir/model/stream/dedup"
+	"weir/model/stream/digest"
+	"weir/model/stream/fastbatch"
+	"weir/model/stream/index"
+	"weir/model/stream/origin"
+	"weir/model/stream/query"
+	"weir/model/stream/retention"
+	"weir/model/stream/section"
 	"weir/model/subject"
 	"weir/spec/assert"
 )
 
-// Options describe a stream at the birth of its machine.
+// SeqMax is the highest sequence of a message.
+const SeqMax = index.SeqMax
+
+// Options describe a new stream.
 type Options struct {
-	// Account owns the stream, Name is unique in it.
+	// Account owns the stream. Name is unique within it.
 	Account, Name string
-	// Config is a normalised configuration. The machine keeps it and never changes it.
+	// Config is a normalized configuration. The machine keeps it and never modifies it.
 	Config *jsapi.StreamConfig
-	// ConfigVersion is the version of Config in the catalog. PutStream commands of versions up to it are ignored.
+	// ConfigVersion is the catalog's version of Config. PutStream commands up to this version are ignored.
 	ConfigVersion uint64
-	// Created is when the stream was created, unix nanoseconds.
+	// Created is when the stream was created, in Unix nanoseconds.
 	Created int64
-	// Incarnation identifies the stream among all that ever had its name.
+	// Incarnation distinguishes the stream from others that have had its name.
 	Incarnation uint64
 }
 
-// Machine is the replicated state of one stream group. It is not safe for concurrent use.
+// Machine is the replicated state of one stream. It is not safe for concurrent use.
 type Machine struct {
+	query.Reader
+
 	account, name string
 	incarnation   uint64
 	created       int64
@@ -41,97 +70,84 @@ type Machine struct {
 	configVersion uint64
 	configHash    uint64
 
-	// applied is the index of the last entry.
+	// applied is the index of the last applied entry.
 	applied uint64
-	// clock is the largest time of any entry, unix nanoseconds.
+	// clock is the latest time of any applied entry, in Unix nanoseconds.
 	clock int64
 
-	log   messages
-	dedup dedupTable
-	// lastMsgID is the message id of the last stored message, "" when it had none.
-	lastMsgID string
-	consumers consumers
-	fast      fastBatches
-	// aged is the sequence below which every message outlives max_age.
-	aged uint64
-	// copied is what a mirror has of the stream that it copies.
-	copied Copied
-	// sources is what the stream has of its sources, in the order in which they were added.
-	sources []sourced
-	// sweeps are where messages may be left that no consumer owes any more; the first is under way.
-	sweeps []sweep
-	// patterns are the subjects of the configuration, transforms how it changes those of messages.
-	patterns   *subject.Sublist[int]
-	transforms transforms
-	// strays says that there may be messages under other subjects: of before an update, or of publishers that it overtook.
-	strays bool
-	dirty  *dirtySet
+	index     *index.Index
+	window    *dedup.Window
+	consumers *consumers.Set
+	remover   *retention.Remover
+	interest  *retention.Interest
+	expiry    *retention.Expiry
+	fast      *fastbatch.Table
+	writer    writer
+	mirror    origin.Position
+	sources   origin.Sources
 
-	// searches are the latest ones for the newest message of a pattern that a publisher expects, the newest search last.
-	searches []*Search
-	// restarted is the entry with which the sequences began anew last.
-	restarted uint64
+	dirty *section.Dirty
+	// loader is set between the first RestoreSection and Restored.
+	loader *loader
 
-	// restoring gathers sections between RestoreSection and Restored.
-	restoring *restoring
-
-	// The rest is scratch space of one Apply.
-	out      *effect.List
-	batch    consumer.Batch
-	cmd      command.Command
-	removing seqset.Set
-	staged   []message
-	marker   []byte // header of delete markers, nil until the first one
-	ending   seqset.Set
-	marked   []uint64
+	// entry and cmd are the entry and the command being applied. The parts above hold a pointer to entry.
+	entry consumer.Batch
+	cmd   command.Command
 }
 
 // New returns the machine of an empty stream.
 func New(o Options) *Machine {
 	assert.True(o.Config != nil, "a stream has a configuration")
-	dirty := newDirtySet()
 	m := &Machine{
-		account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created,
-		log:   newMessages(o.Config.Storage == jsapi.FileStorage, dirty),
-		dedup: newDedupTable(dirty),
-		fast:  newFastBatches(dirty),
-		dirty: dirty,
+		account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created, dirty: section.NewDirty(),
 	}
-	m.consumers = newConsumers()
-	m.setConfig(o.Config, o.ConfigVersion)
-	m.configureSources()
-	m.startAt(m.config.FirstSeq)
+	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
+	m.Reader = query.NewReader(m.index)
+	m.window = dedup.New(m.dirty)
+	m.consumers = consumers.New(o.Name, m.index, &m.entry, m.dirty)
+	m.remover = retention.NewRemover(m.index, m.consumers, &m.entry)
+	m.interest = retention.NewInterest(m.remover)
+	m.writer = writer{
+		checker: admit.NewChecker(o.Name, m.index, m.window),
+		index:   m.index, window: m.window, consumers: m.consumers, remover: m.remover, interest: m.interest, entry: &m.entry,
+	}
+	m.expiry = retention.NewExpiry(m.remover, &m.writer)
+	m.fast = fastbatch.New(&m.entry, m.dirty)
+	m.sources = origin.NewSources(m.dirty)
+	err := m.setConfig(o.Config, o.ConfigVersion)
+	assert.True(err == nil, "configuration of a new stream is valid")
+	m.sources.Configure(m.config.Sources)
 	return m
 }
 
-// setConfig makes config current without acting on it.
-func (m *Machine) setConfig(config *jsapi.StreamConfig, version uint64) {
+// setConfig passes a configuration to all parts, without removing any message. It fails if a subject or a transform is invalid.
+func (m *Machine) setConfig(config *jsapi.StreamConfig, version uint64) error {
 	config = config.WhileRestoring()
-	m.config, m.configVersion = config, version
-	m.configHash = hashText(config.AppendJSON(nil))
-	m.marker = nil
-	m.patterns = subject.NewSublist[int]()
-	for i, pattern := range config.Subjects {
-		m.patterns.Insert(pattern, i)
+	for _, pattern := range config.Subjects {
+		if !subject.Valid(pattern) {
+			return fmt.Errorf("invalid subject %q", pattern)
+		}
 	}
-	m.transforms = compileTransforms(config)
-	m.dirty.add(headSection)
+	if err := m.writer.configure(config); err != nil {
+		return err
+	}
+	m.config, m.configVersion, m.configHash = config, version, digest.Text(config.AppendJSON(nil))
+	m.index.Configure(config)
+	m.window.SetDuration(config.DuplicateWindow, m.clock)
+	m.consumers.Configure(config)
+	m.interest.Configure(config)
+	m.expiry.Configure(config)
+	m.dirty.Add(section.Head)
+	return nil
 }
 
-// startAt makes seq the first sequence of a stream that never held a message; 0 is the usual start.
-func (m *Machine) startAt(seq uint64) {
-	if seq > 0 {
-		m.log.first, m.log.last = seq, seq-1
-	}
-}
-
-// Apply carries out the entry at the index, which has to follow the last applied one, and appends the effects to out.
-// An entry is a batch of package command, or empty. The effects alias the entry.
+// Apply applies the log entry at index, which must follow the last applied one, and appends the effects to out. An entry is a command
+// batch, or empty. The effects alias the entry.
 func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(index == m.applied+1, "applied index follows the one before", index, m.applied)
-	assert.True(m.restoring == nil, "no section waits for Restored", index)
+	assert.True(m.loader == nil, "no section waits for Restored", index)
 	m.applied = index
-	m.dirty.add(headSection)
+	m.dirty.Add(section.Head)
 	if len(entry) == 0 {
 		return
 	}
@@ -142,45 +158,43 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	r, err := command.Read(entry)
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
-	m.out, m.transforms.room = out, nil
-	m.batch = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Settled: m.batch.Settled}
+	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
+	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Settled: m.entry.Settled}
 	for r.Next(&m.cmd) {
-		m.batch.Cmd = int32(r.Ordinal())
+		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
-	settled := m.batch.Settled[:0]
-	m.out, m.batch, m.cmd = nil, consumer.Batch{Settled: settled}, command.Command{}
+	settled := m.entry.Settled[:0]
+	m.entry, m.cmd = consumer.Batch{Settled: settled}, command.Command{}
 }
 
 func (m *Machine) applyCommand() {
 	c := &m.cmd
 	switch c.Kind {
 	case command.Publish:
-		m.publish(c)
+		m.writer.publish(c)
 	case command.PublishBatch:
-		m.publishBatch(c)
+		m.writer.publishAtomic(c)
 	case command.PublishFast:
-		m.publishFast(c)
+		m.writer.publishFast(c, m.fast)
 	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Ack, command.Nak, command.Progress,
-		command.Term, command.Release, command.Reset, command.AckCopied:
-		m.applyConsumer(c)
+		command.Term, command.Release, command.Reset, command.AckCopied, command.RestoreConsumer:
+		m.consumers.Apply(c)
 	case command.Tick:
 		m.tick()
 	case command.Purge:
-		m.purge(c)
+		m.remover.Purge(c, m.config)
 	case command.DeleteMsg:
-		m.deleteMsg(c)
+		m.remover.Delete(c, m.config)
 	case command.PutStream:
 		m.putStream(c)
 	case command.Follow:
 		m.follow(c)
 	case command.Copy:
 		m.copy(c)
-	case command.RestoreConsumer:
-		m.restoreConsumer(c)
 	case command.Fire:
-		m.fire(c)
+		m.writer.fire(c)
 	case command.FollowSource:
 		m.followSource(c)
 	case command.CopySource:
@@ -190,39 +204,79 @@ func (m *Machine) applyCommand() {
 	}
 }
 
-// result adds the answer to the current command.
-func (m *Machine) result() *effect.Effect {
-	e := m.out.Add(effect.Result)
-	e.Cmd = m.batch.Cmd
-	return e
+// putStream adopts a new version of the configuration and enforces it.
+func (m *Machine) putStream(c *command.Command) {
+	if c.Version <= m.configVersion { // every new leader may propose it again
+		m.entry.Result().N = m.configVersion
+		return
+	}
+	old := m.config
+	config, err := jsapi.ParseStreamConfig(c.Config)
+	assert.True(err == nil, "configuration of a stream in the log is well-formed", m.applied, uint64(len(c.Config)))
+	assert.True(config.Storage == old.Storage, "storage type of a stream does not change", c.Version)
+	err = m.setConfig(config, c.Version)
+	assert.True(err == nil, "configuration of a stream in the log is valid", c.Version)
+	m.sources.Configure(m.config.Sources)
+	if config.Mirror == nil { // a mirror can be promoted to an ordinary stream
+		m.mirror = origin.Position{}
+	}
+	if config.Retention != old.Retention {
+		m.interest.PolicyChanged()
+	}
+	m.remover.EnforceNewLimits(old, m.config)
+	if !config.AllowBatched {
+		m.fast.Clear()
+	}
+	m.entry.Emit(effect.StreamUpdated).N = c.Version
+	m.entry.Result().N = c.Version
 }
 
-// refuse answers the current command with an error.
-func (m *Machine) refuse(err *jsapi.Error) { m.result().Err = err }
+// tick runs all timers that are due by the machine's clock.
+func (m *Machine) tick() {
+	now := m.clock
+	m.expiry.Tick(now)
+	if at := m.window.Deadline(); at != 0 && at <= now {
+		m.window.Evict(now, retention.ExpireMax)
+	}
+	m.interest.Sweep()
+	m.fast.Expire(now)
+	m.consumers.Tick(now)
+}
 
-// Applying describes the command that Apply is carrying out, or was when it panicked. It names neither subjects nor contents.
-func (m *Machine) Applying() string { return m.cmd.Describe(m.batch.Cmd) }
+// Deadline returns when the leader should propose a Tick, in Unix nanoseconds. It is in the past while work remains, and 0 if there is
+// no timer. Its cost is proportional to the number of consumers.
+func (m *Machine) Deadline() (earliest int64) {
+	if m.interest.Sweeps() > 0 {
+		return 1
+	}
+	for _, at := range [...]int64{m.expiry.Deadline(), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
+		earliest = deadline.Earliest(earliest, at)
+	}
+	return earliest
+}
 
-// Applied is the index of the last applied entry.
-func (m *Machine) Applied() uint64 { return m.applied }
+// Digest returns a hash of the logical state. It is equal on all replicas that have applied the same index. Its cost is proportional
+// to the number of consumers.
+//
+// Checkpoints store the digest, so new state must leave it unchanged as long as that state is empty.
+func (m *Machine) Digest() uint64 {
+	h := digest.Mix(m.applied, uint64(m.clock))
+	h = digest.Mix(h, digest.Text(m.account)^digest.Text(m.name)<<1)
+	h = digest.Mix(h, m.incarnation)
+	h = digest.Mix(h, m.configVersion)
+	h = digest.Mix(h, m.configHash)
+	h = m.index.Digest(h)
+	h = digest.Mix(h, m.window.Digest())
+	h = digest.Mix(h, digest.Text(m.window.LastID))
+	if m.mirror != (origin.Position{}) {
+		h = digest.Mix(h, m.mirror.Hash())
+	}
+	h = m.sources.Digest(h)
+	h = m.interest.Digest(h)
+	h = m.expiry.Digest(h)
+	h = m.fast.Digest(h)
+	return digest.Mix(h, m.consumers.Digest())
+}
 
-// LastTime is the clock of the machine: the largest time of any applied entry, unix nanoseconds.
-func (m *Machine) LastTime() int64 { return m.clock }
-
-// Config is the current configuration. It is not to be changed.
-func (m *Machine) Config() *jsapi.StreamConfig { return m.config }
-
-// ConfigVersion is the catalog's version of the current configuration.
-func (m *Machine) ConfigVersion() uint64 { return m.configVersion }
-
-// Account is the name of the account that owns the stream.
-func (m *Machine) Account() string { return m.account }
-
-// Name is the name of the stream.
-func (m *Machine) Name() string { return m.name }
-
-// Created is when the stream was created, unix nanoseconds.
-func (m *Machine) Created() int64 { return m.created }
-
-// Incarnation identifies the stream among all that ever had its name.
-func (m *Machine) Incarnation() uint64 { return m.incarnation }
+// Spoil makes the state diverge from the log, as faulty memory might. It exists for the simulator and for tests.
+func (m *Machine) Spoil() { m.index.Spoil() }

@@ -15,6 +15,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/seqset"
+	"weir/model/stream/section"
 	"weir/model/subject"
 )
 
@@ -212,7 +213,7 @@ func (w *world) save() {
 		w.t.Fatalf("%d sections exist, %d are saved", len(ids), len(w.saved))
 	}
 	for _, id := range ids {
-		if id&^sectionChunkMask == dedupSection {
+		if section.Kind(id) == section.Dedup {
 			continue // what the ring has passed stays in the section until the chunk goes
 		}
 		if data, exists := w.m.AppendSection(nil, id); !exists || string(data) != string(w.saved[id]) {
@@ -298,7 +299,7 @@ func (w *world) checkClean(t *rapid.T) {
 	dirty, present := w.m.DirtySections(nil), map[uint64]bool{}
 	for _, id := range w.m.Sections(nil) {
 		present[id] = true
-		if kind := id &^ sectionChunkMask; kind == rowSection || kind == dedupSection || slices.Contains(dirty, id) {
+		if kind := section.Kind(id); kind == section.Rows || kind == section.Dedup || slices.Contains(dirty, id) {
 			continue
 		}
 		if data, _ := w.m.AppendSection(nil, id); !slices.Equal(data, w.saved[id]) {
@@ -308,24 +309,6 @@ func (w *world) checkClean(t *rapid.T) {
 	for id := range w.saved {
 		if !present[id] && !slices.Contains(dirty, id) {
 			t.Fatalf("section %#x is gone and does not count as changed", id)
-		}
-	}
-}
-
-// checkViews collects what the views of consumers should hold.
-func (w *world) checkViews(t *rapid.T) {
-	for key, v := range w.m.consumers.views.byKey {
-		if v.kind != ownSet {
-			continue
-		}
-		var want seqset.Set
-		w.m.collect(v.filters, &want)
-		seq, ok := want.First()
-		for got, there := v.own.First(); ok || there; got, there = v.own.Next(got + 1) {
-			if ok != there || got != seq {
-				t.Fatalf("view %q holds %d (%v), a search finds %d (%v)", key, got, there, seq, ok)
-			}
-			seq, ok = want.Next(seq + 1)
 		}
 	}
 }
@@ -476,7 +459,7 @@ func TestRefusedPublishChangesNothing(t *testing.T) {
 		w := newWorld(t)
 		w.apply()
 		for range 30 {
-			before, log := w.m.Digest(), w.m.log.live.Len()
+			before, log := w.m.Digest(), w.m.index.Live().Len()
 			_, c := w.drawPublish()
 			w.apply(c)
 			if w.results[0].Err == nil {
@@ -484,7 +467,7 @@ func TestRefusedPublishChangesNothing(t *testing.T) {
 			}
 			// The digest covers the applied index: compare with what it would be without the refusal.
 			w.m.applied--
-			if w.m.Digest() != before || w.m.log.live.Len() != log {
+			if w.m.Digest() != before || w.m.index.Live().Len() != log {
 				t.Fatalf("refusal %q changed the state", w.results[0].Err)
 			}
 			w.m.applied++
@@ -528,4 +511,24 @@ func TestSectionsOfDamagedInputAreRefused(t *testing.T) {
 			t.Fatalf("a damaged section %#x was accepted and the state differs", id)
 		}
 	})
+}
+
+// checkViews compares the view of each consumer with a search of the index.
+func (w *world) checkViews(t *rapid.T) {
+	for _, s := range w.m.Consumers() {
+		if len(s.Filters()) == 0 {
+			continue
+		}
+		v := w.m.consumers.Views.Acquire(s.Filters())
+		var want seqset.Set
+		w.m.index.Subjects.MatchAny(s.Filters(), want.Unite)
+		seq, ok := want.First()
+		for got, there := v.Seqs().First(); ok || there; got, there = v.Seqs().Next(got + 1) {
+			if ok != there || got != seq {
+				t.Fatalf("view %q holds %d (%v), a search finds %d (%v)", v.Key(), got, there, seq, ok)
+			}
+			seq, ok = want.Next(seq + 1)
+		}
+		w.m.consumers.Views.Release(v)
+	}
 }

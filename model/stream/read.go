@@ -1,145 +1,135 @@
 package stream
 
 import (
+	"weir/model/consumer"
 	"weir/model/jsapi"
-	"weir/model/seqset"
+	"weir/model/stream/dedup"
+	"weir/model/stream/index"
+	"weir/model/stream/origin"
 )
 
-// Meta is what the machine knows about a stored message.
-type Meta struct {
-	// Seq is the sequence, Time the unix nanoseconds at which it was stored.
-	Seq  uint64
-	Time int64
-	// Subject is the subject under which it was stored.
-	Subject string
-	// Size is the length of header and payload together.
-	Size int
-}
+// Types that the machine's read methods take and return.
+type (
+	// Meta describes a stored message.
+	Meta = index.Meta
+	// SubjectCount is the number of messages on one subject.
+	SubjectCount = jsapi.SubjectCount
+	// Copied is how far a mirror's origin or a source has been copied.
+	Copied = origin.Position
+)
 
-// State returns the state of the stream as info responses show it, without the lists of deleted messages and subjects.
+// Applying describes the command being applied, for the report of a panic. It reveals no subjects or payloads.
+func (m *Machine) Applying() string { return m.cmd.Describe(m.entry.Cmd) }
+
+// Applied returns the index of the last applied entry.
+func (m *Machine) Applied() uint64 { return m.applied }
+
+// LastTime returns the latest time of any applied entry, in Unix nanoseconds.
+func (m *Machine) LastTime() int64 { return m.clock }
+
+// Config returns the current configuration, which must not be modified.
+func (m *Machine) Config() *jsapi.StreamConfig { return m.config }
+
+// ConfigVersion returns the catalog's version of the current configuration.
+func (m *Machine) ConfigVersion() uint64 { return m.configVersion }
+
+// Account returns the name of the account that owns the stream.
+func (m *Machine) Account() string { return m.account }
+
+// Name returns the name of the stream.
+func (m *Machine) Name() string { return m.name }
+
+// Created returns when the stream was created, in Unix nanoseconds.
+func (m *Machine) Created() int64 { return m.created }
+
+// Incarnation distinguishes the stream from others that have had its name.
+func (m *Machine) Incarnation() uint64 { return m.incarnation }
+
+// State returns the state for info responses, without the lists of deleted messages and subjects.
 func (m *Machine) State() jsapi.StreamState {
-	log := &m.log
+	x := m.index
 	state := jsapi.StreamState{
-		Msgs:        log.live.Len(),
-		Bytes:       log.bytes,
-		FirstSeq:    log.first,
-		LastSeq:     log.last,
-		LastTime:    jsapi.Time(log.lastTime),
-		NumSubjects: log.subjects.count(),
-		Consumers:   len(m.consumers.byID),
+		Msgs:        x.Len(),
+		Bytes:       x.Bytes(),
+		FirstSeq:    x.First(),
+		LastSeq:     x.Last(),
+		LastTime:    jsapi.Time(x.LastTime()),
+		NumSubjects: x.Subjects.Len(),
+		Consumers:   m.consumers.Len(),
 	}
 	if state.Msgs > 0 {
-		state.FirstTime = jsapi.Time(log.pages.at(log.first).time)
-		state.NumDeleted = int(log.last - log.first + 1 - state.Msgs)
+		state.FirstTime = jsapi.Time(x.Time(x.First()))
+		state.NumDeleted = int(x.Last() - x.First() + 1 - state.Msgs)
 	}
 	return state
 }
 
-// Bytes is the size of all stored messages, as State has it.
-func (m *Machine) Bytes() uint64 { return m.log.bytes }
-
-// Size is what a message with a subject, header and payload of these lengths adds to Bytes.
-func (m *Machine) Size(subject, header, payload int) uint64 {
-	return m.log.accounted(subject, makeSize(header, payload))
-}
-
-// Stored reports whether a message with the id would be answered as a duplicate, as far as entries are applied.
+// Stored reports whether a message ID is in the duplicate window as of the last applied entry.
 func (m *Machine) Stored(id []byte) bool {
-	if len(id) == 0 || m.config.DuplicateWindow <= 0 {
+	if len(id) == 0 || !m.window.Enabled() {
 		return false
 	}
-	_, ok := m.dedup.find(keyOf(id), m.clock, int64(m.config.DuplicateWindow))
+	_, ok := m.window.Find(dedup.KeyOf(id), m.clock)
 	return ok
 }
 
-// Deleted returns, ascending, up to limit sequences between the first and the last one that have no message.
-func (m *Machine) Deleted(limit int) []uint64 {
-	var deleted []uint64
-	next := m.log.first
-	gap := func(end uint64) bool {
-		for ; next < end && len(deleted) < limit; next++ {
-			deleted = append(deleted, next)
-		}
-		return len(deleted) < limit
+// FastBatches returns the number of open fast batches.
+func (m *Machine) FastBatches() int { return m.fast.Len() }
+
+// Consumers returns the consumers in a new slice, sorted by name. The states are read-only.
+func (m *Machine) Consumers() []*consumer.State { return m.consumers.All() }
+
+// Consumer returns the read-only state of the consumer with an ID, or nil.
+func (m *Machine) Consumer(id uint64) *consumer.State { return m.consumers.ByID(id) }
+
+// ConsumerByName returns the read-only state of the named consumer, or nil.
+func (m *Machine) ConsumerByName(name string) *consumer.State { return m.consumers.ByName(name) }
+
+// ConsumerInfo returns the info of the named consumer and whether it exists. It omits the timestamp and the fields that only the leader
+// knows: waiting requests and bound subscriptions.
+func (m *Machine) ConsumerInfo(name string) (jsapi.ConsumerInfo, bool) {
+	s := m.consumers.ByName(name)
+	if s == nil {
+		return jsapi.ConsumerInfo{}, false
 	}
-	if m.log.live.Len() == 0 {
-		return nil
-	}
-	goOn := true
-	m.log.live.Ranges(func(first, last uint64) bool {
-		goOn = gap(first)
-		next = last + 1
-		return goOn
-	})
-	if goOn {
-		gap(m.log.last + 1)
-	}
-	return deleted
+	return jsapi.ConsumerInfo{
+		Stream:         m.name,
+		Name:           name,
+		Created:        jsapi.Time(s.Created()),
+		Config:         s.Config().Shown(),
+		Delivered:      sequenceInfo(s.Delivered()),
+		AckFloor:       sequenceInfo(s.AckFloor()),
+		NumAckPending:  s.NumAckPending(),
+		NumRedelivered: s.NumRedelivered(),
+		NumPending:     s.NumPending(),
+	}, true
 }
 
-// SubjectCount is the number of messages of one subject.
-type SubjectCount = jsapi.SubjectCount
-
-// SubjectCounts returns the subjects that match the filter with their numbers of messages, in byte order, without the
-// first offset ones and at most limit of them, and how many match in all. It costs the matching subjects, or up to the end of
-// the page when all match.
-func (m *Machine) SubjectCounts(filter string, offset, limit int) (counts []SubjectCount, total int) {
-	all := m.selectsAll(filter)
-	m.log.subjects.match(filter, func(_ uint32, row *subjectRow) bool {
-		if total >= offset && len(counts) < limit {
-			counts = append(counts, SubjectCount{Subject: row.text, Msgs: row.seqs.Len()})
-		}
-		total++
-		return !all || len(counts) < limit
-	})
-	if all {
-		total = m.log.subjects.count()
+func sequenceInfo(p consumer.Position) jsapi.SequenceInfo {
+	info := jsapi.SequenceInfo{Consumer: p.Consumer, Stream: p.Stream}
+	if p.Last != 0 {
+		last := jsapi.Time(p.Last)
+		info.Last = &last
 	}
-	return counts, total
+	return info
 }
 
-// Get returns what is known about the message at seq and reports whether it exists.
-func (m *Machine) Get(seq uint64) (Meta, bool) {
-	if !m.log.live.Contains(seq) {
-		return Meta{}, false
-	}
-	r := m.log.pages.at(seq)
-	return Meta{Seq: seq, Time: r.time, Subject: m.log.subjects.row(r.subject).text, Size: int(r.bytes())}, true
+// Deliverable counts the messages that a consumer could deliver.
+type Deliverable struct {
+	// Redeliveries are due again; New have never been delivered.
+	Redeliveries, New uint64
+	// Blocked is set if max_ack_pending holds back the new messages.
+	Blocked bool
 }
 
-// SeqAtTime returns the sequence of the first message that was stored at or after the time in unix nanoseconds, and the
-// sequence after the last one when there is none. Later messages never have earlier times.
-func (m *Machine) SeqAtTime(unixNanos int64) uint64 {
-	live := &m.log.live
-	lo, hi := m.log.first, m.log.last+1
-	for lo < hi {
-		mid := lo + (hi-lo)/2
-		seq, ok := live.Next(mid)
-		if !ok || seq >= hi {
-			hi = mid
-			continue
-		}
-		if m.log.pages.at(seq).time >= unixNanos {
-			hi = mid
-		} else {
-			lo = seq + 1
-		}
-	}
-	if seq, ok := live.Next(lo); ok {
-		return seq
-	}
-	return m.log.last + 1
-}
+// Any reports whether a Deliver command would deliver something.
+func (d Deliverable) Any() bool { return d.Redeliveries > 0 || d.New > 0 && !d.Blocked }
 
-// selectRank returns the rank-th sequence of the set (from 1), which lies in [first, last].
-func selectRank(set *seqset.Set, rank, first, last uint64) uint64 {
-	for first < last {
-		mid := first + (last-first)/2
-		if set.Rank(mid) >= rank {
-			last = mid
-		} else {
-			first = mid + 1
-		}
+// Deliverable returns what the consumer with an ID could deliver. That is nothing if it is paused or does not exist.
+func (m *Machine) Deliverable(id uint64) Deliverable {
+	s := m.Consumer(id)
+	if s == nil || s.Paused() {
+		return Deliverable{}
 	}
-	return first
+	return Deliverable{Redeliveries: uint64(s.NumQueued()), New: s.NumPending(), Blocked: s.AtMaxAckPending()}
 }

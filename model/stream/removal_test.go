@@ -28,13 +28,13 @@ func TestMessagesGoTogetherAsTheyDoOneByOne(t *testing.T) {
 		}
 		for range 5 {
 			gone := someMessages(random, twins[0])
-			twins[0].log.removeAll(&gone)
+			twins[0].index.RemoveAll(&gone)
 			for seq, ok := gone.First(); ok; seq, ok = gone.Next(seq + 1) {
-				twins[1].log.remove(seq)
+				twins[1].index.Remove(seq)
 			}
 			for _, m := range twins { // a new message gets the same id
 				var out effect.List
-				m.Apply(m.Applied()+1, command.AppendPublish(command.AppendHeader(nil, 1e12, 0), fmt.Appendf(nil, "s.new.%d", m.log.last), nil, nil), &out)
+				m.Apply(m.Applied()+1, command.AppendPublish(command.AppendHeader(nil, 1e12, 0), fmt.Appendf(nil, "s.new.%d", m.index.Last()), nil, nil), &out)
 			}
 			compareSections(t, twins[0], twins[1])
 		}
@@ -43,21 +43,21 @@ func TestMessagesGoTogetherAsTheyDoOneByOne(t *testing.T) {
 
 // someMessages draws messages of a machine that has some.
 func someMessages(random *rand.Rand, m *Machine) seqset.Set {
-	gone := m.log.live.Clone()
-	at := 1 + random.Uint64N(m.log.last)
+	gone := m.index.Live().Clone()
+	at := 1 + random.Uint64N(m.index.Last())
 	switch random.IntN(5) {
 	case 0:
-		return m.log.below(at)
+		return m.index.Below(at)
 	case 1:
 		gone.RemoveRange(1, at)
 	case 2:
 		gone.Remove(at)
 	case 3:
-		for seq := m.log.first; seq <= m.log.last; seq += 1 + random.Uint64N(4) {
+		for seq := m.index.First(); seq <= m.index.Last(); seq += 1 + random.Uint64N(4) {
 			gone.Remove(seq)
 		}
 	default:
-		gone = m.log.subjects.row(m.log.pages.at(m.log.first).subject).seqs.Clone()
+		gone = m.index.Subjects.Seqs(m.index.SubjectID(m.index.First())).Clone()
 	}
 	return gone
 }
@@ -65,8 +65,8 @@ func someMessages(random *rand.Rand, m *Machine) seqset.Set {
 // compareSections compares what two machines have in their checkpoints.
 func compareSections(t *testing.T, a, b *Machine) {
 	t.Helper()
-	if a.Digest() != b.Digest() || a.log.first != b.log.first {
-		t.Fatalf("the digests are %d and %d, the first messages %d and %d", a.Digest(), b.Digest(), a.log.first, b.log.first)
+	if a.Digest() != b.Digest() || a.index.First() != b.index.First() {
+		t.Fatalf("the digests are %d and %d, the first messages %d and %d", a.Digest(), b.Digest(), a.index.First(), b.index.First())
 	}
 	ids := append(a.Sections(nil), b.Sections(nil)...)
 	for _, id := range ids {

@@ -13,6 +13,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/section"
 )
 
 // TestRestoredMachineGoesOnLikeTheOriginal is the property behind replicas: one that was restored from a checkpoint, whenever
@@ -97,12 +98,12 @@ func (r *restoredRun) apply(commands ...command.Command) {
 // compareConsumers compares the consumers byte for byte: their digest may overlook something.
 func (r *restoredRun) compareConsumers(m *Machine) {
 	for _, id := range r.m.Sections(nil) {
-		if id&^sectionChunkMask != consumerSection {
+		if section.Kind(id) != section.Consumer {
 			continue
 		}
 		want, _ := r.m.AppendSection(nil, id)
 		if got, _ := m.AppendSection(nil, id); !slices.Equal(got, want) {
-			r.t.Fatalf("consumer %d differs on a restored machine", id&sectionChunkMask)
+			r.t.Fatalf("consumer %d differs on a restored machine", section.Chunk(id))
 		}
 	}
 }
@@ -151,7 +152,7 @@ func (r *restoredRun) drawStart(t *rapid.T, config *jsapi.ConsumerConfig) {
 		jsapi.DeliverLast, jsapi.DeliverByStartSequence, jsapi.DeliverByStartTime}).Draw(t, "policy")
 	switch config.DeliverPolicy {
 	case jsapi.DeliverByStartSequence:
-		config.OptStartSeq = max(1, r.m.log.last-min(r.m.log.last, 3))
+		config.OptStartSeq = max(1, r.m.index.Last()-min(r.m.index.Last(), 3))
 	case jsapi.DeliverByStartTime:
 		at := jsapi.Time(r.now - int64(time.Second))
 		config.OptStartTime = &at
@@ -188,7 +189,7 @@ func (r *restoredRun) answer(t *rapid.T) {
 
 func (r *restoredRun) reset(t *rapid.T) {
 	if id := r.drawConsumer(t); id != 0 {
-		seq := rapid.SampledFrom([]uint64{0, 0, 1, r.m.log.first, r.m.log.last}).Draw(t, "seq")
+		seq := rapid.SampledFrom([]uint64{0, 0, 1, r.m.index.First(), r.m.index.Last()}).Draw(t, "seq")
 		r.apply(command.Command{Kind: command.Reset, Consumer: id, StreamSeq: seq})
 	}
 }
@@ -207,7 +208,7 @@ func (r *restoredRun) update(t *rapid.T) {
 
 func (r *restoredRun) remove(t *rapid.T) {
 	if rapid.Bool().Draw(t, "one") {
-		r.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(r.m.log.first, r.m.log.last+1).Draw(t, "seq")})
+		r.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(r.m.index.First(), r.m.index.Last()+1).Draw(t, "seq")})
 		return
 	}
 	r.apply(command.Command{Kind: command.Purge, Text: []byte(rapid.SampledFrom([]string{"", "a.*", "b"}).Draw(t, "filter")),

@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/retention"
 )
 
 // queue is a machine with interest retention and a time that passes with each entry.
@@ -76,7 +77,7 @@ func TestResetKeepsWhatReachedMaxDeliver(t *testing.T) {
 // TestSweepOfManyMessagesIsSliced deletes a consumer that alone owed more messages than one entry may examine: Ticks remove
 // the rest, also after a restart in between, and what another consumer owes stays.
 func TestSweepOfManyMessagesIsSliced(t *testing.T) {
-	const messages = 2*SweepMax + 100
+	const messages = 2*retention.SweepMax + 100
 	q := newQueue(jsapi.InterestRetention)
 	q.apply(putConsumer("all", ""), putConsumer("few", "S.few"))
 	for i := range messages {
@@ -88,7 +89,7 @@ func TestSweepOfManyMessagesIsSliced(t *testing.T) {
 	}
 	q.apply(command.Command{Kind: command.DeleteConsumer, Name: []byte("all")})
 	const few = (messages + 99) / 100
-	if left := q.State().Msgs; left <= few || left > messages-SweepMax*9/10 {
+	if left := q.State().Msgs; left <= few || left > messages-retention.SweepMax*9/10 {
 		t.Fatalf("%d messages are left after one entry", left)
 	}
 	for range 4 {
@@ -118,19 +119,19 @@ func TestSweepOfManyMessagesIsSliced(t *testing.T) {
 func TestManySweepsBecomeOne(t *testing.T) {
 	q := newQueue(jsapi.InterestRetention)
 	q.apply(putConsumer("big", "S.big"), putConsumer("stays", "S.none"))
-	for range 2*SweepMax + 10 {
+	for range 2*retention.SweepMax + 10 {
 		q.apply(command.Command{Kind: command.Publish, Subject: []byte("S.big")})
 	}
 	var deletions []command.Command
-	for i := range sweepsMax + 10 {
+	for i := range retention.SweepsQueuedMax + 10 {
 		name := "c" + string(rune('A'+i))
 		q.apply(putConsumer(name, "S.big."+name))
 		q.apply(command.Command{Kind: command.Publish, Subject: []byte("S.big." + name)})
 		deletions = append(deletions, command.Command{Kind: command.DeleteConsumer, Name: []byte(name)})
 	}
 	q.apply(append([]command.Command{{Kind: command.DeleteConsumer, Name: []byte("big")}}, deletions...)...)
-	if len(q.sweeps) > sweepsMax {
-		t.Fatalf("%d sweeps wait", len(q.sweeps))
+	if q.interest.Sweeps() > retention.SweepsQueuedMax {
+		t.Fatalf("%d sweeps wait", q.interest.Sweeps())
 	}
 	for q.Deadline() != 0 {
 		q.apply(command.Command{Kind: command.Tick})

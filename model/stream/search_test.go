@@ -7,6 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -31,8 +32,8 @@ func (s *searched) remove(seq uint64) {
 
 // want looks at all messages.
 func (s *searched) want(pattern string, newest bool, from uint64) (found uint64) {
-	for seq, ok := s.m.log.live.Next(from); ok; seq, ok = s.m.log.live.Next(seq + 1) {
-		if subject.Matches(s.m.log.subjectOf(seq), pattern) {
+	for seq, ok := s.m.index.Live().Next(from); ok; seq, ok = s.m.index.Live().Next(seq + 1) {
+		if subject.Matches(s.m.index.Subject(seq), pattern) {
 			if found = seq; !newest {
 				return seq
 			}
@@ -51,24 +52,28 @@ func TestSearchesAgreeWithTheStreamAtTheirEnd(t *testing.T) {
 	steps := 0
 	for range 40 {
 		for _, pattern := range patterns {
-			from := 1 + s.r.Uint64N(s.m.log.last+1)
-			newest := NewestOf(pattern)
-			first := FirstOf(pattern, from)
+			from := 1 + s.r.Uint64N(s.m.index.Last()+1)
+			newest := query.NewestOf(pattern)
+			first := query.FirstOf(pattern, from)
 			for range 3 {
-				for _, search := range []*Search{newest, first} {
-					for !search.Step(s.m, 1) {
+				for _, search := range []*query.Search{newest, first} {
+					from := from
+					if search == newest {
+						from = 0
+					}
+					for !s.m.Search(search, 1) {
 						steps++
 						switch s.r.IntN(4) {
 						case 0:
-							s.remove(max(search.best, 1))
+							s.remove(max(search.Result(), 1))
 						case 1:
-							s.remove(s.want(pattern, search.newest, max(search.from, 1)))
+							s.remove(s.want(pattern, search == newest, max(from, 1)))
 						case 2:
 							s.publish(s.r.IntN(3))
 						}
 					}
-					if got, want := search.Result(), s.want(pattern, search.newest, search.from); got != want {
-						t.Fatalf("%q, newest %v, from %d: found %d, there is %d", pattern, search.newest, search.from, got, want)
+					if got, want := search.Result(), s.want(pattern, search == newest, from); got != want {
+						t.Fatalf("%q, newest %v, from %d: found %d, there is %d", pattern, search == newest, from, got, want)
 					}
 				}
 				s.publish(s.r.IntN(5))

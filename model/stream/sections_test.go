@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/query"
+	"weir/model/stream/section"
 	"weir/sim/plants"
 )
 
@@ -52,7 +53,7 @@ func TestLargeStreamWithHolesComesBack(t *testing.T) {
 	for range 200_000 {
 		apply(command.Command{Kind: command.Publish, Subject: fmt.Appendf(nil, "s.%d", random.IntN(20_000)), Payload: []byte("x")})
 		if random.IntN(10) == 0 {
-			apply(command.Command{Kind: command.DeleteMsg, StreamSeq: 1 + random.Uint64N(m.log.last)})
+			apply(command.Command{Kind: command.DeleteMsg, StreamSeq: 1 + random.Uint64N(m.index.Last())})
 		}
 	}
 	apply(command.Command{Kind: command.Purge, StreamSeq: 100_000})
@@ -61,7 +62,7 @@ func TestLargeStreamWithHolesComesBack(t *testing.T) {
 		t.Fatalf("digest %#x, %d deleted; want %#x, %d", restored.Digest(), restored.State().NumDeleted, m.Digest(), m.State().NumDeleted)
 	}
 	for _, filter := range []string{"s.1", "s.*"} {
-		if got, want := restored.lastOf(filter), m.lastOf(filter); got != want {
+		if got, want := new(query.Cache).Last(restored.index, filter), new(query.Cache).Last(m.index, filter); got != want {
 			t.Fatalf("last of %q is %d, want %d", filter, got, want)
 		}
 	}
@@ -79,7 +80,7 @@ func TestLargeStreamWithHolesComesBack(t *testing.T) {
 	for _, id := range a {
 		x, _ := m.AppendSection(nil, id)
 		y, _ := restored.AppendSection(nil, id)
-		if id&^sectionChunkMask != rowSection && string(x) != string(y) {
+		if section.Kind(id) != section.Rows && string(x) != string(y) {
 			t.Fatalf("section %#x differs", id)
 		}
 	}
@@ -97,12 +98,12 @@ func TestRemovalsRewriteNoRows(t *testing.T) {
 	for seq := uint64(3); seq < 10_000; seq += 7 {
 		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &command.Command{Kind: command.DeleteMsg, StreamSeq: seq}), &out)
 	}
-	if got := m.DirtySections(nil); !slices.Equal(got, []uint64{headSection, liveSection}) {
+	if got := m.DirtySections(nil); !slices.Equal(got, []uint64{section.Head, section.Live}) {
 		t.Fatalf("dirty sections %#x", got)
 	}
 	m.MarkClean()
-	m.MarkDirty([]uint64{liveSection | 7})
-	if got := m.DirtySections(nil); !slices.Equal(got, []uint64{liveSection | 7}) {
+	m.MarkDirty([]uint64{section.Live | 7})
+	if got := m.DirtySections(nil); !slices.Equal(got, []uint64{section.Live | 7}) {
 		t.Fatalf("dirty sections %#x", got)
 	}
 }
@@ -126,8 +127,8 @@ func TestSectionsThatDoNotBelongTogetherAreRefused(t *testing.T) {
 		}
 	}
 	other := New(Options{Name: "S", Config: dedupConfig(), Incarnation: 5})
-	head, _ := m.AppendSection(nil, headSection)
-	if other.RestoreSection(headSection, head) == nil {
+	head, _ := m.AppendSection(nil, section.Head)
+	if other.RestoreSection(section.Head, head) == nil {
 		t.Fatal("the head of another incarnation was accepted")
 	}
 }
@@ -200,7 +201,6 @@ func TestConsumersComeBack(t *testing.T) {
 	if m.Digest() != restored.Digest() {
 		t.Fatal("digests differ")
 	}
-	var _ consumer.Log = restored.consumers.byID[0]
 }
 
 func FuzzRestoreSection(f *testing.F) {

@@ -1,77 +1,71 @@
 package stream
 
 import (
+	"errors"
+
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream/admit"
 	"weir/model/subject"
-	"weir/spec/assert"
 )
 
-// transforms are the subject transforms of the configuration; nil where there is none.
+// transforms are the compiled subject transforms of a configuration. Each is nil if it is not configured.
 type transforms struct {
-	published *subject.Mapping   // of every message, before anything else
-	mirrored  []*subject.Mapping // of the messages of the origin; the first that matches counts
+	published *subject.Mapping   // applies to every incoming message
+	mirrored  []*subject.Mapping // apply to a mirror's messages, before published; the first match wins
 	republish *subject.Mapping
-	// room holds the subjects that the current entry has made: its effects refer to them.
-	room []byte
+	// arena holds the subjects produced during the current entry. Effects refer to it.
+	arena []byte
 }
 
-func compileTransforms(config *jsapi.StreamConfig) (t transforms) {
+func compileTransforms(config *jsapi.StreamConfig) (t transforms, err error) {
+	compile := func(source, destination string) *subject.Mapping {
+		mapping, invalid := subject.NewMapping(source, destination)
+		err = errors.Join(err, invalid)
+		return mapping
+	}
 	if c := config.SubjectTransform; c != nil {
 		t.published = compile(c.Source, c.Destination)
 	}
 	if config.Mirror != nil {
-		t.mirrored = compileAll(config.Mirror)
+		for _, c := range config.Mirror.SubjectTransforms {
+			t.mirrored = append(t.mirrored, compile(c.Source, c.Destination))
+		}
 	}
 	if c := config.Republish; c != nil {
 		t.republish = compile(c.Source, c.Destination)
 	}
-	return t
+	return t, err
 }
 
-func compileAll(source *jsapi.StreamSource) (list []*subject.Mapping) {
-	for _, c := range source.SubjectTransforms {
-		if compiled := compile(c.Source, c.Destination); compiled != nil {
-			list = append(list, compiled)
-		}
-	}
-	return list
-}
-
-func compile(source, destination string) *subject.Mapping {
-	compiled, err := subject.NewMapping(source, destination)
-	assert.True(err == nil, "subject transforms of a stream in the log are valid", uint64(len(source)), uint64(len(destination)))
-	return compiled
-}
-
-// rename returns the subject that the first transform which applies makes of a subject, and the subject itself without one.
-func (m *Machine) rename(from []byte, list ...*subject.Mapping) (to []byte, renamed bool) {
+// transform applies the first matching transform to a subject. Without a match it returns the subject unchanged.
+func (w *writer) transform(from []byte, list ...*subject.Mapping) (to []byte, matched bool) {
 	for _, mapping := range list {
 		if mapping == nil {
 			continue
 		}
-		start := len(m.transforms.room)
-		if room, applies := mapping.Append(m.transforms.room, from, m.random()); applies {
-			m.transforms.room = room
-			return room[start:len(room):len(room)], true
+		start := len(w.transforms.arena)
+		if arena, applies := mapping.Append(w.transforms.arena, from, w.random()); applies {
+			w.transforms.arena = arena
+			return arena[start:len(arena):len(arena)], true
 		}
 	}
 	return from, false
 }
 
-// random is the number that {{random(n)}} is taken from: another one for each message, and the same on all replicas.
-func (m *Machine) random() uint32 {
-	return uint32(((m.log.last + uint64(len(m.transforms.room))) ^ uint64(m.clock)) * 0x9e3779b97f4a7c15 >> 32)
+// random returns the input of {{random(n)}}. It varies between messages and is the same on all replicas.
+func (w *writer) random() uint32 {
+	return uint32(((w.index.Last() + uint64(len(w.transforms.arena))) ^ uint64(w.entry.Time)) * 0x9e3779b97f4a7c15 >> 32)
 }
 
-// republish reports that a message which was just stored is to be published again, if the configuration selects it. before is
-// the sequence of the message before it with the same subject, 0 for none.
-func (m *Machine) republish(p *message, seq, before uint64, time int64) {
-	to, selected := m.rename(p.subject, m.transforms.republish)
+// republish emits a newly stored message for republishing if the configuration selects it. previous is the sequence of the preceding
+// message on its subject, or 0.
+func (w *writer) republish(p *admit.Message, seq, previous uint64, time int64) {
+	to, selected := w.transform(p.Subject, w.transforms.republish)
 	if !selected {
 		return
 	}
-	e := m.out.Add(effect.Republish)
-	e.Cmd, e.Seq, e.N, e.Time, e.Text = m.batch.Cmd, seq, before, time, m.textOf(p.subject)
-	e.Subject, e.Header, e.Payload = to, p.header, p.payload
+	e := w.entry.Emit(effect.Republish)
+	e.Seq, e.N, e.Time, e.Text = seq, previous, time, w.consumers.Views.Intern(p.Subject)
+	e.Subject, e.Header, e.Payload = to, p.Header, p.Payload
 }

@@ -17,10 +17,8 @@ const (
 // larger is what was larger when the limits came, and how large it may be. The numbers only go down: a change that takes something out
 // lowers them, and none raises one.
 var larger = map[string]int{
-	"lines of model/jsapi":            4200,
-	"lines of model/stream":           6200,
-	"methods of model/meta.Machine":   85,
-	"methods of model/stream.Machine": 225,
+	"lines of model/jsapi":          4200,
+	"methods of model/meta.Machine": 85,
 }
 
 // entity is a type with what belongs to it.

@@ -9,6 +9,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
+	"weir/model/stream/query"
 )
 
 // Node is the part of the server that a Get uses. Package api documents the methods.
@@ -69,7 +70,7 @@ type Stream interface {
 	// Get returns what is known of a message besides its bytes.
 	Get(seq uint64) (stream.Meta, bool)
 	// Search goes on with a search for one message and reports whether it is complete.
-	Search(s *stream.Search, budget int) bool
+	Search(s *query.Search, budget int) bool
 	// NextBySubject returns the first message at or after seq that matches the pattern.
 	NextBySubject(pattern string, seq uint64) (stream.Meta, bool)
 	// SeqAtTime returns the first sequence stored at or after the time, one more than the last when there is none.
@@ -77,7 +78,7 @@ type Stream interface {
 	// CountFrom returns the number of messages at or after seq that match the pattern.
 	CountFrom(pattern string, seq uint64) uint64
 	// SearchLast goes on with a search for the last messages of many subjects and reports whether it is complete.
-	SearchLast(s *stream.LastSearch, budget int) bool
+	SearchLast(s *query.LastSearch, budget int) bool
 }
 
 // attemptsMax bounds how often a get looks for its message again.

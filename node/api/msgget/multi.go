@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/model/stream"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -20,7 +20,7 @@ const foundNanos = int64(300)
 type multi struct {
 	*batch
 	read   map[uint64]Message
-	search *stream.LastSearch
+	search *query.LastSearch
 	gone   bool // a message vanished while the others were read
 }
 
@@ -52,7 +52,7 @@ func (m *multi) begin(s Stream) {
 		upTo--
 	}
 	m.upTo = upTo
-	m.search = stream.NewLastSearch(m.request.MultiLast, upTo, jsapi.MultiLastSubjectsMax)
+	m.search = query.NewLastSearch(m.request.MultiLast, upTo, jsapi.MultiLastSubjectsMax)
 	m.look(s)
 }
 

@@ -3,6 +3,7 @@ package msgget
 import (
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -18,7 +19,7 @@ func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, Messa
 type pick struct {
 	get     *Get
 	request *jsapi.MsgGetRequest
-	search  *stream.Search // nil when seq selects the message
+	search  *query.Search // nil when seq selects the message
 	seq     uint64
 	then    func(stream.Meta, Message, *jsapi.Error)
 }
@@ -47,9 +48,9 @@ func (p *pick) begin(s Stream) {
 		p.fail(jsapi.CodeNoMessageFound.Err())
 		return
 	case r.NextFor != "":
-		p.search = stream.FirstOf(pattern, p.seq)
+		p.search = query.FirstOf(pattern, p.seq)
 	default:
-		p.search = stream.NewestOf(pattern)
+		p.search = query.NewestOf(pattern)
 	}
 	p.look(s)
 }

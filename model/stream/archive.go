@@ -1,0 +1,54 @@
+package stream
+
+import (
+	"weir/model/command"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/stream/admit"
+	"weir/model/stream/dedup"
+)
+
+// A stream that is restored from an archive receives its messages as Copy commands, and then its consumers as RestoreConsumer
+// commands. All of them are idempotent. Clients do not see the stream until the catalog marks it complete; the PutStream that follows
+// enforces its limits.
+
+// restoreMessage stores the next message of the archive with its original sequence and timestamp. A command without a subject
+// advances the stream over a gap.
+func (m *Machine) restoreMessage(c *command.Command) {
+	switch err := admit.CheckSeq(c.StreamSeq); {
+	case err != nil:
+		m.entry.Reject(err)
+	case c.StreamSeq <= m.index.Last(): // a retry
+		m.entry.Result().Seq = c.StreamSeq
+	case c.From != m.index.Last():
+		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
+	case len(c.Subject) == 0:
+		m.index.Skip(c.StreamSeq, max(c.Time, m.index.LastTime()))
+		if m.index.Len() == 0 { // the first sequence has moved
+			m.consumers.Purged()
+		}
+		m.entry.Result().Seq = c.StreamSeq
+	default:
+		m.storeArchived(c)
+	}
+}
+
+func (m *Machine) storeArchived(c *command.Command) {
+	p := admit.Message{Subject: c.Subject, Payload: c.Payload}
+	p.SetHeader(c.Header)
+	p.Fields.Rollup = nil // the messages that it replaced are not in the archive
+	if err := m.writer.checker.Storable(&p); err != nil {
+		m.entry.Reject(err)
+		return
+	}
+	m.writer.storeAt(&p, c.StreamSeq, c.Time)
+
+	// An archive holds neither the duplicate window nor, necessarily, the positions in sources. Both are derived from the headers.
+	stored := min(m.index.LastTime(), m.clock)
+	if len(p.Fields.MsgID) > 0 && m.clock-stored < int64(m.config.DuplicateWindow) && !m.window.Full(m.clock, 0) {
+		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.StreamSeq, stored)
+	}
+	if name, seq, ok := header.ParseSource(p.Fields.StreamSource); ok && seq <= SeqMax {
+		m.sources.Resume(name, seq)
+	}
+}

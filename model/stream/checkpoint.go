@@ -1,0 +1,191 @@
+package stream
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"weir/model/fields"
+	"weir/model/jsapi"
+	"weir/model/stream/consumers"
+	"weir/model/stream/dedup"
+	"weir/model/stream/index"
+	"weir/model/stream/origin"
+	"weir/model/stream/section"
+	"weir/spec/assert"
+)
+
+// ErrMalformed is returned for checkpoint sections that cannot be decoded or that contradict each other.
+var ErrMalformed = section.ErrMalformed
+
+// DirtySections appends the IDs of the sections that changed since the last MarkClean, in ascending order.
+func (m *Machine) DirtySections(dst []uint64) []uint64 { return m.dirty.Append(dst) }
+
+// MarkClean records that the dirty sections have been encoded. No entry may be applied between DirtySections and MarkClean.
+func (m *Machine) MarkClean() { m.dirty.Reset() }
+
+// MarkDirty undoes MarkClean for sections that could not be written.
+func (m *Machine) MarkDirty(ids []uint64) { m.dirty.AddAll(ids) }
+
+// Sections appends the IDs of all sections in ascending order.
+func (m *Machine) Sections(dst []uint64) []uint64 {
+	start := len(dst)
+	dst = append(dst, section.Head)
+	dst = m.index.Sections(dst)
+	dst = m.window.Sections(dst)
+	dst = m.consumers.Sections(dst)
+	if m.fast.Len() > 0 {
+		dst = append(dst, section.FastBatches)
+	}
+	if m.sources.Len() > 0 {
+		dst = append(dst, section.Sources)
+	}
+	slices.Sort(dst[start:])
+	return dst
+}
+
+// AppendSection appends the content of a section. If the section no longer exists, it returns dst unchanged and false.
+func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
+	start := len(dst)
+	dst = append(dst, section.Version)
+	switch section.Kind(id) {
+	case section.Head:
+		dst, exists = m.appendHead(dst), true
+	case section.Dedup:
+		dst, exists = m.window.AppendSection(dst, section.Chunk(id))
+	case section.Consumer:
+		dst, exists = m.consumers.AppendSection(dst, section.Chunk(id))
+	case section.Sources:
+		dst, exists = m.sources.AppendSection(dst)
+	case section.FastBatches:
+		dst, exists = m.fast.AppendSection(dst)
+	default:
+		dst, exists = m.index.AppendSection(dst, id)
+	}
+	if !exists {
+		return dst[:start], false
+	}
+	return dst, true
+}
+
+func (m *Machine) appendHead(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, m.applied)
+	dst = binary.AppendVarint(dst, m.clock)
+	dst = fields.AppendText(dst, m.account)
+	dst = fields.AppendText(dst, m.name)
+	dst = binary.AppendUvarint(dst, m.incarnation)
+	dst = binary.AppendVarint(dst, m.created)
+	dst = binary.AppendUvarint(dst, m.configVersion)
+	dst = fields.AppendBytes(dst, m.config.AppendJSON(nil))
+	dst = m.index.AppendHead(dst)
+	dst = fields.AppendText(dst, m.window.LastID)
+	dst = m.window.AppendHead(dst)
+	dst = m.consumers.AppendHead(dst)
+	dst = m.mirror.Append(dst)
+	dst = m.interest.AppendHead(dst)
+	dst = m.expiry.AppendHead(dst)
+	return binary.LittleEndian.AppendUint64(dst, m.Digest())
+}
+
+// loader holds the decoded sections that cannot be used until all have arrived.
+type loader struct {
+	hasHead   bool
+	digest    uint64 // according to the head
+	index     *index.Loader
+	window    dedup.Loader
+	consumers consumers.Loader
+}
+
+// RestoreSection decodes a section into a machine that has applied nothing. Sections may arrive in any order, and Restored must follow
+// the last. data is not retained. After an error the machine is unusable.
+func (m *Machine) RestoreSection(id uint64, data []byte) error {
+	assert.True(m.applied == 0 || m.loader != nil, "sections are restored into a new machine", m.applied)
+	if m.loader == nil {
+		m.loader = &loader{index: index.NewLoader(m.index)}
+		m.sources = origin.NewSources(m.dirty) // New added those of a configuration that may be newer than the checkpoint
+	}
+	r := fields.NewReader(data)
+	version := r.Byte()
+	if version < section.VersionFirst || version > section.Version {
+		return fmt.Errorf("%w: section %#x has the unknown version %d", ErrMalformed, id, version)
+	}
+	switch kind := section.Kind(id); {
+	case id == section.Head && !m.loader.hasHead:
+		if err := m.readHead(&r, version); err != nil {
+			return fmt.Errorf("restore section %#x: %w", id, err)
+		}
+	case id == section.Sources:
+		m.sources.ReadSection(&r)
+	case id == section.FastBatches && m.fast.Len() == 0:
+		m.fast.ReadSection(&r)
+	case kind == section.Dedup:
+		m.loader.window.ReadSection(&r, section.Chunk(id))
+	case kind == section.Consumer:
+		m.loader.consumers.ReadSection(&r, section.Chunk(id))
+	default: // also rejects unknown and repeated sections
+		m.loader.index.ReadSection(&r, id, version)
+	}
+	if !r.Done() {
+		return fmt.Errorf("%w: section %#x of %d bytes, %d are left", ErrMalformed, id, len(data), r.Len())
+	}
+	return nil
+}
+
+func (m *Machine) readHead(r *fields.Reader, version byte) error {
+	m.applied, m.clock = r.Uvarint(), r.Varint()
+	account, name, incarnation := string(r.Bytes()), string(r.Bytes()), r.Uvarint()
+	if account != m.account || name != m.name || incarnation != m.incarnation {
+		return fmt.Errorf("%w: it belongs to incarnation %d of %q in %q", ErrMalformed, incarnation, name, account)
+	}
+	m.created = r.Varint()
+	configVersion := r.Uvarint()
+	config, err := jsapi.ParseStreamConfig(r.Bytes())
+	if err == nil {
+		err = m.setConfig(config, configVersion)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: configuration of stream %q: %w", ErrMalformed, name, err)
+	}
+	l := m.loader
+	l.index.ReadHead(r)
+	m.window.LastID = string(r.Bytes())
+	l.window.ReadHead(r)
+	l.consumers.ReadHead(r)
+	if version >= section.VersionMirror {
+		m.mirror = origin.ReadPosition(r)
+	}
+	if version >= section.VersionSweeps {
+		m.interest.ReadHead(r)
+	}
+	if version >= section.VersionTTL {
+		m.expiry.ReadHead(r)
+	}
+	l.digest, l.hasHead = r.Fixed64(), true
+	return nil
+}
+
+// Restored checks that the sections are consistent and derives the remaining state. If there were none, the machine stays empty. After
+// an error it is unusable.
+func (m *Machine) Restored() error {
+	l := m.loader
+	if l == nil {
+		return nil
+	}
+	if !l.hasHead {
+		return fmt.Errorf("%w: there is no head", ErrMalformed)
+	}
+	// The index comes first, because consumers and sweeps build their views from it.
+	if err := l.index.Finish(); err != nil {
+		return err
+	}
+	if err := errors.Join(l.window.Finish(m.window), l.consumers.Finish(m.consumers), m.interest.FinishLoad()); err != nil {
+		return err
+	}
+	m.loader = nil
+	m.dirty.Reset()
+	if got := m.Digest(); got != l.digest {
+		return fmt.Errorf("%w: digest %#x, the head has %#x", ErrMalformed, got, l.digest)
+	}
+	return nil
+}

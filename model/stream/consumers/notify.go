@@ -1,0 +1,104 @@
+package consumers
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/seqset"
+)
+
+// The methods in this file are called after the index has changed.
+
+// Stored notifies the views and consumers of a new message with the subject text.
+func (s *Set) Stored(seq uint64, text string) {
+	if len(s.byID) == 0 {
+		return
+	}
+	routed := s.Views.route(text)
+	for _, v := range routed {
+		if v.kind == ownSet {
+			v.own.Add(seq)
+		}
+	}
+	before := len(s.entry.Out.Effects)
+	for _, list := range [...][]*View{s.Views.whole, routed} {
+		for _, v := range list {
+			for _, m := range v.members {
+				s.modify(m).Stored(s.entry, seq)
+			}
+		}
+	}
+	s.orderEffects(before)
+}
+
+// Removed notifies the views and consumers of the removal of a message with the subject text.
+func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
+	if len(s.byID) == 0 {
+		return
+	}
+	routed := s.Views.route(text)
+	for _, v := range routed {
+		if v.kind == ownSet {
+			v.own.Remove(seq)
+		}
+	}
+	before := len(s.entry.Out.Effects)
+	for _, list := range [...][]*View{s.Views.whole, routed} {
+		for _, v := range list {
+			for _, m := range v.members {
+				s.modify(m).Removed(s.entry, seq, true, why)
+			}
+		}
+	}
+	// A consumer whose filters changed may have the message pending although they no longer select it.
+	for _, m := range s.refiltered {
+		if m.view.kind != wholeStream && !slices.Contains(routed, m.view) {
+			s.modify(m).Removed(s.entry, seq, false, why)
+		}
+	}
+	s.orderEffects(before)
+}
+
+// orderEffects sorts the effects from an offset on by consumer. The order of the views depends on when they were built, which differs
+// on a replica that loaded a checkpoint.
+func (s *Set) orderEffects(from int) {
+	if added := s.entry.Out.Effects[from:]; len(added) > 1 {
+		slices.SortStableFunc(added, func(a, b effect.Effect) int { return cmp.Compare(a.Consumer, b.Consumer) })
+	}
+}
+
+// RemovedAll is like Removed for many messages. It visits each consumer once.
+func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
+	for _, v := range s.Views.byKey { // order-free: each view changes on its own
+		if v.kind == ownSet {
+			v.own.Subtract(gone)
+		}
+	}
+	for _, m := range s.byID {
+		s.modify(m).RemovedAll(s.entry, gone, why)
+	}
+}
+
+// Purged notifies the views and consumers that everything below the index's first sequence is gone.
+func (s *Set) Purged() {
+	first := max(s.index.First(), 1)
+	for _, v := range s.Views.byKey { // order-free: each view changes on its own
+		if s.index.Len() == 0 {
+			v.own.Clear()
+		} else if v.kind == ownSet {
+			v.own.RemoveRange(0, first-1)
+		}
+	}
+	for _, m := range s.byID {
+		s.modify(m).Purged(s.entry, first)
+	}
+}
+
+// Restarted moves all consumers to the start of an index that was restarted.
+func (s *Set) Restarted() {
+	for _, m := range s.byID {
+		s.modify(m).Restart(s.entry, s.index.First())
+	}
+}

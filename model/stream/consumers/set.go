@@ -1,0 +1,197 @@
+// Package consumers manages the consumers of one stream. It applies their commands, gives each a filtered view of the message index,
+// and notifies them of stored and removed messages. The state machine of a single consumer is package consumer.
+package consumers
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/deadline"
+	"weir/model/jsapi"
+	"weir/model/stream/digest"
+	"weir/model/stream/index"
+	"weir/model/stream/section"
+	"weir/spec/assert"
+)
+
+// member is one consumer in a Set. It implements consumer.Log for the consumer's state.
+type member struct {
+	set   *Set
+	id    uint64
+	name  string
+	state *consumer.State
+	// view holds the messages that the consumer's filters select.
+	view *View
+	// filters is the slice with which view was last requested. Comparing its address avoids comparing strings.
+	filters []string
+	// next is the view of the new configuration during an update.
+	next       *View
+	configHash uint64
+	// refiltered is set once the filters have changed. Messages that they no longer select may then be pending.
+	refiltered bool
+}
+
+func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
+
+// Retention is told when consumers stop needing messages.
+type Retention interface {
+	// RemoveSettled is called after each command, which lists the messages that it settled in consumer.Batch.Settled.
+	RemoveSettled()
+	// Abandoned is called when a consumer was deleted, reset or refiltered, and may no longer owe the messages of v at or after from.
+	Abandoned(v *View, from uint64)
+}
+
+// Set holds the consumers of a stream.
+type Set struct {
+	// Views are the filtered views in use.
+	Views Views
+
+	stream    string
+	config    *jsapi.StreamConfig
+	index     *index.Index
+	retention Retention
+	entry     *consumer.Batch
+	dirty     *section.Dirty
+
+	// byID and byName hold the same members, sorted by these keys.
+	byID, byName []*member
+	// refiltered holds the members with that flag, sorted by ID.
+	refiltered []*member
+	// lastID is the last consumer ID assigned. IDs are never reused.
+	lastID uint64
+}
+
+// New returns an empty set for the named stream. entry describes the log entry being applied, and receives the effects. Configure and
+// SetRetention must be called before any command.
+func New(stream string, x *index.Index, entry *consumer.Batch, dirty *section.Dirty) *Set {
+	return &Set{Views: newViews(x), stream: stream, index: x, entry: entry, dirty: dirty}
+}
+
+// SetRetention connects the set to the stream's retention policy.
+func (s *Set) SetRetention(r Retention) { s.retention = r }
+
+// Configure sets the stream's configuration. The index must have it already.
+func (s *Set) Configure(config *jsapi.StreamConfig) {
+	s.config = config
+	s.Views.recheck()
+}
+
+// Len returns the number of consumers.
+func (s *Set) Len() int { return len(s.byID) }
+
+// All returns the consumers in a new slice, sorted by name. The states are read-only.
+func (s *Set) All() []*consumer.State {
+	states := make([]*consumer.State, len(s.byName))
+	for i, m := range s.byName {
+		states[i] = m.state
+	}
+	return states
+}
+
+// ByID returns the read-only state of a consumer, or nil.
+func (s *Set) ByID(id uint64) *consumer.State {
+	if m := s.find(id); m != nil {
+		return m.state
+	}
+	return nil
+}
+
+// ByName returns the read-only state of a consumer, or nil.
+func (s *Set) ByName(name string) *consumer.State {
+	if m := s.findName(name); m != nil {
+		return m.state
+	}
+	return nil
+}
+
+// Deadline returns when Tick should be called next, or 0 if no consumer has a timer.
+func (s *Set) Deadline() (earliest int64) {
+	for _, m := range s.byID {
+		if at, ok := m.state.Deadline(); ok {
+			earliest = deadline.Earliest(earliest, at)
+		}
+	}
+	return earliest
+}
+
+// Tick runs the consumers' timers that are due.
+func (s *Set) Tick(now int64) {
+	for _, m := range s.byID {
+		if at, ok := m.state.Deadline(); ok && at <= now {
+			s.modify(m).Tick(s.entry)
+		}
+	}
+}
+
+// Digest returns a hash of all consumers.
+func (s *Set) Digest() uint64 {
+	h := digest.Mix(s.lastID, uint64(len(s.byID)))
+	for _, m := range s.byID {
+		h = digest.Mix(h, digest.Mix(m.configHash, m.state.Digest()))
+	}
+	return h
+}
+
+// modify marks a consumer's checkpoint section as dirty and returns its state.
+func (s *Set) modify(m *member) *consumer.State {
+	s.dirty.Add(section.Consumer | m.id)
+	return m.state
+}
+
+func (s *Set) find(id uint64) *member {
+	i, found := slices.BinarySearchFunc(s.byID, id, func(m *member, id uint64) int { return cmp.Compare(m.id, id) })
+	if !found {
+		return nil
+	}
+	return s.byID[i]
+}
+
+func (s *Set) findName(name string) *member {
+	i, found := s.searchName(name)
+	if !found {
+		return nil
+	}
+	return s.byName[i]
+}
+
+func (s *Set) searchName(name string) (int, bool) {
+	return slices.BinarySearchFunc(s.byName, name, func(m *member, name string) int { return cmp.Compare(m.name, name) })
+}
+
+func (s *Set) insert(m *member) {
+	at, found := slices.BinarySearchFunc(s.byID, m, (*member).compare)
+	assert.True(!found, "incarnation of a new consumer is new", m.id)
+	s.byID = slices.Insert(s.byID, at, m)
+	at, found = s.searchName(m.name)
+	assert.True(!found, "name of a new consumer is new", m.id)
+	s.byName = slices.Insert(s.byName, at, m)
+	if m.refiltered {
+		s.markRefiltered(m)
+	}
+}
+
+func (s *Set) markRefiltered(m *member) {
+	m.refiltered = true
+	if at, found := slices.BinarySearchFunc(s.refiltered, m, (*member).compare); !found {
+		s.refiltered = slices.Insert(s.refiltered, at, m)
+	}
+}
+
+func (s *Set) remove(m *member) {
+	same := func(other *member) bool { return other == m }
+	s.byID = slices.DeleteFunc(s.byID, same)
+	s.byName = slices.DeleteFunc(s.byName, same)
+	s.refiltered = slices.DeleteFunc(s.refiltered, same)
+}
+
+// counted returns the number of consumers that count against max_consumers.
+func (s *Set) counted() int {
+	n := 0
+	for _, m := range s.byID {
+		if config := m.state.Config(); !config.Direct && !config.Sourcing {
+			n++
+		}
+	}
+	return n
+}

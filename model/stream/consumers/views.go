@@ -1,0 +1,245 @@
+package consumers
+
+import (
+	"slices"
+	"strings"
+
+	"weir/model/seqset"
+	"weir/model/stream/index"
+	"weir/model/subject"
+	"weir/spec/assert"
+)
+
+// View is the set of messages that a list of subject filters selects. Consumers with equal filters share one. It makes finding and
+// counting matches exact and logarithmic, whatever else the stream holds.
+type View struct {
+	index   *index.Index
+	key     string
+	filters []string
+	kind    viewKind
+	// own holds the sequences if kind is ownSet.
+	own seqset.Set
+	// users is the reference count. members are the consumers among the users, sorted by ID.
+	users   int
+	members []*member
+	// asked is the position in members at which the last call of owes stopped.
+	asked int
+	mark  uint64 // value of Views.marks when route last returned the view
+}
+
+// viewKind says where the sequences of a view are kept.
+type viewKind uint8
+
+const (
+	wholeStream viewKind = iota // the filters select everything: the index's live set
+	oneSubject                  // there is one literal filter: the index's set for that subject
+	ownSet                      // otherwise: View.own
+)
+
+// Key returns the view's filters, separated by spaces.
+func (v *View) Key() string { return v.key }
+
+// Seqs returns the messages of the view. The set is read-only, and valid until the index changes.
+func (v *View) Seqs() *seqset.Set {
+	switch v.kind {
+	case wholeStream:
+		return v.index.Live()
+	case ownSet:
+		return &v.own
+	case oneSubject:
+		if id := v.index.Subjects.Find([]byte(v.filters[0])); id != index.NoSubject {
+			return v.index.Subjects.Seqs(id)
+		}
+		return new(seqset.Set)
+	default:
+		assert.Unreachable("kind of a view", uint64(v.kind))
+		return nil
+	}
+}
+
+// Retain adds a reference to the view. It must be paired with Views.Release.
+func (v *View) Retain() { v.users++ }
+
+func (v *View) join(m *member) {
+	at, found := slices.BinarySearchFunc(v.members, m, (*member).compare)
+	assert.True(!found, "consumer joins a view once", m.id)
+	v.members = slices.Insert(v.members, at, m)
+}
+
+func (v *View) leave(m *member) {
+	at, found := slices.BinarySearchFunc(v.members, m, (*member).compare)
+	assert.True(found, "leaving consumer is a member", m.id)
+	v.members = slices.Delete(v.members, at, at+1)
+}
+
+// owes reports whether a consumer of the view owes one of its messages. The search resumes where the previous one stopped, so that
+// while consumers acknowledge a message in turn, each is asked about once.
+func (v *View) owes(seq uint64) bool {
+	for range v.members {
+		if v.asked >= len(v.members) {
+			v.asked = 0
+		}
+		if v.members[v.asked].state.Owes(seq) {
+			return true
+		}
+		v.asked++
+	}
+	return false
+}
+
+// Views holds the views of a stream that are in use.
+type Views struct {
+	index *index.Index
+	byKey map[string]*View
+	// whole holds the views of kind wholeStream, oldest first.
+	whole []*View
+	// routes maps subjects to all other views. A view appears once for each matching filter.
+	routes *subject.Sublist[*View]
+	// routed caches the result of route for routedText, and is valid while routes has routedVersion.
+	routed        []*View
+	routedText    string
+	routedVersion uint64
+	scratch       []byte
+	marks         uint64 // counts lookups in routes, to drop duplicates from a result
+}
+
+func newViews(x *index.Index) Views {
+	return Views{index: x, byKey: make(map[string]*View), routes: subject.NewSublist[*View]()}
+}
+
+// Acquire returns the view of the filters, and must be paired with Release. Building a new view takes time proportional to the number
+// of messages that it selects.
+func (vs *Views) Acquire(filters []string) *View {
+	key := strings.Join(filters, " ")
+	v := vs.byKey[key]
+	if v == nil {
+		v = &View{index: vs.index, key: key, filters: filters}
+		vs.build(v)
+		vs.byKey[key] = v
+	}
+	v.users++
+	return v
+}
+
+// Release drops a reference to a view.
+func (vs *Views) Release(v *View) {
+	assert.True(v.users > 0, "released view has users", uint64(v.users))
+	v.users--
+	if v.users > 0 {
+		return
+	}
+	assert.True(len(v.members) == 0, "view without users has no members", uint64(len(v.members)))
+	vs.drop(v)
+	delete(vs.byKey, v.key)
+}
+
+// Observe must be called for each new subject before the views are used for it.
+func (vs *Views) Observe(text []byte) {
+	if vs.index.Scope.Observe(text) {
+		vs.recheck()
+	}
+}
+
+// Owed reports whether any consumer has yet to deliver or settle the message at seq, whose subject is text.
+func (vs *Views) Owed(seq uint64, text string) bool {
+	owes := func(v *View) bool { return v.owes(seq) }
+	return slices.ContainsFunc(vs.whole, owes) || slices.ContainsFunc(vs.route(text), owes)
+}
+
+// LowestCursor returns the lowest cursor among the consumers of v and of the whole stream. The messages of v from there on are
+// certainly owed. Without such consumers it returns the sequence after the last.
+func (vs *Views) LowestCursor(v *View) uint64 {
+	lowest := vs.index.Last() + 1
+	for _, other := range append([]*View{v}, vs.whole...) {
+		for _, m := range other.members {
+			lowest = min(lowest, m.state.Cursor())
+		}
+	}
+	return lowest
+}
+
+// Intern returns a subject as a string, without allocating if the subject is known.
+func (vs *Views) Intern(text []byte) string {
+	if routed := vs.routedText; routed == string(text) {
+		return routed
+	}
+	if id := vs.index.Subjects.Find(text); id != index.NoSubject {
+		return vs.index.Subjects.Text(id)
+	}
+	return string(text)
+}
+
+// build chooses the kind of a view and, if necessary, collects its sequences.
+func (vs *Views) build(v *View) {
+	v.kind = vs.kindOf(v.filters)
+	if v.kind == wholeStream {
+		vs.whole = append(vs.whole, v)
+		return
+	}
+	for _, filter := range v.filters {
+		vs.routes.Insert(filter, v)
+	}
+	if v.kind == ownSet {
+		vs.index.Subjects.MatchAny(v.filters, v.own.Unite)
+	}
+}
+
+// drop undoes build.
+func (vs *Views) drop(v *View) {
+	if v.kind == wholeStream {
+		vs.whole = slices.Delete(vs.whole, slices.Index(vs.whole, v), slices.Index(vs.whole, v)+1)
+		return
+	}
+	for _, filter := range v.filters {
+		removed := vs.routes.Remove(filter, v)
+		assert.True(removed, "route of a view exists")
+	}
+	v.own.Clear()
+}
+
+func (vs *Views) kindOf(filters []string) viewKind {
+	if len(filters) == 0 {
+		return wholeStream
+	}
+	for _, filter := range filters {
+		if filter == ">" || len(filters) == 1 && vs.index.Scope.SelectsAll(filter) {
+			return wholeStream
+		}
+	}
+	if len(filters) == 1 && !subject.HasWildcard(filters[0]) {
+		return oneSubject
+	}
+	return ownSet
+}
+
+// recheck rebuilds the views that no longer select the whole stream.
+func (vs *Views) recheck() {
+	for _, v := range slices.Clone(vs.whole) {
+		if vs.kindOf(v.filters) != wholeStream {
+			vs.drop(v)
+			vs.build(v)
+		}
+	}
+}
+
+// route returns the views that select a subject, except those of kind wholeStream. The result is valid until the next call.
+func (vs *Views) route(text string) []*View {
+	if vs.routes.Len() == 0 {
+		return nil
+	}
+	if vs.routedVersion == vs.routes.Version() && vs.routedText == text {
+		return vs.routed
+	}
+	vs.scratch = append(vs.scratch[:0], text...)
+	matched := vs.routes.Match(vs.scratch, vs.routed[:0])
+	unique := matched[:0]
+	vs.marks++
+	for _, v := range matched {
+		if v.mark != vs.marks {
+			v.mark = vs.marks
+			unique = append(unique, v)
+		}
+	}
+	vs.routed, vs.routedText, vs.routedVersion = unique, text, vs.routes.Version()
+	return unique
+}

@@ -1,0 +1,100 @@
+package counter
+
+import (
+	"encoding/binary"
+
+	"weir/model/fields"
+	"weir/model/seqset"
+	"weir/model/stream/digest"
+	"weir/model/stream/section"
+)
+
+// chunkLen is the number of sequences in one checkpoint section. It is small because a value can list many sources.
+const chunkLen = 64
+
+// Table holds the value of every message of a counter stream. In other streams it is empty.
+type Table struct {
+	values map[uint64]Value
+	sum    uint64
+	dirty  *section.Dirty
+}
+
+// NewTable returns an empty table.
+func NewTable(dirty *section.Dirty) Table { return Table{dirty: dirty} }
+
+// Len returns the number of values.
+func (t *Table) Len() int { return len(t.values) }
+
+// Get returns the value of the message at seq.
+func (t *Table) Get(seq uint64) (Value, bool) {
+	v, ok := t.values[seq]
+	return v, ok
+}
+
+// Insert records the value of a new message.
+func (t *Table) Insert(seq uint64, v Value) {
+	if t.values == nil {
+		t.values = make(map[uint64]Value)
+	}
+	t.values[seq] = v
+	t.sum += hash(seq, v)
+	t.dirty.Add(section.Counters | seq/chunkLen)
+}
+
+// Remove drops the value of a message, if it has one.
+func (t *Table) Remove(seq uint64) {
+	if v, ok := t.values[seq]; ok {
+		delete(t.values, seq)
+		t.sum -= hash(seq, v)
+		t.dirty.Add(section.Counters | seq/chunkLen)
+	}
+}
+
+// Digest returns a hash of the values.
+func (t *Table) Digest() uint64 { return t.sum }
+
+func hash(seq uint64, v Value) uint64 {
+	return digest.Mix(digest.Mix(seq, digest.Text(v.Total)), digest.Text(v.Sources)^digest.Salt)
+}
+
+// Sections appends the IDs of the table's checkpoint sections in ascending order. live holds the stream's messages.
+func (t *Table) Sections(dst []uint64, live *seqset.Set) []uint64 {
+	if len(t.values) == 0 {
+		return dst
+	}
+	return section.AppendIDs(dst, section.Counters, live, chunkLen)
+}
+
+// AppendSection appends a chunk and reports whether it exists. The layout is the count, and for each value its sequence delta,
+// total and sources.
+func (t *Table) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
+	first, count := chunk*chunkLen, uint64(0)
+	for seq := first; seq < first+chunkLen; seq++ {
+		if _, ok := t.values[seq]; ok {
+			count++
+		}
+	}
+	dst = binary.AppendUvarint(dst, count)
+	before := first
+	for seq := first; seq < first+chunkLen; seq++ {
+		if v, ok := t.values[seq]; ok {
+			dst = binary.AppendUvarint(dst, seq-before)
+			dst = fields.AppendText(fields.AppendText(dst, v.Total), v.Sources)
+			before = seq
+		}
+	}
+	return dst, count > 0
+}
+
+// ReadSection decodes the output of AppendSection into the table. Malformed input fails r.
+func (t *Table) ReadSection(r *fields.Reader, chunk uint64) {
+	seq := chunk * chunkLen
+	for range r.Count() {
+		seq += r.Uvarint()
+		if _, taken := t.values[seq]; taken || seq/chunkLen != chunk {
+			r.Fail()
+			return
+		}
+		t.Insert(seq, Value{Total: string(r.Bytes()), Sources: string(r.Bytes())})
+	}
+}

@@ -1,0 +1,57 @@
+package index
+
+import (
+	"slices"
+
+	"weir/model/seqset"
+	"weir/model/subject"
+)
+
+// Scope tracks whether all messages match the stream's configured subjects. While they do, a filter that covers these subjects
+// selects the whole stream and need not be evaluated.
+type Scope struct {
+	configured []string
+	patterns   *subject.Sublist[int]
+	// strays is set if messages may exist outside the configured subjects, for example after an update or a subject transform.
+	strays bool
+}
+
+func (s *Scope) configure(configured []string, stored *Subjects) {
+	if s.patterns != nil && slices.Equal(configured, s.configured) {
+		return
+	}
+	*s = Scope{configured: configured, patterns: subject.NewSublist[int]()}
+	for i, pattern := range configured {
+		s.patterns.Insert(pattern, i)
+	}
+	stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
+}
+
+// Contains reports whether a subject matches the configured subjects.
+func (s *Scope) Contains(text []byte) bool { return s.patterns.HasMatch(text) }
+
+// Observe must be called for each new subject. It reports whether this is the first one outside the configured subjects, which
+// invalidates earlier results of SelectsAll.
+func (s *Scope) Observe(text []byte) (firstStray bool) {
+	if s.strays || s.Contains(text) {
+		return false
+	}
+	s.strays = true
+	return true
+}
+
+// SelectsAll reports whether every message of the stream is known to match a filter.
+func (s *Scope) SelectsAll(filter string) bool {
+	if filter == ">" {
+		return true
+	}
+	if s.strays || !subject.Valid(filter) {
+		return false
+	}
+	for _, pattern := range s.configured {
+		if !subject.Subset(pattern, filter) {
+			return false
+		}
+	}
+	return len(s.configured) > 0
+}

@@ -1,0 +1,107 @@
+package stream
+
+import (
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/stream/origin"
+)
+
+// A mirror stores the messages of its origin under their original sequences and timestamps. A stream with sources stores their
+// messages under sequences of its own. In both cases a message that the stream's own limits reject stops the copying with an error;
+// it is never skipped.
+
+// Copied returns how far a mirror has copied its origin.
+func (m *Machine) Copied() Copied { return m.mirror }
+
+// Sourced returns how far the source with an index name has been copied.
+func (m *Machine) Sourced(name string) Copied {
+	position, _ := m.sources.Get([]byte(name))
+	return position
+}
+
+// Gathered returns the last copied sequence of each configured source by its index name. It is nil if nothing has been copied.
+func (m *Machine) Gathered() map[string]uint64 {
+	var through map[string]uint64
+	for _, s := range m.config.Sources {
+		if copied := m.Sourced(s.IndexName()); copied.Through > 0 {
+			if through == nil {
+				through = make(map[string]uint64)
+			}
+			through[s.IndexName()] = copied.Through
+		}
+	}
+	return through
+}
+
+// follow points a mirror at an incarnation of its origin.
+func (m *Machine) follow(c *command.Command) {
+	next := origin.Position{Incarnation: c.Version, Through: c.StreamSeq}
+	recreated := m.mirror.Incarnation != 0
+	// Messages of two incarnations are never mixed: a mirror must be purged before it follows a recreated origin.
+	if m.config.Mirror == nil || !m.mirror.CanSwitch(c.Keep, next) || recreated && m.index.Len() > 0 {
+		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
+		return
+	}
+	if recreated { // the new origin reuses sequences that the mirror has already assigned
+		m.index.Restart(next.Through)
+		m.expiry.Restarted()
+		m.consumers.Restarted()
+	}
+	next.Through = max(next.Through, m.index.Last())
+	m.mirror = next
+	if m.index.Len() == 0 && next.Through > m.index.Last() {
+		m.remover.PurgeBelow(next.Through + 1)
+	}
+	m.entry.Result().Seq = next.Through
+}
+
+// copy stores the next message of a mirror's origin, or of the archive being restored.
+func (m *Machine) copy(c *command.Command) {
+	if m.config.Restoring() {
+		m.restoreMessage(c)
+		return
+	}
+	if m.config.Mirror == nil || !m.mirror.CanAdvance(origin.Position{Incarnation: c.Version, Through: c.From}, c.StreamSeq) {
+		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
+		return
+	}
+	if len(c.Subject) == 0 || c.StreamSeq <= m.index.Last() { // a purge may have moved the mirror ahead
+		m.entry.Result().Seq = c.StreamSeq
+	} else if err := m.writer.storeMirrored(c); err != nil {
+		m.entry.Reject(err)
+		return
+	}
+	m.mirror.Through = c.StreamSeq
+}
+
+// followSource points the stream at an incarnation of a source. During a restore it records the archive's position in the source.
+func (m *Machine) followSource(c *command.Command) {
+	next := origin.Position{Incarnation: c.Version, Through: c.StreamSeq}
+	switch position, known := m.sources.Get(c.Name); {
+	case m.config.Restoring():
+		m.sources.Resume(c.Name, next.Through)
+	case known && position.CanSwitch(c.Keep, next):
+		m.sources.Set(c.Name, next)
+	default:
+		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
+		return
+	}
+	m.entry.Result().Seq = next.Through
+}
+
+// copySource stores the next message of a source. A command without a subject only advances the position.
+func (m *Machine) copySource(c *command.Command) {
+	position, known := m.sources.Get(c.Name)
+	if !known || !position.CanAdvance(origin.Position{Incarnation: c.Version, Through: c.From}, c.StreamSeq) {
+		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
+		return
+	}
+	if len(c.Subject) == 0 {
+		m.entry.Result().Seq = m.index.Last()
+	} else if err := m.writer.storeSourced(c); err != nil {
+		m.entry.Reject(err)
+		return
+	}
+	position.Through = c.StreamSeq
+	m.sources.Set(c.Name, position)
+}

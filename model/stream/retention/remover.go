@@ -1,0 +1,78 @@
+// Package retention decides which messages leave a stream, and removes them.
+//
+// Remover carries out removals, purges, rollups and size limits. Expiry removes messages by age and TTL, and Interest those that
+// consumers no longer need. Time always comes from the log, so every replica removes the same messages in the same entry.
+package retention
+
+import (
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/seqset"
+	"weir/model/stream/consumers"
+	"weir/model/stream/index"
+	"weir/spec/assert"
+)
+
+// removeEachMax is the number of messages up to which single removals are cheaper than one in bulk.
+const removeEachMax = 2
+
+// Remover removes messages from the index, notifies the consumers, and emits the effects for storage.
+type Remover struct {
+	index     *index.Index
+	consumers *consumers.Set
+	entry     *consumer.Batch
+	excess    seqset.Set // scratch space
+}
+
+// NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
+func NewRemover(x *index.Index, set *consumers.Set, entry *consumer.Batch) *Remover {
+	return &Remover{index: x, consumers: set, entry: entry}
+}
+
+// remove removes one message.
+func (r *Remover) remove(seq uint64, why consumer.Removal) {
+	text := r.index.Subject(seq)
+	r.index.Remove(seq)
+	r.forget(seq, seq)
+	r.consumers.Removed(seq, text, why)
+	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// removeAll removes many messages. Its cost is the sum of the numbers of messages and consumers, not their product.
+func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
+	if gone.Len() <= removeEachMax {
+		for seq, ok := gone.First(); ok; seq, ok = gone.Next(seq + 1) {
+			r.remove(seq, why)
+		}
+		return
+	}
+	r.index.RemoveAll(gone)
+	gone.Ranges(func(first, last uint64) bool {
+		r.forget(first, last)
+		return true
+	})
+	r.consumers.RemovedAll(gone, why)
+	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// forget tells storage that the messages [first, last] are gone. It extends the previous effect if the ranges are adjacent.
+func (r *Remover) forget(first, last uint64) {
+	if n := len(r.entry.Out.Effects); n > 0 {
+		if e := &r.entry.Out.Effects[n-1]; e.Kind == effect.Forget && e.N+1 == first {
+			e.N = last
+			return
+		}
+	}
+	e := r.entry.Emit(effect.Forget)
+	e.Seq, e.N = first, last
+}
+
+// erase tells storage to overwrite the bytes of a message that was just removed.
+func (r *Remover) erase(seq uint64) {
+	for i := len(r.entry.Out.Effects) - 1; i >= 0; i-- {
+		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.N {
+			e.Flag = true
+			return
+		}
+	}
+}

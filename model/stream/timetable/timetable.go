@@ -1,0 +1,154 @@
+// Package timetable tracks when the message schedules (ADR-51) of a stream are due. A subject has at most one schedule.
+//
+// Package schedule parses schedules; this package only stores and orders their due times.
+package timetable
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"weir/model/fields"
+	"weir/model/heap"
+	"weir/model/seqset"
+	"weir/model/stream/digest"
+	"weir/model/stream/section"
+)
+
+// chunkLen is the number of sequences in one checkpoint section.
+const chunkLen = 1024
+
+// Entry is one schedule.
+type Entry struct {
+	// Seq is the sequence of the message that defines the schedule.
+	Seq uint64
+	// Due is when it fires next, in Unix nanoseconds, or deadline.Never.
+	Due int64
+}
+
+// Before orders entries by due time, then by sequence.
+func (e Entry) Before(o Entry) bool { return e.Due < o.Due || e.Due == o.Due && e.Seq < o.Seq }
+
+func (e Entry) hash() uint64 { return digest.Mix(digest.Mix(e.Seq, digest.Salt), uint64(e.Due)) }
+
+// Table holds the schedules of a stream. Subjects are identified by their IDs in the message index.
+type Table struct {
+	seqOf map[uint32]uint64 // by subject
+	dueOf map[uint64]int64  // by sequence
+	seqs  seqset.Set
+	// queue orders the schedules. Entries that disagree with dueOf are stale and are dropped lazily.
+	queue heap.Heap[Entry]
+	sum   uint64
+	dirty *section.Dirty
+}
+
+// New returns an empty table.
+func New(dirty *section.Dirty) Table {
+	return Table{seqOf: make(map[uint32]uint64), dueOf: make(map[uint64]int64), dirty: dirty}
+}
+
+// Len returns the number of schedules.
+func (t *Table) Len() int { return len(t.seqOf) }
+
+// SeqOf returns the sequence of a subject's schedule, or 0 if it has none.
+func (t *Table) SeqOf(subject uint32) uint64 { return t.seqOf[subject] }
+
+// DueOf returns the due time of the schedule at seq, and whether that message is a schedule.
+func (t *Table) DueOf(seq uint64) (int64, bool) {
+	due, ok := t.dueOf[seq]
+	return due, ok
+}
+
+// Set makes e the schedule of a subject, replacing any previous one.
+func (t *Table) Set(subject uint32, e Entry) {
+	t.Remove(subject)
+	t.seqOf[subject], t.dueOf[e.Seq] = e.Seq, e.Due
+	t.seqs.Add(e.Seq)
+	t.queue.Push(e)
+	t.sum += e.hash()
+	t.dirty.Add(section.Schedules | e.Seq/chunkLen)
+	if t.queue.Len() > 2*t.Len()+64 {
+		// Most entries are stale. Rebuilding is amortized over the calls that made them so.
+		t.queue = heap.Heap[Entry]{}
+		for seq, due := range t.dueOf { // order-free: a heap has one order
+			t.queue.Push(Entry{seq, due})
+		}
+	}
+}
+
+// Remove drops the schedule of a subject, if it has one.
+func (t *Table) Remove(subject uint32) {
+	seq, ok := t.seqOf[subject]
+	if !ok {
+		return
+	}
+	t.sum -= Entry{seq, t.dueOf[seq]}.hash()
+	delete(t.seqOf, subject)
+	delete(t.dueOf, seq)
+	t.seqs.Remove(seq)
+	t.dirty.Add(section.Schedules | seq/chunkLen)
+}
+
+// Next returns the schedule that is due first.
+func (t *Table) Next() (Entry, bool) {
+	for t.queue.Len() > 0 {
+		top := t.queue.Top()
+		if due, ok := t.dueOf[top.Seq]; ok && due == top.Due {
+			return top, true
+		}
+		t.queue.Pop()
+	}
+	return Entry{}, false
+}
+
+// Due returns the schedules that are due at now, ordered by sequence. If there are more than limit, it returns the most overdue.
+func (t *Table) Due(now int64, limit int) []Entry {
+	var due []Entry
+	for next, ok := t.Next(); ok && next.Due <= now && len(due) < limit; next, ok = t.Next() {
+		t.queue.Pop()
+		if len(due) == 0 || due[len(due)-1] != next { // setting the same due time again queues it twice
+			due = append(due, next)
+		}
+	}
+	for _, e := range due {
+		t.queue.Push(e)
+	}
+	slices.SortFunc(due, func(a, b Entry) int { return cmp.Compare(a.Seq, b.Seq) })
+	return due
+}
+
+// Digest returns a hash of the schedules.
+func (t *Table) Digest() uint64 { return t.sum }
+
+// Sections appends the IDs of the table's checkpoint sections in ascending order.
+func (t *Table) Sections(dst []uint64) []uint64 {
+	return section.AppendIDs(dst, section.Schedules, &t.seqs, chunkLen)
+}
+
+// AppendSection appends a chunk and reports whether it exists. The layout is the count, and for each schedule its sequence delta
+// and due time.
+func (t *Table) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
+	first, end := chunk*chunkLen, (chunk+1)*chunkLen
+	count := t.seqs.CountRange(first, end-1)
+	dst = binary.AppendUvarint(dst, count)
+	before := first
+	for seq, ok := t.seqs.Next(first); ok && seq < end; seq, ok = t.seqs.Next(seq + 1) {
+		dst = binary.AppendVarint(binary.AppendUvarint(dst, seq-before), t.dueOf[seq])
+		before = seq
+	}
+	return dst, count > 0
+}
+
+// ReadSection decodes the output of AppendSection and appends the entries to dst. Malformed input fails r.
+func ReadSection(dst []Entry, r *fields.Reader, chunk uint64) []Entry {
+	seq := chunk * chunkLen
+	for range r.Count() {
+		seq += r.Uvarint()
+		dst = append(dst, Entry{seq, r.Varint()})
+		if seq/chunkLen != chunk {
+			r.Fail()
+			break
+		}
+	}
+	return dst
+}

@@ -1,0 +1,245 @@
+package stream
+
+import (
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/stream/admit"
+	"weir/model/stream/consumers"
+	"weir/model/stream/counter"
+	"weir/model/stream/dedup"
+	"weir/model/stream/fastbatch"
+	"weir/model/stream/index"
+	"weir/model/stream/retention"
+)
+
+// writer is the path of every message into the stream: it transforms the subject, has the message checked, appends it to the index,
+// notifies the consumers, and enforces limits and rollups.
+type writer struct {
+	config     *jsapi.StreamConfig
+	transforms transforms
+	checker    *admit.Checker
+	staged     []admit.Message // scratch space for an atomic batch
+
+	index     *index.Index
+	window    *dedup.Window
+	consumers *consumers.Set
+	remover   *retention.Remover
+	interest  *retention.Interest
+	entry     *consumer.Batch
+}
+
+func (w *writer) configure(config *jsapi.StreamConfig) (err error) {
+	w.config = config
+	w.checker.Configure(config)
+	w.transforms, err = compileTransforms(config)
+	return err
+}
+
+// prepare initializes p and applies the stream's subject transform.
+func (w *writer) prepare(p *admit.Message, subject, hdr, payload []byte) {
+	if w.transforms.published != nil {
+		subject, _ = w.transform(subject, w.transforms.published)
+	}
+	p.Subject, p.Payload, p.Now = subject, payload, w.entry.Time
+	if len(hdr) > 0 {
+		p.SetHeader(hdr)
+	}
+}
+
+// publish applies a Publish command.
+func (w *writer) publish(c *command.Command) {
+	var p admit.Message
+	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
+	switch original, err := w.checker.Screen(&p); {
+	case err != nil:
+		w.entry.Reject(err)
+		return
+	case original != 0:
+		w.acknowledgeDuplicate(original)
+		return
+	}
+	p.Unwanted = !w.interest.Wanted(p.Subject, w.index.Last()+1)
+	if err := w.checker.Admit(&p); err != nil {
+		w.entry.Reject(err)
+		return
+	}
+	w.store(&p)
+}
+
+func (w *writer) acknowledgeDuplicate(seq uint64) {
+	e := w.entry.Result()
+	e.Seq, e.Flag = seq, true
+}
+
+// publishAtomic stores all messages of an atomic batch, or none. All are checked before the first is stored.
+func (w *writer) publishAtomic(c *command.Command) {
+	if err := w.stage(c); err != nil {
+		w.entry.Reject(err)
+	} else {
+		for i := range w.staged {
+			w.storeIfWanted(&w.staged[i])
+		}
+		e := w.entry.Result()
+		e.Seq, e.N, e.Text = w.index.Last(), uint64(len(w.staged)), string(c.Text)
+	}
+	clear(w.staged) // do not keep the entry alive
+	w.staged = w.staged[:0]
+}
+
+// stage checks the messages of an atomic batch in order and collects them in w.staged. It stops at the first error.
+func (w *writer) stage(c *command.Command) *jsapi.Error {
+	if w.config.Sealed {
+		return jsapi.CodeStreamSealed.Err()
+	}
+	if !w.config.AllowAtomic {
+		return jsapi.CodeAtomicPublishDisabled.Err()
+	}
+	var before admit.Batch
+	r := c.Members()
+	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
+		p := admit.Message{Silent: true}
+		w.prepare(&p, subject, header.StripStatus(hdr), payload)
+		if err := w.checker.Atomic(&p, &before); err != nil {
+			return err
+		}
+		w.staged = append(w.staged, p)
+	}
+	if !r.Done() || len(w.staged) == 0 {
+		return jsapi.CodeAtomicPublishIncompleteBatch.Err()
+	}
+	return nil
+}
+
+// publishFast applies a PublishFast command. The errors found here leave the batch untouched.
+func (w *writer) publishFast(c *command.Command, batches *fastbatch.Table) {
+	switch {
+	case w.config.Sealed:
+		w.entry.Reject(jsapi.CodeStreamSealed.Err())
+	case w.checker.ExceedsMaxSize(c.Header, c.Payload):
+		w.entry.Reject(jsapi.CodeStreamMessageExceedsMaximum.Err())
+	case !w.config.AllowBatched:
+		w.entry.Reject(jsapi.CodeBatchPublishDisabled.Err())
+	default:
+		batches.Publish(c, w)
+	}
+}
+
+// StoreFast implements fastbatch.Stream.
+func (w *writer) StoreFast(c *command.Command) (seq uint64, duplicate bool, err *jsapi.Error) {
+	p := admit.Message{Silent: true}
+	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
+	if original, err := w.checker.Fast(&p); err != nil || original != 0 {
+		return original, original != 0, err
+	}
+	w.storeIfWanted(&p)
+	return w.index.Last(), false, nil
+}
+
+// StoreMarker implements retention.Markers.
+func (w *writer) StoreMarker(subject, hdr []byte) {
+	marker := admit.Message{Subject: subject, Silent: true}
+	marker.SetHeader(hdr)
+	w.storeIfWanted(&marker)
+}
+
+// storeMirrored stores and acknowledges the message of a Copy command.
+func (w *writer) storeMirrored(c *command.Command) *jsapi.Error {
+	var p admit.Message
+	subject, _ := w.transform(c.Subject, w.transforms.mirrored...)
+	w.prepare(&p, subject, c.Header, c.Payload)
+	p.Unwanted = !w.interest.Wanted(p.Subject, c.StreamSeq)
+	if err := w.checker.Copy(&p); err != nil {
+		return err
+	}
+	w.storeAt(&p, c.StreamSeq, c.Time)
+	return nil
+}
+
+// storeSourced stores and acknowledges the message of a CopySource command.
+func (w *writer) storeSourced(c *command.Command) *jsapi.Error {
+	var p admit.Message
+	w.prepare(&p, c.Subject, c.Header, c.Payload)
+	if original := w.checker.Original(&p); original != 0 {
+		w.acknowledgeDuplicate(original)
+		return nil
+	}
+	p.Unwanted = !w.interest.Wanted(p.Subject, w.index.Last()+1)
+	if err := w.checker.Sourced(&p); err != nil {
+		return err
+	}
+	w.store(&p)
+	return nil
+}
+
+// storeIfWanted is store for a message that was admitted regardless of consumer interest.
+func (w *writer) storeIfWanted(p *admit.Message) {
+	p.Unwanted = !w.interest.Wanted(p.Subject, w.index.Last()+1)
+	w.store(p)
+}
+
+// store appends an admitted message under the next sequence.
+func (w *writer) store(p *admit.Message) { w.storeAt(p, w.index.Last()+1, w.entry.Time) }
+
+// storeAt appends an admitted message, and then removes the messages that it displaces.
+func (w *writer) storeAt(p *admit.Message, seq uint64, time int64) {
+	time = max(time, w.index.LastTime()) // timestamps never decrease, but copied ones may come from a clock that was ahead
+	if p.Unwanted {
+		w.index.Skip(seq, time)
+		w.acknowledge(p, seq)
+	} else {
+		subjectID := w.insert(p, seq, time)
+		w.acknowledge(p, seq)
+		w.consumers.Stored(seq, w.index.Subjects.Text(subjectID))
+		w.remover.EnforceLimits(subjectID, w.config)
+	}
+	switch {
+	case len(p.Fields.Rollup) == 0:
+	case header.EqualFold(p.Fields.Rollup, header.RollupAll):
+		w.remover.RollupAll(seq)
+	case p.Unwanted || w.index.Live().Contains(seq): // otherwise limits have removed the message and all before it
+		w.remover.RollupSubject(p.Subject, seq)
+	}
+	w.cancelSchedule(p)
+}
+
+// insert adds a message to the index, emits it for storage, and returns the ID of its subject.
+func (w *writer) insert(p *admit.Message, seq uint64, time int64) uint32 {
+	previous := uint64(0)
+	if w.transforms.republish != nil {
+		previous = w.index.Subjects.Last(p.Subject)
+	}
+	ttl := w.checker.TTL(p) // may change the header, and so the size
+	subjectID, isNew := w.index.Add(seq, p.Subject, index.Attrs{Time: time, Size: p.Size(), TTL: ttl})
+	if isNew {
+		w.consumers.Views.Observe(p.Subject)
+	}
+	e := w.entry.Emit(effect.Store)
+	e.Seq, e.Time = seq, time
+	e.Subject, e.Header, e.Payload = p.Subject, p.Header, p.Payload
+	if w.transforms.republish != nil {
+		w.republish(p, seq, previous, time)
+	}
+	w.updateSchedules(p, subjectID, seq)
+	if w.config.AllowMsgCounter {
+		w.index.Counters.Insert(seq, counter.ValueOf(p.Header, p.Payload))
+	}
+	return subjectID
+}
+
+// acknowledge answers the publisher and records the message's ID.
+func (w *writer) acknowledge(p *admit.Message, seq uint64) {
+	if !p.Silent {
+		value, _ := w.index.Counters.Get(seq)
+		e := w.entry.Result()
+		e.Seq, e.Text = seq, value.Total
+	}
+	if w.window.LastID != string(p.Fields.MsgID) {
+		w.window.LastID = string(p.Fields.MsgID)
+	}
+	if p.Keyed {
+		w.window.Insert(p.Key, seq, w.entry.Time)
+	}
+}
