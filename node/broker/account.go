@@ -2,6 +2,7 @@ package broker
 
 import (
 	"weir/node/exports"
+	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/node/session"
 	"weir/spec/assert"
@@ -39,6 +40,7 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: route.NewTable(b.config.Random), jetStream: jetStream}
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
+	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Linked {
 		a.routes.Outline()
 	}
@@ -75,7 +77,7 @@ func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
 	for _, pattern := range b.apiSubjects(a) {
-		sub := &route.Sub{Receiver: (*requests)(a), Pattern: pattern, Handler: a.number, Home: true}
+		sub := &route.Sub{Receiver: (*requests)(a), Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		if pattern == b.domainSubjects() {
 			sub.Receiver = (*domainRequests)(a)
 		}

@@ -59,6 +59,8 @@ type World interface {
 
 // Monitor records connections and answers system requests.
 type Monitor interface {
+	// ServerInfo returns the JSON description of this server that its events carry.
+	ServerInfo() []byte
 	// Serve subscribes to the system requests of a new account.
 	Serve(a *Account)
 	// Opened counts a new connection, Connected is told when its CONNECT is accepted.

@@ -59,7 +59,7 @@ func (a *Account) Ask(r *event.Request) {
 	if !a.asks { // subscribe lazily, since most servers never ask
 		a.asks = true
 		pattern := event.Replies + b.config.Sessions.Info.ServerID + ".*"
-		a.routes.Subscribe(&route.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number})
+		a.routes.Subscribe(&route.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number, NoImports: true})
 	}
 	to := []byte(r.Subject)
 	a.Publish(to, route.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})

@@ -361,7 +361,7 @@ func (w *town) pass(m *route.Message, f *peerwire.Frame) {
 	}
 	*frames = (*frames)[:0]
 	second.peers.Passed(second.peers.Get(townID(0)), f)
-	second.broker.Deliver(f)
+	second.broker.Deliver(nil, f)
 }
 
 func TestMessagesToNeighboursDoNotAllocate(t *testing.T) {

@@ -90,3 +90,16 @@ func TestAReloadSharesAsAStartDoes(t *testing.T) {
 		}
 	}
 }
+
+// TestImportedStreamsDoNotReachTheAPI enables JetStream for an account that already imports all subjects of another one.
+func TestImportedStreamsDoNotReachTheAPI(t *testing.T) {
+	s := newStage(t, []string{"A", "B", "SYS"})
+	s.broker.Reshare([]exports.Account{
+		{Name: "A", Exports: []exports.Export{{Subject: ">"}}}, {Name: "B", Imports: []exports.Import{{Account: "A", Subject: ">"}}},
+	})
+	s.broker.GrantStreams(s.broker.named["B"])
+	s.send(s.connect("A", "A"), "PUB $JS.API.STREAM.DELETE.S 0\r\n\r\n")
+	if log := strings.Join(s.log, "\n"); strings.Contains(log, "JetStream of B") {
+		t.Errorf("a client of A reached the API of B:\n%s", log)
+	}
+}

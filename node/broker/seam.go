@@ -11,6 +11,7 @@ import (
 type JetStream interface {
 	// Captured delivers a message on a stream's subject; see Account.Capture. It returns false if the message cannot be stored now, so that
 	// the publisher gets no-responders.
+	// It records its part of m.Trace, and does not store a trace-only message.
 	Captured(stream uint64, m *route.Message) bool
 	// Requested delivers an API request, an ack or a flow control response. It returns false for no-responders.
 	Requested(a *Account, m *route.Message) bool
@@ -140,7 +141,9 @@ func (d *domainRequests) Deliver(_ *route.Sub, m *route.Message) bool {
 	}
 	local, _ := jsapi.AppendLocal(nil, m.To)
 	mapped := *m
-	mapped.Subject = local
+	if mapped.Subject = local; m.Trace != nil {
+		m.Trace.Mapping(local)
+	}
 	d.localizing = true
 	defer func() { d.localizing = false }()
 	return d.routes.Route(local, &mapped) > 0

@@ -95,7 +95,7 @@ func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
 		return s.broker.Learn(p, f)
 	case peerwire.Msg:
 		s.peers.Passed(p, f)
-		s.broker.Deliver(f)
+		s.broker.Deliver(p, f)
 	case peerwire.Taken:
 		return s.peers.Taken(p, f)
 	case peerwire.Ask:
@@ -142,3 +142,4 @@ func (s *server) Captured(uint64, *route.Message) bool    { return false }
 func (s *server) Requested(*Account, *route.Message) bool { return false }
 func (s *server) Heard(uint64, *route.Message) bool       { return false }
 func (s *server) InterestChanged(uint64, bool)            {}
+func (s *server) ServerInfo() []byte                      { return []byte("{}") }

@@ -8,6 +8,7 @@ import (
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/exports"
+	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/spec/assert"
 )
@@ -22,6 +23,7 @@ func (h *host) Describe(client event.ConnID, share bool) []byte {
 		return nil
 	}
 	info := describe(c.session, h.config.Sessions.Info.ServerName)
+	info.Cluster = h.config.Sessions.Info.Cluster
 	if !share {
 		info = &jsapi.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}
@@ -34,7 +36,7 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	b.config.Shared, b.renames = shared, false
 	listened := make([][]*route.Sub, len(b.accounts))
 	for i, a := range b.accounts {
-		a.mappings = nil
+		a.mappings, a.routes.Tracing.Sampling = nil, msgtrace.Sampling{}
 		listened[i] = a.routes.Unimport()
 	}
 	b.importServices()
@@ -75,18 +77,20 @@ func (b *Broker) eachSubscription(do func(*route.Table, *route.Sub)) {
 func (b *Broker) importServices() {
 	for i := range b.config.Shared {
 		shared := &b.config.Shared[i]
-		if a := b.named[shared.Name]; len(shared.Mappings) > 0 {
+		a := b.named[shared.Name]
+		if len(shared.Mappings) > 0 {
 			mappings, err := exports.NewMappings(shared.Mappings, b.config.Sessions.Info.Cluster)
 			assert.True(err == nil, "mappings of accounts have been checked", a.number)
 			a.mappings, b.renames = mappings, true
 		}
+		a.routes.Tracing.Sampling = shared.Trace
 	}
 	b.imports(exports.Service, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
 		for k := range b.config.Shared {
 			if exporter := &b.config.Shared[k]; exporter.Name == from.name {
 				export := exporter.Offers(i, a.name)
 				assert.True(export != nil, "imports have been checked", a.number)
-				b.services.Import(a.routes, names, i.Share, exports.Provider{Routes: from.routes, Export: *export, Mappings: from.mappings})
+				b.services.Import(a.routes, names, i.Share, exports.Provider{Account: from.name, Routes: from.routes, Export: *export, Mappings: from.mappings})
 			}
 		}
 	})
@@ -94,8 +98,8 @@ func (b *Broker) importServices() {
 
 // importStreams sets up stream imports for subsequent subscriptions.
 func (b *Broker) importStreams() {
-	b.imports(exports.Stream, func(a, from *Account, _ *exports.Import, names *subject.Renaming) {
-		a.routes.Import(from.routes, names)
+	b.imports(exports.Stream, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
+		a.routes.Import(route.StreamImport{From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
 	})
 }
 

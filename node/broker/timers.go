@@ -29,7 +29,7 @@ func (d deadline) Before(o deadline) bool {
 // Deadline returns the monotone time at which Tick has something to do; 0: never.
 func (b *Broker) Deadline() int64 {
 	t := &b.timers
-	at := earlier(t.behind, t.sweep)
+	at := earlier(earlier(t.behind, t.sweep), b.services.Deadline())
 	if t.clients.Len() > 0 {
 		at = earlier(at, t.clients.Top().at)
 	}
@@ -56,6 +56,7 @@ func (b *Broker) Tick() {
 	if t.sweep != 0 && t.sweep <= now {
 		b.sweep()
 	}
+	b.services.Tick(now)
 	if b.mail.Forward() {
 		b.mailAt = now
 	}

@@ -196,7 +196,7 @@ func (s *stage) take(p *peers.Peer, f *peerwire.Frame) error {
 		return s.broker.Learn(p, f)
 	}
 	s.peers.Passed(p, f)
-	s.broker.Deliver(f)
+	s.broker.Deliver(p, f)
 	return nil
 }
 
@@ -234,3 +234,5 @@ func (s *stage) Heard(token uint64, m *route.Message) bool {
 func (s *stage) InterestChanged(token uint64, interested bool) {
 	s.say("watch %d: %v", token, interested)
 }
+
+func (s *stage) ServerInfo() []byte { return []byte("{}") }

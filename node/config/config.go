@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"weir/node/exports"
+	"weir/node/msgtrace"
 )
 
 // Dynamic stands for a limit that the edge derives from the machine, and for "no limit" where the option says so.
@@ -252,6 +253,8 @@ type Account struct {
 	Exports  []exports.Export
 	Imports  []exports.Import
 	Mappings []exports.Mapping
+	// Trace configures the tracing of messages with a traceparent header.
+	Trace msgtrace.Sampling `json:",omitzero"`
 }
 
 // AccountLimits bound the clients of an account; negative ones do not.

@@ -7,6 +7,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/exports"
+	"weir/node/msgtrace"
 )
 
 // sharedItem remembers where an export, an import or a mapping stands in the file, to say what is wrong with it once all accounts are
@@ -49,7 +50,7 @@ func (c *Config) Shared() []exports.Account {
 	}
 	for i := range c.Accounts {
 		a := &c.Accounts[i]
-		all = append(all, exports.Account{Name: a.Name, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings})
+		all = append(all, exports.Account{Name: a.Name, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings, Trace: a.Trace})
 	}
 	return all
 }
@@ -91,7 +92,7 @@ func takeExport(v value) (e exports.Export) {
 		{"response response_type", only(func(v value) { e.Responses = takeResponseType(v) })},
 		{"threshold response_threshold response_max_time response_time", only(func(v value) { v.duration(&e.ThresholdNanos) })},
 		{"latency", only(func(v value) { e.Latency = takeLatency(v) })},
-		unsupported("allow_trace"),
+		{"allow_trace", only(func(v value) { v.truth(&e.AllowTrace) })},
 	})
 	switch {
 	case kinds != 1:
@@ -178,11 +179,13 @@ func takeImport(v value) (i exports.Import) {
 		{"to", func(v value) { v.text(&i.To) }},
 		{"prefix", func(v value) { v.text(&prefix) }},
 		{"share", func(v value) { v.truth(&i.Share) }},
-		unsupported("allow_trace"),
+		{"allow_trace", func(v value) { v.truth(&i.AllowTrace) }},
 	})
 	switch {
 	case kinds != 1:
 		v.problem("an import is one stream or one service")
+	case i.AllowTrace && i.Kind == exports.Service:
+		v.problem("allow_trace applies to stream imports; for a service, set it on the export")
 	case prefix == "":
 	case i.To != "":
 		v.problem("an import has a prefix or another subject, not both")
@@ -247,4 +250,21 @@ func takePercent(v value) int {
 	}
 	v.integer64(&n, 0, 100)
 	return int(n)
+}
+
+// takeTrace reads a subject, or { dest: SUBJECT, sampling: PERCENT }.
+func takeTrace(v value) msgtrace.Sampling {
+	s := msgtrace.Sampling{Percent: 100}
+	if _, plain := v.raw.(string); plain {
+		v.text(&s.Dest)
+	} else {
+		v.block([]field{
+			{"dest", func(v value) { v.text(&s.Dest) }},
+			{"sampling", func(v value) { s.Percent = takePercent(v) }},
+		})
+	}
+	if !subject.ValidLiteral(s.Dest) || s.Percent == 0 {
+		v.problem("%q needs a destination without wildcards and a sampling of 1 to 100 percent", v.key)
+	}
+	return s
 }

@@ -123,7 +123,7 @@ func accountStorage(c *Config) map[string]AccountJetStream {
 func accountUsers(c *Config) map[string]Account {
 	users := make(map[string]Account, len(c.Accounts))
 	for _, a := range c.Accounts {
-		users[a.Name] = Account{Users: a.Users, Limits: a.Limits, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings}
+		users[a.Name] = Account{Users: a.Users, Limits: a.Limits, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings, Trace: a.Trace}
 	}
 	return users
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nkeys"
+
 	"weir/model/subject"
 	"weir/node/auth"
 )
@@ -238,7 +240,13 @@ func (c *Config) takeAccounts(v value) {
 			{"exports", func(v value) { a.takeExports(v) }},
 			{"imports", func(v value) { a.takeImports(v) }},
 			{"mappings maps", func(v value) { a.Mappings = takeMappings(v, a.Name) }},
-			unsupported("nkey msg_trace trace_dest"),
+			{"msg_trace trace_dest", func(v value) { a.Trace = takeTrace(v) }},
+			// The key has no effect without an operator, in nats-server too.
+			{"nkey", func(v value) {
+				if key, _ := v.raw.(string); !nkeys.IsValidPublicAccountKey(key) {
+					v.problem("Not a valid public nkey for an account")
+				}
+			}},
 		})
 		for i := range a.Users {
 			if a.Users[i].Permissions == nil {

@@ -57,6 +57,9 @@ func (c clients) Closed(s *session.Session) (slow bool) { return c.e.view.Closed
 // order of the log.
 func (c clients) Captured(stream uint64, m *route.Message) bool {
 	g := c.e.groups.Get(wal.GroupID(stream))
+	if g != nil && m.Trace != nil {
+		return c.capturedTraced(g, m)
+	}
 	return g != nil && c.e.publish(g, m)
 }
 

@@ -78,7 +78,7 @@ func (e *Engine) take(p *peers.Peer, f *peerwire.Frame) error {
 		return e.broker.Learn(p, f)
 	case peerwire.Msg:
 		e.peers.Passed(p, f)
-		e.broker.Deliver(f)
+		e.broker.Deliver(p, f)
 	case peerwire.Follow:
 		return e.mirrors.Request(p.ID, f)
 	case peerwire.Copies:

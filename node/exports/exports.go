@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"weir/model/subject"
+	"weir/node/msgtrace"
 )
 
 // Kind tells streams from services.
@@ -51,6 +53,8 @@ type Account struct {
 	Exports  []Export
 	Imports  []Import
 	Mappings []Mapping
+	// Trace configures the tracing of messages with a traceparent header.
+	Trace msgtrace.Sampling
 }
 
 // Export offers subjects to other accounts.
@@ -67,6 +71,8 @@ type Export struct {
 	ThresholdNanos int64
 	// Latency, when it is not nil, has answers of a service measured.
 	Latency *Latency
+	// AllowTrace lets the traces of importers continue into this account. Services only.
+	AllowTrace bool
 }
 
 // Import takes what another account exports.
@@ -80,6 +86,10 @@ type Import struct {
 	Share bool
 	// Activated says that the exporting account has permitted it by a signed token.
 	Activated bool
+	// ExpiresAt is the time at which the activation token expires, in unix seconds; 0 if it does not.
+	ExpiresAt int64
+	// AllowTrace lets the traces of the exporter continue into this account. Streams only.
+	AllowTrace bool
 }
 
 // Local returns what the subject is called in the importing account.
@@ -88,6 +98,16 @@ func (i *Import) Local() string {
 		return i.Subject
 	}
 	return i.To
+}
+
+// localPattern is Local with "*" in place of references to wildcards.
+func (i *Import) localPattern() string {
+	if strings.ContainsAny(i.To, "${") {
+		if names, err := subject.NewRenaming(i.Subject, i.To); err == nil {
+			return names.Here()
+		}
+	}
+	return i.Local()
 }
 
 // The errors of Check.
@@ -170,7 +190,7 @@ func (a *Account) checkImport(at int, all []Account) error {
 		return fmt.Errorf("%s %q of account %q: %w", i.Kind, i.Subject, i.Account, ErrNotExported)
 	}
 	same := func(o Import) bool {
-		return o.Kind == i.Kind && o.Account == i.Account && (o.Subject == i.Subject && i.Kind == Stream || o.Local() == i.Local() && i.Kind == Service)
+		return o.Kind == i.Kind && o.Account == i.Account && (o.Subject == i.Subject && i.Kind == Stream || i.Kind == Service && o.localPattern() == i.localPattern())
 	}
 	if slices.ContainsFunc(a.Imports[:at], same) {
 		return fmt.Errorf("%s %q of account %q: %w", i.Kind, i.Subject, i.Account, ErrDuplicate)

@@ -53,12 +53,12 @@ func (v *service) measure(m *route.Message) *measurement {
 		return nil
 	}
 	var traced map[string][]string
-	if l.Percent < 100 && int(v.of.host.Random()%100) >= l.Percent {
-		if traced = tracing(m.Header); traced == nil {
+	if l.Percent < 100 && int(v.owner.host.Random()%100) >= l.Percent {
+		if traced = traceHeaders(m.Header); traced == nil {
 			return nil
 		}
 	}
-	return &measurement{latency: l, start: v.of.host.Now(), requestor: v.of.client(m.From, v.share), header: traced}
+	return &measurement{latency: l, start: v.owner.host.Now(), requestor: v.owner.client(m.From, v.share), header: traced}
 }
 
 // client describes a client; nil when it is not one of this server.
@@ -71,22 +71,22 @@ func (s *Services) client(id event.ConnID, share bool) *jsapi.ClientInfo {
 }
 
 // failed tells of a request that nobody answers.
-func (v *service) failed(m *measurement, status int, why string) {
+func (v *service) reportFailure(m *measurement, status int, why string) {
 	if m != nil {
-		v.tell(m, &latencyEvent{Status: status, Error: why})
+		v.report(m, &latencyEvent{Status: status, Error: why})
 	}
 }
 
 // answered tells of a request that a client has answered; 0 is one of another server, of which nothing else is known.
-func (v *service) answered(m *measurement, by event.ConnID) {
+func (v *service) reportSuccess(m *measurement, by event.ConnID) {
 	if m == nil {
 		return
 	}
 	e := &latencyEvent{Status: 200}
 	if by != 0 {
-		e.Responder = v.of.client(by, true)
+		e.Responder = v.owner.client(by, true)
 	}
-	took, way := v.of.host.Now().Mono-m.start.Mono, int64(0)
+	took, way := v.owner.host.Now().Mono-m.start.Mono, int64(0)
 	if e.Responder != nil {
 		way = e.Responder.RTT
 	}
@@ -94,11 +94,11 @@ func (v *service) answered(m *measurement, by event.ConnID) {
 	if m.requestor != nil {
 		e.Total += m.requestor.RTT
 	}
-	v.tell(m, e)
+	v.report(m, e)
 }
 
-func (v *service) tell(m *measurement, e *latencyEvent) {
-	host := v.of.host
+func (v *service) report(m *measurement, e *latencyEvent) {
+	host := v.owner.host
 	e.Event = jsapi.Event{Type: latencyType, ID: jsapi.EventID(host.Random(), host.Random()), Time: jsapi.Time(host.Now().Wall)}
 	e.Requestor, e.Header, e.Start = m.requestor, m.header, jsapi.Time(m.start.Wall)
 	if m.requestor != nil {
@@ -122,7 +122,7 @@ const (
 )
 
 // tracing returns the headers of a request that is traced: those about that. It returns nil for others.
-func tracing(hdr []byte) map[string][]string {
+func traceHeaders(hdr []byte) map[string][]string {
 	fields := map[string][]string{}
 	for name, value := range header.Fields(hdr) {
 		key := textproto.CanonicalMIMEHeaderKey(string(name))

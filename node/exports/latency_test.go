@@ -62,7 +62,7 @@ func TestTracedRequestsAreMeasured(t *testing.T) {
 		"traceparent: 00-4bf-00f-01\r\nx: y": "Traceparent",
 		"traceparent: 00-4bf-00f-00":         "",
 	} {
-		got := tracing([]byte("NATS/1.0\r\n" + fields + "\r\n\r\n"))
+		got := traceHeaders([]byte("NATS/1.0\r\n" + fields + "\r\n\r\n"))
 		if len(got) > 1 || (got[want] == nil) != (want == "") {
 			t.Errorf("%q: %v, want %q", fields, got, want)
 		}

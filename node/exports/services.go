@@ -2,272 +2,230 @@ package exports
 
 import (
 	"container/list"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
+	"encoding/json"
+	"slices"
 
 	"weir/model/header"
+	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/event"
+	"weir/node/msgtrace"
 	"weir/node/route"
-	"weir/spec/assert"
 )
 
-// ReplyPrefix begins the reply subjects that services see in place of those of clients in other accounts.
-const ReplyPrefix = "_R_."
+// CrossingsMax bounds the chained service imports that one request passes. Chains that branch at every account would otherwise
+// multiply it exponentially.
+const CrossingsMax = 1024
 
-// The bounds of answers that are waited for.
-const (
-	// AnswersMax bounds the requests of one import that have not been answered; beyond it the oldest one gets no answer.
-	AnswersMax = 16384
-	// thresholdNanos is how long an answer is waited for when the export does not say.
-	thresholdNanos = int64(120e9)
-)
-
-var ackPrefix = []byte("$JS.ACK.")
-
-// Host is the server as Services sees it.
+// Host is the part of the server that Services needs.
 type Host interface {
-	// Now returns the time.
+	// Now returns the current time.
 	Now() event.Time
-	// Random returns a number that clients can not tell beforehand.
+	// Random returns a number that clients cannot predict.
 	Random() uint64
-	// Describe returns a client as JSON for a service: with all details if share is set.
+	// Describe returns a client's description in JSON, with all details if share is set; nil if the client is not connected here.
 	Describe(client event.ConnID, share bool) []byte
 }
 
-// Services carries requests to services of other accounts, and their answers back. It is not safe for concurrent use.
+// Services forwards requests through service imports and routes the responses back. It is not safe for concurrent use.
 type Services struct {
 	host Host
-	// prefix begins the reply subjects of this server.
+	// prefix begins the reply subjects that this server generates.
 	prefix string
-	// answers are the answers that are waited for, by the subject on which the service gives them.
-	answers map[string]*answer
-	// listening are the tables in which this server takes answers.
+	// pending holds the open responses by their generated reply subjects.
+	pending map[string]*response
+	// listening holds the tables in which this server subscribes to responses.
 	listening map[*route.Table]bool
-	// asked are the subscriptions by which accounts ask services.
-	asked []asked
+	imports   []*service
+	// expiring holds the imports that may have open responses; expireAt is the monotonic time of their next check, or 0.
+	expiring []*service
+	expireAt int64
+	// chain holds the imports that the current request is passing, and crossings counts all that it has entered.
+	chain     []*service
+	crossings int
 }
 
-type asked struct {
-	in  *route.Table
-	sub *route.Sub
+// Provider is the exporting side of a service import.
+type Provider struct {
+	// Account is the name of the account, and Routes holds its subscriptions.
+	Account string
+	Routes  *route.Table
+	// Export is the export that authorizes the import.
+	Export Export
+	// Mappings are the account's subject mappings, or nil.
+	Mappings *Mappings
 }
 
-// Clear ends all imports. Answers to what was asked before still find their way.
-func (s *Services) Clear() {
-	for _, a := range s.asked {
-		a.in.Unsubscribe(a.sub)
-	}
-	s.asked = nil
-}
-
-// answer is where the answer to a request goes.
-type answer struct {
-	service *service
-	subject string
-	to      *route.Table // the account that asked
-	reply   []byte
-	used    int64 // monotone
-	// measured is the request until it is answered; nil when it is not measured.
-	measured *measurement
-	slot     *list.Element // of service.waiting
-}
-
-// service is an import of a service as the receiver of requests.
+// service is one service import. It subscribes to requests in the importing account.
 type service struct {
 	Provider
-	of    *Services
-	from  *route.Table // of the account that asks
-	names *subject.Renaming
-	share bool
-	// waiting are the answers that are waited for, the one that was used longest ago first. Invariant: at most AnswersMax.
-	waiting list.List
+	owner    *Services
+	importer *route.Table
+	sub      *route.Sub
+	names    *subject.Renaming
+	share    bool
+	// open holds at most ResponsesMax open responses, the least recently used first.
+	open     list.List
+	expiring bool // it is in Services.expiring
 }
 
-// NewServices returns the services of a server.
+// NewServices returns a Services without imports.
 func NewServices(host Host) *Services {
-	s := &Services{host: host, answers: map[string]*answer{}, listening: map[*route.Table]bool{}}
+	s := &Services{host: host, pending: map[string]*response{}, listening: map[*route.Table]bool{}}
 	s.prefix = ReplyPrefix + s.token(4) + "."
 	return s
 }
 
-// token returns n random bytes as text, at most 32. They tell nothing of the numbers that they are made of.
-func (s *Services) token(n int) string {
-	var seed [16]byte
-	binary.LittleEndian.PutUint64(seed[:], s.host.Random())
-	binary.LittleEndian.PutUint64(seed[8:], s.host.Random())
-	sum := sha256.Sum256(seed[:])
-	return hex.EncodeToString(sum[:n])
-}
-
-// Provider is the account that exports a service.
-type Provider struct {
-	Routes *route.Table
-	Export Export
-	// Mappings are those of the account; nil without any.
-	Mappings *Mappings
-}
-
-// Import has an account ask a service that another one exports. Both have to fit each other, see Check. With share the service sees
-// which client asks.
-func (s *Services) Import(from *route.Table, names *subject.Renaming, share bool, by Provider) {
-	s.listen(from)
+// Import adds a service import that has passed Check. With share, the service sees the details of the requesting client.
+func (s *Services) Import(importer *route.Table, names *subject.Renaming, share bool, by Provider) {
+	s.listen(importer)
 	s.listen(by.Routes)
-	receiver := &service{of: s, from: from, names: names, share: share, Provider: by}
-	sub := &route.Sub{Receiver: receiver, Pattern: names.Here(), Home: true, Through: receiver}
-	from.Subscribe(sub)
-	s.asked = append(s.asked, asked{from, sub})
+	v := &service{Provider: by, owner: s, importer: importer, names: names, share: share}
+	v.sub = &route.Sub{Receiver: v, Pattern: names.Here(), Home: true, NoImports: true, Through: v}
+	importer.Subscribe(v.sub)
+	s.imports = append(s.imports, v)
 }
 
-// listen takes the answers of services in an account, from clients of other servers too.
-func (s *Services) listen(t *route.Table) {
-	if !s.listening[t] {
-		s.listening[t] = true
-		a := (*answers)(s)
-		t.Subscribe(&route.Sub{Receiver: a, Pattern: s.prefix + ">", Through: a})
+// Clear removes all imports. Responses to earlier requests are still delivered.
+func (s *Services) Clear() {
+	for _, v := range s.imports {
+		v.importer.Unsubscribe(v.sub)
 	}
+	s.imports = nil
 }
+
+// enter appends an import to the chain, unless the request has passed it already or has passed too many. Check rejects cycles of
+// imports, but mappings can still close one.
+func (s *Services) enter(v *service) bool {
+	if len(s.chain) == 0 {
+		s.crossings = 0
+	}
+	if s.crossings++; s.crossings > CrossingsMax || slices.Contains(s.chain, v) {
+		return false
+	}
+	s.chain = append(s.chain, v)
+	return true
+}
+
+func (s *Services) leave() { s.chain = slices.Delete(s.chain, len(s.chain)-1, len(s.chain)) }
 
 // Reaches implements route.Passage.
-func (v *service) Reaches(to []byte) bool { return v.Routes.HasInterest(v.names.AppendThere(nil, to)) }
+func (v *service) Reaches(to []byte) bool {
+	if !v.owner.enter(v) {
+		return false
+	}
+	defer v.owner.leave()
+	return v.Routes.HasInterest(v.names.AppendThere(nil, to))
+}
 
-// Deliver implements route.Receiver: the request goes to the service, with a reply subject of this server.
+// Traces implements route.Tracer.
+func (*service) Traces() {}
+
+// Deliver implements route.Receiver. It publishes the request in the exporting account.
 func (v *service) Deliver(_ *route.Sub, m *route.Message) bool {
-	request := *m
-	request.Imported = true
+	s := v.owner
+	if outer := s.chain; !m.Imported && len(outer) > 0 {
+		// The server sends a request of its own while it handles another one. That starts a new chain.
+		crossings := s.crossings
+		s.chain = nil
+		defer func() { s.chain, s.crossings = outer, crossings }()
+	}
+	if !s.enter(v) {
+		return false
+	}
+	defer s.leave()
+	request := crossed(m)
 	request.Subject = v.names.AppendThere(nil, m.To)
 	if v.Mappings != nil {
-		if to, renamed := v.Mappings.Append(nil, request.Subject, v.of.host.Random()); renamed {
+		if to, mapped := v.Mappings.Append(nil, request.Subject, s.host.Random()); mapped {
 			request.Subject = to
 		}
 		if len(request.Subject) == 0 {
 			return true // the mapping drops it
 		}
 	}
-	if !m.Imported && m.From != 0 {
-		request.Header = withClient(m.Header, v.of.host.Describe(m.From, v.share))
+	request.Header = v.withRequestInfo(m, request.Header)
+	if m.Trace != nil {
+		return v.forwardTraced(m, &request)
+	}
+	return v.forward(m, &request)
+}
+
+// crossed returns a copy of a message for another account.
+func crossed(m *route.Message) route.Message {
+	c := *m
+	c.Imported = true
+	c.Chosen, c.Groups = false, nil // a leaf node chooses among the queue groups of its own account only
+	if m.Trace == nil && msgtrace.HasDest(m.Header) {
+		c.Header = msgtrace.Disable(m.Header)
+	}
+	return c
+}
+
+// withRequestInfo returns the header of a request with Nats-Request-Info set by this server. Services trust that field, so a
+// value that the publisher has supplied never passes.
+func (v *service) withRequestInfo(m *route.Message, hdr []byte) []byte {
+	var info []byte
+	if chain := v.owner.chain; len(chain) > 1 {
+		var client jsapi.ClientInfo
+		if json.Unmarshal(header.Get(hdr, header.RequestInfo), &client) == nil {
+			client.Service = chain[len(chain)-2].Account
+			info = jsapi.AppendJSON(nil, &client)
+		}
+	} else if m.From != 0 {
+		info = v.owner.host.Describe(m.From, v.share)
+	}
+	if len(info) == 0 {
+		return header.Delete(hdr, header.RequestInfo)
+	}
+	return header.Set(hdr, header.RequestInfo, string(info))
+}
+
+// forward routes request, the copy of m for the exporting account, with a generated reply subject.
+func (v *service) forward(m, request *route.Message) bool {
+	if m.Trace != nil && m.Trace.Only {
+		request.Reply = nil // no response will come
+		return v.Routes.Route(request.Subject, request) > 0
 	}
 	measured := v.measure(m)
-	var waiting *answer
+	var r *response
 	if len(m.Reply) > 0 {
-		waiting = v.expect(v.from, m.Reply)
-		waiting.measured = measured
-		request.Reply = []byte(waiting.subject)
+		r = v.expect(v.Routes, v.importer, m.Reply)
+		r.measured = measured
+		request.Reply = []byte(r.subject)
 	} else {
-		v.failed(measured, 400, "Bad Request")
+		v.reportFailure(measured, 400, "Bad Request")
 	}
-	if v.Routes.Route(request.Subject, &request) > 0 {
+	if v.Routes.Route(request.Subject, request) > 0 {
 		return true
 	}
-	if waiting != nil {
-		v.forget(waiting)
-		v.failed(measured, 503, "Service Unavailable")
+	if r != nil {
+		v.forget(r)
+		v.reportFailure(measured, 503, "Service Unavailable")
 	}
 	return false
 }
 
-// withClient returns the header with a field about the client that asks. What a client says of itself is left out.
-func withClient(hdr, client []byte) []byte {
-	if len(client) == 0 {
-		return hdr
+// forwardTraced is forward for a traced message. The trace ends at the account boundary unless the export allows tracing.
+func (v *service) forwardTraced(m, request *route.Message) bool {
+	t := m.Trace
+	t.ServiceImport(v.Account, m.To, request.Subject)
+	if !v.Export.AllowTrace {
+		request.Trace, request.Header = nil, msgtrace.Disable(request.Header)
+		return !t.Only && v.forward(m, request)
 	}
-	return header.Set(hdr, header.RequestInfo, string(client))
-}
-
-// expect waits for an answer that goes to a reply subject of an account.
-func (v *service) expect(to *route.Table, reply []byte) *answer {
-	now := v.of.host.Now().Mono
-	v.expire(now)
-	if v.waiting.Len() >= AnswersMax {
-		v.forget(v.waiting.Front().Value.(*answer))
+	// Other servers publish their reports in the exporting account. The requester must not choose a subject there, so the reports
+	// travel back like responses.
+	reports := v.expect(v.Routes, v.importer, []byte(t.Dest))
+	reports.kind = Streamed
+	dest, hops := t.Dest, t.Hops()
+	t.Dest, request.Header = reports.subject, header.Set(request.Header, header.TraceDest, reports.subject)
+	if !t.Only {
+		request.Header = header.Delete(request.Header, header.TraceOnly) // beside traceparent it had no effect
 	}
-	a := &answer{service: v, subject: v.of.prefix + v.of.token(12), to: to, reply: append([]byte(nil), reply...), used: now}
-	assert.True(v.of.answers[a.subject] == nil, "reply subjects of services are unique")
-	a.slot = v.waiting.PushBack(a)
-	v.of.answers[a.subject] = a
-	return a
-}
-
-// expire forgets the answers that did not come in time.
-func (v *service) expire(now int64) {
-	threshold := v.Export.ThresholdNanos
-	if threshold == 0 {
-		threshold = thresholdNanos
+	taken := v.forward(m, request)
+	if t.Dest = dest; t.Hops() == hops {
+		v.forget(reports)
 	}
-	for first := v.waiting.Front(); first != nil; first = v.waiting.Front() {
-		a := first.Value.(*answer)
-		if now-a.used < threshold {
-			return
-		}
-		v.forget(a)
-		v.failed(a.measured, 504, "Service Timeout")
-	}
-}
-
-func (v *service) forget(a *answer) {
-	if v.of.answers[a.subject] == a {
-		v.waiting.Remove(a.slot)
-		delete(v.of.answers, a.subject)
-	}
-}
-
-// answers is Services as the receiver of what services answer.
-type answers Services
-
-// Reaches implements route.Passage.
-func (s *answers) Reaches(to []byte) bool {
-	a := s.answers[string(to)]
-	return a != nil && a.to.HasInterest(a.reply)
-}
-
-// Deliver implements route.Receiver: the answer goes to the client that asked.
-func (s *answers) Deliver(_ *route.Sub, m *route.Message) bool {
-	a := s.answers[string(m.To)]
-	if a == nil {
-		return false
-	}
-	v := a.service
-	v.expire(s.host.Now().Mono)
-	if s.answers[a.subject] != a {
-		return false
-	}
-	back := *m
-	back.Imported = true
-	if string(m.Subject) == string(m.To) {
-		back.Subject = a.reply // what consumers deliver keeps the subject of the stream's message
-	}
-	var waiting *answer
-	if len(m.Reply) > 0 && string(m.Reply[:min(len(m.Reply), len(ackPrefix))]) != string(ackPrefix) {
-		// The service asks back. The client's answer takes the same way.
-		waiting = v.expect(v.answeredIn(a), m.Reply)
-		back.Reply = []byte(waiting.subject)
-	}
-	measured := a.measured
-	a.measured = nil // only the first answer counts
-	delivered := a.to.Route(a.reply, &back) > 0
-	if delivered {
-		v.answered(measured, m.From)
-	} else {
-		v.failed(measured, 408, "Request Timeout")
-	}
-	if !delivered && waiting != nil {
-		v.forget(waiting)
-	}
-	switch {
-	case !delivered, v.Export.Responses == Single, v.Export.Responses == Chunked && len(m.Payload) == 0:
-		v.forget(a)
-	case s.answers[a.subject] == a:
-		a.used = s.host.Now().Mono
-		v.waiting.MoveToBack(a.slot)
-	}
-	return delivered
-}
-
-// answeredIn returns the account in which an answer arrives: the other one of its import.
-func (v *service) answeredIn(a *answer) *route.Table {
-	if a.to == v.from {
-		return v.Routes
-	}
-	return v.from
+	return taken
 }

@@ -99,10 +99,10 @@ func TestAnswersAreWaitedForWithinBounds(t *testing.T) {
 	if publish(s.serves, replies[0], "", "late"); len(client.got) > 0 {
 		t.Errorf("an answer after the threshold is delivered: %v", client.got)
 	}
-	for range AnswersMax + 1 {
+	for range ResponsesMax + 1 {
 		publish(s.asks, "ask.me", "inbox.2", "")
 	}
-	if n := len(s.services.answers); n != AnswersMax {
+	if n := len(s.services.pending); n != ResponsesMax {
 		t.Errorf("%d answers are waited for", n)
 	}
 	publish(s.serves, replies[1], "", "the oldest")
@@ -114,7 +114,7 @@ func TestAnswersAreWaitedForWithinBounds(t *testing.T) {
 
 func TestNobodyToAskIsNoResponder(t *testing.T) {
 	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
-	if s.asks.HasInterest([]byte("ask.me")) || publish(s.asks, "ask.me", "inbox.1", "") != 0 || len(s.services.answers) != 0 {
+	if s.asks.HasInterest([]byte("ask.me")) || publish(s.asks, "ask.me", "inbox.1", "") != 0 || len(s.services.pending) != 0 {
 		t.Error("a request without a service is taken")
 	}
 	var reply []byte
@@ -139,5 +139,71 @@ func TestServicesMayAskBack(t *testing.T) {
 	s.listen(s.asks, "inbox.*", func(m *route.Message) { publish(s.asks, string(m.Reply), "", "this") })
 	if publish(s.asks, "ask.me", "inbox.1", ""); len(more.got) != 1 || more.got[0] != "more this" {
 		t.Errorf("the service got %v", more.got)
+	}
+}
+
+func TestOnlyTheExporterResponds(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
+	other := route.NewTable(s.random)
+	s.services.listen(other)
+	s.listen(s.serves, "help.>", func(m *route.Message) {
+		publish(other, string(m.Reply), "", "forged")
+		publish(s.serves, string(m.Reply), "", "genuine")
+	})
+	client := s.listen(s.asks, "inbox.*", nil)
+	if publish(s.asks, "ask.me", "inbox.1", ""); len(client.got) != 1 || client.got[0] != "inbox.1 genuine" {
+		t.Errorf("the client got %v", client.got)
+	}
+}
+
+func TestRequestInfoCannotBeForged(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
+	service := s.listen(s.serves, "help.>", func(m *route.Message) {
+		if strings.Contains(string(m.Header), "ADMIN") {
+			t.Errorf("the service got %q", m.Header)
+		}
+	})
+	// From a client, from the server, and a response of another service that is addressed to the import.
+	for _, m := range []route.Message{{From: 3}, {}, {From: 3, Imported: true}} {
+		m.Subject, m.Header = []byte("ask.me"), []byte("NATS/1.0\r\nNats-Request-Info: {\"acc\":\"ADMIN\"}\r\n\r\n")
+		s.asks.Route(m.Subject, &m)
+	}
+	if len(service.got) != 3 {
+		t.Errorf("the service got %v", service.got)
+	}
+}
+
+func TestTimeoutIsReportedWithoutFurtherTraffic(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*", ThresholdNanos: 1e9, Latency: &Latency{Subject: "lat", Percent: 100}})
+	s.listen(s.serves, "help.>", nil)
+	events := s.listen(s.serves, "lat", nil)
+	publish(s.asks, "ask.me", "inbox.1", "")
+	s.now = s.services.Deadline()
+	s.services.Tick(s.now)
+	if s.now != 1e9 || len(events.got) != 1 || !strings.Contains(events.got[0], `"status":504`) || s.services.Deadline() != 0 {
+		t.Errorf("at %d: events %v, next deadline %d", s.now, events.got, s.services.Deadline())
+	}
+}
+
+// TestBranchingChainsAreBounded builds a chain that doubles a request 40 times.
+func TestBranchingChainsAreBounded(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
+	names, err := subject.NewRenaming("x", "x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	last := s.asks
+	for range 40 {
+		next := route.NewTable(s.random)
+		s.services.Import(last, names, false, Provider{Routes: next})
+		s.services.Import(last, names, false, Provider{Routes: next})
+		last = next
+	}
+	if s.asks.HasInterest([]byte("x")) {
+		t.Error("interest without a subscription")
+	}
+	end := s.listen(last, "x", nil)
+	if publish(s.asks, "x", "", ""); len(end.got) == 0 || len(end.got) > 2*CrossingsMax {
+		t.Errorf("%d copies arrived", len(end.got))
 	}
 }

@@ -1,13 +1,16 @@
 package exports
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 
+	"weir/model/subject"
 	"weir/node/auth"
+	"weir/node/msgtrace"
 )
 
 // Signed returns what an account exports, imports and renames, as its operator signed it. Exports that need a token are for nobody without
@@ -15,9 +18,13 @@ import (
 func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
 	c := a.Claims
 	shared := Account{Name: c.Subject}
+	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
+		shared.Trace = msgtrace.Sampling{Dest: string(t.Destination), Percent: cmp.Or(t.Sampling, 100)}
+	}
 	for _, e := range c.Exports {
 		made := Export{
 			Kind: kindOf(e.Type), Subject: string(e.Subject), TokenPosition: int(e.AccountTokenPosition), ThresholdNanos: int64(e.ResponseThreshold),
+			AllowTrace: e.AllowTrace,
 		}
 		if e.TokenReq {
 			made.Accounts = []string{}
@@ -34,7 +41,10 @@ func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acco
 		shared.Exports = append(shared.Exports, made)
 	}
 	for _, i := range c.Imports {
-		made := Import{Kind: kindOf(i.Type), Account: i.Account, Subject: string(i.Subject), To: string(i.LocalSubject), Share: i.Share}
+		made := Import{
+			Kind: kindOf(i.Type), Account: i.Account, Subject: string(i.Subject), To: string(i.LocalSubject), Share: i.Share,
+			AllowTrace: i.AllowTrace,
+		}
 		switch old := string(i.GetTo()); {
 		case made.To != "" || old == "":
 		case made.Kind == Stream:
@@ -42,7 +52,10 @@ func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acco
 		default:
 			made.Subject, made.To = old, made.Subject // an older form: the other way round
 		}
-		made.Activated = activates(i, accounts[i.Account], c.Subject, wall)
+		token, err := jwt.DecodeActivationClaims(i.Token)
+		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {
+			made.Activated, made.ExpiresAt = true, token.Expires
+		}
 		shared.Imports = append(shared.Imports, made)
 	}
 	for _, from := range slices.Sorted(maps.Keys(c.Mappings)) {
@@ -62,13 +75,9 @@ func kindOf(t jwt.ExportType) Kind {
 	return Stream
 }
 
-// activates reports whether the token of an import is one that the exporting account has signed for this account, and has not taken back.
-func activates(i *jwt.Import, from *auth.Account, to string, wall int64) bool {
-	if i.Token == "" || from == nil {
-		return false
-	}
-	token, err := jwt.DecodeActivationClaims(i.Token)
-	if err != nil || token.Subject != to && token.Subject != "public" {
+// activates reports whether the exporter has signed the token for this import, and the token is neither expired nor revoked.
+func activates(token *jwt.ActivationClaims, i *Import, from *auth.Account, wall int64) bool {
+	if from == nil || kindOf(token.ImportType) != i.Kind {
 		return false
 	}
 	signer := token.Issuer
@@ -76,11 +85,11 @@ func activates(i *jwt.Import, from *auth.Account, to string, wall int64) bool {
 		return false
 	}
 	now := time.Unix(0, wall).Unix()
-	if token.Expires != 0 && token.Expires <= now || token.NotBefore > now || !jwt.Subject(i.Subject).IsContainedIn(token.ImportSubject) {
+	if token.Expires != 0 && token.Expires <= now || token.NotBefore > now || !subject.Subset(i.Subject, string(token.ImportSubject)) {
 		return false
 	}
 	for _, e := range from.Claims.Exports {
-		if e.Type == i.Type && i.Subject.IsContainedIn(e.Subject) && e.IsClaimRevoked(token) {
+		if kindOf(e.Type) == i.Kind && subject.Subset(i.Subject, string(e.Subject)) && e.IsClaimRevoked(token) {
 			return false
 		}
 	}

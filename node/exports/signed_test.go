@@ -49,6 +49,7 @@ func TestTokensActivateImports(t *testing.T) {
 		"no token":           {"", 0},
 		"for another":        {token(signer, func(a *jwt.ActivationClaims) { a.Subject = from }), 0},
 		"for another thing":  {token(signer, func(a *jwt.ActivationClaims) { a.ImportSubject = "other" }), 0},
+		"for a stream":       {token(signer, func(a *jwt.ActivationClaims) { a.ImportType = jwt.Stream }), 0},
 		"signed by somebody": {token(stranger, func(*jwt.ActivationClaims) {}), 0},
 		"expired":            {token(signer, func(a *jwt.ActivationClaims) { a.Expires = now.Unix() + 5 }), 0},
 	} {

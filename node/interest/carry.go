@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/node/event"
+	"weir/node/peers"
 	"weir/node/route"
 	"weir/spec/assert"
 	"weir/transport/peerwire"
@@ -30,6 +31,9 @@ func (a *account) Forward(to event.ServerID, out *route.Outgoing) bool {
 	if out.Slow {
 		a.exchange.world.Stall(out.Message.From)
 	}
+	if out.Message.Trace != nil {
+		return a.passTraced(to, &f, out.Message)
+	}
 	return a.exchange.Pass(to, &f, out.Message.From)
 }
 
@@ -48,7 +52,7 @@ func (x *Exchange) Pass(to event.ServerID, f *peerwire.Frame, publisher event.Co
 
 // Deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no
 // JetStream.
-func (x *Exchange) Deliver(f *peerwire.Frame) {
+func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
 	a := x.named[string(f.Account)]
 	if a == nil {
 		return
@@ -58,10 +62,16 @@ func (x *Exchange) Deliver(f *peerwire.Frame) {
 	if len(f.Text) > 0 {
 		x.routed.Subject = f.Text
 	}
+	if f.Offset&tracedMessage != 0 {
+		x.routed.Trace = a.continueTrace(from.Hello.Name, f)
+	}
 	x.routing = route.Outgoing{To: f.Subject, Plain: f.Flag, Queues: f.Queues, Message: &x.routed}
 	a.routes.RouteLocal(&x.routing)
 	if slices.ContainsFunc(f.Queues, isHome) && a.routes.RouteHome(f.Subject, &x.routed) == 0 && len(f.Reply) > 0 {
 		x.world.Unheard(string(a.name), f.Reply)
+	}
+	if t := x.routed.Trace; t != nil {
+		a.routes.Tracing.Finish(t)
 	}
 	x.routed, x.routing = route.Message{}, route.Outgoing{}
 }

@@ -21,6 +21,8 @@ const Max = 1 << 20
 
 // World is what an Exchange needs of its server.
 type World interface {
+	// Now returns the time of the current step.
+	Now() event.Time
 	// Stall slows a client down that publishes; 0 is the server itself.
 	Stall(publisher event.ConnID)
 	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.

@@ -91,7 +91,7 @@ func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
 		return s.exchange.Learn(p, f)
 	case peerwire.Msg:
 		s.table.Passed(p, f)
-		s.exchange.Deliver(f)
+		s.exchange.Deliver(p, f)
 	case peerwire.Taken:
 		return s.table.Taken(p, f)
 	}
@@ -123,3 +123,5 @@ func (s *server) Homes(add func(string, string, Home)) {
 		add("A", pattern, h)
 	}
 }
+
+func (s *server) Now() event.Time { return event.Time{} }

@@ -57,7 +57,7 @@ func (f *Fanout) Continue() (more bool) {
 	f.table.depth++
 	for _, s := range now {
 		if s.table != nil && (s.Holder == nil || !s.Holder.ended) {
-			s.Receiver.Deliver(s, &f.message)
+			f.message.receiver(s).Deliver(s, &f.message)
 		}
 	}
 	f.table.depth--

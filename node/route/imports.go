@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/model/subject"
-	"weir/spec/assert"
 )
 
 // Passage is a receiver that forwards messages to another table, where the real interest is.
@@ -13,19 +12,25 @@ type Passage interface {
 	Reaches(to []byte) bool
 }
 
-// imported is a stream import: a pattern in another account's table, and its local name.
-type imported struct {
-	from  *Table
-	names *subject.Renaming
-	buf   []byte // scratch for names here
+// StreamImport makes subjects of another table visible in this one.
+type StreamImport struct {
+	// From is the exporter's table. It may be the importer's own.
+	From *Table
+	// Names translates between the subjects of the two tables.
+	Names *subject.Renaming
+	// Importer is the name of the importing account. AllowTrace lets the exporter's traces show its subscriptions.
+	Importer   string
+	AllowTrace bool
 }
 
-// Import makes subscriptions that overlap names.Here receive the messages routed to names.There in another table. Call it before there are
-// subscriptions.
-func (t *Table) Import(from *Table, names *subject.Renaming) {
-	assert.True(from != t, "an account imports from others")
-	t.imports = append(t.imports, &imported{from: from, names: names})
+// imported is an active StreamImport.
+type imported struct {
+	StreamImport
+	buf []byte // scratch for local subjects
 }
+
+// Import adds a stream import. It applies to later subscriptions, and to earlier ones after Relisten.
+func (t *Table) Import(i StreamImport) { t.imports = append(t.imports, &imported{StreamImport: i}) }
 
 // Unimport ends all imports, and returns the subscriptions that listened to them.
 func (t *Table) Unimport() []*Sub {
@@ -51,16 +56,16 @@ func (t *Table) Relisten(s *Sub) {
 // listen adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
 // consumers.
 func (t *Table) listen(s *Sub) {
-	if s.remote != nil || s.shadow {
+	if s.remote != nil || s.shadow || s.NoImports {
 		return
 	}
 	for _, i := range t.imports {
-		here, listens := subject.Intersection(s.Pattern, i.names.Here())
+		here, listens := subject.Intersection(s.Pattern, i.Names.Here())
 		if !listens {
 			continue
 		}
 		there := &Sub{
-			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.names.AppendThere(nil, []byte(here))), Queue: s.Queue,
+			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: s.Queue,
 			Handler: s.Handler, Home: s.Home, shadow: true, Slot: t.listened,
 		}
 		if t.shadows == nil {
@@ -68,7 +73,7 @@ func (t *Table) listen(s *Sub) {
 		}
 		t.shadows[s] = append(t.shadows[s], there)
 		t.listened++
-		i.from.insert(there)
+		i.From.insert(there)
 	}
 }
 
@@ -92,19 +97,41 @@ type shadow struct {
 
 // Deliver implements Receiver. It translates the subject for the importing account, except that consumer deliveries keep their stored
 // subject. Messages that arrived through a service import are not exported again.
-func (h *shadow) Deliver(_ *Sub, m *Message) bool {
+func (h *shadow) Deliver(there *Sub, m *Message) bool {
 	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
 		return false
 	}
 	to, shown := m.To, m.Subject
 	buf := h.by.buf
 	h.by.buf = nil // the receiver may route another message
-	m.To = h.by.names.AppendHere(buf[:0], to)
+	m.To = h.by.Names.AppendHere(buf[:0], to)
 	if string(shown) == string(to) {
 		m.Subject = m.To
 	}
-	taken := h.of.Receiver.Deliver(h.of, m)
+	taken := h.pass(there, m)
 	h.by.buf = m.To
 	m.To, m.Subject = to, shown
+	return taken
+}
+
+// Traces implements Tracer.
+func (*shadow) Traces() {}
+
+// pass hands a renamed message to the importer's subscription.
+func (h *shadow) pass(there *Sub, m *Message) bool {
+	t := m.Trace
+	if t == nil {
+		return h.of.Receiver.Deliver(h.of, m)
+	}
+	t.StreamExport(h.by.Importer, m.To)
+	// A leaf node would publish its report in the importing account, on a subject of the publisher's choice.
+	if h.by.AllowTrace && !h.of.Link {
+		t.Pattern = there.Pattern
+		defer func() { t.Pattern = "" }()
+		return m.receiver(h.of).Deliver(h.of, m)
+	}
+	m.Trace = nil
+	taken := t.Only || h.of.Receiver.Deliver(h.of, m)
+	m.Trace = t
 	return taken
 }

@@ -24,7 +24,7 @@ func TestSubscriptionsListenToImports(t *testing.T) {
 		there, here := newTable(seed), newTable(seed+1)
 		imports := []*subject.Renaming{renaming(t, "a.*.>", "x.$1.>"), renaming(t, "b", "x.b.b")}
 		for _, names := range imports {
-			here.Import(there, names)
+			here.Import(StreamImport{From: there, Names: names})
 		}
 		var subs []*Sub
 		box := &inbox{}
@@ -69,7 +69,7 @@ func TestSubscriptionsListenToImports(t *testing.T) {
 
 func TestImportedMessagesHaveLocalNames(t *testing.T) {
 	there, here := newTable(1), newTable(2)
-	here.Import(there, renaming(t, "a.*", "from.$1"))
+	here.Import(StreamImport{From: there, Names: renaming(t, "a.*", "from.$1")})
 	box := &inbox{}
 	box.sub(here, "1", "from.>", "")
 	box.sub(here, "2", "from.b", "workers")
@@ -83,7 +83,7 @@ func TestImportedMessagesHaveLocalNames(t *testing.T) {
 
 func TestVeryManySubscriptionsToImportsEndTogether(t *testing.T) {
 	there, here := newTable(1), newTable(2)
-	here.Import(there, renaming(t, "a.>", "x.>"))
+	here.Import(StreamImport{From: there, Names: renaming(t, "a.>", "x.>")})
 	holder, box := &Holder{}, &inbox{}
 	var subs []*Sub
 	for range RemovedMax + 5 {
@@ -106,14 +106,14 @@ func TestVeryManySubscriptionsToImportsEndTogether(t *testing.T) {
 
 func TestImportsCanBeReplaced(t *testing.T) {
 	there, here := newTable(1), newTable(2)
-	here.Import(there, renaming(t, "a.*", "from.$1"))
+	here.Import(StreamImport{From: there, Names: renaming(t, "a.*", "from.$1")})
 	box := &inbox{}
 	s := box.sub(here, "1", "from.>", "")
 	listened := here.Unimport()
 	if send(there, "a.b"); len(box.got) > 0 || len(listened) != 1 || listened[0] != s || there.Len() != 0 {
 		t.Fatalf("after the end of the import: %v, %v", box.got, listened)
 	}
-	here.Import(there, renaming(t, "c.*", "from.$1"))
+	here.Import(StreamImport{From: there, Names: renaming(t, "c.*", "from.$1")})
 	here.Relisten(s)
 	here.Relisten(s)
 	if send(there, "c.b"); !slices.Equal(box.got, []string{"1 from.b"}) {

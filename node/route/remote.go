@@ -334,7 +334,7 @@ func (t *Table) RouteLocal(in *Outgoing) int {
 	taken := 0
 	if in.Plain {
 		for _, s := range result.Plain {
-			if !s.Home && s.table != nil && s.Receiver.Deliver(s, in.Message) {
+			if !s.Home && s.table != nil && in.Message.receiver(s).Deliver(s, in.Message) {
 				taken++
 			}
 		}
@@ -364,7 +364,8 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 	m.To = to
 	taken := 0
 	for _, s := range result.Plain {
-		if s.Home && s.table != nil && s.Receiver.Deliver(s, m) {
+		// The first server has already applied the service imports.
+		if s.Home && s.Through == nil && s.table != nil && m.receiver(s).Deliver(s, m) {
 			taken++
 		}
 	}

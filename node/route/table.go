@@ -15,6 +15,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/event"
+	"weir/node/msgtrace"
 	"weir/spec/assert"
 )
 
@@ -47,6 +48,8 @@ type Message struct {
 	Groups []byte
 	// Gathered are those that get to know when all subscriptions have the message.
 	Gathered []Finisher
+	// Trace records the path of the message; nil unless it is traced. See Tracer.
+	Trace *msgtrace.Trace
 }
 
 // FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
@@ -79,6 +82,8 @@ type Sub struct {
 	Holder *Holder
 	// Home subscriptions receive only messages published on this server and are not propagated. Streams and the API use them.
 	Home bool
+	// NoImports excludes messages from imported streams, so that another account cannot send requests in the name of this one.
+	NoImports bool
 	// Link says that the subscription stands for the interest of a leaf node, or of a hub. In a queue group it stands for Members, and gets
 	// only what nobody else takes.
 	Link bool
@@ -148,6 +153,9 @@ type Random interface {
 
 // Table holds the subscriptions of one account. It is not safe for concurrent use.
 type Table struct {
+	// Tracing configures message tracing in the account. The owner sets it.
+	Tracing msgtrace.Account
+
 	random  Random
 	subs    *subject.Sublist[*Sub]
 	cache   cache
@@ -383,7 +391,7 @@ func (t *Table) Route(to []byte, m *Message) int {
 	m.Gathered = nil
 	taken, base := 0, len(t.mesh.missed)
 	for _, s := range plain {
-		if s.table != nil && s.Receiver.Deliver(s, m) {
+		if s.table != nil && m.receiver(s).Deliver(s, m) {
 			taken++
 		}
 	}
@@ -420,7 +428,7 @@ func (t *Table) routeToGroup(members []*Sub, m *Message) bool {
 		if at >= len(members) {
 			at -= len(members)
 		}
-		if s := members[at]; s.table != nil && s.Receiver.Deliver(s, m) {
+		if s := members[at]; s.table != nil && m.receiver(s).Deliver(s, m) {
 			t.work += uint64(i)
 			return true
 		}

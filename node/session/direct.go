@@ -5,6 +5,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/event"
+	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/transport/wire"
 )
@@ -36,7 +37,7 @@ func (d *Direct) Routable(op *wire.Op) bool {
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
 		return false
 	}
-	if op.Header != nil && (!s.headers || onlyTraced(op.Header)) || s.connect.Pedantic && !subject.ValidLiteral(op.Subject) {
+	if op.Header != nil && (!s.headers || !msgtrace.Parse(op.Header, s.table.Tracing.Dest).IsZero()) || s.connect.Pedantic && !subject.ValidLiteral(op.Subject) {
 		return false
 	}
 	p := s.identity.Permissions

@@ -118,6 +118,9 @@ func (s *Session) ping() {
 
 // Deliver sends a message to the client. It implements route.Receiver.
 func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
+	if m.Trace != nil {
+		return s.deliverTraced(sub, m)
+	}
 	if s.reason != 0 || (m.From == s.params.ID && !s.connect.Echo) {
 		return false
 	}

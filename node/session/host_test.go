@@ -7,6 +7,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/transport/wire"
 )
@@ -186,3 +187,9 @@ func testConfig() *Config {
 		SystemAccount:      "$SYS",
 	}
 }
+
+func (b *broker) TraceRequest(_ *Session, hdr []byte, _ bool) msgtrace.Request {
+	return msgtrace.Parse(hdr, "")
+}
+
+func (b *broker) ReportTrace(string, *msgtrace.Trace) {}

@@ -13,6 +13,7 @@ import (
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/msgtrace"
 	"weir/node/route"
 )
 
@@ -69,10 +70,13 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {
 		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
 	}
-	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler, header.TraceDest} { // the schedule that is named ends
+	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // the schedule that is named ends
 		if target := header.Get(hdr, name); len(target) > 0 && !p.mayCause(target) {
 			return violation(target)
 		}
+	}
+	if dest := []byte(msgtrace.Parse(hdr, "").Dest); len(dest) > 0 && !p.mayCause(dest) {
+		return violation(dest)
 	}
 	// A schedule may copy the last message of a subject to where the client reads it.
 	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
@@ -106,7 +110,7 @@ func (p *policy) mayBeSent(to []byte) bool {
 
 // mayCause reports whether the client may itself publish to a subject, or to all of a pattern, under each of its names.
 func (p *policy) mayCause(to []byte) bool {
-	return !reserved(to, p.system) && p.permissions.MayPublishAll(to) && !p.deniedByDomain(to)
+	return !reserved(to, p.system) && (p.permissions == nil || p.permissions.MayPublishAll(to) && !p.deniedByDomain(to))
 }
 
 // deniedByDomain reports whether a subject names a domain and the client may not publish to what it stands for.

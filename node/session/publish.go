@@ -2,12 +2,10 @@ package session
 
 import (
 	"bytes"
-	"slices"
 	"strconv"
-	"strings"
 
-	"weir/model/header"
 	"weir/model/subject"
+	"weir/node/msgtrace"
 	"weir/transport/wire"
 )
 
@@ -31,8 +29,22 @@ func (s *Session) publish(op *wire.Op) {
 	}
 	s.stats.in(len(op.Header) + len(op.Payload))
 	s.traffic.in(len(op.Header) + len(op.Payload))
-	// Whoever may publish to the new subject need not be allowed the old one, and the other way round.
+	if len(op.Header) > 0 {
+		if r := s.table.Tracing.Sample(op.Header); !r.IsZero() {
+			s.publishTraced(*op, r, s.accept)
+			return
+		}
+	}
+	s.accept(op, nil)
+}
+
+// accept maps a message, checks the client's permissions and routes it. The trace is nil unless the message is traced.
+func (s *Session) accept(op *wire.Op, t *msgtrace.Trace) {
+	// Permissions apply to the subject after mapping.
 	if to, changed := s.host.Rename(s, op.Subject); changed {
+		if t != nil {
+			t.Mapping(to)
+		}
 		if len(to) == 0 {
 			s.acknowledge()
 			return
@@ -41,27 +53,24 @@ func (s *Session) publish(op *wire.Op) {
 		renamed.Subject, op = to, &renamed
 	}
 	if !s.policy.mayPublish(op.Subject) {
-		s.sendErr("Permissions Violation for Publish to " + strconv.Quote(string(op.Subject)))
+		s.reject(t, "Permissions Violation for Publish to "+strconv.Quote(string(op.Subject)))
 		return
 	}
 	if len(op.Reply) > 0 && reservedReply(op.Reply) {
-		s.sendErr("Permissions Violation for Publish with Reply of " + strconv.Quote(string(op.Reply)))
+		s.reject(t, "Permissions Violation for Publish with Reply of "+strconv.Quote(string(op.Reply)))
 		return
 	}
 	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
-		s.sendErr(refused)
+		s.reject(t, refused)
 		return
 	}
 	s.acknowledge()
-	if len(op.Header) > 0 && onlyTraced(op.Header) {
-		return
-	}
 	// Field by field: to build and to clear a whole message is a tenth of what it costs to publish to nobody.
 	m := &s.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
-	m.Header = s.policy.markLimited(op.Subject, op.Header)
+	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
 	taken := s.host.Publish(s, m)
-	m.To, m.Subject, m.Reply, m.Header, m.Payload = nil, nil, nil, nil, nil
+	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	if !taken && len(op.Reply) > 0 && s.connect.NoResponders && s.reason == 0 {
 		s.sendNoResponders(op)
 	}
@@ -76,16 +85,6 @@ func reserved(to []byte, system bool) bool {
 		return bytes.HasPrefix(to, oldGatewayReplyPrefix) || !system && bytes.HasPrefix(to, raftPrefix)
 	}
 	return false
-}
-
-// onlyTraced reports whether a message is to be traced and not to be delivered. This server traces no messages.
-func onlyTraced(hdr []byte) bool {
-	only := header.Get(hdr, header.TraceOnly)
-	if len(only) == 0 || !slices.ContainsFunc([]string{"1", "true", "on"}, func(yes string) bool { return strings.EqualFold(yes, string(only)) }) {
-		return false
-	}
-	to := header.Get(hdr, header.TraceDest)
-	return len(to) > 0 && string(to) != "trace disabled"
 }
 
 // reservedReply reports whether only servers use the reply subject.

@@ -2,6 +2,7 @@ package view
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"weir/model/jsapi"
@@ -114,9 +115,14 @@ func (v *View) envelope(q *monitor.Question, r *monitor.Reply) any {
 
 // Sign returns a JSON object with the fields, and a description of this server as "server".
 func (v *View) Sign(fields []byte) []byte {
-	server, err := json.Marshal(v.signature())
+	return slices.Concat([]byte(`{"server":`), v.ServerInfo(), []byte(","), fields, []byte("}"))
+}
+
+// ServerInfo returns the JSON description of this server that its events and responses carry.
+func (v *View) ServerInfo() []byte {
+	info, err := json.Marshal(v.signature())
 	assert.True(err == nil, "plain fields can be encoded")
-	return append(append(append(append([]byte(`{"server":`), server...), ','), fields...), '}')
+	return info
 }
 
 // publish publishes a document in an account.

@@ -41,7 +41,7 @@ const (
 	Interest Kind = 5
 	// Msg is a message for subscriptions of the receiver, which does not pass it on: Account, Subject (routed to), Text (the
 	// subject that subscriptions see, if it is another), Reply, Header, Payload, Flag (plain subscriptions get it), Queues
-	// (groups of which one member gets it).
+	// (groups of which one member gets it), Offset (bits: 1, the message is traced).
 	Msg Kind = 6
 	// Publish is a message for a stream, to the server that leads its group: Group, Account, Subject, Reply, Header,
 	// Payload, Count (hops so far).

@@ -1,0 +1,30 @@
+package engine
+
+import (
+	"weir/node/groups"
+	"weir/node/msgtrace"
+	"weir/node/route"
+)
+
+// ServerInfo implements broker.Monitor.
+func (c clients) ServerInfo() []byte { return c.e.view.ServerInfo() }
+
+// capturedTraced is Captured for a traced message.
+func (c clients) capturedTraced(g *groups.Group, m *route.Message) bool {
+	s := msgtrace.Stream{Config: g.Entry.Config, Local: g.Stream != nil}
+	if s.Local {
+		for _, consumer := range g.Stream.Consumers() {
+			if s.Filters = append(s.Filters, consumer.Filters()...); len(consumer.Filters()) == 0 {
+				s.Filters = append(s.Filters, ">")
+			}
+		}
+	}
+	stored := *m
+	if !m.Trace.Only {
+		// The trace ends here: deliveries of the stored message must not start it again.
+		stored.Trace, stored.Header = nil, msgtrace.Disable(m.Header)
+		s.Unavailable = !c.e.publish(g, &stored)
+	}
+	m.Trace.JetStream(s, stored.Subject, stored.Header, stored.Payload)
+	return !s.Unavailable
+}
