@@ -12,6 +12,7 @@
 #                                                        reports every 20 workloads, takes a quarter of an hour
 #   make oracle [SEQUENCES=100000]                      random sequences on the state machine of streams and on its specification
 #   make sidebyside [SEQUENCES=10000]                   random requests to the reference server and to Weir, in virtual time
+#   make isolation [CASES=1000000]                      random accounts and permissions against a specification; 1 % on the reference server
 #   make release [PLATFORMS="linux/amd64"]               static binaries for Linux, macOS and Windows with checksums, in dist
 #   make bench [ARGS="--quick"]                          measure beside the reference server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
@@ -29,7 +30,7 @@ DURATION ?= 10m
 ARGS ?=
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-.PHONY: run cluster build release test check sim plants torture crash oracle sidebyside bench fuzz
+.PHONY: run cluster build release test check sim plants torture crash oracle sidebyside isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -77,6 +78,10 @@ oracle:
 
 sidebyside:
 	SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Sequences -timeout 24h -v
+
+isolation: CASES ?= 1000000
+isolation:
+	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -count=1 -timeout 2h -v
 
 bench: build
 	bin/weir bench $(ARGS)

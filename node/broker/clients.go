@@ -148,7 +148,7 @@ func (b *Broker) ids() []event.ConnID { return slices.Sorted(maps.Keys(b.clients
 // It changes nothing.
 func Direct(b *Broker, id event.ConnID) *session.Session {
 	c := b.clients[id]
-	if c == nil || c.backlog.waits() || !c.session.Direct().MayPublish() || b.inspects && b.named[c.session.Identity().Account].inspected() {
+	if c == nil || c.backlog.waits() || !c.session.Direct().MayPublish() || b.renames && b.named[c.session.Identity().Account].mappings != nil {
 		return nil
 	}
 	return c.session

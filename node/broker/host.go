@@ -48,7 +48,7 @@ func (h *host) Sweep(account string) { (*Broker)(h).sweepLater(h.named[account])
 
 // Rename implements session.Host.
 func (h *host) Rename(s *session.Session, to []byte) ([]byte, bool) {
-	if !h.inspects {
+	if !h.renames {
 		return nil, false
 	}
 	mappings := h.named[s.Identity().Account].mappings

@@ -7,7 +7,6 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
-	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/transport/wire"
 )
@@ -187,9 +186,3 @@ func testConfig() *Config {
 		SystemAccount:      "$SYS",
 	}
 }
-
-func (b *broker) TraceRequest(_ *Session, hdr []byte, _ bool) msgtrace.Request {
-	return msgtrace.Parse(hdr, "")
-}
-
-func (b *broker) ReportTrace(string, *msgtrace.Trace) {}

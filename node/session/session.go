@@ -11,7 +11,6 @@ package session
 import (
 	"weir/node/auth"
 	"weir/node/event"
-	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/spec/assert"
 	"weir/transport/wire"
@@ -35,10 +34,6 @@ type Host interface {
 	// Publish hands over a message that the client may publish, and reports whether anybody took it. The message and
 	// its slices are valid during the call only.
 	Publish(s *Session, m *route.Message) bool
-	// TraceRequest returns the tracing that the header of a published message asks for. With sample, the account's sampling rate applies.
-	TraceRequest(s *Session, hdr []byte, sample bool) msgtrace.Request
-	// ReportTrace publishes the report of a finished trace in an account.
-	ReportTrace(account string, t *msgtrace.Trace)
 	// Ready is called when the session begins to have something for Take, once until Take. It returns a buffer for the
 	// bytes, whose contents do not matter; nil is one.
 	Ready(s *Session) []byte
