@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/node/event"
 )
 
@@ -14,7 +14,7 @@ func TestConsumerShowsAsManyReplicasAsItAsksFor(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
 	for _, replicas := range []int{0, 1, 2, 3} {
-		var info jsapi.ConsumerCreateResponse
+		var info jsrpc.ConsumerCreateResponse
 		name := fmt.Sprintf("c%d", replicas)
 		c.ask(0, "$JS.API.CONSUMER.CREATE.S."+name,
 			fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"num_replicas":%d}}`, name, replicas), &info)

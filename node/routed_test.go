@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/event"
 )
@@ -16,7 +16,7 @@ import (
 // not stored.
 func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 	c := newCluster(t, 3)
-	var created jsapi.StreamCreateResponse
+	var created jsrpc.StreamCreateResponse
 	c.ask(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["one"]}`, &created)
 	behind := 0
 	for c.rigs[behind].replica(meta.Group).Serving() || created.Cluster.Leader == c.rigs[behind].config.ServerName {
@@ -61,7 +61,7 @@ func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 // subject waits for one. The next leader knows the new configuration, and has not applied it.
 func TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp(t *testing.T) {
 	c := newCluster(t, 3)
-	var created jsapi.StreamCreateResponse
+	var created jsrpc.StreamCreateResponse
 	name, leader := "", -1
 	for n := 0; leader < 0 || c.rigs[leader].replica(meta.Group).Serving(); n++ {
 		name = fmt.Sprint("S", n)

@@ -2,8 +2,8 @@ package jsapi
 
 import "time"
 
-// ClusterInfo describes the group of servers behind a stream, a consumer or the catalog. RaftGroup, LeaderSince,
-// SystemAcc and TrafficAcc are left out for a group of one.
+// ClusterInfo describes the Raft group of a stream, a consumer or the catalog. RaftGroup, LeaderSince, SystemAcc and TrafficAcc are omitted
+// for a group with one member.
 type ClusterInfo struct {
 	Name        string          `json:"name,omitempty"`
 	RaftGroup   string          `json:"raft_group,omitempty"`
@@ -15,8 +15,7 @@ type ClusterInfo struct {
 	Desired     *DesiredCluster `json:"desired,omitempty"`
 }
 
-// PeerInfo describes one server of a group other than the leader. Active is the time since it was heard of; Pending is
-// set for a server that is to join the group or to leave it.
+// PeerInfo describes a follower. Active is the time since the last contact. Pending is set while it is joining or leaving.
 type PeerInfo struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"`
@@ -27,7 +26,7 @@ type PeerInfo struct {
 	Pending bool          `json:"pending,omitempty"`
 }
 
-// DesiredCluster describes the servers that a group is on its way to.
+// DesiredCluster describes the target membership of a group during a migration.
 type DesiredCluster struct {
 	Created  Time           `json:"created"`
 	Name     string         `json:"name,omitempty"`
@@ -43,21 +42,21 @@ type DesiredPeer struct {
 	Peer    string `json:"peer"`
 }
 
-// DesiredOrigin is what a stream asked for before the change that is under way.
+// DesiredOrigin is the stream's configuration before the migration.
 type DesiredOrigin struct {
 	Replicas  int              `json:"replicas"`
 	Placement *Placement       `json:"placement,omitempty"`
 	Retention *RetentionPolicy `json:"retention,omitempty"`
 }
 
-// DesiredStatus says what the change of a group is waiting for. Type is one of the Migration constants.
+// DesiredStatus describes what a migration is waiting for. Type is one of the Migration constants.
 type DesiredStatus struct {
 	Description string `json:"description"`
 	Type        string `json:"type"`
 	Err         string `json:"err,omitempty"`
 }
 
-// What a change of a group waits for.
+// The values of DesiredStatus.Type.
 const (
 	MigrationMeta        = "meta"
 	MigrationMembership  = "membership"
@@ -67,77 +66,3 @@ const (
 	MigrationBlocked     = "blocked"
 	MigrationUnavailable = "unavailable"
 )
-
-// StepDownRequest is the body of the LEADER.STEPDOWN requests, which may be empty.
-type StepDownRequest struct {
-	Placement *Placement `json:"placement,omitempty"`
-}
-
-// PeerRequest is the body of the PEER.REMOVE and PEER.EVACUATE requests. Peer is the name of a server or its short id.
-type PeerRequest struct {
-	Peer string `json:"peer"`
-}
-
-// ServerRequest is the body of SERVER.REMOVE and SERVER.EVACUATE: the name of a server or, which wins, its short id.
-type ServerRequest struct {
-	Server string `json:"peer"`
-	Peer   string `json:"peer_id,omitempty"`
-}
-
-// MoveRequest is the body of ACCOUNT.STREAM.MOVE: the server to leave, and where to go.
-type MoveRequest struct {
-	Server  string   `json:"server,omitempty"`
-	Cluster string   `json:"cluster,omitempty"`
-	Domain  string   `json:"domain,omitempty"`
-	Tags    []string `json:"tags,omitempty"`
-}
-
-// Subjects of advisories about groups. Those that end in a dot are followed by stream, or by stream and consumer.
-const (
-	SubjectStreamLeaderElected   = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
-	SubjectStreamQuorumLost      = "$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST."
-	SubjectConsumerLeaderElected = "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED."
-	SubjectConsumerQuorumLost    = "$JS.EVENT.ADVISORY.CONSUMER.QUORUM_LOST."
-	SubjectDomainLeaderElected   = "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED"
-	SubjectServerRemoved         = "$JS.EVENT.ADVISORY.SERVER.REMOVED"
-)
-
-// Types of advisories about groups.
-const (
-	TypeStreamLeaderElected   = "io.nats.jetstream.advisory.v1.stream_leader_elected"
-	TypeStreamQuorumLost      = "io.nats.jetstream.advisory.v1.stream_quorum_lost"
-	TypeConsumerLeaderElected = "io.nats.jetstream.advisory.v1.consumer_leader_elected"
-	TypeConsumerQuorumLost    = "io.nats.jetstream.advisory.v1.consumer_quorum_lost"
-	TypeDomainLeaderElected   = "io.nats.jetstream.advisory.v1.domain_leader_elected"
-	TypeServerRemoved         = "io.nats.jetstream.advisory.v1.server_removed"
-)
-
-// GroupEvent reports that the group of a stream, or of a consumer, elected a leader or lost its quorum. Account is set in
-// the copy for the system account only; a lost quorum has no leader.
-type GroupEvent struct {
-	Event
-	Account  string      `json:"account,omitempty"`
-	Stream   string      `json:"stream"`
-	Consumer string      `json:"consumer,omitempty"`
-	Leader   string      `json:"leader,omitempty"`
-	Replicas []*PeerInfo `json:"replicas"`
-	Domain   string      `json:"domain,omitempty"`
-}
-
-// DomainLeaderEvent reports that the catalog has a new leader.
-type DomainLeaderEvent struct {
-	Event
-	Leader   string      `json:"leader"`
-	Replicas []*PeerInfo `json:"replicas"`
-	Cluster  string      `json:"cluster"`
-	Domain   string      `json:"domain,omitempty"`
-}
-
-// ServerRemovedEvent reports that a server was taken out of the cluster.
-type ServerRemovedEvent struct {
-	Event
-	Server   string `json:"server"`
-	ServerID string `json:"server_id"`
-	Cluster  string `json:"cluster"`
-	Domain   string `json:"domain,omitempty"`
-}

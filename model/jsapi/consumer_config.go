@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ConsumerConfig is the configuration of a consumer. The order of the fields is the order of the JSON. A config that
-// went through Normalize has every default filled in and is not changed afterwards.
+// ConsumerConfig is the configuration of a consumer. Fields are in JSON order. After Normalize all defaults are filled in, and the value
+// must not be modified.
 type ConsumerConfig struct {
 	Durable           string            `json:"durable_name,omitempty"`
 	Name              string            `json:"name,omitempty"`
@@ -54,8 +54,7 @@ func (c *ConsumerConfig) AckedByReply() bool {
 	return c.AckPolicy == AckExplicit || c.AckPolicy == AckAll
 }
 
-// Filters returns the subject filters of the consumer, none when it takes every message of the stream. The slice is
-// fresh unless it is FilterSubjects itself; do not change it.
+// Filters returns the consumer's subject filters, or nil if it selects every message. The caller must not modify the slice.
 func (c *ConsumerConfig) Filters() []string {
 	switch {
 	case c.FilterSubject != "" && c.FilterSubject != ">":

@@ -10,14 +10,13 @@ const (
 
 	inactiveThresholdDefault = 5 * time.Second
 
-	// flowAckHeartbeat is the only idle heartbeat of a consumer with the ack policy flow_control.
+	// flowAckHeartbeat is the idle heartbeat that the ack policy flow_control requires.
 	flowAckHeartbeat = time.Second
 )
 
-// Normalize fills in the defaults of a consumer configuration that a client sent and checks everything about it that
-// does not depend on other consumers, in the order of the reference server. stream is the normalised configuration of
-// its stream. With strictly ("pedantic" in requests) values are refused where they would be corrected. Metadata is
-// brought to its stored form. On error the configuration is in an unspecified state.
+// Normalize fills in the defaults of a client's consumer configuration and validates it, in the same order as nats-server. Checks against
+// other consumers are left to the stream. stream is the stream's normalized configuration. If strictly is set (pedantic mode), values that
+// would be corrected are rejected instead. Metadata is converted to its stored form. After an error the content of c is unspecified.
 func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, strictly bool) *Error {
 	level := c.requiredLevel() // as the client wrote it, before any correction
 	if err := c.clearNegatives(strictly); err != nil {
@@ -82,6 +81,7 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, stri
 		if strictly && c.AckWait != c.BackOff[0] {
 			return pedantic("first backoff value has to equal batch AckWait")
 		}
+		// The first backoff value is the ack wait of the first delivery.
 		c.AckWait = c.BackOff[0]
 	}
 	if c.MaxAckPending == 0 {
@@ -96,6 +96,7 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, stri
 		}
 		c.InactiveThreshold = stream.ConsumerLimits.InactiveThreshold
 	}
+	// The default must not exceed a limit, or a configuration that sets nothing would be rejected.
 	if c.MaxAckPending == 0 && c.AckPolicy != AckNone {
 		c.MaxAckPending = lowestLimit(maxAckPendingDefault, limits.ServerMaxAckPending, limits.Account.MaxAckPending)
 	}
@@ -114,16 +115,15 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, stri
 	return nil
 }
 
-// FillInactiveThreshold gives a consumer without durable name the threshold of ephemerals when it has none. old is the
-// present configuration, nil for a new consumer: a consumer that began as a durable one never gets it by default, so
-// that an update cannot make it disappear.
+// FillInactiveThreshold applies the default inactive threshold to an ephemeral consumer. old is the current configuration, or nil for a new
+// consumer. A consumer that was created durable never gets the default, so that an update cannot make it expire.
 func (c *ConsumerConfig) FillInactiveThreshold(old *ConsumerConfig) {
 	if c.Durable == "" && c.InactiveThreshold == 0 && (old == nil || old.Durable == "" && old.InactiveThreshold > 0) {
 		c.InactiveThreshold = inactiveThresholdDefault
 	}
 }
 
-// lowestLimit returns value, or a limit that is lower. Limits that are not positive do not count.
+// lowestLimit returns the minimum of value and the positive limits.
 func lowestLimit(value int, limits ...int) int {
 	for _, limit := range limits {
 		if limit > 0 && limit < value {

@@ -53,8 +53,7 @@ func (c *ConsumerConfig) checkAcks(*StreamConfig, *Limits) *Error {
 	return nil
 }
 
-// checkFlowAcks checks a consumer whose client acknowledges by its answers to flow control. What it was sent is never due again by
-// itself.
+// checkFlowAcks validates a consumer that is acknowledged through flow control responses. Such a consumer has no redelivery timer.
 func (c *ConsumerConfig) checkFlowAcks() *Error {
 	switch {
 	case !c.Push():
@@ -179,7 +178,7 @@ func (c *ConsumerConfig) checkStart(*StreamConfig, *Limits) *Error {
 			return conflict("start time is not set")
 		}
 		if c.OptStartSeq != 0 {
-			return conflict("start start sequence is also set") // the reference server says it like this
+			return conflict("start start sequence is also set") // sic, as in nats-server
 		}
 		return nil
 	}
@@ -267,8 +266,8 @@ func (c *ConsumerConfig) checkNameLength(*StreamConfig, *Limits) *Error {
 	return nil
 }
 
-// CheckUpdate checks that a consumer with the configuration old may get c, both normalised. Whether a changed deliver
-// subject is still bound (10013) depends on live subscriptions and is up to the caller.
+// CheckUpdate validates an update from old to c, both normalized. The caller must check that a changed deliver subject is no longer bound
+// (10013), as that depends on live subscriptions.
 func (c *ConsumerConfig) CheckUpdate(old *ConsumerConfig) *Error {
 	for _, rule := range []struct {
 		broken bool

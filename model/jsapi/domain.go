@@ -2,8 +2,8 @@ package jsapi
 
 import "bytes"
 
-// AppendLocal appends to dst the subject that stands for one with a domain, and reports whether subject has one: an API
-// subject $JS.<domain>.API.X stands for $JS.API.X, a key of a bucket $JS.<domain>.API.$KV.X for $KV.X, and $OBJ likewise.
+// AppendLocal appends the local form of a domain-qualified subject to dst, and reports whether subject is one. $JS.<domain>.API.X becomes
+// $JS.API.X, $JS.<domain>.API.$KV.X becomes $KV.X, and likewise for $OBJ.
 func AppendLocal(dst, subject []byte) ([]byte, bool) {
 	rest, ok := bytes.CutPrefix(subject, []byte("$JS."))
 	if !ok {

@@ -33,7 +33,7 @@ func (n enumNames) text(value uint8) string {
 	return n[value]
 }
 
-// RetentionPolicy says what removes messages besides limits.
+// RetentionPolicy determines whether consumers, in addition to limits, cause messages to be removed.
 type RetentionPolicy uint8
 
 // The retention policies.
@@ -58,7 +58,7 @@ func (p *RetentionPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// DiscardPolicy says what happens to a publish that would exceed a limit.
+// DiscardPolicy determines what happens to a publish that would exceed a limit.
 type DiscardPolicy uint8
 
 // The discard policies: make room by removing the oldest messages, or refuse the new one.
@@ -85,7 +85,7 @@ func (p *DiscardPolicy) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// StorageType says where messages live. The zero value is the default.
+// StorageType selects file or memory storage. The zero value is the default.
 type StorageType uint8
 
 // The storage types.
@@ -136,10 +136,10 @@ func (c *Compression) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// PersistMode says when a publish is acknowledged relative to its durability.
+// PersistMode is the persist_mode of a stream: whether a publish may be acknowledged before it is durable.
 type PersistMode uint8
 
-// The persist modes. Async is a feature of later versions and is refused by Normalize.
+// The persist modes.
 const (
 	DefaultPersist PersistMode = iota
 	AsyncPersist

@@ -2,7 +2,7 @@ package jsapi
 
 import "fmt"
 
-// DeliverPolicy says at which message a consumer starts.
+// DeliverPolicy determines the message at which a consumer starts.
 type DeliverPolicy uint8
 
 // The deliver policies.
@@ -34,7 +34,7 @@ func (p *DeliverPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// AckPolicy says which acknowledgements a consumer expects.
+// AckPolicy determines which acknowledgements a consumer expects.
 type AckPolicy uint8
 
 // The ack policies.
@@ -42,7 +42,7 @@ const (
 	AckNone AckPolicy = iota
 	AckAll
 	AckExplicit
-	// AckFlowControl acknowledges as AckAll does, by the answers to flow control instead of replies to messages (ADR-60).
+	// AckFlowControl is like AckAll, but acknowledgements travel in flow control responses (ADR-60).
 	AckFlowControl
 )
 
@@ -61,7 +61,7 @@ func (p *AckPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// ReplayPolicy says how fast messages are delivered.
+// ReplayPolicy determines how fast messages are delivered.
 type ReplayPolicy uint8
 
 // The replay policies: as fast as possible, or with the gaps of the original publishing.
@@ -85,10 +85,10 @@ func (p *ReplayPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// PriorityPolicy says how waiting pull requests compete.
+// PriorityPolicy determines which waiting pull request gets a message.
 type PriorityPolicy uint8
 
-// The priority policies (ADR-42). All but PriorityNone are features of later versions and are refused by Normalize.
+// The priority policies (ADR-42).
 const (
 	PriorityNone PriorityPolicy = iota
 	PriorityOverflow
@@ -114,7 +114,7 @@ func (p *PriorityPolicy) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// ConsumerAction says what a consumer create request may do.
+// ConsumerAction restricts a consumer create request to creating or to updating.
 type ConsumerAction uint8
 
 // The consumer actions.

@@ -10,7 +10,7 @@ import (
 // Code identifies an error of the JetStream API (err_code in JSON). Clients dispatch on it.
 type Code uint16
 
-// Error is an error of the JetStream API as it travels in responses.
+// Error is the error object of a JetStream API response.
 type Error struct {
 	Code        int    `json:"code"`
 	ErrCode     Code   `json:"err_code,omitempty"`
@@ -30,8 +30,8 @@ type errorRow struct {
 // Err returns a fresh error of the code with its fixed description.
 func (c Code) Err() *Error { return c.With() }
 
-// With returns a fresh error of the code, where values replace the braced parts of the description in their order.
-// It is a defect to ask for a code that does not exist, or to leave a part open.
+// With returns a new error with the code, substituting values for the {parameters} of its description in order. It panics if the code is
+// unknown or the number of values is wrong.
 func (c Code) With(values ...string) *Error {
 	row, known := errorTable(c)
 	assert.True(known, "error code is in the table", uint64(c))

@@ -6,14 +6,14 @@ const (
 	nameBytes    = 8
 )
 
-// EventID makes the id of an advisory out of two random numbers: 22 characters.
+// EventID derives the 22-character ID of an advisory from two random numbers.
 func EventID(a, b uint64) string {
 	id := make([]byte, 0, eventIDBytes)
 	id = appendBase62(id, a, eventIDBytes/2)
 	return string(appendBase62(id, b, eventIDBytes/2))
 }
 
-// ConsumerName makes the name of an ephemeral consumer out of a random number: 8 characters.
+// ConsumerName derives the 8-character name of an ephemeral consumer from a random number.
 func ConsumerName(random uint64) string {
 	return string(appendBase62(make([]byte, 0, nameBytes), random, nameBytes))
 }

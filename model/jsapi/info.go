@@ -15,7 +15,7 @@ type StreamInfo struct {
 	TimeStamp  Time                `json:"ts"`
 }
 
-// StreamState is what a stream holds. An empty stream has FirstSeq == LastSeq+1 once it held a message.
+// StreamState summarizes the content of a stream. An empty stream that has held a message has FirstSeq == LastSeq+1.
 type StreamState struct {
 	Msgs        uint64        `json:"messages"`
 	Bytes       uint64        `json:"bytes"`
@@ -29,8 +29,8 @@ type StreamState struct {
 	Deleted     []uint64      `json:"deleted,omitempty"`
 	Lost        *LostData     `json:"lost,omitempty"`
 	Consumers   int           `json:"consumer_count"`
-	// Gathered says in archives up to which sequence the stream has the messages of its sources, by their index names. nats-server
-	// ignores it: it looks at the messages that are left.
+	// Gathered appears only in archives. It holds the last copied sequence of each source by its index name. nats-server ignores it and
+	// derives the positions from the remaining messages.
 	Gathered map[string]uint64 `json:"weir_gathered,omitempty"`
 }
 
@@ -47,8 +47,8 @@ type StreamAlternate struct {
 	Cluster string `json:"cluster"`
 }
 
-// StreamSourceInfo is the state of a mirror or source. Active is the time since the origin was heard of, -1 for never; clients
-// take 0 for never, too.
+// StreamSourceInfo is the state of a mirror or source. Active is the time since the last contact with the origin, or -1 if there was none;
+// clients treat 0 like -1.
 type StreamSourceInfo struct {
 	Name              string             `json:"name"`
 	External          *ExternalStream    `json:"external,omitempty"`
@@ -94,8 +94,8 @@ type PriorityGroupState struct {
 	PinnedTime     Time   `json:"pinned_ts"`
 }
 
-// GroupStates describes the priority groups of a consumer: the first one, with the client that is pinned, "" for none. The
-// others are not tracked, as by the reference server.
+// GroupStates returns the state of a consumer's priority groups. pinned is the pinned client, or empty. As in nats-server, only the first
+// group is reported.
 func (c *ConsumerConfig) GroupStates(pinned string, since Time) []PriorityGroupState {
 	if len(c.PriorityGroups) == 0 {
 		return nil

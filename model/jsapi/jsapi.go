@@ -1,13 +1,12 @@
-// Package jsapi is the vocabulary of the JetStream API: configurations, infos, requests, responses, error codes, and
-// the exact JSON in which they travel.
+// Package jsapi defines the core types of the JetStream API and their JSON encoding: configurations, infos, limits and errors. Its
+// subpackages define requests and responses (jsrpc), pull requests (jspull), acknowledgements (jsack) and advisories (jsevent).
 //
-// It promises the field names, field order, defaults, validation texts and error codes of nats-server 2.15.2 (API
-// level 5), and that equal values encode to equal bytes. It holds no state and decides nothing that depends on other
-// streams or consumers: that is done by the state machines, which use the checks of this package.
+// Field names and order, defaults, error codes and error texts are those of nats-server 2.15.2 (API level 5). Equal values encode to equal
+// bytes. The package is stateless; checks that involve other streams or consumers are made by the state machines.
 package jsapi
 
 const (
-	// Version is the server version reported to clients: the version of the reference server whose protocol is served.
+	// Version is the server version reported to clients. It is that of the nats-server release whose protocol is implemented.
 	Version = "2.15.2"
 	// APILevel is the level of the JetStream API that is served (ADR-44).
 	APILevel = 5

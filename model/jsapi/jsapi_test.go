@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"weir/model/jsapi/jsack"
 )
 
 func TestEveryErrorCodeHasOneDescription(t *testing.T) {
@@ -64,10 +66,10 @@ func TestPubAckJSON(t *testing.T) {
 
 func TestHotEncodersDoNotAllocate(t *testing.T) {
 	dst := make([]byte, 0, 256)
-	reply := AckReply{Stream: "S", Consumer: "C", Delivered: 1, StreamSeq: 2, ConsumerSeq: 3, TimeNanos: 4, Pending: 5}
+	reply := jsack.Reply{Stream: "S", Consumer: "C", Delivered: 1, StreamSeq: 2, ConsumerSeq: 3, TimeNanos: 4, Pending: 5}
 	got := testing.AllocsPerRun(100, func() {
 		dst = AppendPubAck(dst[:0], PubAck{Stream: "ORDERS", Seq: 1 << 60})
-		dst = AppendAckReply(dst[:0], &reply)
+		dst = jsack.AppendReply(dst[:0], &reply)
 	})
 	if got != 0 {
 		t.Fatalf("%v allocations", got)
@@ -134,31 +136,6 @@ func TestEnumsReadWhatTheyWrite(t *testing.T) {
 	}
 	if _, err := json.Marshal(RetentionPolicy(9)); err == nil || RetentionPolicy(9).String() != "unknown(9)" {
 		t.Errorf("a value without name can be written")
-	}
-}
-
-func TestDecodeErrors(t *testing.T) {
-	for body, want := range map[string]string{
-		`{"foo":1}`:            `invalid JSON: json: unknown field "foo"`,
-		`zzz`:                  `invalid JSON: invalid character 'z' looking for beginning of value at offset 1`,
-		`{"retention":"foo"}`:  `invalid JSON: can not unmarshal "\"foo\""`,
-		`{`:                    `invalid JSON: unexpected EOF`,
-		`{"name":"a"} garbage`: `invalid JSON: invalid character 'g' looking for beginning of value at offset 14`,
-	} {
-		err := Decode([]byte(body), new(StreamConfigRequest), true)
-		if !CodeInvalidJSON.Is(err) || err.Description != want {
-			t.Errorf("%s: got %v, want %s", body, err, want)
-		}
-	}
-	if err := Decode(nil, new(StreamConfigRequest), true); err != nil {
-		t.Errorf("empty body: %v", err)
-	}
-	var config StreamConfigRequest
-	if err := Decode([]byte(`{"foo":1,"name":"S"}`), &config, false); err != nil || config.Name != "S" {
-		t.Errorf("lenient: %v", err)
-	}
-	if err := Decode([]byte(`{"name":`), &config, false); !CodeInvalidJSON.Is(err) {
-		t.Errorf("lenient, broken: %v", err)
 	}
 }
 

@@ -10,9 +10,8 @@ import (
 	"weir/spec/assert"
 )
 
-// Decode reads a request body into v as the reference server does: the body may hold several values, of which later
-// ones overwrite; an empty body leaves v as it is. With strict an unknown field is an error, otherwise it is ignored.
-// The error is CodeInvalidJSON.
+// Decode parses a request body into v as nats-server does. The body may hold several JSON values, each overwriting the previous one; an
+// empty body leaves v unchanged. Unknown fields are an error only if strict is set. Errors have CodeInvalidJSON.
 func Decode(body []byte, v any, strict bool) *Error {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
@@ -38,8 +37,8 @@ func Decode(body []byte, v any, strict bool) *Error {
 	}
 }
 
-// AppendJSON appends the JSON of v, which must be a value of this package: those always have one. Map keys are sorted,
-// so that equal values give equal bytes.
+// AppendJSON appends the JSON of v, which must be an API type: encoding those cannot fail. Map keys are sorted, so equal values produce
+// equal bytes.
 func AppendJSON(dst []byte, v any) []byte {
 	encoded, err := json.Marshal(v)
 	assert.True(err == nil, "values of the API have a JSON form")
@@ -52,8 +51,8 @@ func (c *StreamConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, c)
 // AppendJSON appends the canonical JSON of c.
 func (c *ConsumerConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, c) }
 
-// ParseStreamConfig reads the canonical JSON of a configuration. The error is that of the JSON decoder: such bytes come
-// from our own log or catalog, so that an error means damage.
+// ParseStreamConfig parses the output of StreamConfig.AppendJSON. The input comes from the log or a checkpoint, so an error indicates
+// corruption.
 func ParseStreamConfig(data []byte) (*StreamConfig, error) {
 	config := new(StreamConfig)
 	if err := json.Unmarshal(data, config); err != nil {
@@ -62,7 +61,7 @@ func ParseStreamConfig(data []byte) (*StreamConfig, error) {
 	return config, nil
 }
 
-// ParseConsumerConfig reads the canonical JSON of a configuration; errors are as those of ParseStreamConfig.
+// ParseConsumerConfig is like ParseStreamConfig for a consumer.
 func ParseConsumerConfig(data []byte) (*ConsumerConfig, error) {
 	config := new(ConsumerConfig)
 	if err := json.Unmarshal(data, config); err != nil {

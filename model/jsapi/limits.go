@@ -2,8 +2,7 @@ package jsapi
 
 import "time"
 
-// Limits is what a server and an account allow. Validation of configurations depends on it and on nothing else. The
-// zero value has no limits beyond those of the API and belongs to a standalone server.
+// Limits holds the server and account limits against which configurations are validated. The zero value describes a standalone server.
 type Limits struct {
 	// DuplicateWindow caps the duplicate window of streams; 0: no cap.
 	DuplicateWindow time.Duration `json:"duplicate_window,omitempty"`
@@ -18,7 +17,7 @@ type Limits struct {
 	ServerMaxStore  int64 `json:"server_max_store,omitempty"`
 	// Account are the limits of the stream's account.
 	Account AccountLimits `json:"account"`
-	// Tier is the number of replicas of the streams that Account is for; 0: it is for all streams.
+	// Tier is the replica count to which Account applies, or 0 if it applies to all streams.
 	Tier int `json:"tier,omitempty"`
 	// Clustered is set on servers that can place more than one replica.
 	Clustered bool `json:"clustered,omitempty"`
@@ -34,18 +33,18 @@ type AccountLimits struct {
 	MemoryMaxStreamBytes int64 `json:"memory_max_stream_bytes"`
 	StoreMaxStreamBytes  int64 `json:"storage_max_stream_bytes"`
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
-	// Tiers, when there are any, are the limits that count instead, by TierName; see Limits.For.
+	// Tiers, if set, replace the limits above. The keys are from TierName; see Limits.For.
 	Tiers map[string]AccountLimits `json:"-"`
 }
 
-// Unlimited are the limits of an account for which none were configured.
+// Unlimited returns the limits of an account that has none configured.
 func Unlimited() AccountLimits {
 	return AccountLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
 		MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
 }
 
-// ConsumersMax is the number of consumers that a stream with the configuration may have; 0: no limit. A limit of the
-// account wins when it is lower, the default of the server counts only when neither stream nor account set one.
+// ConsumersMax returns how many consumers a stream may have, or 0 for no limit. That is the lower of the stream's and the account's limits,
+// or the server's default if neither is set.
 func (l *Limits) ConsumersMax(stream *StreamConfig) int {
 	limit := stream.MaxConsumers
 	if limit <= 0 || l.Account.MaxConsumers > 0 && l.Account.MaxConsumers < limit {

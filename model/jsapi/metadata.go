@@ -23,8 +23,7 @@ func metadataBytes(metadata map[string]string) int {
 	return total
 }
 
-// storedMetadata returns the metadata that is stored: without the keys of responses, with the required level that the
-// server computed, whatever the client sent.
+// storedMetadata returns a client's metadata as it is stored: without server-owned keys, and with the computed API level.
 func storedMetadata(metadata map[string]string, level int) map[string]string {
 	stored := make(map[string]string, len(metadata)+1)
 	maps.Copy(stored, metadata)
@@ -50,16 +49,14 @@ func comparedMetadata(metadata map[string]string) map[string]string {
 	return compared
 }
 
-// Shown returns the configuration as create, update and info responses show it: with the version and level of the
-// server in the metadata. It shares everything else with c.
+// Shown returns a shallow copy for API responses, with the server's version and API level added to the metadata.
 func (c *StreamConfig) Shown() StreamConfig {
 	shown := *c
 	shown.Metadata = shownMetadata(c.Metadata)
 	return shown
 }
 
-// Shown returns the configuration as create and info responses show it: with the version and level of the server in
-// the metadata. It shares everything else with c.
+// Shown returns a shallow copy for API responses, with the server's version and API level added to the metadata.
 func (c *ConsumerConfig) Shown() *ConsumerConfig {
 	shown := *c
 	shown.Metadata = shownMetadata(c.Metadata)
@@ -73,7 +70,7 @@ func (c *StreamConfig) Equal(other *StreamConfig) bool {
 	return string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
 }
 
-// WithPause returns a normalised configuration with another pause_until, nil for none. It shares everything else with c.
+// WithPause returns a shallow copy of a normalized configuration with pause_until replaced; nil clears it.
 func (c *ConsumerConfig) WithPause(until *Time) *ConsumerConfig {
 	if sameTime(c.PauseUntil, until) {
 		return c

@@ -48,22 +48,22 @@ func AppendPubAckError(dst []byte, stream string, err *Error) []byte {
 	return append(dst, `,"seq":0}`...)
 }
 
-// AppendFlowAck appends what tells the publisher of a fast batch that its messages up to seq have been dealt with, and that
-// it hears of so many messages at once from now on.
+// AppendFlowAck appends a fast batch's acknowledgement of all messages up to seq. messages is the new number of messages per
+// acknowledgement.
 func AppendFlowAck(dst []byte, seq, messages uint64) []byte {
 	dst = appendUint(append(dst, `{"type":"ack","seq":`...), seq)
 	dst = appendUint(append(dst, `,"msgs":`...), messages)
 	return append(dst, '}')
 }
 
-// AppendFlowGap appends what tells the publisher of a fast batch that message seq came when expected was next.
+// AppendFlowGap appends a fast batch's report that message seq arrived instead of expected.
 func AppendFlowGap(dst []byte, expected, seq uint64) []byte {
 	dst = appendUint(append(dst, `{"type":"gap","last_seq":`...), expected)
 	dst = appendUint(append(dst, `,"seq":`...), seq)
 	return append(dst, '}')
 }
 
-// AppendFlowError appends what tells the publisher of a fast batch that message seq was refused.
+// AppendFlowError appends a fast batch's report that message seq was rejected.
 func AppendFlowError(dst []byte, seq uint64, refused *Error) []byte {
 	dst = appendUint(append(dst, `{"type":"err","seq":`...), seq)
 	dst = refused.AppendJSON(append(dst, `,"error":`...))

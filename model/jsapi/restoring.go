@@ -5,7 +5,7 @@ import "maps"
 // metadataRestoring marks the configuration of a stream that is being restored from an archive. Clients can not set it.
 const metadataRestoring = "_weir.restoring"
 
-// Restoring reports whether the stream is being restored: nobody sees it, and it takes nothing but its archive.
+// Restoring reports whether the stream is being restored. It is then hidden from clients and accepts only its archive.
 func (c *StreamConfig) Restoring() bool {
 	if len(c.Metadata) == 0 {
 		return false
@@ -14,7 +14,7 @@ func (c *StreamConfig) Restoring() bool {
 	return marked
 }
 
-// ForRestore returns the configuration of a stream that is to be restored. The token tells restores of the same name apart.
+// ForRestore returns a copy of c that is marked as being restored. The token distinguishes restores of the same name.
 func (c *StreamConfig) ForRestore(token string) *StreamConfig {
 	marked := *c
 	marked.Metadata = maps.Clone(c.Metadata)
@@ -33,8 +33,8 @@ func (c *StreamConfig) Restored() *StreamConfig {
 	return &plain
 }
 
-// WhileRestoring returns the configuration by which a stream lives: its own, but while it is restored without everything
-// that would refuse or remove messages of the archive, as those were there together.
+// WhileRestoring returns the effective configuration. During a restore that is c without the settings that would reject, rewrite or remove
+// messages of the archive. Otherwise it is c itself.
 func (c *StreamConfig) WhileRestoring() *StreamConfig {
 	if !c.Restoring() {
 		return c

@@ -7,10 +7,10 @@ import (
 	"weir/model/subject"
 )
 
-// A stream that copies another one is a consumer of it, and visible as such where consumers decide how long messages stay: under a
-// name that it finds again after a restart (ADR-60).
+// A stream that copies an origin with interest or work-queue retention does so through a durable consumer of the origin. The consumer's
+// name is derived from the configuration, so that it is found again after a restart (ADR-60).
 
-// shortHash is the hash by which the reference server makes names: 8 characters.
+// shortHash returns the 8-character hash that nats-server uses in generated names.
 func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	hash := make([]byte, nameBytes)
@@ -20,13 +20,13 @@ func shortHash(text string) string {
 	return string(hash)
 }
 
-// Identity tells a stream from others that had its name: a hash of the time of its creation, in unix nanoseconds.
+// Identity distinguishes a stream from others that have had its name. It is a hash of the creation time in Unix nanoseconds.
 func Identity(created int64) string {
 	return shortHash(time.Unix(0, created).UTC().Format(time.RFC3339Nano))
 }
 
-// validConsumer reports whether the durable consumer that feeds the mirror or source, if any, is well-formed. It knows what is to be
-// copied and from where on, so nothing else may say that.
+// validConsumer reports whether the durable consumer of a mirror or source, if it names one, is well-formed. The consumer defines the
+// filter and the start, so the source must not set them too.
 func (s *StreamSource) validConsumer() bool {
 	c := s.Consumer
 	if c == nil {
@@ -40,7 +40,7 @@ func (s *StreamSource) validConsumer() bool {
 type CopyConsumer struct {
 	// Name is its name among the consumers of the origin.
 	Name string
-	// Own says that the user has made the consumer, and it is not to be made or removed.
+	// Own is set if the user created the consumer. The server then neither creates nor deletes it.
 	Own bool
 }
 
@@ -50,7 +50,7 @@ type Copier struct {
 	Config          *StreamConfig
 }
 
-// Consumer is the consumer by which the stream copies one of its origins.
+// Consumer returns the consumer through which the stream copies one of its origins.
 func (c *Copier) Consumer(origin *StreamSource) CopyConsumer {
 	if origin.Consumer != nil {
 		return CopyConsumer{Name: origin.Consumer.Name, Own: true}
@@ -75,8 +75,7 @@ func (c *Copier) Consumer(origin *StreamSource) CopyConsumer {
 	return CopyConsumer{Name: "JS_SRC_" + shortHash(id)}
 }
 
-// ConsumerConfig is the configuration of the consumer that is made for an origin whose messages stay as long as consumers need them.
-// It is to be normalised.
+// ConsumerConfig returns the configuration of the consumer to create on an origin. The caller must normalize it.
 func (c *Copier) ConsumerConfig(origin *StreamSource) *ConsumerConfig {
 	name := c.Consumer(origin).Name
 	kind, subject := "src", "$JS.S."

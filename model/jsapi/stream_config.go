@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// StreamConfig is the configuration of a stream. The order of the fields is the order of the JSON. A config that went
-// through Normalize has every default filled in. Configs are values that nobody changes after Normalize; whoever wants
-// to change one clones it first.
+// StreamConfig is the configuration of a stream. Fields are in JSON order. After Normalize all defaults are filled in, and the value must
+// be cloned before it is modified.
 type StreamConfig struct {
 	Name                   string            `json:"name"`
 	Description            string            `json:"description,omitempty"`
@@ -56,7 +55,7 @@ type ConsumerLimits struct {
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// Placement says on which servers a stream may live.
+// Placement restricts the servers that may hold a stream's replicas.
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
@@ -80,7 +79,7 @@ type StreamConsumerSource struct {
 	DeliverSubject string `json:"deliver_subject,omitempty"`
 }
 
-// ExternalStream is the way to a stream in another account or domain.
+// ExternalStream holds the prefixes through which a stream in another account or domain is reached.
 type ExternalStream struct {
 	APIPrefix     string `json:"api"`
 	DeliverPrefix string `json:"deliver"`

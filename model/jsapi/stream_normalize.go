@@ -24,16 +24,14 @@ func ValidName(name string) bool {
 	return name != "" && !strings.ContainsAny(name, " \t\r\n\f.*>\\/")
 }
 
-// Normalize fills in the defaults of a configuration that a client sent and checks everything about it that does not
-// depend on other streams, in the order of the reference server. With strictly ("pedantic" in requests) values are
-// refused where they would be corrected. Metadata is brought to its stored form. On error the configuration is in an
-// unspecified state.
+// Normalize fills in the defaults of a client's stream configuration and validates it, in the same order as nats-server. Checks against
+// other streams are left to the catalog. If strictly is set (pedantic mode), values that would be corrected are rejected instead. Metadata
+// is converted to its stored form. After an error the content of c is unspecified.
 func (c *StreamConfig) Normalize(limits *Limits, strictly bool) *Error {
 	return c.NormalizeAmong(limits, strictly, func(*StreamConfig) *Error { return nil })
 }
 
-// NormalizeAmong is Normalize with a check of what does depend on other streams, which is made in its turn: that of a mirror
-// against the stream that it copies.
+// NormalizeAmong is like Normalize, and calls others at the point where nats-server checks a stream against its origins.
 func (c *StreamConfig) NormalizeAmong(limits *Limits, strictly bool, others func(*StreamConfig) *Error) *Error {
 	checks := []func(*Limits, bool) *Error{
 		c.checkNames, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
@@ -98,6 +96,7 @@ func (c *StreamConfig) normalizeLimits(_ *Limits, strictly bool) *Error {
 }
 
 func (c *StreamConfig) normalizeWindow(limits *Limits, strictly bool) *Error {
+	// Mirrors and streams with sources get no default window: their origins have already deduplicated.
 	if c.DuplicateWindow == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		window := duplicateWindowDefault
 		if limits.DuplicateWindow > 0 && window > limits.DuplicateWindow {
@@ -165,6 +164,7 @@ func (c *StreamConfig) normalizeMarkers(_ *Limits, strictly bool) *Error {
 	case strictly && !c.AllowRollup:
 		return invalidStream("subject delete marker cannot be set if roll-ups are disabled")
 	}
+	// A marker is a rollup with a TTL, so markers imply both features.
 	c.AllowMsgTTL = true
 	if !c.AllowRollup {
 		c.AllowRollup, c.DenyPurge = true, false

@@ -8,7 +8,7 @@ import (
 	"weir/model/subject"
 )
 
-// checkMirror refuses what a mirror can not be combined with, and mirrors of what this version does not copy.
+// checkMirror validates a mirror, and rejects the options that it cannot be combined with.
 func (c *StreamConfig) checkMirror(*Limits, bool) *Error {
 	if c.Mirror == nil {
 		return nil
@@ -44,7 +44,7 @@ func (c *StreamConfig) checkMirror(*Limits, bool) *Error {
 	return c.Mirror.checkExternal(nil)
 }
 
-// CheckFilter refuses a new mirror with a filter that can not match anything, which is found last.
+// CheckFilter rejects an invalid filter of a mirror or source. nats-server checks this last.
 func (c *StreamConfig) CheckFilter() *Error {
 	if c.Mirror == nil || c.Mirror.FilterSubject == "" || ValidPattern(c.Mirror.FilterSubject) {
 		return nil
@@ -52,7 +52,7 @@ func (c *StreamConfig) CheckFilter() *Error {
 	return CodeStreamCreate.With("subject filter '" + c.Mirror.FilterSubject + "' for the mirror invalid subject")
 }
 
-// Copied are the streams that the stream copies, as a mirror or as sources.
+// Copied returns the stream's mirror origin or its sources.
 func (c *StreamConfig) Copied() []*StreamSource {
 	if c.Mirror != nil {
 		return []*StreamSource{c.Mirror}
@@ -60,7 +60,7 @@ func (c *StreamConfig) Copied() []*StreamSource {
 	return c.Sources
 }
 
-// Origins are those of Copied that belong to the same account here.
+// Origins returns the elements of Copied that are in the same account and domain.
 func (c *StreamConfig) Origins() []*StreamSource {
 	abroad := func(s *StreamSource) bool { return s.External != nil }
 	all := c.Copied()
@@ -70,7 +70,7 @@ func (c *StreamConfig) Origins() []*StreamSource {
 	return slices.DeleteFunc(slices.Clone(all), abroad)
 }
 
-// checkExternal checks the way to a stream in another account or domain.
+// checkExternal validates the prefixes of a stream in another account or domain.
 func (s *StreamSource) checkExternal(subjects []string) *Error {
 	e := s.External
 	switch {
@@ -93,9 +93,8 @@ func (s *StreamSource) checkExternal(subjects []string) *Error {
 	return nil
 }
 
-// CheckOrigin checks a stream against one that it copies, nil when there is none (yet), and has a mirror inherit whether
-// clients may read messages directly. With strictly that is refused where it would be changed. It is deterministic and may be
-// used in a state machine.
+// CheckOrigin validates a stream against one that it copies; origin is nil if that does not exist. A mirror inherits mirror_direct from the
+// origin's allow_direct; if strictly is set, a difference is an error instead. It is deterministic.
 func (c *StreamConfig) CheckOrigin(origin *StreamConfig, strictly bool) *Error {
 	switch {
 	case origin == nil:
@@ -113,7 +112,7 @@ func (c *StreamConfig) CheckOrigin(origin *StreamConfig, strictly bool) *Error {
 	return nil
 }
 
-// checkSources refuses what sources can not be combined with, and sources of what this version does not copy.
+// checkSources validates the sources, and rejects the options that they cannot be combined with.
 func (c *StreamConfig) checkSources(*Limits, bool) *Error {
 	if len(c.Sources) > 0 && c.AllowMsgSchedules {
 		return CodeSourceWithMsgSchedules.Err()
@@ -175,7 +174,7 @@ func (c *StreamConfig) normalizeSubjects(*Limits, bool) *Error {
 		if !overlaps {
 			continue
 		}
-		for _, later := range c.Subjects[i+1:] { // once at most: what is found is the answer
+		for _, later := range c.Subjects[i+1:] { // only to name the other subject; runs at most once
 			if subject.Overlaps(later, name) {
 				return invalidStream("subject %q overlaps with %q", name, later)
 			}
@@ -184,7 +183,7 @@ func (c *StreamConfig) normalizeSubjects(*Limits, bool) *Error {
 	return nil
 }
 
-// checkReserved keeps acknowledging streams away from the subjects on which the server itself answers.
+// checkReserved prevents a stream from acknowledging requests that the server itself answers.
 func (c *StreamConfig) checkReserved(name string) *Error {
 	if name == ">" {
 		if !c.NoAck {
@@ -241,8 +240,7 @@ func (c *StreamConfig) checkReplicasPlaceable(limits *Limits, _ bool) *Error {
 	return nil
 }
 
-// CheckCreate is the part of the checks that a create makes and an update does not. The reference server makes it
-// before everything else but the name.
+// CheckCreate makes the checks that apply to creation but not to updates. nats-server makes them right after checking the name.
 func (c *StreamConfig) CheckCreate() *Error {
 	if c.Sealed {
 		return invalidStream("stream configuration for create can not be sealed")
@@ -253,8 +251,7 @@ func (c *StreamConfig) CheckCreate() *Error {
 	return nil
 }
 
-// CheckUpdate checks that a stream with the configuration old may get c, both normalised, and makes the adjustments
-// that sealing brings. It is deterministic and may be used in a state machine.
+// CheckUpdate validates an update from old to c, both normalized, and applies the settings that sealing implies. It is deterministic.
 func (c *StreamConfig) CheckUpdate(old *StreamConfig) *Error {
 	for _, rule := range []struct {
 		broken bool

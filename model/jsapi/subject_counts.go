@@ -13,8 +13,8 @@ type SubjectCount struct {
 	Msgs    uint64
 }
 
-// SubjectCounts are the subjects of a stream, ascending. Their JSON form is an object of numbers by subject, which is written
-// without a map: there may be SubjectsPageMax of them.
+// SubjectCounts lists subjects in ascending order. It is encoded as a JSON object without building a map, as it may have SubjectsPageMax
+// elements.
 type SubjectCounts []SubjectCount
 
 // MarshalJSON implements json.Marshaler.

@@ -2,13 +2,13 @@ package jsapi
 
 import "strconv"
 
-// An account may have limits for each number of replicas instead of one for all of its streams: tiers, which operators sign as "R1" and
-// "R3". What a stream reserves and holds counts once in its tier, whatever the number of its replicas.
+// An account may have separate limits for each replica count, called tiers ("R1", "R3"). Within its tier a stream counts once, not once per
+// replica.
 
-// TierName names the tier of streams with so many replicas.
+// TierName returns the name of the tier for a replica count.
 func TierName(replicas int) string { return "R" + strconv.Itoa(max(replicas, 1)) }
 
-// For returns the limits for a stream with so many replicas: l itself unless the account has tiers.
+// For returns the limits for a stream with a replica count. That is l itself unless the account has tiers.
 func (l *Limits) For(replicas int) (*Limits, *Error) {
 	if l.Account.Tiers == nil {
 		return l, nil

@@ -11,8 +11,7 @@ type Time int64
 
 const zeroTimeText = "0001-01-01T00:00:00Z"
 
-// TimeFrom converts t. Instants that int64 nanoseconds cannot express become the nearest one that it can, and year 1
-// becomes 0.
+// TimeFrom converts t, clamping it to the range of int64 nanoseconds. The zero time.Time becomes 0.
 func TimeFrom(t time.Time) Time {
 	switch {
 	case t.IsZero():

@@ -10,8 +10,7 @@ import (
 // transformCodes are the errors about the subject transforms of a mirror or a source.
 type transformCodes struct{ source, destination, overlap Code }
 
-// checkTransforms checks the subject transforms by which a mirror or source selects and rewrites messages. overlaps decides
-// whether one of them selects too much of what another does.
+// checkTransforms validates the subject transforms of a mirror or source. overlaps reports whether a filter conflicts with the others.
 func (s *StreamSource) checkTransforms(codes transformCodes, overlaps func(all *subject.Patterns, source string) bool) *Error {
 	filters := s.Filters()
 	for _, t := range s.SubjectTransforms {
@@ -34,7 +33,7 @@ func (s *StreamSource) checkTransforms(codes transformCodes, overlaps func(all *
 	return nil
 }
 
-// Filters are the patterns of which messages of the origin are copied; none: all.
+// Filters returns the patterns that select the messages to copy, or nil for all messages.
 func (s *StreamSource) Filters() []string {
 	if s.FilterSubject != "" {
 		return []string{s.FilterSubject}
@@ -49,8 +48,8 @@ func (s *StreamSource) Filters() []string {
 	return filters
 }
 
-// IndexName tells the sources of a stream apart: by the stream, and by what they select and how they rename it. It has three
-// parts with spaces between, as the field Nats-Stream-Source.
+// IndexName returns the key of a source among those of its stream: the origin, the filters and the transforms, separated by spaces as in
+// the Nats-Stream-Source header.
 func (s *StreamSource) IndexName() string {
 	from, to := []string{cmp.Or(s.FilterSubject, ">")}, []string{">"}
 	if len(s.SubjectTransforms) > 0 {
@@ -87,7 +86,7 @@ func (c *StreamConfig) checkSubjectTransform(*Limits, bool) *Error {
 	return nil
 }
 
-// normalizeRepublish checks where messages are published again: not to subjects of the stream, which would store them again.
+// normalizeRepublish validates republishing. The destination must not overlap the stream's subjects, which would form a loop.
 func (c *StreamConfig) normalizeRepublish(_ *Limits, strictly bool) *Error {
 	r := c.Republish
 	if r == nil {

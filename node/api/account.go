@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
@@ -17,7 +18,7 @@ func (c *call) accountInfo([]byte) {
 		c.gatherUsage(func(of map[uint64]usage) {
 			c.answer(func() (any, *jsapi.Error) {
 				stats := c.api.account(c.account, of)
-				return jsapi.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
+				return jsrpc.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
 			})
 		})
 	})
@@ -70,8 +71,8 @@ func (a *API) usageHere(account string) map[uint64]usage {
 }
 
 // account returns what the account uses of JetStream and what it may use. Each replica of a stream counts.
-func (a *API) account(account string, of map[uint64]usage) jsapi.AccountStats {
-	stats := jsapi.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
+func (a *API) account(account string, of map[uint64]usage) jsrpc.AccountStats {
+	stats := jsrpc.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
 	if limits, ok := a.backend.Limits(account); ok {
 		stats.Limits = limits.Account
 	}
@@ -96,10 +97,10 @@ func (a *API) account(account string, of map[uint64]usage) jsapi.AccountStats {
 }
 
 // tiers returns the same for each tier of an account that has some. What a stream holds counts for each replica here.
-func (a *API) tiers(account string, of map[uint64]usage, limits map[string]jsapi.AccountLimits) map[string]jsapi.Tier {
-	tiers := make(map[string]jsapi.Tier, len(limits))
+func (a *API) tiers(account string, of map[uint64]usage, limits map[string]jsapi.AccountLimits) map[string]jsrpc.Tier {
+	tiers := make(map[string]jsrpc.Tier, len(limits))
 	for name, l := range limits { // order-free: each by itself
-		tiers[name] = jsapi.Tier{Limits: l}
+		tiers[name] = jsrpc.Tier{Limits: l}
 	}
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		name, u := jsapi.TierName(entry.Config.Replicas), of[entry.Group]

@@ -4,6 +4,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/api/admin"
 )
@@ -25,11 +26,11 @@ func administer(handle func(*admin.Handler, []byte)) func(*call, []byte) {
 
 // purgeAccountResponse answers ACCOUNT.PURGE.
 type purgeAccountResponse struct {
-	jsapi.Response
+	jsrpc.Response
 	Initiated bool `json:"initiated,omitempty"`
 }
 
-func failedPurgeAccount(r jsapi.Response) any { return purgeAccountResponse{Response: r} }
+func failedPurgeAccount(r jsrpc.Response) any { return purgeAccountResponse{Response: r} }
 
 // adminCall implements admin.Call.
 type adminCall struct{ c *call }
@@ -57,7 +58,7 @@ func (a adminCall) Propose(c *command.Command, done func(*effect.Effect)) {
 }
 
 func (a adminCall) Succeed() {
-	a.c.respond(jsapi.SuccessResponse{Response: a.c.response(), Success: true})
+	a.c.respond(jsrpc.SuccessResponse{Response: a.c.response(), Success: true})
 }
 
 func (a adminCall) Initiated() {

@@ -3,18 +3,19 @@ package api
 import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
 )
 
 func (c *call) audit(response []byte) {
-	audit := jsapi.APIAudit{
-		Event: c.api.Advisories.Event(jsapi.TypeAPIAudit), Server: c.api.config.ServerName, Subject: c.subject,
+	audit := jsevent.APIAudit{
+		Event: c.api.Advisories.Event(jsevent.TypeAPIAudit), Server: c.api.config.ServerName, Subject: c.subject,
 		Request: c.body, Response: string(response), Domain: c.api.config.Domain,
 	}
 	if c.client != nil {
 		audit.Client = c.client()
 	}
-	c.backend.Reply(c.account, jsapi.SubjectAPIAudit, nil, jsapi.AppendJSON(nil, audit))
+	c.backend.Reply(c.account, jsevent.SubjectAPIAudit, nil, jsapi.AppendJSON(nil, audit))
 }
 
 // StreamEnded tells who listens that the consumers of a stream ended with it. In a cluster, the node that led the stream

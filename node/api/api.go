@@ -15,6 +15,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/api/advisory"
 	"weir/node/api/msgget"
@@ -108,7 +110,7 @@ type Request struct {
 	// Header and Body are valid during Handle only.
 	Header, Body []byte
 	// Client describes the requester for the audit; nil leaves it out.
-	Client func() *jsapi.ClientInfo
+	Client func() *jsevent.ClientInfo
 }
 
 // Outcome is what became of a request.
@@ -149,14 +151,14 @@ type API struct {
 
 	config   Config
 	backend  Backend
-	counters map[string]*jsapi.APIStats
+	counters map[string]*jsrpc.APIStats
 	// unconfirmed are the deletions that were answered as such.
 	unconfirmed map[streamName]deletion
 }
 
 // New returns an API on the backend.
 func New(config Config, backend Backend) *API {
-	a := &API{config: config, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[streamName]deletion)}
+	a := &API{config: config, backend: backend, counters: make(map[string]*jsrpc.APIStats), unconfirmed: make(map[streamName]deletion)}
 	a.Advisories = &advisory.Publisher{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
 	return a
 }
@@ -165,22 +167,22 @@ func New(config Config, backend Backend) *API {
 func (a *API) SetPendingBytes(n int) { a.config.PendingBytes = n }
 
 // Stats returns the number of requests of the account that were answered, and of those that were refused.
-func (a *API) Stats(account string) jsapi.APIStats {
+func (a *API) Stats(account string) jsrpc.APIStats {
 	return *a.stats(account)
 }
 
-func (a *API) stats(account string) *jsapi.APIStats {
+func (a *API) stats(account string) *jsrpc.APIStats {
 	s := a.counters[account]
 	if s == nil {
-		s = &jsapi.APIStats{Level: jsapi.APILevel}
+		s = &jsrpc.APIStats{Level: jsapi.APILevel}
 		a.counters[account] = s
 	}
 	return s
 }
 
 // Total returns the sums of all accounts.
-func (a *API) Total() jsapi.APIStats {
-	total := jsapi.APIStats{Level: jsapi.APILevel}
+func (a *API) Total() jsrpc.APIStats {
+	total := jsrpc.APIStats{Level: jsapi.APILevel}
 	for _, s := range a.counters { // order-free: sums
 		total.Total += s.Total
 		total.Errors += s.Errors
@@ -259,7 +261,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 	switch {
 	case ok && e.system && a.clustered():
 		return e, args, system
-	case system && (!ok || e.kind != jsapi.TypeAccountInfo):
+	case system && (!ok || e.kind != jsrpc.TypeAccountInfo):
 		return &systemEndpoint, arguments{}, true
 	}
 	return e, args, ok && !e.system

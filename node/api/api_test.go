@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 )
 
 func (w *world) mustRequest(t *testing.T, tail, body string) string {
@@ -178,8 +179,8 @@ func TestPullRequestsGoToTheirConsumerOnly(t *testing.T) {
 
 func TestAdvisoriesGoOutWhenSomebodyListens(t *testing.T) {
 	w := newWorld()
-	subjects := []string{jsapi.SubjectAPIAudit, jsapi.SubjectStreamCreated + "S", jsapi.SubjectStreamUpdated + "S",
-		jsapi.SubjectStreamDeleted + "S", jsapi.SubjectConsumerCreated + "S.C", jsapi.SubjectConsumerDeleted + "S.C"}
+	subjects := []string{jsevent.SubjectAPIAudit, jsevent.SubjectStreamCreated + "S", jsevent.SubjectStreamUpdated + "S",
+		jsevent.SubjectStreamDeleted + "S", jsevent.SubjectConsumerCreated + "S.C", jsevent.SubjectConsumerDeleted + "S.C"}
 	for _, subject := range subjects {
 		w.interest[subject] = true
 	}
@@ -188,7 +189,7 @@ func TestAdvisoriesGoOutWhenSomebodyListens(t *testing.T) {
 		w.request(tail, nil, body)
 		for _, r := range w.replies {
 			if strings.HasPrefix(r.subject, "$JS.EVENT") {
-				var event jsapi.Event
+				var event jsevent.Event
 				if err := json.Unmarshal(r.body, &event); err != nil || len(event.ID) != 22 || event.Time == 0 {
 					t.Fatalf("advisory %s: %v", r.body, err)
 				}

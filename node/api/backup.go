@@ -6,6 +6,8 @@ import (
 	"weir/disk/wal"
 	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/subject"
 	"weir/node/backup"
@@ -18,7 +20,7 @@ func (c *call) snapshot(body []byte) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		var request jsapi.SnapshotRequest
+		var request jsrpc.SnapshotRequest
 		if !c.decode(body, &request) {
 			return
 		}
@@ -44,10 +46,10 @@ func (c *call) snapshot(body []byte) {
 			}
 			state := order.State
 			state.Gathered = nil
-			c.respond(jsapi.SnapshotResponse{Response: c.response(), Config: config, State: &state})
-			c.advise(jsapi.SubjectSnapshotCreate, func(client *jsapi.ClientInfo) any {
-				return jsapi.SnapshotCreateEvent{
-					Event: c.api.Advisories.Event(jsapi.TypeSnapshotCreate), Stream: entry.Name, State: state, Client: client, Domain: c.api.config.Domain,
+			c.respond(jsrpc.SnapshotResponse{Response: c.response(), Config: config, State: &state})
+			c.advise(jsevent.SubjectSnapshotCreate, func(client *jsevent.ClientInfo) any {
+				return jsevent.SnapshotCreateEvent{
+					Event: c.api.Advisories.Event(jsevent.TypeSnapshotCreate), Stream: entry.Name, State: state, Client: client, Domain: c.api.config.Domain,
 				}
 			})
 		}
@@ -57,9 +59,9 @@ func (c *call) snapshot(body []byte) {
 }
 
 func (c *call) snapshotEnded(start jsapi.Time, why error) {
-	c.advise(jsapi.SubjectSnapshotComplete, func(client *jsapi.ClientInfo) any {
-		event := jsapi.SnapshotCompleteEvent{
-			Event: c.api.Advisories.Event(jsapi.TypeSnapshotComplete), Stream: c.stream, Start: start, Client: client, Domain: c.api.config.Domain,
+	c.advise(jsevent.SubjectSnapshotComplete, func(client *jsevent.ClientInfo) any {
+		event := jsevent.SnapshotCompleteEvent{
+			Event: c.api.Advisories.Event(jsevent.TypeSnapshotComplete), Stream: c.stream, Start: start, Client: client, Domain: c.api.config.Domain,
 		}
 		event.End = event.Time
 		if why != nil {
@@ -70,11 +72,11 @@ func (c *call) snapshotEnded(start jsapi.Time, why error) {
 }
 
 // advise publishes an advisory about the stream of the request, if anybody listens.
-func (c *call) advise(to string, build func(*jsapi.ClientInfo) any) {
+func (c *call) advise(to string, build func(*jsevent.ClientInfo) any) {
 	if to += c.stream; !c.backend.HasInterest(c.account, to) {
 		return
 	}
-	var client *jsapi.ClientInfo
+	var client *jsevent.ClientInfo
 	if c.client != nil {
 		client = c.client()
 	}

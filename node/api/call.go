@@ -9,6 +9,8 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/api/msgget"
 	"weir/spec/assert"
@@ -26,7 +28,7 @@ type call struct {
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits
 	// create is the decoded body of a consumer create, nil for other requests.
-	create *jsapi.ConsumerCreateRequest
+	create *jsrpc.ConsumerCreateRequest
 	// body is the request for the audit; it is kept only when somebody listens.
 	body    string
 	audited bool
@@ -35,7 +37,7 @@ type call struct {
 	// expected is the identity that the request expects of its stream, "" if it does not; identity is told in the header of the answer,
 	// unless it is "".
 	expected, identity string
-	client             func() *jsapi.ClientInfo
+	client             func() *jsevent.ClientInfo
 	// missing, when it is not nil, may answer in the place of lookup when there is no such stream; it reports whether it does.
 	missing func() bool
 	// kept is the request, for as long as another node may turn out to be the one that decides; nil when none can.
@@ -47,7 +49,7 @@ type call struct {
 // begin keeps what the audit needs, while the request is still there.
 func (c *call) begin(r *Request) {
 	c.client = r.Client
-	if c.backend.HasInterest(c.account, jsapi.SubjectAPIAudit) {
+	if c.backend.HasInterest(c.account, jsevent.SubjectAPIAudit) {
 		c.audited, c.body = true, string(r.Body)
 	}
 }
@@ -66,7 +68,7 @@ func (c *call) admit(r *Request) bool {
 	limits, enabled := c.backend.Limits(c.account)
 	if !enabled {
 		// Not counted: there is nothing that the account has of JetStream.
-		c.send(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: jsapi.CodeNotEnabledForAccount.Err()}), c.audited)
+		c.send(c.endpoint.failed(jsrpc.Response{Type: c.endpoint.kind, Error: jsapi.CodeNotEnabledForAccount.Err()}), c.audited)
 		return false
 	}
 	c.limits = limits
@@ -87,13 +89,13 @@ func levelServed(hdr []byte) bool {
 }
 
 // response is the beginning of a successful response.
-func (c *call) response() jsapi.Response { return jsapi.Response{Type: c.endpoint.kind} }
+func (c *call) response() jsrpc.Response { return jsrpc.Response{Type: c.endpoint.kind} }
 
 // refuse answers with an error.
 func (c *call) refuse(err *jsapi.Error) {
 	c.api.stats(c.account).Total++
 	c.api.stats(c.account).Errors++
-	c.send(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: err}), c.audited)
+	c.send(c.endpoint.failed(jsrpc.Response{Type: c.endpoint.kind, Error: err}), c.audited)
 }
 
 // respond answers with a response.
@@ -240,9 +242,9 @@ func (c *call) orGone(entry *meta.Stream, err *jsapi.Error) *jsapi.Error {
 }
 
 // page cuts a list of total elements at the offset that a client asked for: offset is clamped, [lo, hi) is the page.
-func page(total, offset, limit int) (p jsapi.Page, lo, hi int) {
+func page(total, offset, limit int) (p jsrpc.Page, lo, hi int) {
 	lo = min(max(offset, 0), total)
-	return jsapi.Page{Total: total, Offset: lo, Limit: limit}, lo, min(total, lo+limit)
+	return jsrpc.Page{Total: total, Offset: lo, Limit: limit}, lo, min(total, lo+limit)
 }
 
 // status answers with a status line and nothing else.

@@ -6,12 +6,13 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
 // decodeConsumer reads the body of a consumer create; the reference server does so before anything else.
 func (c *call) decodeConsumer(body []byte) bool {
-	c.create = new(jsapi.ConsumerCreateRequest)
+	c.create = new(jsrpc.ConsumerCreateRequest)
 	return c.decode(body, c.create)
 }
 
@@ -173,6 +174,6 @@ func (c *call) putConsumer(entry *meta.Stream, most int) {
 		if copies(config) {
 			c.identity = jsapi.Identity(entry.Created)
 		}
-		c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
+		c.respond(jsrpc.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 	})
 }

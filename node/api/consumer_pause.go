@@ -7,12 +7,13 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
 // consumerPause answers CONSUMER.PAUSE: the consumer delivers nothing until a time, or resumes.
 func (c *call) consumerPause(body []byte) {
-	var request jsapi.PauseRequest
+	var request jsrpc.PauseRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
@@ -33,7 +34,7 @@ func (c *call) consumerPause(body []byte) {
 				c.refuse(c.orGone(entry, r.Err))
 				return
 			}
-			response := jsapi.PauseResponse{Response: c.response(), PauseUntil: request.PauseUntil}
+			response := jsrpc.PauseResponse{Response: c.response(), PauseUntil: request.PauseUntil}
 			if until, now := int64(request.PauseUntil), c.backend.Now(); until > now { // a time long ago is less than any difference
 				response.Paused, response.PauseRemaining = true, time.Duration(until-now)
 			}
@@ -44,7 +45,7 @@ func (c *call) consumerPause(body []byte) {
 
 // consumerUnpin answers CONSUMER.UNPIN: the next client that asks for messages is pinned.
 func (c *call) consumerUnpin(body []byte) {
-	var request jsapi.UnpinRequest
+	var request jsrpc.UnpinRequest
 	if err := jsapi.Decode(body, &request, false); err != nil {
 		c.refuse(err)
 		return

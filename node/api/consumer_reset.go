@@ -5,6 +5,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 )
 
 // reset answers CONSUMER.RESET: the consumer delivers again from a sequence, or after its ack floor. As by the reference
@@ -26,7 +27,7 @@ func (c *call) reset(r *Request) Outcome {
 		c.refuseReset(jsapi.CodeRequiredApiLevel.Err())
 		return Handled
 	}
-	var request jsapi.ResetRequest
+	var request jsrpc.ResetRequest
 	if len(r.Body) > 0 {
 		if err := jsapi.Decode(r.Body, &request, false); err != nil {
 			c.refuseReset(err)
@@ -45,11 +46,11 @@ func (c *call) reset(r *Request) Outcome {
 		if asked {
 			c.identity = jsapi.Identity(entry.Created)
 		}
-		c.respondQuietly(jsapi.ResetResponse{Response: c.response(), ConsumerInfo: info, ResetSeq: result.Seq})
+		c.respondQuietly(jsrpc.ResetResponse{Response: c.response(), ConsumerInfo: info, ResetSeq: result.Seq})
 	})
 	return Handled
 }
 
 func (c *call) refuseReset(err *jsapi.Error) {
-	c.respondQuietly(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: err}))
+	c.respondQuietly(c.endpoint.failed(jsrpc.Response{Type: c.endpoint.kind, Error: err}))
 }

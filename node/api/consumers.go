@@ -8,6 +8,8 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
@@ -82,21 +84,21 @@ func (c *call) consumerInfo([]byte) {
 			}
 			info := c.describeConsumer(entry, state)
 			info.Config = info.Config.Shown()
-			return jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info}, nil
+			return jsrpc.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info}, nil
 		})
 	})
 }
 
 // consumerNames answers CONSUMER.NAMES.
 func (c *call) consumerNames(body []byte) {
-	var request jsapi.Paged
+	var request jsrpc.Paged
 	if !c.decodeOptional(body, &request) {
 		return
 	}
 	c.withStream(func(_ *meta.Stream, s Stream) {
 		c.answer(func() (any, *jsapi.Error) {
 			states := s.Consumers()
-			response := jsapi.ConsumerNamesResponse{Response: c.response(), Consumers: []string{}}
+			response := jsrpc.ConsumerNamesResponse{Response: c.response(), Consumers: []string{}}
 			var lo, hi int
 			response.Page, lo, hi = page(len(states), request.Offset, jsapi.NamesPageMax)
 			for _, state := range states[lo:hi] {
@@ -109,14 +111,14 @@ func (c *call) consumerNames(body []byte) {
 
 // consumerList answers CONSUMER.LIST.
 func (c *call) consumerList(body []byte) {
-	var request jsapi.Paged
+	var request jsrpc.Paged
 	if !c.decodeOptional(body, &request) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.answer(func() (any, *jsapi.Error) {
 			states := s.Consumers()
-			response := jsapi.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
+			response := jsrpc.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
 			var lo, hi int
 			response.Page, lo, hi = page(len(states), request.Offset, jsapi.ListPageMax)
 			for _, state := range states[lo:hi] {
@@ -139,7 +141,7 @@ func (c *call) consumerDelete(body []byte) {
 				c.refuse(c.orGone(entry, r.Err))
 				return
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.respond(jsrpc.SuccessResponse{Response: c.response(), Success: true})
 		})
 	})
 }
@@ -162,7 +164,7 @@ func (c *call) next(r *Request) Outcome {
 		return Handled
 	}
 	if !levelServed(r.Header) {
-		c.status(jsapi.StatusRequiredAPILevel)
+		c.status(jspull.StatusRequiredAPILevel)
 		return Handled
 	}
 	c.backend.Pull(entry.Group, state.ID(), r)

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/node/api/admin"
 	"weir/spec/assert"
 )
@@ -24,7 +25,7 @@ type endpoint struct {
 	// kind is the type of the response.
 	kind string
 	// failed builds the response that carries an error: the zero value of the response in the reference server.
-	failed func(jsapi.Response) any
+	failed func(jsrpc.Response) any
 	// bodyFirst, if any, checks the body before everything else and reports whether to go on.
 	bodyFirst func(*call, []byte) bool
 	// run answers the request.
@@ -49,36 +50,36 @@ type arguments struct {
 	stream, consumer, tail string
 }
 
-func success(r jsapi.Response) any { return jsapi.SuccessResponse{Response: r} }
+func success(r jsrpc.Response) any { return jsrpc.SuccessResponse{Response: r} }
 
-func bare(r jsapi.Response) any { return r }
+func bare(r jsrpc.Response) any { return r }
 
-func failedStreamInfo(r jsapi.Response) any { return jsapi.StreamInfoResponse{Response: r} }
+func failedStreamInfo(r jsrpc.Response) any { return jsrpc.StreamInfoResponse{Response: r} }
 
-func failedStreamNames(r jsapi.Response) any { return jsapi.StreamNamesResponse{Response: r} }
+func failedStreamNames(r jsrpc.Response) any { return jsrpc.StreamNamesResponse{Response: r} }
 
-func failedStreamList(r jsapi.Response) any {
-	return jsapi.StreamListResponse{Response: r, Streams: []*jsapi.StreamInfo{}}
+func failedStreamList(r jsrpc.Response) any {
+	return jsrpc.StreamListResponse{Response: r, Streams: []*jsapi.StreamInfo{}}
 }
 
-func failedPurge(r jsapi.Response) any { return jsapi.PurgeResponse{Response: r} }
+func failedPurge(r jsrpc.Response) any { return jsrpc.PurgeResponse{Response: r} }
 
-func failedConsumerNames(r jsapi.Response) any {
-	return jsapi.ConsumerNamesResponse{Response: r, Consumers: []string{}}
+func failedConsumerNames(r jsrpc.Response) any {
+	return jsrpc.ConsumerNamesResponse{Response: r, Consumers: []string{}}
 }
 
-func failedConsumerList(r jsapi.Response) any {
-	return jsapi.ConsumerListResponse{Response: r, Consumers: []*jsapi.ConsumerInfo{}}
+func failedConsumerList(r jsrpc.Response) any {
+	return jsrpc.ConsumerListResponse{Response: r, Consumers: []*jsapi.ConsumerInfo{}}
 }
 
-func failedRestore(r jsapi.Response) any { return jsapi.RestoreResponse{Response: r} }
+func failedRestore(r jsrpc.Response) any { return jsrpc.RestoreResponse{Response: r} }
 
-func failedPause(r jsapi.Response) any { return jsapi.PauseResponse{Response: r} }
+func failedPause(r jsrpc.Response) any { return jsrpc.PauseResponse{Response: r} }
 
-func failedReset(r jsapi.Response) any { return jsapi.ResetResponse{Response: r} }
+func failedReset(r jsrpc.Response) any { return jsrpc.ResetResponse{Response: r} }
 
 // systemEndpoint stands for all that the system account asks for. It is never admitted.
-var systemEndpoint = endpoint{kind: jsapi.TypeSystem, failed: bare, run: func(*call, []byte) {
+var systemEndpoint = endpoint{kind: jsrpc.TypeSystem, failed: bare, run: func(*call, []byte) {
 	assert.Unreachable("the system account is never admitted")
 }}
 
@@ -89,51 +90,51 @@ func endpoints() []endpoint {
 		{words: "DIRECT.GET.", form: streamArg, direct: (*call).directGet},
 		{words: "DIRECT.GET.", form: streamTailArgs, direct: (*call).directGet},
 
-		{words: "INFO", catalog: true, kind: jsapi.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
-		{words: "STREAM.INFO.", form: streamArg, kind: jsapi.TypeStreamInfo, failed: failedStreamInfo, run: (*call).streamInfo},
-		{words: "STREAM.CREATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCreate, failed: bare, run: (*call).streamCreate},
-		{words: "STREAM.UPDATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamUpdate, failed: bare, run: (*call).streamUpdate},
-		{words: "STREAM.DELETE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamDelete, failed: success, run: (*call).streamDelete},
-		{words: "STREAM.NAMES", catalog: true, kind: jsapi.TypeStreamNames, failed: failedStreamNames, run: (*call).streamNames},
-		{words: "STREAM.LIST", catalog: true, kind: jsapi.TypeStreamList, failed: failedStreamList, run: (*call).streamList},
-		{words: "STREAM.PURGE.", form: streamArg, kind: jsapi.TypeStreamPurge, failed: failedPurge, run: (*call).streamPurge},
-		{words: "STREAM.MSG.GET.", form: streamArg, kind: jsapi.TypeMsgGet, failed: bare, run: (*call).msgGet},
-		{words: "STREAM.MSG.DELETE.", form: streamArg, kind: jsapi.TypeMsgDelete, failed: success, run: (*call).msgDelete},
+		{words: "INFO", catalog: true, kind: jsrpc.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
+		{words: "STREAM.INFO.", form: streamArg, kind: jsrpc.TypeStreamInfo, failed: failedStreamInfo, run: (*call).streamInfo},
+		{words: "STREAM.CREATE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamCreate, failed: bare, run: (*call).streamCreate},
+		{words: "STREAM.UPDATE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamUpdate, failed: bare, run: (*call).streamUpdate},
+		{words: "STREAM.DELETE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamDelete, failed: success, run: (*call).streamDelete},
+		{words: "STREAM.NAMES", catalog: true, kind: jsrpc.TypeStreamNames, failed: failedStreamNames, run: (*call).streamNames},
+		{words: "STREAM.LIST", catalog: true, kind: jsrpc.TypeStreamList, failed: failedStreamList, run: (*call).streamList},
+		{words: "STREAM.PURGE.", form: streamArg, kind: jsrpc.TypeStreamPurge, failed: failedPurge, run: (*call).streamPurge},
+		{words: "STREAM.MSG.GET.", form: streamArg, kind: jsrpc.TypeMsgGet, failed: bare, run: (*call).msgGet},
+		{words: "STREAM.MSG.DELETE.", form: streamArg, kind: jsrpc.TypeMsgDelete, failed: success, run: (*call).msgDelete},
 
-		{words: "CONSUMER.CREATE.", form: createArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
+		{words: "CONSUMER.CREATE.", form: createArgs, kind: jsrpc.TypeConsumerCreate, failed: bare,
 			bodyFirst: (*call).decodeConsumer, run: (*call).consumerCreate},
-		{words: "CONSUMER.DURABLE.CREATE.", form: consumerArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
+		{words: "CONSUMER.DURABLE.CREATE.", form: consumerArgs, kind: jsrpc.TypeConsumerCreate, failed: bare,
 			bodyFirst: (*call).decodeConsumer, run: (*call).consumerCreate},
-		{words: "CONSUMER.INFO.", form: consumerArgs, kind: jsapi.TypeConsumerInfo, failed: bare,
+		{words: "CONSUMER.INFO.", form: consumerArgs, kind: jsrpc.TypeConsumerInfo, failed: bare,
 			bodyFirst: (*call).requireEmpty, run: (*call).consumerInfo},
-		{words: "CONSUMER.NAMES.", form: streamArg, kind: jsapi.TypeConsumerNames, failed: failedConsumerNames,
+		{words: "CONSUMER.NAMES.", form: streamArg, kind: jsrpc.TypeConsumerNames, failed: failedConsumerNames,
 			run: (*call).consumerNames},
-		{words: "CONSUMER.LIST.", form: streamArg, kind: jsapi.TypeConsumerList, failed: failedConsumerList,
+		{words: "CONSUMER.LIST.", form: streamArg, kind: jsrpc.TypeConsumerList, failed: failedConsumerList,
 			run: (*call).consumerList},
-		{words: "CONSUMER.DELETE.", form: consumerArgs, kind: jsapi.TypeConsumerDelete, failed: success,
+		{words: "CONSUMER.DELETE.", form: consumerArgs, kind: jsrpc.TypeConsumerDelete, failed: success,
 			run: (*call).consumerDelete},
 
-		{words: "STREAM.SNAPSHOT.", form: streamArg, kind: jsapi.TypeStreamSnapshot, failed: bare, run: (*call).snapshot},
-		{words: "STREAM.RESTORE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRestore, failed: failedRestore, run: (*call).restore},
-		{words: "STREAM.LEADER.STEPDOWN.", form: streamArg, kind: jsapi.TypeStreamStepDown, failed: success,
+		{words: "STREAM.SNAPSHOT.", form: streamArg, kind: jsrpc.TypeStreamSnapshot, failed: bare, run: (*call).snapshot},
+		{words: "STREAM.RESTORE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamRestore, failed: failedRestore, run: (*call).restore},
+		{words: "STREAM.LEADER.STEPDOWN.", form: streamArg, kind: jsrpc.TypeStreamStepDown, failed: success,
 			run: administer((*admin.Handler).StreamStepDown)},
-		{words: "STREAM.PEER.REMOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRemovePeer, failed: success,
+		{words: "STREAM.PEER.REMOVE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamRemovePeer, failed: success,
 			run: administer((*admin.Handler).StreamPeerRemove)},
-		{words: "STREAM.PEER.EVACUATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamEvacuate, failed: success,
+		{words: "STREAM.PEER.EVACUATE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamEvacuate, failed: success,
 			run: administer((*admin.Handler).StreamPeerRemove)},
-		{words: "STREAM.CANCEL_MOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCancelMove, failed: bare,
+		{words: "STREAM.CANCEL_MOVE.", form: streamArg, catalog: true, kind: jsrpc.TypeStreamCancelMove, failed: bare,
 			run: administer((*admin.Handler).CancelMove)},
-		{words: "CONSUMER.LEADER.STEPDOWN.", form: consumerArgs, kind: jsapi.TypeConsumerStepDown, failed: success,
+		{words: "CONSUMER.LEADER.STEPDOWN.", form: consumerArgs, kind: jsrpc.TypeConsumerStepDown, failed: success,
 			run: administer((*admin.Handler).ConsumerStepDown)},
-		{words: "CONSUMER.PEER.REMOVE.", form: consumerArgs, kind: jsapi.TypeConsumerRemove, failed: success,
+		{words: "CONSUMER.PEER.REMOVE.", form: consumerArgs, kind: jsrpc.TypeConsumerRemove, failed: success,
 			run: administer((*admin.Handler).ConsumerPeerRemove)},
-		{words: "CONSUMER.PEER.EVACUATE.", form: consumerArgs, kind: jsapi.TypeConsumerEvacuate, failed: success,
+		{words: "CONSUMER.PEER.EVACUATE.", form: consumerArgs, kind: jsrpc.TypeConsumerEvacuate, failed: success,
 			run: administer((*admin.Handler).ConsumerPeerRemove)},
-		{words: "CONSUMER.PAUSE.", form: consumerArgs, kind: jsapi.TypeConsumerPause, failed: failedPause,
+		{words: "CONSUMER.PAUSE.", form: consumerArgs, kind: jsrpc.TypeConsumerPause, failed: failedPause,
 			run: (*call).consumerPause},
-		{words: "CONSUMER.UNPIN.", form: consumerArgs, kind: jsapi.TypeConsumerUnpin, failed: bare,
+		{words: "CONSUMER.UNPIN.", form: consumerArgs, kind: jsrpc.TypeConsumerUnpin, failed: bare,
 			run: (*call).consumerUnpin},
-		{words: "CONSUMER.RESET.", form: consumerArgs, kind: jsapi.TypeConsumerReset, failed: failedReset,
+		{words: "CONSUMER.RESET.", form: consumerArgs, kind: jsrpc.TypeConsumerReset, failed: failedReset,
 			direct: (*call).reset},
 	}
 }
@@ -141,14 +142,14 @@ func endpoints() []endpoint {
 // systemEndpoints are what the system account asks of a cluster.
 func systemEndpoints() []endpoint {
 	return []endpoint{
-		{words: "META.LEADER.STEPDOWN", kind: jsapi.TypeMetaStepDown, failed: success, run: administer((*admin.Handler).MetaStepDown)},
-		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: administer((*admin.Handler).ServerRemove)},
-		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: administer((*admin.Handler).ServerEvacuate)},
-		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsapi.TypeAccountPurge, failed: failedPurgeAccount,
+		{words: "META.LEADER.STEPDOWN", kind: jsrpc.TypeMetaStepDown, failed: success, run: administer((*admin.Handler).MetaStepDown)},
+		{words: "SERVER.REMOVE", kind: jsrpc.TypeMetaServerRemove, failed: success, run: administer((*admin.Handler).ServerRemove)},
+		{words: "SERVER.EVACUATE", kind: jsrpc.TypeMetaServerEvac, failed: success, run: administer((*admin.Handler).ServerEvacuate)},
+		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsrpc.TypeAccountPurge, failed: failedPurgeAccount,
 			run: administer((*admin.Handler).AccountPurge)},
-		{words: "ACCOUNT.STREAM.MOVE.", form: consumerArgs, kind: jsapi.TypeStreamUpdate, failed: bare,
+		{words: "ACCOUNT.STREAM.MOVE.", form: consumerArgs, kind: jsrpc.TypeStreamUpdate, failed: bare,
 			run: administer((*admin.Handler).AccountStreamMove)},
-		{words: "ACCOUNT.STREAM.CANCEL_MOVE.", form: consumerArgs, kind: jsapi.TypeStreamCancelMove, failed: bare,
+		{words: "ACCOUNT.STREAM.CANCEL_MOVE.", form: consumerArgs, kind: jsrpc.TypeStreamCancelMove, failed: bare,
 			run: administer((*admin.Handler).AccountStreamCancelMove)},
 	}
 }

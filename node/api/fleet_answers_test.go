@@ -11,6 +11,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
@@ -175,7 +176,7 @@ func TestListNamesStreamsWhoseLeaderDoesNotAnswer(t *testing.T) {
 	f.leaders[f.catalog.Stream("A", "S").Group] = 2
 	f.leaders[f.catalog.Stream("A", "T").Group] = 3
 	f.down[3] = true
-	var list jsapi.StreamListResponse
+	var list jsrpc.StreamListResponse
 	if err := json.Unmarshal([]byte(f.mustAsk(t, "STREAM.LIST", "")), &list); err != nil {
 		t.Fatal(err)
 	}
@@ -191,8 +192,8 @@ func TestAccountUsageCountsEveryReplica(t *testing.T) {
 	f.leaders[f.catalog.Stream("A", "S").Group] = 2
 	f.publish("S", nil, []byte("hello"))
 	f.publish("R", nil, []byte("hello"))
-	var one, inMemory jsapi.StreamInfoResponse
-	var all jsapi.AccountInfoResponse
+	var one, inMemory jsrpc.StreamInfoResponse
+	var all jsrpc.AccountInfoResponse
 	for _, err := range []error{
 		json.Unmarshal([]byte(f.mustAsk(t, "STREAM.INFO.S", "")), &one),
 		json.Unmarshal([]byte(f.mustAsk(t, "STREAM.INFO.R", "")), &inMemory), json.Unmarshal([]byte(f.mustAsk(t, "INFO", "")), &all),

@@ -4,6 +4,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
@@ -12,7 +14,7 @@ import (
 
 // streamPurge answers STREAM.PURGE.
 func (c *call) streamPurge(body []byte) {
-	var request jsapi.PurgeRequest
+	var request jsrpc.PurgeRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
@@ -22,7 +24,7 @@ func (c *call) streamPurge(body []byte) {
 	}
 	if request.Filter != "" && !subject.Valid(request.Filter) {
 		// Such a filter matches no subject; the machine knows valid patterns only.
-		c.withStream(func(*meta.Stream, Stream) { c.respond(jsapi.PurgeResponse{Response: c.response(), Success: true}) })
+		c.withStream(func(*meta.Stream, Stream) { c.respond(jsrpc.PurgeResponse{Response: c.response(), Success: true}) })
 		return
 	}
 	c.lookup(func(entry *meta.Stream) { c.inTurn(func() { c.purge(entry, &request) }) })
@@ -32,7 +34,7 @@ func (c *call) streamPurge(body []byte) {
 // applied in one step.
 const purgeNanos = int64(1e6)
 
-func (c *call) purge(entry *meta.Stream, request *jsapi.PurgeRequest) {
+func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest) {
 	if request.Filter != "" {
 		c.backend.Charge(c.account, purgeNanos)
 	}
@@ -44,14 +46,14 @@ func (c *call) purge(entry *meta.Stream, request *jsapi.PurgeRequest) {
 			c.refuse(c.orGone(entry, r.Err))
 			return
 		}
-		c.respond(jsapi.PurgeResponse{Response: c.response(), Success: true, Purged: r.N})
+		c.respond(jsrpc.PurgeResponse{Response: c.response(), Success: true, Purged: r.N})
 	})
 }
 
 // msgDelete answers STREAM.MSG.DELETE. The bytes are overwritten unless the request says that they need not be; the
 // message is gone either way.
 func (c *call) msgDelete(body []byte) {
-	var request jsapi.MsgDeleteRequest
+	var request jsrpc.MsgDeleteRequest
 	if !c.decodeRequired(body, &request) {
 		return
 	}
@@ -65,14 +67,14 @@ func (c *call) msgDelete(body []byte) {
 				c.refuse(c.orGone(entry, r.Err))
 				return
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.respond(jsrpc.SuccessResponse{Response: c.response(), Success: true})
 		})
 	})
 }
 
 // msgGet answers STREAM.MSG.GET.
 func (c *call) msgGet(body []byte) {
-	var r jsapi.MsgGetRequest
+	var r jsrpc.MsgGetRequest
 	if !c.decodeRequired(body, &r) {
 		return
 	}
@@ -85,7 +87,7 @@ func (c *call) msgGet(body []byte) {
 }
 
 // getOne answers STREAM.MSG.GET with the message that the request selects.
-func (c *call) getOne(r *jsapi.MsgGetRequest) {
+func (c *call) getOne(r *jsrpc.MsgGetRequest) {
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.get(entry).One(s, r, func(known stream.Meta, m msgget.Message, err *jsapi.Error) {
 			if err != nil {
@@ -99,7 +101,7 @@ func (c *call) getOne(r *jsapi.MsgGetRequest) {
 			if size := len(m.Header) + len(m.Payload); size >= largeBytes {
 				c.backend.Charge(c.account, int64(size)*writeNanos)
 			}
-			c.respondQuietly(jsapi.MsgGetResponse{Response: c.response(), Message: stored})
+			c.respondQuietly(jsrpc.MsgGetResponse{Response: c.response(), Message: stored})
 		})
 	})
 }
@@ -111,7 +113,7 @@ func (c *call) directGet(r *Request) Outcome {
 		return NoResponders
 	case r.Reply == "":
 	case !levelServed(r.Header):
-		c.status(jsapi.StatusRequiredAPILevel)
+		c.status(jspull.StatusRequiredAPILevel)
 	case c.tail != "":
 		c.get(entry).DirectLast(c.tail, r.Body)
 	default:

@@ -8,6 +8,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/backup"
 	"weir/spec/assert"
@@ -19,7 +21,7 @@ import (
 
 // restore answers STREAM.RESTORE with the subject to which the archive is to be sent.
 func (c *call) restore(body []byte) {
-	var request jsapi.RestoreRequest
+	var request jsrpc.RestoreRequest
 	if !c.decodeRequired(body, &request) {
 		return
 	}
@@ -35,7 +37,7 @@ func (c *call) restore(body []byte) {
 		c.refuse(jsapi.CodeStreamNameContainsPathSeparators.Err())
 		return
 	}
-	normalized := jsapi.StreamConfigRequest{StreamConfig: request.Config}
+	normalized := jsrpc.StreamConfigRequest{StreamConfig: request.Config}
 	if err := c.normalize(&normalized); err != nil {
 		c.refuse(err)
 		return
@@ -100,10 +102,10 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 			c.refuse(jsapi.CodeStreamRestore.With(failed.Error()))
 			return
 		}
-		c.respond(jsapi.RestoreResponse{Response: c.response(), DeliverSubject: deliver})
-		c.advise(jsapi.SubjectRestoreCreate, func(client *jsapi.ClientInfo) any {
-			return jsapi.RestoreCreateEvent{
-				Event: c.api.Advisories.Event(jsapi.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
+		c.respond(jsrpc.RestoreResponse{Response: c.response(), DeliverSubject: deliver})
+		c.advise(jsevent.SubjectRestoreCreate, func(client *jsevent.ClientInfo) any {
+			return jsevent.RestoreCreateEvent{
+				Event: c.api.Advisories.Event(jsevent.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
 			}
 		})
 	})
@@ -191,7 +193,7 @@ func (r *restoration) complete(why error) {
 				r.ended(nil, errors.New(c.orGone(entry, err).Description))
 				return
 			}
-			c.api.Advisories.Stream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
+			c.api.Advisories.Stream(entry, jsevent.SubjectStreamCreated, jsevent.AdvisoryCreate)
 			info.Config, info.Domain = info.Config.Shown(), ""
 			if !c.api.clustered() {
 				info.Cluster = nil
@@ -203,9 +205,9 @@ func (r *restoration) complete(why error) {
 
 func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
 	c := r.call
-	c.advise(jsapi.SubjectRestoreComplete, func(client *jsapi.ClientInfo) any {
-		event := jsapi.RestoreCompleteEvent{
-			Event: c.api.Advisories.Event(jsapi.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
+	c.advise(jsevent.SubjectRestoreComplete, func(client *jsevent.ClientInfo) any {
+		event := jsevent.RestoreCompleteEvent{
+			Event: c.api.Advisories.Event(jsevent.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
 			Domain: c.api.config.Domain,
 		}
 		event.End = event.Time
@@ -219,7 +221,7 @@ func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
 // answer answers the last chunk of an archive.
 func (r *restoration) answer(reply string, info *jsapi.StreamInfo, why error) {
 	assert.True(info != nil || why != nil, "a restore has a stream or an error")
-	response := jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.TypeStreamCreate}, StreamInfo: info}
+	response := jsrpc.StreamCreateResponse{Response: jsrpc.Response{Type: jsrpc.TypeStreamCreate}, StreamInfo: info}
 	if why != nil {
 		response.Error = jsapi.CodeStreamRestore.With(why.Error())
 	}

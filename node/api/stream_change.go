@@ -6,12 +6,14 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
 // streamCreate answers STREAM.CREATE. A stream that exists with the same configuration is answered as if it were new.
 func (c *call) streamCreate(body []byte) {
-	var request jsapi.StreamConfigRequest
+	var request jsrpc.StreamConfigRequest
 	if !c.decode(body, &request) {
 		return
 	}
@@ -43,7 +45,7 @@ func (c *call) streamCreate(body []byte) {
 }
 
 // normalize checks what can be known of a configuration before the catalog decides, and fills in its defaults.
-func (c *call) normalize(request *jsapi.StreamConfigRequest) (err *jsapi.Error) {
+func (c *call) normalize(request *jsrpc.StreamConfigRequest) (err *jsapi.Error) {
 	if c.limits, err = c.limits.For(request.Replicas); err != nil {
 		return err
 	}
@@ -68,21 +70,21 @@ func (c *call) created(group uint64, isNew bool) {
 			return
 		}
 		if isNew {
-			c.api.Advisories.Stream(entry, jsapi.SubjectStreamCreated, jsapi.AdvisoryCreate)
+			c.api.Advisories.Stream(entry, jsevent.SubjectStreamCreated, jsevent.AdvisoryCreate)
 		}
 		info.Config, info.Domain = info.Config.Shown(), ""
 		if !c.api.clustered() {
 			info.Cluster, isNew = nil, true // a server on its own says so of every stream that is as it was asked for
 		}
 		c.api.routed(entry, func() {
-			c.respond(jsapi.StreamCreateResponse{Response: c.response(), StreamInfo: info, DidCreate: isNew})
+			c.respond(jsrpc.StreamCreateResponse{Response: c.response(), StreamInfo: info, DidCreate: isNew})
 		})
 	})
 }
 
 // streamUpdate answers STREAM.UPDATE. The catalog decides, then the stream's group takes the configuration over.
 func (c *call) streamUpdate(body []byte) {
-	var request jsapi.StreamConfigRequest
+	var request jsrpc.StreamConfigRequest
 	if !c.decode(body, &request) {
 		return
 	}
@@ -135,7 +137,7 @@ func (c *call) updated(group uint64) {
 			c.refuse(c.orGone(entry, err))
 			return
 		}
-		c.api.Advisories.Stream(entry, jsapi.SubjectStreamUpdated, jsapi.AdvisoryModify)
+		c.api.Advisories.Stream(entry, jsevent.SubjectStreamUpdated, jsevent.AdvisoryModify)
 		info.Config = info.Config.Shown()
 		if !c.api.clustered() {
 			info.Cluster = nil
@@ -143,7 +145,7 @@ func (c *call) updated(group uint64) {
 			info.Domain = ""
 		}
 		c.api.routed(entry, func() {
-			c.respond(jsapi.StreamUpdateResponse{Response: c.response(), StreamInfo: info})
+			c.respond(jsrpc.StreamUpdateResponse{Response: c.response(), StreamInfo: info})
 		})
 	})
 }

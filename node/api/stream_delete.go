@@ -6,6 +6,8 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
@@ -49,7 +51,7 @@ func (c *call) streamDelete(body []byte) {
 			for _, name := range consumers {
 				c.api.Advisories.ConsumerDeleted(c.account, c.stream, name)
 			}
-			c.api.Advisories.Stream(entry, jsapi.SubjectStreamDeleted, jsapi.AdvisoryDelete)
+			c.api.Advisories.Stream(entry, jsevent.SubjectStreamDeleted, jsevent.AdvisoryDelete)
 			c.deleted(deletion{entry, c.backend.Catalog().Applied()})
 		})
 	})
@@ -72,7 +74,7 @@ func (c *call) deleted(d deletion) {
 			if unconfirmed[name] == d {
 				delete(unconfirmed, name)
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.respond(jsrpc.SuccessResponse{Response: c.response(), Success: true})
 			return
 		}
 		if len(unconfirmed) >= unconfirmedMax {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/subject"
 )
@@ -57,7 +58,7 @@ func (a *API) members(group uint64) *jsapi.ClusterInfo {
 
 // streamInfo answers STREAM.INFO.
 func (c *call) streamInfo(body []byte) {
-	var request jsapi.StreamInfoRequest
+	var request jsrpc.StreamInfoRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
@@ -66,8 +67,8 @@ func (c *call) streamInfo(body []byte) {
 	})
 }
 
-func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsapi.StreamInfoRequest) jsapi.StreamInfoResponse {
-	response := jsapi.StreamInfoResponse{Response: c.response(), StreamInfo: c.api.describe(entry, s)}
+func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsrpc.StreamInfoRequest) jsrpc.StreamInfoResponse {
+	response := jsrpc.StreamInfoResponse{Response: c.response(), StreamInfo: c.api.describe(entry, s)}
 	response.Config = response.Config.Shown()
 	response.Alternates = c.api.alternates(entry)
 	if request.DeletedDetails {
@@ -77,7 +78,7 @@ func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsapi.S
 		offset := max(request.Offset, 0)
 		counts, total := s.SubjectCounts(request.SubjectsFilter, offset, jsapi.SubjectsPageMax)
 		if total > 0 {
-			response.Page = jsapi.Page{Total: total, Offset: offset, Limit: jsapi.SubjectsPageMax}
+			response.Page = jsrpc.Page{Total: total, Offset: offset, Limit: jsapi.SubjectsPageMax}
 			response.State.Subjects = counts
 		}
 	}
@@ -109,13 +110,13 @@ func (c *call) selected(filter string, then func([]*meta.Stream)) {
 
 // streamNames answers STREAM.NAMES.
 func (c *call) streamNames(body []byte) {
-	var request jsapi.StreamsRequest
+	var request jsrpc.StreamsRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
 	c.selected(request.Subject, func(streams []*meta.Stream) {
 		c.answer(func() (any, *jsapi.Error) {
-			response := jsapi.StreamNamesResponse{Response: c.response()}
+			response := jsrpc.StreamNamesResponse{Response: c.response()}
 			var lo, hi int
 			response.Page, lo, hi = page(len(streams), request.Offset, jsapi.NamesPageMax)
 			for _, entry := range streams[lo:hi] {
@@ -128,12 +129,12 @@ func (c *call) streamNames(body []byte) {
 
 // streamList answers STREAM.LIST. Streams that cannot be read here are listed as missing.
 func (c *call) streamList(body []byte) {
-	var request jsapi.StreamsRequest
+	var request jsrpc.StreamsRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
 	c.selected(request.Subject, func(streams []*meta.Stream) {
-		response := jsapi.StreamListResponse{Response: c.response(), Streams: []*jsapi.StreamInfo{}}
+		response := jsrpc.StreamListResponse{Response: c.response(), Streams: []*jsapi.StreamInfo{}}
 		var lo, hi int
 		response.Page, lo, hi = page(len(streams), request.Offset, jsapi.ListPageMax)
 		c.inTurn(func() { c.gather(streams[lo:hi], &response) })
@@ -141,7 +142,7 @@ func (c *call) streamList(body []byte) {
 }
 
 // gather asks the leader of each stream and answers when all have answered or time is over.
-func (c *call) gather(streams []*meta.Stream, response *jsapi.StreamListResponse) {
+func (c *call) gather(streams []*meta.Stream, response *jsrpc.StreamListResponse) {
 	c.backend.Charge(c.account, int64(len(streams))*listedNanos)
 	infos := make([]*jsapi.StreamInfo, len(streams))
 	waiting := len(streams) + 1

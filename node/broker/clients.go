@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/event"
 	"weir/node/session"
 	"weir/transport/wire"
@@ -178,15 +178,15 @@ func (b *Broker) AccountOf(id event.ConnID) string {
 }
 
 // Describer returns a function that describes a client for audits, also when it is gone; nil for no client of this server.
-func (b *Broker) Describer(id event.ConnID) func() *jsapi.ClientInfo {
+func (b *Broker) Describer(id event.ConnID) func() *jsevent.ClientInfo {
 	c := b.clients[id]
 	if c == nil {
 		return nil
 	}
-	return func() *jsapi.ClientInfo { return describe(c.session, b.config.Sessions.Info.ServerName) }
+	return func() *jsevent.ClientInfo { return describe(c.session, b.config.Sessions.Info.ServerName) }
 }
 
-func describe(s *session.Session, server string) *jsapi.ClientInfo {
+func describe(s *session.Session, server string) *jsevent.ClientInfo {
 	info := session.Describe(s)
 	info.Server = server
 	return info

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/exports"
@@ -25,7 +26,7 @@ func (h *host) Describe(client event.ConnID, share bool) []byte {
 	info := describe(c.session, h.config.Sessions.Info.ServerName)
 	info.Cluster = h.config.Sessions.Info.Cluster
 	if !share {
-		info = &jsapi.ClientInfo{Account: info.Account, RTT: info.RTT}
+		info = &jsevent.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}
 	return jsapi.AppendJSON(nil, info)
 }

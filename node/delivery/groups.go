@@ -6,6 +6,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
 )
 
 // Requests of a consumer with a priority policy (ADR-42) are not equal: overflow serves some only while much waits,
@@ -50,7 +51,7 @@ type terms struct {
 	priority int
 }
 
-func termsOf(r *jsapi.PullRequest) terms {
+func termsOf(r *jspull.Request) terms {
 	return terms{group: r.Group, pin: r.ID, minPending: r.MinPending, minAckPending: r.MinAckPending, priority: r.Priority}
 }
 
@@ -58,12 +59,12 @@ func (p *puller) grouped() bool { return p.line.config.PriorityPolicy != jsapi.P
 
 // admitPinned prolongs the pin of the client that makes the request, or returns the status that refuses it because another
 // one is pinned.
-func (p *puller) admitPinned(r *jsapi.PullRequest) (refusal string) {
+func (p *puller) admitPinned(r *jspull.Request) (refusal string) {
 	switch {
 	case p.pin.id == "" || r.ID == "":
 		return ""
 	case r.ID != p.pin.id:
-		return jsapi.StatusPinMismatch
+		return jspull.StatusPinMismatch
 	}
 	p.pin.until = after(p.now, int64(p.line.config.PriorityTimeout))
 	return ""

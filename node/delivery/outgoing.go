@@ -4,6 +4,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 	"weir/spec/assert"
 )
 
@@ -235,7 +236,7 @@ func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 
 // deliver sends one message, to another request when the one it was meant for has nobody listening.
 func (o *outbox) deliver(it *item, stored Stored) {
-	o.reply = jsapi.AppendAckReply(o.reply[:0], &jsapi.AckReply{
+	o.reply = jsack.AppendReply(o.reply[:0], &jsack.Reply{
 		Stream: o.line.stream, Consumer: o.line.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
 		ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
 	})

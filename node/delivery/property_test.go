@@ -10,6 +10,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 )
 
 // client is what the property test knows about a request that it made.
@@ -49,7 +50,7 @@ func (p *watcher) judge() {
 			continue
 		}
 		c.heard = m.at
-		r, ok := jsapi.ParseAckReply(m.reply)
+		r, ok := jsack.ParseReply(m.reply)
 		if !ok || c.over {
 			p.t.Fatalf("%s: parsed %v, after the end of the request %v", m.text(), ok, c.over)
 		}
@@ -147,7 +148,7 @@ func (p *watcher) step(number int) {
 		}
 	case 10:
 		if n := len(w.sent); n > 0 {
-			r, ok := jsapi.ParseAckReply(w.sent[rapid.IntRange(0, n-1).Draw(p.t, "ack")].reply)
+			r, ok := jsack.ParseReply(w.sent[rapid.IntRange(0, n-1).Draw(p.t, "ack")].reply)
 			if ok {
 				w.entry = append(w.entry, command.Command{Kind: command.Ack, Consumer: 1, StreamSeq: r.StreamSeq})
 				w.desk.Flush(w.now)
@@ -267,7 +268,7 @@ func TestMessageForALostRequestGoesToTheNext(t *testing.T) {
 	if len(w.sent) != 1 || w.sent[0].to != "in2" {
 		t.Fatalf("sent:%s", w.history())
 	}
-	if r, ok := jsapi.ParseAckReply(w.sent[0].reply); !ok || r.Delivered != 1 {
+	if r, ok := jsack.ParseReply(w.sent[0].reply); !ok || r.Delivered != 1 {
 		t.Fatalf("%s is not the first delivery", w.sent[0].text())
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/model/consumer"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
 )
 
 // PullRequest is a message that asks for messages of a consumer.
@@ -59,7 +59,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	if p.line.config.Push() {
 		return statuses[statusPushBased].text
 	}
-	parsed, refusal := jsapi.ParsePull(body)
+	parsed, refusal := jspull.Parse(body)
 	if refusal == "" {
 		refusal = parsed.Check(p.line.config)
 	}
@@ -104,7 +104,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 }
 
 // refuseNoWait holds a request that does not want to wait against what there is to deliver and who waits before it.
-func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
+func (p *puller) refuseNoWait(r *jspull.Request) status {
 	state := p.line.state()
 	if state == nil {
 		return statusConsumerDeleted

@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
 	"weir/spec/assert"
 )
 
@@ -159,7 +160,7 @@ func (p *pusher) requestFlow() {
 	}
 	p.flowBytes = p.unanswered
 	p.flows[string(p.flow)] = p.line
-	p.header = append(append(p.header[:0], statusPrefix...), jsapi.StatusFlowControl...)
+	p.header = append(append(p.header[:0], statusPrefix...), jspull.StatusFlowControl...)
 	p.header = append(p.header, "\r\n\r\n"...)
 	p.message = Message{Subject: p.subject, Reply: p.flow, Header: p.header}
 	p.send(p.line.key.group, p.subject)

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 )
 
 // subscriber is what the property test knows as the only client of a push consumer without acknowledgements.
@@ -32,7 +33,7 @@ const sizeMax = 900_000
 func (c *subscriber) judge() {
 	for ; c.seen < len(c.w.sent); c.seen++ {
 		m := &c.w.sent[c.seen]
-		r, isMessage := jsapi.ParseAckReply(m.reply)
+		r, isMessage := jsack.ParseReply(m.reply)
 		switch {
 		case !isMessage:
 			if strings.HasPrefix(m.reply, "$JS.FC.") {

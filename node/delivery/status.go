@@ -2,7 +2,7 @@ package delivery
 
 import (
 	"weir/model/header"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
 )
 
 // status is what a request or a push subscription is told beside messages.
@@ -29,17 +29,17 @@ var statuses = [...]struct {
 	pending bool
 }{
 	statusNone:             {},
-	statusNoMessages:       {jsapi.StatusNoMessages, false},
-	statusRequestTimeout:   {jsapi.StatusRequestTimeout, true},
-	statusRequestsPending:  {jsapi.StatusRequestsPending, false},
-	statusMaxWaiting:       {jsapi.StatusMaxWaiting, false},
-	statusSizeExceeded:     {jsapi.StatusSizeExceeded, true},
-	statusBatchCompleted:   {jsapi.StatusBatchCompleted, true},
-	statusConsumerDeleted:  {jsapi.StatusConsumerDeleted, false},
-	statusLeadershipChange: {jsapi.StatusLeadershipChange, false},
-	statusServerShutdown:   {jsapi.StatusServerShutdown, true},
-	statusPushBased:        {jsapi.StatusPushBased, false},
-	statusWrongPin:         {jsapi.StatusWrongPin, true},
+	statusNoMessages:       {jspull.StatusNoMessages, false},
+	statusRequestTimeout:   {jspull.StatusRequestTimeout, true},
+	statusRequestsPending:  {jspull.StatusRequestsPending, false},
+	statusMaxWaiting:       {jspull.StatusMaxWaiting, false},
+	statusSizeExceeded:     {jspull.StatusSizeExceeded, true},
+	statusBatchCompleted:   {jspull.StatusBatchCompleted, true},
+	statusConsumerDeleted:  {jspull.StatusConsumerDeleted, false},
+	statusLeadershipChange: {jspull.StatusLeadershipChange, false},
+	statusServerShutdown:   {jspull.StatusServerShutdown, true},
+	statusPushBased:        {jspull.StatusPushBased, false},
+	statusWrongPin:         {jspull.StatusWrongPin, true},
 }
 
 // statusPrefix begins the first line of a header block that carries a status.
@@ -83,7 +83,7 @@ func (o *outbox) sendHeartbeat(to, stalled []byte) {
 	if head := o.firstMessage(); head != nil {
 		consumerSeq, streamSeq = head.consumerSeq-1, o.sentStream
 	}
-	o.header = append(append(o.header[:0], statusPrefix...), jsapi.StatusIdleHeartbeat...)
+	o.header = append(append(o.header[:0], statusPrefix...), jspull.StatusIdleHeartbeat...)
 	o.header = append(o.header, "\r\n"...)
 	o.header = header.AppendUintField(o.header, header.LastConsumer, o.number(consumerSeq))
 	o.header = header.AppendUintField(o.header, header.LastStream, streamSeq)

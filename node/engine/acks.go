@@ -3,7 +3,7 @@ package engine
 import (
 	"weir/model/command"
 	"weir/model/effect"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 	"weir/node/delivery"
 	"weir/node/groups"
 	"weir/node/route"
@@ -11,7 +11,7 @@ import (
 
 // acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
 func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path requestPath) bool {
-	ack, ok := jsapi.ParseAckReply(string(m.Subject))
+	ack, ok := jsack.ParseReply(string(m.Subject))
 	if !ok {
 		return false
 	}
@@ -34,24 +34,24 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
 		return true
 	}
-	body := jsapi.ParseAckBody(m.Payload)
+	body := jsack.ParseBody(m.Payload)
 	c := command.Command{
 		Consumer: consumer.ID(), StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered,
 	}
 	switch body.Kind {
-	case jsapi.AckAck, jsapi.AckNext:
+	case jsack.Ack, jsack.Next:
 		c.Kind = command.Ack
-	case jsapi.AckNak:
+	case jsack.Nak:
 		c.Kind, c.Delay = command.Nak, max(body.Delay, 0)
-	case jsapi.AckProgress:
+	case jsack.Progress:
 		c.Kind = command.Progress
-	case jsapi.AckTerm:
+	case jsack.Term:
 		c.Kind, c.Text = command.Term, body.Reason
 	default:
 		confirmAck(account, m.Reply)
 		return true
 	}
-	next := body.Kind == jsapi.AckNext
+	next := body.Kind == jsack.Next
 	var done func(*effect.Effect)
 	if len(m.Reply) > 0 && !next {
 		reply := append([]byte(nil), m.Reply...)
@@ -77,7 +77,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 
 // isForeign reports whether an ack came over a leaf link for a stream and consumer of the same names in another system. The message's
 // timestamp tells them apart.
-func (e *Engine) isForeign(g *groups.Group, ack *jsapi.AckReply) bool {
+func (e *Engine) isForeign(g *groups.Group, ack *jsack.Reply) bool {
 	stored, held := g.Stream.Get(ack.StreamSeq)
 	return held && stored.Time != ack.TimeNanos
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/groups"
 )
 
@@ -24,34 +25,34 @@ func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 	tail := g.Entry.Name + "." + name
 	switch f.Kind {
 	case effect.MaxDeliveries:
-		e.publishEvent(g.Account, jsapi.SubjectConsumerMaxDeliver+tail, func(event jsapi.Event) any {
-			event.Type = jsapi.TypeMaxDeliver
-			return jsapi.MaxDeliverEvent{
+		e.publishEvent(g.Account, jsevent.SubjectConsumerMaxDeliver+tail, func(event jsevent.Event) any {
+			event.Type = jsevent.TypeMaxDeliver
+			return jsevent.MaxDeliverEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, StreamSeq: f.Seq, Deliveries: f.Deliveries,
 			}
 		})
 	case effect.Naked:
-		e.publishEvent(g.Account, jsapi.SubjectConsumerNaked+tail, func(event jsapi.Event) any {
-			event.Type = jsapi.TypeNaked
+		e.publishEvent(g.Account, jsevent.SubjectConsumerNaked+tail, func(event jsevent.Event) any {
+			event.Type = jsevent.TypeNaked
 			return e.deliveryEvent(event, g, f, name)
 		})
 	case effect.Terminated:
-		e.publishEvent(g.Account, jsapi.SubjectConsumerTerminated+tail, func(event jsapi.Event) any {
-			event.Type = jsapi.TypeTerminated
+		e.publishEvent(g.Account, jsevent.SubjectConsumerTerminated+tail, func(event jsevent.Event) any {
+			event.Type = jsevent.TypeTerminated
 			return e.deliveryEvent(event, g, f, name)
 		})
 	case effect.PauseChanged:
-		e.publishEvent(g.Account, jsapi.SubjectConsumerPause+tail, func(event jsapi.Event) any {
-			event.Type = jsapi.TypePause
-			return jsapi.PauseEvent{
+		e.publishEvent(g.Account, jsevent.SubjectConsumerPause+tail, func(event jsevent.Event) any {
+			event.Type = jsevent.TypePause
+			return jsevent.PauseEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, Paused: f.Flag, PauseUntil: jsapi.Time(f.Time),
 				Domain: e.config.JetStream.Domain,
 			}
 		})
 	case effect.Acked:
-		e.publishEvent(g.Account, jsapi.SubjectConsumerAck+tail, func(event jsapi.Event) any {
-			event.Type = jsapi.TypeConsumerAck
-			return jsapi.ConsumerAckEvent{
+		e.publishEvent(g.Account, jsevent.SubjectConsumerAck+tail, func(event jsevent.Event) any {
+			event.Type = jsevent.TypeConsumerAck
+			return jsevent.ConsumerAckEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
 				Delay: int64(f.N), Deliveries: f.Deliveries,
 			}
@@ -59,19 +60,19 @@ func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 	}
 }
 
-func (e *Engine) deliveryEvent(event jsapi.Event, g *groups.Group, f *effect.Effect, consumer string) jsapi.DeliveryEvent {
-	return jsapi.DeliveryEvent{
+func (e *Engine) deliveryEvent(event jsevent.Event, g *groups.Group, f *effect.Effect, consumer string) jsevent.DeliveryEvent {
+	return jsevent.DeliveryEvent{
 		Event: event, Stream: g.Entry.Name, Consumer: consumer, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
 		Deliveries: f.Deliveries, Reason: f.Text,
 	}
 }
 
 // publishEvent builds and publishes an event if the subject has subscribers.
-func (e *Engine) publishEvent(a *groups.Account, subject string, build func(jsapi.Event) any) {
+func (e *Engine) publishEvent(a *groups.Account, subject string, build func(jsevent.Event) any) {
 	to := []byte(subject)
 	if !a.HasInterest(to) {
 		return
 	}
-	event := jsapi.Event{ID: jsapi.EventID(e.random.Uint64(), e.random.Uint64()), Time: jsapi.Time(e.wall)}
+	event := jsevent.Event{ID: jsapi.EventID(e.random.Uint64(), e.random.Uint64()), Time: jsapi.Time(e.wall)}
 	a.Send(to, nil, jsapi.AppendJSON(nil, build(event)))
 }

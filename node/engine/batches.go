@@ -6,6 +6,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/batch"
 	"weir/node/groups"
 	"weir/node/replica"
@@ -188,9 +189,9 @@ func (bs *batching) abandonIdle() {
 }
 
 func (bs *batching) adviseAbandoned(g *groups.Group, id, reason string) {
-	bs.engine.publishEvent(g.Account, jsapi.SubjectBatchAbandoned+g.Entry.Name, func(event jsapi.Event) any {
-		event.Type = jsapi.TypeBatchAbandoned
-		return jsapi.BatchAbandonedEvent{
+	bs.engine.publishEvent(g.Account, jsevent.SubjectBatchAbandoned+g.Entry.Name, func(event jsevent.Event) any {
+		event.Type = jsevent.TypeBatchAbandoned
+		return jsevent.BatchAbandonedEvent{
 			Event: event, Stream: g.Entry.Name, Domain: bs.engine.config.JetStream.Domain, Batch: id, Reason: reason,
 		}
 	})

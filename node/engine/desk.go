@@ -6,7 +6,7 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/delivery"
 	"weir/node/groups"
 	"weir/node/route"
@@ -156,19 +156,19 @@ func (d desk) Random() uint64 { return d.e.random.Uint64() }
 
 // Pinned implements delivery.World.
 func (d desk) Pinned(id, consumer uint64, priorityGroup, pinID string) {
-	d.advisePin(id, consumer, jsapi.SubjectConsumerPinned, jsapi.PinEvent{
-		Event: jsapi.Event{Type: jsapi.TypePinned}, Group: priorityGroup, PinnedID: pinID,
+	d.advisePin(id, consumer, jsevent.SubjectConsumerPinned, jsevent.PinEvent{
+		Event: jsevent.Event{Type: jsevent.TypePinned}, Group: priorityGroup, PinnedID: pinID,
 	})
 }
 
 // Unpinned implements delivery.World.
 func (d desk) Unpinned(id, consumer uint64, priorityGroup, reason string) {
-	d.advisePin(id, consumer, jsapi.SubjectConsumerUnpinned, jsapi.PinEvent{
-		Event: jsapi.Event{Type: jsapi.TypeUnpinned}, Group: priorityGroup, Reason: reason,
+	d.advisePin(id, consumer, jsevent.SubjectConsumerUnpinned, jsevent.PinEvent{
+		Event: jsevent.Event{Type: jsevent.TypeUnpinned}, Group: priorityGroup, Reason: reason,
 	})
 }
 
-func (d desk) advisePin(id, consumer uint64, subject string, pin jsapi.PinEvent) {
+func (d desk) advisePin(id, consumer uint64, subject string, pin jsevent.PinEvent) {
 	e := d.e
 	g, state := d.e.groups.Get(wal.GroupID(id)), d.Consumer(id, consumer)
 	if g == nil || state == nil {
@@ -176,7 +176,7 @@ func (d desk) advisePin(id, consumer uint64, subject string, pin jsapi.PinEvent)
 	}
 	pin.Account, pin.Stream, pin.Consumer = g.Account.Name(), g.Entry.Name, state.Name()
 	pin.Domain = e.config.JetStream.Domain
-	e.publishEvent(g.Account, subject+pin.Stream+"."+pin.Consumer, func(event jsapi.Event) any {
+	e.publishEvent(g.Account, subject+pin.Stream+"."+pin.Consumer, func(event jsevent.Event) any {
 		event.Type = pin.Type
 		pin.Event = event
 		return pin

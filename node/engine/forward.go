@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/api"
 	"weir/node/event"
 	"weir/node/groups"
@@ -24,7 +25,7 @@ type requestPath struct {
 	// taken is the group for which the request was accepted as leader, so that it is not forwarded again; 0 if none.
 	taken wal.GroupID
 	// client describes the client; it may be nil.
-	client func() *jsapi.ClientInfo
+	client func() *jsevent.ClientInfo
 }
 
 // requested dispatches a message on a $JS subject: an ack, a flow control response or an API request.
@@ -45,7 +46,7 @@ func (e *Engine) elsewhere(g *groups.Group, a *groups.Account, m *route.Message,
 		return false
 	}
 	out := relay.Message{Request: true}
-	if path.client != nil && a.HasInterest([]byte(jsapi.SubjectAPIAudit)) {
+	if path.client != nil && a.HasInterest([]byte(jsevent.SubjectAPIAudit)) {
 		out.Client = jsapi.AppendJSON(nil, path.client())
 	}
 	e.send(g, a, m, out)

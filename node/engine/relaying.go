@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"weir/disk/wal"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/api"
 	"weir/node/event"
 	"weir/node/groups"
@@ -106,15 +106,15 @@ func (e *Engine) nobody(a *groups.Account, reply string) {
 }
 
 // clientOf decodes the client information of a forwarded request. It returns nil if there is none.
-func clientOf(data []byte) func() *jsapi.ClientInfo {
+func clientOf(data []byte) func() *jsevent.ClientInfo {
 	if len(data) == 0 {
 		return nil
 	}
-	info := &jsapi.ClientInfo{}
+	info := &jsevent.ClientInfo{}
 	if json.Unmarshal(data, info) != nil {
 		return nil
 	}
-	return func() *jsapi.ClientInfo { return info }
+	return func() *jsevent.ClientInfo { return info }
 }
 
 // send forwards a client's message to the group's leader, or queues it until there is one.

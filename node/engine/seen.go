@@ -3,6 +3,7 @@ package engine
 import (
 	"weir/disk/wal"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/broker"
 	"weir/node/event"
@@ -152,7 +153,7 @@ func (s seen) CompleteConsumer(group, consumer uint64, info *jsapi.ConsumerInfo)
 }
 
 // Requests implements view.Streams.
-func (s seen) Requests(account string) jsapi.APIStats {
+func (s seen) Requests(account string) jsrpc.APIStats {
 	if account == "" {
 		return s.e.api.Total()
 	}

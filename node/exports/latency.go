@@ -8,6 +8,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/event"
 	"weir/node/route"
 )
@@ -27,18 +28,18 @@ const latencyType = "io.nats.server.metric.v1.service_latency"
 type measurement struct {
 	latency   *Latency
 	start     event.Time
-	requestor *jsapi.ClientInfo
+	requestor *jsevent.ClientInfo
 	header    map[string][]string
 }
 
 // latencyEvent tells how long a service took. Durations are nanoseconds: Service from the request's arrival at the server to that of the
 // answer, without the way of the one who answers; Total with the ways of both.
 type latencyEvent struct {
-	jsapi.Event
+	jsevent.Event
 	Status    int                 `json:"status"`
 	Error     string              `json:"description,omitempty"`
-	Requestor *jsapi.ClientInfo   `json:"requestor,omitempty"`
-	Responder *jsapi.ClientInfo   `json:"responder,omitempty"`
+	Requestor *jsevent.ClientInfo `json:"requestor,omitempty"`
+	Responder *jsevent.ClientInfo `json:"responder,omitempty"`
 	Header    map[string][]string `json:"header,omitempty"`
 	Start     jsapi.Time          `json:"start"`
 	Service   int64               `json:"service"`
@@ -62,8 +63,8 @@ func (v *service) measure(m *route.Message) *measurement {
 }
 
 // client describes a client; nil when it is not one of this server.
-func (s *Services) client(id event.ConnID, share bool) *jsapi.ClientInfo {
-	var info jsapi.ClientInfo
+func (s *Services) client(id event.ConnID, share bool) *jsevent.ClientInfo {
+	var info jsevent.ClientInfo
 	if text := s.host.Describe(id, share); text == nil || json.Unmarshal(text, &info) != nil {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (v *service) reportSuccess(m *measurement, by event.ConnID) {
 
 func (v *service) report(m *measurement, e *latencyEvent) {
 	host := v.owner.host
-	e.Event = jsapi.Event{Type: latencyType, ID: jsapi.EventID(host.Random(), host.Random()), Time: jsapi.Time(host.Now().Wall)}
+	e.Event = jsevent.Event{Type: latencyType, ID: jsapi.EventID(host.Random(), host.Random()), Time: jsapi.Time(host.Now().Wall)}
 	e.Requestor, e.Header, e.Start = m.requestor, m.header, jsapi.Time(m.start.Wall)
 	if m.requestor != nil {
 		e.Start -= jsapi.Time(m.requestor.RTT)

@@ -7,6 +7,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/msgtrace"
@@ -167,7 +168,7 @@ func crossed(m *route.Message) route.Message {
 func (v *service) withRequestInfo(m *route.Message, hdr []byte) []byte {
 	var info []byte
 	if chain := v.owner.chain; len(chain) > 1 {
-		var client jsapi.ClientInfo
+		var client jsevent.ClientInfo
 		if json.Unmarshal(header.Get(hdr, header.RequestInfo), &client) == nil {
 			client.Service = chain[len(chain)-2].Account
 			info = jsapi.AppendJSON(nil, &client)

@@ -11,6 +11,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 )
 
 // An external origin, in another account or domain, is read through the JetStream API as a client would. A push consumer delivers its
@@ -183,7 +184,7 @@ func (c *Copier) delivered(a *abroad, m *Delivery) {
 		}
 		return
 	}
-	at, ok := jsapi.ParseAckReply(string(m.Reply))
+	at, ok := jsack.ParseReply(string(m.Reply))
 	switch {
 	case !ok || at.StreamSeq == 0 || at.ConsumerSeq <= a.delivered:
 		return

@@ -2,14 +2,15 @@ package session
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/auth"
 )
 
 // Describe describes a client to others.
-func Describe(s *Session) *jsapi.ClientInfo {
+func Describe(s *Session) *jsevent.ClientInfo {
 	stats, connect, identity := s.Stats(), s.Connect(), s.Identity()
 	start := jsapi.Time(stats.StartWall)
-	info := &jsapi.ClientInfo{
+	info := &jsevent.ClientInfo{
 		Start: &start, Host: s.Address(), ID: uint64(s.ID()), Account: identity.Account, User: identity.User, IssuerKey: identity.Issuer,
 		NameTag: identity.AccountTag, Tags: identity.Tags, Name: connect.Name, Lang: connect.Lang, Version: connect.Version,
 		RTT: stats.RoundTripNanos, Kind: "Client", ClientType: "nats",

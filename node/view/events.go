@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/route"
@@ -24,12 +25,12 @@ const (
 
 // clientEvent is about a client that has come or gone.
 type clientEvent struct {
-	jsapi.Event
-	Server   serverInfo        `json:"server"`
-	Client   *jsapi.ClientInfo `json:"client"`
-	Sent     *volume           `json:"sent,omitempty"`
-	Received *volume           `json:"received,omitempty"`
-	Reason   string            `json:"reason,omitempty"`
+	jsevent.Event
+	Server   serverInfo          `json:"server"`
+	Client   *jsevent.ClientInfo `json:"client"`
+	Sent     *volume             `json:"sent,omitempty"`
+	Received *volume             `json:"received,omitempty"`
+	Reason   string              `json:"reason,omitempty"`
 }
 
 type volume struct {
@@ -44,8 +45,8 @@ func (v *View) tell(subject string, document func() any) {
 	}
 }
 
-func (v *View) newEvent(kind string) jsapi.Event {
-	return jsapi.Event{Type: kind, ID: v.world.Token(), Time: v.now()}
+func (v *View) newEvent(kind string) jsevent.Event {
+	return jsevent.Event{Type: kind, ID: v.world.Token(), Time: v.now()}
 }
 
 // Connected tells of a client whose CONNECT was accepted.
@@ -114,7 +115,7 @@ func (v *View) TellEnd(what string) {
 }
 
 // describeTagged names the account for people, too.
-func describeTagged(s *session.Session) *jsapi.ClientInfo {
+func describeTagged(s *session.Session) *jsevent.ClientInfo {
 	info := session.Describe(s)
 	info.NameTag = cmp.Or(info.NameTag, info.Account)
 	return info

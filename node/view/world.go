@@ -2,6 +2,7 @@ package view
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
@@ -54,7 +55,7 @@ type Streams interface {
 	Complete(group uint64, info *jsapi.StreamInfo)
 	CompleteConsumer(group, consumer uint64, info *jsapi.ConsumerInfo)
 	// Requests counts the requests to the API of an account; "" stands for all accounts.
-	Requests(account string) jsapi.APIStats
+	Requests(account string) jsrpc.APIStats
 	// Cluster returns the state of the cluster; nil on a server without one.
 	Cluster() *Cluster
 	// Leader returns the server that leads a group, 0 when none is known, and since when, in unix nanoseconds, 0 when that is not known.

@@ -9,6 +9,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
@@ -135,7 +136,7 @@ func (w *world) Group(id uint64) *Group                { return w.groups[id] }
 
 func (w *world) Complete(uint64, *jsapi.StreamInfo)                   {}
 func (w *world) CompleteConsumer(uint64, uint64, *jsapi.ConsumerInfo) {}
-func (w *world) Requests(string) jsapi.APIStats                       { return jsapi.APIStats{} }
+func (w *world) Requests(string) jsrpc.APIStats                       { return jsrpc.APIStats{} }
 
 func (w *world) Cluster() *Cluster { return &Cluster{Known: monitor.Cluster{Name: "C"}} }
 

@@ -17,7 +17,6 @@ const (
 // larger is what was larger when the limits came, and how large it may be. The numbers only go down: a change that takes something out
 // lowers them, and none raises one.
 var larger = map[string]int{
-	"lines of model/jsapi":          4200,
 	"methods of model/meta.Machine": 85,
 }
 

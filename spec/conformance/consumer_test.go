@@ -9,6 +9,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 	"weir/spec/oracle"
 )
 
@@ -123,7 +124,7 @@ func (r *consumerRun) fetch() {
 			got = append(got, status)
 			break
 		}
-		reply, ok := jsapi.ParseAckReply(msg.Reply)
+		reply, ok := jsack.ParseReply(msg.Reply)
 		if !ok {
 			r.t.Fatalf("ack reply %q", msg.Reply)
 		}
@@ -186,10 +187,10 @@ func (r *consumerRun) ack() {
 		r.fatal("acknowledge %s with %q: %v", d.reply, body, err)
 	}
 	r.trace = append(r.trace, fmt.Sprintf("%q for %d/%d of %s", body, d.seq, d.cseq, d.consumer))
-	switch kind := jsapi.ParseAckBody([]byte(body)); kind.Kind {
-	case jsapi.AckAck, jsapi.AckTerm:
+	switch kind := jsack.ParseBody([]byte(body)); kind.Kind {
+	case jsack.Ack, jsack.Term:
 		c.Ack(d.seq)
-	case jsapi.AckNak:
+	case jsack.Nak:
 		c.Nak(r.now, d.seq, d.cseq, 0)
 	}
 }

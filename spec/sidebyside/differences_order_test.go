@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"weir/model/jsapi"
+	"weir/model/jsapi/jsack"
 )
 
 // orderDifferences are the rows of the table of differences that concern who gets a message, and when.
@@ -133,13 +133,13 @@ var orderDifferences = []difference{
 }
 
 // ackReplies returns the ack reply subjects of the deliveries, by consumer and consumer sequence.
-func ackReplies(all []delivery) (replies []jsapi.AckReply) {
+func ackReplies(all []delivery) (replies []jsack.Reply) {
 	for _, d := range all {
-		if r, ok := jsapi.ParseAckReply(d.reply); ok {
+		if r, ok := jsack.ParseReply(d.reply); ok {
 			replies = append(replies, r)
 		}
 	}
-	slices.SortFunc(replies, func(a, b jsapi.AckReply) int {
+	slices.SortFunc(replies, func(a, b jsack.Reply) int {
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.ConsumerSeq, b.ConsumerSeq))
 	})
 	return replies

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 )
 
 const (
@@ -89,7 +90,7 @@ func driveArchive(t *trial) (sample, error) {
 			return err
 		}
 		defer func() { _ = sub.Unsubscribe() }()
-		request := jsapi.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes}
+		request := jsrpc.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes}
 		if err := t.api(nc, "STREAM.SNAPSHOT."+streamName, request, &begun); err != nil {
 			return err
 		}
@@ -135,7 +136,7 @@ func (t *trial) restoreFrom(nc *nats.Conn, file io.ReadSeeker, config, state jso
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	var begun jsapi.RestoreResponse
+	var begun jsrpc.RestoreResponse
 	if err := t.api(nc, "STREAM.RESTORE."+streamName, map[string]any{"config": config, "state": state}, &begun); err != nil {
 		return err
 	}

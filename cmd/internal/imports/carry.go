@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 )
 
 // The sizes of chunks, and of what is under way from the source.
@@ -39,7 +40,7 @@ func begin(ctx context.Context, nc *nats.Conn, name string) (*snapshot, error) {
 	var begun struct {
 		State jsapi.StreamState `json:"state"`
 	}
-	request := jsapi.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes, WindowSize: windowBytes}
+	request := jsrpc.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes, WindowSize: windowBytes}
 	if err := on(nc).call(ctx, "STREAM.SNAPSHOT."+name, request, &begun); err != nil {
 		return nil, errors.Join(fmt.Errorf("backup: %w", err), sub.Unsubscribe())
 	}
@@ -133,7 +134,7 @@ func (o *Options) restore(ctx context.Context, s *source, state *jsapi.StreamSta
 		if replicas > 0 {
 			config["num_replicas"] = json.RawMessage(fmt.Sprint(replicas))
 		}
-		var begun jsapi.RestoreResponse
+		var begun jsrpc.RestoreResponse
 		err := on(o.To).call(ctx, "STREAM.RESTORE."+s.name, map[string]any{"config": config, "state": state}, &begun)
 		var refused *refusal
 		if errors.As(err, &refused) && jsapi.CodeStreamReplicasNotSupported.Is(refused.err) && replicas == 0 {

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/transport/peerwire"
 )
@@ -46,7 +47,7 @@ func (h *Handler) StreamPeerRemove(body []byte) {
 
 // peer reads the body of a request that names a server, by its name or its short id.
 func (h *Handler) peer(body []byte) (string, bool) {
-	var request jsapi.PeerRequest
+	var request jsrpc.PeerRequest
 	switch {
 	case !h.Call.DecodeRequired(body, &request):
 		return "", false
@@ -92,7 +93,7 @@ func (h *Handler) keepMoving(entry *meta.Stream) {
 
 // member reads the body of a request about a server of the cluster: by its short id or, without one, its name.
 func (h *Handler) member(body []byte) (uint64, bool) {
-	var request jsapi.ServerRequest
+	var request jsrpc.ServerRequest
 	switch {
 	case !h.Call.DecodeRequired(body, &request):
 		return 0, false
@@ -172,7 +173,7 @@ func (h *Handler) AccountPurge([]byte) {
 
 // AccountStreamMove answers ACCOUNT.STREAM.MOVE: the stream leaves the server that is named.
 func (h *Handler) AccountStreamMove(body []byte) {
-	var request jsapi.MoveRequest
+	var request jsrpc.MoveRequest
 	if !h.Call.Decode(body, &request) {
 		return
 	}

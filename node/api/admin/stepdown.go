@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 )
 
@@ -24,7 +25,7 @@ func (h *Handler) MetaStepDown(body []byte) { h.stepDown(meta.Group, body) }
 
 // stepDown moves the leadership of the group. A group of one replica has nobody else to lead it, and stays.
 func (h *Handler) stepDown(group uint64, body []byte) {
-	var request jsapi.StepDownRequest
+	var request jsrpc.StepDownRequest
 	if !h.Call.DecodeOptional(body, &request) {
 		return
 	}

@@ -5,6 +5,7 @@ package advisory
 import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
 )
 
@@ -28,8 +29,8 @@ type Publisher struct {
 }
 
 // Event returns the common fields of a new advisory.
-func (p *Publisher) Event(kind string) jsapi.Event {
-	return jsapi.Event{
+func (p *Publisher) Event(kind string) jsevent.Event {
+	return jsevent.Event{
 		Type: kind,
 		ID:   jsapi.EventID(p.World.Random(), p.World.Random()),
 		Time: jsapi.Time(p.World.Now()),
@@ -42,35 +43,35 @@ func (p *Publisher) Stream(entry *meta.Stream, subject, action string) {
 	if !p.World.HasInterest(entry.Account, subject) {
 		return
 	}
-	p.World.Reply(entry.Account, subject, nil, jsapi.AppendJSON(nil, jsapi.StreamAction{
-		Event: p.Event(jsapi.TypeStreamAction), Stream: entry.Name, Action: action, Domain: p.Domain,
+	p.World.Reply(entry.Account, subject, nil, jsapi.AppendJSON(nil, jsevent.StreamAction{
+		Event: p.Event(jsevent.TypeStreamAction), Stream: entry.Name, Action: action, Domain: p.Domain,
 	}))
 }
 
 // ConsumerCreated announces that a consumer was created. The node calls it for each ConsumerCreated effect of a
 // group that it leads: that covers consumers however they came to be.
 func (p *Publisher) ConsumerCreated(account, stream, consumer string) {
-	p.adviseConsumer(account, stream, consumer, jsapi.AdvisoryCreate)
+	p.adviseConsumer(account, stream, consumer, jsevent.AdvisoryCreate)
 }
 
 // ConsumerDeleted announces that a consumer was deleted, by request or for inactivity. The node calls it for
 // each ConsumerDeleted effect of a group that it leads. Consumers that end with their stream have no such effect; the
 // stream's deletion tells about them.
 func (p *Publisher) ConsumerDeleted(account, stream, consumer string) {
-	p.adviseConsumer(account, stream, consumer, jsapi.AdvisoryDelete)
+	p.adviseConsumer(account, stream, consumer, jsevent.AdvisoryDelete)
 }
 
 func (p *Publisher) adviseConsumer(account, stream, consumer, action string) {
-	subject := jsapi.SubjectConsumerCreated
-	if action == jsapi.AdvisoryDelete {
-		subject = jsapi.SubjectConsumerDeleted
+	subject := jsevent.SubjectConsumerCreated
+	if action == jsevent.AdvisoryDelete {
+		subject = jsevent.SubjectConsumerDeleted
 	}
 	subject += stream + "." + consumer
 	if !p.World.HasInterest(account, subject) {
 		return
 	}
-	p.World.Reply(account, subject, nil, jsapi.AppendJSON(nil, jsapi.ConsumerActionEvent{
-		Event: p.Event(jsapi.TypeConsumerAction), Stream: stream, Consumer: consumer, Action: action,
+	p.World.Reply(account, subject, nil, jsapi.AppendJSON(nil, jsevent.ConsumerActionEvent{
+		Event: p.Event(jsevent.TypeConsumerAction), Stream: stream, Consumer: consumer, Action: action,
 		Domain: p.Domain,
 	}))
 }

@@ -2,6 +2,7 @@ package advisory
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
 	"weir/transport/peerwire"
 )
@@ -9,10 +10,10 @@ import (
 // LeaderElected announces that this node leads a group of several members from now on.
 func (p *Publisher) LeaderElected(group uint64) {
 	if group == meta.Group {
-		p.adviseSystem(jsapi.SubjectDomainLeaderElected, func() any {
+		p.adviseSystem(jsevent.SubjectDomainLeaderElected, func() any {
 			all := p.everybody(p.World.Members(meta.Group))
-			event := jsapi.DomainLeaderEvent{
-				Event: p.Event(jsapi.TypeDomainLeaderElected), Replicas: all, Cluster: p.Cluster, Domain: p.Domain,
+			event := jsevent.DomainLeaderEvent{
+				Event: p.Event(jsevent.TypeDomainLeaderElected), Replicas: all, Cluster: p.Cluster, Domain: p.Domain,
 			}
 			if len(all) > 0 {
 				event.Leader = all[0].Peer // by its id, other than in the advisories about streams
@@ -22,24 +23,24 @@ func (p *Publisher) LeaderElected(group uint64) {
 		return
 	}
 	p.adviseGroup(group,
-		[2]string{jsapi.SubjectStreamLeaderElected, jsapi.TypeStreamLeaderElected},
-		[2]string{jsapi.SubjectConsumerLeaderElected, jsapi.TypeConsumerLeaderElected})
+		[2]string{jsevent.SubjectStreamLeaderElected, jsevent.TypeStreamLeaderElected},
+		[2]string{jsevent.SubjectConsumerLeaderElected, jsevent.TypeConsumerLeaderElected})
 }
 
 // QuorumLost announces that this node leads the group no longer because too few of the others answer.
 func (p *Publisher) QuorumLost(group uint64) {
 	if group != meta.Group {
 		p.adviseGroup(group,
-			[2]string{jsapi.SubjectStreamQuorumLost, jsapi.TypeStreamQuorumLost},
-			[2]string{jsapi.SubjectConsumerQuorumLost, jsapi.TypeConsumerQuorumLost})
+			[2]string{jsevent.SubjectStreamQuorumLost, jsevent.TypeStreamQuorumLost},
+			[2]string{jsevent.SubjectConsumerQuorumLost, jsevent.TypeConsumerQuorumLost})
 	}
 }
 
 // ServerRemoved announces that the server belongs to the cluster no longer. The leader of the catalog calls it.
 func (p *Publisher) ServerRemoved(name, id string) {
-	p.adviseSystem(jsapi.SubjectServerRemoved, func() any {
-		return jsapi.ServerRemovedEvent{
-			Event: p.Event(jsapi.TypeServerRemoved), Server: name, ServerID: id, Cluster: p.Cluster, Domain: p.Domain,
+	p.adviseSystem(jsevent.SubjectServerRemoved, func() any {
+		return jsevent.ServerRemovedEvent{
+			Event: p.Event(jsevent.TypeServerRemoved), Server: name, ServerID: id, Cluster: p.Cluster, Domain: p.Domain,
 		}
 	})
 }
@@ -58,8 +59,8 @@ func (p *Publisher) adviseGroup(group uint64, stream, consumer [2]string) {
 		return
 	}
 	members := p.World.Members(group)
-	e := jsapi.GroupEvent{Stream: entry.Name, Leader: members.Leader, Replicas: p.everybody(members), Domain: p.Domain}
-	if stream[1] == jsapi.TypeStreamQuorumLost {
+	e := jsevent.GroupEvent{Stream: entry.Name, Leader: members.Leader, Replicas: p.everybody(members), Domain: p.Domain}
+	if stream[1] == jsevent.TypeStreamQuorumLost {
 		e.Leader = ""
 	}
 	p.adviseBoth(entry.Account, stream, e)
@@ -70,7 +71,7 @@ func (p *Publisher) adviseGroup(group uint64, stream, consumer [2]string) {
 }
 
 // adviseBoth publishes an event in the account of the stream and, naming the account, in the system account.
-func (p *Publisher) adviseBoth(account string, as [2]string, e jsapi.GroupEvent) {
+func (p *Publisher) adviseBoth(account string, as [2]string, e jsevent.GroupEvent) {
 	subject := as[0] + e.Stream
 	if e.Consumer != "" {
 		subject += "." + e.Consumer

@@ -4,7 +4,8 @@ import (
 	"math"
 
 	"weir/model/header"
-	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/stream"
 	"weir/model/subject"
 )
@@ -26,7 +27,7 @@ const (
 // window is read when the one before was sent. A long one is sent in several steps, between which others are served.
 type batch struct {
 	get     *Get
-	request *jsapi.MsgGetRequest
+	request *jsrpc.MsgGetRequest
 	// bytesLeft is what may still be sent; the message that uses it up is sent.
 	bytesLeft int
 	// countLeft is how many messages may still be sent.
@@ -58,7 +59,7 @@ type slot struct {
 	read  Reading
 }
 
-func (g *Get) newBatch(r *jsapi.MsgGetRequest) *batch {
+func (g *Get) newBatch(r *jsrpc.MsgGetRequest) *batch {
 	b := &batch{get: g, request: r, bytesLeft: r.MaxBytes, countLeft: r.Batch}
 	if b.bytesLeft <= 0 || b.bytesLeft > g.BytesMax {
 		b.bytesLeft = g.BytesMax
@@ -70,14 +71,14 @@ func (g *Get) newBatch(r *jsapi.MsgGetRequest) *batch {
 }
 
 // directBatch answers a batch of consecutive messages, of one filter or of all subjects.
-func (g *Get) directBatch(s Stream, r *jsapi.MsgGetRequest) {
+func (g *Get) directBatch(s Stream, r *jsrpc.MsgGetRequest) {
 	b := g.newBatch(r)
 	b.next = r.Seq
 	if r.StartTime != nil {
 		b.next = s.SeqAtTime(int64(*r.StartTime))
 	}
 	if r.NextFor != "" && !subject.Valid(r.NextFor) {
-		g.status(jsapi.StatusMessageNotFound)
+		g.status(jspull.StatusMessageNotFound)
 		return
 	}
 	if !b.guarded(func() { b.pending, b.grown = s.CountFrom(b.pattern(), b.next), s.State().LastSeq }) {
@@ -237,13 +238,13 @@ func (b *batch) end(s Stream) {
 		return
 	}
 	if !b.sentAny {
-		b.get.status(jsapi.StatusMessageNotFound)
+		b.get.status(jspull.StatusMessageNotFound)
 		return
 	}
 	if b.upTo == 0 && s.State().LastSeq > b.grown {
 		b.pending = s.CountFrom(b.pattern(), b.lastSeq+1)
 	}
-	hdr := appendStatus(nil, jsapi.StatusEndOfBatch)
+	hdr := appendStatus(nil, jspull.StatusEndOfBatch)
 	hdr = header.AppendUintField(hdr, header.NumPending, b.pending)
 	hdr = header.AppendUintField(hdr, header.LastSequence, b.lastSeq)
 	if b.upTo > 0 {

@@ -8,6 +8,8 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/stream"
 	"weir/model/subject"
 )
@@ -17,18 +19,18 @@ const headerRoom = 192
 
 // Direct answers DIRECT.GET.stream. It does not keep body.
 func (g *Get) Direct(body []byte) {
-	var request jsapi.MsgGetRequest
+	var request jsrpc.MsgGetRequest
 	switch {
 	case len(body) == 0:
-		g.status(jsapi.StatusEmptyRequest)
+		g.status(jspull.StatusEmptyRequest)
 	case json.Unmarshal(body, &request) != nil:
-		g.status(jsapi.StatusMalformedRequest)
+		g.status(jspull.StatusMalformedRequest)
 	case request.Seq == 0 && request.LastFor == "" && request.NextFor == "" && len(request.MultiLast) == 0 &&
 		request.StartTime == nil:
-		g.status(jsapi.StatusEmptyRequest)
+		g.status(jspull.StatusEmptyRequest)
 	case Conflicting(&request) || request.LastFor != "" && (request.Batch > 0 || len(request.MultiLast) > 0) ||
 		request.NextFor != "" && len(request.MultiLast) > 0 || request.UpToSeq > 0 && request.UpToTime != nil:
-		g.status(jsapi.StatusBadRequest)
+		g.status(jspull.StatusBadRequest)
 	default:
 		g.direct(&request)
 	}
@@ -36,14 +38,14 @@ func (g *Get) Direct(body []byte) {
 
 // DirectLast answers DIRECT.GET.stream.subject with the last message on the subject. It does not keep body.
 func (g *Get) DirectLast(subject string, body []byte) {
-	var request jsapi.MsgGetRequest
+	var request jsrpc.MsgGetRequest
 	if len(body) > 0 && json.Unmarshal(body, &request) != nil {
-		g.status(jsapi.StatusMalformedRequest)
+		g.status(jspull.StatusMalformedRequest)
 		return
 	}
 	if request.LastFor != "" || request.NextFor != "" || len(request.MultiLast) > 0 || request.Seq != 0 ||
 		request.Batch != 0 || request.StartTime != nil || request.UpToSeq != 0 || request.UpToTime != nil {
-		g.status(jsapi.StatusBadRequest)
+		g.status(jspull.StatusBadRequest)
 		return
 	}
 	request.LastFor = subject
@@ -51,7 +53,7 @@ func (g *Get) DirectLast(subject string, body []byte) {
 }
 
 // direct answers a valid direct get behind a barrier of the stream.
-func (g *Get) direct(r *jsapi.MsgGetRequest) {
+func (g *Get) direct(r *jsrpc.MsgGetRequest) {
 	g.Node.Barrier(g.Entry.Group, func(err *jsapi.Error) {
 		s, missing := g.Source.Stream(g.Entry)
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
@@ -69,7 +71,7 @@ func (g *Get) direct(r *jsapi.MsgGetRequest) {
 	})
 }
 
-func (g *Get) answer(s Stream, r *jsapi.MsgGetRequest) {
+func (g *Get) answer(s Stream, r *jsrpc.MsgGetRequest) {
 	switch {
 	case len(r.MultiLast) > 0:
 		g.directMulti(s, r)
@@ -81,7 +83,7 @@ func (g *Get) answer(s Stream, r *jsapi.MsgGetRequest) {
 }
 
 // directOne answers with one message.
-func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
+func (g *Get) directOne(s Stream, r *jsrpc.MsgGetRequest) {
 	g.One(s, r, func(known stream.Meta, m Message, err *jsapi.Error) {
 		switch {
 		case err == nil && r.NoHeaders:
@@ -90,7 +92,7 @@ func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
 			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerRoom), m.Header, g.Entry.Name, &known)
 			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
 		case jsapi.CodeNoMessageFound.Is(err):
-			g.status(jsapi.StatusMessageNotFound)
+			g.status(jspull.StatusMessageNotFound)
 		case err == errUnreadable:
 			g.status(statusUnreadable)
 		case jsapi.CodeStreamGeneralError.Is(err):

@@ -7,6 +7,7 @@ package msgget
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/stream/query"
@@ -95,7 +96,7 @@ func (g *Get) again() bool {
 const statusDefect = "500 Internal Error, See The Log Of The Server"
 
 // Conflicting reports whether the members that select one message exclude each other.
-func Conflicting(r *jsapi.MsgGetRequest) bool {
+func Conflicting(r *jsrpc.MsgGetRequest) bool {
 	return r.Seq > 0 && (r.LastFor != "" || r.StartTime != nil) || r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
 }
 

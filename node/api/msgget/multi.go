@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jspull"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/stream/query"
 	"weir/model/subject"
 )
@@ -25,14 +27,14 @@ type multi struct {
 }
 
 // directMulti answers with the last message of each of many subjects.
-func (g *Get) directMulti(s Stream, r *jsapi.MsgGetRequest) {
+func (g *Get) directMulti(s Stream, r *jsrpc.MsgGetRequest) {
 	for _, pattern := range r.MultiLast {
 		switch {
 		case !subject.Valid(pattern):
-			g.status(jsapi.StatusNoResults) // it matches nothing
+			g.status(jspull.StatusNoResults) // it matches nothing
 			return
 		case !jsapi.ValidPattern(pattern):
-			g.status(jsapi.StatusBadRequest) // the search would index hundreds of thousands of tokens in one step
+			g.status(jspull.StatusBadRequest) // the search would index hundreds of thousands of tokens in one step
 			return
 		}
 	}
@@ -46,7 +48,7 @@ func (m *multi) begin(s Stream) {
 	if m.request.UpToTime != nil {
 		upTo = s.SeqAtTime(int64(*m.request.UpToTime))
 		if upTo <= s.State().FirstSeq {
-			m.get.status(jsapi.StatusNoResults)
+			m.get.status(jspull.StatusNoResults)
 			return
 		}
 		upTo--
@@ -71,12 +73,12 @@ func (m *multi) look(s Stream) {
 	m.charge(int64(max(len(seqs), len(m.request.MultiLast))) * foundNanos)
 	if !ok {
 		m.charge(jsapi.MultiLastSubjectsMax * foundNanos)
-		m.get.status(jsapi.StatusTooManyResults)
+		m.get.status(jspull.StatusTooManyResults)
 		return
 	}
 	seqs = slices.DeleteFunc(seqs, func(seq uint64) bool { return seq < m.request.Seq })
 	if len(seqs) == 0 {
-		m.get.status(jsapi.StatusNoResults)
+		m.get.status(jspull.StatusNoResults)
 		return
 	}
 	if m.upTo == 0 {

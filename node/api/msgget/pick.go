@@ -2,6 +2,7 @@ package msgget
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/stream"
 	"weir/model/stream/query"
 	"weir/model/subject"
@@ -11,14 +12,14 @@ var errUnreadable = jsapi.CodeStreamGeneralError.With("message can not be read")
 
 // One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
 // caller has passed a barrier of the stream. The search for a pattern may continue in later steps.
-func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, Message, *jsapi.Error)) {
+func (g *Get) One(s Stream, r *jsrpc.MsgGetRequest, then func(stream.Meta, Message, *jsapi.Error)) {
 	(&pick{get: g, request: r, then: then}).begin(s)
 }
 
 // pick is the state of a call of One.
 type pick struct {
 	get     *Get
-	request *jsapi.MsgGetRequest
+	request *jsrpc.MsgGetRequest
 	search  *query.Search // nil when seq selects the message
 	seq     uint64
 	then    func(stream.Meta, Message, *jsapi.Error)

@@ -1,6 +1,10 @@
-package jsapi
+package jsrpc
 
-import "time"
+import (
+	"time"
+
+	"weir/model/jsapi"
+)
 
 // The types of responses. Clients refuse a response of another type.
 const (
@@ -39,13 +43,13 @@ const (
 	TypeSystem           = "io.nats.jetstream.api.v1.system_response"
 )
 
-// Response is the beginning of every response.
+// Response holds the fields common to all responses.
 type Response struct {
-	Type  string `json:"type"`
-	Error *Error `json:"error,omitempty"`
+	Type  string       `json:"type"`
+	Error *jsapi.Error `json:"error,omitempty"`
 }
 
-// Page says which part of a list a response holds.
+// Page describes which part of a list a response holds.
 type Page struct {
 	Total  int `json:"total"`
 	Offset int `json:"offset"`
@@ -58,7 +62,7 @@ type AccountInfoResponse struct {
 	*AccountStats
 }
 
-// AccountStats is what an account uses of JetStream and what it may use.
+// AccountStats holds the JetStream usage and limits of an account.
 type AccountStats struct {
 	Tier
 	Domain string          `json:"domain,omitempty"`
@@ -68,13 +72,13 @@ type AccountStats struct {
 
 // Tier is the usage and the limits of one tier of an account.
 type Tier struct {
-	Memory         uint64        `json:"memory"`
-	Store          uint64        `json:"storage"`
-	ReservedMemory uint64        `json:"reserved_memory"`
-	ReservedStore  uint64        `json:"reserved_storage"`
-	Streams        int           `json:"streams"`
-	Consumers      int           `json:"consumers"`
-	Limits         AccountLimits `json:"limits"`
+	Memory         uint64              `json:"memory"`
+	Store          uint64              `json:"storage"`
+	ReservedMemory uint64              `json:"reserved_memory"`
+	ReservedStore  uint64              `json:"reserved_storage"`
+	Streams        int                 `json:"streams"`
+	Consumers      int                 `json:"consumers"`
+	Limits         jsapi.AccountLimits `json:"limits"`
 }
 
 // APIStats counts the API requests of an account.
@@ -88,21 +92,21 @@ type APIStats struct {
 // StreamCreateResponse answers STREAM.CREATE.
 type StreamCreateResponse struct {
 	Response
-	*StreamInfo
+	*jsapi.StreamInfo
 	DidCreate bool `json:"did_create,omitempty"`
 }
 
 // StreamUpdateResponse answers STREAM.UPDATE.
 type StreamUpdateResponse struct {
 	Response
-	*StreamInfo
+	*jsapi.StreamInfo
 }
 
 // StreamInfoResponse answers STREAM.INFO; the page counts the subjects of the state.
 type StreamInfoResponse struct {
 	Response
 	Page
-	*StreamInfo
+	*jsapi.StreamInfo
 }
 
 // StreamNamesResponse answers STREAM.NAMES.
@@ -116,12 +120,12 @@ type StreamNamesResponse struct {
 type StreamListResponse struct {
 	Response
 	Page
-	Streams []*StreamInfo     `json:"streams"`
-	Missing []string          `json:"missing,omitempty"`
-	Offline map[string]string `json:"offline,omitempty"`
+	Streams []*jsapi.StreamInfo `json:"streams"`
+	Missing []string            `json:"missing,omitempty"`
+	Offline map[string]string   `json:"offline,omitempty"`
 }
 
-// SuccessResponse answers the requests whose only result is that they worked.
+// SuccessResponse answers requests that return no data.
 type SuccessResponse struct {
 	Response
 	Success bool `json:"success,omitempty"`
@@ -137,14 +141,14 @@ type PurgeResponse struct {
 // MsgGetResponse answers STREAM.MSG.GET.
 type MsgGetResponse struct {
 	Response
-	Message *StoredMsg `json:"message,omitempty"`
+	Message *jsapi.StoredMsg `json:"message,omitempty"`
 }
 
 // SnapshotResponse answers STREAM.SNAPSHOT.
 type SnapshotResponse struct {
 	Response
-	Config *StreamConfig `json:"config,omitempty"`
-	State  *StreamState  `json:"state,omitempty"`
+	Config *jsapi.StreamConfig `json:"config,omitempty"`
+	State  *jsapi.StreamState  `json:"state,omitempty"`
 }
 
 // RestoreResponse answers STREAM.RESTORE.
@@ -156,7 +160,7 @@ type RestoreResponse struct {
 // ConsumerCreateResponse answers the CONSUMER.CREATE family and, with another type, CONSUMER.INFO.
 type ConsumerCreateResponse struct {
 	Response
-	*ConsumerInfo
+	*jsapi.ConsumerInfo
 }
 
 // ConsumerNamesResponse answers CONSUMER.NAMES.
@@ -170,22 +174,22 @@ type ConsumerNamesResponse struct {
 type ConsumerListResponse struct {
 	Response
 	Page
-	Consumers []*ConsumerInfo   `json:"consumers"`
-	Missing   []string          `json:"missing,omitempty"`
-	Offline   map[string]string `json:"offline,omitempty"`
+	Consumers []*jsapi.ConsumerInfo `json:"consumers"`
+	Missing   []string              `json:"missing,omitempty"`
+	Offline   map[string]string     `json:"offline,omitempty"`
 }
 
 // PauseResponse answers CONSUMER.PAUSE.
 type PauseResponse struct {
 	Response
 	Paused         bool          `json:"paused"`
-	PauseUntil     Time          `json:"pause_until"`
+	PauseUntil     jsapi.Time    `json:"pause_until"`
 	PauseRemaining time.Duration `json:"pause_remaining,omitempty"`
 }
 
 // ResetResponse answers CONSUMER.RESET.
 type ResetResponse struct {
 	Response
-	*ConsumerInfo
+	*jsapi.ConsumerInfo
 	ResetSeq uint64 `json:"reset_seq"`
 }

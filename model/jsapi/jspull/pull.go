@@ -1,4 +1,5 @@
-package jsapi
+// Package jspull parses and validates pull requests, and defines the status lines that answer them and direct gets.
+package jspull
 
 import (
 	"bytes"
@@ -8,7 +9,23 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"weir/model/jsapi"
 )
+
+// Request is the body of CONSUMER.MSG.NEXT (ADR-13, ADR-42).
+type Request struct {
+	Expires       time.Duration `json:"expires,omitempty"`
+	Batch         int           `json:"batch,omitempty"`
+	MaxBytes      int           `json:"max_bytes,omitempty"`
+	NoWait        bool          `json:"no_wait,omitempty"`
+	IdleHeartbeat time.Duration `json:"idle_heartbeat,omitempty"`
+	Group         string        `json:"group,omitempty"`
+	MinPending    int64         `json:"min_pending,omitempty"`
+	MinAckPending int64         `json:"min_ack_pending,omitempty"`
+	ID            string        `json:"id,omitempty"`
+	Priority      int           `json:"priority,omitempty"`
+}
 
 // Statuses that end or accompany a pull request or a direct get. Clients compare code and text.
 const (
@@ -45,18 +62,18 @@ const (
 
 const priorityMax = 9
 
-// ParsePull reads the body of CONSUMER.MSG.NEXT: empty, a batch size, or a JSON object; any other text asks for one
-// message. A status that is not empty refuses the request. A batch below one becomes one.
-func ParsePull(body []byte) (r PullRequest, status string) {
+// Parse parses the body of CONSUMER.MSG.NEXT: a batch size or a JSON object. Anything else, and a batch size below one, requests one
+// message. A non-empty status rejects the request.
+func Parse(body []byte) (r Request, status string) {
 	body = bytes.TrimSpace(body)
 	switch {
 	case len(body) == 0:
 	case body[0] == '{':
 		if err := json.Unmarshal(body, &r); err != nil {
-			return PullRequest{}, statusBadPull + err.Error()
+			return Request{}, statusBadPull + err.Error()
 		}
 		if r.IdleHeartbeat > 0 && r.IdleHeartbeat > r.Expires/2 {
-			return PullRequest{}, statusHeartbeatTooLarge
+			return Request{}, statusHeartbeatTooLarge
 		}
 	default:
 		if n, err := strconv.Atoi(string(body)); err == nil {
@@ -69,8 +86,8 @@ func ParsePull(body []byte) (r PullRequest, status string) {
 	return r, ""
 }
 
-// Check holds the request against the limits of the consumer. A status that is not empty refuses it.
-func (r *PullRequest) Check(config *ConsumerConfig) (status string) {
+// Check validates the request against the consumer's configuration. A non-empty status rejects it.
+func (r *Request) Check(config *jsapi.ConsumerConfig) (status string) {
 	switch {
 	case config.Push():
 		return StatusPushBased
@@ -80,23 +97,23 @@ func (r *PullRequest) Check(config *ConsumerConfig) (status string) {
 		return fmt.Sprintf("409 Exceeded MaxRequestExpires of %v", config.MaxExpires)
 	case config.MaxBytes > 0 && r.MaxBytes > config.MaxBytes:
 		return fmt.Sprintf("409 Exceeded MaxRequestMaxBytes of %d", config.MaxBytes)
-	case (r.MinPending != 0 || r.MinAckPending != 0) && config.PriorityPolicy != PriorityOverflow:
+	case (r.MinPending != 0 || r.MinAckPending != 0) && config.PriorityPolicy != jsapi.PriorityOverflow:
 		return statusNotOverflow
-	case r.ID != "" && config.PriorityPolicy != PriorityPinnedClient:
+	case r.ID != "" && config.PriorityPolicy != jsapi.PriorityPinnedClient:
 		return statusNotPinned
 	case r.Priority < 0 || r.Priority > priorityMax:
 		return statusPriorityRange
-	case config.PriorityPolicy != PriorityNone && r.Group == "":
+	case config.PriorityPolicy != jsapi.PriorityNone && r.Group == "":
 		return statusGroupMissing
-	case config.PriorityPolicy != PriorityNone && !slices.Contains(config.PriorityGroups, r.Group):
+	case config.PriorityPolicy != jsapi.PriorityNone && !slices.Contains(config.PriorityGroups, r.Group):
 		return statusGroupInvalid
 	}
 	return ""
 }
 
-// ExpiresAt returns the instant at which the request times out when it arrived at now, both unix nanoseconds; 0 means
-// never. A negative lifetime has passed at once.
-func (r *PullRequest) ExpiresAt(now int64) int64 {
+// ExpiresAt returns when a request that arrived at now times out, in Unix nanoseconds, or 0 if it never does. A negative Expires times out
+// immediately.
+func (r *Request) ExpiresAt(now int64) int64 {
 	if r.Expires == 0 {
 		return 0
 	}

@@ -1,9 +1,11 @@
-package jsapi
+// Package jsack encodes and parses the acknowledgement protocol of consumers: the reply subjects of delivered messages, and the
+// bodies that clients send to them.
+package jsack
 
 import "strconv"
 
-// AckReply is what the reply subject of a delivered message says (ADR-15).
-type AckReply struct {
+// Reply is the metadata in the reply subject of a delivered message (ADR-15).
+type Reply struct {
 	// Stream and Consumer are names. After parsing they alias the subject.
 	Stream, Consumer string
 	// Delivered counts the deliveries of the message to the consumer, this one included.
@@ -14,39 +16,38 @@ type AckReply struct {
 	TimeNanos int64
 	// Pending is the number of messages that still matched after this one.
 	Pending uint64
-	// Domain and AccountHash are set in the second form of the subject only; a missing domain is "_".
+	// Domain and AccountHash are only present in version 2 of the subject. A missing domain is "_".
 	Domain, AccountHash string
 }
 
 const (
 	ackPrefix      = "$JS.ACK."
-	ackTokensFirst = 9  // tokens of the first form
-	ackTokensNext  = 11 // tokens of the second form; it may have more, which are ignored
+	ackTokensFirst = 9  // tokens in version 1
+	ackTokensNext  = 11 // tokens in version 2; further ones are ignored
 	ackTokensMax   = 16
 )
 
-// AppendAckReply appends the reply subject in its first form, $JS.ACK.stream.consumer.delivered.sseq.cseq.time.pending.
-// Domain and AccountHash do not count. It allocates nothing beyond growing dst.
-func AppendAckReply(dst []byte, r *AckReply) []byte {
+// AppendReply appends a version 1 reply subject, $JS.ACK.stream.consumer.delivered.sseq.cseq.time.pending. It ignores Domain and
+// AccountHash, and allocates nothing beyond growing dst.
+func AppendReply(dst []byte, r *Reply) []byte {
 	dst = append(dst, ackPrefix...)
 	dst = append(dst, r.Stream...)
 	dst = append(dst, '.')
 	dst = append(dst, r.Consumer...)
 	dst = append(dst, '.')
-	dst = appendUint(dst, r.Delivered)
+	dst = strconv.AppendUint(dst, r.Delivered, 10)
 	dst = append(dst, '.')
-	dst = appendUint(dst, r.StreamSeq)
+	dst = strconv.AppendUint(dst, r.StreamSeq, 10)
 	dst = append(dst, '.')
-	dst = appendUint(dst, r.ConsumerSeq)
+	dst = strconv.AppendUint(dst, r.ConsumerSeq, 10)
 	dst = append(dst, '.')
-	dst = appendInt(dst, r.TimeNanos)
+	dst = strconv.AppendInt(dst, r.TimeNanos, 10)
 	dst = append(dst, '.')
-	return appendUint(dst, r.Pending)
+	return strconv.AppendUint(dst, r.Pending, 10)
 }
 
-// ParseAckReply reads a reply subject in either form. It reports false for anything else: such a subject is an ordinary
-// one. The strings of r alias subject.
-func ParseAckReply(subject string) (r AckReply, ok bool) {
+// ParseReply parses a reply subject of either version, and returns false for any other subject. The strings in r alias subject.
+func ParseReply(subject string) (r Reply, ok bool) {
 	if len(subject) < len(ackPrefix) || subject[:len(ackPrefix)] != ackPrefix {
 		return r, false
 	}

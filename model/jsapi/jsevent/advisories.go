@@ -1,4 +1,7 @@
-package jsapi
+// Package jsevent defines the subjects and JSON bodies of JetStream advisories and metrics.
+package jsevent
+
+import "weir/model/jsapi"
 
 // Subjects of advisories and metrics. Those that end in a dot are followed by stream, or by stream and consumer.
 const (
@@ -48,11 +51,11 @@ const (
 	AdvisoryDelete = "delete"
 )
 
-// Event is the beginning of every advisory and metric. ID is a random text of 22 characters.
+// Event holds the fields common to all advisories and metrics. ID is a random string of 22 characters.
 type Event struct {
-	Type string `json:"type"`
-	ID   string `json:"id"`
-	Time Time   `json:"timestamp"`
+	Type string     `json:"type"`
+	ID   string     `json:"id"`
+	Time jsapi.Time `json:"timestamp"`
 }
 
 // APIAudit reports an answered API request.
@@ -66,23 +69,23 @@ type APIAudit struct {
 	Domain   string      `json:"domain,omitempty"`
 }
 
-// ClientInfo says who made a request.
+// ClientInfo identifies the client that made a request.
 type ClientInfo struct {
-	Start     *Time  `json:"start,omitempty"`
-	Stop      *Time  `json:"stop,omitempty"`
-	Host      string `json:"host,omitempty"`
-	ID        uint64 `json:"id,omitempty"`
-	Account   string `json:"acc,omitempty"`
-	Service   string `json:"svc,omitempty"`
-	User      string `json:"user,omitempty"`
-	Name      string `json:"name,omitempty"`
-	Lang      string `json:"lang,omitempty"`
-	Version   string `json:"ver,omitempty"`
-	RTT       int64  `json:"rtt,omitempty"`
-	Server    string `json:"server,omitempty"`
-	Cluster   string `json:"cluster,omitempty"`
-	IssuerKey string `json:"issuer_key,omitempty"`
-	NameTag   string `json:"name_tag,omitempty"`
+	Start     *jsapi.Time `json:"start,omitempty"`
+	Stop      *jsapi.Time `json:"stop,omitempty"`
+	Host      string      `json:"host,omitempty"`
+	ID        uint64      `json:"id,omitempty"`
+	Account   string      `json:"acc,omitempty"`
+	Service   string      `json:"svc,omitempty"`
+	User      string      `json:"user,omitempty"`
+	Name      string      `json:"name,omitempty"`
+	Lang      string      `json:"lang,omitempty"`
+	Version   string      `json:"ver,omitempty"`
+	RTT       int64       `json:"rtt,omitempty"`
+	Server    string      `json:"server,omitempty"`
+	Cluster   string      `json:"cluster,omitempty"`
+	IssuerKey string      `json:"issuer_key,omitempty"`
+	NameTag   string      `json:"name_tag,omitempty"`
 	// Tags are what the issuer said of the client.
 	Tags       []string `json:"tags,omitempty"`
 	Kind       string   `json:"kind,omitempty"`
@@ -115,7 +118,7 @@ type ConsumerActionEvent struct {
 	Domain   string `json:"domain,omitempty"`
 }
 
-// MaxDeliverEvent reports that a message was delivered as often as the consumer allows.
+// MaxDeliverEvent reports that a message reached max_deliver.
 type MaxDeliverEvent struct {
 	Event
 	Stream     string `json:"stream"`
@@ -140,14 +143,14 @@ type DeliveryEvent struct {
 // PauseEvent reports that a consumer was paused, or that its pause ended.
 type PauseEvent struct {
 	Event
-	Stream     string `json:"stream"`
-	Consumer   string `json:"consumer"`
-	Paused     bool   `json:"paused"`
-	PauseUntil Time   `json:"pause_until"`
-	Domain     string `json:"domain,omitempty"`
+	Stream     string     `json:"stream"`
+	Consumer   string     `json:"consumer"`
+	Paused     bool       `json:"paused"`
+	PauseUntil jsapi.Time `json:"pause_until"`
+	Domain     string     `json:"domain,omitempty"`
 }
 
-// PinEvent reports that a client of a priority group was pinned (PinnedID), or is no longer (Reason).
+// PinEvent reports that a client of a priority group was pinned (PinnedID) or unpinned (Reason).
 type PinEvent struct {
 	Event
 	Account  string `json:"account,omitempty"`
@@ -174,18 +177,18 @@ type ConsumerAckEvent struct {
 // SnapshotCreateEvent reports that a backup of a stream begins.
 type SnapshotCreateEvent struct {
 	Event
-	Stream string      `json:"stream"`
-	State  StreamState `json:"state"`
-	Client *ClientInfo `json:"client"`
-	Domain string      `json:"domain,omitempty"`
+	Stream string            `json:"stream"`
+	State  jsapi.StreamState `json:"state"`
+	Client *ClientInfo       `json:"client"`
+	Domain string            `json:"domain,omitempty"`
 }
 
 // SnapshotCompleteEvent reports that a backup of a stream has ended, with Error when it has failed.
 type SnapshotCompleteEvent struct {
 	Event
 	Stream string      `json:"stream"`
-	Start  Time        `json:"start"`
-	End    Time        `json:"end"`
+	Start  jsapi.Time  `json:"start"`
+	End    jsapi.Time  `json:"end"`
 	Client *ClientInfo `json:"client"`
 	Domain string      `json:"domain,omitempty"`
 	Error  string      `json:"error,omitempty"`
@@ -203,8 +206,8 @@ type RestoreCreateEvent struct {
 type RestoreCompleteEvent struct {
 	Event
 	Stream string      `json:"stream"`
-	Start  Time        `json:"start"`
-	End    Time        `json:"end"`
+	Start  jsapi.Time  `json:"start"`
+	End    jsapi.Time  `json:"end"`
 	Bytes  int64       `json:"bytes"`
 	Client *ClientInfo `json:"client"`
 	Domain string      `json:"domain,omitempty"`

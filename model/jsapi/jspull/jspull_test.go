@@ -1,0 +1,84 @@
+package jspull
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"weir/model/jsapi"
+)
+
+func TestPullBodies(t *testing.T) {
+	for body, want := range map[string]Request{
+		"":                                 {Batch: 1},
+		"  7 ":                             {Batch: 7},
+		"-3":                               {Batch: 1},
+		"whatever":                         {Batch: 1},
+		`{}`:                               {Batch: 1},
+		`{"batch":5,"x":1}`:                {Batch: 5},
+		`{"max_bytes":-1}`:                 {Batch: 1},
+		`{"no_wait":true}`:                 {Batch: 1, NoWait: true},
+		`{"expires":-5}`:                   {Batch: 1, Expires: -5},
+		`{"expires":4,"idle_heartbeat":2}`: {Batch: 1, Expires: 4, IdleHeartbeat: 2},
+	} {
+		if got, status := Parse([]byte(body)); status != "" || got != want {
+			t.Errorf("%q: got %+v, status %q", body, got, status)
+		}
+	}
+	for body, want := range map[string]string{
+		`{"idle_heartbeat":2}`:             "400 Bad Request - heartbeat value too large",
+		`{"expires":3,"idle_heartbeat":2}`: "400 Bad Request - heartbeat value too large",
+		`{"batch":`:                        "400 Bad Request - unexpected end of JSON input",
+	} {
+		if _, status := Parse([]byte(body)); status != want {
+			t.Errorf("%q: status %q, want %q", body, status, want)
+		}
+	}
+}
+
+func TestPullLimits(t *testing.T) {
+	limited := &jsapi.ConsumerConfig{MaxBatch: 10, MaxExpires: time.Second, MaxBytes: 100}
+	for _, c := range []struct {
+		r      Request
+		config *jsapi.ConsumerConfig
+		want   string
+	}{
+		{Request{Batch: 10, Expires: time.Second, MaxBytes: 100}, limited, ""},
+		{Request{Batch: 11}, limited, "409 Exceeded MaxRequestBatch of 10"},
+		{Request{Expires: time.Second + 1}, limited, "409 Exceeded MaxRequestExpires of 1s"},
+		{Request{MaxBytes: 101}, limited, "409 Exceeded MaxRequestMaxBytes of 100"},
+		{Request{}, &jsapi.ConsumerConfig{DeliverSubject: "x"}, StatusPushBased},
+		{Request{MinPending: 1}, limited, "400 Bad Request - Not a Overflow Priority consumer"},
+		{Request{ID: "x"}, limited, "400 Bad Request - Not a Pinned Client Priority consumer"},
+		{Request{Priority: 10}, limited, "400 Bad Request - Priority must be between 0 and 9"},
+		{Request{Group: "g"}, limited, ""},
+	} {
+		if got := c.r.Check(c.config); got != c.want {
+			t.Errorf("%+v: got %q, want %q", c.r, got, c.want)
+		}
+	}
+}
+
+func TestExpiresAtSaturates(t *testing.T) {
+	for _, c := range []struct {
+		expires time.Duration
+		want    int64
+	}{{0, 0}, {5, 105}, {-5, 99}, {math.MaxInt64, math.MaxInt64}} {
+		r := Request{Expires: c.expires}
+		if got := r.ExpiresAt(100); got != c.want {
+			t.Errorf("expires %d: got %d, want %d", c.expires, got, c.want)
+		}
+	}
+}
+
+func FuzzParsePull(f *testing.F) {
+	for _, seed := range []string{"", "5", `{"batch":1,"expires":5}`, `{"no_wait":true}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		r, status := Parse(body)
+		if status == "" && (r.Batch < 1 || r.MaxBytes < 0 || r.IdleHeartbeat < 0) {
+			t.Fatalf("%q: %+v", body, r)
+		}
+	})
+}
