@@ -9,7 +9,7 @@ import (
 	"weir/spec/assert"
 )
 
-// create adds a stream. Creating one that exists with the same configuration succeeds and changes nothing.
+// create adds a stream. It is idempotent for an identical configuration.
 func (m *Machine) create(c *command.Command, out *effect.List) (group uint64, created bool, refused *jsapi.Error) {
 	p := parseProposal(c.Config)
 	id := key{string(c.Account), string(c.Name)}
@@ -33,7 +33,7 @@ func (m *Machine) create(c *command.Command, out *effect.List) (group uint64, cr
 		Config: p.Config, JSON: p.Config.AppendJSON(nil),
 	}
 	stream.BirthJSON = stream.JSON
-	if refused := m.begin(stream, p); refused != nil {
+	if refused := m.planner.placeNew(stream, p); refused != nil {
 		return 0, false, refused
 	}
 	m.nextGroup++
@@ -51,6 +51,7 @@ func (m *Machine) update(c *command.Command, out *effect.List) (group uint64, re
 	if refused := m.CheckOrigin(old.Account, p.Config, false); refused != nil {
 		return 0, refused
 	}
+	// This is checked here and not by the proposer, because another update may have been applied in between.
 	if refused := p.Config.CheckUpdate(old.Config); refused != nil {
 		return 0, refused
 	}
@@ -60,7 +61,7 @@ func (m *Machine) update(c *command.Command, out *effect.List) (group uint64, re
 	stream := *old
 	stream.Config, stream.JSON = p.Config, p.Config.AppendJSON(nil)
 	stream.Version++
-	if refused := m.replan(&stream, old, p); refused != nil {
+	if refused := m.planner.replan(&stream, old, p); refused != nil {
 		return 0, refused
 	}
 	m.replace(old, &stream)
@@ -68,7 +69,7 @@ func (m *Machine) update(c *command.Command, out *effect.List) (group uint64, re
 	if stream.Placement != old.Placement {
 		out.Add(effect.GroupPlaced).Group = stream.Group
 	} else if p.Limits.Clustered {
-		m.repair(&stream, &p.View, out) // what was missing may have a place by now
+		m.repair(&stream, &p.View, out) // a server may have become available for a missing replica
 	}
 	return stream.Group, nil
 }
@@ -83,8 +84,8 @@ func (m *Machine) delete(c *command.Command, out *effect.List) (group uint64, re
 	return stream.Group, nil
 }
 
-// settle notes that a group has the replicas that it shall have, so that the servers of its former ones may drop them. A
-// report about an older placement, or about a group that is gone, changes nothing.
+// settle records that a group has reached its desired membership, so that former replicas can be deleted. A report about an older placement
+// or a deleted group is ignored.
 func (m *Machine) settle(c *command.Command, out *effect.List) (changed bool) {
 	old := m.byGroup[c.Version]
 	if old == nil || old.IsSettled() || c.Keep != old.Placement {
@@ -94,14 +95,16 @@ func (m *Machine) settle(c *command.Command, out *effect.List) (changed bool) {
 	stream.Former, stream.Settled, stream.Moving = nil, old.Placement, false
 	m.replace(old, &stream)
 	out.Add(effect.GroupSettled).Group = stream.Group
+	// The servers of the former replicas are eligible again. A view without online servers comes from a proposer that knows no peers, and
+	// must not place anything.
 	if view := parseView(c.Config); len(c.Config) == 0 || len(view.Online) > 0 {
 		m.repair(&stream, view, out)
 	}
 	return true
 }
 
-// takeOff puts another server in the place of one that has a replica of the stream.
-func (m *Machine) takeOff(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
+// reassign moves a stream's replica to another server, or replaces a damaged one in place.
+func (m *Machine) reassign(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
 	p := parseProposal(c.Config)
 	old := m.byName[key{string(c.Account), string(c.Name)}]
 	if old == nil {
@@ -119,7 +122,7 @@ func (m *Machine) takeOff(c *command.Command, out *effect.List) (group uint64, r
 	}
 	p.Config, p.Limits.Clustered = old.Config, true
 	keep := without(old.Replicas, p.Server)
-	servers, failed := m.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).choose(max(old.Config.Replicas, len(keep)))
+	servers, failed := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).choose(max(old.Config.Replicas, len(keep)))
 	if failed != nil {
 		return 0, jsapi.CodePeerRemap.Err()
 	}
@@ -127,8 +130,8 @@ func (m *Machine) takeOff(c *command.Command, out *effect.List) (group uint64, r
 	return old.Group, nil
 }
 
-// replaceReplica puts a new replica in the place of one that is damaged, on the same server: what the old one promised to
-// the group it may have forgotten, so it never comes back. A stream that has no other replica keeps it, with its data.
+// replaceReplica replaces a damaged replica with a new one on the same server. The old one may have lost its Raft log or vote, so its ID
+// must never return. A stream's only replica is not replaced, as it holds the only copy of the data.
 func (m *Machine) replaceReplica(old *Stream, replica uint64, out *effect.List) *jsapi.Error {
 	at := slices.IndexFunc(old.Replicas, func(r Replica) bool { return r.ID == replica })
 	if at < 0 || len(old.Replicas) < 2 {
@@ -136,43 +139,43 @@ func (m *Machine) replaceReplica(old *Stream, replica uint64, out *effect.List) 
 	}
 	next := *old
 	next.Replicas = slices.Clone(old.Replicas)
-	next.Replicas[at] = m.newReplica(old.Replicas[at].Server)
+	next.Replicas[at] = m.planner.newReplica(old.Replicas[at].Server)
 	next.Placement++
 	m.replace(old, &next)
 	out.Add(effect.GroupPlaced).Group = next.Group
 	return nil
 }
 
-// register makes a server known. A known server of the same name that the proposer does not reach is replaced by it, and
-// so are its replicas.
+// register adds or updates a server. If an offline server has the same name, the new one takes over its name and replicas.
 func (m *Machine) register(c *command.Command, out *effect.List) (changed bool, refused *jsapi.Error) {
 	r := parseRegistration(c.Config)
-	server, known, named := r.Server, m.servers[r.Server.ID], m.ServerNamed(r.Server.Name)
+	server, known, named := r.Server, m.planner.servers[r.Server.ID], m.ServerNamed(r.Server.Name)
 	server.Removed = false
 	if len(r.View.Online) > 0 && !slices.Contains(r.View.Online, server.ID) {
-		r.View.Online = append(r.View.Online, server.ID) // it asks, so it is there
+		r.View.Online = append(r.View.Online, server.ID) // it sent the request, so it is online
 	}
 	switch {
 	case known != nil && known.Removed:
 		return false, jsapi.CodeClusterServerNotMember.Err()
 	case named != nil && named.ID != server.ID && (known != nil || slices.Contains(r.View.Online, named.ID)):
 		return false, jsapi.CodeRaftGeneral.With("another server has the name")
-	case known == nil && len(m.servers) >= ServersMax:
+	case known == nil && len(m.planner.servers) >= ServersMax:
 		return false, jsapi.CodeRaftGeneral.With("the cluster has had too many servers")
 	case known != nil && known.Same(&server):
 	default:
 		m.enroll(&server, &r.View, out)
 		changed = true
 	}
+	// Even a registration that changes nothing brings a fresh view, in which missing replicas may find a server.
 	for _, s := range slices.Clone(m.order) {
 		m.repair(s, &r.View, out)
 	}
 	return changed, nil
 }
 
-// enroll enters what is new about a server. Another one that has had its name so far is replaced by it.
+// enroll stores a new or changed server, and removes any other server with its name.
 func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
-	first, known, named := len(m.servers) == 0, m.servers[server.ID], m.ServerNamed(server.Name)
+	first, known, named := len(m.planner.servers) == 0, m.planner.servers[server.ID], m.ServerNamed(server.Name)
 	if known != nil {
 		server.Registered = known.Registered
 	} else {
@@ -192,31 +195,31 @@ func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 		case first:
 			m.adopt(s, server.ID, out)
 		case named != nil && named.ID != server.ID:
-			m.hand(s, &succession{from: named.ID, to: server.ID, view: view}, out)
+			m.handOver(s, &succession{from: named.ID, to: server.ID, view: view}, out)
 		}
 	}
 }
 
-// adopt gives a stream from before the first registration to the server that had it alone.
+// adopt assigns a stream that predates the first registration to the formerly standalone server.
 func (m *Machine) adopt(s *Stream, server uint64, out *effect.List) {
 	assert.True(len(s.Replicas) == 0, "a stream of a catalog without servers has no replicas", s.Group)
 	next := *s
-	next.Replicas = []Replica{{ID: aloneReplica, Server: server}}
+	next.Replicas = []Replica{{ID: standaloneReplica, Server: server}}
 	next.Birth, next.Placement, next.Settled = next.Replicas, 1, 1
 	m.replace(s, &next)
 	out.Add(effect.GroupPlaced).Group = s.Group
 }
 
-// succession is one server in the place of another, as the proposer sees the cluster.
+// succession describes the replacement of one server by another.
 type succession struct {
 	from, to uint64
 	view     *View
 }
 
-// hand puts one server in the place of another, if the stream may be placed there. The repair that follows looks for other servers
-// otherwise.
-func (m *Machine) hand(s *Stream, by *succession, out *effect.List) {
-	if _, ok := s.Member(by.from); !ok || !m.mayHave(s, by) {
+// handOver moves a replica to the successor of its server, if the stream's placement allows that. Otherwise the repair that follows looks for
+// another server.
+func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
+	if _, ok := s.Member(by.from); !ok || !m.planner.canSucceed(s, by) {
 		return
 	}
 	servers := make([]uint64, 0, len(s.Replicas))
@@ -229,14 +232,14 @@ func (m *Machine) hand(s *Stream, by *succession, out *effect.List) {
 	m.relocate(s, servers, out)
 }
 
-// unregister takes a server out of the cluster; its replicas go to others as far as there are any.
+// unregister removes a server from the cluster and moves its replicas to other servers where possible.
 func (m *Machine) unregister(c *command.Command, out *effect.List) *jsapi.Error {
 	p := parseProposal(c.Config)
-	server := m.servers[c.Version]
+	server := m.planner.servers[c.Version]
 	if server == nil || server.Removed {
 		return jsapi.CodeClusterServerNotMember.Err()
 	}
-	if len(m.roster) == 1 {
+	if len(m.planner.roster) == 1 {
 		return jsapi.CodeRaftGeneral.With("the last server of a cluster can not be removed")
 	}
 	gone := *server

@@ -7,7 +7,7 @@ import (
 	"weir/spec/assert"
 )
 
-// Stream returns the stream of the account, nil when there is none. One that is being restored is not there yet.
+// Stream returns a stream of an account, or nil if it does not exist or is being restored.
 func (m *Machine) Stream(account, name string) *Stream {
 	if s := m.byName[key{account, name}]; s != nil && !s.Config.Restoring() {
 		return s
@@ -15,11 +15,10 @@ func (m *Machine) Stream(account, name string) *Stream {
 	return nil
 }
 
-// ByGroup returns the stream of the group, nil when it has none (any more).
+// ByGroup returns the stream of a Raft group, or nil.
 func (m *Machine) ByGroup(group uint64) *Stream { return m.byGroup[group] }
 
-// Streams returns the streams of the account, ascending by name, without those that are being restored. The slice is the
-// machine's: it is valid until the next Apply and must not be changed.
+// Streams returns an account's streams sorted by name, except those being restored. The slice is read-only and valid until the next Apply.
 func (m *Machine) Streams(account string) []*Stream {
 	lo, _ := slices.BinarySearchFunc(m.order, account, func(s *Stream, account string) int {
 		return cmp.Compare(s.Account, account)
@@ -48,14 +47,13 @@ func (m *Machine) Restoring() (streams []*Stream) {
 	return streams
 }
 
-// All returns every stream, ascending by account and name, also those that are being restored. The slice is the machine's: it is valid until the next Apply
-// and must not be changed.
+// All returns every stream, including those being restored, sorted by account and name. The slice is read-only and valid until the next
+// Apply.
 func (m *Machine) All() []*Stream { return m.order }
 
-// Reserved returns the bytes that the streams of the account reserve in memory and on disk, counted once for a stream
-// whatever its number of replicas, as clients are told.
+// Reserved returns the bytes that an account's streams reserve in memory and on disk. Each stream counts once, not once per replica.
 func (m *Machine) Reserved(account string) (memory, store uint64) {
-	u := m.usages[account]
+	u := m.quotas.usages[account]
 	if u == nil {
 		return 0, 0
 	}
@@ -70,7 +68,7 @@ func (m *Machine) insert(s *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, s, compareStreams)
 	assert.True(!found && m.byGroup[s.Group] == nil, "stream is new in the catalog", s.Group)
 	m.order = slices.Insert(m.order, at, s)
-	m.enter(s)
+	m.track(s)
 }
 
 func (m *Machine) remove(s *Stream) {
@@ -79,19 +77,19 @@ func (m *Machine) remove(s *Stream) {
 	m.order = slices.Delete(m.order, at, at+1)
 	delete(m.byName, key{s.Account, s.Name})
 	delete(m.byGroup, s.Group)
-	m.leave(s)
+	m.untrack(s)
 }
 
-// replace puts the next version of an entry in its place.
+// replace substitutes a new version of a stream for the old one.
 func (m *Machine) replace(old, next *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, old, compareStreams)
 	assert.True(found && m.order[at] == old && old.Group == next.Group, "stream is in the catalog", old.Group)
-	m.leave(old)
+	m.untrack(old)
 	m.order[at] = next
-	m.enter(next)
+	m.track(next)
 }
 
-func (m *Machine) enter(s *Stream) {
+func (m *Machine) track(s *Stream) {
 	assert.True(distinct(s), "the replicas of a stream are on distinct servers", s.Group)
 	m.byName[key{s.Account, s.Name}] = s
 	m.byGroup[s.Group] = s
@@ -99,24 +97,26 @@ func (m *Machine) enter(s *Stream) {
 		m.restoring++
 	}
 	m.sum += hashStream(s)
-	m.count(s)
+	m.quotas.count(s, 1)
+	m.planner.count(s, 1)
 	for _, pattern := range s.Config.Subjects {
 		m.claimsOf(s.Account).add(pattern, s.Group)
 	}
-	m.enterCopier(s)
+	m.copiers.add(s)
 	m.markDirty(s.Group)
 }
 
-func (m *Machine) leave(s *Stream) {
+func (m *Machine) untrack(s *Stream) {
 	if s.Config.Restoring() {
 		m.restoring--
 	}
 	m.sum -= hashStream(s)
-	m.uncount(s)
+	m.quotas.count(s, -1)
+	m.planner.count(s, -1)
 	for _, pattern := range s.Config.Subjects {
 		m.claimsOf(s.Account).drop(pattern, s.Group)
 	}
-	m.leaveCopier(s)
+	m.copiers.remove(s)
 	m.markDirty(s.Group)
 }
 
@@ -133,6 +133,5 @@ func distinct(s *Stream) bool {
 	return true
 }
 
-// Spoil makes the state another one than that which the log leads to, as memory that fails may. It is for the simulator and for
-// tests.
+// Spoil makes the state diverge from the log, as faulty memory might. It exists for the simulator and for tests.
 func (m *Machine) Spoil() { m.sum++ }

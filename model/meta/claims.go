@@ -8,8 +8,8 @@ import (
 	"weir/spec/assert"
 )
 
-// claims are the subjects that the streams of one account capture, as a tree of tokens. No two streams capture the same
-// subject, so that every pattern has one owner. Its purpose is that a new stream is not compared with all others.
+// claims is a token tree of the subjects of one account's streams. Streams never overlap, so each pattern has one owner. The tree avoids
+// comparing a new stream with every other one.
 type claims struct {
 	root claim
 }
@@ -19,7 +19,7 @@ type claim struct {
 	owner uint64            // group of the stream whose pattern ends here, 0: none
 }
 
-// add notes that the group captures the pattern.
+// add records that a group captures a pattern.
 func (c *claims) add(pattern string, group uint64) {
 	at := &c.root
 	for lo := 0; lo <= len(pattern); {
@@ -38,7 +38,7 @@ func (c *claims) add(pattern string, group uint64) {
 	at.owner = group
 }
 
-// drop takes back what add noted, and the branches that nothing is left of.
+// drop undoes add and prunes empty branches.
 func (c *claims) drop(pattern string, group uint64) {
 	path := []*claim{&c.root}
 	tokens := []string{""}
@@ -59,22 +59,21 @@ func (c *claims) drop(pattern string, group uint64) {
 	}
 }
 
-// comparedMax bounds the work of comparing the subjects of a new configuration with those of other streams: about a hundred milliseconds.
-// Each of many subjects with wildcards may have to be compared with each of many others.
+// comparedMax bounds the steps of an overlap check, to about 100 ms. With many wildcards the check is quadratic.
 const comparedMax = 1 << 20
 
-// comparison looks for a subject that both one set of patterns and another one match. Both are walked together, so that its work is
-// proportional to the smaller one as long as there are few wildcards.
+// comparison searches two trees for overlapping patterns. It walks both together, so with few wildcards its cost is proportional to the
+// smaller one.
 type comparison struct {
 	self uint64 // the group whose own claims do not count
-	left int    // how much more is compared
+	left int    // remaining budget
 }
 
 func (c *comparison) foreign(at *claim) bool { return at != nil && at.owner != 0 && at.owner != c.self }
 
-// meet reports whether a subject is matched by what is wanted and by what others claim, from the same token on. It also does when it gives
-// up; then nothing is left.
-func (c *comparison) meet(wanted, claimed *claim) bool {
+// overlap reports whether a pattern below wanted overlaps another group's pattern below claimed. It also returns true when the budget runs
+// out.
+func (c *comparison) overlap(wanted, claimed *claim) bool {
 	if c.left--; c.left <= 0 {
 		return true
 	}
@@ -84,34 +83,36 @@ func (c *comparison) meet(wanted, claimed *claim) bool {
 		wanted.below[">"] != nil && c.anyBelow(claimed):
 		return true
 	}
+	// A "*" on either side pairs with every token on the other.
 	if every := wanted.below["*"]; every != nil {
 		for token, below := range claimed.below { // order-free: one find is as good as another
-			if token != ">" && c.meet(every, below) {
+			if token != ">" && c.overlap(every, below) {
 				return true
 			}
 		}
 	}
 	if every := claimed.below["*"]; every != nil {
 		for token, below := range wanted.below { // order-free: as above
-			if token != ">" && token != "*" && c.meet(below, every) {
+			if token != ">" && token != "*" && c.overlap(below, every) {
 				return true
 			}
 		}
 	}
+	// Literal tokens only pair with themselves, so iterating over the smaller map suffices.
 	fewer, more := wanted.below, claimed.below
 	if len(fewer) > len(more) {
 		fewer, more = more, fewer
 	}
 	c.left -= len(fewer)
 	for token := range fewer { // order-free: as above
-		if token != ">" && token != "*" && more[token] != nil && c.meet(wanted.below[token], claimed.below[token]) {
+		if token != ">" && token != "*" && more[token] != nil && c.overlap(wanted.below[token], claimed.below[token]) {
 			return true
 		}
 	}
 	return false
 }
 
-// anyBelow reports whether others claim a longer subject.
+// anyBelow reports whether another group owns a pattern below at.
 func (c *comparison) anyBelow(at *claim) bool {
 	for _, below := range at.below { // order-free: one find is as good as another
 		if c.left--; c.left <= 0 || c.foreign(below) || c.anyBelow(below) {
@@ -131,10 +132,10 @@ func (m *Machine) claimsOf(account string) *claims {
 	return c
 }
 
-// taken reports whether another group than self captures something that one of the patterns matches.
+// taken reports whether one of the patterns overlaps the subjects of a group other than self.
 func (c *claims) taken(patterns []string, self uint64) bool {
 	search := comparison{self: self, left: math.MaxInt}
-	return search.meet(&wanted(patterns).root, &c.root)
+	return search.overlap(&wanted(patterns).root, &c.root)
 }
 
 func wanted(patterns []string) *claims {
@@ -145,7 +146,7 @@ func wanted(patterns []string) *claims {
 	return c
 }
 
-// checkOverlap refuses subjects that another stream of the account than that of the group captures.
+// checkOverlap rejects subjects that overlap those of another stream in the account.
 func (m *Machine) checkOverlap(account string, group uint64, config *jsapi.StreamConfig) *jsapi.Error {
 	if m.claimsOf(account).taken(config.Subjects, group) {
 		return jsapi.CodeStreamSubjectOverlap.Err()
@@ -153,14 +154,14 @@ func (m *Machine) checkOverlap(account string, group uint64, config *jsapi.Strea
 	return nil
 }
 
-// CheckSubjects refuses subjects that take too long to compare with those of other streams. It is asked before a configuration is proposed;
-// then the catalog compares them whatever it takes, so that all servers agree.
+// CheckSubjects rejects subjects whose overlap check is too expensive. It must be called before proposing a configuration: Apply has no
+// budget, because the number of steps depends on map order and all replicas must agree.
 func (m *Machine) CheckSubjects(account string, config *jsapi.StreamConfig) *jsapi.Error {
 	search := comparison{left: comparedMax}
 	if own := m.Stream(account, config.Name); own != nil {
 		search.self = own.Group
 	}
-	if search.meet(&wanted(config.Subjects).root, &m.claimsOf(account).root); search.left > 0 {
+	if search.overlap(&wanted(config.Subjects).root, &m.claimsOf(account).root); search.left > 0 {
 		return nil
 	}
 	return jsapi.CodeStreamInvalidConfig.With("too many subjects with wildcards to compare with those of other streams")

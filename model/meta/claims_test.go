@@ -71,7 +71,7 @@ func TestComparingManySubjectsIsCheap(t *testing.T) {
 		{"l.%d", "l.*.%d"}, {"l.*.%d", "l.%d"}, {"l.%d.x", "l.*.y%d"}, {"a.%d", "b.%d"}, {"a%d.x", "b%d.>"}, {"a.%d", "a.x%d.*"},
 	} {
 		search := comparison{left: math.MaxInt}
-		if search.meet(&wanted(list(c.wanted)).root, &wanted(list(c.claimed)).root) {
+		if search.overlap(&wanted(list(c.wanted)).root, &wanted(list(c.claimed)).root) {
 			t.Errorf("%s overlaps with %s", c.wanted, c.claimed)
 		}
 		if work := math.MaxInt - search.left; work > 4*many {

@@ -27,7 +27,7 @@ type judge struct {
 
 // state is everything but the head's counters of entries.
 func state(m *Machine) []byte {
-	data := fmt.Appendf(nil, "%d %d %d %v ", m.nextGroup, m.nextReplica, m.registrations, m.formed)
+	data := fmt.Appendf(nil, "%d %d %d %v ", m.nextGroup, m.planner.nextReplica, m.registrations, m.formed)
 	data = m.appendServers(data)
 	for _, s := range m.All() {
 		data = appendStream(data, s)
@@ -344,8 +344,8 @@ func TestCreatesAreBalanced(t *testing.T) {
 
 func TestCatalogOfVersionOneIsRead(t *testing.T) {
 	config := normalised(t, jsapi.StreamConfig{Name: "S"})
-	head := []byte{versionAlone, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 17, 0, 0, 0, 0, 0, 0, 0}
-	stream := append([]byte{versionAlone, 5, 0, 0, 0, 0, 0, 0, 0, 3, 1, 'A'}, config.AppendJSON(nil)...)
+	head := []byte{versionStandalone, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 17, 0, 0, 0, 0, 0, 0, 0}
+	stream := append([]byte{versionStandalone, 5, 0, 0, 0, 0, 0, 0, 0, 3, 1, 'A'}, config.AppendJSON(nil)...)
 	m := New()
 	for id, data := range map[uint64][]byte{headSection: head, FirstGroup: stream} { // order-free: sections stand for themselves
 		if err := m.RestoreSection(id, data); err != nil {
@@ -356,7 +356,7 @@ func TestCatalogOfVersionOneIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := m.Stream("A", "S")
-	if m.Applied() != 7 || m.LastTime() != 9 || m.nextReplica != firstReplica || s.Created != 5 || s.Version != 3 || !s.Config.Equal(config) {
+	if m.Applied() != 7 || m.LastTime() != 9 || m.planner.nextReplica != firstReplica || s.Created != 5 || s.Version != 3 || !s.Config.Equal(config) {
 		t.Fatalf("restored %+v", s)
 	}
 }

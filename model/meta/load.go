@@ -8,25 +8,27 @@ import (
 	"weir/spec/assert"
 )
 
-// Load is how much of the catalog's streams a server carries, counted over the replicas that shall stay.
+// Load sums up the replicas assigned to a server, excluding former ones.
 type Load struct {
-	// Replicas counts replicas, Preferred those that are their stream's preferred leader.
+	// Replicas is their number, and Preferred the number of preferred leaders among them.
 	Replicas, Preferred int
-	// Memory and Store are the bytes that they reserve; sums that are too large are math.MaxInt64.
+	// Memory and Store are the reserved bytes, saturating at math.MaxInt64.
 	Memory, Store int64
 }
 
-// Load returns what the server carries.
-func (m *Machine) Load(server uint64) Load {
-	l := m.loads[server]
+// Load returns the load of a server.
+func (m *Machine) Load(server uint64) Load { return m.planner.load(server) }
+
+func (pl *planner) load(server uint64) Load {
+	l := pl.loads[server]
 	if l == nil {
 		return Load{}
 	}
 	return Load{Replicas: l.replicas, Preferred: l.preferred, Memory: l.memory.value(), Store: l.store.value()}
 }
 
-// tally is a sum of reservations. Clients may reserve as much as they like, so that 64 bits are not enough, and what was
-// added has to be taken out again exactly.
+// tally is a 128-bit sum of reservations. Clients choose max_bytes freely, so 64 bits could overflow, and saturating would make subtraction
+// inexact.
 type tally struct{ high, low uint64 }
 
 func (t *tally) add(n int64) {
@@ -51,7 +53,7 @@ func (t *tally) value() int64 {
 	return int64(t.low)
 }
 
-// load is what a server carries.
+// load is the exact form of Load.
 type load struct {
 	replicas, preferred int
 	memory, store       tally
@@ -64,7 +66,7 @@ func (l *load) reserved(storage jsapi.StorageType) *tally {
 	return &l.store
 }
 
-// usage is what the streams of one account, or of all accounts, reserve.
+// usage sums up the reservations of one account, or of all accounts.
 type usage struct {
 	// memory and store count once per stream, memoryAll and storeAll once per replica that was asked for.
 	memory, store       tally
@@ -73,7 +75,7 @@ type usage struct {
 	tiers [jsapi.ReplicasMax + 1]tierUsage
 }
 
-// tierUsage is what the streams of one tier reserve, each counted once.
+// tierUsage sums up the streams of one tier, counting each once.
 type tierUsage struct {
 	streams       int
 	memory, store tally
@@ -103,26 +105,40 @@ func (u *usage) count(config *jsapi.StreamConfig, change func(*tally, int64)) {
 	change(u.tiers[config.Replicas].reserved(config.Storage), reservedBytes(config))
 }
 
-// count adds the stream to all sums.
-func (m *Machine) count(s *Stream) { m.recount(s, (*tally).add, 1) }
+// quotas tracks the reservations of accounts and checks them against their limits.
+type quotas struct {
+	usages map[string]*usage // by account
+	total  usage
+}
 
-// uncount takes the stream out of all sums.
-func (m *Machine) uncount(s *Stream) { m.recount(s, (*tally).sub, -1) }
-
-func (m *Machine) recount(s *Stream, change func(*tally, int64), sign int) {
-	account := m.usages[s.Account]
+// count adds a stream to its account's usage if sign is 1, and subtracts it if sign is -1.
+func (q *quotas) count(s *Stream, sign int) {
+	change := tallyChange(sign)
+	account := q.usages[s.Account]
 	if account == nil {
 		account = new(usage)
-		m.usages[s.Account] = account
+		q.usages[s.Account] = account
 	}
 	account.count(s.Config, change)
 	account.tiers[s.Config.Replicas].streams += sign
-	m.total.count(s.Config, change)
+	q.total.count(s.Config, change)
+}
+
+func tallyChange(sign int) func(*tally, int64) {
+	if sign < 0 {
+		return (*tally).sub
+	}
+	return (*tally).add
+}
+
+// count adds a stream's replicas to the loads of their servers if sign is 1, and subtracts them if sign is -1.
+func (pl *planner) count(s *Stream, sign int) {
+	change := tallyChange(sign)
 	for i, r := range s.Replicas {
-		l := m.loads[r.Server]
+		l := pl.loads[r.Server]
 		if l == nil {
 			l = new(load)
-			m.loads[r.Server] = l
+			pl.loads[r.Server] = l
 		}
 		l.replicas += sign
 		if i == 0 {

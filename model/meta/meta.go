@@ -1,16 +1,12 @@
-// Package meta is the state machine of the catalog: which servers there are, which streams exist, with which
-// configuration, in which group, and which replicas on which servers each group shall have.
+// Package meta is the replicated state machine of the catalog, which NATS calls the meta group. It holds the servers of the cluster and,
+// for each stream, its configuration, its Raft group and the servers of its replicas.
 //
-// It promises that the whole decision about a create, an update, a delete or a placement is taken in Apply, from the state
-// and the command alone, so that every replica decides alike; that neither a stream's group nor a replica's id is ever
-// used for another; that no server has two replicas of a stream; and that a refused command changes nothing. The
-// configurations in commands have been normalised by their proposer (jsapi.StreamConfig.Normalize), which stamps its
-// limits and what it sees of the cluster into the command as well: limits are configuration of servers and may differ
-// between them.
+// Every decision is made in Apply from the state and the command alone, so all replicas agree. Group and replica IDs are never reused, no
+// server has two replicas of a stream, and a rejected command changes nothing. The proposer normalizes configurations, and includes its
+// limits and its view of the cluster in the command, as these may differ between servers.
 //
-// It does not run groups, and it does not know who their members are: effects say which groups begin, follow a new
-// configuration or placement, or end, and the leader of a group reports when the group has followed. Until then servers
-// keep what they had.
+// The catalog holds desired state only. Its effects tell the node to create, reconfigure, move or delete groups, and a group's leader
+// reports when the membership matches. Until then servers keep their former replicas.
 package meta
 
 import (
@@ -41,23 +37,18 @@ type Machine struct {
 	order     []*Stream // ascending by account, then name
 	sum       uint64    // sum of the hashes of all streams
 	dirty     map[uint64]struct{}
-	// cmd is the command that Apply carries out, ordinal its place in the entry.
+	// cmd is the command being applied, and ordinal its position in the entry.
 	cmd     command.Command
 	ordinal int32
 
-	nextReplica   uint64
+	planner       planner
 	registrations uint64
 	formed        bool
-	servers       map[uint64]*Server // removed ones too
-	roster        []*Server          // those that are not removed, ascending by registration
 
-	// What follows is derived from the above.
-	loads  map[uint64]*load
-	usages map[string]*usage
-	claims map[string]*claims
-	total  usage
-	// copiers are the groups of the streams that copy each stream, ascending. The stream need not exist.
-	copiers map[key][]uint64
+	// The remaining fields are derived from the streams.
+	quotas  quotas
+	claims  map[string]*claims
+	copiers copiers
 	// restoring counts the streams that are being restored.
 	restoring int
 }
@@ -65,20 +56,18 @@ type Machine struct {
 // New returns an empty catalog.
 func New() *Machine {
 	return &Machine{
-		nextGroup:   FirstGroup,
-		nextReplica: firstReplica,
-		byName:      make(map[key]*Stream),
-		byGroup:     make(map[uint64]*Stream),
-		dirty:       make(map[uint64]struct{}),
-		servers:     make(map[uint64]*Server),
-		loads:       make(map[uint64]*load),
-		usages:      make(map[string]*usage),
-		claims:      make(map[string]*claims),
-		copiers:     make(map[key][]uint64),
+		nextGroup: FirstGroup,
+		planner:   planner{servers: make(map[uint64]*Server), loads: make(map[uint64]*load), nextReplica: firstReplica},
+		byName:    make(map[key]*Stream),
+		byGroup:   make(map[uint64]*Stream),
+		dirty:     make(map[uint64]struct{}),
+		quotas:    quotas{usages: make(map[string]*usage)},
+		claims:    make(map[string]*claims),
+		copiers:   make(copiers),
 	}
 }
 
-// Applying describes the command that Apply is carrying out, or was when it panicked.
+// Applying describes the command being applied, for the report of a panic.
 func (m *Machine) Applying() string { return m.cmd.Describe(m.ordinal) }
 
 // Applied is the index of the last applied entry.
@@ -90,8 +79,7 @@ func (m *Machine) LastTime() int64 { return m.lastTime }
 // Deadline is always 0: the catalog has no timers.
 func (m *Machine) Deadline() int64 { return 0 }
 
-// Apply applies one entry and appends one Result per command, preceded by what it asks of the groups. An entry that is
-// not a batch of commands is a defect: entries come from our own log.
+// Apply applies one entry. For each command it appends the effects on groups and then one Result. It panics on a malformed entry.
 func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(index == m.applied+1, "entries are applied in order", index, m.applied)
 	m.applied = index
@@ -124,7 +112,7 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 		group, refused = m.delete(c, out)
 		changed = refused == nil
 	case command.PlaceStream:
-		group, refused = m.takeOff(c, out)
+		group, refused = m.reassign(c, out)
 		changed = refused == nil
 	case command.Settle:
 		group, changed = c.Version, m.settle(c, out)

@@ -7,13 +7,12 @@ import (
 	"weir/model/subject"
 )
 
-// Mirrors returns the streams of the account that are mirrors of the one with the name, in the order of their creation.
+// Mirrors returns the mirrors of a stream within its account, oldest first.
 func (m *Machine) Mirrors(account, name string) []*Stream {
 	return slices.DeleteFunc(m.Copiers(account, name), func(s *Stream) bool { return s.Config.Mirror == nil })
 }
 
-// Copiers returns the streams of the account that copy the one with the name, as mirrors or as one of their sources, in the order
-// of their creation.
+// Copiers returns the streams that mirror or source a stream within its account, oldest first.
 func (m *Machine) Copiers(account, name string) []*Stream {
 	groups := m.copiers[key{account, name}]
 	if len(groups) == 0 {
@@ -26,9 +25,7 @@ func (m *Machine) Copiers(account, name string) []*Stream {
 	return streams
 }
 
-// CheckOrigin holds a mirror, or a stream with sources, against the streams that it copies, which need not exist, and has the
-// configuration inherit what is inherited; strictly as in jsapi.StreamConfig.CheckOrigin. A stream that copied itself in the end
-// would do so for ever.
+// CheckOrigin applies jsapi.StreamConfig.CheckOrigin for each existing stream that config copies, and rejects cycles.
 func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, strictly bool) *jsapi.Error {
 	for _, copied := range config.Origins() {
 		if origin := m.byName[key{account, copied.Name}]; origin != nil {
@@ -43,9 +40,8 @@ func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, strict
 	return nil
 }
 
-// formsCycle follows what is copied from stream to stream and reports whether that leads to a stream that it has passed: to the
-// first one, which would copy itself for ever, or to one that is copied in two ways, whose messages would come twice. A source with
-// a filter that selects nothing of the copying stream's own subjects does not count, as in the reference server.
+// formsCycle follows mirrors and sources from config and reports whether it reaches a stream twice. That is either a loop or a stream whose
+// messages would arrive twice. As in nats-server, a source whose filter does not overlap the copying stream's subjects is exempt.
 func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
 	passed := map[string]bool{}
 	for next := []*jsapi.StreamConfig{config}; len(next) > 0; next = next[1:] {
@@ -70,24 +66,27 @@ func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
 	return false
 }
 
-// enterCopier and leaveCopier keep the index of the streams that copy others.
-func (m *Machine) enterCopier(s *Stream) {
+// copiers maps a stream, which need not exist, to the groups of the streams that copy it, in ascending order.
+type copiers map[key][]uint64
+
+// add records the origins of s; remove undoes that.
+func (c copiers) add(s *Stream) {
 	for _, copied := range s.Config.Origins() {
 		id := key{s.Account, copied.Name}
-		if at, found := slices.BinarySearch(m.copiers[id], s.Group); !found { // a stream may have several sources of one name
-			m.copiers[id] = slices.Insert(m.copiers[id], at, s.Group)
+		if at, found := slices.BinarySearch(c[id], s.Group); !found { // a stream may have several sources of one name
+			c[id] = slices.Insert(c[id], at, s.Group)
 		}
 	}
 }
 
-func (m *Machine) leaveCopier(s *Stream) {
+func (c copiers) remove(s *Stream) {
 	for _, copied := range s.Config.Origins() {
 		id := key{s.Account, copied.Name}
-		if at, found := slices.BinarySearch(m.copiers[id], s.Group); found {
-			m.copiers[id] = slices.Delete(m.copiers[id], at, at+1)
+		if at, found := slices.BinarySearch(c[id], s.Group); found {
+			c[id] = slices.Delete(c[id], at, at+1)
 		}
-		if len(m.copiers[id]) == 0 {
-			delete(m.copiers, id)
+		if len(c[id]) == 0 {
+			delete(c, id)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func TestRefusalsOfPlacementSpeakLikeTheReferenceServer(t *testing.T) {
 			t.Errorf("%+v: got %v, want %q", c.config.Placement, err, c.want)
 		}
 	}
-	if len(w.m.All()) != 0 || w.m.nextReplica != firstReplica || w.m.nextGroup != FirstGroup {
+	if len(w.m.All()) != 0 || w.m.planner.nextReplica != firstReplica || w.m.nextGroup != FirstGroup {
 		t.Fatal("refused creates left something behind")
 	}
 }
@@ -337,7 +337,7 @@ func TestDigestTellsCatalogsApart(t *testing.T) {
 	seen := map[uint64]int{}
 	for i, change := range []func(*Machine, *Stream, *Server){
 		func(*Machine, *Stream, *Server) {},
-		func(m *Machine, _ *Stream, _ *Server) { m.nextReplica++ },
+		func(m *Machine, _ *Stream, _ *Server) { m.planner.nextReplica++ },
 		func(m *Machine, _ *Stream, _ *Server) { m.registrations++ },
 		func(m *Machine, _ *Stream, _ *Server) { m.nextGroup++ },
 		func(_ *Machine, s *Stream, _ *Server) { s.Placement++ },
@@ -428,7 +428,7 @@ func TestFirstServerAdoptsTheStreamsFromBefore(t *testing.T) {
 	}
 	apply(m, 2, new(View).Register(&Server{ID: 5, Name: "n5"}))
 	s := m.Stream("A", "S")
-	want := []Replica{{ID: aloneReplica, Server: 5}}
+	want := []Replica{{ID: standaloneReplica, Server: 5}}
 	if !slices.Equal(s.Replicas, want) || !slices.Equal(s.Birth, want) || !s.IsSettled() {
 		t.Fatalf("adopted: %+v", s)
 	}

@@ -8,69 +8,67 @@ import (
 	"weir/spec/assert"
 )
 
-// View is what the proposer of a command sees of the cluster: it travels in the command, because the state machine
-// can not look. The zero View is that of a server alone, for which every server of the catalog is there.
+// View is the proposer's view of the cluster. It travels in the command, because the state machine cannot observe the network. In the zero
+// View every server is online.
 type View struct {
-	// Online are the ids of the servers that the proposer reaches, itself included; none: all of the catalog.
+	// Online lists the servers that the proposer can reach, including itself. Empty means all.
 	Online []uint64 `json:"online,omitempty"`
-	// Leader is the id of the server that leads the stream's group; 0: not known.
+	// Leader is the server that leads the stream's group, or 0 if unknown.
 	Leader uint64 `json:"leader,omitempty"`
-	// Cluster is the name of the cluster in which streams are placed that name none; "": any.
+	// Cluster is the default cluster for placement. Empty means any.
 	Cluster string `json:"cluster,omitempty"`
-	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ; "": no such rule.
+	// UniqueTag is the prefix of a tag that must differ between the servers of a stream, or empty.
 	UniqueTag string `json:"unique_tag,omitempty"`
 }
 
-// proposal is what travels as the configuration of CreateStream, UpdateStream and PlaceStream.
+// proposal is the JSON argument of CreateStream, UpdateStream, PlaceStream and RemoveServer.
 type proposal struct {
 	Config *jsapi.StreamConfig `json:"config,omitempty"`
 	Limits jsapi.Limits        `json:"limits"`
 	View   View                `json:"view"`
-	Server uint64              `json:"server,omitempty"` // of PlaceStream: the one to be taken off
+	Server uint64              `json:"server,omitempty"` // PlaceStream: the server to leave
 
-	Replica uint64 `json:"replica,omitempty"` // of PlaceStream: the one to be replaced where it is
+	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 }
 
-// registration is what travels as the configuration of RegisterServer.
+// registration is the JSON argument of RegisterServer.
 type registration struct {
 	Server Server `json:"server"`
 	View   View   `json:"view"`
 }
 
-// Create returns the command that adds a stream with the normalised configuration under the limits, on a server alone.
+// Create is View.Create for a standalone server.
 func Create(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
 	return new(View).Create(account, config, limits)
 }
 
-// Update returns the command that gives an existing stream the normalised configuration under the limits, on a server
-// alone.
+// Update is View.Update for a standalone server.
 func Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
 	return new(View).Update(account, config, limits)
 }
 
-// Create returns the command that adds a stream with the normalised configuration under the limits.
+// Create returns the command that adds a stream with a normalized configuration.
 func (v *View) Create(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
 	return put(command.CreateStream, account, config.Name, &proposal{Config: config, Limits: *limits, View: *v})
 }
 
-// Update returns the command that gives an existing stream the normalised configuration under the limits. The view
-// should name the leader of the stream's group: it is kept when replicas go.
+// Update returns the command that changes a stream to a normalized configuration. v.Leader should be set, so that scaling down keeps the
+// leader.
 func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
 	return put(command.UpdateStream, account, config.Name, &proposal{Config: config, Limits: *limits, View: *v})
 }
 
-// TakeOff returns the command that puts another server in the place of one that has a replica of the stream.
+// TakeOff returns the command that moves a stream's replica from a server to another one.
 func (v *View) TakeOff(s *Stream, server uint64) command.Command {
 	return put(command.PlaceStream, s.Account, s.Name, &proposal{View: *v, Server: server})
 }
 
-// Replace returns the command that puts a new replica in the place of a damaged one, on the same server.
+// Replace returns the command that replaces a damaged replica with a new one on the same server.
 func (v *View) Replace(s *Stream, replica uint64) command.Command {
 	return put(command.PlaceStream, s.Account, s.Name, &proposal{View: *v, Replica: replica})
 }
 
-// Register returns the command that makes a server known, or what the server says of itself now. A known server of the
-// same name that is not reached is replaced by it.
+// Register returns the command that adds or updates a server. It replaces an offline server with the same name.
 func (v *View) Register(s *Server) command.Command {
 	return command.Command{
 		Kind: command.RegisterServer, Config: jsapi.AppendJSON(nil, registration{Server: *s, View: *v}),
@@ -91,16 +89,16 @@ func Delete(s *Stream) command.Command {
 	}
 }
 
-// Settled returns the command by which the leader of a stream's group reports that the group has exactly the members
-// that the placement asks for. Replicas that are still missing are looked for then, by what the view says of the servers.
+// Settled returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
+// place replicas that are still missing.
 func (v *View) Settled(group, placement uint64) command.Command {
 	return command.Command{Kind: command.Settle, Version: group, Keep: placement, Config: jsapi.AppendJSON(nil, v)}
 }
 
-// Settled is the report of a server that does not know the others: nothing is placed by it.
+// Settled is View.Settled for a server that knows no peers. It places nothing.
 func Settled(group, placement uint64) command.Command { return new(View).Settled(group, placement) }
 
-// Form returns the command by which the leader of the catalog reports that all servers that were to found it hold it.
+// Form returns the command with which the catalog's leader reports that all founding servers have joined.
 func Form() command.Command { return command.Command{Kind: command.FormCatalog} }
 
 func put(kind command.Kind, account, name string, p *proposal) command.Command {
@@ -116,7 +114,7 @@ func parseProposal(data []byte) *proposal {
 	return &p
 }
 
-// parseView reads what the proposer of a Settle saw; logs of before that was added have nothing.
+// parseView decodes the view of a Settle command. Older logs have none.
 func parseView(data []byte) *View {
 	var v View
 	if len(data) > 0 {

@@ -6,10 +6,10 @@ import (
 	"weir/model/jsapi"
 )
 
-// A stream that is restored is created with a configuration that is marked so (jsapi.StreamConfig.ForRestore): it has its name,
-// its subjects and its room, and nobody sees it. EndRestore lets it appear, or removes it.
+// A stream that is being restored has a marked configuration (jsapi.StreamConfig.ForRestore). It reserves its name, subjects and space, but
+// is hidden from clients until EndRestore.
 
-// EndRestore returns the command that ends the restore of the stream of the group: it appears if it is complete, or is removed.
+// EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
 func EndRestore(group uint64, complete bool) command.Command {
 	c := command.Command{Kind: command.EndRestore, Version: group}
 	if complete {
@@ -18,7 +18,7 @@ func EndRestore(group uint64, complete bool) command.Command {
 	return c
 }
 
-// endRestore ends a restore. One that has ended already can not be ended again: the stream may be in use.
+// endRestore applies EndRestore. A repeated command is rejected, as the stream may be in use by then.
 func (m *Machine) endRestore(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
 	old := m.byGroup[c.Version]
 	if old == nil || !old.Config.Restoring() {

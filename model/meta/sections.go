@@ -13,8 +13,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// The state is cut into a head section, one of the servers, and one section per stream, whose id is the group of the
-// stream. Numbers without a size are uvarints, texts and lists have their length in front.
+// A checkpoint consists of the head, the servers, and one section per stream, whose ID is the stream's group. Numbers without a size are
+// uvarints; strings and lists are prefixed with their length.
 //
 //	head:    version (1) | applied (8, LE) | last time (8, LE) | next group (8, LE) | next replica | registrations |
 //	         formed (1, not there before it is)
@@ -22,15 +22,15 @@ import (
 //	stream:  version (1) | created (8, LE) | config version | placement | settled | moving (1) |
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
-// A list of replicas is its length, and of each the id and the server. Version 1 knew no servers.
+// A replica is its ID and its server. Version 1 had no servers or replicas.
 const (
-	headSection    uint64 = 0
-	serversSection uint64 = 1
-	sectionVersion        = 2
-	versionAlone          = 1
+	headSection       uint64 = 0
+	serversSection    uint64 = 1
+	sectionVersion           = 2
+	versionStandalone        = 1
 )
 
-// ErrSection is returned for bytes that are no section of this version.
+// ErrSection is returned for a malformed checkpoint section.
 var ErrSection = errors.New("malformed section of the catalog")
 
 func (m *Machine) markDirty(id uint64) { m.dirty[id] = struct{}{} }
@@ -40,10 +40,10 @@ func (m *Machine) DirtySections(dst []uint64) []uint64 {
 	return append(dst, slices.Sorted(maps.Keys(m.dirty))...)
 }
 
-// MarkClean notes that the dirty sections have been taken.
+// MarkClean records that the dirty sections have been encoded.
 func (m *Machine) MarkClean() { clear(m.dirty) }
 
-// MarkDirty takes back MarkClean for sections that could not be saved.
+// MarkDirty undoes MarkClean for sections that could not be written.
 func (m *Machine) MarkDirty(ids []uint64) {
 	for _, id := range ids {
 		m.markDirty(id)
@@ -57,7 +57,7 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 		dst = binary.LittleEndian.AppendUint64(dst, m.applied)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.lastTime))
 		dst = binary.LittleEndian.AppendUint64(dst, m.nextGroup)
-		dst = binary.AppendUvarint(dst, m.nextReplica)
+		dst = binary.AppendUvarint(dst, m.planner.nextReplica)
 		dst = binary.AppendUvarint(dst, m.registrations)
 		if m.formed {
 			dst = fields.AppendBool(dst, true)
@@ -65,7 +65,7 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 		return dst, true
 	}
 	if id == serversSection {
-		return m.appendServers(dst), len(m.servers) > 0
+		return m.appendServers(dst), len(m.planner.servers) > 0
 	}
 	s := m.byGroup[id]
 	if s == nil {
@@ -101,7 +101,7 @@ func appendReplicas(dst []byte, replicas []Replica) []byte {
 	return dst
 }
 
-func takeReplicas(r *fields.Reader) []Replica {
+func readReplicas(r *fields.Reader) []Replica {
 	var replicas []Replica
 	for range r.Count() {
 		replicas = append(replicas, Replica{ID: r.Uvarint(), Server: r.Uvarint()})
@@ -111,16 +111,16 @@ func takeReplicas(r *fields.Reader) []Replica {
 
 func (m *Machine) appendServers(dst []byte) []byte {
 	dst = append(dst, sectionVersion)
-	dst = binary.AppendUvarint(dst, uint64(len(m.servers)))
-	for _, id := range slices.Sorted(maps.Keys(m.servers)) {
-		dst = fields.AppendBytes(dst, jsapi.AppendJSON(nil, m.servers[id]))
+	dst = binary.AppendUvarint(dst, uint64(len(m.planner.servers)))
+	for _, id := range slices.Sorted(maps.Keys(m.planner.servers)) {
+		dst = fields.AppendBytes(dst, jsapi.AppendJSON(nil, m.planner.servers[id]))
 	}
 	return dst
 }
 
 // RestoreSection loads a section into a fresh machine. It fails with ErrSection.
 func (m *Machine) RestoreSection(id uint64, data []byte) error {
-	if len(data) == 0 || data[0] != sectionVersion && data[0] != versionAlone {
+	if len(data) == 0 || data[0] != sectionVersion && data[0] != versionStandalone {
 		return fmt.Errorf("%w: %d of %d bytes has another version", ErrSection, id, len(data))
 	}
 	switch id {
@@ -147,8 +147,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 func (m *Machine) restoreHead(data []byte) error {
 	r := fields.NewReader(data[1:])
 	m.applied, m.lastTime, m.nextGroup = r.Fixed64(), int64(r.Fixed64()), r.Fixed64()
-	if data[0] != versionAlone {
-		m.nextReplica, m.registrations = r.Uvarint(), r.Uvarint()
+	if data[0] != versionStandalone {
+		m.planner.nextReplica, m.registrations = r.Uvarint(), r.Uvarint()
 		m.formed = r.Len() > 0
 	}
 	if m.formed && r.Byte() != 1 || !r.Done() {
@@ -164,23 +164,23 @@ func (m *Machine) restoreServers(data []byte) error {
 		if err := json.Unmarshal(r.Bytes(), s); err != nil {
 			return fmt.Errorf("%w: server: %w", ErrSection, err)
 		}
-		if s.ID == 0 || m.servers[s.ID] != nil {
+		if s.ID == 0 || m.planner.servers[s.ID] != nil {
 			return fmt.Errorf("%w: server %d is there twice", ErrSection, s.ID)
 		}
 		m.putServer(s)
 	}
-	if !r.Done() || len(m.servers) == 0 {
+	if !r.Done() || len(m.planner.servers) == 0 {
 		return fmt.Errorf("%w: servers in %d bytes", ErrSection, len(data))
 	}
 	return nil
 }
 
 func parseStream(data []byte) (*Stream, error) {
-	r := fields.NewReader(data[1:]) // what follows the version
+	r := fields.NewReader(data[1:]) // skip the version
 	s := &Stream{Created: int64(r.Fixed64()), Version: r.Uvarint()}
-	if data[0] != versionAlone {
+	if data[0] != versionStandalone {
 		s.Placement, s.Settled, s.Moving = r.Uvarint(), r.Uvarint(), r.Bool()
-		s.Birth, s.Replicas, s.Former = takeReplicas(&r), takeReplicas(&r), takeReplicas(&r)
+		s.Birth, s.Replicas, s.Former = readReplicas(&r), readReplicas(&r), readReplicas(&r)
 		s.BirthJSON = slices.Clone(r.Bytes())
 	}
 	s.Account = string(r.Bytes())
@@ -204,14 +204,14 @@ func parseStream(data []byte) (*Stream, error) {
 	return s, nil
 }
 
-// Restored validates the whole after the last RestoreSection. It fails with ErrSection.
+// Restored checks that the sections are consistent, after the last RestoreSection. It fails with ErrSection.
 func (m *Machine) Restored() error {
 	for _, s := range m.order {
 		if s.Group < FirstGroup || s.Group >= m.nextGroup {
 			return fmt.Errorf("%w: group %d, next is %d", ErrSection, s.Group, m.nextGroup)
 		}
 		for _, r := range slices.Concat(s.Replicas, s.Former) {
-			if r.ID >= m.nextReplica || m.servers[r.Server] == nil {
+			if r.ID >= m.planner.nextReplica || m.planner.servers[r.Server] == nil {
 				return fmt.Errorf("%w: group %d has replica %d on server %d", ErrSection, s.Group, r.ID, r.Server)
 			}
 		}
@@ -223,7 +223,7 @@ func (m *Machine) Restored() error {
 // Digest is a hash of the complete logical state; equal states have equal digests.
 func (m *Machine) Digest() uint64 {
 	head, _ := m.AppendSection(nil, headSection)
-	if len(m.servers) > 0 {
+	if len(m.planner.servers) > 0 {
 		head = m.appendServers(head)
 	}
 	hash := fnv.New64a()
@@ -231,7 +231,7 @@ func (m *Machine) Digest() uint64 {
 	return hash.Sum64()
 }
 
-// hashStream is the part of one stream in the digest; parts are added up.
+// hashStream returns one stream's term of the digest.
 func hashStream(s *Stream) uint64 {
 	hash := fnv.New64a()
 	hash.Write(appendStream(binary.LittleEndian.AppendUint64(nil, s.Group), s))

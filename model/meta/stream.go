@@ -6,20 +6,19 @@ import (
 	"weir/model/jsapi"
 )
 
-// Replica is one replica of a stream's group: the id under which it takes part in Raft, and the server that has it.
+// Replica is one member of a stream's Raft group.
 type Replica struct {
-	// ID is never used for another replica.
+	// ID is its Raft ID, which is never reused.
 	ID uint64
 	// Server is the id of the server.
 	Server uint64
 }
 
-// Stream is one entry of the catalog. It is not changed after it was handed out; a change makes a new one.
+// Stream is a catalog entry. Values are immutable; a change replaces the whole entry.
 type Stream struct {
 	// Account and Name identify the stream; Name is unique in the account.
 	Account, Name string
-	// Group is the Raft group that holds the stream. It is the incarnation too: another stream of the same name, later,
-	// has another group.
+	// Group is the stream's Raft group. It also serves as the incarnation, since a recreated stream gets a new group.
 	Group uint64
 	// Created is the time of creation in unix nanoseconds.
 	Created int64
@@ -30,33 +29,31 @@ type Stream struct {
 	// JSON is the canonical form of Config.
 	JSON []byte
 
-	// BirthJSON is the canonical form of the first configuration, with which the machine of a replica begins that has the
-	// whole log before it.
+	// BirthJSON is the stream's initial configuration. A replica that replays the log from its start begins with it.
 	BirthJSON []byte
-	// Birth are the replicas with which the group began; they are its first voters.
+	// Birth are the group's initial voters.
 	Birth []Replica
-	// Replicas are those that the group shall have, on distinct servers. The first is the preferred leader. There may be
-	// fewer than the configuration asks for when servers are missing. Streams of a catalog without servers have none.
+	// Replicas are the desired members, on distinct servers; the first is the preferred leader. There are fewer than configured if servers
+	// are lacking, and none on a standalone server.
 	Replicas []Replica
-	// Former are replicas that shall leave the group. Their servers keep them until the placement is settled, and get no
-	// other replica of the stream before that.
+	// Former are the replicas that are leaving. Their servers keep them until the placement is settled.
 	Former []Replica
-	// Placement counts the changes of Replicas, from 1; Settled is the newest of them that the group has reached.
+	// Placement is the version of Replicas, from 1. Settled is the latest version that the group has reached.
 	Placement, Settled uint64
-	// Moving says that the placement which is not settled came of a changed placement in the configuration.
+	// Moving is set while a change of the configured placement is not settled.
 	Moving bool
 }
 
-// IsSettled reports whether the group has the replicas that it shall have.
+// IsSettled reports whether the group has reached its desired membership.
 func (s *Stream) IsSettled() bool { return s.Placement == s.Settled }
 
-// Member returns the replica that the group shall have on the server.
+// Member returns the desired replica on a server.
 func (s *Stream) Member(server uint64) (Replica, bool) { return replicaOn(s.Replicas, server) }
 
-// FormerOn returns the replica that the server has and is to lose.
+// FormerOn returns the leaving replica on a server.
 func (s *Stream) FormerOn(server uint64) (Replica, bool) { return replicaOn(s.Former, server) }
 
-// On returns the replica that the server has to run, whether it shall stay or leave.
+// On returns the desired or leaving replica on a server.
 func (s *Stream) On(server uint64) (Replica, bool) {
 	if r, ok := s.Member(server); ok {
 		return r, true

@@ -16,9 +16,7 @@ const (
 
 // larger is what was larger when the limits came, and how large it may be. The numbers only go down: a change that takes something out
 // lowers them, and none raises one.
-var larger = map[string]int{
-	"methods of model/meta.Machine": 85,
-}
+var larger = map[string]int{}
 
 // entity is a type with what belongs to it.
 type entity struct {

@@ -10,23 +10,23 @@ import (
 	"weir/spec/assert"
 )
 
-// tagExclude is the tag by which a server asks to be left out of placement (reference server).
+// tagExclude is the tag that excludes a server from placement, as in nats-server.
 const tagExclude = "!jetstream"
 
-// search is one search for servers that may have a replica of a stream.
+// search selects servers for the replicas of a stream.
 type search struct {
-	m         *Machine
+	planner   *planner
 	config    *jsapi.StreamConfig
 	view      *View
-	clustered bool // whether placement and the room of servers count
+	clustered bool // whether placement rules and server capacity apply
 	online    map[uint64]struct{}
 	keep      []Replica // replicas that stay
 	skip      []Replica // replicas on servers that must not be chosen
-	only      uint64    // the only server that is looked at; 0: all
+	only      uint64    // if not 0, the only server considered
 	why       refusal
 }
 
-// candidate is a server that may have a replica.
+// candidate is a server that qualifies for a replica.
 type candidate struct {
 	server  *Server
 	offline bool
@@ -34,13 +34,13 @@ type candidate struct {
 	order   int64 // reserved bytes of the storage
 }
 
-// refusal collects why servers were not chosen, in the words of the reference server.
+// refusal collects the reasons why servers did not qualify.
 type refusal struct {
 	offline, excluded, storage, unique bool
 	missing, forbidden                 map[string]struct{} // tags
 }
 
-// text is the description of the error.
+// text returns the error description, worded as in nats-server.
 func (r *refusal) text() string {
 	text := "no suitable peers for placement"
 	for _, reason := range []struct {
@@ -65,8 +65,8 @@ func tagList(title string, tags map[string]struct{}) string {
 }
 
 // newSearch prepares a search. keep are the replicas that stay, skip those whose servers can not be chosen.
-func (m *Machine) newSearch(p *proposal, keep, skip []Replica) *search {
-	s := &search{m: m, config: p.Config, view: &p.View, clustered: p.Limits.Clustered, keep: keep, skip: skip}
+func (pl *planner) newSearch(p *proposal, keep, skip []Replica) *search {
+	s := &search{planner: pl, config: p.Config, view: &p.View, clustered: p.Limits.Clustered, keep: keep, skip: skip}
 	if len(p.View.Online) > 0 {
 		s.online = make(map[uint64]struct{}, len(p.View.Online))
 		for _, id := range p.View.Online {
@@ -85,20 +85,19 @@ func (s *search) isOnline(server uint64) bool {
 	return ok
 }
 
-// choose returns the servers of a stream with the number of replicas: those that stay, in their order, and new ones. It
-// prefers servers that are there, then those with the fewest replicas, then those with the fewest reserved bytes. It
-// refuses when there are too few, or when too few of them are there for a majority (in the words of the reference).
+// choose returns the servers for a replica count: first the kept ones in their order, then new ones. It prefers online servers, then those
+// with the fewest replicas, then those with the fewest reserved bytes. It fails if too few qualify, or if too few are online for a quorum.
 func (s *search) choose(replicas int) ([]uint64, *jsapi.Error) {
 	wanted := replicas - len(s.keep)
 	assert.True(wanted >= 0, "a search does not take replicas away", uint64(replicas))
 	found := s.candidates()
-	there := len(s.keep)
+	online := len(s.keep)
 	for i := range found {
 		if !found[i].offline {
-			there++
+			online++
 		}
 	}
-	if len(found) < wanted || there < replicas/2+1 {
+	if len(found) < wanted || online < replicas/2+1 {
 		if len(found) >= wanted {
 			s.why.offline = true
 		}
@@ -117,15 +116,15 @@ func (s *search) choose(replicas int) ([]uint64, *jsapi.Error) {
 // candidates returns the servers that may get a replica, the best first.
 func (s *search) candidates() []candidate {
 	var found []candidate
-	for _, server := range s.m.roster {
+	for _, server := range s.planner.roster {
 		if s.only != 0 && server.ID != s.only || s.taken(server.ID) || !s.suits(server) {
 			continue
 		}
-		if s.clustered && s.config.MaxBytes > 0 && !s.m.fits(server.ID, s.config.Storage, s.config.MaxBytes) {
+		if s.clustered && s.config.MaxBytes > 0 && !s.planner.fits(server.ID, s.config.Storage, s.config.MaxBytes) {
 			s.why.storage = true
 			continue
 		}
-		l := s.m.Load(server.ID)
+		l := s.planner.load(server.ID)
 		reserved := l.Store
 		if s.config.Storage == jsapi.MemoryStorage {
 			reserved = l.Memory
@@ -155,7 +154,7 @@ func (s *search) taken(server uint64) bool {
 	return kept || skipped
 }
 
-// suits reports whether the placement of the stream allows the server, and notes why not.
+// suits reports whether the stream's placement allows a server, and records the reason if not.
 func (s *search) suits(server *Server) bool {
 	if !s.clustered {
 		return true
@@ -196,8 +195,8 @@ func hasTag(server *Server, tag string) bool {
 	return slices.ContainsFunc(server.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })
 }
 
-// distinctTags leaves out the servers that share the tag in which servers of a stream have to differ with a better one,
-// or lack such a tag. A placement that names a tag of the kind itself switches the rule off.
+// distinctTags enforces unique_tag. It drops the candidates that lack such a tag, or share it with a kept replica or a better candidate.
+// The rule does not apply if the placement itself names such a tag.
 func (s *search) distinctTags(found []candidate) []candidate {
 	prefix := s.view.UniqueTag
 	if prefix == "" || !s.clustered {
@@ -212,7 +211,7 @@ func (s *search) distinctTags(found []candidate) []candidate {
 	}
 	used := make(map[string]struct{})
 	for _, r := range s.keep {
-		if tag, ok := tagOf(s.m.servers[r.Server], prefix); ok {
+		if tag, ok := tagOf(s.planner.servers[r.Server], prefix); ok {
 			used[tag] = struct{}{}
 		}
 	}

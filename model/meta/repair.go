@@ -1,0 +1,45 @@
+package meta
+
+import "weir/model/effect"
+
+// repair moves a stream off removed servers and adds missing replicas, as far as servers are available. The last replica stays until there
+// is somewhere to move it.
+func (m *Machine) repair(s *Stream, view *View, out *effect.List) {
+	if servers := m.planner.repairPlan(s, view); len(servers) > 0 {
+		m.relocate(s, servers, out)
+	}
+}
+
+// relocate places a stream on the servers without changing its configuration.
+func (m *Machine) relocate(s *Stream, servers []uint64, out *effect.List) {
+	next := *s
+	if !m.planner.setServers(&next, servers) {
+		return
+	}
+	m.replace(s, &next)
+	out.Add(effect.GroupPlaced).Group = s.Group
+}
+
+// searchesMax bounds the streams for which one call of Repairable looks for servers.
+const searchesMax = 64
+
+// Repairable reports whether a stream lacks a replica that could be placed now, because space was freed or a server returned. The next
+// registration of any server performs the repair. The scan starts at the position from; next is where to resume, or 0 after the last
+// stream.
+func (m *Machine) Repairable(view *View, from int) (repairable bool, next int) {
+	searches := 0
+	for i := from; i < len(m.order) && len(m.planner.roster) > 0; i++ {
+		s := m.order[i]
+		if len(s.Replicas) >= s.Config.Replicas {
+			continue
+		}
+		if searches == searchesMax {
+			return false, i
+		}
+		searches++
+		if len(m.planner.repairPlan(s, view)) > len(s.Replicas) {
+			return true, i
+		}
+	}
+	return false, 0
+}
