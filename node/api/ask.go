@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -16,6 +17,8 @@ import (
 type asked struct {
 	Info  *jsapi.StreamInfo `json:"info,omitempty"`
 	Error *jsapi.Error      `json:"error,omitempty"`
+	// SameConfig says that Info.Config was left out, because it is the version that the asking server has.
+	SameConfig bool `json:"same_config,omitempty"`
 }
 
 // usage is what one stream uses, in the answer to AskUsage. Of two answers about one stream that with the higher index is
@@ -32,17 +35,9 @@ type usage struct {
 func (a *API) Answer(q *Question, done func(answer []byte)) {
 	switch q.What {
 	case AskInfo:
-		entry := a.backend.Catalog().ByGroup(q.Group)
-		a.streamInfo(q.Group, q.Version, func(info *jsapi.StreamInfo, err *jsapi.Error) {
-			reply(func(answer []byte) {
-				if entry != nil {
-					a.backend.Charge(entry.Account, answerNanos+int64(len(answer))*writeNanos)
-				}
-				done(answer)
-			}, info, err)
-		})
+		a.answerInfo(q, done)
 	case AskLimits:
-		a.suits(q.Group, q.Body, func(err *jsapi.Error) { reply(done, nil, err) })
+		a.suits(q.Group, q.Body, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
 	case AskEnded:
 		group, err := strconv.ParseUint(string(q.Body), 10, 64)
 		if err != nil {
@@ -65,7 +60,7 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 			done([]byte("{}"))
 		})
 	case AskRestore:
-		a.answerRestore(q, func(err *jsapi.Error) { reply(done, nil, err) })
+		a.answerRestore(q, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
 	case AskRouted:
 		a.answerRouted(q, done)
 	case AskUsage:
@@ -79,12 +74,30 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 	}
 }
 
-func reply(done func([]byte), info *jsapi.StreamInfo, err *jsapi.Error) {
-	if passing(err) {
+// answerInfo answers AskInfo. A configuration can be large and a list asks for hundreds, so it is only sent if needed.
+func (a *API) answerInfo(q *Question, done func([]byte)) {
+	entry := a.backend.Catalog().ByGroup(q.Group)
+	known, n := binary.Uvarint(q.Body)
+	a.streamInfo(q.Group, q.Version, func(info *jsapi.StreamInfo, err *jsapi.Error) {
+		answer := asked{Info: info, Error: err}
+		if s, ok := a.backend.Stream(q.Group); ok && info != nil && n > 0 && s.ConfigVersion() == known {
+			info.Config, answer.SameConfig = jsapi.StreamConfig{}, true
+		}
+		reply(func(encoded []byte) {
+			if entry != nil {
+				a.backend.Charge(entry.Account, answerNanos+int64(len(encoded))*writeNanos)
+			}
+			done(encoded)
+		}, answer)
+	})
+}
+
+func reply(done func([]byte), answer asked) {
+	if passing(answer.Error) {
 		done(nil)
 		return
 	}
-	done(jsapi.AppendJSON(nil, asked{info, err}))
+	done(jsapi.AppendJSON(nil, answer))
 }
 
 // passing reports whether an error says no more than that another server is to be asked, or this one again.
@@ -109,12 +122,16 @@ func (c *call) info(entry *meta.Stream, version uint64, wait int64, done func(*j
 }
 
 func (c *call) askInfo(entry *meta.Stream, version uint64, wait int64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
-	q := &Question{What: AskInfo, Group: entry.Group, Version: version, WaitNanos: wait}
+	config := entry.Config
+	q := &Question{What: AskInfo, Group: entry.Group, Version: version, Body: binary.AppendUvarint(nil, entry.Version), WaitNanos: wait}
 	c.backend.Ask(q, func(answer []byte) {
 		var got asked
 		c.backend.Charge(c.account, int64(len(answer))*readNanos)
 		if answer == nil || json.Unmarshal(answer, &got) != nil || got.Info == nil && got.Error == nil {
 			got.Error = c.orGone(entry, jsapi.CodeClusterNotAvail.Err())
+		}
+		if got.SameConfig && got.Info != nil {
+			got.Info.Config = *config
 		}
 		done(got.Info, got.Error)
 	})

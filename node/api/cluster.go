@@ -46,7 +46,8 @@ type Question struct {
 	Account string
 	// Version is the version of the stream's configuration that the answer has to be about at least, for AskInfo.
 	Version uint64
-	// Body is a configuration, for AskLimits, or a group, for AskEnded.
+	// Body is a configuration, for AskLimits, a group, for AskEnded, or the version of the configuration that the
+	// asking server has (a uvarint), for AskInfo.
 	Body []byte
 	// WaitNanos is how long to wait for an answer.
 	WaitNanos int64

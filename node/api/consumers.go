@@ -116,16 +116,22 @@ func (c *call) consumerList(body []byte) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		c.answer(func() (any, *jsapi.Error) {
-			states := s.Consumers()
-			response := jsrpc.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
-			var lo, hi int
-			response.Page, lo, hi = page(len(states), request.Offset, jsapi.ListPageMax)
-			for _, state := range states[lo:hi] {
-				response.Consumers = append(response.Consumers, c.describeConsumer(entry, state))
+		response := &jsrpc.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
+		var states []*consumer.State
+		if !c.api.guarded(c.subject, func() { states = s.Consumers() }) {
+			c.refuse(defect())
+			return
+		}
+		var lo, hi int
+		response.Page, lo, hi = page(len(states), request.Offset, jsapi.ListPageMax)
+		states = slices.Clone(states[lo:hi])
+		l := listing{call: c, response: response, field: "consumers", page: &response.Page, count: len(states), item: func(i int) any {
+			if s.ConsumerByName(states[i].Name()) != states[i] {
+				return nil // deleted meanwhile
 			}
-			return response, nil
-		})
+			return c.describeConsumer(entry, states[i])
+		}}
+		l.start()
 	})
 }
 

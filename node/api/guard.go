@@ -28,12 +28,15 @@ func (a *API) guarded(subject string, read func()) (ok bool) {
 func (c *call) answer(build func() (any, *jsapi.Error)) {
 	waits := !c.backend.Turn(c.account)
 	c.inTurn(func() {
-		if waits && !c.audited && !c.backend.HasInterest(c.account, c.reply) {
+		if waits && !c.wanted() {
 			return // the client has gone meanwhile
 		}
 		c.build(build)
 	})
 }
+
+// wanted reports whether the answer would still reach a subscriber.
+func (c *call) wanted() bool { return c.audited || c.backend.HasInterest(c.account, c.reply) }
 
 // inTurn does what may take long when it is the account's turn, or refuses.
 func (c *call) inTurn(do func()) {

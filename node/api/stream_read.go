@@ -152,13 +152,17 @@ func (c *call) gather(streams []*meta.Stream, response *jsrpc.StreamListResponse
 			return
 		}
 		for i, info := range infos {
-			if info != nil {
-				response.Streams = append(response.Streams, info)
-			} else if c.backend.Catalog().ByGroup(streams[i].Group) != nil { // it was not deleted meanwhile
+			if info == nil && c.backend.Catalog().ByGroup(streams[i].Group) != nil { // it was not deleted meanwhile
 				response.Missing = append(response.Missing, streams[i].Name)
 			}
 		}
-		c.answer(func() (any, *jsapi.Error) { return response, nil })
+		l := listing{call: c, response: response, field: "streams", page: &response.Page, count: len(infos), item: func(i int) any {
+			if infos[i] == nil {
+				return nil
+			}
+			return infos[i]
+		}}
+		l.start()
 	}
 	for i, entry := range streams {
 		c.info(entry, 0, listWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {

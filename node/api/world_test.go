@@ -35,6 +35,8 @@ type world struct {
 	defective bool
 	panics    []any
 
+	mostCharged int64 // the longest piece of work
+
 	deferring bool
 	deferred  []func()
 }
@@ -118,7 +120,7 @@ func (w *world) Later(_ string, _ int, then func()) bool {
 
 func (w *world) Turn(string) bool { return !w.busy }
 
-func (w *world) Charge(string, int64) {}
+func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharged, nanos) }
 
 func (w *world) Consult(_ uint64, done func(bool)) { done(true) }
 

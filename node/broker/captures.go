@@ -70,6 +70,10 @@ func (a *Account) captureOf(stream uint64) *capture {
 // Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects.
 func (a *Account) Capture(stream uint64, subjects []string) {
 	c := a.captureOf(stream)
+	if slices.EqualFunc(c.subs, subjects, func(sub *route.Sub, pattern string) bool { return sub.Pattern == pattern }) {
+		a.broker.forgetUnused(stream, c)
+		return // most updates keep the subjects, of which there can be thousands
+	}
 	former := c.subs
 	c.subs = nil
 	for _, pattern := range subjects {

@@ -26,12 +26,7 @@ func (b *Broker) PeerDown(p *peers.Peer) {
 func (b *Broker) Learn(p *peers.Peer, f *peerwire.Frame) error { return b.interest.Learn(p, f) }
 
 // Deliver delivers a message from another server to local subscriptions.
-func (b *Broker) Deliver(p *peers.Peer, f *peerwire.Frame) {
-	if b.config.TakesTurns != nil && b.config.TakesTurns() {
-		b.world.WorkFor(b.named[string(f.Account)])
-	}
-	b.interest.Deliver(p, f)
-}
+func (b *Broker) Deliver(p *peers.Peer, f *peerwire.Frame) { b.interest.Deliver(p, f) }
 
 // Pass sends a frame with a message of a client to another server, and slows the client down when that one does not keep up. It reports
 // false, and the frame is dropped, when too much is under way.

@@ -26,7 +26,7 @@ func (c clients) WorkFor(a *broker.Account) {
 		c.e.workFor(nil)
 		return
 	}
-	c.e.workFor(c.e.accounts[a.Number()])
+	c.e.meter.admit(c.e.accounts[a.Number()])
 }
 
 // Settled implements broker.World.

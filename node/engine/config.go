@@ -70,8 +70,11 @@ type Config struct {
 	// ReadPanicked is like Panicked, for a panic while answering a read-only request.
 	ReadPanicked func(cause any)
 	// WorkFor, if not nil, is called when the engine starts working for another account ("" for none), so that the host can measure time
-	// per account. It does not affect the engine.
-	WorkFor func(account string)
+	// per account. admitted says that the work has waited for the account's turn.
+	WorkFor func(account string, admitted bool)
+	// Rest, if not nil, returns how many nanoseconds long requests of an account have to wait because of these measurements. Like the
+	// clock it is an input from the real world; the simulator leaves it out.
+	Rest func(account string) int64
 	// Process adds process information to system account responses. It may be nil.
 	Process view.Process
 	// Server is the identity of the data directory; not 0 with JetStream.

@@ -46,8 +46,8 @@ type Engine struct {
 	broker       *broker.Broker
 	accounts     []*groups.Account // by their numbers
 	accountNamed map[string]*groups.Account
-	shared       bool            // several accounts compete for the engine's time
-	working      *groups.Account // the account charged for the current work, or nil
+	shared       bool // several accounts compete for the engine's time
+	meter        meter
 	listening
 
 	// JetStream; desk and api are nil without it.
@@ -80,6 +80,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 		listening: listening{listeners: map[uint64]func(*route.Message) bool{}, watchers: map[uint64]func(bool){}},
 		peering:   peering{origins: map[origin]event.ServerID{}},
 	}
+	e.meter.e, e.turns.Measured = e, config.Rest
 	e.peers = peers.New(peers.Config{Log: e.logf, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.take})
 	e.broker = broker.New(clients{e}, e.peers, e.clients())
 	e.groups = groups.New(jetstream{e}, config.groups(), groups.Parts{Peers: e.peers, Random: &e.random, Timers: &e.timers, Turns: &e.turns}, now)

@@ -70,6 +70,7 @@ func (e *Engine) fromPeer(in *event.Input) {
 
 // take dispatches one frame.
 func (e *Engine) take(p *peers.Peer, f *peerwire.Frame) error {
+	e.meter.frame(f)
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,
 		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use:

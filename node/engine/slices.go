@@ -19,7 +19,7 @@ func (b backend) Later(account string, bytes int, then func()) bool {
 	e := b.e
 	defer e.armSlices()
 	return e.turns.Add(account, bytes, func() {
-		e.workFor(e.accountNamed[account])
+		e.meter.admit(e.accountNamed[account])
 		then()
 	})
 }

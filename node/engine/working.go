@@ -1,20 +1,52 @@
 package engine
 
-import "weir/node/groups"
+import (
+	"weir/disk/wal"
+	"weir/node/groups"
+	"weir/transport/peerwire"
+)
 
 // workFor charges the following work to an account; nil for none.
 func (e *Engine) workFor(a *groups.Account) {
-	if a == e.working || !e.shared {
+	if a != e.meter.account && e.shared {
+		e.meter.begin(a, false)
+	}
+}
+
+// meter attributes the engine's time to accounts.
+type meter struct {
+	e       *Engine
+	account *groups.Account // being served; nil for none
+}
+
+// admit is workFor for work that has waited for the account's turn.
+func (m *meter) admit(a *groups.Account) {
+	if m.e.shared {
+		m.begin(a, true)
+	}
+}
+
+// frame is workFor for the account that caused a frame of another server.
+func (m *meter) frame(f *peerwire.Frame) {
+	if !m.e.shared {
 		return
 	}
-	e.working = a
+	a := m.e.accountNamed[string(f.Account)]
+	if g := m.e.groups.Get(wal.GroupID(f.Group)); a == nil && g != nil {
+		a = g.Account
+	}
+	m.e.workFor(a)
+}
+
+func (m *meter) begin(a *groups.Account, admitted bool) {
+	m.account = a
 	name := ""
 	if a != nil {
 		name = a.Name()
-		e.turns.Serve(name, e.now.Mono)
+		m.e.turns.Serve(name, m.e.now.Mono)
 	}
-	if e.config.WorkFor != nil {
-		e.config.WorkFor(name)
+	if report := m.e.config.WorkFor; report != nil {
+		report(name, admitted)
 	}
 }
 

@@ -26,7 +26,7 @@ func run(s *Shares, clients []*client, now, end int64) int64 {
 			}
 		}
 		now = begin + next.work
-		s.Charge(next.name, now, next.work)
+		s.ChargeAdmitted(next.name, now, next.work)
 		next.used += next.work
 		next.wait = max(next.wait, begin-next.ready)
 		next.ready = now + next.pause
@@ -100,5 +100,36 @@ func TestOneLongStepIsPaidFor(t *testing.T) {
 	}
 	if s.Rest("other", 301*millisecond) != 0 || s.MayRest("other") {
 		t.Error("the other account has to wait")
+	}
+}
+
+// TestDominantAccountYieldsToBusyOnes checks the share of an account that never pauses next to different neighbours.
+func TestDominantAccountYieldsToBusyOnes(t *testing.T) {
+	for _, c := range []struct {
+		other       client
+		least, most float64
+	}{
+		{client{name: "occasional", work: millisecond / 100, pause: 50 * millisecond}, 0.49, 0.51},
+		{client{name: "busy", work: millisecond / 100, pause: millisecond / 2}, 0.16, 0.19},
+		{client{name: "busy and heavy", work: millisecond / 5, pause: millisecond}, 0.29, 0.38},
+		{client{name: "greedy too", work: millisecond / 4}, 0.45, 0.51},
+	} {
+		greedy := &client{name: "greedy", work: millisecond / 10}
+		run(&Shares{Yield: 4}, []*client{&c.other, greedy}, 1, 10*second)
+		if part := float64(greedy.used) / float64(10*second); part < c.least || part > c.most {
+			t.Errorf("next to %q it used %.2f of the time, want %.2f to %.2f", c.other.name, part, c.least, c.most)
+		}
+	}
+}
+
+// TestDebtIsBounded charges an account for a minute of work that it cannot refuse.
+func TestDebtIsBounded(t *testing.T) {
+	var s Shares
+	for now := millisecond; now <= 60*second; now += millisecond {
+		s.Charge("other", now, 0)
+		s.Charge("follower", now, millisecond)
+	}
+	if rest := s.Rest("follower", 60*second); rest > debtNanosMax+2*millisecond {
+		t.Errorf("it rests for %d ns", rest)
 	}
 }

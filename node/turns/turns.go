@@ -4,7 +4,8 @@
 // rest runs in later steps, round robin by account. While others are active, an account that exceeds its share must pause (package shares).
 // Occasional requests run immediately.
 //
-// Costs are estimates that the caller derives from sizes, never measured times: equal inputs give equal runs.
+// Costs are estimates that the caller derives from sizes, so equal inputs give equal runs. A real server also supplies the
+// rests that follow from measured times (Turns.Measured), which catch what the estimates miss.
 package turns
 
 import "weir/node/shares"
@@ -29,6 +30,9 @@ type line struct {
 	account string
 	waiting []work
 	bytes   int // held by what waits
+	// heldUntil is the end of the measured rest that the next piece waits for, 0 before it was looked up. It is not extended, so the
+	// line advances even if other work keeps the account in debt.
+	heldUntil int64
 }
 
 // work is a deferred function and the memory that it retains.
@@ -39,6 +43,9 @@ type work struct {
 
 // Turns holds the work queues of all accounts. The zero value is ready to use.
 type Turns struct {
+	// Measured, if not nil, returns how many nanoseconds an account has to rest according to the real clock.
+	Measured func(account string) int64
+
 	shares shares.Shares
 	of     map[string]*line
 	lines  []*line // those with work that waits, in the order of their turns
@@ -81,7 +88,18 @@ func (t *Turns) EndStep() { t.spent = 0 }
 
 // Ready reports whether the account may work in this step: budget is left, it is not paused, and its queue is empty.
 func (t *Turns) Ready(account string, now int64) bool {
-	return t.spent < stepNanos && len(t.line(account).waiting) == 0 && t.shares.Rest(account, now) == 0
+	return t.spent < stepNanos && len(t.line(account).waiting) == 0 && t.shares.Rest(account, now) == 0 &&
+		(t.Measured == nil || t.Measured(account) == 0)
+}
+
+// wait returns how many nanoseconds the next piece of a line has to wait.
+func (t *Turns) wait(l *line, now int64) int64 {
+	if l.heldUntil == 0 && t.Measured != nil {
+		if rest := t.Measured(l.account); rest > 0 {
+			l.heldUntil = now + rest
+		}
+	}
+	return max(t.shares.Rest(l.account, now), l.heldUntil-now)
 }
 
 // Add queues do, which retains the given bytes, for the account's next turn. It returns false, and drops do, if the queue is full.
@@ -101,7 +119,7 @@ func (t *Turns) Add(account string, bytes int, do func()) bool {
 // Next is the earliest time at which Run finds something to do; false when nothing waits.
 func (t *Turns) Next(now int64) (at int64, waits bool) {
 	for i, l := range t.lines {
-		if free := now + t.shares.Rest(l.account, now); i == 0 || free < at {
+		if free := now + t.wait(l, now); i == 0 || free < at {
 			at = free
 		}
 	}
@@ -121,13 +139,14 @@ func (t *Turns) Run(now int64) {
 
 func (t *Turns) runOne(now int64) bool {
 	for i, l := range t.lines {
-		if t.shares.Rest(l.account, now) > 0 {
+		if t.wait(l, now) > 0 {
 			continue
 		}
 		next := l.waiting[0]
 		l.waiting[0] = work{}
 		l.waiting = l.waiting[1:]
 		l.bytes -= next.bytes
+		l.heldUntil = 0
 		t.lines = append(t.lines[:i], t.lines[i+1:]...)
 		if len(l.waiting) > 0 {
 			t.lines = append(t.lines, l)

@@ -112,3 +112,23 @@ func TestMemoryOfWhatWaitsIsBounded(t *testing.T) {
 		t.Errorf("%d were done", done)
 	}
 }
+
+// TestMeasuredRestDelaysButNeverStarves keeps an account in debt forever.
+func TestMeasuredRestDelaysButNeverStarves(t *testing.T) {
+	turns := Turns{Measured: func(string) int64 { return 100 }}
+	if turns.Ready("a", 1) {
+		t.Fatal("an account in debt is ready")
+	}
+	var now int64
+	var done []int64
+	for range 2 {
+		turns.Add("a", 0, func() { done = append(done, now) })
+	}
+	for now = 1; now < 1000; now++ {
+		turns.EndStep()
+		turns.Run(now)
+	}
+	if want := []int64{101, 201}; !slices.Equal(done, want) {
+		t.Errorf("done at %v, want %v", done, want)
+	}
+}
