@@ -106,11 +106,16 @@ func (e *Expiry) removeExpired() {
 		}
 	}
 	e.remover.removeAll(&e.expired, consumer.Limited)
+	// Subjects that keep older messages with longer TTLs get no marker. Their expired messages go before any marker is stored, or
+	// limits would evict a live message in their place.
+	for _, seq := range e.marked {
+		if e.sameSubject(seq).Len() > 1 {
+			e.remover.remove(seq, consumer.Limited)
+		}
+	}
 	for _, seq := range e.marked {
 		switch {
-		case !e.index.Live().Contains(seq): // limits removed it to make room for a marker
-		case e.sameSubject(seq).Len() > 1: // older messages with longer TTLs remain
-			e.remover.remove(seq, consumer.Limited)
+		case !e.index.Live().Contains(seq): // removed above, or by limits to make room for a marker
 		case e.index.Last() >= index.SeqMax: // no sequence is left for a marker
 			e.remover.remove(seq, consumer.Limited)
 		default: // the marker's rollup removes the message
