@@ -18,6 +18,9 @@ func (m *Machine) restoreMessage(c *command.Command) {
 	switch err := admit.CheckSeq(c.StreamSeq); {
 	case err != nil:
 		m.entry.Reject(err)
+	case c.StreamSeq == 0: // the stream starts at 1 although it never had a message
+		m.remover.PurgeBelow(1)
+		m.entry.Result()
 	case c.StreamSeq <= m.index.Last(): // a retry
 		m.entry.Result().Seq = c.StreamSeq
 	case c.From != m.index.Last():

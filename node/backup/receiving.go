@@ -239,6 +239,8 @@ func (r *receiving) take(b *archive.Batch) error {
 			r.add(&command.Command{Kind: command.FollowSource, Name: []byte(name), StreamSeq: b.State.Gathered[name]})
 		}
 		switch {
+		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0
+			r.add(&command.Command{Kind: command.Copy})
 		case b.State.Msgs == 0: // complete does all
 		case b.State.FirstSeq > 0:
 			r.through(b.State.FirstSeq-1, 0)

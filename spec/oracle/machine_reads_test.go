@@ -112,6 +112,9 @@ func (r *machineRun) archive() {
 			last = c.StreamSeq
 		}
 	}
+	if r.oracle.First == 1 && r.oracle.Last == 0 {
+		apply(command.Command{Kind: command.Copy})
+	}
 	if r.oracle.First > 0 {
 		add(command.Command{StreamSeq: r.oracle.First - 1})
 	}
@@ -126,8 +129,8 @@ func (r *machineRun) archive() {
 	apply(command.Command{Kind: command.PutStream, Version: 2, Config: m.Config().AppendJSON(nil)})
 	r.trace = append(r.trace, "archive")
 	want, got := m.State(), restored.State()
-	r.compare("restored stream", fmt.Sprint(got.Msgs, got.Bytes, max(got.FirstSeq, 1), got.LastSeq, got.NumSubjects, got.Consumers),
-		fmt.Sprint(want.Msgs, want.Bytes, max(want.FirstSeq, 1), want.LastSeq, want.NumSubjects, want.Consumers))
+	r.compare("restored stream", fmt.Sprint(got.Msgs, got.Bytes, got.FirstSeq, got.LastSeq, got.NumSubjects, got.Consumers),
+		fmt.Sprint(want.Msgs, want.Bytes, want.FirstSeq, want.LastSeq, want.NumSubjects, want.Consumers))
 	for _, s := range m.Consumers() {
 		o := restored.ConsumerByName(s.Name())
 		if s.Config().AckPolicy == jsapi.AckNone {
