@@ -164,6 +164,7 @@ func TestConfigurationsHideNoTargets(t *testing.T) {
 		{"in other letters", consumer, strings.Replace(push, "deliver", "DELIVER", 1)},
 		{"escaped", consumer, strings.Replace(push, "danger", `\u0064anger`, 1)},
 		{"repeated", consumer, strings.Replace(push, `"ack_policy"`, `"deliver_subject":"_INBOX.x","ack_policy"`, 1)},
+		{"dead letters", consumer, `{"stream_name":"S","config":{"name":"p","metadata":{"weir.dead_letter_subject":"danger.x"}}}`},
 		{"republished", stream, republish("danger.$1")},
 		{"republished to a token that is split", stream, republish("{{split(1,-)}}")},
 		{"republished to a token that is cut", stream, republish("{{splitFromLeft(1,6)}}")},

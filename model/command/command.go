@@ -47,7 +47,7 @@ const (
 	PutConsumer Kind = 2
 	// DeleteConsumer removes a consumer: Name, and Consumer when the incarnation must match (0: any).
 	DeleteConsumer Kind = 3
-	// Deliver hands messages to one request of a consumer: Consumer, Token, Count, MaxBytes.
+	// Deliver hands messages to one request of a consumer: Consumer, Token, Count, MaxBytes, Span.
 	Deliver Kind = 4
 	// Ack acknowledges a delivery: Consumer, StreamSeq, ConsumerSeq, Deliveries.
 	Ack Kind = 5
@@ -87,6 +87,9 @@ const (
 	// Fire publishes the copy of a schedule that is due: StreamSeq (the schedule), Time (when it was due), Subject, Header, Payload.
 	// Without a subject the schedule ends.
 	Fire Kind = 22
+	// DeadLetter gives up a message that has failed at a consumer and stores its copy: Consumer, StreamSeq, and the message's Header
+	// and Payload.
+	DeadLetter Kind = 23
 
 	// FollowSource has a stream begin to copy one of its sources: Name (the index name of the source), and as Follow. To a stream that
 	// is being restored it says up to which sequence of the source the archive goes: StreamSeq.
@@ -159,6 +162,8 @@ type Command struct {
 	Count uint64
 	// MaxBytes bounds the bytes to hand out; 0: no bound.
 	MaxBytes uint64
+	// Span is how many sequences a Deliver may pass in search of matches; 0, as in older logs, means consumer.ScanMax.
+	Span uint64
 	// Delay is the delay of a Nak in nanoseconds.
 	Delay int64
 	// Keep is the number of messages that a Purge leaves, 0: no such rule; or 1 for a DeleteMsg that leaves the bytes; or
@@ -245,15 +250,12 @@ func appendBody(b []byte, c *Command) []byte {
 		b = append(b, c.Action)
 		b = fields.AppendBytes(b, c.Name)
 		b = fields.AppendBytes(b, c.Config)
-		if c.Count > 0 {
-			b = binary.AppendUvarint(b, c.Count)
-		}
-		return b
+		return appendOptional(b, c.Count)
 	case DeleteConsumer:
 		b = fields.AppendBytes(b, c.Name)
 		return binary.AppendUvarint(b, c.Consumer)
 	case Deliver:
-		return appendUvarints(b, c.Consumer, c.Token, c.Count, c.MaxBytes)
+		return appendOptional(appendUvarints(b, c.Consumer, c.Token, c.Count, c.MaxBytes), c.Span)
 	case Ack, Progress, Release:
 		return appendUvarints(b, c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries)
 	case Nak:
@@ -262,6 +264,8 @@ func appendBody(b []byte, c *Command) []byte {
 	case Term:
 		b = appendUvarints(b, c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries)
 		return fields.AppendBytes(b, c.Text)
+	case DeadLetter:
+		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
 	case Tick, FormCatalog:
 		return b
 	case Purge:
@@ -302,6 +306,14 @@ func appendBody(b []byte, c *Command) []byte {
 	default:
 		panic(fmt.Sprintf("command: append of kind %d, which does not exist", c.Kind))
 	}
+}
+
+// appendOptional appends a last field that older logs lack, unless it is 0.
+func appendOptional(dst []byte, v uint64) []byte {
+	if v == 0 {
+		return dst
+	}
+	return binary.AppendUvarint(dst, v)
 }
 
 func appendUvarints(dst []byte, values ...uint64) []byte {

@@ -7,7 +7,7 @@ var kindNames = map[Kind]string{
 	Publish: "publish", PutConsumer: "put consumer", DeleteConsumer: "delete consumer", Deliver: "deliver", Ack: "ack",
 	Nak: "nak", Progress: "progress", Term: "term", Release: "release", Tick: "tick", Purge: "purge",
 	DeleteMsg: "delete message", PutStream: "put stream", Reset: "reset consumer", Follow: "follow origin", Copy: "copy message",
-	Fire: "fire schedule", FollowSource: "follow source", CopySource: "copy message of source",
+	Fire: "fire schedule", DeadLetter: "store dead letter", FollowSource: "follow source", CopySource: "copy message of source",
 	AckCopied: "acknowledge copied messages", PublishBatch: "publish batch", PublishFast: "publish in fast batch",
 	CreateStream: "create stream", UpdateStream: "update stream", DeleteStream: "delete stream",
 	RegisterServer: "register server", RemoveServer: "remove server", Settle: "settle placement", PlaceStream: "place stream",

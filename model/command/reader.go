@@ -74,13 +74,11 @@ func (c *Command) take(f *fields.Reader) {
 	case PutConsumer:
 		c.Action = f.Byte()
 		c.Name, c.Config = f.Bytes(), f.Bytes()
-		if f.Len() > 0 {
-			c.Count = f.Uvarint()
-		}
+		c.Count = takeOptional(f)
 	case DeleteConsumer:
 		c.Name, c.Consumer = f.Bytes(), f.Uvarint()
 	case Deliver:
-		c.Consumer, c.Token, c.Count, c.MaxBytes = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint()
+		c.Consumer, c.Token, c.Count, c.MaxBytes, c.Span = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), takeOptional(f)
 	case Ack, Progress, Release:
 		c.takeDelivery(f)
 	case Nak:
@@ -89,6 +87,8 @@ func (c *Command) take(f *fields.Reader) {
 	case Term:
 		c.takeDelivery(f)
 		c.Text = f.Bytes()
+	case DeadLetter:
+		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, FormCatalog:
 	case Purge:
 		c.Text, c.StreamSeq, c.Keep = f.Bytes(), f.Uvarint(), f.Uvarint()
@@ -135,6 +135,14 @@ func (c *Command) take(f *fields.Reader) {
 	default:
 		f.Fail()
 	}
+}
+
+// takeOptional reads what appendOptional wrote.
+func takeOptional(f *fields.Reader) uint64 {
+	if f.Len() == 0 {
+		return 0
+	}
+	return f.Uvarint()
 }
 
 // takeDelivery reads the members that name one delivery.

@@ -30,7 +30,14 @@ func (s *State) Ack(b *Batch, d Delivery) {
 // Term ends the delivery of a message as Ack does, because the client gives up on it. It is reported also when the message is no
 // longer pending: whoever collects what clients gave up on learns of one whose ack wait had just passed.
 func (s *State) Term(b *Batch, d Delivery, reason string) {
-	reply := s.settle(b, d, false)
+	reply := true
+	switch e := s.pending.find(d.StreamSeq); {
+	case e == nil || !s.rules.deadLetters:
+		reply = s.settle(b, d, false)
+	case !e.phase.failed(): // it ends when its dead letter is stored
+		s.pending.park(e, terminated)
+		s.changed = true
+	}
 	if s.rules.ack != jsapi.AckNone {
 		e := b.Out.Add(effect.Terminated)
 		e.Consumer, e.Seq, e.ConsumerSeq, e.Deliveries, e.Text = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries, reason
@@ -129,13 +136,16 @@ func (s *State) sample(b *Batch, d Delivery, e *entry) {
 func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
-	if e == nil || d.ConsumerSeq <= s.floor.Consumer || d.ConsumerSeq > s.delivered.Consumer {
+	if e == nil || e.phase.failed() || d.ConsumerSeq <= s.floor.Consumer || d.ConsumerSeq > s.delivered.Consumer {
 		return
 	}
 	out := b.Out.Add(effect.Naked)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries
 	before := s.urgency()
 	s.changed = true
+	if delay <= 0 && s.rules.nakBacksOff && e.phase < queued && !s.rules.exhausted(uint64(e.deliveries)) {
+		delay = s.rules.wait(uint64(e.deliveries))
+	}
 	if delay > 0 {
 		to := *e
 		to.phase, to.deadline = delayed, addNanos(b.Time, delay)
@@ -153,7 +163,7 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 func (s *State) Progress(b *Batch, d Delivery) {
 	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
-	if e == nil || e.phase == queued {
+	if e == nil || e.phase >= queued {
 		return
 	}
 	to := *e
@@ -168,7 +178,7 @@ func (s *State) Progress(b *Batch, d Delivery) {
 func (s *State) Release(b *Batch, d Delivery) {
 	s.result(b, false)
 	e := s.pending.find(d.StreamSeq)
-	if e == nil || uint64(e.deliveries) != d.Deliveries || e.deliveries == 0 {
+	if e == nil || e.phase.failed() || uint64(e.deliveries) != d.Deliveries || e.deliveries == 0 {
 		return
 	}
 	before := s.urgency()

@@ -18,7 +18,7 @@ func (l denseLog) OnePerSubject() bool                                { return f
 func (l denseLog) LastSeqs([]string) []uint64                         { return []uint64{l.n} }
 func (l denseLog) LastMatch([]string) uint64                          { return l.n }
 func (l denseLog) Matches([]string, uint64) bool                      { return true }
-func (l denseLog) Meta(uint64) (Meta, bool)                           { return Meta{Time: 1, SubjectSize: 5, Size: 128}, true }
+func (l denseLog) Meta(uint64) (Meta, bool)                           { return Meta{Time: 1, Subject: "bench", Size: 128}, true }
 func (l denseLog) SeqAtTime(int64) uint64                             { return 1 }
 func (l denseLog) Next(_ []string, from uint64, _ int) (uint64, bool) { return from, true }
 

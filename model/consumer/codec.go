@@ -27,7 +27,7 @@ var ErrMalformed = errors.New("malformed consumer state")
 //	skip list (count, then distances), pending (count, then entries), paused (0 or 1), first unsent message, exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. An entry is the distances of its sequences to those of the entry before,
-// the distance of its time, its deliveries, its phase, and unless it is queued the distance of its deadline to its time,
+// the distance of its time, its deliveries, its phase, and in timed phases the distance of its deadline to its time,
 // plus one, where 0 stands for never. Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
 	dst = append(dst, codecVersion)
@@ -63,7 +63,7 @@ func (p *pendingSet) append(dst []byte) []byte {
 		dst = binary.AppendVarint(dst, e.last-before.last)
 		dst = binary.AppendUvarint(dst, uint64(e.deliveries))
 		dst = append(dst, byte(e.phase))
-		if e.phase != queued {
+		if e.phase < queued {
 			wait := uint64(0)
 			if e.deadline != never {
 				wait = uint64(e.deadline-e.last) + 1
@@ -109,6 +109,7 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 		return nil, fmt.Errorf("restore consumer %d: %w", s.id, err)
 	}
 	s.rules = deriveRules(s.config)
+	s.rebuildChains()
 	if s.floor.Consumer > s.delivered.Consumer || s.floor.Stream > s.delivered.Stream {
 		return nil, fmt.Errorf("%w: ack floor %d/%d is beyond delivered %d/%d", ErrMalformed,
 			s.floor.Consumer, s.floor.Stream, s.delivered.Consumer, s.delivered.Stream)
@@ -169,7 +170,7 @@ func (p *pendingSet) take(r *fields.Reader) {
 				e.deadline = e.last + int64(wait-1)
 			}
 		}
-		if r.Failed() || e.phase > queued || e.seq <= before.seq || e.cseq <= before.cseq {
+		if r.Failed() || e.phase >= gone || e.seq <= before.seq || e.cseq <= before.cseq {
 			r.Fail()
 			return
 		}

@@ -24,6 +24,10 @@ const (
 	DeliverMax = 1024
 	// ScanMax bounds the messages that one Deliver examines in search of matches.
 	ScanMax = 16384
+	// SpanMax is the largest Request.Span. A log that has an index of its filters passes any distance at no cost.
+	SpanMax = math.MaxInt32
+	// HoldMax bounds the messages that one Deliver holds because their subjects are busy.
+	HoldMax = 4096
 	// TickMax bounds the deadlines that one Tick acts on; the others follow in the next.
 	TickMax = 4096
 )
@@ -119,6 +123,7 @@ func New(p Params, log Log, created int64) *State {
 	}
 	s.paused = s.rules.pauseUntil > created
 	s.start()
+	s.rebuildChains()
 	return s
 }
 
@@ -167,7 +172,7 @@ func (s *State) NumQueued() int { return s.pending.queued }
 // up since, nor handed out again.
 func (s *State) Outstanding(seq, deliveries uint64) bool {
 	e := s.pending.find(seq)
-	return e != nil && uint64(e.deliveries) == deliveries
+	return e != nil && !e.phase.failed() && uint64(e.deliveries) == deliveries
 }
 
 // AtMaxAckPending reports whether new messages wait for acknowledgements.
@@ -175,7 +180,7 @@ func (s *State) AtMaxAckPending() bool {
 	return s.rules.maxAckPending > 0 && s.pending.live >= s.rules.maxAckPending
 }
 
-// Deliverable reports whether a Deliver would hand out something.
+// Deliverable reports whether a Deliver would hand out a message, or hold one whose subject is busy.
 func (s *State) Deliverable() bool {
 	return !s.paused && (s.pending.queued > 0 || s.numPending > 0 && !s.AtMaxAckPending())
 }

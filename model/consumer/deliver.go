@@ -16,6 +16,8 @@ type Request struct {
 	// MaxBytes bounds the bytes to hand out, counted as clients count them: subject, ack reply, header and payload of
 	// each message. 0: no bound.
 	MaxBytes uint64
+	// Span is how many sequences may be passed in search of matches, between ScanMax and SpanMax.
+	Span uint64
 }
 
 // delivery is a Deliver that runs.
@@ -24,6 +26,8 @@ type delivery struct {
 	batch *Batch
 	// n messages of bytes in all were handed out.
 	n, bytes uint64
+	// held counts the messages that were held because their subjects were busy.
+	held uint64
 	// budget is how many messages may still be examined.
 	budget int
 }
@@ -34,13 +38,13 @@ type delivery struct {
 // StopCount with fewer messages than asked for means that the work of one Deliver is used up and another may find more.
 func (s *State) Deliver(b *Batch, req Request) {
 	before := s.delivered.Consumer
-	d := delivery{req: req, batch: b, budget: ScanMax}
+	d := delivery{req: req, batch: b, budget: int(min(max(req.Span, ScanMax), SpanMax))}
 	stop := s.handOut(&d)
 	if d.n > 0 {
 		s.delivered.Last = b.Time
 		s.changed = true
 	}
-	assert.True(s.delivered.Consumer == before+d.n, "each delivery has its own consumer sequence",
+	assert.True(s.delivered.Consumer == before+d.n+d.held, "each delivery has its own consumer sequence",
 		s.delivered.Consumer, before, d.n)
 	e := b.Out.Add(effect.Delivered)
 	e.Cmd, e.Consumer, e.Token, e.N, e.Stop = b.Cmd, s.id, req.Token, d.n, stop
@@ -53,7 +57,7 @@ func (s *State) handOut(d *delivery) effect.Stop {
 		return effect.StopPaused
 	}
 	count := min(d.req.Count, DeliverMax)
-	for d.n < count {
+	for d.n < count && d.held < HoldMax {
 		if e := s.pending.nextQueued(); e != nil {
 			if !s.redeliver(d, e) {
 				return effect.StopBytes
@@ -111,10 +115,15 @@ func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	return seq, found
 }
 
-// deliverNew hands out a message for the first time, and reports false when it does not fit.
+// deliverNew hands out a message for the first time, or holds it, and reports false when it does not fit.
 func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	assert.True(s.numPending > 0, "a message that is found is counted", seq)
-	if !s.hand(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
+	busy := s.pending.chains != nil && s.pending.chains.busy(seq)
+	if busy {
+		s.delivered.Consumer++ // the ack floor needs a consumer sequence for every pending message
+		d.held++
+		s.changed = true
+	} else if !s.hand(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
 		return false
 	}
 	s.numPending--
@@ -129,10 +138,14 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 		s.keepUnsent(d.batch, seq)
 		return true
 	}
-	s.pending.add(entry{
-		seq: seq, cseq: s.delivered.Consumer, last: d.batch.Time,
-		deadline: s.rules.deadline(d.batch.Time, 1), deliveries: 1,
-	})
+	e := entry{seq: seq, cseq: s.delivered.Consumer, last: d.batch.Time, deadline: s.rules.deadline(d.batch.Time, 1), deliveries: 1}
+	if busy {
+		e.phase, e.deadline, e.deliveries = held, never, 0
+	}
+	s.pending.add(e)
+	if s.pending.chains != nil {
+		s.pending.chains.add(seq)
+	}
 	return true
 }
 
@@ -148,7 +161,7 @@ func (s *State) hand(d *delivery, h handoff) bool {
 	if d.req.MaxBytes > 0 {
 		reply := jsack.Reply{Delivered: h.deliveries, StreamSeq: h.seq, ConsumerSeq: s.delivered.Consumer + 1,
 			TimeNanos: meta.Time, Pending: h.pending}
-		size := uint64(meta.SubjectSize + meta.Size + s.replySize(&reply))
+		size := uint64(len(meta.Subject) + meta.Size + s.replySize(&reply))
 		if size > d.req.MaxBytes-d.bytes {
 			return false
 		}

@@ -1,7 +1,5 @@
 package consumer
 
-import "weir/model/effect"
-
 // Deadline is the earliest time, in unix nanoseconds, at which a Tick would do something. It reports false when there is
 // none.
 func (s *State) Deadline() (int64, bool) {
@@ -35,18 +33,17 @@ func (s *State) Tick(b *Batch) {
 // due makes a message due again, or ends it when it has had its last delivery or the filters no longer select it. A
 // message whose deliveries are exhausted stays in the stream; the ack floor passes over it.
 func (s *State) due(b *Batch, e *entry) {
-	if s.rules.exhausted(uint64(e.deliveries)) {
-		out := b.Out.Add(effect.MaxDeliveries)
-		out.Consumer, out.Seq, out.Deliveries = s.id, e.seq, uint64(e.deliveries)
-		s.exhausted.add(e.seq)
+	switch last := e.phase.failed() || s.rules.exhausted(uint64(e.deliveries)); {
+	case last && !s.rules.deadLetters:
+		s.giveUp(b, e, false)
+	case e.phase.failed(): // it still waits for its dead letter
+	case last:
+		s.pending.park(e, exceeded)
+	case !s.log.Matches(s.rules.filters, e.seq):
 		s.finish(e)
-		return
+	case s.pending.blocked(e.seq):
+		s.pending.park(e, held)
+	default:
+		s.pending.park(e, queued)
 	}
-	if !s.log.Matches(s.rules.filters, e.seq) {
-		s.finish(e)
-		return
-	}
-	to := *e
-	to.phase, to.deadline = queued, never
-	s.pending.update(e, to)
 }

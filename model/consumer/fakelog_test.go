@@ -107,7 +107,7 @@ func (l *fakeLog) Meta(seq uint64) (Meta, bool) {
 	if m == nil {
 		return Meta{}, false
 	}
-	return Meta{Time: m.time, SubjectSize: len(m.subject), Size: m.size}, true
+	return Meta{Time: m.time, Subject: m.subject, Size: m.size}, true
 }
 
 func (l *fakeLog) SeqAtTime(at int64) uint64 {

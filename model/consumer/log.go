@@ -4,8 +4,8 @@ package consumer
 type Meta struct {
 	// Time is when the message was stored, unix nanoseconds.
 	Time int64
-	// SubjectSize is the length of the subject in bytes.
-	SubjectSize int
+	// Subject is the subject of the message.
+	Subject string
 	// Size is the length of header and payload together in bytes.
 	Size int
 }

@@ -5,7 +5,7 @@ import (
 	"weir/spec/assert"
 )
 
-// phase is where a pending message stands.
+// phase is where a pending message stands. The values below gone are persisted. Only those below queued have a deadline.
 type phase uint8
 
 const (
@@ -15,9 +15,18 @@ const (
 	delayed
 	// queued: it is due for another delivery.
 	queued
+	// held: it is due, but an older message of its subject is still pending.
+	held
+	// exceeded: it reached max_deliver and waits for its dead letter.
+	exceeded
+	// terminated: a client terminated it, and it waits for its dead letter.
+	terminated
 	// gone: it is done with; the place is not yet reused.
 	gone
 )
+
+// failed reports whether the message waits for its dead letter.
+func (p phase) failed() bool { return p == exceeded || p == terminated }
 
 // entry is one message that was handed out and is not done with.
 type entry struct {
@@ -59,6 +68,10 @@ type pendingSet struct {
 	// that is queued. Both may have elements that no longer count.
 	deadlines    heap
 	redeliveries heap
+	// failed has the sequences of the entries that wait for their dead letters.
+	failed seqset.Set
+	// chains is nil unless the consumer orders per subject.
+	chains *subjectChains
 }
 
 // slack is how many places or hints that no longer count are kept in any case.
@@ -107,9 +120,9 @@ func (p *pendingSet) first() *entry {
 	return &p.entries[p.head]
 }
 
-// add appends an entry that waits for its deadline.
+// add appends an entry that waits for its deadline or is held.
 func (p *pendingSet) add(e entry) {
-	assert.True(e.phase == waiting, "an entry starts waiting", e.seq)
+	assert.True(e.phase == waiting || e.phase == held, "an entry starts waiting or held", e.seq)
 	if n := len(p.entries); n > p.head {
 		assert.True(p.entries[n-1].seq < e.seq, "pending sequences ascend", p.entries[n-1].seq, e.seq)
 	}
@@ -153,9 +166,21 @@ func (p *pendingSet) update(e *entry, to entry) {
 	p.schedule(e)
 }
 
+// park moves an entry to a phase without a deadline.
+func (p *pendingSet) park(e *entry, in phase) {
+	to := *e
+	to.phase, to.deadline = in, never
+	p.update(e, to)
+}
+
 func (p *pendingSet) count(e *entry, by int) {
-	if e.phase == queued {
+	switch {
+	case e.phase == queued:
 		p.queued += by
+	case e.phase.failed() && by > 0:
+		p.failed.Add(e.seq)
+	case e.phase.failed():
+		p.failed.Remove(e.seq)
 	}
 	if e.deliveries > 1 {
 		p.redelivered += by
@@ -208,6 +233,9 @@ func (p *pendingSet) remove(e *entry) (wasFirst bool) {
 	p.hash ^= e.digest()
 	e.phase = gone
 	p.live--
+	if p.chains != nil {
+		p.unchain(e.seq)
+	}
 	if p.live == 0 {
 		p.reset()
 		return wasFirst
@@ -233,6 +261,11 @@ func (p *pendingSet) reset() {
 // clear ends all entries.
 func (p *pendingSet) clear() {
 	p.live, p.queued, p.redelivered, p.hash = 0, 0, 0, 0
+	p.failed.Clear()
+	if p.chains != nil {
+		clear(p.chains.links)
+		clear(p.chains.newest)
+	}
 	p.reset()
 }
 

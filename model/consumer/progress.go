@@ -48,7 +48,7 @@ func (s *State) Export() Progress {
 			continue
 		}
 		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
-		if wait := s.rules.deadline(0, o.Deliveries); e.phase == queued && wait != never {
+		if wait := s.rules.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
 			o.Time -= wait
 		}
 		p.Pending = append(p.Pending, o)
@@ -99,6 +99,7 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 			s.exhausted.add(o.Seq)
 		}
 	}
+	s.rebuildChains()
 	s.floor = s.delivered
 	if first := s.pending.first(); first != nil {
 		s.floor.Consumer, s.floor.Stream = first.cseq-1, min(first.seq-1, s.delivered.Stream)

@@ -13,6 +13,9 @@ type rules struct {
 	samplePercent uint64
 	overflow      bool  // some requests wait until enough messages do
 	pauseUntil    int64 // unix nanoseconds, 0: not paused
+	deadLetters   bool  // see deadletter.go
+	ordered       bool  // see order.go
+	nakBacksOff   bool  // a NAK without a delay follows the back-off
 }
 
 func deriveRules(c *jsapi.ConsumerConfig) rules {
@@ -21,6 +24,9 @@ func deriveRules(c *jsapi.ConsumerConfig) rules {
 		ack:           c.AckPolicy,
 		ackWaitNanos:  int64(c.AckWait),
 		samplePercent: uint64(c.SamplePercent()),
+		deadLetters:   c.DeadLetterSubject() != "",
+		ordered:       c.OrdersPerSubject(),
+		nakBacksOff:   c.NakBacksOff(),
 	}
 	for _, d := range c.BackOff {
 		r.backoffNanos = append(r.backoffNanos, int64(d))
@@ -38,13 +44,18 @@ func deriveRules(c *jsapi.ConsumerConfig) rules {
 	return r
 }
 
-// deadline is when a message that was delivered for the deliveries-th time at now is due again: after the ack wait, or
-// after the back-off of that delivery, the last one standing for all that follow.
-func (r *rules) deadline(now int64, deliveries uint64) int64 {
+// wait returns the ack wait, or the back-off of the deliveries-th delivery, the last one standing for all that follow.
+func (r *rules) wait(deliveries uint64) int64 {
 	wait := r.ackWaitNanos
 	if n := uint64(len(r.backoffNanos)); n > 0 {
 		wait = r.backoffNanos[min(max(deliveries, 1), n)-1]
 	}
+	return wait
+}
+
+// deadline is when a message that was delivered for the deliveries-th time at now is due again.
+func (r *rules) deadline(now int64, deliveries uint64) int64 {
+	wait := r.wait(deliveries)
 	if wait <= 0 {
 		return never
 	}

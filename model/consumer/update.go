@@ -22,10 +22,13 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	if old.pauseUntil != s.rules.pauseUntil {
 		s.pauseChanged(b)
 	}
+	if old.ordered != s.rules.ordered {
+		s.rebuildChains()
+	}
 	switch {
 	case redirected:
 		s.redirect(b)
-	case refiltered || rewaited || old.maxDeliver != s.rules.maxDeliver:
+	case refiltered || rewaited || old.maxDeliver != s.rules.maxDeliver, old.ordered != s.rules.ordered, old.deadLetters != s.rules.deadLetters:
 		s.review(b, rewaited)
 	}
 	s.wake(b, before)
@@ -55,7 +58,7 @@ func (s *State) redirect(b *Batch) {
 func (s *State) review(b *Batch, rewaited bool) {
 	for i := s.pending.head; i < len(s.pending.entries); i++ {
 		switch e := &s.pending.entries[i]; {
-		case e.phase == queued:
+		case e.phase >= queued && e.phase != gone:
 			s.due(b, e)
 		case e.phase == waiting && rewaited:
 			to := *e

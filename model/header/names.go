@@ -120,8 +120,30 @@ const (
 	KVDelete = "DEL"
 	// KVPurge is the KVOperation of a key purged with its history.
 	KVPurge = "PURGE"
+	// ServerPrefix begins the names of all fields that NATS reserves.
+	ServerPrefix = "Nats-"
 	// ExpectedPrefix begins the names of all preconditions.
 	ExpectedPrefix = "Nats-Expected-"
 	// BatchPrefix begins the names of all batch fields.
 	BatchPrefix = "Nats-Batch-"
+)
+
+// The fields of a dead letter, which describe the message that it is a copy of.
+const (
+	// DeadLetterPrefix begins the names of all of them.
+	DeadLetterPrefix = "Weir-Dead-Letter-"
+	// DeadLetterSubject is the subject of the original.
+	DeadLetterSubject = DeadLetterPrefix + "Subject"
+	// DeadLetterSequence is the stream sequence of the original.
+	DeadLetterSequence = DeadLetterPrefix + "Sequence"
+	// DeadLetterConsumer is the consumer that gave it up.
+	DeadLetterConsumer = DeadLetterPrefix + "Consumer"
+	// DeadLetterDeliveries is its delivery count.
+	DeadLetterDeliveries = DeadLetterPrefix + "Deliveries"
+	// DeadLetterReason is DeadLetterMaxDeliver or DeadLetterTerminated.
+	DeadLetterReason = DeadLetterPrefix + "Reason"
+	// DeadLetterMaxDeliver is the reason of a message that reached max_deliver.
+	DeadLetterMaxDeliver = "max_deliver"
+	// DeadLetterTerminated is the reason of a message that a client terminated.
+	DeadLetterTerminated = "terminated"
 )

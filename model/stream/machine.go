@@ -195,6 +195,8 @@ func (m *Machine) applyCommand() {
 		m.copy(c)
 	case command.Fire:
 		m.writer.fire(c)
+	case command.DeadLetter:
+		m.writer.deadLetter(c)
 	case command.FollowSource:
 		m.followSource(c)
 	case command.CopySource:

@@ -85,7 +85,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group,
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
-				if c.limited && consumer.Push() {
+				if c.limited && (consumer.Push() || consumer.DeadLetterSubject() != "") {
 					return jsapi.CodeStreamRestore.With("it delivers to a subject, and you may not publish to every subject")
 				}
 				return consumer.Normalize(config, c.limits, false)

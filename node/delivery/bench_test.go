@@ -17,7 +17,7 @@ func (denseStream) Last() uint64                                       { return 
 func (denseStream) Count(_ []string, from uint64) uint64               { return 1<<50 - from }
 func (denseStream) Next(_ []string, from uint64, _ int) (uint64, bool) { return from, true }
 func (denseStream) Meta(uint64) (consumer.Meta, bool) {
-	return consumer.Meta{Time: 1_700_000_000_000_000_000, SubjectSize: 3, Size: 128}, true
+	return consumer.Meta{Time: 1_700_000_000_000_000_000, Subject: "s.a", Size: 128}, true
 }
 
 // fastWorld applies what is proposed in the simplest way and throws away what is sent.

@@ -149,7 +149,7 @@ func (l *line) propose(exclusive *request, count, maxBytes int) {
 	assert.True(exclusive == nil || len(l.proposals) == 0, "a request with its own Deliver is served alone")
 	l.proposals = append(l.proposals, proposal{token: token, count: count, exclusive: exclusive})
 	l.command = command.Command{Kind: command.Deliver, Consumer: l.key.id, Token: token, Count: uint64(count),
-		MaxBytes: uint64(maxBytes)}
+		MaxBytes: uint64(maxBytes), Span: consumer.SpanMax}
 	if !l.world.Propose(l.key.group, &l.command) {
 		l.retryLater(token)
 	}

@@ -41,7 +41,7 @@ func (s *fakeStream) Meta(seq uint64) (consumer.Meta, bool) {
 		return consumer.Meta{}, false
 	}
 	m := s.messages[seq-1]
-	return consumer.Meta{Time: m.time, SubjectSize: len(m.subject), Size: len(m.header) + m.size}, true
+	return consumer.Meta{Time: m.time, Subject: m.subject, Size: len(m.header) + m.size}, true
 }
 
 // sent is one message that left.

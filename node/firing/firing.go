@@ -1,4 +1,4 @@
-// Package firing publishes the messages of schedules (ADR-51) in the streams that this server leads.
+// Package firing publishes the messages of schedules (ADR-51), and the dead letters of consumers, in the streams that this server leads.
 //
 // The state machine knows when schedules are due but holds no payloads. A Runner reads the due schedules, or the last messages of their
 // sources, and proposes copies (command.Fire). The state machine accepts each firing once, so the Runner's state is soft: a new leader
@@ -66,7 +66,11 @@ func New(world World) *Runner { return &Runner{world: world, rounds: make(map[ui
 // Deadline is when Run is to be called for a stream that is led here, unix nanoseconds; 0: it has no schedule. It can change
 // whenever an entry was applied.
 func (r *Runner) Deadline(group uint64) int64 {
-	at := r.world.Stream(group).ScheduleDeadline()
+	machine := r.world.Stream(group)
+	at := machine.ScheduleDeadline()
+	if len(machine.FailedMessages(1)) > 0 {
+		at = 1 // dead letters are due at once
+	}
 	if last := r.rounds[group]; at != 0 && last != nil {
 		return max(at, last.again)
 	}
@@ -98,6 +102,30 @@ func (r *Runner) Run(group uint64) {
 		}
 		r.fire(current, due)
 	}
+	for i, failed := range machine.FailedMessages(CountMax) {
+		if bytes += failed.Size; i > 0 && bytes > BytesMax {
+			break
+		}
+		r.deadLetter(current, failed)
+	}
+}
+
+// deadLetter reads a message that has failed at a consumer and proposes its dead letter.
+func (r *Runner) deadLetter(in *round, failed stream.FailedMessage) {
+	in.open++
+	r.world.Fetch(in.group, failed.Seq, func(m *msgstore.Msg, err error) {
+		switch {
+		case m == nil || err != nil:
+			r.fail(in)
+		case r.world.Term(in.group) != in.term:
+			r.done(in) // the next leader takes over
+		default:
+			letter := command.Command{
+				Kind: command.DeadLetter, Consumer: failed.Consumer, StreamSeq: failed.Seq, Header: m.Header, Payload: m.Payload,
+			}
+			r.world.Propose(in.group, &letter, func(*effect.Effect) { r.done(in) })
+		}
+	})
 }
 
 // fire reads a schedule and publishes its copy.

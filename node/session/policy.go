@@ -139,7 +139,8 @@ func targets(to, body []byte) (list []string) {
 	var request struct {
 		Deliver string `json:"deliver_subject"` // of a snapshot
 		Config  struct {
-			Deliver string `json:"deliver_subject"`
+			Deliver  string            `json:"deliver_subject"`
+			Metadata map[string]string `json:"metadata"`
 			publishing
 		} `json:"config"`
 		publishing
@@ -152,7 +153,7 @@ func targets(to, body []byte) (list []string) {
 			break
 		}
 	}
-	for _, target := range [...]string{request.Deliver, request.Config.Deliver} {
+	for _, target := range [...]string{request.Deliver, request.Config.Deliver, request.Config.Metadata[jsapi.MetadataDeadLetter]} {
 		if target != "" {
 			list = append(list, target)
 		}

@@ -49,6 +49,8 @@ type Pending struct {
 	// Due is when it is due again; Queued says that it is due, Delayed that Due is what a negative acknowledgement asked for.
 	Due             int64
 	Queued, Delayed bool
+	// Failed is why a queued message is not delivered again but waits for its dead letter; "" for other messages.
+	Failed string
 }
 
 // Handoff is one delivered message.

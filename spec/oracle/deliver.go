@@ -26,6 +26,12 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 			// Looking is passing: what the filters did not select up to here, later filters do not bring back.
 			c.cursor = h.Seq
 		}
+		if c.blocked(h.Seq) { // it becomes pending without a delivery
+			c.handOut(now, h)
+			p := c.find(h.Seq)
+			p.Deliveries, p.Queued = 0, true
+			continue
+		}
 		size := c.sizeOf(h)
 		if size > left {
 			return out, effect.StopBytes
@@ -45,7 +51,7 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 	left := c.undelivered()
 	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1, Pending: uint64(len(left))}
 	for _, p := range c.Pending {
-		if p.Queued {
+		if p.Queued && p.Failed == "" && !c.blocked(p.Seq) {
 			h.Seq, h.Deliveries = p.Seq, p.Deliveries+1
 			return h, effect.StopCount
 		}
@@ -93,7 +99,7 @@ func (c *Consumer) handOut(now int64, h Handoff) {
 // nevertheless: max_deliver may have been lowered since.
 func (c *Consumer) Release(seq, deliveries uint64) {
 	p := c.find(seq)
-	if p == nil || p.Deliveries != deliveries || deliveries == 0 {
+	if p == nil || p.Failed != "" || p.Deliveries != deliveries || deliveries == 0 {
 		return
 	}
 	p.Deliveries--
@@ -122,9 +128,13 @@ func (c *Consumer) tick(now int64) {
 // again makes a pending message due, or ends it when it had its last delivery or is no longer selected.
 func (c *Consumer) again(seq uint64) {
 	p := c.find(seq)
-	if c.Config.MaxDeliver > 0 && p.Deliveries >= uint64(c.Config.MaxDeliver) {
-		c.Exceeded, c.exhausted = append(c.Exceeded, seq), append(c.exhausted, seq)
-		c.finish(seq)
+	if p.Failed == "" && c.spent(p) {
+		p.Queued, p.Failed = true, failedMaxDeliver
+	}
+	if p.Failed != "" {
+		if c.deadLetterSubject() == "" {
+			c.giveUp(*p, false)
+		}
 		return
 	}
 	if !matchesAny(c.stream.at(seq).Subject, c.Config.Filters()) {
@@ -132,6 +142,11 @@ func (c *Consumer) again(seq uint64) {
 		return
 	}
 	p.Queued, p.Delayed = true, false
+}
+
+// spent reports whether a message has had its last delivery.
+func (c *Consumer) spent(p *Pending) bool {
+	return c.Config.MaxDeliver > 0 && p.Deliveries >= uint64(c.Config.MaxDeliver)
 }
 
 func (c *Consumer) find(seq uint64) *Pending {
@@ -158,7 +173,7 @@ func (c *Consumer) finish(seq uint64) {
 	}
 }
 
-// Ack ends the delivery of the message, with ack policy all of every message up to it. Term is the same. It reports
+// Ack ends the delivery of the message, with ack policy all of every message up to it. It reports
 // whether the client gets an answer.
 func (c *Consumer) Ack(seq uint64) (answered bool) {
 	if c.Config.AckPolicy == jsapi.AckNone {
@@ -212,8 +227,11 @@ func (c *Consumer) handedOut(seq uint64) bool {
 // it names must be one that is neither done with nor in the future.
 func (c *Consumer) Nak(now int64, seq, consumerSeq uint64, delay int64) {
 	p := c.find(seq)
-	if p == nil || consumerSeq <= c.Floor.Consumer || consumerSeq > c.Delivered.Consumer {
+	if p == nil || p.Failed != "" || consumerSeq <= c.Floor.Consumer || consumerSeq > c.Delivered.Consumer {
 		return
+	}
+	if delay <= 0 && c.Config.Metadata["weir.nak_backoff"] == "true" && !p.Queued && !c.spent(p) {
+		delay = c.dueAt(0, p.Deliveries)
 	}
 	if delay > 0 {
 		p.Queued, p.Delayed, p.Due = false, true, now+delay

@@ -9,9 +9,9 @@ import (
 )
 
 // TestCountersAgreeWithOracle is TestMachineAgreesWithOracle for streams that count.
-func TestCountersAgreeWithOracle(t *testing.T) { rapid.Check(t, runCounters) }
+func TestCountersAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startCounters)) }
 
-func runCounters(t *rapid.T) {
+func startCounters(t *rapid.T) *machineRun {
 	config := drawConfig(t)
 	config.AllowMsgCounter, config.AllowMsgSchedules, config.AllowMsgTTL, config.SubjectDeleteMarkerTTL = true, false, false, 0
 	config.Retention, config.Discard, config.DiscardNewPerSubject = jsapi.LimitsRetention, jsapi.DiscardOld, false
@@ -19,9 +19,5 @@ func runCounters(t *rapid.T) {
 	if config.Mirror != nil {
 		config.Mirror, config.Subjects, config.AllowAtomic, config.AllowBatched = nil, []string{"S.>"}, true, true
 	}
-	r := newMachineRun(t, config)
-	for range rapid.IntRange(5, 60).Draw(t, "steps") {
-		r.step()
-	}
-	r.flush()
+	return newMachineRun(t, config)
 }

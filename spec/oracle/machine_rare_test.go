@@ -2,11 +2,13 @@ package oracle_test
 
 import (
 	"fmt"
+	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"weir/model/command"
+	"weir/model/jsapi"
 )
 
 // sameID publishes a few messages with one id, within the duplicate window of each other and beyond it.
@@ -46,4 +48,15 @@ func (r *machineRun) deliverAll() {
 		r.deliverTo(c, 2, 0)
 	}
 	r.flush()
+}
+
+// TestMarkerEvictsNothingWhileExpiredMessagesMakeRoom expires two messages of a full stream at once; only the first gets a marker.
+func TestMarkerEvictsNothingWhileExpiredMessagesMakeRoom(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		r := newMachineRun(t, &jsapi.StreamConfig{Name: "S", Subjects: []string{"S.>"}, MaxMsgs: 3, SubjectDeleteMarkerTTL: time.Second})
+		for _, m := range [][2]string{{"S.a", "never"}, {"S.b", "1"}, {"S.a", "1"}} {
+			r.publishMessage(m[0], "NATS/1.0\r\nNats-TTL: "+m[1]+"\r\n\r\n", "")
+		}
+		r.tick()
+	})
 }

@@ -34,10 +34,10 @@ func (r *machineRun) drawSchedule() string {
 
 // TestSchedulesAgreeWithOracle is TestMachineAgreesWithOracle for streams in which schedules fire often.
 func TestSchedulesAgreeWithOracle(t *testing.T) {
-	rapid.Check(t, runSchedules)
+	rapid.Check(t, short(startSchedules))
 }
 
-func runSchedules(t *rapid.T) {
+func startSchedules(t *rapid.T) *machineRun {
 	config := drawConfig(t)
 	if config.Mirror == nil {
 		config.Discard, config.DiscardNewPerSubject, config.Sources, config.AllowMsgSchedules = jsapi.DiscardOld, false, nil, true
@@ -50,10 +50,7 @@ func runSchedules(t *rapid.T) {
 	if config.Retention == jsapi.InterestRetention {
 		r.putConsumer() // without any the stream stores nothing
 	}
-	for range rapid.IntRange(5, 60).Draw(t, "steps") {
-		r.step()
-	}
-	r.flush()
+	return r
 }
 
 // schedule publishes a schedule.

@@ -89,7 +89,7 @@ func (r *machineRun) step() {
 		"pause": r.pause, "flush": r.pass, "bulk": r.bulk, "checkpoint": func() { r.flush(); r.checkpoint() }, "restart": func() { r.flush(); r.restart() },
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
 		"reset": r.reset, "read": r.read, "archive": r.archive,
-		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll,
+		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
 	}
 	if r.config.Mirror != nil {
 		steps["publish"], steps["batch"], steps["fast"], steps["schedule"] = r.copy, r.copy, r.copy, r.copy
@@ -171,8 +171,10 @@ func (r *machineRun) drawHeader() string {
 }
 
 func (r *machineRun) publish() {
-	subject, header := r.drawSubject(), r.drawHeader()
-	payload := r.drawPayload(0, 1, 10, 40, 80)
+	r.publishMessage(r.drawSubject(), r.drawHeader(), r.drawPayload(0, 1, 10, 40, 80))
+}
+
+func (r *machineRun) publishMessage(subject, header, payload string) {
 	ack, err := r.oracle.Publish(r.now, subject, header, payload)
 	r.do(command.Command{Kind: command.Publish, Subject: []byte(subject), Header: []byte(header), Payload: []byte(payload)},
 		fmt.Sprintf("publish %s %q %d", subject, header, len(payload)), text(err, "seq %d duplicate %v", ack.Seq, ack.Duplicate))
@@ -369,6 +371,9 @@ func (r *machineRun) drawConsumerConfig(name string) *jsapi.ConsumerConfig {
 		at := jsapi.Time(r.now - int64(oneOf(t, "before", time.Duration(0), time.Second, 5*time.Second, time.Hour, -time.Hour)))
 		c.OptStartTime = &at
 	}
+	if r.extended && oneOf(t, "extensions", true, true, true, false) {
+		r.drawExtensions(c)
+	}
 	return c
 }
 
@@ -477,11 +482,11 @@ func (r *machineRun) ack() {
 	cmd := command.Command{Consumer: r.ids[d.name], StreamSeq: d.seq, ConsumerSeq: d.cseq, Deliveries: d.deliveries}
 	want := ""
 	switch kind := oneOf(r.t, "kind", "ack", "ack", "ack", "nak", "nak", "term", "progress", "release"); kind {
-	case "ack", "term":
+	case "term":
+		cmd.Kind, cmd.Text = command.Term, []byte("why")
+		want = fmt.Sprintf("answered %v", c.Term(d.seq))
+	case "ack":
 		cmd.Kind = command.Ack
-		if kind == "term" {
-			cmd.Kind, cmd.Text = command.Term, []byte("why")
-		}
 		want = fmt.Sprintf("answered %v", c.Ack(d.seq))
 	case "nak":
 		cmd.Kind, cmd.Delay = command.Nak, int64(oneOf(r.t, "delay", 0, 0, time.Second, 20*time.Second))

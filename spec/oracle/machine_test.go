@@ -54,6 +54,8 @@ type machineRun struct {
 	trace    []string
 	// often are steps that are drawn more often than usual.
 	often []string
+	// extended says that most consumers have options in their metadata.
+	extended bool
 
 	// batch gathers the commands of the next entry, expect what each has to answer.
 	batch  []command.Command
@@ -127,6 +129,7 @@ func (r *machineRun) flush() {
 	r.batch, r.expect = nil, nil
 	r.compareExceeded(out.Effects)
 	r.compareRepublished(out.Effects)
+	r.compareFailed()
 	r.compareState()
 	for _, s := range r.machine.Consumers() {
 		if was, known := before[s.ID()]; known && !was && r.machine.Deliverable(s.ID()).Any() {
@@ -179,6 +182,9 @@ func describe(effects []effect.Effect, ordinal int32, kind command.Kind) string 
 		case e.Kind == effect.Result && (kind == command.Ack || kind == command.Term):
 			results++
 			fmt.Fprintf(&b, "answered %v ", e.Flag)
+		case e.Kind == effect.Result && kind == command.DeadLetter:
+			results++
+			fmt.Fprint(&b, "stored ", e.Seq != 0)
 		case e.Kind == effect.Result:
 			results++
 		case e.Kind == effect.Handoff:
@@ -363,7 +369,7 @@ func (r *machineRun) restart() {
 func TestMachineAgreesWithOracle(t *testing.T) {
 	long := os.Getenv("ORACLE_SEQUENCES")
 	if long == "" {
-		rapid.Check(t, runMachine)
+		rapid.Check(t, short(startMachine))
 		return
 	}
 	const batch = 1000
@@ -379,15 +385,22 @@ func TestMachineAgreesWithOracle(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			rapid.Check(t, func(t *rapid.T) { runSteps(t, 50) })
+			rapid.Check(t, func(t *rapid.T) { starts[first/batch%len(starts)](t).run(50) })
 		})
 	}
 }
 
-func runMachine(t *rapid.T) { runSteps(t, rapid.IntRange(5, 60).Draw(t, "steps")) }
+// starts are the kinds of sequences that take turns in a long run.
+var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters}
 
-func runSteps(t *rapid.T, steps int) {
-	r := newMachineRun(t, drawConfig(t))
+func startMachine(t *rapid.T) *machineRun { return newMachineRun(t, drawConfig(t)) }
+
+// short returns a property that runs up to 60 steps after start.
+func short(start func(*rapid.T) *machineRun) func(*rapid.T) {
+	return func(t *rapid.T) { start(t).run(rapid.IntRange(5, 60).Draw(t, "steps")) }
+}
+
+func (r *machineRun) run(steps int) {
 	for range steps {
 		r.step()
 	}

@@ -48,19 +48,21 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 		}()
 	}
 	// Some faults show only in streams that count or have schedules.
-	special := map[string]func(*rapid.T){
-		"counter-keeps-failed-batch": runCounters, "schedule-fires-again": runSchedules, "schedule-fires-missed-times": runSchedules,
+	special := map[string]func(*rapid.T) *machineRun{
+		"counter-keeps-failed-batch": startCounters, "schedule-fires-again": startSchedules, "schedule-fires-missed-times": startSchedules,
+		"dead-letter-dropped": startExtensions, "order-lost-at-restart": startExtensions, "nak-skips-backoff": startExtensions,
 	}
 	for _, plant := range []string{
 		"counter-keeps-failed-batch", "schedule-fires-again", "schedule-fires-missed-times",
 		"lost-dedup", "loose-per-subject", "marks-twice", "ends-early", "half-batch", "apply-twice", "removed-on-delivery",
 		"interest-race", "unwanted-kept", "ack-floor-ahead", "ack-all-leaves-last", "dedup-forgets-newer", "purge-keeps-one-more",
 		"release-costs-a-delivery", "rollup-leaves-one", "pending-counts-twice", "last-per-subject-skips", "rollup-skips-others",
+		"dead-letter-dropped", "order-lost-at-restart", "nak-skips-backoff",
 	} {
 		plants.Put(t, plant)
 		run := special[plant]
 		if run == nil {
-			run = runMachine
+			run = startMachine
 		}
 		v, sequences := &verdict{}, 0
 		done := make(chan struct{})
@@ -70,7 +72,7 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 				if !v.failed {
 					sequences++
 				}
-				run(t)
+				short(run)(t)
 			})
 		}()
 		<-done

@@ -36,7 +36,7 @@ func (s *Set) Apply(c *command.Command) {
 	delivery := consumer.Delivery{StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Deliveries: c.Deliveries}
 	switch c.Kind {
 	case command.Deliver:
-		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes})
+		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes, Span: c.Span})
 	case command.Ack:
 		state.Ack(s.entry, delivery)
 	case command.Nak:

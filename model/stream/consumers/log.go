@@ -77,7 +77,7 @@ func (m *member) Matches(filters []string, seq uint64) bool {
 // Meta implements consumer.Log.
 func (m *member) Meta(seq uint64) (consumer.Meta, bool) {
 	meta, ok := m.set.index.Get(seq)
-	return consumer.Meta{Time: meta.Time, SubjectSize: len(meta.Subject), Size: meta.Size}, ok
+	return consumer.Meta{Time: meta.Time, Subject: meta.Subject, Size: meta.Size}, ok
 }
 
 // SeqAtTime implements consumer.Log.

@@ -195,3 +195,21 @@ func (s *Set) counted() int {
 	}
 	return n
 }
+
+// Failures visits the messages that wait for their dead letters, until visit returns false.
+func (s *Set) Failures(visit func(consumerID, seq uint64) bool) {
+	for _, m := range s.byID {
+		for f, ok := m.state.NextFailure(0); ok; f, ok = m.state.NextFailure(f.Seq + 1) {
+			if !visit(m.id, f.Seq) {
+				return
+			}
+		}
+	}
+}
+
+// GiveUp ends a failed message of an existing consumer. If its dead letter is stored, retention treats it as acknowledged.
+func (s *Set) GiveUp(id uint64, f consumer.Failure, stored bool) {
+	s.entry.Retains = s.config.Retention != jsapi.LimitsRetention
+	s.modify(s.find(id)).GiveUp(s.entry, f, stored)
+	s.retention.RemoveSettled()
+}

@@ -77,7 +77,11 @@ func (s *Shadow) consumer(c *command.Command) {
 	switch c.Kind {
 	case command.Deliver:
 		of.Deliver(s.clock, int(min(c.Count, 1024)), c.MaxBytes)
-	case command.Ack, command.Term:
+	case command.DeadLetter:
+		of.DeadLetter(s.clock, c.StreamSeq)
+	case command.Term:
+		of.Term(c.StreamSeq)
+	case command.Ack:
 		of.Ack(c.StreamSeq)
 	case command.Nak:
 		of.Nak(s.clock, c.StreamSeq, c.ConsumerSeq, c.Delay)

@@ -1,0 +1,85 @@
+package consumer
+
+// With the option order_per_subject a message is delivered only while it is the oldest pending message of its subject. A message
+// whose subject is busy does not block other subjects: it becomes pending in phase held, without a delivery, and is queued when
+// its predecessor ends. Held messages count against max_ack_pending, which so bounds how far a consumer looks ahead.
+
+// subjectChains links the pending messages of each subject in ascending order. It is derived from the pending set and the log,
+// and is not persisted. All operations cost O(1).
+type subjectChains struct {
+	log    Log
+	links  map[uint64]link
+	newest map[string]uint64
+}
+
+// link is the place of a message in its chain; 0 means that there is no neighbour. It keeps the subject because the log has
+// forgotten it when a removal is reported.
+type link struct {
+	subject    string
+	prev, next uint64
+}
+
+// busy reports whether a new message has to be held.
+func (c *subjectChains) busy(seq uint64) bool {
+	meta, _ := c.log.Meta(seq)
+	return c.newest[meta.Subject] != 0
+}
+
+func (c *subjectChains) add(seq uint64) {
+	meta, _ := c.log.Meta(seq)
+	subject := meta.Subject
+	prev := c.newest[subject]
+	if before, ok := c.links[prev]; ok {
+		before.next = seq
+		c.links[prev] = before
+	}
+	c.links[seq], c.newest[subject] = link{subject: subject, prev: prev}, seq
+}
+
+// remove unlinks a message. It returns the message that becomes the oldest of the subject by that, or 0.
+func (c *subjectChains) remove(seq uint64) (oldest uint64) {
+	l := c.links[seq]
+	delete(c.links, seq)
+	if before, ok := c.links[l.prev]; ok {
+		before.next = l.next
+		c.links[l.prev] = before
+	} else {
+		oldest = l.next
+	}
+	switch after, ok := c.links[l.next]; {
+	case ok:
+		after.prev = l.prev
+		c.links[l.next] = after
+	case l.prev != 0:
+		c.newest[l.subject] = l.prev
+	default:
+		delete(c.newest, l.subject)
+	}
+	return oldest
+}
+
+// blocked reports whether a pending message has to wait for an older one of its subject.
+func (p *pendingSet) blocked(seq uint64) bool {
+	return p.chains != nil && p.chains.links[seq].prev != 0
+}
+
+// unchain takes a message out of its chain and queues its successor, if that was held for it.
+func (p *pendingSet) unchain(seq uint64) {
+	if next := p.find(p.chains.remove(seq)); next != nil && next.phase == held {
+		p.park(next, queued)
+	}
+}
+
+// rebuildChains derives the chains from the pending set, or drops them if the option is off. It costs O(pending).
+func (s *State) rebuildChains() {
+	p := &s.pending
+	if p.chains = nil; !s.rules.ordered {
+		return
+	}
+	p.chains = &subjectChains{log: s.log, links: make(map[uint64]link), newest: make(map[string]uint64)}
+	for _, e := range p.entries[p.head:] {
+		if e.phase != gone {
+			p.chains.add(e.seq)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package oracle
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+)
+
+// The reasons for which a pending message waits for its dead letter.
+const (
+	failedMaxDeliver = "max_deliver"
+	failedTerminated = "terminated"
+)
+
+func (c *Consumer) deadLetterSubject() string { return c.Config.Metadata["weir.dead_letter_subject"] }
+
+// blocked reports whether the consumer orders per subject and an older message of the same subject is pending.
+func (c *Consumer) blocked(seq uint64) bool {
+	return c.Config.Metadata["weir.order_per_subject"] == "true" && slices.ContainsFunc(c.Pending, func(p Pending) bool {
+		return p.Seq < seq && c.stream.at(p.Seq).Subject == c.stream.at(seq).Subject
+	})
+}
+
+// Term ends the delivery of a message like Ack, unless the message is to get a dead letter first.
+func (c *Consumer) Term(seq uint64) (answered bool) {
+	p := c.find(seq)
+	if p == nil || c.deadLetterSubject() == "" {
+		return c.Ack(seq)
+	}
+	if p.Failed == "" {
+		p.Queued, p.Failed = true, failedTerminated
+	}
+	return true
+}
+
+// giveUp ends a message that is not delivered again. Without a dead letter the stream keeps it.
+func (c *Consumer) giveUp(p Pending, stored bool) {
+	if p.Failed != failedTerminated {
+		c.Exceeded = append(c.Exceeded, p.Seq)
+	}
+	c.finish(p.Seq)
+	if stored {
+		c.acked(p.Seq)
+	} else {
+		c.exhausted = append(c.exhausted, p.Seq)
+	}
+}
+
+// DeadLetter gives up a message that has failed and stores its copy, if the stream takes it. It reports whether it did store it.
+func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
+	s, p := c.stream, c.find(seq)
+	if p == nil || p.Failed == "" {
+		return false
+	}
+	original := s.at(seq)
+	header := "NATS/1.0\r\n"
+	for _, field := range [][2]any{
+		{"Subject", original.Subject}, {"Sequence", seq}, {"Consumer", c.Name}, {"Deliveries", p.Deliveries}, {"Reason", p.Failed},
+	} {
+		header += fmt.Sprintf("Weir-Dead-Letter-%v: %v\r\n", field[0], field[1])
+	}
+	for _, line := range strings.Split(original.Header, "\r\n")[1:] {
+		if line != "" && !strings.HasPrefix(line, "Nats-") && !strings.HasPrefix(line, "Weir-Dead-Letter-") {
+			header += line + "\r\n"
+		}
+	}
+	m := Message{Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: c.deadLetterSubject(), Header: header + "\r\n", Payload: original.Payload}
+	fields := parseFields(m.Header)
+	stored = s.checkCopy(m, fields) == nil && (s.Config.Retention != jsapi.InterestRetention || s.wanted(m))
+	c.giveUp(*p, stored)
+	if stored {
+		s.keep(m, fields)
+	}
+	return stored
+}

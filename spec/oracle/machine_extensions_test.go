@@ -1,0 +1,83 @@
+package oracle_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+)
+
+// TestExtensionsAgreeWithOracle is TestMachineAgreesWithOracle for consumers with dead letters, order per subject and NAK back-off.
+func TestExtensionsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startExtensions)) }
+
+func startExtensions(t *rapid.T) *machineRun {
+	config := drawConfig(t)
+	if oneOf(t, "roomy", true, true, false) {
+		config.MaxMsgs, config.MaxBytes, config.MaxMsgsPerSubject, config.DiscardNewPerSubject = -1, -1, -1, false
+	}
+	r := newMachineRun(t, config)
+	r.extended = true
+	r.often = slices.Repeat([]string{"deliver", "ack", "ack", "dead letters", "publish", "consumer"}, 8)
+	r.putConsumer()
+	return r
+}
+
+// drawExtensions adds options to the metadata of a consumer.
+func (r *machineRun) drawExtensions(c *jsapi.ConsumerConfig) {
+	c.AckPolicy = jsapi.AckExplicit
+	c.Metadata = map[string]string{
+		jsapi.MetadataSubjectOrder: fmt.Sprint(!c.Push() && oneOf(r.t, "order", true, true, false)),
+		jsapi.MetadataNakBackOff:   fmt.Sprint(len(c.BackOff) > 0 && oneOf(r.t, "nak backoff", true, false)),
+	}
+	if to := oneOf(r.t, "dead letters", "S.dead.letter", "S.c.b", ""); to != "" {
+		c.Metadata[jsapi.MetadataDeadLetter] = to
+		if len(c.Filters()) == 0 {
+			c.FilterSubject = "S.*"
+		}
+	}
+}
+
+// deadLetters proposes the dead letters that are due, as a leader does. Something else may happen while it reads the messages, and
+// a second leader may propose them again.
+func (r *machineRun) deadLetters() {
+	r.flush()
+	var commands []command.Command
+	for _, f := range r.machine.FailedMessages(oneOf(r.t, "limit", 100, 1)) {
+		m := r.oracle.Get(f.Seq)
+		commands = append(commands, command.Command{
+			Kind: command.DeadLetter, Consumer: f.Consumer, StreamSeq: f.Seq, Header: []byte(m.Header), Payload: []byte(m.Payload),
+		})
+	}
+	if len(commands) > 0 {
+		oneOf(r.t, "meanwhile", r.flush, r.flush, r.flush, r.ack, r.delete, r.deleteConsumer)()
+	}
+	for _, c := range slices.Repeat(commands, oneOf(r.t, "leaders", 1, 2)) {
+		want := text(jsapi.CodeConsumerNotFound.Err(), "")
+		if consumer := r.oracle.Consumer(r.nameOf(c.Consumer)); consumer != nil {
+			want = fmt.Sprint("stored ", consumer.DeadLetter(r.now, c.StreamSeq))
+		}
+		r.do(c, fmt.Sprintf("dead letter of %d at %s", c.StreamSeq, r.nameOf(c.Consumer)), want)
+	}
+}
+
+// compareFailed compares which messages wait for their dead letters.
+func (r *machineRun) compareFailed() {
+	var got, want [][2]uint64
+	for _, f := range r.machine.FailedMessages(1000) {
+		got = append(got, [2]uint64{f.Consumer, f.Seq})
+	}
+	for _, c := range r.oracle.Consumers {
+		for _, p := range c.Pending {
+			if p.Failed != "" {
+				want = append(want, [2]uint64{r.ids[c.Name], p.Seq})
+			}
+		}
+	}
+	if !slices.Equal(got, want) {
+		r.fail("failed (consumer, message): %v, oracle has %v", got, want)
+	}
+}
