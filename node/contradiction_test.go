@@ -63,8 +63,8 @@ func contradict(t *testing.T, victim int, how string) {
 	}
 	c.run(2000)
 	text := strings.Join(lines, "\n")
-	if !strings.Contains(text, "Stream catalog differs from the majority") || !strings.Contains(text, "Data of the catalog is whole again") ||
-		strings.Contains(text, "is stopped") || strings.Contains(text, "takes its place:") && strings.Contains(text, "another one") {
+	if !strings.Contains(text, "Stream catalog differs from the majority") || !strings.Contains(text, "Data of the catalog has been repaired") ||
+		strings.Contains(text, "is stopped") || strings.Contains(text, "will be replaced") {
 		t.Fatalf("the log says %q", text)
 	}
 	create("AFTER")

@@ -29,7 +29,7 @@ func TestASnapshotThatDoesNotFitIsNotFetchedAllTheTime(t *testing.T) {
 	r := c.rigs[gone]
 	failed := 0
 	r.logged = func(line event.LogLine) {
-		if strings.Contains(line.Text, "can not be taken over") {
+		if strings.Contains(line.Text, "cannot be installed") {
 			failed++
 		}
 	}

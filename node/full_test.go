@@ -36,7 +36,7 @@ func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
 		}
 	}
 	c.run(50)
-	if got := r.health(); !strings.Contains(got, "no space left on device; changes are refused until there is space") {
+	if got := r.health(); !strings.Contains(got, "no space left on device; writes are rejected until disk space is freed") {
 		t.Errorf("the server whose disk is full says %s", got)
 	}
 	own := r.replica(meta.FirstGroup)

@@ -36,7 +36,7 @@ func TestCheckpointWithoutSpaceIsNotCalledLost(t *testing.T) {
 					c.create(fmt.Sprint("T", i), 1)
 				}
 			}
-			if got := r.health(); !strings.Contains(got, want) || !strings.Contains(got, "nothing is lost") || strings.Contains(got, "recovered") {
+			if got := r.health(); !strings.Contains(got, want) || !strings.Contains(got, "safe in the log") || strings.Contains(got, "recovered") {
 				t.Errorf("without space: %s", got)
 			}
 			r.disk.Heal()
@@ -113,7 +113,7 @@ func TestStreamWhoseOnlyServerIsLostIsReportedUntilItIsDeleted(t *testing.T) {
 	}
 	c.run(200)
 	got := heir.health()
-	for _, part := range []string{"JetStream stream '$G > S' is not current: group leader unknown", "1 of the 1 servers that have its data",
+	for _, part := range []string{"JetStream stream '$G > S' is not current: group leader unknown", "1 of the 1 servers that hold its data",
 		fmt.Sprintf("n%d with the id", lost+1), "or delete the stream"} {
 		if !strings.Contains(got, part) {
 			t.Errorf("the server that took the place says %s, without %q", got, part)

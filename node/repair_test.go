@@ -58,7 +58,7 @@ func damageAndMend(t *testing.T, victim int) {
 	r.logged = func(line event.LogLine) { lines = append(lines, line.Text) }
 	c.run(2000)
 	text := strings.Join(lines, "\n")
-	if !strings.Contains(text, "is damaged on the disk") || !strings.Contains(text, "is whole again") {
+	if !strings.Contains(text, "is damaged on the disk") || !strings.Contains(text, "has been repaired") {
 		t.Fatalf("the log says %q", text)
 	}
 	if strings.Contains(text, "is stopped") {
@@ -130,7 +130,7 @@ func damageCatalog(t *testing.T, victim int) {
 	c.run(2000)
 	text := strings.Join(lines, "\n")
 	if !strings.Contains(text, "Data of the catalog is damaged on the disk") ||
-		!strings.Contains(text, "Data of the catalog is whole again") || strings.Contains(text, "is stopped") {
+		!strings.Contains(text, "Data of the catalog has been repaired") || strings.Contains(text, "is stopped") {
 		t.Fatalf("the log says %q", text)
 	}
 	create("AFTER")
@@ -142,7 +142,7 @@ func damageCatalog(t *testing.T, victim int) {
 			t.Fatalf("publish: %s", got)
 		}
 	}
-	if text := strings.Join(lines, "\n"); strings.Contains(text, "The catalog of streams is damaged here") {
+	if text := strings.Join(lines, "\n"); strings.Contains(text, "Local stream catalog is damaged") {
 		t.Fatalf("after the restart the log says %q", text)
 	}
 }

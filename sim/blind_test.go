@@ -50,10 +50,10 @@ func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 func reports(tr *trace.Trace) (damaged, told int) {
 	for i := range tr.Records {
 		text := tr.Records[i].Text
-		if strings.Contains(text, "The catalog of streams is damaged here") {
+		if strings.Contains(text, "Local stream catalog is damaged") {
 			damaged++
 		}
-		if strings.Contains(text, "none is founded") {
+		if strings.Contains(text, "not creating a new one") {
 			told++
 		}
 	}

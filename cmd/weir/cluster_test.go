@@ -125,7 +125,7 @@ func publish(t *testing.T, js jetstream.JetStream, body string) uint64 {
 // TestClusterLosesNothingWithItsLeader kills the leader of a stream in mid-publish.
 func TestClusterLosesNothingWithItsLeader(t *testing.T) {
 	p := startCluster(t, 3)
-	p.await("is founded by this server")
+	p.await("bootstrapped by this server")
 	told := make(chan struct{}, 1)
 	tell := func(*nats.Conn) {
 		select {

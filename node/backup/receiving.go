@@ -68,7 +68,7 @@ type receiving struct {
 // Receive starts a restore and returns the subject to which the client sends chunks.
 func (d *Desk) Receive(order *Restore) (string, error) {
 	if len(d.receiving) >= SessionsMax {
-		return "", errors.New("too many restores are under way")
+		return "", errors.New("too many restores in progress")
 	}
 	d.last++
 	r := &receiving{desk: d, order: order, id: d.last, reader: &archive.Reader{}, heardAt: d.world.Now().Mono}

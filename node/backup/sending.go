@@ -73,7 +73,7 @@ type sending struct {
 	lastSent      int64 // monotone time
 }
 
-var errTooMany = errors.New("too many backups are under way")
+var errTooMany = errors.New("too many backups in progress")
 
 // Send sends a stream to a client.
 func (d *Desk) Send(order *Backup) {

@@ -44,7 +44,7 @@ func (l *lifecycle) openMeta() error {
 		return fmt.Errorf("the catalog of streams is damaged, restore the data directory from a copy: %w", found.Damage)
 	case found != nil && found.Damage != nil:
 		// The replica may have forgotten votes and acknowledgements, so it rejoins under a new id.
-		l.groups.world.Log(event.Error, "The catalog of streams is damaged here, it is fetched from the other servers: "+found.Damage.Error())
+		l.groups.world.Log(event.Error, "Local stream catalog is damaged; fetching it from the other servers: "+found.Damage.Error())
 		return nil
 	case found == nil && l.groups.clustered() && (l.groups.config.Expected > 1 || len(l.recovered) > 0):
 		return nil
@@ -185,7 +185,7 @@ func (l *lifecycle) startHere(g *Group) {
 			g.stoppedID = mine.ID
 		}
 		l.groups.repairs.Unavailable(g.ID, err)
-		l.groups.world.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left as it is: %v",
+		l.groups.world.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left untouched: %v",
 			g.Entry.Account, g.Entry.Name, err))
 	}
 }

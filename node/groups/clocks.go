@@ -69,10 +69,10 @@ func (gs *Groups) ClockTrouble() string {
 	ahead := gs.clock.Ahead()
 	switch {
 	case ahead > 0:
-		return fmt.Sprintf("the clock of this server is %v ahead of the majority; streams go by theirs, set this one right",
+		return fmt.Sprintf("the clock of this server is %v ahead of the majority; streams use the majority's time; correct this clock",
 			time.Duration(ahead).Round(time.Millisecond))
 	case ahead < 0:
-		return fmt.Sprintf("the clock of this server is %v behind the majority; streams go by theirs, set this one right",
+		return fmt.Sprintf("the clock of this server is %v behind the majority; streams use the majority's time; correct this clock",
 			time.Duration(-ahead).Round(time.Millisecond))
 	}
 	return ""

@@ -66,7 +66,7 @@ func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 					}
 				}
 				for _, l := range s.out.Logs {
-					if strings.Contains(l.Text, "none is founded") {
+					if strings.Contains(l.Text, "not creating a new one") {
 						told++
 					}
 				}

@@ -23,7 +23,7 @@ func (l *lifecycle) rejoinCatalog() {
 		return
 	}
 	old, mark := g.Replica, g.Replica.Applied()
-	l.groups.world.Log(event.Error, fmt.Sprintf("The replica of the catalog on this server is stopped, another one takes its place: %v", old.Broken()))
+	l.groups.world.Log(event.Error, fmt.Sprintf("The replica of the catalog on this server is stopped and will be replaced: %v", old.Broken()))
 	l.endReplica(g)
 	l.groups.meta = &Group{ID: MetaID, Health: l.groups.repairs.Watch(MetaID)}
 	l.groups.byID[MetaID] = l.groups.meta
@@ -35,7 +35,7 @@ func (l *lifecycle) rejoinCatalog() {
 		return
 	}
 	if err := l.continueMeta(birth, starting{mark: mark, term: old.Term(), members: old.Members()}); err != nil {
-		l.groups.world.Log(event.Error, "The catalog of streams can not be joined again: "+err.Error())
+		l.groups.world.Log(event.Error, "Failed to rejoin the stream catalog: "+err.Error())
 		return
 	}
 	l.groups.meta.moved = true // the new log starts at a checkpoint that is not written yet

@@ -119,7 +119,7 @@ func (sv *saver) reportSaveFailed(g *Group, err error) {
 	first := g.saveFailed == nil
 	g.saveFailed = err
 	if first {
-		sv.groups.world.Log(event.Error, fmt.Sprintf("Checkpoint of %s failed, it is tried again: %v", sv.groups.describe(g), err))
+		sv.groups.world.Log(event.Error, fmt.Sprintf("Checkpoint of %s failed and will be retried: %v", sv.groups.describe(g), err))
 	}
 	g.firstUnsaved = max(1, sv.logBytes)
 }

@@ -62,7 +62,7 @@ func (gs *Groups) Done(c *event.Completion) {
 		gs.transfers.Done(c)
 	case event.Drop:
 		if c.Err != nil {
-			gs.world.Log(event.Error, fmt.Sprintf("Files of the deleted group %d are left behind: %v", c.Group, c.Err))
+			gs.world.Log(event.Error, fmt.Sprintf("Failed to remove the files of deleted group %d: %v", c.Group, c.Err))
 		}
 	default:
 		assert.Unreachable("kind of completion", uint64(c.Kind))

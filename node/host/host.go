@@ -172,7 +172,7 @@ func (h *Host) openNode(env node.Env) (err error) {
 		if err == nil || !config.Storage.Patient || !errors.Is(err, vfs.ErrIO) {
 			return err
 		}
-		h.logLine(event.LogLine{Level: event.Error, Text: fmt.Sprintf("The disk does not read, trying again: %v", err)})
+		h.logLine(event.LogLine{Level: event.Error, Text: fmt.Sprintf("Disk read failed, retrying: %v", err)})
 		time.Sleep(time.Duration(node.PatienceNanos))
 	}
 	return err
@@ -212,7 +212,7 @@ func (h *Host) accepts(listener net.Listener, way auth.Way) error {
 			var transient interface{ Temporary() bool }
 			if errors.As(err, &transient) && transient.Temporary() {
 				if !failing { // it may fail for long, as while there are no file descriptors
-					h.options.Log.Error("Accept of a client failed, trying again: " + err.Error())
+					h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
 				}
 				failing = true
 				time.Sleep(10 * time.Millisecond)

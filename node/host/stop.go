@@ -116,7 +116,7 @@ func (h *Host) closeStorage() error {
 		h.vigil.stop()
 	}
 	if left := h.drain(DrainMax); left > 0 {
-		h.options.Log.Warn(fmt.Sprintf("%d operations of the disk are left undone; the next start makes up for them", left))
+		h.options.Log.Warn(fmt.Sprintf("%d disk operations are still pending; the next start recovers from the log", left))
 	}
 	if s := h.node.Storage(); s != nil {
 		return s.Close()

@@ -21,7 +21,7 @@ const (
 )
 
 // errShort is reported while the log is using its reserved space.
-var errShort = errors.New("the disk is full: no messages are stored, what removes some is still taken")
+var errShort = errors.New("the disk is full: new messages are rejected, purges and deletes still work")
 
 // Failure returns the error that has permanently stopped the log, or nil.
 func (j *Journal) Failure() error { return j.failure }
@@ -54,7 +54,7 @@ func (j *Journal) failed(p persisting, err error) {
 	}
 	j.failure = err
 	j.stalled = nil
-	j.world.Log(event.Error, "The log can not be written, JetStream refuses changes until the server is restarted: "+err.Error())
+	j.world.Log(event.Error, "Log write failed; JetStream rejects writes until the server is restarted: "+err.Error())
 	j.world.Failed(err)
 }
 
@@ -71,7 +71,7 @@ func (j *Journal) awaitSpace(p persisting) {
 func (j *Journal) noteFull(err error) {
 	j.full = err
 	if j.fullNanos == 0 {
-		j.world.Log(event.Error, "The disk is full, JetStream refuses changes until there is space again: "+err.Error())
+		j.world.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
 	}
 	j.fullNanos = min(max(2*j.fullNanos, retryNanos), retryNanosMax)
 	j.timers.Set(j.world.Now()+j.fullNanos, timers.AppendRetry, 0)
@@ -82,7 +82,7 @@ func (j *Journal) noteFull(err error) {
 func (j *Journal) noteSpace() {
 	if j.fullNanos != 0 && j.full == nil && len(j.stalled) == 0 {
 		j.fullNanos = 0
-		j.world.Log(event.Info, "There is space on the disk again, JetStream takes changes")
+		j.world.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
 	}
 }
 
@@ -97,10 +97,10 @@ func (j *Journal) NoteShort(short bool) {
 	}
 	j.short = short
 	if !short {
-		j.world.Log(event.Info, "There is space on the disk again, JetStream stores messages")
+		j.world.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
 		return
 	}
-	j.world.Log(event.Error, "The disk is full: JetStream stores no messages until there is space again, and still takes what removes some")
+	j.world.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
 	j.world.Short()
 }
 

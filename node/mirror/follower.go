@@ -207,7 +207,7 @@ func (c *Copier) begin(f *follower, r *response) {
 	before := f.copied(mirror).Incarnation
 	if f.source == "" && before != 0 && mirror.State().Msgs > 0 {
 		f.err = f.failure("stream '" + mirror.Config().Mirror.Name +
-			"' is another one than that of which the mirror has messages; purge the mirror to have it follow the new one")
+			"' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
 		f.stopped = true
 		return
 	}

@@ -65,7 +65,7 @@ func (p *Peer) admits(f *peerwire.Frame) bool {
 func (t *Table) Pass(p *Peer, f *peerwire.Frame) bool {
 	if !p.admits(f) {
 		if p.flow.dropped == 0 {
-			t.config.Log(event.Warn, fmt.Sprintf("Server %s does not keep up, messages to it are dropped", p.ID.Short()))
+			t.config.Log(event.Warn, fmt.Sprintf("Server %s is too slow; dropping messages to it", p.ID.Short()))
 		}
 		p.flow.dropped++
 		return false
@@ -99,7 +99,7 @@ func (t *Table) Taken(p *Peer, f *peerwire.Frame) error {
 	}
 	clear(p.flow.crowd)
 	if p.flow.dropped > 0 {
-		t.config.Log(event.Warn, fmt.Sprintf("Server %s keeps up again, %d messages were dropped", p.ID.Short(), p.flow.dropped))
+		t.config.Log(event.Warn, fmt.Sprintf("Server %s has caught up; %d messages were dropped", p.ID.Short(), p.flow.dropped))
 		p.flow.dropped = 0
 	}
 	return nil

@@ -161,7 +161,7 @@ func (t *Table) Beats(to event.ServerID) *[]byte {
 // returned.
 func (t *Table) Send(to event.ServerID, f *peerwire.Frame) {
 	if !peerwire.Fits(f) {
-		t.config.Log(event.Error, fmt.Sprintf("Something for server %s is too large to be sent, it is lost", to.Short()))
+		t.config.Log(event.Error, fmt.Sprintf("Dropped a frame for server %s: too large to send", to.Short()))
 		return
 	}
 	out := t.Frames(to)

@@ -118,18 +118,18 @@ func (c *Controller) tellLost(server string) {
 		return
 	}
 	c.toldLost = true
-	c.world.Log(event.Error, fmt.Sprintf("No server has the catalog of streams, and none is founded, as it would end the streams of "+
-		"server %q, which can not read the one that it had: restore the data directory of a server from a copy", server))
+	c.world.Log(event.Error, fmt.Sprintf("No server has the stream catalog; not creating a new one, because that would delete the streams of "+
+		"server %q, which cannot read its copy: restore the data directory of a server from a copy", server))
 }
 
 // found creates the catalog with this server as its only member, expecting the given number of servers.
 func (c *Controller) found(servers int) {
 	own := replica.Member{ID: c.replica, Server: uint64(c.config.Server)}
 	if err := c.world.Start(&Birth{Founder: c.config.Server, Replica: own.ID, Members: []replica.Member{own}, Servers: servers}); err != nil {
-		c.world.Log(event.Error, "The catalog of streams can not be founded: "+err.Error())
+		c.world.Log(event.Error, "Failed to create the stream catalog: "+err.Error())
 		return
 	}
-	c.world.Log(event.Info, fmt.Sprintf("JetStream cluster %q is founded by this server", c.config.Cluster))
+	c.world.Log(event.Info, fmt.Sprintf("JetStream cluster %q bootstrapped by this server", c.config.Cluster))
 	c.Introduce()
 }
 
@@ -175,7 +175,7 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 		return fmt.Errorf("%w: members of the catalog: %w", peerwire.ErrMalformed, err)
 	}
 	if err := c.world.Start(birth); err != nil {
-		c.world.Log(event.Error, "The catalog of streams can not be joined: "+err.Error())
+		c.world.Log(event.Error, "Failed to join the stream catalog: "+err.Error())
 		return nil
 	}
 	c.Introduce()

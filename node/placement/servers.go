@@ -81,7 +81,7 @@ func (c *Controller) invite(p *peers.Peer) {
 func (c *Controller) tellForeign(p *peers.Peer) {
 	if !p.Catalog.Foreign {
 		p.Catalog.Foreign = true
-		c.world.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to have it join this one",
+		c.world.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
 			p.Hello.Name))
 	}
 }
@@ -137,6 +137,6 @@ func (c *Controller) NoteRemoved() {
 		return
 	}
 	c.removed = true
-	c.world.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and what it knows of streams grows old; "+
-		"to have it join again wait until no stream is on it, stop it and remove its data directory", c.config.Cluster))
+	c.world.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
+		"to rejoin, wait until it holds no streams, stop it and remove its data directory", c.config.Cluster))
 }

@@ -102,7 +102,7 @@ func (r *Repairer) dispute() {
 	h := r.groups[catalog]
 	err := fmt.Errorf("its state at entry %d differs from the leader's", r.world.Replica(catalog).Machine().Applied())
 	if h.note(contradicted, err) {
-		r.world.Log(event.Error, "Stream catalog is kept as it is until other servers say which one is right: "+err.Error())
+		r.world.Log(event.Error, "Stream catalog is disputed; keeping the local copy until a majority decides: "+err.Error())
 	}
 	r.world.Postpone(catalog, retryNanos)
 	r.compare(catalog)

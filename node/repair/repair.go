@@ -174,7 +174,7 @@ func (r *Repairer) Installed(group wal.GroupID, whole bool) {
 		whole = true                              // it has no blocks that may be damaged still
 	}
 	if whole && h.note(repaired, nil) {
-		r.world.Log(event.Info, fmt.Sprintf("Data of %s is whole again", r.world.Name(group)))
+		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.world.Name(group)))
 	}
 }
 

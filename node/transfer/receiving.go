@@ -152,7 +152,7 @@ func (t *Transfers) askManifest(r *receiving) {
 // refused ends a transfer that the sender has aborted.
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 	if !r.installing && !f.Flag {
-		t.world.Log(event.Warn, fmt.Sprintf("Server %q gives no snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Text))
+		t.world.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Text))
 		t.spared[r.group] = pause{t.world.Now() + refusedNanos, r.from}
 		t.endReceiving(r, nil)
 	}
@@ -272,7 +272,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		}
 		return
 	}
-	t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s can not be taken over: %v", t.world.Name(r.group), err))
+	t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.world.Name(r.group), err))
 	if errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		t.endReceiving(r, textDamaged)
 		return

@@ -124,9 +124,9 @@ func (t *Transfers) get(from event.ServerID, group wal.GroupID, f *peerwire.Fram
 	case s.pin == 0 || uint64(s.pin) != f.Token:
 		t.refuse(from, group, "the snapshot is no longer there")
 	case n <= 0 || size == 0 || size > event.PieceBytesMax:
-		t.refuse(from, group, "a piece of no size that there is")
+		t.refuse(from, group, "invalid piece size")
 	case len(s.asked) >= askedMax:
-		t.refuse(from, group, "more pieces than are given at a time")
+		t.refuse(from, group, "too many pieces requested")
 	default:
 		s.asked = append(s.asked, read{from, group, s.pin, f.Count, f.Offset, int(size)})
 		t.give(s)
@@ -226,7 +226,7 @@ func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	t.endSending(s, f.Flag)
 	switch name := t.world.Name(s.group); {
 	case string(f.Text) == string(textDamaged):
-		t.world.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged, it is verified", p.Hello.Name, name))
+		t.world.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
 		t.world.Refused(s.group, Damaged)
 	case string(f.Text) == string(textUnusable) && t.world.Leads(s.group):
 		t.world.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))

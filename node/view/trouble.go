@@ -18,9 +18,9 @@ import (
 func (j *JetStream) trouble() string {
 	switch {
 	case j.Failed != nil:
-		return j.Failed.Error() + "; changes are refused until the server is started again, on a disk that is well"
+		return j.Failed.Error() + "; writes are rejected until the server is restarted on a healthy disk"
 	case j.Full != nil:
-		return j.Full.Error() + "; changes are refused until there is space on the disk, and go on by themselves then"
+		return j.Full.Error() + "; writes are rejected until disk space is freed, and then resume automatically"
 	case j.Short != nil:
 		return j.Short.Error()
 	}
@@ -33,13 +33,13 @@ func (v *View) notServed(g *Group) string {
 	switch {
 	case errors.As(g.Damaged, &fault):
 		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
-		return g.Damaged.Error() + "; its data is left as it is: report this, and start a version without the defect, or delete the stream"
+		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or delete the stream"
 	case g.Orphan:
 		return g.Damaged.Error()
 	case v.world.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
-		return g.Damaged.Error() + "; another replica takes its place here once a majority of the others is there"
+		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
 	}
-	return g.Damaged.Error() + "; its data is left as it is and no other server has it: restore the data directory from a copy, or delete the stream"
+	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or delete the stream"
 }
 
 // damage describes the stream's local damage, or returns "".
@@ -50,7 +50,7 @@ func (g *Group) damage() string {
 	case g.ReadFailed == nil:
 		return ""
 	case g.Mending:
-		return g.ReadFailed.Error() + "; it is fetched from the other servers"
+		return g.ReadFailed.Error() + "; it is being fetched from the other servers"
 	}
 	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the messages, or restore the stream"
 }
@@ -61,10 +61,10 @@ func (g *Group) unsaved() string {
 	case g.SaveFailed == nil:
 		return ""
 	case errors.Is(g.SaveFailed, vfs.ErrNoSpace):
-		return fmt.Sprintf("there is no space for a checkpoint (%v); nothing is lost, the log has what it would hold: make space on the disk, "+
-			"it is tried again", g.SaveFailed)
+		return fmt.Sprintf("there is no space for a checkpoint (%v); the data is safe in the log: free some disk space, "+
+			"the checkpoint will be retried", g.SaveFailed)
 	}
-	return fmt.Sprintf("a checkpoint could not be written (%v); nothing is lost, the log has what it would hold, it is tried again", g.SaveFailed)
+	return fmt.Sprintf("a checkpoint could not be written (%v); the data is safe in the log, and the checkpoint will be retried", g.SaveFailed)
 }
 
 // leaderless says why a group that has no known leader may have none.
@@ -83,7 +83,7 @@ func (v *View) leaderless(g *Group) string {
 	if len(away) <= (len(holders)-1)/2 {
 		return unknown
 	}
-	return fmt.Sprintf("%s, %d of the %d servers that have its data are not there (%s): start them again with their data directories, "+
+	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories, "+
 		"or delete the stream if those are lost", unknown, len(away), len(holders), strings.Join(away, ", "))
 }
 

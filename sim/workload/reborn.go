@@ -92,7 +92,7 @@ func (b *Reborn) purge() {
 	b.load.ask(request{subject: "$JS.API.STREAM.INFO." + b.mirror()}, func(m *message) {
 		var info mirrorState
 		switch err := json.Unmarshal(m.payload, &info); {
-		case err == nil && info.Mirror.Error != nil && strings.Contains(info.Mirror.Error.Description, "another one"):
+		case err == nil && info.Mirror.Error != nil && strings.Contains(info.Mirror.Error.Description, "was recreated"):
 			b.ask("$JS.API.STREAM.PURGE."+b.mirror(), "", func(*answers.Result) { b.Purged = true })
 		case err == nil && info.Error == nil && info.State.Last >= uint64(b.Sent):
 			b.Purged = true
@@ -129,7 +129,7 @@ func (l *Workload) readReborn(i int, done *bool) {
 		switch {
 		case info.Error != nil:
 			*done = true
-		case info.State.Last < uint64(b.Sent) && (b.Purged || !strings.Contains(b.Error, "another one")) && !l.world.Rotten():
+		case info.State.Last < uint64(b.Sent) && (b.Purged || !strings.Contains(b.Error, "was recreated")) && !l.world.Rotten():
 			again()
 		default:
 			b.readAll(&info, func() { l.readReborn(i+1, done) })

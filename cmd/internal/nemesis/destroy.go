@@ -39,7 +39,7 @@ func (n *Nemesis) rot(f fault) (string, func() error, error) {
 	return s.Name + " " + where, nil, err
 }
 
-// destroy does something to the disk of a server while it is down and waits until everything is whole again.
+// destroy does something to the disk of a server while it is down and waits until everything has been repaired.
 func (n *Nemesis) destroy(s *testbed.Server, harm func() error) error {
 	n.whole.Lock()
 	defer n.whole.Unlock()

@@ -15,7 +15,7 @@ import (
 // The bounds of faults that ask instead of breaking.
 const (
 	// scaleMax is how long a change of replicas may take while other things break, mendMax how long it may take until
-	// what was destroyed on one server is whole again, while nothing else breaks.
+	// what was destroyed on one server has been repaired, while nothing else breaks.
 	scaleMax = 60 * time.Second
 	mendMax  = 60 * time.Second
 	// flapEvery is the time between two changes of a link that flaps.

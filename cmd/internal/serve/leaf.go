@@ -64,7 +64,7 @@ func hostLeafNodes(s *settings) (*host.LeafNodes, error) {
 	}
 	for i := range l.Remotes {
 		if r := &l.Remotes[i]; s.trust != nil && !s.trust.Has(r.Account) {
-			return nil, fmt.Errorf("leafnodes: account %q of a remote is none that operators have signed", r.Account)
+			return nil, fmt.Errorf("leafnodes: account %q of a remote is not signed by a trusted operator", r.Account)
 		}
 		hub, err := hubOf(&s.Config, &l.Remotes[i])
 		if err != nil {

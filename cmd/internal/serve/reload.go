@@ -99,7 +99,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 func (p *process) renameFiles(was, next *settings) {
 	complain := func(err error) {
 		if err != nil {
-			p.log.Error("Failed to write a file that names the process: " + err.Error())
+			p.log.Error("Failed to write the PID or ports file: " + err.Error())
 		}
 	}
 	if was.PidFile != next.PidFile {

@@ -231,7 +231,7 @@ func (p *process) recover(caught <-chan os.Signal) error {
 		select {
 		case <-poll.C:
 		case <-limit:
-			p.log.Warn(fmt.Sprintf("Not all streams are served after %v; clients are let in", most))
+			p.log.Warn(fmt.Sprintf("Not all streams are served after %v; accepting clients anyway", most))
 			return nil
 		case s := <-caught:
 			if s == syscall.SIGINT || s == syscall.SIGTERM {

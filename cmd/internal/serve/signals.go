@@ -116,7 +116,7 @@ func (p *process) shutdown() int {
 			continue
 		}
 		if err := os.Remove(name); err != nil && !os.IsNotExist(err) {
-			p.log.Warn("Removing a file that names the process: " + err.Error())
+			p.log.Warn("Failed to remove the PID or ports file: " + err.Error())
 		}
 	}
 	p.log.Info("Server Exiting..")

@@ -49,9 +49,9 @@ func (w *watch) look(now time.Time, m *view.Majority) (level slog.Level, news st
 	why := "an election is under way"
 	switch {
 	case m.Voters == 0:
-		why = fmt.Sprintf("%d of %d servers are there", m.There, max(w.expected, m.There))
+		why = fmt.Sprintf("%d of %d servers are reachable", m.There, max(w.expected, m.There))
 	case len(m.Away) > 0:
-		why = fmt.Sprintf("%d of %d servers are not there: %s", len(m.Away), m.Voters, strings.Join(m.Away, ", "))
+		why = fmt.Sprintf("%d of %d servers are unreachable: %s", len(m.Away), m.Voters, strings.Join(m.Away, ", "))
 	}
 	return slog.LevelWarn, "JetStream cluster no metadata leader, changes of streams wait for a majority; " + why
 }

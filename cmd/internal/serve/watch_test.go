@@ -16,7 +16,7 @@ func TestOperatorIsToldOfLostMajoritiesOnce(t *testing.T) {
 		news   string
 	}{
 		{0, view.Majority{There: 1}, ""},
-		{3, view.Majority{There: 1}, "JetStream cluster no metadata leader, changes of streams wait for a majority; 1 of 3 servers are there"},
+		{3, view.Majority{There: 1}, "JetStream cluster no metadata leader, changes of streams wait for a majority; 1 of 3 servers are reachable"},
 		{4, view.Majority{There: 2}, ""},
 		{5, view.Majority{Leader: "b", Voters: 3, There: 3}, "JetStream cluster new metadata leader: b/C"},
 		{6, view.Majority{Leader: "b", Voters: 3, There: 3}, ""},
@@ -24,7 +24,7 @@ func TestOperatorIsToldOfLostMajoritiesOnce(t *testing.T) {
 		{8, view.Majority{Leader: "c", Voters: 3, There: 2, Away: []string{"b"}}, "JetStream cluster new metadata leader: c/C"},
 		{9, view.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}}, ""},
 		{12, view.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}},
-			"JetStream cluster no metadata leader, changes of streams wait for a majority; 2 of 3 servers are not there: b, c"},
+			"JetStream cluster no metadata leader, changes of streams wait for a majority; 2 of 3 servers are unreachable: b, c"},
 		{13, view.Majority{Leader: "c", Voters: 3, There: 2}, "JetStream cluster new metadata leader: c/C"},
 	} {
 		if _, news := w.look(start.Add(time.Duration(step.second)*time.Second), &step.seen); news != step.news {

@@ -14,7 +14,7 @@ type handshakes struct {
 	list []*handshake // the oldest first
 }
 
-var errCrowded = errors.New("too many connections say nothing, the oldest are closed")
+var errCrowded = errors.New("too many pending handshakes; closing the oldest")
 
 type handshake struct {
 	sock    net.Conn

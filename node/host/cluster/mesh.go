@@ -245,7 +245,7 @@ func (m *Mesh) accept() {
 				return
 			}
 			if !failing {
-				m.log.Error("Accept of a route failed, trying again: " + err.Error())
+				m.log.Error("Failed to accept a route connection, retrying: " + err.Error())
 			}
 			failing = true
 			m.sleep(RedialMin)

@@ -149,7 +149,7 @@ func (m *Mesh) forget(r *route) {
 		delete(m.routes, r.Address)
 	}
 	m.server.Unlock()
-	m.log.Info("Route " + r.Address + ", which another server told of, is given up")
+	m.log.Info("Route " + r.Address + ", discovered through another server, is no longer retried")
 }
 
 // logDialError tells the operator of a failed attempt.

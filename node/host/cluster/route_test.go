@@ -122,7 +122,7 @@ func TestLearnedServersAreForgottenAfterTheirRetries(t *testing.T) {
 	other.say(&peerwire.Greeting{})
 	a.expect("up b")
 	a.lines.await(t, "Error trying to connect to route "+nobody+" (attempt 2)")
-	a.lines.await(t, "Route "+nobody+", which another server told of, is given up")
+	a.lines.await(t, "Route "+nobody+", discovered through another server, is no longer retried")
 	a.Lock()
 	defer a.Unlock()
 	if a.mesh.routes[nobody] != nil {

@@ -145,7 +145,7 @@ func closeReason(err error) string {
 }
 
 // errUntrusted is why a session ends whose frames are not what they should be.
-var errUntrusted = errors.New("it sent what is not the protocol")
+var errUntrusted = errors.New("protocol violation")
 
 // Send queues frames for other servers; they are flushed after the step. Without a session they are lost, as the
 // engine expects.
