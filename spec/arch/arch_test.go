@@ -105,7 +105,7 @@ func parse(t *testing.T, text string) *source {
 
 // ruleNames is every rule that check can report.
 var ruleNames = []string{
-	"layer", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
+	"layer", "floor", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
 	"test-time", "file-size", "function-size", "parameters", "doc", "unfinished", "plant", "excuse",
 }
 
@@ -124,6 +124,7 @@ func check(m *module) []finding {
 			checkPurity(r, s)
 			checkOrder(r, s)
 		}
+		checkFloors(r, m, s)
 		checkDocs(r, s)
 		checkPlants(r, s)
 	}
