@@ -39,11 +39,11 @@ const (
 
 // Result is the outcome of one run.
 type Result struct {
-	// Plan is what was run.
+	// Plan is the plan that was run.
 	Plan *plan.Plan
 	// Hash covers every event of the run and its verdict.
 	Hash uint64
-	// Findings are what was wrong, the first one naming the class of the failure; none when the run passed.
+	// Findings are the violations; the first names the class of the failure. There are none if the run passed.
 	Findings []verdict.Finding
 	// Events and VirtualNanos are the size of the run.
 	Events       uint64
@@ -67,11 +67,11 @@ type Options struct {
 	Keep bool
 	// Crash lets a panic of the node end the process, with its stack, instead of becoming a finding.
 	Crash bool
-	// Watch, when it is set, is called before the run begins and may let somebody look at it (World.Watcher).
+	// Watch, if set, is called before the run starts and may install a World.Watcher.
 	Watch func(*world.World, *trace.Trace)
 }
 
-// run is one run while it goes on.
+// run is the state of a run in progress.
 type run struct {
 	plan  *plan.Plan
 	world *world.World
@@ -189,7 +189,7 @@ func (r *run) repair() []verdict.Finding {
 	return r.trouble("the removal of servers", done)
 }
 
-// settleEvery is how much time passes between two looks at whether a cluster is at rest, which cost much.
+// settleEvery is the interval between checks for a quiescent cluster, which are expensive.
 const settleEvery = second / 10
 
 // settle lets a cluster come to rest.
@@ -208,7 +208,7 @@ func (r *run) settle() []verdict.Finding {
 	return []verdict.Finding{{Class: "not-settled", Detail: missing, At: r.world.Now()}}
 }
 
-// residue lets the node finish what it does on the disk, and returns what it has left there that nobody needs.
+// residue waits for pending disk work and reports leaked files.
 func (r *run) residue() []verdict.Finding {
 	r.world.RunUntil(r.world.Now()+ResidueMax, func() bool { return r.world.Idle() || r.stopped() })
 	if left := r.world.Residue(); left != "" && !r.stopped() {

@@ -1,5 +1,5 @@
-// Package copies is what the workload of a run knows about streams that copy others: where their messages are from, and a queue whose
-// messages another stream takes over.
+// Package copies is the workload for streams that copy others: it traces the origin of their messages, and runs a work queue that another
+// stream drains.
 package copies
 
 import (

@@ -8,7 +8,7 @@ import (
 	"weir/sim/plan"
 )
 
-// MoveFinal is what became of a stream whose messages another one has taken over.
+// MoveFinal is the final state of a queue that another stream has drained.
 type MoveFinal struct {
 	// Sent is how many messages were acknowledged to their publisher; their contents are the numbers from 1 on, in their order.
 	Sent int
@@ -25,7 +25,7 @@ type Moving struct {
 	final *MoveFinal
 }
 
-// Load is what it needs of the workload.
+// Load is the interface to the rest of the workload.
 type Load struct {
 	// Ask sends a request of the administrator until it is answered.
 	Ask func(subject string, header, body []byte, done func(status int, payload []byte))
@@ -36,7 +36,7 @@ type Load struct {
 	Rotten func() bool
 }
 
-// Final is what became of it; nil without a Move, or when it was not available.
+// Final returns the final state, or nil if the plan has no Move or the streams were unavailable.
 func (m *Moving) Final() *MoveFinal {
 	if m == nil {
 		return nil
@@ -98,7 +98,7 @@ func (m *Moving) again(f func()) {
 	}
 }
 
-// moveInfo is what STREAM.INFO says.
+// moveInfo holds the relevant fields of a STREAM.INFO response.
 type moveInfo struct {
 	Error json.RawMessage `json:"error"`
 	State struct {
@@ -120,7 +120,7 @@ func (m *Moving) info(name string, next func(*moveInfo)) {
 	})
 }
 
-// begin waits for the consumer of the other stream: before it nobody is interested in messages.
+// begin waits for the sourcing consumer, since earlier messages would be dropped for lack of interest.
 func (m *Moving) begin() {
 	m.info(m.spec.Name, func(info *moveInfo) {
 		if info.State.Consumers == 0 {

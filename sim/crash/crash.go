@@ -25,9 +25,9 @@ type Options struct {
 	From      uint64
 	// Planted says that the storage carries a planted fault: a failed assertion is one more way of finding it.
 	Planted bool
-	// FailuresMax ends the run after so many failures; 0 means 1.
+	// FailuresMax is the number of failures that ends the run; 0 means 1.
 	FailuresMax int
-	// Damages is how many damages are tried at the end of each workload; 0 means 40.
+	// Damages is the number of corruptions tried after each workload; 0 means 40.
 	Damages int
 	// NoCrashes leaves out the crashes and tries damage only.
 	NoCrashes bool
@@ -59,7 +59,7 @@ func (f Failure) String() string {
 	return fmt.Sprintf("workload %d, before %s, %s: %v", f.Workload, f.Call, f.Strategy, f.Err)
 }
 
-// lazyShare is how many workloads there are for each one whose log syncs messages later.
+// One workload in lazyShare runs in lazy mode.
 const lazyShare = 4
 
 // segmentBytes is the size of log segments, small so that workloads fill several.
@@ -228,7 +228,7 @@ func (e *enumerator) recover(fs *memfs.FS, l *ledger, key uint64, again bool) (e
 	return nil
 }
 
-// damage spoils one place of the closed disk and checks that nothing goes wrong silently.
+// damage corrupts one place on the closed disk and checks that recovery never accepts it silently.
 func (e *enumerator) damage(clean *memfs.FS, l *ledger, key uint64) {
 	e.report.States++
 	fs := clean.Crash(memfs.KeepAll, key)
@@ -250,7 +250,7 @@ func (e *enumerator) damage(clean *memfs.FS, l *ledger, key uint64) {
 	}
 }
 
-// spoil damages a file. The kind behind the last of memfs cuts it.
+// spoil corrupts a file. A kind beyond the last memfs.Rot truncates it.
 func spoil(fs *memfs.FS, name string, kind memfs.Rot, off int64) error {
 	if kind <= memfs.RotUnreadable {
 		return fs.Damage(name, kind, off)

@@ -11,9 +11,8 @@ import (
 	"weir/disk/wal"
 )
 
-// In one of forgersShare workloads a client publishes frames of the log, made to stand exactly where they will lie. It knows
-// everything but the secrets: it runs a server of its own that has come as far, and takes from its files what the log would look
-// like there if somebody else's group had been written to.
+// In one of forgersShare workloads, a client publishes forged log frames for the exact offsets at which they will be stored. It knows
+// everything but the secrets: it runs an identical server and copies the frames that a write to another group produces there.
 const forgersShare = 3
 
 const forgedBytes = 700 // of an entry, so that some sectors hold nothing else

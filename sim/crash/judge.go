@@ -9,13 +9,13 @@ import (
 	"weir/disk/wal"
 )
 
-// ledger is what the judge knows: what was acknowledged, and what was on its way when the power went.
+// ledger records the acknowledged writes and those in flight at the power loss.
 type ledger struct {
 	seed   uint64
 	groups []acknowledged // ascending by id
 }
 
-// acknowledged is what one group may and must have. A group leaves the ledger never.
+// acknowledged bounds the recovered state of one group from below and above. Groups are never removed from the ledger.
 type acknowledged struct {
 	id wal.GroupID
 	// last is the newest index that was acknowledged, term the newest term.

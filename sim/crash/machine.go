@@ -13,8 +13,7 @@ import (
 	"weir/disk/wal"
 )
 
-// command is what a log entry of a group says. It is a pure function of the workload, the group and the index, so that
-// the judge knows every entry without having seen it.
+// command is the content of a log entry. It is a pure function of workload, group and index, so the checker can derive any entry.
 type command struct {
 	// messages is how many messages the entry stores, with the next sequences.
 	messages int
@@ -45,7 +44,7 @@ func (c *command) encode(filling []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(data, record.Checksum(0, filling)), filling...)
 }
 
-// is reports whether data is what encode returned for the command and some filling.
+// is reports whether data is an encoding of the command, with any padding.
 func (c *command) is(data []byte) bool {
 	return len(data) >= commandBytes && bytes.Equal(data, c.encode(data[commandBytes:]))
 }
@@ -69,7 +68,7 @@ const (
 	noiseBytes      = 8192
 )
 
-// noise is what payloads are cut from: the first half repeats itself, so that some payloads compress.
+// noise is the source of payloads. Its first half is repetitive, so that some payloads compress.
 var noise = func() []byte {
 	b := make([]byte, noiseBytes)
 	for i := range b {
@@ -97,7 +96,7 @@ type machine struct {
 // chunkMessages is how many sequences one section holds.
 const chunkMessages = 8
 
-// effects is what applying an entry asks of the message store.
+// effects lists the changes that an entry makes to the message store.
 type effects struct {
 	store  []msgstore.Msg
 	forget []uint64

@@ -9,7 +9,7 @@ import (
 	"weir/node/storage"
 )
 
-// resetWrite is what follows the installation of a snapshot in the log: it is the whole state of the group there.
+// resetWrite returns the log record that follows a snapshot install and replaces the group's log.
 func resetWrite(g *group) wal.Write {
 	return wal.Write{
 		Group: g.id, Reset: true, HasHardState: true, HardState: wal.HardState{Term: g.hard.Term, Vote: g.hard.Vote, Commit: g.last},

@@ -14,7 +14,7 @@ type script struct {
 	step   uint64
 	nextID wal.GroupID
 	steps  int
-	// disk is what the node runs on, for a client that publishes frames of the log (see forger.go); nil: none does.
+	// disk gives the forging client access to the node's files (see forger.go); nil without one.
 	disk    *memfs.FS
 	options storage.Options
 }

@@ -57,7 +57,7 @@ func titleOf(r *recording.Recording) string {
 	return text
 }
 
-// compressed is how the page holds a recording: gzip, in letters.
+// compressed encodes a recording for embedding in the page, as gzip in text form.
 func compressed(data []byte) string {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)

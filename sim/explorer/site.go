@@ -14,7 +14,7 @@ const (
 	StarterFile   = "wasm_exec.js"
 )
 
-// site is what the page of a site knows beyond a recording.
+// site is the additional data of a page that is part of a static site.
 type site struct {
 	Lessons []Lesson `json:"lessons"`
 }

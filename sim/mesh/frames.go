@@ -141,6 +141,6 @@ func (m *Mesh) deliver(e *sched.Event) {
 	}
 	m.host.Frames(node, now.other(node).hello.ID, e.Bytes)
 	for i := range e.Bytes {
-		e.Bytes[i] = 0xa5 // Whoever kept them is found out.
+		e.Bytes[i] = 0xa5 // Overwrite the bytes to expose a receiver that retains them.
 	}
 }

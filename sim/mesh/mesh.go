@@ -40,7 +40,7 @@ type Host interface {
 	Push(e sched.Event)
 	// Running is the incarnation of a server's process, never 0 and never used again; 0 when it does not run.
 	Running(node int) uint32
-	// Hello is how a server that runs introduces itself at present.
+	// Hello returns the current handshake of a running server.
 	Hello(node int) *peerwire.Hello
 	// Up, Down and Frames bring to a running server that a session with a peer began or broke, and what it brought. The
 	// bytes are valid during the call.
@@ -57,7 +57,7 @@ type Config struct {
 	LatencyMinNanos, LatencyMeanNanos int64
 	// LossPerMille and DupPerMille are how often a datagram is lost or comes twice.
 	LossPerMille, DupPerMille uint64
-	// LatePerMille is how often a datagram comes later than anybody expects, LateMeanNanos by how much.
+	// LatePerMille is the rate of severely delayed datagrams, LateMeanNanos their mean delay.
 	LatePerMille  uint64
 	LateMeanNanos int64
 	// ResetPerMille is how often an ordered frame is lost, and its session with it.

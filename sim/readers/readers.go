@@ -21,7 +21,7 @@ import (
 // busyMax is how many readers are at work at the same time.
 const busyMax = 3
 
-// Server is what readers need of their server.
+// Server is the readers' interface to their server.
 type Server struct {
 	Node *node.Node
 	// Now and Send are the node's clock and network.
@@ -76,8 +76,7 @@ func (r *Readers) any() int { return int(r.Uint64() % uint64(len(r.busy))) }
 // Busy reports whether something is to be handed over: the owner has to call Settle soon.
 func (r *Readers) Busy() bool { return len(r.busy) > 0 }
 
-// Route routes the first operations of a client, as many as concern nobody but clients of the server, and returns how many. The others are
-// the engine's.
+// Route routes the leading operations that concern only local clients and returns their number. The rest go to the engine.
 func (r *Readers) Route(conn event.ConnID, ops []wire.Op) int {
 	if i := slices.IndexFunc(r.busy, func(b *reader) bool { return b.conn == conn }); i >= 0 {
 		r.finish(i)

@@ -171,7 +171,7 @@ func each(frames []byte, f func(frame []byte)) {
 // sum is the checksum of a frame.
 func sum(frame []byte) uint32 { return binary.LittleEndian.Uint32(frame[4:]) }
 
-// clientName is how the lane of a client is called.
+// clientName returns the label of a client's lane.
 func clientName(p *plan.Plan, client int) string {
 	switch {
 	case client < p.Clients:

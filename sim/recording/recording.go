@@ -38,7 +38,7 @@ type Recording struct {
 	Calls    Calls      `json:"calls"`
 }
 
-// Finding is what was wrong with the run.
+// Finding is a violation found in the run.
 type Finding struct {
 	Class  string `json:"class"`
 	Detail string `json:"detail"`
@@ -65,7 +65,7 @@ type Events struct {
 	Cause []int   `json:"cause"` // the event that led to this one, or None
 }
 
-// Messages are what travelled, in the order of sending.
+// Messages lists the network messages in sending order.
 type Messages struct {
 	From   []int   `json:"from"` // lanes
 	To     []int   `json:"to"`

@@ -24,7 +24,7 @@ type replicaKey struct {
 	group uint64
 }
 
-// known is what was recorded of a replica last.
+// known is the last recorded state of a replica.
 type known struct {
 	term, commit, applied uint64
 	role                  int

@@ -41,7 +41,7 @@ const (
 	Priorities
 )
 
-// LenMax bounds the queue: a simulation that has so many events under way has lost control of itself.
+// LenMax bounds the queue. A run with this many pending events is a runaway.
 const LenMax = 1 << 20
 
 // epochEvents is how many pushes pass between two redrawings of priorities.

@@ -83,7 +83,7 @@ type Record struct {
 	Code Code
 	// A and B are numbers whose meaning the code gives.
 	A, B uint64
-	// Text is what a person wants to read; it is kept only when records are.
+	// Text is a readable description. It is stored only when records are kept.
 	Text string
 }
 

@@ -1,4 +1,4 @@
-// Package watch lets somebody look at a simulated run from inside: at what is on its way, at what servers do, and at their logs.
+// Package watch defines hooks for observing a simulated run: its messages, the servers' steps and their logs.
 //
 // It is for people who want to see a run, not for judges. It promises that a run is the same with a watcher and without one, as long as
 // the watcher only looks.
@@ -25,7 +25,7 @@ type Watcher interface {
 	Stepped(node int, e *engine.Engine)
 }
 
-// Nobody is a Watcher that does not look.
+// Nobody is a Watcher that ignores everything.
 type Nobody struct{}
 
 // Sends implements Watcher.

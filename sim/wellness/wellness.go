@@ -15,7 +15,7 @@ func (s *since) note(mark uint64, at int64) {
 	s.mark, s.at = mark, max(s.at, at)
 }
 
-// Record is what is known of some servers.
+// Record holds the health history of the servers.
 type Record struct {
 	// Now is the time of what is noted next.
 	Now int64
@@ -24,7 +24,7 @@ type Record struct {
 	links   []since // by server*servers+server, the lower one first
 }
 
-// New returns the record of so many servers, of which nothing is known.
+// New returns an empty record for the given number of servers.
 func New(servers int) Record {
 	return Record{servers: make([]since, servers), links: make([]since, servers*servers)}
 }

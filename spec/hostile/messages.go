@@ -159,7 +159,7 @@ func (g *Generator) subscriptions() Operation {
 	return Operation{Name: "many subscriptions", Bytes: b, Deaf: g.chance(4)}
 }
 
-// broken sends what is not the protocol, or only just.
+// broken generates malformed or borderline protocol input.
 func (g *Generator) broken() Operation {
 	text := pick(g, "PUB a -1\r\n\r\n", "PUB a 9223372036854775807\r\n", "PUB a 1000000000\r\nx", "HPUB a 10 5\r\n", "HPUB a 0 0\r\n\r\n", "SUB\r\n", "UNSUB 1 -1\r\n",
 		"UNSUB 9223372036854775807 9223372036854775807\r\n", "PONG\r\nPONG\r\nPONG\r\n", "INFO {}\r\n", "RMSG $G a 1\r\nx\r\n", "LS+ a\r\n", "\x00\xff\xfe", "\r\n\r\n\r\n",

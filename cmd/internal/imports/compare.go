@@ -13,8 +13,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// content is what an archive holds, as far as two of them are compared: messages by a digest of their sequences, times,
-// subjects, headers and payloads.
+// content summarizes an archive for comparison. Messages are reduced to a digest of sequence, time, subject, headers and payload.
 type content struct {
 	reader    archive.Reader
 	state     jsapi.StreamState

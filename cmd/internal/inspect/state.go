@@ -18,7 +18,7 @@ import (
 // entryTextMax bounds how much of a subject, name or configuration a line shows.
 const entryTextMax = 120
 
-// machine is what both state machines can do.
+// machine is the common interface of the stream and catalog state machines.
 type machine interface {
 	RestoreSection(id uint64, data []byte) error
 	Restored() error

@@ -23,7 +23,7 @@ import (
 	"time"
 )
 
-// Options is what a local cluster is made of.
+// Options configure a local cluster.
 type Options struct {
 	// Nodes is how many servers there are.
 	Nodes int
@@ -61,8 +61,8 @@ type runner struct {
 	ended   chan *server
 }
 
-// Run starts the servers and waits until they have ended: by an interrupt, or each by itself. It returns an error when
-// they could not be started, or ended with one although nobody asked them to.
+// Run starts the servers and waits for all to exit. It returns an error if they fail to start or exit with an error without being
+// interrupted.
 func Run(o Options) error {
 	if o.Nodes < 1 || o.Nodes > NodesMax {
 		return fmt.Errorf("a local cluster has between 1 and %d servers", NodesMax)

@@ -104,7 +104,7 @@ func (s *sink) open() error {
 	return nil
 }
 
-// Reopen opens the log file anew, after somebody has moved it.
+// Reopen reopens the log file after rotation.
 func (s *sink) Reopen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

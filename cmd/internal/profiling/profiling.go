@@ -31,10 +31,10 @@ func Handler() http.Handler {
 // commandLine answers with the arguments of this process, divided by zero bytes.
 func commandLine(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = w.Write([]byte(strings.Join(withoutSecrets(os.Args), "\x00"))) // whoever has gone away needs no answer
+	_, _ = w.Write([]byte(strings.Join(withoutSecrets(os.Args), "\x00"))) // ignore write errors: the client has gone
 }
 
-// SetBlockRate has the profile of blocked goroutines take one sample for so many nanoseconds; 0 takes none.
+// SetBlockRate samples one blocking event per rate nanoseconds blocked; 0 disables the profile.
 func SetBlockRate(rate int) { runtime.SetBlockProfileRate(rate) }
 
 // DurationMax is the longest CPU profile that Take makes.
@@ -88,7 +88,7 @@ func Take(r *Request) Profile {
 type Vars struct {
 	// Memory are the statistics of the memory.
 	Memory json.RawMessage `json:"memstats"`
-	// CommandLine is the command line without what is secret.
+	// CommandLine is the command line with secrets redacted.
 	CommandLine []string `json:"cmdline"`
 }
 
@@ -97,7 +97,7 @@ func ReadVars() Vars {
 	return Vars{Memory: json.RawMessage(expvar.Get("memstats").String()), CommandLine: withoutSecrets(os.Args)}
 }
 
-// hidden stands for what is secret.
+// hidden replaces a secret.
 const hidden = "[REDACTED]"
 
 // withoutSecrets returns a command line without passwords and tokens, which are values of flags and parts of URLs.
