@@ -242,7 +242,9 @@ func TestSessionEndsWithTheFirstFrameThatIsNone(t *testing.T) {
 			closed = closed || o.Close && o.To == 102
 		}
 	}
-	whole := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Interest, Account: []byte("$G"), Subject: []byte("after"), Count: 1})
+	whole := peerwire.Append(nil, &peerwire.Frame{
+		Kind: peerwire.Interest, Account: []byte("$G"), Subject: []byte("after"), Interest: peerwire.InterestState{Count: 1},
+	})
 	broken := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Ping, Token: 7})
 	broken[len(broken)-1] ^= 1
 	r.node.Step(event.Input{Kind: event.FromPeer, Peer: 102, Frames: append(broken, whole...)})

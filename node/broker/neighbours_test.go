@@ -225,7 +225,9 @@ func TestInterestOfANeighbourIsBounded(t *testing.T) {
 	e := w.servers[0]
 	p := e.peers.Begin(7, &peerwire.Hello{}, 0)
 	p.Interest.Count = interest.Max
-	f := peerwire.Frame{Kind: peerwire.Interest, Account: []byte("A"), Subject: []byte("x"), Count: 1}
+	f := peerwire.Frame{
+		Kind: peerwire.Interest, Account: []byte("A"), Subject: []byte("x"), Interest: peerwire.InterestState{Count: 1},
+	}
 	for range 2 {
 		if err := e.broker.Learn(p, &f); err != nil || e.broker.named["A"].HasInterest([]byte("x")) {
 			t.Errorf("one interest too many: %v", err)
@@ -234,7 +236,7 @@ func TestInterestOfANeighbourIsBounded(t *testing.T) {
 	if len(e.logs) != 1 {
 		t.Errorf("logs %q", e.logs)
 	}
-	f.Count, f.Subject = 0, []byte("x..y")
+	f.Interest.Count, f.Subject = 0, []byte("x..y")
 	if err := e.broker.Learn(p, &f); err == nil {
 		t.Error("an invalid subject was accepted")
 	}

@@ -157,9 +157,12 @@ func (s *stage) runServer(d *datadriven.TestData) bool {
 		s.peers.End(p)
 		s.broker.PeerDown(p)
 	case "interest", "message":
-		f := peerwire.Frame{Kind: peerwire.Interest, Account: []byte(word(d, 1)), Subject: []byte(word(d, 2)), Queue: []byte(word(d, 3)), Count: 1}
+		f := peerwire.Frame{
+			Kind: peerwire.Interest, Account: []byte(word(d, 1)), Subject: []byte(word(d, 2)), Queue: []byte(word(d, 3)),
+			Interest: peerwire.InterestState{Count: 1},
+		}
 		if d.Cmd == "message" {
-			f = peerwire.Frame{Kind: peerwire.Msg, Account: f.Account, Subject: f.Subject, Payload: f.Queue, Flag: true}
+			f = peerwire.Frame{Kind: peerwire.Msg, Account: f.Account, Subject: f.Subject, Payload: f.Queue, Plain: true}
 		}
 		s.peers.Receive(s.peers.Get(event.ServerID(number(d, 0))), peerwire.Append(nil, &f), s.now.Mono)
 	case "tick":

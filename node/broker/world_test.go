@@ -178,12 +178,12 @@ func (s *stage) carry(to event.ServerID, frames []byte) {
 		switch f.Kind {
 		case peerwire.Interest:
 			if key := string(f.Account) + " " + string(f.Subject); to == 3 && string(f.Queue) == route.HomeGroup {
-				if s.homes[key] = f.Offset != 0; f.Count == 0 {
+				if s.homes[key] = f.Interest.Marks != 0; f.Interest.Count == 0 {
 					delete(s.homes, key)
 				}
 			}
 			if !strings.HasPrefix(string(f.Subject), "$") && !strings.HasPrefix(string(f.Subject), "_R_.") { // those of the server itself
-				s.say("server %d <- interest in %s %s %s: %d", to, f.Account, f.Subject, f.Queue, f.Count)
+				s.say("server %d <- interest in %s %s %s: %d", to, f.Account, f.Subject, f.Queue, f.Interest.Count)
 			}
 		case peerwire.Msg:
 			s.say("server %d <- %s %s %q", to, f.Account, f.Subject, f.Payload)

@@ -81,27 +81,27 @@ func (b backend) LeasesEnd(done func()) {
 // asked answers a query from another server.
 func (e *Engine) asked(from event.ServerID, f *peerwire.Frame) {
 	token := f.Token
-	if string(f.Text) == settleQuestion {
-		e.relay.Settles(from, f.Offset)
-		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, Flag: true})
+	if string(f.Topic) == settleQuestion {
+		e.relay.Settles(from, f.Version)
+		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
 		return
 	}
 	answer := func(answer []byte) {
-		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, Flag: answer != nil, Payload: answer})
+		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: answer != nil, Payload: answer})
 	}
 	if e.api == nil {
 		answer(nil)
 		return
 	}
 	e.api.Answer(&api.Question{
-		What: string(f.Text), Group: f.Group, Account: string(f.Account), Version: f.Offset, Body: slices.Clone(f.Payload),
+		What: string(f.Topic), Group: f.Group, Account: string(f.Account), Version: f.Version, Body: slices.Clone(f.Payload),
 	}, answer)
 }
 
 // answered handles the response to a query.
 func (e *Engine) answered(from event.ServerID, f *peerwire.Frame) {
 	var answer []byte
-	if f.Flag {
+	if f.OK {
 		answer = append([]byte{}, f.Payload...) // not nil, though it may be empty
 	}
 	e.inquiries.Answered(from, f.Token, answer)

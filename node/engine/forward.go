@@ -123,7 +123,7 @@ func (e *Engine) replyTo(a *groups.Account, subject string, hdr, body []byte) {
 	}
 	delete(e.origins, key)
 	e.peers.Send(from, &peerwire.Frame{
-		Kind: peerwire.Reply, Account: []byte(a.Name()), Subject: []byte(subject), Header: hdr, Payload: body, Offset: e.groups.Catalog().Applied(),
+		Kind: peerwire.Reply, Account: []byte(a.Name()), Subject: []byte(subject), Header: hdr, Payload: body, Index: e.groups.Catalog().Applied(),
 	})
 }
 
@@ -147,10 +147,10 @@ func (e *Engine) replied(f *peerwire.Frame) {
 		return
 	}
 	current := func(index uint64) bool { return e.groups.Catalog() == nil || e.groups.Catalog().Applied() >= index }
-	if current(f.Offset) || e.awaits.Len() >= heldRepliesMax {
+	if current(f.Index) || e.awaits.Len() >= heldRepliesMax {
 		a.Send(f.Subject, f.Header, f.Payload)
 		return
 	}
-	index, to, hdr, body := f.Offset, bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
+	index, to, hdr, body := f.Index, bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
 	e.awaits.Add(e.now.Mono+heldNanos, func() bool { return current(index) }, func(bool) { a.Send(to, hdr, body) })
 }

@@ -56,7 +56,7 @@ func (w relaying) Take(id uint64, m *relay.Message) {
 func (w relaying) Pass(to event.ServerID, id uint64, m *relay.Message) bool {
 	f := peerwire.Frame{
 		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
-		Payload: m.Payload, Extra: m.Client, Token: uint64(m.Until), Count: 1,
+		Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
 	}
 	if m.Request {
 		f.Kind = peerwire.Request
@@ -151,7 +151,7 @@ func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
 		e.giveBack(p, f)
 	case f.Kind == peerwire.Request:
 		e.noteOrigin(p.ID, f)
-		if !e.requested(a, &m, requestPath{taken: g.ID, client: clientOf(f.Extra)}) {
+		if !e.requested(a, &m, requestPath{taken: g.ID, client: clientOf(f.Client)}) {
 			e.nobody(a, string(f.Reply))
 		}
 	case g == e.groups.Meta() || g.Account != a || !e.storeRouted(g, &m):
@@ -162,7 +162,7 @@ func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
 // giveBack returns a forwarded message to its sender.
 func (e *Engine) giveBack(p *peers.Peer, f *peerwire.Frame) {
 	back := *f
-	back.Kind, back.Count = peerwire.NotLeader, uint64(f.Kind)
+	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(f.Kind)
 	e.returnedAt = e.now.Mono
 	e.peers.Send(p.ID, &back)
 }
@@ -170,14 +170,14 @@ func (e *Engine) giveBack(p *peers.Peer, f *peerwire.Frame) {
 // givenBack handles a forwarded message that the other server has returned.
 func (e *Engine) givenBack(p *peers.Peer, f *peerwire.Frame) error {
 	m := relay.Message{
-		Request: f.Count == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
-		Header: f.Header, Payload: f.Payload, Client: f.Extra, Until: int64(f.Token),
+		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
+		Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
 	}
 	switch {
-	case f.Count == 0: // a server of an earlier version has refused it
+	case f.ReturnedKind == 0: // a server of an earlier version has refused it
 		e.nobody(e.accountNamed[m.Account], string(m.Reply))
-	case !m.Request && f.Count != uint64(peerwire.Publish):
-		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.Count)
+	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
+		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.ReturnedKind)
 	case e.groups.Get(wal.GroupID(f.Group)) == nil:
 		relaying{e}.Refuse(f.Group, &m)
 	default:

@@ -114,7 +114,7 @@ func TestOnlyTheCatalogThatKnowsAServerTakesItsStreams(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				invited = invited || f.Kind == peerwire.Join && f.Flag
+				invited = invited || f.Kind == peerwire.Join && f.Invitation.Offered
 			}
 		}
 		for _, l := range s.out.Logs {

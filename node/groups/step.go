@@ -20,9 +20,9 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Beat:
 		return gs.ticker.beatsFrom(p, f.Payload)
 	case peerwire.Ping:
-		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Offset: uint64(gs.now.Wall)})
+		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.now.Wall)})
 	case peerwire.Pong:
-		gs.clock.Heard(uint64(p.ID), int64(f.Token), gs.now.Mono, int64(f.Offset))
+		gs.clock.Heard(uint64(p.ID), int64(f.Token), gs.now.Mono, int64(f.Clock))
 	case peerwire.Lead:
 		return gs.leaders.Learn(p.ID, f.Payload, gs.wall)
 	case peerwire.Propose:
@@ -34,7 +34,7 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 			return gs.transfers.Take(p, f)
 		}
 	case peerwire.Digest:
-		gs.repairs.Told(wal.GroupID(f.Group), p.ID, f.Offset, f.Token)
+		gs.repairs.Told(wal.GroupID(f.Group), p.ID, f.Index, f.Digest)
 	case peerwire.Use:
 		return gs.usage.peerUses(f.Payload)
 	default:

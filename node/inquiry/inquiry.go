@@ -85,7 +85,7 @@ func (d *Desk) put(q *question) {
 		d.world.Answer(q.Question, func(answer []byte) { d.Answered(d.self, q.token, answer) })
 	case d.world.Reachable(q.to):
 		d.world.Send(q.to, &peerwire.Frame{
-			Kind: peerwire.Ask, Token: q.token, Text: []byte(q.What), Group: q.Group, Account: []byte(q.Account), Offset: q.Version, Payload: q.Body,
+			Kind: peerwire.Ask, Token: q.token, Topic: []byte(q.What), Group: q.Group, Account: []byte(q.Account), Version: q.Version, Payload: q.Body,
 		})
 	case q.Group == 0:
 		d.finish(q, nil)

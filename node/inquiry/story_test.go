@@ -30,7 +30,7 @@ func (s *stage) Leader(group uint64) event.ServerID   { return s.leaders[group] 
 func (s *stage) Ended(group uint64) bool              { return s.ended[group] }
 func (s *stage) Reachable(server event.ServerID) bool { return s.online[server] }
 func (s *stage) Send(to event.ServerID, f *peerwire.Frame) {
-	s.say("server %d is asked %s, token %d", to, f.Text, f.Token)
+	s.say("server %d is asked %s, token %d", to, f.Topic, f.Token)
 }
 func (s *stage) Answer(q *api.Question, done func([]byte)) {
 	s.say("this server is asked %s", q.What)

@@ -22,11 +22,11 @@ func (a *account) Forward(to event.ServerID, out *route.Outgoing) bool {
 		}
 	}
 	f := peerwire.Frame{
-		Kind: peerwire.Msg, Account: a.name, Subject: out.To, Flag: out.Plain, Queues: out.Queues[:min(len(out.Queues), peerwire.QueuesMax)],
+		Kind: peerwire.Msg, Account: a.name, Subject: out.To, Plain: out.Plain, Queues: out.Queues[:min(len(out.Queues), peerwire.QueuesMax)],
 		Reply: out.Message.Reply, Header: out.Message.Header, Payload: out.Message.Payload,
 	}
 	if !bytes.Equal(out.To, out.Message.Subject) {
-		f.Text = out.Message.Subject
+		f.MsgSubject = out.Message.Subject
 	}
 	if out.Slow {
 		a.exchange.world.Stall(out.Message.From)
@@ -59,13 +59,13 @@ func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
 	}
 	assert.True(x.routed.Subject == nil, "messages of other servers come one after the other")
 	x.routed = route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload, Routed: true}
-	if len(f.Text) > 0 {
-		x.routed.Subject = f.Text
+	if len(f.MsgSubject) > 0 {
+		x.routed.Subject = f.MsgSubject
 	}
-	if f.Offset&tracedMessage != 0 {
+	if f.MsgFlags&tracedMessage != 0 {
 		x.routed.Trace = a.continueTrace(from.Hello.Name, f)
 	}
-	x.routing = route.Outgoing{To: f.Subject, Plain: f.Flag, Queues: f.Queues, Message: &x.routed}
+	x.routing = route.Outgoing{To: f.Subject, Plain: f.Plain, Queues: f.Queues, Message: &x.routed}
 	a.routes.RouteLocal(&x.routing)
 	if slices.ContainsFunc(f.Queues, isHome) && a.routes.RouteHome(f.Subject, &x.routed) == 0 && len(f.Reply) > 0 {
 		x.world.Unheard(string(a.name), f.Reply)

@@ -84,8 +84,8 @@ func (a *account) Announce(i *route.Interest) {
 func (a *account) announce(to event.ServerID, i *route.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
-		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue), Count: i.Count,
-		Flag: i.Behind, Offset: marks(i),
+		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue),
+		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)},
 	})
 }
 
@@ -157,7 +157,7 @@ func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 		return nil // servers before the bound on tokens may announce more
 	}
 	known := &p.Interest
-	if f.Count > 0 && known.Count >= Max {
+	if f.Interest.Count > 0 && known.Count >= Max {
 		if !known.Overflowed {
 			known.Overflowed = true
 			x.world.Log(event.Error, fmt.Sprintf("Server %s has more than %d different subscriptions, some get no messages from here",
@@ -166,8 +166,8 @@ func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 		return nil
 	}
 	interest := route.Interest{
-		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Count, Behind: f.Flag, Slow: f.Offset&slowInterest != 0,
-		First: f.Offset&firstInterest != 0,
+		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
+		First: f.Interest.Marks&firstInterest != 0,
 	}
 	if a == nil {
 		known.Count += x.early.set(p.ID, string(f.Account), &interest)

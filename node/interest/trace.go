@@ -7,7 +7,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// tracedMessage is the bit in the Offset of a Msg frame that asks the receiver to continue a trace. The receiver does not search other
+// tracedMessage is the bit in Frame.MsgFlags that asks the receiver to continue a trace. The receiver does not search other
 // messages for trace headers: only the publisher's server can check the permission for the destination.
 const tracedMessage = 1
 
@@ -19,7 +19,7 @@ func (a *account) passTraced(to event.ServerID, f *peerwire.Frame, m *route.Mess
 	}
 	egress := msgtrace.Egress{Conn: msgtrace.Conn{Kind: msgtrace.Route, Name: p.Hello.Name}}
 	egress.Hop, f.Header = m.Trace.NextHop(f.Header)
-	f.Offset |= tracedMessage
+	f.MsgFlags |= tracedMessage
 	sent := a.exchange.Pass(to, f, m.From)
 	if !sent {
 		egress.Error = msgtrace.RouteCongested

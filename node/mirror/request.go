@@ -63,8 +63,8 @@ func (q *request) frame() *peerwire.Frame {
 		body = append(body, q.source...)
 	}
 	return &peerwire.Frame{
-		Kind: peerwire.Follow, Token: q.token, Group: q.group, Offset: q.after, Flag: q.behind, Payload: body,
-		Subject: []byte(strings.Join(q.filters, " ")), // no subject has a space
+		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
+		Payload: body, Subject: []byte(strings.Join(q.filters, " ")),
 	}
 }
 
@@ -72,7 +72,7 @@ func (q *request) frame() *peerwire.Frame {
 func (c *Copier) Request(from event.ServerID, f *peerwire.Frame) error {
 	r := fields.NewReader(f.Payload)
 	q := request{
-		from: from, token: f.Token, group: f.Group, after: f.Offset, filters: strings.Fields(string(f.Subject)), behind: f.Flag,
+		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: strings.Fields(string(f.Subject)), behind: f.Mirror.NoWait,
 		mirror: r.Uvarint(), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
 	}
 	q.source = string(r.Rest())
@@ -86,14 +86,14 @@ func (c *Copier) Request(from event.ServerID, f *peerwire.Frame) error {
 // frame encodes the response for another server.
 func (r *response) frame() *peerwire.Frame {
 	return &peerwire.Frame{
-		Kind: peerwire.Copies, Token: r.token, Flag: !r.unknown, Text: []byte(r.failed), Group: r.incarnation, Offset: r.through,
-		Count: r.lag, Payload: r.batch,
+		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: r.incarnation,
+		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Payload: r.batch,
 	}
 }
 
 // Response takes a frame of kind Copies from another server.
 func (c *Copier) Response(from event.ServerID, f *peerwire.Frame) {
 	c.receive(from, &response{
-		token: f.Token, unknown: !f.Flag, failed: string(f.Text), incarnation: f.Group, through: f.Offset, lag: f.Count, batch: f.Payload,
+		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: f.Group, through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
 	})
 }

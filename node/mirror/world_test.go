@@ -177,7 +177,7 @@ func (s *fakeServer) KeepsUp(event.ServerID) bool { return !s.slow }
 func (s *fakeServer) Heard(event.ServerID) int64 { return s.now }
 
 func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) bool {
-	text := fmt.Sprintf("%d asks %d for what follows %d", s.id, to, f.Offset)
+	text := fmt.Sprintf("%d asks %d for what follows %d", s.id, to, f.Mirror.Seq)
 	if f.Kind == peerwire.Copies {
 		count := 0
 		if batch, err := command.Read(f.Payload); err == nil {
@@ -185,15 +185,15 @@ func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) bool {
 				count++
 			}
 		}
-		text = fmt.Sprintf("%d answers %d: %d messages through %d", s.id, to, count, f.Offset)
-		if !f.Flag {
+		text = fmt.Sprintf("%d answers %d: %d messages through %d", s.id, to, count, f.Mirror.Seq)
+		if !f.OK {
 			text = fmt.Sprintf("%d answers %d: not led here", s.id, to)
 		}
 	}
 	s.log = append(s.log, text)
 	if !s.server(to).down && !s.down {
 		frame := *f
-		frame.Subject, frame.Payload, frame.Text = slices.Clone(f.Subject), slices.Clone(f.Payload), slices.Clone(f.Text)
+		frame.Subject, frame.Payload, frame.Reason = slices.Clone(f.Subject), slices.Clone(f.Payload), slices.Clone(f.Reason)
 		s.server(to).in = append(s.server(to).in, sentFrame{s.id, frame})
 	}
 	return true

@@ -84,16 +84,16 @@ func (t *Table) Passed(p *Peer, f *peerwire.Frame) {
 	p.flow.received += peerwire.MsgCost(f)
 	if p.flow.received-p.flow.reported >= takenBytes {
 		p.flow.reported = p.flow.received
-		t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Taken, Count: p.flow.received})
+		t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Taken, TakenBytes: p.flow.received})
 	}
 }
 
 // Taken handles a window update. After an error the session must end.
 func (t *Table) Taken(p *Peer, f *peerwire.Frame) error {
-	if f.Count < p.flow.taken || f.Count > p.flow.sent {
-		return fmt.Errorf("%w: %d of %d bytes taken, %d before", peerwire.ErrMalformed, f.Count, p.flow.sent, p.flow.taken)
+	if f.TakenBytes < p.flow.taken || f.TakenBytes > p.flow.sent {
+		return fmt.Errorf("%w: %d of %d bytes taken, %d before", peerwire.ErrMalformed, f.TakenBytes, p.flow.sent, p.flow.taken)
 	}
-	p.flow.taken = f.Count
+	p.flow.taken = f.TakenBytes
 	if !p.KeepsUp() {
 		return nil
 	}

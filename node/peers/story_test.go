@@ -130,7 +130,7 @@ func (w *town) run(t *testing.T, d *datadriven.TestData) {
 		}
 		w.log = append(w.log, fmt.Sprintf("%d dropped, keeps up: %t", dropped, w.table.KeepsUp(id)))
 	case "taken":
-		w.table.Receive(p, peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Taken, Count: uint64(number(1)) * peerwire.MsgCost(m)}), w.mono)
+		w.table.Receive(p, peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Taken, TakenBytes: uint64(number(1)) * peerwire.MsgCost(m)}), w.mono)
 	case "from":
 		for range number(1) {
 			w.table.Receive(p, peerwire.Append(nil, m), w.mono)

@@ -164,14 +164,14 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 	if hello.Removed == c.config.Server && hello.Catalog == c.founder {
 		c.NoteRemoved()
 	}
-	if !f.Flag || !c.config.JetStream || c.world.Replica(catalog) != nil || hello.Catalog == 0 {
+	if !f.Invitation.Offered || !c.config.JetStream || c.world.Replica(catalog) != nil || hello.Catalog == 0 {
 		return nil
 	}
-	if f.Count > meta.ServersMax {
-		return fmt.Errorf("%w: %d servers of the catalog", peerwire.ErrMalformed, f.Count)
+	if f.Invitation.Founders > meta.ServersMax {
+		return fmt.Errorf("%w: %d servers of the catalog", peerwire.ErrMalformed, f.Invitation.Founders)
 	}
-	birth := &Birth{Founder: hello.Catalog, Replica: c.replica, Servers: int(f.Count)}
-	if err := json.Unmarshal(f.Extra, &birth.Members); err != nil {
+	birth := &Birth{Founder: hello.Catalog, Replica: c.replica, Servers: int(f.Invitation.Founders)}
+	if err := json.Unmarshal(f.Invitation.Members, &birth.Members); err != nil {
 		return fmt.Errorf("%w: members of the catalog: %w", peerwire.ErrMalformed, err)
 	}
 	if err := c.world.Start(birth); err != nil {

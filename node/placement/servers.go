@@ -72,7 +72,9 @@ func (c *Controller) invite(p *peers.Peer) {
 		}
 		hello := c.world.Hello()
 		c.peers.Send(p.ID, &peerwire.Frame{
-			Kind: peerwire.Join, Flag: true, Payload: introduction(&hello), Extra: jsapi.AppendJSON(nil, c.first), Count: uint64(c.founders()),
+			Kind:       peerwire.Join,
+			Invitation: peerwire.Invitation{Offered: true, Members: jsapi.AppendJSON(nil, c.first), Founders: uint64(c.founders())},
+			Payload:    introduction(&hello),
 		})
 	})
 }

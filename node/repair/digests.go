@@ -34,7 +34,7 @@ func (r *Repairer) tell(group wal.GroupID) (index uint64) {
 	index, digest := own.Machine().Applied(), own.Machine().Digest()
 	for _, m := range own.Members() {
 		if to := event.ServerID(m.Server); to != r.config.Server {
-			r.world.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: uint64(group), Offset: index, Token: digest})
+			r.world.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: uint64(group), Index: index, Digest: digest})
 		}
 	}
 	r.groups[group].digests.Note(index, uint64(r.config.Server), digest)

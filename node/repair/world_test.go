@@ -219,7 +219,7 @@ func (w *fakeWorld) settle() {
 			s.in = nil
 			for _, f := range frames {
 				busy = true
-				s.repairer.Told(wal.GroupID(f.frame.Group), f.from, f.frame.Offset, f.frame.Token)
+				s.repairer.Told(wal.GroupID(f.frame.Group), f.from, f.frame.Index, f.frame.Digest)
 			}
 			busy = s.repairer.FenceCondemned() || busy
 			ops := s.ops

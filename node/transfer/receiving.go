@@ -146,13 +146,13 @@ func (t *Transfers) receivingOf(group wal.GroupID) *receiving {
 func (t *Transfers) askManifest(r *receiving) {
 	r.pin, r.missing, r.next, r.asked = 0, nil, 0, 0
 	r.until = t.world.Now() + IdleNanos
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: uint64(r.group), Text: textManifest})
+	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: uint64(r.group), Topic: textManifest})
 }
 
 // refused ends a transfer that the sender has aborted.
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
-	if !r.installing && !f.Flag {
-		t.world.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Text))
+	if !r.installing && !f.OK {
+		t.world.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Reason))
 		t.spared[r.group] = pause{t.world.Now() + refusedNanos, r.from}
 		t.endReceiving(r, nil)
 	}
@@ -164,7 +164,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 		return nil
 	}
 	r.until = t.world.Now() + IdleNanos
-	if string(f.Text) == string(textManifest) {
+	if string(f.Topic) == string(textManifest) {
 		m, err := snapshot.ParseManifest(f.Payload)
 		if err != nil {
 			return err
@@ -179,7 +179,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 	r.asked--
 	r.staging++
 	t.order(r, event.Op{Kind: event.StagePart, Snapshot: event.Snapshot{
-		Part: f.Count, Offset: f.Offset, Data: append(r.memory(), f.Payload...),
+		Part: f.Snapshot.Part, Offset: f.Snapshot.Offset, Data: append(r.memory(), f.Payload...),
 	}})
 	return nil
 }
@@ -244,7 +244,8 @@ func (t *Transfers) askParts(r *receiving) {
 		part := &r.missing[r.next]
 		size := min(part.Bytes-r.offset, pieceBytes)
 		t.world.Send(r.from, &peerwire.Frame{
-			Kind: peerwire.SnapGet, Group: uint64(r.group), Token: r.pin, Count: part.Part, Offset: r.offset, Text: textPart,
+			Kind: peerwire.SnapGet, Group: uint64(r.group), Token: r.pin,
+			Snapshot: peerwire.SnapshotRange{Part: part.Part, Offset: r.offset}, Topic: textPart,
 			Payload: binary.AppendUvarint(nil, size),
 		})
 		r.asked++
@@ -284,7 +285,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
 	t.remove(r)
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Text: why})
+	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Reason: why})
 }
 
 func (t *Transfers) remove(r *receiving) {
@@ -333,11 +334,11 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	if err == nil {
 		if err = t.world.Installed(r.group, &Snapshot{From: r.from, Offer: r.offer, Repair: r.repair, State: c.Installed}); err == nil {
 			t.remove(r)
-			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Flag: true})
+			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, OK: true})
 			return
 		}
 		// The bytes match the manifest, so the leader's in-memory state is corrupt. Tell it to step down.
-		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Text: textUnusable})
+		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Reason: textUnusable})
 		err = fmt.Errorf("the snapshot of its leader: %w: %w", event.ErrHalfInstalled, err)
 	}
 	if errors.Is(err, event.ErrHalfInstalled) && !t.world.HalfInstalled(r.group, err) {

@@ -115,7 +115,7 @@ func (t *Transfers) get(from event.ServerID, group wal.GroupID, f *peerwire.Fram
 		s = t.send(group, from)
 	}
 	s.until = t.world.Now() + IdleNanos
-	if string(f.Text) == string(textManifest) {
+	if string(f.Topic) == string(textManifest) {
 		t.manifest(s)
 		return
 	}
@@ -128,14 +128,14 @@ func (t *Transfers) get(from event.ServerID, group wal.GroupID, f *peerwire.Fram
 	case len(s.asked) >= askedMax:
 		t.refuse(from, group, "too many pieces requested")
 	default:
-		s.asked = append(s.asked, read{from, group, s.pin, f.Count, f.Offset, int(size)})
+		s.asked = append(s.asked, read{from, group, s.pin, f.Snapshot.Part, f.Snapshot.Offset, int(size)})
 		t.give(s)
 	}
 }
 
 // refuse ends a transfer at the receiver.
 func (t *Transfers) refuse(to event.ServerID, group wal.GroupID, why string) {
-	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(group), Text: []byte(why)})
+	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(group), Reason: []byte(why)})
 }
 
 // give reads the requested pieces as far as the rate limit allows.
@@ -202,7 +202,7 @@ func (t *Transfers) pinned(c *event.Completion) {
 		return
 	}
 	t.world.Send(s.to, &peerwire.Frame{
-		Kind: peerwire.SnapPart, Group: uint64(s.group), Token: uint64(s.pin), Text: textManifest,
+		Kind: peerwire.SnapPart, Group: uint64(s.group), Token: uint64(s.pin), Topic: textManifest,
 		Payload: snapshot.AppendManifest(nil, &c.Pinned.Manifest),
 	})
 }
@@ -213,22 +213,23 @@ func (t *Transfers) partRead(c *event.Completion) {
 	delete(t.reads, c.Ticket)
 	if c.Err != nil {
 		t.world.ReadFailed(r.group, c.Err)
-		t.world.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: uint64(r.pin), Text: []byte(c.Err.Error())})
+		t.world.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
 		return
 	}
 	t.world.Send(r.to, &peerwire.Frame{
-		Kind: peerwire.SnapPart, Group: uint64(r.group), Token: uint64(r.pin), Count: r.part, Offset: r.offset, Text: textPart, Payload: c.Data,
+		Kind: peerwire.SnapPart, Group: uint64(r.group), Token: uint64(r.pin),
+		Snapshot: peerwire.SnapshotRange{Part: r.part, Offset: r.offset}, Topic: textPart, Payload: c.Data,
 	})
 }
 
 // ended handles the receiver's final frame.
 func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
-	t.endSending(s, f.Flag)
+	t.endSending(s, f.OK)
 	switch name := t.world.Name(s.group); {
-	case string(f.Text) == string(textDamaged):
+	case string(f.Reason) == string(textDamaged):
 		t.world.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
 		t.world.Refused(s.group, Damaged)
-	case string(f.Text) == string(textUnusable) && t.world.Leads(s.group):
+	case string(f.Reason) == string(textUnusable) && t.world.Leads(s.group):
 		t.world.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))
 		t.world.Refused(s.group, Unusable)
 	}

@@ -107,7 +107,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	case "unsavable":
 		s.transfers.SaveFailed(group, errorNamed("io"))
 	case "unasked":
-		f := peerwire.Frame{Kind: peerwire.SnapPart, Group: uint64(group), Token: s.transfers.receivingOf(group).pin, Text: textPart, Payload: make([]byte, 9)}
+		f := peerwire.Frame{Kind: peerwire.SnapPart, Group: uint64(group), Token: s.transfers.receivingOf(group).pin, Topic: textPart, Payload: make([]byte, 9)}
 		s.in = append(s.in, fakeFrame{r.leader, f}, fakeFrame{r.leader, f})
 	case "writing":
 		r.wrote = word(d, 1) == "on"

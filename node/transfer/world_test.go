@@ -76,18 +76,18 @@ func (s *fakeServer) Online(server event.ServerID) bool { return !s.down && !s.s
 
 func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) {
 	switch {
-	case f.Kind == peerwire.SnapEnd && f.Flag:
+	case f.Kind == peerwire.SnapEnd && f.OK:
 		s.note("%d tells %d: done", s.id, to)
 	case f.Kind == peerwire.SnapEnd:
-		s.note("%d tells %d: end %s", s.id, to, f.Text)
-	case f.Kind == peerwire.SnapGet && string(f.Text) == string(textPart):
-		s.note("%d asks %d for part %d", s.id, to, f.Count)
+		s.note("%d tells %d: end %s", s.id, to, f.Reason)
+	case f.Kind == peerwire.SnapGet && string(f.Topic) == string(textPart):
+		s.note("%d asks %d for part %d", s.id, to, f.Snapshot.Part)
 	case f.Kind == peerwire.SnapGet:
 		s.note("%d asks %d for the manifest", s.id, to)
 	}
 	if s.Online(to) {
 		frame := *f
-		frame.Text, frame.Payload = slices.Clone(f.Text), slices.Clone(f.Payload)
+		frame.Topic, frame.Reason, frame.Payload = slices.Clone(f.Topic), slices.Clone(f.Reason), slices.Clone(f.Payload)
 		s.servers[to-1].in = append(s.servers[to-1].in, fakeFrame{s.id, frame})
 	}
 }

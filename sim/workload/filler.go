@@ -22,9 +22,9 @@ var filler = func() string {
 		for _, f := range []peerwire.Frame{
 			{Kind: peerwire.Msg, Account: []byte("$G"), Subject: []byte("s.0"), Payload: []byte("wrong")},
 			{Kind: peerwire.Publish, Group: 15 + round, Account: []byte("$G"), Subject: []byte("s.0"), Payload: []byte("wrong")},
-			{Kind: peerwire.Answer, Token: round, Flag: true},
-			{Kind: peerwire.SnapEnd, Group: 15 + round, Token: round, Flag: true},
-			{Kind: peerwire.Taken, Count: 1 << 40},
+			{Kind: peerwire.Answer, Token: round, OK: true},
+			{Kind: peerwire.SnapEnd, Group: 15 + round, Token: round, OK: true},
+			{Kind: peerwire.Taken, TakenBytes: 1 << 40},
 		} {
 			text = peerwire.Append(text, &f)
 		}

@@ -22,113 +22,12 @@ import (
 // ServerID identifies a server.
 type ServerID = ident.Server
 
-// Kind tells frames apart. The values are part of the protocol.
-type Kind uint8
-
-// The closed set of frames. The comments name the fields of Frame that each kind uses.
-const (
-	// Raft is a message of one Raft group: Group, Payload (node/replica encodes it).
-	Raft Kind = 1
-	// Beat is heartbeats, or answers to them, of many groups: Payload (node/replica encodes it).
-	Beat Kind = 2
-	// Ping asks for a Pong: Token.
-	Ping Kind = 3
-	// Pong answers a Ping: Token.
-	Pong Kind = 4
-	// Interest changes how many subscriptions the sender has: Account, Subject (a pattern), Queue, Count (the new number;
-	// 0: none any more), Flag (none of their clients keeps up), Offset (bits: 1, a client is about to be closed as too slow;
-	// 2, messages go there before the others of the group).
-	Interest Kind = 5
-	// Msg is a message for subscriptions of the receiver, which does not pass it on: Account, Subject (routed to), Text (the
-	// subject that subscriptions see, if it is another), Reply, Header, Payload, Flag (plain subscriptions get it), Queues
-	// (groups of which one member gets it), Offset (bits: 1, the message is traced).
-	Msg Kind = 6
-	// Publish is a message for a stream, to the server that leads its group: Group, Account, Subject, Reply, Header,
-	// Payload, Count (hops so far).
-	Publish Kind = 7
-	// Request is a message to a subject of JetStream itself, to the server that leads the group that decides: as Publish,
-	// and Extra (the client in JSON, or empty).
-	Request Kind = 8
-	// Reply is an answer that the receiver publishes as if it had arisen there, once its catalog has applied the index:
-	// Account, Subject, Header, Payload, Offset.
-	Reply Kind = 9
-	// NotLeader gives back a Publish or Request that the receiver could not take: Group, Account, Subject, Reply.
-	NotLeader Kind = 10
-	// Lead says which groups the sender leads: Payload (pairs of group and term, uvarints).
-	Lead Kind = 11
-	// Ask is a question of one engine to another: Token, Text (what about), Group, Account, Payload.
-	Ask Kind = 12
-	// Answer answers an Ask: Token, Flag (whether it could be answered), Payload.
-	Answer Kind = 13
-	// SnapGet asks for a piece of a snapshot: Group, Token (the transfer), Count (which part), Offset, Text (what of it),
-	// Payload (how many bytes, a uvarint).
-	SnapGet Kind = 14
-	// SnapPart is a piece of a snapshot: Group, Token, Count, Offset, Text, Payload, Flag (it is the last of its part).
-	SnapPart Kind = 15
-	// SnapEnd ends a transfer: Group, Token, Flag (it succeeded), Text (the reason otherwise).
-	SnapEnd Kind = 16
-	// Digest compares states: Group, Offset (index), Token (digest).
-	Digest Kind = 17
-	// Join says what changed about the sender: Payload (a Hello). With Flag it invites the receiver to hold a replica of the
-	// catalog too: Extra (the members at its founding, in JSON), Count (how many servers founded it together).
-	Join Kind = 18
-
-	// Propose is a command for the catalog, to the server that leads it; nobody waits for what becomes of it: Payload.
-	Propose Kind = 19
-
-	// Taken says how much of what came in frames of kinds Msg, Publish, Request and Copies since the session began has been
-	// dealt with: Count (bytes, as MsgCost counts them).
-	Taken Kind = 20
-
-	// Follow asks the leader of a stream for what comes after a sequence, for a mirror of it: Token, Group (the stream's),
-	// Offset (the sequence), Subject (a filter, or empty), Flag (answer now; otherwise when there is something), Payload
-	// (node/mirror encodes the rest).
-	Follow Kind = 21
-	// Copies answers a Follow: Token, Flag (false: ask another server, or this one later), Text (why there is no answer), Group
-	// (the incarnation of the stream), Offset (the sequence up to which the answer has all), Count (messages behind that),
-	// Payload (messages, as commands of a batch).
-	Copies Kind = 22
-
-	// Use says what streams store that the sender leads: Payload (triples of group, applied index and bytes, uvarints).
-	Use Kind = 23
-
-	// Piece is a part of a frame that is larger than FrameBytesMax: Payload, Flag (it is the last one).
-	Piece Kind = 24
-
-	kindMax = Piece
-
-	// Known tells of another server: Token (its id), Subject (its address); without any it says no more than that the
-	// sender is there. It is spoken between the edges, which look for servers to connect to; engines never see it.
-	Known Kind = 128
-)
-
-// Datagram reports whether frames of the kind may be lost, repeated, reordered or late; the others arrive in order or
-// the session ends.
-func (k Kind) Datagram() bool { return k == Raft || k == Beat || k == Ping || k == Pong }
-
-// Frame is one frame, flat. Slices that Parse returns alias the bytes given.
-type Frame struct {
-	// Kind says which fields count.
-	Kind Kind
-	// Flag, Count, Offset, Token and Group are numbers whose meaning the kind gives.
-	Flag          bool
-	Count, Offset uint64
-	Token         uint64
-	Group         uint64
-	// Account, Subject, Reply, Queue and Text are names.
-	Account, Subject, Reply, Queue, Text []byte
-	// Header, Payload and Extra are contents.
-	Header, Payload, Extra []byte
-	// Queues are names of queue groups.
-	Queues [][]byte
-}
-
 // msgCostMin is what a frame with a message costs beside its contents.
 const msgCostMin = 64
 
 // MsgCost is about how many bytes a frame with a message takes. Both servers count alike.
 func MsgCost(f *Frame) uint64 {
-	return uint64(msgCostMin + len(f.Subject) + len(f.Text) + len(f.Reply) + len(f.Header) + len(f.Payload))
+	return uint64(msgCostMin + len(f.Subject) + len(f.MsgSubject) + len(f.Reason) + len(f.Reply) + len(f.Header) + len(f.Payload))
 }
 
 // HeadBytes is the size of what precedes the kind; FrameBytesMax bounds a frame: a message of the largest payload and
@@ -172,15 +71,15 @@ func Seal(dst []byte, start int) []byte {
 }
 
 func appendBody(dst []byte, f *Frame) []byte {
-	flag := byte(0)
-	if f.Flag {
+	s, flag := f.slots(), byte(0)
+	if *s.flag {
 		flag = 1
 	}
 	dst = append(dst, flag)
-	for _, n := range [...]uint64{f.Count, f.Offset, f.Token, f.Group} {
+	for _, n := range [...]uint64{*s.count, *s.offset, *s.token, f.Group} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	for _, b := range [...][]byte{f.Account, f.Subject, f.Reply, f.Queue, f.Text, f.Header, f.Extra} {
+	for _, b := range [...][]byte{f.Account, *s.subject, f.Reply, f.Queue, *s.text, f.Header, *s.extra} {
 		dst = binary.AppendUvarint(dst, uint64(len(b)))
 		dst = append(dst, b...)
 	}
@@ -251,12 +150,12 @@ func Parse(frame []byte, f *Frame) error {
 	if kind == 0 || kind > kindMax && kind != Known {
 		return fmt.Errorf("%w: kind %d", ErrMalformed, kind)
 	}
-	*f = Frame{Kind: kind, Flag: frame[HeadBytes+1] == 1, Queues: f.Queues[:0]}
+	*f = Frame{Kind: kind, Queues: f.Queues[:0]}
+	s := f.slots()
+	*s.flag = frame[HeadBytes+1] == 1
 	r := reader{data: frame[HeadBytes+2:]}
-	for _, n := range [...]*uint64{&f.Count, &f.Offset, &f.Token, &f.Group} {
-		*n = r.uvarint()
-	}
-	for _, b := range [...]*[]byte{&f.Account, &f.Subject, &f.Reply, &f.Queue, &f.Text, &f.Header, &f.Extra} {
+	*s.count, *s.offset, *s.token, f.Group = r.uvarint(), r.uvarint(), r.uvarint(), r.uvarint()
+	for _, b := range [...]*[]byte{&f.Account, s.subject, &f.Reply, &f.Queue, s.text, &f.Header, s.extra} {
 		*b = r.bytes()
 	}
 	queues := r.uvarint()

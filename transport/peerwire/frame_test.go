@@ -11,12 +11,13 @@ import (
 
 func drawFrame(t *rapid.T) *Frame {
 	text := rapid.SliceOfN(rapid.Byte(), 0, 20)
-	f := &Frame{
-		Kind: Kind(rapid.IntRange(1, int(kindMax)).Draw(t, "kind")), Flag: rapid.Bool().Draw(t, "flag"),
-		Count: rapid.Uint64().Draw(t, "count"), Offset: rapid.Uint64().Draw(t, "offset"), Token: rapid.Uint64().Draw(t, "token"),
-		Group: rapid.Uint64().Draw(t, "group"),
+	f := &Frame{Kind: Kind(rapid.IntRange(1, int(kindMax)).Draw(t, "kind")), Group: rapid.Uint64().Draw(t, "group")}
+	s := f.slots()
+	*s.flag = rapid.Bool().Draw(t, "flag")
+	for _, field := range []*uint64{s.count, s.offset, s.token} {
+		*field = rapid.Uint64().Draw(t, "number")
 	}
-	for _, field := range []*[]byte{&f.Account, &f.Subject, &f.Reply, &f.Queue, &f.Text, &f.Header, &f.Payload, &f.Extra} {
+	for _, field := range []*[]byte{&f.Account, &f.Subject, &f.Reply, &f.Queue, s.text, &f.Header, &f.Payload, s.extra} {
 		*field = text.Draw(t, "text")
 	}
 	f.Queues = rapid.SliceOfN(text, 0, 4).Draw(t, "queues")

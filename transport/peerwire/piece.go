@@ -19,7 +19,8 @@ const (
 
 // Fits reports whether a frame can be sent at all.
 func Fits(f *Frame) bool {
-	size := len(f.Account) + len(f.Subject) + len(f.Reply) + len(f.Queue) + len(f.Text) + len(f.Header) + len(f.Payload) + len(f.Extra)
+	s := f.slots()
+	size := len(f.Account) + len(*s.subject) + len(f.Reply) + len(f.Queue) + len(*s.text) + len(f.Header) + len(f.Payload) + len(*s.extra)
 	for _, q := range f.Queues {
 		size += len(q) + binary.MaxVarintLen64
 	}
@@ -32,7 +33,7 @@ func cut(dst []byte, start, most int) []byte {
 	dst = dst[:start]
 	for len(whole) > 0 {
 		n := min(len(whole), most)
-		dst = Append(dst, &Frame{Kind: Piece, Flag: n == len(whole), Payload: whole[:n]})
+		dst = Append(dst, &Frame{Kind: Piece, Last: n == len(whole), Payload: whole[:n]})
 		whole = whole[n:]
 	}
 	return dst
@@ -51,7 +52,7 @@ func (j *Joiner) Join(piece *Frame) (whole []byte, err error) {
 		j.data = make([]byte, HeadBytes, HeadBytes+2*len(piece.Payload))
 	}
 	j.data = append(j.data, piece.Payload...)
-	if !piece.Flag {
+	if !piece.Last {
 		return nil, nil
 	}
 	whole, j.data = j.data, nil

@@ -82,12 +82,12 @@ func TestFramesAroundTheLargestSize(t *testing.T) {
 // TestWrongPiecesAreRefused joins what no server sends.
 func TestWrongPiecesAreRefused(t *testing.T) {
 	inner := Append(nil, &Frame{Kind: Piece, Payload: []byte("x")})[HeadBytes:]
-	for _, f := range []*Frame{{Kind: Piece, Flag: true}, {Kind: Piece, Flag: true, Payload: inner}} {
+	for _, f := range []*Frame{{Kind: Piece, Last: true}, {Kind: Piece, Last: true, Payload: inner}} {
 		if _, err := new(Joiner).Join(f); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%+v: %v", f, err)
 		}
 	}
-	cutOff, err := new(Joiner).Join(&Frame{Kind: Piece, Flag: true, Payload: []byte{byte(Msg)}})
+	cutOff, err := new(Joiner).Join(&Frame{Kind: Piece, Last: true, Payload: []byte{byte(Msg)}})
 	if err == nil {
 		err = Parse(cutOff, new(Frame))
 	}

@@ -72,7 +72,7 @@ func (m *Mesh) introduce(to, of *session) {
 		return
 	}
 	to.conn.Queue(peerwire.Append(nil, &peerwire.Frame{
-		Kind: peerwire.Known, Token: uint64(of.hello.ID), Subject: []byte(of.hello.Address),
+		Kind: peerwire.Known, Server: of.hello.ID, Address: []byte(of.hello.Address),
 	}))
 	m.touched = append(m.touched, to.conn)
 }
@@ -100,7 +100,7 @@ func (m *Mesh) consumeGossip(frames []byte) []byte {
 		if peerwire.KindOf(frame) != peerwire.Known {
 			kept = append(kept, frame...)
 		} else if err := peerwire.Parse(frame, &f); err == nil {
-			m.learn(event.ServerID(f.Token), string(f.Subject))
+			m.learn(f.Server, string(f.Address))
 		}
 		frames = more
 	}

@@ -1,0 +1,214 @@
+package peerwire
+
+import "fmt"
+
+// Kind is the type of a frame. The values are part of the protocol.
+type Kind uint8
+
+// The kinds of frames. Each comment lists the fields of Frame that the kind uses.
+const (
+	// Raft carries a message of one Raft group: Group, Payload (encoded by node/replica).
+	Raft Kind = 1
+	// Beat carries the heartbeats or heartbeat responses of many groups: Payload (encoded by node/replica).
+	Beat Kind = 2
+	// Ping requests a Pong: Token.
+	Ping Kind = 3
+	// Pong answers a Ping: Token, Clock.
+	Pong Kind = 4
+	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest.
+	Interest Kind = 5
+	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
+	// MsgFlags.
+	Msg Kind = 6
+	// Publish forwards a message to the leader of a stream: Group, Token, Hops, Account, Subject, Reply, Header, Payload.
+	Publish Kind = 7
+	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish, and Client.
+	Request Kind = 8
+	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
+	Reply Kind = 9
+	// NotLeader returns a Publish or Request that the sender could not accept: its fields except Hops, and ReturnedKind.
+	NotLeader Kind = 10
+	// Lead lists the groups that the sender leads: Payload (pairs of group and term, as uvarints).
+	Lead Kind = 11
+	// Ask is a query to another server: Token, Topic, Group, Account, Version, Payload.
+	Ask Kind = 12
+	// Answer answers an Ask: Token, OK, Payload.
+	Answer Kind = 13
+	// SnapGet requests a range of a snapshot: Group, Token, Topic, Snapshot, Payload (the length, as a uvarint).
+	SnapGet Kind = 14
+	// SnapPart answers a SnapGet: Group, Token, Topic, Snapshot, Payload.
+	SnapPart Kind = 15
+	// SnapEnd ends a snapshot transfer: Group, Token, OK, Reason.
+	SnapEnd Kind = 16
+	// Digest reports the state of a replica for comparison: Group, Index, Digest.
+	Digest Kind = 17
+	// Join updates the sender's description: Payload (a Hello), Invitation.
+	Join Kind = 18
+	// Propose forwards a command to the catalog's leader and gets no response: Group, Payload.
+	Propose Kind = 19
+	// Taken returns flow control credit: TakenBytes.
+	Taken Kind = 20
+	// Follow requests messages from the leader of a stream, for a mirror or source: Token, Group, Mirror, Subject (the filters,
+	// separated by spaces), Payload (encoded by node/mirror).
+	Follow Kind = 21
+	// Copies answers a Follow: Token, Group, OK (if not, retry later or elsewhere), Reason, Mirror, Payload (a batch of Copy commands).
+	Copies Kind = 22
+	// Use reports the sizes of the streams that the sender leads: Payload (triples of group, applied index and bytes, as uvarints).
+	Use Kind = 23
+	// Piece is a part of a frame that exceeds FrameBytesMax: Payload, Last.
+	Piece Kind = 24
+
+	kindMax = Piece
+
+	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
+	Known Kind = 128
+)
+
+var kindNames = map[Kind]string{
+	Raft: "Raft", Beat: "Beat", Ping: "Ping", Pong: "Pong", Interest: "Interest", Msg: "Msg", Publish: "Publish",
+	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
+	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
+	Copies: "Copies", Use: "Use", Piece: "Piece", Known: "Known",
+}
+
+// String implements fmt.Stringer.
+func (k Kind) String() string {
+	if name, ok := kindNames[k]; ok {
+		return name
+	}
+	return fmt.Sprintf("Kind(%d)", uint8(k))
+}
+
+// Datagram reports whether frames of the kind may be lost, duplicated, reordered or delayed. All others arrive in order, or the
+// session ends.
+func (k Kind) Datagram() bool { return k == Raft || k == Beat || k == Ping || k == Pong }
+
+// Frame is a decoded frame. Only the fields of its Kind are meaningful. After Parse the slices alias the input.
+type Frame struct {
+	Kind Kind
+	// OK is set if the request or transfer succeeded.
+	OK bool
+	// Plain is set if subscriptions outside queue groups receive the message.
+	Plain bool
+	// Last is set on the final piece of a frame.
+	Last bool
+	// Group is the Raft group concerned.
+	Group uint64
+	// Token is chosen by one side of an exchange. The other side returns it without interpreting it.
+	Token uint64
+
+	// Account and Subject route a message or subscription. Reply and Header complete the message.
+	Account, Subject, Reply, Header []byte
+	// Payload is the body of the frame.
+	Payload []byte
+	// MsgSubject is the subject that subscribers see, if it differs from Subject.
+	MsgSubject []byte
+	// MsgFlags are options of a message, defined by node/interest.
+	MsgFlags uint64
+	// Queue is the queue group of a subscription.
+	Queue []byte
+	// Queues are the queue groups in each of which one member receives the message.
+	Queues [][]byte
+	// Client describes the requesting client in JSON, or is empty.
+	Client []byte
+	// Hops is how often the message has been forwarded.
+	Hops uint64
+	// ReturnedKind is the Kind of the frame that is returned. Older servers send 0.
+	ReturnedKind uint64
+
+	// Topic names what is requested.
+	Topic []byte
+	// Version is the version of the state that a query refers to.
+	Version uint64
+	// Reason explains a failure.
+	Reason []byte
+	// Index is a Raft log index, and Digest the hash of the state at that index.
+	Index, Digest uint64
+	// Clock is the sender's wall clock in Unix nanoseconds.
+	Clock uint64
+	// TakenBytes is the total MsgCost of the Msg, Publish, Request and Copies frames processed in this session.
+	TakenBytes uint64
+	// Server and Address identify a third server.
+	Server  ServerID
+	Address []byte
+
+	Interest   InterestState
+	Snapshot   SnapshotRange
+	Mirror     MirrorPosition
+	Invitation Invitation
+}
+
+// InterestState describes the sender's subscriptions to one pattern and queue group.
+type InterestState struct {
+	// Count is their number. 0 withdraws the interest.
+	Count uint64
+	// Marks has the bit 1 if a client is about to be closed as a slow consumer, and the bit 2 if these members of the queue group
+	// take precedence.
+	Marks uint64
+	// Behind is set if none of the clients keeps up.
+	Behind bool
+}
+
+// SnapshotRange locates data in a snapshot: at the byte Offset of the numbered Part.
+type SnapshotRange struct{ Part, Offset uint64 }
+
+// MirrorPosition is a position in a stream that is being copied.
+type MirrorPosition struct {
+	// Seq is the sequence up to which the requester has all messages, counting those in this frame. Lag is the number of later ones.
+	Seq, Lag uint64
+	// NoWait requests a response even if there are no new messages.
+	NoWait bool
+}
+
+// Invitation asks the receiver to hold a replica of the catalog, if Offered is set.
+type Invitation struct {
+	Offered bool
+	// Founders is the number of servers that founded the catalog.
+	Founders uint64
+	// Members is the catalog's initial membership in JSON.
+	Members []byte
+}
+
+// slots points at the fields of a Frame that occupy the kind-specific positions of the wire format. All kinds share one layout:
+//
+//	flag (1) | count | offset | token | Group | Account | subject | Reply | Queue | text | Header | extra | Queues | Payload
+//
+// Numbers are uvarints. Strings and lists, except Payload, are prefixed with their length.
+type slots struct {
+	flag                 *bool
+	count, offset, token *uint64
+	subject, text, extra *[]byte
+}
+
+func (f *Frame) slots() slots {
+	s := slots{flag: &f.OK, count: &f.Hops, offset: &f.Index, token: &f.Token, subject: &f.Subject, text: &f.Reason, extra: &f.Client}
+	switch f.Kind {
+	case Pong:
+		s.offset = &f.Clock
+	case Interest:
+		s.flag, s.count, s.offset = &f.Interest.Behind, &f.Interest.Count, &f.Interest.Marks
+	case Msg:
+		s.flag, s.offset, s.text = &f.Plain, &f.MsgFlags, &f.MsgSubject
+	case NotLeader:
+		s.count = &f.ReturnedKind
+	case Ask:
+		s.offset, s.text = &f.Version, &f.Topic
+	case SnapGet, SnapPart:
+		s.count, s.offset, s.text = &f.Snapshot.Part, &f.Snapshot.Offset, &f.Topic
+	case Digest:
+		s.token = &f.Digest
+	case Join:
+		s.flag, s.count, s.extra = &f.Invitation.Offered, &f.Invitation.Founders, &f.Invitation.Members
+	case Taken:
+		s.count = &f.TakenBytes
+	case Follow:
+		s.flag, s.offset = &f.Mirror.NoWait, &f.Mirror.Seq
+	case Copies:
+		s.count, s.offset = &f.Mirror.Lag, &f.Mirror.Seq
+	case Piece:
+		s.flag = &f.Last
+	case Known:
+		s.token, s.subject = (*uint64)(&f.Server), &f.Address
+	}
+	return s
+}
