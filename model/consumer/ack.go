@@ -40,7 +40,7 @@ func (s *State) Term(b *Batch, d Delivery, reason string) {
 	}
 	if s.rules.ack != jsapi.AckNone {
 		e := b.Out.Add(effect.Terminated)
-		e.Consumer, e.Seq, e.ConsumerSeq, e.Deliveries, e.Text = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries, reason
+		e.Consumer, e.Seq, e.ConsumerSeq, e.Deliveries, e.Reason = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries, reason
 	}
 	s.result(b, reply)
 }
@@ -127,7 +127,7 @@ func (s *State) sample(b *Batch, d Delivery, e *entry) {
 	}
 	out := b.Out.Add(effect.Acked)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries
-	out.N = uint64(max(b.Time-e.last, 0))
+	out.Elapsed = max(b.Time-e.last, 0)
 }
 
 // Nak makes a pending message due again, at once or after a delay in nanoseconds; a message that has had its last

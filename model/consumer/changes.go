@@ -117,6 +117,6 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 // end ends a pending message that was removed.
 func (s *State) end(b *Batch, e *entry, why Removal) {
 	out := b.Out.Add(effect.Terminated)
-	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Text = s.id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
+	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = s.id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
 	s.finish(e)
 }

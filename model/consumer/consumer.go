@@ -243,7 +243,7 @@ func (s *State) wake(b *Batch, before int) {
 // result answers the command of the batch; reply says whether the client is to get an answer.
 func (s *State) result(b *Batch, reply bool) {
 	e := b.Out.Add(effect.Result)
-	e.Cmd, e.Consumer, e.Flag = b.Cmd, s.id, reply
+	e.Cmd, e.Consumer, e.Confirm = b.Cmd, s.id, reply
 }
 
 // check asserts what must hold after every operation.

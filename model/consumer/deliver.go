@@ -47,7 +47,7 @@ func (s *State) Deliver(b *Batch, req Request) {
 	assert.True(s.delivered.Consumer == before+d.n+d.held, "each delivery has its own consumer sequence",
 		s.delivered.Consumer, before, d.n)
 	e := b.Out.Add(effect.Delivered)
-	e.Cmd, e.Consumer, e.Token, e.N, e.Stop = b.Cmd, s.id, req.Token, d.n, stop
+	e.Cmd, e.Consumer, e.Token, e.Count, e.Stop = b.Cmd, s.id, req.Token, d.n, stop
 	s.result(b, true)
 	s.check()
 }
@@ -171,7 +171,7 @@ func (s *State) hand(d *delivery, h handoff) bool {
 	d.n++
 	e := d.batch.Out.Add(effect.Handoff)
 	e.Cmd, e.Consumer, e.Token, e.Seq, e.ConsumerSeq = d.batch.Cmd, s.id, d.req.Token, h.seq, s.delivered.Consumer
-	e.Deliveries, e.N, e.Time = h.deliveries, h.pending, meta.Time
+	e.Deliveries, e.Pending, e.Time = h.deliveries, h.pending, meta.Time
 	return true
 }
 

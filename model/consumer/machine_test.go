@@ -102,7 +102,7 @@ func (p *pair) term() {
 	flag := p.twin.settle(p.batch.Time, d)
 	if p.state.config.AckPolicy != jsapi.AckNone {
 		p.twin.emit(effect.Effect{Kind: effect.Terminated, Consumer: 7, Seq: d.StreamSeq, ConsumerSeq: d.ConsumerSeq,
-			Deliveries: d.Deliveries, Text: "why"})
+			Deliveries: d.Deliveries, Reason: "why"})
 	}
 	p.twin.result(flag)
 }

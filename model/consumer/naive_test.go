@@ -127,7 +127,7 @@ func (n *naive) hand(seq, deliveries, left uint64, req Request) (uint64, bool) {
 	}
 	n.delivered.Consumer++
 	n.emit(effect.Effect{Kind: effect.Handoff, Consumer: 7, Token: req.Token, Seq: seq, ConsumerSeq: n.delivered.Consumer,
-		Deliveries: deliveries, N: pending, Time: m.time})
+		Deliveries: deliveries, Pending: pending, Time: m.time})
 	return left - size, true
 }
 
@@ -161,7 +161,7 @@ func (n *naive) deliver(now int64, req Request) {
 	if count > 0 {
 		n.delivered.Last = now
 	}
-	n.emit(effect.Effect{Kind: effect.Delivered, Consumer: 7, Token: req.Token, N: count, Stop: stop})
+	n.emit(effect.Effect{Kind: effect.Delivered, Consumer: 7, Token: req.Token, Count: count, Stop: stop})
 	n.result(true)
 }
 
@@ -193,7 +193,7 @@ func (n *naive) deliverNew(now int64, left uint64, req Request) (uint64, bool) {
 }
 
 func (n *naive) result(flag bool) {
-	n.emit(effect.Effect{Kind: effect.Result, Consumer: 7, Flag: flag})
+	n.emit(effect.Effect{Kind: effect.Result, Consumer: 7, Confirm: flag})
 }
 
 func (n *naive) find(seq uint64) int {
@@ -312,7 +312,7 @@ func (n *naive) removed(seq uint64, why Removal) {
 	if i := n.find(seq); i >= 0 {
 		e := n.pending[i]
 		n.emit(effect.Effect{Kind: effect.Terminated, Consumer: 7, Seq: seq, ConsumerSeq: e.cseq, Deliveries: e.deliveries,
-			Text: why.reason()})
+			Reason: why.reason()})
 		n.finish(i)
 	}
 }

@@ -23,5 +23,5 @@ func (s *State) resume(b *Batch) {
 // ReportPause tells whether the consumer is paused, and until when.
 func (s *State) ReportPause(b *Batch) {
 	e := b.Out.Add(effect.PauseChanged)
-	e.Consumer, e.Flag, e.Time = s.id, s.paused, s.rules.pauseUntil
+	e.Consumer, e.Paused, e.PauseUntil = s.id, s.paused, s.rules.pauseUntil
 }

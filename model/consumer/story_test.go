@@ -176,15 +176,15 @@ func (s *story) text() (text string) {
 	for i := range s.list.Effects {
 		switch e := &s.list.Effects[i]; e.Kind {
 		case effect.Result:
-			text += fmt.Sprintf("result reply=%v\n", e.Flag)
+			text += fmt.Sprintf("result reply=%v\n", e.Confirm)
 		case effect.Handoff:
-			text += fmt.Sprintf("handoff %d as %d, delivery %d, %d left\n", e.Seq, e.ConsumerSeq, e.Deliveries, e.N)
+			text += fmt.Sprintf("handoff %d as %d, delivery %d, %d left\n", e.Seq, e.ConsumerSeq, e.Deliveries, e.Pending)
 		case effect.Delivered:
-			text += fmt.Sprintf("delivered %d, stop: %s\n", e.N, stopNames[e.Stop])
+			text += fmt.Sprintf("delivered %d, stop: %s\n", e.Count, stopNames[e.Stop])
 		case effect.Wake:
 			text += "wake\n"
 		default:
-			text += fmt.Sprintf("%s %d/%d, delivery %d %s\n", kindNames[e.Kind], e.Seq, e.ConsumerSeq, e.Deliveries, e.Text)
+			text += fmt.Sprintf("%s %d/%d, delivery %d %s\n", kindNames[e.Kind], e.Seq, e.ConsumerSeq, e.Deliveries, e.Reason)
 		}
 	}
 	if s.state == nil {

@@ -1,82 +1,99 @@
-// Package effect is what applying commands asks of the world: a closed set of effects, in the order in which they
-// arose.
+// Package effect defines the outputs of the replicated state machines.
 //
-// Effects are data. Every replica computes the same effects; which of them a node carries out (replies and deliveries
-// only on the leader, storage on all) is decided by the node, never by the state machine.
+// Effects are plain data, and every replica computes the same ones in the same order. The node decides which to carry out: all
+// replicas store messages, but only the leader replies and delivers.
 package effect
 
-import "weir/model/jsapi"
+import (
+	"fmt"
 
-// Kind tells effects apart.
+	"weir/model/jsapi"
+)
+
+// Kind is the type of an effect.
 type Kind uint8
 
-// The closed set of effects. The comments name the fields of Effect that each kind uses.
+// The kinds of effects. Each comment lists the fields of Effect that the kind uses.
 const (
-	// Result answers the command at ordinal Cmd: Seq, N, Flag, Consumer, Err.
-	// Publish: Seq the sequence, Flag whether it was a duplicate, Text the new total of a counter. PutConsumer: Consumer, Flag whether it was created.
-	// Purge: N messages removed. Ack, Nak, Progress, Term: Flag whether a reply is due. CreateStream: Group, Flag whether
-	// it was created. Commands about servers and placement: Flag whether they changed anything. PublishBatch, and the
-	// PublishFast that ends its batch: Seq the last sequence, N the number of messages, Text the id of the batch. Every command
-	// has exactly one Result, except Tick, which has none, and PublishFast, which has one when its batch ends.
+	// Result answers a command. Every command has exactly one, except Tick, which has none, and PublishFast, which has one when its
+	// batch ends. Err is set if the command was rejected. Otherwise the fields depend on the command:
+	//
+	//	Publish, Copy, Fire        Seq, Duplicate, Total
+	//	PublishBatch, PublishFast  Seq (of the last message), Count, BatchID
+	//	Purge, DeleteMsg           Count
+	//	PutStream                  ConfigVersion
+	//	PutConsumer                Consumer, Changed (only if it was created)
+	//	Ack, Nak, Progress, Term   Consumer, Confirm
+	//	commands of the catalog    Group, Changed
 	Result Kind = 1
-	// Store keeps the bytes of a message: Seq, Time, Subject, Header, Payload (these alias the entry).
+	// Store stores the bytes of a message: Seq, Time, Subject, Header, Payload.
 	Store Kind = 2
-	// Forget drops the messages with sequences in [Seq, N]; Flag when their bytes are to be overwritten as well.
+	// Forget deletes the stored messages from Seq to LastSeq: Erase.
 	Forget Kind = 3
-	// Handoff sends one message to a request of a consumer: Consumer, Token, Seq, ConsumerSeq, Deliveries, N (messages
-	// that still match after this one), Time (of the message).
+	// Handoff assigns one message to a consumer's request: Consumer, Token, Seq, ConsumerSeq, Deliveries, Pending, Time.
 	Handoff Kind = 4
-	// Delivered ends a Deliver: Consumer, Token, N messages were handed off, Stop says why no more.
+	// Delivered ends the Handoffs of a Deliver command: Consumer, Token, Count, Stop.
 	Delivered Kind = 5
-	// Wake says that a consumer may have something to deliver that it had not before: Consumer. At most one per
-	// consumer and batch.
+	// Wake reports that a consumer may have become able to deliver: Consumer. There is at most one per consumer and entry.
 	Wake Kind = 6
-	// ConsumerCreated reports a new consumer: Consumer, Text (name).
+	// ConsumerCreated reports a new consumer: Consumer, Name.
 	ConsumerCreated Kind = 7
-	// ConsumerUpdated reports a changed configuration: Consumer, Text (name).
+	// ConsumerUpdated reports a consumer's new configuration: Consumer, Name.
 	ConsumerUpdated Kind = 8
-	// ConsumerDeleted reports the end of a consumer: Consumer, Text (name).
+	// ConsumerDeleted reports a deleted consumer: Consumer, Name.
 	ConsumerDeleted Kind = 9
 	// MaxDeliveries reports that a message reached max_deliver: Consumer, Seq, Deliveries.
 	MaxDeliveries Kind = 10
-	// Terminated reports an ended delivery: Consumer, Seq, ConsumerSeq, Deliveries, Text (reason).
+	// Terminated reports that a message will not be redelivered: Consumer, Seq, ConsumerSeq, Deliveries, Reason.
 	Terminated Kind = 11
 	// Naked reports a negative acknowledgement: Consumer, Seq, ConsumerSeq, Deliveries.
 	Naked Kind = 12
-	// Acked reports an explicit acknowledgement for ack metrics: Consumer, Seq, ConsumerSeq, Deliveries, N (nanoseconds
-	// since the last delivery).
+	// Acked reports a sampled acknowledgement: Consumer, Seq, ConsumerSeq, Deliveries, Elapsed.
 	Acked Kind = 13
-	// StreamUpdated reports that the stream's configuration reached version N.
+	// StreamUpdated reports the stream's new configuration: ConfigVersion.
 	StreamUpdated Kind = 14
-	// PauseChanged reports that a consumer was paused, or that its pause ended: Consumer, Flag whether it is paused, Time until
-	// when (0: not).
+	// PauseChanged reports that a consumer was paused or resumed: Consumer, Paused, PauseUntil.
 	PauseChanged Kind = 15
-	// FlowAck tells the publisher of a fast batch that its messages up to Seq have been dealt with, and that N messages are
-	// acknowledged at once from now on.
+	// FlowAck acknowledges a fast batch up to a message: Position, Flow.
 	FlowAck Kind = 20
-	// FlowGap tells the publisher of a fast batch that message N of the batch came when Seq was expected.
+	// FlowGap reports a message of a fast batch that is out of order: Position, Expected.
 	FlowGap Kind = 21
-	// FlowError tells the publisher of a fast batch that message Seq of the batch was refused: Err.
+	// FlowError reports a rejected message of a fast batch: Position, Err.
 	FlowError Kind = 22
-	// Republish asks to publish a message again that was just stored: Seq, Time, Text (its subject), N (the sequence of the
-	// message before it with this subject, 0: none), Subject (where to), Header, Payload.
+	// Republish publishes a newly stored message on another subject: Subject, Header, Payload, StoredSubject, Seq, PrevSeq, Time.
 	Republish Kind = 23
-
-	// GroupCreated asks for the group of a new stream of the catalog: Group.
+	// GroupCreated starts the Raft group of a new stream: Group.
 	GroupCreated Kind = 32
-	// GroupUpdated asks for the stream of the group to follow its catalog entry: Group.
+	// GroupUpdated makes a stream adopt the catalog's new configuration: Group.
 	GroupUpdated Kind = 33
-	// GroupDeleted asks for the end of a stream's group: Group.
+	// GroupDeleted stops and deletes the group of a stream: Group.
 	GroupDeleted Kind = 34
-	// GroupPlaced says that the replicas which a stream of the catalog shall have are others than before: Group.
+	// GroupPlaced reports that a stream's desired replicas changed: Group.
 	GroupPlaced Kind = 35
-	// GroupSettled says that a stream's former replicas are to end: Group.
+	// GroupSettled reports that a stream's former replicas can be deleted: Group.
 	GroupSettled Kind = 36
-	// ServerRegistered says that the catalog knows a server, or knows something else of it than before: N (its id).
+	// ServerRegistered reports a new or changed server: Server.
 	ServerRegistered Kind = 37
-	// ServerRemoved says that a server belongs to the cluster no longer: N (its id).
+	// ServerRemoved reports that a server left the cluster: Server.
 	ServerRemoved Kind = 38
 )
+
+var kindNames = map[Kind]string{
+	Result: "Result", Store: "Store", Forget: "Forget", Handoff: "Handoff", Delivered: "Delivered", Wake: "Wake",
+	ConsumerCreated: "ConsumerCreated", ConsumerUpdated: "ConsumerUpdated", ConsumerDeleted: "ConsumerDeleted",
+	MaxDeliveries: "MaxDeliveries", Terminated: "Terminated", Naked: "Naked", Acked: "Acked", StreamUpdated: "StreamUpdated",
+	PauseChanged: "PauseChanged", FlowAck: "FlowAck", FlowGap: "FlowGap", FlowError: "FlowError", Republish: "Republish",
+	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
+	GroupSettled: "GroupSettled", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved",
+}
+
+// String implements fmt.Stringer.
+func (k Kind) String() string {
+	if name, ok := kindNames[k]; ok {
+		return name
+	}
+	return fmt.Sprintf("Kind(%d)", uint8(k))
+}
 
 // Stop is why a Deliver handed out no more messages.
 type Stop uint8
@@ -97,36 +114,83 @@ const (
 	StopGone
 )
 
-// Effect is one effect, flat: each kind uses the fields that its constant names.
+var stopNames = [...]string{
+	StopCount: "count", StopBytes: "bytes", StopEmpty: "empty", StopPending: "pending", StopPaused: "paused", StopGone: "gone",
+}
+
+// String implements fmt.Stringer.
+func (s Stop) String() string {
+	if int(s) < len(stopNames) {
+		return stopNames[s]
+	}
+	return fmt.Sprintf("Stop(%d)", uint8(s))
+}
+
+// Effect is one effect. It is a flat struct so that emitting one does not allocate. Fields that its Kind does not use are zero.
 type Effect struct {
-	// Kind says which fields count.
 	Kind Kind
-	// Stop is the reason of Delivered.
+	// Stop is why no more messages were delivered.
 	Stop Stop
-	// Flag is the yes-or-no part of a Result.
-	Flag bool
-	// Cmd is the 0-based ordinal of the command in its batch.
+	// Duplicate is set if the message was not stored again because its ID is in the duplicate window.
+	Duplicate bool
+	// Changed is set if the command created or modified its object.
+	Changed bool
+	// Confirm is set if the acknowledgement is to be confirmed to its sender.
+	Confirm bool
+	// Erase is set if the deleted bytes must be overwritten.
+	Erase bool
+	// Paused is set if the consumer is paused.
+	Paused bool
+	// Cmd is the position of the causing command in its entry, from 0.
 	Cmd int32
-	// Consumer is the incarnation id of a consumer.
-	Consumer uint64
-	// Token is the request's token of the Deliver command.
-	Token uint64
-	// Seq is a stream sequence, ConsumerSeq the sequence of a delivery.
-	Seq, ConsumerSeq uint64
-	// Deliveries counts how often the message was delivered to the consumer, this delivery included.
-	Deliveries uint64
-	// N is a number whose meaning the kind gives.
-	N uint64
-	// Group is the group of a stream in the catalog.
-	Group uint64
-	// Time is unix nanoseconds.
-	Time int64
-	// Subject, Header, Payload are the message of a Store or Republish. They alias the applied entry, or are not written again.
-	Subject, Header, Payload []byte
-	// Text is a name, a reason or the id of a batch.
-	Text string
-	// Err is the refusal in a Result; nil means that the command took effect.
+	// Err is why the command or message was rejected.
 	Err *jsapi.Error
+
+	// Seq is a stream sequence, and Time the timestamp of that message in Unix nanoseconds.
+	Seq  uint64
+	Time int64
+	// Subject, Header and Payload are a message. They may alias the applied entry, and are never modified.
+	Subject, Header, Payload []byte
+	// LastSeq is the inclusive end of a range that starts at Seq.
+	LastSeq uint64
+	// Count is the number of messages that the command affected.
+	Count uint64
+	// BatchID identifies an atomic or fast batch.
+	BatchID string
+	// Total is the new value of a counter.
+	Total string
+
+	// Consumer is the ID of a consumer.
+	Consumer uint64
+	// Token is copied from the Deliver command.
+	Token uint64
+	// ConsumerSeq is the sequence of a delivery. Deliveries counts the deliveries of the message, including this one.
+	ConsumerSeq, Deliveries uint64
+	// Pending is the number of matching messages after this one.
+	Pending uint64
+	// Elapsed is the time from the last delivery to the acknowledgement, in nanoseconds.
+	Elapsed int64
+	// PauseUntil is when the pause ends in Unix nanoseconds, or 0.
+	PauseUntil int64
+	// Name is the name of the consumer.
+	Name string
+	// Reason explains a termination.
+	Reason string
+
+	// Position is the number of a message within its fast batch, and Expected the number that it should have had.
+	Position, Expected uint64
+	// Flow is the number of messages per acknowledgement from now on.
+	Flow uint64
+	// StoredSubject is the subject of the message in the stream, and PrevSeq the previous message on that subject, or 0.
+	StoredSubject string
+	PrevSeq       uint64
+
+	// ConfigVersion is the version of the stream's configuration.
+	ConfigVersion uint64
+	// Group is the Raft group of a stream.
+	Group uint64
+	// Server is the ID of a server.
+	Server uint64
 }
 
 // List collects effects; it is reused from one batch to the next.

@@ -186,10 +186,10 @@ func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 		gone := *named
 		gone.Removed = true
 		m.putServer(&gone)
-		out.Add(effect.ServerRemoved).N = gone.ID
+		out.Add(effect.ServerRemoved).Server = gone.ID
 	}
 	m.putServer(server)
-	out.Add(effect.ServerRegistered).N = server.ID
+	out.Add(effect.ServerRegistered).Server = server.ID
 	for _, s := range slices.Clone(m.order) {
 		switch {
 		case first:
@@ -245,7 +245,7 @@ func (m *Machine) unregister(c *command.Command, out *effect.List) *jsapi.Error 
 	gone := *server
 	gone.Removed = true
 	m.putServer(&gone)
-	out.Add(effect.ServerRemoved).N = gone.ID
+	out.Add(effect.ServerRemoved).Server = gone.ID
 	for _, s := range slices.Clone(m.order) {
 		m.repair(s, &p.View, out)
 	}

@@ -113,7 +113,7 @@ func (j *judge) step() {
 	if r.Err != nil && !bytes.Equal(before, state(j.m)) {
 		j.t.Fatalf("refused command %d changed something: %v", c.Kind, r.Err)
 	}
-	if (r.Err != nil || !r.Flag && c.Kind != command.RegisterServer) && len(effects) != 1 {
+	if (r.Err != nil || !r.Changed && c.Kind != command.RegisterServer) && len(effects) != 1 {
 		j.t.Fatalf("command %d changed nothing and has effects", c.Kind)
 	}
 	j.judgeEffects(old, effects)
@@ -226,7 +226,7 @@ func (j *judge) judgeCreate(c *command.Command, view *View, r *effect.Effect, co
 		}
 	}
 	possible := len(suitable) >= config.Replicas && len(there) >= config.Replicas/2+1
-	if len(j.m.Servers()) == 0 || jsapi.CodeStreamNameExist.Is(r.Err) || r.Err == nil && !r.Flag {
+	if len(j.m.Servers()) == 0 || jsapi.CodeStreamNameExist.Is(r.Err) || r.Err == nil && !r.Changed {
 		return
 	}
 	if possible != (r.Err == nil) {

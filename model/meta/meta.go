@@ -132,5 +132,5 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 		assert.Unreachable("command of another group in the meta log", uint64(c.Kind))
 	}
 	result := out.Add(effect.Result)
-	result.Cmd, result.Group, result.Flag, result.Err = ordinal, group, changed, refused
+	result.Cmd, result.Group, result.Changed, result.Err = ordinal, group, changed, refused
 }

@@ -45,11 +45,11 @@ func TestCreateIsIdempotentAndRefusesAnotherConfig(t *testing.T) {
 	limits := limitsOf(jsapi.Unlimited())
 	config := normalised(t, jsapi.StreamConfig{Name: "S", Subjects: []string{"a.>"}})
 	first := result(t, apply(m, 5, Create("A", config, limits)))
-	if first.Err != nil || !first.Flag || first.Group != FirstGroup {
+	if first.Err != nil || !first.Changed || first.Group != FirstGroup {
 		t.Fatalf("first create: %+v", first)
 	}
 	again := result(t, apply(m, 6, Create("A", config, limits)))
-	if again.Err != nil || again.Flag || again.Group != first.Group {
+	if again.Err != nil || again.Changed || again.Group != first.Group {
 		t.Fatalf("second create: %+v", again)
 	}
 	other := normalised(t, jsapi.StreamConfig{Name: "S", Subjects: []string{"b"}})

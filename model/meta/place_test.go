@@ -73,7 +73,7 @@ func (w *world) must(err *jsapi.Error) {
 func (w *world) settle(name string) {
 	w.t.Helper()
 	s := w.m.Stream("A", name)
-	if r := w.apply(Settled(s.Group, s.Placement)); !r.Flag || !w.m.Stream("A", name).IsSettled() {
+	if r := w.apply(Settled(s.Group, s.Placement)); !r.Changed || !w.m.Stream("A", name).IsSettled() {
 		w.t.Fatalf("placement %d of %q is not settled", s.Placement, name)
 	}
 }
@@ -242,7 +242,7 @@ func TestServerOfTheSameNameTakesTheReplicasOver(t *testing.T) {
 		t.Fatalf("a second server took the name of one that is online: %v", r.Err)
 	}
 	w.view.Online = []uint64{11, 13, 99}
-	if r := w.register(99, "n12"); r.Err != nil || !r.Flag {
+	if r := w.register(99, "n12"); r.Err != nil || !r.Changed {
 		t.Fatalf("replacement: %+v", r)
 	}
 	w.want("S", []uint64{11, 13, 99}, []uint64{12})
@@ -256,7 +256,7 @@ func TestServerOfTheSameNameTakesTheReplicasOver(t *testing.T) {
 	if r := w.register(12, "n12"); !jsapi.CodeClusterServerNotMember.Is(r.Err) {
 		t.Fatalf("the former server came back: %v", r.Err)
 	}
-	if r := w.register(13, "n13"); r.Err != nil || r.Flag {
+	if r := w.register(13, "n13"); r.Err != nil || r.Changed {
 		t.Fatalf("a server that says nothing new: %+v", r)
 	}
 }
@@ -408,7 +408,7 @@ func TestOlderReportsSettleNothing(t *testing.T) {
 	w.view.Leader = 11
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1}))
 	for _, c := range []command.Command{Settled(s.Group, s.Placement), Settled(s.Group+1, 2)} {
-		if r := w.apply(c); r.Err != nil || r.Flag {
+		if r := w.apply(c); r.Err != nil || r.Changed {
 			t.Fatalf("%+v settled something: %+v", c, r)
 		}
 	}

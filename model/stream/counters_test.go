@@ -34,8 +34,8 @@ func TestTotalsAreBounded(t *testing.T) {
 		{nines + "9", ""}, {"-" + nines, ""}, {nines, nines}, {"1", ""}, {"-" + nines[1:], "9" + strings.Repeat("0", counter.DigitsMax-1)},
 	} {
 		result := add(c.incr)
-		if refused := jsapi.CodeStreamMessageExceedsMaximum.Is(result.Err); result.Text != c.total || refused != (c.total == "") {
-			t.Fatalf("%d digits: %v, total of %d digits", len(c.incr), result.Err, len(result.Text))
+		if refused := jsapi.CodeStreamMessageExceedsMaximum.Is(result.Err); result.Total != c.total || refused != (c.total == "") {
+			t.Fatalf("%d digits: %v, total of %d digits", len(c.incr), result.Err, len(result.Total))
 		}
 	}
 	if restored := copyOf(t, m); restored.Digest() != m.Digest() {

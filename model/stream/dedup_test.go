@@ -36,7 +36,7 @@ func TestFullDedupTableRefusesInsteadOfForgetting(t *testing.T) {
 	if got := publishID(m, 60, "z"); !jsapi.CodeInsufficientResources.Is(got.Err) {
 		t.Fatalf("a publish beyond the bound got %+v", got)
 	}
-	if got := publishID(m, 60, "x"); got.Err != nil || !got.Flag {
+	if got := publishID(m, 60, "x"); got.Err != nil || !got.Duplicate {
 		t.Fatalf("a duplicate at the bound got %+v", got)
 	}
 	if got := publishID(m, 101, "z"); got.Err != nil || got.Seq != 3 {
@@ -77,10 +77,10 @@ func TestFullDedupTableHasSourcesWait(t *testing.T) {
 func TestDuplicateIsTakenAgainExactlyAtTheEndOfTheWindow(t *testing.T) {
 	m := New(Options{Name: "S", Config: dedupConfig()})
 	publishID(m, 1000, "x")
-	if got := publishID(m, 1099, "x"); !got.Flag || got.Seq != 1 {
+	if got := publishID(m, 1099, "x"); !got.Duplicate || got.Seq != 1 {
 		t.Fatalf("inside the window: %+v", got)
 	}
-	if got := publishID(m, 1100, "x"); got.Flag || got.Seq != 2 {
+	if got := publishID(m, 1100, "x"); got.Duplicate || got.Seq != 2 {
 		t.Fatalf("at the end of the window: %+v", got)
 	}
 }

@@ -22,7 +22,7 @@ func TestRefusedMessagesCountForTheFlowOfAFastBatch(t *testing.T) {
 	}
 	send(1, "")
 	send(2, "NATS/1.0\r\nNats-Expected-Last-Msg-Id: other\r\n\r\n")
-	if got := out.Effects; len(got) != 2 || got[0].Kind != effect.FlowError || got[0].Seq != 2 || got[1].Kind != effect.FlowAck || got[1].Seq != 2 {
+	if got := out.Effects; len(got) != 2 || got[0].Kind != effect.FlowError || got[0].Position != 2 || got[1].Kind != effect.FlowAck || got[1].Position != 2 {
 		t.Fatalf("the refused message has the effects %+v", got)
 	}
 }

@@ -209,7 +209,7 @@ func (m *Machine) applyCommand() {
 // putStream adopts a new version of the configuration and enforces it.
 func (m *Machine) putStream(c *command.Command) {
 	if c.Version <= m.configVersion { // every new leader may propose it again
-		m.entry.Result().N = m.configVersion
+		m.entry.Result().ConfigVersion = m.configVersion
 		return
 	}
 	old := m.config
@@ -229,8 +229,8 @@ func (m *Machine) putStream(c *command.Command) {
 	if !config.AllowBatched {
 		m.fast.Clear()
 	}
-	m.entry.Emit(effect.StreamUpdated).N = c.Version
-	m.entry.Result().N = c.Version
+	m.entry.Emit(effect.StreamUpdated).ConfigVersion = c.Version
+	m.entry.Result().ConfigVersion = c.Version
 }
 
 // tick runs all timers that are due by the machine's clock.

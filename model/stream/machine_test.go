@@ -90,7 +90,7 @@ func (w *world) apply(commands ...command.Command) {
 		case effect.Store:
 			w.kept[e.Seq] = true
 		case effect.Forget:
-			for seq := e.Seq; seq <= e.N; seq++ {
+			for seq := e.Seq; seq <= e.LastSeq; seq++ {
 				delete(w.kept, seq)
 			}
 		}
@@ -151,8 +151,8 @@ func (w *world) publish(t *rapid.T) {
 	w.apply(c)
 	seq, duplicate, refusal := w.twin.publish(p)
 	r := w.results[0]
-	if got := text(r.Err); got != refusal || r.Err == nil && (r.Seq != seq || r.Flag != duplicate) {
-		t.Fatalf("publish %+v: sequence %d, duplicate %v, error %q; the twin says %d, %v, %q", p, r.Seq, r.Flag, got, seq, duplicate, refusal)
+	if got := text(r.Err); got != refusal || r.Err == nil && (r.Seq != seq || r.Duplicate != duplicate) {
+		t.Fatalf("publish %+v: sequence %d, duplicate %v, error %q; the twin says %d, %v, %q", p, r.Seq, r.Duplicate, got, seq, duplicate, refusal)
 	}
 }
 
@@ -162,8 +162,8 @@ func (w *world) purge(t *rapid.T) {
 	keep := rapid.SampledFrom([]uint64{0, 0, 0, 1, 3}).Draw(t, "keep")
 	w.apply(command.Command{Kind: command.Purge, Text: []byte(filter), StreamSeq: seq, Keep: keep})
 	count, refusal := w.twin.purge(filter, seq, keep)
-	if r := w.results[0]; text(r.Err) != refusal || r.N != count {
-		t.Fatalf("purge %q below %d keep %d: %d, %q; the twin says %d, %q", filter, seq, keep, r.N, text(r.Err), count, refusal)
+	if r := w.results[0]; text(r.Err) != refusal || r.Count != count {
+		t.Fatalf("purge %q below %d keep %d: %d, %q; the twin says %d, %q", filter, seq, keep, r.Count, text(r.Err), count, refusal)
 	}
 }
 

@@ -221,11 +221,10 @@ func (r *restoredRun) pass(t *rapid.T) {
 	r.apply(command.Command{Kind: command.Tick})
 }
 
-// show writes effects without what is zero in all of them.
+// show prints one effect per line.
 func show(effects []effect.Effect) (text string) {
 	for _, e := range effects {
-		text += fmt.Sprintf("{kind %d cmd %d consumer %d seq %d/%d deliveries %d n %d err %v %q} ", e.Kind, e.Cmd, e.Consumer, e.Seq,
-			e.ConsumerSeq, e.Deliveries, e.N, e.Err, e.Text)
+		text += fmt.Sprintf("%+v\n", e)
 	}
 	return text
 }

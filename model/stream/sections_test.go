@@ -134,7 +134,7 @@ func TestSectionsThatDoNotBelongTogetherAreRefused(t *testing.T) {
 }
 
 func TestRestoredMachineHasItsDuplicateWindow(t *testing.T) {
-	if got := publishID(copyOf(t, threePublished()), 2, "2"); !got.Flag || got.Seq != 3 {
+	if got := publishID(copyOf(t, threePublished()), 2, "2"); !got.Duplicate || got.Seq != 3 {
 		t.Fatalf("%+v", got)
 	}
 }
@@ -152,7 +152,7 @@ func threePublished() *Machine {
 
 func TestPlantsAreVisible(t *testing.T) {
 	plants.Put(t, "lost-dedup")
-	if got := publishID(copyOf(t, threePublished()), 2, "2"); got.Flag || got.Seq != 4 {
+	if got := publishID(copyOf(t, threePublished()), 2, "2"); got.Duplicate || got.Seq != 4 {
 		t.Fatalf("without its window: %+v", got)
 	}
 	plants.Put(t, "loose-per-subject")

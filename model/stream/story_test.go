@@ -133,18 +133,18 @@ func describe(e *effect.Effect) string {
 		if e.Err != nil {
 			return fmt.Sprintf("refused: %d %d %s\n", e.Err.Code, e.Err.ErrCode, e.Err.Description)
 		}
-		return fmt.Sprintf("result: seq %d, n %d, flag %v, consumer %d\n", e.Seq, e.N, e.Flag, e.Consumer)
+		return fmt.Sprintf("result: seq %d, n %d, flag %v, consumer %d\n", e.Seq, e.Count+e.ConfigVersion, e.Duplicate || e.Changed || e.Confirm, e.Consumer)
 	case effect.Store:
 		return fmt.Sprintf("store %d on %s, %d+%d bytes, at %s\n", e.Seq, e.Subject, len(e.Header), len(e.Payload), time.Duration(e.Time))
 	case effect.Forget:
-		return fmt.Sprintf("forget [%d, %d]\n", e.Seq, e.N)
+		return fmt.Sprintf("forget [%d, %d]\n", e.Seq, e.LastSeq)
 	case effect.Handoff:
-		return fmt.Sprintf("hand %d to consumer %d as %d, delivery %d, %d more\n", e.Seq, e.Consumer, e.ConsumerSeq, e.Deliveries, e.N)
+		return fmt.Sprintf("hand %d to consumer %d as %d, delivery %d, %d more\n", e.Seq, e.Consumer, e.ConsumerSeq, e.Deliveries, e.Pending)
 	case effect.Delivered:
-		return fmt.Sprintf("delivered %d to consumer %d, stop %d\n", e.N, e.Consumer, e.Stop)
+		return fmt.Sprintf("delivered %d to consumer %d, stop %d\n", e.Count, e.Consumer, e.Stop)
 	case effect.Wake:
 		return fmt.Sprintf("wake %d\n", e.Consumer)
 	default:
-		return fmt.Sprintf("effect %d: consumer %d, seq %d, n %d, %q\n", e.Kind, e.Consumer, e.Seq, e.N, e.Text)
+		return fmt.Sprintf("effect %d: consumer %d, seq %d, n %d, %q\n", e.Kind, e.Consumer, e.Seq, e.ConfigVersion, e.Name+e.Reason)
 	}
 }

@@ -66,6 +66,6 @@ func (w *writer) republish(p *admit.Message, seq, previous uint64, time int64) {
 		return
 	}
 	e := w.entry.Emit(effect.Republish)
-	e.Seq, e.N, e.Time, e.Text = seq, previous, time, w.consumers.Views.Intern(p.Subject)
+	e.Seq, e.PrevSeq, e.Time, e.StoredSubject = seq, previous, time, w.consumers.Views.Intern(p.Subject)
 	e.Subject, e.Header, e.Payload = to, p.Header, p.Payload
 }

@@ -71,7 +71,7 @@ func (w *writer) publish(c *command.Command) {
 
 func (w *writer) acknowledgeDuplicate(seq uint64) {
 	e := w.entry.Result()
-	e.Seq, e.Flag = seq, true
+	e.Seq, e.Duplicate = seq, true
 }
 
 // publishAtomic stores all messages of an atomic batch, or none. All are checked before the first is stored.
@@ -83,7 +83,7 @@ func (w *writer) publishAtomic(c *command.Command) {
 			w.storeIfWanted(&w.staged[i])
 		}
 		e := w.entry.Result()
-		e.Seq, e.N, e.Text = w.index.Last(), uint64(len(w.staged)), string(c.Text)
+		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Text)
 	}
 	clear(w.staged) // do not keep the entry alive
 	w.staged = w.staged[:0]
@@ -234,7 +234,7 @@ func (w *writer) acknowledge(p *admit.Message, seq uint64) {
 	if !p.Silent {
 		value, _ := w.index.Counters.Get(seq)
 		e := w.entry.Result()
-		e.Seq, e.Text = seq, value.Total
+		e.Seq, e.Total = seq, value.Total
 	}
 	if w.window.LastID != string(p.Fields.MsgID) {
 		w.window.LastID = string(p.Fields.MsgID)

@@ -46,7 +46,7 @@ func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest) {
 			c.refuse(c.orGone(entry, r.Err))
 			return
 		}
-		c.respond(jsrpc.PurgeResponse{Response: c.response(), Success: true, Purged: r.N})
+		c.respond(jsrpc.PurgeResponse{Response: c.response(), Success: true, Purged: r.Count})
 	})
 }
 

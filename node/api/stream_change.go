@@ -40,7 +40,7 @@ func (c *call) streamCreate(body []byte) {
 			c.refuse(r.Err)
 			return
 		}
-		c.created(r.Group, r.Flag)
+		c.created(r.Group, r.Changed)
 	})
 }
 

@@ -175,13 +175,13 @@ func (w *world) keep(group uint64, out *effect.List) {
 		case effect.Store:
 			w.messages[group][e.Seq] = msgget.Message{Header: e.Header, Payload: e.Payload}
 		case effect.Forget:
-			for seq := e.Seq; seq <= e.N; seq++ {
+			for seq := e.Seq; seq <= e.LastSeq; seq++ {
 				delete(w.messages[group], seq)
 			}
 		case effect.ConsumerCreated:
-			w.api.Advisories.ConsumerCreated("A", w.streams[group].Name(), e.Text)
+			w.api.Advisories.ConsumerCreated("A", w.streams[group].Name(), e.Name)
 		case effect.ConsumerDeleted:
-			w.api.Advisories.ConsumerDeleted("A", w.streams[group].Name(), e.Text)
+			w.api.Advisories.ConsumerDeleted("A", w.streams[group].Name(), e.Name)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (d *Desk) handoff(group uint64, e *effect.Effect) {
 		}
 		l.pace.storedAt, l.pace.handedAt = e.Time, d.now
 	}
-	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.N, timeNanos: e.Time}
+	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
 	if l.push == nil {
 		if p := l.proposed(e.Token); p != nil {
 			p.count--
@@ -89,7 +89,7 @@ func (d *Desk) deliverEnded(group uint64, e *effect.Effect) {
 	}
 	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost {
 		l.pull.remove(r)
-		if e.N == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
+		if e.Count == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
 			l.pull.pin = pin{} // it was pinned for this message
 		}
 		l.pull.end(r, statusSizeExceeded)

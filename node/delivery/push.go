@@ -114,7 +114,7 @@ func (p *pusher) pump(state *consumer.State) {
 // much as they ever will, the next message is sent alone, whatever its size; else it waits for the rate.
 func (p *pusher) stopped(e *effect.Effect) {
 	p.single = false
-	if e.Stop != effect.StopBytes || e.N > 0 {
+	if e.Stop != effect.StopBytes || e.Count > 0 {
 		return
 	}
 	p.single = !p.line.pace.waitForBytes()

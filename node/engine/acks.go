@@ -56,7 +56,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	if len(m.Reply) > 0 && !next {
 		reply := append([]byte(nil), m.Reply...)
 		done = func(result *effect.Effect) {
-			if result != nil && result.Err == nil && result.Flag {
+			if result != nil && result.Err == nil && result.Confirm {
 				confirmAck(account, reply)
 			}
 		}

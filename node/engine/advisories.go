@@ -11,10 +11,10 @@ import (
 func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 	switch f.Kind {
 	case effect.ConsumerCreated:
-		e.api.Advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Text)
+		e.api.Advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Name)
 		return
 	case effect.ConsumerDeleted:
-		e.api.Advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Text)
+		e.api.Advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Name)
 		return
 	}
 	consumer := g.Stream.Consumer(f.Consumer)
@@ -45,7 +45,7 @@ func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 		e.publishEvent(g.Account, jsevent.SubjectConsumerPause+tail, func(event jsevent.Event) any {
 			event.Type = jsevent.TypePause
 			return jsevent.PauseEvent{
-				Event: event, Stream: g.Entry.Name, Consumer: name, Paused: f.Flag, PauseUntil: jsapi.Time(f.Time),
+				Event: event, Stream: g.Entry.Name, Consumer: name, Paused: f.Paused, PauseUntil: jsapi.Time(f.PauseUntil),
 				Domain: e.config.JetStream.Domain,
 			}
 		})
@@ -54,7 +54,7 @@ func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 			event.Type = jsevent.TypeConsumerAck
 			return jsevent.ConsumerAckEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-				Delay: int64(f.N), Deliveries: f.Deliveries,
+				Delay: f.Elapsed, Deliveries: f.Deliveries,
 			}
 		})
 	}
@@ -63,7 +63,7 @@ func (e *Engine) advise(g *groups.Group, f *effect.Effect) {
 func (e *Engine) deliveryEvent(event jsevent.Event, g *groups.Group, f *effect.Effect, consumer string) jsevent.DeliveryEvent {
 	return jsevent.DeliveryEvent{
 		Event: event, Stream: g.Entry.Name, Consumer: consumer, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-		Deliveries: f.Deliveries, Reason: f.Text,
+		Deliveries: f.Deliveries, Reason: f.Reason,
 	}
 }
 

@@ -104,11 +104,9 @@ func (e *Engine) answer(g *groups.Group, batch *replica.Batch, result *effect.Ef
 		e.pubAckError(g, reply, result.Err)
 		return
 	}
-	ack := jsapi.PubAck{Stream: g.Entry.Name, Domain: e.config.JetStream.Domain, Seq: result.Seq, Duplicate: result.Flag, Count: result.N}
-	if result.N > 0 {
-		ack.Batch = result.Text
-	} else {
-		ack.Val = result.Text // counter values are not reported for batches
+	ack := jsapi.PubAck{
+		Stream: g.Entry.Name, Domain: e.config.JetStream.Domain, Seq: result.Seq, Duplicate: result.Duplicate,
+		Batch: result.BatchID, Count: result.Count, Val: result.Total,
 	}
 	e.scratch = jsapi.AppendPubAck(e.scratch[:0], ack)
 	g.Account.Send(reply, nil, e.scratch)

@@ -132,11 +132,11 @@ func (bs *batching) answerFlow(g *groups.Group, b *replica.Batch, f *effect.Effe
 	}
 	switch f.Kind {
 	case effect.FlowAck:
-		bs.engine.scratch = jsapi.AppendFlowAck(bs.engine.scratch[:0], f.Seq, f.N)
+		bs.engine.scratch = jsapi.AppendFlowAck(bs.engine.scratch[:0], f.Position, f.Flow)
 	case effect.FlowGap:
-		bs.engine.scratch = jsapi.AppendFlowGap(bs.engine.scratch[:0], f.Seq, f.N)
+		bs.engine.scratch = jsapi.AppendFlowGap(bs.engine.scratch[:0], f.Expected, f.Position)
 	case effect.FlowError:
-		bs.engine.scratch = jsapi.AppendFlowError(bs.engine.scratch[:0], f.Seq, f.Err)
+		bs.engine.scratch = jsapi.AppendFlowError(bs.engine.scratch[:0], f.Position, f.Err)
 	}
 	g.Account.Send(reply, nil, bs.engine.scratch)
 }

@@ -18,8 +18,8 @@ func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effe
 		return // another server proposed it, or an update in the same entry has ended it
 	}
 	payload := f.Payload
-	hdr := msgget.AppendOrigin(nil, f.Header, g.Entry.Name, &stream.Meta{Seq: f.Seq, Time: f.Time, Subject: f.Text})
-	hdr = header.AppendUintField(hdr, header.LastSequence, f.N)
+	hdr := msgget.AppendOrigin(nil, f.Header, g.Entry.Name, &stream.Meta{Seq: f.Seq, Time: f.Time, Subject: f.StoredSubject})
+	hdr = header.AppendUintField(hdr, header.LastSequence, f.PrevSeq)
 	if config.HeadersOnly {
 		hdr, payload = header.AppendUintField(hdr, header.MsgSize, uint64(len(payload))), nil
 	}

@@ -87,7 +87,7 @@ func (w *fakeWorld) apply(c *command.Command) {
 		case effect.Store:
 			w.stored[e.Seq] = msgstore.Msg{Seq: e.Seq, Subject: e.Subject, Header: e.Header, Payload: e.Payload}
 		case effect.Forget:
-			for seq := e.Seq; seq <= e.N; seq++ {
+			for seq := e.Seq; seq <= e.LastSeq; seq++ {
 				delete(w.stored, seq)
 			}
 		case effect.Result:

@@ -37,11 +37,11 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 			gs.saver.touch(g)
 		case effect.Forget:
 			changed = true
-			if f.Flag {
+			if f.Erase {
 				// Look up the bytes to overwrite while the index still knows where they are.
-				gs.saver.erase(g, f.Seq, f.N)
+				gs.saver.erase(g, f.Seq, f.LastSeq)
 			}
-			g.Index.ForgetRange(f.Seq, f.N)
+			g.Index.ForgetRange(f.Seq, f.LastSeq)
 			gs.saver.touch(g)
 		case effect.StreamUpdated:
 			changed = true

@@ -271,10 +271,10 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 			l.groups.ticker.awaken(l.groups.meta)
 		case effect.ServerRemoved:
 			l.groups.ticker.awaken(l.groups.meta)
-			if event.ServerID(f.N) == l.groups.config.Server {
+			if event.ServerID(f.Server) == l.groups.config.Server {
 				l.groups.placement.NoteRemoved()
 			}
-			if s := l.groups.catalog.Server(f.N); s != nil && l.groups.meta.Leads() {
+			if s := l.groups.catalog.Server(f.Server); s != nil && l.groups.meta.Leads() {
 				l.groups.world.ServerRemoved(s)
 			}
 		}

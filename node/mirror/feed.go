@@ -135,7 +135,7 @@ func (c *Copier) ackCopied(q *request, feed *consumer.State) {
 	ack := command.Command{Kind: command.AckCopied, Consumer: feed.ID(), StreamSeq: q.after}
 	var done func(*effect.Effect)
 	done = func(result *effect.Effect) {
-		if result != nil && result.Err == nil && !result.Flag && c.world.Takes(q.group) {
+		if result != nil && result.Err == nil && !result.Confirm && c.world.Takes(q.group) {
 			c.world.Propose(q.group, &ack, done) // one command acknowledges only a bounded number
 		}
 	}

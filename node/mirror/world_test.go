@@ -242,7 +242,7 @@ func (w *fakeWorld) apply(f *fakeStream) bool {
 		case effect.Forget:
 			changed = true
 			for seq := range f.stored { // order-free: each is judged by itself
-				if seq >= e.Seq && seq <= e.N {
+				if seq >= e.Seq && seq <= e.LastSeq {
 					delete(f.stored, seq)
 				}
 			}

@@ -125,7 +125,7 @@ func (w *fakeWorld) apply(c *command.Command) {
 			g.leader = event.ServerID(g.members[0].Server)
 			w.groups[wal.GroupID(f.Group)] = g
 		case effect.ServerRemoved:
-			if s := w.servers[f.N-1]; !s.down {
+			if s := w.servers[f.Server-1]; !s.down {
 				s.controller.NoteRemoved()
 			}
 		}

@@ -64,17 +64,17 @@ func describeFast(effects []effect.Effect, ordinal int32) string {
 		}
 		switch {
 		case e.Kind == effect.FlowAck:
-			told = append(told, fmt.Sprintf("ack %d every %d", e.Seq, e.N))
+			told = append(told, fmt.Sprintf("ack %d every %d", e.Position, e.Flow))
 		case e.Kind == effect.FlowGap:
-			told = append(told, fmt.Sprintf("gap: %d came, expected %d", e.N, e.Seq))
+			told = append(told, fmt.Sprintf("gap: %d came, expected %d", e.Position, e.Expected))
 		case e.Kind == effect.FlowError:
-			told = append(told, fmt.Sprintf("message %d: error %d %q", e.Seq, e.Err.ErrCode, e.Err.Description))
+			told = append(told, fmt.Sprintf("message %d: error %d %q", e.Position, e.Err.ErrCode, e.Err.Description))
 		case e.Kind == effect.Result && e.Err != nil:
 			told = append(told, fmt.Sprintf("error %d %q", e.Err.ErrCode, e.Err.Description))
-		case e.Kind == effect.Result && e.Flag:
-			told = append(told, fmt.Sprintf("duplicate of %d batch %s count %d", e.Seq, e.Text, e.N))
+		case e.Kind == effect.Result && e.Duplicate:
+			told = append(told, fmt.Sprintf("duplicate of %d batch %s count %d", e.Seq, e.BatchID, e.Count))
 		case e.Kind == effect.Result:
-			told = append(told, fmt.Sprintf("seq %d batch %s count %d", e.Seq, e.Text, e.N))
+			told = append(told, fmt.Sprintf("seq %d batch %s count %d", e.Seq, e.BatchID, e.Count))
 		}
 	}
 	return strings.Join(told, "; ")

@@ -172,25 +172,25 @@ func describe(effects []effect.Effect, ordinal int32, kind command.Kind) string 
 			fmt.Fprintf(&b, "error %d %q ", e.Err.ErrCode, e.Err.Description)
 		case e.Kind == effect.Result && kind == command.Publish:
 			results++
-			fmt.Fprintf(&b, "seq %d duplicate %v ", e.Seq, e.Flag)
+			fmt.Fprintf(&b, "seq %d duplicate %v ", e.Seq, e.Duplicate)
 		case e.Kind == effect.Result && kind == command.PublishBatch:
 			results++
-			fmt.Fprintf(&b, "batch %s of %d, last %d", e.Text, e.N, e.Seq)
+			fmt.Fprintf(&b, "batch %s of %d, last %d", e.BatchID, e.Count, e.Seq)
 		case e.Kind == effect.Result && kind == command.Purge:
 			results++
-			fmt.Fprintf(&b, "purged %d ", e.N)
+			fmt.Fprintf(&b, "purged %d ", e.Count)
 		case e.Kind == effect.Result && (kind == command.Ack || kind == command.Term):
 			results++
-			fmt.Fprintf(&b, "answered %v ", e.Flag)
+			fmt.Fprintf(&b, "answered %v ", e.Confirm)
 		case e.Kind == effect.Result && kind == command.DeadLetter:
 			results++
 			fmt.Fprint(&b, "stored ", e.Seq != 0)
 		case e.Kind == effect.Result:
 			results++
 		case e.Kind == effect.Handoff:
-			fmt.Fprintf(&b, "%d/%d x%d pending %d, ", e.Seq, e.ConsumerSeq, e.Deliveries, e.N)
+			fmt.Fprintf(&b, "%d/%d x%d pending %d, ", e.Seq, e.ConsumerSeq, e.Deliveries, e.Pending)
 		case e.Kind == effect.Delivered:
-			fmt.Fprintf(&b, "%d delivered, stop %d ", e.N, e.Stop)
+			fmt.Fprintf(&b, "%d delivered, stop %d ", e.Count, e.Stop)
 		}
 	}
 	if wanted := 1; results != wanted && kind != command.Tick {
@@ -210,7 +210,7 @@ func (r *machineRun) store(effects []effect.Effect) {
 			r.bodies[e.Seq] = fmt.Sprintf("%s %q %q", e.Subject, e.Header, e.Payload)
 		case effect.Forget:
 			for seq := range r.bodies { // order-free: each is judged on its own
-				if seq >= e.Seq && seq <= e.N {
+				if seq >= e.Seq && seq <= e.LastSeq {
 					delete(r.bodies, seq)
 				}
 			}
@@ -239,7 +239,7 @@ func (r *machineRun) compareRepublished(effects []effect.Effect) {
 	var got []oracle.Republished
 	for _, e := range effects {
 		if e.Kind == effect.Republish {
-			got = append(got, oracle.Republished{Seq: e.Seq, Before: e.N, To: string(e.Subject)})
+			got = append(got, oracle.Republished{Seq: e.Seq, Before: e.PrevSeq, To: string(e.Subject)})
 		}
 	}
 	r.compare("republished", fmt.Sprint(got), fmt.Sprint(r.oracle.Republished))

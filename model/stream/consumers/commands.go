@@ -121,12 +121,12 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 	s.insert(m)
 	s.dirty.Add(section.Consumer | m.id)
 	created := s.entry.Emit(effect.ConsumerCreated)
-	created.Consumer, created.Text = m.id, name
+	created.Consumer, created.Name = m.id, name
 	if m.state.Paused() {
 		m.state.ReportPause(s.entry)
 	}
 	r := s.entry.Result()
-	r.Consumer, r.Flag = m.id, true
+	r.Consumer, r.Changed = m.id, true
 }
 
 func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
@@ -156,7 +156,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	s.Views.Release(before)
 	m.configHash = digest.Text(config.AppendJSON(nil))
 	updated := s.entry.Emit(effect.ConsumerUpdated)
-	updated.Consumer, updated.Text = m.id, m.name
+	updated.Consumer, updated.Name = m.id, m.name
 	s.entry.Result().Consumer = m.id
 }
 
@@ -184,7 +184,7 @@ func (s *Set) delete(c *command.Command) {
 	s.Views.Release(m.view)
 	s.dirty.Add(section.Consumer | m.id)
 	deleted := s.entry.Emit(effect.ConsumerDeleted)
-	deleted.Consumer, deleted.Text = m.id, m.name
+	deleted.Consumer, deleted.Name = m.id, m.name
 	s.entry.Result().Consumer = m.id
 }
 
@@ -208,7 +208,7 @@ func (s *Set) restore(c *command.Command) {
 		}
 		for i := range s.entry.Out.Effects[before:] {
 			if f := &s.entry.Out.Effects[before+i]; f.Kind == effect.Result {
-				f.N = uint64(m.state.NumAckPending())
+				f.Count = uint64(m.state.NumAckPending())
 			}
 		}
 	}

@@ -116,7 +116,7 @@ func (t *Table) skipDuplicate(b *batch, seq uint64, commits bool) (ended bool) {
 	}
 	if !b.gapOK && b.last == 1 {
 		e := t.entry.Result()
-		e.Seq, e.Flag, e.N, e.Text = seq, true, b.last, b.id
+		e.Seq, e.Duplicate, e.Count, e.BatchID = seq, true, b.last, b.id
 		return true
 	}
 	t.end(b)
@@ -130,7 +130,7 @@ func (t *Table) reject(b *batch, err *jsapi.Error, commits bool) (ended bool) {
 		return true
 	}
 	e := t.entry.Emit(effect.FlowError)
-	e.Seq, e.Err = b.last, err
+	e.Position, e.Err = b.last, err
 	if b.gapOK && !commits {
 		t.checkFlow(b) // the publisher may be blocked on the acknowledgement of this very message
 		return false
@@ -143,7 +143,7 @@ func (t *Table) reject(b *batch, err *jsapi.Error, commits bool) (ended bool) {
 // end emits the final acknowledgement of a batch.
 func (t *Table) end(b *batch) {
 	e := t.entry.Result()
-	e.Seq, e.N, e.Text = b.seq, b.last, b.id
+	e.Seq, e.Count, e.BatchID = b.seq, b.last, b.id
 }
 
 // checkFlow emits an acknowledgement if one is due, and reports whether it did. Each one doubles or halves the flow towards the
@@ -166,10 +166,10 @@ func (t *Table) checkFlow(b *batch) bool {
 
 func (t *Table) flowAck(b *batch) {
 	e := t.entry.Emit(effect.FlowAck)
-	e.Seq, e.N = b.acked, uint64(b.flow)
+	e.Position, e.Flow = b.acked, uint64(b.flow)
 }
 
 func (t *Table) flowGap(expected, got uint64) {
 	e := t.entry.Emit(effect.FlowGap)
-	e.Seq, e.N = expected, got
+	e.Expected, e.Position = expected, got
 }

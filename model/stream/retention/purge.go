@@ -42,7 +42,7 @@ func (r *Remover) Purge(c *command.Command, config *jsapi.StreamConfig) {
 	default:
 		count = r.PurgeBelow(r.index.Last() + 1)
 	}
-	r.entry.Result().N = count
+	r.entry.Result().Count = count
 }
 
 // boundOfKept returns the sequence below which everything must go so that keep messages remain.
@@ -136,6 +136,6 @@ func (r *Remover) Delete(c *command.Command, config *jsapi.StreamConfig) {
 		if c.Keep == 0 {
 			r.erase(seq)
 		}
-		r.entry.Result().N = 1
+		r.entry.Result().Count = 1
 	}
 }

@@ -58,20 +58,20 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 // forget tells storage that the messages [first, last] are gone. It extends the previous effect if the ranges are adjacent.
 func (r *Remover) forget(first, last uint64) {
 	if n := len(r.entry.Out.Effects); n > 0 {
-		if e := &r.entry.Out.Effects[n-1]; e.Kind == effect.Forget && e.N+1 == first {
-			e.N = last
+		if e := &r.entry.Out.Effects[n-1]; e.Kind == effect.Forget && e.LastSeq+1 == first {
+			e.LastSeq = last
 			return
 		}
 	}
 	e := r.entry.Emit(effect.Forget)
-	e.Seq, e.N = first, last
+	e.Seq, e.LastSeq = first, last
 }
 
 // erase tells storage to overwrite the bytes of a message that was just removed.
 func (r *Remover) erase(seq uint64) {
 	for i := len(r.entry.Out.Effects) - 1; i >= 0; i-- {
-		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.N {
-			e.Flag = true
+		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.LastSeq {
+			e.Erase = true
 			return
 		}
 	}
