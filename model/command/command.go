@@ -42,10 +42,9 @@ type Kind uint8
 const (
 	// Publish stores a message: Subject, Header, Payload.
 	Publish Kind = 1
-	// PutConsumer creates or updates a consumer: Name, Action, Config (canonical JSON of the normalised configuration), Count (how
-	// many consumers the account allows in a stream, 0: no limit; older logs have none).
+	// PutConsumer creates or updates a consumer: PutConsumerArgs.
 	PutConsumer Kind = 2
-	// DeleteConsumer removes a consumer: Name, and Consumer when the incarnation must match (0: any).
+	// DeleteConsumer deletes a consumer: DeleteConsumerArgs.
 	DeleteConsumer Kind = 3
 	// Deliver hands messages to one request of a consumer: Consumer, Token, Count, MaxBytes, Span.
 	Deliver Kind = 4
@@ -55,104 +54,78 @@ const (
 	Nak Kind = 6
 	// Progress restarts the ack wait of a delivery: as Ack.
 	Progress Kind = 7
-	// Term ends the deliveries of a message: as Ack, and Text (the reason).
+	// Term stops redelivery of a message: as Ack, and Reason.
 	Term Kind = 8
 	// Release takes back a delivery that reached nobody, so that it is delivered again with the same count: as Ack.
 	Release Kind = 9
 	// Tick lets the machine act on deadlines that the batch's time has passed: no fields.
 	Tick Kind = 10
-	// Purge removes messages: Text (filter, "" for all), StreamSeq (remove below; 0: no bound), Keep.
+	// Purge removes many messages: PurgeArgs.
 	Purge Kind = 11
-	// DeleteMsg removes one message: StreamSeq, and Keep when its bytes may stay on the disk until their block is rewritten
-	// (1; 0: they are overwritten).
+	// DeleteMsg removes one message: DeleteMsgArgs.
 	DeleteMsg Kind = 12
-	// PutStream brings the stream's configuration to a version of the catalog: Config, Version.
+	// PutStream applies a configuration from the catalog to the stream: PutStreamArgs.
 	PutStream Kind = 13
 	// Reset has a consumer deliver again from a sequence on: Consumer, StreamSeq (0: after its ack floor).
 	Reset Kind = 14
 
-	// Follow has a mirror begin to copy a stream: Version (the incarnation of that stream), Keep (the one that it copied so
-	// far, 0: none), StreamSeq (it copies what comes after).
+	// Follow points a mirror at an incarnation of its origin: FollowArgs.
 	Follow Kind = 15
-	// Copy stores a message of the stream that a mirror copies: Version (its incarnation), From (the sequence up to which the
-	// mirror has copied), StreamSeq (the message's sequence, up to which it then has), Time, Subject, Header, Payload. Without
-	// a subject there is nothing to be stored up to the sequence. In a stream that is being restored it stores a message of the
-	// archive, and Version is 0.
+	// Copy stores a message from a mirror's origin or from an archive: Origin, Subject, Header, Payload. Without a subject it only
+	// advances the position.
 	Copy Kind = 16
-	// PublishBatch stores the messages of an atomic batch, or none of them: Text (the batch's id), Payload (see AppendMember).
+	// PublishBatch stores all messages of an atomic batch, or none: Atomic.
 	PublishBatch Kind = 17
 	// PublishFast takes a message of a fast batch: Fast, Subject, Header, Payload.
 	PublishFast Kind = 18
 
-	// Fire publishes the copy of a schedule that is due: StreamSeq (the schedule), Time (when it was due), Subject, Header, Payload.
-	// Without a subject the schedule ends.
+	// Fire stores the message that a due schedule produces: StreamSeq (the schedule), Due, Subject, Header, Payload. Without a subject
+	// it ends the schedule.
 	Fire Kind = 22
 	// DeadLetter gives up a message that has failed at a consumer and stores its copy: Consumer, StreamSeq, and the message's Header
 	// and Payload.
 	DeadLetter Kind = 23
 
-	// FollowSource has a stream begin to copy one of its sources: Name (the index name of the source), and as Follow. To a stream that
-	// is being restored it says up to which sequence of the source the archive goes: StreamSeq.
+	// FollowSource points a stream at an incarnation of one of its sources: FollowSourceArgs.
 	FollowSource Kind = 25
-	// CopySource stores a message of a source: Name (the index name of the source), and as Copy.
+	// CopySource is like Copy for one of the stream's sources.
 	CopySource Kind = 26
 	// AckCopied ends what a consumer owes, as another stream has stored it: Consumer, StreamSeq (up to which).
 	AckCopied Kind = 27
-	// RestoreConsumer adds a consumer of an archive to the stream that is being restored from it: Name, Config, Text (its
-	// progress, see consumer.ParseProgress).
+	// RestoreConsumer adds a consumer from an archive: RestoreConsumerArgs.
 	RestoreConsumer Kind = 30
-	// CreateStream adds a stream to the catalog: Account, Name, Config.
+	// CreateStream adds a stream to the catalog: CreateStreamArgs.
 	CreateStream Kind = 32
-	// UpdateStream changes a stream of the catalog: Account, Name, Config.
+	// UpdateStream changes the configuration of a stream in the catalog: UpdateStreamArgs.
 	UpdateStream Kind = 33
-	// DeleteStream removes a stream from the catalog: Account, Name, and Version when the incarnation must match (0: any).
+	// DeleteStream deletes a stream from the catalog: DeleteStreamArgs.
 	DeleteStream Kind = 34
-	// RegisterServer makes a server known to the catalog, or brings what the catalog knows of it up to date: Config.
+	// RegisterServer adds a server to the catalog or updates it: RegisterServerArgs.
 	RegisterServer Kind = 35
-	// RemoveServer takes a server out of the cluster: Version (its id), Config.
+	// RemoveServer removes a server from the cluster: RemoveServerArgs.
 	RemoveServer Kind = 36
-	// Settle reports that the members of a stream's group are those that the catalog asks for: Version (the group), Keep
-	// (the version of the placement), Config (what the proposer sees of the cluster; older logs have none).
+	// Settle reports that a stream's group has reached its desired membership: SettleArgs.
 	Settle Kind = 37
-	// PlaceStream takes a stream off a server: Account, Name, Config.
+	// PlaceStream moves or replaces one replica of a stream: PlaceStreamArgs.
 	PlaceStream Kind = 38
 	// FormCatalog notes that the catalog is held by all servers that were to found it: no fields.
 	FormCatalog Kind = 39
-	// EndRestore ends the restore of a stream: Version (the group), Keep (1: the stream is complete and appears, 0: it is
-	// given up).
+	// EndRestore finishes or aborts the restore of a stream: EndRestoreArgs.
 	EndRestore Kind = 47
 )
 
-// The actions of PutConsumer (ADR-42 of the API: the "action" member of a create request).
-const (
-	// Upsert creates the consumer or updates it.
-	Upsert uint8 = 0
-	// CreateOnly refuses an existing consumer with another configuration.
-	CreateOnly uint8 = 1
-	// UpdateOnly refuses a consumer that does not exist.
-	UpdateOnly uint8 = 2
-	// Pause gives an existing consumer the pause_until of the configuration and changes nothing else.
-	Pause uint8 = 3
-)
-
-// Command is one command, flat: each kind uses the fields that its constant names, the others are zero.
-// After decoding the slices alias the batch.
+// Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
+// lists them. After decoding, the slices alias the batch.
 type Command struct {
 	// Kind says which fields count.
 	Kind Kind
-	// Action is how PutConsumer treats an existing or missing consumer.
-	Action uint8
 	// Subject, Header and Payload are the published message; Header is empty or a NATS/1.0 block.
 	Subject, Header, Payload []byte
-	// Account and Name identify a stream of the catalog; Name alone a consumer or a source of the stream.
-	Account, Name []byte
-	// Config is a configuration in canonical JSON.
-	Config []byte
-	// Text is a filter (Purge), a reason (Term) or the id of a batch (PublishBatch).
-	Text []byte
+	// Reason explains a Term.
+	Reason []byte
 	// Consumer is the incarnation id of a consumer.
 	Consumer uint64
-	// StreamSeq and ConsumerSeq are the two sequences of a delivery.
+	// StreamSeq is the sequence of a message in this stream, and ConsumerSeq that of its delivery.
 	StreamSeq, ConsumerSeq uint64
 	// Deliveries is the delivery count that the acknowledgement names.
 	Deliveries uint64
@@ -166,18 +139,37 @@ type Command struct {
 	Span uint64
 	// Delay is the delay of a Nak in nanoseconds.
 	Delay int64
-	// Keep is the number of messages that a Purge leaves, 0: no such rule; or 1 for a DeleteMsg that leaves the bytes; or
-	// the version of a placement (Settle).
-	Keep uint64
-	// Version is the configuration version (PutStream), the incarnation (DeleteStream, Follow, Copy), the group (Settle) or the
-	// server (RemoveServer).
-	Version uint64
-	// From is the sequence that a Copy continues.
-	From uint64
-	// Time is when a copied message was stored first, or a schedule was due, unix nanoseconds.
-	Time int64
+	// Due is when the schedule was due, in Unix nanoseconds.
+	Due int64
+	// Origin describes a copied message.
+	Origin Origin
+	// Atomic is an atomic batch.
+	Atomic Atomic
 	// Fast is the place of a message in a fast batch.
 	Fast Fast
+	// Args holds the arguments of the infrequent kinds. Its type is named after the kind: PurgeArgs for Purge, and so on.
+	Args Args
+}
+
+// Origin says where a copied message comes from.
+type Origin struct {
+	// Source is the index name of the source. It is empty for a mirror or an archive.
+	Source []byte
+	// Incarnation identifies the origin stream. It is 0 for an archive.
+	Incarnation uint64
+	// After is the sequence up to which the origin must already have been copied.
+	After uint64
+	// Seq and Time are the message's sequence and timestamp in the origin.
+	Seq  uint64
+	Time int64
+}
+
+// Atomic holds the messages of an atomic batch.
+type Atomic struct {
+	// ID identifies the batch in its stream.
+	ID []byte
+	// Members are the messages, encoded by AppendMember.
+	Members []byte
 }
 
 // AppendHeader starts a batch: time is the leader's timestamp in unix nanoseconds, token identifies the batch to its
@@ -219,9 +211,12 @@ func Append(dst []byte, c *Command) []byte {
 	case PublishFast:
 		return appendFast(dst, c)
 	case PublishBatch:
-		return AppendBatch(dst, c.Text, c.Payload)
+		return AppendBatch(dst, c.Atomic.ID, c.Atomic.Members)
 	}
 	dst = append(dst, byte(c.Kind))
+	if c.Args != nil {
+		return fields.AppendBytes(dst, c.Args.append(nil))
+	}
 	var scratch [256]byte
 	body := appendBody(scratch[:0], c)
 	dst = binary.AppendUvarint(dst, uint64(len(body)))
@@ -233,9 +228,13 @@ func appendCopy(dst []byte, c *Command) []byte {
 	var scratch [5 * binary.MaxVarintLen64]byte
 	head := scratch[:0]
 	if c.Kind == CopySource {
-		head = fields.AppendBytes(head, c.Name)
+		head = fields.AppendBytes(head, c.Origin.Source)
 	}
-	head = binary.AppendVarint(appendUvarints(head, c.Version, c.From, c.StreamSeq), c.Time)
+	o := c.Origin
+	if c.Kind == Fire { // it has the layout of Copy, with two unused fields
+		o = Origin{Seq: c.StreamSeq, Time: c.Due}
+	}
+	head = binary.AppendVarint(appendUvarints(head, o.Incarnation, o.After, o.Seq), o.Time)
 	size := len(head) + uvarintLen(len(c.Subject)) + len(c.Subject) + uvarintLen(len(c.Header)) + len(c.Header) + len(c.Payload)
 	dst = binary.AppendUvarint(append(dst, byte(c.Kind)), uint64(size))
 	dst = append(dst, head...)
@@ -246,14 +245,6 @@ func appendCopy(dst []byte, c *Command) []byte {
 
 func appendBody(b []byte, c *Command) []byte {
 	switch c.Kind {
-	case PutConsumer:
-		b = append(b, c.Action)
-		b = fields.AppendBytes(b, c.Name)
-		b = fields.AppendBytes(b, c.Config)
-		return appendOptional(b, c.Count)
-	case DeleteConsumer:
-		b = fields.AppendBytes(b, c.Name)
-		return binary.AppendUvarint(b, c.Consumer)
 	case Deliver:
 		return appendOptional(appendUvarints(b, c.Consumer, c.Token, c.Count, c.MaxBytes), c.Span)
 	case Ack, Progress, Release:
@@ -263,48 +254,15 @@ func appendBody(b []byte, c *Command) []byte {
 		return binary.AppendVarint(b, c.Delay)
 	case Term:
 		b = appendUvarints(b, c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries)
-		return fields.AppendBytes(b, c.Text)
+		return fields.AppendBytes(b, c.Reason)
 	case DeadLetter:
 		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
 	case Tick, FormCatalog:
 		return b
-	case Purge:
-		b = fields.AppendBytes(b, c.Text)
-		return appendUvarints(b, c.StreamSeq, c.Keep)
-	case DeleteMsg:
-		return appendUvarints(b, c.StreamSeq, c.Keep)
 	case Reset, AckCopied:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)
-	case FollowSource:
-		return appendUvarints(fields.AppendBytes(b, c.Name), c.Version, c.Keep, c.StreamSeq)
-	case Follow:
-		return appendUvarints(b, c.Version, c.Keep, c.StreamSeq)
-	case PutStream:
-		b = fields.AppendBytes(b, c.Config)
-		return binary.AppendUvarint(b, c.Version)
-	case CreateStream, UpdateStream, PlaceStream:
-		b = fields.AppendBytes(b, c.Account)
-		b = fields.AppendBytes(b, c.Name)
-		return fields.AppendBytes(b, c.Config)
-	case RegisterServer:
-		return fields.AppendBytes(b, c.Config)
-	case RemoveServer:
-		b = binary.AppendUvarint(b, c.Version)
-		return fields.AppendBytes(b, c.Config)
-	case Settle:
-		return append(appendUvarints(b, c.Version, c.Keep), c.Config...)
-	case EndRestore:
-		return appendUvarints(b, c.Version, c.Keep)
-	case RestoreConsumer:
-		b = fields.AppendBytes(b, c.Name)
-		b = fields.AppendBytes(b, c.Config)
-		return append(b, c.Text...)
-	case DeleteStream:
-		b = fields.AppendBytes(b, c.Account)
-		b = fields.AppendBytes(b, c.Name)
-		return binary.AppendUvarint(b, c.Version)
 	default:
-		panic(fmt.Sprintf("command: append of kind %d, which does not exist", c.Kind))
+		panic(fmt.Sprintf("command: append of kind %d, which does not exist or lacks its Args", c.Kind))
 	}
 }
 

@@ -4,14 +4,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 )
 
 func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, Purge,
-		DeleteMsg, Follow, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Settle, PlaceStream,
+		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Settle, PlaceStream,
 		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer}
-	bytes := rapid.SliceOfN(rapid.Byte(), 1, 400)
+	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
 	delivery := func() {
@@ -20,12 +21,7 @@ func drawCommand(t *rapid.T) Command {
 	}
 	switch c.Kind {
 	case Publish:
-		c.Subject, c.Header, c.Payload = bytes.Draw(t, "subject"), bytes.Draw(t, "header"), bytes.Draw(t, "payload")
-	case PutConsumer:
-		c.Action, c.Name, c.Config = rapid.Byte().Draw(t, "action"), bytes.Draw(t, "name"), bytes.Draw(t, "config")
-		c.Count = rapid.SampledFrom([]uint64{0, 1, 1 << 40}).Draw(t, "limit")
-	case DeleteConsumer:
-		c.Name, c.Consumer = bytes.Draw(t, "name"), number.Draw(t, "consumer")
+		c.Subject, c.Header, c.Payload = text.Draw(t, "subject"), text.Draw(t, "header"), text.Draw(t, "payload")
 	case Deliver:
 		c.Consumer, c.Token = number.Draw(t, "consumer"), number.Draw(t, "token")
 		c.Count, c.MaxBytes = number.Draw(t, "count"), number.Draw(t, "max bytes")
@@ -36,46 +32,56 @@ func drawCommand(t *rapid.T) Command {
 		c.Delay = rapid.Int64().Draw(t, "delay")
 	case Term:
 		delivery()
-		c.Text = bytes.Draw(t, "reason")
-	case Purge:
-		c.Text, c.StreamSeq, c.Keep = bytes.Draw(t, "filter"), number.Draw(t, "seq"), number.Draw(t, "keep")
-	case DeleteMsg:
-		c.StreamSeq = number.Draw(t, "seq")
+		c.Reason = text.Draw(t, "reason")
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = number.Draw(t, "consumer"), number.Draw(t, "seq")
-	case Follow:
-		c.Version, c.Keep, c.StreamSeq = number.Draw(t, "origin"), number.Draw(t, "before"), number.Draw(t, "seq")
 	case Copy:
-		c.Version, c.From, c.StreamSeq = number.Draw(t, "origin"), number.Draw(t, "from"), number.Draw(t, "seq")
-		c.Time = rapid.Int64().Draw(t, "time")
-		c.Subject, c.Header, c.Payload = bytes.Draw(t, "subject"), bytes.Draw(t, "header"), bytes.Draw(t, "payload")
+		c.Origin.Incarnation, c.Origin.After, c.Origin.Seq = number.Draw(t, "origin"), number.Draw(t, "from"), number.Draw(t, "seq")
+		c.Origin.Time = rapid.Int64().Draw(t, "time")
+		c.Subject, c.Header, c.Payload = text.Draw(t, "subject"), text.Draw(t, "header"), text.Draw(t, "payload")
 	case PublishBatch:
-		c.Text, c.Payload = bytes.Draw(t, "id"), bytes.Draw(t, "members")
+		c.Atomic.ID, c.Atomic.Members = text.Draw(t, "id"), text.Draw(t, "members")
 	case PublishFast:
-		c.Subject, c.Header, c.Payload = bytes.Draw(t, "subject"), bytes.Draw(t, "header"), bytes.Draw(t, "payload")
+		c.Subject, c.Header, c.Payload = text.Draw(t, "subject"), text.Draw(t, "header"), text.Draw(t, "payload")
 		c.Fast = Fast{
-			ID: bytes.Draw(t, "id"), Seq: rapid.Uint64Range(1, 5).Draw(t, "batch seq"), Flow: rapid.Uint16().Draw(t, "flow"),
+			ID: text.Draw(t, "id"), Seq: rapid.Uint64Range(1, 5).Draw(t, "batch seq"), Flow: rapid.Uint16().Draw(t, "flow"),
 			Op: FastOp(rapid.IntRange(0, int(FastPing)).Draw(t, "op")), GapOK: rapid.Bool().Draw(t, "gap"),
 		}
 		if c.Fast.Seq == 1 {
 			c.Fast.IdleNanos = rapid.Int64().Draw(t, "idle")
 		}
-	case PutStream:
-		c.Config, c.Version = bytes.Draw(t, "config"), number.Draw(t, "version")
-	case RegisterServer:
-		c.Config = bytes.Draw(t, "server")
-	case RemoveServer:
-		c.Version, c.Config = number.Draw(t, "server"), bytes.Draw(t, "view")
-	case EndRestore:
-		c.Version, c.Keep = number.Draw(t, "group"), number.Draw(t, "outcome")
+	case PutConsumer:
+		c.Args = rapid.Make[PutConsumerArgs]().Draw(t, "args")
+	case DeleteConsumer:
+		c.Args = rapid.Make[DeleteConsumerArgs]().Draw(t, "args")
 	case RestoreConsumer:
-		c.Name, c.Config, c.Text = bytes.Draw(t, "name"), bytes.Draw(t, "config"), bytes.Draw(t, "progress")
-	case Settle:
-		c.Version, c.Keep = number.Draw(t, "group"), number.Draw(t, "placement")
-	case CreateStream, UpdateStream, PlaceStream:
-		c.Account, c.Name, c.Config = bytes.Draw(t, "account"), bytes.Draw(t, "name"), bytes.Draw(t, "config")
+		c.Args = rapid.Make[RestoreConsumerArgs]().Draw(t, "args")
+	case Purge:
+		c.Args = rapid.Make[PurgeArgs]().Draw(t, "args")
+	case DeleteMsg:
+		c.Args = rapid.Make[DeleteMsgArgs]().Draw(t, "args")
+	case PutStream:
+		c.Args = rapid.Make[PutStreamArgs]().Draw(t, "args")
+	case Follow:
+		c.Args = rapid.Make[FollowArgs]().Draw(t, "args")
+	case FollowSource:
+		c.Args = rapid.Make[FollowSourceArgs]().Draw(t, "args")
+	case CreateStream:
+		c.Args = rapid.Make[CreateStreamArgs]().Draw(t, "args")
+	case UpdateStream:
+		c.Args = rapid.Make[UpdateStreamArgs]().Draw(t, "args")
+	case PlaceStream:
+		c.Args = rapid.Make[PlaceStreamArgs]().Draw(t, "args")
 	case DeleteStream:
-		c.Account, c.Name, c.Version = bytes.Draw(t, "account"), bytes.Draw(t, "name"), number.Draw(t, "version")
+		c.Args = rapid.Make[DeleteStreamArgs]().Draw(t, "args")
+	case RegisterServer:
+		c.Args = rapid.Make[RegisterServerArgs]().Draw(t, "args")
+	case RemoveServer:
+		c.Args = rapid.Make[RemoveServerArgs]().Draw(t, "args")
+	case Settle:
+		c.Args = rapid.Make[SettleArgs]().Draw(t, "args")
+	case EndRestore:
+		c.Args = rapid.Make[EndRestoreArgs]().Draw(t, "args")
 	}
 	return c
 }
@@ -97,7 +103,7 @@ func TestBatchReadsBackAsWritten(t *testing.T) {
 			if !r.Next(&got) || r.Ordinal() != i {
 				t.Fatalf("command %d is missing: %v", i, r.Err())
 			}
-			if diff := cmp.Diff(want[i], got); diff != "" {
+			if diff := cmp.Diff(want[i], got, cmpopts.EquateEmpty()); diff != "" {
 				t.Fatalf("command %d differs (-want +got):\n%s", i, diff)
 			}
 		}

@@ -14,21 +14,6 @@ var kindNames = map[Kind]string{
 	FormCatalog: "form catalog", EndRestore: "end restore", RestoreConsumer: "restore consumer",
 }
 
-// Describe tells operators which command it is: its place in the batch, its kind, and what it is about. It shows nothing of
-// messages.
-func (c *Command) Describe(ordinal int32) string {
-	text := fmt.Sprintf("command %d, %s", ordinal+1, c.Kind)
-	switch {
-	case c.Kind == 0:
-		return "outside of its commands"
-	case c.Consumer != 0:
-		return fmt.Sprintf("%s of consumer %d", text, c.Consumer)
-	case len(c.Name) > 0:
-		return fmt.Sprintf("%s %q", text, c.Name)
-	}
-	return text
-}
-
 // String implements fmt.Stringer.
 func (k Kind) String() string {
 	if name, ok := kindNames[k]; ok {

@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"weir/model/fields"
 )
@@ -9,7 +10,7 @@ import (
 // A PublishBatch carries the messages of one atomic batch. Each is its subject, header and payload, with the length of each
 // in front as a uvarint.
 
-// AppendMember appends a message to the Payload of a PublishBatch.
+// AppendMember appends a message to Atomic.Members.
 func AppendMember(dst, subject, header, payload []byte) []byte {
 	dst = fields.AppendBytes(dst, subject)
 	dst = fields.AppendBytes(dst, header)
@@ -20,7 +21,7 @@ func AppendMember(dst, subject, header, payload []byte) []byte {
 type Members struct{ fields fields.Reader }
 
 // Members returns a reader of the messages of a PublishBatch.
-func (c *Command) Members() Members { return Members{fields.NewReader(c.Payload)} }
+func (c *Command) Members() Members { return Members{fields.NewReader(c.Atomic.Members)} }
 
 // Next returns the next message, and false when there is none or when the rest is malformed. The slices alias the command.
 func (m *Members) Next() (subject, header, payload []byte, ok bool) {
@@ -50,6 +51,16 @@ const (
 	// FastPing asks for the last acknowledgement again; its message is not stored.
 	FastPing
 )
+
+var fastOpNames = [...]string{FastStart: "start", FastAppend: "append", FastCommit: "commit", FastEnd: "end", FastPing: "ping"}
+
+// String implements fmt.Stringer.
+func (op FastOp) String() string {
+	if int(op) < len(fastOpNames) {
+		return fastOpNames[op]
+	}
+	return fmt.Sprintf("FastOp(%d)", uint8(op))
+}
 
 // Fast says which place a message has in a fast batch.
 type Fast struct {

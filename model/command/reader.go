@@ -71,12 +71,6 @@ func (c *Command) take(f *fields.Reader) {
 	case Publish:
 		c.Subject, c.Header = f.Bytes(), f.Bytes()
 		c.Payload = f.Rest()
-	case PutConsumer:
-		c.Action = f.Byte()
-		c.Name, c.Config = f.Bytes(), f.Bytes()
-		c.Count = takeOptional(f)
-	case DeleteConsumer:
-		c.Name, c.Consumer = f.Bytes(), f.Uvarint()
 	case Deliver:
 		c.Consumer, c.Token, c.Count, c.MaxBytes, c.Span = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), takeOptional(f)
 	case Ack, Progress, Release:
@@ -86,54 +80,29 @@ func (c *Command) take(f *fields.Reader) {
 		c.Delay = f.Varint()
 	case Term:
 		c.takeDelivery(f)
-		c.Text = f.Bytes()
+		c.Reason = f.Bytes()
 	case DeadLetter:
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, FormCatalog:
-	case Purge:
-		c.Text, c.StreamSeq, c.Keep = f.Bytes(), f.Uvarint(), f.Uvarint()
-	case DeleteMsg:
-		c.StreamSeq, c.Keep = f.Uvarint(), f.Uvarint()
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
-	case FollowSource:
-		c.Name, c.Version, c.Keep, c.StreamSeq = f.Bytes(), f.Uvarint(), f.Uvarint(), f.Uvarint()
-	case Follow:
-		c.Version, c.Keep, c.StreamSeq = f.Uvarint(), f.Uvarint(), f.Uvarint()
 	case Copy, CopySource, Fire:
 		if c.Kind == CopySource {
-			c.Name = f.Bytes()
+			c.Origin.Source = f.Bytes()
 		}
-		c.Version, c.From, c.StreamSeq, c.Time = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Varint()
+		o := &c.Origin
+		o.Incarnation, o.After, o.Seq, o.Time = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Varint()
+		if c.Kind == Fire { // it has the layout of Copy, with two unused fields
+			c.StreamSeq, c.Due, c.Origin = o.Seq, o.Time, Origin{}
+		}
 		c.Subject, c.Header = f.Bytes(), f.Bytes()
 		c.Payload = f.Rest()
 	case PublishBatch:
-		c.Text = f.Bytes()
-		c.Payload = f.Rest()
+		c.Atomic = Atomic{ID: f.Bytes(), Members: f.Rest()}
 	case PublishFast:
 		c.takeFast(f)
-	case PutStream:
-		c.Config, c.Version = f.Bytes(), f.Uvarint()
-	case RegisterServer:
-		c.Config = f.Bytes()
-	case RemoveServer:
-		c.Version, c.Config = f.Uvarint(), f.Bytes()
-	case Settle:
-		c.Version, c.Keep = f.Uvarint(), f.Uvarint()
-		if f.Len() > 0 {
-			c.Config = f.Rest()
-		}
-	case EndRestore:
-		c.Version, c.Keep = f.Uvarint(), f.Uvarint()
-	case RestoreConsumer:
-		c.Name, c.Config = f.Bytes(), f.Bytes()
-		c.Text = f.Rest()
-	case CreateStream, UpdateStream, PlaceStream:
-		c.Account, c.Name, c.Config = f.Bytes(), f.Bytes(), f.Bytes()
-	case DeleteStream:
-		c.Account, c.Name, c.Version = f.Bytes(), f.Bytes(), f.Uvarint()
 	default:
-		f.Fail()
+		c.Args = readArgs(c.Kind, f)
 	}
 }
 

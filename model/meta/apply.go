@@ -10,9 +10,9 @@ import (
 )
 
 // create adds a stream. It is idempotent for an identical configuration.
-func (m *Machine) create(c *command.Command, out *effect.List) (group uint64, created bool, refused *jsapi.Error) {
-	p := parseProposal(c.Config)
-	id := key{string(c.Account), string(c.Name)}
+func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group uint64, created bool, refused *jsapi.Error) {
+	p := parseProposal(c.Proposal)
+	id := key{c.Account, c.Name}
 	if refused := m.CheckOrigin(id.account, p.Config, false); refused != nil {
 		return 0, false, refused
 	}
@@ -42,9 +42,9 @@ func (m *Machine) create(c *command.Command, out *effect.List) (group uint64, cr
 	return stream.Group, true, nil
 }
 
-func (m *Machine) update(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
-	p := parseProposal(c.Config)
-	old := m.Stream(string(c.Account), string(c.Name))
+func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+	p := parseProposal(c.Proposal)
+	old := m.Stream(c.Account, c.Name)
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
@@ -74,9 +74,9 @@ func (m *Machine) update(c *command.Command, out *effect.List) (group uint64, re
 	return stream.Group, nil
 }
 
-func (m *Machine) delete(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
-	stream := m.Stream(string(c.Account), string(c.Name))
-	if stream == nil || c.Version != 0 && c.Version != stream.Group {
+func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+	stream := m.Stream(c.Account, c.Name)
+	if stream == nil || c.Group != 0 && c.Group != stream.Group {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
 	m.remove(stream)
@@ -86,9 +86,9 @@ func (m *Machine) delete(c *command.Command, out *effect.List) (group uint64, re
 
 // settle records that a group has reached its desired membership, so that former replicas can be deleted. A report about an older placement
 // or a deleted group is ignored.
-func (m *Machine) settle(c *command.Command, out *effect.List) (changed bool) {
-	old := m.byGroup[c.Version]
-	if old == nil || old.IsSettled() || c.Keep != old.Placement {
+func (m *Machine) settle(c command.SettleArgs, out *effect.List) (changed bool) {
+	old := m.byGroup[c.Group]
+	if old == nil || old.IsSettled() || c.Placement != old.Placement {
 		return false
 	}
 	stream := *old
@@ -97,16 +97,16 @@ func (m *Machine) settle(c *command.Command, out *effect.List) (changed bool) {
 	out.Add(effect.GroupSettled).Group = stream.Group
 	// The servers of the former replicas are eligible again. A view without online servers comes from a proposer that knows no peers, and
 	// must not place anything.
-	if view := parseView(c.Config); len(c.Config) == 0 || len(view.Online) > 0 {
+	if view := parseView(c.View); len(c.View) == 0 || len(view.Online) > 0 {
 		m.repair(&stream, view, out)
 	}
 	return true
 }
 
 // reassign moves a stream's replica to another server, or replaces a damaged one in place.
-func (m *Machine) reassign(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
-	p := parseProposal(c.Config)
-	old := m.byName[key{string(c.Account), string(c.Name)}]
+func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+	p := parseProposal(c.Proposal)
+	old := m.byName[key{c.Account, c.Name}]
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
@@ -147,8 +147,8 @@ func (m *Machine) replaceReplica(old *Stream, replica uint64, out *effect.List) 
 }
 
 // register adds or updates a server. If an offline server has the same name, the new one takes over its name and replicas.
-func (m *Machine) register(c *command.Command, out *effect.List) (changed bool, refused *jsapi.Error) {
-	r := parseRegistration(c.Config)
+func (m *Machine) register(c command.RegisterServerArgs, out *effect.List) (changed bool, refused *jsapi.Error) {
+	r := parseRegistration(c.Registration)
 	server, known, named := r.Server, m.planner.servers[r.Server.ID], m.ServerNamed(r.Server.Name)
 	server.Removed = false
 	if len(r.View.Online) > 0 && !slices.Contains(r.View.Online, server.ID) {
@@ -233,9 +233,9 @@ func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
 }
 
 // unregister removes a server from the cluster and moves its replicas to other servers where possible.
-func (m *Machine) unregister(c *command.Command, out *effect.List) *jsapi.Error {
-	p := parseProposal(c.Config)
-	server := m.planner.servers[c.Version]
+func (m *Machine) unregister(c command.RemoveServerArgs, out *effect.List) *jsapi.Error {
+	p := parseProposal(c.Proposal)
+	server := m.planner.servers[c.Server]
 	if server == nil || server.Removed {
 		return jsapi.CodeClusterServerNotMember.Err()
 	}

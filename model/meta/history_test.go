@@ -74,7 +74,7 @@ func (j *judge) command(view *View) command.Command {
 		return view.Remove(server())
 	case 3:
 		s := stream()
-		return command.Command{Kind: command.DeleteStream, Account: []byte("A"), Name: []byte(s.Name)}
+		return command.DeleteStreamArgs{Account: "A", Name: s.Name}.Command()
 	case 4:
 		return view.TakeOff(stream(), server())
 	case 5, 6, 7:
@@ -167,7 +167,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 		return
 	}
 	for _, r := range slices.Concat(old.Replicas, old.Former) {
-		replaced := c.Kind == command.PlaceStream && parseProposal(c.Config).Replica == r.ID && s.Placement == old.Placement+1
+		replaced := c.Kind == command.PlaceStream && parseProposal(c.Args.(command.PlaceStreamArgs).Proposal).Replica == r.ID && s.Placement == old.Placement+1
 		if on, ok := s.On(r.Server); c.Kind != command.Settle && (!ok || on != r && !replaced) {
 			j.t.Fatalf("command %d dropped replica %+v of group %d without a report", c.Kind, r, s.Group)
 		}
@@ -207,7 +207,7 @@ func (j *judge) judgeSums() {
 
 // judgeCreate decides by counting whether a create had to succeed, and that no better server was passed over.
 func (j *judge) judgeCreate(c *command.Command, view *View, r *effect.Effect, counts map[uint64]int) {
-	config := parseProposal(c.Config).Config
+	config := parseProposal(c.Args.(command.CreateStreamArgs).Proposal).Config
 	var suitable, there []uint64
 	for _, s := range j.m.Servers() {
 		fits := s.StoreMax <= 0 || int64(counts[s.ID]*10)+config.MaxBytes <= s.StoreMax

@@ -104,25 +104,26 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 	var refused *jsapi.Error
 	switch c.Kind {
 	case command.CreateStream:
-		group, changed, refused = m.create(c, out)
+		group, changed, refused = m.create(c.Args.(command.CreateStreamArgs), out)
 	case command.UpdateStream:
-		group, refused = m.update(c, out)
+		group, refused = m.update(c.Args.(command.UpdateStreamArgs), out)
 		changed = refused == nil
 	case command.DeleteStream:
-		group, refused = m.delete(c, out)
+		group, refused = m.delete(c.Args.(command.DeleteStreamArgs), out)
 		changed = refused == nil
 	case command.PlaceStream:
-		group, refused = m.reassign(c, out)
+		group, refused = m.reassign(c.Args.(command.PlaceStreamArgs), out)
 		changed = refused == nil
 	case command.Settle:
-		group, changed = c.Version, m.settle(c, out)
+		args := c.Args.(command.SettleArgs)
+		group, changed = args.Group, m.settle(args, out)
 	case command.RegisterServer:
-		changed, refused = m.register(c, out)
+		changed, refused = m.register(c.Args.(command.RegisterServerArgs), out)
 	case command.RemoveServer:
-		refused = m.unregister(c, out)
+		refused = m.unregister(c.Args.(command.RemoveServerArgs), out)
 		changed = refused == nil
 	case command.EndRestore:
-		group, refused = m.endRestore(c, out)
+		group, refused = m.endRestore(c.Args.(command.EndRestoreArgs), out)
 		changed = refused == nil
 	case command.FormCatalog:
 		changed = m.form()

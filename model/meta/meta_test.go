@@ -71,7 +71,7 @@ func TestGroupIsNeverReused(t *testing.T) {
 	if second <= first {
 		t.Fatalf("group %d follows group %d", second, first)
 	}
-	stale := command.Command{Kind: command.DeleteStream, Account: []byte("A"), Name: []byte("S"), Version: first}
+	stale := command.DeleteStreamArgs{Account: "A", Name: "S", Group: first}.Command()
 	if r := result(t, apply(m, 4, stale)); !jsapi.CodeStreamNotFound.Is(r.Err) {
 		t.Fatalf("delete of the former incarnation: %v", r.Err)
 	}
@@ -171,7 +171,7 @@ func TestRandomHistoryEqualsPlainMapAndSurvivesRestore(t *testing.T) {
 					plain[name] = config
 				}
 			case 2:
-				c = command.Command{Kind: command.DeleteStream, Account: []byte("A"), Name: []byte(name)}
+				c = command.DeleteStreamArgs{Account: "A", Name: name}.Command()
 				if existing == nil {
 					want = jsapi.CodeStreamNotFound
 				}

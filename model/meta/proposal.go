@@ -49,50 +49,54 @@ func Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) co
 
 // Create returns the command that adds a stream with a normalized configuration.
 func (v *View) Create(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
-	return put(command.CreateStream, account, config.Name, &proposal{Config: config, Limits: *limits, View: *v})
+	p := proposal{Config: config, Limits: *limits, View: *v}
+	return command.CreateStreamArgs{Account: account, Name: config.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
 // Update returns the command that changes a stream to a normalized configuration. v.Leader should be set, so that scaling down keeps the
 // leader.
 func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
-	return put(command.UpdateStream, account, config.Name, &proposal{Config: config, Limits: *limits, View: *v})
+	p := proposal{Config: config, Limits: *limits, View: *v}
+	return command.UpdateStreamArgs{Account: account, Name: config.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
 // TakeOff returns the command that moves a stream's replica from a server to another one.
 func (v *View) TakeOff(s *Stream, server uint64) command.Command {
-	return put(command.PlaceStream, s.Account, s.Name, &proposal{View: *v, Server: server})
+	p := proposal{View: *v, Server: server}
+	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
 // Replace returns the command that replaces a damaged replica with a new one on the same server.
 func (v *View) Replace(s *Stream, replica uint64) command.Command {
-	return put(command.PlaceStream, s.Account, s.Name, &proposal{View: *v, Replica: replica})
+	p := proposal{View: *v, Replica: replica}
+	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
 // Register returns the command that adds or updates a server. It replaces an offline server with the same name.
 func (v *View) Register(s *Server) command.Command {
-	return command.Command{
-		Kind: command.RegisterServer, Config: jsapi.AppendJSON(nil, registration{Server: *s, View: *v}),
-	}
+	return command.RegisterServerArgs{
+		Registration: jsapi.AppendJSON(nil, registration{Server: *s, View: *v}),
+	}.Command()
 }
 
 // Remove returns the command that takes a server out of the cluster.
 func (v *View) Remove(server uint64) command.Command {
-	return command.Command{
-		Kind: command.RemoveServer, Version: server, Config: jsapi.AppendJSON(nil, proposal{View: *v}),
-	}
+	return command.RemoveServerArgs{
+		Server: server, Proposal: jsapi.AppendJSON(nil, proposal{View: *v}),
+	}.Command()
 }
 
 // Delete returns the command that removes the stream of the group.
 func Delete(s *Stream) command.Command {
-	return command.Command{
-		Kind: command.DeleteStream, Account: []byte(s.Account), Name: []byte(s.Name), Version: s.Group,
-	}
+	return command.DeleteStreamArgs{
+		Account: s.Account, Name: s.Name, Group: s.Group,
+	}.Command()
 }
 
 // Settled returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
 // place replicas that are still missing.
 func (v *View) Settled(group, placement uint64) command.Command {
-	return command.Command{Kind: command.Settle, Version: group, Keep: placement, Config: jsapi.AppendJSON(nil, v)}
+	return command.SettleArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v)}.Command()
 }
 
 // Settled is View.Settled for a server that knows no peers. It places nothing.
@@ -100,12 +104,6 @@ func Settled(group, placement uint64) command.Command { return new(View).Settled
 
 // Form returns the command with which the catalog's leader reports that all founding servers have joined.
 func Form() command.Command { return command.Command{Kind: command.FormCatalog} }
-
-func put(kind command.Kind, account, name string, p *proposal) command.Command {
-	return command.Command{
-		Kind: kind, Account: []byte(account), Name: []byte(name), Config: jsapi.AppendJSON(nil, p),
-	}
-}
 
 func parseProposal(data []byte) *proposal {
 	var p proposal

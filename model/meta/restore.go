@@ -11,20 +11,16 @@ import (
 
 // EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
 func EndRestore(group uint64, complete bool) command.Command {
-	c := command.Command{Kind: command.EndRestore, Version: group}
-	if complete {
-		c.Keep = 1
-	}
-	return c
+	return command.EndRestoreArgs{Group: group, Complete: complete}.Command()
 }
 
 // endRestore applies EndRestore. A repeated command is rejected, as the stream may be in use by then.
-func (m *Machine) endRestore(c *command.Command, out *effect.List) (group uint64, refused *jsapi.Error) {
-	old := m.byGroup[c.Version]
+func (m *Machine) endRestore(c command.EndRestoreArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+	old := m.byGroup[c.Group]
 	if old == nil || !old.Config.Restoring() {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
-	if c.Keep == 0 {
+	if !c.Complete {
 		m.remove(old)
 		out.Add(effect.GroupDeleted).Group = old.Group
 		return old.Group, nil

@@ -15,22 +15,22 @@ import (
 // restoreMessage stores the next message of the archive with its original sequence and timestamp. A command without a subject
 // advances the stream over a gap.
 func (m *Machine) restoreMessage(c *command.Command) {
-	switch err := admit.CheckSeq(c.StreamSeq); {
+	switch err := admit.CheckSeq(c.Origin.Seq); {
 	case err != nil:
 		m.entry.Reject(err)
-	case c.StreamSeq == 0: // the stream starts at 1 although it never had a message
+	case c.Origin.Seq == 0: // the stream starts at 1 although it never had a message
 		m.remover.PurgeBelow(1)
 		m.entry.Result()
-	case c.StreamSeq <= m.index.Last(): // a retry
-		m.entry.Result().Seq = c.StreamSeq
-	case c.From != m.index.Last():
+	case c.Origin.Seq <= m.index.Last(): // a retry
+		m.entry.Result().Seq = c.Origin.Seq
+	case c.Origin.After != m.index.Last():
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 	case len(c.Subject) == 0:
-		m.index.Skip(c.StreamSeq, max(c.Time, m.index.LastTime()))
+		m.index.Skip(c.Origin.Seq, max(c.Origin.Time, m.index.LastTime()))
 		if m.index.Len() == 0 { // the first sequence has moved
 			m.consumers.Purged()
 		}
-		m.entry.Result().Seq = c.StreamSeq
+		m.entry.Result().Seq = c.Origin.Seq
 	default:
 		m.storeArchived(c)
 	}
@@ -44,12 +44,12 @@ func (m *Machine) storeArchived(c *command.Command) {
 		m.entry.Reject(err)
 		return
 	}
-	m.writer.storeAt(&p, c.StreamSeq, c.Time)
+	m.writer.storeAt(&p, c.Origin.Seq, c.Origin.Time)
 
 	// An archive holds neither the duplicate window nor, necessarily, the positions in sources. Both are derived from the headers.
 	stored := min(m.index.LastTime(), m.clock)
 	if len(p.Fields.MsgID) > 0 && m.clock-stored < int64(m.config.DuplicateWindow) && !m.window.Full(m.clock, 0) {
-		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.StreamSeq, stored)
+		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.Origin.Seq, stored)
 	}
 	if name, seq, ok := header.ParseSource(p.Fields.StreamSource); ok && seq <= SeqMax {
 		m.sources.Resume(name, seq)

@@ -61,8 +61,8 @@ func archivedStory(t *testing.T, rng *rand.Rand) *Machine {
 	for i := range rng.IntN(10) {
 		apply(command.Command{Kind: command.Publish, Subject: fmt.Appendf(nil, "a.%d", i)})
 	}
-	apply(command.Command{Kind: command.Purge, StreamSeq: 1 + rng.Uint64N(5)})
-	apply(command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: []byte(`{"name":"c","ack_policy":"explicit","ack_wait":30000000000}`)})
+	apply(command.PurgeArgs{Below: 1 + rng.Uint64N(5)}.Command())
+	apply(command.PutConsumerArgs{Name: "c", Config: []byte(`{"name":"c","ack_policy":"explicit","ack_wait":30000000000}`)}.Command())
 	apply(command.Command{Kind: command.Deliver, Consumer: 1, Count: rng.Uint64N(4)})
 	return m
 }
@@ -82,37 +82,40 @@ func archived(m *Machine, now int64) string {
 	}
 	last := uint64(0)
 	add := func(c command.Command) {
-		if c.StreamSeq > last {
-			c.Kind, c.From = command.Copy, last
+		if c.Origin.Seq > last {
+			c.Kind, c.Origin.After = command.Copy, last
 			apply(c)
 			apply(c) // the answer may have been lost
-			last = c.StreamSeq
+			last = c.Origin.Seq
 		}
 	}
 	state := m.State()
 	if state.FirstSeq > 0 {
-		gap := command.Command{StreamSeq: state.FirstSeq - 1}
+		gap := command.Command{Origin: command.Origin{Seq: state.FirstSeq - 1}}
 		if state.Msgs == 0 {
-			gap.Time = int64(state.LastTime)
+			gap.Origin.Time = int64(state.LastTime)
 		}
 		add(gap)
 	}
 	for seq, ok := m.index.Live().First(); ok; seq, ok = m.index.Live().Next(seq + 1) {
 		r := m.index.Size(seq)
-		c := command.Command{StreamSeq: seq, Time: m.index.Time(seq), Subject: []byte(m.index.Subject(seq)), Payload: make([]byte, r.Bytes())}
+		c := command.Command{
+			Origin: command.Origin{Seq: seq, Time: m.index.Time(seq)}, Subject: []byte(m.index.Subject(seq)),
+			Payload: make([]byte, r.Bytes()),
+		}
 		if r.HasHeader() {
 			c.Header, c.Payload = c.Payload[:1], c.Payload[1:]
 		}
 		add(c)
 	}
-	add(command.Command{StreamSeq: state.LastSeq, Time: int64(state.LastTime)})
+	add(command.Command{Origin: command.Origin{Seq: state.LastSeq, Time: int64(state.LastTime)}})
 	for _, s := range m.Consumers() {
 		progress := s.Export()
-		apply(command.Command{
-			Kind: command.RestoreConsumer, Name: []byte(s.Name()), Config: s.Config().AppendJSON(nil), Text: progress.AppendBinary(nil),
-		})
+		apply(command.RestoreConsumerArgs{
+			Name: s.Name(), Config: s.Config().AppendJSON(nil), Progress: progress.AppendBinary(nil),
+		}.Command())
 	}
-	apply(command.Command{Kind: command.PutStream, Version: 2, Config: m.config.AppendJSON(nil)})
+	apply(command.PutStreamArgs{Version: 2, Config: m.config.AppendJSON(nil)}.Command())
 	if refused != "" {
 		return refused
 	}
@@ -130,7 +133,7 @@ func TestArchiveWithWhatNoStreamCanHold(t *testing.T) {
 			config := unlimited()
 			config.Name, config.Subjects, config.Storage = "S", []string{"s"}, storage
 			m := New(options(config.ForRestore("test")))
-			c.Kind, c.StreamSeq = command.Copy, 1
+			c.Kind, c.Origin.Seq = command.Copy, 1
 			var out effect.List
 			m.Apply(1, command.Append(command.AppendHeader(nil, 1, 7), &c), &out)
 			if len(out.Effects) != 1 || !jsapi.CodeStreamStoreFailed.Is(out.Effects[0].Err) {

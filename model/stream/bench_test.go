@@ -134,7 +134,7 @@ func BenchmarkMemoryMillionSubjects(b *testing.B) { benchMemory(b, 1_000_000, 25
 func putBenchConsumer(m *Machine, name string, filters ...string) {
 	config := jsapi.ConsumerConfig{Durable: name, Name: name, AckPolicy: jsapi.AckExplicit, AckWait: 30e9, MaxDeliver: -1,
 		MaxAckPending: 1000, FilterSubjects: filters}
-	c := command.Command{Kind: command.PutConsumer, Name: []byte(name), Config: config.AppendJSON(nil)}
+	c := command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)}.Command()
 	m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 0, 0), &c), &effect.List{})
 }
 

@@ -64,9 +64,9 @@ func TestWhatAMirrorCopiedComesBack(t *testing.T) {
 	var out effect.List
 	batch := command.AppendHeader(nil, 9, 0)
 	for _, c := range []command.Command{
-		{Kind: command.Follow, Version: 20, StreamSeq: 6},
-		{Kind: command.Copy, Version: 20, From: 6, StreamSeq: 9, Time: 4, Subject: []byte("a")},
-		{Kind: command.Copy, Version: 20, From: 9, StreamSeq: 12},
+		command.FollowArgs{Incarnation: 20, After: 6}.Command(),
+		{Kind: command.Copy, Origin: command.Origin{Incarnation: 20, After: 6, Seq: 9, Time: 4}, Subject: []byte("a")},
+		{Kind: command.Copy, Origin: command.Origin{Incarnation: 20, After: 9, Seq: 12}},
 	} {
 		batch = command.Append(batch, &c)
 	}
@@ -115,7 +115,7 @@ func TestScanLooksAtNoMoreThanItMay(t *testing.T) {
 	for i := range 10 {
 		batch = command.AppendPublish(batch, []byte{'s', '.', 'a' + byte(i%2)}, nil, nil)
 	}
-	batch = command.Append(batch, &command.Command{Kind: command.DeleteMsg, StreamSeq: 10})
+	batch = command.Append(batch, new(command.DeleteMsgArgs{Seq: 10}.Command()))
 	m.Apply(1, batch, &out)
 	scan := func(filter string, seq uint64, limit, most int) (seqs []uint64, through uint64) {
 		through = m.Scan(subject.NewPatterns(strings.Fields(filter)), seq, limit, func(known Meta) bool {
@@ -162,12 +162,12 @@ func TestMirrorThatBeginsAnewExpires(t *testing.T) {
 		}
 		m.Apply(m.Applied()+1, entry, &out)
 	}
-	apply(5, command.Command{Kind: command.PutStream, Version: 9, Config: config.AppendJSON(nil)},
-		command.Command{Kind: command.Follow, Version: 20, StreamSeq: 6},
-		command.Command{Kind: command.Copy, Version: 20, From: 6, StreamSeq: 9, Time: 5, Subject: []byte("a")})
+	apply(5, command.PutStreamArgs{Version: 9, Config: config.AppendJSON(nil)}.Command(),
+		command.FollowArgs{Incarnation: 20, After: 6}.Command(),
+		command.Command{Kind: command.Copy, Origin: command.Origin{Incarnation: 20, After: 6, Seq: 9, Time: 5}, Subject: []byte("a")})
 	apply(15, command.Command{Kind: command.Tick})
-	apply(15, command.Command{Kind: command.Follow, Version: 21, Keep: 20},
-		command.Command{Kind: command.Copy, Version: 21, StreamSeq: 1, Time: 15, Subject: []byte("a")})
+	apply(15, command.FollowArgs{Incarnation: 21, Previous: 20}.Command(),
+		command.Command{Kind: command.Copy, Origin: command.Origin{Incarnation: 21, Seq: 1, Time: 15}, Subject: []byte("a")})
 	if m.State().Msgs != 1 || m.Deadline() != 25 {
 		t.Fatalf("%d messages, deadline %d", m.State().Msgs, m.Deadline())
 	}

@@ -55,19 +55,19 @@ func TestSourcesOfACounterThatAreNoObject(t *testing.T) {
 		return out.Effects[len(out.Effects)-1].Err
 	}
 	name, total := []byte(source.IndexName()), []byte(`{"val":"1"}`)
-	if err := apply(&command.Command{Kind: command.FollowSource, Name: name, Version: 9}); err != nil {
+	if err := apply(new(command.FollowSourceArgs{Source: string(name), Incarnation: 9}.Command())); err != nil {
 		t.Fatal(err)
 	}
 	copied := command.Command{
-		Kind: command.CopySource, Name: name, Version: 9, StreamSeq: 1, Subject: []byte("a"), Payload: total,
-		Header: header.Append(header.Append(nil, header.Incr, "1"), header.StreamSource, "O 1 > > a x"),
+		Kind: command.CopySource, Origin: command.Origin{Source: name, Incarnation: 9, Seq: 1}, Subject: []byte("a"),
+		Payload: total, Header: header.Append(header.Append(nil, header.Incr, "1"), header.StreamSource, "O 1 > > a x"),
 	}
 	if err := apply(&copied); err != nil {
 		t.Fatal(err)
 	}
 	m.index.Counters.Remove(1)
 	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: "null"}) // as of an archive
-	copied.From, copied.StreamSeq = 1, 2
+	copied.Origin.After, copied.Origin.Seq = 1, 2
 	if err := apply(&copied); !jsapi.CodeMessageCounterBroken.Is(err) {
 		t.Fatalf("%v, want a broken counter", err)
 	}

@@ -53,15 +53,15 @@ func TestFullDedupTableHasSourcesWait(t *testing.T) {
 	name := []byte(config.Sources[0].IndexName())
 	copied := func(time int64, seq uint64) *jsapi.Error {
 		c := command.Command{
-			Kind: command.CopySource, Name: name, Version: 9, From: seq - 1, StreamSeq: seq, Subject: []byte("o"),
-			Header: header.Append(nil, header.MsgID, fmt.Sprint(seq)),
+			Kind: command.CopySource, Origin: command.Origin{Source: name, Incarnation: 9, After: seq - 1, Seq: seq},
+			Subject: []byte("o"), Header: header.Append(nil, header.MsgID, fmt.Sprint(seq)),
 		}
 		var out effect.List
 		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, time, 0), &c), &out)
 		return out.Effects[len(out.Effects)-1].Err
 	}
 	var out effect.List
-	follow := command.Command{Kind: command.FollowSource, Name: name, Version: 9}
+	follow := command.FollowSourceArgs{Source: string(name), Incarnation: 9}.Command()
 	m.Apply(1, command.Append(command.AppendHeader(nil, 1, 0), &follow), &out)
 	if refused := copied(1, 1); refused != nil {
 		t.Fatal(refused)

@@ -28,7 +28,7 @@ func TestLastSearchFindsOneStateOfTheStream(t *testing.T) {
 			for range rapid.IntRange(0, most).Draw(t, "changes") {
 				c := command.Command{Kind: command.Publish, Subject: []byte(rapid.SampledFrom(subjects).Draw(t, "subject"))}
 				if rapid.IntRange(0, 3).Draw(t, "delete") == 0 {
-					c = command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(1, m.index.Last()+1).Draw(t, "seq")}
+					c = command.DeleteMsgArgs{Seq: rapid.Uint64Range(1, m.index.Last()+1).Draw(t, "seq")}.Command()
 				}
 				var out effect.List
 				m.Apply(m.applied+1, command.Append(command.AppendHeader(nil, int64(m.applied+1), 1), &c), &out)

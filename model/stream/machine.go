@@ -184,13 +184,13 @@ func (m *Machine) applyCommand() {
 	case command.Tick:
 		m.tick()
 	case command.Purge:
-		m.remover.Purge(c, m.config)
+		m.remover.Purge(c.Args.(command.PurgeArgs), m.config)
 	case command.DeleteMsg:
-		m.remover.Delete(c, m.config)
+		m.remover.Delete(c.Args.(command.DeleteMsgArgs), m.config)
 	case command.PutStream:
-		m.putStream(c)
+		m.putStream(c.Args.(command.PutStreamArgs))
 	case command.Follow:
-		m.follow(c)
+		m.follow(c.Args.(command.FollowArgs))
 	case command.Copy:
 		m.copy(c)
 	case command.Fire:
@@ -198,7 +198,7 @@ func (m *Machine) applyCommand() {
 	case command.DeadLetter:
 		m.writer.deadLetter(c)
 	case command.FollowSource:
-		m.followSource(c)
+		m.followSource(c.Args.(command.FollowSourceArgs))
 	case command.CopySource:
 		m.copySource(c)
 	default:
@@ -207,7 +207,7 @@ func (m *Machine) applyCommand() {
 }
 
 // putStream adopts a new version of the configuration and enforces it.
-func (m *Machine) putStream(c *command.Command) {
+func (m *Machine) putStream(c command.PutStreamArgs) {
 	if c.Version <= m.configVersion { // every new leader may propose it again
 		m.entry.Result().ConfigVersion = m.configVersion
 		return

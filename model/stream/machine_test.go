@@ -160,7 +160,7 @@ func (w *world) purge(t *rapid.T) {
 	filter := rapid.SampledFrom(append([]string{""}, testFilters...)).Draw(t, "filter")
 	seq := rapid.SampledFrom([]uint64{0, 0, 1, w.twin.first, w.twin.first + 2, w.twin.last, w.twin.last + 1, w.twin.last + 70}).Draw(t, "seq")
 	keep := rapid.SampledFrom([]uint64{0, 0, 0, 1, 3}).Draw(t, "keep")
-	w.apply(command.Command{Kind: command.Purge, Text: []byte(filter), StreamSeq: seq, Keep: keep})
+	w.apply(command.PurgeArgs{Filter: filter, Below: seq, Keep: keep}.Command())
 	count, refusal := w.twin.purge(filter, seq, keep)
 	if r := w.results[0]; text(r.Err) != refusal || r.Count != count {
 		t.Fatalf("purge %q below %d keep %d: %d, %q; the twin says %d, %q", filter, seq, keep, r.Count, text(r.Err), count, refusal)
@@ -169,7 +169,7 @@ func (w *world) purge(t *rapid.T) {
 
 func (w *world) delete(t *rapid.T) {
 	seq := rapid.Uint64Range(w.twin.first, w.twin.last+1).Draw(t, "seq")
-	w.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: seq})
+	w.apply(command.DeleteMsgArgs{Seq: seq}.Command())
 	if got, want := text(w.results[0].Err), w.twin.delete(seq); got != want {
 		t.Fatalf("delete %d: %q, the twin says %q", seq, got, want)
 	}
@@ -181,7 +181,7 @@ func (w *world) update(t *rapid.T) {
 	config.Sealed = rapid.IntRange(0, 9).Draw(t, "sealed") == 0
 	config.Subjects = rapid.SampledFrom([][]string{config.Subjects, {"a.>", "b", "b.*"}, {"a.>"}, {">"}}).Draw(t, "subjects")
 	w.version++
-	w.apply(command.Command{Kind: command.PutStream, Version: w.version, Config: config.AppendJSON(nil)})
+	w.apply(command.PutStreamArgs{Version: w.version, Config: config.AppendJSON(nil)}.Command())
 	maps.DeleteFunc(w.twin.ids, func(_ string, id twinID) bool {
 		return w.twin.clock-id.time >= int64(w.twin.config.DuplicateWindow) || config.DuplicateWindow == 0
 	})
@@ -394,7 +394,7 @@ func (w *world) putConsumer(t *rapid.T) {
 			jsapi.DeliverLastPerSubject}).Draw(t, "policy")
 	}
 	config.FilterSubjects = rapid.SampledFrom([][]string{nil, {"a.*"}, {"a.1"}, {"a.>", "b"}, {"b", "b.*"}, {"*.1"}}).Draw(t, "filters")
-	w.apply(command.Command{Kind: command.PutConsumer, Name: []byte(name), Config: config.AppendJSON(nil)})
+	w.apply(command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)}.Command())
 }
 
 func (w *world) useConsumer(t *rapid.T) {
@@ -416,7 +416,7 @@ func (w *world) useConsumer(t *rapid.T) {
 		delivery.Kind = command.Nak
 		w.apply(delivery)
 	default:
-		w.apply(command.Command{Kind: command.DeleteConsumer, Name: []byte(s.Name())})
+		w.apply(command.DeleteConsumerArgs{Name: s.Name()}.Command())
 	}
 }
 

@@ -34,11 +34,11 @@ func (m *Machine) Gathered() map[string]uint64 {
 }
 
 // follow points a mirror at an incarnation of its origin.
-func (m *Machine) follow(c *command.Command) {
-	next := origin.Position{Incarnation: c.Version, Through: c.StreamSeq}
+func (m *Machine) follow(c command.FollowArgs) {
+	next := origin.Position{Incarnation: c.Incarnation, Through: c.After}
 	recreated := m.mirror.Incarnation != 0
 	// Messages of two incarnations are never mixed: a mirror must be purged before it follows a recreated origin.
-	if m.config.Mirror == nil || !m.mirror.CanSwitch(c.Keep, next) || recreated && m.index.Len() > 0 {
+	if m.config.Mirror == nil || !m.mirror.CanSwitch(c.Previous, next) || recreated && m.index.Len() > 0 {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}
@@ -61,27 +61,27 @@ func (m *Machine) copy(c *command.Command) {
 		m.restoreMessage(c)
 		return
 	}
-	if m.config.Mirror == nil || !m.mirror.CanAdvance(origin.Position{Incarnation: c.Version, Through: c.From}, c.StreamSeq) {
+	if m.config.Mirror == nil || !m.mirror.CanAdvance(origin.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}
-	if len(c.Subject) == 0 || c.StreamSeq <= m.index.Last() { // a purge may have moved the mirror ahead
-		m.entry.Result().Seq = c.StreamSeq
+	if len(c.Subject) == 0 || c.Origin.Seq <= m.index.Last() { // a purge may have moved the mirror ahead
+		m.entry.Result().Seq = c.Origin.Seq
 	} else if err := m.writer.storeMirrored(c); err != nil {
 		m.entry.Reject(err)
 		return
 	}
-	m.mirror.Through = c.StreamSeq
+	m.mirror.Through = c.Origin.Seq
 }
 
 // followSource points the stream at an incarnation of a source. During a restore it records the archive's position in the source.
-func (m *Machine) followSource(c *command.Command) {
-	next := origin.Position{Incarnation: c.Version, Through: c.StreamSeq}
-	switch position, known := m.sources.Get(c.Name); {
+func (m *Machine) followSource(c command.FollowSourceArgs) {
+	next := origin.Position{Incarnation: c.Incarnation, Through: c.After}
+	switch position, known := m.sources.Get([]byte(c.Source)); {
 	case m.config.Restoring():
-		m.sources.Resume(c.Name, next.Through)
-	case known && position.CanSwitch(c.Keep, next):
-		m.sources.Set(c.Name, next)
+		m.sources.Resume([]byte(c.Source), next.Through)
+	case known && position.CanSwitch(c.Previous, next):
+		m.sources.Set([]byte(c.Source), next)
 	default:
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
@@ -91,8 +91,8 @@ func (m *Machine) followSource(c *command.Command) {
 
 // copySource stores the next message of a source. A command without a subject only advances the position.
 func (m *Machine) copySource(c *command.Command) {
-	position, known := m.sources.Get(c.Name)
-	if !known || !position.CanAdvance(origin.Position{Incarnation: c.Version, Through: c.From}, c.StreamSeq) {
+	position, known := m.sources.Get(c.Origin.Source)
+	if !known || !position.CanAdvance(origin.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}
@@ -102,6 +102,6 @@ func (m *Machine) copySource(c *command.Command) {
 		m.entry.Reject(err)
 		return
 	}
-	position.Through = c.StreamSeq
-	m.sources.Set(c.Name, position)
+	position.Through = c.Origin.Seq
+	m.sources.Set(c.Origin.Source, position)
 }

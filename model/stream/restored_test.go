@@ -126,7 +126,7 @@ func (r *restoredRun) publish(t *rapid.T) {
 func (r *restoredRun) putConsumer(t *rapid.T) {
 	name := rapid.SampledFrom([]string{"c1", "c2", "c3"}).Draw(t, "name")
 	if rapid.IntRange(0, 9).Draw(t, "delete") == 0 {
-		r.apply(command.Command{Kind: command.DeleteConsumer, Name: []byte(name)})
+		r.apply(command.DeleteConsumerArgs{Name: name}.Command())
 		return
 	}
 	config := jsapi.ConsumerConfig{Durable: name, Name: name, AckWait: time.Second,
@@ -143,7 +143,7 @@ func (r *restoredRun) putConsumer(t *rapid.T) {
 	} else {
 		r.drawStart(t, &config)
 	}
-	r.apply(command.Command{Kind: command.PutConsumer, Name: []byte(name), Config: config.AppendJSON(nil)})
+	r.apply(command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)}.Command())
 }
 
 func (r *restoredRun) drawStart(t *rapid.T, config *jsapi.ConsumerConfig) {
@@ -203,16 +203,17 @@ func (r *restoredRun) update(t *rapid.T) {
 		config.MaxMsgsPerSubject = []int64{1, -1}[r.version%2]
 	}
 	r.version++
-	r.apply(command.Command{Kind: command.PutStream, Version: r.version, Config: config.AppendJSON(nil)})
+	r.apply(command.PutStreamArgs{Version: r.version, Config: config.AppendJSON(nil)}.Command())
 }
 
 func (r *restoredRun) remove(t *rapid.T) {
 	if rapid.Bool().Draw(t, "one") {
-		r.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: rapid.Uint64Range(r.m.index.First(), r.m.index.Last()+1).Draw(t, "seq")})
+		r.apply(command.DeleteMsgArgs{Seq: rapid.Uint64Range(r.m.index.First(), r.m.index.Last()+1).Draw(t, "seq")}.Command())
 		return
 	}
-	r.apply(command.Command{Kind: command.Purge, Text: []byte(rapid.SampledFrom([]string{"", "a.*", "b"}).Draw(t, "filter")),
-		Keep: rapid.Uint64Range(0, 2).Draw(t, "keep")})
+	r.apply(command.PurgeArgs{
+		Filter: rapid.SampledFrom([]string{"", "a.*", "b"}).Draw(t, "filter"), Keep: rapid.Uint64Range(0, 2).Draw(t, "keep"),
+	}.Command())
 }
 
 // pass lets time go by and ticks.
@@ -247,10 +248,10 @@ func TestResetAfterTheLimitPerSubjectChanged(t *testing.T) {
 			}
 			put := jsapi.ConsumerConfig{Durable: "c", Name: "c", AckPolicy: jsapi.AckExplicit, AckWait: time.Second, MaxDeliver: -1,
 				DeliverPolicy: jsapi.DeliverLastPerSubject, FilterSubject: "a.>"}
-			apply(m, command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: put.AppendJSON(nil)})
+			apply(m, command.PutConsumerArgs{Name: "c", Config: put.AppendJSON(nil)}.Command())
 			apply(m, command.Command{Kind: command.Deliver, Consumer: 1, Token: 1, Count: 2})
 			config.MaxMsgsPerSubject = -from
-			apply(m, command.Command{Kind: command.PutStream, Version: 2, Config: config.AppendJSON(nil)})
+			apply(m, command.PutStreamArgs{Version: 2, Config: config.AppendJSON(nil)}.Command())
 			for i, machine := range []*Machine{m, copyOf(t, m)} {
 				apply(machine, command.Command{Kind: command.Reset, Consumer: 1})
 				var seqs []uint64

@@ -42,7 +42,7 @@ func (q *queue) apply(commands ...command.Command) *jsapi.Error {
 
 func putConsumer(name, filter string) command.Command {
 	config := jsapi.ConsumerConfig{Name: name, Durable: name, AckPolicy: jsapi.AckExplicit, MaxDeliver: -1, FilterSubject: filter}
-	return command.Command{Kind: command.PutConsumer, Name: []byte(name), Config: config.AppendJSON(nil)}
+	return command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)}.Command()
 }
 
 // TestResetKeepsWhatReachedMaxDeliver resets a consumer behind messages that reached max_deliver. They stay until they are
@@ -51,7 +51,7 @@ func TestResetKeepsWhatReachedMaxDeliver(t *testing.T) {
 	for _, to := range []uint64{0, 3} {
 		q := newQueue(jsapi.InterestRetention)
 		config := jsapi.ConsumerConfig{Name: "c", Durable: "c", AckPolicy: jsapi.AckExplicit, MaxDeliver: 1}
-		q.apply(command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: config.AppendJSON(nil)})
+		q.apply(command.PutConsumerArgs{Name: "c", Config: config.AppendJSON(nil)}.Command())
 		for range 4 {
 			q.apply(command.Command{Kind: command.Publish, Subject: []byte("S.a")})
 		}
@@ -87,7 +87,7 @@ func TestSweepOfManyMessagesIsSliced(t *testing.T) {
 		}
 		q.apply(command.Command{Kind: command.Publish, Subject: []byte(subject)})
 	}
-	q.apply(command.Command{Kind: command.DeleteConsumer, Name: []byte("all")})
+	q.apply(command.DeleteConsumerArgs{Name: "all"}.Command())
 	const few = (messages + 99) / 100
 	if left := q.State().Msgs; left <= few || left > messages-retention.SweepMax*9/10 {
 		t.Fatalf("%d messages are left after one entry", left)
@@ -127,9 +127,9 @@ func TestManySweepsBecomeOne(t *testing.T) {
 		name := "c" + string(rune('A'+i))
 		q.apply(putConsumer(name, "S.big."+name))
 		q.apply(command.Command{Kind: command.Publish, Subject: []byte("S.big." + name)})
-		deletions = append(deletions, command.Command{Kind: command.DeleteConsumer, Name: []byte(name)})
+		deletions = append(deletions, command.DeleteConsumerArgs{Name: name}.Command())
 	}
-	q.apply(append([]command.Command{{Kind: command.DeleteConsumer, Name: []byte("big")}}, deletions...)...)
+	q.apply(append([]command.Command{command.DeleteConsumerArgs{Name: "big"}.Command()}, deletions...)...)
 	if q.interest.Sweeps() > retention.SweepsQueuedMax {
 		t.Fatalf("%d sweeps wait", q.interest.Sweeps())
 	}
@@ -145,7 +145,7 @@ func TestManySweepsBecomeOne(t *testing.T) {
 func TestExhaustedMessagesAreForgottenWithTheirStream(t *testing.T) {
 	q := newQueue(jsapi.WorkQueueRetention)
 	config := jsapi.ConsumerConfig{Name: "c", Durable: "c", AckPolicy: jsapi.AckExplicit, MaxDeliver: 1}
-	q.apply(command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: config.AppendJSON(nil)})
+	q.apply(command.PutConsumerArgs{Name: "c", Config: config.AppendJSON(nil)}.Command())
 	id := q.ConsumerByName("c").ID()
 	const messages = 9
 	for seq := uint64(1); seq <= messages; seq++ {
@@ -156,7 +156,7 @@ func TestExhaustedMessagesAreForgottenWithTheirStream(t *testing.T) {
 	if owed := q.ConsumerByName("c").LowestOwed(); q.State().Msgs != messages || owed != 1 {
 		t.Fatalf("%d messages, owed from %d on", q.State().Msgs, owed)
 	}
-	q.apply(command.Command{Kind: command.Purge, Text: []byte("S.a"), StreamSeq: messages})
+	q.apply(command.PurgeArgs{Filter: "S.a", Below: messages}.Command())
 	if owed := q.ConsumerByName("c").LowestOwed(); owed != messages {
 		t.Fatalf("owed from %d on", owed)
 	}
@@ -169,7 +169,7 @@ func TestRollupMovesConsumers(t *testing.T) {
 		q := newQueue(jsapi.LimitsRetention)
 		config := *q.config
 		config.MaxMsgsPerSubject, config.AllowRollup = limit, true
-		q.apply(command.Command{Kind: command.PutStream, Version: 9, Config: config.AppendJSON(nil)})
+		q.apply(command.PutStreamArgs{Version: 9, Config: config.AppendJSON(nil)}.Command())
 		rollup := header.Append(nil, header.Rollup, header.RollupAll)
 		q.apply(putConsumer("c", ""), command.Command{Kind: command.Publish, Subject: []byte("S.a")},
 			command.Command{Kind: command.Publish, Subject: []byte("S.a"), Header: rollup})

@@ -59,7 +59,7 @@ func firesSchedules(config *jsapi.StreamConfig) bool {
 func (w *writer) fire(c *command.Command) {
 	schedules, seq := &w.index.Schedules, c.StreamSeq
 	due, exists := schedules.DueOf(seq)
-	if !exists || due != c.Time || due > w.entry.Time || !firesSchedules(w.config) {
+	if !exists || due != c.Due || due > w.entry.Time || !firesSchedules(w.config) {
 		w.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}

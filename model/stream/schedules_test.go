@@ -63,7 +63,7 @@ func (s *scheduling) fire() (commands []command.Command) {
 		hdr := s.headers[due.Seq]
 		d := schedule.Due{Subject: due.Subject, Header: hdr, At: due.Due, Now: now}
 		target, hdr, _ := d.Message(hdr)
-		commands = append(commands, command.Command{Kind: command.Fire, StreamSeq: due.Seq, Time: due.Due, Subject: target, Header: hdr})
+		commands = append(commands, command.Command{Kind: command.Fire, StreamSeq: due.Seq, Due: due.Due, Subject: target, Header: hdr})
 	}
 	return commands
 }
@@ -103,7 +103,7 @@ func TestScheduleFiresOncePerDueTime(t *testing.T) {
 		s.want("a1 to2", 45)
 	}
 	early := first[0]
-	early.Time = int64(45 * time.Second)
+	early.Due = int64(45 * time.Second)
 	if s.apply(early).Err == nil {
 		t.Fatal("a schedule fires before its time")
 	}
@@ -117,12 +117,12 @@ func TestScheduleEndsWithItsMessage(t *testing.T) {
 	}
 	seq := start("S.a")
 	s.want("a1", 10)
-	s.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: seq})
+	s.apply(command.DeleteMsgArgs{Seq: seq}.Command())
 	s.want("", 0)
 	start("S.a")
 	s.publish("S.a") // an ordinary message
 	s.want("a2", 0)
-	s.apply(command.Command{Kind: command.Purge})
+	s.apply(command.PurgeArgs{}.Command())
 	start("S.a")
 	s.now = 3
 	start("S.a") // another schedule takes its place
@@ -132,7 +132,7 @@ func TestScheduleEndsWithItsMessage(t *testing.T) {
 	}
 	s.want("to1", 0)
 	start("S.a")
-	s.apply(command.Command{Kind: command.Purge})
+	s.apply(command.PurgeArgs{}.Command())
 	s.want("", 0)
 }
 

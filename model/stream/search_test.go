@@ -26,7 +26,7 @@ func (s *searched) publish(n int) {
 }
 
 func (s *searched) remove(seq uint64) {
-	c := command.Command{Kind: command.DeleteMsg, StreamSeq: seq}
+	c := command.DeleteMsgArgs{Seq: seq}.Command()
 	s.m.Apply(s.m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &c), &effect.List{})
 }
 
@@ -99,7 +99,7 @@ func TestSearchesSeeRemovalsOfTheSameEntry(t *testing.T) {
 	}
 	m.Apply(m.Applied()+1, batch, &effect.List{})
 	batch = expect(command.AppendHeader(nil, 1, 0), 7)
-	batch = command.Append(batch, &command.Command{Kind: command.DeleteMsg, StreamSeq: 2})
+	batch = command.Append(batch, new(command.DeleteMsgArgs{Seq: 2}.Command()))
 	m.Apply(m.Applied()+1, expect(batch, 1), &effect.List{})
 	if state := m.State(); state.Msgs != 2 || state.LastSeq != 3 {
 		t.Fatalf("the stream has %d messages and ends with %d, not 2 and 3", state.Msgs, state.LastSeq)

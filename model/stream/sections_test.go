@@ -53,10 +53,10 @@ func TestLargeStreamWithHolesComesBack(t *testing.T) {
 	for range 200_000 {
 		apply(command.Command{Kind: command.Publish, Subject: fmt.Appendf(nil, "s.%d", random.IntN(20_000)), Payload: []byte("x")})
 		if random.IntN(10) == 0 {
-			apply(command.Command{Kind: command.DeleteMsg, StreamSeq: 1 + random.Uint64N(m.index.Last())})
+			apply(command.DeleteMsgArgs{Seq: 1 + random.Uint64N(m.index.Last())}.Command())
 		}
 	}
-	apply(command.Command{Kind: command.Purge, StreamSeq: 100_000})
+	apply(command.PurgeArgs{Below: 100_000}.Command())
 	restored := copyOf(t, m)
 	if restored.Digest() != m.Digest() || restored.State().NumDeleted != m.State().NumDeleted {
 		t.Fatalf("digest %#x, %d deleted; want %#x, %d", restored.Digest(), restored.State().NumDeleted, m.Digest(), m.State().NumDeleted)
@@ -96,7 +96,7 @@ func TestRemovalsRewriteNoRows(t *testing.T) {
 	}
 	m.MarkClean()
 	for seq := uint64(3); seq < 10_000; seq += 7 {
-		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &command.Command{Kind: command.DeleteMsg, StreamSeq: seq}), &out)
+		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), new(command.DeleteMsgArgs{Seq: seq}.Command())), &out)
 	}
 	if got := m.DirtySections(nil); !slices.Equal(got, []uint64{section.Head, section.Live}) {
 		t.Fatalf("dirty sections %#x", got)
@@ -184,14 +184,14 @@ func TestConsumersComeBack(t *testing.T) {
 		apply(command.Command{Kind: command.Publish, Subject: []byte(s)})
 	}
 	put := jsapi.ConsumerConfig{Durable: "c", Name: "c", AckPolicy: jsapi.AckExplicit, AckWait: time.Second, FilterSubject: "a.1"}
-	apply(command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: put.AppendJSON(nil)})
+	apply(command.PutConsumerArgs{Name: "c", Config: put.AppendJSON(nil)}.Command())
 	apply(command.Command{Kind: command.Deliver, Consumer: 1, Token: 1, Count: 1})
 	put.FilterSubject = "a.2"
-	apply(command.Command{Kind: command.PutConsumer, Name: []byte("c"), Config: put.AppendJSON(nil)})
+	apply(command.PutConsumerArgs{Name: "c", Config: put.AppendJSON(nil)}.Command())
 	restored := copyOf(t, m)
 	for _, machine := range []*Machine{m, restored} {
 		// Message 1 is pending although the filters no longer select it: its removal has to end that.
-		delete := command.Append(command.AppendHeader(nil, 6, 0), &command.Command{Kind: command.DeleteMsg, StreamSeq: 1})
+		delete := command.Append(command.AppendHeader(nil, 6, 0), new(command.DeleteMsgArgs{Seq: 1}.Command()))
 		machine.Apply(machine.Applied()+1, delete, &out)
 		info, ok := machine.ConsumerInfo("c")
 		if !ok || info.NumAckPending != 0 || info.NumPending != 1 || info.Delivered.Consumer != 1 {

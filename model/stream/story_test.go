@@ -68,23 +68,24 @@ func (s *teller) tell(t *testing.T, d *datadriven.TestData) string {
 		}
 		return s.apply(c)
 	case "purge": // purge filter=a seq=3 keep=1
-		return s.apply(command.Command{Kind: command.Purge, Text: word(t, d, "filter"), StreamSeq: number(t, d, "seq"), Keep: number(t, d, "keep")})
+		return s.apply(command.PurgeArgs{Filter: string(word(t, d, "filter")), Below: number(t, d, "seq"), Keep: number(t, d, "keep")}.Command())
 	case "delete": // delete seq=3
-		return s.apply(command.Command{Kind: command.DeleteMsg, StreamSeq: number(t, d, "seq")})
+		return s.apply(command.DeleteMsgArgs{Seq: number(t, d, "seq")}.Command())
 	case "tick":
 		return s.apply(command.Command{Kind: command.Tick})
 	case "put": // put version=2, then a configuration in JSON
 		config := storyConfig(t, d.Input).AppendJSON(nil)
-		return s.apply(command.Command{Kind: command.PutStream, Version: number(t, d, "version"), Config: config})
+		return s.apply(command.PutStreamArgs{Version: number(t, d, "version"), Config: config}.Command())
 	case "consumer": // consumer name=c action=1, then a configuration in JSON
 		var config jsapi.ConsumerConfig
 		if err := json.Unmarshal([]byte(d.Input), &config); err != nil {
 			t.Fatal(err)
 		}
-		return s.apply(command.Command{Kind: command.PutConsumer, Name: word(t, d, "name"),
-			Action: uint8(number(t, d, "action")), Config: config.AppendJSON(nil)})
+		return s.apply(command.PutConsumerArgs{
+			Name: string(word(t, d, "name")), Action: command.Action(number(t, d, "action")), Config: config.AppendJSON(nil),
+		}.Command())
 	case "remove": // remove name=c consumer=1
-		return s.apply(command.Command{Kind: command.DeleteConsumer, Name: word(t, d, "name"), Consumer: number(t, d, "consumer")})
+		return s.apply(command.DeleteConsumerArgs{Name: string(word(t, d, "name")), ID: number(t, d, "consumer")}.Command())
 	case "deliver": // deliver consumer=1 count=2
 		return s.apply(command.Command{Kind: command.Deliver, Consumer: number(t, d, "consumer"), Token: 9, Count: number(t, d, "count")})
 	case "ack": // ack consumer=1 seq=1 cseq=1

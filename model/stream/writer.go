@@ -83,7 +83,7 @@ func (w *writer) publishAtomic(c *command.Command) {
 			w.storeIfWanted(&w.staged[i])
 		}
 		e := w.entry.Result()
-		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Text)
+		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Atomic.ID)
 	}
 	clear(w.staged) // do not keep the entry alive
 	w.staged = w.staged[:0]
@@ -150,11 +150,11 @@ func (w *writer) storeMirrored(c *command.Command) *jsapi.Error {
 	var p admit.Message
 	subject, _ := w.transform(c.Subject, w.transforms.mirrored...)
 	w.prepare(&p, subject, c.Header, c.Payload)
-	p.Unwanted = !w.interest.Wanted(p.Subject, c.StreamSeq)
+	p.Unwanted = !w.interest.Wanted(p.Subject, c.Origin.Seq)
 	if err := w.checker.Copy(&p); err != nil {
 		return err
 	}
-	w.storeAt(&p, c.StreamSeq, c.Time)
+	w.storeAt(&p, c.Origin.Seq, c.Origin.Time)
 	return nil
 }
 

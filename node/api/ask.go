@@ -165,7 +165,7 @@ func (a *API) streamInfo(group, version uint64, done func(*jsapi.StreamInfo, *js
 func (a *API) takeOver(group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	entry := a.backend.Catalog().ByGroup(group)
 	assert.True(entry != nil && entry.Version >= version, "the catalog has the version that is to be taken over", version)
-	put := command.Command{Kind: command.PutStream, Config: entry.JSON, Version: entry.Version}
+	put := command.PutStreamArgs{Config: entry.JSON, Version: entry.Version}.Command()
 	a.backend.Propose(group, &put, func(r *effect.Effect) {
 		s, ok := a.backend.Stream(group)
 		switch {

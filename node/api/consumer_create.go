@@ -140,7 +140,7 @@ func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
 	return nil
 }
 
-var actions = [...]uint8{
+var actions = [...]command.Action{
 	jsapi.ActionCreateOrUpdate: command.Upsert,
 	jsapi.ActionCreate:         command.CreateOnly,
 	jsapi.ActionUpdate:         command.UpdateOnly,
@@ -150,10 +150,9 @@ var actions = [...]uint8{
 // stream may have.
 func (c *call) putConsumer(entry *meta.Stream, most int) {
 	config := &c.create.Config
-	put := command.Command{
-		Kind: command.PutConsumer, Name: []byte(c.consumer), Action: actions[c.create.Action],
-		Config: config.AppendJSON(nil), Count: uint64(max(most, 0)),
-	}
+	put := command.PutConsumerArgs{
+		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
+	}.Command()
 	c.propose(entry.Group, &put, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(c.orGone(entry, r.Err))

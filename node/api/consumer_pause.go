@@ -26,9 +26,9 @@ func (c *call) consumerPause(body []byte) {
 		if request.PauseUntil != 0 {
 			config.PauseUntil = &request.PauseUntil
 		}
-		put := command.Command{
-			Kind: command.PutConsumer, Name: []byte(c.consumer), Action: command.Pause, Config: config.AppendJSON(nil),
-		}
+		put := command.PutConsumerArgs{
+			Name: c.consumer, Action: command.Pause, Config: config.AppendJSON(nil),
+		}.Command()
 		c.propose(entry.Group, &put, func(r *effect.Effect) {
 			if r.Err != nil {
 				c.refuse(c.orGone(entry, r.Err))

@@ -141,7 +141,7 @@ func (c *call) consumerDelete(body []byte) {
 		return
 	}
 	c.lookup(func(entry *meta.Stream) {
-		del := command.Command{Kind: command.DeleteConsumer, Name: []byte(c.consumer)}
+		del := command.DeleteConsumerArgs{Name: c.consumer}.Command()
 		c.propose(entry.Group, &del, func(r *effect.Effect) {
 			if r.Err != nil {
 				c.refuse(c.orGone(entry, r.Err))

@@ -38,9 +38,9 @@ func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest) {
 	if request.Filter != "" {
 		c.backend.Charge(c.account, purgeNanos)
 	}
-	purge := command.Command{
-		Kind: command.Purge, Text: []byte(request.Filter), StreamSeq: request.Sequence, Keep: request.Keep,
-	}
+	purge := command.PurgeArgs{
+		Filter: request.Filter, Below: request.Sequence, Keep: request.Keep,
+	}.Command()
 	c.propose(entry.Group, &purge, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(c.orGone(entry, r.Err))
@@ -58,10 +58,7 @@ func (c *call) msgDelete(body []byte) {
 		return
 	}
 	c.lookup(func(entry *meta.Stream) {
-		del := command.Command{Kind: command.DeleteMsg, StreamSeq: request.Seq}
-		if request.NoErase {
-			del.Keep = 1
-		}
+		del := command.DeleteMsgArgs{Seq: request.Seq, NoErase: request.NoErase}.Command()
 		c.propose(entry.Group, &del, func(r *effect.Effect) {
 			if r.Err != nil {
 				c.refuse(c.orGone(entry, r.Err))

@@ -226,7 +226,7 @@ func (r *receiving) add(c *command.Command) {
 // through queues a command that skips the sequences up to seq.
 func (r *receiving) through(seq uint64, time int64) {
 	if seq > r.last {
-		r.add(&command.Command{Kind: command.Copy, From: r.last, StreamSeq: seq, Time: time})
+		r.add(&command.Command{Kind: command.Copy, Origin: command.Origin{After: r.last, Seq: seq, Time: time}})
 		r.last = seq
 	}
 }
@@ -236,7 +236,7 @@ func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
 		for _, name := range slices.Sorted(maps.Keys(b.State.Gathered)) {
-			r.add(&command.Command{Kind: command.FollowSource, Name: []byte(name), StreamSeq: b.State.Gathered[name]})
+			r.add(new(command.FollowSourceArgs{Source: name, After: b.State.Gathered[name]}.Command()))
 		}
 		switch {
 		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0
@@ -252,7 +252,8 @@ func (r *receiving) take(b *archive.Batch) error {
 			return err
 		}
 		r.add(&command.Command{
-			Kind: command.Copy, From: r.last, StreamSeq: m.Seq, Time: m.Time, Subject: m.Subject, Header: m.Header, Payload: m.Payload,
+			Kind: command.Copy, Origin: command.Origin{After: r.last, Seq: m.Seq, Time: m.Time}, Subject: m.Subject,
+			Header: m.Header, Payload: m.Payload,
 		})
 		r.last = m.Seq
 	}
@@ -278,9 +279,9 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	if refused := r.order.Consumer(config); refused != nil {
 		return fmt.Errorf("consumer %q: %s", c.Name, refused.Description)
 	}
-	restore := command.Append(nil, &command.Command{
-		Kind: command.RestoreConsumer, Name: []byte(c.Name), Config: config.AppendJSON(nil), Text: c.Progress.AppendBinary(nil),
-	})
+	restore := command.Append(nil, new(command.RestoreConsumerArgs{
+		Name: c.Name, Config: config.AppendJSON(nil), Progress: c.Progress.AppendBinary(nil),
+	}.Command()))
 	if r.consumerBytes += len(restore); r.consumerBytes > consumerBytesMax {
 		return fmt.Errorf("%w: its consumers take more than %d bytes", archive.ErrMalformed, consumerBytesMax)
 	}

@@ -239,7 +239,7 @@ func (s *Stage) add(b *open, m *route.Message, hdr []byte) {
 
 // markLast adds the commit header to the last message of a batch that was ended by a separate marker.
 func (s *Stage) markLast(b *open) {
-	last := command.Command{Payload: b.members[b.lastStart:]}
+	last := command.Command{Atomic: command.Atomic{Members: b.members[b.lastStart:]}}
 	r := last.Members()
 	subject, hdr, payload, _ := r.Next()
 	marked := command.AppendMember(nil, subject, header.Append(hdr, header.BatchCommit, "1"), payload)

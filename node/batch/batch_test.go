@@ -34,7 +34,7 @@ func wantTaken(t *testing.T, got Outcome) {
 }
 
 func payloads(members []byte) (all []string, lastHeader string) {
-	c := command.Command{Payload: members}
+	c := command.Command{Atomic: command.Atomic{Members: members}}
 	r := c.Members()
 	for _, hdr, payload, ok := r.Next(); ok; _, hdr, payload, ok = r.Next() {
 		all, lastHeader = append(all, string(payload)), string(hdr)

@@ -281,7 +281,7 @@ func (l *line) retire() {
 		}
 		l.active = l.now
 	}
-	l.command = command.Command{Kind: command.DeleteConsumer, Name: []byte(l.name), Consumer: l.key.id}
+	l.command = command.DeleteConsumerArgs{Name: l.name, ID: l.key.id}.Command()
 	l.world.Propose(l.key.group, &l.command)
 }
 

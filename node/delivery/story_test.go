@@ -83,7 +83,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 		}
 		w.createConsumer(number(d, 0), config)
 	case "delete":
-		w.entry = append(w.entry, command.Command{Kind: command.DeleteConsumer, Consumer: number(d, 0)})
+		w.entry = append(w.entry, command.DeleteConsumerArgs{ID: number(d, 0)}.Command())
 	case "publish":
 		w.runPublish(t, d)
 	case "sub":

@@ -46,7 +46,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	case jsack.Progress:
 		c.Kind = command.Progress
 	case jsack.Term:
-		c.Kind, c.Text = command.Term, body.Reason
+		c.Kind, c.Reason = command.Term, body.Reason
 	default:
 		confirmAck(account, m.Reply)
 		return true

@@ -54,7 +54,7 @@ func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint6
 	case outcome.Refused != nil:
 		bs.engine.pubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
-		c := command.Command{Kind: command.PublishBatch, Text: id, Payload: outcome.Members}
+		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
 		whole := sizeOfBatch(g, &c)
 		if refused := bs.engine.groups.RefusesSize(g, nil, whole); refused != nil { // so far each message was checked alone
 			bs.engine.pubAckError(g, m.Reply, refused)

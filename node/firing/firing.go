@@ -169,7 +169,7 @@ func (r *Runner) publish(in *round, due stream.DueSchedule, scheduled, content *
 		return
 	}
 	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: r.world.Time(in.group)}
-	c := command.Command{Kind: command.Fire, StreamSeq: due.Seq, Time: due.Due}
+	c := command.Command{Kind: command.Fire, StreamSeq: due.Seq, Due: due.Due}
 	if target, hdr, ok := d.Message(content.Header); ok {
 		c.Subject, c.Header, c.Payload = target, hdr, content.Payload
 	}

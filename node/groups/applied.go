@@ -126,7 +126,7 @@ func (gs *Groups) serve(g *Group) {
 func (l *lifecycle) endMemoryConsumers(g *Group) {
 	for _, c := range g.Stream.Consumers() {
 		if c.Config().MemoryStorage {
-			l.groups.Propose(g, &command.Command{Kind: command.DeleteConsumer, Name: []byte(c.Name()), Consumer: c.ID()}, nil)
+			l.groups.Propose(g, new(command.DeleteConsumerArgs{Name: c.Name(), ID: c.ID()}.Command()), nil)
 		}
 	}
 }

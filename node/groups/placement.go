@@ -112,5 +112,5 @@ func (l *lifecycle) followCatalog(g *Group) {
 		return
 	}
 	g.following = g.Entry.Version
-	l.groups.Propose(g, &command.Command{Kind: command.PutStream, Config: g.Entry.JSON, Version: g.Entry.Version}, nil)
+	l.groups.Propose(g, new(command.PutStreamArgs{Config: g.Entry.JSON, Version: g.Entry.Version}.Command()), nil)
 }

@@ -195,7 +195,8 @@ func (c *Copier) delivered(a *abroad, m *Delivery) {
 	a.ready, a.delivered = true, at.ConsumerSeq
 	a.through, a.lag = at.StreamSeq, at.Pending
 	message := command.Append(nil, &command.Command{
-		Kind: command.Copy, Version: incarnationAbroad(a.f.config), StreamSeq: at.StreamSeq, Time: at.TimeNanos,
+		Kind:    command.Copy,
+		Origin:  command.Origin{Incarnation: incarnationAbroad(a.f.config), Seq: at.StreamSeq, Time: at.TimeNanos},
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 	})
 	a.kept = append(a.kept, keptMessage{at.StreamSeq, at.Pending, message})

@@ -116,7 +116,7 @@ func (c *Copier) makeFeed(q *request, copier *jsapi.Copier, source *jsapi.Stream
 		return
 	}
 	config.InactiveThreshold = 0 // its messages wait for the copy, however long that takes
-	put := command.Command{Kind: command.PutConsumer, Name: []byte(config.Name), Action: command.CreateOnly, Config: config.AppendJSON(nil)}
+	put := command.PutConsumerArgs{Name: config.Name, Action: command.CreateOnly, Config: config.AppendJSON(nil)}.Command()
 	c.world.Propose(q.group, &put, func(result *effect.Effect) {
 		if result != nil && result.Err != nil && !jsapi.CodeConsumerAlreadyExists.Is(result.Err) {
 			c.respond(q, &response{failed: result.Err.Description})
@@ -183,7 +183,7 @@ func (c *Copier) removeFeeds(group uint64) {
 			if state == nil || !state.Config().Sourcing || uses(copiers, origin.Name(), name) {
 				continue
 			}
-			remove := command.Command{Kind: command.DeleteConsumer, Name: []byte(name), Consumer: state.ID()}
+			remove := command.DeleteConsumerArgs{Name: name, ID: state.ID()}.Command()
 			c.world.Propose(group, &remove, func(result *effect.Effect) {
 				if result == nil {
 					c.abandon(group, name)

@@ -212,8 +212,7 @@ func (c *Copier) begin(f *follower, r *response) {
 		return
 	}
 	f.scanned = 0
-	kind, _ := f.kinds()
-	c.propose(f, &command.Command{Kind: kind, Name: []byte(f.source), Version: r.incarnation, Keep: before, StreamSeq: r.through}, c.applied(f))
+	c.propose(f, new(f.followCommand(r.incarnation, before, r.through)), c.applied(f))
 }
 
 // proposeMessages proposes the messages of a response. Each names the sequence of the one before, so that it is refused when
@@ -231,12 +230,12 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	}
 	done := c.applied(f)
 	for m := (command.Command{}); batch.Next(&m); {
-		if m.Kind != command.Copy || m.StreamSeq <= through || m.StreamSeq > r.through || m.Version != r.incarnation {
+		if m.Kind != command.Copy || m.Origin.Seq <= through || m.Origin.Seq > r.through || m.Origin.Incarnation != r.incarnation {
 			continue // a purge has moved the mirror beyond it, or it is not what was asked for
 		}
 		// The origin has checked expectations, and that batches are whole. They mean nothing in the mirror.
 		m.Header = header.DeletePrefix(header.DeletePrefix(m.Header, "Nats-Expected-"), "Nats-Batch-")
-		m.From, through = through, m.StreamSeq
+		m.Origin.After, through = through, m.Origin.Seq
 		if f.source != "" {
 			f.gather(&m)
 		}
@@ -246,8 +245,10 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	case f.proposed > 0:
 	case f.scanned-through > skipMax:
 		// Nothing matches the filter for long: record the position, so that the next leader need not scan all that again.
-		_, kind := f.kinds()
-		c.propose(f, &command.Command{Kind: kind, Name: []byte(f.source), Version: r.incarnation, From: through, StreamSeq: f.scanned}, done)
+		kind := f.copyKind()
+		c.propose(f, &command.Command{
+			Kind: kind, Origin: command.Origin{Source: []byte(f.source), Incarnation: r.incarnation, After: through, Seq: f.scanned},
+		}, done)
 	default:
 		f.err = nil
 		c.request(f)

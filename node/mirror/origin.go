@@ -202,7 +202,7 @@ func (c *Copier) wasRead(r *reading) {
 			continue
 		}
 		out.batch = command.Append(out.batch, &command.Command{
-			Kind: command.Copy, Version: out.incarnation, StreamSeq: known.Seq, Time: known.Time,
+			Kind: command.Copy, Origin: command.Origin{Incarnation: out.incarnation, Seq: known.Seq, Time: known.Time},
 			Subject: []byte(known.Subject), Header: read.msg.Header, Payload: read.msg.Payload,
 		})
 	}

@@ -36,12 +36,20 @@ func (f *follower) copied(into *stream.Machine) stream.Copied {
 	return into.Sourced(f.source)
 }
 
-// kinds are the commands that begin to copy, and that copy a message.
-func (f *follower) kinds() (follow, message command.Kind) {
+// followCommand returns the command that switches from the incarnation previous to another one.
+func (f *follower) followCommand(incarnation, previous, after uint64) command.Command {
 	if f.source == "" {
-		return command.Follow, command.Copy
+		return command.FollowArgs{Incarnation: incarnation, Previous: previous, After: after}.Command()
 	}
-	return command.FollowSource, command.CopySource
+	return command.FollowSourceArgs{Source: f.source, Incarnation: incarnation, Previous: previous, After: after}.Command()
+}
+
+// copyKind returns the kind of command that copies a message.
+func (f *follower) copyKind() command.Kind {
+	if f.source == "" {
+		return command.Copy
+	}
+	return command.CopySource
 }
 
 // failure is the error that info shows.
@@ -60,15 +68,15 @@ func (f *follower) failure(reason string) *jsapi.Error {
 // gather converts an origin's message for the sourcing stream. It applies the subject transforms and adds the Nats-Stream-Source header
 // (stream, sequence, filter, transform, subject, identity), unless the headers would become too large.
 func (f *follower) gather(m *command.Command) {
-	m.Kind, m.Name = command.CopySource, []byte(f.source)
+	m.Kind, m.Origin.Source = command.CopySource, []byte(f.source)
 	name, selection, _ := strings.Cut(f.source, " ")
 	m.Header = header.Delete(m.Header, header.StreamSource)
-	origin := fmt.Sprintf("%s %d %s %s %s", name, m.StreamSeq, selection, m.Subject, f.identity)
+	origin := fmt.Sprintf("%s %d %s %s %s", name, m.Origin.Seq, selection, m.Subject, f.identity)
 	if hdr := header.Append(m.Header, header.StreamSource, origin); len(hdr) <= math.MaxUint16 {
 		m.Header = hdr
 	}
 	for _, mapping := range f.mappings {
-		if to, applies := mapping.Append(nil, m.Subject, uint32(m.StreamSeq)*0x9e3779b1); applies {
+		if to, applies := mapping.Append(nil, m.Subject, uint32(m.Origin.Seq)*0x9e3779b1); applies {
 			m.Subject = to
 			return
 		}

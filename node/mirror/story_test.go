@@ -78,8 +78,8 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		w.update(word(d, 0), config(t, d))
 	case "consumer":
 		policy := cmp.Or(d.Input, "flow_control")
-		put := command.Command{Kind: command.PutConsumer, Name: []byte(word(d, 1))}
-		put.Config = []byte(`{"durable_name":"` + word(d, 1) + `","deliver_subject":"d","max_ack_pending":9,"ack_policy":"` + policy + `"}`)
+		config := []byte(`{"durable_name":"` + word(d, 1) + `","deliver_subject":"d","max_ack_pending":9,"ack_policy":"` + policy + `"}`)
+		put := command.PutConsumerArgs{Name: word(d, 1), Config: config}.Command()
 		w.byName(word(d, 0)).propose(&put, nil)
 	case "remove":
 		w.remove(word(d, 0))
@@ -90,9 +90,9 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 			w.byName(word(d, 0)).propose(&command.Command{Kind: command.Publish, Subject: []byte(word(d, i+1))}, nil)
 		}
 	case "delete":
-		w.byName(word(d, 0)).propose(&command.Command{Kind: command.DeleteMsg, StreamSeq: number(t, d, 1)}, nil)
+		w.byName(word(d, 0)).propose(new(command.DeleteMsgArgs{Seq: number(t, d, 1)}.Command()), nil)
 	case "purge":
-		w.byName(word(d, 0)).propose(&command.Command{Kind: command.Purge}, nil)
+		w.byName(word(d, 0)).propose(new(command.PurgeArgs{}.Command()), nil)
 	case "cold":
 		w.cold = on
 	case "read":

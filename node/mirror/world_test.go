@@ -304,7 +304,7 @@ func (w *fakeWorld) originFound(name string) {
 func (w *fakeWorld) update(name string, config *jsapi.StreamConfig) {
 	f := w.byName(name)
 	before := &jsapi.Copier{Account: "A", Config: f.machine.Config()}
-	f.propose(&command.Command{Kind: command.PutStream, Config: config.AppendJSON(nil), Version: f.machine.ConfigVersion() + 1}, nil)
+	f.propose(new(command.PutStreamArgs{Config: config.AppendJSON(nil), Version: f.machine.ConfigVersion() + 1}.Command()), nil)
 	w.apply(f)
 	w.server(f.leader).copier.Configure(f.group)
 	w.abandon(before)

@@ -13,7 +13,7 @@ const ProposalBytesMax = 8 << 20
 
 // Oversized returns the error for a command of the API that is too large to be proposed, or nil.
 func Oversized(c *command.Command) *jsapi.Error {
-	size := len(c.Account) + len(c.Name) + len(c.Config) + len(c.Text)
+	size := c.ArgsSize()
 	if size <= ProposalBytesMax {
 		return nil
 	}

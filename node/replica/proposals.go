@@ -103,7 +103,7 @@ func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)
 }
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
-	b := p.batchFor(len(c.Payload))
+	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
 	before := b.bytes()
 	b.data = command.Append(b.data, c)
 	b.addOrigin(reply, done)

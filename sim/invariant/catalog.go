@@ -125,11 +125,12 @@ func (ch *Checker) markRemoved(s *meta.Stream) {
 
 // proposed checks a catalog command that a server forwards to the leader or, as the leader, appends.
 func (m *Monitor) proposed(c *command.Command) {
-	if c.Kind != command.Settle || m.Node == nil || m.checker.hidden(wal.GroupID(c.Version)) {
+	report, ok := c.Args.(command.SettleArgs)
+	if !ok || m.Node == nil || m.checker.hidden(wal.GroupID(report.Group)) {
 		return
 	}
 	if catalog := m.Catalog(); catalog != nil {
-		if s := catalog.ByGroup(c.Version); s != nil && s.Placement == c.Keep {
+		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement {
 			m.checker.checkSettled(m, s)
 		}
 	}

@@ -196,10 +196,10 @@ func commandText(c *command.Command) string {
 	switch {
 	case len(c.Subject) > 0:
 		return fmt.Sprintf("%s %s", c.Kind, c.Subject)
-	case len(c.Name) > 0:
-		return fmt.Sprintf("%s %s", c.Kind, c.Name)
-	case c.StreamSeq > 0:
-		return fmt.Sprintf("%s message %d", c.Kind, c.StreamSeq)
+	case c.Target() != "":
+		return fmt.Sprintf("%s %s", c.Kind, c.Target())
+	case c.Seq() > 0:
+		return fmt.Sprintf("%s message %d", c.Kind, c.Seq())
 	}
 	return c.Kind.String()
 }

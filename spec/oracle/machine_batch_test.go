@@ -27,7 +27,7 @@ func (r *machineRun) atomicBatch() {
 		what += fmt.Sprintf(", %s %q %d", d.Subject, d.Header, len(d.Payload))
 	}
 	last, err := r.oracle.PublishBatch(r.now, drafts)
-	r.do(command.Command{Kind: command.PublishBatch, Text: []byte("b"), Payload: members}, what,
+	r.do(command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: []byte("b"), Members: members}}, what,
 		text(err, "batch b of %d, last %d", len(drafts), last))
 }
 

@@ -106,27 +106,30 @@ func (r *machineRun) archive() {
 	}
 	last := uint64(0)
 	add := func(c command.Command) {
-		if c.StreamSeq > last {
-			c.Kind, c.From = command.Copy, last
+		if c.Origin.Seq > last {
+			c.Kind, c.Origin.After = command.Copy, last
 			apply(c)
-			last = c.StreamSeq
+			last = c.Origin.Seq
 		}
 	}
 	if r.oracle.First == 1 && r.oracle.Last == 0 {
 		apply(command.Command{Kind: command.Copy})
 	}
 	if r.oracle.First > 0 {
-		add(command.Command{StreamSeq: r.oracle.First - 1})
+		add(command.Command{Origin: command.Origin{Seq: r.oracle.First - 1}})
 	}
 	for _, msg := range r.oracle.Messages {
-		add(command.Command{StreamSeq: msg.Seq, Time: msg.Time, Subject: []byte(msg.Subject), Header: []byte(msg.Header), Payload: []byte(msg.Payload)})
+		add(command.Command{
+			Origin: command.Origin{Seq: msg.Seq, Time: msg.Time}, Subject: []byte(msg.Subject), Header: []byte(msg.Header),
+			Payload: []byte(msg.Payload),
+		})
 	}
-	add(command.Command{StreamSeq: r.oracle.Last, Time: r.oracle.LastTime})
+	add(command.Command{Origin: command.Origin{Seq: r.oracle.Last, Time: r.oracle.LastTime}})
 	for _, s := range m.Consumers() {
 		progress := s.Export()
-		apply(command.Command{Kind: command.RestoreConsumer, Name: []byte(s.Name()), Config: s.Config().AppendJSON(nil), Text: progress.AppendBinary(nil)})
+		apply(command.RestoreConsumerArgs{Name: s.Name(), Config: s.Config().AppendJSON(nil), Progress: progress.AppendBinary(nil)}.Command())
 	}
-	apply(command.Command{Kind: command.PutStream, Version: 2, Config: m.Config().AppendJSON(nil)})
+	apply(command.PutStreamArgs{Version: 2, Config: m.Config().AppendJSON(nil)}.Command())
 	r.trace = append(r.trace, "archive")
 	want, got := m.State(), restored.State()
 	r.compare("restored stream", fmt.Sprint(got.Msgs, got.Bytes, got.FirstSeq, got.LastSeq, got.NumSubjects, got.Consumers),

@@ -86,7 +86,7 @@ func (r *machineRun) fire() {
 		at := schedule.Due{Subject: m.Subject, Header: []byte(m.Header), At: m.Due, Now: r.now}
 		target, hdr, _ := at.Message([]byte(content.Header))
 		commands = append(commands, command.Command{
-			Kind: command.Fire, StreamSeq: m.Seq, Time: m.Due, Subject: target, Header: hdr, Payload: []byte(content.Payload),
+			Kind: command.Fire, StreamSeq: m.Seq, Due: m.Due, Subject: target, Header: hdr, Payload: []byte(content.Payload),
 		})
 	}
 	for range oneOf(r.t, "leaders", 1, 1, 2) {

@@ -197,7 +197,7 @@ func (r *machineRun) copy() {
 			before = uint64(rapid.IntRange(0, 2).Draw(r.t, "before"))
 		}
 		after := oneOf[uint64](r.t, "after", 0, 0, 3, has.Through+1, 500)
-		r.do(command.Command{Kind: command.Follow, Version: next, Keep: before, StreamSeq: after},
+		r.do(command.FollowArgs{Incarnation: next, Previous: before, After: after}.Command(),
 			fmt.Sprintf("follow %d after %d behind %d", next, before, after), text(r.oracle.Follow(next, before, after), ""))
 		return
 	}
@@ -215,8 +215,8 @@ func (r *machineRun) copy() {
 		m = oracle.Message{Seq: m.Seq}
 	}
 	r.do(command.Command{
-		Kind: command.Copy, Version: incarnation, From: from, StreamSeq: m.Seq, Time: m.Time, Subject: []byte(m.Subject),
-		Header: []byte(m.Header), Payload: []byte(m.Payload),
+		Kind: command.Copy, Origin: command.Origin{Incarnation: incarnation, After: from, Seq: m.Seq, Time: m.Time},
+		Subject: []byte(m.Subject), Header: []byte(m.Header), Payload: []byte(m.Payload),
 	}, fmt.Sprintf("copy %d of %d behind %d: %s %q", m.Seq, incarnation, from, m.Subject, m.Header), text(r.oracle.Copy(incarnation, from, m), ""))
 }
 
@@ -226,7 +226,7 @@ func (r *machineRun) copySource() {
 	has := r.oracle.Sourced[source]
 	if has.Incarnation == 0 || oneOf(r.t, "another", false, false, false, false, false, false, true) {
 		next, after := has.Incarnation+uint64(rapid.IntRange(0, 1).Draw(r.t, "next")), oneOf[uint64](r.t, "after", 0, 3)
-		r.do(command.Command{Kind: command.FollowSource, Name: []byte(source), Version: next, Keep: has.Incarnation, StreamSeq: after},
+		r.do(command.FollowSourceArgs{Source: source, Incarnation: next, Previous: has.Incarnation, After: after}.Command(),
 			fmt.Sprintf("follow %d of %s behind %d", next, source, after), text(r.oracle.FollowSource(source, next, has.Incarnation, after), ""))
 		return
 	}
@@ -244,8 +244,9 @@ func (r *machineRun) copySource() {
 		d = oracle.Draft{}
 	}
 	r.do(command.Command{
-		Kind: command.CopySource, Name: []byte(source), Version: has.Incarnation, From: from, StreamSeq: seq, Subject: []byte(d.Subject),
-		Header: []byte(d.Header), Payload: []byte(d.Payload),
+		Kind:    command.CopySource,
+		Origin:  command.Origin{Source: []byte(source), Incarnation: has.Incarnation, After: from, Seq: seq},
+		Subject: []byte(d.Subject), Header: []byte(d.Header), Payload: []byte(d.Payload),
 	}, fmt.Sprintf("copy %d of %s behind %d: %s %q", seq, source, from, d.Subject, d.Header),
 		text(r.oracle.CopySource(r.now, oracle.SourceMessage{Draft: d, Source: source, Incarnation: has.Incarnation, From: from, Seq: seq}), ""))
 }
@@ -267,7 +268,7 @@ func (r *machineRun) bulk() {
 
 func (r *machineRun) delete() {
 	seq := r.drawSeq("delete")
-	r.do(command.Command{Kind: command.DeleteMsg, StreamSeq: seq}, fmt.Sprint("delete ", seq), text(r.oracle.Delete(seq), ""))
+	r.do(command.DeleteMsgArgs{Seq: seq}.Command(), fmt.Sprint("delete ", seq), text(r.oracle.Delete(seq), ""))
 }
 
 func (r *machineRun) purge() {
@@ -284,7 +285,7 @@ func (r *machineRun) purge() {
 		seq, keep = 2, 1
 	}
 	n, err := r.oracle.Purge(filter, seq, keep)
-	r.do(command.Command{Kind: command.Purge, Text: []byte(filter), StreamSeq: seq, Keep: keep},
+	r.do(command.PurgeArgs{Filter: filter, Below: seq, Keep: keep}.Command(),
 		fmt.Sprintf("purge %q seq %d keep %d", filter, seq, keep), text(err, "purged %d", n))
 }
 
@@ -324,7 +325,7 @@ func (r *machineRun) update() {
 	r.version++
 	r.oracle.Update(next)
 	config := next.AppendJSON(nil)
-	r.do(command.Command{Kind: command.PutStream, Config: config, Version: r.version}, "update "+brief(next), "")
+	r.do(command.PutStreamArgs{Config: config, Version: r.version}.Command(), "update "+brief(next), "")
 }
 
 func (r *machineRun) tick() {
@@ -413,7 +414,7 @@ func (r *machineRun) putConsumer() {
 		existing.UpdateConfig(config)
 	}
 	text := config.AppendJSON(nil)
-	r.do(command.Command{Kind: command.PutConsumer, Action: action, Name: []byte(name), Config: text},
+	r.do(command.PutConsumerArgs{Action: action, Name: name, Config: text}.Command(),
 		fmt.Sprintf("put consumer %s action %d %s", name, action, text[bytes.Index(text, []byte("deliver_policy")):]), want)
 }
 
@@ -425,7 +426,7 @@ func (r *machineRun) deleteConsumer() {
 	}
 	delete(r.ids, name)
 	r.handoffs = slices.DeleteFunc(r.handoffs, func(d delivered) bool { return d.name == name })
-	r.do(command.Command{Kind: command.DeleteConsumer, Name: []byte(name)}, "delete consumer "+name, want)
+	r.do(command.DeleteConsumerArgs{Name: name}.Command(), "delete consumer "+name, want)
 }
 
 // pause pauses a consumer, or has it resume.
@@ -443,7 +444,7 @@ func (r *machineRun) pause() {
 	if at := jsapi.Time(until); at != 0 {
 		config.PauseUntil = &at
 	}
-	r.do(command.Command{Kind: command.PutConsumer, Action: command.Pause, Name: []byte(c.Name), Config: config.AppendJSON(nil)},
+	r.do(command.PutConsumerArgs{Action: command.Pause, Name: c.Name, Config: config.AppendJSON(nil)}.Command(),
 		fmt.Sprintf("pause %s until %d", c.Name, until), "")
 }
 
@@ -483,7 +484,7 @@ func (r *machineRun) ack() {
 	want := ""
 	switch kind := oneOf(r.t, "kind", "ack", "ack", "ack", "nak", "nak", "term", "progress", "release"); kind {
 	case "term":
-		cmd.Kind, cmd.Text = command.Term, []byte("why")
+		cmd.Kind, cmd.Reason = command.Term, []byte("why")
 		want = fmt.Sprintf("answered %v", c.Term(d.seq))
 	case "ack":
 		cmd.Kind = command.Ack

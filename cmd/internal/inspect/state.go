@@ -15,9 +15,6 @@ import (
 	"weir/node/event"
 )
 
-// entryTextMax bounds how much of a subject, name or configuration a line shows.
-const entryTextMax = 120
-
 // machine is the common interface of the stream and catalog state machines.
 type machine interface {
 	RestoreSection(id uint64, data []byte) error
@@ -135,14 +132,6 @@ func fresh(entry *meta.Stream, g *wal.Group) (*stream.Machine, error) {
 	}), nil
 }
 
-// kinds names the commands.
-var kinds = map[command.Kind]string{
-	command.Publish: "publish", command.PutConsumer: "put consumer", command.DeleteConsumer: "delete consumer", command.Deliver: "deliver",
-	command.Ack: "ack", command.Nak: "nak", command.Progress: "progress", command.Term: "term", command.Release: "release", command.Reset: "reset",
-	command.Tick: "tick", command.Purge: "purge", command.DeleteMsg: "delete message", command.PutStream: "put stream",
-	command.CreateStream: "create stream", command.UpdateStream: "update stream", command.DeleteStream: "delete stream",
-}
-
 // entry prints one entry of the log and the commands in it.
 func (l *look) entry(e *wal.Entry) {
 	fmt.Fprintf(l.Out, "    entry %d, term %d, %d bytes", e.Index, e.Term, len(e.Data))
@@ -162,49 +151,9 @@ func (l *look) entry(e *wal.Entry) {
 	fmt.Fprintf(l.Out, ", time %s\n", stamp(r.Time()))
 	var c command.Command
 	for r.Next(&c) {
-		fmt.Fprintf(l.Out, "      %s\n", describe(&c))
+		fmt.Fprintf(l.Out, "      %s\n", &c)
 	}
 	if err := r.Err(); err != nil {
 		fmt.Fprintf(l.Out, "      DAMAGE: %v\n", err)
 	}
-}
-
-// describe prints the fields of a command that are set.
-func describe(c *command.Command) string {
-	var b strings.Builder
-	name := kinds[c.Kind]
-	if name == "" {
-		name = fmt.Sprintf("command %d", c.Kind)
-	}
-	b.WriteString(name)
-	for _, text := range []struct {
-		label string
-		value []byte
-	}{{"subject", c.Subject}, {"account", c.Account}, {"name", c.Name}, {"text", c.Text}, {"config", c.Config}} {
-		if len(text.value) > 0 {
-			fmt.Fprintf(&b, " %s %s", text.label, shorten(text.value))
-		}
-	}
-	if c.Kind == command.Publish {
-		fmt.Fprintf(&b, " header %d bytes payload %d bytes", len(c.Header), len(c.Payload))
-	}
-	for _, number := range []struct {
-		label string
-		value uint64
-	}{
-		{"consumer", c.Consumer}, {"stream sequence", c.StreamSeq}, {"consumer sequence", c.ConsumerSeq}, {"deliveries", c.Deliveries},
-		{"token", c.Token}, {"count", c.Count}, {"max bytes", c.MaxBytes}, {"delay ns", uint64(c.Delay)}, {"keep", c.Keep}, {"version", c.Version},
-	} {
-		if number.value != 0 {
-			fmt.Fprintf(&b, " %s %d", number.label, number.value)
-		}
-	}
-	return b.String()
-}
-
-func shorten(text []byte) string {
-	if len(text) > entryTextMax {
-		return fmt.Sprintf("%q...", text[:entryTextMax])
-	}
-	return fmt.Sprintf("%q", text)
 }

@@ -17,13 +17,13 @@ import (
 func (s *Set) Apply(c *command.Command) {
 	switch c.Kind {
 	case command.PutConsumer:
-		s.put(c)
+		s.put(c.Args.(command.PutConsumerArgs))
 		return
 	case command.RestoreConsumer:
-		s.restore(c)
+		s.restore(c.Args.(command.RestoreConsumerArgs))
 		return
 	case command.DeleteConsumer:
-		s.delete(c)
+		s.delete(c.Args.(command.DeleteConsumerArgs))
 		return
 	}
 	m := s.find(c.Consumer)
@@ -44,7 +44,7 @@ func (s *Set) Apply(c *command.Command) {
 	case command.Progress:
 		state.Progress(s.entry, delivery)
 	case command.Term:
-		state.Term(s.entry, delivery, string(c.Text))
+		state.Term(s.entry, delivery, string(c.Reason))
 	case command.Release:
 		state.Release(s.entry, delivery)
 	case command.Reset:
@@ -67,10 +67,10 @@ func (s *Set) rejectMissing(c *command.Command) {
 	f.Consumer, f.Err = c.Consumer, jsapi.CodeConsumerNotFound.Err()
 }
 
-func (s *Set) put(c *command.Command) {
+func (s *Set) put(c command.PutConsumerArgs) {
 	config, err := jsapi.ParseConsumerConfig(c.Config)
 	assert.True(err == nil, "configuration of a consumer in the log is well-formed", s.entry.Index, uint64(len(c.Config)))
-	existing := s.findName(string(c.Name))
+	existing := s.findName(c.Name)
 	switch {
 	case existing == nil:
 	case c.Action == command.Pause:
@@ -84,7 +84,7 @@ func (s *Set) put(c *command.Command) {
 	case existing == nil && c.Action == command.UpdateOnly:
 		s.entry.Reject(jsapi.CodeConsumerDoesNotExist.Err())
 	case existing == nil:
-		s.create(string(c.Name), config, c.Count)
+		s.create(c.Name, config, c.AccountMax)
 	case existing.state.Config().Equal(config): // creating is idempotent
 		s.entry.Result().Consumer = existing.id
 	case c.Action == command.CreateOnly:
@@ -172,9 +172,9 @@ func (s *Set) reset(c *command.Command, m *member) {
 	r.Consumer, r.Seq = c.Consumer, seq
 }
 
-func (s *Set) delete(c *command.Command) {
-	m := s.findName(string(c.Name))
-	if m == nil || c.Consumer != 0 && c.Consumer != m.id {
+func (s *Set) delete(c command.DeleteConsumerArgs) {
+	m := s.findName(c.Name)
+	if m == nil || c.ID != 0 && c.ID != m.id {
 		s.entry.Reject(jsapi.CodeConsumerNotFound.Err())
 		return
 	}
@@ -189,20 +189,20 @@ func (s *Set) delete(c *command.Command) {
 }
 
 // restore adds a consumer from an archive, with the progress that it had there.
-func (s *Set) restore(c *command.Command) {
+func (s *Set) restore(c command.RestoreConsumerArgs) {
 	config, err := jsapi.ParseConsumerConfig(c.Config)
-	progress, malformed := consumer.ParseProgress(c.Text)
+	progress, malformed := consumer.ParseProgress(c.Progress)
 	switch {
 	case !s.config.Restoring() || err != nil || malformed != nil:
 		s.entry.Reject(jsapi.CodeBadRequest.Err())
 		return
-	case s.findName(string(c.Name)) != nil: // a retry
-		s.entry.Result().Consumer = s.findName(string(c.Name)).id
+	case s.findName(c.Name) != nil: // a retry
+		s.entry.Result().Consumer = s.findName(c.Name).id
 		return
 	}
 	before := len(s.entry.Out.Effects)
-	s.create(string(c.Name), config, 0)
-	if m := s.findName(string(c.Name)); m != nil {
+	s.create(c.Name, config, 0)
+	if m := s.findName(c.Name); m != nil {
 		if s.modify(m).Resume(&progress) {
 			s.markRefiltered(m)
 		}

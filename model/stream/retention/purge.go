@@ -12,13 +12,13 @@ import (
 )
 
 // Purge applies a Purge command.
-func (r *Remover) Purge(c *command.Command, config *jsapi.StreamConfig) {
-	filter := string(c.Text)
+func (r *Remover) Purge(c command.PurgeArgs, config *jsapi.StreamConfig) {
+	filter := c.Filter
 	if filter == ">" {
 		filter = ""
 	}
 	switch {
-	case c.StreamSeq > 0 && c.Keep > 0, c.StreamSeq > index.SeqMax:
+	case c.Below > 0 && c.Keep > 0, c.Below > index.SeqMax:
 		r.entry.Reject(jsapi.CodeBadRequest.Err())
 		return
 	case config.Sealed:
@@ -32,13 +32,13 @@ func (r *Remover) Purge(c *command.Command, config *jsapi.StreamConfig) {
 	var count uint64
 	switch {
 	case filter != "":
-		count = r.PurgeFilter(filter, c.StreamSeq, c.Keep)
+		count = r.PurgeFilter(filter, c.Below, c.Keep)
 	case c.Keep > 0:
 		count = r.PurgeBelow(r.boundOfKept(c.Keep))
-	case c.StreamSeq == 1:
+	case c.Below == 1:
 		// Nothing lies below sequence 1, and the start of a new stream must stay at 0.
-	case c.StreamSeq > 0:
-		count = r.PurgeBelow(c.StreamSeq)
+	case c.Below > 0:
+		count = r.PurgeBelow(c.Below)
 	default:
 		count = r.PurgeBelow(r.index.Last() + 1)
 	}
@@ -117,8 +117,8 @@ func (r *Remover) RollupAll(seq uint64) {
 }
 
 // Delete applies a DeleteMsg command.
-func (r *Remover) Delete(c *command.Command, config *jsapi.StreamConfig) {
-	seq := c.StreamSeq
+func (r *Remover) Delete(c command.DeleteMsgArgs, config *jsapi.StreamConfig) {
+	seq := c.Seq
 	file := config.Storage == jsapi.FileStorage // nats-server's file store has more specific errors
 	switch {
 	case config.Sealed:
@@ -133,7 +133,7 @@ func (r *Remover) Delete(c *command.Command, config *jsapi.StreamConfig) {
 		r.entry.Reject(jsapi.CodeSequenceNotFound.With(strconv.FormatUint(seq, 10)))
 	default:
 		r.remove(seq, consumer.Deleted)
-		if c.Keep == 0 {
+		if !c.NoErase {
 			r.erase(seq)
 		}
 		r.entry.Result().Count = 1

@@ -17,7 +17,7 @@ func (s *Shadow) forget(name string) {
 }
 
 // putConsumer creates or changes a consumer, by the rules that the state machine has for the two.
-func (s *Shadow) putConsumer(c *command.Command) (lost string) {
+func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 	config, err := jsapi.ParseConsumerConfig(c.Config)
 	if err != nil {
 		return err.Error()
@@ -25,7 +25,7 @@ func (s *Shadow) putConsumer(c *command.Command) (lost string) {
 	if config.AckPolicy == jsapi.AckFlowControl {
 		return "a consumer is acknowledged by flow control"
 	}
-	name := string(c.Name)
+	name := c.Name
 	existing := s.stream.Consumer(name)
 	if c.Action == command.Pause {
 		if existing != nil {
@@ -54,8 +54,8 @@ func (s *Shadow) putConsumer(c *command.Command) (lost string) {
 }
 
 // full reports whether the stream, or its account, may have no further consumer.
-func (s *Shadow) full(c *command.Command, config *jsapi.ConsumerConfig) bool {
-	if c.Count > 0 && uint64(len(s.stream.Consumers)) >= c.Count {
+func (s *Shadow) full(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
+	if c.AccountMax > 0 && uint64(len(s.stream.Consumers)) >= c.AccountMax {
 		return true
 	}
 	counted := 0

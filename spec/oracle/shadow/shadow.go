@@ -95,23 +95,26 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	case command.Tick:
 		o.Tick(now)
 	case command.Purge:
-		_, _ = o.Purge(string(c.Text), c.StreamSeq, c.Keep)
+		c := c.Args.(command.PurgeArgs)
+		_, _ = o.Purge(c.Filter, c.Below, c.Keep)
 	case command.DeleteMsg:
-		_ = o.Delete(c.StreamSeq)
+		c := c.Args.(command.DeleteMsgArgs)
+		_ = o.Delete(c.Seq)
 	case command.PutStream:
-		return s.update(c)
+		return s.update(c.Args.(command.PutStreamArgs))
 	case command.Follow, command.Copy, command.FollowSource, command.CopySource:
 		s.copy(c)
 	case command.Fire:
 		if len(c.Subject) == 0 {
 			return "a schedule is never due again"
 		}
-		_ = o.Fire(now, oracle.Message{Seq: c.StreamSeq, Due: c.Time}, draftOf(c))
+		_ = o.Fire(now, oracle.Message{Seq: c.StreamSeq, Due: c.Due}, draftOf(c))
 	case command.PutConsumer:
-		return s.putConsumer(c)
+		return s.putConsumer(c.Args.(command.PutConsumerArgs))
 	case command.DeleteConsumer:
-		name := string(c.Name)
-		if c.Consumer == 0 || s.names[c.Consumer] == name {
+		c := c.Args.(command.DeleteConsumerArgs)
+		name := c.Name
+		if c.ID == 0 || s.names[c.ID] == name {
 			o.DeleteConsumer(name)
 			s.forget(name)
 		}
@@ -128,7 +131,7 @@ func draftOf(c *command.Command) oracle.Draft {
 }
 
 // update gives the stream a new configuration.
-func (s *Shadow) update(c *command.Command) (lost string) {
+func (s *Shadow) update(c command.PutStreamArgs) (lost string) {
 	if c.Version <= s.version {
 		return ""
 	}
@@ -149,16 +152,18 @@ func (s *Shadow) copy(c *command.Command) {
 	o := s.stream
 	switch c.Kind {
 	case command.Follow:
-		_ = o.Follow(c.Version, c.Keep, c.StreamSeq)
+		c := c.Args.(command.FollowArgs)
+		_ = o.Follow(c.Incarnation, c.Previous, c.After)
 	case command.Copy:
-		_ = o.Copy(c.Version, c.From, oracle.Message{
-			Seq: c.StreamSeq, Time: c.Time, Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload),
+		_ = o.Copy(c.Origin.Incarnation, c.Origin.After, oracle.Message{
+			Seq: c.Origin.Seq, Time: c.Origin.Time, Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload),
 		})
 	case command.FollowSource:
-		_ = o.FollowSource(string(c.Name), c.Version, c.Keep, c.StreamSeq)
+		c := c.Args.(command.FollowSourceArgs)
+		_ = o.FollowSource(c.Source, c.Incarnation, c.Previous, c.After)
 	case command.CopySource:
 		_ = o.CopySource(s.clock, oracle.SourceMessage{
-			Draft: draftOf(c), Source: string(c.Name), Incarnation: c.Version, From: c.From, Seq: c.StreamSeq,
+			Draft: draftOf(c), Source: string(c.Origin.Source), Incarnation: c.Origin.Incarnation, From: c.Origin.After, Seq: c.Origin.Seq,
 		})
 	}
 }

@@ -1,0 +1,354 @@
+package command
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"weir/model/fields"
+)
+
+// Args are the arguments of an infrequent kind of command. The fields are encoded in the order of their declaration.
+type Args interface {
+	// Command returns the command with these arguments.
+	Command() Command
+	append(dst []byte) []byte
+}
+
+// Action says how PutConsumer treats an existing or missing consumer. The values are part of the log format.
+type Action uint8
+
+// The actions.
+const (
+	Upsert     Action = 0 // create or update
+	CreateOnly Action = 1 // reject an existing consumer with another configuration
+	UpdateOnly Action = 2 // reject a missing consumer
+	Pause      Action = 3 // change only pause_until of an existing consumer
+)
+
+var actionNames = [...]string{Upsert: "upsert", CreateOnly: "create", UpdateOnly: "update", Pause: "pause"}
+
+// String implements fmt.Stringer.
+func (a Action) String() string {
+	if int(a) < len(actionNames) {
+		return actionNames[a]
+	}
+	return fmt.Sprintf("Action(%d)", uint8(a))
+}
+
+// PutConsumerArgs are the arguments of PutConsumer.
+type PutConsumerArgs struct {
+	Action Action
+	Name   string
+	// Config is the normalized configuration in canonical JSON.
+	Config []byte
+	// AccountMax is the account's limit on consumers per stream, or 0.
+	AccountMax uint64
+}
+
+// Command implements Args.
+func (a PutConsumerArgs) Command() Command { return Command{Kind: PutConsumer, Args: a} }
+
+func (a PutConsumerArgs) append(b []byte) []byte {
+	b = append(b, byte(a.Action))
+	b = fields.AppendText(b, a.Name)
+	b = fields.AppendBytes(b, a.Config)
+	return appendOptional(b, a.AccountMax)
+}
+
+// DeleteConsumerArgs are the arguments of DeleteConsumer.
+type DeleteConsumerArgs struct {
+	Name string
+	// ID must match the consumer unless it is 0. It protects a newer consumer with the same name.
+	ID uint64
+}
+
+// Command implements Args.
+func (a DeleteConsumerArgs) Command() Command { return Command{Kind: DeleteConsumer, Args: a} }
+
+func (a DeleteConsumerArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Name)
+	return binary.AppendUvarint(b, a.ID)
+}
+
+// RestoreConsumerArgs are the arguments of RestoreConsumer.
+type RestoreConsumerArgs struct {
+	Name string
+	// Config is the normalized configuration in canonical JSON.
+	Config []byte
+	// Progress is the delivery state, for consumer.ParseProgress.
+	Progress []byte
+}
+
+// Command implements Args.
+func (a RestoreConsumerArgs) Command() Command { return Command{Kind: RestoreConsumer, Args: a} }
+
+func (a RestoreConsumerArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Name)
+	b = fields.AppendBytes(b, a.Config)
+	return append(b, a.Progress...)
+}
+
+// PurgeArgs are the arguments of Purge.
+type PurgeArgs struct {
+	// Filter selects the messages by subject. Empty selects all.
+	Filter string
+	// Below restricts the purge to lower sequences, unless it is 0.
+	Below uint64
+	// Keep is the number of newest selected messages that remain.
+	Keep uint64
+}
+
+// Command implements Args.
+func (a PurgeArgs) Command() Command { return Command{Kind: Purge, Args: a} }
+
+func (a PurgeArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Filter)
+	b = binary.AppendUvarint(b, a.Below)
+	return binary.AppendUvarint(b, a.Keep)
+}
+
+// DeleteMsgArgs are the arguments of DeleteMsg.
+type DeleteMsgArgs struct {
+	Seq uint64
+	// NoErase lets the bytes stay on disk until their block is rewritten.
+	NoErase bool
+}
+
+// Command implements Args.
+func (a DeleteMsgArgs) Command() Command { return Command{Kind: DeleteMsg, Args: a} }
+
+func (a DeleteMsgArgs) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, a.Seq)
+	return fields.AppendBool(b, a.NoErase)
+}
+
+// PutStreamArgs are the arguments of PutStream.
+type PutStreamArgs struct {
+	// Config is the normalized configuration in canonical JSON.
+	Config []byte
+	// Version is its version in the catalog.
+	Version uint64
+}
+
+// Command implements Args.
+func (a PutStreamArgs) Command() Command { return Command{Kind: PutStream, Args: a} }
+
+func (a PutStreamArgs) append(b []byte) []byte {
+	b = fields.AppendBytes(b, a.Config)
+	return binary.AppendUvarint(b, a.Version)
+}
+
+// FollowArgs are the arguments of Follow.
+type FollowArgs struct {
+	// Incarnation identifies the origin to copy.
+	Incarnation uint64
+	// Previous is the incarnation copied so far, or 0.
+	Previous uint64
+	// After is the sequence after which copying starts.
+	After uint64
+}
+
+// Command implements Args.
+func (a FollowArgs) Command() Command { return Command{Kind: Follow, Args: a} }
+
+func (a FollowArgs) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, a.Incarnation)
+	b = binary.AppendUvarint(b, a.Previous)
+	return binary.AppendUvarint(b, a.After)
+}
+
+// FollowSourceArgs are the arguments of FollowSource.
+type FollowSourceArgs struct {
+	// Source is the index name of the source. The other fields are those of FollowArgs. During a restore only After is used.
+	Source      string
+	Incarnation uint64
+	Previous    uint64
+	After       uint64
+}
+
+// Command implements Args.
+func (a FollowSourceArgs) Command() Command { return Command{Kind: FollowSource, Args: a} }
+
+func (a FollowSourceArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Source)
+	b = binary.AppendUvarint(b, a.Incarnation)
+	b = binary.AppendUvarint(b, a.Previous)
+	return binary.AppendUvarint(b, a.After)
+}
+
+// CreateStreamArgs are the arguments of CreateStream.
+type CreateStreamArgs struct {
+	Account string
+	Name    string
+	// Proposal holds the configuration, the limits and the proposer's view of the cluster, encoded by package meta.
+	Proposal []byte
+}
+
+// Command implements Args.
+func (a CreateStreamArgs) Command() Command { return Command{Kind: CreateStream, Args: a} }
+
+func (a CreateStreamArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Account)
+	b = fields.AppendText(b, a.Name)
+	return fields.AppendBytes(b, a.Proposal)
+}
+
+// UpdateStreamArgs are the arguments of UpdateStream.
+type UpdateStreamArgs struct {
+	Account string
+	Name    string
+	// Proposal holds the configuration, the limits and the proposer's view of the cluster, encoded by package meta.
+	Proposal []byte
+}
+
+// Command implements Args.
+func (a UpdateStreamArgs) Command() Command { return Command{Kind: UpdateStream, Args: a} }
+
+func (a UpdateStreamArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Account)
+	b = fields.AppendText(b, a.Name)
+	return fields.AppendBytes(b, a.Proposal)
+}
+
+// PlaceStreamArgs are the arguments of PlaceStream.
+type PlaceStreamArgs struct {
+	Account string
+	Name    string
+	// Proposal holds the replica or its server and the proposer's view of the cluster, encoded by package meta.
+	Proposal []byte
+}
+
+// Command implements Args.
+func (a PlaceStreamArgs) Command() Command { return Command{Kind: PlaceStream, Args: a} }
+
+func (a PlaceStreamArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Account)
+	b = fields.AppendText(b, a.Name)
+	return fields.AppendBytes(b, a.Proposal)
+}
+
+// DeleteStreamArgs are the arguments of DeleteStream.
+type DeleteStreamArgs struct {
+	Account string
+	Name    string
+	// Group must match the stream unless it is 0. It protects a newer stream with the same name.
+	Group uint64
+}
+
+// Command implements Args.
+func (a DeleteStreamArgs) Command() Command { return Command{Kind: DeleteStream, Args: a} }
+
+func (a DeleteStreamArgs) append(b []byte) []byte {
+	b = fields.AppendText(b, a.Account)
+	b = fields.AppendText(b, a.Name)
+	return binary.AppendUvarint(b, a.Group)
+}
+
+// RegisterServerArgs are the arguments of RegisterServer.
+type RegisterServerArgs struct {
+	// Registration holds the server and the proposer's view of the cluster, encoded by package meta.
+	Registration []byte
+}
+
+// Command implements Args.
+func (a RegisterServerArgs) Command() Command { return Command{Kind: RegisterServer, Args: a} }
+
+func (a RegisterServerArgs) append(b []byte) []byte {
+	return fields.AppendBytes(b, a.Registration)
+}
+
+// RemoveServerArgs are the arguments of RemoveServer.
+type RemoveServerArgs struct {
+	Server uint64
+	// Proposal holds the proposer's view of the cluster, encoded by package meta.
+	Proposal []byte
+}
+
+// Command implements Args.
+func (a RemoveServerArgs) Command() Command { return Command{Kind: RemoveServer, Args: a} }
+
+func (a RemoveServerArgs) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, a.Server)
+	return fields.AppendBytes(b, a.Proposal)
+}
+
+// SettleArgs are the arguments of Settle.
+type SettleArgs struct {
+	Group uint64
+	// Placement is the version of the membership that was reached.
+	Placement uint64
+	// View is the proposer's view of the cluster, encoded by package meta. Older logs have none.
+	View []byte
+}
+
+// Command implements Args.
+func (a SettleArgs) Command() Command { return Command{Kind: Settle, Args: a} }
+
+func (a SettleArgs) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, a.Group)
+	b = binary.AppendUvarint(b, a.Placement)
+	return append(b, a.View...)
+}
+
+// EndRestoreArgs are the arguments of EndRestore.
+type EndRestoreArgs struct {
+	Group uint64
+	// Complete is set if the stream becomes visible. Otherwise it is deleted.
+	Complete bool
+}
+
+// Command implements Args.
+func (a EndRestoreArgs) Command() Command { return Command{Kind: EndRestore, Args: a} }
+
+func (a EndRestoreArgs) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, a.Group)
+	return fields.AppendBool(b, a.Complete)
+}
+
+// readArgs decodes the arguments of a kind. It fails r if the kind is unknown.
+func readArgs(kind Kind, r *fields.Reader) Args {
+	switch kind {
+	case PutConsumer:
+		return PutConsumerArgs{Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: takeOptional(r)}
+	case DeleteConsumer:
+		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
+	case RestoreConsumer:
+		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
+	case Purge:
+		return PurgeArgs{Filter: string(r.Bytes()), Below: r.Uvarint(), Keep: r.Uvarint()}
+	case DeleteMsg:
+		return DeleteMsgArgs{Seq: r.Uvarint(), NoErase: r.Bool()}
+	case PutStream:
+		return PutStreamArgs{Config: r.Bytes(), Version: r.Uvarint()}
+	case Follow:
+		return FollowArgs{Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint()}
+	case FollowSource:
+		return FollowSourceArgs{Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint()}
+	case CreateStream:
+		return CreateStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
+	case UpdateStream:
+		return UpdateStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
+	case PlaceStream:
+		return PlaceStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
+	case DeleteStream:
+		return DeleteStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Group: r.Uvarint()}
+	case RegisterServer:
+		return RegisterServerArgs{Registration: r.Bytes()}
+	case RemoveServer:
+		return RemoveServerArgs{Server: r.Uvarint(), Proposal: r.Bytes()}
+	case Settle:
+		return SettleArgs{Group: r.Uvarint(), Placement: r.Uvarint(), View: r.Rest()}
+	case EndRestore:
+		return EndRestoreArgs{Group: r.Uvarint(), Complete: r.Bool()}
+	}
+	r.Fail()
+	return nil
+}
+
+// ArgsSize returns the encoded size of c.Args, or 0 if there are none.
+func (c *Command) ArgsSize() int {
+	if c.Args == nil {
+		return 0
+	}
+	return len(c.Args.append(nil))
+}
