@@ -160,7 +160,10 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 		t.Errorf("a user whose time has come loses the connection by %v", err)
 	}
 	tenant.Limits.JetStreamLimits = jwt.JetStreamLimits{} // none at all
-	s.reload(file, text(), "config reload not supported for Accounts")
+	s.reload(file, text()+"server_tags: [last]", "Reloaded: tags")
+	if _, err := js.Publish("a", nil); err == nil {
+		t.Error("an account without JetStream stores a message")
+	}
 	if err := first.Flush(); err != nil {
 		t.Error(err)
 	}

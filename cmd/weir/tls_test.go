@@ -232,3 +232,19 @@ func TestClientsBeginAsTheyLike(t *testing.T) {
 		}
 	}
 }
+
+// TestMonitoringOverHTTPS probes a server that requires certificates from its clients, without one.
+func TestMonitoringOverHTTPS(t *testing.T) {
+	ca := newAuthority(t, t.TempDir())
+	ca.server("server")
+	s := startServer(t, ca.dir, "-ms", "-1", "--tlsverify", "--tlscert", ca.file("server", "pem"), "--tlskey", ca.file("server", "key"))
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: ca.settings()}}
+	response, err := client.Get(s.http + "/healthz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if response.TLS == nil || response.StatusCode != http.StatusOK {
+		t.Errorf("%s: status %s, TLS %v", s.http, response.Status, response.TLS != nil)
+	}
+}

@@ -61,3 +61,7 @@ func (l *Limits) ConsumersMax(stream *StreamConfig) int {
 	}
 	return 0
 }
+
+// NoCapacity is the value of ServerMaxMemory or ServerMaxStore that forbids streams of the storage type. 0 cannot express that, because
+// it means no limit in the log.
+const NoCapacity = 1

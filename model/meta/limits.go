@@ -84,7 +84,7 @@ func (q *quotas) checkReservation(id key, old *Stream, p *proposal, serverBytes 
 		once, _ := q.total.sums(config.Storage)
 		reserved := *once
 		reserved.add(max(serverBytes, 1))
-		if exceeds(&reserved, serverMax) {
+		if serverMax == jsapi.NoCapacity || exceeds(&reserved, serverMax) {
 			return code.Err()
 		}
 	}
@@ -138,7 +138,7 @@ func (pl *planner) fits(server uint64, storage jsapi.StorageType, more int64) bo
 		reserved = *l.reserved(storage)
 	}
 	reserved.add(max(more, 0))
-	return !exceeds(&reserved, room)
+	return room != jsapi.NoCapacity && !exceeds(&reserved, room)
 }
 
 func exceeds(sum *tally, limit int64) bool {

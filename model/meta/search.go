@@ -120,7 +120,8 @@ func (s *search) candidates() []candidate {
 		if s.only != 0 && server.ID != s.only || s.taken(server.ID) || !s.suits(server) {
 			continue
 		}
-		if s.clustered && s.config.MaxBytes > 0 && !s.planner.fits(server.ID, s.config.Storage, s.config.MaxBytes) {
+		limited := s.config.MaxBytes > 0 || server.capacity(s.config.Storage) == jsapi.NoCapacity
+		if s.clustered && limited && !s.planner.fits(server.ID, s.config.Storage, s.config.MaxBytes) {
 			s.why.storage = true
 			continue
 		}

@@ -16,21 +16,14 @@ type Account struct {
 	permissions *Permissions // of users without their own
 }
 
-// DecodeAccount parses an account JWT and validates everything but its issuer and validity period. Unsupported features are rejected, not
-// ignored.
+// DecodeAccount parses an account JWT and validates everything but its issuer and validity period.
 func DecodeAccount(text string) (*Account, error) {
 	claims, err := jwt.DecodeAccountClaims(text)
 	if err != nil {
 		return nil, errors.New("invalid account JWT") // the input is untrusted; do not quote it
 	}
-	refused := func(what string) (*Account, error) {
-		return nil, fmt.Errorf("account %s has %s, which are not supported by this version of weir", claims.Subject, what)
-	}
-	switch {
-	case !nkeys.IsValidPublicAccountKey(claims.Subject):
+	if !nkeys.IsValidPublicAccountKey(claims.Subject) {
 		return nil, errors.New("invalid account JWT: its subject is not the public key of an account")
-	case claims.Trace != nil:
-		return refused("traces of messages")
 	}
 	results := jwt.CreateValidationResults()
 	claims.Account.Validate(claims, results)

@@ -298,21 +298,9 @@ func TestLimitsAreTheLowerOnes(t *testing.T) {
 	}
 }
 
-func TestAccountsThatAskForMoreAreRefused(t *testing.T) {
-	for want, change := range map[string]func(*jwt.AccountClaims){
-		"traces": func(a *jwt.AccountClaims) { a.Trace = &jwt.MsgTrace{Destination: "x"} },
-	} {
-		r := newRealm(t)
-		change(r.tenant)
-		text, err := r.tenant.Encode(r.operator)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := DecodeAccount(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", want, err)
-		}
-	}
+func TestAccountJWTsAreDecoded(t *testing.T) {
 	r := newRealm(t)
+	r.tenant.Trace = &jwt.MsgTrace{Destination: "x"}
 	r.tenant.Exports.Add(&jwt.Export{Subject: "x.>", Type: jwt.Stream})
 	if _, err := r.connects(); err != nil {
 		t.Error(err)

@@ -118,6 +118,9 @@ func NewStage(limits Limits) *Stage {
 	return &Stage{limits: limits, batches: map[key]*open{}, perStream: map[uint64]int{}, shares: map[string]*share{}}
 }
 
+// SetLimits replaces the limits. They apply to open batches from their next message on.
+func (s *Stage) SetLimits(limits Limits) { s.limits = limits }
+
 // Take adds a message to its batch, at the monotone time now. id is the value of its Nats-Batch-Id field; the message is
 // copied.
 func (s *Stage) Take(now int64, of Owner, id []byte, m *route.Message) Outcome {

@@ -29,6 +29,8 @@ type Account struct {
 	members int
 	traffic session.Traffic
 	slow    uint64
+	// limited is set once a connection limit has been checked; from then on the counts are shared with the cluster.
+	limited bool
 	// sending is the stack of messages that the server is publishing, since a receiver may publish in turn.
 	sending []*route.Message
 	depth   int

@@ -31,7 +31,7 @@ func (b *Broker) serveClaims(a *Account) {
 		patterns = append(patterns, own+what, "$SYS.REQ.SERVER.PING"+what)
 	}
 	if b.config.Claims {
-		patterns = append(patterns, "$SYS.REQ.CLAIMS.*", "$SYS.REQ.ACCOUNT.*.CLAIMS.*")
+		patterns = append(patterns, "$SYS.REQ.CLAIMS.*", "$SYS.REQ.ACCOUNT.*.CLAIMS.*", "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	}
 	for _, pattern := range patterns {
 		a.routes.Subscribe(&route.Sub{Receiver: (*claimRequests)(b), Pattern: pattern, Handler: a.number})

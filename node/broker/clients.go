@@ -183,11 +183,11 @@ func (b *Broker) Describer(id event.ConnID) func() *jsevent.ClientInfo {
 	if c == nil {
 		return nil
 	}
-	return func() *jsevent.ClientInfo { return describe(c.session, b.config.Sessions.Info.ServerName) }
+	return func() *jsevent.ClientInfo { return describe(c.session, &b.config.Sessions.Info) }
 }
 
-func describe(s *session.Session, server string) *jsevent.ClientInfo {
+func describe(s *session.Session, server *wire.Info) *jsevent.ClientInfo {
 	info := session.Describe(s)
-	info.Server = server
+	info.Server, info.Cluster = server.ServerName, server.Cluster
 	return info
 }

@@ -37,7 +37,11 @@ func (h *host) Members(account string, leaf bool, change int) int {
 	}
 	*members += change
 	assert.True(*members >= 0, "members of an account >= 0", a.number)
-	return *members
+	// Sessions ask for the count only to enforce a limit. Other accounts cause no traffic between servers.
+	if a.limited = a.limited || change == 0; !a.limited {
+		return *members
+	}
+	return *members + h.interest.ShareConnections(account, leaf, *members)
 }
 
 // Traffic implements session.Host.

@@ -10,6 +10,7 @@ import (
 func (b *Broker) PeerUp(p *peers.Peer) {
 	b.together = true
 	b.interest.Tell(p)
+	b.interest.TellConnections(p)
 	b.advertise()
 	if b.config.Sessions.Info.JetStream && !p.Hello.JetStream {
 		b.interest.TellHomes(p)

@@ -25,7 +25,7 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 		r.Users.Inherit(s.Auth)
 		s.Auth = r.Users
 	}
-	b.config.Connections = r.Connections
+	b.config.Connections, s.SubscriptionsMax = r.Connections, r.Subscriptions
 	b.tellURLs()
 	return payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
 }

@@ -23,8 +23,7 @@ func (h *host) Describe(client event.ConnID, share bool) []byte {
 	if c == nil {
 		return nil
 	}
-	info := describe(c.session, h.config.Sessions.Info.ServerName)
-	info.Cluster = h.config.Sessions.Info.Cluster
+	info := describe(c.session, &h.config.Sessions.Info)
 	if !share {
 		info = &jsevent.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}

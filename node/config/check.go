@@ -29,6 +29,9 @@ func (c *Config) Check() error {
 	if c.Monitoring.BasePath != "" && !strings.HasPrefix(c.Monitoring.BasePath, "/") {
 		add("http_base_path %q does not start with a slash", c.Monitoring.BasePath)
 	}
+	if c.Monitoring.TLS && c.TLS == nil {
+		add("TLS cert and key required for HTTPS")
+	}
 	a := &c.Authorization
 	if a.Token != "" && a.User != "" {
 		add("Cannot have a user/pass and token")

@@ -116,6 +116,8 @@ type Monitoring struct {
 	// Host and Port are the address of the monitoring listener. An empty host means Config.Host.
 	Host string
 	Port int
+	// TLS serves monitoring over HTTPS, with the certificate of Config.TLS.
+	TLS bool
 	// BasePath is the prefix of all monitoring paths.
 	BasePath string
 	// ProfPort is the port of the pprof listener.

@@ -312,3 +312,8 @@ func find(fields []field, key string) *field {
 
 // unsupported lists options that other servers of this protocol know and that this version refuses.
 func unsupported(names string) field { return field{names: names} }
+
+// noEffect lists options that tune mechanisms which only nats-server has. They are accepted with a warning.
+func noEffect(names string) field {
+	return field{names, func(v value) { v.advise("option %q has no effect in weir", v.key) }}
+}

@@ -47,9 +47,13 @@ func (j *JetStream) take(v value) {
 		// Bounds of the reference server's queues between its parts; this server's queues have fixed bounds.
 		{"max_outstanding_catchup max_buffered_size", func(v value) { var n int64; v.size(&n) }},
 		{"max_buffered_msgs request_queue_limit info_queue_limit", func(v value) { v.number(0, math.MaxInt32) }},
-		unsupported("extension_hint"),
+		{"extension_hint", func(v value) {
+			if hint, _ := v.raw.(string); !strings.EqualFold(hint, "no_extend") {
+				v.problem("a leaf node cannot join the JetStream cluster of its hub; give it a domain and set no_extend, or remove extension_hint")
+			}
+		}},
 		unsupported("cipher key ek encryption_key prev_key prev_ek prev_encryption_key tpm"),
-		unsupported("meta_compact meta_compact_size meta_compact_sync max_concurrent_io"),
+		noEffect("meta_compact meta_compact_size meta_compact_sync max_concurrent_io"),
 	})
 }
 
@@ -113,7 +117,7 @@ func (a *Account) takeJetStream(v value) {
 			{"max_bytes_required max_stream_bytes max_bytes", func(v value) { v.truth(&limits.MaxBytesRequired) }},
 			{"mem_max_stream_bytes memory_max_stream_bytes", func(v value) { v.size(&limits.MemoryMaxStreamBytes) }},
 			{"disk_max_stream_bytes store_max_stream_bytes", func(v value) { v.size(&limits.FileMaxStreamBytes) }},
-			unsupported("cluster_traffic"),
+			noEffect("cluster_traffic"),
 		})
 	} else if on {
 		limits := Unlimited()

@@ -41,7 +41,7 @@ func (c *Config) options() []field {
 		unsupported("gateway mqtt"),
 		field{"tls", func(v value) { c.TLS = takeClientTLS(v) }},
 		field{"allow_non_tls", func(v value) { v.truth(&c.AllowNonTLS) }},
-		unsupported("ocsp ocsp_cache https https_port"),
+		unsupported("ocsp ocsp_cache"),
 		field{"operator operators roots root root_operators root_operator", func(v value) { c.Trust.Operators = v.texts() }},
 		field{"trusted trusted_keys", func(v value) { c.Trust.takeKeys(v) }},
 		field{"resolver account_resolver accounts_resolver", func(v value) { c.Trust.takeResolver(v) }},
@@ -61,8 +61,8 @@ func (c *Config) listenOptions() []field {
 		{"port", func(v value) { v.integer(&c.Port, -1, PortMax) }},
 		{"server_name", func(v value) { v.text(&c.ServerName) }},
 		{"client_advertise", func(v value) { v.text(&c.ClientAdvertise) }},
-		{"http", func(v value) { v.listen(&c.Monitoring.Host, &c.Monitoring.Port) }},
-		{"http_port monitor_port", func(v value) { v.integer(&c.Monitoring.Port, -1, PortMax) }},
+		{"http http_port monitor_port", func(v value) { c.Monitoring.takeAddress(v, false) }},
+		{"https https_port", func(v value) { c.Monitoring.takeAddress(v, true) }},
 		{"prof_port", func(v value) { v.integer(&c.Monitoring.ProfPort, -1, PortMax) }},
 		{"prof_block_rate", func(v value) { v.integer(&c.Monitoring.ProfBlockRate, 0, math.MaxInt32) }},
 		{"http_base_path", func(v value) { v.text(&c.Monitoring.BasePath) }},
@@ -132,6 +132,15 @@ func (c *Config) limitOptions() []field {
 		// Tunings of mechanisms that this server does not have: it never stalls a producer and caches no matches.
 		{"no_fast_producer_stall disable_sublist_cache no_sublist_cache", func(v value) { var b bool; v.truth(&b) }},
 	}
+}
+
+// takeAddress reads the address of the monitoring listener.
+func (m *Monitoring) takeAddress(v value, tls bool) {
+	if m.Port != 0 && m.TLS != tls {
+		v.problem("monitoring listens on either an HTTP or an HTTPS port; remove one of them")
+	}
+	v.listen(&m.Host, &m.Port)
+	m.TLS = tls && m.Port != 0
 }
 
 // listen reads a port, or "host:port".

@@ -2,12 +2,9 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"time"
-
-	"weir/node/auth"
 )
 
 // Difference is what a reload changes.
@@ -76,6 +73,7 @@ func logReload(was, next *Config) []option {
 func limitReload(was, next *Config) []option {
 	return []option{
 		{name: "MaxConn", was: was.MaxConnections, next: next.MaxConnections, line: reloaded("max_connections = %v", next.MaxConnections)},
+		{name: "MaxSubs", was: was.MaxSubscriptions, next: next.MaxSubscriptions, line: reloaded("max_subscriptions = %d", next.MaxSubscriptions)},
 		{name: "MaxControlLine", was: was.MaxControlLineBytes, next: next.MaxControlLineBytes, line: reloaded("max_control_line = %d", next.MaxControlLineBytes)},
 		{name: "MaxPayload", was: was.MaxPayloadBytes, next: next.MaxPayloadBytes, line: reloaded("max_payload = %d", next.MaxPayloadBytes)},
 		{name: "MaxPending", was: was.MaxPendingBytes, next: next.MaxPendingBytes, line: reloaded("max_pending = %d", next.MaxPendingBytes)},
@@ -106,7 +104,13 @@ func userReload(was, next *Config) []option {
 
 // storageReload is about what accounts may store.
 func storageReload(was, next *Config) []option {
-	return []option{{name: "JetStream limits", was: accountStorage(was), next: accountStorage(next), line: reloaded("JetStream limits of accounts")}}
+	a, b := &was.JetStream, &next.JetStream
+	return []option{
+		{name: "JetStreamMaxMemory", was: a.MaxMemoryBytes, next: b.MaxMemoryBytes, line: reloaded("JetStream max_mem_store = %d", b.MaxMemoryBytes)},
+		{name: "JetStreamMaxStore", was: a.MaxFileBytes, next: b.MaxFileBytes, line: reloaded("JetStream max_file_store = %d", b.MaxFileBytes)},
+		{name: "JetStreamLimits", was: a.Limits, next: b.Limits, line: reloaded("JetStream limits")},
+		{name: "JetStream limits", was: accountStorage(was), next: accountStorage(next), line: reloaded("JetStream limits of accounts")},
+	}
 }
 
 func accountStorage(c *Config) map[string]AccountJetStream {
@@ -164,21 +168,17 @@ func fixed(was, next *Config) []option {
 		{name: "ServerName", was: was.ServerName, next: next.ServerName},
 		{name: "HTTPHost", was: was.Monitoring.Host, next: next.Monitoring.Host},
 		{name: "HTTPPort", was: was.Monitoring.Port, next: next.Monitoring.Port},
+		{name: "HTTPS", was: was.Monitoring.TLS, next: next.Monitoring.TLS},
 		{name: "HTTPBasePath", was: was.Monitoring.BasePath, next: next.Monitoring.BasePath},
 		{name: "ProfPort", was: was.Monitoring.ProfPort, next: next.Monitoring.ProfPort},
-		{name: "MaxSubs", was: was.MaxSubscriptions, next: next.MaxSubscriptions},
 		{name: "MaxClosedClients", was: was.MaxClosedClients, next: next.MaxClosedClients},
 		{name: "LameDuckDuration", was: time.Duration(was.LameDuckDurationNanos), next: time.Duration(next.LameDuckDurationNanos)},
 		{name: "LameDuckGracePeriod", was: time.Duration(was.LameDuckGraceNanos), next: time.Duration(next.LameDuckGraceNanos)},
 		{name: "NoHeaderSupport", was: was.NoHeaderSupport, next: next.NoHeaderSupport},
 		{name: "SystemAccount", was: was.SystemAccount, next: next.SystemAccount},
-		{name: "Accounts: JetStream can not be taken from an account", was: withStorage(was, was, next), next: withStorage(next, was, next), secret: true},
 		{name: "jetstream storage directory", was: was.JetStream.StoreDir, next: next.JetStream.StoreDir, secret: true},
 		{name: "JetStream", was: was.JetStream.Enabled, next: next.JetStream.Enabled},
-		{name: "JetStreamMaxMemory", was: was.JetStream.MaxMemoryBytes, next: next.JetStream.MaxMemoryBytes},
-		{name: "JetStreamMaxStore", was: was.JetStream.MaxFileBytes, next: next.JetStream.MaxFileBytes},
-		{name: "JetStreamLimits", was: was.JetStream.Limits, next: next.JetStream.Limits},
-		{name: "JetStream", was: was.JetStream, next: next.JetStream, secret: true},
+		{name: "JetStream", was: restOfJetStream(was), next: restOfJetStream(next), secret: true},
 		{name: "cluster host", was: was.Cluster.Host, next: next.Cluster.Host},
 		{name: "cluster port", was: was.Cluster.Port, next: next.Cluster.Port},
 		{name: "Routes", was: was.Cluster.Routes, next: next.Cluster.Routes, line: reloaded("cluster routes")},
@@ -190,27 +190,11 @@ func fixed(was, next *Config) []option {
 	}
 }
 
-// withStorage are the accounts of a configuration with JetStream, as far as they had it before and still exist.
-func withStorage(of, was, next *Config) (list []string) {
-	storage := func(c *Config) map[string]bool {
-		has := map[string]bool{}
-		for _, text := range c.Trust.Preload {
-			if a, err := auth.DecodeAccount(text); err == nil { // as it was when the file was read
-				has[a.Claims.Subject] = a.Claims.Limits.IsJSEnabled()
-			}
-		}
-		for _, a := range c.Accounts {
-			has[a.Name] = a.JetStream != nil
-		}
-		return has
-	}
-	own, before, after := storage(of), storage(was), storage(next)
-	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if _, exists := after[name]; own[name] && before[name] && exists {
-			list = append(list, name)
-		}
-	}
-	return list
+// restOfJetStream is the jetstream block without its reloadable options.
+func restOfJetStream(c *Config) JetStream {
+	j := c.JetStream
+	j.MaxMemoryBytes, j.MaxFileBytes, j.Limits = 0, 0, JetStreamLimits{}
+	return j
 }
 
 // restOfWeb is the block of WebSockets without what can be changed.

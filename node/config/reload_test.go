@@ -55,7 +55,7 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		{"accounts { A { users: [ {user: a} ] } }", "accounts { A { users: [ {user: a} ], jetstream: enabled } }",
 			"Reloaded: JetStream limits of accounts"},
 		{"accounts { A { users: [ {user: a} ], jetstream: enabled } }", "accounts { A { users: [ {user: a} ] } }",
-			"config reload not supported for Accounts: JetStream can not be taken from an account"},
+			"Reloaded: JetStream limits of accounts"},
 		{"accounts { A { users: [ {user: a} ] } }", "accounts { A { users: [ {user: a} ], exports: [ { stream: x } ] } }", "+Reloaded: accounts"},
 		{"", "mappings { a: b }", "+Reloaded: mappings"},
 		{"accounts { A { users: [ {user: a} ] } }", "accounts { A { users: [ {user: a} ], limits { max_conn: 1 } } }", "+Reloaded: accounts"},
@@ -80,11 +80,11 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		{"", "server_name: x", "config reload not supported for ServerName: old=, new=x"},
 		{"", "http_port: 8222", "config reload not supported for HTTPPort: old=0, new=8222"},
 		{"", "lame_duck_duration: \"1m\"", "config reload not supported for LameDuckDuration: old=2m0s, new=1m0s"},
-		{"", "max_subscriptions: 9", "config reload not supported for MaxSubs: old=0, new=9"},
+		{"", "max_subscriptions: 9", "Reloaded: max_subscriptions = 9"},
 		{"", "system_account: X\naccounts { X {} }", "config reload not supported for SystemAccount: old=$SYS, new=X"},
 		{"", "jetstream: enabled", "config reload not supported for JetStream: old=false, new=true"},
 		{"jetstream { store_dir: a }", "jetstream { store_dir: b }", "config reload not supported for jetstream storage directory"},
-		{"jetstream { max_mem: 5 }", "jetstream { max_mem: 4 }", "config reload not supported for JetStreamMaxMemory: old=5, new=4"},
+		{"jetstream { max_mem: 5 }", "jetstream { max_mem: 4 }", "Reloaded: JetStream max_mem_store = 4"},
 		{"jetstream { domain: a }", "jetstream { domain: b }", "config reload not supported for JetStream"},
 	} {
 		d, err := Compare(read(t, c.was), read(t, c.next))

@@ -23,6 +23,10 @@ type Trust struct {
 	Dir         string
 	AllowDelete bool
 	Limit       int
+	// HardDelete removes the files of deleted accounts instead of renaming them.
+	HardDelete bool
+	// TimeoutNanos bounds a lookup at other servers; 0 selects the default.
+	TimeoutNanos int64
 	// URL is where a web server has the accounts that are not known yet, "" without one, and TLS how it is asked; nil: as web servers are.
 	URL string
 	TLS *TLS
@@ -81,21 +85,16 @@ func (t *Trust) takeURL(v value, text string) {
 }
 
 func (t *Trust) takeDirectory(v value) {
-	kind, unused := "", int64(0)
+	kind := ""
 	v.block([]field{
 		{"type", func(v value) { v.text(&kind) }},
 		{"dir", func(v value) { v.text(&t.Dir) }},
 		{"allow_delete", func(v value) { v.truth(&t.AllowDelete) }},
-		{"hard_delete", func(v value) {
-			hard := false
-			if v.truth(&hard); hard {
-				v.problem("deleted accounts are renamed, and not removed")
-			}
-		}},
+		{"hard_delete", func(v value) { v.truth(&t.HardDelete) }},
 		{"limit", func(v value) { v.integer(&t.Limit, 0, math.MaxInt32) }},
 		{"interval", func(v value) { v.duration(&t.IntervalNanos) }},
 		{"ttl", func(v value) { v.duration(&t.TTLNanos) }},
-		{"timeout", func(v value) { v.duration(&unused) }},
+		{"timeout", func(v value) { v.duration(&t.TimeoutNanos) }},
 	})
 	t.Cache = strings.EqualFold(kind, "cache")
 	switch {

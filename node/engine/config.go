@@ -46,6 +46,8 @@ type Config struct {
 	SystemAccount string
 	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
+	// Metadata is the operator's description of the server, shown in its events.
+	Metadata map[string]string
 	// Claims is set if the host resolves account JWTs and may add accounts at run time.
 	Claims bool
 	// Limits bound what clients may do.

@@ -4,10 +4,24 @@ import "weir/node/event"
 
 // reload applies reloaded client settings.
 func (e *Engine) reload(r *event.Reload) {
-	e.config.Cluster.Tags = r.Tags
+	e.config.Cluster.Tags, e.config.Metadata = r.Tags, r.Metadata
 	e.limitStorage(r.Storage)
 	if e.api != nil {
 		e.api.SetPendingBytes(r.PendingBytes)
 	}
 	e.broker.Reload(r)
+}
+
+// SetLimits applies the server-wide JetStream limits of a reloaded configuration. Data beyond a lowered limit stays, and further
+// writes are rejected. The owner calls it before the reload step.
+func (e *Engine) SetLimits(next *JetStream) {
+	c := &e.config.JetStream
+	c.Limits, c.Batches = next.Limits, next.Batches
+	c.Limits.Clustered = e.clustered()
+	e.batches.atomic.SetLimits(c.Batches)
+	for _, a := range e.accounts {
+		if a.Limits() != nil {
+			a.Limit(e.storageLimits(a.Name(), &a.Limits().Account))
+		}
+	}
 }

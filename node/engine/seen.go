@@ -45,7 +45,7 @@ func (s seen) Self() view.Self {
 	return view.Self{
 		Server: monitor.Server{
 			ID: c.ServerID, Name: c.ServerName, Version: jsapi.Version, GoVersion: c.GoVersion, Host: c.Host, Port: c.Port,
-			StartNanos: s.e.started, SystemAccount: c.SystemAccount,
+			StartNanos: s.e.started, SystemAccount: c.SystemAccount, Metadata: c.Metadata,
 			TLSRequired: info.TLSRequired, TLSVerify: info.TLSVerify, TLSTimeoutNanos: tlsTimeoutNanos,
 		},
 		Process: c.Process, ID: c.Server, Cluster: c.Cluster.Name, Domain: c.JetStream.Domain, Enabled: c.JetStream.Enabled, Tags: c.Cluster.Tags,
@@ -170,8 +170,12 @@ func (s seen) Cluster() *view.Cluster {
 	if e.groups.Meta() != nil { // without JetStream there is no catalog
 		undecided = e.groups.Meta().Health.Undecided()
 	}
+	peers := map[string]monitor.Peer{}
+	for _, p := range e.peers.All() {
+		peers[p.Hello.Name] = monitor.Peer{RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
+	}
 	return &view.Cluster{Removed: e.groups.Removed(), Undecided: undecided, Known: monitor.Cluster{
-		Name: e.config.Cluster.Name, ActiveServers: 1 + len(e.peers.All()),
+		Name: e.config.Cluster.Name, ActiveServers: 1 + len(e.peers.All()), Peers: peers,
 		ClientURLs: e.broker.Sessions().Info.ConnectURLs, WebURLs: e.broker.Sessions().WebURLs, Clock: e.groups.ClockTrouble(),
 	}}
 }

@@ -70,6 +70,10 @@ type Reload struct {
 	AdvertisePort int
 	// Tags are the server's placement tags.
 	Tags []string
+	// Metadata is shown in the server's events.
+	Metadata map[string]string
+	// Subscriptions limits the subscriptions of one client; 0 means no limit. Existing subscriptions stay.
+	Subscriptions int
 	// Protection holds the TLS fields of INFO.
 	Protection Protection
 	// WebSockets describes the WebSocket listener. Its address cannot change.

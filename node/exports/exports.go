@@ -163,14 +163,15 @@ func (e *Export) check(all []Account) error {
 		return fmt.Errorf("%q is not a valid subject for latencies", e.Latency.Subject)
 	}
 	for _, name := range e.Accounts {
-		if find(all, name) == nil {
+		if Find(all, name) == nil {
 			return fmt.Errorf("account %q: %w", name, ErrNoAccount)
 		}
 	}
 	return nil
 }
 
-func find(all []Account, name string) *Account {
+// Find returns the account with the given name, or nil.
+func Find(all []Account, name string) *Account {
 	if at := slices.IndexFunc(all, func(a Account) bool { return a.Name == name }); at >= 0 {
 		return &all[at]
 	}
@@ -179,7 +180,7 @@ func find(all []Account, name string) *Account {
 
 func (a *Account) checkImport(at int, all []Account) error {
 	i := &a.Imports[at]
-	from := find(all, i.Account)
+	from := Find(all, i.Account)
 	if from == nil {
 		return fmt.Errorf("account %q: %w", i.Account, ErrNoAccount)
 	}

@@ -132,6 +132,7 @@ func (u *usage) tellUse() {
 
 // LimitsChanged recomputes the totals, because tiers may have been added or removed.
 func (gs *Groups) LimitsChanged() {
+	gs.placement.Introduce() // the catalog places streams by the limits in the handshake
 	for _, g := range gs.order {
 		gs.usage.noteUse(g)
 	}

@@ -22,6 +22,7 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Ping:
 		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.now.Wall)})
 	case peerwire.Pong:
+		p.RTTNanos = gs.now.Mono - int64(f.Token)
 		gs.clock.Heard(uint64(p.ID), int64(f.Token), gs.now.Mono, int64(f.Clock))
 	case peerwire.Lead:
 		return gs.leaders.Learn(p.ID, f.Payload, gs.wall)

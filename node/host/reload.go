@@ -17,6 +17,8 @@ type Change struct {
 	// Accounts are all accounts, and Shared what they share.
 	Accounts []engine.Account
 	Shared   []exports.Account
+	// JetStream holds the server-wide limits; nil keeps them.
+	JetStream *engine.JetStream
 	// Guard is how the connections of new clients are protected; nil leaves them plain.
 	Guard *tcp.Guard
 	// WebGuard is how those of new WebSockets are.
@@ -70,6 +72,9 @@ func (h *Host) Reload(change Change) {
 		return
 	}
 	defer closeRemoved()
+	if change.JetStream != nil {
+		h.node.Engine().SetLimits(change.JetStream)
+	}
 	h.node.Engine().SetAccounts(change.Accounts, change.Shared)
 	h.stepLocked(0, event.Input{Kind: event.Reloaded, Reload: &change.Clients})
 }

@@ -47,8 +47,10 @@ type Exchange struct {
 	named    map[string]*account
 	early    early
 	homes    homes
-	routing  route.Outgoing // the remote message being delivered
-	routed   route.Message  // of routing
+	// connections holds the connection counts that other servers have announced.
+	connections map[event.ServerID]map[connectionKey]int
+	routing     route.Outgoing // the remote message being delivered
+	routed      route.Message  // of routing
 }
 
 // account connects the subscriptions of one account with those of other servers.
@@ -56,13 +58,18 @@ type account struct {
 	exchange *Exchange
 	name     []byte
 	routes   *route.Table
+	// connections holds the local counts that were announced last.
+	connections [len(connectionPatterns)]int
 }
 
 var _ route.Mesh = (*account)(nil)
 
 // New returns an exchange without accounts.
 func New(world World, table *peers.Table) *Exchange {
-	return &Exchange{world: world, peers: table, named: map[string]*account{}, early: early{}}
+	return &Exchange{
+		world: world, peers: table, named: map[string]*account{}, early: early{},
+		connections: map[event.ServerID]map[connectionKey]int{},
+	}
 }
 
 // Join makes an account part of the cluster, before it has subscriptions.
@@ -136,6 +143,7 @@ func (x *Exchange) Tell(p *peers.Peer) {
 // Forget forgets the interest of a server whose session has ended.
 func (x *Exchange) Forget(p *peers.Peer) {
 	x.leave(p.ID)
+	delete(x.connections, p.ID)
 	count := p.Interest.Count - x.early.forget(p.ID)
 	for _, a := range x.accounts {
 		dropped, more := a.routes.DropPeer(p.ID)
@@ -151,6 +159,10 @@ func (x *Exchange) Forget(p *peers.Peer) {
 func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	if !subject.Valid(f.Subject) {
 		return fmt.Errorf("%w: interest in an invalid subject of %d bytes", peerwire.ErrMalformed, len(f.Subject))
+	}
+	if string(f.Queue) == connectionsGroup {
+		x.learnConnections(p.ID, connectionKey{string(f.Account), string(f.Subject)}, f.Interest.Count)
+		return nil
 	}
 	a := x.named[string(f.Account)]
 	if subject.TokenCount(f.Subject) > subject.TokensMax {

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -15,27 +16,31 @@ type accountz struct {
 	Detail        *tenantDetails `json:"account_detail,omitempty"`
 }
 
-// tenantDetails describes one account, without what it exports and imports.
+// tenantDetails describes one account.
 type tenantDetails struct {
-	Name          string     `json:"account_name"`
-	Updated       jsapi.Time `json:"update_time"`
-	System        bool       `json:"is_system,omitempty"`
-	Expired       bool       `json:"expired"`
-	Complete      bool       `json:"complete"`
-	JetStream     bool       `json:"jetstream_enabled"`
-	Leafnodes     int        `json:"leafnode_connections"`
-	Connections   int        `json:"client_connections"`
-	Subscriptions int        `json:"subscriptions"`
-	NameTag       string     `json:"name_tag,omitempty"`
+	Name          string       `json:"account_name"`
+	Updated       jsapi.Time   `json:"update_time"`
+	System        bool         `json:"is_system,omitempty"`
+	Expired       bool         `json:"expired"`
+	Complete      bool         `json:"complete"`
+	JetStream     bool         `json:"jetstream_enabled"`
+	Leafnodes     int          `json:"leafnode_connections"`
+	Connections   int          `json:"client_connections"`
+	Subscriptions int          `json:"subscriptions"`
+	NameTag       string       `json:"name_tag,omitempty"`
+	Sublist       sublistStats `json:"sublist_stats"`
+	accountSharing
+	accountClaims
 }
 
 type accstatz struct {
-	ServerID string     `json:"server_id"`
-	Now      jsapi.Time `json:"now"`
-	Accounts []accStat  `json:"account_statz"`
+	ServerID string         `json:"server_id"`
+	Now      jsapi.Time     `json:"now"`
+	Accounts []AccountStats `json:"account_statz"`
 }
 
-type accStat struct {
+// AccountStats counts the connections and the traffic of one account.
+type AccountStats struct {
 	Account          string    `json:"acc"`
 	Name             string    `json:"name"`
 	Connections      int       `json:"conns"`
@@ -73,7 +78,11 @@ func (r *request) accountz() (*accountz, error) {
 			doc.Detail = &tenantDetails{
 				Name: t.Name, Updated: jsapi.Time(server.ConfigNanos), System: t.Name == server.SystemAccount, Complete: true,
 				JetStream: t.JetStream, Connections: t.Connections, Leafnodes: t.Leafs, Subscriptions: t.Subscriptions,
-				NameTag: t.Name,
+				NameTag: t.Name, Sublist: t.Interest.stats(),
+				accountSharing: describeSharing(server.Shared, asked), accountClaims: describeClaims(server.Trust, asked),
+			}
+			if c := doc.Detail.Claims; c != nil {
+				doc.Detail.NameTag, doc.Detail.Expired = cmp.Or(c.Name, asked), c.Expires != 0 && c.Expires <= snapshot.NowNanos/1e9
 			}
 		}
 	}
@@ -91,18 +100,23 @@ func (r *request) accstatz() (*accstatz, error) {
 		return nil, q.err
 	}
 	snapshot := r.source.Snapshot(Want{})
-	doc := &accstatz{ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos), Accounts: []accStat{}}
+	doc := &accstatz{ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos), Accounts: []AccountStats{}}
 	for i := range snapshot.Tenants {
 		t := &snapshot.Tenants[i]
 		if !unused && t.Connections+t.Leafs == 0 || len(asked) > 0 && !slices.Contains(asked, t.Name) {
 			continue
 		}
-		doc.Accounts = append(doc.Accounts, accStat{
-			Account: t.Name, Name: t.Name, Connections: t.Connections, Leafnodes: t.Leafs, TotalConnections: t.Connections + t.Leafs, Subscriptions: t.Subscriptions,
-			Sent:          accVolume{volume: volume{t.OutMsgs, t.OutBytes}},
-			Received:      accVolume{volume: volume{t.InMsgs, t.InBytes}},
-			SlowConsumers: t.SlowConsumers,
-		})
+		doc.Accounts = append(doc.Accounts, t.Stats())
 	}
 	return doc, nil
+}
+
+// Stats returns the counters of the account as monitoring shows them.
+func (t *Tenant) Stats() AccountStats {
+	return AccountStats{
+		Account: t.Name, Name: t.Name, Connections: t.Connections, Leafnodes: t.Leafs, TotalConnections: t.Connections + t.Leafs, Subscriptions: t.Subscriptions,
+		Sent:          accVolume{volume: volume{t.OutMsgs, t.OutBytes}},
+		Received:      accVolume{volume: volume{t.InMsgs, t.InBytes}},
+		SlowConsumers: t.SlowConsumers,
+	}
 }

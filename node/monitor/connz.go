@@ -246,21 +246,34 @@ func (c *Connection) tag() string {
 	return c.Account
 }
 
+// sublistStats describes subscription tables.
+type sublistStats struct {
+	Count   int     `json:"num_subscriptions"`
+	Cache   int     `json:"num_cache"`
+	Inserts uint64  `json:"num_inserts"`
+	Removes uint64  `json:"num_removes"`
+	Matches uint64  `json:"num_matches"`
+	HitRate float64 `json:"cache_hit_rate"`
+	FanMax  int     `json:"max_fanout"`
+	FanMean float64 `json:"avg_fanout"`
+}
+
+func (i *Interest) stats() sublistStats {
+	s := sublistStats{Count: i.Count, Cache: i.Cached, Inserts: i.Inserts, Removes: i.Removes, Matches: i.Matches}
+	if i.Matches > 0 {
+		s.HitRate = float64(i.Hits) / float64(i.Matches)
+	}
+	return s
+}
+
 type subsz struct {
-	ServerID string      `json:"server_id"`
-	Now      jsapi.Time  `json:"now"`
-	Count    int         `json:"num_subscriptions"`
-	Cache    int         `json:"num_cache"`
-	Inserts  uint64      `json:"num_inserts"`
-	Removes  uint64      `json:"num_removes"`
-	Matches  uint64      `json:"num_matches"`
-	HitRate  float64     `json:"cache_hit_rate"`
-	FanMax   int         `json:"max_fanout"`
-	FanMean  float64     `json:"avg_fanout"`
-	Total    int         `json:"total"`
-	Offset   int         `json:"offset"`
-	Limit    int         `json:"limit"`
-	List     []subDetail `json:"subscriptions_list,omitempty"`
+	ServerID string     `json:"server_id"`
+	Now      jsapi.Time `json:"now"`
+	sublistStats
+	Total  int         `json:"total"`
+	Offset int         `json:"offset"`
+	Limit  int         `json:"limit"`
+	List   []subDetail `json:"subscriptions_list,omitempty"`
 }
 
 // subsz lists subscriptions of clients. The fan-out of cached results is not kept, so it is always 0.
@@ -281,10 +294,9 @@ func (r *request) subsz() (*subsz, error) {
 		want.List = page
 	}
 	snapshot := r.source.Snapshot(want)
-	interest := snapshot.Subscriptions
 	doc := &subsz{
-		ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos), Count: interest.Count, Cache: interest.Cached,
-		Inserts: interest.Inserts, Removes: interest.Removes, Matches: interest.Matches, Offset: offset, Limit: min(limit, SubscriptionsMax),
+		ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos), sublistStats: snapshot.Subscriptions.stats(),
+		Offset: offset, Limit: min(limit, SubscriptionsMax),
 	}
 	if account != "" {
 		doc.Count = 0
@@ -293,9 +305,6 @@ func (r *request) subsz() (*subsz, error) {
 				doc.Count = snapshot.Tenants[i].Subscriptions
 			}
 		}
-	}
-	if interest.Matches > 0 {
-		doc.HitRate = float64(interest.Hits) / float64(interest.Matches) //det:ok a figure for a person, derived from integers and kept nowhere
 	}
 	for i := range snapshot.Connections {
 		c := &snapshot.Connections[i]

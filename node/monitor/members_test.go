@@ -19,7 +19,7 @@ const (
 	noClaims    = "JWTs are shown by those who signed them; what follows from them is in other members"
 	noRoutePool = "servers are connected by one connection, which carries all accounts and has no permissions"
 	noOption    = "the option is refused"
-	noImports   = "accounts have neither exports nor imports"
+	noResponses = "open responses are not listed: their subjects are secrets"
 	byKind      = "all that is counted are clients: there are no other kinds of connections to tell apart"
 	inVarz      = "it is in varz"
 )
@@ -53,7 +53,6 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		}},
 		{want: server.Routez{}, got: routez{}, known: map[string]string{
 			"import": noRoutePool, "export": noRoutePool, "routes.import": noRoutePool, "routes.export": noRoutePool, "routes.account": noRoutePool,
-			"routes.rtt":                "it is not measured: the servers send each other something all the time",
 			"routes.subscriptions_list": "what other servers subscribe to is in their subsz", "routes.subscriptions_list_detail": "as before",
 		}},
 		{want: server.Subsz{}, got: subsz{}},
@@ -63,10 +62,8 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		{want: server.Leafz{}, got: leafz{}, known: map[string]string{"leafs": noLeafNodes}},
 		{want: server.AccountStatz{}, got: accstatz{}},
 		{want: server.Accountz{}, got: accountz{}, known: map[string]string{
-			"account_detail.jwt": noClaims, "account_detail.decoded_jwt": noClaims, "account_detail.validation_result_jwt": noClaims,
-			"account_detail.issuer_key": noClaims, "account_detail.tags": noClaims, "account_detail.revoked_user": noClaims,
-			"account_detail.exports": noImports, "account_detail.imports": noImports, "account_detail.responses": noImports,
-			"account_detail.mappings": "mappings of subjects are refused", "account_detail.sublist_stats": "subsz has it for all accounts",
+			"account_detail.validation_result_jwt": "invalid JWTs are rejected", "account_detail.exports.revoked_activations": "they are in decoded_jwt",
+			"account_detail.responses": noResponses, "account_detail.imports.m1": noResponses, "account_detail.imports.tracking_header": noResponses,
 		}},
 		{want: server.JSInfo{}, got: jsz{}, known: map[string]string{
 			"config.compress_ok": "it belongs to the servers among themselves", "limits.max_ha_assets": noOption,

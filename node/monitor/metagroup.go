@@ -12,6 +12,8 @@ type Cluster struct {
 	Name string
 	// ActiveServers are the servers that can be reached, this one included.
 	ActiveServers int
+	// Peers describes the sessions with the other servers, by server name.
+	Peers map[string]Peer
 	// ClientURLs are where clients reach the servers of the cluster, as they are told.
 	ClientURLs []string
 	// WebURLs are where they reach them by WebSocket.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"encoding/json"
+	"time"
 
 	"weir/model/jsapi"
 )
@@ -22,6 +23,14 @@ type Route struct {
 	InMsgs, OutMsgs, InBytes, OutBytes int64
 	// Pending is how many bytes wait to be written.
 	Pending int
+}
+
+// Peer is the engine's view of a route.
+type Peer struct {
+	// RTTNanos is the last round-trip time; 0 before the first.
+	RTTNanos int64
+	// Subscriptions counts the interests that the other server has announced.
+	Subscriptions int
 }
 
 // ClusterOptions is what the configuration says of the cluster; its zero value: nothing.
@@ -57,6 +66,7 @@ type route struct {
 	Port          int        `json:"port"`
 	Start         jsapi.Time `json:"start"`
 	Last          jsapi.Time `json:"last_activity"`
+	RTT           string     `json:"rtt,omitempty"`
 	Uptime        string     `json:"uptime"`
 	Idle          string     `json:"idle"`
 	Pending       int        `json:"pending_size"`
@@ -69,7 +79,8 @@ type route struct {
 }
 
 func (r *request) routez() *routez {
-	s, now := r.source.Server(), r.source.Snapshot(Want{}).NowNanos
+	s, snapshot := r.source.Server(), r.source.Snapshot(Want{})
+	now := snapshot.NowNanos
 	doc := &routez{ServerID: s.ID, ServerName: s.Name, Now: jsapi.Time(now), Count: len(s.Routes), Routes: make([]route, len(s.Routes))}
 	for i := range s.Routes {
 		c := &s.Routes[i]
@@ -77,6 +88,12 @@ func (r *request) routez() *routez {
 			ID: c.ID, RemoteID: c.RemoteID, RemoteName: c.RemoteName, Solicited: c.Solicited, Configured: c.Configured, IP: c.IP, Port: c.Port,
 			Start: jsapi.Time(c.StartNanos), Last: jsapi.Time(c.LastNanos), Uptime: uptime(now - c.StartNanos), Idle: uptime(now - c.LastNanos),
 			Pending: c.Pending, InMsgs: c.InMsgs, OutMsgs: c.OutMsgs, InBytes: c.InBytes, OutBytes: c.OutBytes, Compression: "off",
+		}
+		if snapshot.Cluster != nil {
+			peer := snapshot.Cluster.Peers[c.RemoteName]
+			if doc.Routes[i].Subscriptions = peer.Subscriptions; peer.RTTNanos > 0 {
+				doc.Routes[i].RTT = time.Duration(peer.RTTNanos).Round(time.Microsecond).String()
+			}
 		}
 	}
 	return doc

@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 
 	"weir/model/jsapi"
+	"weir/node/auth"
+	"weir/node/exports"
 )
 
 // Want says which parts of a snapshot a request needs, so that nobody collects what is not shown.
@@ -44,10 +46,10 @@ type Server struct {
 	// ID, Name and Version are those of INFO; GoVersion and GitCommit describe the build.
 	ID, Name, Version, GoVersion, GitCommit string
 	// Host and Port are where clients connect, HTTPHost and HTTPPort where monitoring listens.
-	Host     string
-	Port     int
-	HTTPHost string
-	HTTPPort int
+	Host                string
+	Port                int
+	HTTPHost            string
+	HTTPPort, HTTPSPort int
 	// HTTPBasePath precedes the paths of monitoring.
 	HTTPBasePath string
 	// AuthRequired says that clients need credentials.
@@ -68,6 +70,9 @@ type Server struct {
 	Metadata map[string]string
 	// SystemAccount is the name of the system account.
 	SystemAccount string
+	// Shared holds the exports, imports and mappings of accounts, and Trust their JWTs; nil without operators.
+	Shared []exports.Account
+	Trust  *auth.TrustConfig
 	// MemoryBytes, Cores and MaxProcs describe the process. CPU is the share of one processor it uses, in percent.
 	MemoryBytes     int64
 	Cores, MaxProcs int
@@ -137,6 +142,8 @@ type Tenant struct {
 	InMsgs, InBytes, OutMsgs, OutBytes uint64
 	// SlowConsumers counts clients that were closed because they were.
 	SlowConsumers uint64
+	// Interest describes the account's subscription table.
+	Interest Interest
 }
 
 // Traffic counts messages, bytes and connections since the start.

@@ -26,6 +26,8 @@ type Peer struct {
 	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
 	HeardNanos int64
 	Silent     bool
+	// RTTNanos is the round-trip time of the last ping, for monitoring.
+	RTTNanos int64
 	// Interest is owned by package interest, Catalog by package placement.
 	Interest Interest
 	Catalog  Catalog

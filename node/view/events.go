@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
@@ -77,28 +78,53 @@ func (v *View) disconnected(s *session.Session) {
 	}
 }
 
-// tellConnections tells how many clients an account has.
+// connectionsEvent reports the connections and the traffic of an account at this server.
+type connectionsEvent struct {
+	jsevent.Event
+	Server serverInfo `json:"server"`
+	monitor.AccountStats
+}
+
+func (v *View) connectionsEvent(t *monitor.Tenant) *connectionsEvent {
+	return &connectionsEvent{v.newEvent(typeConnections), v.signature(), t.Stats()}
+}
+
+// tenant returns the counters of an account; all zero for an unknown one.
+func (v *View) tenant(name string) *monitor.Tenant {
+	accounts := v.world.Accounts()
+	if at := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == name }); at >= 0 {
+		return &accounts[at].Tenant
+	}
+	return &monitor.Tenant{Name: name}
+}
+
+// connectionsSubjects returns the current and the legacy subject of an account's connection events.
+func connectionsSubjects(account string) [2]string {
+	return [...]string{"$SYS.ACCOUNT." + account + ".SERVER.CONNS", "$SYS.SERVER.ACCOUNT." + account + ".CONNS"}
+}
+
+// tellConnections publishes the connection count of an account.
 func (v *View) tellConnections(account string) {
-	for _, subject := range [...]string{"$SYS.ACCOUNT." + account + ".SERVER.CONNS", "$SYS.SERVER.ACCOUNT." + account + ".CONNS"} {
-		v.tell(subject, func() any {
-			body, _ := json.Marshal(map[string][]string{"accounts": {account}})
-			reply, _ := monitor.Ask(monitor.Question{What: "STATZ", Account: account, Body: body}, (*source)(v))
-			var answer struct {
-				Accounts []json.RawMessage `json:"account_statz"`
-			}
-			fields := map[string]any{}
-			if json.Unmarshal(reply.Data, &answer) == nil && len(answer.Accounts) > 0 {
-				_ = json.Unmarshal(answer.Accounts[0], &fields) // which this server has just made
-			}
-			made := v.newEvent(typeConnections)
-			fields["type"], fields["id"], fields["timestamp"], fields["server"] = made.Type, made.ID, made.Time, v.signature()
-			return fields
-		})
+	for _, subject := range connectionsSubjects(account) {
+		v.tell(subject, func() any { return v.connectionsEvent(v.tenant(account)) })
+	}
+}
+
+// tellActiveAccounts publishes the counters of every account with connections.
+func (v *View) tellActiveAccounts() {
+	for _, a := range v.world.Accounts() {
+		if a.Connections+a.Leafs == 0 {
+			continue
+		}
+		for _, subject := range connectionsSubjects(a.Name) {
+			v.tell(subject, func() any { return v.connectionsEvent(&a.Tenant) })
+		}
 	}
 }
 
 // TellStatistics tells how the server does.
 func (v *View) TellStatistics() {
+	v.tellActiveAccounts()
 	v.tell("$SYS.SERVER."+v.world.Self().Server.ID+".STATSZ", func() any {
 		question := monitor.Question{What: "STATSZ"}
 		reply, _ := monitor.Ask(question, (*source)(v))

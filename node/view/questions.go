@@ -36,6 +36,7 @@ func (v *View) Serve(number uint64, a *Account) {
 	}
 	v.serveCommands(number, a)
 	subscribe(pingSubject)
+	subscribe(accountPrefix + "*.CONNS")
 	subscribe(pingSubject + ".IDZ")
 	subscribe("$SYS.REQ.SERVER." + self.Server.ID + ".IDZ")
 	for _, what := range monitor.Questions() {
@@ -84,6 +85,12 @@ func (q *questions) Deliver(sub *route.Sub, m *route.Message) bool {
 		if of := rest[:strings.LastIndexByte(rest, '.')]; of != "PING" {
 			question.Account = of
 		}
+	}
+	if what == "CONNS" {
+		if t := v.tenant(question.Account); t.Connections+t.Leafs > 0 { // only servers with connections respond
+			v.publish(sub.Handler, m.Reply, v.connectionsEvent(t))
+		}
+		return true
 	}
 	if reply, meant := monitor.Ask(question, (*source)(v)); meant {
 		if reply.Fault != "" {

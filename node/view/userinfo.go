@@ -11,17 +11,18 @@ const userInfoSubject = "$SYS.REQ.USER.INFO"
 
 // serverInfo is how a server describes itself in answers on $SYS.
 type serverInfo struct {
-	Name      string     `json:"name"`
-	Host      string     `json:"host"`
-	ID        string     `json:"id"`
-	Cluster   string     `json:"cluster,omitempty"`
-	Domain    string     `json:"domain,omitempty"`
-	Version   string     `json:"ver"`
-	Tags      []string   `json:"tags,omitempty"`
-	JetStream bool       `json:"jetstream"`
-	Flags     uint64     `json:"flags"`
-	Seq       uint64     `json:"seq"`
-	Time      jsapi.Time `json:"time"`
+	Name      string            `json:"name"`
+	Host      string            `json:"host"`
+	ID        string            `json:"id"`
+	Cluster   string            `json:"cluster,omitempty"`
+	Domain    string            `json:"domain,omitempty"`
+	Version   string            `json:"ver"`
+	Tags      []string          `json:"tags,omitempty"`
+	Metadata  map[string]string `json:"metadata,omitempty"`
+	JetStream bool              `json:"jetstream"`
+	Flags     uint64            `json:"flags"`
+	Seq       uint64            `json:"seq"`
+	Time      jsapi.Time        `json:"time"`
 }
 
 // flagJetStream is the bit of serverInfo.Flags for a server with JetStream.
@@ -90,7 +91,7 @@ func (v *View) signature() serverInfo {
 	v.answer++
 	info := serverInfo{
 		Name: self.Server.Name, Host: self.Server.Host, ID: self.Server.ID, Version: jsapi.Version, Cluster: self.Cluster,
-		Domain: self.Domain, Tags: self.Tags, JetStream: self.Enabled, Seq: v.answer, Time: v.now(),
+		Domain: self.Domain, Tags: self.Tags, Metadata: self.Server.Metadata, JetStream: self.Enabled, Seq: v.answer, Time: v.now(),
 	}
 	if self.Enabled {
 		info.Flags = flagJetStream

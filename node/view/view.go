@@ -53,6 +53,9 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 	for i := range accounts {
 		table := accounts[i].Routes
 		routes := table.Stats()
+		s.Tenants[i].Interest = monitor.Interest{
+			Count: table.Len(), Inserts: routes.Inserts, Removes: routes.Removes, Matches: routes.Matches, Hits: routes.Hits,
+		}
 		s.Subscriptions.Count += table.Len()
 		s.Subscriptions.Inserts += routes.Inserts
 		s.Subscriptions.Removes += routes.Removes

@@ -110,6 +110,14 @@ func Delete(dir, account string) error {
 	return osfs.SyncDir(dir) // or a power cut brings the account back
 }
 
+// Purge removes the file that Delete has left, if there is one.
+func Purge(dir, account string) error {
+	if err := os.Remove(filepath.Join(dir, account+deletedSuffix)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 // Deleted returns the JWT of an account that was deleted; an error like os.ErrNotExist when it was not.
 func Deleted(dir, account string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, account+deletedSuffix))

@@ -76,6 +76,12 @@ func accountsSum(t *auth.TrustConfig) [sha256.Size]byte {
 
 // mergeAccounts keeps the accounts that are new here, or newer, and has them count.
 func (p *process) mergeAccounts(packed []string) error {
+	if findsOnly(&p.Config) {
+		packed = slices.DeleteFunc(packed, func(entry string) bool {
+			_, text, _ := strings.Cut(entry, "|")
+			return !hasJetStream(text)
+		})
+	}
 	if len(packed) == 0 {
 		return nil
 	}
@@ -88,6 +94,7 @@ func (p *process) mergeAccounts(packed []string) error {
 func (p *process) merge(packed []string) error {
 	now, changed := p.current.Load(), false
 	var problems []error
+	issued := map[string]int64{} // several servers may send different versions of one account
 	for _, entry := range packed {
 		key, text, _ := strings.Cut(entry, "|")
 		a, err := auth.DecodeAccount(text)
@@ -98,13 +105,13 @@ func (p *process) merge(packed []string) error {
 		case a.Claims.Subject != key || !slices.Contains(now.trust.Keys, a.Claims.Issuer):
 			problems = append(problems, fmt.Errorf("%s: %w", key, errNotTrusted))
 			continue
-		case !newer(a, now):
+		case !newer(a, now), a.Claims.IssuedAt < issued[key]:
 			continue
 		}
 		if err := p.keep(key, text); err != nil {
 			return err
 		}
-		changed = true
+		changed, issued[key] = true, a.Claims.IssuedAt
 	}
 	if changed {
 		problems = append(problems, p.retrust())
@@ -128,4 +135,31 @@ func newer(a *auth.Account, now *settings) bool {
 	}
 	deleted, err := auth.DecodeAccount(text)
 	return err != nil || a.Claims.IssuedAt > deleted.Claims.IssuedAt
+}
+
+// hasNeighbours reports whether other servers may share the system account with this one.
+func (p *process) hasNeighbours() bool { return p.Cluster.Port != 0 || len(p.LeafNodes.Remotes) > 0 }
+
+// replicates reports whether this server may hold replicas of any account's streams. It then needs every account with JetStream,
+// even if none of its users connects here.
+func (p *process) replicates() bool { return p.Cluster.Port != 0 && p.JetStream.Enabled }
+
+func hasJetStream(accountJWT string) bool {
+	a, err := auth.DecodeAccount(accountJWT)
+	return err == nil && a.Claims.Limits.IsJSEnabled()
+}
+
+// mergeSubject offers an account to other servers. Unlike an update, it never replaces a newer version.
+const mergeSubject = "$SYS.REQ.CLAIMS.MERGE"
+
+// spread offers an account to the other servers of the cluster and waits for their responses, so that its first request finds it
+// at whichever server leads.
+func (p *process) spread(account, text string) {
+	if waiting := len(p.host.Routes()); waiting > 0 {
+		request := event.Request{Account: p.SystemAccount, Subject: mergeSubject, Body: []byte(account + "|" + text)}
+		p.host.Gather(request, lookupWithin, func([]byte) bool {
+			waiting--
+			return waiting > 0
+		})
+	}
 }

@@ -35,7 +35,7 @@ type portsFile struct {
 // listeners are where a server listens; nil where it does not. Where TLS has to be spoken, the URLs say so.
 type listeners struct {
 	client, monitoring, cluster, web, leafs, profile net.Addr
-	clientTLS, clusterTLS, webTLS                    bool
+	clientTLS, clusterTLS, webTLS, monitoringTLS     bool
 }
 
 func scheme(tls bool) string {
@@ -43,6 +43,13 @@ func scheme(tls bool) string {
 		return "tls"
 	}
 	return "nats"
+}
+
+func httpScheme(tls bool) string {
+	if tls {
+		return "https"
+	}
+	return "http"
 }
 
 func webScheme(tls bool) string {
@@ -57,9 +64,9 @@ func writePorts(dir string, l listeners) (string, error) {
 	if dir == "" {
 		return "", nil
 	}
-	p := portsFile{Nats: urls(scheme(l.clientTLS), l.client), Monitoring: urls("http", l.monitoring), Cluster: urls(scheme(l.clusterTLS), l.cluster)}
+	p := portsFile{Nats: urls(scheme(l.clientTLS), l.client), Cluster: urls(scheme(l.clusterTLS), l.cluster)}
 	p.WebSocket, p.LeafNodes = urls(webScheme(l.webTLS), l.web), urls("nats", l.leafs)
-	p.Profile = urls("http", l.profile)
+	p.Monitoring, p.Profile = urls(httpScheme(l.monitoringTLS), l.monitoring), urls("http", l.profile)
 	text, err := json.Marshal(p)
 	if err != nil {
 		return "", err

@@ -14,6 +14,7 @@ import (
 	"weir/cmd/internal/tlsconfig"
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/exports"
 	"weir/transport/tcp"
 )
 
@@ -29,6 +30,8 @@ type settings struct {
 	trust  *auth.TrustConfig // nil without operators
 	// kept are the JWTs of accounts that were found while the server ran and that no file holds.
 	kept []string
+	// shared holds the exports, imports and mappings in effect.
+	shared []exports.Account
 }
 
 // load reads the configuration file, if any, and lets the flags override it. Warnings do not keep a server from
@@ -51,6 +54,7 @@ func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error)
 	}
 	f.Apply(&s.Config)
 	s.Complete()
+	defaultResolver(&s.Trust)
 	if err := s.Check(); err != nil {
 		return s, warnings, err
 	}
@@ -63,6 +67,9 @@ func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error)
 	}
 	if s.trust, unusable, err = loadTrust(&s.Config, kept); err != nil {
 		return s, warnings, err
+	}
+	for _, line := range s.share() {
+		warnings = append(warnings, config.Problem{Text: "resolver: left out: " + line, Advice: true})
 	}
 	for _, line := range unusable {
 		warnings = append(warnings, config.Problem{Text: line})

@@ -1,12 +1,16 @@
 package serve
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nkeys"
 
 	"weir/cmd/internal/accountfiles"
 	"weir/cmd/internal/accountserver"
@@ -75,11 +79,40 @@ func (l *lookups) end(account string) {
 func (p *process) accountFinder() func(account string) {
 	switch t := &p.Trust; {
 	case t.URL != "":
-		return func(account string) { p.findAccount(account, fetchFrom) }
-	case t.Dir != "" && p.Cluster.Port != 0:
-		return func(account string) { p.findAccount(account, p.askServers) }
+		return func(account string) { p.findWithExporters(account, fetchFrom) }
+	case t.Dir != "" && (t.Cache || p.hasNeighbours()):
+		return func(account string) { p.findWithExporters(account, p.askServers) }
 	}
 	return nil
+}
+
+// exportersMax bounds the accounts that are looked up for one connection.
+const exportersMax = 64
+
+// findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn.
+func (p *process) findWithExporters(account string, look func(*config.Trust, string) (string, error)) {
+	queue := []string{account}
+	for i := 0; i < min(len(queue), exportersMax); i++ {
+		p.findAccount(queue[i], func(t *config.Trust, key string) (string, error) {
+			text, err := look(t, key)
+			if err != nil {
+				return "", err
+			}
+			a, err := auth.DecodeAccount(text)
+			if err != nil {
+				return "", err
+			}
+			for _, imported := range a.Claims.Imports {
+				if nkeys.IsValidPublicAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
+					queue = append(queue, imported.Account)
+				}
+			}
+			if a.Claims.Limits.IsJSEnabled() {
+				p.spread(key, text)
+			}
+			return text, nil
+		})
+	}
 }
 
 // findAccount looks for an account unless it is known, and has it count. Several that are found at once count by one reload.
@@ -164,9 +197,9 @@ func fetchFrom(t *config.Trust, account string) (string, error) {
 var errNoServerKnows = errors.New("no other server knows it")
 
 // askServers asks the other servers for an account.
-func (p *process) askServers(_ *config.Trust, account string) (text string, err error) {
+func (p *process) askServers(t *config.Trust, account string) (text string, err error) {
 	request := event.Request{Account: p.current.Load().SystemAccount, Subject: fmt.Sprintf(lookupSubject, account)}
-	p.host.Gather(request, lookupWithin, func(answer []byte) bool {
+	p.host.Gather(request, cmp.Or(time.Duration(t.TimeoutNanos), lookupWithin), func(answer []byte) bool {
 		text = strings.TrimSpace(string(answer))
 		return text == ""
 	})

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,7 +58,10 @@ func startMonitoring(p *process) (*monitoring, error) {
 	if m.listener, err = net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(max(p.Monitoring.Port, 0)))); err != nil {
 		return nil, fmt.Errorf("listen for monitoring: %w", err)
 	}
-	p.log.Info("Starting http monitor on " + listening(address, m.listener.Addr()))
+	if p.Monitoring.TLS {
+		m.listener = tls.NewListener(m.listener, &tls.Config{GetConfigForClient: m.tlsConfig})
+	}
+	p.log.Info("Starting " + httpScheme(p.Monitoring.TLS) + " monitor on " + listening(address, m.listener.Addr()))
 	m.server = &http.Server{Handler: m, ReadHeaderTimeout: headerMax, ErrorLog: slog.NewLogLogger(p.sink, slog.LevelWarn)}
 	go func() {
 		if err := m.server.Serve(m.listener); !errors.Is(err, http.ErrServerClosed) {
@@ -65,6 +69,13 @@ func startMonitoring(p *process) (*monitoring, error) {
 		}
 	}()
 	return m, nil
+}
+
+// tlsConfig returns the current TLS settings of the client port, without client certificates: health probes have none.
+func (m *monitoring) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
+	c := m.process.current.Load().guard.Config.Clone()
+	c.ClientAuth = tls.NoClientCert
+	return c, nil
 }
 
 func (m *monitoring) attach(h *host.Host) {
@@ -161,6 +172,7 @@ func (m *monitoring) Server() monitor.Server {
 		MemoryBytes: machine.ResidentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
 		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: tlsconfig.Expiry(c.guard),
 	}
+	s.Shared, s.Trust = c.shared, c.trust
 	s.WebSocket = shownWeb(c, m.attached())
 	shown := protection(&c.Config)
 	s.TLSRequired, s.TLSVerify = shown.Required, shown.Verify
@@ -175,6 +187,9 @@ func (m *monitoring) Server() monitor.Server {
 	}
 	if a, ok := m.addr().(*net.TCPAddr); ok {
 		s.HTTPPort = a.Port
+	}
+	if c.Monitoring.TLS {
+		s.HTTPPort, s.HTTPSPort = 0, s.HTTPPort
 	}
 	if h := m.attached(); h != nil {
 		if a, ok := h.Addr().(*net.TCPAddr); ok {
@@ -250,9 +265,9 @@ func (m *monitoring) Complete(s *monitor.Snapshot) {
 	if j == nil {
 		return
 	}
-	j.MaxMemory, j.MaxStorage = m.process.JetStream.MaxMemoryBytes, m.process.JetStream.MaxFileBytes
-	j.UniqueTag = m.process.JetStream.UniqueTag
-	limits := m.process.JetStream.Limits
+	c := &m.process.current.Load().JetStream
+	j.MaxMemory, j.MaxStorage, j.UniqueTag = c.MaxMemoryBytes, c.MaxFileBytes, c.UniqueTag
+	limits := c.Limits
 	j.Limits = monitor.JetStreamLimits{
 		MaxRequestBatch: int(limits.MaxRequestBatch), MaxAckPending: int(limits.MaxAckPending),
 		MaxDuplicateWindow: limits.DuplicateWindowNanos, DefaultMaxConsumers: int(limits.MaxConsumers),

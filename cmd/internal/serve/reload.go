@@ -75,7 +75,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut,
 		AuthTimeoutNanos: limits.AuthTimeoutNanos, Protection: protection(&next.Config), WebSockets: door(&next.Config),
 	}
-	c.Accounts, c.Shared = accounts(next), next.shared()
+	c.Accounts, c.Shared = accounts(next), next.shared
 	c.Clients.Storage = map[string]*jsapi.AccountLimits{}
 	for _, a := range accounts(next) {
 		if a.JetStream != nil {
@@ -83,7 +83,11 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		}
 	}
 	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = advertisedClients(&next.Config)
-	c.Clients.Tags = next.ServerTags
+	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
+	if next.JetStream.Enabled {
+		dir, _ := storeDir(&next.JetStream)
+		c.JetStream = new(jetStream(&next.JetStream, dir))
+	}
 	var err error
 	if c.LeafNodes, err = hostLeafNodes(next); err != nil {
 		return c, err

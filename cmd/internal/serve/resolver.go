@@ -51,13 +51,14 @@ func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused [
 	}
 }
 
-// shared is what accounts share.
-func (s *settings) shared() []exports.Account {
+// share computes s.shared from the configuration or the account JWTs, and returns the imports that it had to drop.
+func (s *settings) share() (refused []string) {
 	if s.trust == nil {
-		return s.Config.Shared()
+		s.shared = s.Config.Shared()
+	} else {
+		s.shared, refused = sharedByOperators(s.trust)
 	}
-	shared, _ := sharedByOperators(s.trust)
-	return shared
+	return refused
 }
 
 // claimsStatus is the outcome of a request about accounts.
@@ -100,6 +101,8 @@ func (p *process) answerClaims(r event.Claims) {
 	case "UPDATE":
 		account, err = p.pushAccount(tokens, strings.TrimSpace(string(r.Body)))
 		value = claimsStatus{Account: account, Code: 200, Message: "jwt updated"}
+	case "MERGE":
+		err = p.merge([]string{string(r.Body)})
 	case "DELETE":
 		message, err = p.deleteAccounts(strings.TrimSpace(string(r.Body)))
 		value = claimsStatus{Code: 200, Message: message}
@@ -165,7 +168,7 @@ func (p *process) pushAccount(tokens []string, text string) (account string, err
 	switch {
 	case !slices.Contains(trust.Keys, a.Claims.Issuer):
 		return account, errNotTrusted
-	case tokens[2] == "ACCOUNT" && tokens[3] != account:
+	case slices.Contains(tokens, "ACCOUNT") && tokens[len(tokens)-3] != account:
 		return account, errors.New("jwt update resulted in error - subject does not match jwt content")
 	}
 	r := &p.current.Load().Trust
@@ -212,7 +215,11 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 		}
 	}
 	for _, entry := range list {
-		if err := accountfiles.Delete(now.Trust.Dir, entry.(string)); err != nil {
+		err := accountfiles.Delete(now.Trust.Dir, entry.(string))
+		if err == nil && now.Trust.HardDelete {
+			err = accountfiles.Purge(now.Trust.Dir, entry.(string))
+		}
+		if err != nil {
 			return refused(err.Error())
 		}
 	}
@@ -230,11 +237,12 @@ func (p *process) retrust() error {
 		p.log.Warn(line)
 	}
 	next.trust = trust
+	refused := next.share()
 	change, err := p.change(&next, true)
 	if err != nil {
 		return err
 	}
-	if _, refused := sharedByOperators(next.trust); len(refused) > 0 {
+	if len(refused) > 0 {
 		p.log.Warn("Resolver: left out: " + strings.Join(refused, "; "))
 	}
 	p.current.Store(&next)

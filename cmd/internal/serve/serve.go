@@ -195,7 +195,7 @@ func (p *process) start(caught <-chan os.Signal) (err error) {
 func (p *process) listeners(c *config.Config) listeners {
 	return listeners{
 		client: p.host.Addr(), monitoring: p.monitor.addr(), cluster: p.host.ClusterAddr(), web: p.host.WebAddr(), leafs: p.host.LeafAddr(),
-		profile:   p.profiler.addr(),
+		profile: p.profiler.addr(), monitoringTLS: c.Monitoring.TLS,
 		clientTLS: protection(c).Required, clusterTLS: c.Cluster.TLS != nil, webTLS: c.WebSocket.TLS != nil,
 	}
 }

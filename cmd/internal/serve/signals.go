@@ -32,7 +32,10 @@ func (p *process) wait(caught <-chan os.Signal) int {
 	if p.Cluster.Port != 0 && p.JetStream.Enabled {
 		go p.watchCluster(end)
 	}
-	if p.Cluster.Port != 0 && resolves(&p.Config) && !findsOnly(&p.Config) {
+	if p.trust != nil {
+		go p.expireActivations(end)
+	}
+	if resolves(&p.Config) && (p.hasNeighbours() && !findsOnly(&p.Config) || p.replicates()) {
 		go p.syncAccounts(end)
 	}
 	quit := make(chan struct{}) // closed when lame duck mode is over

@@ -81,6 +81,17 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 	return t, unusable, nil
 }
 
+// defaultResolver uses the operator's account server if the configuration names no resolver.
+func defaultResolver(t *config.Trust) {
+	if t.Resolver || len(t.Operators) != 1 {
+		return
+	}
+	// Without a usable operator, the check of the configuration reports the missing resolver.
+	if o, err := operator(t.Operators[0]); err == nil && strings.HasPrefix(o.AccountServerURL, "http") {
+		t.Resolver, t.URL = true, o.AccountServerURL+"/accounts"
+	}
+}
+
 // isOf tells the JWT of an account from others.
 func isOf(account string) func(text string) bool {
 	return func(text string) bool {

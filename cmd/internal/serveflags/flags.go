@@ -92,7 +92,7 @@ func (f *Flags) register(set *flag.FlagSet) {
 	f.registerSwitches(set)
 	f.registerCluster(set)
 	f.registerTLS(set)
-	for name := range strings.FieldsSeq("ms https_port r remote_syslog") {
+	for name := range strings.FieldsSeq("r remote_syslog") {
 		set.Func(name, "", func(string) error { return f.refuse(name) })
 	}
 	for name := range strings.FieldsSeq("s syslog help_tls") {
@@ -161,6 +161,7 @@ func (f *Flags) numbers(set *flag.FlagSet, names string, take func(*config.Confi
 func (f *Flags) registerNumbers(set *flag.FlagSet) {
 	f.numbers(set, "p port", func(c *config.Config, n int64) { c.Port = int(n) })
 	f.numbers(set, "m http_port", func(c *config.Config, n int64) { c.Monitoring.Port = int(n) })
+	f.numbers(set, "ms https_port", func(c *config.Config, n int64) { c.Monitoring.Port, c.Monitoring.TLS = int(n), n != 0 })
 	f.numbers(set, "log_size_limit", func(c *config.Config, n int64) { c.Log.SizeLimitBytes = n })
 	f.numbers(set, "max_traced_msg_len", func(c *config.Config, n int64) { c.Log.MaxTracedBytes = int(n) })
 }

@@ -12,6 +12,7 @@ Server options:
         --server_name <server_name>  Server name (default: the server's id)
     -P, --pid <file>                 File to store PID
     -m, --http_port <port>           Use port for http monitoring (default: off)
+    -ms,--https_port <port>          Use port for https monitoring, with the certificate for clients
     -c, --config <file>              Configuration file
     -t                               Test configuration and exit
     -sl,--signal <signal>=<pid>      Send signal to a weir process (ldm, stop, quit, term, reopen, reload)

@@ -52,6 +52,7 @@ func (p *Publisher) Stream(entry *meta.Stream, subject, action string) {
 // group that it leads: that covers consumers however they came to be.
 func (p *Publisher) ConsumerCreated(account, stream, consumer string) {
 	p.adviseConsumer(account, stream, consumer, jsevent.AdvisoryCreate)
+	p.adviseConsumerLeader(account, stream, consumer)
 }
 
 // ConsumerDeleted announces that a consumer was deleted, by request or for inactivity. The node calls it for

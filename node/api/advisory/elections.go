@@ -27,6 +27,17 @@ func (p *Publisher) LeaderElected(group uint64) {
 		[2]string{jsevent.SubjectConsumerLeaderElected, jsevent.TypeConsumerLeaderElected})
 }
 
+// adviseConsumerLeader announces the leader of a new consumer of a replicated stream, which is the stream's leader.
+func (p *Publisher) adviseConsumerLeader(account, stream, consumer string) {
+	entry, subject := p.World.Catalog().Stream(account, stream), jsevent.SubjectConsumerLeaderElected+stream+"."+consumer
+	if entry == nil || entry.Config.Replicas < 2 || !p.World.HasInterest(account, subject) && !p.World.HasInterest(p.SystemAccount, subject) {
+		return
+	}
+	members := p.World.Members(entry.Group)
+	p.adviseBoth(account, [2]string{jsevent.SubjectConsumerLeaderElected, jsevent.TypeConsumerLeaderElected},
+		jsevent.GroupEvent{Stream: stream, Consumer: consumer, Leader: members.Leader, Replicas: p.everybody(members), Domain: p.Domain})
+}
+
 // QuorumLost announces that this node leads the group no longer because too few of the others answer.
 func (p *Publisher) QuorumLost(group uint64) {
 	if group != meta.Group {
