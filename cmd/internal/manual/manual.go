@@ -3,10 +3,11 @@ package manual
 
 import (
 	"embed"
+	"fmt"
 	"strings"
 )
 
-//go:embed pages/*.md
+//go:embed pages/*.md examples/*.conf
 var pages embed.FS
 
 // Page is one page of the manual.
@@ -31,6 +32,9 @@ func Pages() []Page {
 		if err != nil {
 			panic(err)
 		}
+		if file.Name() == "examples.md" {
+			text = appendExamples(text)
+		}
 		heading, _, _ := strings.Cut(string(text), "\n")
 		all = append(all, Page{
 			Topic: strings.TrimSuffix(file.Name(), ".md"),
@@ -39,4 +43,20 @@ func Pages() []Page {
 		})
 	}
 	return all
+}
+
+// appendExamples appends each example configuration to a page, as a section with a code block.
+func appendExamples(page []byte) []byte {
+	files, err := pages.ReadDir("examples")
+	if err != nil {
+		panic(err)
+	}
+	for _, file := range files {
+		text, err := pages.ReadFile("examples/" + file.Name())
+		if err != nil {
+			panic(err)
+		}
+		page = fmt.Appendf(page, "\n## %s\n\n```\n%s```\n", file.Name(), text)
+	}
+	return page
 }

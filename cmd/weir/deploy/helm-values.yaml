@@ -1,0 +1,39 @@
+# Values that run Weir with the NATS Helm chart (https://github.com/nats-io/k8s). Build and push the image of the Dockerfile, then:
+#
+#     helm install weir nats/nats -f cmd/weir/deploy/helm-values.yaml --set container.image.repository=REGISTRY/weir
+#
+# Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
+# Leave config.gateway and config.mqtt disabled.
+
+container:
+  image:
+    repository: weir
+    tag: latest
+
+config:
+  cluster:
+    enabled: true
+    replicas: 3
+  jetstream:
+    enabled: true
+    fileStore:
+      pvc:
+        size: 10Gi
+
+podTemplate:
+  # An acknowledgement needs a majority, so no two servers may share a node.
+  topologySpreadConstraints:
+    kubernetes.io/hostname:
+      maxSkew: 1
+      whenUnsatisfiable: DoNotSchedule
+  merge:
+    metadata:
+      # Weir serves /metrics itself; the exporter sidecar is optional.
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "8222"
+    spec:
+      # The image runs as user 1000, which must be able to write to the volume.
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch

@@ -1,0 +1,214 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	reference "github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/tools/txtar"
+)
+
+// A script in testdata/scripts starts servers from configuration files and talks to them. It runs once with Weir and once with
+// nats-server, and both must give the answers that it lists. Scripts named weir-*.txt cover what nats-server cannot do.
+//
+// Each line is "[until] COMMAND ARGUMENTS [-> ANSWER]"; see scriptCommands. With "until" the command is polled, for state that
+// spreads between servers. A script sees the examples of the manual and the files of its own txtar archive.
+
+const examplesDir = "../internal/manual/examples"
+
+func TestScripts(t *testing.T) {
+	t.Setenv("SERVER_NAME", "nats-0") // for the Helm chart's configuration
+	for name, archive := range readScripts(t) {
+		for _, kind := range []string{"weir", "reference"} {
+			if kind == "reference" && strings.HasPrefix(name, "weir-") {
+				continue
+			}
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				s := newScript(t, kind == "weir", archive)
+				for n, line := range strings.Split(string(archive.Comment), "\n") {
+					if line != "" && line[0] != '#' {
+						s.run(n+1, line)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestEveryExampleHasAScript(t *testing.T) {
+	var used string
+	for name, archive := range readScripts(t) {
+		if !strings.HasPrefix(name, "weir-") {
+			used += string(archive.Comment)
+		}
+	}
+	examples := readExamples(t)
+	for _, f := range examples {
+		used += string(f.Data)
+	}
+	for _, f := range examples {
+		if !strings.Contains(used, "start "+strings.TrimSuffix(f.Name, ".conf")+"\n") && !strings.Contains(used, "include ./"+f.Name) {
+			t.Errorf("no script starts %s", f.Name)
+		}
+	}
+}
+
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func readScripts(t *testing.T) map[string]*txtar.Archive {
+	files, err := filepath.Glob("testdata/scripts/*.txt")
+	succeed(t, err)
+	scripts := map[string]*txtar.Archive{}
+	for _, file := range files {
+		scripts[strings.TrimSuffix(filepath.Base(file), ".txt")], err = txtar.ParseFile(file)
+		succeed(t, err)
+	}
+	return scripts
+}
+
+func readExamples(t *testing.T) (files []txtar.File) {
+	names, err := fs.Glob(os.DirFS(examplesDir), "*.conf")
+	succeed(t, err)
+	for _, name := range names {
+		data, err := os.ReadFile(filepath.Join(examplesDir, name))
+		succeed(t, err)
+		files = append(files, txtar.File{Name: name, Data: data})
+	}
+	return files
+}
+
+// script is the state of one run.
+type script struct {
+	t    *testing.T
+	weir bool
+	dir  string
+	ca   *authority
+	// ports maps the ports in configuration files to free ones.
+	ports   map[string]string
+	urls    map[string]string // of servers, by the names of their files
+	clients map[string]*scriptClient
+	// accounts holds the JWTs that the operator command has made, by account name.
+	accounts map[string]string
+	// timeout bounds the wait for a message in the current command.
+	timeout time.Duration
+}
+
+func newScript(t *testing.T, weir bool, archive *txtar.Archive) *script {
+	s := &script{t: t, weir: weir, dir: t.TempDir(), ports: map[string]string{}, urls: map[string]string{}, clients: map[string]*scriptClient{}}
+	s.ca = newAuthority(t, s.dir)
+	s.ca.server("server")
+	for _, f := range append(readExamples(t), archive.Files...) {
+		s.write(f.Name, s.localize(string(f.Data)))
+	}
+	return s
+}
+
+func (s *script) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *script) write(name, text string) {
+	succeed(s.t, os.WriteFile(s.path(name), []byte(text), 0o600))
+}
+
+func (s *script) read(name string) string {
+	data, err := os.ReadFile(s.path(name))
+	succeed(s.t, err)
+	return string(data)
+}
+
+var (
+	examplePort = regexp.MustCompile(`\b(622\d|7422|8080|8443|9090)\b`)
+	portsTried  atomic.Int64
+)
+
+// localize replaces well-known ports with free ones, and relative paths with paths in the script's directory.
+func (s *script) localize(text string) string {
+	text = examplePort.ReplaceAllStringFunc(text, func(port string) string {
+		for s.ports[port] == "" {
+			// Below the ephemeral range, so that no outgoing connection takes the port before the server does.
+			candidate := strconv.Itoa(10000 + (os.Getpid()*499+int(portsTried.Add(1)))%20000)
+			if l, err := net.Listen("tcp", ":"+candidate); err == nil {
+				succeed(s.t, l.Close())
+				s.ports[port] = candidate
+			}
+		}
+		return s.ports[port]
+	})
+	return strings.ReplaceAll(text, `"./`, `"`+s.dir+"/")
+}
+
+func (s *script) run(number int, line string) {
+	text, want, _ := strings.Cut(line, " -> ")
+	text, polled := strings.CutPrefix(text, "until ")
+	if s.timeout = patience; polled {
+		s.timeout = 500 * time.Millisecond
+	}
+	args := strings.Fields(text)
+	poll, deadline := time.Tick(10*time.Millisecond), time.Now().Add(2*patience)
+	for {
+		got, err := scriptCommands[args[0]](s, args[1:])
+		if err != nil {
+			got = strings.ToLower(strings.TrimPrefix(err.Error(), "nats: "))
+		}
+		if got == want {
+			return
+		}
+		if !polled || (<-poll).After(deadline) {
+			s.t.Fatalf("line %d: %s\ngot  %s\nwant %s", number, text, got, want)
+		}
+		s.timeout += s.timeout / 100
+	}
+}
+
+var enablesJetStream = regexp.MustCompile(`(?m)^(jetstream|  "jetstream")`)
+
+// start implements "start NAME": it starts a server from NAME.conf on a free client port.
+func (s *script) start(args []string) (string, error) {
+	name, file := args[0], s.path(args[0]+".conf")
+	if s.weir {
+		p := startServer(s.t, s.t.TempDir(), "-c", file, fmt.Sprint("-js=", enablesJetStream.MatchString(s.read(name+".conf"))))
+		s.t.Cleanup(func() {
+			if s.t.Failed() {
+				s.t.Logf("log of %s:\n%s", name, p.log)
+			}
+		})
+		s.urls[name] = p.url
+		return "", nil
+	}
+	options, err := reference.ProcessConfigFile(file)
+	succeed(s.t, err)
+	options.Host, options.Port, options.HTTPPort, options.NoSigs, options.NoLog = "127.0.0.1", -1, 0, true, true
+	p, err := reference.NewServer(options)
+	succeed(s.t, err)
+	p.Start()
+	s.t.Cleanup(func() {
+		p.Shutdown()
+		p.WaitForShutdown()
+	})
+	if !p.ReadyForConnections(patience) {
+		s.t.Fatal("the reference server does not start")
+	}
+	s.urls[name] = p.ClientURL()
+	return "", nil
+}
+
+// edit implements "edit FILE OLD NEW".
+func (s *script) edit(args []string) (string, error) {
+	s.write(args[0], strings.Replace(s.read(args[0]), args[1], args[2], 1))
+	return "", nil
+}
