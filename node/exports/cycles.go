@@ -2,18 +2,17 @@ package exports
 
 import "weir/model/subject"
 
-// step is an import as a step that a message takes: requests go from the importing account to the exporting one, messages of streams
-// the other way.
+// step is an import as an edge in the direction of its messages: from importer to exporter for a service, the reverse for a stream.
 type step struct {
-	account, at int // of the import
+	account, at int // indexes of the account and its import
 	from, to    string
-	before      string // the subject in the account that the message leaves
-	after       string // the subject in the account that it comes to
-	// state is 0 before the search has come here, 1 while it follows the step, 2 afterwards.
+	before      string // the subject in the source account
+	after       string // the subject in the destination account
+	// state is 0 for unvisited, 1 while the step is on the search path, and 2 afterwards.
 	state uint8
 }
 
-// findCycles reports the imports that would lead a message back to where it came from.
+// findCycles reports the imports that lead into a cycle.
 func findCycles(all []Account) (problems []Problem) {
 	for _, kind := range [...]Kind{Stream, Service} {
 		var steps []step
@@ -37,7 +36,7 @@ func findCycles(all []Account) (problems []Problem) {
 func stepOf(account, at int, name string, i *Import) step {
 	names, err := subject.NewRenaming(i.Subject, i.Local())
 	if err != nil {
-		return step{account: account, at: at} // has been reported
+		return step{account: account, at: at} // checkImport reports it
 	}
 	if i.Kind == Service {
 		return step{account: account, at: at, from: name, to: i.Account, before: names.Here(), after: names.There()}
@@ -45,7 +44,7 @@ func stepOf(account, at int, name string, i *Import) step {
 	return step{account: account, at: at, from: i.Account, to: name, before: names.There(), after: names.Here()}
 }
 
-// closes follows a step in depth and reports whether it leads to a step that is being followed.
+// closes searches depth-first from a step and reports whether it reaches a step on the search path.
 func closes(steps []step, i int) bool {
 	s := &steps[i]
 	if s.state != 0 {

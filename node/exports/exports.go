@@ -1,8 +1,7 @@
-// Package exports is what accounts share. An account exports subjects: streams, on which others may listen, and services, which others
-// may ask. Another account imports them, under names of its own. Mappings rename what the clients of an account publish.
+// Package exports implements sharing between accounts. An account exports streams, which importers subscribe to, and services, which
+// importers send requests to. An import may rename the subjects. Mappings rename the subjects that an account's clients publish to.
 //
-// The package checks that a configuration fits together, and carries requests to services of other accounts and answers back. Listening
-// to another account's subjects is the matter of route.Table.
+// The package validates a configuration and forwards service requests and their responses. Stream imports are implemented by route.Table.
 package exports
 
 import (
@@ -15,10 +14,10 @@ import (
 	"weir/node/msgtrace"
 )
 
-// Kind tells streams from services.
+// Kind distinguishes streams from services.
 type Kind uint8
 
-// The closed set of kinds.
+// The kinds of exports and imports.
 const (
 	// Stream means that the importing account may subscribe.
 	Stream Kind = iota
@@ -34,10 +33,10 @@ func (k Kind) String() string {
 	return "stream"
 }
 
-// Responses is how many messages answer one request to a service.
+// Responses is the response type of a service: the number of messages that answer one request.
 type Responses uint8
 
-// The closed set of responses.
+// The response types.
 const (
 	// Single means one message.
 	Single Responses = iota
@@ -47,7 +46,7 @@ const (
 	Chunked
 )
 
-// Account is what one account shares.
+// Account holds the exports, imports and mappings of one account.
 type Account struct {
 	Name     string
 	Exports  []Export
@@ -62,29 +61,29 @@ type Export struct {
 	Kind Kind
 	// Subject is a pattern.
 	Subject string
-	// Accounts are those that may import it; nil: every account.
+	// Accounts lists the permitted importers. Nil makes the export public; an empty list requires an activation token.
 	Accounts []string
-	// TokenPosition is the place, from 1, of the token of the subject that has to be the importing account; 0 without one.
+	// TokenPosition is the 1-based position of the subject token that must equal the importer's name; 0 if there is none.
 	TokenPosition int
-	// Responses and ThresholdNanos are for services: how long an answer is waited for, 0 for two minutes.
+	// Responses and ThresholdNanos apply to services. The threshold is how long a response may take; 0 means DefaultThresholdNanos.
 	Responses      Responses
 	ThresholdNanos int64
-	// Latency, when it is not nil, has answers of a service measured.
+	// Latency enables latency tracking for a service if it is not nil.
 	Latency *Latency
 	// AllowTrace lets the traces of importers continue into this account. Services only.
 	AllowTrace bool
 }
 
-// Import takes what another account exports.
+// Import makes another account's export available in this one.
 type Import struct {
 	Kind Kind
-	// Account exports Subject, or a pattern that Subject is a subset of.
+	// Account is the exporter. Subject must be a subset of one of its exports.
 	Account, Subject string
-	// To is what the subject is called here: see subject.NewRenaming. Empty means the same.
+	// To is the local subject; see subject.NewRenaming. Empty keeps Subject.
 	To string
-	// Share has the service see which client asks.
+	// Share reveals the details of the requesting client to the service.
 	Share bool
-	// Activated says that the exporting account has permitted it by a signed token.
+	// Activated reports that the import has a valid activation token.
 	Activated bool
 	// ExpiresAt is the time at which the activation token expires, in unix seconds; 0 if it does not.
 	ExpiresAt int64
@@ -92,7 +91,7 @@ type Import struct {
 	AllowTrace bool
 }
 
-// Local returns what the subject is called in the importing account.
+// Local returns the subject in the importing account.
 func (i *Import) Local() string {
 	if i.To == "" {
 		return i.Subject
@@ -119,14 +118,14 @@ var (
 	errTokenInvalid = errors.New("account_token_position has to name a \"*\" of the subject")
 )
 
-// Problem is what is wrong with one account. Export, Import or Mapping is its index, the others are -1.
+// Problem is an invalid export, import or mapping of an account. The corresponding field holds its index; the other two are -1.
 type Problem struct {
 	Account                 string
 	Export, Import, Mapping int
 	Err                     error
 }
 
-// Check reports what does not fit together, in the order of the accounts.
+// Check validates the accounts and returns their problems in order. Cycles are reported only if there is no other problem.
 func Check(all []Account) (problems []Problem) {
 	for i := range all {
 		a := &all[i]
@@ -163,15 +162,15 @@ func (e *Export) check(all []Account) error {
 		return fmt.Errorf("%q is not a valid subject for latencies", e.Latency.Subject)
 	}
 	for _, name := range e.Accounts {
-		if Find(all, name) == nil {
+		if find(all, name) == nil {
 			return fmt.Errorf("account %q: %w", name, ErrNoAccount)
 		}
 	}
 	return nil
 }
 
-// Find returns the account with the given name, or nil.
-func Find(all []Account, name string) *Account {
+// find returns the account with the given name, or nil.
+func find(all []Account, name string) *Account {
 	if at := slices.IndexFunc(all, func(a Account) bool { return a.Name == name }); at >= 0 {
 		return &all[at]
 	}
@@ -180,7 +179,7 @@ func Find(all []Account, name string) *Account {
 
 func (a *Account) checkImport(at int, all []Account) error {
 	i := &a.Imports[at]
-	from := Find(all, i.Account)
+	from := find(all, i.Account)
 	if from == nil {
 		return fmt.Errorf("account %q: %w", i.Account, ErrNoAccount)
 	}
@@ -199,8 +198,8 @@ func (a *Account) checkImport(at int, all []Account) error {
 	return nil
 }
 
-// Offers returns the export that permits an import by an account, nil when there is none. An export of just that subject decides before
-// those that cover it.
+// Offers returns the export that authorizes an import by the account to, or nil. An export of exactly the imported subject overrides wider
+// ones.
 func (a *Account) Offers(i *Import, to string) *Export {
 	exact := func(e Export) bool { return e.Kind == i.Kind && e.Subject == i.Subject }
 	if at := slices.IndexFunc(a.Exports, exact); at >= 0 {

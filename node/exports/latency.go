@@ -13,18 +13,18 @@ import (
 	"weir/node/route"
 )
 
-// Latency has the exporting account told how long its service took to answer.
+// Latency configures latency tracking for a service.
 type Latency struct {
-	// Subject is where it is told.
+	// Subject receives the measurements, in the exporting account.
 	Subject string
-	// Percent is the share of the requests that are measured, besides those whose headers say that they are traced.
+	// Percent is the sampling rate. Requests with distributed tracing headers are always sampled.
 	Percent int
 }
 
 // latencyType is the type of the events.
 const latencyType = "io.nats.server.metric.v1.service_latency"
 
-// measurement is a request that is measured, until its first answer.
+// measurement is a sampled request that awaits its first response.
 type measurement struct {
 	latency   *Latency
 	start     event.Time
@@ -32,8 +32,8 @@ type measurement struct {
 	header    map[string][]string
 }
 
-// latencyEvent tells how long a service took. Durations are nanoseconds: Service from the request's arrival at the server to that of the
-// answer, without the way of the one who answers; Total with the ways of both.
+// latencyEvent reports the latency of one request in nanoseconds. Service excludes the responder's round trip; Total includes the round
+// trips of both clients.
 type latencyEvent struct {
 	jsevent.Event
 	Status    int                 `json:"status"`
@@ -47,7 +47,7 @@ type latencyEvent struct {
 	Total     int64               `json:"total"`
 }
 
-// measure begins to measure a request of a client, if it is one that is to be; else it returns nil.
+// measure starts a measurement, or returns nil if the request is not sampled.
 func (v *service) measure(m *route.Message) *measurement {
 	l := v.Export.Latency
 	if l == nil || m.From == 0 {
@@ -62,7 +62,7 @@ func (v *service) measure(m *route.Message) *measurement {
 	return &measurement{latency: l, start: v.owner.host.Now(), requestor: v.owner.client(m.From, v.share), header: traced}
 }
 
-// client describes a client; nil when it is not one of this server.
+// client describes a client, or returns nil if it is not connected to this server.
 func (s *Services) client(id event.ConnID, share bool) *jsevent.ClientInfo {
 	var info jsevent.ClientInfo
 	if text := s.host.Describe(id, share); text == nil || json.Unmarshal(text, &info) != nil {
@@ -71,14 +71,15 @@ func (s *Services) client(id event.ConnID, share bool) *jsevent.ClientInfo {
 	return &info
 }
 
-// failed tells of a request that nobody answers.
+// reportFailure publishes the event for a request without a response. It does nothing if m is nil.
 func (v *service) reportFailure(m *measurement, status int, why string) {
 	if m != nil {
 		v.report(m, &latencyEvent{Status: status, Error: why})
 	}
 }
 
-// answered tells of a request that a client has answered; 0 is one of another server, of which nothing else is known.
+// reportSuccess publishes the event for a response from the connection by, which is 0 for a client of another server. It does nothing if m
+// is nil.
 func (v *service) reportSuccess(m *measurement, by event.ConnID) {
 	if m == nil {
 		return
@@ -109,7 +110,7 @@ func (v *service) report(m *measurement, e *latencyEvent) {
 	v.Routes.Route(to, &route.Message{Subject: to, Payload: jsapi.AppendJSON(nil, e)})
 }
 
-// The headers by which requests are traced, in the form that events show.
+// The distributed tracing headers, in canonical form.
 const (
 	uberTrace    = "Uber-Trace-Id"
 	uberContext  = "Uberctx-"
@@ -119,10 +120,10 @@ const (
 	b3Prefix     = "X-B3-"
 	traceParent  = "Traceparent"
 	traceState   = "Tracestate"
-	sampledFlags = 1 // the bit of flags that says so
+	sampledFlags = 1 // the sampled bit of trace flags
 )
 
-// tracing returns the headers of a request that is traced: those about that. It returns nil for others.
+// traceHeaders returns the distributed tracing headers of a request, or nil if they do not ask for sampling.
 func traceHeaders(hdr []byte) map[string][]string {
 	fields := map[string][]string{}
 	for name, value := range header.Fields(hdr) {
@@ -165,7 +166,7 @@ func traceHeaders(hdr []byte) map[string][]string {
 	return nil
 }
 
-// sampled reads flags of one or two hexadecimal digits.
+// sampled reports whether flags of one or two hexadecimal digits have the sampled bit.
 func sampled(flags string) bool {
 	if len(flags) == 1 {
 		flags = "0" + flags

@@ -13,21 +13,21 @@ import (
 type Mapping struct {
 	// Subject is the pattern of subjects that are renamed.
 	Subject string
-	// Destinations are what they are renamed to.
+	// Destinations are the weighted alternatives for the new subject.
 	Destinations []Destination
 }
 
-// Destination is one name for the subjects of a mapping: see subject.NewMapping.
+// Destination is one target of a mapping; see subject.NewMapping.
 type Destination struct {
 	Subject string
-	// Weight is the share of the messages in percent. What is left to 100 keeps its subject, unless that is a destination too: then it is
-	// dropped.
+	// Weight is the share of the messages in percent. The remainder to 100 keeps its subject, or is dropped if that subject is itself a
+	// destination.
 	Weight int
-	// Cluster is where it applies; empty: in all clusters that have none of their own.
+	// Cluster restricts the destination to one cluster. Destinations without it apply in clusters that have none of their own.
 	Cluster string
 }
 
-// Mappings are those of one account, ready for use. The zero value renames nothing.
+// Mappings holds the compiled mappings of one account. The zero value renames nothing.
 type Mappings struct{ list []mapping }
 
 type mapping struct {
@@ -35,13 +35,13 @@ type mapping struct {
 	destinations []share
 }
 
-// share is a destination and the sum of the weights up to it.
+// share is a destination with its cumulative weight.
 type share struct {
 	to    *subject.Mapping
 	below int
 }
 
-// NewMappings makes the mappings of an account ready for a cluster. They have been checked.
+// NewMappings compiles an account's mappings for the named cluster.
 func NewMappings(all []Mapping, cluster string) (*Mappings, error) {
 	m := &Mappings{}
 	for i := range all {
@@ -51,7 +51,7 @@ func NewMappings(all []Mapping, cluster string) (*Mappings, error) {
 		}
 		m.list = append(m.list, mapping{all[i].Subject, compiled})
 	}
-	// A literal decides before patterns, and a pattern before those that cover it.
+	// The first match wins, so more specific patterns go first.
 	slices.SortStableFunc(m.list, func(a, b mapping) int {
 		return cmp.Or(-cmp.Compare(subject.LiteralPrefix(a.pattern), subject.LiteralPrefix(b.pattern)), cmp.Compare(a.pattern, b.pattern))
 	})
@@ -91,8 +91,8 @@ func (m *Mapping) compile(cluster string) ([]share, error) {
 	return shares, nil
 }
 
-// Append appends what a subject is renamed to. It reports false, and appends nothing, when no mapping is for the subject. When the
-// message is to be dropped it reports true and appends nothing. random decides between destinations.
+// Append appends the mapped subject to dst and reports whether a mapping applies. For a message that is dropped it appends nothing and
+// returns true. random chooses the destination.
 func (m *Mappings) Append(dst, literal []byte, random uint64) ([]byte, bool) {
 	for i := range m.list {
 		if !subject.Matches(literal, m.list[i].pattern) {

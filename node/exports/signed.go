@@ -13,8 +13,8 @@ import (
 	"weir/node/msgtrace"
 )
 
-// Signed returns what an account exports, imports and renames, as its operator signed it. Exports that need a token are for nobody without
-// one; accounts are the exporting accounts, by their keys, which have signed the tokens. wall is the time in unix nanoseconds.
+// Signed converts the exports, imports and mappings of an account JWT. Activation tokens are verified against accounts, indexed by public
+// key, at the time wall in unix nanoseconds.
 func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
 	c := a.Claims
 	shared := Account{Name: c.Subject}
@@ -48,9 +48,9 @@ func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acco
 		switch old := string(i.GetTo()); {
 		case made.To != "" || old == "":
 		case made.Kind == Stream:
-			made.To = old + "." + made.Subject // an older form: a prefix
+			made.To = old + "." + made.Subject // JWT version 1: To is a prefix
 		default:
-			made.Subject, made.To = old, made.Subject // an older form: the other way round
+			made.Subject, made.To = old, made.Subject // JWT version 1: To is the exporter's subject
 		}
 		token, err := jwt.DecodeActivationClaims(i.Token)
 		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {

@@ -29,7 +29,7 @@ type tenantDetails struct {
 	Subscriptions int          `json:"subscriptions"`
 	NameTag       string       `json:"name_tag,omitempty"`
 	Sublist       sublistStats `json:"sublist_stats"`
-	accountSharing
+	Sharing
 	accountClaims
 }
 
@@ -79,7 +79,10 @@ func (r *request) accountz() (*accountz, error) {
 				Name: t.Name, Updated: jsapi.Time(server.ConfigNanos), System: t.Name == server.SystemAccount, Complete: true,
 				JetStream: t.JetStream, Connections: t.Connections, Leafnodes: t.Leafs, Subscriptions: t.Subscriptions,
 				NameTag: t.Name, Sublist: t.Interest.stats(),
-				accountSharing: describeSharing(server.Shared, asked), accountClaims: describeClaims(server.Trust, asked),
+				accountClaims: describeClaims(server.Trust, asked),
+			}
+			if server.Sharing != nil {
+				doc.Detail.Sharing = server.Sharing(asked)
 			}
 			if c := doc.Detail.Claims; c != nil {
 				doc.Detail.NameTag, doc.Detail.Expired = cmp.Or(c.Name, asked), c.Expires != 0 && c.Expires <= snapshot.NowNanos/1e9

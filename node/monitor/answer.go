@@ -227,7 +227,7 @@ func (r *request) root() Answer {
 		{"varz", "General"}, {"jsz", "JetStream"}, {"connz", "Connections"}, {"routez", "Routes"}, {"subsz", "Subscriptions"},
 		{"accountz", "Accounts"}, {"accstatz", "Account Stats"}, {"healthz", "Health Probe"},
 	} {
-		fmt.Fprintf(&b, "<a href=.%s/%s>%s</a><br/>\n", server.HTTPBasePath, link.path, link.title)
+		fmt.Fprintf(&b, "<a href=.%s/%s>%s</a><br/>\n", server.HTTP.BasePath, link.path, link.title)
 	}
 	b.WriteString("</body>\n</html>\n")
 	return Answer{Status: statusOK, ContentType: "text/html; charset=utf-8", Body: []byte(b.String())}

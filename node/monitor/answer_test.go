@@ -20,7 +20,7 @@ type fixed struct{ jetStream, broken, clustered, leaderless, leads bool }
 
 func (f fixed) Server() Server {
 	s := Server{
-		ID: "NID", Name: "n1", Version: "2.15.2", GoVersion: "go1.26", Host: "0.0.0.0", Port: 4222, HTTPHost: "0.0.0.0", HTTPPort: 8222,
+		ID: "NID", Name: "n1", Version: "2.15.2", GoVersion: "go1.26", Host: "0.0.0.0", Port: 4222, HTTP: HTTP{Host: "0.0.0.0", Port: 8222},
 		MaxConnections: 65536, PingMax: 2, MaxControlLine: 4096, MaxPayload: 1 << 20, MaxPending: 64 << 20,
 		PingIntervalNanos: 120e9, AuthTimeoutNanos: 1_500_000_000, WriteDeadlineNanos: 10e9, StartNanos: start, ConfigNanos: start,
 		SystemAccount: "$SYS", MemoryBytes: 1 << 24, Cores: 2, MaxProcs: 2, CPU: 1.5, Requests: map[string]uint64{"/varz": 1, "/": 2},

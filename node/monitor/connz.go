@@ -261,7 +261,7 @@ type sublistStats struct {
 func (i *Interest) stats() sublistStats {
 	s := sublistStats{Count: i.Count, Cache: i.Cached, Inserts: i.Inserts, Removes: i.Removes, Matches: i.Matches}
 	if i.Matches > 0 {
-		s.HitRate = float64(i.Hits) / float64(i.Matches)
+		s.HitRate = float64(i.Hits) / float64(i.Matches) //det:ok a figure for a person, derived from integers and kept nowhere
 	}
 	return s
 }

@@ -10,7 +10,6 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
-	"weir/node/exports"
 )
 
 // Want says which parts of a snapshot a request needs, so that nobody collects what is not shown.
@@ -45,13 +44,11 @@ type Want struct {
 type Server struct {
 	// ID, Name and Version are those of INFO; GoVersion and GitCommit describe the build.
 	ID, Name, Version, GoVersion, GitCommit string
-	// Host and Port are where clients connect, HTTPHost and HTTPPort where monitoring listens.
-	Host                string
-	Port                int
-	HTTPHost            string
-	HTTPPort, HTTPSPort int
-	// HTTPBasePath precedes the paths of monitoring.
-	HTTPBasePath string
+	// Host and Port are the address of the client listener.
+	Host string
+	Port int
+	// HTTP describes the monitoring listener.
+	HTTP HTTP
 	// AuthRequired says that clients need credentials.
 	AuthRequired bool
 	// TLSRequired says that clients have to begin TLS, TLSVerify that they have to show a certificate. TLSTimeoutNanos
@@ -70,9 +67,10 @@ type Server struct {
 	Metadata map[string]string
 	// SystemAccount is the name of the system account.
 	SystemAccount string
-	// Shared holds the exports, imports and mappings of accounts, and Trust their JWTs; nil without operators.
-	Shared []exports.Account
-	Trust  *auth.TrustConfig
+	// Sharing describes an account's exports, imports and mappings. It may be nil.
+	Sharing func(account string) Sharing
+	// Trust holds the account JWTs; nil without operators.
+	Trust *auth.TrustConfig
 	// MemoryBytes, Cores and MaxProcs describe the process. CPU is the share of one processor it uses, in percent.
 	MemoryBytes     int64
 	Cores, MaxProcs int
@@ -84,6 +82,14 @@ type Server struct {
 	WebSocket WebSocket
 	// Requests counts requests by path.
 	Requests map[string]uint64
+}
+
+// HTTP describes the monitoring listener.
+type HTTP struct {
+	// Host is its address, and BasePath the prefix of all paths.
+	Host, BasePath string
+	// Port is set for HTTP, TLSPort for HTTPS.
+	Port, TLSPort int
 }
 
 // WebSocket is what varz shows of the configuration of WebSockets. Its zero value means that there are none.

@@ -206,7 +206,7 @@ func (r *request) varz() *varz {
 		ServerID: s.ID, ServerName: s.Name, Version: s.Version, Proto: 1, GitCommit: s.GitCommit, Go: s.GoVersion,
 		Host: s.Host, Port: s.Port, AuthRequired: s.AuthRequired, ConnectURLs: n.connectURLs(), WebURLs: n.webURLs(), WebSocket: s.WebSocket,
 		MaxConnections: s.MaxConnections, MaxSubscriptions: s.MaxSubscriptions, PingInterval: s.PingIntervalNanos, PingMax: s.PingMax,
-		HTTPHost: s.HTTPHost, HTTPPort: s.HTTPPort, HTTPSPort: s.HTTPSPort, HTTPBasePath: s.HTTPBasePath,
+		HTTPHost: s.HTTP.Host, HTTPPort: s.HTTP.Port, HTTPSPort: s.HTTP.TLSPort, HTTPBasePath: s.HTTP.BasePath,
 		AuthTimeout: Seconds(s.AuthTimeoutNanos), MaxControlLine: s.MaxControlLine, MaxPayload: s.MaxPayload, MaxPending: s.MaxPending,
 		TLSRequired: s.TLSRequired, TLSVerify: s.TLSVerify, TLSTimeout: Seconds(s.TLSTimeoutNanos), WriteDeadline: s.WriteDeadlineNanos,
 		Cluster: s.Cluster.varz(),

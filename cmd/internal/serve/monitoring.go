@@ -23,6 +23,7 @@ import (
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/exports"
 	"weir/node/host"
 	"weir/node/monitor"
 )
@@ -163,7 +164,7 @@ func (m *monitoring) Server() monitor.Server {
 	m.mu.Unlock()
 	s := monitor.Server{
 		ID: p.self.id, Name: c.ServerName, Version: jsapi.Version, GoVersion: runtime.Version(), GitCommit: commit(),
-		Host: c.Host, Port: c.Port, HTTPHost: c.Monitoring.Host, HTTPPort: c.Monitoring.Port, HTTPBasePath: c.Monitoring.BasePath,
+		Host: c.Host, Port: c.Port, HTTP: monitor.HTTP{Host: c.Monitoring.Host, Port: c.Monitoring.Port, BasePath: c.Monitoring.BasePath},
 		AuthRequired: authRequired(c), MaxConnections: c.MaxConnections, MaxSubscriptions: c.MaxSubscriptions, PingMax: c.PingMax,
 		MaxControlLine: c.MaxControlLineBytes, MaxPayload: c.MaxPayloadBytes, MaxPending: c.MaxPendingBytes,
 		PingIntervalNanos: c.PingIntervalNanos, AuthTimeoutNanos: c.Authorization.TimeoutNanos,
@@ -172,7 +173,8 @@ func (m *monitoring) Server() monitor.Server {
 		MemoryBytes: machine.ResidentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
 		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: tlsconfig.Expiry(c.guard),
 	}
-	s.Shared, s.Trust = c.shared, c.trust
+	s.Trust = c.trust
+	s.Sharing = func(account string) monitor.Sharing { return exports.Describe(c.shared, account) }
 	s.WebSocket = shownWeb(c, m.attached())
 	shown := protection(&c.Config)
 	s.TLSRequired, s.TLSVerify = shown.Required, shown.Verify
@@ -182,14 +184,14 @@ func (m *monitoring) Server() monitor.Server {
 	if s.Name == "" {
 		s.Name = s.ID
 	}
-	if s.HTTPHost == "" {
-		s.HTTPHost = p.Host
+	if s.HTTP.Host == "" {
+		s.HTTP.Host = p.Host
 	}
 	if a, ok := m.addr().(*net.TCPAddr); ok {
-		s.HTTPPort = a.Port
+		s.HTTP.Port = a.Port
 	}
 	if c.Monitoring.TLS {
-		s.HTTPPort, s.HTTPSPort = 0, s.HTTPPort
+		s.HTTP.Port, s.HTTP.TLSPort = 0, s.HTTP.Port
 	}
 	if h := m.attached(); h != nil {
 		if a, ok := h.Addr().(*net.TCPAddr); ok {
