@@ -1,6 +1,11 @@
 package subject
 
-import "weir/spec/assert"
+import (
+	"maps"
+	"slices"
+
+	"weir/spec/assert"
+)
 
 // Sublist maps patterns to values and finds the values of all patterns that match a published subject. It is a trie of
 // tokens, so a lookup costs one map access per token for each partial match. The zero value is not usable; see
@@ -209,4 +214,20 @@ func (at *level[V]) dropLiteral(child *level[V]) {
 	if delete(at.literals, child.token); len(at.literals) == 0 {
 		at.literals = nil
 	}
+}
+
+// All returns every value, in an order that depends only on the patterns and the order of insertion.
+func (s *Sublist[V]) All() []V {
+	all := make([]V, 0, s.count)
+	for stack := []*level[V]{s.root}; len(stack) > 0; {
+		l := stack[len(stack)-1]
+		if stack = stack[:len(stack)-1]; l == nil {
+			continue
+		}
+		all, stack = l.values.appendTo(all), append(stack, l.only, l.star, l.tail)
+		for _, token := range slices.Sorted(maps.Keys(l.literals)) {
+			stack = append(stack, l.literals[token])
+		}
+	}
+	return all
 }

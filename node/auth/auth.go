@@ -5,6 +5,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
@@ -95,6 +96,8 @@ type Config struct {
 	MapWebSockets bool
 	// LeafNodes, if not nil, replaces the settings above for leaf nodes.
 	LeafNodes *LeafNodes
+	// MapLeafNodes is MapCertificates for leaf nodes.
+	MapLeafNodes bool
 	// Callout, if not nil, enables auth callout. Zone resolves time zones in its responses, as in TrustConfig.
 	Callout *Callout
 	Zone    func(name string) (*time.Location, error)
@@ -127,6 +130,7 @@ type door struct {
 	only      *account // the one user of an override; nil: all users
 	onlyName  string
 	own       map[string]*account // users specific to this type; nil: the server's users
+	ownByCert []distinguished     // as Authenticator.byCert, for own
 	anonymous *account            // the user for clients without credentials; nil rejects them
 	required  bool
 	maps      bool
@@ -186,7 +190,7 @@ func New(config Config) (*Authenticator, error) {
 		standard.token = tokenAccount(config.Token, config.DefaultPermissions)
 	}
 	standard.required = len(config.Users) > 0 || standard.token != nil
-	if config.MapCertificates || config.MapWebSockets {
+	if config.MapCertificates || config.MapWebSockets || config.MapLeafNodes {
 		a.byCert = distinguish(a.users)
 	}
 	if !standard.required || config.Open {
@@ -198,36 +202,35 @@ func New(config Config) (*Authenticator, error) {
 	web := &a.doors[WebSocket]
 	*web = *standard
 	standard.maps, web.maps = config.MapCertificates, config.MapWebSockets
-	a.maps = standard.maps || web.maps
+	a.maps = standard.maps || web.maps || config.MapLeafNodes
 	if o := config.WebSockets; o != nil {
 		if err := a.override(web, o, config.DefaultPermissions); err != nil {
 			return nil, err
 		}
 	}
-	a.doors[LeafNode] = *standard
-	if config.LeafNodes != nil {
-		a.admitLeafNodes(&a.doors[LeafNode], config.LeafNodes)
-	}
+	a.doors[LeafNode] = leafDoor(*standard, &config)
+	a.doors[LeafWebSocket] = a.doors[LeafNode]
 	return a, nil
 }
 
-// admitLeafNodes configures the authorization of leaf nodes.
-func (a *Authenticator) admitLeafNodes(d *door, l *LeafNodes) {
-	*d = door{required: len(l.Users) > 0}
-	accountOf := func(name string) string {
-		if name == "" {
-			return GlobalAccount
+// leafDoor returns the rules for leaf nodes. They are those for clients unless leaf nodes have users of their own.
+func leafDoor(clients door, config *Config) door {
+	l := config.LeafNodes
+	d := clients
+	d.maps = config.MapLeafNodes
+	switch {
+	case l == nil:
+	case len(l.Users) == 0:
+		d.anonymous = &account{identity: Identity{Account: cmp.Or(l.Account, GlobalAccount)}}
+	default:
+		d = door{required: true, maps: config.MapLeafNodes, own: map[string]*account{}}
+		for _, u := range l.Users {
+			identity := Identity{User: u.Name, Account: cmp.Or(u.Account, GlobalAccount)}
+			d.own[u.Name] = &account{secret: newSecret(u.Password), identity: identity, nkey: u.Nkey}
 		}
-		return name
+		d.ownByCert = distinguish(d.own)
 	}
-	if !d.required {
-		d.anonymous = &account{identity: Identity{Account: accountOf(l.Account)}}
-		return
-	}
-	d.own = map[string]*account{}
-	for _, u := range l.Users {
-		d.own[u.Name] = &account{secret: newSecret(u.Password), identity: Identity{User: u.Name, Account: accountOf(u.Account)}}
-	}
+	return d
 }
 
 func tokenAccount(token string, permissions *Permissions) *account {
@@ -264,6 +267,9 @@ func (a *Authenticator) override(d *door, o *Override, permissions *Permissions)
 func (a *Authenticator) Secured(w Way) bool {
 	return a.trust != nil || a.callout != nil || a.doors[w].required
 }
+
+// HasOperators reports whether users are defined by JWTs.
+func (a *Authenticator) HasOperators() bool { return a.trust != nil }
 
 // Signs reports whether clients may be asked to sign a nonce.
 func (a *Authenticator) Signs() bool { return a.trust != nil || a.nkeys }
@@ -338,15 +344,19 @@ func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 // user returns the user whose credentials the client presents, or nil.
 func (a *Authenticator) user(d *door, j *Judgement) *account {
 	c, p := &j.connect, &j.proof
-	if a.nkeys && d.token == nil && d.only == nil && d.own == nil && c.Nkey != "" {
-		user := a.users[c.Nkey]
+	users, byCert := a.users, a.byCert
+	if d.own != nil {
+		users, byCert = d.own, d.ownByCert
+	}
+	if (a.nkeys || d.own != nil) && d.token == nil && d.only == nil && c.Nkey != "" {
+		user := users[c.Nkey]
 		if user == nil || !user.nkey || !signed(c.Nkey, p.Nonce, c.Sig) {
 			return nil
 		}
 		return user
 	}
 	if d.maps && d.token == nil {
-		if user := a.holder(p.Certificate); user != nil && !user.nkey {
+		if user := holder(p.Certificate, users, byCert); user != nil && !user.nkey {
 			return user
 		}
 		return nil

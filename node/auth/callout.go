@@ -69,7 +69,7 @@ func (a *Authenticator) delegate(j *Judgement, identity Identity, ok bool) (Iden
 	switch {
 	case ok && slices.Contains(c.Users, identity.User):
 		return guarded(identity, c.Account), true
-	case ok && identity.Account != GlobalAccount && j.proof.Way != LeafNode && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
+	case ok && identity.Account != GlobalAccount && !j.proof.Way.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
 		return identity, true
 	}
 	j.question = &Question{Callout: *c, Connect: j.connect, Proof: j.proof}

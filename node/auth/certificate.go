@@ -53,29 +53,29 @@ func distinguish(users map[string]*account) (found []distinguished) {
 }
 
 // holder is the user that a certificate belongs to; nil when it belongs to none.
-func (a *Authenticator) holder(c *Certificate) *account {
+func holder(c *Certificate, users map[string]*account, byCert []distinguished) *account {
 	if c == nil {
 		return nil
 	}
 	for _, name := range c.Names {
-		if user := a.users[name]; user != nil {
+		if user := users[name]; user != nil {
 			return user
 		}
 	}
 	if c.Subject != nil {
-		for _, d := range a.byCert {
+		for _, d := range byCert {
 			if d.name.equal(c.Subject) {
 				return d.user
 			}
 		}
-		for _, d := range a.byCert {
+		for _, d := range byCert {
 			if d.name.sameParts(c.Subject) {
 				return d.user
 			}
 		}
 	}
 	for _, text := range c.Texts {
-		if user := a.users[text]; user != nil {
+		if user := users[text]; user != nil {
 			return user
 		}
 	}

@@ -183,3 +183,29 @@ func (p *Permissions) MayDeliver(to []byte, queue string) bool {
 	}
 	return true
 }
+
+// MayPublishAny reports whether publishing may be allowed for some subject that matches the pattern. It errs on the side of true.
+func (p *Permissions) MayPublishAny(pattern string) bool {
+	return p.config.Responses != nil || allowsAny(p.publishAllow, p.publishDeny, pattern)
+}
+
+// MaySubscribeAny reports whether receiving may be allowed for some subject that matches the pattern. It errs on the side of true.
+func (p *Permissions) MaySubscribeAny(pattern string) bool {
+	return allowsAny(p.subscribeAllow, p.subscribeDeny, pattern)
+}
+
+func allowsAny(allow, deny []rule, pattern string) bool {
+	if slices.ContainsFunc(deny, func(r rule) bool { return r.queue == "" && subject.Subset(pattern, r.pattern) }) {
+		return false
+	}
+	return len(allow) == 0 || slices.ContainsFunc(allow, func(r rule) bool { return subject.Overlaps(pattern, r.pattern) })
+}
+
+// SameRules reports whether p and o allow and deny the same entries. Either may be nil.
+func (p *Permissions) SameRules(o *Permissions) bool {
+	if p == nil || o == nil {
+		return p == o
+	}
+	return slices.Equal(p.publishAllow, o.publishAllow) && slices.Equal(p.publishDeny, o.publishDeny) && p.publishesAll == o.publishesAll &&
+		slices.Equal(p.subscribeAllow, o.subscribeAllow) && slices.Equal(p.subscribeDeny, o.subscribeDeny)
+}

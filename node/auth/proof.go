@@ -11,17 +11,22 @@ const (
 	WebSocket
 	// LeafNode is a link between a leaf node and its hub.
 	LeafNode
+	// LeafWebSocket is a leaf connection over a WebSocket.
+	LeafWebSocket
 
 	ways = iota
 )
 
 // String names the way as operators do in allowed_connection_types.
 func (w Way) String() string {
-	return [ways]string{"STANDARD", "WEBSOCKET", "LEAFNODE"}[w]
+	return [ways]string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS"}[w]
 }
 
 // Short returns the label of connection ids in the log.
-func (w Way) Short() string { return [ways]string{"cid", "wid", "lid"}[w] }
+func (w Way) Short() string { return [ways]string{"cid", "wid", "lid", "lid_ws"}[w] }
+
+// Leaf reports whether the other side is a leaf node or a hub.
+func (w Way) Leaf() bool { return w == LeafNode || w == LeafWebSocket }
 
 // Cookies are credentials from a WebSocket handshake. Each is the default for the corresponding CONNECT field.
 type Cookies struct {

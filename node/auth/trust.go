@@ -107,7 +107,7 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 		return Identity{}, err
 	}
 	identity, err := identityOf(user, a, end)
-	if err == nil && p.Way == LeafNode {
+	if err == nil && p.Way.Leaf() {
 		identity.Limits.Connections = a.Claims.Limits.LeafNodeConn // clients have a limit of their own
 	}
 	return identity, err

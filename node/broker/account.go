@@ -17,6 +17,8 @@ type Account struct {
 	routes *route.Table
 	// mappings rewrite published subjects; nil if there are none.
 	mappings *exports.Mappings
+	// mapped holds their source subjects, which are advertised to links.
+	mapped []string
 	// jetStream is set if the account may have streams. api holds the subscriptions of the JetStream API.
 	jetStream bool
 	api       []*route.Sub
@@ -43,11 +45,11 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
-	if b.config.Linked {
-		a.routes.Outline()
-	}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.Join(name, a.routes)
+	}
+	if b.config.Linked {
+		a.routes.Outline()
 	}
 	return a
 }
@@ -80,6 +82,8 @@ func (b *Broker) serveAPI(a *Account) {
 	a.api = nil
 	for _, pattern := range b.apiSubjects(a) {
 		sub := &route.Sub{Receiver: (*requests)(a), Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
+		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
+		sub.Unannounced = pattern != b.domainSubjects()
 		if pattern == b.domainSubjects() {
 			sub.Receiver = (*domainRequests)(a)
 		}
@@ -126,4 +130,15 @@ func (a *Account) Leafs() int { return a.leafs }
 // Clients returns the number of clients, their traffic, and the number of closed slow consumers.
 func (a *Account) Clients() (members int, traffic *session.Traffic, slow uint64) {
 	return a.members, &a.traffic, a.slow
+}
+
+// readvertise replaces patterns that are advertised to links, without a gap for those that stay. It returns next.
+func (a *Account) readvertise(former, next []string) []string {
+	for _, pattern := range next {
+		a.routes.Advertise(pattern, 1)
+	}
+	for _, pattern := range former {
+		a.routes.Advertise(pattern, -1)
+	}
+	return next
 }

@@ -8,9 +8,10 @@ import (
 
 // advertise sends clients the cluster's URLs if they have changed. With no_advertise it sends none.
 func (b *Broker) advertise() {
-	urls, web := b.config.Sessions.Info.ConnectURLs, b.config.Sessions.WebURLs
+	s := &b.config.Sessions
+	urls, web, leaf := s.Info.ConnectURLs, s.WebURLs, s.LeafURLs
 	b.tellURLs()
-	if slices.Equal(urls, b.config.Sessions.Info.ConnectURLs) && slices.Equal(web, b.config.Sessions.WebURLs) {
+	if slices.Equal(urls, s.Info.ConnectURLs) && slices.Equal(web, s.WebURLs) && slices.Equal(leaf, s.LeafURLs) {
 		return
 	}
 	for _, id := range b.ids() {
@@ -22,6 +23,7 @@ func (b *Broker) advertise() {
 func (b *Broker) tellURLs() {
 	b.config.Sessions.Info.ConnectURLs = b.connectURLs(b.config.ClientURLs, func(p *peers.Peer) []string { return p.ClientURLs })
 	b.config.Sessions.WebURLs = b.connectURLs(b.config.WebURLs, func(p *peers.Peer) []string { return p.WebURLs })
+	b.config.Sessions.LeafURLs = b.connectURLs(b.config.LeafURLs, func(p *peers.Peer) []string { return p.LeafURLs })
 }
 
 // connectURLs returns this server's URLs, unless it is in lame duck mode, followed by those of the other servers, sorted.

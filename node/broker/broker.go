@@ -31,6 +31,8 @@ type Config struct {
 	Port int
 	// ClientURLs and WebURLs are where clients reach this server, if it is to advertise that.
 	ClientURLs, WebURLs []string
+	// LeafURLs are the same for leaf nodes.
+	LeafURLs []string
 	// Linked says that there may be links to leaf nodes or hubs.
 	Linked bool
 	// Claims is set if the host answers requests about account JWTs.

@@ -55,6 +55,8 @@ type capture struct {
 	subs    []*route.Sub
 	// name is the stream's while this server leads it, "" otherwise.
 	name string
+	// replies holds the patterns from AdvertiseReplies.
+	replies []string
 }
 
 // captureOf returns a stream's capture, creating it if necessary.
@@ -87,6 +89,13 @@ func (a *Account) Capture(stream uint64, subjects []string) {
 	a.broker.forgetUnused(stream, c)
 }
 
+// AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release.
+func (a *Account) AdvertiseReplies(stream uint64, name string) {
+	if c := a.captureOf(stream); c.replies == nil {
+		c.replies = a.readvertise(nil, []string{"$JS.ACK." + name + ".>", "$JS.FC." + name + ".>"})
+	}
+}
+
 // takeHome subscribes JetStream to messages published on this server or on servers without JetStream. led is 1 for a stream led here.
 func (a *Account) takeHome(sub *route.Sub, led int) {
 	a.routes.Subscribe(sub)
@@ -108,12 +117,12 @@ func (i *intake) Release(stream uint64) {
 	for _, sub := range c.subs {
 		c.account.leaveHome(sub, c.led())
 	}
-	c.subs = nil
+	c.subs, c.replies = nil, c.account.readvertise(c.replies, nil)
 	i.forgetUnused(stream, c)
 }
 
 func (i *intake) forgetUnused(stream uint64, c *capture) {
-	if len(c.subs) == 0 && c.name == "" {
+	if len(c.subs)+len(c.replies) == 0 && c.name == "" {
 		delete(i.captures, stream)
 	}
 }

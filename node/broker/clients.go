@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi/jsevent"
+	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/session"
 	"weir/transport/wire"
@@ -48,6 +49,9 @@ func (b *Broker) greet(in *event.Input) {
 // secured records the result of TLS negotiation.
 func (b *Broker) secured(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil {
+		if in.Way == auth.LeafWebSocket {
+			c.session.BecomeLeaf()
+		}
 		c.session.Secured(in.TLS, in.Cookies)
 		b.arm(in.Conn, c)
 	}

@@ -21,6 +21,9 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 	address := s.WebSockets
 	s.WebSockets = r.WebSockets
 	s.WebSockets.Host, s.WebSockets.Port = address.Host, address.Port
+	address = s.LeafNodes.Door
+	s.LeafNodes = r.LeafNodes
+	s.LeafNodes.Host, s.LeafNodes.Port = address.Host, address.Port
 	if r.Users != nil {
 		r.Users.Inherit(s.Auth)
 		s.Auth = r.Users

@@ -141,6 +141,7 @@ func (d *domainRequests) Deliver(_ *route.Sub, m *route.Message) bool {
 	}
 	local, _ := jsapi.AppendLocal(nil, m.To)
 	mapped := *m
+	mapped.Reroute()
 	if mapped.Subject = local; m.Trace != nil {
 		m.Trace.Mapping(local)
 	}

@@ -85,6 +85,9 @@ func (b *Broker) importServices() {
 		}
 		a.routes.Tracing.Sampling = shared.Trace
 	}
+	for _, a := range b.accounts {
+		a.mapped = a.readvertise(a.mapped, a.mappings.Sources())
+	}
 	b.imports(exports.Service, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
 		for k := range b.config.Shared {
 			if exporter := &b.config.Shared[k]; exporter.Name == from.name {

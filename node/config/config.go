@@ -265,6 +265,8 @@ type AccountLimits struct {
 	MaxConnections int64
 	// MaxSubscriptions and MaxPayloadBytes bound each of them.
 	MaxSubscriptions, MaxPayloadBytes int64
+	// MaxLeafNodes bounds the leaf connections on one server.
+	MaxLeafNodes int64
 }
 
 // AccountJetStream is what an account may store; -1 does not limit it.

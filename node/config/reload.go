@@ -96,6 +96,7 @@ func userReload(was, next *Config) []option {
 		{name: "AuthCallout", was: a.Callout, next: b.Callout, line: reloaded("authorization callout")},
 		{name: "Permissions", was: a.Permissions, next: b.Permissions, line: reloaded("authorization permissions")},
 		{name: "Trusted operators", was: was.Trust, next: next.Trust, line: reloaded("operators and accounts"), secret: true},
+		{name: "LeafNode users", was: was.LeafNodes.credentials(), next: next.LeafNodes.credentials(), line: reloaded("leafnode users")},
 		{name: "NoAuthUser", was: was.NoAuthUser, next: next.NoAuthUser, line: reloaded("no_auth_user = %v", next.NoAuthUser)},
 		{name: "Accounts", was: accountUsers(was), next: accountUsers(next), line: reloaded("accounts")},
 		{name: "Mappings", was: was.Mappings, next: next.Mappings, line: reloaded("mappings")},
@@ -184,7 +185,8 @@ func fixed(was, next *Config) []option {
 		{name: "Routes", was: was.Cluster.Routes, next: next.Cluster.Routes, line: reloaded("cluster routes")},
 		peerTLS,
 		{name: "Websocket TLS", was: was.WebSocket.TLS, next: next.WebSocket.TLS, line: reloaded("websocket tls"), secret: true},
-		{name: "LeafNodes", was: was.LeafNodes, next: next.LeafNodes, secret: true},
+		{name: "LeafNode address", was: was.LeafNodes.address(), next: next.LeafNodes.address()},
+		{name: "LeafNodes", was: was.LeafNodes, next: next.LeafNodes, line: reloaded("leafnodes")},
 		{name: "Websocket", was: restOfWeb(was), next: restOfWeb(next), secret: true},
 		{name: "Cluster", was: rest(was), next: rest(next), secret: true},
 	}

@@ -98,7 +98,12 @@ func takeRemoteTLS(v value) *TLS {
 	v.block(append(t.common(),
 		field{"insecure", func(v value) { v.truth(&t.Insecure) }},
 		field{"handshake_first first immediate", func(v value) { v.truth(&t.HandshakeFirst) }},
-		unsupported("verify verify_and_map cipher_suites curve_preferences allow_insecure_cipher_suites connection_rate_limit"),
+		// Common in existing files, and without effect: the dialed server is verified unless insecure is set.
+		field{"verify", func(v value) { v.truth(&t.Verify) }},
+		field{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
+		field{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
+		field{"allow_insecure_cipher_suites", func(v value) { v.truth(&t.InsecureCiphers) }},
+		unsupported("verify_and_map connection_rate_limit"),
 	))
 	return t
 }

@@ -258,13 +258,12 @@ func (c *Config) takeAccounts(v value) {
 }
 
 func (a *Account) takeLimits(v value) {
-	a.Limits = &AccountLimits{MaxConnections: -1, MaxSubscriptions: -1, MaxPayloadBytes: -1}
-	leafs := int64(0)
+	a.Limits = &AccountLimits{MaxConnections: -1, MaxSubscriptions: -1, MaxPayloadBytes: -1, MaxLeafNodes: -1}
 	v.block([]field{
 		{"max_connections max_conn", func(v value) { v.integer64(&a.Limits.MaxConnections, -1, math.MaxInt32) }},
 		{"max_subscriptions max_subs", func(v value) { v.integer64(&a.Limits.MaxSubscriptions, -1, math.MaxInt32) }},
 		{"max_payload max_pay", func(v value) { v.integer64(&a.Limits.MaxPayloadBytes, -1, math.MaxInt32) }},
-		{"max_leafnodes max_leafs", func(v value) { v.integer64(&leafs, -1, math.MaxInt32) }},
+		{"max_leafnodes max_leafs", func(v value) { v.integer64(&a.Limits.MaxLeafNodes, -1, math.MaxInt32) }},
 	})
 }
 

@@ -26,7 +26,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	if consumer == nil || !consumer.Config().AckedByReply() {
 		return false
 	}
-	if e.config.Linked && e.isForeign(g, &ack) {
+	if (e.config.Linked || account.Leafs() > 0) && e.isForeign(g, &ack) {
 		return false
 	}
 	e.desk.Active(e.now.Mono, uint64(g.ID), consumer.ID())

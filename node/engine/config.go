@@ -37,8 +37,8 @@ type Config struct {
 	Protection event.Protection
 	// WebSockets describes the WebSocket listener.
 	WebSockets event.Door
-	// LeafNodes describes the leaf node listener. Linked is set if leaf links in either direction are configured.
-	LeafNodes event.Door
+	// LeafNodes configures leaf connections. Linked is set if there are any in either direction.
+	LeafNodes event.LeafNodes
 	Linked    bool
 	// Accounts are the accounts; empty: all clients share one, "$G". SystemAccount is the name of the system account;
 	// empty means "$SYS".
@@ -102,6 +102,8 @@ type Cluster struct {
 	ClientURLs []string
 	// WebURLs are where clients reach this server by WebSocket.
 	WebURLs []string
+	// LeafURLs are where leaf nodes reach this server.
+	LeafURLs []string
 	// Tags are the server's tags, for placement.
 	Tags []string
 	// User and Password are the route credentials.
@@ -216,8 +218,9 @@ func (e *Engine) clients() broker.Config {
 			SystemAccount:      c.SystemAccount,
 			WebSockets:         c.WebSockets,
 			LeafNodes:          c.LeafNodes,
+			Server:             c.Server,
 		},
 		Connections: c.Limits.Connections, Host: c.Host, Port: c.Port, ClientURLs: c.Cluster.ClientURLs, WebURLs: c.Cluster.WebURLs,
-		Linked: c.Linked, Claims: c.Claims, TakesTurns: e.Shared, Shared: c.Shared, Random: &e.random,
+		LeafURLs: c.Cluster.LeafURLs, Linked: c.Linked, Claims: c.Claims, TakesTurns: e.Shared, Shared: c.Shared, Random: &e.random,
 	}
 }

@@ -78,4 +78,6 @@ type Reload struct {
 	Protection Protection
 	// WebSockets describes the WebSocket listener. Its address cannot change.
 	WebSockets Door
+	// LeafNodes configures leaf connections; the address does not change.
+	LeafNodes LeafNodes
 }

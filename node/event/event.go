@@ -158,6 +158,8 @@ type ConnOut struct {
 	Reading Reading
 	// StallNanos delays the reader of a publisher that outpaces a subscriber; 0 means no delay. It affects only speed.
 	StallNanos int64
+	// Leaf holds further orders for a leaf connection, or nil.
+	Leaf *LeafOrder
 }
 
 // PeerOut is the output for another server.

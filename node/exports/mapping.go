@@ -111,3 +111,13 @@ func (m *Mappings) Append(dst, literal []byte, random uint64) ([]byte, bool) {
 	}
 	return dst, false
 }
+
+// Sources returns the patterns that are mapped. The receiver may be nil.
+func (m *Mappings) Sources() (patterns []string) {
+	if m != nil {
+		for i := range m.list {
+			patterns = append(patterns, m.list[i].pattern)
+		}
+	}
+	return patterns
+}

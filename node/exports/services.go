@@ -156,7 +156,8 @@ func (v *service) Deliver(_ *route.Sub, m *route.Message) bool {
 func crossed(m *route.Message) route.Message {
 	c := *m
 	c.Imported = true
-	c.Chosen, c.Groups = false, nil // a leaf node chooses among the queue groups of its own account only
+	c.Reroute()
+	c.LeaveAccount()
 	if m.Trace == nil && msgtrace.HasDest(m.Header) {
 		c.Header = msgtrace.Disable(m.Header)
 	}

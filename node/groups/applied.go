@@ -97,6 +97,7 @@ func (l *lifecycle) capture(g *Group) {
 		return
 	}
 	g.Account.Capture(uint64(g.ID), config.Subjects)
+	g.Account.AdvertiseReplies(uint64(g.ID), config.Name)
 }
 
 // serve starts serving a group that this server leads. It is idempotent.

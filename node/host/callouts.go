@@ -48,7 +48,7 @@ func (h *Host) ask(id event.ConnID, q *auth.Question, address string) (*jwt.User
 	switch q.Proof.Way {
 	case auth.WebSocket:
 		client.Type = "websocket"
-	case auth.LeafNode:
+	case auth.LeafNode, auth.LeafWebSocket:
 		client.Kind, client.Type = "Leafnode", ""
 	}
 	request, err := h.options.Callout.Ask(q, &client, key, time.Now().Add(timeout).UnixNano())

@@ -19,6 +19,8 @@ import (
 type connection struct {
 	*tcp.Conn
 	host *Host
+	// feedback passes orders to the dialer of a remote; nil for accepted connections.
+	feedback func(*event.LeafOrder)
 
 	// mu guards the client's session while several readers route messages to it, see route.
 	mu sync.Mutex
@@ -155,9 +157,6 @@ func (c *connection) Closed(id uint64, reason wire.Reason) { (*clients)(c.host).
 
 // Greet implements tcp.Handler.
 func (c *connection) Greet(id uint64) { (*clients)(c.host).Greet(id) }
-
-// Secured implements tcp.Handler.
-func (c *connection) Secured(id uint64, s tcp.Handshake) { (*clients)(c.host).Secured(id, s) }
 
 // router is a direct.Router and who may use it.
 type router struct {

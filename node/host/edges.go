@@ -59,6 +59,9 @@ func (n *network) Send(out []event.ConnOut) {
 				}
 			})
 		}
+		if o.Leaf != nil {
+			c.applyLeafOrder(o.Leaf)
+		}
 		switch o.Reading {
 		case event.Paused:
 			c.Pause()
@@ -157,7 +160,7 @@ func (c *clients) Refused(id uint64, failure wire.Failure) {
 func (c *clients) Closed(id uint64, reason wire.Reason) {
 	defer func() { c.tracer.Load().closed(event.ConnID(id), reason) }()
 	c.mu.Lock()
-	if conn := c.conns[event.ConnID(id)]; conn != nil && conn.Linked() {
+	if conn := c.conns[event.ConnID(id)]; conn != nil && conn.Leaf() {
 		c.options.Log.Info(fmt.Sprintf("%s - Leafnode connection closed: %v", connName(conn), reason))
 	}
 	delete(c.conns, event.ConnID(id))

@@ -10,6 +10,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,6 +28,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host/cluster"
+	"weir/node/host/remotes"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -74,6 +76,7 @@ type Host struct {
 	leafNodes net.Listener
 	// leafs is what Options.LeafNodes say by now; a reload puts another one here.
 	leafs   atomic.Pointer[LeafNodes]
+	remotes *remotes.Set
 	started time.Time
 
 	mu      sync.RWMutex // guards node and everything that the node calls; readers of connections share it to route messages
@@ -124,7 +127,8 @@ func New(options Options) (*Host, error) {
 	}
 	h.routers = newRouters(h.buffer)
 	h.tracer.Store(newTracer(options.Log, options.TraceBytes))
-	h.leafs.Store(options.LeafNodes)
+	h.leafs.Store(cmp.Or(options.LeafNodes, &LeafNodes{}))
+	h.remotes = remotes.NewSet(h.serveRemote, options.Log)
 	h.timer = time.AfterFunc(time.Hour, h.wake)
 	h.log.init(h)
 	h.store.init(h)
@@ -250,7 +254,7 @@ func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
 		} else if guard != nil {
 			start = event.Guarded
 		}
-		c.Link()
+		c.UseLeafProtocol()
 	case guard.Waits():
 		start = event.Silent
 	case guard != nil:
@@ -261,7 +265,7 @@ func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
 	h.conns[id] = c
 	address := sock.RemoteAddr().String()
 	if way == auth.LeafNode {
-		h.options.Log.Info(connName(c) + " - Leafnode connection created")
+		h.leafOpened(c, "")
 	} else {
 		h.tracer.Load().opened(clientName(id, address, way), id)
 	}

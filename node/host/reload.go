@@ -23,8 +23,7 @@ type Change struct {
 	Guard *tcp.Guard
 	// WebGuard is how those of new WebSockets are.
 	WebGuard *tcp.Guard
-	// LeafNodes is about leaf nodes, with the same addresses and hubs as before; nil without any. Only certificates and credentials
-	// can change.
+	// LeafNodes replaces the settings for leaf nodes, except for the address; nil keeps them.
 	LeafNodes *LeafNodes
 	// WriteDeadline bounds writes to new clients.
 	WriteDeadline time.Duration
@@ -58,6 +57,7 @@ func (h *Host) Reload(change Change) {
 	}
 	if change.LeafNodes != nil {
 		h.leafs.Store(change.LeafNodes)
+		h.remotes.Update(change.LeafNodes.Remotes) // new links wait for the lock, and so find the new accounts
 	}
 	t := newTracer(h.options.Log, change.TraceBytes)
 	if t != nil {

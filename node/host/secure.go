@@ -24,13 +24,17 @@ func (c *clients) Greet(id uint64) {
 }
 
 // Secured tells the node how a connection is protected, or the operator why it is not.
-func (c *clients) Secured(id uint64, h tcp.Handshake) {
-	host, conn := (*Host)(c), event.ConnID(id)
+func (c *connection) Secured(id uint64, h tcp.Handshake) {
+	host, conn := c.host, event.ConnID(id)
 	if h.Err != nil {
 		host.unsecured(conn, h.Err)
 		return
 	}
 	in := event.Input{Kind: event.Secured, Conn: conn, Cookies: cookies(h.Web)}
+	if c.Web() && c.Leaf() {
+		in.Way = auth.LeafWebSocket
+		host.leafOpened(c, " over WebSocket")
+	}
 	if h.State != nil {
 		in.TLS = &event.TLS{Version: versionName(h.State.Version), Cipher: tls.CipherSuiteName(h.State.CipherSuite), First: h.First}
 		if len(h.State.VerifiedChains) > 0 {
@@ -59,7 +63,7 @@ func connName(c *connection) string {
 	if c.Web() {
 		way = auth.WebSocket
 	}
-	if c.Linked() {
+	if c.Leaf() {
 		way = auth.LeafNode
 	}
 	return clientName(event.ConnID(c.ID()), c.Address().String(), way)

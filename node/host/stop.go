@@ -60,6 +60,7 @@ func (h *Host) Shutdown() error {
 	h.stepLocked(0, event.Input{Kind: event.Shutdown})
 	h.until(AnswerMax, func(e *engine.Engine, _ event.Time) bool { return e.Answered() })
 	h.endClients()
+	h.remotes.Update(nil)
 	h.mesh.Stop()
 	h.mu.Lock()
 	h.sealed = true

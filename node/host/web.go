@@ -57,7 +57,7 @@ func (h *Host) WebAddr() net.Addr {
 
 // runAll accepts clients on all listeners until one fails, or the server ends.
 func (h *Host) runAll() error {
-	h.joinHubs()
+	h.remotes.Update(h.leafs.Load().Remotes)
 	others := 0
 	ended := make(chan error, 2)
 	for way, listener := range map[auth.Way]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes} {

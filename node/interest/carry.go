@@ -23,7 +23,7 @@ func (a *account) Forward(to event.ServerID, out *route.Outgoing) bool {
 	}
 	f := peerwire.Frame{
 		Kind: peerwire.Msg, Account: a.name, Subject: out.To, Plain: out.Plain, Queues: out.Queues[:min(len(out.Queues), peerwire.QueuesMax)],
-		Reply: out.Message.Reply, Header: out.Message.Header, Payload: out.Message.Payload,
+		Reply: out.Message.Reply, Header: out.Message.Header, Payload: out.Message.Payload, Origin: out.Message.Origin,
 	}
 	if !bytes.Equal(out.To, out.Message.Subject) {
 		f.MsgSubject = out.Message.Subject
@@ -58,7 +58,7 @@ func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
 		return
 	}
 	assert.True(x.routed.Subject == nil, "messages of other servers come one after the other")
-	x.routed = route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload, Routed: true}
+	x.routed = route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload, Routed: true, Origin: f.Origin}
 	if len(f.MsgSubject) > 0 {
 		x.routed.Subject = f.MsgSubject
 	}

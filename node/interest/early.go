@@ -18,9 +18,9 @@ type waiting struct {
 	at   map[interestKey]int
 }
 
-type interestKey struct{ pattern, queue string }
+type interestKey struct{ pattern, queue, origin string }
 
-func keyOf(i *route.Interest) interestKey { return interestKey{i.Pattern, i.Queue} }
+func keyOf(i *route.Interest) interestKey { return interestKey{i.Pattern, i.Queue, i.Origin} }
 
 // set is route.Table.SetInterest for an account that this server does not have.
 func (e early) set(peer event.ServerID, account string, i *route.Interest) int {

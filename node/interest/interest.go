@@ -92,7 +92,7 @@ func (a *account) announce(to event.ServerID, i *route.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
 		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue),
-		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)},
+		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)}, Origin: []byte(i.Origin),
 	})
 }
 
@@ -125,7 +125,7 @@ func (x *Exchange) Tell(p *peers.Peer) {
 		a := x.accounts[told.ToldAccounts]
 		told.Untold = a.routes.Announced(told.Untold, func(i *route.Interest) bool {
 			a.announce(p.ID, i)
-			bytes += toldCost + len(a.name) + len(i.Pattern) + len(i.Queue)
+			bytes += toldCost + len(a.name) + len(i.Pattern) + len(i.Queue) + len(i.Origin)
 			return bytes < ToldBytesMax
 		})
 		if told.Untold > 0 {
@@ -179,7 +179,7 @@ func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	interest := route.Interest{
 		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
-		First: f.Interest.Marks&firstInterest != 0,
+		First: f.Interest.Marks&firstInterest != 0, Origin: string(f.Origin),
 	}
 	if a == nil {
 		known.Count += x.early.set(p.ID, string(f.Account), &interest)

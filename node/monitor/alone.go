@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"encoding/json"
 	"time"
 
 	"weir/model/jsapi"
@@ -27,6 +28,7 @@ type leaf struct {
 	ID            uint64   `json:"id"`
 	Name          string   `json:"name"`
 	Spoke         bool     `json:"is_spoke"`
+	Isolated      bool     `json:"is_isolated,omitempty"`
 	Account       string   `json:"account"`
 	IP            string   `json:"ip"`
 	Port          int      `json:"port"`
@@ -37,6 +39,30 @@ type leaf struct {
 	OutBytes      uint64   `json:"out_bytes"`
 	Subscriptions int      `json:"subscriptions"`
 	List          []string `json:"subscriptions_list,omitempty"`
+	Compression   string   `json:"compression,omitempty"`
+	WebSocket     bool     `json:"websocket,omitempty"`
+}
+
+// LeafOptions is the leafnodes block as /varz shows it.
+type LeafOptions struct {
+	Host          string       `json:"host,omitempty"`
+	Port          int          `json:"port,omitempty"`
+	AuthTimeout   json.Number  `json:"auth_timeout,omitempty"`
+	TLSTimeout    json.Number  `json:"tls_timeout,omitempty"`
+	TLSRequired   bool         `json:"tls_required,omitempty"`
+	TLSVerify     bool         `json:"tls_verify,omitempty"`
+	Remotes       []LeafRemote `json:"remotes,omitempty"`
+	WriteDeadline int64        `json:"write_deadline,omitempty"`
+}
+
+// LeafRemote is a remote as /varz shows it, without credentials.
+type LeafRemote struct {
+	Account string   `json:"local_account,omitempty"`
+	URLs    []string `json:"urls,omitempty"`
+	Deny    struct {
+		Exports []string `json:"exports,omitempty"`
+		Imports []string `json:"imports,omitempty"`
+	} `json:"deny,omitzero"`
 }
 
 func (r *request) now() jsapi.Time { return jsapi.Time(r.source.Snapshot(Want{}).NowNanos) }
@@ -58,6 +84,7 @@ func (r *request) leafz() *leafz {
 		made := leaf{
 			ID: c.ID, Name: c.Name, Spoke: c.Hub, Account: c.Account, IP: c.IP, Port: c.Port, InMsgs: c.InMsgs, OutMsgs: c.OutMsgs,
 			InBytes: c.InBytes, OutBytes: c.OutBytes, Subscriptions: c.Subscriptions,
+			Isolated: c.Isolated, Compression: c.Compression, WebSocket: c.WebSocket,
 		}
 		if c.RTTNanos > 0 {
 			made.RTT = time.Duration(c.RTTNanos).String()

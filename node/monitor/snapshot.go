@@ -80,6 +80,8 @@ type Server struct {
 	Routes  []Route
 	// WebSocket is what the configuration says of WebSockets.
 	WebSocket WebSocket
+	// Leaf is the configuration of leaf nodes.
+	Leaf LeafOptions
 	// Requests counts requests by path.
 	Requests map[string]uint64
 }
@@ -199,6 +201,9 @@ type Connection struct {
 	Name, Lang, Version string
 	// Hub says that the other side of a link is the hub of this server.
 	Hub bool
+	// Isolated is set if a link is not sent the interest of other links; Compression is its current S2 mode.
+	Isolated    bool
+	Compression string
 	// WebSocket says that it connects by WebSocket.
 	WebSocket bool
 	// User is the name it authenticated as, Account the account it is bound to.

@@ -76,7 +76,7 @@ type varzOptions struct {
 	MaxPending       int64         `json:"max_pending"`
 	Cluster          varzCluster   `json:"cluster"`
 	Gateway          empty         `json:"gateway"`
-	Leaf             empty         `json:"leaf"`
+	Leaf             LeafOptions   `json:"leaf"`
 	MQTT             empty         `json:"mqtt"`
 	WebSocket        WebSocket     `json:"websocket"`
 	JetStream        varzJetStream `json:"jetstream"`
@@ -205,6 +205,7 @@ func (r *request) varz() *varz {
 	v.options = varzOptions{
 		ServerID: s.ID, ServerName: s.Name, Version: s.Version, Proto: 1, GitCommit: s.GitCommit, Go: s.GoVersion,
 		Host: s.Host, Port: s.Port, AuthRequired: s.AuthRequired, ConnectURLs: n.connectURLs(), WebURLs: n.webURLs(), WebSocket: s.WebSocket,
+		Leaf:           s.Leaf,
 		MaxConnections: s.MaxConnections, MaxSubscriptions: s.MaxSubscriptions, PingInterval: s.PingIntervalNanos, PingMax: s.PingMax,
 		HTTPHost: s.HTTP.Host, HTTPPort: s.HTTP.Port, HTTPSPort: s.HTTP.TLSPort, HTTPBasePath: s.HTTP.BasePath,
 		AuthTimeout: Seconds(s.AuthTimeoutNanos), MaxControlLine: s.MaxControlLine, MaxPayload: s.MaxPayload, MaxPending: s.MaxPending,

@@ -23,6 +23,8 @@ type Peer struct {
 	Hello *peerwire.Hello
 	// ClientURLs are where clients reach it, WebURLs where they do by WebSocket, as it said when the session began.
 	ClientURLs, WebURLs []string
+	// LeafURLs are where leaf nodes reach it.
+	LeafURLs []string
 	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
 	HeardNanos int64
 	Silent     bool
@@ -97,7 +99,8 @@ func (t *Table) Get(id event.ServerID) *Peer { return t.byID[id] }
 // Begin begins a session. There must be none with the server.
 func (t *Table) Begin(id event.ServerID, hello *peerwire.Hello, mono int64) *Peer {
 	p := &Peer{
-		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs), HeardNanos: mono,
+		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
+		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono,
 		Interest: Interest{Untold: math.MaxInt},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id event.ServerID) int { return cmp.Compare(o.ID, id) })

@@ -43,7 +43,7 @@ func (t *Table) divide(plain []*Sub, to []byte, m *Message) []*Sub {
 	now := max(FanoutMax, own)
 	t.rest = &Fanout{table: t, left: slices.Clone(plain[now:]), message: *m}
 	kept := &t.rest.message
-	kept.Gathered = nil
+	kept.deferred = nil
 	kept.To, kept.Subject, kept.Reply = bytes.Clone(to), bytes.Clone(m.Subject), bytes.Clone(m.Reply)
 	kept.Header, kept.Payload = bytes.Clone(m.Header), bytes.Clone(m.Payload)
 	return plain[:now]
@@ -56,10 +56,11 @@ func (f *Fanout) Continue() (more bool) {
 	f.left = f.left[len(now):]
 	f.table.depth++
 	for _, s := range now {
-		if s.table != nil && (s.Holder == nil || !s.Holder.ended) {
+		if s.table != nil && !(s.Home && f.message.SkipHome) && (s.Holder == nil || !s.Holder.ended) {
 			f.message.receiver(s).Deliver(s, &f.message)
 		}
 	}
+	f.message.finish(nil)
 	f.table.depth--
 	return len(f.left) > 0
 }

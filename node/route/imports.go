@@ -66,7 +66,7 @@ func (t *Table) listen(s *Sub) {
 		}
 		there := &Sub{
 			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: s.Queue,
-			Handler: s.Handler, Home: s.Home, shadow: true, Slot: t.listened,
+			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: t.listened,
 		}
 		if t.shadows == nil {
 			t.shadows = map[*Sub][]*Sub{}
@@ -101,7 +101,8 @@ func (h *shadow) Deliver(there *Sub, m *Message) bool {
 	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
 		return false
 	}
-	to, shown := m.To, m.Subject
+	to, shown, origin := m.To, m.Subject, m.Origin
+	m.LeaveAccount()
 	buf := h.by.buf
 	h.by.buf = nil // the receiver may route another message
 	m.To = h.by.Names.AppendHere(buf[:0], to)
@@ -110,7 +111,7 @@ func (h *shadow) Deliver(there *Sub, m *Message) bool {
 	}
 	taken := h.pass(there, m)
 	h.by.buf = m.To
-	m.To, m.Subject = to, shown
+	m.To, m.Subject, m.Origin = to, shown, origin
 	return taken
 }
 

@@ -1,124 +1,207 @@
 package route
 
 import (
-	"bytes"
+	"maps"
 	"slices"
+	"strings"
 
 	"weir/node/event"
 	"weir/spec/assert"
 )
 
-// Link is the connection of a leaf node: to a server of another system, of which this one is the hub or the leaf. Its subscriptions stand
-// for the interest over there, see Sub.Link, and it tells the other side of the interest here.
+// LoopPrefix begins the subjects by which servers detect a loop of leaf connections: each announces one, and it must not come back.
+const LoopPrefix = "$LDS."
+
+// Link is a leaf connection as a table sees it. Subscriptions with Sub.Link stand for the interest at its far end, and the table
+// announces the interest of this side to it.
+//
+// A hub announces the interest of its whole cluster. A spoke announces only that of its own server, because every server of a spoke
+// cluster has its own link and receives its own copy of a message. That does not work for Home subscriptions, which exist on every
+// server and would each store a copy. A clustered spoke therefore announces them in HomeGroup, so the hub picks exactly one server. To
+// keep messages in order, only the primary server announces them: the one with the lowest ID among those linked to that hub. If two
+// servers both take themselves for primary, order suffers but nothing is duplicated.
 type Link struct {
-	// Conn is the connection.
 	Conn event.ConnID
-	// Up says that the other server is the hub. It learns only of what this server has of its own.
+	// Origin identifies the system at the far end; it is not empty. Interest and messages never return to their origin.
+	Origin string
+	// Up is set if the far end is the hub.
 	Up bool
-	// Announce is called when the number of subscriptions to a pattern, in a queue group if that is not empty, is another one than before
-	// and the other server needs to know. It changes no table.
+	// Isolated withholds the interest of other links.
+	Isolated bool
+	// Self is the ID of this server.
+	Self event.ServerID
+	// Announce is called when the far end needs to know a new number of subscriptions. It must not change any table.
 	Announce func(pattern, queue string, count uint64)
 
-	// own are the subscriptions that came over the link.
-	own map[interestKey]uint64
-	// untold counts the interests that the other server has not been told of, from the start of outline.known on.
+	primary bool
+	// untold is the number of entries at the start of outline.known that Tell has yet to announce.
 	untold int
 }
 
-// Finisher gets each message once, after it has been handed to all of its subscriptions.
-type Finisher interface {
-	// Finish sends what Deliver has gathered.
-	Finish(m *Message)
-}
-
-// outline is what a table tells links: how many subscriptions there are to each pattern. It is empty unless Outline was called.
+// outline counts the subscriptions to each pattern for links. It is only maintained once Outline has been called.
 type outline struct {
-	kept  bool
-	known []outlined
-	at    map[interestKey]int
-	links []*Link
+	kept, clustered bool
+	known           []outlined
+	at              map[interestKey]int
+	// byOrigin counts the subscriptions that came over links, to this server or another one.
+	byOrigin map[originKey]uint64
+	// uplinks counts the interests that other servers have learned from hubs, which shows which of them are linked.
+	uplinks map[uplink]int
+	links   []*Link
+	// advertised counts the patterns given to Advertise. It is always maintained.
+	advertised map[string]int
 }
 
-// outlined counts the subscriptions to one pattern, in one queue group or outside of any. Invariant: own <= all.
+// uplink is the link of another server to a hub.
+type uplink struct {
+	server event.ServerID
+	hub    string
+}
+
+// outlined counts the subscriptions to one pattern and queue group: all for spokes, own for hubs.
 type outlined struct {
 	interestKey
-	// all counts those of other servers of the cluster too, own those that a hub learns of.
-	all, own uint64
+	all, own tally
 }
 
-// Outline has the table keep what links need. It is called while there are no subscriptions.
+// tally counts subscriptions, and those among them that came over links.
+type tally struct{ total, linked uint64 }
+
+func (t *tally) add(by int, linked bool) {
+	if t.total += uint64(by); linked {
+		t.linked += uint64(by)
+	}
+}
+
+// Outline starts counting interest for links. Link calls it if necessary, at a cost proportional to the size of the table. In a cluster
+// it must follow Join.
 func (t *Table) Outline() {
-	assert.True(t.subs.Len() == 0, "an outline begins with an empty table", uint64(t.subs.Len()))
-	t.outline.kept, t.outline.at = true, map[interestKey]int{}
+	o := &t.outline
+	if o.kept {
+		return
+	}
+	o.kept, o.clustered = true, t.mesh.Mesh != nil
+	o.at, o.byOrigin, o.uplinks = map[interestKey]int{}, map[originKey]uint64{}, map[uplink]int{}
+	for _, s := range t.subs.All() {
+		o.change(s, s.weight())
+	}
+	for _, pattern := range slices.Sorted(maps.Keys(o.advertised)) {
+		o.changeHome(pattern, o.advertised[pattern])
+	}
 }
 
-// Link begins to tell a link of the interest here. What there is already comes by Tell.
+// Advertise announces a valid pattern to links as if it had a Home subscription (by = 1), or withdraws it (by = -1).
+func (t *Table) Advertise(pattern string, by int) {
+	o := &t.outline
+	if o.advertised == nil {
+		o.advertised = map[string]int{}
+	}
+	if o.advertised[pattern] += by; o.advertised[pattern] == 0 {
+		delete(o.advertised, pattern)
+	}
+	if o.kept {
+		o.changeHome(pattern, by)
+	}
+}
+
+// Link starts announcing changes of interest to l. Tell announces the existing interest.
 func (t *Table) Link(l *Link) {
-	assert.True(t.outline.kept, "a table with links has an outline")
-	l.own, l.untold = map[interestKey]uint64{}, len(t.outline.known)
+	assert.True(l.Origin != "", "a link has an origin")
+	t.Outline()
+	l.untold, l.primary = len(t.outline.known), t.outline.isPrimary(l)
 	t.outline.links = append(t.outline.links, l)
 }
 
-// Unlink ends that.
+// Unlink stops announcing to l.
 func (t *Table) Unlink(l *Link) {
 	t.outline.links = slices.DeleteFunc(t.outline.links, func(o *Link) bool { return o == l })
 }
 
-// Tell tells a link of up to n interests that there were before it, and reports whether there are more.
+// Links returns the links of the table. The slice is valid until one is added or removed.
+func (t *Table) Links() []*Link { return t.outline.links }
+
+// Tell announces up to n of the interests that existed before the link, and reports whether there are more.
 func (t *Table) Tell(l *Link, n int) (more bool) {
 	o := &t.outline
 	l.untold = min(l.untold, len(o.known))
 	for ; n > 0 && l.untold > 0; n-- {
-		l.untold-- // from the end: when one is forgotten the last one takes its place, which has been told
-		if k := &o.known[l.untold]; l.sees(k) > 0 {
-			l.Announce(k.pattern, k.queue, l.sees(k))
+		l.untold-- // from the end, because forget moves the last entry
+		k := &o.known[l.untold]
+		if count := l.sees(k, o.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
+			l.Announce(k.pattern, k.queue, count)
 		}
 	}
 	return l.untold > 0
 }
 
-// sees returns how many subscriptions the other server may know of: not its own.
-func (l *Link) sees(k *outlined) uint64 {
-	if l.Up {
-		return k.own
+// sees returns the count to announce for k, of whose subscriptions theirs came from the link's own origin.
+func (l *Link) sees(k *outlined, theirs uint64) uint64 {
+	if k.queue == HomeGroup {
+		return one(l.primary && k.own.total > 0)
 	}
-	return k.all - l.own[k.interestKey]
+	t := k.all
+	if l.Up && !strings.HasPrefix(k.pattern, LoopPrefix) { // loop detection has to pass from hub to hub, too
+		t, theirs = k.own, 0
+	}
+	if l.Isolated {
+		theirs = t.linked
+	}
+	if k.queue == "" {
+		return one(t.total > theirs)
+	}
+	return t.total - theirs
 }
 
-// change counts subscriptions in or out and tells the links.
+// change adds to the count of a subscription, and announces the effect.
 func (o *outline) change(s *Sub, by int) {
-	if !o.kept || s.Queue == HomeGroup {
-		return
+	switch {
+	case !o.kept || s.Unannounced:
+	case s.Queue == HubGroup:
+		o.changeUplink(uplink{s.remote.peer, s.Origin}, by)
+	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
+		o.changeHome(s.Pattern, by)
+	default:
+		o.count(originKey{interestKey{s.Pattern, s.Queue}, s.Origin}, by, s.remote == nil && !(s.Link && s.Upstream))
 	}
-	key := interestKey{s.Pattern, s.Queue}
-	at, known := o.at[key]
+}
+
+func (o *outline) changeHome(pattern string, by int) {
+	o.count(originKey{interestKey: interestKey{pattern, ""}}, by, !o.clustered)
+	if o.clustered {
+		o.count(originKey{interestKey: interestKey{pattern, HomeGroup}}, by, true)
+	}
+}
+
+// count adds to an entry. own is set if hubs learn of the subscriptions.
+func (o *outline) count(key originKey, by int, own bool) {
+	at, known := o.at[key.interestKey]
 	if !known {
 		assert.True(by > 0, "a subscription that ends was counted")
 		at = len(o.known)
-		o.known = append(o.known, outlined{interestKey: key})
-		o.at[key] = at
+		o.known = append(o.known, outlined{interestKey: key.interestKey})
+		o.at[key.interestKey] = at
 	}
-	k := &o.known[at]
-	before := *k
-	k.all += uint64(by)
-	own := s.remote == nil && !(s.Link && s.Home)
-	if own {
-		k.own += uint64(by)
+	k, before := &o.known[at], o.known[at]
+	if k.all.add(by, key.origin != ""); own {
+		k.own.add(by, key.origin != "")
 	}
-	assert.True(k.own <= k.all, "subscriptions of this server <= all", k.own, k.all)
+	assert.True(k.own.total <= k.all.total, "subscriptions of this server <= all", k.own.total, k.all.total)
 	for _, l := range o.links {
-		was := l.sees(&before)
-		if s.Link && s.Conn == l.Conn {
-			l.own[key] += uint64(by)
-			if l.own[key] == 0 {
-				delete(l.own, key)
-			}
+		theirs := o.byOrigin[originKey{key.interestKey, l.Origin}]
+		was := l.sees(&before, theirs)
+		if l.Origin == key.origin {
+			theirs += uint64(by)
 		}
-		if is := l.sees(k); (was == 0) != (is == 0) || key.queue != "" && was != is {
+		if is := l.sees(k, theirs); is != was {
 			l.Announce(key.pattern, key.queue, is)
 		}
 	}
-	if k.all == 0 {
+	if key.origin != "" {
+		if o.byOrigin[key] += uint64(by); o.byOrigin[key] == 0 {
+			delete(o.byOrigin, key)
+		}
+	}
+	if k.all.total == 0 {
 		o.forget(at)
 	}
 }
@@ -134,40 +217,57 @@ func (o *outline) forget(at int) {
 	o.known = o.known[:last]
 }
 
-// weight is how many subscriptions one stands for.
+// changeUplink counts what another server has learned from a hub, and moves the primary role when its link comes or goes.
+func (o *outline) changeUplink(u uplink, by int) {
+	before := len(o.uplinks)
+	if o.uplinks[u] += by; o.uplinks[u] == 0 {
+		delete(o.uplinks, u)
+	}
+	if len(o.uplinks) == before {
+		return
+	}
+	for _, l := range o.links {
+		if l.primary == o.isPrimary(l) {
+			continue
+		}
+		l.primary = !l.primary
+		for i := range o.known {
+			if k := &o.known[i]; k.queue == HomeGroup {
+				l.Announce(k.pattern, k.queue, one(l.primary))
+			}
+		}
+	}
+}
+
+func (o *outline) isPrimary(l *Link) bool {
+	for u := range o.uplinks { // order-free: any one decides
+		if u.hub == l.Origin && u.server < l.Self {
+			return false
+		}
+	}
+	return l.Up
+}
+
+// SetMembers changes the number of queue members that a link's subscription stands for, without a gap in interest.
+func (t *Table) SetMembers(s *Sub, members uint32) {
+	lag, before := s.lag, s.weight()
+	t.mesh.change(s, 0, KeepsUp) // lag is counted by weight
+	s.Members = members
+	t.mesh.change(s, s.weight()-before, lag)
+	t.outline.change(s, s.weight()-before)
+}
+
+// weight returns the number of subscriptions that s stands for.
 func (s *Sub) weight() int {
 	switch {
 	case s.Queue == "":
 		return 1
 	case s.remote != nil:
-		return int(min(s.remote.count, weightMax))
+		return int(min(s.remote.count, WeightMax))
 	default:
-		return max(int(min(s.Members, weightMax)), 1)
+		return max(int(min(s.Members, WeightMax)), 1)
 	}
 }
 
-// weightMax bounds what another server says of its members.
-const weightMax = 1 << 30
-
-// wants reports whether one of the members of a group is to get the message. A message from a leaf node names the groups.
-func (m *Message) wants(group string) bool {
-	if !m.Chosen {
-		return true
-	}
-	for rest := m.Groups; len(rest) > 0; {
-		name, after, _ := bytes.Cut(rest, []byte{' '})
-		if string(name) == group {
-			return true
-		}
-		rest = after
-	}
-	return false
-}
-
-// finish has the links send a message that has been handed to all of its subscriptions.
-func (m *Message) finish(outer []Finisher) {
-	for _, f := range m.Gathered {
-		f.Finish(m)
-	}
-	m.Gathered = outer
-}
+// WeightMax bounds the number of queue members that one interest stands for.
+const WeightMax = 1 << 29

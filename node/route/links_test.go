@@ -18,7 +18,7 @@ type recorder struct {
 
 func newRecorder(conn event.ConnID, up bool) *recorder {
 	r := &recorder{known: map[string]uint64{}}
-	r.link = Link{Conn: conn, Up: up, Announce: func(pattern, queue string, count uint64) {
+	r.link = Link{Conn: conn, Origin: fmt.Sprint(conn), Up: up, Announce: func(pattern, queue string, count uint64) {
 		if r.known[pattern+" "+queue] = count; count == 0 {
 			delete(r.known, pattern+" "+queue)
 		}
@@ -31,7 +31,9 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		table := newTable(seed)
-		table.Outline()
+		if seed%2 == 0 {
+			table.Outline() // otherwise the first link counts what exists
+		}
 		box := &inbox{}
 		var subs []*Sub
 		links := map[event.ConnID]*recorder{}
@@ -53,8 +55,9 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 				if len(links) > 0 && random.IntN(3) == 0 {
 					s.Conn, s.Link, s.Members = 20, true, uint32(random.IntN(3))
 					if len(links) > 1 && random.IntN(2) == 0 {
-						s.Conn, s.Home = 35, true
+						s.Conn, s.Home, s.Upstream = 35, true, true
 					}
+					s.Origin = fmt.Sprint(s.Conn)
 				}
 				subs = append(subs, s)
 				table.Subscribe(s)

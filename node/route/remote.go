@@ -20,6 +20,8 @@ type Mesh interface {
 type Interest struct {
 	// Pattern is a valid subject; Queue is the group, empty outside of any.
 	Pattern, Queue string
+	// Origin is the Sub.Origin of the subscriptions.
+	Origin string
 	// Count is how many members there are; 0: none any more. Outside of groups it is 1 for any number.
 	Count uint64
 	// Behind says that none of their clients keeps up with what it is sent.
@@ -81,24 +83,30 @@ type remote struct {
 // interestKey tells interests of one server apart.
 type interestKey struct{ pattern, queue string }
 
+// originKey further separates interest by the leaf connection that brought it.
+type originKey struct {
+	interestKey
+	origin string
+}
+
 // peerInterest is the interest of one other server.
 type peerInterest struct {
 	id     event.ServerID
 	holder *Holder
-	byKey  map[interestKey]*Sub
+	byKey  map[originKey]*Sub
 	// subs are the same; the Slot of each is its index. Their order depends on the operations alone.
 	subs []*Sub
 }
 
 // announced counts the local subscriptions of one Interest: all, those that are behind, and of these the slow ones.
 type announced struct {
-	interestKey
+	originKey
 	count, behind, slow uint64
 }
 
 // shown returns the Interest that other servers see.
 func (a *announced) shown() Interest {
-	i := Interest{Pattern: a.pattern, Queue: a.queue, Count: a.count, Behind: a.count > 0 && a.behind == a.count, Slow: a.slow > 0}
+	i := Interest{Pattern: a.pattern, Queue: a.queue, Origin: a.origin, Count: a.count, Behind: a.count > 0 && a.behind == a.count, Slow: a.slow > 0}
 	if a.queue == "" {
 		i.Count = min(i.Count, 1)
 	}
@@ -111,9 +119,9 @@ type mesh struct {
 	peers []*peerInterest // in the order of their first interest
 	// local are the interests of this server, at[key] the index of each.
 	local []announced
-	at    map[interestKey]int
-	// missed are groups without a local member that took the message, of all depths of Route.
-	missed   []int
+	at    map[originKey]int
+	// selected holds the queue interests of other servers that get the message, for all nested calls of Route.
+	selected []*Sub
 	outgoing Outgoing
 	shown    Interest // what is being announced
 }
@@ -121,19 +129,19 @@ type mesh struct {
 // Join makes the table part of a cluster, before it has subscriptions.
 func (t *Table) Join(m Mesh) {
 	assert.True(t.subs.Len() == 0, "a table joins a cluster while it is empty", uint64(t.subs.Len()))
-	t.mesh.Mesh, t.mesh.at = m, map[interestKey]int{}
+	t.mesh.Mesh, t.mesh.at = m, map[originKey]int{}
 }
 
 // SetInterest records another server's interest. It returns the change in that server's number of interests: 1, 0 or -1.
 func (t *Table) SetInterest(peer event.ServerID, i *Interest) int {
 	p := t.peer(peer)
-	key := interestKey{i.Pattern, i.Queue}
+	key := originKey{interestKey{i.Pattern, i.Queue}, i.Origin}
 	s := p.byKey[key]
 	switch {
 	case s == nil && i.Count == 0:
 		return 0
 	case s == nil:
-		s = &Sub{Pattern: i.Pattern, Queue: i.Queue, Slot: len(p.subs), Holder: p.holder}
+		s = &Sub{Pattern: i.Pattern, Queue: i.Queue, Origin: i.Origin, Slot: len(p.subs), Holder: p.holder}
 		s.remote = &remote{peer: peer, queue: []byte(i.Queue), count: i.Count, behind: i.Behind, slow: i.Slow, first: i.First}
 		p.byKey[key] = s
 		p.subs = append(p.subs, s)
@@ -193,7 +201,7 @@ func (t *Table) peer(id event.ServerID) *peerInterest {
 			return p
 		}
 	}
-	p := &peerInterest{id: id, holder: &Holder{}, byKey: map[interestKey]*Sub{}}
+	p := &peerInterest{id: id, holder: &Holder{}, byKey: map[originKey]*Sub{}}
 	t.mesh.peers = append(t.mesh.peers, p)
 	return p
 }
@@ -205,7 +213,7 @@ func (t *Table) removeInterest(p *peerInterest, s *Sub) {
 	p.subs[s.Slot], p.subs[last] = moved, nil
 	moved.Slot = s.Slot
 	p.subs = p.subs[:last]
-	delete(p.byKey, interestKey{s.Pattern, s.Queue})
+	delete(p.byKey, originKey{interestKey{s.Pattern, s.Queue}, s.Origin})
 	t.remove(s)
 }
 
@@ -213,21 +221,25 @@ func (t *Table) removeInterest(p *peerInterest, s *Sub) {
 func (m *mesh) change(s *Sub, subscriptions int, lag Lag) {
 	was := s.lag
 	s.lag = lag
-	if m.Mesh == nil || s.Home || s.remote != nil {
+	detour := s.Upstream && s.Queue == ""
+	if m.Mesh == nil || s.Home && !detour || s.remote != nil {
 		return
 	}
-	key := interestKey{s.Pattern, s.Queue}
+	key := originKey{interestKey{s.Pattern, s.Queue}, s.Origin}
+	if detour {
+		key.queue = HubGroup
+	}
 	at, known := m.at[key]
 	if !known {
 		assert.True(subscriptions > 0, "a subscription that ends was counted")
 		at = len(m.local)
-		m.local = append(m.local, announced{interestKey: key})
+		m.local = append(m.local, announced{originKey: key})
 		m.at[key] = at
 	}
 	l := &m.local[at]
 	before := l.shown()
 	l.count += uint64(subscriptions)
-	l.behind += one(lag >= Behind) - one(was >= Behind)
+	l.behind += (one(lag >= Behind) - one(was >= Behind)) * uint64(s.weight())
 	l.slow += one(lag >= Slow) - one(was >= Slow)
 	assert.True(l.slow <= l.behind && l.behind <= l.count, "slow <= behind <= subscriptions", l.slow, l.behind, l.count)
 	m.shown = l.shown()
@@ -250,20 +262,18 @@ func one(so bool) uint64 {
 // forget removes the local interest at the index.
 func (m *mesh) forget(at int) {
 	last := len(m.local) - 1
-	delete(m.at, m.local[at].interestKey)
+	delete(m.at, m.local[at].originKey)
 	if at != last {
 		m.local[at] = m.local[last]
-		m.at[m.local[at].interestKey] = at
+		m.at[m.local[at].originKey] = at
 	}
 	m.local[last] = announced{}
 	m.local = m.local[:last]
 }
 
-// forward sends the message to the servers with plain subscriptions, and to one server for each queue group in missed[base:]. It returns
-// the number of servers.
+// forward sends the message to the servers with plain interest and to those selected from base on. It returns how many took it.
 func (t *Table) forward(result *Result, base int, to []byte, m *Message) int {
-	for _, at := range t.mesh.missed[base:] {
-		chosen := t.choose(result.Groups[at].Remotes)
+	for _, chosen := range t.mesh.selected[base:] {
 		p := result.peerOf(chosen.remote.peer)
 		p.queues = append(p.queues, chosen.remote.queue)
 		p.slow = p.slow || chosen.remote.slow
@@ -273,14 +283,19 @@ func (t *Table) forward(result *Result, base int, to []byte, m *Message) int {
 			result.peerOf(s.remote.peer).slow = true
 		}
 	}
-	t.mesh.missed = t.mesh.missed[:base]
+	clear(t.mesh.selected[base:])
+	t.mesh.selected = t.mesh.selected[:base]
 	sent := 0
 	for i := range result.Peers {
 		p := &result.Peers[i]
-		if !p.Plain && len(p.queues) == 0 {
+		plain := p.Plain && !m.Near
+		if plain && len(m.Origin) > 0 {
+			plain = slices.ContainsFunc(result.Remotes, func(s *Sub) bool { return s.remote.peer == p.ID && s.Origin != string(m.Origin) })
+		}
+		if !plain && len(p.queues) == 0 {
 			continue
 		}
-		t.mesh.outgoing = Outgoing{To: to, Plain: p.Plain, Queues: p.queues, Slow: p.slow, Message: m}
+		t.mesh.outgoing = Outgoing{To: to, Plain: plain, Queues: p.queues, Slow: p.slow, Message: m}
 		if t.mesh.Forward(p.ID, &t.mesh.outgoing) {
 			sent++
 		}
@@ -329,18 +344,18 @@ func (t *Table) RouteLocal(in *Outgoing) int {
 	result := t.Match(in.To)
 	t.depth++
 	in.Message.To = in.To
-	outer := in.Message.Gathered
-	in.Message.Gathered = nil
+	outer := in.Message.deferred
 	taken := 0
-	if in.Plain {
+	detour := slices.ContainsFunc(in.Queues, func(queue []byte) bool { return string(queue) == HubGroup })
+	if in.Plain || detour {
 		for _, s := range result.Plain {
-			if !s.Home && s.table != nil && in.Message.receiver(s).Deliver(s, in.Message) {
+			if (in.Plain && !s.Home || detour && s.Upstream) && s.table != nil && in.Message.receiver(s).Deliver(s, in.Message) {
 				taken++
 			}
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := result.groupNamed(string(queue)); g != nil && (t.routeToGroup(g.Members, in.Message) || t.routeToGroup(g.Links, in.Message)) {
+		if g := result.groupNamed(string(queue)); g != nil && (t.routeToGroup(g.Members, in.Message) || t.routeToLinks(g.Links, in.Message, true)) {
 			taken++
 		}
 	}
@@ -364,8 +379,8 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 	m.To = to
 	taken := 0
 	for _, s := range result.Plain {
-		// The first server has already applied the service imports.
-		if s.Home && s.Through == nil && s.table != nil && m.receiver(s).Deliver(s, m) {
+		// The first server has already applied the service imports and served its hubs.
+		if s.Home && !s.Upstream && s.Through == nil && s.table != nil && m.receiver(s).Deliver(s, m) {
 			taken++
 		}
 	}
@@ -377,12 +392,16 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 // for which there is true.
 func (r *Result) KeepsUp(here func(*Sub) bool, there func(event.ServerID) bool) bool {
 	remote := func(s *Sub) bool { return !s.remote.behind && there(s.remote.peer) }
+	either := func(s *Sub) bool { return s.remote == nil && here(s) || s.remote != nil && remote(s) }
 	if slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, remote) {
 		return true
 	}
 	for i := range r.Groups {
 		g := &r.Groups[i]
-		if slices.ContainsFunc(g.Members, here) || slices.ContainsFunc(g.Links, here) || slices.ContainsFunc(g.Remotes, remote) {
+		if g.Name == HubGroup && r.upstream {
+			continue // the detour is not taken
+		}
+		if slices.ContainsFunc(g.Members, here) || slices.ContainsFunc(g.Links, either) || slices.ContainsFunc(g.Remotes, remote) {
 			return true
 		}
 	}

@@ -19,43 +19,6 @@ import (
 	"weir/spec/assert"
 )
 
-// Message is a message being routed. Receivers must not modify or retain it.
-type Message struct {
-	// From is the publishing connection, 0 when the server itself publishes.
-	From event.ConnID
-	// To is the subject routed to. The table sets it.
-	To []byte
-	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
-	Subject []byte
-	// Reply is the reply subject; empty without one.
-	Reply []byte
-	// Header is the header block with its final blank line; empty without one.
-	Header []byte
-	// Payload is the body.
-	Payload []byte
-	// Routed says that the message came from another server.
-	Routed bool
-	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
-	Stream uint64
-	// Own marks a request that the server makes on its own behalf, like a client.
-	Own bool
-	// Imported says that the message comes from another account, by the import of a service.
-	Imported bool
-	// Near says that no other server of the cluster gets it: the message comes from a hub, which sends it to each of them.
-	Near bool
-	// Chosen says that of queue groups only Groups get it, names separated by blanks: a leaf node or a hub has chosen them.
-	Chosen bool
-	Groups []byte
-	// Gathered are those that get to know when all subscriptions have the message.
-	Gathered []Finisher
-	// Trace records the path of the message; nil unless it is traced. See Tracer.
-	Trace *msgtrace.Trace
-}
-
-// FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
-// executing them would bypass permissions.
-func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
-
 // Receiver takes messages for subscriptions: a client's session, or a part of the server.
 type Receiver interface {
 	// Deliver hands over a message for sub. It reports false when the subscription did not get it (own message without
@@ -84,9 +47,12 @@ type Sub struct {
 	Home bool
 	// NoImports excludes messages from imported streams, so that another account cannot send requests in the name of this one.
 	NoImports bool
-	// Link says that the subscription stands for the interest of a leaf node, or of a hub. In a queue group it stands for Members, and gets
-	// only what nobody else takes.
-	Link bool
+	// Link marks the interest at the far end of a leaf connection of this server. Upstream is set, along with Home, if that is a hub.
+	Link, Upstream bool
+	// Origin is the Link.Origin of the leaf connection, on any server, that brought the interest; empty for clients.
+	Origin string
+	// Unannounced hides the subscription from links.
+	Unannounced bool
 	// Members is how many subscriptions it stands for, 0 for one.
 	Members uint32
 	// Through is set when the receiver hands messages on to another table.
@@ -119,7 +85,7 @@ func (s *Sub) Active() bool { return s.table != nil }
 type Group struct {
 	// Name is the queue group.
 	Name string
-	// Members are its matching subscriptions, in a stable order, without Links, which are those of leaf nodes and hubs.
+	// Members are the local members in a stable order. Links are the members behind leaf connections, on any server.
 	Members, Links []*Sub
 	// Remotes are the matching interests of other servers.
 	Remotes []*Sub
@@ -138,6 +104,8 @@ type Result struct {
 
 	// named are the places of groups by name; empty for fewer than namedMin.
 	named map[string]int
+	// upstream is set if Plain includes the interest of a hub.
+	upstream bool
 }
 
 // namedMin is the number of groups from which on they are found by an index.
@@ -221,7 +189,7 @@ func (t *Table) insert(s *Sub) {
 	t.cache.invalidate(s.Pattern)
 	t.changes.note(s.Pattern)
 	t.watches.changed(s, 1)
-	t.mesh.change(s, 1, KeepsUp)
+	t.mesh.change(s, s.weight(), KeepsUp)
 	t.outline.change(s, s.weight())
 	if len(t.imports) > 0 {
 		t.listen(s)
@@ -242,7 +210,7 @@ func (t *Table) remove(s *Sub) {
 	t.cache.invalidate(s.Pattern)
 	t.changes.note(s.Pattern)
 	t.watches.changed(s, -1)
-	t.mesh.change(s, -1, KeepsUp)
+	t.mesh.change(s, -s.weight(), KeepsUp)
 	t.outline.change(s, -s.weight())
 	t.unlisten(s)
 }
@@ -302,6 +270,7 @@ func (r *Result) set(matched []*Sub) {
 	clear(r.Plain)
 	clear(r.Remotes)
 	clear(r.named)
+	r.upstream = false
 	r.Plain, r.Groups, r.Peers, r.Remotes = r.Plain[:0], r.Groups[:0], r.Peers[:0], r.Remotes[:0]
 	for _, s := range matched {
 		switch {
@@ -313,10 +282,13 @@ func (r *Result) set(matched []*Sub) {
 				r.Remotes = append(r.Remotes, s)
 				continue
 			}
-			g := r.group(s.Queue)
-			g.Remotes = append(g.Remotes, s)
+			if g := r.group(s.Queue); s.Origin == "" || s.Queue == HubGroup || s.Queue == HomeGroup {
+				g.Remotes = append(g.Remotes, s)
+			} else {
+				g.Links = append(g.Links, s)
+			}
 		case s.Queue == "":
-			r.Plain = append(r.Plain, s)
+			r.Plain, r.upstream = append(r.Plain, s), r.upstream || s.Upstream
 		case s.Link:
 			g := r.group(s.Queue)
 			g.Links = append(g.Links, s)
@@ -387,32 +359,22 @@ func (t *Table) Route(to []byte, m *Message) int {
 	t.depth++
 	t.work += uint64(len(plain))
 	m.To = to
-	outer := m.Gathered
-	m.Gathered = nil
-	taken, base := 0, len(t.mesh.missed)
+	outer := m.deferred
+	taken, base := 0, len(t.mesh.selected)
 	for _, s := range plain {
-		if s.table != nil && m.receiver(s).Deliver(s, m) {
+		if s.table != nil && !(s.Home && m.SkipHome) && m.receiver(s).Deliver(s, m) {
 			taken++
 		}
 	}
 	for i := range result.Groups {
-		g := &result.Groups[i]
-		switch {
-		case m.Chosen && !m.wants(g.Name):
-		case t.routeToGroup(g.Members, m):
-			taken++
-		case len(g.Remotes) > 0 && !m.Near:
-			t.mesh.missed = append(t.mesh.missed, i)
-		case len(g.Links) > 0 && t.routeToGroup(g.Links, m):
+		if t.routeToQueue(result, &result.Groups[i], m) {
 			taken++
 		}
 	}
-	if len(result.Peers) > 0 && !m.Near {
+	if len(result.Peers) > 0 {
 		taken += t.forward(result, base, to, m)
 	}
-	if len(m.Gathered)+len(outer) > 0 {
-		m.finish(outer)
-	}
+	m.finish(outer)
 	t.depth--
 	return taken
 }
@@ -474,7 +436,7 @@ func (t *Table) HasInterest(to []byte) bool {
 // HasPlainInterest reports whether a subscription outside of any group matches the subject.
 func (t *Table) HasPlainInterest(to []byte) bool {
 	result := t.Match(to)
-	return len(result.Plain) > 0 || slices.ContainsFunc(result.Peers, func(p Peer) bool { return p.Plain })
+	return len(result.Plain) > 0 || result.groupNamed(HubGroup) != nil || slices.ContainsFunc(result.Peers, func(p Peer) bool { return p.Plain })
 }
 
 // HasGroupInterest reports whether a member of the queue group matches the subject.

@@ -65,7 +65,7 @@ func (t *Table) Watch(w *Watch) {
 		of = &watched{interestKey: key}
 		t.matched = t.subs.Match([]byte(w.Subject), t.matched[:0])
 		for _, s := range t.matched {
-			if s.Pattern == w.Subject && s.Queue == w.Group {
+			if s.Pattern == w.Subject && s.watchedGroup() == w.Group {
 				of.count(s, 1)
 			}
 		}
@@ -135,7 +135,7 @@ func (ws *watches) changed(s *Sub, by int) {
 	if ws.count == 0 {
 		return
 	}
-	of := ws.byKey[interestKey{s.Pattern, s.Queue}]
+	of := ws.byKey[interestKey{s.Pattern, s.watchedGroup()}]
 	if of == nil {
 		return
 	}
@@ -164,4 +164,12 @@ func (of *watched) count(s *Sub, by int) {
 	if of.home[s.Handler] == 0 {
 		delete(of.home, s.Handler)
 	}
+}
+
+// watchedGroup returns the Watch.Group for which s counts.
+func (s *Sub) watchedGroup() string {
+	if s.Queue == HubGroup {
+		return ""
+	}
+	return s.Queue
 }

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/transport/wire"
@@ -30,7 +32,11 @@ type Config struct {
 	WebSockets event.Door
 	WebURLs    []string
 	// LeafNodes is what leaf nodes are told.
-	LeafNodes event.Door
+	LeafNodes event.LeafNodes
+	// LeafURLs are the leaf node ports of the cluster.
+	LeafURLs []string
+	// Server identifies this server in its cluster.
+	Server event.ServerID
 }
 
 // Params is what distinguishes a session from others of the server.
@@ -55,8 +61,11 @@ type Params struct {
 
 // authTimeout is how long the client may take to send credentials; 0 for ever. A leaf node always has to say who it is.
 func (c *Config) authTimeout(p *Params) int64 {
-	if p.Way == auth.LeafNode && p.Uplink == nil {
-		return c.AuthTimeoutNanos
+	if p.Uplink != nil {
+		return uplinkHandshakeNanos
+	}
+	if p.Way.Leaf() {
+		return cmp.Or(c.LeafNodes.AuthTimeoutNanos, c.AuthTimeoutNanos)
 	}
 	if !c.Auth.Secured(p.Way) {
 		return 0
@@ -85,4 +94,16 @@ func (c *Config) subscriptionsMax(l *auth.Limits) int64 {
 		most = l.Subscriptions
 	}
 	return most
+}
+
+// connectionsMax returns how many clients, or leaf connections, the account of an identity may have; negative means no limit.
+func (c *Config) connectionsMax(identity *auth.Identity, leaf bool) int64 {
+	if limit, set := c.LeafNodes.Limits[identity.Account]; leaf && set {
+		return limit
+	}
+	// With operators, the identity of a leaf node carries the account's limit for leaf nodes.
+	if identity.Limits == nil || leaf && !c.Auth.HasOperators() {
+		return -1
+	}
+	return identity.Limits.Connections
 }

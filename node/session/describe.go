@@ -18,7 +18,7 @@ func Describe(s *Session) *jsevent.ClientInfo {
 	switch s.Way() {
 	case auth.WebSocket:
 		info.ClientType = "websocket"
-	case auth.LeafNode:
+	case auth.LeafNode, auth.LeafWebSocket:
 		info.Kind, info.ClientType = "Leafnode", ""
 	}
 	return info

@@ -17,15 +17,15 @@ func (s *Session) Handle(op *wire.Op) {
 }
 
 func (s *Session) operate(op *wire.Op) {
+	if s.leaf != nil {
+		s.leaf.handle(op)
+		return
+	}
 	if !s.admitted && op.Kind != wire.KindConnect {
 		s.Fail(wire.FailureAuthorization)
 		return
 	}
 	s.timers.authAt = 0
-	if s.leaf != nil {
-		s.leaf.handle(op)
-		return
-	}
 	switch op.Kind {
 	case wire.KindPub:
 		s.active()
@@ -79,7 +79,10 @@ func (s *Session) handleConnect(args []byte) {
 		return
 	}
 	s.leave()
-	if l := identity.Limits; l != nil && l.Connections >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= l.Connections {
+	if s.leaf != nil {
+		s.leaf.closeStale(&identity)
+	}
+	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
 		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
 		return
 	}
@@ -96,7 +99,9 @@ func (s *Session) handleConnect(args []byte) {
 	}
 	s.begin()
 	s.orders.Gate, s.orders.Admit = false, true
-	s.acknowledge()
+	if s.leaf == nil {
+		s.acknowledge()
+	}
 }
 
 // ping answers PING. The first answer after CONNECT is followed by INFO that tells the client what it is bound to.
@@ -136,6 +141,17 @@ func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
 	if s.headers {
 		bytes += len(m.Header)
 	}
+	if sub.Delivered == sub.Max {
+		s.removeSub(sub)
+	}
+	if s.sent(m, bytes); m.Routed && s.reason == 0 {
+		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
+	}
+	return true
+}
+
+// sent accounts for a message that has been queued, and applies backpressure to its publisher.
+func (s *Session) sent(m *route.Message, bytes int) {
 	s.stats.out(bytes)
 	s.traffic.out(bytes)
 	now := s.host.Now()
@@ -143,15 +159,7 @@ func (s *Session) Deliver(sub *route.Sub, m *route.Message) bool {
 	if s.policy.replies != nil && len(m.Reply) > 0 {
 		s.policy.replies.Grant(m.Reply, now.Mono)
 	}
-	if sub.Delivered == sub.Max {
-		s.removeSub(sub)
-	}
-	s.checkPending()
-	if s.reason == 0 {
+	if s.checkPending(); s.reason == 0 {
 		s.slowDown(m.From)
-		if m.Routed {
-			s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
-		}
 	}
-	return true
 }

@@ -208,3 +208,8 @@ func (p *policy) mayPublish(to []byte) bool {
 	}
 	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.host.Now().Mono)
 }
+
+// denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.
+func (p *policy) denies(to []byte) bool {
+	return reserved(to, p.system) || p.permissions != nil && (p.permissions.Denies(to) || p.deniedByDomain(to))
+}

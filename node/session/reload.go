@@ -16,7 +16,7 @@ func (s *Session) Reauthenticate() (removed []string) {
 	if s.reason != 0 || !s.connected && !s.admitted {
 		return nil
 	}
-	if s.config.Auth.Keeps(&s.identity) {
+	if s.params.Uplink != nil || s.config.Auth.Keeps(&s.identity) { // on a dialed connection the other server authenticates this one
 		return nil
 	}
 	identity, ok := s.config.Auth.Anonymous(s.params.Way)
@@ -31,7 +31,8 @@ func (s *Session) Reauthenticate() (removed []string) {
 	case !ok:
 		s.Fail(wire.FailureAuthorization)
 		return nil
-	case identity.Account != s.identity.Account:
+	case identity.Account != s.identity.Account, s.leaf != nil && !identity.Permissions.SameRules(s.identity.Permissions):
+		// A leaf node learns its permissions only in the handshake.
 		s.Close(wire.ClientClosed, "")
 		return nil
 	}
@@ -74,7 +75,7 @@ func (s *Session) Consider(args []byte) *auth.Judgement {
 
 // Reconsider begins to judge the client anew by what it said when it connected, for the users of a reload; nil when it said nothing.
 func (s *Session) Reconsider(users *auth.Authenticator) *auth.Judgement {
-	if s.reason != 0 || !s.connected || users.Keeps(&s.identity) {
+	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
 		return nil
 	}
 	proof := s.proof()
@@ -96,8 +97,8 @@ func (s *Session) become(identity auth.Identity) {
 
 // KeepBound closes the client when its account has more clients than it may have now.
 func (s *Session) KeepBound() {
-	l := s.identity.Limits
-	if s.reason == 0 && s.member && l != nil && l.Connections >= 0 && int64(s.host.Members(s.identity.Account, s.leaf != nil, 0)) > l.Connections {
+	limit := s.config.connectionsMax(&s.identity, s.leaf != nil)
+	if s.reason == 0 && s.member && s.params.Uplink == nil && limit >= 0 && int64(s.host.Members(s.identity.Account, s.leaf != nil, 0)) > limit {
 		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
 	}
 }
@@ -105,7 +106,7 @@ func (s *Session) KeepBound() {
 // endForbidden ends the subscriptions that the client may not have.
 func (s *Session) endForbidden() (removed []string) {
 	p := s.identity.Permissions
-	if p == nil {
+	if p == nil || s.leaf != nil {
 		return nil
 	}
 	for _, sub := range slices.Clone(s.subs) {

@@ -113,7 +113,7 @@ func New(params Params, config *Config, host Host) *Session {
 	if s.unsettled {
 		s.timers.authAt = 0
 	}
-	if params.Way == auth.LeafNode {
+	if params.Way.Leaf() {
 		openLeaf(s)
 	} else if identity, ok := config.Auth.Anonymous(params.Way); ok {
 		s.bind(identity)
@@ -173,6 +173,9 @@ func (s *Session) SetConfig(config *Config) {
 	s.config = config
 	s.begin()
 	s.setLimits()
+	if s.leaf != nil {
+		s.leaf.reconfigure()
+	}
 }
 
 // setLimits has the parser keep to the limits of the server and of the client.
@@ -182,7 +185,9 @@ func (s *Session) setLimits() {
 		s.limits.PayloadBytes = int(l.PayloadBytes)
 	}
 	if s.leaf != nil {
-		s.limits.ControlLineBytes = leafControlLineBytes
+		if s.limits.ControlLineBytes = leafHandshakeBytes; s.admitted {
+			s.limits.ControlLineBytes = leafControlLineBytes
+		}
 	}
 	s.orders.Limits = s.limits
 }
@@ -209,9 +214,6 @@ func (s *Session) Take() event.ConnOut {
 func (s *Session) Flushed(n int) {
 	assert.True(n <= s.flightBytes, "bytes flushed <= bytes taken", uint64(n), uint64(s.flightBytes))
 	s.flightBytes -= n
-	if s.leaf != nil {
-		s.leaf.tellMore()
-	}
 	s.lagging.catchUp(s.table, s.PendingBytes(), s.config.PendingBytesMax)
 	s.checkPending() // see Parcel.Arrive
 }
@@ -341,6 +343,9 @@ func (s *Session) SendInfo() { s.sendInfo(false) }
 func (s *Session) LameDuck() { s.sendInfo(true) }
 
 func (s *Session) sendInfo(lameDuck bool) {
+	if l := s.leaf; l != nil && l.linked && l.uplink == nil && s.reason == 0 {
+		l.sendInfo(l.info())
+	}
 	if s.reason != 0 || !s.greeted || s.connect.Protocol < 1 || s.leaf != nil {
 		return
 	}
@@ -351,14 +356,11 @@ func (s *Session) sendInfo(lameDuck bool) {
 	s.checkPending()
 }
 
-// Uplink reports whether the other side of a link is the hub.
-func (s *Session) Uplink() bool { return s.leaf != nil && s.leaf.link.Up }
-
 // appendInfo appends INFO for this connection.
 func (s *Session) appendInfo(info *wire.Info) {
 	if s.leaf == nil {
 		s.out = wire.AppendInfo(s.out, info)
 		return
 	}
-	s.out = wire.AppendLeafInfo(s.out, s.leaf.info(info))
+	s.out = wire.AppendLeafInfo(s.out, s.leaf.info())
 }

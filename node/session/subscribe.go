@@ -23,6 +23,11 @@ func (s *Session) subscribe(op *wire.Op) {
 		s.sendErr(text)
 		return
 	}
+	s.subscribePermitted(op)
+}
+
+// subscribePermitted is subscribe after the check of permissions.
+func (s *Session) subscribePermitted(op *wire.Op) {
 	if most := s.config.subscriptionsMax(s.identity.Limits); most >= 0 && int64(len(s.subs)) >= most {
 		s.sendErr("maximum subscriptions exceeded")
 		return
@@ -48,7 +53,8 @@ func (s *Session) addSub(op *wire.Op) {
 	sub.Holder = s.holder
 	if s.leaf != nil {
 		sub.Receiver = s.leaf
-		sub.Link, sub.Members, sub.Home = true, uint32(op.Max), s.leaf.link.Up
+		sub.Link, sub.Members, sub.Origin = true, uint32(op.Max), s.leaf.link.Origin
+		sub.Home, sub.Upstream = s.leaf.link.Up, s.leaf.link.Up
 	}
 	s.bySid[sid] = sub
 	s.subs = append(s.subs, sub)

@@ -100,11 +100,12 @@ func (s *Session) Tick() {
 	}
 	interval := s.config.pingInterval(&s.params)
 	s.timers.pingAt = now + interval
-	if s.unsettled {
-		return // nothing may be sent yet; the edge bounds how long
+	if s.unsettled || s.leaf != nil && !s.leaf.linked {
+		return // a PING would corrupt the handshake, which has its own deadline
 	}
 	stale := s.timers.pinged == 0 || now-s.timers.pinged > roundTripAgeNanos
-	if now-s.timers.lastIn < interval && !stale {
+	// A leaf connection is always pinged: s2_auto needs the round-trip time, and one direction alone may be broken.
+	if now-s.timers.lastIn < interval && !stale && s.leaf == nil {
 		return
 	}
 	if s.timers.outstanding >= s.config.PingOutstandingMax {

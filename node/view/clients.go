@@ -18,7 +18,7 @@ import (
 // sessions returns all connections in the order of their ids.
 func (v *View) sessions() (all []*session.Session) {
 	v.world.EachSession(func(s *session.Session) {
-		if s.Way() != auth.LeafNode {
+		if !s.Way().Leaf() {
 			all = append(all, s)
 		}
 	})
@@ -29,11 +29,13 @@ func (v *View) sessions() (all []*session.Session) {
 // links describes the connections to leaf nodes and hubs.
 func (v *View) links(subscriptions bool) (links []monitor.Connection) {
 	v.world.EachSession(func(s *session.Session) { // sorted below
-		if s.Way() != auth.LeafNode || !s.Connected() {
+		if !s.Way().Leaf() || !s.Connected() {
 			return
 		}
 		shown := showConnection(s)
-		shown.Hub = s.Uplink()
+		status := s.LeafStatus()
+		shown.Hub, shown.Isolated, shown.Compression = status.Spoke, status.Isolated, status.Compression.String()
+		shown.WebSocket = s.Way() == auth.LeafWebSocket
 		if subscriptions {
 			shown.List = showSubs(s.Subs()[:min(len(s.Subs()), monitor.SubscriptionsMax)])
 		}
@@ -69,7 +71,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 	if want.Connections {
 		var c monitor.Connection
 		v.world.EachSession(func(s *session.Session) { // the selection sorts
-			if s.Way() == auth.LeafNode || !listens(s, want.Select) {
+			if s.Way().Leaf() || !listens(s, want.Select) {
 				return
 			}
 			summarize(s, &c)

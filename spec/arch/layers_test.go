@@ -24,7 +24,7 @@ var layers = map[string][]string{
 var leaves = []string{"spec/assert", "spec/ident"}
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
-var edges = []string{"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "sim/weirtest", "sim/weirtest/faultgen"}
+var edges = []string{"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/remotes", "sim/weirtest", "sim/weirtest/faultgen"}
 
 // vagueNames are package names that name no concept.
 var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "misc", "types", "base", "shared"}

@@ -15,10 +15,10 @@ const (
 	Ping Kind = 3
 	// Pong answers a Ping: Token, Clock.
 	Pong Kind = 4
-	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest.
+	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest, Origin.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
-	// MsgFlags.
+	// MsgFlags, Origin.
 	Msg Kind = 6
 	// Publish forwards a message to the leader of a stream: Group, Token, Hops, Account, Subject, Reply, Header, Payload.
 	Publish Kind = 7
@@ -132,7 +132,9 @@ type Frame struct {
 	Server  ServerID
 	Address []byte
 
-	Interest   InterestState
+	Interest InterestState
+	// Origin names the leaf node or hub that an Interest or a Msg comes from; empty for clients of the cluster.
+	Origin     []byte
 	Snapshot   SnapshotRange
 	Mirror     MirrorPosition
 	Invitation Invitation
@@ -186,8 +188,10 @@ func (f *Frame) slots() slots {
 	case Pong:
 		s.offset = &f.Clock
 	case Interest:
+		s.extra = &f.Origin
 		s.flag, s.count, s.offset = &f.Interest.Behind, &f.Interest.Count, &f.Interest.Marks
 	case Msg:
+		s.extra = &f.Origin
 		s.flag, s.offset, s.text = &f.Plain, &f.MsgFlags, &f.MsgSubject
 	case NotLeader:
 		s.count = &f.ReturnedKind

@@ -11,8 +11,11 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/klauspost/compress/s2"
 
 	"weir/transport/wire"
 )
@@ -67,11 +70,12 @@ type Conn struct {
 	// protected says that sock is more than a socket, and can not be written without waiting.
 	protected bool
 
-	begun  []byte // read already before Serve
-	linked bool
+	begun []byte // read already before Serve
+	leaf  atomic.Bool
 
-	taken  [][]byte // the writer's
-	direct direct   // the writer's
+	taken      [][]byte   // the writer's
+	direct     direct     // the writer's
+	compressor compressor // the writer's
 }
 
 // Protect has the connection begin as the guard says; nil leaves it plain. It is called before Serve, which settles it.
@@ -166,7 +170,10 @@ func (c *Conn) Serve() {
 		c.readFailed(err)
 		return
 	}
-	for {
+	for decompressing := false; ; {
+		if !decompressing && c.compressor.active() {
+			decompressing, reader, buffer = true, c.startDecompressing(reader), make([]byte, ReadBufferMax)
+		}
 		n, err := reader.Read(buffer)
 		if n > 0 && !c.parse(buffer[:n], &ops) {
 			return
@@ -188,7 +195,7 @@ func (c *Conn) Serve() {
 func (c *Conn) readFailed(err error) {
 	var wrong *frameError
 	switch {
-	case errors.As(err, &wrong):
+	case errors.As(err, &wrong) || errors.Is(err, s2.ErrCRC) || errors.Is(err, s2.ErrUnsupported):
 		c.end(wire.ProtocolViolation)
 	case errors.Is(err, io.EOF):
 		c.Close(wire.ClientClosed, false)

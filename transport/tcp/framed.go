@@ -3,10 +3,12 @@ package tcp
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gobwas/ws"
@@ -35,6 +37,9 @@ type framed struct {
 	in         *bufio.Reader
 	compresses bool
 	masked     bool // clients have to mask what they send
+	masks      bool // this side is the client and masks what it sends
+	// s2 compresses whole frames on a leaf connection; nil otherwise.
+	s2 atomic.Pointer[compressor]
 
 	// The reader's: the frame that is being read.
 	header     ws.Header
@@ -311,15 +316,25 @@ func (f *framed) compress(p []byte) error {
 // writeFrame writes a frame; f.mu is held. After a failure nobody knows where the next one would begin.
 func (f *framed) writeFrame(h ws.Header, payload []byte) error {
 	h.Length = int64(len(payload))
+	if h.Masked = f.masks; h.Masked {
+		_, _ = rand.Read(h.Mask[:]) // never fails
+	}
 	var head bytes.Buffer
 	if err := ws.WriteHeader(&head, h); err != nil {
 		return err
 	}
 	f.joined = append(f.joined[:0], head.Bytes()...)
 	var err error
-	if len(payload) <= joinedBytesMax {
+	if z := f.s2.Load(); len(payload) <= joinedBytesMax || h.Masked || z != nil { // masking and S2 need a copy anyway
 		f.joined = append(f.joined, payload...)
-		_, err = f.Conn.Write(f.joined)
+		if h.Masked {
+			ws.Cipher(f.joined[head.Len():], h.Mask, 0)
+		}
+		if z != nil {
+			_, err = z.write(f.Conn, f.joined)
+		} else {
+			_, err = f.Conn.Write(f.joined)
+		}
 	} else {
 		parts := net.Buffers{f.joined, payload}
 		_, err = parts.WriteTo(f.Conn)

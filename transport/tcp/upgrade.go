@@ -21,6 +21,9 @@ import (
 // RequestBytesMax bounds the request by which a client asks for a WebSocket.
 const RequestBytesMax = 32 << 10
 
+// LeafPath ends the URL path of a leaf node's WebSocket request.
+const LeafPath = "/leafnode"
+
 // WebSockets is how the connections of a listener become WebSockets. It does not change.
 type WebSockets struct {
 	// Timeout bounds the request and its answer.
@@ -31,6 +34,8 @@ type WebSockets struct {
 	Origins    []Origin
 	// Compression lets clients ask for compressed messages.
 	Compression bool
+	// LeafNodes lets leaf nodes connect, at any path that ends in LeafPath.
+	LeafNodes bool
 	// Headers are sent with the answer, in the order of their names.
 	Headers []Header
 	// Cookies are the names of the cookies from which credentials are taken.
@@ -136,6 +141,9 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 		_ = sock.SetWriteDeadline(limit)
 	}
 	c.sock, c.protected, c.held = newFramed(sock, compresses, !unmasked), true, false
+	if strings.HasSuffix(request.URL.EscapedPath(), LeafPath) {
+		c.UseLeafProtocol()
+	}
 	return w.credentials(request), nil
 }
 
@@ -150,7 +158,7 @@ func (w *WebSockets) judge(r *http.Request, secure bool) *refusal {
 	switch {
 	case strings.HasSuffix(path, "/mqtt"):
 		return refuse(http.StatusNotFound, "mqtt websocket endpoint not enabled")
-	case strings.HasSuffix(path, "/leafnode"):
+	case strings.HasSuffix(path, LeafPath) && !w.LeafNodes:
 		return refuse(http.StatusNotFound, "leafnode websocket endpoint not enabled")
 	case r.Method != http.MethodGet:
 		return refuse(http.StatusMethodNotAllowed, "request method must be GET")
@@ -252,14 +260,22 @@ func (w *WebSockets) credentials(r *http.Request) (c Credentials) {
 // acceptGUID is what the protocol adds to the key of a request.
 const acceptGUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
+// acceptKey returns the Sec-WebSocket-Accept value for a request's key.
+func acceptKey(key string) string {
+	sum := sha1.Sum([]byte(key + acceptGUID))
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// deflateExtension is the only form of permessage-deflate in use: every message is compressed on its own.
+const deflateExtension = "permessage-deflate; server_no_context_takeover; client_no_context_takeover"
+
 // accept is the answer to a request that is granted.
 func (w *WebSockets) accept(r *http.Request, compresses, unmasked bool) []byte {
-	sum := sha1.Sum([]byte(r.Header.Get("Sec-Websocket-Key") + acceptGUID))
 	var b bytes.Buffer
 	b.WriteString("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n")
-	fmt.Fprintf(&b, "Sec-WebSocket-Accept: %s\r\n", base64.StdEncoding.EncodeToString(sum[:]))
+	fmt.Fprintf(&b, "Sec-WebSocket-Accept: %s\r\n", acceptKey(r.Header.Get("Sec-Websocket-Key")))
 	if compresses {
-		b.WriteString("Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover\r\n")
+		b.WriteString("Sec-WebSocket-Extensions: " + deflateExtension + "\r\n")
 	}
 	if unmasked {
 		b.WriteString(noMaskingHeader + ": true\r\n")

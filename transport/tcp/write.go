@@ -61,6 +61,11 @@ func (c *Conn) Flush() {
 		if len(taken) == 0 {
 			return
 		}
+		if c.compressor.active() {
+			// Compressing takes too long for the caller. This is checked after take because compression can begin during this loop.
+			go c.writeBlocked(taken)
+			return
+		}
 		left, err := c.tryWrite(taken)
 		if err != nil {
 			c.end(wire.WriteError)
@@ -176,5 +181,9 @@ func (c *Conn) writeChunk(b []byte) (int, error) {
 	}
 	sock := c.sock
 	c.mu.Unlock()
-	return sock.Write(b[:min(len(b), ChunkBytesMax)])
+	b = b[:min(len(b), ChunkBytesMax)]
+	if _, web := sock.(*framed); c.compressor.active() && !web {
+		return c.compressor.write(sock, b)
+	}
+	return sock.Write(b)
 }

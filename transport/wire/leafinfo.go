@@ -1,5 +1,10 @@
 package wire
 
+import (
+	"fmt"
+	"strings"
+)
+
 // LeafInfo is what a server says on the link of a leaf node.
 type LeafInfo struct {
 	Info
@@ -7,6 +12,10 @@ type LeafInfo struct {
 	InfoOnConnect bool `json:"info_on_connect,omitempty"`
 	// LeafURLs are the addresses (host:port) of all servers of the hub that take leaf nodes.
 	LeafURLs []string `json:"leafnode_urls,omitempty"`
+	// WebURLs are the WebSocket addresses of the same servers.
+	WebURLs []string `json:"ws_connect_urls,omitempty"`
+	// Compression is the mode that the sender offers.
+	Compression CompressionMode `json:"compression,omitempty"`
 	// Import is what the leaf may subscribe to, Export what it may publish; nil: everything.
 	Import *SubjectRules `json:"import,omitempty"`
 	Export *SubjectRules `json:"export,omitempty"`
@@ -43,6 +52,10 @@ type LeafConnect struct {
 	JetStream bool `json:"jetstream,omitempty"`
 	// DenyPub are the subjects that it does not want to get.
 	DenyPub []string `json:"deny_pub,omitempty"`
+	// Isolate asks not to be sent the interest of other leaf nodes.
+	Isolate bool `json:"isolate,omitempty"`
+	// Compression is the outcome of the negotiation at the sender.
+	Compression CompressionMode `json:"compress_mode,omitempty"`
 	// RemoteAccount is the account that the link belongs to there.
 	RemoteAccount string `json:"remote_account,omitempty"`
 	Protocol      int    `json:"protocol,omitempty"`
@@ -54,4 +67,13 @@ type LeafConnect struct {
 // AppendLeafConnect appends CONNECT.
 func AppendLeafConnect(dst []byte, c *LeafConnect) []byte {
 	return append(append(append(dst, "CONNECT "...), encode(c)...), "\r\n"...)
+}
+
+// ParseVersion returns major, minor and patch of a server version such as "2.10.4" or "v2.11.0-beta".
+func ParseVersion(text string) ([]int, error) {
+	v := make([]int, 3)
+	if _, err := fmt.Sscanf(strings.TrimPrefix(text, "v"), "%d.%d.%d", &v[0], &v[1], &v[2]); err != nil {
+		return nil, fmt.Errorf("version %.32q does not have the form 2.10.0", text)
+	}
+	return v, nil
 }

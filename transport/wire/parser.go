@@ -105,8 +105,11 @@ func (p *Parser) SetLimits(limits Limits) {
 
 // Gate makes CONNECT the only acceptable operation until Admit is called: anything else is FailureAuthorization at its
 // first byte, and Feed stops after a CONNECT. Thus a client that has not been admitted holds no more memory than one
-// control line.
+// control line. A leaf node may also send INFO, which negotiates compression.
 func (p *Parser) Gate() { p.gated = true }
+
+// Gated reports whether Gate is in effect.
+func (p *Parser) Gated() bool { return p.gated }
 
 // Admit ends the effect of Gate.
 func (p *Parser) Admit() { p.gated = false }
@@ -164,7 +167,7 @@ func (p *Parser) reclaim() {
 
 // parse takes one operation from the start of data, or begins to carry it when data ends before it does.
 func (p *Parser) parse(data []byte, ops []Op) ([]Op, int) {
-	if p.gated && data[0]|0x20 != 'c' {
+	if first := data[0] | 0x20; p.gated && first != 'c' && (first != 'i' || p.from != leafNode) {
 		p.failure = FailureAuthorization
 		return ops, 0
 	}

@@ -32,6 +32,10 @@ const (
 	MessageHeaderViolation
 	NoRespondersRequiresHeaders
 	Kicked
+	WrongPort
+	DuplicateLeafNode
+	ClusterNamesIdentical
+	MinimumVersionRequired
 	reasonEnd
 )
 
@@ -61,6 +65,10 @@ var reasonNames = [reasonEnd]string{
 	MessageHeaderViolation:        "Message Header Violation",
 	NoRespondersRequiresHeaders:   "No Responders Requires Headers",
 	Kicked:                        "Kicked",
+	WrongPort:                     "Incorrect Port",
+	DuplicateLeafNode:             "Duplicate Remote LeafNode Connection",
+	ClusterNamesIdentical:         "Cluster Names Identical",
+	MinimumVersionRequired:        "Minimum Version Required",
 }
 
 // String returns the name that monitoring shows for the reason.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/machine"
 	"weir/cmd/internal/metrics"
 	"weir/cmd/internal/profiling"
@@ -175,6 +176,7 @@ func (m *monitoring) Server() monitor.Server {
 	}
 	s.Trust = c.trust
 	s.Sharing = func(account string) monitor.Sharing { return exports.Describe(c.shared, account) }
+	s.Leaf = leafconfig.Monitor(&c.Config, m.attached())
 	s.WebSocket = shownWeb(c, m.attached())
 	shown := protection(&c.Config)
 	s.TLSRequired, s.TLSVerify = shown.Required, shown.Verify

@@ -5,6 +5,7 @@ import (
 	"os"
 	"time"
 
+	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/profiling"
 	"weir/model/jsapi"
 	"weir/node/auth"
@@ -88,8 +89,9 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		dir, _ := storeDir(&next.JetStream)
 		c.JetStream = new(jetStream(&next.JetStream, dir))
 	}
+	c.Clients.LeafNodes = leafconfig.Engine(&next.Config)
 	var err error
-	if c.LeafNodes, err = hostLeafNodes(next); err != nil {
+	if c.LeafNodes, err = leafconfig.Host(&next.Config, next.leafs, next.trust); err != nil {
 		return c, err
 	}
 	if c.Cluster, err = hostCluster(&next.Config); err != nil || !users {

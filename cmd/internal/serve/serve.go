@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/pkg/profile"
 
+	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/logfile"
 	"weir/cmd/internal/serveflags"
 	"weir/disk/osfs"
@@ -263,7 +264,7 @@ func (p *process) options() (host.Options, error) {
 	if o.Web, err = hostWeb(p.settings); err != nil {
 		return o, err
 	}
-	if o.LeafNodes, err = hostLeafNodes(p.settings); err != nil {
+	if o.LeafNodes, err = leafconfig.Host(&p.Config, p.leafs, p.trust); err != nil {
 		return o, err
 	}
 	if o.Cluster, err = hostCluster(&p.Config); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/machine"
 	"weir/model/jsapi"
 	"weir/node"
@@ -50,8 +51,8 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Limits:        clientLimits(&s.Config),
 		Protection:    protection(&s.Config),
 		WebSockets:    door(&s.Config),
-		LeafNodes:     leafDoor(&s.Config),
-		Linked:        linked(&s.Config),
+		LeafNodes:     leafconfig.Engine(&s.Config),
+		Linked:        leafconfig.Enabled(&s.Config),
 		Claims:        resolves(&s.Config),
 		SystemAccount: s.SystemAccount,
 		Shared:        s.shared,
@@ -206,7 +207,7 @@ func authConfig(s *settings) auth.Config {
 			a.WebSockets = &auth.Override{User: w.User, Password: w.Password, Token: w.Token, NoAuthUser: w.NoAuthUser}
 		}
 	}
-	a.LeafNodes = leafUsers(c)
+	a.LeafNodes, a.MapLeafNodes = leafconfig.Users(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.Callout, a.Zone = calloutConfig(c), zone
 	if len(c.Accounts) == 0 {
 		a.DefaultPermissions = permissions(c.Authorization.Permissions)

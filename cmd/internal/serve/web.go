@@ -39,7 +39,8 @@ func hostWeb(s *settings) (*host.Web, error) {
 	}
 	sockets := &tcp.WebSockets{
 		Timeout: time.Duration(w.HandshakeTimeoutNanos), SameOrigin: w.SameOrigin, Compression: w.Compression,
-		Cookies: tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
+		LeafNodes: s.LeafNodes.Port != 0,
+		Cookies:   tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
 	}
 	for _, text := range w.AllowedOrigins {
 		origin, err := tcp.ParseOrigin(text)

@@ -117,6 +117,16 @@ func Expiry(g *tcp.Guard) int64 {
 // Client returns the TLS settings of an outgoing connection. The client certificate is optional.
 func Client(t *config.TLS) (*tls.Config, error) {
 	made := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Insecure}
+	if t.MinVersion == "1.3" {
+		made.MinVersion = tls.VersionTLS13
+	}
+	var err error
+	if made.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
+		return nil, err
+	}
+	if made.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
+		return nil, err
+	}
 	if t.CertFile != "" {
 		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
 		if err != nil {

@@ -20,14 +20,3 @@ type Request struct {
 
 // Replies is the inbox prefix for requests made by servers. The server id and a number follow it.
 const Replies = "$SYS._INBOX."
-
-// Uplink configures an outgoing leaf node connection to a hub.
-type Uplink struct {
-	// Account is the account here that the link belongs to.
-	Account string
-	// User, Password and Token are what the hub is told; JWT and Seed are those of a credentials file, or a key alone. Empty ones are left
-	// out. Seed signs what the hub asks to sign.
-	User, Password, Token, JWT, Seed string
-	// DenyImports are patterns of subjects that the hub is not asked for, DenyExports of those that it does not get.
-	DenyImports, DenyExports []string
-}

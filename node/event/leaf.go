@@ -1,0 +1,46 @@
+package event
+
+import (
+	"weir/transport/wire"
+)
+
+// LeafNodes configures the leaf connections of a server.
+type LeafNodes struct {
+	// Door describes the leaf node port.
+	Door
+	// Compression applies to accepted connections.
+	Compression wire.Compression
+	// MinVersion is the oldest server version that is accepted; empty accepts all.
+	MinVersion string
+	// Isolate withholds the interest of each leaf connection from the others.
+	Isolate bool
+	// Limits bounds the accepted leaf connections by account name. Accounts without an entry have no limit.
+	Limits map[string]int64
+}
+
+// Uplink describes a leaf connection that this server has dialed.
+type Uplink struct {
+	// Account is the local account that the connection is bound to.
+	Account string
+	// User, Password, Token and JWT are sent in CONNECT unless empty. Seed signs the other server's nonce.
+	User, Password, Token, JWT, Seed string
+	// DenyImports and DenyExports are subject patterns that do not cross the connection inwards and outwards.
+	DenyImports, DenyExports []string
+	// Hub reverses the roles: this server is the hub although it dialed.
+	Hub bool
+	// Isolate withholds the interest of other leaf connections from this one; RequestIsolation asks the other server to do so.
+	Isolate, RequestIsolation bool
+	// Compression is the configured setting, Negotiated the outcome of the negotiation.
+	Compression wire.Compression
+	Negotiated  wire.CompressionMode
+}
+
+// LeafOrder is the part of a ConnOut that only leaf connections use.
+type LeafOrder struct {
+	// Compress, unless empty, is the S2 level for the bytes of this ConnOut and all later ones. Input is S2 from then on as well.
+	Compress wire.CompressionMode
+	// URLs, unless empty, are the addresses ("host:port") of all servers of the dialed cluster.
+	URLs []string
+	// BackoffNanos delays the next attempt to dial, after a failure that an immediate retry would repeat.
+	BackoffNanos int64
+}

@@ -1,0 +1,68 @@
+package route
+
+import (
+	"cmp"
+	"slices"
+)
+
+// HubGroup is the queue group in which a spoke server announces the plain interest of its hubs to its cluster. A server uses it as a
+// detour for its own messages, such as JetStream responses, while its own link is down or has not brought that interest yet. No client
+// can name the group.
+const HubGroup = " hub"
+
+// routeToQueue delivers m to one member of a group and reports whether that was done here. Otherwise it may select another server,
+// which forward then sends to. Local clients come first, then clients of the cluster, then members behind links.
+func (t *Table) routeToQueue(result *Result, g *Group, m *Message) bool {
+	switch {
+	case g.Name == HubGroup:
+		if m.From == 0 && !m.Routed && !m.Own && !result.upstream {
+			// Always the same server, so that the messages stay in order.
+			t.mesh.selected = append(t.mesh.selected, slices.MinFunc(g.Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer, b.remote.peer) }))
+		}
+	case g.Name == HomeGroup:
+		if !m.SkipHome {
+			t.mesh.selected = append(t.mesh.selected, t.choose(g.Remotes))
+		}
+	case !m.Names(g.Name):
+	case t.routeToGroup(g.Members, m):
+		return true
+	case len(g.Remotes) > 0 && !m.Near:
+		t.mesh.selected = append(t.mesh.selected, t.choose(g.Remotes))
+	default:
+		return t.routeToLinks(g.Links, m, false)
+	}
+	return false
+}
+
+// routeToLinks is routeToQueue for the members behind links, each of which is equally likely. forwarded is set for a message from
+// another server, which has chosen a spoke of this one.
+func (t *Table) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
+	weight := func(s *Sub) uint64 {
+		if s.table == nil || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
+			return 0
+		}
+		return uint64(s.weight())
+	}
+	t.work += uint64(len(links))
+	total, start := uint64(0), 0
+	for _, s := range links {
+		total += weight(s)
+	}
+	if total == 0 {
+		return false
+	}
+	for left := t.random.Uint64() % total; left >= weight(links[start]); start++ {
+		left -= weight(links[start])
+	}
+	for i := range links { // a link may refuse the subject
+		switch s := links[(start+i)%len(links)]; {
+		case weight(s) == 0:
+		case s.remote != nil:
+			t.mesh.selected = append(t.mesh.selected, s)
+			return false
+		case m.receiver(s).Deliver(s, m):
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,200 @@
+package session
+
+import (
+	"bytes"
+	"slices"
+
+	"weir/model/subject"
+	"weir/node/msgtrace"
+	"weir/node/route"
+	"weir/transport/wire"
+)
+
+// gatewayRouteBytes is the length of "_GR_.<cluster>.<server>.", which a supercluster puts before reply subjects.
+const gatewayRouteBytes = 19
+
+// publish handles a message from the other server.
+func (l *leaf) publish(op *wire.Op) {
+	s := l.session
+	s.stats.in(len(op.Header) + len(op.Payload))
+	if l.blocks(op.Subject, l.denyIn) {
+		return
+	}
+	s.traffic.in(len(op.Header) + len(op.Payload))
+	if len(op.Header) > 0 {
+		if r := msgtrace.Parse(op.Header, s.table.Tracing.Dest); !r.IsZero() {
+			s.publishTraced(*op, r, l.accept)
+			return
+		}
+	}
+	l.accept(op, nil)
+}
+
+// accept maps a message, checks the other server's permissions and routes it. The trace is nil unless the message is traced.
+func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
+	s, m := l.session, &l.session.message
+	defer func() { *m = route.Message{} }()
+	m.From, m.To, m.Reply, m.Payload, m.Trace = s.params.ID, op.Subject, op.Reply, op.Payload, t
+	m.Origin, m.FromHub, m.Near, m.Chosen, m.Groups = l.origin, l.link.Up, l.link.Up, true, op.Args
+	m.SkipHome = l.homeGroup != "" && !m.Names(l.homeGroup)
+	// Permissions apply to the subject on the wire, which is the one that the other server checks.
+	if !s.policy.mayPublish(m.To) {
+		s.reject(t, violation(m.To))
+		return
+	}
+	if to, changed := s.host.Rename(s, m.To); changed {
+		if t != nil {
+			t.Mapping(to)
+		}
+		if len(to) == 0 || m.SkipHome {
+			return // dropped by the mapping, or mapped for the whole cluster by another server
+		}
+		if s.policy.denies(to) {
+			s.reject(t, violation(to))
+			return
+		}
+		m.To = to
+		m.Reroute()
+	}
+	if len(m.Reply) > gatewayRouteBytes && bytes.HasPrefix(m.Reply, gatewayReplyPrefix) {
+		m.Reply = m.Reply[gatewayRouteBytes:] // clients may not publish to the prefixed form; the hub announces the plain one as well
+	}
+	m.Subject = m.To
+	if at := shownAt(m.Reply); at > 0 {
+		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
+	}
+	if refused := s.policy.checkIndirect(m.To, m.Reply, op.Header, op.Payload); refused != "" {
+		s.reject(t, refused)
+		return
+	}
+	m.Header = s.policy.markLimited(m.To, op.Header)
+	s.host.Publish(s, m)
+}
+
+// shownAt returns where the "@" before the subject is in the reply of a message of a consumer, -1 without one: behind nine tokens.
+func shownAt(reply []byte) int {
+	if !bytes.HasPrefix(reply, ackPrefix) {
+		return -1
+	}
+	dots := 0
+	for i, c := range reply {
+		if c == '.' {
+			dots++
+		}
+		if c == '@' && dots >= 8 && i+1 < len(reply) {
+			return i
+		}
+	}
+	return -1
+}
+
+// blocks reports whether a subject is local or matches one of the denied patterns.
+func (l *leaf) blocks(to []byte, denied []string) bool {
+	matches := func(pattern string) bool { return subject.Matches(to, pattern) }
+	return len(to) > 0 && to[0] == '$' && slices.ContainsFunc(l.local, matches) || slices.ContainsFunc(denied, matches)
+}
+
+// maySend reports whether deny lists and the permissions of both sides let a message cross for a queue group, or for none.
+func (l *leaf) maySend(m *route.Message, queue string) bool {
+	if l.blocks(m.To, l.denyOut) || l.granted != nil && !l.granted.MayPublish(m.To) {
+		return false
+	}
+	p := &l.session.policy
+	return p.permissions == nil || p.permissions.MaySubscribe(m.To, []byte(queue)) && p.mayDeliver(m, queue)
+}
+
+// Traces implements route.Tracer.
+func (*leaf) Traces() {}
+
+// Deliver implements route.Receiver. The message is sent once for all matching subscriptions, when routing is complete.
+func (l *leaf) Deliver(sub *route.Sub, m *route.Message) bool {
+	s := l.session
+	if s.reason != 0 || m.From == s.params.ID || bytes.Equal(m.Origin, l.origin) {
+		return false
+	}
+	if !l.maySend(m, sub.Queue) {
+		if m.Trace != nil {
+			m.Trace.Egress(msgtrace.Egress{Conn: s.traceConn(), Account: s.identity.Account, Error: msgtrace.PublishDenied})
+		}
+		return false
+	}
+	if o := l.outgoingFor(m); sub.Queue != "" {
+		o.queues = append(append(o.queues, ' '), sub.Queue...)
+	}
+	if sub.Delivered++; m.Routed {
+		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
+	}
+	return true
+}
+
+// outgoing is a message that is about to cross the link. Stream imports change the subject and the trace of a message while it is
+// delivered, so those are copied.
+type outgoing struct {
+	deferred route.Deferred
+	// message is nil while the entry is free.
+	message   *route.Message
+	trace     *msgtrace.Trace
+	to, reply []byte
+	// queues holds the chosen queue groups, each preceded by a space.
+	queues []byte
+}
+
+// outgoingFor returns the entry for m under its current subject, and schedules a new one for sending.
+func (l *leaf) outgoingFor(m *route.Message) *outgoing {
+	var o *outgoing
+	for _, entry := range l.outgoing {
+		if entry.message == m && bytes.Equal(entry.to, m.To) {
+			return entry
+		}
+		if entry.message == nil {
+			o = entry
+		}
+	}
+	if o == nil {
+		entry := &outgoing{}
+		entry.deferred.Run = func() { l.send(entry) }
+		o, l.outgoing = entry, append(l.outgoing, entry)
+	}
+	o.message, o.trace, o.to, o.reply, o.queues = m, m.Trace, append(o.to[:0], m.To...), append(o.reply[:0], m.Reply...), o.queues[:0]
+	if bytes.HasPrefix(m.Reply, ackPrefix) && !bytes.Equal(m.To, m.Subject) {
+		o.reply = append(append(o.reply, '@'), m.Subject...)
+	}
+	m.Defer(&o.deferred)
+	return o
+}
+
+// send encodes an entry and frees it.
+func (l *leaf) send(o *outgoing) {
+	s, m, t := l.session, o.message, o.trace
+	o.message, o.trace = nil, nil
+	msg := wire.Msg{Subject: o.to, Reply: o.reply, Payload: m.Payload}
+	if s.headers {
+		msg.Header = m.Header
+	}
+	if s.reason != 0 || t != nil && !l.continueTrace(t, &msg, m.Imported) {
+		return
+	}
+	if (t == nil || m.Imported) && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
+		msg.Header = msgtrace.Disable(msg.Header) // the other server would report to a destination that was not checked here
+	}
+	s.begin()
+	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
+	s.sent(m, len(msg.Header)+len(msg.Payload))
+}
+
+// continueTrace records that a traced message crosses the link, and reports whether it may. The trace of an imported message ends
+// here: the other server would publish its report in this account, on a subject that a client of another account chose.
+func (l *leaf) continueTrace(t *msgtrace.Trace, msg *wire.Msg, imported bool) bool {
+	s := l.session
+	e := msgtrace.Egress{Conn: s.traceConn(), Account: s.identity.Account}
+	switch {
+	case l.remote.protocol >= leafProtocol && s.headers && !imported:
+		e.Hop, msg.Header = t.NextHop(msg.Header)
+	case t.Only:
+		e.Error = msgtrace.OnlyUnsupported // the other server would deliver it
+	default:
+		e.Error = msgtrace.Unsupported
+	}
+	t.Egress(e)
+	return e.Error != msgtrace.OnlyUnsupported
+}
