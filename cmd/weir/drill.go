@@ -3,7 +3,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -11,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/bench"
 	"weir/cmd/internal/drill"
 )
 
@@ -40,19 +41,63 @@ func drillCommand() *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			report, err := run(ctx, o)
-			if report != nil {
-				fmt.Print(report)
-			}
-			if err == nil && !report.OK() {
-				return exitCode(1)
-			}
-			return errors.Join(err)
+			return printDrill(run(ctx, o))
 		},
 	}
 	c.Flags().StringVar(&o.Binary, "server", "", "binary of the server, also of nats-server (default: this one)")
 	c.Flags().IntVar(&o.Rounds, "rounds", 10, "how often servers end")
 	c.Flags().IntVar(&o.Clients, "clients", 32, "clients at work")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	c.AddCommand(leafDrillCommand())
 	return c
+}
+
+func leafDrillCommand() *cobra.Command {
+	o, speed := drill.LeafOptions{Options: drill.Options{Out: os.Stdout}}, false
+	c := &cobra.Command{
+		Use:   "leaf",
+		Short: "Cut the link between a hub and a leaf node under load",
+		Long: "Runs a hub and a spoke in all four pairs of Weir and nats-server, with publishers, services, buckets, mirrors and sources\n" +
+			"across the link, and cuts the link repeatedly. The exit code is 1 if anything acknowledged is lost or anything arrives twice.\n\n" +
+			"With --speed it measures core traffic across the link instead. The exit code is 1 if the nats-server pair is faster.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			switch o.Reference {
+			case "none":
+				o.Reference = ""
+			case "reference":
+				if o.Reference, err = bench.BuildPeer(ctx, os.Stderr); err != nil {
+					return fmt.Errorf("build the reference server: %w", err)
+				}
+			}
+			if speed {
+				return printDrill(drill.LeafSpeed(ctx, o))
+			}
+			return printDrill(drill.Leaf(ctx, o))
+		},
+	}
+	c.Flags().StringVar(&o.Reference, "peer", "reference", "the other server: reference, none, or the path of a nats-server")
+	c.Flags().DurationVar(&o.Duration, "duration", 10*time.Minute, "how long the load runs")
+	c.Flags().IntVar(&o.Cuts, "cuts", 50, "how often the link is cut")
+	c.Flags().IntVar(&o.Nodes, "nodes", 1, "servers on each side of the link")
+	c.Flags().BoolVar(&speed, "speed", false, "measure throughput instead of cutting the link")
+	c.Flags().IntVar(&o.Rounds, "rounds", 5, "rounds of --speed")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	return c
+}
+
+// printDrill prints the outcome of a drill and returns the error of its command.
+func printDrill(report *drill.Report, err error) error {
+	if report != nil {
+		fmt.Print(report)
+	}
+	if err == nil && !report.OK() {
+		return exitCode(1)
+	}
+	return err
 }

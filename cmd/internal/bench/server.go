@@ -5,6 +5,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,7 +41,7 @@ func contenders(ctx context.Context, o Options) (servers [columnCount]*contender
 	}
 	binary := o.PeerBinary
 	if binary == "" {
-		if binary, err = buildPeer(ctx, o); err != nil {
+		if binary, err = BuildPeer(ctx, o.Progress); err != nil {
 			return servers, fmt.Errorf("build the reference server: %w", err)
 		}
 	}
@@ -49,8 +50,8 @@ func contenders(ctx context.Context, o Options) (servers [columnCount]*contender
 	return servers, nil
 }
 
-// buildPeer builds the reference server of the version that this module depends on, once per version and user.
-func buildPeer(ctx context.Context, o Options) (string, error) {
+// BuildPeer builds the reference server of the version that this module depends on, once per version and user.
+func BuildPeer(ctx context.Context, progress io.Writer) (string, error) {
 	version := peerVersion
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, dep := range info.Deps {
@@ -71,7 +72,7 @@ func buildPeer(ctx context.Context, o Options) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	fmt.Fprintf(o.Progress, "building %s %s\n", peerModule, version)
+	fmt.Fprintf(progress, "building %s %s\n", peerModule, version)
 	work, err := os.MkdirTemp("", "weir-peer-")
 	if err != nil {
 		return "", err

@@ -4,7 +4,7 @@
 //
 // A run starts processes of their own on free ports, has them end in one of three ways (Restart, Kill, Stop), and counts
 // what became of every request. Nothing else is broken: what a planned end costs shows here, what a cluster survives in
-// package torture.
+// package torture. Leaf and LeafSpeed do the same for the link between a hub and a leaf node.
 package drill
 
 import (
@@ -78,8 +78,11 @@ func (r *Report) Percentile(percent int) time.Duration {
 
 // String is the report in one paragraph.
 func (r *Report) String() string {
-	text := fmt.Sprintf("%d times: median %v, nine of ten within %v, slowest %v\n", len(r.Times), r.Percentile(50).Round(time.Millisecond),
-		r.Percentile(90).Round(time.Millisecond), r.Percentile(100).Round(time.Millisecond))
+	text := ""
+	if len(r.Times) > 0 {
+		text = fmt.Sprintf("%d times: median %v, nine of ten within %v, slowest %v\n", len(r.Times), r.Percentile(50).Round(time.Millisecond),
+			r.Percentile(90).Round(time.Millisecond), r.Percentile(100).Round(time.Millisecond))
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Counts)) {
 		text += fmt.Sprintf("%8d %s\n", r.Counts[name], name)
 	}

@@ -20,7 +20,7 @@ const clusterSize = 3
 // request may fail or stay without an answer.
 func Restart(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, clusterSize)
+		servers, err := newServers(&o, dir, clusterSize, "")
 		if err != nil {
 			return nil, err
 		}
@@ -72,7 +72,7 @@ func (r *Report) ends(ctx context.Context, c *crew, servers []*server) error {
 // takes from then on until a publish is acknowledged. No publish may be refused.
 func Kill(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, clusterSize)
+		servers, err := newServers(&o, dir, clusterSize, "")
 		if err != nil {
 			return nil, err
 		}
@@ -186,7 +186,7 @@ const (
 // everything that it acknowledged.
 func Stop(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, 1)
+		servers, err := newServers(&o, dir, 1, "")
 		if err != nil {
 			return nil, err
 		}

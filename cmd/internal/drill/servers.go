@@ -3,6 +3,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,14 +19,17 @@ import (
 // server is one process, which is started again and again.
 type server struct {
 	name, url, health, file, log string
+	config                       string // the contents of file
+	leafAddress                  string // free for a leaf node port
 	options                      *Options
 	cmd                          *exec.Cmd
 	ended                        chan struct{} // closed when cmd has ended
 }
 
-// newServers makes the configurations of n servers that form a cluster, if n > 1.
-func newServers(o *Options, dir string, n int) ([]*server, error) {
-	ports, err := freePorts(3 * n)
+// newServers makes the configurations of n servers that form a cluster, if n > 1. domain, unless empty, is their JetStream domain and
+// part of their names.
+func newServers(o *Options, dir string, n int, domain string) ([]*server, error) {
+	ports, err := freePorts(4 * n)
 	if err != nil {
 		return nil, err
 	}
@@ -39,18 +43,16 @@ func newServers(o *Options, dir string, n int) ([]*server, error) {
 		if err := os.MkdirAll(home, 0o755); err != nil {
 			return nil, err
 		}
-		text := fmt.Sprintf("server_name: n%d\nlisten: \"127.0.0.1:%d\"\nhttp: \"127.0.0.1:%d\"\njetstream { store_dir: %q }\n", i+1, ports[3*i],
-			ports[3*i+1], home)
+		text := fmt.Sprintf("server_name: %sn%d\nlisten: \"127.0.0.1:%d\"\nhttp: \"127.0.0.1:%d\"\njetstream { store_dir: %q, domain: %q }\n",
+			domain, i+1, ports[3*i], ports[3*i+1], home, domain)
 		if n > 1 {
-			text += fmt.Sprintf("cluster { name: C, listen: \"127.0.0.1:%d\", routes: [%s] }\n", ports[3*i+2], strings.Join(routes, ", "))
+			text += fmt.Sprintf("cluster { name: %s, listen: \"127.0.0.1:%d\", routes: [%s] }\n",
+				cmp.Or(domain, "C"), ports[3*i+2], strings.Join(routes, ", "))
 		}
 		s := &server{
 			name: fmt.Sprintf("n%d", i+1), url: fmt.Sprintf("nats://127.0.0.1:%d", ports[3*i]),
 			health: fmt.Sprintf("http://127.0.0.1:%d/healthz", ports[3*i+1]), file: filepath.Join(home, "server.conf"),
-			log: filepath.Join(home, "log"), options: o,
-		}
-		if err := os.WriteFile(s.file, []byte(text), 0o600); err != nil {
-			return nil, err
+			log: filepath.Join(home, "log"), options: o, config: text, leafAddress: fmt.Sprintf("127.0.0.1:%d", ports[3*n+i]),
 		}
 		servers = append(servers, s)
 	}
@@ -59,6 +61,9 @@ func newServers(o *Options, dir string, n int) ([]*server, error) {
 
 // start begins the process.
 func (s *server) start() error {
+	if err := os.WriteFile(s.file, []byte(s.config), 0o600); err != nil {
+		return err
+	}
 	log, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

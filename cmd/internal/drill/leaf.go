@@ -1,0 +1,202 @@
+//go:build unix
+
+package drill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"weir/cmd/internal/testbed"
+)
+
+// LeafOptions configures Leaf and LeafSpeed.
+type LeafOptions struct {
+	Options
+	// Reference is the binary of nats-server. Without it only a pair of Weir servers runs.
+	Reference string
+	// Nodes is the number of servers on each side of the link.
+	Nodes int
+	// Cuts is how often the link is cut, evenly spread over Duration.
+	Cuts     int
+	Duration time.Duration
+}
+
+// side is the hub or the spoke of a pair. Its name is also its cluster name and JetStream domain.
+type side struct {
+	name    string
+	options Options
+	servers []*server
+}
+
+// pair is a hub and a spoke.
+type pair struct {
+	name       string
+	hub, spoke side
+	// cables lead to the servers of the hub, unless direct is set. linkOptions is added to the spoke's remote.
+	cables      []*cable
+	direct      bool
+	linkOptions string
+}
+
+// pairs returns the combinations of Weir and the reference server, Weir with itself first and the reference with itself last.
+func (o *LeafOptions) pairs() (all []*pair) {
+	kinds := []side{{name: "weir", options: o.Options}}
+	if o.Reference != "" {
+		kinds = append(kinds, side{name: "nats", options: Options{Binary: o.Reference}})
+	}
+	for _, hub := range kinds {
+		for _, spoke := range kinds {
+			all = append(all, &pair{
+				name: hub.name + "-hub+" + spoke.name + "-spoke",
+				hub:  side{name: "hub", options: hub.options}, spoke: side{name: "spoke", options: spoke.options},
+			})
+		}
+	}
+	return all
+}
+
+// start starts both sides. The caller calls stop even if it fails.
+func (p *pair) start(ctx context.Context, dir string, nodes int) error {
+	dir = filepath.Join(dir, p.name)
+	addresses, err := p.hub.start(ctx, dir, nodes, "")
+	if err != nil {
+		return err
+	}
+	for i, address := range addresses {
+		if !p.direct {
+			c, err := newCable(address)
+			if err != nil {
+				return err
+			}
+			p.cables, address = append(p.cables, c), c.listener.Addr().String()
+		}
+		addresses[i] = strconv.Quote("nats-leaf://" + address)
+	}
+	// Discovered addresses would bypass the cables.
+	remote := fmt.Sprintf("{ urls: [%s], ignore_discovered_servers: true, %s }", strings.Join(addresses, ", "), p.linkOptions)
+	_, err = p.spoke.start(ctx, dir, nodes, remote)
+	return err
+}
+
+// start starts the servers of a side and returns the addresses of their leaf node ports.
+func (s *side) start(ctx context.Context, dir string, nodes int, remotes string) (addresses []string, err error) {
+	s.servers, err = newServers(&s.options, filepath.Join(dir, s.name), nodes, s.name)
+	if err != nil {
+		return nil, err
+	}
+	for _, server := range s.servers {
+		addresses = append(addresses, server.leafAddress)
+		server.config += fmt.Sprintf("leafnodes { listen: %q, reconnect: \"100ms\", remotes: [%s] }\n", server.leafAddress, remotes)
+	}
+	return addresses, startAll(ctx, s.servers)
+}
+
+func (p *pair) stop() {
+	for _, c := range p.cables {
+		c.close()
+	}
+	killAll(p.spoke.servers)
+	killAll(p.hub.servers)
+}
+
+// Leaf runs publishers, services, buckets, mirrors and sources in both directions across a leaf link that is cut repeatedly, in all
+// pairs of Weir and the reference server at once. It checks that nothing acknowledged is lost and that nothing arrives twice. The times
+// in the report are those from the end of a cut to the next acknowledged publish in both directions.
+func Leaf(ctx context.Context, o LeafOptions) (*Report, error) {
+	if o.Cuts < 1 || o.Nodes < 1 {
+		return nil, errors.New("a leaf drill needs at least one cut and one server on each side")
+	}
+	return withDir(o.Options, func(dir string) (*Report, error) {
+		pairs := o.pairs()
+		for _, p := range pairs {
+			defer p.stop()
+			if err := p.start(ctx, dir, o.Nodes); err != nil {
+				return nil, err
+			}
+		}
+		t, errs := &findings{report: Report{Counts: map[string]int{}}}, make([]error, len(pairs))
+		var running sync.WaitGroup
+		for i, p := range pairs {
+			running.Go(func() {
+				if err := p.run(ctx, &o, t); err != nil {
+					errs[i] = fmt.Errorf("%s: %w", p.name, err)
+				}
+			})
+		}
+		running.Wait()
+		return &t.report, errors.Join(errs...)
+	})
+}
+
+// findings is a report that several goroutines add to.
+type findings struct {
+	mu     sync.Mutex
+	report Report
+}
+
+func (f *findings) add(change func(*Report)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&f.report)
+}
+
+func (p *pair) run(ctx context.Context, o *LeafOptions, found *findings) error {
+	flows := []*flow{newFlow(p.name, &p.spoke, &p.hub, found), newFlow(p.name, &p.hub, &p.spoke, found)}
+	for _, f := range flows {
+		defer f.close()
+		if err := f.open(ctx); err != nil {
+			return err
+		}
+	}
+	load, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	for _, f := range flows {
+		f.start(load, &running)
+	}
+	err := p.cutRepeatedly(ctx, o, flows, found)
+	stop()
+	running.Wait()
+	if err != nil {
+		return err
+	}
+	return errors.Join(flows[0].verify(ctx), flows[1].verify(ctx))
+}
+
+// cutRepeatedly cuts the link in four ways in turn: at once, or after it has silently lost the traffic of one direction, the other, or
+// both. Traffic has to resume after each cut, so every cut hits a working link.
+func (p *pair) cutRepeatedly(ctx context.Context, o *LeafOptions, flows []*flow, found *findings) error {
+	begin, period := time.Now(), o.Duration/time.Duration(o.Cuts)
+	for n := range o.Cuts {
+		testbed.Sleep(ctx, period/2)
+		cables := p.cables
+		if n%3 == 2 {
+			cables = cables[n/3%len(cables):][:1] // a cluster fails over to the hub's other servers
+		}
+		for _, c := range cables {
+			c.dropUp.Store(n&1 != 0)
+			c.dropDown.Store(n&2 != 0)
+		}
+		for _, cut := range []bool{true, false} {
+			testbed.Sleep(ctx, period/8)
+			for _, c := range cables {
+				c.setCut(cut)
+			}
+		}
+		healed := time.Now()
+		if err := errors.Join(flows[0].awaitAck(ctx, healed), flows[1].awaitAck(ctx, healed)); err != nil {
+			return fmt.Errorf("after cut %d: %w", n+1, err)
+		}
+		found.add(func(r *Report) {
+			r.Times = append(r.Times, time.Since(healed))
+			_, _ = fmt.Fprintf(o.Out, "%s: cut %d of %d\n", p.name, n+1, o.Cuts)
+		})
+		testbed.Sleep(ctx, time.Until(begin.Add(time.Duration(n+1)*period)))
+	}
+	return ctx.Err()
+}
