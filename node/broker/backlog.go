@@ -24,7 +24,7 @@ const routingMax = 2 * route.FanoutMax
 
 // handle carries out operations of a client, and returns how many: the others have to wait.
 func (b *Broker) handle(c *client, ops []wire.Op, judgement *auth.Judgement) int {
-	c.session.Judge(judgement)
+	c.session.Login().Judge(judgement)
 	n := c.handle(ops)
 	if !c.told && c.session.Connected() {
 		c.told = true

@@ -40,7 +40,7 @@ func (b *Broker) Reload(r *event.Reload) {
 		c := b.clients[id]
 		c.session.SetConfig(&b.config.Sessions)
 		if r.Users != nil {
-			c.session.Judge(r.Judgements[id])
+			c.session.Login().Judge(r.Judgements[id])
 			for _, line := range c.session.Reauthenticate() {
 				b.world.Log(event.Info, line)
 			}
@@ -65,7 +65,7 @@ func (b *Broker) Reload(r *event.Reload) {
 // result in with the operation.
 func (b *Broker) Consider(id event.ConnID, args []byte) *auth.Judgement {
 	if c := b.clients[id]; c != nil {
-		return c.session.Consider(args)
+		return c.session.Login().Consider(args)
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (b *Broker) Reconsider(users *auth.Authenticator, begun map[event.ConnID]*a
 		if begun[id] != nil {
 			continue
 		}
-		if j := b.clients[id].session.Reconsider(users); j != nil && j.Costly() {
+		if j := b.clients[id].session.Login().Reconsider(users); j != nil && j.Costly() {
 			begun[id] = j
 			added = append(added, id)
 		}

@@ -29,7 +29,7 @@ func (s *Session) operate(op *wire.Op) {
 	switch op.Kind {
 	case wire.KindPub:
 		s.active()
-		s.publish(op)
+		s.publisher.publish(op)
 	case wire.KindSub:
 		s.active()
 		s.subscribe(op)
@@ -65,7 +65,7 @@ func (s *Session) active() {
 func (s *Session) handleConnect(args []byte) {
 	now := s.host.Now()
 	s.stats.LastActivityWall = now.Wall
-	said, err := s.said(args)
+	said, err := s.login.decode(args)
 	if s.connect = said; err != nil {
 		s.Close(wire.ProtocolViolation, "")
 		return
@@ -73,7 +73,7 @@ func (s *Session) handleConnect(args []byte) {
 	s.timers.connected(now.Mono, s.config.pingInterval(&s.params), s.params.Random)
 	s.dropSubs()
 	s.headers = s.config.Info.Headers && s.connect.Headers
-	identity, ok, _ := s.authenticate()
+	identity, ok, _ := s.login.authenticate()
 	if !ok || s.connect.Account != "" || s.connect.NewAccount {
 		s.Fail(wire.FailureAuthorization)
 		return

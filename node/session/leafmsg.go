@@ -23,7 +23,7 @@ func (l *leaf) publish(op *wire.Op) {
 	s.traffic.in(len(op.Header) + len(op.Payload))
 	if len(op.Header) > 0 {
 		if r := msgtrace.Parse(op.Header, s.table.Tracing.Dest); !r.IsZero() {
-			s.publishTraced(*op, r, l.accept)
+			s.publisher.publishTraced(*op, r, l.accept)
 			return
 		}
 	}
@@ -32,14 +32,14 @@ func (l *leaf) publish(op *wire.Op) {
 
 // accept maps a message, checks the other server's permissions and routes it. The trace is nil unless the message is traced.
 func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
-	s, m := l.session, &l.session.message
+	s, m := l.session, &l.session.publisher.message
 	defer func() { *m = route.Message{} }()
 	m.From, m.To, m.Reply, m.Payload, m.Trace = s.params.ID, op.Subject, op.Reply, op.Payload, t
 	m.Origin, m.FromHub, m.Near, m.Chosen, m.Groups = l.origin, l.link.Up, l.link.Up, true, op.Args
 	m.SkipHome = l.homeGroup != "" && !m.Names(l.homeGroup)
 	// Permissions apply to the subject on the wire, which is the one that the other server checks.
 	if !s.policy.mayPublish(m.To) {
-		s.reject(t, violation(m.To))
+		s.publisher.reject(t, violation(m.To))
 		return
 	}
 	if to, changed := s.host.Rename(s, m.To); changed {
@@ -50,7 +50,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 			return // dropped by the mapping, or mapped for the whole cluster by another server
 		}
 		if s.policy.denies(to) {
-			s.reject(t, violation(to))
+			s.publisher.reject(t, violation(to))
 			return
 		}
 		m.To = to
@@ -64,7 +64,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
 	}
 	if refused := s.policy.checkIndirect(m.To, m.Reply, op.Header, op.Payload); refused != "" {
-		s.reject(t, refused)
+		s.publisher.reject(t, refused)
 		return
 	}
 	m.Header = s.policy.markLimited(m.To, op.Header)

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/msgtrace"
+	"weir/node/route"
 	"weir/transport/wire"
 )
 
@@ -18,8 +19,16 @@ var (
 	ackPrefix             = []byte("$JS.ACK.")
 )
 
+// publisher takes the messages that a connection sends through mapping, permission checks and routing.
+type publisher struct {
+	session *Session
+	// message is reused, so that publishing does not allocate.
+	message route.Message
+}
+
 // publish checks a message and hands it to the host.
-func (s *Session) publish(op *wire.Op) {
+func (p *publisher) publish(op *wire.Op) {
+	s := p.session
 	if op.Header != nil && !s.headers {
 		s.Close(wire.ProtocolViolation, "")
 		return
@@ -31,15 +40,16 @@ func (s *Session) publish(op *wire.Op) {
 	s.traffic.in(len(op.Header) + len(op.Payload))
 	if len(op.Header) > 0 {
 		if r := s.table.Tracing.Sample(op.Header); !r.IsZero() {
-			s.publishTraced(*op, r, s.accept)
+			p.publishTraced(*op, r, p.accept)
 			return
 		}
 	}
-	s.accept(op, nil)
+	p.accept(op, nil)
 }
 
 // accept maps a message, checks the client's permissions and routes it. The trace is nil unless the message is traced.
-func (s *Session) accept(op *wire.Op, t *msgtrace.Trace) {
+func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
+	s := p.session
 	// Permissions apply to the subject after mapping.
 	if to, changed := s.host.Rename(s, op.Subject); changed {
 		if t != nil {
@@ -53,26 +63,26 @@ func (s *Session) accept(op *wire.Op, t *msgtrace.Trace) {
 		renamed.Subject, op = to, &renamed
 	}
 	if !s.policy.mayPublish(op.Subject) {
-		s.reject(t, "Permissions Violation for Publish to "+strconv.Quote(string(op.Subject)))
+		p.reject(t, "Permissions Violation for Publish to "+strconv.Quote(string(op.Subject)))
 		return
 	}
 	if len(op.Reply) > 0 && reservedReply(op.Reply) {
-		s.reject(t, "Permissions Violation for Publish with Reply of "+strconv.Quote(string(op.Reply)))
+		p.reject(t, "Permissions Violation for Publish with Reply of "+strconv.Quote(string(op.Reply)))
 		return
 	}
 	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
-		s.reject(t, refused)
+		p.reject(t, refused)
 		return
 	}
 	s.acknowledge()
 	// Field by field: to build and to clear a whole message is a tenth of what it costs to publish to nobody.
-	m := &s.message
+	m := &p.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
 	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
 	taken := s.host.Publish(s, m)
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	if !taken && len(op.Reply) > 0 && s.connect.NoResponders && s.reason == 0 {
-		s.sendNoResponders(op)
+		p.sendNoResponders(op)
 	}
 }
 
@@ -94,7 +104,8 @@ func reservedReply(reply []byte) bool {
 }
 
 // sendNoResponders tells the client that nobody took its request, on a subscription that waits for the answer.
-func (s *Session) sendNoResponders(op *wire.Op) {
+func (p *publisher) sendNoResponders(op *wire.Op) {
+	s := p.session
 	if sub := s.table.PlainOf(s.params.ID, op.Reply); sub != nil {
 		s.begin()
 		s.out = wire.AppendNoResponders(s.out, op.Reply, sub.Sid, op.Subject)

@@ -22,7 +22,7 @@ func (s *Session) Reauthenticate() (removed []string) {
 	identity, ok := s.config.Auth.Anonymous(s.params.Way)
 	revoked := false
 	if s.connected {
-		identity, ok, revoked = s.authenticate()
+		identity, ok, revoked = s.login.authenticate()
 	}
 	switch {
 	case !ok && revoked:
@@ -39,51 +39,6 @@ func (s *Session) Reauthenticate() (removed []string) {
 	s.become(identity)
 	return s.endForbidden()
 }
-
-// authenticate decides by what the client said and by its certificate who it is. What was decided beside the engine is taken over
-// if it is about the same.
-func (s *Session) authenticate() (identity auth.Identity, ok, revoked bool) {
-	proof, j := s.proof(), s.judgement
-	if s.judgement = nil; !j.By(s.config.Auth, &s.connect, &proof) {
-		j = s.config.Auth.Consider(&s.connect, &proof)
-		j.Decide()
-	}
-	identity, ok, proof.Refusal = j.Conclude()
-	s.refusal = proof.Refusal
-	return identity, ok, proof.Revoked()
-}
-
-func (s *Session) proof() auth.Proof {
-	proof := auth.Proof{Way: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.host.Now().Wall}
-	if s.tls != nil {
-		proof.Certificate = s.tls.Certificate
-	}
-	return proof
-}
-
-// Consider begins to judge the client by a CONNECT that it is about to be given, so that the edge can decide; nil when there is
-// nothing to decide. The client has said in time who it is: how long it waits for the decision does not count.
-func (s *Session) Consider(args []byte) *auth.Judgement {
-	connect, err := s.said(args)
-	if s.reason != 0 || err != nil {
-		return nil
-	}
-	s.timers.authAt = 0
-	proof := s.proof()
-	return s.config.Auth.Consider(&connect, &proof)
-}
-
-// Reconsider begins to judge the client anew by what it said when it connected, for the users of a reload; nil when it said nothing.
-func (s *Session) Reconsider(users *auth.Authenticator) *auth.Judgement {
-	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
-		return nil
-	}
-	proof := s.proof()
-	return users.Consider(&s.connect, &proof)
-}
-
-// Judge hands over what was decided about the client, for the CONNECT or the Reauthenticate that follows; nil: nothing was.
-func (s *Session) Judge(j *auth.Judgement) { s.judgement = j }
 
 // become gives the client another identity in the same account. What it may answer to it still may, as long as it may
 // answer at all.

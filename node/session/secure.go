@@ -3,7 +3,6 @@ package session
 import (
 	"weir/node/auth"
 	"weir/node/event"
-	"weir/transport/wire"
 )
 
 // Greet says INFO to a client that waits for it, on a connection that began silently.
@@ -23,7 +22,7 @@ func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
 	if s.reason != 0 || !s.unsettled {
 		return
 	}
-	s.unsettled, s.tls, s.cookies = false, protection, cookies
+	s.unsettled, s.tls, s.login.cookies = false, protection, cookies
 	s.timers.start(s.host.Now().Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if !s.silent {
 		return
@@ -39,30 +38,3 @@ func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
 
 // TLS is how the connection is protected; nil when it is not. The caller only reads it.
 func (s *Session) TLS() *event.TLS { return s.tls }
-
-// said is what the client has said of itself once the arguments of a CONNECT count.
-func (s *Session) said(args []byte) (wire.Connect, error) {
-	connect := s.connect
-	err := connect.Decode(args)
-	if err == nil {
-		takeCookies(&connect, s.cookies)
-	}
-	return connect, err
-}
-
-// takeCookies takes from cookies what the client did not say in CONNECT.
-func takeCookies(said *wire.Connect, cookies *auth.Cookies) {
-	if cookies == nil {
-		return
-	}
-	for _, one := range []struct {
-		said   *string
-		cookie string
-	}{
-		{&said.JWT, cookies.JWT}, {&said.User, cookies.User}, {&said.Password, cookies.Password}, {&said.Token, cookies.Token},
-	} {
-		if *one.said == "" {
-			*one.said = one.cookie
-		}
-	}
-}

@@ -59,9 +59,8 @@ type Session struct {
 	// unsettled says that Secured has not been called yet, and silent that nobody has said INFO either.
 	unsettled, silent bool
 	// tls is how the connection is protected; nil when it is not.
-	tls *event.TLS
-	// cookies are what the client sent before it spoke the protocol; nil without any.
-	cookies *auth.Cookies
+	tls   *event.TLS
+	login Login
 
 	table *route.Table
 	// member says that the account counts the client.
@@ -72,13 +71,11 @@ type Session struct {
 	// holder is theirs; nil without subscriptions.
 	holder *route.Holder
 	// traffic counts what all clients of the account do.
-	traffic *Traffic
-	policy  policy
-	message route.Message
+	traffic   *Traffic
+	policy    policy
+	publisher publisher
 	// limits are the parser's for this client.
 	limits wire.Limits
-	// judgement is what was decided about the client beside the engine, until it is used; nil without.
-	judgement *auth.Judgement
 	// refusal is why the client was not let in, for the operator; nil when there is no more to say.
 	refusal error
 	lagging lagging
@@ -106,7 +103,7 @@ func New(params Params, config *Config, host Host) *Session {
 	assert.True(config.PingIntervalNanos > 0, "ping interval > 0")
 	now := host.Now()
 	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
-	s.direct.session = s
+	s.login.session, s.publisher.session, s.direct.session = s, s, s
 	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
 	s.unsettled, s.silent = params.Start != event.Plain, params.Start == event.Silent
 	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))

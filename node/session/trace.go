@@ -17,7 +17,8 @@ func (s *Session) traceConn() msgtrace.Conn {
 
 // publishTraced handles a message whose headers request a trace. It passes the message to accept with the trace, or with nil if
 // the message is not traced after all, and publishes the report.
-func (s *Session) publishTraced(op wire.Op, r msgtrace.Request, accept func(*wire.Op, *msgtrace.Trace)) {
+func (p *publisher) publishTraced(op wire.Op, r msgtrace.Request, accept func(*wire.Op, *msgtrace.Trace)) {
+	s := p.session
 	// The report is a publish on behalf of the client.
 	permitted := r.Dest != "" && s.policy.mayCause([]byte(r.Dest))
 	switch {
@@ -39,7 +40,8 @@ func (s *Session) publishTraced(op wire.Op, r msgtrace.Request, accept func(*wir
 }
 
 // reject refuses a publish. The trace is nil unless the message is traced.
-func (s *Session) reject(t *msgtrace.Trace, reason string) {
+func (p *publisher) reject(t *msgtrace.Trace, reason string) {
+	s := p.session
 	if s.sendErr(reason); t != nil {
 		t.Reject(reason)
 	}

@@ -1,0 +1,96 @@
+package session
+
+import (
+	"weir/node/auth"
+	"weir/transport/wire"
+)
+
+// Login authenticates a connection. Password hashes, signatures and callouts are too slow for the engine, so the edge obtains a judgement
+// from Consider, decides it without the lock, and returns it through Judge.
+type Login struct {
+	session *Session
+	// cookies holds the credentials from a WebSocket request, or nil.
+	cookies *auth.Cookies
+	// judgement is the edge's decision until it is used, or nil.
+	judgement *auth.Judgement
+}
+
+// Login returns the authentication state of the session.
+func (s *Session) Login() *Login { return &s.login }
+
+// Judge supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
+func (l *Login) Judge(j *auth.Judgement) { l.judgement = j }
+
+// authenticate decides by what the client said and by its certificate who it is. What was decided beside the engine is taken over
+// if it is about the same.
+func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
+	s := l.session
+	proof, j := l.proof(), l.judgement
+	if l.judgement = nil; !j.By(s.config.Auth, &s.connect, &proof) {
+		j = s.config.Auth.Consider(&s.connect, &proof)
+		j.Decide()
+	}
+	identity, ok, proof.Refusal = j.Conclude()
+	s.refusal = proof.Refusal
+	return identity, ok, proof.Revoked()
+}
+
+func (l *Login) proof() auth.Proof {
+	s := l.session
+	proof := auth.Proof{Way: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.host.Now().Wall}
+	if s.tls != nil {
+		proof.Certificate = s.tls.Certificate
+	}
+	return proof
+}
+
+// Consider begins to judge the client by a CONNECT that it is about to be given, so that the edge can decide; nil when there is
+// nothing to decide. The client has said in time who it is: how long it waits for the decision does not count.
+func (l *Login) Consider(args []byte) *auth.Judgement {
+	s := l.session
+	connect, err := l.decode(args)
+	if s.reason != 0 || err != nil {
+		return nil
+	}
+	s.timers.authAt = 0
+	proof := l.proof()
+	return s.config.Auth.Consider(&connect, &proof)
+}
+
+// Reconsider begins to judge the client anew by what it said when it connected, for the users of a reload; nil when it said nothing.
+func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
+	s := l.session
+	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
+		return nil
+	}
+	proof := l.proof()
+	return users.Consider(&s.connect, &proof)
+}
+
+// decode is what the client has said of itself once the arguments of a CONNECT count.
+func (l *Login) decode(args []byte) (wire.Connect, error) {
+	s := l.session
+	connect := s.connect
+	err := connect.Decode(args)
+	if err == nil {
+		takeCookies(&connect, l.cookies)
+	}
+	return connect, err
+}
+
+// takeCookies takes from cookies what the client did not say in CONNECT.
+func takeCookies(said *wire.Connect, cookies *auth.Cookies) {
+	if cookies == nil {
+		return
+	}
+	for _, one := range []struct {
+		said   *string
+		cookie string
+	}{
+		{&said.JWT, cookies.JWT}, {&said.User, cookies.User}, {&said.Password, cookies.Password}, {&said.Token, cookies.Token},
+	} {
+		if *one.said == "" {
+			*one.said = one.cookie
+		}
+	}
+}
