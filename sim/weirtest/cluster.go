@@ -52,7 +52,8 @@ type Cluster struct {
 	restoreNames func()
 
 	// What follows belongs to the loop.
-	now       int64 // nanoseconds since the start
+	now       int64         // nanoseconds since the start
+	skipped   time.Duration // added to the real clock by Advance
 	queue     *sched.Queue
 	servers   []*server
 	mesh      *mesh.Mesh                // nil for a single server

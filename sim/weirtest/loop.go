@@ -84,8 +84,8 @@ func (c *Cluster) run() {
 	}
 }
 
-// elapsed is the time since the start in nanoseconds.
-func (c *Cluster) elapsed() int64 { return int64(time.Since(c.started)) }
+// elapsed returns the time of the servers in nanoseconds since the start.
+func (c *Cluster) elapsed() int64 { return int64(time.Since(c.started) + c.skipped) }
 
 // turn does everything that is due.
 func (c *Cluster) turn() []order {
