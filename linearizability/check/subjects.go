@@ -38,9 +38,7 @@ func (j *judge) observed(r *history.Record) (next uint64, counts bool) {
 		return 0, true
 	}
 	writes := j.writesOn(r.Subject)
-	i, _ := slices.BinarySearchFunc(writes, r.Seq+1, func(w *history.Record, seq uint64) int {
-		return cmp.Compare(w.Seq, seq)
-	})
+	i, _ := slices.BinarySearchFunc(writes, r.Seq+1, compareSeq)
 	if i < len(writes) {
 		next = writes[i].Seq
 	}
@@ -81,6 +79,8 @@ func (j *judge) mayBeEmpty(subject string, before int64) bool {
 	return false
 }
 
+func compareSeq(w *history.Record, seq uint64) int { return cmp.Compare(w.Seq, seq) }
+
 func overlaps(a, b string) bool { return models.Covers(a, b) || models.Covers(b, a) }
 
 // subjects checks that a publish which was accepted against an expected subject sequence followed exactly that message
@@ -92,10 +92,9 @@ func (j *judge) subjects() {
 			continue
 		}
 		previous := uint64(0)
-		for _, other := range j.writesOn(w.Subject) {
-			if other.Seq < w.Seq {
-				previous = other.Seq
-			}
+		writes := j.writesOn(w.Subject)
+		if at, _ := slices.BinarySearchFunc(writes, w.Seq, compareSeq); at > 0 {
+			previous = writes[at-1].Seq
 		}
 		want := w.ExpectSubject.Seq
 		fits := want == previous || want == 0 && j.mayBeEmpty(w.Subject, w.Return)

@@ -33,6 +33,14 @@ const (
 	Purge Kind = 5
 	// DeleteMsg removes the message at At.
 	DeleteMsg Kind = 6
+	// Deliver is a message that a consumer handed to the client. Call is no later than the request for it. Result: Seq, Subject, Value.
+	Deliver Kind = 7
+	// Ack acknowledges the delivered message at At. The outcome is OK once the server has confirmed it.
+	Ack Kind = 8
+	// ResetConsumer creates, deletes or rewinds a consumer, after which it may deliver any message again.
+	ResetConsumer Kind = 9
+	// ResetStream deletes or restores a stream, after which its sequences may be used again.
+	ResetStream Kind = 10
 )
 
 // String names the kind in the words of the API.
@@ -50,6 +58,14 @@ func (k Kind) String() string {
 		return "purge"
 	case DeleteMsg:
 		return "delete-msg"
+	case Deliver:
+		return "deliver"
+	case Ack:
+		return "ack"
+	case ResetConsumer:
+		return "reset-consumer"
+	case ResetStream:
+		return "reset-stream"
 	default:
 		return "invalid"
 	}
