@@ -1,10 +1,16 @@
 package main
 
 import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -14,62 +20,155 @@ import (
 	"weir/cmd/internal/audit"
 )
 
-// checkCommand drives live servers and judges what its clients saw.
+const checkHelp = `Checks a running NATS server or cluster, of any make, for lost messages, stale reads, lost updates, duplicates and lost jobs.
+
+By default its own clients use a new stream, a Key-Value bucket and a work queue, which are deleted afterwards. With --proxy it records
+the traffic of your application instead. Faults are optional, and hit the leader of a stream.
+
+Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
+violations, and 2 if the check could not be completed. "weir help checking" has the details.`
+
+const checkExamples = `  weir check --server localhost:4222
+  weir check --server localhost:4222 --duration 5m --kill --pause
+  weir check --server localhost:4222 --pause --container n1=nats-1,n2=nats-2,n3=nats-3
+  weir check --server n1 --fault 'ssh $LEADER systemctl stop nats' --heal 'ssh $LEADER systemctl start nats'
+  weir check --server n1 --proxy 127.0.0.1:4333`
+
+// checkFlags are the flags of weir check.
+type checkFlags struct {
+	audit.Options
+	creds, ca, cert, key string
+	proxy, page          string
+}
+
 func checkCommand() *cobra.Command {
-	o := audit.Options{Out: os.Stderr}
-	credentials, authority := "", ""
+	o := &checkFlags{Options: audit.Options{Out: os.Stderr}}
 	c := &cobra.Command{
-		Use:   "check --server URL",
-		Short: "Judge a live NATS server or cluster: does it lose messages or answer with old ones?",
-		Long: "Clients write and read the subjects of a new stream for a while, as applications do with a Key-Value bucket, each through one of\n" +
-			"the servers. Then the stream is read back, and the history is judged: nothing that was acknowledged is lost, and no read misses\n" +
-			"what was acknowledged before. It works with servers of any make, and deletes the stream in the end.\n\n" +
-			"Give commands that break something and mend it again; LEADER is the name of the server that leads the stream:\n\n" +
-			"  weir check --server nats://n1,nats://n2,nats://n3 --fault 'docker pause $LEADER' --heal 'docker unpause $LEADER'\n\n" +
-			"Ends with exit code 1 when something is wrong.",
-		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			if len(o.Servers) == 0 {
-				return errors.New("--server is missing: say which server to check, such as nats://localhost:4222")
+		Use:     "check --server URL",
+		Short:   "Judge a live NATS server or cluster: does it lose messages or answer with old ones?",
+		Long:    checkHelp,
+		Example: checkExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if o.proxy != "" && !c.Flags().Changed("duration") {
+				o.Duration = 0
 			}
-			if o.Clients < 1 || o.Keys < 1 {
-				return errors.New("--clients and --keys have to be 1 or more")
-			}
-			o.Seed = uint64(time.Now().UnixNano())
-			o.Connection = func() (options []nats.Option) {
-				if credentials != "" {
-					options = append(options, nats.UserCredentials(credentials))
-				}
-				if authority != "" {
-					options = append(options, nats.RootCAs(authority))
-				}
-				return options
-			}
-			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
-			defer stop()
-			report, err := audit.Run(ctx, o)
+			report, err := o.run()
 			if err != nil {
-				return err
+				fmt.Fprintln(os.Stderr, "weir check:", err)
+				return exitCode(2)
 			}
-			fmt.Print(report)
-			if len(report.Findings) > 0 {
-				return exitCode(1)
-			}
-			return nil
+			return concludeCheck(report, o.page)
 		},
 	}
 	f := c.Flags()
-	f.StringSliceVar(&o.Servers, "server", nil, "addresses of servers, with user and password if they need them; others of the cluster are found")
-	f.StringVar(&credentials, "creds", "", "file with credentials")
-	f.StringVar(&authority, "tlsca", "", "file with the certificates of authorities")
-	f.DurationVar(&o.Duration, "duration", time.Minute, "how long clients work")
-	f.IntVar(&o.Clients, "clients", 12, "number of clients")
-	f.IntVar(&o.Keys, "keys", 5, "number of subjects")
-	f.IntVar(&o.Replicas, "replicas", 0, "replicas of the stream (default: 3 in a cluster, 1 else)")
-	f.BoolVar(&o.Direct, "direct", true, "let any replica answer reads, as Key-Value buckets do; false: the leader only")
-	f.StringVar(&o.Faults.Begin, "fault", "", "command that breaks something")
-	f.StringVar(&o.Faults.End, "heal", "", "command that mends it")
-	f.DurationVar(&o.Faults.Every, "every", 5*time.Second, "time until the next fault")
+	f.SortFlags = false
+	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
+	f.StringVar(&o.creds, "creds", "", "credentials file")
+	f.StringVar(&o.ca, "tlsca", "", "file with the certificates of trusted authorities")
+	f.StringVar(&o.cert, "tlscert", "", "file with the client certificate")
+	f.StringVar(&o.key, "tlskey", "", "file with the key of the client certificate")
+	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
+	f.StringVar(&o.page, "html", "weir-check.html", "file for the pictures, written if there are violations")
+	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
+	f.StringSliceVar(&o.Load.Workloads, "workloads", audit.Workloads, "what the clients use")
+	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
+	f.IntVar(&o.Load.Keys, "keys", 3, "subjects of each workload")
+	f.IntVar(&o.Load.Rate, "rate", 500, "requests per second of all clients together, at most")
+	f.IntVar(&o.Load.Replicas, "replicas", 0, "replicas of the streams (default: 3 in a cluster, otherwise 1)")
+	f.BoolVar(&o.Load.Direct, "direct", true, "let any replica answer reads, as Key-Value buckets do; false: the leader only")
+	f.BoolVar(&o.Faults.Kill, "kill", false, "kill a server and start it again")
+	f.BoolVar(&o.Faults.Pause, "pause", false, "freeze a server and let it resume")
+	f.BoolVar(&o.Faults.Partition, "partition", false, "cut a server off from the others; for processes this needs root and nftables")
+	f.StringToStringVar(&o.Faults.Containers, "container", nil, "`SERVER=CONTAINER` for each server, unless they are processes on this machine")
+	f.StringVar(&o.Faults.Engine, "engine", "docker", "program that manages the containers")
+	f.StringVar(&o.Faults.Command, "fault", "", "shell command that breaks the server named $LEADER")
+	f.StringVar(&o.Faults.HealCommand, "heal", "", "shell command that undoes --fault")
+	f.StringSliceVar(&o.Faults.Streams, "leader-of", nil, "with --proxy: streams whose leaders the faults hit (default: any server)")
+	f.DurationVar(&o.Faults.Every, "every", 5*time.Second, "time between faults")
 	f.DurationVar(&o.Faults.Hold, "hold", 10*time.Second, "how long a fault lasts")
 	return c
+}
+
+func (o *checkFlags) validate() error {
+	unknown := func(w string) bool { return !slices.Contains(audit.Workloads, w) }
+	switch {
+	case len(o.Servers) == 0:
+		return errors.New("--server is missing: say which server to check, such as nats://localhost:4222")
+	case o.Load.Clients < 1 || o.Load.Keys < 1 || o.Load.Rate < 1:
+		return errors.New("--clients, --keys and --rate must be at least 1")
+	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
+		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(audit.Workloads, ", "))
+	case o.Faults.HealCommand != "" && o.Faults.Command == "":
+		return errors.New("--heal needs --fault")
+	}
+	return nil
+}
+
+func (o *checkFlags) run() (*audit.Report, error) {
+	if err := errors.Join(o.validate(), o.loadTLS()); err != nil {
+		return nil, err
+	}
+	if o.creds != "" {
+		o.Connection = func() []nats.Option { return []nats.Option{nats.UserCredentials(o.creds)} }
+	}
+	o.Load.Seed = uint64(time.Now().UnixNano())
+	ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	context.AfterFunc(ctx, stop) // The first signal heals and judges; a second one ends the process.
+	if o.proxy == "" {
+		return audit.Run(ctx, o.Options)
+	}
+	listener, err := net.Listen("tcp", o.proxy)
+	if err != nil {
+		return nil, fmt.Errorf("--proxy: %w", err)
+	}
+	if o.cert != "" && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		return nil, errors.Join(errors.New("--proxy lends --tlscert to all its clients, so it must listen on a loopback address"), listener.Close())
+	}
+	return audit.Record(ctx, o.Options, listener)
+}
+
+func (o *checkFlags) loadTLS() error {
+	if o.ca == "" && o.cert == "" && o.key == "" {
+		return nil
+	}
+	o.TLS = &tls.Config{}
+	if o.ca != "" {
+		pem, err := os.ReadFile(o.ca)
+		if err != nil {
+			return fmt.Errorf("--tlsca: %w", err)
+		}
+		if o.TLS.RootCAs = x509.NewCertPool(); !o.TLS.RootCAs.AppendCertsFromPEM(pem) {
+			return fmt.Errorf("--tlsca: %s holds no certificate", o.ca)
+		}
+	}
+	if o.cert != "" || o.key != "" {
+		pair, err := tls.LoadX509KeyPair(o.cert, o.key)
+		if err != nil {
+			return fmt.Errorf("--tlscert and --tlskey: %w", err)
+		}
+		o.TLS.Certificates = []tls.Certificate{pair}
+	}
+	return nil
+}
+
+// concludeCheck prints the report, draws its violations in the named page, and returns the exit code.
+func concludeCheck(report *audit.Report, page string) error {
+	fmt.Print(report)
+	if len(report.Violations) == 0 {
+		if report.Incomplete {
+			return exitCode(2)
+		}
+		return nil
+	}
+	file, err := os.Create(page)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(report.WriteHTML(file), file.Close()); err != nil {
+		return err
+	}
+	fmt.Println("Pictures:", page)
+	return exitCode(1)
 }

@@ -1,170 +1,187 @@
-// Package audit drives a live NATS server or cluster of any make with clients of its own, and judges what they saw.
+// Package audit checks a live NATS server or cluster of any make.
 //
-// The clients write and read the subjects of one stream, as an application does with a Key-Value bucket, each through a server of its own.
-// Meanwhile faults may happen: commands that the operator gives. In the end the stream is read back, and package linearizability/check
-// decides whether a correct server could have answered so. What is wrong is told in sentences that name the operations which prove it.
+// Run drives the servers with its own clients. Record is a proxy that watches the clients of an application instead. Both can inject
+// faults meanwhile, read the streams back at the end, and report each violation with the operations that prove it.
 //
-// The package promises to leave nothing behind but, when asked, the stream. It does not know which server is right.
+// Package tap records, package disrupt breaks servers, linearizability/witness and linearizability/check judge, and package explain
+// puts the result into words.
 package audit
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
+	"net/url"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/linearizability/check"
+	"weir/cmd/internal/audit/disrupt"
+	"weir/cmd/internal/audit/explain"
+	"weir/cmd/internal/audit/tap"
 )
 
-// Options say what to drive, and how.
+// Options configure a check.
 type Options struct {
-	// Servers are the addresses to connect to. Of a cluster that has more servers, those are used as well.
+	// Servers are the URLs to connect to. Further servers of the cluster are discovered.
 	Servers []string
-	// Connection returns further options for each connection, such as credentials; nil: there are none.
+	// Connection returns further options for each connection, such as credentials. It may be nil.
 	Connection func() []nats.Option
-	// Replicas is that of the stream; 0 is three in a cluster, and else one.
-	Replicas int
-	// Direct lets reads go to any replica, as those of Key-Value buckets do; else the leader answers.
-	Direct bool
-	// Duration is how long the clients work.
+	// TLS configures connections to the servers. It may be nil.
+	TLS *tls.Config
+	// Duration is how long the check lasts; 0 is until the context ends.
 	Duration time.Duration
-	// Clients is the number of clients, Keys that of the subjects that they use.
-	Clients, Keys int
-	// Faults happen meanwhile.
+	// Load describes the clients of Run.
+	Load Load
+	// Faults are injected meanwhile.
 	Faults Faults
-	// Seed draws what clients do.
-	Seed uint64
-	// Out receives lines on the progress.
+	// Out receives progress lines.
 	Out io.Writer
 }
 
-// run is one run.
-type run struct {
-	options Options
-	servers []string
-	log     *recorder
-	stream  string
-}
-
-// Bounds of a run.
+// Bounds of a check.
 const (
-	// answerMax is how long clients wait for an answer: longer than a server is paused, as what it says when it goes on may be old.
+	// answerMax is how long clients wait for an answer. It exceeds the default length of a fault, because the most revealing answers
+	// are those of a server that has just resumed.
 	answerMax = 15 * time.Second
-	// settleMax is how long the stream may take until it can be read back when the faults are over.
+	// settleMax is how long the servers may take to serve again after the last fault.
 	settleMax = time.Minute
+	// retryPause is the time between two attempts to reach them.
+	retryPause = 250 * time.Millisecond
 )
 
-// Run drives the servers and judges them. The error is about the run itself.
-func Run(ctx context.Context, o Options) (*Report, error) {
-	r := &run{options: o, log: newRecorder(), stream: fmt.Sprintf("WEIR_CHECK_%d", time.Now().UnixMilli())}
-	nc, js, err := r.connect(o.Servers...)
-	if err != nil {
-		return nil, fmt.Errorf("connect to %v: %w", o.Servers, err)
+// session is the state that Run and Record share.
+type session struct {
+	options Options
+	admin   jetstream.JetStream // for requests that are not part of the history
+	servers []server
+	log     *tap.Log
+	report  Report
+	outMu   sync.Mutex
+}
+
+// server is one reachable server.
+type server struct {
+	disrupt.Server
+	url *url.URL
+}
+
+// open connects to the cluster and finds its servers. The caller closes s.admin.Conn().
+func open(o Options) (*session, error) {
+	s := &session{options: o, log: tap.NewLog()}
+	var err error
+	if s.admin, err = s.connect(o.Servers...); err != nil {
+		return nil, fmt.Errorf("connect to the servers: %w", err)
 	}
+	for _, address := range slices.Concat(o.Servers, slices.Sorted(slices.Values(s.admin.Conn().DiscoveredServers()))) {
+		if err := s.addServer(address); err != nil {
+			s.say("leaving out a server that cannot be reached: %v", err)
+		}
+	}
+	if len(s.servers) == 0 {
+		s.admin.Conn().Close()
+		return nil, errors.New("no server accepts a second connection")
+	}
+	return s, nil
+}
+
+// addServer asks the server at address for its name, and adds it unless it is known under another address.
+func (s *session) addServer(address string) error {
+	if u, err := url.Parse(address); err == nil && u.Host != "" && u.User == nil && len(s.servers) > 0 {
+		u.User = s.servers[0].url.User // Discovered addresses have no credentials.
+		address = u.String()
+	}
+	js, err := s.connect(address)
+	if err != nil {
+		return err
+	}
+	nc := js.Conn()
 	defer nc.Close()
-	r.servers = nc.Servers()
-	replicas := o.Replicas
-	if replicas == 0 && nc.ConnectedClusterName() != "" {
-		replicas = 3
+	u, err := url.Parse(nc.ConnectedUrl())
+	if name := nc.ConnectedServerName(); err == nil && name != "" && !slices.ContainsFunc(s.servers, func(o server) bool { return o.Name == name }) {
+		s.servers = append(s.servers, server{disrupt.Server{Name: name, Address: nc.ConnectedAddr()}, u})
 	}
-	config := jetstream.StreamConfig{
-		Name: r.stream, Subjects: []string{r.subject("*")}, Replicas: max(replicas, 1), AllowDirect: o.Direct,
-		Description: "made by weir check, which deletes it when it ends",
-	}
-	if _, err := js.CreateStream(ctx, config); err != nil {
-		return nil, fmt.Errorf("create the stream %s with %d replicas: %w", r.stream, config.Replicas, err)
-	}
-	r.say("%d clients use the stream %s, %d replicas, through %d servers", o.Clients, r.stream, config.Replicas, len(r.servers))
-	if err := r.load(ctx, js); err != nil {
-		return nil, errors.Join(err, r.remove(js))
-	}
-	r.say("reading the stream back")
-	final, err := r.readBack(js)
-	if err != nil {
-		return nil, fmt.Errorf("read back the stream %s, which is left as it is: %w", r.stream, err)
-	}
-	report := r.log.report(r.stream)
-	violations := check.Check(r.log.history.Records, &final.Final, &check.Rules{Name: r.stream})
-	report.Findings = (&teller{recorder: r.log, final: final}).tell(violations)
-	return report, r.remove(js)
+	return err
 }
 
-func (r *run) subject(key any) string { return fmt.Sprintf("%s.%v", r.stream, key) }
-
-func (r *run) say(format string, args ...any) {
-	fmt.Fprintf(r.options.Out, "%s  %s\n", time.Now().Format(clock), fmt.Sprintf(format, args...))
-}
-
-// clock is how times are shown.
-const clock = "15:04:05.000"
-
-// connect connects to the first of the servers that answers, and stays with these.
-func (r *run) connect(servers ...string) (*nats.Conn, jetstream.JetStream, error) {
+// connect returns a connection that reconnects without limit.
+func (s *session) connect(servers ...string) (jetstream.JetStream, error) {
 	options := nats.GetDefaultOptions()
 	options.Servers, options.NoRandomize, options.Name = servers, true, "weir check"
-	options.MaxReconnect, options.ReconnectWait, options.ReconnectJitter = -1, 100*time.Millisecond, 0
-	options.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {} // what matters is told to callers
-	if r.options.Connection != nil {
-		for _, option := range r.options.Connection() {
+	options.MaxReconnect, options.ReconnectWait, options.ReconnectJitter, options.Timeout = -1, retryPause, 0, answerMax
+	options.Secure, options.TLSConfig = s.options.TLS != nil, s.options.TLS
+	options.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {} // Errors that matter reach the callers.
+	// All but the first connection stay with their server. Otherwise a restarted server would never be asked again.
+	options.IgnoreDiscoveredServers = s.admin != nil
+	if s.options.Connection != nil {
+		for _, option := range s.options.Connection() {
 			if err := option(&options); err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 		}
 	}
 	nc, err := options.Connect()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(answerMax))
 	if err != nil {
 		nc.Close()
 	}
-	return nc, js, err
+	return js, err
 }
 
-// load lets the clients work while faults happen.
-func (r *run) load(ctx context.Context, js jetstream.JetStream) error {
-	var clients []*client
-	defer func() {
-		for _, c := range clients {
-			c.nc.Close()
-		}
-	}()
-	for i := range r.options.Clients {
-		server := r.servers[i%len(r.servers)]
-		c := &client{run: r, rng: rand.New(rand.NewPCG(r.options.Seed, uint64(i)))}
-		var err error
-		if c.nc, c.js, err = r.connect(server); err != nil {
-			return fmt.Errorf("connect to %s: %w", server, err)
-		}
-		clients = append(clients, c)
-		if c.stream, err = c.js.Stream(ctx, r.stream); err != nil {
-			return fmt.Errorf("look up the stream through %s: %w", server, err)
-		}
-	}
-	ctx, stop := context.WithTimeout(ctx, r.options.Duration)
+// during runs work and the faults side by side until the time is over or one of them fails.
+func (s *session) during(ctx context.Context, work func(context.Context) error) error {
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	var working sync.WaitGroup
-	for _, c := range clients {
-		working.Go(func() { c.work(ctx) })
+	if s.options.Duration > 0 {
+		defer time.AfterFunc(s.options.Duration, stop).Stop()
 	}
-	err := r.fail(ctx, js)
-	working.Wait()
+	faultErr := make(chan error, 1)
+	go func() {
+		defer stop()
+		faultErr <- s.injectFaults(ctx)
+	}()
+	err := work(ctx)
+	stop()
+	err = errors.Join(err, <-faultErr)
+	if s.log.Full() {
+		s.note("Recording stopped at the limit of %d operations.", tap.OpsMax)
+	}
 	return err
 }
 
-// remove deletes the stream.
-func (r *run) remove(js jetstream.JetStream) error {
-	ctx, cancel := context.WithTimeout(context.Background(), settleMax)
-	defer cancel()
-	if err := js.DeleteStream(ctx, r.stream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return fmt.Errorf("delete the stream %s: %w", r.stream, err)
+func (s *session) say(format string, args ...any) {
+	s.outMu.Lock()
+	defer s.outMu.Unlock()
+	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(explain.Clock), fmt.Sprintf(format, args...))
+}
+
+// note adds a limitation of the verdict to the report.
+func (s *session) note(format string, args ...any) {
+	s.report.Notes = append(s.report.Notes, fmt.Sprintf(format, args...))
+}
+
+// sleep waits for d and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
-	return nil
+	return ctx.Err() == nil
+}
+
+// persist repeats a request until it succeeds or settleMax is over.
+func persist(request func(context.Context) error) error {
+	for end := time.Now().Add(settleMax); ; time.Sleep(retryPause) {
+		if err := request(context.Background()); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
 }

@@ -6,53 +6,102 @@ import (
 	"testing"
 	"time"
 
+	"weir/sim/plants"
 	"weir/sim/weirtest"
 )
 
-// audit has clients work for some time while something happens to the servers.
-func audit(t *testing.T, c *weirtest.Cluster, seed uint64, happens func()) *Report {
+// drive runs a check of 20 virtual seconds. faults is called after the first five.
+func drive(t *testing.T, c *weirtest.Cluster, workloads []string, faults func(*weirtest.Cluster)) *Report {
 	t.Helper()
-	done := make(chan *Report)
+	var report *Report
+	done := make(chan error)
 	go func() {
-		defer close(done)
-		report, err := Run(t.Context(), Options{
-			Servers: strings.Split(c.URL(), ","), Connection: c.Options, Direct: true, Duration: 20 * time.Second, Clients: 4, Keys: 3,
-			Seed: seed, Out: io.Discard,
+		var err error
+		report, err = Run(t.Context(), Options{
+			Servers: strings.Split(c.URL(), ","), Connection: c.Options, Duration: 20 * time.Second, Out: io.Discard,
+			Load: Load{Workloads: workloads, Direct: true, Clients: 6, Keys: 2, Rate: 200},
 		})
-		if err != nil {
-			t.Error(err)
-		}
-		done <- report
+		done <- err
 	}()
-	happens()
-	return <-done
+	time.Sleep(5 * time.Second)
+	faults(c)
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	return report
+}
+
+func noFaults(*weirtest.Cluster)   {}
+func powerCut(c *weirtest.Cluster) { c.PowerCut() }
+
+func powerCutOnSlowDisks(c *weirtest.Cluster) {
+	c.SlowDisk(200 * time.Millisecond)
+	time.Sleep(time.Second)
+	c.PowerOff()
+	c.Heal()
+}
+
+// inTurn hits each of three servers, and so every leader.
+func inTurn(fault func(*weirtest.Cluster, ...int)) func(*weirtest.Cluster) {
+	return func(c *weirtest.Cluster) {
+		for server := range 3 {
+			fault(c, server)
+			time.Sleep(3 * time.Second)
+			c.Heal()
+			time.Sleep(time.Second)
+		}
+	}
 }
 
 func TestHonestServersPass(t *testing.T) {
-	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
-		report := audit(t, c, 1, func() {
-			time.Sleep(5 * time.Second) // until all clients are at work
+	weirtest.Simulate(t, 2, func(t *testing.T, c *weirtest.Cluster) {
+		report := drive(t, c, Workloads, func(c *weirtest.Cluster) {
 			c.Play(c.RandomFaults(12 * time.Second))
 			time.Sleep(12 * time.Second)
 			c.Heal()
 		})
-		if report == nil || len(report.Findings) > 0 || report.OK < 500 {
-			t.Errorf("the report is %+v", report)
+		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 {
+			t.Error(report)
 		}
 	}, weirtest.Servers(3))
 }
 
 func TestLostMessagesAreFound(t *testing.T) {
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
-		report := audit(t, c, 1, func() {
-			time.Sleep(10 * time.Second)
-			c.PowerCut()
-		})
-		if report == nil || len(report.Findings) == 0 {
-			t.Fatalf("the report is %+v", report)
-		}
-		if all := strings.Join(report.Findings, "\n"); !strings.Contains(all, "It is gone.") {
-			t.Errorf("no lost message is told:\n%s", all)
+		if report := drive(t, c, Workloads, powerCut); !strings.Contains(report.String(), "it is gone.") {
+			t.Errorf("no lost message is reported:\n%s", report)
 		}
 	}, weirtest.LazySync(time.Minute))
+}
+
+func TestPlantsAreFound(t *testing.T) {
+	for _, p := range []struct {
+		plant, workload string
+		servers         int
+		faults          func(*weirtest.Cluster)
+		want            string
+	}{
+		{"ack-before-sync", "stream", 1, powerCutOnSlowDisks, "lost message"},
+		{"log-answers-unsynced", "stream", 1, powerCut, "lost message"},
+		{"forgotten-directory-sync", "stream", 1, powerCut, "lost message"},
+		{"duplicate-is-news", "stream", 1, noFaults, "sequence used twice"},
+		{"expects-first-of-subject", "kv", 1, noFaults, "stale read"},
+		{"early-expect", "kv", 1, powerCutOnSlowDisks, "lost update"},
+		{"removed-on-delivery", "queue", 1, noFaults, "lost job"},
+		{"ack-floor-ahead", "queue", 1, noFaults, "lost job"},
+		{"deliveries-forgotten", "queue", 3, inTurn((*weirtest.Cluster).PowerOff), "delivery not counted"},
+		{"deliver-before-commit", "queue", 3, powerCutOnSlowDisks, "delivery not counted"},
+		{"read-old-leader", "kv", 3, inTurn((*weirtest.Cluster).Pause), "stale read"},
+		{"read-without-quorum", "kv", 3, inTurn((*weirtest.Cluster).Pause), "stale read"},
+		{"ack-before-commit", "stream", 3, inTurn((*weirtest.Cluster).Partition), "lost message"},
+	} {
+		t.Run(p.plant, func(t *testing.T) {
+			plants.Put(t, p.plant)
+			weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+				if got := drive(t, c, []string{p.workload}, p.faults).summary(); !strings.Contains(got, p.want+" (") {
+					t.Errorf("want %q, got: %s", p.want, got)
+				}
+			}, weirtest.Servers(p.servers))
+		})
+	}
 }

@@ -5,109 +5,118 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/audit/tap"
 	"weir/linearizability/history"
+	"weir/linearizability/witness"
 )
 
-// thinkMax is how long a client pauses at most between two operations.
-const thinkMax = 20 * time.Millisecond
-
-// client writes and reads, one operation after the other, through one server.
+// client makes one request after the other through one server.
 type client struct {
-	run    *run
-	rng    *rand.Rand
-	nc     *nats.Conn
-	js     jetstream.JetStream
-	stream jetstream.Stream
-	number int // another one after each operation without an answer, which may still happen
+	log      *tap.Log
+	load     *Load
+	workload *workload
+	number   int
+	server   string
+	rng      *rand.Rand
+	js       jetstream.JetStream
+	stream   jetstream.Stream
+	consumer jetstream.Consumer // of a work queue
+	ids      int                // message ids used so far
 }
 
-// work works until the time is over.
+// idsRepeated is how many of its latest message ids a client may send again.
+const idsRepeated = 200
+
+// impatience is how long every other client waits for an answer, so that some keep working during a fault.
+const impatience = 300 * time.Millisecond
+
+// work makes requests until ctx ends or the log is full.
 func (c *client) work(ctx context.Context) {
-	c.number = c.run.log.number()
-	for ctx.Err() == nil {
-		subject := c.run.subject(c.rng.IntN(c.run.options.Keys))
-		known := false
-		if c.rng.IntN(2) == 0 {
-			known = c.publish(subject)
-		} else {
-			known = c.read(subject)
+	meanPause := time.Second * time.Duration(c.load.Clients*len(c.load.Workloads)) / time.Duration(c.load.Rate)
+	for sleep(ctx, time.Duration(c.rng.Int64N(int64(2*meanPause)+1))) && !c.log.Full() {
+		// Clients are numbered across the servers, so each server of an odd-sized cluster gets patient and impatient ones.
+		limit := answerMax
+		if c.number%2 == 0 {
+			limit = impatience
 		}
-		if !known {
-			c.number = c.run.log.number()
+		request, cancel := context.WithTimeout(ctx, limit)
+		switch key, choice := c.rng.IntN(c.load.Keys), c.rng.IntN(10); {
+		case choice < 4:
+			c.publish(request, key)
+		case c.consumer != nil:
+			c.takeJobs(request, 2, choice == 9)
+		case choice == 9:
+			c.info(request)
+		default:
+			c.read(request, key)
 		}
-		time.Sleep(time.Duration(c.rng.Int64N(int64(thinkMax))))
+		cancel()
 	}
 }
 
-// begin writes down a call.
-func (c *client) begin(rec history.Record) (pos int, id uint64) {
-	rec.Client, rec.Stream = c.number, c.run.stream
-	return c.run.log.begin(rec, c.nc.ConnectedServerName())
+func (c *client) begin(kind history.Kind) *witness.Op {
+	return c.log.Begin(witness.Op{Server: c.server, Record: history.Record{Kind: kind, Client: c.number, Stream: c.workload.config.Name}})
 }
 
-// publish writes a value, every fourth time only if the last message of the subject is the newest that any client knows.
-func (c *client) publish(subject string) (known bool) {
-	rec := history.Record{Kind: history.Publish, Subject: subject}
+func (c *client) subject(key int) string { return fmt.Sprintf("%s.k%d", c.workload.prefix, key) }
+
+// publish writes a unique value: conditionally, with a new or a repeated message id, or plainly.
+func (c *client) publish(ctx context.Context, key int) {
+	op := c.begin(history.Publish)
+	op.Subject = c.subject(key)
 	options := []jetstream.PublishOpt{jetstream.WithRetryAttempts(0)}
-	if c.rng.IntN(4) == 0 {
-		last := c.run.log.last(subject)
-		rec.ExpectSubject = history.Expected{Set: true, Seq: last}
-		options = append(options, jetstream.WithExpectLastSequencePerSubject(last))
-	}
-	pos, id := c.begin(rec)
-	ctx, cancel := context.WithTimeout(context.Background(), answerMax)
-	defer cancel()
-	ack, err := c.js.Publish(ctx, subject, fmt.Appendf(nil, "#%d", id), options...)
-	if err == nil {
-		c.run.log.end(pos, history.OK, func(r *history.Record) { r.Seq = ack.Sequence })
-		return true
-	}
-	refusal := jetstream.JetStreamError(nil)
-	if !errors.As(err, &refusal) || refusal.APIError() == nil || !decides(refusal.APIError()) {
-		c.run.log.end(pos, history.Unknown, nil)
-		return false
-	}
-	c.run.log.end(pos, history.Rejected, func(r *history.Record) {
-		r.Code = int(refusal.APIError().ErrorCode)
-		actual, found := strings.CutPrefix(refusal.APIError().Description, "wrong last sequence: ")
-		if found {
-			_, err := fmt.Sscan(actual, &r.Seq)
-			r.Observed = err == nil
+	switch choice := c.rng.IntN(4); {
+	case choice == 0 && c.workload.kind != queueWorkload:
+		op.ExpectSubject = history.Expected{Set: true, Seq: c.workload.newest[key].Load()}
+		options = append(options, jetstream.WithExpectLastSequencePerSubject(op.ExpectSubject.Seq))
+	case c.workload.kind == streamWorkload:
+		c.ids++
+		id := c.ids
+		if choice == 1 {
+			id -= c.rng.IntN(min(c.ids, idsRepeated))
 		}
-	})
-	return true
-}
-
-// decides reports whether the error can only be given by a server that has decided that the message is not stored.
-func decides(e *jetstream.APIError) bool { return e.Code < 500 }
-
-// read reads the last message of a subject.
-func (c *client) read(subject string) (known bool) {
-	pos, _ := c.begin(history.Record{Kind: history.GetLast, Subject: subject})
-	ctx, cancel := context.WithTimeout(context.Background(), answerMax)
-	defer cancel()
-	m, err := c.stream.GetLastMsgForSubject(ctx, subject)
-	switch {
-	case err == nil:
-		c.run.log.end(pos, history.OK, func(r *history.Record) {
-			r.Seq, r.Value, r.Time = m.Sequence, valueOf(m.Data), m.Time.UnixNano()
-		})
-		return true
-	case errors.Is(err, jetstream.ErrMsgNotFound):
-		c.run.log.end(pos, history.OK, nil)
-		return true
+		op.MsgID = fmt.Sprintf("%d-%d", c.number, id)
+		options = append(options, jetstream.WithMsgID(op.MsgID))
 	}
-	c.run.log.end(pos, history.Unknown, nil)
-	return false
+	ack, err := c.js.Publish(ctx, op.Subject, fmt.Appendf(nil, "#%d", op.ID), options...)
+	if err == nil {
+		c.log.End(op, history.OK)
+		if op.Seq, op.Duplicate = ack.Sequence, ack.Duplicate; !ack.Duplicate {
+			op.Value = op.ID
+			c.workload.newest[key].Store(op.Seq)
+		}
+	} else if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && tap.Refusal(op, refusal) == history.Rejected {
+		c.log.End(op, history.Rejected)
+	}
 }
 
-// valueOf is the ID of the operation that wrote a message; 0 when it is none of ours.
+// read reads the last message of a key.
+func (c *client) read(ctx context.Context, key int) {
+	op := c.begin(history.GetLast)
+	op.Subject = c.subject(key)
+	m, err := c.stream.GetLastMsgForSubject(ctx, op.Subject)
+	if err == nil || errors.Is(err, jetstream.ErrMsgNotFound) {
+		c.log.End(op, history.OK)
+	}
+	if err == nil {
+		op.Seq, op.Value = m.Sequence, valueOf(m.Data)
+	}
+}
+
+// info reads the last sequence of the stream.
+func (c *client) info(ctx context.Context) {
+	op := c.begin(history.Info)
+	if info, err := c.stream.Info(ctx); err == nil {
+		c.log.End(op, history.OK)
+		op.Seq = info.State.LastSeq
+	}
+}
+
+// valueOf returns the ID of the operation that wrote a payload, or 0 if no client of ours did.
 func valueOf(data []byte) (id uint64) {
 	if _, err := fmt.Sscanf(string(data), "#%d", &id); err != nil {
 		return 0

@@ -3,78 +3,68 @@ package audit
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
+	"math/rand/v2"
+	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
+	"weir/cmd/internal/audit/disrupt"
+	"weir/cmd/internal/audit/explain"
 )
 
-// Faults are commands that break something and mend it again.
+// Faults say what is broken during a check. The kinds take turns, one fault at a time.
 type Faults struct {
-	// Begin and End are commands for the shell; "" does nothing. In both, LEADER is the name of the server that led the stream before.
-	Begin, End string
-	// Every is the time between the end of a fault and the next one, Hold how long each lasts.
+	disrupt.Options
+	// Every is the time from the end of a fault to the next one, Hold how long each lasts.
 	Every, Hold time.Duration
+	// Streams are the streams whose leaders are hit. Run adds its own. Without any, servers are chosen at random.
+	Streams []string
 }
 
-// commandMax bounds the time of one command, leaderMax that of the question who leads.
-const (
-	commandMax = time.Minute
-	leaderMax  = 2 * time.Second
-)
+// leaderMax bounds the wait for an answer that the check can do without.
+const leaderMax = 2 * time.Second
 
-// fail lets faults happen until the time is over, and ends the last one.
-func (r *run) fail(ctx context.Context, js jetstream.JetStream) error {
-	leader := ""
-	f := &r.options.Faults
-	for sleep(ctx, f.Every); f.Begin != "" && ctx.Err() == nil; sleep(ctx, f.Every) {
-		if now := r.leader(js); now != "" {
-			leader = now
+// injectFaults injects faults until ctx ends, and heals the last one.
+func (s *session) injectFaults(ctx context.Context) error {
+	var servers []disrupt.Server
+	for _, server := range s.servers {
+		servers = append(servers, server.Server)
+	}
+	options := &s.options.Faults
+	faults, err := disrupt.Prepare(options.Options, servers)
+	if err != nil {
+		return err
+	}
+	for round := 0; len(faults) > 0 && sleep(ctx, options.Every); round++ {
+		fault, victim := faults[round%len(faults)], s.victim(ctx)
+		if ctx.Err() != nil {
+			break
 		}
-		if err := r.shell(f.Begin, leader); err != nil {
-			return err
+		what := fmt.Sprintf("%s %s for %v", fault.Name, victim.Name, options.Hold)
+		s.say("%s", what)
+		s.report.Faults = append(s.report.Faults, time.Now().Format(explain.Clock)+" "+what)
+		heal, err := fault.Begin(victim)
+		if err != nil {
+			return fmt.Errorf("%s %s: %w", fault.Name, victim.Name, err)
 		}
-		sleep(ctx, f.Hold)
-		if err := r.shell(f.End, leader); err != nil {
-			return err
+		sleep(ctx, options.Hold)
+		if err := heal(); err != nil {
+			return fmt.Errorf("%s may still be broken: undo %s: %w", victim.Name, fault.Name, err)
 		}
 	}
 	<-ctx.Done()
 	return nil
 }
 
-// sleep waits, but not longer than the context.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+// victim returns the leader of one of the streams, or any server if no leader is known.
+func (s *session) victim(ctx context.Context) disrupt.Server {
+	if names := s.options.Faults.Streams; len(names) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, leaderMax)
+		defer cancel()
+		if stream, err := s.admin.Stream(ctx, names[rand.IntN(len(names))]); err == nil && stream.CachedInfo().Cluster != nil {
+			if i := slices.IndexFunc(s.servers, func(o server) bool { return o.Name == stream.CachedInfo().Cluster.Leader }); i >= 0 {
+				return s.servers[i].Server
+			}
+		}
 	}
-}
-
-// leader is the name of the server that leads the stream, "" if nobody says.
-func (r *run) leader(js jetstream.JetStream) string {
-	ctx, cancel := context.WithTimeout(context.Background(), leaderMax)
-	defer cancel()
-	s, err := js.Stream(ctx, r.stream)
-	if err != nil || s.CachedInfo().Cluster == nil {
-		return ""
-	}
-	return s.CachedInfo().Cluster.Leader
-}
-
-// shell runs a command of the operator.
-func (r *run) shell(command, leader string) error {
-	if command == "" {
-		return nil
-	}
-	r.say("LEADER=%s; %s", leader, command)
-	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
-	defer cancel()
-	c := exec.CommandContext(ctx, "sh", "-c", command)
-	c.Env = append(os.Environ(), "LEADER="+leader)
-	if out, err := c.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", command, err, out)
-	}
-	return nil
+	return s.servers[rand.IntN(len(s.servers))].Server
 }

@@ -3,104 +3,91 @@ package audit
 import (
 	"context"
 	"errors"
-	"time"
+	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/audit/tap"
 	"weir/linearizability/history"
+	"weir/linearizability/witness"
 )
 
-// final is what the stream holds in the end.
-type final struct {
-	history.Final
-	gone bool // the stream itself is not there
-}
-
-// readBack reads the whole stream once it is served again.
-func (r *run) readBack(js jetstream.JetStream) (*final, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), settleMax)
-	defer cancel()
-	info, err := r.settled(ctx, js)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return &final{gone: true}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	f := &final{Final: history.Final{Last: info.State.LastSeq}}
-	for next, left := info.State.FirstSeq, int(info.State.Msgs); left > 0; left -= batchMax {
-		batch, err := r.readBatch(js, next, min(left, batchMax))
-		if err != nil {
-			return nil, err
-		}
-		if len(batch) == 0 {
-			break
-		}
-		f.Messages = append(f.Messages, batch...)
-		next = batch[len(batch)-1].Seq + 1
-	}
-	return f, nil
-}
-
-// settled waits until the stream has a leader and all its replicas are current.
-func (r *run) settled(ctx context.Context, js jetstream.JetStream) (*jetstream.StreamInfo, error) {
-	for ; ; time.Sleep(100 * time.Millisecond) {
-		s, err := js.Stream(ctx, r.stream)
-		if err == nil && current(s.CachedInfo().Cluster) || errors.Is(err, jetstream.ErrStreamNotFound) {
-			if err != nil {
-				return nil, err
-			}
-			return s.CachedInfo(), nil
-		}
-		if ctx.Err() != nil {
-			if err == nil {
-				err = errors.New("its replicas do not become current")
-			}
-			return nil, err
-		}
-	}
-}
-
-func current(c *jetstream.ClusterInfo) bool {
-	if c == nil {
-		return true
-	}
-	for _, replica := range c.Replicas {
-		if !replica.Current {
-			return false
-		}
-	}
-	return c.Leader != ""
-}
-
-// batchMax is how many messages are read back at a time, gapMax how long the read-back waits for those that the stream only claims to have.
+// Bounds of a read-back, in messages: at a time, and in all.
 const (
-	batchMax = 1000
-	gapMax   = 5 * time.Second
+	batchMax    = 256
+	readBackMax = 2 * tap.OpsMax
 )
 
-// readBatch reads n messages from a sequence on, or fewer when there are no more.
-func (r *run) readBatch(js jetstream.JetStream, from uint64, n int) ([]history.Message, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), settleMax)
-	defer cancel()
-	config := jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from}
-	consumer, err := js.OrderedConsumer(ctx, r.stream, config)
+// readBack returns the messages of a stream from a sequence on, with payloads reduced by value. If the stream cannot be read, it marks the
+// report as incomplete and returns nil.
+func (s *session) readBack(name string, from uint64, value func([]byte) uint64) *history.Final {
+	s.say("reading stream %s back", name)
+	var final *history.Final
+	err := persist(func(ctx context.Context) error {
+		final = &history.Final{}
+		stream, err := s.admin.Stream(ctx, name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		info := stream.CachedInfo()
+		s.log.Configure(&info.Config)
+		if !current(info.Cluster) {
+			return errors.New("its replicas do not become current")
+		}
+		final.Last = info.State.LastSeq
+		// Under weaker retention no message is sure to be there, and a consumer could even remove some.
+		if from <= final.Last && s.log.Rules(name).Retention <= witness.KeepsLast {
+			final.Messages, err = readMessages(ctx, stream, from, value)
+		}
+		return err
+	})
+	if err != nil {
+		s.report.Incomplete = true
+		s.note("Stream %s was not checked for lost messages, because it cannot be read back: %v.", name, err)
+		return nil
+	}
+	return final
+}
+
+// current reports whether a stream has a leader and no replica lags behind.
+func current(c *jetstream.ClusterInfo) bool {
+	return c == nil || c.Leader != "" && !slices.ContainsFunc(c.Replicas, func(p *jetstream.PeerInfo) bool { return !p.Current })
+}
+
+// readMessages reads a stream to its end through a temporary consumer. It fails rather than return a part, which would look like loss.
+func readMessages(ctx context.Context, stream jetstream.Stream, from uint64, value func([]byte) uint64) ([]history.Message, error) {
+	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
+		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from, AckPolicy: jetstream.AckNonePolicy,
+		MemoryStorage: true, InactiveThreshold: settleMax,
+	})
 	if err != nil {
 		return nil, err
 	}
-	batch, err := consumer.Fetch(n, jetstream.FetchMaxWait(gapMax))
-	if err != nil {
-		return nil, err
-	}
+	defer func() { _ = stream.DeleteConsumer(ctx, consumer.CachedInfo().Name) }() // It expires otherwise.
 	var all []history.Message
-	for m := range batch.Messages() {
-		at, err := m.Metadata()
+	for pending := consumer.CachedInfo().NumPending; pending > 0; {
+		if uint64(len(all))+pending > readBackMax {
+			return nil, errors.New("it has too many messages")
+		}
+		batch, err := consumer.Fetch(int(min(pending, batchMax)), jetstream.FetchMaxWait(answerMax))
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, history.Message{
-			Seq: at.Sequence.Stream, Subject: m.Subject(), Value: valueOf(m.Data()), Time: at.Timestamp.UnixNano(),
-		})
+		before := len(all)
+		for m := range batch.Messages() {
+			at, err := m.Metadata()
+			if err != nil || at.Sequence.Consumer != uint64(len(all)+1) {
+				return nil, errors.Join(errors.New("a delivery is missing"), err)
+			}
+			pending = at.NumPending
+			all = append(all, history.Message{Seq: at.Sequence.Stream, Subject: m.Subject(), Value: value(m.Data()), Time: at.Timestamp.UnixNano()})
+		}
+		if len(all) == before {
+			return nil, errors.Join(errors.New("pending messages are not delivered"), batch.Error())
+		}
 	}
-	return all, batch.Error()
+	return all, nil
 }

@@ -2,46 +2,73 @@ package audit
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
+	"weir/cmd/internal/audit/explain"
 	"weir/linearizability/history"
+	"weir/linearizability/witness"
 )
 
-// Report is what came out.
+// Report is the result of a check.
 type Report struct {
-	// Stream is the stream that was used.
-	Stream string
 	// OK, Refused and Unknown count operations by their outcome.
 	OK, Refused, Unknown int
-	// Findings are what was wrong, each a sentence; none when all was right.
-	Findings []string
+	// Violations is empty if nothing is wrong.
+	Violations []explain.Group
+	// Faults has a line for each fault that was injected.
+	Faults []string
+	// Incomplete says that a part of the check could not be carried out. Notes name it, and other limits of the verdict.
+	Incomplete bool
+	Notes      []string
 }
 
-// String returns the verdict as people read it.
+// String formats the report for a terminal.
 func (r *Report) String() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%d operations were answered, %d refused, %d had no answer.\n", r.OK, r.Refused, r.Unknown)
-	if len(r.Findings) == 0 {
-		text.WriteString("All answers could have come from a correct server.\n")
+	for _, group := range r.Violations {
+		fmt.Fprintln(&text, group)
 	}
-	for _, f := range r.Findings {
-		text.WriteString(f + "\n")
-	}
-	return text.String()
+	return text.String() + r.summary() + "\n"
 }
 
-// report counts the operations.
-func (r *recorder) report(stream string) *Report {
-	report := &Report{Stream: stream}
-	for i := range r.history.Records {
-		switch r.history.Records[i].Outcome {
+// WriteHTML writes the report as a self-contained page with a picture of each violation.
+func (r *Report) WriteHTML(w io.Writer) error {
+	return explain.WriteHTML(w, r.summary(), r.Violations, r.Faults)
+}
+
+func (r *Report) summary() string {
+	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer, under %d faults.",
+		r.OK, r.Refused, r.Unknown, len(r.Faults))}
+	lines = append(lines, r.Notes...)
+	var classes []string
+	for _, group := range r.Violations {
+		classes = append(classes, fmt.Sprintf("%s (%d)", group.Class, group.Count))
+	}
+	if len(classes) > 0 {
+		lines = append(lines, "Violations: "+strings.Join(classes, ", ")+".")
+	} else if !r.Incomplete {
+		lines = append(lines, "No violation was found.")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// count counts the operations and returns them by stream.
+func (r *Report) count(ops []*witness.Op) map[string][]*witness.Op {
+	streams := map[string][]*witness.Op{}
+	for _, op := range ops {
+		streams[op.Stream] = append(streams[op.Stream], op)
+		switch op.Outcome {
 		case history.OK:
-			report.OK++
+			r.OK++
 		case history.Rejected:
-			report.Refused++
+			r.Refused++
 		default:
-			report.Unknown++
+			r.Unknown++
 		}
 	}
-	return report
+	if r.OK == 0 {
+		r.Incomplete, r.Notes = true, append(r.Notes, "There is nothing to judge: no JetStream operation succeeded.")
+	}
+	return streams
 }

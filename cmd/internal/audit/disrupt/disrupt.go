@@ -1,0 +1,113 @@
+// Package disrupt kills, pauses and partitions NATS servers that somebody else started, as local processes or in containers, and restores
+// them afterwards.
+package disrupt
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// Options select faults.
+type Options struct {
+	// Kill, Pause and Partition enable the built-in faults.
+	Kill, Pause, Partition bool
+	// Containers maps the names of servers to their containers. If it is empty, the servers are local processes.
+	Containers map[string]string
+	// Engine is the program that manages the containers: docker, or one with the same commands.
+	Engine string
+	// Command and HealCommand are a further fault, as shell commands. $LEADER is the name of the server to break.
+	Command, HealCommand string
+}
+
+// Server identifies a server.
+type Server struct {
+	// Name is its server_name, Address the IP address and port that clients connect to.
+	Name, Address string
+}
+
+// Heal undoes a fault.
+type Heal func() error
+
+// Fault is one way to break a server.
+type Fault struct {
+	// Name is a verb, such as "kill".
+	Name string
+	// Begin breaks the server.
+	Begin func(Server) (Heal, error)
+}
+
+// platform implements the built-in faults.
+type platform interface {
+	kill(Server) (Heal, error)
+	pause(Server) (Heal, error)
+	partition(Server) (Heal, error)
+}
+
+// commandMax bounds the time of one external command.
+const commandMax = time.Minute
+
+// Prepare returns the selected faults. It fails, before anything is broken, if one of the servers cannot be located.
+func Prepare(o Options, servers []Server) ([]Fault, error) {
+	var faults []Fault
+	if o.Command != "" {
+		faults = append(faults, Fault{"break", func(s Server) (Heal, error) {
+			return func() error { return shell(o.HealCommand, s) }, shell(o.Command, s)
+		}})
+	}
+	if !o.Kill && !o.Pause && !o.Partition {
+		return faults, nil
+	}
+	locate := newProcesses
+	if len(o.Containers) > 0 {
+		locate = newContainers
+	}
+	p, err := locate(o, servers)
+	if err != nil {
+		return nil, err
+	}
+	if o.Kill {
+		faults = append(faults, Fault{"kill", p.kill})
+	}
+	if o.Pause {
+		faults = append(faults, Fault{"pause", p.pause})
+	}
+	if o.Partition {
+		faults = append(faults, Fault{"partition", p.partition})
+	}
+	return faults, nil
+}
+
+// shell runs a command of the user. Its output is not captured, because it may start a server that outlives this process.
+func shell(command string, s Server) error {
+	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	defer cancel()
+	c := exec.CommandContext(ctx, "sh", "-c", command)
+	c.Env, c.Stdout, c.Stderr = append(os.Environ(), "LEADER="+s.Name), os.Stderr, os.Stderr
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("%s: %w", command, err)
+	}
+	return nil
+}
+
+// output runs a program and returns its standard output.
+func output(program string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, program, args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, bytes.TrimSpace(exit.Stderr))
+	}
+	return out, err
+}
+
+// run runs a program and discards its standard output.
+func run(program string, args ...string) error {
+	_, err := output(program, args...)
+	return err
+}

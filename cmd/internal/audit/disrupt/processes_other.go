@@ -1,0 +1,9 @@
+//go:build !linux
+
+package disrupt
+
+import "errors"
+
+func newProcesses(Options, []Server) (platform, error) {
+	return nil, errors.New("the processes of servers can be located on Linux only: use --container, or --fault and --heal")
+}
