@@ -41,6 +41,8 @@ const (
 	ResetConsumer Kind = 9
 	// ResetStream deletes or restores a stream, after which its sequences may be used again.
 	ResetStream Kind = 10
+	// ConsumerInfo reads the state of a consumer. Result: At, the sequence up to which all messages are acknowledged.
+	ConsumerInfo Kind = 11
 )
 
 // String names the kind in the words of the API.
@@ -66,6 +68,8 @@ func (k Kind) String() string {
 		return "reset-consumer"
 	case ResetStream:
 		return "reset-stream"
+	case ConsumerInfo:
+		return "consumer-info"
 	default:
 		return "invalid"
 	}

@@ -2,6 +2,7 @@ package witness
 
 import (
 	"slices"
+	"sort"
 
 	"weir/linearizability/history"
 )
@@ -43,19 +44,30 @@ func (s *search) findRedeliveries() {
 	}
 }
 
-// findDropped reports messages that left a work queue although no worker sent an ack for them.
+// findDropped reports messages of a work queue that count as done although no worker sent an ack for them, or before one did.
 func (s *search) findDropped() {
 	if !s.Drained {
 		return
 	}
-	acked := map[uint64]bool{}
+	firstAck := map[uint64]*Op{}
+	var floors []*Op // the infos that reported a higher ack floor than any before
 	for _, op := range s.ops {
-		if op.Kind == history.Ack {
-			acked[op.At] = true
+		if op.Kind == history.Ack && (firstAck[op.At] == nil || op.Call < firstAck[op.At].Call) {
+			firstAck[op.At] = op
+		}
+		if op.Kind == history.ConsumerInfo && (len(floors) == 0 || op.At > floors[len(floors)-1].At) {
+			floors = append(floors, op)
 		}
 	}
 	for _, op := range s.ops {
-		if op.wrote() && !acked[op.Seq] && !s.removable(op, history.Never) {
+		if !op.wrote() || s.removable(op, history.Never) {
+			continue
+		}
+		ack, i := firstAck[op.Seq], sort.Search(len(floors), func(i int) bool { return floors[i].At >= op.Seq })
+		if i < len(floors) && (ack == nil || floors[i].Return < ack.Call) {
+			s.report(FloorAhead, op, floors[i])
+		}
+		if ack == nil {
 			s.report(Dropped, op)
 		}
 	}

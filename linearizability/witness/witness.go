@@ -20,7 +20,7 @@ type Op struct {
 	history.Record
 	// Server is the name of the server that the client was connected to.
 	Server string
-	// Consumer names the consumer of a Deliver, Ack or ResetConsumer.
+	// Consumer names the consumer of a Deliver, Ack, ResetConsumer or ConsumerInfo.
 	Consumer string
 	// Attempt is the delivery count of a Deliver, from 1.
 	Attempt uint64
@@ -77,6 +77,8 @@ const (
 	Recounted Class = "delivery not counted"
 	// Dropped: an acknowledged publish to a work queue that was drained without any worker acknowledging the message.
 	Dropped Class = "lost job"
+	// FloorAhead: a publish to a work queue, and a consumer info that counts the message as acknowledged before any ack was sent.
+	FloorAhead Class = "ack floor ahead"
 )
 
 // Finding is one violation.

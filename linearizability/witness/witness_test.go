@@ -12,7 +12,7 @@ import (
 
 func op(kind history.Kind, subject string, seq uint64, changes ...func(*Op)) *Op {
 	o := &Op{Record: history.Record{Kind: kind, Outcome: history.OK, Subject: subject, Seq: seq, Value: seq}}
-	if kind == history.Ack || kind == history.DeleteMsg {
+	if kind == history.Ack || kind == history.DeleteMsg || kind == history.ConsumerInfo {
 		o.At, o.Seq = seq, 0
 	}
 	for _, change := range changes {
@@ -54,6 +54,7 @@ func TestFind(t *testing.T) {
 		{"requested before the ack", Stream{}, []*Op{op(deliver, "a", 1), op(ack, "", 1), op(deliver, "a", 1, again, early)}, ""},
 		{"new consumer", Stream{}, []*Op{op(deliver, "a", 1), op(ack, "", 1), op(history.ResetConsumer, "", 0), op(deliver, "a", 1)}, ""},
 		{"recounted", Stream{}, []*Op{op(deliver, "a", 1), op(deliver, "a", 1)}, "delivery not counted 0 1"},
+		{"floor", Stream{Drained: true}, []*Op{op(put, "a", 1), op(history.ConsumerInfo, "", 1), op(ack, "", 1)}, "ack floor ahead 0 1"},
 		{"dropped", Stream{Drained: true}, []*Op{op(put, "a", 1), op(put, "a", 2), op(ack, "", 2)}, "lost job 0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -66,7 +67,7 @@ func TestFind(t *testing.T) {
 				for _, o := range f.Proof {
 					got += fmt.Sprint(" ", slices.Index(c.ops, o))
 				}
-				if alone := Find(f.Proof, c.stream); len(alone) != 1 || alone[0].Class != f.Class {
+				if alone := Find(f.Proof, c.stream); len(alone) == 0 || alone[0].Class != f.Class {
 					t.Errorf("the proof alone gives %v", alone)
 				}
 			}

@@ -21,6 +21,8 @@ type client struct {
 	workload *workload
 	number   int
 	server   string
+	position int // of that server, among servers
+	servers  int
 	rng      *rand.Rand
 	js       jetstream.JetStream
 	stream   jetstream.Stream
@@ -36,8 +38,7 @@ const impatience = 300 * time.Millisecond
 
 // work makes requests until ctx ends or the log is full.
 func (c *client) work(ctx context.Context) {
-	meanPause := time.Second * time.Duration(c.load.Clients*len(c.load.Workloads)) / time.Duration(c.load.Rate)
-	for sleep(ctx, time.Duration(c.rng.Int64N(int64(2*meanPause)+1))) && !c.log.Full() {
+	for sleep(ctx, c.pause()) && !c.log.Full() {
 		// Clients are numbered across the servers, so each server of an odd-sized cluster gets patient and impatient ones.
 		limit := answerMax
 		if c.number%2 == 0 {
@@ -45,8 +46,10 @@ func (c *client) work(ctx context.Context) {
 		}
 		request, cancel := context.WithTimeout(ctx, limit)
 		switch key, choice := c.rng.IntN(c.load.Keys), c.rng.IntN(10); {
-		case choice < 4:
+		case choice < 4 && c.mayWrite():
 			c.publish(request, key)
+		case c.consumer != nil && choice == 8:
+			c.ackFloor(request)
 		case c.consumer != nil:
 			c.takeJobs(request, 2, choice == 9)
 		case choice == 9:
@@ -56,6 +59,26 @@ func (c *client) work(ctx context.Context) {
 		}
 		cancel()
 	}
+}
+
+// pause draws the time until the next request. Half of the pauses end on a beat that all clients share, so that requests race even at
+// a low rate.
+func (c *client) pause() time.Duration {
+	mean := max(int64(time.Second)*int64(c.load.Clients*len(c.load.Workloads))/int64(c.load.Rate), 1)
+	pause := mean/2 + c.rng.Int64N(mean)
+	if c.rng.IntN(2) == 0 {
+		pause += mean/2 - (c.log.Now()+pause)%mean
+	}
+	return time.Duration(pause)
+}
+
+// writeTurn is how long the bucket is written through one server.
+const writeTurn = 7 * time.Second
+
+// mayWrite reports whether the client writes at the moment. The bucket is written through one server at a time: a leader that is cut off
+// may hold reads back behind its own pending writes, and would never show that they are stale.
+func (c *client) mayWrite() bool {
+	return c.workload.kind != bucketWorkload || int(c.log.Now()/int64(writeTurn))%c.servers == c.position
 }
 
 func (c *client) begin(kind history.Kind) *witness.Op {
@@ -69,10 +92,13 @@ func (c *client) publish(ctx context.Context, key int) {
 	op := c.begin(history.Publish)
 	op.Subject = c.subject(key)
 	options := []jetstream.PublishOpt{jetstream.WithRetryAttempts(0)}
-	switch choice := c.rng.IntN(4); {
+	switch choice := c.rng.IntN(5); {
 	case choice == 0 && c.workload.kind != queueWorkload:
 		op.ExpectSubject = history.Expected{Set: true, Seq: c.workload.newest[key].Load()}
 		options = append(options, jetstream.WithExpectLastSequencePerSubject(op.ExpectSubject.Seq))
+	case choice == 2 && c.workload.kind == streamWorkload:
+		op.ExpectLast = history.Expected{Set: true, Seq: c.workload.last.Load()}
+		options = append(options, jetstream.WithExpectLastSequence(op.ExpectLast.Seq))
 	case c.workload.kind == streamWorkload:
 		c.ids++
 		id := c.ids
@@ -88,6 +114,7 @@ func (c *client) publish(ctx context.Context, key int) {
 		if op.Seq, op.Duplicate = ack.Sequence, ack.Duplicate; !ack.Duplicate {
 			op.Value = op.ID
 			c.workload.newest[key].Store(op.Seq)
+			c.workload.last.Store(op.Seq)
 		}
 	} else if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && tap.Refusal(op, refusal) == history.Rejected {
 		c.log.End(op, history.Rejected)

@@ -55,6 +55,7 @@ type workload struct {
 	config  jetstream.StreamConfig
 	prefix  string          // of its subjects
 	newest  []atomic.Uint64 // by key, the sequence that a client saw most recently
+	last    atomic.Uint64   // the same for the whole stream
 	clients []*client
 }
 
@@ -132,6 +133,7 @@ func (s *session) addClients(ctx context.Context, w *workload, first int) error 
 		}
 		c := &client{
 			log: s.log, load: &s.options.Load, workload: w, js: js, number: first + i, server: server.Name,
+			position: i % len(s.servers), servers: min(len(s.servers), s.options.Load.Clients),
 			rng: rand.New(rand.NewPCG(s.options.Load.Seed, uint64(first+i))),
 		}
 		w.clients = append(w.clients, c)

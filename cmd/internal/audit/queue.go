@@ -44,6 +44,15 @@ func (c *client) takeJobs(ctx context.Context, n int, abandon bool) {
 	}
 }
 
+// ackFloor reads the sequence up to which the consumer has all acks.
+func (c *client) ackFloor(ctx context.Context) {
+	op := c.begin(history.ConsumerInfo)
+	if info, err := c.consumer.Info(ctx); err == nil {
+		c.log.End(op, history.OK)
+		op.Consumer, op.At = workers, info.AckFloor.Stream
+	}
+}
+
 // drain works until the consumer reports that nothing is left.
 func (c *client) drain() error {
 	return persist(func(ctx context.Context) error {

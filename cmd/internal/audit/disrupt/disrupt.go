@@ -80,7 +80,30 @@ func Prepare(o Options, servers []Server) ([]Fault, error) {
 	if o.Partition {
 		faults = append(faults, Fault{"partition", p.partition})
 	}
+	if o.Pause && o.Partition && len(o.Containers) == 0 { // No client could ask a container that is cut off.
+		faults = append(faults, Fault{"pause and partition", func(s Server) (Heal, error) { return pauseCutOff(p, s) }})
+	}
 	return faults, nil
+}
+
+// unawareFor is how long a server stays cut off after it has resumed.
+const unawareFor = time.Second
+
+// pauseCutOff pauses a server and lets it resume behind a partition. A leader then serves clients without knowing that it was replaced.
+func pauseCutOff(p platform, s Server) (Heal, error) {
+	resume, err := p.pause(s)
+	if err != nil {
+		return nil, err
+	}
+	reconnect, err := p.partition(s)
+	if err != nil {
+		return nil, errors.Join(err, resume())
+	}
+	return func() error {
+		err := resume()
+		time.Sleep(unawareFor)
+		return errors.Join(err, reconnect())
+	}, nil
 }
 
 // shell runs a command of the user. Its output is not captured, because it may start a server that outlives this process.

@@ -107,6 +107,8 @@ func sentence(f witness.Finding) string {
 		return did + ". The message was acknowledged, and it is gone"
 	case witness.Dropped:
 		return did + ". The queue has no work left, but no worker ever acknowledged this message"
+	case witness.FloorAhead:
+		return fmt.Sprintf("%s, but no worker had acknowledged message %d", did, first.Seq)
 	case witness.Conflict:
 		return fmt.Sprintf("%s, but a different %s", did, shown(first))
 	case witness.Overwritten:
@@ -155,6 +157,8 @@ func what(op *witness.Op) string {
 		return fmt.Sprintf("was told that stream %s ends at sequence %d", op.Stream, op.Seq)
 	case history.Deliver:
 		return fmt.Sprintf("got %s from consumer %s as delivery %d", result, op.Consumer, op.Attempt)
+	case history.ConsumerInfo:
+		return fmt.Sprintf("was told that consumer %s has acks for all messages up to %d", op.Consumer, op.At)
 	case history.Ack:
 		return fmt.Sprintf("acknowledged message %d and got a confirmation", op.At)
 	}
