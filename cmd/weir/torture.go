@@ -23,7 +23,7 @@ func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, hostile := "", false
 	c := &cobra.Command{
-		Use:   "torture",
+		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
 		Short: "Run a real cluster under clients and faults, and judge what the clients saw",
 		Long: "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +
 			"lets clients of nats.go publish, read, use a bucket, watch it and consume, while servers are killed, paused, cut\n" +
@@ -34,12 +34,12 @@ func tortureCommand() *cobra.Command {
 			"The seed draws the schedule of faults; processes, network and disk are real, so equal seeds do not make equal runs.\n" +
 			"A server that ends by itself ends the faults. Ends with exit code 1 when something is wrong; then history.jsonl, the\n" +
 			"logs of the servers and Porcupine's pictures are in the directory.\n\n" +
-			"With --hostile there are no faults, but clients of another account that try to exhaust the servers. The run compares\n" +
+			programHelp + "With --hostile there are no faults, but clients of another account that try to exhaust the servers. The run compares\n" +
 			"what the first account gets done with them and without: it must keep half of its throughput, and its 99th percentile\n" +
 			"may grow to five times as much. The hostile clients are a process of a lower priority: a real attacker has a machine\n" +
 			"of his own, so the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(nemesis.Kinds(), " "),
-		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
+		Args: programArgs,
+		RunE: func(c *cobra.Command, program []string) error {
 			self, err := os.Executable()
 			if err != nil {
 				return fmt.Errorf("find the program to start: %w", err)
@@ -54,10 +54,10 @@ func tortureCommand() *cobra.Command {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			// A first signal ends the faults early; a second one ends everything at once.
-			go func() {
-				<-ctx.Done()
-				stop()
-			}()
+			context.AfterFunc(ctx, stop)
+			if len(program) > 0 {
+				return withProgram(ctx, o, program)
+			}
 			if hostile {
 				return withHostileClients(ctx, o, []string{self, c.Name(), attackName})
 			}

@@ -1,0 +1,41 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/torture"
+	"weir/cmd/internal/trial"
+)
+
+const programHelp = `With a PROGRAM, that is the only client. It finds the servers in NATS_URL, and faults aim at the streams that it creates. After
+--duration everything heals. The run ends when the program does, and with its exit code. See weir help testing.
+
+`
+
+// programArgs accepts arguments only after "--".
+func programArgs(c *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return nil
+	case c.ArgsLenAtDash() != 0:
+		return errors.New(`put "--" before the program: weir torture -- ./my-program`)
+	case c.Flags().Changed("hostile") || c.Flags().Changed("history"):
+		return errors.New("--hostile and --history cannot be used with a program")
+	}
+	return nil
+}
+
+// withProgram runs a program of the user against a cluster under faults.
+func withProgram(ctx context.Context, o torture.Options, program []string) error {
+	code, err := trial.Run(ctx, trial.Options{Program: program, Cluster: o.Cluster, Nemesis: o.Nemesis, Duration: o.Duration, Out: os.Stderr})
+	if err == nil && code != 0 {
+		return exitCode(code)
+	}
+	return err
+}
