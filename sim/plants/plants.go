@@ -9,6 +9,7 @@
 //	nodes: 3                                       (servers that it takes to show; default 1)
 //	seed: 17                                       (a seed that is known to catch it; optional)
 //	plans: ordinary                                (runs are those of the same seeds without a fault; optional)
+//	scope: propose,timeout                         (a scope in which "weir sim --exhaust" finds it; optional)
 //	with: OTHER                                    (the edits of another plant are active as well; optional)
 //
 //	=== node/replica/advance.go
@@ -50,6 +51,8 @@ type Plant struct {
 	Nodes int
 	// Seed is known to catch it; -1 if none is.
 	Seed int64
+	// Scope is a scope in which the exhaustive search of package sim/exhaust finds it; "" if there is none.
+	Scope string
 	// With names plants whose edits are active together with this one.
 	With []string
 	// Ordinary says that no plan is made for it: its runs are those of the same seeds without a fault, with all their features.
@@ -128,6 +131,8 @@ func (p *Plant) setting(line string) error {
 		if p.Ordinary = value == "ordinary"; !p.Ordinary {
 			return fmt.Errorf("plans can be %q only", "ordinary")
 		}
+	case "scope":
+		p.Scope = value
 	case "with":
 		p.With = strings.Fields(value)
 	default:
