@@ -64,3 +64,32 @@ func TestBudgetIsKept(t *testing.T) {
 		t.Fatalf("%d runs counted, %d made, the budget is 10", runs, count)
 	}
 }
+
+func lives(p *plan.Plan) []plan.Life {
+	if p.Lives == nil {
+		return nil
+	}
+	return p.Lives.Messages
+}
+
+// TestOperationsThatOnlyFillTheLogAreLeftOut shrinks a failure that needs a checkpoint, which no removal alone can make small.
+func TestOperationsThatOnlyFillTheLogAreLeftOut(t *testing.T) {
+	p := plan.Generate(2, plan.Options{})
+	p.Node.CheckpointBytes = 2000
+	small, _ := Shrink(p, "broken", 600, func(p *plan.Plan) string {
+		if 100*len(p.Ops) >= p.Node.CheckpointBytes {
+			return "broken"
+		}
+		return ""
+	})
+	if faults, ops := Size(small); faults != 0 || ops > 3 {
+		t.Errorf("%d faults and %d operations are left", faults, ops)
+	}
+}
+
+func TestSizeCountsSideWorkloads(t *testing.T) {
+	p := &plan.Plan{Ops: make([]plan.Op, 2), Gone: 1, Queues: []plan.Queue{{Count: 10}}, Medley: &plan.Medley{Steps: make([]uint64, 3)}}
+	if faults, ops := Size(p); faults != 1 || ops != 2+1+10+1+3 {
+		t.Errorf("got %d faults and %d operations", faults, ops)
+	}
+}
