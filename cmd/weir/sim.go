@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/campaign"
 	"weir/cmd/weir/simdriver"
 )
 
@@ -25,15 +26,19 @@ func simCommand() *cobra.Command {
 			"the exit code 0; or each failing seed is named with the one command that replays it, and the exit code is 1.\n\n" +
 			"With --plant NAME the server carries a deliberate fault: the run ends with \"caught by seed S\" and exit code\n" +
 			"0 as soon as a seed fails, or with \"not caught\" and exit code 1. Faults that are patches of the source are built\n" +
-			"first, which takes Go and a checkout; --plant all tries every one of them on all seeds and prints a table.",
+			"first, which takes Go and a checkout; --plant all tries every one of them on all seeds and prints a table.\n\n" +
+			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help searching.",
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			if swarm != "on" && swarm != "off" {
 				return fmt.Errorf("--swarm is on or off, not %q", swarm)
 			}
 			o.Swarm, o.Args = swarm == "on", os.Args[1:]
 			debug.SetGCPercent(simGCPercent)
 			runtime.MemProfileRate = 0 // nobody asks for the profile, whose stacks become more and more with the seeds
+			if o.Campaign != "" && !c.Flags().Changed("seeds") {
+				o.Seeds = 0
+			}
 			if code := simdriver.Main(*o, os.Stdout); code != 0 {
 				return exitCode(code)
 			}
@@ -59,5 +64,27 @@ func simCommand() *cobra.Command {
 	flags.StringVar(&o.Site, "site", "", "write the explorer to this folder, for any web server to publish")
 	flags.StringVar(&o.Dir, "dir", "", "where the smaller plan of the first failing seed is written (default: a temporary directory)")
 	flags.BoolVar(&o.Panic, "panic", false, "let a panic of the server end the process with its stack")
+	addSearchFlags(c, o)
 	return c
+}
+
+// addSearchFlags adds the flags of campaigns, exhaustive search and shrinking, and the hidden command that campaigns start.
+func addSearchFlags(c *cobra.Command, o *simdriver.Options) {
+	flags := c.Flags()
+	flags.StringVar(&o.Campaign, "campaign", "", "run or resume a coverage-guided campaign in this `directory`, which gets a report.html")
+	flags.DurationVar(&o.Duration, "duration", 0, "with --campaign: stop after this time (default: at Ctrl-C, or after --seeds runs)")
+	flags.StringVar(&o.Exhaust, "exhaust", "", "check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
+	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
+	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the plan that catches it; with --plant known, print the sizes for all")
+	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink")
+	c.AddCommand(&cobra.Command{
+		Use:    simdriver.WorkerCommand,
+		Short:  "Run the plans of a campaign from the standard input",
+		Hidden: true,
+		RunE: func(*cobra.Command, []string) error {
+			debug.SetGCPercent(simGCPercent)
+			runtime.MemProfileRate = 0
+			return campaign.Serve(os.Stdin, os.Stdout)
+		},
+	})
 }

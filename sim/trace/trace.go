@@ -103,6 +103,8 @@ type Trace struct {
 	Records []Record
 	// Events counts all records.
 	Events uint64
+	// Observe, if not nil, is called for each record.
+	Observe func(code Code, a, b uint64)
 
 	hash uint64
 }
@@ -116,6 +118,9 @@ func (t *Trace) Add(code Code, a, b uint64, data []byte) {
 	h = mix(h ^ b)
 	h = hashBytes(h, data)
 	t.hash = h
+	if t.Observe != nil {
+		t.Observe(code, a, b)
+	}
 	if t.Keep && len(t.Records) < RecordsMax {
 		r := Record{At: at, Code: code, A: a, B: b}
 		if len(data) > 0 {

@@ -53,6 +53,14 @@ type Options struct {
 	Hash, Twice bool
 	// ListPlants prints the planted faults, a name and what it does a line.
 	ListPlants bool
+	// Shrink also shrinks the plans that catch planted faults.
+	Shrink bool
+	// Exhaust is the scope of an exhaustive search, or "all"; "" is no search. StatesMax bounds it.
+	Exhaust   string
+	StatesMax int
+	// Campaign is the directory of a campaign to run or resume; "" is none. It ends after Duration or Seeds runs, where these are not 0.
+	Campaign string
+	Duration time.Duration
 	// Panic lets a panic of the node end the process with its stack.
 	Panic bool
 	// Dir is where a failing plan and its pictures are written; "" means a directory for temporary files.
@@ -97,6 +105,10 @@ func simulate(o *Options, stdout io.Writer) int {
 		fmt.Fprintf(stdout, "weir sim: there is no profile %q for %d nodes, there are %s\n", o.Profile, o.Nodes,
 			strings.Join(plan.Profiles(o.Nodes), ", "))
 		return 2
+	case o.Exhaust != "":
+		return searchScopes(o, stdout)
+	case o.Campaign != "":
+		return runCampaign(o, stdout)
 	case o.Replay != "":
 		return replay(o, stdout)
 	default:
@@ -219,6 +231,9 @@ func sweep(o *Options, stdout io.Writer) int {
 		return true
 	})
 	if o.Plant != "" {
+		if caught && o.Shrink {
+			keep(o, first, stdout)
+		}
 		if caught {
 			fmt.Fprintf(stdout, "caught by seed %d\n", first.seed)
 			return 0
@@ -276,9 +291,8 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 		return
 	}
 	class := out.result.Class()
-	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, func(p *plan.Plan) string {
-		return sim.Run(p, sim.Options{}).Class()
-	})
+	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, classOf)
+	faults, ops := shrink.Size(small)
 	recorded, result := recording.Run(small, sim.Options{})
 	base := filepath.Join(dir, fmt.Sprintf("%s-%d", class, out.seed))
 	err = errors.Join(
@@ -296,7 +310,7 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 		return
 	}
 	fmt.Fprintf(stdout, "seed %d shrunk in %d runs to %d operations and %d faults: weir sim --replay %s.json\n",
-		out.seed, runs, len(small.Ops), len(small.Faults), base)
+		out.seed, runs, ops, faults, base)
 }
 
 // replay runs one plan and shows what happened.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"weir/sim/crash"
+	"weir/sim/plan"
 	"weir/sim/plants"
 )
 
@@ -40,6 +41,10 @@ func planted(o *Options, stdout io.Writer) int {
 		return 2
 	case !plants.Built && (survey || p.Patched()):
 		return runPlantedBuild(o, stdout)
+	case survey && o.Exhaust != "":
+		return searchPlants(o, stdout)
+	case survey && o.Shrink:
+		return shrinkPlants(o, stdout)
 	case survey:
 		return surveyPlants(o, stdout)
 	case p.Checker == byTests:
@@ -104,13 +109,8 @@ func buildPlanted() (string, error) {
 // plantedSource writes the source with all plants into bin/_planted of the checkout that the working directory belongs to. It returns the
 // checkout's root, and the description of the source that `go build -overlay` takes.
 func plantedSource() (root, overlay string, err error) {
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Path}}\n{{.Dir}}").Output()
-	if err != nil {
-		return "", "", fmt.Errorf("go list: %w", err)
-	}
-	module, root, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	if module != "weir" {
-		return "", "", fmt.Errorf("the working directory belongs to module %q", module)
+	if root, err = checkout(); err != nil {
+		return "", "", err
 	}
 	files, err := plants.Overlay(func(name string) (string, error) {
 		data, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(name)))
@@ -128,6 +128,19 @@ func plantedSource() (root, overlay string, err error) {
 	}
 	overlay, err = writeOverlay(dir, root, files)
 	return root, overlay, err
+}
+
+// checkout returns the root of the checkout of Weir that the working directory belongs to.
+func checkout() (string, error) {
+	out, err := exec.Command("go", "list", "-m", "-f", "{{.Path}}\n{{.Dir}}").Output()
+	if err != nil {
+		return "", fmt.Errorf("go list: %w", err)
+	}
+	module, root, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	if module != "weir" {
+		return "", fmt.Errorf("the working directory belongs to module %q", module)
+	}
+	return root, nil
 }
 
 // writeOverlay writes the files into dir, and returns the name of the description that `go build -overlay` takes.
@@ -179,6 +192,7 @@ type row struct {
 	seeds, caught uint64
 	first         uint64
 	checker       string
+	plan          *plan.Plan // of the first seed
 }
 
 func (r *row) text(p *plants.Plant) string {
@@ -210,8 +224,11 @@ func surveyPlant(o *Options, p *plants.Plant) row {
 	try := func(from, seeds uint64) {
 		options.From, options.Seeds = from, seeds
 		spread(&options, func(out outcome) bool {
+			if r.caught == 0 {
+				r.plan = out.result.Plan
+			}
 			r.add(out.seed, out.result.Class())
-			return !single || r.caught == 0
+			return !single && !o.Shrink || r.caught == 0
 		})
 	}
 	if single {
