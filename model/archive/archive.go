@@ -1,11 +1,10 @@
-// Package archive is the form in which a stream leaves a server and enters one: what `nats stream backup` stores.
+// Package archive reads and writes stream backups, as stored by `nats stream backup`.
 //
-// An archive is a stream of S2 frames. What they hold begins with Magic and continues with entries: the state of the
-// stream, its consumers, its messages in ascending order, and an empty entry as the end. It is the form of the reference
-// server since 2.15, so each takes the archives of the other.
+// An archive is an S2-compressed stream. Its content is Magic followed by entries: the stream's state, its consumers, its messages in
+// ascending order, and an empty terminator. nats-server uses the same format since 2.15, so archives are interchangeable.
 //
-// The package writes archives in pieces and reads them in pieces, with bounded memory. It trusts nothing that it reads:
-// sizes are bounded before memory is taken for them, and what breaks the form is ErrMalformed.
+// Reading and writing are incremental and use bounded memory. Input is untrusted: sizes are checked before allocating, and any violation of
+// the format is ErrMalformed.
 package archive
 
 import (
@@ -37,10 +36,10 @@ const (
 	DocumentBytesMax = 64 << 20
 )
 
-// ErrMalformed says that bytes are not an archive, or are cut off or damaged.
+// ErrMalformed is returned for input that is not an archive, or is truncated or corrupt.
 var ErrMalformed = errors.New("malformed archive")
 
-// Message is a stored message. The slices are valid as long as the source says.
+// Message is a stored message. It does not own its slices.
 type Message struct {
 	// Seq is the sequence in the stream, Time the unix nanoseconds at which it was stored.
 	Seq  uint64
@@ -51,16 +50,16 @@ type Message struct {
 
 // Consumer is a consumer with its state.
 type Consumer struct {
-	// Name is the name among the consumers of the stream, also that of an ephemeral one.
+	// Name is the consumer's name. Ephemeral consumers have one too.
 	Name string
 	// Config is the configuration as it was stored.
 	Config *jsapi.ConsumerConfig
-	// Progress is what it has delivered and what is not acknowledged.
+	// Progress is its delivery state.
 	Progress consumer.Progress
 }
 
-// AppendStart appends what precedes the first entry, the state of the stream included. state.Consumers has to be the
-// number of consumers that follow; now is the time of the archive in unix nanoseconds.
+// AppendStart appends Magic and the stream's state. state.Consumers must equal the number of consumers that follow. now is the time of the
+// backup in Unix nanoseconds.
 func AppendStart(dst []byte, state *jsapi.StreamState, now int64) []byte {
 	dst = append(dst, Magic...)
 	return appendEntry(dst, &Message{Subject: []byte(stateName), Time: now, Payload: jsapi.AppendJSON(nil, state)})
@@ -77,7 +76,7 @@ func AppendConsumer(dst []byte, c *Consumer, now int64) []byte {
 // AppendMessage appends a message.
 func AppendMessage(dst []byte, m *Message) []byte { return appendEntry(dst, m) }
 
-// AppendEnd appends the entry that tells a complete archive from one that was cut off.
+// AppendEnd appends the terminator, which distinguishes a complete archive from a truncated one.
 func AppendEnd(dst []byte) []byte { return appendEntry(dst, &Message{}) }
 
 // appendEntry appends: length of the name, time (signed), sequence, lengths of header and payload, all varints; then name,
@@ -93,7 +92,7 @@ func appendEntry(dst []byte, m *Message) []byte {
 	return append(dst, m.Payload...)
 }
 
-// entryHead is what precedes the name of an entry.
+// entryHead is the header of an entry.
 type entryHead struct {
 	time                  int64
 	seq                   uint64
@@ -102,7 +101,7 @@ type entryHead struct {
 
 func (h *entryHead) size() uint64 { return h.name + h.header + h.payload }
 
-// parseHead reads the head of the entry at data[0]. It returns 0 when data ends before the head does.
+// parseHead parses the header at the start of data and returns its length, or 0 if it is incomplete.
 func parseHead(data []byte) (h entryHead, n int, err error) {
 	uvarint := func() (v uint64) {
 		if err != nil || n < 0 {
@@ -126,7 +125,7 @@ func parseHead(data []byte) (h entryHead, n int, err error) {
 	return h, n, nil
 }
 
-// takeVarint notes that a varint of so many bytes was read at n; n becomes -1 when the data ended within it.
+// takeVarint advances n past a varint of size bytes, or sets it to -1 if the varint is incomplete.
 func takeVarint[T int64 | uint64](v T, size int, n *int, err *error) T {
 	switch {
 	case size > 0:

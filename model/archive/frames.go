@@ -8,8 +8,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// The S2 framing: a frame is its kind (1 byte), its length (3 bytes, little-endian) and its content. That of data begins
-// with the masked CRC-32C of the plain bytes.
+// An S2 frame is its kind (1 byte), its length (3 bytes, little-endian) and its content. The content of a data frame starts with the masked
+// CRC-32C of the uncompressed bytes.
 const (
 	frameCompressed = 0x00
 	framePlain      = 0x01
@@ -19,9 +19,9 @@ const (
 
 	frameHeadBytes = 4
 	frameSumBytes  = 4
-	// frameBytesMax bounds the plain bytes of a frame, by the definition of the format.
+	// frameBytesMax is the format's limit on the uncompressed size of a frame.
 	frameBytesMax = 4 << 20
-	// frameBytes is the plain bytes of the frames that are written.
+	// frameBytes is the uncompressed size of the frames that are written.
 	frameBytes = 256 << 10
 )
 
@@ -38,7 +38,7 @@ func frameSum(plain []byte) uint32 {
 	return (sum>>15 | sum<<17) + 0xa282ead8
 }
 
-// AppendFrameStart appends what a stream of frames begins with.
+// AppendFrameStart appends the S2 stream identifier.
 func AppendFrameStart(dst []byte) []byte {
 	return append(append(dst, frameStart, byte(len(startS2)), 0, 0), startS2...)
 }
@@ -67,8 +67,8 @@ func appendFrame(dst, plain []byte) []byte {
 	return dst
 }
 
-// takeFrame appends the plain bytes of the frame at data[0] to dst and returns the length of the frame, 0 when data ends
-// before it does. first says that it has to be the start of the stream.
+// takeFrame decompresses the frame at the start of data into dst and returns the frame's length, or 0 if it is incomplete. If first is set,
+// it must be the stream identifier.
 func takeFrame(dst, data []byte, first bool) ([]byte, int, error) {
 	if len(data) < frameHeadBytes {
 		return dst, 0, nil
@@ -88,6 +88,7 @@ func takeFrame(dst, data []byte, first bool) ([]byte, int, error) {
 	if kind == frameStart && string(body) != startS2 && string(body) != startSnappy {
 		return dst, 0, fmt.Errorf("%w: it is compressed in an unknown form", ErrMalformed)
 	}
+	// Identifiers, padding and indexes carry no data.
 	if kind > framePlain {
 		return dst, n, nil
 	}

@@ -13,8 +13,8 @@ type progressDocument struct {
 	AckFloor  pair `json:"ack_floor"`
 	// Pending are the messages that were delivered and not acknowledged, by their sequence.
 	Pending map[uint64]*pendingDocument `json:"pending,omitempty"`
-	// Redelivered says of messages that were delivered more than once how often that happened beyond the first time. 0 stands
-	// for a message whose only delivery reached nobody, which the reference server takes for delivered.
+	// Redelivered counts the deliveries of a message after the first. 0 means that its only delivery was released; nats-server reads that
+	// as delivered once.
 	Redelivered map[uint64]uint64 `json:"redelivered,omitempty"`
 	// Selected and Next are those of consumer.Progress. The reference server has no such members and ignores them.
 	Selected []uint64 `json:"weir_selected,omitempty"`
@@ -42,7 +42,7 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 			d.Redelivered[o.Seq] = max(o.Deliveries, 1) - 1
 		}
 	}
-	// A message that reached max_deliver is not pending any more; its deliveries are all that is left of it.
+	// A message that reached max_deliver is no longer pending. Only its delivery count remains.
 	for _, o := range p.Exhausted {
 		d.Redelivered[o.Seq] = max(o.Deliveries, 2) - 1
 	}

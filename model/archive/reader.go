@@ -20,25 +20,24 @@ type Batch struct {
 	Messages []Message
 	// Deleted are sequences of messages that came before and are not part of the stream.
 	Deleted []uint64
-	// More says that the next Read has something to do without another Feed.
+	// More is set if another Read can make progress without a Feed.
 	More  bool
 	bytes int
 }
 
-// Reader reads an archive that comes in pieces. The zero Reader is at the beginning of one. It keeps what it was fed and
-// has not read yet, and one frame or message besides.
+// Reader parses an archive incrementally. The zero value is ready to use. It buffers the unread input, plus one frame or message.
 type Reader struct {
-	packed []byte // frames
-	plain  []byte // what they held, from at on
+	packed []byte // unread input
+	plain  []byte // decompressed data; parsed up to at
 	at     int
 	opened bool // the first frame was read
 	form   form // nil before it is known
 	ended  bool // everything was read
 }
 
-// form reads the plain bytes of one kind of archive.
+// form parses the decompressed content of one archive format.
 type form interface {
-	// take reads what is at data[0] into b and returns its length, 0 when data ends before it does.
+	// take parses the entry at the start of data into b and returns its length, or 0 if it is incomplete.
 	take(data []byte, b *Batch) (int, error)
 	// done reports whether the archive is complete.
 	done() bool
@@ -50,8 +49,8 @@ func (r *Reader) Feed(data []byte) { r.packed = append(r.packed, data...) }
 // Waiting is the number of bytes that were fed and not read.
 func (r *Reader) Waiting() int { return len(r.packed) }
 
-// Read reads a part of what was fed: about BatchBytesMax, so that it takes a few milliseconds at most. The error is
-// ErrMalformed, and final.
+// Read parses about BatchBytesMax of the input, which takes a few milliseconds at most. After an error, which is ErrMalformed, the reader
+// is unusable.
 func (r *Reader) Read() (Batch, error) {
 	var b Batch
 	if r.at > 0 {
@@ -82,7 +81,7 @@ func (r *Reader) Read() (Batch, error) {
 	return b, nil
 }
 
-// Complete returns nil when the archive was read to its end, and otherwise why that is not so.
+// Complete returns an error unless the archive has been read to its end.
 func (r *Reader) Complete() error {
 	switch {
 	case r.ended:
@@ -93,7 +92,7 @@ func (r *Reader) Complete() error {
 	return fmt.Errorf("%w: it is cut off", ErrMalformed)
 }
 
-// open adds what the next frame holds to plain.
+// open decompresses the next frame into plain.
 func (r *Reader) open() error {
 	plain, n, err := takeFrame(r.plain, r.packed, !r.opened)
 	if err != nil {
@@ -124,10 +123,10 @@ func (r *Reader) takePart(b *Batch) (int, error) {
 	return n, err
 }
 
-// entries are those of an archive that begins with Magic.
+// entries parses the format that starts with Magic.
 type entries struct {
 	state     *jsapi.StreamState
-	consumers int    // that were read
+	consumers int    // number read so far
 	last      uint64 // sequence of the last message
 	complete  bool
 }

@@ -1,10 +1,9 @@
-// Package command is the vocabulary of what is replicated: a closed set of commands and their versioned binary form.
+// Package command defines the commands in the replicated log and their binary encoding.
 //
-// One Raft entry carries one batch: the leader's timestamp, a token that lets the proposer find the callers that wait
-// for results, and the commands that one step of the engine collected for the group, in order. Everything that a state
-// machine needs in order to apply a command travels in the batch, so that Apply depends on nothing else.
+// A Raft entry holds one batch: the leader's timestamp, a token with which the proposer finds the waiting callers, and the commands that
+// one engine step collected for the group. The batch contains everything needed to apply it.
 //
-// The package does not decide anything: validity of the values is the concern of the state machines.
+// Values are validated by the state machines, not here.
 package command
 
 import (
@@ -31,14 +30,13 @@ const HeaderSize = 1 + 8 + 8
 // that the server can be configured to accept (64 MiB each at most), with room for the framing.
 const BatchSizeMax = 128<<20 + 4096
 
-// ErrMalformed is returned for bytes that are not a batch of this version. Entries come from our own log, checksummed,
-// so that a malformed batch is a defect or damage, never input of a client.
+// ErrMalformed is returned for bytes that are not a valid batch.
 var ErrMalformed = errors.New("malformed command batch")
 
-// Kind tells commands apart. The values are part of the log format.
+// Kind is the type of a command. The values are part of the log format.
 type Kind uint8
 
-// The closed set of commands. The comments name the fields of Command that each kind uses.
+// The kinds of commands. Each comment lists the fields of Command, or the type of Args, that the kind uses.
 const (
 	// Publish stores a message: Subject, Header, Payload.
 	Publish Kind = 1
@@ -56,9 +54,9 @@ const (
 	Progress Kind = 7
 	// Term stops redelivery of a message: as Ack, and Reason.
 	Term Kind = 8
-	// Release takes back a delivery that reached nobody, so that it is delivered again with the same count: as Ack.
+	// Release undoes a delivery that no client received, so that it does not count: as Ack.
 	Release Kind = 9
-	// Tick lets the machine act on deadlines that the batch's time has passed: no fields.
+	// Tick runs the timers that are due at the batch's time: no fields.
 	Tick Kind = 10
 	// Purge removes many messages: PurgeArgs.
 	Purge Kind = 11
@@ -66,7 +64,7 @@ const (
 	DeleteMsg Kind = 12
 	// PutStream applies a configuration from the catalog to the stream: PutStreamArgs.
 	PutStream Kind = 13
-	// Reset has a consumer deliver again from a sequence on: Consumer, StreamSeq (0: after its ack floor).
+	// Reset restarts a consumer at a message: Consumer, StreamSeq (0: the first after its ack floor).
 	Reset Kind = 14
 
 	// Follow points a mirror at an incarnation of its origin: FollowArgs.
@@ -76,7 +74,7 @@ const (
 	Copy Kind = 16
 	// PublishBatch stores all messages of an atomic batch, or none: Atomic.
 	PublishBatch Kind = 17
-	// PublishFast takes a message of a fast batch: Fast, Subject, Header, Payload.
+	// PublishFast stores a message of a fast batch: Fast, Subject, Header, Payload.
 	PublishFast Kind = 18
 
 	// Fire stores the message that a due schedule produces: StreamSeq (the schedule), Due, Subject, Header, Payload. Without a subject
@@ -90,7 +88,7 @@ const (
 	FollowSource Kind = 25
 	// CopySource is like Copy for one of the stream's sources.
 	CopySource Kind = 26
-	// AckCopied ends what a consumer owes, as another stream has stored it: Consumer, StreamSeq (up to which).
+	// AckCopied acknowledges all messages up to one, after another stream has stored them: Consumer, StreamSeq.
 	AckCopied Kind = 27
 	// RestoreConsumer adds a consumer from an archive: RestoreConsumerArgs.
 	RestoreConsumer Kind = 30
@@ -108,7 +106,7 @@ const (
 	Settle Kind = 37
 	// PlaceStream moves or replaces one replica of a stream: PlaceStreamArgs.
 	PlaceStream Kind = 38
-	// FormCatalog notes that the catalog is held by all servers that were to found it: no fields.
+	// FormCatalog records that all founding servers have joined the catalog: no fields.
 	FormCatalog Kind = 39
 	// EndRestore finishes or aborts the restore of a stream: EndRestoreArgs.
 	EndRestore Kind = 47
@@ -117,13 +115,13 @@ const (
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
 // lists them. After decoding, the slices alias the batch.
 type Command struct {
-	// Kind says which fields count.
+	// Kind determines which fields are used.
 	Kind Kind
 	// Subject, Header and Payload are the published message; Header is empty or a NATS/1.0 block.
 	Subject, Header, Payload []byte
 	// Reason explains a Term.
 	Reason []byte
-	// Consumer is the incarnation id of a consumer.
+	// Consumer is the ID of a consumer.
 	Consumer uint64
 	// StreamSeq is the sequence of a message in this stream, and ConsumerSeq that of its delivery.
 	StreamSeq, ConsumerSeq uint64
@@ -145,7 +143,7 @@ type Command struct {
 	Origin Origin
 	// Atomic is an atomic batch.
 	Atomic Atomic
-	// Fast is the place of a message in a fast batch.
+	// Fast locates a message in its fast batch.
 	Fast Fast
 	// Args holds the arguments of the infrequent kinds. Its type is named after the kind: PurgeArgs for Purge, and so on.
 	Args Args
@@ -195,7 +193,7 @@ func AppendPublish(dst, subject, header, payload []byte) []byte {
 	return append(dst, payload...)
 }
 
-// AppendBatch appends a PublishBatch without building a Command. members is what AppendMember made; it is copied.
+// AppendBatch appends a PublishBatch without building a Command. members is the output of AppendMember.
 func AppendBatch(dst, id, members []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, byte(PublishBatch)), uint64(uvarintLen(len(id))+len(id)+len(members)))
 	return append(fields.AppendBytes(dst, id), members...)

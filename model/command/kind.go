@@ -2,7 +2,7 @@ package command
 
 import "fmt"
 
-// kindNames are the commands as operators read them in logs and errors.
+// kindNames are the names in logs and errors.
 var kindNames = map[Kind]string{
 	Publish: "publish", PutConsumer: "put consumer", DeleteConsumer: "delete consumer", Deliver: "deliver", Ack: "ack",
 	Nak: "nak", Progress: "progress", Term: "term", Release: "release", Tick: "tick", Purge: "purge",

@@ -35,7 +35,7 @@ func (m *Members) Next() (subject, header, payload []byte, ok bool) {
 // Done reports whether every message has been read and none was malformed.
 func (m *Members) Done() bool { return m.fields.Done() }
 
-// FastOp is what a message of a fast batch does. The values are those of the reply subjects of publishers.
+// FastOp is the operation of a message in a fast batch. The values are those in the publisher's reply subject.
 type FastOp uint8
 
 // The closed set of operations.
@@ -62,19 +62,19 @@ func (op FastOp) String() string {
 	return fmt.Sprintf("FastOp(%d)", uint8(op))
 }
 
-// Fast says which place a message has in a fast batch.
+// Fast holds the batch parameters of a message in a fast batch.
 type Fast struct {
 	// ID identifies the batch in its stream.
 	ID []byte
 	// Seq is the position of the message in the batch, from 1.
 	Seq uint64
-	// Flow is the largest number of messages that the publisher wants to have acknowledged at once.
+	// Flow is the publisher's maximum number of messages per acknowledgement.
 	Flow uint16
-	// Op is what the message does.
+	// Op is the operation.
 	Op FastOp
-	// GapOK says that the batch goes on after messages were lost on their way.
+	// GapOK is set if the batch continues after lost messages.
 	GapOK bool
-	// IdleNanos is for how long the batch stays open without a message; it counts in the first message.
+	// IdleNanos is the batch's idle timeout. Only the first message carries it.
 	IdleNanos int64
 }
 
@@ -101,7 +101,7 @@ func appendFast(dst []byte, c *Command) []byte {
 	return append(dst, c.Payload...)
 }
 
-// takeFast reads the members of a PublishFast.
+// takeFast decodes the body of a PublishFast.
 func (c *Command) takeFast(f *fields.Reader) {
 	op := f.Byte()
 	c.Fast.Op, c.Fast.GapOK = FastOp(op&^fastGapOK), op&fastGapOK != 0

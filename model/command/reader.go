@@ -7,7 +7,7 @@ import (
 	"weir/model/fields"
 )
 
-// Reader walks the commands of one batch without allocating. The zero Reader is empty.
+// Reader decodes the commands of one batch. It allocates only for kinds that have Args. The zero Reader is empty.
 type Reader struct {
 	rest    []byte
 	time    int64
@@ -32,7 +32,7 @@ func Read(batch []byte) (Reader, error) {
 // Time is the leader's timestamp of the batch in unix nanoseconds.
 func (r *Reader) Time() int64 { return r.time }
 
-// Token is the proposer's mark of the batch.
+// Token returns the proposer's identifier of the batch.
 func (r *Reader) Token() uint64 { return r.token }
 
 // Ordinal is the 0-based position of the command that the last Next returned.
@@ -65,7 +65,7 @@ func (r *Reader) Next(c *Command) bool {
 	return true
 }
 
-// take reads the members of the command's kind.
+// take decodes the body of a command of kind c.Kind.
 func (c *Command) take(f *fields.Reader) {
 	switch c.Kind {
 	case Publish:
@@ -106,7 +106,7 @@ func (c *Command) take(f *fields.Reader) {
 	}
 }
 
-// takeOptional reads what appendOptional wrote.
+// takeOptional decodes the output of appendOptional.
 func takeOptional(f *fields.Reader) uint64 {
 	if f.Len() == 0 {
 		return 0
@@ -114,12 +114,12 @@ func takeOptional(f *fields.Reader) uint64 {
 	return f.Uvarint()
 }
 
-// takeDelivery reads the members that name one delivery.
+// takeDelivery decodes the fields that identify a delivery.
 func (c *Command) takeDelivery(f *fields.Reader) {
 	c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint()
 }
 
-// Parse reads the command that Append wrote, alone. It fails with ErrMalformed.
+// Parse decodes a single command without a batch header. It fails with ErrMalformed.
 func Parse(data []byte) (Command, error) {
 	r := Reader{rest: data, ordinal: -1}
 	var c Command

@@ -95,10 +95,10 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Stop is why a Deliver handed out no more messages.
+// Stop is the reason why a Deliver command delivered no more messages.
 type Stop uint8
 
-// The reasons, in the order in which a state machine looks at them.
+// The reasons for stopping.
 const (
 	// StopCount: the request's count is reached.
 	StopCount Stop = iota

@@ -1,8 +1,7 @@
-// Package fields writes and reads the parts of our own binary forms: commands in the log, sections of checkpoints.
+// Package fields encodes and decodes the primitive fields of log commands and checkpoint sections.
 //
-// It promises that a reader never looks beyond its bytes, allocates nothing, and never takes a part for another once one
-// did not fit: a failure stays until the end, where one question to Done settles it. It says nothing about versions,
-// checksums or canonical form; those belong to the formats that are made of the parts.
+// A Reader never reads out of bounds and does not allocate. Its errors are sticky, so one call of Done at the end suffices. Versions and
+// checksums are left to the formats.
 package fields
 
 import "encoding/binary"
@@ -13,7 +12,7 @@ func AppendBytes(dst, b []byte) []byte {
 	return append(dst, b...)
 }
 
-// AppendText appends what AppendBytes appends for the bytes of a text.
+// AppendText is AppendBytes for a string.
 func AppendText(dst []byte, text string) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(text)))
 	return append(dst, text...)
@@ -27,7 +26,7 @@ func AppendBool(dst []byte, value bool) []byte {
 	return append(dst, 0)
 }
 
-// Reader takes the parts of a form in their order. After one that does not fit, all that it returns is zero or empty.
+// Reader decodes fields in order. After a failure every method returns a zero value.
 type Reader struct {
 	rest   []byte
 	failed bool
@@ -36,26 +35,26 @@ type Reader struct {
 // NewReader reads data. The reader keeps data, and the slices that it returns alias it.
 func NewReader(data []byte) Reader { return Reader{rest: data} }
 
-// Fail makes the reader fail: for values that are not what the form allows.
+// Fail marks the input as malformed.
 func (r *Reader) Fail() { r.rest, r.failed = nil, true }
 
-// Failed reports whether a part did not fit.
+// Failed reports whether the input is malformed.
 func (r *Reader) Failed() bool { return r.failed }
 
-// Done reports whether every part fitted and nothing is left.
+// Done reports whether all input was decoded successfully.
 func (r *Reader) Done() bool { return !r.failed && len(r.rest) == 0 }
 
 // Len is the number of bytes that are left; 0 after a failure.
 func (r *Reader) Len() int { return len(r.rest) }
 
-// Rest takes all that is left.
+// Rest reads the remaining bytes.
 func (r *Reader) Rest() []byte {
 	b := r.rest
 	r.rest = nil
 	return b
 }
 
-// Take takes n bytes.
+// Take reads n bytes.
 func (r *Reader) Take(n uint64) []byte {
 	if n > uint64(len(r.rest)) {
 		r.Fail()
@@ -66,10 +65,10 @@ func (r *Reader) Take(n uint64) []byte {
 	return b
 }
 
-// Bytes takes what AppendBytes or AppendText wrote.
+// Bytes reads the output of AppendBytes or AppendText.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uvarint()) }
 
-// Byte takes one byte.
+// Byte reads one byte.
 func (r *Reader) Byte() byte {
 	if len(r.rest) == 0 {
 		r.Fail()
@@ -80,10 +79,10 @@ func (r *Reader) Byte() byte {
 	return b
 }
 
-// Bool takes what AppendBool wrote.
+// Bool reads the output of AppendBool.
 func (r *Reader) Bool() bool { return r.Byte() != 0 }
 
-// Fixed64 takes eight bytes, little endian.
+// Fixed64 reads a little-endian uint64.
 func (r *Reader) Fixed64() uint64 {
 	if b := r.Take(8); b != nil {
 		return binary.LittleEndian.Uint64(b)
@@ -91,7 +90,7 @@ func (r *Reader) Fixed64() uint64 {
 	return 0
 }
 
-// Uvarint takes an unsigned varint.
+// Uvarint reads an unsigned varint.
 func (r *Reader) Uvarint() uint64 {
 	v, n := binary.Uvarint(r.rest)
 	if n <= 0 {
@@ -102,7 +101,7 @@ func (r *Reader) Uvarint() uint64 {
 	return v
 }
 
-// Varint takes a signed varint.
+// Varint reads a signed varint.
 func (r *Reader) Varint() int64 {
 	v, n := binary.Varint(r.rest)
 	if n <= 0 {
@@ -113,8 +112,8 @@ func (r *Reader) Varint() int64 {
 	return v
 }
 
-// Count takes a uvarint that is the length of a list whose elements take a byte each at least, so that room for the list
-// is bounded by what was read.
+// Count reads the length of a list of non-empty elements. It fails if that exceeds the remaining bytes, which makes the result safe to
+// allocate.
 func (r *Reader) Count() int {
 	n := r.Uvarint()
 	if n > uint64(len(r.rest)) {

@@ -12,7 +12,7 @@ func AppendStart(dst []byte) []byte {
 	return append(append(dst, version...), lineEnd...)
 }
 
-// AppendOpen appends hdr without the empty line that ends it, so that fields can follow: a new block when hdr is too short to be one.
+// AppendOpen appends hdr without its final empty line, so that fields can follow. If hdr is too short to be a block, it starts a new one.
 func AppendOpen(dst, hdr []byte) []byte {
 	if len(hdr) < emptyBytes {
 		return AppendStart(dst)
@@ -92,8 +92,7 @@ func StripStatus(hdr []byte) []byte {
 	return append(AppendStart(make([]byte, 0, firstEnd+len(rest))), rest...)
 }
 
-// deleteLines copies hdr without the lines whose starts next yields; next is called with ascending positions and
-// answers -1 at the end.
+// deleteLines copies hdr without the lines that next finds. next returns the start of the first such line at or after from, or -1.
 func deleteLines(hdr []byte, next func(from int) int) []byte {
 	at := next(0)
 	if at < 0 {

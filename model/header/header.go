@@ -1,15 +1,14 @@
 // Package header reads and edits NATS/1.0 header blocks, and names the fields that servers use.
 //
-// A block is the bytes between the sizes of an HPUB and the payload:
+// A block precedes the payload of an HPUB:
 //
 //	NATS/1.0[ <3 digit status>[ <description>]] CR LF
 //	Name: value CR LF        (any number of times)
 //	CR LF
 //
-// Names are case-sensitive; the first field of a name counts; spaces after the colon are skipped; values reach to the
-// CR LF and do not fold. An absent block is nil. The package promises that no function changes the bytes it was given
-// and that reading does not allocate. It does not check values, and reading accepts blocks that are not Valid, as
-// clients may send any bytes.
+// Names are case-sensitive, and the first of repeated fields counts. Spaces after the colon are skipped, and values end at CR LF without
+// folding. An absent block is nil. No function modifies its input, and reading does not allocate. Clients can send any bytes, so all
+// functions accept malformed blocks, and agree on their fields.
 package header
 
 import (
@@ -81,8 +80,8 @@ func Status(hdr []byte) (code, description []byte) {
 	return code, description
 }
 
-// Fields yields the names and values of all fields in order, as slices of hdr. Lines without a colon are skipped. As with Get, the
-// value of an empty field is not nil: whoever takes the first field of a name must find the same one.
+// Fields yields the names and values of all fields in order, as slices of hdr. Lines without a colon are skipped. As with Get, an empty
+// value is not nil, so that callers can tell that the field has occurred.
 func Fields(hdr []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
 		_, rest, ok := cutLine(hdr)
@@ -93,7 +92,7 @@ func Fields(hdr []byte) iter.Seq2[[]byte, []byte] {
 			if !isField {
 				continue
 			}
-			for len(value) > 0 && value[0] == ' ' { // bytes.TrimLeft makes nil of blanks
+			for len(value) > 0 && value[0] == ' ' { // bytes.TrimLeft would return nil for a blank value
 				value = value[1:]
 			}
 			if !yield(name, value) {

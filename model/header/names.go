@@ -16,7 +16,7 @@ const (
 	ExpectedLastMsgID = "Nats-Expected-Last-Msg-Id"
 	// Rollup asks to remove what came before: RollupSubject or RollupAll, in any case.
 	Rollup = "Nats-Rollup"
-	// TTL is the life time of one message (ADR-43).
+	// TTL is the time to live of one message (ADR-43).
 	TTL = "Nats-TTL"
 	// Incr is the increment of a counter (ADR-49).
 	Incr = "Nats-Incr"
@@ -86,9 +86,9 @@ const (
 	LastStream = "Nats-Last-Stream"
 	// ConsumerStalled is the flow control reply subject that a stalled push consumer waits for.
 	ConsumerStalled = "Nats-Consumer-Stalled"
-	// PendingMessages is what is left of the batch of a pull request that ends.
+	// PendingMessages is the unfilled part of the batch of an ended pull request.
 	PendingMessages = "Nats-Pending-Messages"
-	// PendingBytes is what is left of max_bytes of a pull request that ends.
+	// PendingBytes is the unused part of max_bytes of an ended pull request.
 	PendingBytes = "Nats-Pending-Bytes"
 	// PinID identifies the pinned client of a priority group (ADR-42).
 	PinID = "Nats-Pin-Id"
@@ -114,7 +114,7 @@ const (
 	RollupSubject = "sub"
 	// RollupAll removes all earlier messages.
 	RollupAll = "all"
-	// MarkerMaxAge is the MarkerReason of a message that ended by its age or its life time.
+	// MarkerMaxAge is the MarkerReason after expiry by max_age or TTL.
 	MarkerMaxAge = "MaxAge"
 	// KVDelete is the KVOperation of a deleted key.
 	KVDelete = "DEL"

@@ -2,8 +2,7 @@ package header
 
 import "bytes"
 
-// ParseSequence reads a decimal sequence. What is no decimal number reads as the largest sequence, which never exists and so
-// never equals anything.
+// ParseSequence parses a decimal sequence. Invalid input yields math.MaxUint64, which no message has.
 func ParseSequence(text []byte) uint64 {
 	const none = ^uint64(0)
 	var n uint64
@@ -48,8 +47,8 @@ func EqualFold(text []byte, lower string) bool {
 	return true
 }
 
-// ParseSource reads a Nats-Stream-Source field: the stream, the sequence there, filter, transform, subject there. It returns the index
-// name of the source.
+// ParseSource parses a Nats-Stream-Source field, "<stream> <sequence> <filter> <transform> <original subject>". It returns the source's
+// index name and the sequence.
 func ParseSource(field []byte) (name []byte, seq uint64, ok bool) {
 	parts := bytes.Split(field, []byte(" "))
 	if len(parts) < 5 {

@@ -1,17 +1,15 @@
-// Package heap is a priority queue of values with a total order, the first one on top.
+// Package heap implements a generic min-heap.
 //
-// It promises that the order in which items leave depends on the items alone, not on how they came, as long as no two
-// different items are equal in their order; that pushing and popping allocates nothing but room for growth; and that
-// pushing items in ascending order, which is the usual case of deadlines, costs O(1) each. It finds and removes nothing
-// but the first item: an owner that no longer wants an item notices when it comes out. Comparisons are calls, which is
-// why the pending messages of a consumer have a heap of their own.
+// With a total order, the order of removal is independent of the order of insertion. Push and Pop allocate only for growth, and pushing in
+// ascending order, as is usual for deadlines, takes constant time. Only the top can be removed; callers discard stale items when they
+// surface.
 package heap
 
 import "weir/spec/assert"
 
-// Item is what a heap can order.
+// Item is an element of a heap.
 type Item[T any] interface {
-	// Before reports whether the item has to leave before another. It is a strict total order.
+	// Before reports whether the item sorts before another. It must be a strict total order.
 	Before(T) bool
 }
 
@@ -23,7 +21,7 @@ type Heap[T Item[T]] struct {
 // Len is the number of items.
 func (h *Heap[T]) Len() int { return len(h.items) }
 
-// Top is the first item. The heap is not empty.
+// Top returns the first item. The heap must not be empty.
 func (h *Heap[T]) Top() T { return h.items[0] }
 
 // Push adds an item in O(log n).
@@ -32,17 +30,17 @@ func (h *Heap[T]) Push(e T) {
 	h.up(len(h.items)-1, e)
 }
 
-// Pop removes and returns the first item in O(log n). The heap is not empty.
+// Pop removes and returns the first item in O(log n). The heap must not be empty.
 //
-// The last item takes the place of the first. As it nearly always belongs to the bottom, the hole moves all the way down
-// without asking for it, and up from there: that takes half the comparisons.
+// The last item replaces the first. It nearly always belongs near the bottom, so the hole is sifted all the way down and the item up from
+// there, which halves the comparisons.
 func (h *Heap[T]) Pop() T {
 	assert.True(len(h.items) > 0, "a heap that is popped has items")
 	top := h.items[0]
 	last := len(h.items) - 1
 	e := h.items[last]
 	var none T
-	h.items[last] = none // what it refers to is not kept alive
+	h.items[last] = none // for the garbage collector
 	h.items = h.items[:last]
 	if last == 0 {
 		return top
@@ -59,7 +57,7 @@ func (h *Heap[T]) Pop() T {
 	return top
 }
 
-// up puts an item into the hole at i or into the place of one above it.
+// up sifts an item up from the hole at i.
 func (h *Heap[T]) up(i int, e T) {
 	for i > 0 {
 		parent := (i - 1) / 2

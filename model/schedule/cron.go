@@ -21,7 +21,7 @@ const (
 // cronYears is how far ahead the next time of a cron expression is searched.
 const cronYears = 5
 
-// domain is what the values of one field may be.
+// domain is the range of one field.
 type domain struct {
 	min, max int
 	// names are the names of the values from min on.
@@ -41,7 +41,7 @@ var domains = [cronFields]domain{
 type cron struct {
 	// values has bit v of a field set when the field admits the value v.
 	values [cronFields]uint64
-	// anyDay says that one of the two fields for days is "*" (or "?"). Then both have to match, otherwise one of them is enough.
+	// anyDay is set if either day field is "*" or "?". Then both must match; otherwise one suffices.
 	anyDay bool
 	zone   *time.Location
 }
@@ -73,7 +73,7 @@ func parseCron(expression string, zone *time.Location) (c cron, ok bool) {
 	return c, true
 }
 
-// parse parses one part of a list. whole says that it is the whole range without a step.
+// parse parses one element of a list. whole is set for the full range without a step.
 func (d *domain) parse(part string) (values uint64, whole, ok bool) {
 	span, steps, stepped := strings.Cut(part, "/")
 	low, high, ranged := strings.Cut(span, "-")
@@ -123,9 +123,8 @@ func number(text string) (int, bool) {
 	return n, err == nil && n >= 0
 }
 
-// after returns the first matching time after t, in whole seconds. It reports false when there is none for years. Clients choose
-// expressions, and each of their messages may have one: so days are searched in the calendar alone, and the clocks of the zone, which
-// take long to ask, only on days that match.
+// after returns the first matching second after t, or false if there is none within cronYears. Any published message can trigger this, so
+// it searches days by calendar arithmetic and makes the slow time zone lookups only on matching days.
 func (c *cron) after(t time.Time) (time.Time, bool) {
 	t = t.In(c.zone).Truncate(time.Second).Add(time.Second)
 	for limit := t.Year() + cronYears; ; {
@@ -136,7 +135,7 @@ func (c *cron) after(t time.Time) (time.Time, bool) {
 		}
 		if day != today {
 			start := c.startOfDay(day)
-			if !start.After(t) { // there was no such day: Samoa left one out when it changed sides of the date line
+			if !start.After(t) { // the day does not exist, as when Samoa crossed the date line
 				start = start.Add(24 * time.Hour)
 			}
 			t = start
@@ -147,7 +146,7 @@ func (c *cron) after(t time.Time) (time.Time, bool) {
 		switch {
 		case !c.admits(hour, h):
 			next := t.Add(time.Duration(c.wait(hour, h))*time.Hour - sinceHour)
-			if offsetOf(next) != offsetOf(t) { // the clocks change meanwhile, which can skip an hour or repeat it
+			if offsetOf(next) != offsetOf(t) { // a DST change can skip or repeat an hour, so go hour by hour
 				next = t.Add(time.Hour - sinceHour)
 			}
 			t = next
@@ -166,7 +165,7 @@ func offsetOf(t time.Time) int {
 	return offset
 }
 
-// wait returns how many units it is from a value to the next that the field admits, or to the first of all.
+// wait returns the distance from value to the field's next matching value, or to where the field wraps around.
 func (c *cron) wait(field, value int) int {
 	if later := c.values[field] >> value; later != 0 {
 		return bits.TrailingZeros64(later)
@@ -187,7 +186,7 @@ func dateOf(t time.Time) date {
 	return date{year, month, day, t.Weekday()}
 }
 
-// add returns the day so many days later, in the same month or on the first of the next.
+// add returns a later day. It must not go beyond the first of the next month.
 func (d date) add(days int) date {
 	d.day += days
 	d.weekday = (d.weekday + time.Weekday(days)) % 7

@@ -6,9 +6,9 @@ import (
 	"weir/model/header"
 )
 
-// Due is a schedule whose time has come.
+// Due is a schedule that is ready to fire.
 type Due struct {
-	// Subject is that of the schedule, Header its header.
+	// Subject and Header are those of the schedule's message.
 	Subject string
 	Header  []byte
 	// At is when it was due, Now the present time, both unix nanoseconds.
@@ -18,11 +18,10 @@ type Due struct {
 // Source returns the subject whose last message is to be published instead of the schedule's own, nil without one.
 func Source(hdr []byte) []byte { return header.Get(hdr, header.ScheduleSource) }
 
-// Message returns the subject and the header of the message that a due schedule publishes. content is the header of the message
-// whose copy it is: that of the schedule itself, or that of the last message of its source.
+// Message returns the subject and header of the message that the schedule publishes. content is the header of the message being copied: the
+// schedule itself, or the last message on its source subject.
 //
-// It reports false when the schedule is never due again and can not fire now either, as for a cron expression without a matching
-// time in the next years.
+// It returns false if the schedule is invalid or has no further occurrence.
 func (d *Due) Message(content []byte) (target, hdr []byte, ok bool) {
 	timing, scheduled, err := Of(d.Header)
 	target = header.Get(d.Header, header.ScheduleTarget)
@@ -33,8 +32,8 @@ func (d *Due) Message(content []byte) (target, hdr []byte, ok bool) {
 	if !ok {
 		return nil, nil, false
 	}
-	// The copy is a new message: what its publisher expected of the stream was true then, and its id would make it a duplicate.
-	// The prefix covers Nats-Scheduler too.
+	// The copy is a new message: the original's expectations are stale, and its ID would make it a duplicate. The prefix also covers
+	// Nats-Scheduler.
 	hdr = header.DeletePrefix(header.DeletePrefix(content, "Nats-Schedule"), "Nats-Expected-")
 	for _, name := range [...]string{header.MsgID, header.TTL, header.Rollup} {
 		hdr = header.Delete(hdr, name)

@@ -15,8 +15,7 @@ import (
 
 // Timing is a parsed Nats-Schedule field.
 type Timing struct {
-	// at is the only time of an @at schedule, every the interval of an @every schedule, cron everything else. The first one
-	// that is set counts.
+	// once and at describe an @at schedule, every an @every schedule, and cron all others.
 	at    time.Time
 	once  bool
 	every time.Duration
@@ -80,7 +79,7 @@ func (t *Timing) Next(from, now int64) (next time.Time, ok bool) {
 
 func nearestSecond(nanos int64) time.Time { return time.Unix(0, nanos).UTC().Round(time.Second) }
 
-// Nanos returns t in unix nanoseconds, or the nearest time that they can express.
+// Nanos returns t in Unix nanoseconds, clamped to the range of int64.
 func Nanos(t time.Time) int64 {
 	switch {
 	case t.Before(time.Unix(0, math.MinInt64)):
@@ -91,8 +90,7 @@ func Nanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Of parses the schedule in the header of a message. scheduled is false when the header has none; otherwise err says what is
-// wrong with it.
+// Of parses the schedule in a message's header. scheduled is false if there is none.
 func Of(hdr []byte) (t Timing, scheduled bool, err error) {
 	var zone *time.Location
 	if name := header.Get(hdr, header.ScheduleTimeZone); name != nil {

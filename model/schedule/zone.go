@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	// ErrZone says that the time zone of a schedule is unknown.
+	// ErrZone is returned for an unknown time zone.
 	ErrZone = errors.New("unknown time zone")
-	// ErrPattern says that the pattern of a schedule is invalid.
+	// ErrPattern is returned for an invalid schedule pattern.
 	ErrPattern = errors.New("invalid pattern")
 )
 

@@ -19,7 +19,7 @@ func chunksOf(list []uint64) []chunk {
 	return chunks
 }
 
-// find returns the position of the chunk with the key, or where it would have to be.
+// find returns the position of the chunk with a key, or its insertion point.
 func (b *body) find(key uint64) (int, bool) {
 	// Appending at the end is by far the most frequent change of a stream's set.
 	n := len(b.chunks)
@@ -149,7 +149,7 @@ func (b *body) prev(from uint64) (uint64, bool) {
 	return b.chunks[i-1].at(x), true
 }
 
-// rank sums from the nearer end, as most questions are about the first or the last sequences.
+// rank sums from the nearer end, as most queries concern the first or last sequences.
 func (b *body) rank(seq uint64) uint64 {
 	i, ok := b.find(keyOf(seq))
 	within := uint64(0)

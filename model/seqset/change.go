@@ -92,7 +92,7 @@ func (s *Set) cutList(list []uint64, lo, hi int) {
 		return
 	}
 	if lo == 0 {
-		// The front goes most often, by limits; cutting it there moves nothing. Append reclaims the space later.
+		// Limits mostly remove from the front, where reslicing avoids a copy. A later append reclaims the space.
 		s.big.list = s.big.list[hi:]
 	} else {
 		s.big.list = slices.Delete(s.big.list, lo, hi)
@@ -101,7 +101,7 @@ func (s *Set) cutList(list []uint64, lo, hi int) {
 	s.shrink()
 }
 
-// AddRange adds all sequences in [first, last]. It costs the chunks it touches.
+// AddRange adds all sequences in [first, last], in time proportional to the chunks touched.
 func (s *Set) AddRange(first, last uint64) {
 	if first > last {
 		return
@@ -119,7 +119,7 @@ func (s *Set) AddRange(first, last uint64) {
 	s.big.addRange(first, last)
 }
 
-// RemoveRange removes all sequences in [first, last] and returns how many there were. It costs the chunks it touches.
+// RemoveRange removes all sequences in [first, last] and returns their number, in time proportional to the chunks touched.
 func (s *Set) RemoveRange(first, last uint64) uint64 {
 	if first > last {
 		return 0
@@ -143,7 +143,7 @@ func (s *Set) RemoveRange(first, last uint64) uint64 {
 	return before - s.Len()
 }
 
-// shrink gives up the list or chunks form when few sequences are left.
+// shrink converts to a smaller form if few sequences remain.
 func (s *Set) shrink() {
 	if s.big.count > shrinkMax {
 		return

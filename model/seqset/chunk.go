@@ -12,7 +12,7 @@ const (
 	// arrayMax is the length at which an array of offsets becomes dense; arrayMin the one at which dense goes back.
 	arrayMax = 1024
 	arrayMin = 512
-	// chunkBytes is the size of a chunk without what its pointers lead to.
+	// chunkBytes is the size of the chunk struct.
 	chunkBytes = 48
 )
 
@@ -48,7 +48,7 @@ func (c *chunk) isRun() bool { return c.array == nil && c.dense == nil }
 // runEnd is the offset after a run.
 func (c *chunk) runEnd() uint32 { return uint32(c.lo) + c.n }
 
-// own replaces what the chunk shares with the one it was copied from.
+// own turns a shallow copy of a chunk into a deep one.
 func (c *chunk) own() {
 	c.array = slices.Clone(c.array)
 	if c.dense != nil {
@@ -230,8 +230,7 @@ func (c *chunk) normalise() {
 	}
 }
 
-// joinDense turns a dense chunk into a run when adding x closed its last gap. It looks only when x filled a block or
-// touches both neighbours, as otherwise a gap is left.
+// joinDense converts a dense chunk to a run if adding x closed its last gap. That is only possible if both neighbors of x are present.
 func (c *chunk) joinDense(x uint16) {
 	openBelow := x > 0 && !c.dense.contains(x-1)
 	openAbove := x < offsetMax && !c.dense.contains(x+1)

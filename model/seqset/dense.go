@@ -96,8 +96,8 @@ func (d *dense) clearRange(lo, hi uint16) {
 	d.eachMask(lo, hi, func(m *block, word int, mask uint64) { m[word] &^= mask }, 0)
 }
 
-// eachMask applies change to all words that hold bits of [lo, hi] and recounts the touched blocks. Blocks wholly inside
-// take the count whole at once.
+// eachMask applies change to every word that overlaps [lo, hi] and recounts the affected blocks. A block entirely in the range just gets
+// the count whole.
 func (d *dense) eachMask(lo, hi uint16, change func(m *block, word int, mask uint64), whole uint16) {
 	for from := int(lo); from <= int(hi); {
 		b, first, bit := split(uint16(from))

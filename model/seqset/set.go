@@ -7,9 +7,9 @@
 //	chunks   one entry per touched span of 65536 sequences: a run, a sorted array of 16-bit offsets, or
 //	         blocks of 4096 bits of which the empty and the full ones take no space
 //
-// The form is a matter of history and is never visible: equal sets answer and encode equally. The package promises that
-// no operation costs more than the chunks it touches plus a logarithm or a scan of chunk counts. A Set is not safe for
-// concurrent use and must not be changed while one of its visits runs.
+// The form depends on history but is never observable: equal sets behave and encode identically. An operation costs time proportional to
+// the chunks it touches, plus a binary search or a scan of the chunk counts. A Set is not safe for concurrent use and must not be modified
+// during iteration.
 package seqset
 
 import (
@@ -197,7 +197,7 @@ type joiner struct {
 	any         bool
 }
 
-// add takes the next run and passes on the one before when they do not touch. It returns false to stop.
+// add takes the next run, and emits the previous one unless they are adjacent. It returns false to stop.
 func (j *joiner) add(first, last uint64, visit func(first, last uint64) bool) bool {
 	if j.any && first == j.last+1 {
 		j.last = last

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Subtract removes the sequences of the other set. It costs the smaller set, or the chunks that both touch.
+// Subtract removes the sequences of another set, working chunk by chunk if both are large.
 func (s *Set) Subtract(other *Set) {
 	var buf [inlineMax]uint64
 	switch {

@@ -2,7 +2,7 @@ package seqset
 
 import "slices"
 
-// Unite adds the sequences of the other set. It costs the smaller set, or the chunks of the other one.
+// Unite adds the sequences of another set, working chunk by chunk if both are large.
 func (s *Set) Unite(other *Set) {
 	var buf [inlineMax]uint64
 	switch {

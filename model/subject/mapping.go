@@ -6,29 +6,28 @@ import (
 	"strconv"
 )
 
-// MappedBytesMax bounds the subjects that a Mapping makes. A destination can name one long token many times.
+// MappedBytesMax bounds the output of a Mapping, whose destination can repeat a long token many times.
 const MappedBytesMax = 32 << 10
 
-// Mapping rewrites the literals that match its source into its destination: a subject transform. Tokens of the destination
-// may be functions of the tokens that the source's "*" stand for, {{wildcard(1)}} or $1 for instance; a ">" at the end of both
-// keeps the rest. NewMapping makes one. A Mapping does not change and may be shared.
+// Mapping is a compiled subject transform: it rewrites literals that match its source to its destination. Destination tokens may be
+// functions of the tokens matched by "*", such as {{wildcard(1)}} or $1, and a final ">" in both keeps the remaining tokens. A Mapping is
+// immutable and safe for concurrent use.
 type Mapping struct {
 	source string
-	tail   int // the token of the literal from which on the destination's ">" keeps all; -1 without ">"
+	tail   int // index of the first token that ">" keeps, or -1
 	tokens []mappedToken
 }
 
-// mappedToken makes one token of the destination, or several.
+// mappedToken is one compiled token of the destination. It may produce several tokens.
 type mappedToken struct {
 	function function
 	text     string // the token itself, or the separator of split
-	from     []int  // tokens of the literal, from 0
+	from     []int  // indexes of the input tokens
 	number   int32
 }
 
-// Append appends the subject that a literal is mapped to. It reports false, and appends nothing, when the mapping does not
-// apply: the literal does not match, or what comes of it is no valid subject or longer than MappedBytesMax. random is a number
-// for the function of that name; the same numbers give the same subjects.
+// Append appends the subject to which a literal maps. It returns dst and false if the literal does not match, or if the result is invalid
+// or longer than MappedBytesMax. random is the input of {{random(n)}}.
 func (m *Mapping) Append(dst, literal []byte, random uint32) ([]byte, bool) {
 	if HasWildcard(literal) || !Matches(literal, m.source) {
 		return dst, false
@@ -46,6 +45,7 @@ func (m *Mapping) Append(dst, literal []byte, random uint32) ([]byte, bool) {
 			dst = append(dst, separator)
 		}
 		dst = m.tokens[i].append(dst, literal, tokens, random)
+		// Checking after each token bounds the memory, not just the result.
 		if len(dst)-start > MappedBytesMax {
 			return dst[:start], false
 		}
@@ -85,7 +85,7 @@ func (t *mappedToken) append(dst, literal []byte, tokens [][]byte, random uint32
 		return appendSplit(dst, token, t.text)
 	}
 	if n <= 0 || n >= len(token) {
-		return append(dst, token...) // it is too short to be cut there
+		return append(dst, token...) // a plain wildcard, or a token too short to cut
 	}
 	switch t.function {
 	case left:
@@ -113,7 +113,7 @@ func appendTwo(dst, token []byte, at int) []byte {
 	return append(append(append(dst, token[:at]...), separator), token[at:]...)
 }
 
-// appendRemainder appends n modulo the number of buckets; without buckets there is only 0.
+// appendRemainder appends n modulo buckets, or 0 if buckets is 0.
 func appendRemainder(dst []byte, n, buckets uint32) []byte {
 	if buckets == 0 {
 		return append(dst, '0')

@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// function is what makes a token of a destination.
+// function is a mapping function in a destination.
 type function uint8
 
-// The closed set of functions. The comments name the arguments; a token is one of those that "*" stands for, from 1.
+// The mapping functions, with their arguments. A token argument is the number of a "*" in the source, from 1.
 const (
 	noFunction     function = iota
 	wildcard                // token
-	partition               // number of buckets, tokens by which to choose one; the whole subject without
+	partition               // number of buckets, tokens to hash (default: the whole subject)
 	splitFromLeft           // token, bytes before the cut
-	splitFromRight          // token, bytes behind the cut
+	splitFromRight          // token, bytes after the cut
 	sliceFromLeft           // token, bytes of each slice
 	sliceFromRight          // token, bytes of each slice
 	split                   // token, separator
@@ -27,7 +27,7 @@ const (
 	randomNumber            // number of possible values
 )
 
-// functionNames are written in destinations with each capital in either case.
+// functionNames are the names in destinations. Each capital letter may also be written in lower case.
 var functionNames = [...]string{
 	wildcard: "Wildcard", partition: "Partition", splitFromLeft: "SplitFromLeft", splitFromRight: "SplitFromRight",
 	sliceFromLeft: "SliceFromLeft", sliceFromRight: "SliceFromRight", split: "Split", left: "Left", right: "Right",
@@ -37,7 +37,7 @@ var functionNames = [...]string{
 // String implements fmt.Stringer.
 func (f function) String() string { return functionNames[f] }
 
-// What is wrong with a mapping. The texts are part of the API.
+// The errors of NewMapping. Their texts are part of the API.
 var (
 	errBadSubject = errors.New("invalid subject")
 	errTransform  = errors.New("invalid mapping destination: invalid transform")
@@ -48,8 +48,7 @@ var (
 	errManyArgs   = errors.New("invalid mapping destination: too many arguments passed to the function")
 )
 
-// NewMapping compiles a mapping. An empty source stands for ">"; without a destination there is nothing to be mapped, and the
-// mapping is nil.
+// NewMapping compiles a subject transform. An empty source means ">". An empty destination yields a nil Mapping and no error.
 func NewMapping(source, destination string) (*Mapping, error) {
 	if destination == "" {
 		return nil, nil
@@ -86,8 +85,8 @@ func NewMapping(source, destination string) (*Mapping, error) {
 	return m, nil
 }
 
-// DestinationPattern returns a pattern that matches every subject that a mapping to the destination can make, whatever it is made of.
-// Functions that cut a token make several: from there on the pattern is open. Of a destination that NewMapping refuses it may say anything.
+// DestinationPattern returns a pattern that matches every subject that a destination can produce. It ends in ">" at the first function that
+// can produce several tokens. The result is unspecified for a destination that NewMapping rejects.
 func DestinationPattern(destination string) string {
 	tokens := strings.Split(destination, ".")
 	for i, token := range tokens {
@@ -119,7 +118,7 @@ func numberedWildcard(token string) (n int, is bool) {
 	return n, err == nil
 }
 
-// checkDestination checks what can be said of each token by itself.
+// checkDestination validates each token on its own.
 func checkDestination(tokens []string) error {
 	if len(tokens) > TokensMax {
 		return errTransform
@@ -139,7 +138,7 @@ func checkDestination(tokens []string) error {
 	return nil
 }
 
-// in names the token that an error is about.
+// in adds the offending token to an error.
 func in(err error, token string) error {
 	if token == "" {
 		return err
@@ -147,7 +146,7 @@ func in(err error, token string) error {
 	return fmt.Errorf("%w in %s", err, token)
 }
 
-// callBody returns what stands between the braces of {{...}}.
+// callBody returns the text inside {{...}}.
 func callBody(token string) (string, bool) {
 	if len(token) <= len("{{}}") || !strings.HasPrefix(token, "{{") || !strings.HasSuffix(token, "}}") {
 		return "", false
@@ -187,7 +186,7 @@ func isNamed(name, known string) bool {
 	return true
 }
 
-// compileToken reads a token of the destination. wildcards are where the source has "*"; hasWildcard is true with a ">", too.
+// compileToken compiles a destination token. wildcards are the positions of "*" in the source; hasWildcard also counts ">".
 func compileToken(token string, wildcards []int, hasWildcard bool) (mappedToken, error) {
 	t := mappedToken{text: token}
 	var from []int
@@ -205,7 +204,7 @@ func compileToken(token string, wildcards []int, hasWildcard bool) (mappedToken,
 	case t.function == noFunction, t.function == randomNumber:
 		return t, nil
 	case !hasWildcard && t.function == partition:
-		return t, nil // by the whole subject
+		return t, nil // hashes the whole subject
 	case !hasWildcard:
 		return t, in(errOutOfRange, token)
 	}
@@ -222,7 +221,7 @@ func compileToken(token string, wildcards []int, hasWildcard bool) (mappedToken,
 	return t, nil
 }
 
-// parse reads the arguments of the function and returns those that are numbers of wildcards.
+// parse parses the function's arguments and returns those that refer to wildcards.
 func (t *mappedToken) parse(args []string) (from []int, err error) {
 	numbers := args
 	switch t.function {
@@ -236,7 +235,7 @@ func (t *mappedToken) parse(args []string) (from []int, err error) {
 	case partition:
 	case randomNumber:
 		if len(args) > 1 {
-			return nil, errFewArgs // the reference server's words
+			return nil, errFewArgs // sic, as in nats-server
 		}
 	default:
 		if len(args) < 2 {
@@ -259,7 +258,7 @@ func (t *mappedToken) parse(args []string) (from []int, err error) {
 		}
 		from = append(from, n)
 	}
-	at := 0 // the place of the number that does not stand for a token
+	at := 0 // position of the argument that is not a wildcard number
 	switch t.function {
 	case wildcard, split:
 		return from, nil

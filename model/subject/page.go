@@ -5,14 +5,13 @@ import (
 	"slices"
 )
 
-// page is a sorted array of keys with values, packed for memory: what all keys share is stored once, and what is left
-// of them lies end to end in one slice.
+// page is a sorted array of keys and values with prefix compression. The common prefix is stored once, and the suffixes are concatenated:
 //
 //	prefix "orders.eu."   text "1" "17" "2" ...   ends 1 3 4 ...   values v0 v1 v2 ...
 type page[T any] struct {
 	prefix []byte
 	text   []byte
-	// ends holds the end of each key's rest in text.
+	// ends holds the end of each suffix in text.
 	ends   []uint32
 	values []T
 }
@@ -33,7 +32,7 @@ func (p *page[T]) appendKey(dst []byte, i int) []byte {
 	return append(append(dst, p.prefix...), p.rest(i)...)
 }
 
-// search returns the position of the key, or where it would have to be.
+// search returns the position of a key, or its insertion point.
 func (p *page[T]) search(key []byte) (int, bool) {
 	if !bytes.HasPrefix(key, p.prefix) {
 		if bytes.Compare(key, p.prefix) < 0 {
@@ -54,7 +53,7 @@ func (p *page[T]) search(key []byte) (int, bool) {
 	return lo, lo < p.len() && bytes.Equal(p.rest(lo), key)
 }
 
-// insert puts a key that is not there at the position that search gave.
+// insert adds a new key at the position that search returned.
 func (p *page[T]) insert(i int, key []byte, value T) {
 	if p.len() == 0 {
 		p.prefix = bytes.Clone(key)
@@ -89,7 +88,7 @@ func (p *page[T]) shorten(keep int) {
 	p.text, p.prefix = text, bytes.Clone(p.prefix[:keep])
 }
 
-// remove takes out the key at i.
+// remove deletes the key at i.
 func (p *page[T]) remove(i int) {
 	rest := len(p.rest(i))
 	hi := int(p.ends[i])
@@ -101,7 +100,7 @@ func (p *page[T]) remove(i int) {
 	p.values = slices.Delete(p.values, i, i+1)
 }
 
-// part returns a page with copies of the entries [lo, hi), packed anew.
+// part returns a new page with copies of the entries [lo, hi).
 func (p *page[T]) part(lo, hi int) page[T] {
 	var q page[T]
 	q.take(p, lo, hi)

@@ -1,10 +1,9 @@
 package subject
 
-// Patterns is a set of patterns that can be compared with others without looking at each: a trie of tokens. The zero value
-// is an empty set. It is not safe for concurrent use.
+// Patterns is a set of patterns, stored as a token trie for fast comparisons. The zero value is empty. It is not safe for concurrent use.
 //
-// A search follows at most two or three branches for each token, so it costs the length of the pattern unless many patterns
-// differ in their wildcards alone. Steps counts what searches cost, so that callers can bound it.
+// A search follows two or three branches per token, so it is linear in the length of the pattern unless many patterns differ only in their
+// wildcards. Callers can bound the cost through Steps.
 type Patterns struct {
 	// Steps is the number of trie nodes that searches have visited since the owner reset it.
 	Steps int
@@ -99,8 +98,8 @@ func (p *Patterns) matches(n *patternNode, literal []byte, lo int) bool {
 	return n.any != nil && p.matches(n.any, literal, hi+1)
 }
 
-// Covers reports whether everything that matches the pattern also matches a pattern of the set, apart from one occurrence
-// of the pattern itself when it is a member. The pattern has to be Valid.
+// Covers reports whether a Valid pattern is a subset of a pattern in the set. If member is set, one occurrence of the pattern itself is
+// ignored.
 func (p *Patterns) Covers(pattern string, member bool) bool {
 	return p.covers(&p.root, pattern, 0, member)
 }
@@ -128,8 +127,8 @@ func (p *Patterns) covers(n *patternNode, pattern string, lo int, member bool) b
 	return next != nil && p.covers(next, pattern, hi+1, member)
 }
 
-// Overlaps reports whether some literal matches both the pattern and one of the set, apart from one occurrence of the
-// pattern itself when it is a member. The pattern has to be Valid.
+// Overlaps reports whether a Valid pattern overlaps a pattern in the set. If member is set, one occurrence of the pattern itself is
+// ignored.
 func (p *Patterns) Overlaps(pattern string, member bool) bool {
 	return p.overlaps(&p.root, pattern, 0, member)
 }
@@ -142,7 +141,7 @@ func (p *Patterns) overlaps(n *patternNode, pattern string, lo int, member bool)
 	hi := TokenEnd(pattern, lo)
 	token := pattern[lo:hi]
 	if token == ">" {
-		// Every pattern below this node has another token here. The member itself is the only one that may not count.
+		// ">" overlaps every pattern that continues below this node, other than the member itself.
 		return len(n.literals) > 0 || n.any != nil || n.tail != nil && (n.tail.ends > 1 || !member)
 	}
 	if n.tail != nil || n.any != nil && p.overlaps(n.any, pattern, hi+1, member && token == "*") {

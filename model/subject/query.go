@@ -12,14 +12,13 @@ func (t *Tree[V]) Ascend(from []byte, visit func(subject []byte, v *V) bool) {
 	t.QueryFrom([]byte{anyTail}, from, visit)
 }
 
-// Query visits the subjects that match the pattern in ascending order until visit returns false. It walks only ranges
-// of the tree in which subjects can match: it costs the subjects that share the pattern's literal prefix at worst, and
-// skips from one candidate to the next where later tokens of the pattern are literal.
+// Query visits the subjects that match a pattern in ascending order until visit returns false. At worst it examines every subject with the
+// pattern's literal prefix; literal tokens after a wildcard let it skip ranges.
 func (t *Tree[V]) Query(pattern []byte, visit func(subject []byte, v *V) bool) {
 	t.QueryFrom(pattern, nil, visit)
 }
 
-// QueryFrom is Query from the first matching subject >= from on.
+// QueryFrom is like Query, starting at the first subject >= from.
 func (t *Tree[V]) QueryFrom(pattern, from []byte, visit func(subject []byte, v *V) bool) {
 	unbounded := math.MaxInt
 	t.query(pattern, from, &unbounded, visit)
@@ -30,8 +29,8 @@ func assertForward(target, key []byte, i int) {
 	assert.True(bytes.Compare(target, key) > 0, "a skip goes forward", uint64(i))
 }
 
-// advance reports whether the key matches the pattern. Where it does not, and more keys after it cannot either, skip is
-// true and target, appended to dst, is the smallest subject that still can.
+// advance reports whether a key matches a pattern. If a range of following keys cannot match either, it sets skip and appends to dst the
+// smallest subject that can.
 func advance(dst, key, pattern []byte) (matches, skip bool, target []byte) {
 	k, p := 0, 0
 	for k <= len(key) && p <= len(pattern) {
@@ -47,7 +46,7 @@ func advance(dst, key, pattern []byte) (matches, skip bool, target []byte) {
 		k, p = kEnd+1, pEnd+1
 	}
 	if p <= len(pattern) {
-		// The key is too short: the ones that continue it come next.
+		// The key is too short, but the next keys may extend it.
 		return false, false, dst
 	}
 	if k > len(key) {

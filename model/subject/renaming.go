@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Renaming translates between the subjects of two patterns with the same wildcards, perhaps in another order. So an account has names
-// of its own for subjects of another one. It does not change and may be shared.
+// Renaming translates in both directions between two patterns with the same wildcards, possibly reordered. An account uses it to import a
+// remote subject ("there") under a local name ("here"). It is immutable and safe for concurrent use.
 type Renaming struct {
 	there, here side
 }
@@ -17,14 +17,14 @@ type Renaming struct {
 type side struct {
 	pattern string
 	tokens  []string
-	// from says for each "*" which token of the other side it stands for, and -1 for every other token.
+	// from maps each "*" to the index of its token on the other side. It is -1 for other tokens.
 	from []int
 }
 
 var errRenaming = errors.New("both subjects need the same wildcards, each once")
 
-// NewRenaming translates subjects that match the pattern there into those that match here. The pattern here may have its wildcards as
-// "*", in the order that they have there, or name them: $1 or {{wildcard(1)}} is the first one there.
+// NewRenaming returns the translation between the remote pattern there and the local pattern here. here may repeat the wildcards as "*" in
+// the same order, or refer to them by number as $1 or {{wildcard(1)}}.
 func NewRenaming(there, here string) (*Renaming, error) {
 	r := &Renaming{there: newSide(there), here: newSide(here)}
 	var wildcards []int
@@ -88,23 +88,23 @@ func wildcardNumber(token string) (number int, named bool) {
 	return number, err == nil
 }
 
-// Here returns the pattern of the names here, with "*" for its wildcards.
+// Here returns the local pattern, with numbered wildcards replaced by "*".
 func (r *Renaming) Here() string { return r.here.pattern }
 
-// There returns the pattern of the names there.
+// There returns the remote pattern.
 func (r *Renaming) There() string { return r.there.pattern }
 
-// AppendHere appends what a subject is called here. It has to match There, or to be a pattern that is a subset of it.
+// AppendHere appends the local name of a subject or pattern, which must be a subset of There.
 func (r *Renaming) AppendHere(dst, subject []byte) []byte {
 	return translate(dst, subject, &r.there, &r.here)
 }
 
-// AppendThere appends what a subject is called there. It has to match Here, or to be a pattern that is a subset of it.
+// AppendThere appends the remote name of a subject or pattern, which must be a subset of Here.
 func (r *Renaming) AppendThere(dst, subject []byte) []byte {
 	return translate(dst, subject, &r.here, &r.there)
 }
 
-// translate walks along the subject for each wildcard: there are few.
+// translate rescans the subject for each wildcard, as there are few.
 func translate(dst, subject []byte, from, to *side) []byte {
 	for i, token := range to.tokens {
 		if i > 0 {

@@ -6,15 +6,14 @@ import (
 	"strings"
 )
 
-// Scan finds the subjects of a tree that match any of many patterns, in steps of bounded cost. Between two steps the tree
-// may change: subjects that are there all the time are visited, others may be.
+// Scan finds the subjects of a tree that match any of several patterns, in bounded steps. The tree may change between steps: subjects
+// present throughout are visited, others may be.
 //
-// Patterns whose wildcards come last are looked up one by one, which costs what they match. Where a pattern has a literal
-// token behind a wildcard a lookup examines more than it finds; when many of those begin alike, the subjects that begin so
-// are walked once for all of them.
+// Patterns with only trailing wildcards are looked up individually, at a cost proportional to their matches. A pattern with a literal after
+// a wildcard examines more subjects than it matches, so many such patterns with a common prefix share one walk.
 type Scan struct {
 	parts []scanPart
-	// from is where the first part goes on.
+	// from is where the first part resumes.
 	from []byte
 }
 
@@ -27,7 +26,7 @@ type scanPart struct {
 // scanAlone is the number of patterns with a common prefix up to which each is looked up alone.
 const scanAlone = 4
 
-// NewScan returns the scan of the patterns. A pattern that is not Valid stands for the subject that is spelled like it.
+// NewScan returns a scan for the patterns. An invalid pattern is treated as a literal.
 func NewScan(patterns []string) *Scan {
 	s := &Scan{}
 	var sparse []string
@@ -69,9 +68,8 @@ func literalAfterWildcard(pattern string) bool {
 	return false
 }
 
-// Step goes on with the scan until it is complete, which it reports, visit returns false, or the budget is used up: about
-// one unit for each subject and pattern that is looked at. A subject may be visited once for each pattern that matches it.
-// The tree must not be changed by visit.
+// Step continues a scan and reports whether it is complete. It stops early if visit returns false or the budget runs out; each subject and
+// pattern examined costs about one unit. A subject may be visited once per matching pattern. visit must not modify the tree.
 func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bool) (done bool) {
 	for len(s.parts) > 0 {
 		part := &s.parts[0]
@@ -98,8 +96,7 @@ func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bo
 	return true
 }
 
-// query is QueryFrom within a budget of subjects to look at. It reports whether the query is complete, and otherwise from
-// which subject it goes on.
+// query is QueryFrom with a budget. If it is not complete, it returns the subject at which to resume.
 func (t *Tree[V]) query(pattern, from []byte, budget *int, visit func(subject []byte, v *V) bool) (resume []byte, complete bool) {
 	*budget--
 	prefix := pattern[:LiteralPrefix(pattern)]
@@ -130,7 +127,7 @@ func (t *Tree[V]) query(pattern, from []byte, budget *int, visit func(subject []
 		}
 		i++
 		if !skip {
-			// A single byte more than the key makes the smallest subject after it.
+			// The key followed by a zero byte is its immediate successor.
 			target = append(append(target[:0], key...), 0)
 		} else if i < leaf.len() {
 			assertForward(target, key, i)

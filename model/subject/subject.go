@@ -5,8 +5,8 @@
 // token. Publishers may use any bytes, so a published subject can hold "*" and ">" as tokens; there they match only
 // wildcards.
 //
-// The package promises: matching allocates nothing, all results come in an order that depends on the operations alone,
-// and no function keeps the bytes it was given. It knows nothing of accounts, queue groups or permissions.
+// Matching does not allocate, results come in a deterministic order, and no function retains its input. Accounts, queue groups and
+// permissions are handled elsewhere.
 package subject
 
 // Text is a subject as a string or as bytes.
@@ -81,8 +81,7 @@ func TokenCount[T Text](s T) int {
 	return count
 }
 
-// TokensMax bounds the tokens of a subject that a client subscribes to, or that a configuration names: each costs an index some
-// hundred bytes, a client two.
+// TokensMax bounds the tokens of a subscription or a configured subject. A token costs the client two bytes, but an index some hundred.
 const TokensMax = 256
 
 // Token returns the token of s with the given index (from 0), an empty one when s has fewer.

@@ -18,7 +18,7 @@ type Sublist[V comparable] struct {
 	scratch Scratch[V]
 }
 
-// Scratch is what a lookup needs beside the sublist, kept between lookups to avoid allocation. The zero value is ready to use.
+// Scratch is reusable working memory for lookups. The zero value is ready to use.
 type Scratch[V comparable] struct {
 	// frontier and next are the partial matches of the tokens read so far.
 	frontier, next []*level[V]
@@ -29,8 +29,7 @@ type level[V comparable] struct {
 	parent *level[V]
 	// token leads from the parent to this level.
 	token string
-	// only is the child for a literal token as long as there is one such child, literals are all of them once there are more. Long
-	// chains without branches, as a subject of many tokens makes, need no map for each token.
+	// only is the sole literal child. It moves to literals when a second one is added, so that long chains need no map per token.
 	only     *level[V]
 	literals map[string]*level[V]
 	// star and tail are the children for "*" and ">".
@@ -64,8 +63,7 @@ func (s *Sublist[V]) Insert(pattern string, value V) {
 	s.version++
 }
 
-// Remove takes away one occurrence of the pair and reports whether there was one. The order of the other values of the
-// pattern stays.
+// Remove deletes one occurrence of the pair and reports whether there was one. The order of the remaining values is preserved.
 func (s *Sublist[V]) Remove(pattern string, value V) bool {
 	at := s.root
 	for lo := 0; at != nil && lo <= len(pattern); {
@@ -91,8 +89,8 @@ func (s *Sublist[V]) Match(subject []byte, dst []V) []V {
 	return dst
 }
 
-// MatchFamily is Match, and reports whether every subject that differs in the last token only has the same values: no
-// pattern says what that token is. Inboxes are so.
+// MatchFamily is like Match. It also reports whether the result holds for every subject that differs only in its last token, as is typical
+// of inboxes.
 func (s *Sublist[V]) MatchFamily(subject []byte, dst []V) (values []V, family bool) {
 	return s.MatchWith(&s.scratch, subject, dst)
 }
@@ -160,7 +158,7 @@ func (at *level[V]) literal(token []byte) *level[V] {
 	return at.literals[string(token)]
 }
 
-// grow returns the child for the token and makes it when it is missing.
+// grow returns the child for a token, creating it if necessary.
 func (at *level[V]) grow(token string) *level[V] {
 	if child := at.child(token); child != nil {
 		return child

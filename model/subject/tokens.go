@@ -2,7 +2,7 @@ package subject
 
 import "strings"
 
-// Tokens is a pattern whose tokens were found once, so that to compare it with many others costs no more than these are long.
+// Tokens is a tokenized pattern, for comparing one pattern with many others.
 type Tokens []string
 
 // Tokenize returns the tokens of a pattern.

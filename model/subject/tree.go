@@ -23,19 +23,18 @@ const (
 type Tree[V any] struct {
 	root  *branch[V]
 	count int
-	// path is scratch space of changes: the way from the root to a leaf.
+	// path is scratch space for updates: the branches from the root to a leaf.
 	path []step[V]
 }
 
-// branch is a page of separators: the key of a child is a lower bound of the child's keys. Invariants: exactly one of
-// below and leaves is in use, the same on the same level everywhere; the key of a branch's first child equals the key of
-// the branch in its parent, the empty one at the root.
+// branch is an inner node. The key of a child is a lower bound of the child's keys. Exactly one of below and leaves is used, the same
+// throughout a level. The key of the first child equals the branch's own key in its parent, and is empty at the root.
 type branch[V any] struct {
 	below  page[*branch[V]]
 	leaves page[*page[V]]
 }
 
-// step is one branch on the way down, and the position of the child taken.
+// step is a branch on a path, with the position of the child taken.
 type step[V any] struct {
 	at    *branch[V]
 	child int
@@ -100,7 +99,7 @@ func (t *Tree[V]) Delete(subject []byte) bool {
 	return true
 }
 
-// leaf returns the leaf that has the subject if any has.
+// leaf returns the leaf whose range covers the subject.
 func (t *Tree[V]) leaf(subject []byte) *page[V] {
 	if t.root == nil {
 		return nil
@@ -112,7 +111,7 @@ func (t *Tree[V]) leaf(subject []byte) *page[V] {
 	return at.leaves.values[childOf(&at.leaves, subject)]
 }
 
-// descend is leaf, and records the way in path.
+// descend is like leaf, and records the path.
 func (t *Tree[V]) descend(subject []byte) *page[V] {
 	t.path = t.path[:0]
 	at := t.root
@@ -195,8 +194,7 @@ func shortest[T any](p *page[T], key []byte) []byte {
 	return slices.Clip(key[:shared+1])
 }
 
-// thin repairs the tree after a removal from the leaf at the end of path: an empty leaf goes, with all branches above
-// that held nothing else, and small neighbours merge.
+// thin restores the tree after a removal from the leaf at the end of path. It deletes empty nodes and merges small siblings.
 func (t *Tree[V]) thin() {
 	depth := len(t.path) - 1
 	last := t.path[depth]
@@ -276,7 +274,7 @@ func (t *Tree[V]) seek(from []byte) (*page[V], int) {
 		return nil, 0
 	}
 	at := t.root
-	// beside is the deepest branch on the way with a child after the one taken, which is next.
+	// beside is the deepest branch on the path that has a further child, at position next.
 	var beside *branch[V]
 	next := 0
 	for at.below.len() > 0 {

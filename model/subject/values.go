@@ -1,23 +1,23 @@
 package subject
 
-// indexedMin is the number of values of one pattern from which on an index finds them.
+// indexedMin is the number of values at which a pattern gets an index.
 const indexedMin = 64
 
-// values are the values of one pattern, in the order of their insertion. Removal takes constant time on average, however many
-// there are: where one was a gap is left, and the gaps are closed once they are half of the list.
+// values holds the values of one pattern in insertion order. Removal takes amortized constant time: it leaves a gap, and the list is
+// compacted once half of it is gaps.
 type values[V comparable] struct {
 	list  []V
-	index *index[V] // nil for few values, and when some value is there twice
+	index *index[V] // nil if there are few values, or duplicates
 }
 
-// index is what values have once they are many.
+// index locates the values of a long list.
 type index[V comparable] struct {
 	at   map[V]int
-	gap  []bool // says which places of the list hold nothing any more
+	gap  []bool // marks removed elements
 	gaps int
 }
 
-// len returns how many there are.
+// len returns the number of values.
 func (vs *values[V]) len() int {
 	if vs.index == nil {
 		return len(vs.list)
@@ -28,7 +28,7 @@ func (vs *values[V]) len() int {
 func (vs *values[V]) add(value V) {
 	vs.list = append(vs.list, value)
 	if vs.index == nil {
-		if len(vs.list)&(len(vs.list)-1) == 0 { // at powers of two, so that a value that is there twice costs no search each time
+		if len(vs.list)&(len(vs.list)-1) == 0 { // only at powers of two, so that a list with duplicates is not rescanned on each insertion
 			vs.build()
 		}
 		return
@@ -42,7 +42,7 @@ func (vs *values[V]) add(value V) {
 	vs.index.gap = append(vs.index.gap, false)
 }
 
-// build makes the index if there are enough values and none is there twice.
+// build creates the index if the list is long and has no duplicates.
 func (vs *values[V]) build() {
 	vs.index = nil
 	if len(vs.list) < indexedMin {
@@ -57,7 +57,7 @@ func (vs *values[V]) build() {
 	}
 }
 
-// remove takes away the first occurrence and reports whether there was one.
+// remove deletes the first occurrence and reports whether there was one.
 func (vs *values[V]) remove(value V) bool {
 	if vs.index == nil {
 		for i, v := range vs.list {
@@ -85,7 +85,7 @@ func (vs *values[V]) remove(value V) bool {
 	return true
 }
 
-// compact closes the gaps; the index is wrong then.
+// compact closes the gaps, which invalidates the index.
 func (vs *values[V]) compact() {
 	n := 0
 	for i, value := range vs.list {
