@@ -114,11 +114,10 @@ func deleteLines(hdr []byte, next func(from int) int) []byte {
 
 // findPrefix returns the position of the first field at or after from whose name starts with the prefix, or -1.
 func findPrefix(hdr []byte, prefix string, from int) int {
-	for line := max(from, firstEnd); line < len(hdr); line = lineEndAt(hdr, line) + len(lineEnd) {
-		atLineStart := hdr[line-1] == '\n' && hdr[line-2] == '\r'
-		if !atLineStart {
-			continue
-		}
+	if from == 0 { // skip the first line, whatever its length
+		from = lineEndAt(hdr, 0) + len(lineEnd)
+	}
+	for line := from; line < len(hdr); line = lineEndAt(hdr, line) + len(lineEnd) {
 		text := hdr[line:lineEndAt(hdr, line)]
 		if bytes.IndexByte(text, ':') >= len(prefix) && string(text[:len(prefix)]) == prefix {
 			return line

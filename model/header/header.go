@@ -114,7 +114,8 @@ func find(hdr []byte, name string, from int) int {
 		}
 		at += from
 		colon := at + len(name)
-		if at >= firstEnd && hdr[at-1] == '\n' && hdr[at-2] == '\r' && colon < len(hdr) && hdr[colon] == ':' {
+		// The first line may be shorter than the version: Fields does not look at it either.
+		if at >= len(lineEnd) && hdr[at-1] == '\n' && hdr[at-2] == '\r' && colon < len(hdr) && hdr[colon] == ':' {
 			return at
 		}
 		from = at + 1

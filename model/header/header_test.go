@@ -171,3 +171,21 @@ func TestFieldsFollowAnyBytes(t *testing.T) {
 		}
 	}
 }
+
+// TestAllReadersAgreeOnMalformedBlocks matters for security: permissions are checked with Get, and streams act on Fields.
+func TestAllReadersAgreeOnMalformedBlocks(t *testing.T) {
+	for _, first := range []string{"", "X", "NATS/1.", "NATS/1.0", "NATS/1.0 503"} {
+		hdr := []byte(first + "\r\nNats-Scheduler: secret\r\nNats-Scheduler: allowed\r\nOther-Field: x\r\n\r\n")
+		for _, value := range Fields(hdr) {
+			if got := Get(hdr, Scheduler); string(got) != string(value) {
+				t.Errorf("first line %q: Get finds %q, Fields %q", first, got, value)
+			}
+			break
+		}
+		for _, left := range [][]byte{Delete(hdr, Scheduler), DeletePrefix(hdr, "Nats-")} {
+			if want := first + "\r\nOther-Field: x\r\n\r\n"; string(left) != want {
+				t.Errorf("first line %q: deleting leaves %q", first, left)
+			}
+		}
+	}
+}
