@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"slices"
 	"testing"
 
 	"weir/model/command"
@@ -176,5 +177,17 @@ func TestRollupMovesConsumers(t *testing.T) {
 		if info, _ := q.ConsumerInfo("c"); q.State().Msgs != 1 || info.Delivered.Stream != 1 || info.AckFloor.Stream != 1 || info.NumPending != 1 {
 			t.Fatalf("limit %d: %d messages are left, the consumer is at %+v", limit, q.State().Msgs, info)
 		}
+	}
+}
+
+// TestSweepWithUnicodeSpaceInItsFilterIsRestored uses characters that are valid in subjects, but white space in Unicode.
+func TestSweepWithUnicodeSpaceInItsFilterIsRestored(t *testing.T) {
+	const odd = "S.a\u00a0b\vc"
+	q := newQueue(jsapi.InterestRetention)
+	q.apply(putConsumer("gone", odd), putConsumer("other", "S.other"))
+	q.apply(slices.Repeat([]command.Command{{Kind: command.Publish, Subject: []byte(odd)}}, retention.SweepMax+1)...)
+	q.apply(command.DeleteConsumerArgs{Name: "gone"}.Command())
+	if restored := copyOf(t, q.Machine); restored.interest.Sweeps() != 1 {
+		t.Fatalf("%d sweeps are queued", restored.interest.Sweeps())
 	}
 }

@@ -75,10 +75,15 @@ func NewMapping(source, destination string) (*Mapping, error) {
 			wildcards = append(wildcards, i)
 		}
 	}
+	reads := 0
 	for _, token := range tokens {
 		compiled, err := compileToken(token, wildcards, HasWildcard(source))
 		if err != nil {
 			return nil, err
+		}
+		// The output is bounded, but partition can read any amount of input to produce one number.
+		if reads += len(compiled.from); reads > TokensMax {
+			return nil, errManyArgs
 		}
 		m.tokens = append(m.tokens, compiled)
 	}

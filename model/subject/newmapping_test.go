@@ -2,6 +2,7 @@ package subject_test
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"weir/model/subject"
@@ -48,5 +49,16 @@ func TestDestinationPatternsMatchWhatMappingsMake(t *testing.T) {
 				t.Errorf("%s maps %s to %s, which %s does not match", c.destination, literal, to, got)
 			}
 		}
+	}
+}
+
+// TestMappingReadsABoundedNumberOfTokens rejects a destination that would hash gigabytes for each message.
+func TestMappingReadsABoundedNumberOfTokens(t *testing.T) {
+	half := "{{partition(3" + strings.Repeat(",1", subject.TokensMax/2) + ")}}"
+	if _, err := subject.NewMapping("*", half+"."+half); err != nil {
+		t.Errorf("at the bound: %v", err)
+	}
+	if _, err := subject.NewMapping("*", half+"."+half+".$1"); err == nil {
+		t.Error("a mapping beyond the bound is accepted")
 	}
 }

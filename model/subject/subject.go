@@ -9,6 +9,8 @@
 // permissions are handled elsewhere.
 package subject
 
+import "strings"
+
 // Text is a subject as a string or as bytes.
 type Text interface{ ~string | ~[]byte }
 
@@ -187,4 +189,10 @@ func hasEmptyToken[T Text](s T, lo int) bool {
 
 func isBlank(b byte) bool {
 	return b == ' ' || b == '\t' || b == '\n' || b == '\f' || b == '\r'
+}
+
+// SplitList splits a list of subjects that are separated by spaces. Unlike strings.Fields it leaves other white space alone, some of
+// which is valid in subjects.
+func SplitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ' ' })
 }

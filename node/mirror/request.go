@@ -72,7 +72,7 @@ func (q *request) frame() *peerwire.Frame {
 func (c *Copier) Request(from event.ServerID, f *peerwire.Frame) error {
 	r := fields.NewReader(f.Payload)
 	q := request{
-		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: strings.Fields(string(f.Subject)), behind: f.Mirror.NoWait,
+		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Subject)), behind: f.Mirror.NoWait,
 		mirror: r.Uvarint(), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
 	}
 	q.source = string(r.Rest())

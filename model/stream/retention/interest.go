@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 
 	"weir/model/consumer"
 	"weir/model/fields"
@@ -191,7 +190,7 @@ func (in *Interest) ReadHead(r *fields.Reader) {
 // FinishLoad builds the views of the sweeps that ReadHead decoded. The index must be complete.
 func (in *Interest) FinishLoad() error {
 	for _, s := range in.loaded {
-		filters := strings.Fields(s.filters)
+		filters := subject.SplitList(s.filters)
 		if slices.ContainsFunc(filters, func(f string) bool { return !subject.Valid(f) }) {
 			return fmt.Errorf("%w: invalid filters of a sweep", section.ErrMalformed)
 		}
