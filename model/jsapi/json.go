@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"weir/spec/assert"
 )
@@ -57,6 +58,9 @@ func ParseStreamConfig(data []byte) (*StreamConfig, error) {
 	config := new(StreamConfig)
 	if err := json.Unmarshal(data, config); err != nil {
 		return nil, fmt.Errorf("stream configuration of %d bytes: %w", len(data), err)
+	}
+	if slices.Contains(config.Sources, nil) {
+		return nil, errors.New("stream configuration has a null source")
 	}
 	return config, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -19,9 +20,9 @@ func pedantic(text string) *Error { return CodePedantic.With(text) }
 
 func unsupported(feature string) string { return feature + " not supported by this server" }
 
-// ValidName reports whether a stream or consumer may have the name.
+// ValidName reports whether a stream or consumer may have the name. It must be UTF-8 to survive encoding as JSON.
 func ValidName(name string) bool {
-	return name != "" && !strings.ContainsAny(name, " \t\r\n\f.*>\\/")
+	return name != "" && utf8.ValidString(name) && !strings.ContainsAny(name, " \t\r\n\f.*>\\/")
 }
 
 // Normalize fills in the defaults of a client's stream configuration and validates it, in the same order as nats-server. Checks against

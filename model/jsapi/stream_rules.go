@@ -44,12 +44,18 @@ func (c *StreamConfig) checkMirror(*Limits, bool) *Error {
 	return c.Mirror.checkExternal(nil)
 }
 
-// CheckFilter rejects an invalid filter of a mirror or source. nats-server checks this last.
-func (c *StreamConfig) CheckFilter() *Error {
-	if c.Mirror == nil || c.Mirror.FilterSubject == "" || ValidPattern(c.Mirror.FilterSubject) {
-		return nil
+// CheckFilter rejects an invalid filter of a mirror or source with the given code. nats-server checks this last.
+func (c *StreamConfig) CheckFilter(code Code) *Error {
+	role := "source:"
+	if c.Mirror != nil {
+		role = "mirror"
 	}
-	return CodeStreamCreate.With("subject filter '" + c.Mirror.FilterSubject + "' for the mirror invalid subject")
+	for _, s := range c.Copied() {
+		if s.FilterSubject != "" && !ValidPattern(s.FilterSubject) {
+			return code.With("subject filter '" + s.FilterSubject + "' for the " + role + " invalid subject")
+		}
+	}
+	return nil
 }
 
 // Copied returns the stream's mirror origin or its sources.

@@ -25,7 +25,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ui
 	if refused := m.checkCreate(id, p); refused != nil {
 		return 0, false, refused
 	}
-	if refused := p.Config.CheckFilter(); refused != nil {
+	if refused := p.Config.CheckFilter(jsapi.CodeStreamCreate); refused != nil {
 		return 0, false, refused
 	}
 	stream := &Stream{
@@ -56,6 +56,9 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group ui
 		return 0, refused
 	}
 	if refused := m.checkUpdate(old, p); refused != nil {
+		return 0, refused
+	}
+	if refused := p.Config.CheckFilter(jsapi.CodeStreamUpdate); refused != nil {
 		return 0, refused
 	}
 	stream := *old

@@ -9,16 +9,12 @@ import (
 // checkCreate validates a new stream against the limits and the other streams. As in nats-server, overlap is checked first in a cluster and
 // last otherwise.
 func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
-	streams := m.Streams(id.account)
 	if p.Limits.Clustered {
 		if refused := m.checkOverlap(id.account, 0, p.Config); refused != nil {
 			return refused
 		}
 	}
-	count := len(streams)
-	if tier := p.Limits.Tier; tier != 0 {
-		count = m.quotas.tier(id.account, tier).streams
-	}
+	count := m.quotas.streams(id.account, p.Limits.Tier)
 	if limit := p.Limits.Account.MaxStreams; limit > 0 && count >= limit || len(m.order) >= StreamsMax {
 		return jsapi.CodeMaximumStreamsLimit.Err()
 	}
@@ -89,6 +85,16 @@ func (q *quotas) checkReservation(id key, old *Stream, p *proposal, serverBytes 
 		}
 	}
 	return nil
+}
+
+// streams returns the number of an account's streams in a tier, or in all tiers if that is 0. Streams being restored count too.
+func (q *quotas) streams(account string, tier int) (count int) {
+	for replicas := range jsapi.ReplicasMax + 1 {
+		if tier == 0 || tier == replicas {
+			count += q.tier(account, replicas).streams
+		}
+	}
+	return count
 }
 
 // tier returns an account's usage by streams with a replica count.

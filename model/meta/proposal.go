@@ -2,6 +2,8 @@ package meta
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 
 	"weir/model/command"
 	"weir/model/jsapi"
@@ -104,6 +106,32 @@ func Settled(group, placement uint64) command.Command { return new(View).Settled
 
 // Form returns the command with which the catalog's leader reports that all founding servers have joined.
 func Form() command.Command { return command.Command{Kind: command.FormCatalog} }
+
+// CheckForwarded validates a command that another server asks the catalog's leader to propose. Once committed, a malformed command
+// would stop every replica, again at each restart. Only the kinds that servers issue on their own are accepted.
+func CheckForwarded(c *command.Command) (err error) {
+	switch a := c.Args.(type) {
+	case command.RegisterServerArgs:
+		var r registration
+		if err = json.Unmarshal(a.Registration, &r); err == nil && r.Server.ID == 0 {
+			err = errors.New("the server has no ID")
+		}
+	case command.SettleArgs:
+		if len(a.View) > 0 {
+			err = json.Unmarshal(a.View, new(View))
+		}
+	case command.PlaceStreamArgs:
+		err = json.Unmarshal(a.Proposal, new(proposal))
+	default:
+		if c.Kind != command.FormCatalog {
+			err = errors.New("servers do not forward this kind")
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: forwarded %v: %w", command.ErrMalformed, c.Kind, err)
+	}
+	return nil
+}
 
 func parseProposal(data []byte) *proposal {
 	var p proposal

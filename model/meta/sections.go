@@ -194,7 +194,7 @@ func parseStream(data []byte) (*Stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSection, err)
 	}
-	if config.Replicas > jsapi.ReplicasMax {
+	if config.Replicas < 0 || config.Replicas > jsapi.ReplicasMax {
 		return nil, fmt.Errorf("%w: %d replicas", ErrSection, config.Replicas)
 	}
 	s.Name, s.Config, s.JSON = config.Name, config, config.AppendJSON(nil)

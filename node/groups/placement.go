@@ -97,6 +97,9 @@ func (l *lifecycle) proposeMeta(c *command.Command) {
 // proposeFor proposes a command forwarded by another server, if this server leads the catalog.
 func (l *lifecycle) proposeFor(f *peerwire.Frame) error {
 	c, err := command.Parse(f.Payload)
+	if err == nil {
+		err = meta.CheckForwarded(&c)
+	}
 	if err != nil {
 		return err
 	}
