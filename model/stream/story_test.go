@@ -23,8 +23,8 @@ type teller struct {
 }
 
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		if filepath.Dir(path) != "testdata" {
+	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+		if filepath.Dir(path) != "testdata/stories" {
 			return // cases that rapid or the fuzzer left
 		}
 		s := &teller{clock: time.Second}

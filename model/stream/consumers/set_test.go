@@ -1,0 +1,102 @@
+package consumers
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/stream/index"
+	"weir/model/stream/section"
+)
+
+// fixture is a Set on a stream with the subjects s.*. It also stands in for the retention policy.
+type fixture struct {
+	*Set
+	abandoned []string
+}
+
+func (f *fixture) RemoveSettled()              {}
+func (f *fixture) Abandoned(v *View, _ uint64) { f.abandoned = append(f.abandoned, v.Key()) }
+
+func newFixture(retention jsapi.RetentionPolicy) *fixture {
+	config, dirty := &jsapi.StreamConfig{Subjects: []string{"s.*"}, Retention: retention}, section.NewDirty()
+	f := &fixture{Set: New("S", index.New(config, dirty), &consumer.Batch{Time: 1, Index: 1, Out: &effect.List{}}, dirty)}
+	f.SetRetention(f)
+	f.Configure(config)
+	return f
+}
+
+func (f *fixture) run(args command.Args) *jsapi.Error {
+	f.Apply(new(args.Command()))
+	return f.entry.Out.Effects[len(f.entry.Out.Effects)-1].Err
+}
+
+func (f *fixture) upsert(name string, filters ...string) *jsapi.Error {
+	config := jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, FilterSubjects: filters}
+	return f.run(command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)})
+}
+
+func (f *fixture) store(subjects ...string) {
+	for _, text := range subjects {
+		f.index.Add(f.index.Last()+1, []byte(text), index.Attrs{})
+		f.Views.Observe([]byte(text))
+		f.Stored(f.index.Last(), text)
+	}
+}
+
+func TestEveryKindOfViewFollowsTheIndex(t *testing.T) {
+	f := newFixture(jsapi.LimitsRetention)
+	f.store("s.a")
+	for i, filters := range [][]string{nil, {"s.>"}, {"s.a"}, {"*.a", "s.*"}} {
+		f.upsert(strconv.Itoa(i), filters...)
+	}
+	check := func(when string, want ...uint64) {
+		t.Helper()
+		for i, m := range f.byID {
+			if m.state.NumPending() != want[i] || m.view.Seqs().Len() != want[i] {
+				t.Errorf("%s: %q has %d pending and sees %d, want %d", when, m.view.Key(), m.state.NumPending(), m.view.Seqs().Len(), want[i])
+			}
+		}
+	}
+	f.store("s.a", "s.b", "stray.a")
+	check("stored", 4, 3, 2, 4)
+	f.index.Remove(2)
+	f.Removed(2, "s.a", consumer.Deleted)
+	check("deleted", 3, 2, 1, 3)
+	f.index.RemoveAll(new(f.index.Below(4)))
+	f.Purged()
+	check("purged", 1, 0, 0, 1)
+}
+
+func TestViewsAreSharedAndReleased(t *testing.T) {
+	f := newFixture(jsapi.InterestRetention)
+	f.upsert("x", "s.a")
+	if f.upsert("y", "s.a"); len(f.Views.byKey) != 1 {
+		t.Errorf("equal filters use %d views", len(f.Views.byKey))
+	}
+	f.upsert("y", "s.b")
+	if err := f.run(command.DeleteConsumerArgs{Name: "x", ID: 2}); !jsapi.CodeConsumerNotFound.Is(err) {
+		t.Errorf("deleting with another consumer's ID: %v", err)
+	}
+	f.run(command.DeleteConsumerArgs{Name: "x", ID: 1})
+	f.run(command.DeleteConsumerArgs{Name: "y"})
+	if len(f.Views.byKey)+f.Views.routes.Len()+len(f.refiltered) != 0 || !slices.Equal(f.abandoned, []string{"s.a", "s.a", "s.b"}) {
+		t.Errorf("%d views remain; abandoned: %v", len(f.Views.byKey), f.abandoned)
+	}
+}
+
+func TestWorkQueueFiltersMustNotOverlap(t *testing.T) {
+	f := newFixture(jsapi.WorkQueueRetention)
+	if a, b := f.upsert("a", "s.a"), f.upsert("b", "s.b"); a != nil || b != nil {
+		t.Fatal(a, b)
+	}
+	for _, name := range []string{"new", "b"} {
+		if err := f.upsert(name, "*.a"); !jsapi.CodeConsumerWQConsumerNotUnique.Is(err) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
