@@ -21,7 +21,7 @@ func limitedRigWith(t *testing.T, mappings []exports.Mapping, publish ...string)
 		t.Fatal(err)
 	}
 	r := newRig(t, func(c *engine.Config) {
-		c.JetStream.Domain = "D"
+		c.JetStream.Domain, c.Linked = "D", true
 		if len(mappings) > 0 {
 			c.Shared = []exports.Account{{Name: "$G", Mappings: mappings}}
 		}

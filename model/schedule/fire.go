@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/model/header"
+	"weir/model/subject"
 )
 
 // Due is a schedule that is ready to fire.
@@ -25,7 +26,9 @@ func Source(hdr []byte) []byte { return header.Get(hdr, header.ScheduleSource) }
 func (d *Due) Message(content []byte) (target, hdr []byte, ok bool) {
 	timing, scheduled, err := Of(d.Header)
 	target = header.Get(d.Header, header.ScheduleTarget)
-	if !scheduled || err != nil || len(target) == 0 {
+	// A schedule from an archive has not passed the checks of a publish.
+	source := Source(d.Header)
+	if !scheduled || err != nil || !subject.ValidLiteral(target) || len(source) > 0 && !subject.ValidLiteral(source) {
 		return nil, nil, false
 	}
 	next, ok := timing.Next(d.At, d.Now)

@@ -266,3 +266,16 @@ func FuzzHandle(f *testing.F) {
 		w.api.Handle(&Request{Account: "A", Subject: subject, Reply: "r", Body: body})
 	})
 }
+
+// Permissions are checked on the body as it arrives. Its memory holds the client's next message by the time a barrier opens.
+func TestSnapshotReadsItsBodyBeforeItWaits(t *testing.T) {
+	w := filledWorld(t, 1)
+	w.deferring, w.replies = true, nil
+	body := []byte(`{"deliver_subject":"a.*"}`)
+	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.SNAPSHOT.S", Reply: "_INBOX.1", Body: body})
+	clear(body)
+	w.drain()
+	if got := string(w.replies[0].body); !strings.Contains(got, jsapi.CodeSnapshotDeliverSubjectInvalid.Err().Description) {
+		t.Errorf("the answer is %s", got)
+	}
+}

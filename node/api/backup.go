@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"slices"
 
 	"weir/disk/wal"
 	"weir/model/archive"
@@ -19,12 +20,13 @@ func (c *call) snapshot(body []byte) {
 		c.refuse(jsapi.CodeBadRequest.Err())
 		return
 	}
+	body = slices.Clone(body) // errors in it are reported after those of the lookup, which may wait
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		var request jsrpc.SnapshotRequest
 		if !c.decode(body, &request) {
 			return
 		}
-		if !subject.ValidLiteral(request.DeliverSubject) {
+		if !jsapi.ValidPattern(request.DeliverSubject) || subject.HasWildcard(request.DeliverSubject) {
 			c.refuse(jsapi.CodeSnapshotDeliverSubjectInvalid.Err())
 			return
 		}

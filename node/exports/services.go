@@ -177,10 +177,11 @@ func (v *service) withRequestInfo(m *route.Message, hdr []byte) []byte {
 	} else if m.From != 0 {
 		info = v.owner.host.Describe(m.From, v.share)
 	}
+	hdr = header.Without(hdr, header.RequestInfo)
 	if len(info) == 0 {
-		return header.Delete(hdr, header.RequestInfo)
+		return hdr
 	}
-	return header.Set(hdr, header.RequestInfo, string(info))
+	return header.Append(hdr, header.RequestInfo, string(info))
 }
 
 // forward routes request, the copy of m for the exporting account, with a generated reply subject.

@@ -167,7 +167,9 @@ func (c *Copier) created(a *abroad, m *Delivery) {
 	if ack := answer.Config.AckPolicy; ack != "" && ack != "none" {
 		// Without acks this consumer would stall after a few messages and linger.
 		prefix := strings.TrimSuffix(a.f.config.External.APIPrefix, ".")
-		c.world.Publish(a.f.group, prefix+".CONSUMER.DELETE."+a.f.config.Name+"."+answer.Name, "", nil)
+		if jsapi.ValidName(answer.Name) && len(answer.Name) <= jsapi.NameBytesMax { // any subscriber can have sent the answer
+			c.world.Publish(a.f.group, prefix+".CONSUMER.DELETE."+a.f.config.Name+"."+answer.Name, "", nil)
+		}
 		c.failAbroad(a, "a stream elsewhere that keeps its messages for consumers can not be copied")
 		return
 	}

@@ -62,6 +62,10 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	m.Subject = m.To
 	if at := shownAt(m.Reply); at > 0 {
 		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
+		if !s.policy.mayShow(m.To, m.Subject) {
+			s.publisher.reject(t, violation(m.Subject))
+			return
+		}
 	}
 	if refused := s.policy.checkIndirect(m.To, m.Reply, op.Header, op.Payload); refused != "" {
 		s.publisher.reject(t, refused)

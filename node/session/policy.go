@@ -213,3 +213,12 @@ func (p *policy) mayPublish(to []byte) bool {
 func (p *policy) denies(to []byte) bool {
 	return reserved(to, p.system) || p.permissions != nil && (p.permissions.Denies(to) || p.deniedByDomain(to))
 }
+
+// mayShow reports whether a leaf node may send a message to one subject that shows another. A stream that captures the message stores it
+// under the shown subject, which therefore needs permission too.
+func (p *policy) mayShow(to, shown []byte) bool {
+	if subject.Valid(shown) && (p.permissions == nil || p.mayCause(shown)) {
+		return true
+	}
+	return !p.table.Captured(to)
+}

@@ -1,7 +1,6 @@
 package msgget
 
 import (
-	"bytes"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -108,33 +107,10 @@ var originFields = [...]string{
 	header.Stream, header.Subject, header.Sequence, header.TimeStamp, header.NumPending, header.LastSequence, header.UpToSequence,
 }
 
-func isOriginField(name []byte) bool {
-	name = bytes.TrimSpace(name)
-	for _, field := range originFields {
-		if len(name) == len(field) && strings.EqualFold(string(name), field) {
-			return true
-		}
-	}
-	return false
-}
-
 // AppendOrigin appends the stored header and the fields that say where a message is from. The block is left open. What the publisher
 // said in fields of the same names is left out: it could pass for another revision of a key.
 func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
-	forged := false
-	for field := range header.Fields(stored) {
-		forged = forged || isOriginField(field)
-	}
-	if forged {
-		dst = header.AppendStart(dst)
-		for field, value := range header.Fields(stored) {
-			if !isOriginField(field) {
-				dst = header.AppendField(dst, string(field), string(value))
-			}
-		}
-	} else {
-		dst = header.AppendOpen(dst, stored)
-	}
+	dst = header.AppendOpen(dst, header.Without(stored, originFields[:]...))
 	dst = header.AppendField(dst, header.Stream, name)
 	dst = header.AppendField(dst, header.Subject, known.Subject)
 	dst = header.AppendUintField(dst, header.Sequence, known.Seq)

@@ -1,0 +1,46 @@
+package header
+
+import (
+	"bytes"
+	"strings"
+)
+
+// Without prepares a client's header for fields that only the server may set. No client library finds a field with one of the names in the
+// result, and every library finds the fields that are appended to it.
+//
+// Delete is not enough for that: libraries ignore the case of names, accept a lone CR or LF as the end of a line, and stop at the first
+// blank line. Without returns hdr itself if it is unambiguous. Otherwise it returns a new block with the remaining well-formed fields, or
+// nil if there are none.
+func Without(hdr []byte, names ...string) []byte {
+	keeps := func(name, value []byte) bool {
+		trimmed := bytes.TrimSpace(name)
+		for _, reserved := range names {
+			if len(trimmed) == len(reserved) && strings.EqualFold(string(trimmed), reserved) {
+				return false
+			}
+		}
+		return len(trimmed) > 0 && !breaksLine(name) && !breaksLine(value)
+	}
+	first, _, _ := cutLine(hdr)
+	clean := Valid(hdr) && !breaksLine(first)
+	for name, value := range Fields(hdr) {
+		clean = clean && keeps(name, value)
+	}
+	if clean || len(hdr) == 0 {
+		return hdr
+	}
+	kept := AppendStart(make([]byte, 0, len(hdr)))
+	for name, value := range Fields(hdr) {
+		if keeps(name, value) {
+			kept = AppendField(kept, string(name), string(value))
+		}
+	}
+	if len(kept) == firstEnd {
+		return nil
+	}
+	return AppendEnd(kept)
+}
+
+func breaksLine(text []byte) bool {
+	return bytes.IndexByte(text, '\r') >= 0 || bytes.IndexByte(text, '\n') >= 0
+}
