@@ -27,7 +27,10 @@ type attack struct {
 // The victim's connection; those of the hostile client follow.
 const victim event.ConnID = 1
 
-func newAttack(t *testing.T) *attack {
+func newAttack(t *testing.T) *attack { return newAttackWith(t, 16<<20) }
+
+// newAttackWith limits the memory streams of the hostile account to that many bytes.
+func newAttackWith(t *testing.T, memory int64) *attack {
 	r := newRig(t, func(c *engine.Config) {
 		var err error
 		c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "victim", Password: "secret", Account: "VICTIM"}, {Name: "tenant", Account: "TENANT"}}})
@@ -35,7 +38,7 @@ func newAttack(t *testing.T) *attack {
 			t.Fatal(err)
 		}
 		unlimited, tenant := jsapi.Unlimited(), jsapi.Unlimited()
-		tenant.MaxStore, tenant.MaxMemory = 64<<20, 16<<20
+		tenant.MaxStore, tenant.MaxMemory = 64<<20, memory
 		c.Accounts = []engine.Account{{Name: "VICTIM", JetStream: &unlimited}, {Name: "TENANT", JetStream: &tenant}}
 		c.JetStream.CheckpointBytes = 1 << 20
 	})

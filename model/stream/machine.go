@@ -86,6 +86,8 @@ type Machine struct {
 	mirror    origin.Position
 	sources   origin.Sources
 
+	estimator estimator
+
 	dirty *section.Dirty
 	// loader is set between the first RestoreSection and Restored.
 	loader *loader

@@ -59,9 +59,10 @@ func (c *call) restore(body []byte) {
 
 // restoration is a restore whose stream has been created.
 type restoration struct {
-	call  *call
-	group uint64
-	start jsapi.Time
+	call      *call
+	group     uint64
+	start     jsapi.Time
+	consumers int // read from the archive so far
 	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
 	bytes int64
 	reply string
@@ -85,6 +86,10 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group,
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
+				r.consumers++
+				if most := c.limits.ConsumersMax(config); most > 0 && r.consumers > most {
+					return jsapi.CodeMaximumConsumersLimit.Err()
+				}
 				if c.limited && (consumer.Push() || consumer.DeadLetterSubject() != "") {
 					return jsapi.CodeStreamRestore.With("it delivers to a subject, and you may not publish to every subject")
 				}

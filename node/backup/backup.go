@@ -18,6 +18,8 @@ const SessionsMax = event.PinsMax / 2
 
 // World is what the package needs of its node.
 type World interface {
+	// Shared reports whether the server has several accounts.
+	Shared() bool
 	// Now is the time of the step.
 	Now() event.Time
 	// Random returns a pseudo-random number.
@@ -124,4 +126,15 @@ func token(a, b uint64) string {
 		*from /= uint64(len(digits))
 	}
 	return string(text)
+}
+
+// hasRoom reports whether an account may add a session. It may hold no more than it leaves free, so that others can always start one.
+func hasRoom[S any](sessions []S, isOwn func(S) bool) bool {
+	own := 0
+	for _, s := range sessions {
+		if isOwn(s) {
+			own++
+		}
+	}
+	return own < SessionsMax-len(sessions)
 }

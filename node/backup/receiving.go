@@ -18,6 +18,8 @@ const (
 	stallNanos = int64(5e9)
 	// waitingBytesMax bounds the buffered chunks of a client that ignores flow control.
 	waitingBytesMax = 32 << 20
+	// waitingChunksMax bounds their number, since the reply subject of each is kept.
+	waitingChunksMax = 8192
 	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
 	consumerBytesMax = 64 << 20
 )
@@ -67,7 +69,7 @@ type receiving struct {
 
 // Receive starts a restore and returns the subject to which the client sends chunks.
 func (d *Desk) Receive(order *Restore) (string, error) {
-	if len(d.receiving) >= SessionsMax {
+	if !hasRoom(d.receiving, func(r *receiving) bool { return d.world.Shared() && r.order.Account == order.Account }) {
 		return "", errors.New("too many restores in progress")
 	}
 	d.last++
@@ -104,7 +106,7 @@ func (r *receiving) received(m *Message) {
 	case len(m.Payload) == 0:
 		r.whole, r.final = true, m.Reply
 		r.proceed()
-	case r.held+len(r.chunks)+len(m.Payload) > waitingBytesMax:
+	case r.held+len(r.chunks)+len(m.Payload) > waitingBytesMax, len(r.replies) >= waitingChunksMax:
 		r.fail(errors.New("chunks came faster than they were answered"), m.Reply)
 	default:
 		r.bytes += int64(len(m.Payload))

@@ -77,7 +77,7 @@ var errTooMany = errors.New("too many backups in progress")
 
 // Send sends a stream to a client.
 func (d *Desk) Send(order *Backup) {
-	if len(d.sending) >= SessionsMax {
+	if !hasRoom(d.sending, func(s *sending) bool { return d.world.Shared() && s.order.Account == order.Account }) {
 		order.Began(errTooMany)
 		return
 	}

@@ -107,6 +107,9 @@ type backupWorld struct{ e *Engine }
 // Now implements backup.World.
 func (w backupWorld) Now() event.Time { return event.Time{Mono: w.e.now.Mono, Wall: w.e.wall} }
 
+// Shared implements backup.World.
+func (w backupWorld) Shared() bool { return w.e.shared }
+
 // Random implements backup.World.
 func (w backupWorld) Random() uint64 { return w.e.random.Uint64() }
 

@@ -55,25 +55,39 @@ func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint6
 		bs.engine.pubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
 		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
-		whole := sizeOfBatch(g, &c)
-		if refused := bs.engine.groups.RefusesSize(g, nil, whole); refused != nil { // so far each message was checked alone
+		whole, scanned, refused := costOfBatch(g, &c)
+		if refused == nil {
+			refused = bs.engine.groups.RefusesSize(g, nil, whole) // so far each message was checked alone
+		}
+		if refused != nil {
 			bs.engine.pubAckError(g, m.Reply, refused)
 			return true
 		}
 		bs.engine.groups.ProposeFor(g, &c, m.Reply, whole)
+		g.PaceScan(bs.engine.groups, scanned)
 	case len(m.Reply) > 0 && !config.NoAck:
 		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
 	return true
 }
 
-// sizeOfBatch returns the stored size of the messages of a PublishBatch.
-func sizeOfBatch(g *groups.Group, c *command.Command) (size uint64) {
+// batchScansMax bounds the subjects that the messages of an atomic batch scan, not counting the first scan. A batch is applied in one step.
+const batchScansMax = 1 << 17
+
+var errBatchScans = jsapi.CodeStreamGeneralError.With("too many messages of the batch roll up or expect a wildcard subject; use smaller batches")
+
+// costOfBatch returns the size of the messages of a PublishBatch in the stream, and the number of subjects that they scan.
+func costOfBatch(g *groups.Group, c *command.Command) (size uint64, scanned int, refused *jsapi.Error) {
 	r := c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
-		size += g.Stream.Size(len(subject), len(hdr), len(payload))
+		size += g.Stream.StoredSize(subject, hdr, payload)
+		n := g.Stream.ScanLength(subject, hdr)
+		if n > 0 && scanned > batchScansMax {
+			return 0, 0, errBatchScans
+		}
+		scanned += n
 	}
-	return size
+	return size, scanned, nil
 }
 
 // publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.
@@ -106,6 +120,7 @@ func (bs *batching) publishFast(g *groups.Group, m *route.Message, size uint64) 
 		}
 	}
 	bs.engine.groups.ProposeFor(g, &c, reply, size)
+	g.PaceScan(bs.engine.groups, g.Stream.ScanLength(m.Subject, m.Header))
 }
 
 // sharer returns the name of the group's account, or "" if the server has only one account.

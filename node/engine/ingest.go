@@ -41,7 +41,7 @@ func (e *Engine) store(g *groups.Group, m *route.Message) bool {
 		e.pubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
 		return true
 	}
-	size := g.Stream.Size(len(m.Subject), len(m.Header), len(m.Payload))
+	size := g.Stream.StoredSize(m.Subject, m.Header, m.Payload)
 	if refused := e.groups.RefusesSize(g, m.Header, size); refused != nil {
 		e.pubAckError(g, m.Reply, refused)
 		return true
@@ -50,6 +50,9 @@ func (e *Engine) store(g *groups.Group, m *route.Message) bool {
 		return true
 	}
 	e.groups.Publish(g, &replica.Published{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From})
+	if e.shared {
+		g.PaceScan(e.groups, g.Stream.ScanLength(m.Subject, m.Header))
+	}
 	return true
 }
 

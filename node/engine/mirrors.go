@@ -106,7 +106,7 @@ func (w mirrorWorld) StoresMessages(id uint64) bool {
 
 // Propose implements mirror.World.
 func (w mirrorWorld) Propose(id uint64, c *command.Command, done func(*effect.Effect)) {
-	w.e.groups.Propose(w.group(id), c, done)
+	w.e.groups.ProposeCopy(w.group(id), c, done)
 }
 
 // CanFetch implements mirror.World.

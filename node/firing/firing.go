@@ -13,6 +13,7 @@ import (
 	"weir/model/effect"
 	"weir/model/schedule"
 	"weir/model/stream"
+	"weir/model/subject"
 )
 
 const (
@@ -58,6 +59,8 @@ type round struct {
 	failed bool
 	// again is the earliest start of the next round if this one does not succeed, in unix nanoseconds.
 	again int64
+	// sourceBytes is the size of the source messages that the round has read.
+	sourceBytes int
 }
 
 // New returns a Runner.
@@ -142,7 +145,12 @@ func (r *Runner) fire(in *round, due stream.DueSchedule) {
 			r.publish(in, due, &kept, &kept)
 			return
 		}
-		r.world.Fetch(in.group, source, func(content *msgstore.Msg, err error) {
+		if in.sourceBytes > BytesMax {
+			r.done(in) // it stays due for the next round
+			return
+		}
+		in.sourceBytes += source.Size
+		r.world.Fetch(in.group, source.Seq, func(content *msgstore.Msg, err error) {
 			if content == nil || err != nil {
 				r.fail(in)
 				return
@@ -152,20 +160,23 @@ func (r *Runner) fire(in *round, due stream.DueSchedule) {
 	})
 }
 
-// source returns the sequence of the message that a schedule publishes instead of its own content.
-func (r *Runner) source(group uint64, hdr []byte) (seq uint64, found bool) {
-	subject := schedule.Source(hdr)
-	if len(subject) == 0 || r.world.Term(group) == 0 {
-		return 0, false
+// source returns the message that a schedule publishes instead of its own content.
+func (r *Runner) source(group uint64, hdr []byte) (last stream.Meta, found bool) {
+	from := schedule.Source(hdr)
+	if !subject.ValidLiteral(from) || r.world.Term(group) == 0 {
+		return last, false
 	}
-	last, found := r.world.Stream(group).LastBySubject(string(subject))
-	return last.Seq, found
+	return r.world.Stream(group).LastBySubject(string(from))
 }
 
 // publish proposes the copy of a schedule with the content of a message.
 func (r *Runner) publish(in *round, due stream.DueSchedule, scheduled, content *msgstore.Msg) {
 	if r.world.Term(in.group) != in.term {
 		r.done(in) // the term has changed
+		return
+	}
+	if !r.world.StoresMessages(in.group) {
+		r.fail(in) // earlier copies of this round have used up the space
 		return
 	}
 	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: r.world.Time(in.group)}

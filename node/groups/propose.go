@@ -115,3 +115,23 @@ func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 		gs.proposals.markDirty(g)
 	}
 }
+
+// ProposeCopy is Propose for the commands of mirrors, sources and schedules. A message in c counts against the storage limits at once.
+func (gs *Groups) ProposeCopy(g *Group, c *command.Command, done func(*effect.Effect)) {
+	gs.Propose(g, c, done)
+	if len(c.Subject) > 0 {
+		g.Replica.Proposals.Reserve(g.Stream.StoredSize(c.Subject, c.Header, c.Payload))
+		gs.usage.noteUse(g)
+		g.PaceScan(gs, g.Stream.ScanLength(c.Subject, c.Header))
+	}
+}
+
+// scanPauseNanos is the pause for each subject that a command scans: about three times what the scan takes.
+const scanPauseNanos = 300
+
+// PaceScan leaves time for other accounts after the command proposed last, which scans that many subjects.
+func (g *Group) PaceScan(gs *Groups, subjects int) {
+	if subjects > 0 && gs.world.Shared() && !gs.stopping {
+		g.Replica.Proposals.MarkSlow(int64(subjects) * scanPauseNanos)
+	}
+}

@@ -21,6 +21,9 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	if r.broken != nil || !r.Dirty() {
 		return false
 	}
+	if now.Mono >= r.Proposals.pausedUntil {
+		r.Proposals.pausedUntil = 0
+	}
 	reading := r.Reads.needRound()
 	if reading {
 		r.Wake(sink)
@@ -42,8 +45,11 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	return reading || proposed
 }
 
-// GatherUntil returns the monotonic time at which Flush must be called for messages that group commit holds back, or 0.
+// GatherUntil returns the monotonic time at which Flush must be called for messages that group commit or MarkSlow holds back, or 0.
 func (r *Replica) GatherUntil() int64 {
+	if until := r.Proposals.pausedUntil; until != 0 {
+		return until
+	}
 	if open := r.Proposals.open; open == nil || !open.messages || !r.serving || r.writer.saturated() {
 		return 0
 	}

@@ -34,6 +34,7 @@ type Batch struct {
 	single     bool // it holds one large command and takes no others
 	publishers groupcommit.Publishers
 	storing    uint64 // sum of Published.Size
+	pause      int64  // see Proposals.MarkSlow
 	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
 }
 

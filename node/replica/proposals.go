@@ -40,6 +40,9 @@ const (
 	spareBatchesMax = 4
 )
 
+// pausesNanosMax bounds how long the backlog of a group is held back by MarkSlow.
+const pausesNanosMax = int64(1e9)
+
 // lateElections is the number of election timeouts after which late batches are abandoned.
 const lateElections = 10
 
@@ -61,12 +64,14 @@ type Proposals struct {
 	lateTicks int      // ticks since the last batch became late
 	spare     []*Batch
 
-	token     uint64 // of the newest batch
-	time      int64  // timestamp of the newest proposed batch
-	bytes     int    // memory of open, closed and late batches
-	storing   uint64
-	lastBytes int         // size of the last closed batch
-	message   *pb.Message // reused for every proposal
+	token       uint64 // of the newest batch
+	time        int64  // timestamp of the newest proposed batch
+	bytes       int    // memory of open, closed and late batches
+	storing     uint64
+	pausedUntil int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
+	pauses      int64       // sum of the pauses of the batches that are not yet proposed
+	lastBytes   int         // size of the last closed batch
+	message     *pb.Message // reused for every proposal
 }
 
 // Published is a message to be stored.
@@ -111,8 +116,28 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 	return b
 }
 
+// Reserve notes that the command added last stores size bytes of messages; see Storing.
+func (p *Proposals) Reserve(size uint64) {
+	p.open.storing += size
+	p.storing += size
+}
+
+// MarkSlow notes that the command added last takes long to apply. It ends its entry, and the following commands are proposed nanos
+// later than that entry at the earliest. A burst of slow commands thus reaches every replica with pauses in between.
+func (p *Proposals) MarkSlow(nanos int64) {
+	if p.open != nil {
+		p.open.pause = nanos
+		p.pauses += nanos
+		p.close()
+	}
+}
+
 // Full reports whether the backlog of the group or of the server is so large that messages must be refused.
 func (p *Proposals) Full() bool {
+	// A group that is held back by its own slow commands must not use up the backlog that all groups share.
+	if p.pauses > pausesNanosMax || p.pauses > 0 && p.config.Load.bytes >= LoadBytesMax/4 {
+		return true
+	}
 	return p.bytes >= WaitingBytesMax || p.config.Load.bytes >= LoadBytesMax
 }
 
@@ -202,7 +227,7 @@ func (p *Proposals) close() {
 
 // due reports whether there are batches to propose now. appending is the ticket of the newest append in flight, or 0.
 func (p *Proposals) due(appending event.Ticket, mono int64) bool {
-	if !p.unproposed() {
+	if !p.unproposed() || p.pausedUntil != 0 {
 		return false
 	}
 	backlog := groupcommit.Backlog{
@@ -244,6 +269,10 @@ func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
 			p.config.Load.buffers.GiveBack(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)
+		if b.pause > 0 {
+			p.pauses -= b.pause
+			p.pausedUntil, bytes = now.Mono+b.pause, ProposedBytesMax
+		}
 	}
 	if p.proposed == before {
 		return false
@@ -309,6 +338,7 @@ func (p *Proposals) resolveLate(e *pb.Entry, undone func(*Batch)) *Batch {
 
 // stepDown makes the batches proposed in term late, and undoes those that were not proposed.
 func (p *Proposals) stepDown(term uint64, undone func(*Batch)) {
+	p.pausedUntil, p.pauses = 0, 0
 	p.close()
 	closed, proposed := p.closed, p.proposed
 	p.closed, p.proposed, p.storing = nil, 0, 0

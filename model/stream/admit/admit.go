@@ -282,3 +282,8 @@ func (c *Checker) TTL(p *Message) index.TTL {
 	}
 	return ttl
 }
+
+// ExpectsCheaply reports whether the last sequence of a pattern can be checked by visiting about budget messages and subjects.
+func (c *Checker) ExpectsCheaply(pattern string, budget int) bool {
+	return c.searches.Warm(c.index, pattern, budget)
+}

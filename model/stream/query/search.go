@@ -203,6 +203,11 @@ func (c *Cache) Last(x *index.Index, pattern string) uint64 {
 	return s.best
 }
 
+// Warm searches for about budget messages and subjects, and reports whether that was enough for Last to answer at once.
+func (c *Cache) Warm(x *index.Index, pattern string, budget int) bool {
+	return NewestOf(pattern).lookUp(x) || c.searchFor(pattern).step(x, budget)
+}
+
 func (c *Cache) searchFor(pattern string) *Search {
 	for _, s := range c.searches {
 		if s.pattern == pattern {

@@ -1,0 +1,147 @@
+package node_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/model/archive"
+	"weir/model/jsapi"
+	"weir/node/backup"
+	"weir/spec/hostile"
+)
+
+// ask makes an API request as the hostile client, and lets time pass until it is answered.
+func (a *attack) ask(request, body string) string {
+	a.t.Helper()
+	a.read(a.from)
+	a.pub(a.from, "$JS.API."+request, "_INBOX.hostile.ask", body)
+	for range 10_000 {
+		if _, got, answered := strings.Cut(a.read(a.from), "MSG _INBOX.hostile.ask"); answered {
+			return strings.Split(got, "\r\n")[1]
+		}
+		a.sleep(10e6)
+	}
+	a.t.Fatalf("%s is not answered", request)
+	return ""
+}
+
+// repeated joins n copies of text, with each # replaced by the number of the copy.
+func repeated(n int, text, separator string) string {
+	parts := make([]string, n)
+	for i := range parts {
+		parts[i] = strings.ReplaceAll(text, "#", fmt.Sprintf("%05d", i))
+	}
+	return strings.Join(parts, separator)
+}
+
+// withFields returns the protocol text of an empty message with header fields. A # counts as the five digits of repeated.
+func withFields(to, fields string) string {
+	hdr := "NATS/1.0\r\n" + fields + "\r\n\r\n"
+	size := len(hdr) + 4*strings.Count(hdr, "#")
+	return fmt.Sprintf("HPUB %s %d %d\r\n%s\r\n", to, size, size, hdr)
+}
+
+// TestAmplifiedMessagesStopAtTheAccountLimit makes the server store much more than the client sends.
+func TestAmplifiedMessagesStopAtTheAccountLimit(t *testing.T) {
+	const limit, large = 1 << 20, 100_000
+	big := " " + itoa(large) + "\r\n" + strings.Repeat("x", large) + "\r\n"
+	for _, c := range []struct{ name, config, send string }{
+		{"transform", `"subject_transform":{"src":"s.*","dest":"` + repeated(200, "$1", ".") + `"}`,
+			strings.Repeat("PUB s."+strings.Repeat("x", 150)+" 0\r\n\r\n", 100)},
+		{"counter", `"allow_msg_counter":true`,
+			withFields("s.a", "Nats-Incr: "+strings.Repeat("9", 4000)) + strings.Repeat(withFields("s.a", "Nats-Incr: 1"), 400)},
+		{"schedules", `"allow_msg_schedules":true`,
+			"PUB s.big" + big + repeated(40, withFields("s.#", "Nats-Schedule: @every 1s\r\nNats-Schedule-Target: s.t\r\nNats-Schedule-Source: s.big"), "")},
+		{"sources", `"sources":[` + repeated(40, `{"name":"O","subject_transforms":[{"src":"O","dest":"d#"}]}`, ",") + `]`, "PUB O" + big},
+	} {
+		a := newAttackWith(t, limit)
+		a.ask("STREAM.CREATE.O", `{"name":"O"}`)
+		a.ask("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"storage":"memory",`+c.config+`}`)
+		a.carryOut(&hostile.Operation{Bytes: []byte(c.send)})
+		for range 20 {
+			a.sleep(200e6)
+		}
+		var info jsapi.StreamInfo
+		if err := json.Unmarshal([]byte(a.ask("STREAM.INFO.S", "")), &info); err != nil || info.State.Bytes < limit/2 || info.State.Bytes > limit+large {
+			t.Errorf("%s: %d bytes are stored with a limit of %d: %v", c.name, info.State.Bytes, limit, err)
+		}
+	}
+}
+
+// TestCostlyConfigurationsAreRefused covers the parts of a request that are paid for with every message or every start.
+func TestCostlyConfigurationsAreRefused(t *testing.T) {
+	a := newAttack(t)
+	deep, partition := repeated(300, "a", "."), `{"src":"s.*","dest":"{{partition(3`+strings.Repeat(",1", 1000)+`)}}"}`
+	for i, config := range []string{
+		`"sources":[` + repeated(1025, `{"name":"o#"}`, ",") + `]`,
+		`"mirror":{"name":"O","subject_transforms":[` + repeated(1025, `{"src":"s.#","dest":"d"}`, ",") + `]}`,
+		`"mirror":{"name":"O","subject_transforms":[` + partition + `]}`,
+		`"subject_transform":` + partition,
+		`"republish":` + partition,
+		`"sources":[{"name":"O","subject_transforms":[{"src":"` + deep + `","dest":"d"}]}]`,
+		`"sources":[{"name":"O","filter_subject":"` + deep + `"}]`,
+		`"sources":[{"name":"O","filter_subject":"a 1 0\r\nMSG b","external":{"api":"a"}}]`,
+		`"mirror":{"name":"O","external":{"api":"a","deliver":"` + deep + `"}}`,
+		`"mirror":{"name":"O","external":{"api":"` + strings.Repeat("a", 5000) + `"}}`,
+	} {
+		if got := a.ask("STREAM.CREATE.S"+itoa(i), `{"name":"S`+itoa(i)+`",`+config+`}`); strings.Contains(got, "did_create") {
+			t.Errorf("%.100s is accepted", config)
+		}
+	}
+}
+
+// TestPublishesThatScanAreAppliedOneByOne sends a burst of messages, each of which makes the stream visit all of its subjects.
+func TestPublishesThatScanAreAppliedOneByOne(t *testing.T) {
+	const burst = 20
+	expect := "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: s.*.x#"
+	for _, storage := range []string{"memory", "file"} {
+		a := newAttack(t)
+		a.ask("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,"allow_atomic":true,"storage":"`+storage+`"}`)
+		a.carryOut(&hostile.Operation{Bytes: []byte(repeated(20_000, "PUB s.# 0\r\n\r\n", ""))})
+		a.ask("STREAM.INFO.S", "")
+		for _, message := range []string{withFields("s.a _INBOX.hostile.x", expect), withFields("s.*.y# _INBOX.hostile.x", "Nats-Rollup: sub")} {
+			a.check("filling a stream")
+			a.send(a.from, repeated(burst, message, ""))
+			for acks, steps := 0, 0; acks < burst; steps++ {
+				n := strings.Count(a.read(a.from), `"seq"`)
+				if acks += n; n > burst/2 || steps > 1000 {
+					t.Fatalf("%s, %q: %d messages were applied at once, %d after %d steps", storage, message, n, acks, steps)
+				}
+				a.sleep(1e6)
+			}
+		}
+		for i := range burst {
+			a.send(a.from, withFields("s.*.z"+itoa(i), "Nats-Rollup: sub\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: "+itoa(i+1)))
+		}
+		a.send(a.from, withFields("s.a _INBOX.hostile.x", "Nats-Batch-Id: b\r\nNats-Batch-Commit: 1\r\nNats-Batch-Sequence: "+itoa(burst+1)))
+		if got := a.read(a.from); !strings.Contains(got, "wildcard") {
+			t.Errorf("%s: an atomic batch of them gets %q", storage, got)
+		}
+	}
+}
+
+func TestRestoreKeepsTheLimitOfConsumers(t *testing.T) {
+	r := limitedRig(t, "x")
+	for _, consumers := range []int{3, 2} {
+		answer := r.restore(`{"name":"S","max_consumers":2}`, archiveOf(consumers, archive.Message{Seq: 1, Subject: []byte("S")}))
+		if (answer["error"] != nil) != (consumers > 2) {
+			t.Errorf("%d consumers: %.200v", consumers, answer["error"])
+		}
+	}
+}
+
+func TestOneAccountLeavesBackupsAndRestoresToOthers(t *testing.T) {
+	a := newAttack(t)
+	a.ask("STREAM.CREATE.S", `{"name":"S"}`)
+	for i := range backup.SessionsMax {
+		a.ask("STREAM.SNAPSHOT.S", `{"deliver_subject":"nobody"}`)
+		a.ask("STREAM.RESTORE.R"+itoa(i), `{"config":{}}`)
+	}
+	a.pub(victim, "$JS.API.STREAM.SNAPSHOT.V", "in.x", `{"deliver_subject":"chunks"}`)
+	a.pub(victim, "$JS.API.STREAM.RESTORE.R", "in.x", `{"config":{}}`)
+	if got := a.read(victim); strings.Count(got, "MSG in.x") != 2 || strings.Contains(got, "error") {
+		t.Errorf("the other account gets %q", got)
+	}
+}
