@@ -23,7 +23,11 @@ func (c SubjectCounts) MarshalJSON() ([]byte, error) {
 	for i := range c {
 		size += len(c[i].Subject) + len(`"":12345,`)
 	}
-	dst := append(make([]byte, 0, size), '{')
+	return append(c.AppendMembers(append(make([]byte, 0, size), '{')), '}'), nil
+}
+
+// AppendMembers appends the members of the JSON object, without the braces.
+func (c SubjectCounts) AppendMembers(dst []byte) []byte {
 	for i := range c {
 		if i > 0 {
 			dst = append(dst, ',')
@@ -32,7 +36,7 @@ func (c SubjectCounts) MarshalJSON() ([]byte, error) {
 		dst = append(dst, ':')
 		dst = strconv.AppendUint(dst, c[i].Msgs, 10)
 	}
-	return append(dst, '}'), nil
+	return dst
 }
 
 // appendKey appends a JSON string as package json writes it.

@@ -154,11 +154,14 @@ type API struct {
 	counters map[string]*jsrpc.APIStats
 	// unconfirmed are the deletions that were answered as such.
 	unconfirmed map[streamName]deletion
+	// scans holds the queue of each account that has a scan in progress.
+	scans map[string]*scanQueue
 }
 
 // New returns an API on the backend.
 func New(config Config, backend Backend) *API {
 	a := &API{config: config, backend: backend, counters: make(map[string]*jsrpc.APIStats), unconfirmed: make(map[streamName]deletion)}
+	a.scans = make(map[string]*scanQueue)
 	a.Advisories = &advisory.Publisher{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
 	return a
 }
@@ -269,6 +272,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 
 func (a *API) call(e *endpoint, args arguments, r *Request) *call {
 	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
+	c.bytes = len(r.Body)
 	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
 	return c
 }

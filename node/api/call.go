@@ -24,6 +24,7 @@ type call struct {
 
 	account, subject, reply string
 	stream, consumer, tail  string
+	bytes                   int // size of the request body
 
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits
@@ -226,11 +227,18 @@ func (c *call) current(entry *meta.Stream, then func(Stream)) {
 // propose has a command applied by the group that decides about the request. While the request waited here, another node may have
 // begun to lead that group: nothing has happened yet, and the request begins anew there.
 func (c *call) propose(group uint64, command *command.Command, done func(*effect.Effect)) {
-	if c.kept != nil && !c.backend.Takes(group) {
-		c.backend.Forward(c.kept)
-		return
+	if !c.forwarded(group) {
+		c.backend.Propose(group, command, done)
 	}
-	c.backend.Propose(group, command, done)
+}
+
+// forwarded hands the request to the leader of the group if that is no longer this server, and reports whether it did.
+func (c *call) forwarded(group uint64) bool {
+	if c.kept == nil || c.backend.Takes(group) {
+		return false
+	}
+	c.backend.Forward(c.kept)
+	return true
 }
 
 // orGone replaces an error of a group that ended with its stream.

@@ -58,7 +58,11 @@ func (c *call) consumerCreate([]byte) {
 			c.refuse(err)
 			return
 		}
-		c.putConsumer(entry, c.limits.ConsumersMax(s.Config()))
+		if s.State().NumSubjects > fewSubjects && scansSubjects(config) {
+			c.scan(&consumerPreparation{call: c, entry: entry, stream: s})
+			return
+		}
+		c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), func() {})
 	})
 }
 
@@ -147,13 +151,18 @@ var actions = [...]command.Action{
 }
 
 // putConsumer proposes the normalised configuration and answers with the consumer as it is then. most is how many consumers the
-// stream may have.
-func (c *call) putConsumer(entry *meta.Stream, most int) {
+// stream may have. It calls ended once the command is applied, has failed, or is left to another server.
+func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 	config := &c.create.Config
 	put := command.PutConsumerArgs{
 		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
 	}.Command()
-	c.propose(entry.Group, &put, func(r *effect.Effect) {
+	if c.forwarded(entry.Group) {
+		ended()
+		return
+	}
+	c.backend.Propose(entry.Group, &put, func(r *effect.Effect) {
+		ended()
 		if r.Err != nil {
 			c.refuse(c.orGone(entry, r.Err))
 			return

@@ -76,7 +76,7 @@ func (l *listing) encode() {
 const turnBytes = 32 << 10
 
 // respondWith answers with the JSON of response, in which encoded is inserted after the first occurrence of mark. A mark that
-// consists of a quoted name, a colon and a bracket cannot occur inside a JSON string.
+// consists of a quoted name, a colon and a bracket or number cannot occur inside a JSON string.
 func (c *call) respondWith(response any, mark string, encoded []byte) {
 	head, tail, found := bytes.Cut(jsapi.AppendJSON(nil, response), []byte(mark))
 	assert.True(found, "a response has the field that is filled in")

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/model/stream/index"
 	"weir/node/api/msgget"
 )
 
@@ -19,9 +20,10 @@ type Stream interface {
 	Applied() uint64
 	// Deleted returns, ascending, up to limit sequences between the first and the last that have no message.
 	Deleted(limit int) []uint64
-	// SubjectCounts returns the message counts of the subjects that match the filter, at most limit after the first
-	// offset of them, and how many subjects match.
-	SubjectCounts(filter string, offset, limit int) ([]stream.SubjectCount, int)
+	// BeginCensus starts to count the messages of the subjects that match a filter.
+	BeginCensus(filter string, offset, limit int) *index.Census
+	// PrepareFilters starts to index the messages that the filters of a future consumer select.
+	PrepareFilters(filters []string) (step func(budget int) bool, release func())
 	// Gathered says up to which sequence the stream has the messages of its sources, by their index names.
 	Gathered() map[string]uint64
 	// Consumers returns the states of all consumers, ascending by name.

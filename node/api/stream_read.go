@@ -63,6 +63,10 @@ func (c *call) streamInfo(body []byte) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
+		if subject.Valid(request.SubjectsFilter) {
+			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request})
+			return
+		}
 		c.answer(func() (any, *jsapi.Error) { return c.streamInfoResponse(entry, s, &request), nil })
 	})
 }
@@ -73,14 +77,6 @@ func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsrpc.S
 	response.Alternates = c.api.alternates(entry)
 	if request.DeletedDetails {
 		response.State.Deleted = s.Deleted(deletedMax)
-	}
-	if request.SubjectsFilter != "" && subject.Valid(request.SubjectsFilter) {
-		offset := max(request.Offset, 0)
-		counts, total := s.SubjectCounts(request.SubjectsFilter, offset, jsapi.SubjectsPageMax)
-		if total > 0 {
-			response.Page = jsrpc.Page{Total: total, Offset: offset, Limit: jsapi.SubjectsPageMax}
-			response.State.Subjects = counts
-		}
 	}
 	return response
 }

@@ -43,8 +43,14 @@ func (m *member) Count(filters []string, from uint64) uint64 {
 	return m.viewFor(filters).Seqs().CountRange(from, ^uint64(0))
 }
 
-// LastSeqs implements consumer.Log. Its cost is proportional to the number of matching subjects.
+// LastSeqs implements consumer.Log. Its cost is proportional to the number of subjects at most.
 func (m *member) LastSeqs(filters []string) []uint64 {
+	// Visiting a subject and sorting its result takes as long as reading this many rows.
+	const rowsPerSubject = 16
+	x, view := m.set.index, m.viewFor(filters)
+	if view.kind != oneSubject && view.Seqs().Len() <= rowsPerSubject*uint64(x.Subjects.Len()) {
+		return x.LastPerSubject(view.Seqs())
+	}
 	if len(filters) == 0 {
 		filters = []string{">"}
 	}

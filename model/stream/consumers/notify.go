@@ -13,7 +13,7 @@ import (
 
 // Stored notifies the views and consumers of a new message with the subject text.
 func (s *Set) Stored(seq uint64, text string) {
-	if len(s.byID) == 0 {
+	if len(s.Views.byKey) == 0 {
 		return
 	}
 	routed := s.Views.route(text)
@@ -35,7 +35,7 @@ func (s *Set) Stored(seq uint64, text string) {
 
 // Removed notifies the views and consumers of the removal of a message with the subject text.
 func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
-	if len(s.byID) == 0 {
+	if len(s.Views.byKey) == 0 {
 		return
 	}
 	routed := s.Views.route(text)

@@ -1,6 +1,7 @@
 package consumers
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -19,6 +20,8 @@ type View struct {
 	kind    viewKind
 	// own holds the sequences if kind is ownSet.
 	own seqset.Set
+	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
+	unscanned *subject.Scan
 	// users is the reference count. members are the consumers among the users, sorted by ID.
 	users   int
 	members []*member
@@ -55,6 +58,18 @@ func (v *View) Seqs() *seqset.Set {
 		assert.Unreachable("kind of a view", uint64(v.kind))
 		return nil
 	}
+}
+
+// Fill visits about budget subjects and reports whether the view is complete. Messages that are stored or removed between two calls reach
+// the view as they reach a complete one.
+func (v *View) Fill(budget int) (done bool) {
+	if v.unscanned != nil && v.index.Subjects.Step(v.unscanned, &budget, func(_ string, seqs *seqset.Set) bool {
+		v.own.Unite(seqs)
+		return true
+	}) {
+		v.unscanned = nil
+	}
+	return v.unscanned == nil
 }
 
 // Retain adds a reference to the view. It must be paired with Views.Release.
@@ -110,6 +125,14 @@ func newViews(x *index.Index) Views {
 // Acquire returns the view of the filters, and must be paired with Release. Building a new view takes time proportional to the number
 // of messages that it selects.
 func (vs *Views) Acquire(filters []string) *View {
+	v := vs.Prepare(filters)
+	v.Fill(math.MaxInt)
+	return v
+}
+
+// Prepare is like Acquire, but the view must not be read. The caller fills it in steps, so that a later Acquire finds it complete. A view
+// without consumers has no effect on the replicated state, so one replica can prepare it on its own.
+func (vs *Views) Prepare(filters []string) *View {
 	key := strings.Join(filters, " ")
 	v := vs.byKey[key]
 	if v == nil {
@@ -169,7 +192,7 @@ func (vs *Views) Intern(text []byte) string {
 	return string(text)
 }
 
-// build chooses the kind of a view and, if necessary, collects its sequences.
+// build chooses the kind of a view and, if necessary, starts the search for its sequences.
 func (vs *Views) build(v *View) {
 	v.kind = vs.kindOf(v.filters)
 	if v.kind == wholeStream {
@@ -180,7 +203,7 @@ func (vs *Views) build(v *View) {
 		vs.routes.Insert(filter, v)
 	}
 	if v.kind == ownSet {
-		vs.index.Subjects.MatchAny(v.filters, v.own.Unite)
+		v.unscanned = subject.NewScan(v.filters)
 	}
 }
 
@@ -218,6 +241,7 @@ func (vs *Views) recheck() {
 		if vs.kindOf(v.filters) != wholeStream {
 			vs.drop(v)
 			vs.build(v)
+			v.Fill(math.MaxInt)
 		}
 	}
 }

@@ -81,9 +81,10 @@ func (x *Index) appendRows(dst []byte, number uint64) ([]byte, bool) {
 	if p == nil {
 		return dst, false
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(p.rows)))
+	dst = binary.AppendUvarint(dst, uint64(p.end))
 	before := int64(0)
-	for i, r := range p.rows {
+	for i := range p.end {
+		r := p.row(i)
 		dst = binary.AppendVarint(dst, r.time-before)
 		dst = binary.AppendUvarint(dst, uint64(r.subject))
 		size := r.size.Bytes() << rowFlagBits
@@ -93,9 +94,9 @@ func (x *Index) appendRows(dst []byte, number uint64) ([]byte, bool) {
 		if r.size.Tombstone() {
 			size |= rowTombstone
 		}
-		if p.ttls != nil && p.ttls[i] != NoTTL {
+		if ttl := p.ttl(i); ttl != NoTTL {
 			dst = binary.AppendUvarint(dst, size|rowHasTTL)
-			dst = binary.AppendUvarint(dst, uint64(p.ttls[i]))
+			dst = binary.AppendUvarint(dst, uint64(ttl))
 		} else {
 			dst = binary.AppendUvarint(dst, size)
 		}

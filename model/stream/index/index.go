@@ -6,6 +6,8 @@
 package index
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/counter"
@@ -47,6 +49,7 @@ type Index struct {
 	generation  uint64
 	sum         uint64
 	dirty       *section.Dirty
+	censuses    []*Census // in progress; not replicated
 }
 
 // New returns an empty index that starts at the configured first sequence.
@@ -145,6 +148,28 @@ func (x *Index) SeqAtTime(unixNanos int64) uint64 {
 	return x.last + 1
 }
 
+// LastPerSubject returns, in ascending order, the last message of each subject among seqs. It reads the rows in the order of memory,
+// which takes a few nanoseconds for each message.
+func (x *Index) LastPerSubject(seqs *seqset.Set) []uint64 {
+	var runs [][2]uint64
+	seqs.Ranges(func(first, last uint64) bool {
+		runs = append(runs, [2]uint64{first, last})
+		return true
+	})
+	seen := make([]uint64, x.Subjects.next/64+1)
+	lasts := make([]uint64, 0, min(seqs.Len(), uint64(x.Subjects.Len())))
+	for _, run := range slices.Backward(runs) {
+		for seq := run[1]; seq >= run[0] && len(lasts) < cap(lasts); seq-- {
+			if id := x.SubjectID(seq); seen[id/64]&(1<<(id%64)) == 0 {
+				seen[id/64] |= 1 << (id % 64)
+				lasts = append(lasts, seq)
+			}
+		}
+	}
+	slices.Reverse(lasts)
+	return lasts
+}
+
 // Accounted returns how many bytes a message counts towards max_bytes.
 func (x *Index) Accounted(subjectLen int, size Size) uint64 {
 	bytes := uint64(subjectLen) + size.Bytes()
@@ -176,6 +201,9 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	r := row{time: a.Time, subject: id, size: a.Size}
 	p := x.pages.put(seq, r, a.TTL)
 	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(r.time, a.TTL))
+	if len(x.censuses) > 0 {
+		x.preserve(x.Subjects.row(id))
+	}
 	x.Subjects.row(id).seqs.Add(seq)
 	added := x.live.Add(seq)
 	assert.True(added, "new sequence is new", seq)

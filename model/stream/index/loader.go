@@ -3,6 +3,7 @@ package index
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"weir/model/fields"
 	"weir/model/seqset"
@@ -56,13 +57,9 @@ func (t *pageTable) read(r *fields.Reader, number uint64, version byte) {
 		r.Fail()
 		return
 	}
-	capacity := count
-	if number > 0 {
-		capacity = pageRows
-	}
-	p := &page{rows: make([]row, count, capacity)}
+	p := &page{rows: make([]row, 0, count)}
 	before := int64(0)
-	for i := range p.rows {
+	for i := range int(count) {
 		time := before + r.Varint()
 		subjectID, size := r.Uvarint(), r.Uvarint()
 		if version < section.VersionTTL { // rowHasHeader was the only flag
@@ -72,22 +69,28 @@ func (t *pageTable) read(r *fields.Reader, number uint64, version byte) {
 			r.Fail()
 			return
 		}
-		p.rows[i] = row{time: time, subject: uint32(subjectID), size: Size(size >> rowFlagBits)}
+		decoded := row{time: time, subject: uint32(subjectID), size: Size(size >> rowFlagBits)}
 		if size&rowHasHeader != 0 {
-			p.rows[i].size |= sizeHasHeader
+			decoded.size |= sizeHasHeader
 		}
 		if size&rowTombstone != 0 {
-			p.rows[i].size |= sizeTombstone
+			decoded.size |= sizeTombstone
 		}
+		ttl := uint64(NoTTL)
 		if size&rowHasTTL != 0 {
-			ttl := r.Uvarint()
+			ttl = r.Uvarint()
 			if ttl > uint64(NeverExpires) {
 				r.Fail()
 				return
 			}
-			p.setTTL(i, TTL(ttl))
+		}
+		if decoded != (row{}) || ttl != uint64(NoTTL) { // zero rows stand for skipped sequences
+			p.write(i, decoded, TTL(ttl))
 		}
 		before = time
+	}
+	if p.end = int(count); len(p.rows) < p.end {
+		p.rows, p.ttls = slices.Clone(p.rows), slices.Clone(p.ttls) // frees the unused capacity
 	}
 	t.pages[number] = p
 }
@@ -189,6 +192,9 @@ func (x *Index) rebuild(count, bytes uint64) error {
 		if p.live == 0 {
 			return fmt.Errorf("%w: rows %d have no messages", section.ErrMalformed, number)
 		}
+		if number*pageRows+uint64(p.end) > x.last+1 {
+			return fmt.Errorf("%w: rows %d reach beyond the last sequence", section.ErrMalformed, number)
+		}
 		if p.ttls != nil {
 			p.due = p.firstExpiry()
 		}
@@ -213,7 +219,7 @@ func (x *Index) rebuild(count, bytes uint64) error {
 // rebuildRange adds the live messages [first, last], which share a page, to their subjects and to the totals.
 func (x *Index) rebuildRange(first, last uint64) error {
 	p := x.pages.find(first / pageRows)
-	if p == nil || last%pageRows >= uint64(len(p.rows)) {
+	if p == nil || last%pageRows >= uint64(p.end) {
 		return fmt.Errorf("%w: messages [%d, %d] have no rows", section.ErrMalformed, first, last)
 	}
 	p.live += int(last - first + 1)
@@ -221,7 +227,7 @@ func (x *Index) rebuildRange(first, last uint64) error {
 		p.bits[seq%pageRows/64] |= 1 << (seq % 64)
 	}
 	for first <= last {
-		id := p.rows[first%pageRows].subject
+		id := p.row(int(first % pageRows)).subject
 		if !x.Subjects.taken(id) {
 			return fmt.Errorf("%w: message %d has subject id %d, which is free", section.ErrMalformed, first, id)
 		}
@@ -229,11 +235,11 @@ func (x *Index) rebuildRange(first, last uint64) error {
 		hash := digest.Text(subject.text)
 		// Adding a run of messages with the same subject at once is much faster.
 		end := first
-		for ; end <= last && p.rows[end%pageRows].subject == id; end++ {
-			r := p.rows[end%pageRows]
+		for ; end <= last && p.row(int(end%pageRows)).subject == id; end++ {
+			r := p.row(int(end % pageRows))
 			sum := hashMessage(end, r, hash)
 			if p.ttls != nil {
-				sum += hashTTL(end, p.ttls[end%pageRows])
+				sum += hashTTL(end, p.ttl(int(end%pageRows)))
 			}
 			x.addTotals(p, x.Accounted(len(subject.text), r.size), sum)
 		}

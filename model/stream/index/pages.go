@@ -1,10 +1,16 @@
 package index
 
+import (
+	"math/bits"
+
+	"weir/spec/assert"
+)
+
 const (
 	// pageRows is the number of sequences in one page, and in one row section.
 	pageRows = 1024
-	// pageRowsMin is the initial capacity of a stream's first page. It keeps tiny streams small.
-	pageRowsMin = 16
+	// pageRowsMin is the initial capacity of a page that does not follow a well-filled one. It keeps tiny and sparse streams small.
+	pageRowsMin = 4
 )
 
 // Size packs the combined length of a message's header and payload with two flags.
@@ -46,16 +52,20 @@ type row struct {
 
 // page holds the rows of the sequences [number*pageRows, (number+1)*pageRows). Removing a message leaves its row unchanged.
 type page struct {
-	// rows[i] belongs to the sequence number*pageRows+i. The slice ends at the last row that was written.
+	// rows holds the rows that were written, in order. Sequences that the stream skipped take no room: a mirror with a filter or a forged
+	// archive may have a single message in each page.
 	rows []row
-	// bits has bit i set if the message of rows[i] exists. It duplicates Index.live in the form that checkpoints use.
+	// written has bit i set if rows has an element for the sequence number*pageRows+i. end is the position after the last row.
+	written [pageRows / 64]uint64
+	end     int
+	// bits has bit i set if the message at position i exists. It duplicates Index.live in the form that checkpoints use.
 	bits [pageRows / 64]uint64
 	// live is the number of messages. A page without messages is freed.
 	live int
 	// bytes and sum are the page's shares of Index.bytes and Index.sum.
 	bytes, sum uint64
 	// ttls parallels rows. It is nil until a message of the page has a TTL.
-	ttls *[pageRows]TTL
+	ttls []TTL
 	// due is a lower bound on when a TTL in the page expires, or 0 if none does.
 	due int64
 }
@@ -89,51 +99,74 @@ func (t *pageTable) put(seq uint64, r row, ttl TTL) *page {
 		p = &page{}
 		t.pages[number] = p
 		t.recent, t.recentNumber = p, number
-		if number > 0 {
+		if before := t.pages[number-1]; before != nil && len(before.rows) > pageRows/2 {
 			p.rows = make([]row, 0, pageRows)
 		}
 	}
-	p.grow(index + 1)
-	p.rows[index] = r
+	p.write(index, r, ttl)
 	p.bits[index/64] |= 1 << (index % 64)
 	p.live++
-	p.setTTL(index, ttl)
 	return p
 }
 
-func (p *page) setTTL(index int, ttl TTL) {
-	if p.ttls == nil && ttl == NoTTL {
-		return
+// write appends the row for a position at or after p.end.
+func (p *page) write(index int, r row, ttl TTL) {
+	assert.True(index >= p.end, "rows are written in order", uint64(index), uint64(p.end))
+	if len(p.rows) == cap(p.rows) {
+		p.rows = append(make([]row, 0, min(max(2*cap(p.rows), pageRowsMin), pageRows)), p.rows...)
 	}
-	if p.ttls == nil {
-		p.ttls = new([pageRows]TTL)
+	if p.ttls == nil && ttl != NoTTL {
+		p.ttls = make([]TTL, len(p.rows), cap(p.rows))
 	}
-	p.ttls[index] = ttl
+	if p.rows = append(p.rows, r); p.ttls != nil {
+		p.ttls = append(p.ttls, ttl)
+	}
+	p.written[index/64] |= 1 << (index % 64)
+	p.end = index + 1
 }
 
-func (t *pageTable) ttl(seq uint64) TTL {
-	if p := t.find(seq / pageRows); p.ttls != nil {
-		return p.ttls[seq%pageRows]
+// slot returns where rows holds a position below p.end, or -1 if it was not written.
+func (p *page) slot(index int) int {
+	word, bit := p.written[index/64], uint64(1)<<(index%64)
+	if word&bit == 0 {
+		return -1
+	}
+	slot := bits.OnesCount64(word & (bit - 1))
+	for _, word := range p.written[:index/64] {
+		slot += bits.OnesCount64(word)
+	}
+	return slot
+}
+
+// row returns the row at a position below p.end. One that was not written is zero.
+func (p *page) row(index int) row {
+	if len(p.rows) == p.end { // no gaps
+		return p.rows[index]
+	}
+	if slot := p.slot(index); slot >= 0 {
+		return p.rows[slot]
+	}
+	return row{}
+}
+
+// ttl is like row for the TTL.
+func (p *page) ttl(index int) TTL {
+	if p.ttls == nil {
+		return NoTTL
+	}
+	if len(p.rows) == p.end {
+		return p.ttls[index]
+	}
+	if slot := p.slot(index); slot >= 0 {
+		return p.ttls[slot]
 	}
 	return NoTTL
 }
 
-// grow extends the page to at least n rows.
-func (p *page) grow(n int) {
-	if n <= len(p.rows) {
-		return
-	}
-	if n > cap(p.rows) {
-		capacity := max(2*cap(p.rows), n, pageRowsMin)
-		grown := make([]row, len(p.rows), min(capacity, pageRows))
-		copy(grown, p.rows)
-		p.rows = grown
-	}
-	p.rows = p.rows[:n]
-}
+func (t *pageTable) ttl(seq uint64) TTL { return t.find(seq / pageRows).ttl(int(seq % pageRows)) }
 
 func (t *pageTable) at(seq uint64) row {
-	return t.find(seq / pageRows).rows[seq%pageRows]
+	return t.find(seq / pageRows).row(int(seq % pageRows))
 }
 
 // drop marks a message as removed and reports whether that freed its page.

@@ -13,6 +13,9 @@ import (
 func (x *Index) Remove(seq uint64) {
 	r := x.pages.at(seq)
 	subject := x.Subjects.row(r.subject)
+	if len(x.censuses) > 0 {
+		x.preserve(subject)
+	}
 	removed := x.live.Remove(seq)
 	assert.True(removed, "removed message exists", seq)
 	removed = subject.seqs.Remove(seq)
@@ -46,6 +49,7 @@ func (x *Index) findFirst() {
 // Clear removes all messages and continues the stream after the sequence last. Its cost is proportional to the number of sections,
 // not of messages.
 func (x *Index) Clear(last uint64) {
+	x.completeCensuses()
 	x.dirty.AddAll(x.Sections(nil))
 	for i := range x.Subjects.chunks {
 		x.dirty.Add(section.Subjects | uint64(i))
@@ -116,6 +120,7 @@ func (x *Index) RemoveAll(gone *seqset.Set) {
 		}
 		return
 	}
+	x.completeCensuses()
 	x.live.Subtract(gone)
 	assert.True(x.live.Len() == left, "removed messages exist", x.live.Len(), left)
 	gone.Ranges(func(first, last uint64) bool {
@@ -146,7 +151,7 @@ func (x *Index) cut(first, last uint64) {
 		return
 	}
 	for seq := first; seq <= last; seq++ {
-		r := p.rows[seq%pageRows]
+		r := p.row(int(seq % pageRows))
 		text := x.Subjects.row(r.subject).text
 		x.addTotals(p, -x.Accounted(len(text), r.size), -hashMessage(seq, r, digest.Text(text))-hashTTL(seq, x.pages.ttl(seq)))
 		p.bits[seq%pageRows/64] &^= 1 << (seq % 64)

@@ -89,8 +89,8 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 
 func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
 	expired.Clear()
-	for i := 0; i < len(p.rows) && expired.Len() < uint64(limit); i++ {
-		at := expiresAt(p.rows[i].time, p.ttls[i])
+	for i := 0; i < p.end && expired.Len() < uint64(limit); i++ {
+		at := expiresAt(p.row(i).time, p.ttl(i))
 		if p.bits[i/64]&(1<<(i%64)) != 0 && at != 0 && at <= now {
 			expired.Add(number*pageRows + uint64(i))
 		}
@@ -103,7 +103,7 @@ func (p *page) firstExpiry() int64 {
 	for i, word := range p.bits {
 		for ; word != 0; word &= word - 1 {
 			index := i*64 + bits.TrailingZeros64(word)
-			if at := expiresAt(p.rows[index].time, p.ttls[index]); at != 0 && (first == 0 || at < first) {
+			if at := expiresAt(p.row(index).time, p.ttl(index)); at != 0 && (first == 0 || at < first) {
 				first = at
 			}
 		}

@@ -85,18 +85,14 @@ func (r Reader) Deleted(limit int) []uint64 {
 // SubjectCounts returns a page of the subjects that match a filter, in byte order with their message counts, and the total number of
 // matches. It visits every match, unless the filter selects the whole stream: then it stops at the end of the page.
 func (r Reader) SubjectCounts(filter string, offset, limit int) (counts []jsapi.SubjectCount, total int) {
-	all := r.index.Scope.SelectsAll(filter)
-	r.index.Subjects.Match(filter, func(text string, seqs *seqset.Set) bool {
-		if total >= offset && len(counts) < limit {
-			counts = append(counts, jsapi.SubjectCount{Subject: text, Msgs: seqs.Len()})
-		}
-		total++
-		return !all || len(counts) < limit
-	})
-	if all {
-		total = r.index.Subjects.Len()
-	}
-	return counts, total
+	c := r.BeginCensus(filter, offset, limit)
+	c.Step(math.MaxInt)
+	return c.Page, c.Total()
+}
+
+// BeginCensus starts SubjectCounts in steps; see index.Census.
+func (r Reader) BeginCensus(filter string, offset, limit int) *index.Census {
+	return r.index.BeginCensus(filter, offset, limit)
 }
 
 // Scan visits, in ascending order, the messages at or after seq that match one of the patterns, or all messages if there are none.
