@@ -9,6 +9,7 @@ import (
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/node/backup"
+	"weir/node/event"
 	"weir/spec/hostile"
 )
 
@@ -143,5 +144,27 @@ func TestOneAccountLeavesBackupsAndRestoresToOthers(t *testing.T) {
 	a.pub(victim, "$JS.API.STREAM.RESTORE.R", "in.x", `{"config":{}}`)
 	if got := a.read(victim); strings.Count(got, "MSG in.x") != 2 || strings.Contains(got, "error") {
 		t.Errorf("the other account gets %q", got)
+	}
+}
+
+// TestRingOfStreamsTakesOnlyItsShare lets messages circle between two streams while another account is active.
+func TestRingOfStreamsTakesOnlyItsShare(t *testing.T) {
+	a := newAttack(t)
+	a.ask("STREAM.CREATE.A", `{"name":"A","max_msgs":1,"republish":{"src":"A","dest":"B"}}`)
+	a.ask("STREAM.CREATE.B", `{"name":"B","max_msgs":1,"republish":{"src":"B","dest":"A"}}`)
+	a.submitted = func([]event.Op) {
+		if a.appends > 2000 {
+			t.Fatal("the ring never pauses")
+		}
+	}
+	a.sleep(1e6)
+	a.check("creating a ring")
+	a.send(a.from, strings.Repeat("PUB A 0\r\n\r\n", 100))
+	for range 5 {
+		before := a.appends
+		if a.sleep(10e6); a.appends == before {
+			t.Fatal("the ring stands still")
+		}
+		a.check("a ring of streams")
 	}
 }

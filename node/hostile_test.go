@@ -115,18 +115,26 @@ func (a *attack) check(after string) {
 // TestHostileClientLeavesOthersAlone has a client of one account do what it can to the server, also over restarts. Another account
 // stores a message after each operation, and keeps all of them.
 func TestHostileClientLeavesOthersAlone(t *testing.T) {
+	leavesOthersAlone(t, (*hostile.Generator).Next)
+}
+
+// TestHostileUseOfFeaturesLeavesOthersAlone concentrates on schedules, counters, batches, sources and transforms.
+func TestHostileUseOfFeaturesLeavesOthersAlone(t *testing.T) {
+	leavesOthersAlone(t, (*hostile.Generator).Features)
+}
+
+func leavesOthersAlone(t *testing.T, next func(*hostile.Generator) hostile.Operation) {
 	const operations, restarts = 120, 40
 	for seed := range *hostileSeeds {
 		a := newAttack(t)
+		a.roundsMax = 200
 		random := rand.New(rand.NewPCG(seed, 0))
 		generator := hostile.New(random, hostile.Limits{ListMax: 200, PayloadBytes: 32 << 10, LineBytes: 4096})
 		for i := range operations {
-			o := generator.Next()
+			o := next(generator)
 			a.t.Logf("seed %d, operation %d: %s %.400q", seed, i, o.Name, o.Bytes)
 			a.carryOut(&o)
-			a.now.Mono += random.Int64N(2e9)
-			a.node.Step(event.Input{Kind: event.Woke})
-			a.settle()
+			a.sleep(random.Int64N(2e9))
 			if i%restarts == restarts-1 {
 				a.restart()
 				a.connect()

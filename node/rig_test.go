@@ -29,6 +29,9 @@ type rig struct {
 	unread  bool
 	written []event.Input
 
+	// roundsMax, if not 0, ends settle early: streams that feed each other never run out of storage operations.
+	roundsMax int
+
 	submitted func(ops []event.Op) // is shown every operation
 	peers     func(out []event.PeerOut)
 	logged    func(line event.LogLine)
@@ -87,13 +90,13 @@ func (r *rig) restart() {
 		r.t.Fatal(err)
 	}
 	r.config.Boot++
-	r.written = nil
+	r.written, r.ops = nil, nil
 	r.start()
 }
 
 // settle carries out storage operations until there are none.
 func (r *rig) settle() {
-	for len(r.ops) > 0 || len(r.written) > 0 && !r.unread {
+	for round := 1; round != r.roundsMax && (len(r.ops) > 0 || len(r.written) > 0 && !r.unread); round++ {
 		inputs := r.written
 		r.written = nil
 		ops := r.ops

@@ -56,6 +56,9 @@ func (c clients) Closed(s *session.Session) (slow bool) { return c.e.view.Closed
 // Captured implements broker.JetStream: it proposes the message to the stream. Everything about it is decided when it is applied, in the
 // order of the log.
 func (c clients) Captured(stream uint64, m *route.Message) bool {
+	if m.Stream != 0 {
+		c.e.meter.generated(c.e.groups.Get(wal.GroupID(m.Stream)))
+	}
 	g := c.e.groups.Get(wal.GroupID(stream))
 	if g != nil && m.Trace != nil {
 		return c.capturedTraced(g, m)

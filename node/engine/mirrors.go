@@ -106,7 +106,9 @@ func (w mirrorWorld) StoresMessages(id uint64) bool {
 
 // Propose implements mirror.World.
 func (w mirrorWorld) Propose(id uint64, c *command.Command, done func(*effect.Effect)) {
-	w.e.groups.ProposeCopy(w.group(id), c, done)
+	g := w.group(id)
+	g.ProposeCopy(w.e.groups, c, done)
+	w.e.meter.generated(g)
 }
 
 // CanFetch implements mirror.World.

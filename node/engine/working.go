@@ -3,6 +3,7 @@ package engine
 import (
 	"weir/disk/wal"
 	"weir/node/groups"
+	"weir/node/turns"
 	"weir/transport/peerwire"
 )
 
@@ -36,6 +37,19 @@ func (m *meter) frame(f *peerwire.Frame) {
 		a = g.Account
 	}
 	m.e.workFor(a)
+}
+
+// generated charges for a message that a stream produces by itself, and holds the stream back while its account has to rest. Schedules, or
+// streams that feed each other in a ring, have no client connection that could be slowed down.
+func (m *meter) generated(by *groups.Group) {
+	e := m.e
+	if !e.shared || by == nil || by.Replica == nil {
+		return
+	}
+	e.turns.Charge(by.Account.Name(), e.now.Mono, turns.DeliveryNanos)
+	if rest := e.turns.Rest(by.Account.Name(), e.now.Mono); rest > 0 {
+		by.Replica.Proposals.Pause(e.now.Mono + rest)
+	}
 }
 
 func (m *meter) begin(a *groups.Account, admitted bool) {

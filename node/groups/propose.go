@@ -117,7 +117,7 @@ func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 }
 
 // ProposeCopy is Propose for the commands of mirrors, sources and schedules. A message in c counts against the storage limits at once.
-func (gs *Groups) ProposeCopy(g *Group, c *command.Command, done func(*effect.Effect)) {
+func (g *Group) ProposeCopy(gs *Groups, c *command.Command, done func(*effect.Effect)) {
 	gs.Propose(g, c, done)
 	if len(c.Subject) > 0 {
 		g.Replica.Proposals.Reserve(g.Stream.StoredSize(c.Subject, c.Header, c.Payload))

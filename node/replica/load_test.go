@@ -79,3 +79,17 @@ func unstarted(t *testing.T, load *Load, voters uint64) *Replica {
 	}
 	return r
 }
+
+func TestSharingGroupsLeaveBacklogToOthers(t *testing.T) {
+	load := &Load{bytes: LoadBytesMax - 8<<20}
+	for i := range 3 {
+		p := &unstarted(t, load, 2).Proposals
+		p.config.Shares = func() bool { return true }
+		if p.Full() {
+			t.Fatalf("group %d finds no room", i)
+		}
+		for !p.Full() {
+			p.Publish(&Published{Subject: []byte("s"), Payload: make([]byte, 64<<10)})
+		}
+	}
+}

@@ -132,10 +132,18 @@ func (p *Proposals) MarkSlow(nanos int64) {
 	}
 }
 
+// Pause holds proposals back until a monotonic time. It does not extend a pause that has begun, so the group always makes progress.
+func (p *Proposals) Pause(until int64) {
+	if p.pausedUntil == 0 {
+		p.pausedUntil = until
+	}
+}
+
 // Full reports whether the backlog of the group or of the server is so large that messages must be refused.
 func (p *Proposals) Full() bool {
-	// A group that is held back by its own slow commands must not use up the backlog that all groups share.
-	if p.pauses > pausesNanosMax || p.pauses > 0 && p.config.Load.bytes >= LoadBytesMax/4 {
+	// Among several accounts a group takes no more of the server's backlog than it leaves free, so that others still find room.
+	crowding := p.bytes >= LoadBytesMax-p.config.Load.bytes && p.config.Shares != nil && p.config.Shares()
+	if crowding || p.pauses > pausesNanosMax {
 		return true
 	}
 	return p.bytes >= WaitingBytesMax || p.config.Load.bytes >= LoadBytesMax

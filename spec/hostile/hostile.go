@@ -62,6 +62,7 @@ var kinds = []struct {
 	{6, (*Generator).flood},
 	{4, (*Generator).longList},
 	{6, (*Generator).header},
+	{6, (*Generator).Features},
 	{6, (*Generator).forged},
 	{4, (*Generator).subjects},
 	{3, (*Generator).subscriptions},
