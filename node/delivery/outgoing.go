@@ -330,6 +330,8 @@ func (o *outbox) miss(it *item) {
 	r.left++
 	if r.left == 1 {
 		o.line.pull.waiting.push(r)
+	} else {
+		o.line.pull.waiting.wanted++ // it is still queued
 	}
 	o.line.rearm()
 }

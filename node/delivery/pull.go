@@ -395,8 +395,8 @@ func (p *puller) sent(r *request, size int) {
 	if r.bounded {
 		r.bytesLeft = max(r.bytesLeft-size, 0)
 		if r.bytesLeft == 0 && r.left > 0 {
+			p.remove(r) // before left changes: the queue subtracts it from its sum
 			r.left = 0
-			p.remove(r)
 		}
 	}
 	if r.left > 0 || r.unsent > 0 || r.ended {

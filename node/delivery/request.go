@@ -1,5 +1,7 @@
 package delivery
 
+import "weir/spec/assert"
+
 // request is a pull request that waits, or whose last messages are on their way out.
 type request struct {
 	// inbox is where messages and statuses go.
@@ -73,6 +75,7 @@ func (q *queue) filter(keep func(*request) bool) {
 	}
 	clear(q.items[len(kept):])
 	q.items, q.head = kept, 0
+	assert.True(len(kept) > 0 || q.wanted == 0, "an empty queue wants no messages", q.wanted)
 }
 
 // claim returns an empty request.
