@@ -66,6 +66,7 @@ sim: build
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)
+	$(GO) test -vet=off -overlay bin/_planted/overlay.json -run 'Plant|Stories/plant' ./disk/... ./model/... ./node/... ./spec/oracle
 
 torture: build
 	bin/weir torture --nodes $(NODES) --duration $(DURATION) $(ARGS)

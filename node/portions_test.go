@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
@@ -27,7 +28,7 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 		if reloaded {
 			c.Accounts = accounts[:1]
 		}
-		c.Observe = func(wal.GroupID, uint64, func() uint64) { entries++ }
+		c.Observe = func(wal.GroupID, uint64, func() uint64, []effect.Effect) { entries++ }
 		var err error
 		if c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "greedy", Account: "GREEDY"}, {Name: "other", Account: "OTHER"}}}); err != nil {
 			t.Fatal(err)

@@ -151,6 +151,9 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.settle(); f != nil {
 		return f
 	}
+	if f := r.dissolve(); f != nil {
+		return f
+	}
 	r.load.ReadBack(&read)
 	r.world.RunUntil(r.world.Now()+ReadBackMax, func() bool { return read || r.stopped() })
 	if f := r.trouble("read-back", read); f != nil {
@@ -187,6 +190,22 @@ func (r *run) repair() []verdict.Finding {
 	}
 	r.world.RunUntil(r.world.Now()+OperationsMax, func() bool { return done || r.stopped() })
 	return r.trouble("the removal of servers", done)
+}
+
+// dissolve reduces the cluster to a single server in the way the manual describes, if the plan asks for that.
+func (r *run) dissolve() []verdict.Finding {
+	last, removed := r.plan.Cluster.EndsAlone-1, false
+	if last < 0 || last >= r.plan.Nodes || r.plan.Nodes == 1 {
+		return nil
+	}
+	r.load.RemoveAllBut(last, &removed)
+	ready := func() bool { return removed && r.world.SoleMember(last) }
+	r.world.RunUntil(r.world.Now()+SettleMax, func() bool { return ready() || r.stopped() })
+	if f := r.trouble("the reduction to one server", ready()); f != nil {
+		return f
+	}
+	r.world.RestartAlone(last)
+	return nil
 }
 
 // settleEvery is the interval between checks for a quiescent cluster, which are expensive.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -72,11 +71,7 @@ func continueRun(t *testing.T, old *recordedRun) {
 		w = started
 		for node, files := range old.Disks {
 			for _, name := range slices.Sorted(maps.Keys(files)) {
-				must(t, vfs.MakeDir(w.Disk(node), path.Dir(name)))
-				f, err := w.Disk(node).Create(name)
-				must(t, err)
-				_, err = f.WriteAt(files[name], 0)
-				must(t, errors.Join(err, f.Sync(), f.Close(), w.Disk(node).SyncDir(path.Dir(name))))
+				must(t, world.WriteFile(w.Disk(node), name, files[name]))
 			}
 		}
 	}})

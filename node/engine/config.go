@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/record"
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/batch"
@@ -61,7 +62,7 @@ type Config struct {
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
 	// Observe, if not nil, is called for every applied entry. The simulator uses it to compare the replicas' digests at each index.
-	Observe func(group wal.GroupID, index uint64, digest func() uint64)
+	Observe func(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect)
 	// Reads, if not nil, is called when a read starts, and its result when the read is answered. The simulator uses it to detect stale
 	// reads.
 	Reads func(r *replica.Replica) (answered func())

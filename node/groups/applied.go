@@ -15,7 +15,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	gs.saver.noteAppended(g, r.Checkpoints.LastEntryBytes())
 	gs.noteTime(g, batch != nil)
 	if gs.config.Observe != nil {
-		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest)
+		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest, effects.Effects)
 	}
 	if g.ID == MetaID {
 		// Start and stop groups first: a caller that is told of its new stream must find it.

@@ -3,6 +3,7 @@ package groups
 import (
 	"weir/disk/record"
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/node/event"
 	"weir/node/placement"
 	"weir/node/repair"
@@ -48,7 +49,7 @@ type Config struct {
 	Panicked func(fault *replica.Fault)
 	// Optional hooks for the simulator. Observe is called for every applied entry. Reads is called when a read starts, and its result when
 	// the read is answered. Roles is called when a replica's role or leader changes. Pin chooses the election timeout in ticks.
-	Observe func(group wal.GroupID, index uint64, digest func() uint64)
+	Observe func(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect)
 	Reads   func(r *replica.Replica) (answered func())
 	Roles   func(r *replica.Replica)
 	Pin     func(group wal.GroupID, term uint64, role uint8) int

@@ -20,20 +20,24 @@ type replicaKey struct {
 	id    uint64
 }
 
+// placementKey names a placement of a stream.
+type placementKey struct{ group, number uint64 }
+
 // decisions accumulates the placements seen in any server's catalog.
 type decisions struct {
-	looked  []uint64                   // by machine, the index up to which its catalog was looked at
-	atStart []uint64                   // by machine, what was committed to the catalog when its process began
-	known   map[replicaKey]uint64      // replicas that a catalog has, and an index at which it has them
-	settled map[wal.GroupID]uint64     // the newest placement that is settled
-	left    map[replicaKey]bool        // replicas that are told to leave for good
-	dropped [][]replicaKey             // by machine, what it gives up in this step
-	ids     map[wal.GroupID][]uint64   // of all replicas that a stream ever had
-	changes map[wal.GroupID][]changeAt // of the membership, as they were proposed
-	begun   [][]replicaKey             // by machine, logs that it begins again in this step
-	ending  map[ledgerKey]ending       // logs that end
-	running []map[wal.GroupID]uint64   // by machine, the replicas that its catalog had when it was looked at last
-	ended   map[endedKey]bool          // replicas whose logs have ended for good
+	looked   []uint64                   // by machine, the index up to which its catalog was looked at
+	atStart  []uint64                   // by machine, what was committed to the catalog when its process began
+	known    map[replicaKey]uint64      // replicas that a catalog has, and an index at which it has them
+	settled  map[wal.GroupID]uint64     // the newest placement that is settled
+	reported map[placementKey]bool      // placements that a server has reported as reached
+	left     map[replicaKey]bool        // replicas that are told to leave for good
+	dropped  [][]replicaKey             // by machine, what it gives up in this step
+	ids      map[wal.GroupID][]uint64   // of all replicas that a stream ever had
+	changes  map[wal.GroupID][]changeAt // of the membership, as they were proposed
+	begun    [][]replicaKey             // by machine, logs that it begins again in this step
+	ending   map[ledgerKey]ending       // logs that end
+	running  []map[wal.GroupID]uint64   // by machine, the replicas that its catalog had when it was looked at last
+	ended    map[endedKey]bool          // replicas whose logs have ended for good
 }
 
 // ending is a submitted drop of a replica's log. had is a catalog index at which the replica still existed, or 0 if unknown.
@@ -50,7 +54,8 @@ type changeAt struct{ index, term uint64 }
 
 func newDecisions(machines int) decisions {
 	return decisions{
-		looked: make([]uint64, machines), atStart: make([]uint64, machines), known: map[replicaKey]uint64{},
+		reported: map[placementKey]bool{},
+		looked:   make([]uint64, machines), atStart: make([]uint64, machines), known: map[replicaKey]uint64{},
 		settled: map[wal.GroupID]uint64{}, left: map[replicaKey]bool{}, dropped: make([][]replicaKey, machines),
 		ids: map[wal.GroupID][]uint64{}, changes: map[wal.GroupID][]changeAt{},
 		begun: make([][]replicaKey, machines), ending: map[ledgerKey]ending{}, running: make([]map[wal.GroupID]uint64, machines), ended: map[endedKey]bool{},
@@ -108,6 +113,9 @@ func (ch *Checker) checkCatalog(m *Monitor) {
 			}
 		}
 		if s.Settled > d.settled[group] {
+			if d.settled[group] > 0 && !d.reported[placementKey{s.Group, s.Settled}] {
+				ch.Violate("settled-early", "group %d: the catalog has settled placement %d, which no server has reported", group, s.Settled)
+			}
 			d.settled[group] = s.Settled
 			ch.markRemoved(s)
 		}
@@ -129,6 +137,7 @@ func (m *Monitor) proposed(c *command.Command) {
 	if !ok || m.Node == nil || m.checker.hidden(wal.GroupID(report.Group)) {
 		return
 	}
+	m.checker.decisions.reported[placementKey{report.Group, report.Placement}] = true
 	if catalog := m.Catalog(); catalog != nil {
 		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement {
 			m.checker.checkSettled(m, s)

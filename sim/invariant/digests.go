@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/node/replica"
@@ -28,13 +29,13 @@ type applied struct {
 }
 
 // Applied checks an entry that a replica has just applied. digest computes the digest of the resulting state.
-func (m *Monitor) Applied(group wal.GroupID, index uint64, digest func() uint64) {
+func (m *Monitor) Applied(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect) {
 	ch, at := m.checker, applied{group, index}
 	if ch.hidden(at.group) {
 		return
 	}
 	m.appliedEntry(at)
-	ch.follow(m, at)
+	ch.follow(m, at, effects)
 	if at.index%digestEvery != 0 {
 		return
 	}

@@ -50,6 +50,8 @@ type Machine struct {
 	Wipes uint64
 	// Paused is set while the process is suspended, Gone once it will never run again, and Rotten once stored data has been damaged.
 	Paused, Gone, Rotten bool
+	// Standalone is set once the configuration no longer has a cluster.
+	Standalone bool
 }
 
 // Life identifies the current incarnation among those of all machines.

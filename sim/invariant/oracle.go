@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/model/stream"
 	"weir/node/replica"
 	"weir/spec/oracle/shadow"
@@ -16,7 +17,7 @@ type followed struct {
 }
 
 // follow has the oracle carry out an entry that no server had applied before, and compares the two streams.
-func (ch *Checker) follow(m *Monitor, at applied) {
+func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 	if at.group < firstStream || m.Spoiled == at.group {
 		return
 	}
@@ -49,7 +50,7 @@ func (ch *Checker) follow(m *Monitor, at applied) {
 	if e.kind != 0 {
 		data = nil // a change of the members
 	}
-	if err := f.Apply(data, machine); err != nil {
+	if err := f.Apply(data, machine, effects); err != nil {
 		ch.Violate("oracle", "stream of group %d on node %d: %v", at.group, m.Index, err)
 	}
 	f.lost = f.lost || f.Lost() != ""

@@ -79,7 +79,8 @@ func (m *Monitor) Stepped() {
 		position++
 	})
 	ch.checkCatalog(m)
-	if ch.decisions.looked[m.Index] < ch.decisions.atStart[m.Index] {
+	// A standalone server admits no client before it has replayed its whole catalog.
+	if !m.Standalone && ch.decisions.looked[m.Index] < ch.decisions.atStart[m.Index] {
 		m.Node.Engine().EachReplica(func(_ wal.GroupID, r *replica.Replica) { ch.checkServing(m, r) })
 	}
 	ch.raft.due = ch.raft.due[:0]

@@ -7,13 +7,27 @@ import "weir/node/replica"
 func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 	ch, group := m.checker, r.Group()
 	committed, at := ch.raft.commits[group], ch.world.Now()
+	needsQuorum := !ch.plan.Cluster.ReadLease && voters(r) > 1
 	return func() {
 		if ch.hidden(group) || r.Volatile() {
 			return
+		}
+		// An unconfirmed read is only stale in rare schedules, but it is always too fast.
+		if took := ch.world.Now() - at; needsQuorum && voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
+			ch.Violate("read-unconfirmed", "group %d: node %d answers a read after %d ns, less than a round trip to a quorum", group, m.Index, took)
 		}
 		if applied := r.Machine().Applied(); applied < committed {
 			ch.Violate("stale-read", "group %d: node %d answers a read of %d.%03ds from index %d, a leader had committed %d before",
 				group, m.Index, at/1_000_000_000, at/1_000_000%1000, applied, committed)
 		}
 	}
+}
+
+func voters(r *replica.Replica) (n int) {
+	for _, member := range r.Members() {
+		if !member.Learner {
+			n++
+		}
+	}
+	return n
 }

@@ -28,6 +28,8 @@ type Batch struct {
 	// a message that is not a part of it.
 	Spoiled int  `json:"spoiled,omitempty"`
 	End     bool `json:"end,omitempty"`
+	// Lost is the number of a message, other than the last, that the first attempt leaves out as if it had been lost; 0 is none.
+	Lost int `json:"lost,omitempty"`
 	// Plain leaves out message ids; then an atomic batch is published once, whatever becomes of it.
 	Plain bool `json:"plain,omitempty"`
 }
@@ -61,6 +63,8 @@ func (p *Plan) batches() {
 			batch.End, batch.Plain = r.Chance(300), r.Chance(300) || p.Plant == BatchAgain
 			if r.Chance(250) {
 				batch.Spoiled = r.Between(1, batch.Count)
+			} else if r.Chance(200) {
+				batch.Lost = r.Below(batch.Count)
 			}
 		}
 		b.Batches = append(b.Batches, batch)
@@ -68,7 +72,7 @@ func (p *Plan) batches() {
 	p.Batches = b
 }
 
-func (p *Plan) validateBatches() error {
+func validateBatches(p *Plan) error {
 	if p.Batches == nil {
 		return nil
 	}

@@ -246,5 +246,5 @@ func Profiles(nodes int) []string {
 	for i := range profiles {
 		names = append(names, profiles[i].name)
 	}
-	return names
+	return append(names, hour)
 }

@@ -47,7 +47,7 @@ func (p *Plan) counters() {
 	p.Counters = c
 }
 
-func (p *Plan) validateCounters() error {
+func validateCounters(p *Plan) error {
 	if p.Counters == nil {
 		return nil
 	}

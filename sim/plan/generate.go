@@ -105,42 +105,54 @@ func generate(seed uint64, options Options) *Plan {
 	}
 	p.reserve()
 	p.crowd()
+	changeBetweenStarts(p)
 	if p.Nodes > 1 {
-		p.occasions()
-		decayed := p.decay()
-		p.deceive()
-		p.comeAndGo()
-		p.fill()
-		p.victims(r)
-		if decayed {
-			p.leadDecayed()
-		}
-		p.bare()
-		p.spoil()
-		p.spoilStream()
-		p.fastClock()
-		p.blind()
-		p.still()
-		p.silence()
-		p.shrunk()
+		addClusterScenarios(p, r)
+	}
+	if options.Profile == hour {
+		stretch(p)
+		return p // side streams poll, so nothing would become idle
 	}
 	p.mirrors()
+	failReadsOfMirrors(p)
 	p.queues()
 	p.batches()
 	p.solos()
 	p.medley()
 	p.lives()
 	p.schedules()
+	p.counters()
 	p.moves()
+	addScripts(p)
 	if p.Nodes > 1 {
 		p.lazy()
 		p.grown()
 	}
-	p.counters()
 	if p.Nodes > 1 {
 		beyond(p)
 	}
 	return p
+}
+
+// addClusterScenarios adds, each to a share of the plans, the combinations of faults that independent draws rarely produce.
+func addClusterScenarios(p *Plan, r *keyed.Rand) {
+	p.occasions()
+	decayed := p.decay()
+	p.deceive()
+	p.comeAndGo()
+	p.fill()
+	p.victims(r)
+	if decayed {
+		p.leadDecayed()
+	}
+	p.bare()
+	p.spoil()
+	p.spoilStream()
+	p.fastClock()
+	p.blind()
+	p.still()
+	p.silence()
+	p.shrunk()
 }
 
 // choose picks the profile of the plan.
@@ -238,12 +250,7 @@ func draw(r *keyed.Rand, order []string, weights map[string]int) string {
 
 func (p *Plan) knobs(r *keyed.Rand) {
 	p.Tie = keyed.Pick(r, "fifo", "random", "priorities")
-	p.Node = Node{
-		CheckpointBytes: keyed.Pick(r, 2<<10, 8<<10, 32<<10, 1<<20),
-		BlockBytes:      keyed.Pick(r, 4<<10, 16<<10, 256<<10),
-		SegmentBytes:    keyed.Pick(r, 16<<10, 64<<10, 256<<10),
-		CacheBytes:      keyed.Pick(r, 1, 8<<10, 1<<20),
-	}
+	p.Node.drawSizes(r)
 	if r.Chance(300) {
 		p.Node.DriftPPM = int64(r.Between(-200_000, 200_000))
 	}

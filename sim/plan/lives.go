@@ -50,7 +50,7 @@ func (p *Plan) lives() {
 	p.Lives = l
 }
 
-func (p *Plan) validateLives() error {
+func validateLives(p *Plan) error {
 	if p.Lives == nil {
 		return nil
 	}

@@ -30,18 +30,18 @@ func (p *Plan) medley() {
 		return
 	}
 	m := &Medley{
-		Name: "MEDLEY", AtMillis: int64(r.Below(int(p.HealMillis/3) + 1)), EveryMillis: int64(r.LogBetween(5, 200)), Config: r.Uint64() >> 32,
+		Name: "MEDLEY", AtMillis: int64(r.Below(int(p.HealMillis/3) + 1)), EveryMillis: int64(r.LogBetween(5, 100)), Config: r.Uint64() >> 32,
 	}
 	if p.Nodes > 1 {
 		m.Replicas = 3
 	}
-	for range r.LogBetween(20, 200) {
+	for range r.LogBetween(60, 600) / p.SafeReplicas() {
 		m.Steps = append(m.Steps, r.Uint64()>>32)
 	}
 	p.Medley = m
 }
 
-func (p *Plan) validateMedley() error {
+func validateMedley(p *Plan) error {
 	if m := p.Medley; m != nil && (len(m.Steps) > medleyStepsMax || m.AtMillis < 0 || m.AtMillis > HealMillisMax || m.EveryMillis < 0) {
 		return fmt.Errorf("%w: a medley of %d steps", ErrInvalid, len(m.Steps))
 	}

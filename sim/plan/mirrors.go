@@ -108,7 +108,7 @@ func (p *Plan) lasting() bool {
 	return p.Gone != 0 || p.Spares > 0
 }
 
-func (p *Plan) validateMirrors() error {
+func validateMirrors(p *Plan) error {
 	if len(p.Mirrors) > mirrorsMax || len(p.Rebirths) > 1 {
 		return fmt.Errorf("%w: %d mirrors", ErrInvalid, len(p.Mirrors))
 	}
@@ -119,4 +119,21 @@ func (p *Plan) validateMirrors() error {
 		}
 	}
 	return nil
+}
+
+// failReadsOfMirrors makes reads of message blocks fail while some mirrors catch up. Random faults rarely hit that short time, in which
+// a server reads more from its disk than at any other.
+func failReadsOfMirrors(p *Plan) {
+	r := keyed.Key(p.Seed).Rand("mirror reads")
+	if len(p.Mirrors) == 0 || len(p.Faults) == 0 || p.lasting() || !r.Chance(300) {
+		return
+	}
+	m := &p.Mirrors[0]
+	f := Fault{AtMillis: m.AtMillis, DurMillis: int64(r.Between(100, 500)), Kind: FaultError, Disk: "read", On: "groups"}
+	if p.Nodes > 1 {
+		f.Leads = uint64(firstGroup + m.Stream)
+	}
+	p.Node.CacheBytes, p.Node.CheckpointBytes = 1, 2<<10
+	p.Faults, p.HealMillis = append(p.Faults, f), max(p.HealMillis, f.AtMillis+f.DurMillis+10)
+	p.inOrder()
 }

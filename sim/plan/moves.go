@@ -46,7 +46,7 @@ func (p *Plan) moves() {
 	p.Move = m
 }
 
-func (p *Plan) validateMove() error {
+func validateMove(p *Plan) error {
 	if m := p.Move; m != nil && (m.Count < 0 || m.Count > movesMax || m.AtMillis < 0 || m.AtMillis > HealMillisMax) {
 		return fmt.Errorf("%w: move of %d messages", ErrInvalid, m.Count)
 	}

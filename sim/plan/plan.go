@@ -62,6 +62,11 @@ type Plan struct {
 	Solos    []Solo    `json:"solos,omitempty"`
 	// Medley is a stream of which everything is drawn; nil is none.
 	Medley *Medley `json:"medley,omitempty"`
+	// Pipeline publishes and consumes without waiting for answers, PubSub uses core subscriptions and queue groups, and Bounds tries
+	// sizes around the server's limits. Each may be nil.
+	Pipeline *Script `json:"pipeline,omitempty"`
+	PubSub   *Script `json:"pubsub,omitempty"`
+	Bounds   *Script `json:"bounds,omitempty"`
 	// Batches is a stream that gets batches; nil is none.
 	Batches *Batches `json:"batches,omitempty"`
 	// Lives is a stream whose messages have life times; nil is none.
@@ -97,6 +102,8 @@ type Node struct {
 	Reads int `json:"reads,omitempty"`
 	// ReserveBytes is the room held in readiness for a full disk, for the log and again for checkpoints.
 	ReserveBytes int `json:"reserve_bytes,omitempty"`
+	// Reconfigured makes every restart of a server draw new sizes; see Plan.NodeAt.
+	Reconfigured bool `json:"reconfigured,omitempty"`
 	// DriftPPM is how much faster than true time the monotone clock runs, in millionths.
 	DriftPPM int64 `json:"drift_ppm,omitempty"`
 }
@@ -132,6 +139,8 @@ type Cluster struct {
 	LazyMillis int64 `json:"lazy_ms,omitempty"`
 	// AloneMillis is until when the first server is alone, without a cluster in its configuration; 0: they begin together.
 	AloneMillis int64 `json:"alone_ms,omitempty"`
+	// EndsAlone is the number, from 1, of the server to which the operator reduces the cluster before the read-back; 0: none.
+	EndsAlone int `json:"ends_alone,omitempty"`
 	// Bare is the number, from 1, of a server without JetStream; 0: none.
 	Bare int `json:"bare,omitempty"`
 }
@@ -293,6 +302,9 @@ const (
 	FaultRot = "rot"
 	// FaultWipe ends the process and empties the disk; what starts after DurMillis is a new server of the same name.
 	FaultWipe = "wipe"
+	// FaultRestore copies the data directory. After DurMillis the server is killed, and starts on a new disk with the files of that copy.
+	// If the other servers cannot compensate for what has been written in between, the copy is made after the kill instead.
+	FaultRestore = "restore"
 	// FaultStray lets the next N writes be "lost" or go "stray", as Disk says, within DurMillis, though the disk reports
 	// them as done; with On "groups" those of blocks and checkpoints only, with On "log" those of the log, and the process is
 	// killed at the end.
@@ -359,7 +371,7 @@ func (f *Fault) Between() bool {
 // Damages says whether the fault takes or spoils what is durable.
 func (f *Fault) Damages() bool {
 	switch f.Kind {
-	case FaultRot, FaultWipe, FaultStray, FaultLie:
+	case FaultRot, FaultWipe, FaultRestore, FaultStray, FaultLie:
 		return true
 	}
 	return false
@@ -458,29 +470,8 @@ func (p *Plan) Validate() error {
 			return fmt.Errorf("%w: consumer %d of stream %d", ErrInvalid, i, c.Stream)
 		}
 	}
-	if err := p.validateQueues(); err != nil {
-		return err
-	}
-	if err := p.validateBatches(); err != nil {
-		return err
-	}
-	if err := p.validateLives(); err != nil {
-		return err
-	}
-	if err := p.validateSchedules(); err != nil {
-		return err
-	}
-	if err := p.validateMove(); err != nil {
-		return err
-	}
-	if err := p.validateCounters(); err != nil {
-		return err
-	}
-	if err := p.validateSolos(); err != nil {
-		return err
-	}
-	if err := p.validateMedley(); err != nil {
-		return err
-	}
-	return p.validateMirrors()
+	return errors.Join(
+		validateQueues(p), validateBatches(p), validateLives(p), validateSchedules(p), validateMove(p),
+		validateCounters(p), validateSolos(p), validateMedley(p), validateMirrors(p), validateScripts(p),
+	)
 }

@@ -125,7 +125,7 @@ func (q *Queue) consumers(r *keyed.Rand) {
 	}
 }
 
-func (p *Plan) validateQueues() error {
+func validateQueues(p *Plan) error {
 	if len(p.Queues) > queuesMax {
 		return fmt.Errorf("%w: %d queues", ErrInvalid, len(p.Queues))
 	}

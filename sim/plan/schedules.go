@@ -21,6 +21,8 @@ type Schedule struct {
 	// Seconds is how long after AtMillis it is due, or how often if it repeats.
 	Seconds int  `json:"s"`
 	Repeats bool `json:"repeats,omitempty"`
+	// Sourced makes it publish the last message of another subject instead of its own payload.
+	Sourced bool `json:"sourced,omitempty"`
 }
 
 // schedulesMax bounds the schedules of a plan.
@@ -42,12 +44,13 @@ func (p *Plan) schedules() {
 	for range r.Between(1, 8) {
 		s.Each = append(s.Each, Schedule{
 			AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Seconds: r.LogBetween(1, 20), Repeats: r.Chance(500),
+			Sourced: r.Chance(300),
 		})
 	}
 	p.Schedules = s
 }
 
-func (p *Plan) validateSchedules() error {
+func validateSchedules(p *Plan) error {
 	if p.Schedules == nil {
 		return nil
 	}

@@ -114,7 +114,7 @@ func (p *Plan) Faultless() bool {
 	return len(p.Faults) == 0 && p.Gone == 0 && p.Spares == 0 && c.LossPerMille+c.ResetPerMille+c.LatePerMille == 0
 }
 
-func (p *Plan) validateSolos() error {
+func validateSolos(p *Plan) error {
 	if len(p.Solos) > solosMax {
 		return fmt.Errorf("%w: %d solos", ErrInvalid, len(p.Solos))
 	}

@@ -7,9 +7,10 @@
 //	checker: lost-message                          (the class of finding that has to report it; optional; "crash": the
 //	                                                enumerator of power losses, package sim/crash; "test": tests of packages)
 //	nodes: 3                                       (servers that it takes to show; default 1)
-//	seed: 17                                       (a seed that is known to catch it; optional)
+//	seed: 17                                       (a seed that has caught it, tried before a search; optional)
 //	plans: ordinary                                (runs are those of the same seeds without a fault; optional)
 //	scope: propose,timeout                         (a scope in which "weir sim --exhaust" finds it; optional)
+//	missing: partial writes                        (what the simulator lacks to catch it; only for survivors)
 //	with: OTHER                                    (the edits of another plant are active as well; optional)
 //
 //	=== node/replica/advance.go
@@ -47,6 +48,8 @@ type Plant struct {
 	Name, What string
 	// Checker is the class of the finding that has to report it; "" if any may.
 	Checker string
+	// Missing says what the simulator lacks to catch it; "" if the simulator is expected to.
+	Missing string
 	// Nodes is the number of servers that it takes to show, at least 1.
 	Nodes int
 	// Seed is known to catch it; -1 if none is.
@@ -123,6 +126,8 @@ func (p *Plant) setting(line string) error {
 	switch key {
 	case "checker":
 		p.Checker = value
+	case "missing":
+		p.Missing = value
 	case "nodes":
 		p.Nodes, err = strconv.Atoi(value)
 	case "seed":

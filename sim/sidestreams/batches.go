@@ -124,7 +124,9 @@ func (b *Batches) sendAtomic(a *BatchAttempt, n int) {
 	ask := Request{Subject: b.subject(a), Header: []byte(header + "\r\n"), Body: fmt.Appendf(nil, "%d %d %d", a.Batch, a.Number, n)}
 	c.WhenReady(func() {
 		if n < last {
-			c.Publish(ask)
+			if n != spec.Lost || a.Number > 1 {
+				c.Publish(ask)
+			}
 			b.next(a, func() { b.sendAtomic(a, n+1) })
 			return
 		}

@@ -5,9 +5,12 @@ package sidestreams
 
 import (
 	"encoding/json"
+	"fmt"
+	"strings"
 
 	"weir/sim/answers"
 	"weir/sim/keyed"
+	"weir/sim/plan"
 )
 
 // Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
@@ -29,6 +32,16 @@ type Client interface {
 	Respond(to *Answer, body string)
 	// Subscribe subscribes on the current connection, unless sid is in use there. The client must be connected.
 	Subscribe(sid, subject string, each func(*Answer))
+	// QueueSubscribe is like Subscribe, but joins a queue group unless queue is empty.
+	QueueSubscribe(sid, subject, queue string, each func(*Answer))
+	// Unsubscribe ends a subscription once it has had limit messages in total, or now if limit is 0. Its handler stays in place, so that
+	// it sees any message that the server should not have sent.
+	Unsubscribe(sid string, limit int)
+	// Flush calls done once the server has processed everything sent so far, or the connection has been given up.
+	Flush(done func())
+	// Connection numbers the client's current connection, and is 0 while there is none. Server is the machine that it leads to.
+	Connection() uint64
+	Server() int
 	// WhenReady runs f once the client is connected, immediately if it is.
 	WhenReady(f func())
 	// Later runs f after the usual delay between two attempts.
@@ -53,8 +66,22 @@ type Pull struct {
 	// Batch is the number of messages. ExpiresNanos is how long to wait for them; 0 means no_wait.
 	Batch        int
 	ExpiresNanos int64
+	// MaxBytes limits the size of the batch; 0 means no limit.
+	MaxBytes int
 	// Each receives the delivered messages.
 	Each func(*Answer)
+}
+
+// Request returns the pull request with the given reply subject.
+func (p *Pull) Request(reply string) Request {
+	body := fmt.Appendf(nil, `{"batch":%d,"no_wait":true`, p.Batch)
+	if p.ExpiresNanos > 0 {
+		body = fmt.Appendf(nil, `{"batch":%d,"expires":%d`, p.Batch, p.ExpiresNanos)
+	}
+	if p.MaxBytes > 0 {
+		body = fmt.Appendf(body, `,"max_bytes":%d`, p.MaxBytes)
+	}
+	return Request{Subject: "$JS.API.CONSUMER.MSG.NEXT." + p.Consumer, Reply: reply, Body: append(body, '}')}
 }
 
 // Request is a message of the client.
@@ -110,4 +137,31 @@ func Together(steps []func(done func()), finish func()) {
 		step(end)
 	}
 	end()
+}
+
+// ensure returns a step that repeats an idempotent API request until it succeeds. The step never ends on a damaged single server.
+func ensure(client Client, subject, format string, args ...any) func(done func()) {
+	return func(done func()) {
+		client.Ask(Request{Subject: "$JS.API." + subject, Body: fmt.Appendf(nil, format, args...)}, func(a *Answer) {
+			if !refused(a) {
+				done()
+			} else if !client.Rotten() {
+				client.Later(func() { ensure(client, subject, format, args...)(done) })
+			}
+		})
+	}
+}
+
+// ensureStream returns a step that creates a stream for the subjects below its name. options are JSON members, each after a comma.
+func ensureStream(client Client, p *plan.Plan, name, options string) func(done func()) {
+	return ensure(client, "STREAM.CREATE."+name, `{"name":%q,"subjects":["%[1]s.>"],"allow_direct":true,"num_replicas":%d%s}`,
+		name, p.SafeReplicas(), options)
+}
+
+// ensureConsumer returns a step that creates the durable consumer "STREAM.NAME" with explicit acks. options are as for ensureStream.
+func ensureConsumer(client Client, consumer string, ackWaitNanos int64, options string) func(done func()) {
+	stream, name, _ := strings.Cut(consumer, ".")
+	return ensure(client, "CONSUMER.DURABLE.CREATE."+consumer,
+		`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit","max_ack_pending":-1,"ack_wait":%d%s}}`,
+		stream, name, ackWaitNanos, options)
 }

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"weir/sim/answers"
 	"weir/sim/keyed"
 	"weir/sim/plan"
+	"weir/sim/world"
 )
 
 // medley is the client of a stream of which everything is drawn.
@@ -64,7 +66,7 @@ func (m *medley) api(subject string, body any, done func(answer json.RawMessage)
 
 func (m *medley) perform(r *keyed.Rand) {
 	name := m.spec.Name
-	switch what := r.Below(100); {
+	switch what := m.choose(r, "action", 100); {
 	case what < 42:
 		m.publish(r)
 	case what < 46:
@@ -75,14 +77,16 @@ func (m *medley) perform(r *keyed.Rand) {
 		m.acknowledge(r)
 	case what < 84:
 		m.putConsumer(r)
+	case what < 85 && len(m.consumers) > 0:
+		m.api("CONSUMER.RESET."+name+"."+m.consumer(r), map[string]any{"seq": max(int(m.seq)-r.Below(8), 0)}, nil)
 	case what < 86 && len(m.consumers) > 0:
 		c := m.consumer(r)
 		delete(m.consumers, c)
 		m.api("CONSUMER.DELETE."+name+"."+c, nil, nil)
 	case what < 88 && len(m.consumers) > 0:
 		pause := map[string]any{}
-		if r.Chance(600) && m.heard > 0 {
-			pause["pause_until"] = serverTime(m.heard + int64(r.LogBetween(1, 5000))*1_000_000)
+		if r.Chance(800) {
+			pause["pause_until"] = serverTime(world.Epoch + m.client.Now() + int64(r.LogBetween(20, 2000))*1_000_000)
 		}
 		m.api("CONSUMER.PAUSE."+name+"."+m.consumer(r), pause, nil)
 	case what < 91:
@@ -99,6 +103,18 @@ func (m *medley) perform(r *keyed.Rand) {
 	default:
 		m.api("STREAM.MSG.DELETE."+name, map[string]any{"seq": max(int(m.seq)-r.Below(8), 1)}, nil)
 	}
+}
+
+// favourites is the number of values that a medley prefers in each of its choices.
+const favourites = 4
+
+// choose returns a number below n. Every third draw is one of a few that are fixed for the medley, so that each run repeats some rare
+// actions often enough for them to interact (swarm testing).
+func (m *medley) choose(r *keyed.Rand, choice string, n int) int {
+	if r.Below(3) == 0 {
+		return int(keyed.Key(m.spec.Config).Below(uint64(n), choice, uint64(r.Below(favourites))))
+	}
+	return r.Below(n)
 }
 
 // serverTime is a time in nanoseconds as requests have it.
@@ -118,11 +134,13 @@ func (m *medley) header(r *keyed.Rand) string {
 	var lines []string
 	for range r.Below(3) {
 		near := max(int(m.seq)-r.Below(4), 0)
-		lines = append(lines, keyed.Pick(r,
+		choices := []string{
 			fmt.Sprintf("Nats-Msg-Id: %d", r.Below(6)), fmt.Sprintf("Nats-Msg-Id: %d", r.Below(1000)), "Plain: value",
-			"Nats-TTL: "+keyed.Pick(r, "1s", "2", "4s", "never"), "KV-Operation: "+keyed.Pick(r, "PURGE", "DEL"),
+			"Nats-TTL: " + keyed.Pick(r, "1s", "2", "4s", "never"), "KV-Operation: " + keyed.Pick(r, "PURGE", "DEL"),
 			fmt.Sprintf("Nats-Expected-Last-Sequence: %d", near), fmt.Sprintf("Nats-Expected-Last-Subject-Sequence: %d", near),
-			fmt.Sprintf("Nats-Expected-Last-Msg-Id: %d", r.Below(6)), "Nats-Rollup: "+keyed.Pick(r, "sub", "sub", "all")))
+			fmt.Sprintf("Nats-Expected-Last-Msg-Id: %d", r.Below(6)), "Nats-Rollup: " + keyed.Pick(r, "sub", "all"),
+		}
+		lines = append(lines, choices[m.choose(r, "header", len(choices))])
 	}
 	if len(lines) == 0 {
 		return ""
@@ -159,21 +177,18 @@ func (m *medley) batch(r *keyed.Rand) {
 	}
 }
 
-// pull asks a consumer for a message.
+// pull asks a consumer for messages.
 func (m *medley) pull(r *keyed.Rand) {
-	ask := Request{Subject: "$JS.API.CONSUMER.MSG.NEXT." + m.spec.Name + "." + m.consumer(r), Body: []byte(`{"batch":1,"no_wait":true}`)}
-	m.client.Once(ask, func(a *Answer) {
-		if a == nil || a.Status != 0 {
-			return
-		}
-		m.open = append(m.open, string(a.Reply))
-		var stream, sequence, at uint64
-		if parts := strings.Split(string(a.Reply), "."); len(parts) == 9 {
-			if n, _ := fmt.Sscan(parts[5]+" "+parts[6]+" "+parts[7], &stream, &sequence, &at); n == 3 {
-				m.seq, m.heard = max(m.seq, stream), max(m.heard, int64(at))
+	m.client.Pull(Pull{
+		Consumer: m.spec.Name + "." + m.consumer(r), Inbox: "_M.m", Batch: r.LogBetween(1, 8),
+		ExpiresNanos: millis(keyed.Pick(r, 0, r.LogBetween(5, 2000))), MaxBytes: keyed.Pick(r, 0, 0, r.Between(50, 500)),
+		Each: func(a *Answer) {
+			if d, ok := answers.ParseDelivery(a.Reply); ok {
+				m.open = append(m.open, string(a.Reply))
+				m.seq, m.heard = max(m.seq, d.StreamSeq), max(m.heard, d.Time)
 			}
-		}
-	})
+		},
+	}, func(*Answer) {})
 }
 
 // acknowledge answers one of the newest deliveries, which may have an answer already.

@@ -15,7 +15,7 @@ func (m *medley) configure(r *keyed.Rand) {
 	m.config = map[string]any{
 		"name": m.spec.Name, "subjects": []string{m.spec.Name + ".>"}, "storage": "file", "num_replicas": max(m.spec.Replicas, 1),
 		"retention": keyed.Pick(r, "limits", "limits", "interest", "workqueue"), "first_seq": keyed.Pick(r, 0, 0, 50, 65_500),
-		"duplicate_window": millis(keyed.Pick(r, 500, 3000, 20_000)), "allow_atomic": r.Chance(700), "allow_msg_ttl": r.Chance(600),
+		"allow_atomic": r.Chance(700), "allow_msg_ttl": r.Chance(600),
 	}
 	m.limit(r)
 }
@@ -24,9 +24,10 @@ func (m *medley) configure(r *keyed.Rand) {
 func (m *medley) limit(r *keyed.Rand) {
 	c := m.config
 	c["discard"] = keyed.Pick(r, "old", "old", "new")
-	c["max_msgs"], c["max_bytes"] = keyed.Pick(r, -1, -1, r.Between(1, 20)), keyed.Pick(r, -1, -1, r.Between(200, 2000))
+	c["max_msgs"], c["max_bytes"] = keyed.Pick(r, -1, -1, r.LogBetween(1, 20)), keyed.Pick(r, -1, -1, r.Between(200, 2000))
 	c["max_msgs_per_subject"], c["max_msg_size"] = keyed.Pick(r, -1, -1, r.Between(1, 5)), keyed.Pick(r, -1, -1, 50)
-	c["max_age"] = millis(keyed.Pick(r, 0, 0, 0, 20_000, 60_000))
+	window := r.LogBetween(100, 10_000)
+	c["duplicate_window"], c["max_age"] = millis(window), millis(window*keyed.Pick(r, 0, 0, 0, 1, 4))
 	c["discard_new_per_subject"] = c["discard"] == "new" && c["max_msgs_per_subject"] != -1 && r.Chance(500)
 	c["allow_rollup_hdrs"] = r.Chance(800)
 	delete(c, "subject_delete_marker_ttl")
@@ -61,8 +62,11 @@ func (m *medley) putConsumer(r *keyed.Rand) {
 			config[field] = before[field] // can not be changed
 		}
 	}
-	if config["max_deliver"] == 3 && r.Chance(500) {
-		config["backoff"] = []int64{millis(200), millis(1500)}
+	if (config["max_deliver"] == 3 || config["max_deliver"] == -1) && r.Chance(400) {
+		config["backoff"] = []int64{millis(r.LogBetween(20, 200)), millis(r.LogBetween(50, 1500))}
+	}
+	if r.Chance(150) {
+		config["inactive_threshold"] = millis(r.LogBetween(100, 5000))
 	}
 	if filter := keyed.Pick(r, "", "", ".a", ".b", ".*", ".*.b", ".a.>"); filter != "" || config["deliver_policy"] == "last_per_subject" {
 		config["filter_subject"] = m.spec.Name + keyed.Pick(r, filter, filter, ".>")

@@ -1,6 +1,7 @@
 package sidestreams
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"time"
@@ -85,6 +86,21 @@ func (s *Schedules) publish(i int) {
 		Subject: fmt.Sprintf("%s.at.%d", s.spec.Name, i), Body: strconv.AppendInt(nil, int64(i), 10),
 		Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Schedule: %s\r\nNats-Schedule-Target: %s.to.%d\r\n\r\n", pattern, s.spec.Name, i),
 	}
+	if !spec.Sourced {
+		s.send(i, ask)
+		return
+	}
+	source := fmt.Sprintf("%s.from.%d", s.spec.Name, i)
+	s.client.Once(Request{Subject: source, Body: ask.Body}, func(a *Answer) {
+		if !refused(a) {
+			ask.Header = fmt.Appendf(bytes.TrimSuffix(ask.Header, []byte("\r\n")), "Nats-Schedule-Source: %s\r\n\r\n", source)
+			ask.Body = []byte("replaced by the source")
+		}
+		s.send(i, ask)
+	})
+}
+
+func (s *Schedules) send(i int, ask Request) {
 	s.client.Once(ask, func(a *Answer) {
 		if s.busy--; !refused(a) {
 			s.seen[i].AckedAt = s.client.Now()
@@ -153,7 +169,12 @@ func (s *Schedules) read(seq uint64, done func()) {
 		at, err := time.Parse(time.RFC3339Nano, answers.Field(a.Header, "Nats-Time-Stamp"))
 		found, noSeq := strconv.ParseUint(answers.Field(a.Header, "Nats-Sequence"), 10, 64)
 		i, noSchedule := strconv.Atoi(string(a.Payload))
-		if a.Status != 0 || err != nil || noSeq != nil || noSchedule != nil || i >= len(s.seen) {
+		if a.Status == 0 && (noSchedule != nil || i >= len(s.seen)) {
+			s.client.Wrong("fired-wrong", "%s: a schedule published %q", s.spec.Name, a.Payload)
+			done()
+			return
+		}
+		if a.Status != 0 || err != nil || noSeq != nil {
 			s.later(func() { s.read(seq, done) })
 			return
 		}

@@ -18,6 +18,8 @@ type client struct {
 	index  int
 	number int // in the history; new after an unknown outcome
 	user   string
+	// selfJudged is set for the clients of side streams that check all their answers themselves.
+	selfJudged bool
 
 	link      *world.Link
 	parser    *wire.Parser
@@ -30,6 +32,7 @@ type client struct {
 	busy    bool
 	streams map[string]func(*message) // subscriptions beside the inbox, by sid
 	pending []uint64                  // calls under way, in order
+	pings   []*call                   // that wait for their PONG, in order
 	watches []*Watch
 }
 
@@ -81,7 +84,7 @@ func (c *client) lost() {
 	for _, w := range c.watches {
 		w.Ended = c.load.world.Now()
 	}
-	c.watches = nil
+	c.watches, c.pings = nil, nil
 	pending := c.pending
 	c.pending = nil
 	for _, token := range pending {
@@ -136,6 +139,10 @@ func (c *client) handle(op *wire.Op) {
 			for _, f := range waiting {
 				f()
 			}
+		} else if len(c.pings) > 0 {
+			k := c.pings[0]
+			c.pings = c.pings[1:]
+			c.load.finish(k, nil)
 		}
 	case wire.KindMsg:
 		c.message(op)
@@ -208,6 +215,19 @@ func (c *client) request(r request, done func(m *message)) {
 		wait = l.patience()
 	}
 	l.world.After(l.world.Now()+wait, uint64(c.index), timerCall|k.token)
+}
+
+// ping sends a PING. It calls done after the PONG, or after the connection has been given up.
+func (c *client) ping(done func()) {
+	l := c.load
+	l.tokens++
+	// On a timeout the connection is closed after the call ends, and done has to see that.
+	k := &call{client: c, token: l.tokens, done: func(*message) { l.at(0, done) }}
+	l.calls[k.token] = k
+	c.pending, c.pings = append(c.pending, k.token), append(c.pings, k)
+	c.out = wire.AppendPing(c.out)
+	c.flush()
+	l.world.After(l.world.Now()+answerMax, uint64(c.index), timerCall|k.token)
 }
 
 // request is what is asked of the server.

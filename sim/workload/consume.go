@@ -50,14 +50,8 @@ func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
 			l.finish(k, m)
 		}
 	})
-	body := fmt.Sprintf(`{"batch":%d,"no_wait":true}`, p.Batch)
-	if p.ExpiresNanos > 0 {
-		body = fmt.Sprintf(`{"batch":%d,"expires":%d}`, p.Batch, p.ExpiresNanos)
-	}
-	c.out = wire.AppendPub(c.out, &wire.Msg{
-		Subject: []byte("$JS.API.CONSUMER.MSG.NEXT." + p.Consumer), Reply: []byte(inbox), Payload: []byte(body),
-	})
-	c.flush()
+	r := p.Request(inbox)
+	c.publishOnly(&wire.Msg{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Payload: r.Body})
 	l.world.After(l.world.Now()+p.ExpiresNanos+answerMax, uint64(c.index), timerCall|k.token)
 }
 

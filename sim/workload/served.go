@@ -2,7 +2,6 @@ package workload
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 
 	"weir/sim/answers"
@@ -31,7 +30,7 @@ func (l *Workload) served(k *call, m *message) {
 	if strings.Contains(k.subject, ".PEER.REMOVE.") || strings.Contains(k.subject, ".LEADER.STEPDOWN.") {
 		return // there may be no server for another replica, or no other that can lead
 	}
-	if slices.Contains(l.soloClients, k.client) {
+	if k.client.selfJudged {
 		return // they publish what nobody wants too, and judge the answer themselves
 	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)

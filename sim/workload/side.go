@@ -15,7 +15,7 @@ func (l *Workload) startSideStreams() {
 	}
 	l.Batches = sidestreams.StartBatches(admin, l.plan.Batches)
 	for i, c := range l.soloClients {
-		l.solos = append(l.solos, sidestreams.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
+		l.awaited = append(l.awaited, sidestreams.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
 	}
 	l.Lives = sidestreams.StartLives(admin, l.plan.Lives)
 	l.Move = copies.StartMove(l.plan.Move, &copies.Load{
@@ -27,6 +27,23 @@ func (l *Workload) startSideStreams() {
 	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
 	l.Counters = sidestreams.StartCounters(admin, l.plan.Counters)
 	sidestreams.StartMedley(admin, l.plan.Medley)
+	if l.plan.Pipeline != nil {
+		l.awaited = append(l.awaited, sidestreams.StartPipeline(l.connect(), l.plan))
+	}
+	if l.plan.Bounds != nil {
+		l.awaited = append(l.awaited, sidestreams.StartBounds(l.connect(), l.plan))
+	}
+	if l.plan.PubSub != nil {
+		sidestreams.StartPubSub([]sidestreams.Client{l.connect(), l.connect(), l.connect()}, l.plan)
+	}
+}
+
+// connect adds a client for a side stream that needs a connection of its own.
+func (l *Workload) connect() sideClient {
+	c := &client{load: l, index: len(l.clients), selfJudged: true}
+	l.clients = append(l.clients, c)
+	c.dial()
+	return sideClient{c}
 }
 
 // readSideStreams reads back the side streams other than queues, then calls done.
@@ -34,14 +51,14 @@ func (l *Workload) readSideStreams(done func()) {
 	sidestreams.InTurn([]func(func()){l.Batches.Read, l.Lives.Read, l.Schedules.Read, l.Counters.Read, l.Move.Read}, done)
 }
 
-// awaitQueues sets done once all queues are drained and all solos have ended.
+// awaitQueues sets done once all queues are drained and all awaited side streams have ended.
 func (l *Workload) awaitQueues(begun int64, done *bool) {
 	busy := false
 	for _, q := range l.Queues {
 		q.Settled = q.Done()
 		busy = busy || !q.Settled
 	}
-	for _, s := range l.solos {
+	for _, s := range l.awaited {
 		busy = busy || !s.Done()
 	}
 	if busy && (!l.world.Rotten() || l.world.Now()-begun < rottenDrainMax) {
@@ -95,9 +112,31 @@ func (s sideClient) Respond(to *sidestreams.Answer, body string) {
 }
 
 func (s sideClient) Subscribe(sid, subject string, each func(*sidestreams.Answer)) {
+	s.QueueSubscribe(sid, subject, "", each)
+}
+
+func (s sideClient) QueueSubscribe(sid, subject, queue string, each func(*sidestreams.Answer)) {
 	if s.streams[sid] == nil {
-		s.subscribe(sid, subject, func(m *message) { each(answerOf(m)) })
+		s.streams[sid] = func(m *message) { each(answerOf(m)) }
+		s.out = wire.AppendSub(s.out, []byte(subject), []byte(queue), []byte(sid))
 	}
+}
+
+func (s sideClient) Unsubscribe(sid string, limit int) {
+	if s.streams[sid] != nil {
+		s.out = wire.AppendUnsub(s.out, []byte(sid), limit)
+		s.flush()
+	}
+}
+
+func (s sideClient) Flush(done func()) { s.whenReady(func() { s.ping(done) }) }
+func (s sideClient) Server() int       { return s.link.Machine() }
+
+func (s sideClient) Connection() uint64 {
+	if !s.connected {
+		return 0
+	}
+	return s.dials
 }
 
 func (s sideClient) Pull(p sidestreams.Pull, done func(*sidestreams.Answer)) {

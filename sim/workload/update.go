@@ -111,3 +111,14 @@ func (l *Workload) repair(names []string, done *bool) {
 
 // noMember is the error code of a server that the catalog does not know, or no longer.
 const noMember = 10044
+
+// RemoveAllBut removes all servers except one from the cluster, and sets done when the removals are confirmed.
+func (l *Workload) RemoveAllBut(node int, done *bool) {
+	var names []string
+	for i := range l.world.Machines() {
+		if i != node {
+			names = append(names, world.Name(i))
+		}
+	}
+	l.repair(names, done)
+}

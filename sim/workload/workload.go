@@ -169,9 +169,10 @@ type Workload struct {
 	plan        *plan.Plan
 	world       *world.World
 	trace       *trace.Trace
-	clients     []*client // the last one is the administrator
-	system      *client   // the operator of a cluster; nil for a single server
-	solos       []*sidestreams.Solo
+	clients     []*client
+	system      *client                    // the operator of a cluster; nil for a single server
+	adminAt     int                        // index of the administrator in clients
+	awaited     []interface{ Done() bool } // side streams that must end before the read-back
 	soloClients []*client
 	ids         uint64
 	numbers     int // client numbers of the history
@@ -216,12 +217,13 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		l.clients = append(l.clients[:l.system.index:l.system.index], l.system, &client{load: l, index: len(l.clients)})
 	}
 	for i := range p.Solos {
-		admin := l.admin()
-		c := &client{load: l, index: admin.index, user: p.Solos[i].Account}
+		admin := l.clients[len(l.clients)-1]
+		c := &client{load: l, index: admin.index, user: p.Solos[i].Account, selfJudged: true}
 		admin.index++
 		l.clients = append(l.clients[:c.index:c.index], c, admin)
 		l.soloClients = append(l.soloClients, c)
 	}
+	l.adminAt = len(l.clients) - 1
 	for i := range p.Ops {
 		c := l.clients[p.Ops[i].Client]
 		c.ops = append(c.ops, i)
@@ -239,7 +241,7 @@ func (l *Workload) Start() {
 	l.admin().whenReady(func() { l.createStream(0) })
 }
 
-func (l *Workload) admin() *client { return l.clients[len(l.clients)-1] }
+func (l *Workload) admin() *client { return l.clients[l.adminAt] }
 
 // Done reports whether every client has carried out its operations.
 func (l *Workload) Done() bool {

@@ -114,6 +114,7 @@ func (m *machine) diskEnd(at int) {
 	}
 	k.batch, k.idling, k.slow = nil, false, false
 	k.ends++
+	m.checkLog()
 	m.w.trace.Add(trace.DiskEnd, m.lane(at), uint64(len(done)), nil)
 	if at == logWorker && (more || len(done) > 0) {
 		m.pushLife(sched.Event{At: m.w.now + idleAfter, Kind: evIdle, N: k.ends})
@@ -133,6 +134,7 @@ func (m *machine) diskEnd(at int) {
 func (m *machine) account(batch []event.Op, done []event.Completion) {
 	next := 0
 	for i := range batch {
+		m.recordSave(&batch[i])
 		m.covered.follow(&batch[i])
 		if !batch[i].Kind.Log() || batch[i].Ticket == 0 {
 			continue
@@ -216,6 +218,9 @@ func (m *machine) partly(at int, c cut) {
 // watchDisk remembers where the log was appended to last, and turns the machine off when the syncs of a cut have been made.
 func (m *machine) watchDisk() {
 	m.Disk.OnOp(func(op memfs.Op) {
+		if op.Kind&(memfs.OpRemove|memfs.OpRename) != 0 && strings.Contains(op.Name, "/wal/") {
+			m.segmentFreed = true
+		}
 		if op.Kind == memfs.OpSync {
 			m.checkpoints(op.Name)
 		}

@@ -105,6 +105,9 @@ func (m *machine) beginFault(i int) bool {
 		m.active = append(m.active, i)
 		m.applyDiskFaults()
 		return true
+	case plan.FaultRestore:
+		m.backup = m.Disk.Crash(memfs.KeepAll, 0)
+		return true
 	case plan.FaultMemory:
 		m.spoil(f)
 	case plan.FaultJoin:
@@ -200,6 +203,8 @@ func (m *machine) endFault(i int) {
 			m.kill(memfs.KeepAll)
 			m.restartAfter(1_000_000, 0)
 		}
+	case plan.FaultRestore:
+		m.restore()
 	case plan.FaultSlow:
 		m.slow = 1
 	case plan.FaultPause:

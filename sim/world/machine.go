@@ -50,6 +50,7 @@ type machine struct {
 	written    []event.Input // what connections have handed to the kernel since the last step
 	spare      [][]byte
 
+	backup *memfs.FS // of the FaultRestore in progress
 	// lastLogWrite is the last write to a segment of the log.
 	lastLogWrite memfs.Op
 	syncsLeft    uint64 // of a cut; 0: none
@@ -58,12 +59,14 @@ type machine struct {
 	active       []int  // faults under way that the disk must know of, by number
 
 	// refused is why the node does not start although nothing but time could mend it.
-	refused error
-	mayLose bool // the others can bear the loss of what is durable here
-	unread  int  // starts in a row that ended as the disk did not read something
-	failed  bool // a disk error may have stopped the node; it is restarted when the error has gone
-	boots   int
-	covered coverage
+	refused      error
+	mayLose      bool // the others can bear the loss of what is durable here
+	unread       int  // starts in a row that ended as the disk did not read something
+	failed       bool // a disk error may have stopped the node; it is restarted when the error has gone
+	boots        int
+	covered      coverage
+	saved        map[wal.GroupID]savedUpdate
+	segmentFreed bool // since the last checkLog
 	// inherited are the files that the process before left un-synced: what it wrote behind its last checkpoint stays so until it
 	// is written again, and a new checkpoint does not speak of it before.
 	inherited []string
@@ -114,7 +117,7 @@ func (m *machine) secretSeed() (seed record.Seed) {
 func (m *machine) boot(again uint64) {
 	w := m.w
 	m.Gen++
-	m.covered = nil
+	m.covered, m.saved = nil, map[wal.GroupID]savedUpdate{}
 	m.boots++
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
@@ -195,6 +198,7 @@ func Name(node int) string { return fmt.Sprintf("sim-%d", node+1) }
 func (m *machine) config() node.Config {
 	w := m.w
 	id := fmt.Sprintf("NSIM%052d", m.Life())
+	sizes := w.plan.NodeAt(m.Index, m.boots)
 	limits := jsapi.Limits{Account: jsapi.Unlimited()}
 	everybody, err := auth.New(w.users())
 	if err != nil {
@@ -209,8 +213,8 @@ func (m *machine) config() node.Config {
 			},
 			JetStream: engine.JetStream{
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
-				Reads: w.plan.Node.Reads, CacheBytes: w.plan.Node.CacheBytes, CheckpointBytes: w.plan.Node.CheckpointBytes,
-				BlockBytes: w.plan.Node.BlockBytes, ReadLease: w.plan.Cluster.ReadLease,
+				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
+				BlockBytes: sizes.BlockBytes, ReadLease: w.plan.Cluster.ReadLease,
 			},
 			Seed:    w.key.Draw("node", m.Life()),
 			Boot:    uint64(m.Gen),
@@ -223,11 +227,11 @@ func (m *machine) config() node.Config {
 		},
 		Storage: storage.Options{
 			Log: wal.Options{
-				SegmentBytes: int64(w.plan.Node.SegmentBytes),
+				SegmentBytes: int64(sizes.SegmentBytes),
 				FirstSegment: 1 + w.key.Draw("first segment", uint64(m.Index))>>16, // as in a log that is old
 			},
 			Patient: m.patient(), Seed: m.secretSeed(),
-			ReserveBytes: int64(w.plan.Node.ReserveBytes), LogReserveBytes: int64(w.plan.Node.ReserveBytes),
+			ReserveBytes: int64(sizes.ReserveBytes), LogReserveBytes: int64(sizes.ReserveBytes),
 		},
 		Dir: Dir,
 	}
@@ -235,7 +239,7 @@ func (m *machine) config() node.Config {
 		all := limits.Account
 		c.Engine.Accounts = append(tenants, engine.Account{Name: "$G", JetStream: &all})
 	}
-	if len(w.machines) > 1 && w.now >= w.plan.Cluster.AloneMillis*1_000_000 {
+	if len(w.machines) > 1 && !m.Standalone && w.now >= w.plan.Cluster.AloneMillis*1_000_000 {
 		m.clustered(&c)
 	}
 	if m.lazy() {

@@ -41,6 +41,7 @@ func (m *machine) compacts(write *wal.Write) {
 			m.Index, write.Group, write.Compact, state.Index, err)
 		return
 	}
+	m.checkSaved(write.Group, &state)
 	m.covered.cover(write.Group, state.Index)
 }
 

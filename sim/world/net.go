@@ -29,6 +29,9 @@ type Link struct {
 // Life is the incarnation of the node that the link leads to.
 func (l *Link) Life() uint32 { return l.gen }
 
+// Machine returns the index of the machine that the link leads to.
+func (l *Link) Machine() int { return l.machine.Index }
+
 // Open says whether the client may use the link.
 func (l *Link) Open() bool { return l.clientOpen }
 

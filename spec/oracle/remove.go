@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/model/jsapi"
 )
@@ -102,6 +103,8 @@ func (s *Stream) Purge(filter string, seq, keep uint64) (removed uint64, err *js
 // Update changes the configuration and enforces lowered limits.
 func (s *Stream) Update(config *jsapi.StreamConfig) {
 	changed := config.Retention != s.Config.Retention
+	// A longer duplicate window does not bring back ids that had left the old one.
+	s.seen = slices.DeleteFunc(s.seen, func(id seenID) bool { return s.Clock-id.time >= int64(s.Config.DuplicateWindow) })
 	s.Config = config
 	if config.Mirror == nil {
 		s.Copied = Copied{}

@@ -122,6 +122,8 @@ type outcome struct {
 	result *sim.Result
 	// differs says that a second run of the seed had another hash.
 	differs bool
+	// took is the real time of one run.
+	took time.Duration
 }
 
 func (r *outcome) failed() bool { return r.differs || r.result.Class() != "" }
@@ -135,7 +137,9 @@ func (o *Options) generate() plan.Options {
 func runSeed(o *Options, seed uint64) outcome {
 	out := outcome{seed: seed}
 	p := plan.Generate(seed, o.generate())
+	began := time.Now()
 	out.result = sim.Run(p, sim.Options{Crash: o.Panic})
+	out.took = time.Since(began)
 	if o.Twice {
 		second := sim.Run(plan.Generate(seed, o.generate()), sim.Options{Crash: o.Panic})
 		out.differs = second.Hash != out.result.Hash
@@ -201,11 +205,13 @@ func spread(o *Options, each func(outcome) bool) {
 // sweep runs many seeds.
 func sweep(o *Options, stdout io.Writer) int {
 	var passed, failed, events uint64
+	var virtual, busy time.Duration
 	var first *outcome
 	caught := false
 	began, said := time.Now(), time.Now()
 	spread(o, func(out outcome) bool {
 		events += out.result.Events
+		virtual, busy = virtual+time.Duration(out.result.VirtualNanos), busy+out.took
 		if o.Hash {
 			fmt.Fprintf(stdout, "%d %016x\n", out.seed, out.result.Hash)
 		}
@@ -218,7 +224,7 @@ func sweep(o *Options, stdout io.Writer) int {
 			}
 			if o.Plant != "" {
 				caught = true
-				fmt.Fprintf(stdout, "seed %d: %s\n", out.seed, describe(&out))
+				fmt.Fprintf(stdout, "seed %d: %s\nreplay: %s\n", out.seed, describe(&out), command(o, out.seed))
 				return false
 			}
 			fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
@@ -244,7 +250,8 @@ func sweep(o *Options, stdout io.Writer) int {
 	if first != nil && first.result.Class() != "" {
 		keep(o, first, stdout)
 	}
-	fmt.Fprintf(stdout, "%d events in %s\n", events, time.Since(began).Round(time.Millisecond))
+	fmt.Fprintf(stdout, "%d events in %s, %.0f virtual seconds per second of one core\n",
+		events, time.Since(began).Round(time.Millisecond), virtual.Seconds()/max(busy, 1).Seconds())
 	fmt.Fprintf(stdout, "%d passed, %d failed\n", passed, failed)
 	if failed > 0 {
 		return 1

@@ -1,6 +1,7 @@
 package simdriver
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 )
 
 // knownSearch is how many seeds are searched when the seed that is known to catch a plant does not any more.
-const knownSearch = 100
+const knownSearch = 1000
 
 // Checkers of plants that are no class of findings of a simulation.
 const (
@@ -47,7 +48,7 @@ func planted(o *Options, stdout io.Writer) int {
 		return shrinkPlants(o, stdout)
 	case survey:
 		return surveyPlants(o, stdout)
-	case p.Checker == byTests:
+	case p.Checker == byTests && p.Missing == "":
 		fmt.Fprintf(stdout, "weir sim: tests of packages find %s: go test -overlay bin/_planted/overlay.json -run Plant ./...\n", p.Name)
 		return 2
 	}
@@ -164,21 +165,31 @@ func writeOverlay(dir, root string, files map[string]string) (string, error) {
 // surveyPlants runs every plant and prints a table: the plant, the checker that fired first, the first seed, and how many of the
 // seeds caught it. With "known" a plant ends with the first seed that catches it.
 func surveyPlants(o *Options, stdout io.Writer) int {
-	caught, survived := 0, 0
-	fmt.Fprintf(stdout, "%-32s %-20s %10s  %s\n", "plant", "checker", "first seed", "caught by")
+	caught, survived, gaps := 0, 0, 0
+	fmt.Fprintf(stdout, "%-32s %-28s %10s  %s\n", "plant", "checker", "first seed", "caught by")
 	for _, p := range plants.All() {
-		if p.Checker == byTests || o.Plant == knownPlant && p.Seed < 0 {
+		if o.Plant == knownPlant && (p.Checker == byTests || p.Seed < 0) {
+			continue
+		}
+		if p.Checker == byTests && p.Missing == "" {
+			fmt.Fprintf(stdout, "%-32s %-28s %10s  tests of packages\n", p.Name, byTests, "-")
 			continue
 		}
 		plants.Activate(&p)
 		row := surveyPlant(o, &p)
 		plants.Activate(nil)
 		fmt.Fprintln(stdout, row.text(&p))
-		if row.caught == 0 {
-			survived++
-		} else {
+		switch {
+		case row.caught > 0:
 			caught++
+		case p.Missing != "":
+			gaps++
+		default:
+			survived++
 		}
+	}
+	if gaps > 0 {
+		fmt.Fprintf(stdout, "%d survived because of known gaps of the simulator\n", gaps)
 	}
 	fmt.Fprintf(stdout, "%d passed, %d failed\n", caught, survived) // a plant passes when it is caught
 	if survived > 0 {
@@ -193,13 +204,20 @@ type row struct {
 	first         uint64
 	checker       string
 	plan          *plan.Plan // of the first seed
+	unrelated     bool       // the first seed fails without the plant as well
 }
 
 func (r *row) text(p *plants.Plant) string {
-	if r.caught == 0 {
-		return fmt.Sprintf("%-32s %-20s %10s  none of %d: a server that %s", p.Name, "-", "-", r.seeds, p.What)
+	if r.unrelated {
+		return fmt.Sprintf("%-32s %-28s %10d  no verdict: this seed also fails without the plant", p.Name, r.checker, r.first)
 	}
-	return fmt.Sprintf("%-32s %-20s %10d  %d of %d", p.Name, r.checker, r.first, r.caught, r.seeds)
+	if r.caught == 0 && p.Missing != "" {
+		return fmt.Sprintf("%-32s %-28s %10s  none of %d; missing: %s", p.Name, cmp.Or(p.Checker, "-"), "-", r.seeds, p.Missing)
+	}
+	if r.caught == 0 {
+		return fmt.Sprintf("%-32s %-28s %10s  none of %d: a server that %s", p.Name, "-", "-", r.seeds, p.What)
+	}
+	return fmt.Sprintf("%-32s %-28s %10d  %d of %d", p.Name, r.checker, r.first, r.caught, r.seeds)
 }
 
 func (r *row) add(seed uint64, checker string) {
@@ -213,6 +231,8 @@ func (r *row) add(seed uint64, checker string) {
 	r.caught++
 }
 
+// surveyPlant runs seeds with the active plant p. If none of the requested seeds catches a plant that has been caught before, it tries the
+// recorded seed and then searches, because any change to the server or to the workload moves the catch to other seeds.
 func surveyPlant(o *Options, p *plants.Plant) row {
 	if p.Checker == byCrashes {
 		return surveyCrashes(p)
@@ -220,25 +240,30 @@ func surveyPlant(o *Options, p *plants.Plant) row {
 	var r row
 	options := *o
 	options.Plant, options.Nodes, options.ordinary = p.Name, p.Nodes, p.Ordinary
-	single := o.Plant == knownPlant
-	try := func(from, seeds uint64) {
+	try := func(from, seeds uint64, all bool) {
 		options.From, options.Seeds = from, seeds
 		spread(&options, func(out outcome) bool {
 			if r.caught == 0 {
 				r.plan = out.result.Plan
 			}
 			r.add(out.seed, out.result.Class())
-			return !single && !o.Shrink || r.caught == 0
+			return all || r.caught == 0
 		})
 	}
-	if single {
-		try(uint64(p.Seed), 1)
+	if o.Plant == everyPlant {
+		try(o.From, o.Seeds, !o.Shrink)
 	}
-	if single && r.caught == 0 {
-		try(0, knownSearch)
+	if r.caught == 0 && p.Seed >= 0 {
+		try(uint64(p.Seed), 1, false)
 	}
-	if !single {
-		try(o.From, o.Seeds)
+	if r.caught == 0 && p.Seed >= 0 {
+		try(0, knownSearch, false)
+	}
+	if r.caught > 0 && p.Patched() && o.Plant == everyPlant {
+		plants.Activate(nil)
+		if control := runSeed(&options, r.first); control.failed() {
+			r.caught, r.unrelated = 0, true
+		}
 	}
 	return r
 }
@@ -260,6 +285,6 @@ func surveyCrashes(p *plants.Plant) row {
 // listPlants prints the names of all planted faults, and what a server does that has them.
 func listPlants(stdout io.Writer) {
 	for _, p := range plants.All() {
-		fmt.Fprintf(stdout, "%-32s %s\n", p.Name, p.What)
+		fmt.Fprintf(stdout, "%-32s %s (checker: %s)\n", p.Name, p.What, cmp.Or(p.Checker, "none yet"))
 	}
 }

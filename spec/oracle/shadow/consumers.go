@@ -76,7 +76,8 @@ func (s *Shadow) consumer(c *command.Command) {
 	}
 	switch c.Kind {
 	case command.Deliver:
-		of.Deliver(s.clock, int(min(c.Count, 1024)), c.MaxBytes)
+		handoffs, _ := of.Deliver(s.clock, int(min(c.Count, 1024)), c.MaxBytes)
+		s.expected.handoffs = append(s.expected.handoffs, handoffs...)
 	case command.DeadLetter:
 		of.DeadLetter(s.clock, c.StreamSeq)
 	case command.Term:
@@ -123,6 +124,12 @@ func (s *Shadow) compare(m *stream.Machine) string {
 		if has, ok := m.Get(msg.Seq); !ok || has.Time != msg.Time || has.Subject != msg.Subject || has.Size != len(msg.Header)+len(msg.Payload) {
 			return differ(fmt.Sprintf("message %d is", msg.Seq), fmt.Sprint(has), fmt.Sprint(msg.Time, msg.Subject, len(msg.Header)+len(msg.Payload)))
 		}
+	}
+	if due := o.Deadline(); due != 0 && (m.Deadline() == 0 || m.Deadline() > due) {
+		return differ("the next deadline is", m.Deadline(), due)
+	}
+	if m.ScheduleDeadline() != o.NextDue() {
+		return differ("the next schedule is due at", m.ScheduleDeadline(), o.NextDue())
 	}
 	for _, c := range o.Consumers {
 		has := m.ConsumerByName(c.Name)

@@ -5,9 +5,11 @@
 package shadow
 
 import (
+	"cmp"
 	"fmt"
 
 	"weir/model/command"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/spec/oracle"
@@ -26,6 +28,8 @@ type Shadow struct {
 	names  map[uint64]string
 	lastID uint64
 	lost   string
+
+	expected expected
 }
 
 // New returns the shadow of a stream that has applied nothing but empty entries, up to the index.
@@ -47,8 +51,8 @@ func (s *Shadow) Applied() uint64 { return s.applied }
 // Lost is why the shadow does not follow its stream any more; "" while it does.
 func (s *Shadow) Lost() string { return s.lost }
 
-// Apply carries out the next entry, which the stream has just applied. The error says how the two differ.
-func (s *Shadow) Apply(entry []byte, m *stream.Machine) error {
+// Apply carries out the next entry, which the stream has just applied with the given effects. The error says how the two differ.
+func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect) error {
 	s.applied++
 	if s.lost != "" || len(entry) == 0 {
 		return nil
@@ -60,18 +64,20 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine) error {
 	s.clock = max(s.clock, batch.Time())
 	s.stream.Clock = s.clock
 	last := ""
+	s.expected.reset(s.stream)
 	for c := (command.Command{}); batch.Next(&c); {
 		last = c.Describe(int32(batch.Ordinal()))
+		s.expected.ordinal = int32(batch.Ordinal())
 		if s.lost = s.carryOut(&c); s.lost != "" {
+			return nil
+		}
+		if len(s.stream.Messages) > messagesMax {
+			s.lost = "it has many messages"
 			return nil
 		}
 	}
 	s.stream.Republished = nil
-	if len(s.stream.Messages) > messagesMax {
-		s.lost = "it has many messages"
-		return nil
-	}
-	if diff := s.compare(m); diff != "" {
+	if diff := cmp.Or(s.compare(m), s.compareEffects(m, effects)); diff != "" {
 		return fmt.Errorf("after entry %d, which ends with %s: %s", s.applied, last, diff)
 	}
 	return nil
@@ -82,21 +88,24 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	o, now := s.stream, s.clock
 	switch c.Kind {
 	case command.Publish:
-		o.Publish(now, string(c.Subject), string(c.Header), string(c.Payload))
+		ack, err := o.Publish(now, string(c.Subject), string(c.Header), string(c.Payload))
+		s.expected.result(effect.Effect{Seq: ack.Seq, Duplicate: ack.Duplicate, Err: err})
 	case command.PublishBatch:
 		var drafts []oracle.Draft
 		members := c.Members()
 		for subject, header, payload, ok := members.Next(); ok; subject, header, payload, ok = members.Next() {
 			drafts = append(drafts, oracle.Draft{Subject: string(subject), Header: string(header), Payload: string(payload)})
 		}
-		o.PublishBatch(now, drafts)
+		seq, err := o.PublishBatch(now, drafts)
+		s.expected.result(effect.Effect{Seq: seq, Count: uint64(len(drafts)), Err: err})
 	case command.PublishFast:
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
 	case command.Tick:
 		o.Tick(now)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
-		_, _ = o.Purge(c.Filter, c.Below, c.Keep)
+		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
+		s.expected.result(effect.Effect{Count: purged, Err: err})
 	case command.DeleteMsg:
 		c := c.Args.(command.DeleteMsgArgs)
 		_ = o.Delete(c.Seq)
@@ -136,11 +145,8 @@ func (s *Shadow) update(c command.PutStreamArgs) (lost string) {
 		return ""
 	}
 	config, err := jsapi.ParseStreamConfig(c.Config)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err.Error()
-	case config.DuplicateWindow > s.stream.Config.DuplicateWindow:
-		return "which ids a longer window finds again is not promised"
 	}
 	s.version = c.Version
 	s.stream.Update(config)

@@ -1,0 +1,21 @@
+package plan
+
+// hour is the profile that spreads a run over a virtual hour. Groups quiesce between its bursts of activity, and slow timers fire: pings
+// of clients, duplicate windows, scrubbing. Seeds use it only on request, because each run takes seconds.
+const hour = "hour"
+
+// hourBursts is the number of pieces into which the profile cuts a plan.
+const hourBursts = 12
+
+// stretch inserts idle time into a plan until it lasts an hour, and sets the timing of Raft to that of production.
+func stretch(p *Plan) {
+	burst, idle := p.HealMillis/hourBursts+1, (HealMillisMax-p.HealMillis)/hourBursts
+	for i := range p.Ops {
+		p.Ops[i].AtMillis += p.Ops[i].AtMillis / burst * idle
+	}
+	for i := range p.Faults {
+		p.Faults[i].AtMillis += p.Faults[i].AtMillis / burst * idle
+	}
+	p.HealMillis = HealMillisMax
+	p.Cluster.TickMillis, p.Cluster.ElectionTicks = 100, 10
+}

@@ -1,0 +1,41 @@
+package plan
+
+import "weir/sim/keyed"
+
+// Shares of plans, per mille, in which servers restart with another configuration, and on a copy of their data directory.
+const (
+	reconfiguredShare = 300
+	restoredShare     = 80
+)
+
+// changeBetweenStarts adds an operator's changes to some plans.
+func changeBetweenStarts(p *Plan) {
+	r := keyed.Key(p.Seed).Rand("between starts")
+	if p.Plant != "" || len(p.Faults) == 0 {
+		return
+	}
+	p.Node.Reconfigured = r.Chance(reconfiguredShare)
+	if r.Chance(restoredShare) && !p.Porcupine {
+		f := Fault{AtMillis: p.HealMillis/3 + int64(r.Below(int(p.HealMillis/2))), DurMillis: int64(r.LogBetween(20, 3000)), Kind: FaultRestore}
+		p.Faults, p.HealMillis = append(p.Faults, f), max(p.HealMillis, f.AtMillis+f.DurMillis+10)
+		p.inOrder()
+	}
+}
+
+// NodeAt returns the configuration of a machine's server for one of its starts, counted from 1.
+func (p *Plan) NodeAt(machine, start int) Node {
+	n := p.Node
+	if n.Reconfigured && start > 1 {
+		r := keyed.Key(p.Seed).Rand("reconfigured", uint64(machine), uint64(start))
+		n.drawSizes(r)
+		n.ReserveBytes = keyed.Pick(r, 0, 8<<10, 64<<10)
+	}
+	return n
+}
+
+func (n *Node) drawSizes(r *keyed.Rand) {
+	n.CheckpointBytes = keyed.Pick(r, 2<<10, 8<<10, 32<<10, 1<<20)
+	n.BlockBytes = keyed.Pick(r, 4<<10, 16<<10, 256<<10)
+	n.SegmentBytes = keyed.Pick(r, 16<<10, 64<<10, 256<<10)
+	n.CacheBytes = keyed.Pick(r, 1, 8<<10, 1<<20)
+}
