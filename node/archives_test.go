@@ -27,7 +27,7 @@ func forge(random *rand.Rand) []byte {
 		state.FirstSeq, state.LastSeq = min(state.FirstSeq, state.LastSeq), max(state.FirstSeq, state.LastSeq)
 	}
 	if random.IntN(3) == 0 {
-		state.Gathered = map[string]uint64{"x": edge(), "": edge()}
+		state.SourceSeqs = map[string]uint64{"x": edge(), "": edge()}
 	}
 	var messages []archive.Message
 	seq := state.FirstSeq

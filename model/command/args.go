@@ -309,7 +309,7 @@ func (a EndRestoreArgs) append(b []byte) []byte {
 func readArgs(kind Kind, r *fields.Reader) Args {
 	switch kind {
 	case PutConsumer:
-		return PutConsumerArgs{Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: takeOptional(r)}
+		return PutConsumerArgs{Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r)}
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
 	case RestoreConsumer:

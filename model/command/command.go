@@ -170,7 +170,7 @@ type Atomic struct {
 	Members []byte
 }
 
-// AppendHeader starts a batch: time is the leader's timestamp in unix nanoseconds, token identifies the batch to its
+// AppendHeader starts a batch: time is the leader's timestamp in Unix nanoseconds, token identifies the batch to its
 // proposer.
 func AppendHeader(dst []byte, time int64, token uint64) []byte {
 	dst = append(dst, Version)

@@ -101,8 +101,8 @@ func appendFast(dst []byte, c *Command) []byte {
 	return append(dst, c.Payload...)
 }
 
-// takeFast decodes the body of a PublishFast.
-func (c *Command) takeFast(f *fields.Reader) {
+// readFast decodes the body of a PublishFast.
+func (c *Command) readFast(f *fields.Reader) {
 	op := f.Byte()
 	c.Fast.Op, c.Fast.GapOK = FastOp(op&^fastGapOK), op&fastGapOK != 0
 	c.Fast.Seq = f.Uvarint()

@@ -29,7 +29,7 @@ func Read(batch []byte) (Reader, error) {
 	}, nil
 }
 
-// Time is the leader's timestamp of the batch in unix nanoseconds.
+// Time is the leader's timestamp of the batch in Unix nanoseconds.
 func (r *Reader) Time() int64 { return r.time }
 
 // Token returns the proposer's identifier of the batch.
@@ -57,7 +57,7 @@ func (r *Reader) Next(c *Command) bool {
 	r.rest = r.rest[1+n+int(size):]
 	*c = Command{Kind: kind}
 	f := fields.NewReader(body)
-	c.take(&f)
+	c.readBody(&f)
 	if !f.Done() {
 		r.err = fmt.Errorf("%w: command %d of kind %d has a bad body", ErrMalformed, r.ordinal, kind)
 		return false
@@ -65,21 +65,21 @@ func (r *Reader) Next(c *Command) bool {
 	return true
 }
 
-// take decodes the body of a command of kind c.Kind.
-func (c *Command) take(f *fields.Reader) {
+// readBody decodes the body of a command of kind c.Kind.
+func (c *Command) readBody(f *fields.Reader) {
 	switch c.Kind {
 	case Publish:
 		c.Subject, c.Header = f.Bytes(), f.Bytes()
 		c.Payload = f.Rest()
 	case Deliver:
-		c.Consumer, c.Token, c.Count, c.MaxBytes, c.Span = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), takeOptional(f)
+		c.Consumer, c.Token, c.Count, c.MaxBytes, c.Span = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), readOptional(f)
 	case Ack, Progress, Release:
-		c.takeDelivery(f)
+		c.readDelivery(f)
 	case Nak:
-		c.takeDelivery(f)
+		c.readDelivery(f)
 		c.Delay = f.Varint()
 	case Term:
-		c.takeDelivery(f)
+		c.readDelivery(f)
 		c.Reason = f.Bytes()
 	case DeadLetter:
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
@@ -100,22 +100,22 @@ func (c *Command) take(f *fields.Reader) {
 	case PublishBatch:
 		c.Atomic = Atomic{ID: f.Bytes(), Members: f.Rest()}
 	case PublishFast:
-		c.takeFast(f)
+		c.readFast(f)
 	default:
 		c.Args = readArgs(c.Kind, f)
 	}
 }
 
-// takeOptional decodes the output of appendOptional.
-func takeOptional(f *fields.Reader) uint64 {
+// readOptional decodes the output of appendOptional.
+func readOptional(f *fields.Reader) uint64 {
 	if f.Len() == 0 {
 		return 0
 	}
 	return f.Uvarint()
 }
 
-// takeDelivery decodes the fields that identify a delivery.
-func (c *Command) takeDelivery(f *fields.Reader) {
+// readDelivery decodes the fields that identify a delivery.
+func (c *Command) readDelivery(f *fields.Reader) {
 	c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint()
 }
 

@@ -5,30 +5,29 @@ import (
 	"weir/model/jsapi"
 )
 
-// Delivery names one delivery, as the ack reply subject does.
+// Delivery identifies one delivery, as the ack reply subject does.
 type Delivery struct {
 	// StreamSeq is the message, ConsumerSeq the delivery, Deliveries the delivery count.
 	StreamSeq, ConsumerSeq, Deliveries uint64
 }
 
-// handedOut reports whether the message can have been delivered. Acknowledgements of others get no answer.
-func (s *State) handedOut(seq uint64) bool {
+// mayBeDelivered reports whether a message may have been delivered. Acknowledgements of other messages are not confirmed.
+func (s *State) mayBeDelivered(seq uint64) bool {
 	if s.skip.live > 0 {
 		return seq <= s.delivered.Stream
 	}
 	return seq < s.cursor
 }
 
-// Ack ends the delivery of a message: it will not be delivered again, and the consumer does not owe it any more, also when
-// it had reached max_deliver. With ack policy all it ends every delivery up to
-// that message. Which delivery of the message is acknowledged does not matter, late acknowledgements count as well. The
-// Result says whether an answer is due: it is, also for a repeated Ack, but not for a message that was never delivered.
+// Ack acknowledges a message, or with the ack policy "all" every message up to it. The message is not delivered again and is no longer
+// owed, even if it had reached max_deliver. A late acknowledgement of an earlier delivery counts too. Result.Confirm is set, also for a
+// repeated Ack, unless the message was never delivered.
 func (s *State) Ack(b *Batch, d Delivery) {
 	s.result(b, s.settle(b, d, true))
 }
 
-// Term ends the delivery of a message as Ack does, because the client gives up on it. It is reported also when the message is no
-// longer pending: whoever collects what clients gave up on learns of one whose ack wait had just passed.
+// Term settles a message like Ack, because the client cannot process it. The advisory is emitted even if the message is no longer pending,
+// so that a termination just after the last ack wait is not lost.
 func (s *State) Term(b *Batch, d Delivery, reason string) {
 	reply := true
 	switch e := s.pending.find(d.StreamSeq); {
@@ -45,14 +44,15 @@ func (s *State) Term(b *Batch, d Delivery, reason string) {
 	s.result(b, reply)
 }
 
-// settle carries out an Ack or a Term and reports whether an answer is due.
+// settle applies an Ack or Term and reports whether it is to be confirmed.
 func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 	if s.rules.ack == jsapi.AckNone {
-		s.sent(b, d.StreamSeq)
+		// Such a consumer's clients do not acknowledge. The leader does, once it has sent the messages.
+		s.settleSent(b, d.StreamSeq)
 		return false
 	}
-	kept := s.exhausted.remove(d.StreamSeq) // also one that was handed out before a reset
-	if !kept && !s.handedOut(d.StreamSeq) {
+	kept := s.exhausted.remove(d.StreamSeq) // may predate a reset
+	if !kept && !s.mayBeDelivered(d.StreamSeq) {
 		return false
 	}
 	if kept {
@@ -65,7 +65,7 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 		s.ackThrough(b, d.StreamSeq)
 	case jsapi.AckFlowControl:
 		if d.ConsumerSeq <= s.floor.Consumer {
-			return true // an answer of before a reset, or to a client that has got nothing
+			return true // a response from before a reset, or from a client that has received nothing
 		}
 		s.ackThrough(b, d.StreamSeq)
 	default:
@@ -86,7 +86,7 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 	return true
 }
 
-// ackThrough ends every delivery up to seq. It costs O(those).
+// ackThrough acknowledges every pending message up to seq, in time proportional to their number.
 func (s *State) ackThrough(b *Batch, seq uint64) {
 	if seq <= s.floor.Stream {
 		return
@@ -104,8 +104,8 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 	}
 }
 
-// finish takes an entry out of the pending set and moves the ack floor: over everything delivered when nothing is left,
-// else up to the next pending message when this was the first.
+// finish removes a pending entry and advances the ack floor to just below the first remaining one, or to the delivered position if none
+// remains.
 func (s *State) finish(e *entry) {
 	wasFirst := s.pending.remove(e)
 	s.changed = true
@@ -119,8 +119,7 @@ func (s *State) finish(e *entry) {
 	}
 }
 
-// sample emits the metric of an acknowledgement for the share of messages that the configuration asks for. Which ones is
-// a function of consumer and message, so that every replica agrees.
+// sample emits the ack metric for the configured share of messages. The choice is a hash of consumer and message, so all replicas agree.
 func (s *State) sample(b *Batch, d Delivery, e *entry) {
 	if s.rules.samplePercent == 0 || mix(s.id^mix(d.StreamSeq))%100 >= s.rules.samplePercent {
 		return
@@ -130,9 +129,8 @@ func (s *State) sample(b *Batch, d Delivery, e *entry) {
 	out.Elapsed = max(b.Time-e.last, 0)
 }
 
-// Nak makes a pending message due again, at once or after a delay in nanoseconds; a message that has had its last
-// delivery ends instead. It is ignored when the message is not pending or the consumer sequence is not one that is
-// neither done with nor in the future. The Result says whether an answer is due, which does not depend on that.
+// Nak schedules the redelivery of a pending message after delay nanoseconds, unless it has reached max_deliver. It has no effect if the
+// message is not pending, or if the consumer sequence is below the ack floor or was never assigned. It is confirmed either way.
 func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
@@ -153,13 +151,13 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 		return
 	}
 	if e.phase != queued {
-		s.due(b, e)
+		s.requeue(b, e)
 	}
 	s.wake(b, before)
 	s.check()
 }
 
-// Progress restarts the ack wait of a pending message. One that is already due again stays so.
+// Progress restarts the ack wait of a pending message, unless that is already queued for redelivery.
 func (s *State) Progress(b *Batch, d Delivery) {
 	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
@@ -173,8 +171,8 @@ func (s *State) Progress(b *Batch, d Delivery) {
 	s.changed = true
 }
 
-// Release takes back the latest delivery of a message, which reached nobody: the message is due again with the same
-// delivery count. It is ignored when the message is not pending or has been delivered again since.
+// Release undoes the latest delivery of a message, which no client received. The message is redelivered with the same delivery count. It
+// has no effect if the message is not pending or has been redelivered since.
 func (s *State) Release(b *Batch, d Delivery) {
 	s.result(b, false)
 	e := s.pending.find(d.StreamSeq)
@@ -186,7 +184,7 @@ func (s *State) Release(b *Batch, d Delivery) {
 	to := *e
 	to.deliveries--
 	s.pending.update(e, to)
-	s.due(b, e)
+	s.requeue(b, e)
 	s.wake(b, before)
 	s.check()
 }

@@ -18,8 +18,7 @@ const (
 	Purged
 )
 
-// reason is the text of the advisory about a pending message that was removed. Clients of NATS know one text for all of these: a
-// purge of the whole stream, which Purged tells of, is not reported for each message.
+// reason returns the text of the advisory for a removed pending message. nats-server uses the same text for all causes.
 func (r Removal) reason() string {
 	switch r {
 	case Deleted, Limited, Purged:
@@ -30,8 +29,7 @@ func (r Removal) reason() string {
 	}
 }
 
-// Stored reports a new message that the filters select. The stream calls it in the order of the sequences, after the
-// message is in the log, for each consumer that the message matches and for no other.
+// Stored notifies the consumer of a new message that its filters select. The stream calls it in sequence order, after updating the log.
 func (s *State) Stored(b *Batch, seq uint64) {
 	if seq < s.cursor {
 		return // the consumer starts at a later sequence
@@ -42,8 +40,8 @@ func (s *State) Stored(b *Batch, seq uint64) {
 	s.wake(b, before)
 }
 
-// Removed reports that a message is gone from the log; matched says whether the filters selected it. The stream calls it
-// for every consumer. A pending message ends as if it had been terminated.
+// Removed notifies the consumer that a message has left the log. matched is set if the filters selected it. A pending message is
+// terminated.
 func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 	if s.exhausted.remove(seq) {
 		s.changed = true
@@ -59,13 +57,13 @@ func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 		return
 	}
 	before := s.urgency()
-	s.end(b, e, why)
+	s.terminateRemoved(b, e, why)
 	s.wake(b, before)
 	s.check()
 }
 
-// Purged reports that the stream now starts at first and that nothing below it is left. Positions below move up to it and
-// pending messages below it end without advisories. It costs O(those), and a count when the cursor moves.
+// Purged notifies the consumer that all messages below first are gone. Its positions advance, and pending messages below first are dropped
+// without advisories. The cost is proportional to their number, plus one Log.Count.
 func (s *State) Purged(b *Batch, first uint64) {
 	before := s.urgency()
 	s.exhausted.dropBelow(first)
@@ -84,6 +82,7 @@ func (s *State) Purged(b *Batch, first uint64) {
 		s.cursor = first
 		s.numPending = s.log.Count(s.rules.filters, first)
 	}
+	// While the skip list has messages, the delivered position must stay below them.
 	if s.skip.live == 0 {
 		s.delivered.Stream = max(s.delivered.Stream, first-1)
 	}
@@ -96,8 +95,8 @@ func (s *State) Purged(b *Batch, first uint64) {
 	s.check()
 }
 
-// RemovedAll reports that many messages are gone from the log, in the place of a Removed for each. It costs the smaller of
-// what was removed and what the consumer holds, and a count.
+// RemovedAll is equivalent to Removed for each message in a set. The cost is proportional to the smaller of that set and the consumer's
+// state, plus one Log.Count.
 func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	before, counted := s.urgency(), s.numPending
 	if s.exhausted.seqs.Len() > 0 {
@@ -107,15 +106,15 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	s.skip.removeAll(removed)
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
 	s.changed = s.changed || s.numPending != counted
-	for _, seq := range s.pending.among(removed) {
-		s.end(b, s.pending.find(seq), why)
+	for _, seq := range s.pending.intersect(removed) {
+		s.terminateRemoved(b, s.pending.find(seq), why)
 	}
 	s.wake(b, before)
 	s.check()
 }
 
-// end ends a pending message that was removed.
-func (s *State) end(b *Batch, e *entry, why Removal) {
+// terminateRemoved terminates a pending message that was removed from the stream.
+func (s *State) terminateRemoved(b *Batch, e *entry, why Removal) {
 	out := b.Out.Add(effect.Terminated)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = s.id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
 	s.finish(e)

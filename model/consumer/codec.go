@@ -9,16 +9,14 @@ import (
 	"weir/model/jsapi"
 )
 
-// codecVersion is the first byte of an encoded state. Version 1 lacked what only streams with interest or work queue
-// retention need: the unsent and the exhausted messages. Version 2 lacked whether the consumer is paused.
+// codecVersion is the first byte of an encoded state. Version 2 added the unsent and exhausted messages, and version 3 the paused flag.
 const (
 	codecVersion         = 3
 	codecVersionRetained = 2
 	codecVersionFirst    = 1
 )
 
-// ErrMalformed is returned for bytes that are not a state of this version. They come from our own checkpoints,
-// checksummed, so that this means a defect.
+// ErrMalformed is returned for an encoded state or Progress that cannot be decoded.
 var ErrMalformed = errors.New("malformed consumer state")
 
 // AppendState appends the canonical form of the state: equal states give equal bytes. It costs O(pending).
@@ -26,9 +24,8 @@ var ErrMalformed = errors.New("malformed consumer state")
 //	version, id, created, name, configuration (JSON), cursor, delivered, ack floor, count of messages to deliver,
 //	skip list (count, then distances), pending (count, then entries), paused (0 or 1), first unsent message, exhausted messages (a seqset)
 //
-// A position is its two sequences and its time. An entry is the distances of its sequences to those of the entry before,
-// the distance of its time, its deliveries, its phase, and in timed phases the distance of its deadline to its time,
-// plus one, where 0 stands for never. Numbers are varints.
+// A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
+// in phases with a timer, deadline - time + 1 (0 for never). Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
 	dst = append(dst, codecVersion)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -81,7 +78,7 @@ func appendPosition(dst []byte, p Position) []byte {
 	return binary.AppendVarint(dst, p.Last)
 }
 
-// RestoreState reads what AppendState wrote. The log must already be in the state in which it was then; data is not kept.
+// RestoreState decodes the output of AppendState. The log must already be restored to the same point. data is not retained.
 func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	r := fields.NewReader(data)
 	version := r.Byte()
@@ -91,15 +88,15 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	s := &State{log: log, options: options}
 	s.id, s.created, s.name = r.Uvarint(), r.Varint(), string(r.Bytes())
 	config := r.Bytes()
-	s.cursor, s.delivered, s.floor, s.numPending = r.Uvarint(), takePosition(&r), takePosition(&r), r.Uvarint()
-	s.skip = takeSkipList(&r)
-	s.pending.take(&r)
+	s.cursor, s.delivered, s.floor, s.numPending = r.Uvarint(), readPosition(&r), readPosition(&r), r.Uvarint()
+	s.skip = readSkipList(&r)
+	s.pending.read(&r)
 	if version > codecVersionRetained {
 		s.paused = r.Bool()
 	}
 	if version >= codecVersionRetained {
 		s.unsent = r.Uvarint()
-		s.exhausted.take(&r, log.Last())
+		s.exhausted.read(&r, log.Last())
 	}
 	if !r.Done() {
 		return nil, fmt.Errorf("%w: %d of %d bytes are left", ErrMalformed, r.Len(), len(data))
@@ -117,12 +114,12 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	return s, nil
 }
 
-func takePosition(r *fields.Reader) Position {
+func readPosition(r *fields.Reader) Position {
 	return Position{Consumer: r.Uvarint(), Stream: r.Uvarint(), Last: r.Varint()}
 }
 
-// take reads the set, which is the last part of a state. No sequence is above last, the last one of the stream.
-func (x *exhaustedSet) take(r *fields.Reader, last uint64) {
+// read decodes the set, which ends the encoded state. It rejects sequences above last.
+func (x *exhaustedSet) read(r *fields.Reader, last uint64) {
 	if r.Failed() {
 		return
 	}
@@ -139,7 +136,7 @@ func (x *exhaustedSet) take(r *fields.Reader, last uint64) {
 	})
 }
 
-func takeSkipList(r *fields.Reader) skipList {
+func readSkipList(r *fields.Reader) skipList {
 	n := r.Count()
 	if n == 0 {
 		return skipList{}
@@ -158,7 +155,7 @@ func takeSkipList(r *fields.Reader) skipList {
 	return newSkipList(seqs)
 }
 
-func (p *pendingSet) take(r *fields.Reader) {
+func (p *pendingSet) read(r *fields.Reader) {
 	var before entry
 	for range r.Count() {
 		e := entry{

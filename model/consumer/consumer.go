@@ -1,14 +1,11 @@
-// Package consumer is the replicated state of one consumer of a stream: where it stands, what it has handed out and not
-// got back, and what is due to be handed out again (ADR-13, ADR-15, ADR-42 of the NATS architecture).
+// Package consumer is the replicated state machine of one consumer: its position, its unacknowledged messages and its redeliveries (ADR-13,
+// ADR-15, ADR-42).
 //
-// It promises that equal operations on equal streams give equal states, effects and bytes; that a message which the
-// consumer has yet to deliver is never passed over, whatever is deleted, purged or rolled up; that max_deliver is never
-// exceeded; and that an acknowledged message is never handed out again. Every operation costs O(log pending), apart from
-// those that name their own cost.
+// It is deterministic. It never skips an undelivered message, whatever is deleted, purged or rolled up; it never exceeds max_deliver; and
+// it never redelivers an acknowledged message. Operations cost O(log pending) unless documented otherwise.
 //
-// It does not know who asks for messages, nor how they travel: requests, interest, heartbeats and flow control are the
-// soft state of the leader. It reads no clock: the time of the batch is the only time there is. It does not validate
-// configurations; those have been normalised.
+// Pull requests, subscriptions, heartbeats and flow control are soft state of the leader (node/delivery). Time comes only from the log, and
+// configurations must already be normalized.
 package consumer
 
 import (
@@ -20,7 +17,7 @@ import (
 )
 
 const (
-	// DeliverMax bounds the messages that one Deliver hands out.
+	// DeliverMax bounds the messages that one Deliver delivers.
 	DeliverMax = 1024
 	// ScanMax bounds the messages that one Deliver examines in search of matches.
 	ScanMax = 16384
@@ -32,36 +29,36 @@ const (
 	TickMax = 4096
 )
 
-// never is the deadline of what has none.
+// never is the deadline of an entry without a timer.
 const never = math.MaxInt64
 
-// Batch is the surroundings of an operation: what the batch of commands that it belongs to says.
+// Batch is the context of the log entry being applied.
 type Batch struct {
-	// Time is the leader's timestamp in unix nanoseconds; it never decreases from one batch to the next.
+	// Time is the leader's timestamp in Unix nanoseconds; it never decreases from one batch to the next.
 	Time int64
-	// Index identifies the batch. It grows from batch to batch.
+	// Index is the entry's log index.
 	Index uint64
 	// Cmd is the ordinal of the command in its batch.
 	Cmd int32
-	// Out takes the effects.
+	// Out collects the effects.
 	Out *effect.List
-	// Retains says that the stream keeps messages until its consumers do not owe them any more.
+	// Retains is set if the stream has interest or work-queue retention.
 	Retains bool
-	// Settled takes the messages that an operation settled, if Retains: the stream asks whether others owe them.
+	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
 }
 
-// Options are what is the same for all consumers of a stream.
+// Options are shared by all consumers of a stream.
 type Options struct {
 	// Stream is the name of the stream.
 	Stream string
 }
 
-// Position is a place in the two sequences of a consumer.
+// Position is a pair of a consumer sequence and a stream sequence.
 type Position struct {
 	// Consumer counts deliveries; Stream is a sequence of the stream.
 	Consumer, Stream uint64
-	// Last is the time of the last activity in unix nanoseconds, 0 when there was none.
+	// Last is the time of the last activity in Unix nanoseconds, 0 when there was none.
 	Last int64
 }
 
@@ -80,42 +77,42 @@ type State struct {
 	cursor uint64
 	// skip holds the messages below cursor that last_per_subject selected and that are undelivered.
 	skip skipList
-	// delivered is the highest consumer sequence and the highest stream sequence handed out.
+	// delivered holds the highest consumer and stream sequences delivered.
 	delivered Position
-	// floor: everything at or below it is done with. Invariant: floor <= delivered in both sequences.
+	// floor is the ack floor: no message at or below it is pending. It never exceeds delivered.
 	floor Position
-	// pending is what was handed out and is not done with; always empty when no acks are expected.
+	// pending holds the delivered, unacknowledged messages. It is empty with the ack policy "none".
 	pending pendingSet
 	// numPending counts the matching messages at or after cursor, and those of skip.
 	numPending uint64
 	// exhausted holds the messages that reached max_deliver: streams with interest or work queue retention keep them.
 	exhausted exhaustedSet
-	// unsent is the first message that was handed out without acks being asked for and whose bytes may not have left the
-	// server, 0 when there is none. It is kept in streams with interest retention only.
+	// unsent is the first delivered message that may not have been sent to the client yet, or 0. It is tracked only with the ack policy
+	// "none" and interest retention.
 	unsent uint64
-	// paused says that nothing is handed out until a Tick reaches pause_until.
+	// paused suspends deliveries until a Tick reaches pause_until.
 	paused bool
 
-	// woken is the index of the last batch that emitted Wake. Soft: it is not part of the state.
+	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64
-	// changed says that the state differs from the one last written. Soft.
+	// changed is set if the state was modified since TakeChanged. It is not replicated.
 	changed bool
 }
 
-// Params name a new consumer.
+// Params describe a new consumer.
 type Params struct {
-	// ID is the incarnation, never reused.
+	// ID identifies the consumer in its stream, and is never reused.
 	ID uint64
 	// Name is the name among the consumers of the stream.
 	Name string
-	// Config is normalised; the State keeps it and nobody changes it.
+	// Config is normalized. The State keeps it, so it must not be modified.
 	Config *jsapi.ConsumerConfig
 	// Options are those of the stream.
 	Options Options
 }
 
-// New makes a consumer that starts where its deliver policy says. created is the time of the batch in unix nanoseconds.
-// The cost is that of counting what matches and, for last_per_subject, of listing it.
+// New returns a consumer positioned according to its deliver policy. created is the log time in Unix nanoseconds. It costs one Log.Count,
+// or one Log.LastSeqs for last_per_subject.
 func New(p Params, log Log, created int64) *State {
 	s := &State{
 		id: p.ID, name: p.Name, created: created, config: p.Config, options: p.Options, log: log,
@@ -127,7 +124,7 @@ func New(p Params, log Log, created int64) *State {
 	return s
 }
 
-// ID is the incarnation id.
+// ID returns the consumer's ID.
 func (s *State) ID() uint64 { return s.id }
 
 // Name is the name of the consumer.
@@ -136,28 +133,28 @@ func (s *State) Name() string { return s.name }
 // Stream is the name of the stream.
 func (s *State) Stream() string { return s.options.Stream }
 
-// Created is when the consumer was created, unix nanoseconds.
+// Created is when the consumer was created, Unix nanoseconds.
 func (s *State) Created() int64 { return s.created }
 
 // Config is the configuration; do not change it.
 func (s *State) Config() *jsapi.ConsumerConfig { return s.config }
 
-// Filters are the subject filters, none when every message of the stream is wanted; do not change them.
+// Filters returns the read-only subject filters, or nil if every message is selected.
 func (s *State) Filters() []string { return s.rules.filters }
 
-// Delivered is how far the consumer has handed out messages.
+// Delivered returns the highest sequences delivered.
 func (s *State) Delivered() Position { return s.delivered }
 
-// AckFloor is the position at or below which everything is done with.
+// AckFloor returns the position at or below which no message is pending.
 func (s *State) AckFloor() Position { return s.floor }
 
-// NumPending is the number of messages that match and were never handed out.
+// NumPending returns the number of matching messages that have never been delivered.
 func (s *State) NumPending() uint64 { return s.numPending }
 
-// NumAckPending is the number of messages that were handed out and not done with.
+// NumAckPending returns the number of delivered, unacknowledged messages.
 func (s *State) NumAckPending() int { return s.pending.live }
 
-// NumRedelivered is the number of pending messages that were handed out more than once.
+// NumRedelivered returns the number of unacknowledged messages that were delivered more than once.
 func (s *State) NumRedelivered() int {
 	if s.rules.maxDeliver == 1 {
 		return 0
@@ -168,8 +165,7 @@ func (s *State) NumRedelivered() int {
 // NumQueued is the number of messages that are due for another delivery.
 func (s *State) NumQueued() int { return s.pending.queued }
 
-// Outstanding reports whether the message waits for the answer to exactly this delivery: it was neither answered nor given
-// up since, nor handed out again.
+// Outstanding reports whether a message is unacknowledged and has exactly this delivery count.
 func (s *State) Outstanding(seq, deliveries uint64) bool {
 	e := s.pending.find(seq)
 	return e != nil && !e.phase.failed() && uint64(e.deliveries) == deliveries
@@ -185,8 +181,7 @@ func (s *State) Deliverable() bool {
 	return !s.paused && (s.pending.queued > 0 || s.numPending > 0 && !s.AtMaxAckPending())
 }
 
-// NextNew returns the next message that was never handed out and the time at which it was stored, and reports false when
-// there is none or it is not found by examining ScanMax messages. It changes nothing.
+// NextNew returns the next undelivered message and its timestamp. It returns false if there is none within ScanMax messages.
 func (s *State) NextNew() (seq uint64, unixNanos int64, ok bool) {
 	if s.numPending == 0 {
 		return 0, 0, false
@@ -216,7 +211,7 @@ func (s *State) TakeChanged() bool {
 // Changed reports whether the state has changed since the last TakeChanged.
 func (s *State) Changed() bool { return s.changed }
 
-// urgency ranks what a Deliver would hand out: 2 for messages that are due again, 1 for new ones alone, 0 for nothing.
+// urgency ranks the deliverable messages: 2 if there are redeliveries, 1 if there are only new messages, and 0 if there are none.
 func (s *State) urgency() int {
 	switch {
 	case s.paused:
@@ -229,9 +224,8 @@ func (s *State) urgency() int {
 	return 0
 }
 
-// wake tells the leader that there is something to deliver where there was nothing before the operation, or a redelivery
-// where there were new messages alone: those may be waiting for their time in a replay, redeliveries do not. Requests that
-// wait for an overflow are served once there are more messages, so that each change counts.
+// wake emits Wake if the urgency has risen above before. A rise from 1 to 2 matters because replay pacing delays new messages but not
+// redeliveries. With the overflow policy every change counts, as requests wait for a threshold.
 func (s *State) wake(b *Batch, before int) {
 	if urgency := s.urgency(); s.woken == b.Index || urgency <= before && !(s.rules.overflow && urgency > 0) {
 		return
@@ -240,13 +234,13 @@ func (s *State) wake(b *Batch, before int) {
 	b.Out.Add(effect.Wake).Consumer = s.id
 }
 
-// result answers the command of the batch; reply says whether the client is to get an answer.
+// result emits the command's result. reply is set if the client gets a confirmation.
 func (s *State) result(b *Batch, reply bool) {
 	e := b.Out.Add(effect.Result)
 	e.Cmd, e.Consumer, e.Confirm = b.Cmd, s.id, reply
 }
 
-// check asserts what must hold after every operation.
+// check asserts the invariants.
 func (s *State) check() {
 	assert.True(s.floor.Consumer <= s.delivered.Consumer, "ack floor <= delivered (consumer sequence)",
 		s.floor.Consumer, s.delivered.Consumer)

@@ -3,9 +3,8 @@ package consumer
 // CopiedMax bounds the messages that one AckCopied settles.
 const CopiedMax = 4096
 
-// AckCopied ends everything that the consumer owes up to seq, because the stream that takes its messages by this consumer has stored
-// them. Messages that were never handed out count as delivered and acknowledged. The Result says whether nothing is left up to seq;
-// otherwise the command has to be repeated.
+// AckCopied acknowledges every message up to seq, delivered or not, because the stream that copies through this consumer has stored them.
+// If Result.Confirm is not set, the work was cut short and the command must be repeated.
 func (s *State) AckCopied(b *Batch, seq uint64) {
 	seq = min(seq, s.log.Last())
 	before := s.urgency()
@@ -15,7 +14,7 @@ func (s *State) AckCopied(b *Batch, seq uint64) {
 		s.pending.remove(e)
 	}
 	s.floor.Stream = max(s.floor.Stream, min(seq, s.delivered.Stream))
-	done := s.passCopied(b, seq)
+	done := s.ackUndelivered(b, seq)
 	if s.pending.live == 0 {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	}
@@ -26,14 +25,14 @@ func (s *State) AckCopied(b *Batch, seq uint64) {
 	s.check()
 }
 
-// passCopied settles messages up to seq that were never handed out, and reports whether there are no more of them.
-func (s *State) passCopied(b *Batch, seq uint64) (done bool) {
+// ackUndelivered acknowledges undelivered messages up to seq, and reports whether it got through all of them.
+func (s *State) ackUndelivered(b *Batch, seq uint64) (done bool) {
 	for budget := CopiedMax; budget > 0; budget-- {
 		at, found := s.skip.first()
 		if !found {
 			at, found = s.log.Next(s.rules.filters, s.cursor, ScanMax)
 		}
-		if !found && at <= seq { // the search has not come to the end
+		if !found && at <= seq { // the search ran out of budget
 			s.cursor = max(s.cursor, at)
 			continue
 		}

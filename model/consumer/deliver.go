@@ -7,24 +7,23 @@ import (
 	"weir/spec/assert"
 )
 
-// Request is what a Deliver serves.
+// Request holds the arguments of Deliver.
 type Request struct {
-	// Token comes back in the effects.
+	// Token is copied to the effects.
 	Token uint64
-	// Count is the largest number of messages to hand out; DeliverMax bounds it as well.
+	// Count is the maximum number of messages. It is capped at DeliverMax.
 	Count uint64
-	// MaxBytes bounds the bytes to hand out, counted as clients count them: subject, ack reply, header and payload of
-	// each message. 0: no bound.
+	// MaxBytes bounds the total size, counted as clients do: subject, ack reply, header and payload. 0 means no bound.
 	MaxBytes uint64
 	// Span is how many sequences may be passed in search of matches, between ScanMax and SpanMax.
 	Span uint64
 }
 
-// delivery is a Deliver that runs.
+// delivery is the state of a Deliver in progress.
 type delivery struct {
 	req   Request
 	batch *Batch
-	// n messages of bytes in all were handed out.
+	// n and bytes are the number and total size of the messages delivered so far.
 	n, bytes uint64
 	// held counts the messages that were held because their subjects were busy.
 	held uint64
@@ -32,14 +31,14 @@ type delivery struct {
 	budget int
 }
 
-// Deliver hands out messages to one request: first those that are due again, in ascending order, then new ones. It emits
-// a Handoff for each, a Delivered that says why it stopped, and a Result.
+// Deliver delivers messages to one request: redeliveries first, in ascending order, then new messages. It emits a Handoff for each, then
+// Delivered and a Result.
 //
-// StopCount with fewer messages than asked for means that the work of one Deliver is used up and another may find more.
+// StopCount with fewer messages than requested means that the work limit was reached; another Deliver may find more.
 func (s *State) Deliver(b *Batch, req Request) {
 	before := s.delivered.Consumer
 	d := delivery{req: req, batch: b, budget: int(min(max(req.Span, ScanMax), SpanMax))}
-	stop := s.handOut(&d)
+	stop := s.deliverAll(&d)
 	if d.n > 0 {
 		s.delivered.Last = b.Time
 		s.changed = true
@@ -52,7 +51,7 @@ func (s *State) Deliver(b *Batch, req Request) {
 	s.check()
 }
 
-func (s *State) handOut(d *delivery) effect.Stop {
+func (s *State) deliverAll(d *delivery) effect.Stop {
 	if s.paused {
 		return effect.StopPaused
 	}
@@ -67,6 +66,7 @@ func (s *State) handOut(d *delivery) effect.Stop {
 		if s.numPending == 0 {
 			return effect.StopEmpty
 		}
+		// This comes after the redeliveries, which add nothing to the pending set.
 		if s.AtMaxAckPending() {
 			return effect.StopPending
 		}
@@ -81,11 +81,11 @@ func (s *State) handOut(d *delivery) effect.Stop {
 	return effect.StopCount
 }
 
-// redeliver hands out a message again, and reports false when it does not fit.
+// redeliver delivers a pending message again. It returns false if that would exceed MaxBytes.
 func (s *State) redeliver(d *delivery, e *entry) bool {
 	assert.True(!s.rules.exhausted(uint64(e.deliveries)), "deliveries < max_deliver", uint64(e.deliveries), s.rules.maxDeliver)
 	h := handoff{seq: e.seq, deliveries: uint64(e.deliveries) + 1, pending: s.numPending}
-	if !s.hand(d, h) {
+	if !s.emitHandoff(d, h) {
 		return false
 	}
 	to := *e
@@ -96,8 +96,7 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	return true
 }
 
-// nextNew finds the next message that was never handed out. It moves the cursor over what does not match, and reports
-// false when it has to give up before it found one.
+// nextNew finds the next undelivered message, moving the cursor past those that do not match. It returns false if the budget runs out.
 func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	if seq, ok := s.skip.first(); ok {
 		return seq, true
@@ -115,7 +114,7 @@ func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	return seq, found
 }
 
-// deliverNew hands out a message for the first time, or holds it, and reports false when it does not fit.
+// deliverNew delivers or holds a new message. It returns false if that would exceed MaxBytes.
 func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	assert.True(s.numPending > 0, "a message that is found is counted", seq)
 	busy := s.pending.chains != nil && s.pending.chains.busy(seq)
@@ -123,7 +122,7 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 		s.delivered.Consumer++ // the ack floor needs a consumer sequence for every pending message
 		d.held++
 		s.changed = true
-	} else if !s.hand(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
+	} else if !s.emitHandoff(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
 		return false
 	}
 	s.numPending--
@@ -133,6 +132,7 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	}
 	assert.True(seq > s.delivered.Stream, "new messages ascend", seq, s.delivered.Stream)
 	s.delivered.Stream = seq
+	// Without acknowledgements a message is settled as soon as it is delivered.
 	if s.rules.ack == jsapi.AckNone {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, seq
 		s.keepUnsent(d.batch, seq)
@@ -149,13 +149,13 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	return true
 }
 
-// handoff is one message about to be handed out.
+// handoff describes a message that is about to be delivered.
 type handoff struct {
 	seq, deliveries, pending uint64
 }
 
-// hand takes the next consumer sequence for the message and emits its Handoff, unless it does not fit.
-func (s *State) hand(d *delivery, h handoff) bool {
+// emitHandoff assigns the next consumer sequence and emits a Handoff. It returns false if that would exceed MaxBytes.
+func (s *State) emitHandoff(d *delivery, h handoff) bool {
 	meta, exists := s.log.Meta(h.seq)
 	assert.True(exists, "a message that is handed out exists", h.seq)
 	if d.req.MaxBytes > 0 {

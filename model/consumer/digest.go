@@ -1,7 +1,6 @@
 package consumer
 
-// Digest is a number that equal states have in common and different states practically never. It costs O(1), and covers
-// everything that AppendState writes except the configuration, which follows from the commands.
+// Digest returns a hash of the state in constant time. The configuration is not included; the stream hashes it.
 func (s *State) Digest() uint64 {
 	h := mix(s.id)
 	for _, v := range [...]uint64{

@@ -1,7 +1,6 @@
 package consumer
 
-// Deadline is the earliest time, in unix nanoseconds, at which a Tick would do something. It reports false when there is
-// none.
+// Deadline returns when Tick should be called next, in Unix nanoseconds, or false if there is no timer.
 func (s *State) Deadline() (int64, bool) {
 	e := s.pending.nextDue()
 	switch {
@@ -13,8 +12,8 @@ func (s *State) Deadline() (int64, bool) {
 	return 0, false
 }
 
-// Tick acts on the deadlines that the batch's time has reached, at most TickMax of them: messages whose ack wait or delay
-// is over become due again, and those that have had their last delivery end with MaxDeliveries.
+// Tick runs up to TickMax timers that are due. A message whose ack wait or NAK delay has elapsed is queued for redelivery, or given up if
+// it has reached max_deliver.
 func (s *State) Tick(b *Batch) {
 	before := s.urgency()
 	s.resume(b)
@@ -24,15 +23,15 @@ func (s *State) Tick(b *Batch) {
 			break
 		}
 		s.changed = true
-		s.due(b, e)
+		s.requeue(b, e)
 	}
 	s.wake(b, before)
 	s.check()
 }
 
-// due makes a message due again, or ends it when it has had its last delivery or the filters no longer select it. A
-// message whose deliveries are exhausted stays in the stream; the ack floor passes over it.
-func (s *State) due(b *Batch, e *entry) {
+// requeue queues a message for redelivery, unless it has reached max_deliver or the filters no longer select it. An exhausted message stays in
+// the stream, but the ack floor passes it.
+func (s *State) requeue(b *Batch, e *entry) {
 	switch last := e.phase.failed() || s.rules.exhausted(uint64(e.deliveries)); {
 	case last && !s.rules.deadLetters:
 		s.giveUp(b, e, false)

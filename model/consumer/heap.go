@@ -8,9 +8,8 @@ type hint struct {
 
 func (h hint) less(o hint) bool { return h.at < o.at || h.at == o.at && h.seq < o.seq }
 
-// heap is a binary heap of hints with the least one on top. Pushing hints in ascending order, which is the usual case,
-// costs O(1). It is package heap for one type: each delivery and each ack pass here, and comparing in place takes half the
-// time of calling what compares.
+// heap is a min-heap of hints. It duplicates package heap because every delivery and acknowledgement uses it, and inlined comparisons are
+// twice as fast.
 type heap struct {
 	hints []hint
 }
@@ -19,7 +18,7 @@ func (h *heap) len() int { return len(h.hints) }
 
 func (h *heap) top() hint { return h.hints[0] }
 
-// clear empties the heap; it gives the memory back when that is much.
+// clear empties the heap, and releases its memory if that is large.
 func (h *heap) clear() {
 	h.hints = h.hints[:0]
 	if cap(h.hints) >= 2*shrinkMin {
@@ -30,7 +29,7 @@ func (h *heap) clear() {
 // add appends a hint without ordering it; order must follow.
 func (h *heap) add(e hint) { h.hints = append(h.hints, e) }
 
-// order makes a heap of hints that were added.
+// order establishes the heap invariant after calls of add.
 func (h *heap) order() {
 	for i := len(h.hints)/2 - 1; i >= 0; i-- {
 		h.down(i)
@@ -60,7 +59,7 @@ func (h *heap) pop() {
 	}
 }
 
-// down moves the hint at i to its place among those below it.
+// down sifts the hint at i down.
 func (h *heap) down(i int) {
 	e := h.hints[i]
 	for {

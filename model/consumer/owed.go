@@ -5,10 +5,9 @@ import (
 	"weir/model/seqset"
 )
 
-// In streams with interest or work queue retention a message stays until no consumer owes it any more. What a consumer
-// owes follows from its position, its pending messages, and two sets that exist for retention alone: messages that
-// reached max_deliver, which are kept until they are acknowledged after all, and messages of a consumer without acks that
-// were handed out and whose bytes have not left the server yet.
+// With interest or work-queue retention a message stays while any consumer owes it. A consumer owes its undelivered and pending messages,
+// and two more kinds that matter only for retention: exhausted messages, which reached max_deliver and can still be acknowledged, and
+// unsent ones, which were delivered without acknowledgements but have not left the server.
 
 // exhaustedSet holds the messages that reached max_deliver and were not acknowledged since.
 type exhaustedSet struct {
@@ -37,14 +36,14 @@ func (x *exhaustedSet) dropBelow(first uint64) {
 	}
 }
 
-// dropFrom removes every sequence from one on.
+// dropFrom removes the sequences at or above seq.
 func (x *exhaustedSet) dropFrom(seq uint64) {
 	for seq, ok := x.seqs.Next(seq); ok; seq, ok = x.seqs.Next(seq) {
 		x.remove(seq)
 	}
 }
 
-// removeAll removes what is in both sets. It costs the smaller one.
+// removeAll subtracts a set, iterating over the smaller of the two.
 func (x *exhaustedSet) removeAll(removed *seqset.Set) {
 	least := removed
 	if x.seqs.Len() < removed.Len() {
@@ -66,8 +65,7 @@ func (x *exhaustedSet) clear() {
 	x.hash = 0
 }
 
-// Owes reports whether the consumer still has to do something with a message that its filters select: deliver it, get it
-// acknowledged, or keep it because it reached max_deliver. It costs O(log pending).
+// Owes reports whether the consumer still needs a message that its filters select.
 func (s *State) Owes(seq uint64) bool {
 	switch {
 	case seq >= s.cursor:
@@ -98,22 +96,22 @@ func (s *State) LowestOwed() uint64 {
 	return lowest
 }
 
-// Cursor is the sequence from which on no message was handed out yet: the consumer owes all that its filters select there.
+// Cursor returns the sequence from which all selected messages are undelivered.
 func (s *State) Cursor() uint64 { return s.cursor }
 
-// Unsent returns the last message that was handed out without acks being asked for, and reports whether an Ack has to
-// tell the stream once it has left the server. Only the retention of the stream asks for that.
+// Unsent returns the last delivered message, and reports whether the leader must propose an Ack for it once it has been sent. That is
+// needed only with the ack policy "none" and interest retention.
 func (s *State) Unsent() (through uint64, ok bool) { return s.delivered.Stream, s.unsent != 0 }
 
-// settled notes that the consumer does not owe a message any more, because it was acknowledged.
+// settled records that a message was acknowledged.
 func (b *Batch) settled(seq uint64) {
 	if b.Retains {
 		b.Settled = append(b.Settled, seq)
 	}
 }
 
-// sent settles the messages up to seq of a consumer without acks: their bytes have left the server.
-func (s *State) sent(b *Batch, seq uint64) {
+// settleSent settles the unsent messages up to seq, which have now left the server.
+func (s *State) settleSent(b *Batch, seq uint64) {
 	if s.unsent == 0 || seq < s.unsent {
 		return
 	}
@@ -128,7 +126,7 @@ func (s *State) sent(b *Batch, seq uint64) {
 	s.changed = true
 }
 
-// keepUnsent notes that a message was handed out without acks being asked for, when its stream must not remove it yet.
+// keepUnsent keeps a message that needs no acknowledgement in the stream until it has been sent.
 func (s *State) keepUnsent(b *Batch, seq uint64) {
 	if b.Retains && s.unsent == 0 && s.rules.ack == jsapi.AckNone {
 		s.unsent = seq

@@ -5,13 +5,13 @@ import (
 	"weir/spec/assert"
 )
 
-// phase is where a pending message stands. The values below gone are persisted. Only those below queued have a deadline.
+// phase is the state of a pending message. The values below gone are persisted, and those below queued have a deadline.
 type phase uint8
 
 const (
-	// waiting: its ack wait or back-off runs.
+	// waiting: the ack wait or backoff is running.
 	waiting phase = iota
-	// delayed: a negative acknowledgement asked for a delay, which runs.
+	// delayed: the delay of a NAK is running.
 	delayed
 	// queued: it is due for another delivery.
 	queued
@@ -21,22 +21,22 @@ const (
 	exceeded
 	// terminated: a client terminated it, and it waits for its dead letter.
 	terminated
-	// gone: it is done with; the place is not yet reused.
+	// gone: it was removed, and its slot is a gap.
 	gone
 )
 
 // failed reports whether the message waits for its dead letter.
 func (p phase) failed() bool { return p == exceeded || p == terminated }
 
-// entry is one message that was handed out and is not done with.
+// entry is a delivered, unacknowledged message.
 type entry struct {
 	// seq is the sequence of the message, cseq that of its first delivery.
 	seq, cseq uint64
-	// last is the time of the last delivery, or of the last sign of progress, unix nanoseconds.
+	// last is the time of the last delivery or in-progress acknowledgement, in Unix nanoseconds.
 	last int64
-	// deadline is when the phase ends, never when it does not end by itself.
+	// deadline is when the phase times out, or never.
 	deadline int64
-	// deliveries counts how often the message was handed out and not taken back.
+	// deliveries is the delivery count, excluding released deliveries.
 	deliveries uint32
 	phase      phase
 }
@@ -50,22 +50,20 @@ func (e *entry) digest() uint64 {
 	return mix(h ^ uint64(e.deliveries)<<8 ^ uint64(e.phase))
 }
 
-// pendingSet holds the entries in the order of their sequences. First deliveries come in ascending order, so that an
-// entry is always added at the end; entries leave anywhere, most often at the front. Removed ones stay as gaps until they
-// are at the front or outnumber the others.
+// pendingSet holds entries in sequence order. First deliveries ascend, so entries are only appended. Removals, mostly at the front, leave
+// gaps until these reach the front or outnumber the entries.
 //
-// Two heaps order the entries by deadline and by sequence among those that are queued. Their elements are hints: one
-// counts only while the entry agrees with it, so that removing or changing an entry never searches a heap.
+// Two heaps order the timers and the redeliveries. Their elements are hints, valid only while the entry agrees with them, so that changing
+// an entry never searches a heap.
 type pendingSet struct {
-	// entries[head:] are the places in use. Invariant: seq and cseq are strictly ascending.
+	// entries[head:] are in use. Both seq and cseq are strictly ascending.
 	entries []entry
 	head    int
 	// live, queued and redelivered count the entries that are not gone, that are queued, that have deliveries > 1.
 	live, queued, redelivered int
 	// hash is the exclusive or of the digests of the live entries.
 	hash uint64
-	// deadlines has an element for each live entry that is not queued and has a deadline; redeliveries one for each
-	// that is queued. Both may have elements that no longer count.
+	// deadlines has a hint for each entry with a timer, and redeliveries one for each queued entry. Both may also hold stale hints.
 	deadlines    heap
 	redeliveries heap
 	// failed has the sequences of the entries that wait for their dead letters.
@@ -74,10 +72,10 @@ type pendingSet struct {
 	chains *subjectChains
 }
 
-// slack is how many places or hints that no longer count are kept in any case.
+// slack is the number of gaps or stale hints that never triggers a cleanup.
 const slack = 64
 
-// shrinkMin is the capacity from which an empty set gives its memory back.
+// shrinkMin is the capacity at which an empty set releases its memory.
 const shrinkMin = 1 << 14
 
 // find returns the entry of seq, or nil. The pointer is valid until the next add.
@@ -86,7 +84,7 @@ func (p *pendingSet) find(seq uint64) *entry {
 	if len(used) == 0 || seq < used[0].seq || seq > used[len(used)-1].seq {
 		return nil
 	}
-	// Without gaps in the stream the distance of the sequences is that of the places.
+	// If the pending sequences are consecutive, the position can be computed.
 	if guess := seq - used[0].seq; guess < uint64(len(used)) && used[guess].seq == seq {
 		return used[guess].orNil()
 	}
@@ -135,7 +133,7 @@ func (p *pendingSet) add(e entry) {
 	p.schedule(&e)
 }
 
-// restore appends an entry in whatever phase it was when it was written.
+// restore appends a decoded entry in any phase.
 func (p *pendingSet) restore(e entry) {
 	p.entries = append(p.entries, e)
 	p.live++
@@ -155,7 +153,7 @@ func (p *pendingSet) compact() {
 	p.entries, p.head = kept, 0
 }
 
-// update replaces what may change of an entry and keeps counts, hints and hash right.
+// update changes an entry, maintaining the counts, hints and hash.
 func (p *pendingSet) update(e *entry, to entry) {
 	assert.True(e.seq == to.seq && e.cseq == to.cseq, "an entry keeps its sequences", e.seq, to.seq)
 	assert.True(e.phase != gone && to.phase != gone, "a live entry is updated", e.seq)
@@ -187,7 +185,7 @@ func (p *pendingSet) count(e *entry, by int) {
 	}
 }
 
-// schedule puts the hint of an entry into the heap where it belongs.
+// schedule adds an entry's hint to the appropriate heap, or rebuilds that heap if most of it is stale.
 func (p *pendingSet) schedule(e *entry) {
 	switch {
 	case e.phase == queued:
@@ -225,7 +223,7 @@ func (p *pendingSet) rebuildDeadlines() {
 	p.deadlines.order()
 }
 
-// remove ends an entry and reports whether it was the one with the lowest sequence.
+// remove deletes an entry and reports whether it had the lowest sequence.
 func (p *pendingSet) remove(e *entry) (wasFirst bool) {
 	assert.True(e.phase != gone, "a live entry is removed", e.seq)
 	wasFirst = e == &p.entries[p.head]
@@ -258,7 +256,7 @@ func (p *pendingSet) reset() {
 	p.redeliveries.clear()
 }
 
-// clear ends all entries.
+// clear deletes all entries.
 func (p *pendingSet) clear() {
 	p.live, p.queued, p.redelivered, p.hash = 0, 0, 0, 0
 	p.failed.Clear()
@@ -269,8 +267,8 @@ func (p *pendingSet) clear() {
 	p.reset()
 }
 
-// among returns, ascending, the sequences of the entries that are in the set. It costs the smaller of the two.
-func (p *pendingSet) among(set *seqset.Set) (seqs []uint64) {
+// intersect returns the pending sequences that are in a set, in ascending order. It iterates over the smaller of the two.
+func (p *pendingSet) intersect(set *seqset.Set) (seqs []uint64) {
 	if p.live == 0 {
 		return nil
 	}

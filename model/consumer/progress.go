@@ -8,18 +8,16 @@ import (
 	"weir/model/jsapi"
 )
 
-// Progress is how far a consumer has come with a stream, in a form that can be carried to another server. It leaves out
-// what follows from the stream and the configuration.
+// Progress is the delivery state of a consumer in a portable form, as used in backups.
 type Progress struct {
 	// Delivered is the last delivery, AckFloor that up to which everything is acknowledged.
 	Delivered, AckFloor Position
 	// Pending are the messages that were delivered and not acknowledged, ascending.
 	Pending []Outstanding
-	// Exhausted are the messages that reached max_deliver and were not acknowledged, ascending: streams that keep messages
-	// until they are acknowledged keep them.
+	// Exhausted are the unacknowledged messages that reached max_deliver, in ascending order.
 	Exhausted []Outstanding
-	// Selected are the messages that last_per_subject selected and that are still to be delivered, ascending. Next is the
-	// sequence from which on messages are new, 0 for the one after the last delivery.
+	// Selected are the undelivered messages that last_per_subject selected, in ascending order. Next is the cursor, or 0 if that follows
+	// the last delivery.
 	Selected []uint64
 	Next     uint64
 }
@@ -28,18 +26,17 @@ type Progress struct {
 type Outstanding struct {
 	// Seq is the message, ConsumerSeq its first delivery.
 	Seq, ConsumerSeq uint64
-	// Time is that of the last delivery, unix nanoseconds. A message that is due again has one that is so long ago that its
-	// ack wait is over.
+	// Time is the time of the last delivery in Unix nanoseconds. For a message queued for redelivery it is backdated by the ack wait.
 	Time int64
-	// Deliveries counts how often the message was delivered; 0 when the only delivery reached nobody.
+	// Deliveries is the delivery count. It is 0 if the only delivery was released.
 	Deliveries uint64
 }
 
-// Export returns how far the consumer has come. It costs what is pending.
+// Export returns the consumer's Progress in O(pending).
 func (s *State) Export() Progress {
 	p := Progress{Delivered: s.delivered, AckFloor: s.floor}
 	if s.unsent != 0 {
-		// What may not have left this server is delivered again by the other one.
+		// Messages that may not have been sent are delivered again after a restore.
 		p.Delivered.Stream, p.AckFloor.Stream = s.unsent-1, s.unsent-1
 	}
 	for i := s.pending.head; i < len(s.pending.entries); i++ {
@@ -65,10 +62,9 @@ func (s *State) Export() Progress {
 	return p
 }
 
-// Resume has a new consumer go on where another one was. Progress comes from an archive, so nothing of it is trusted: what
-// contradicts the stream or itself is left out or brought into its bounds, on the side of delivering a message again. It
-// reports whether a message is pending that the filters do not select, as after a change of the filters. It costs what is
-// pending, and a count.
+// Resume gives a new consumer the Progress from an archive. That is untrusted: inconsistent values are dropped or clamped, erring towards
+// redelivery. It reports whether a pending message lies outside the filters, as after a change of filters. It costs O(pending) and one
+// Log.Count.
 func (s *State) Resume(p *Progress) (refiltered bool) {
 	end := s.log.Last()
 	if s.config.DeliverPolicy == jsapi.DeliverByStartSequence {
@@ -100,6 +96,7 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		}
 	}
 	s.rebuildChains()
+	// The ack floor is derived from the pending messages, so that it cannot contradict them.
 	s.floor = s.delivered
 	if first := s.pending.first(); first != nil {
 		s.floor.Consumer, s.floor.Stream = first.cseq-1, min(first.seq-1, s.delivered.Stream)
@@ -110,7 +107,7 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 	return refiltered
 }
 
-// selected returns which of the messages can still be delivered before next.
+// selected returns those of seqs that are still deliverable and below next.
 func (s *State) selected(seqs []uint64, next uint64) (there []uint64) {
 	before := s.delivered.Stream
 	for _, seq := range seqs {
@@ -122,7 +119,7 @@ func (s *State) selected(seqs []uint64, next uint64) (there []uint64) {
 	return there
 }
 
-// The bounds of what an archive may say.
+// Bounds on the values in an archive.
 const (
 	// SequenceMax bounds the sequences of deliveries.
 	SequenceMax = uint64(1) << 62
@@ -130,16 +127,15 @@ const (
 	DeliveriesMax = uint64(1) << 31
 )
 
-// resumable reports whether a message can be pending behind the one before: it exists, was delivered, and acks are asked for.
+// resumable reports whether an archived message is a valid pending entry after the previous one.
 func (s *State) resumable(o *Outstanding, before *entry) bool {
 	_, exists := s.log.Meta(o.Seq)
 	return exists && s.rules.ack != jsapi.AckNone && o.Seq > before.seq && o.Seq <= s.delivered.Stream &&
 		o.ConsumerSeq > before.cseq && o.ConsumerSeq <= s.delivered.Consumer
 }
 
-// AppendBinary appends the form in which the log carries the progress: the positions, then both lists, each as its length
-// and, for each message, the distance of its sequence to the one before, the delivery, the time and the count; then Next,
-// and Selected as its length and distances. Numbers are varints.
+// AppendBinary appends the encoding used in the log: the two positions; Pending and Exhausted, each as a count and per message the sequence
+// delta, consumer sequence, time and delivery count; Next; and Selected as a count and deltas. Numbers are varints.
 func (p *Progress) AppendBinary(dst []byte) []byte {
 	dst = appendPosition(appendPosition(dst, p.Delivered), p.AckFloor)
 	for _, list := range [...][]Outstanding{p.Pending, p.Exhausted} {
@@ -163,10 +159,10 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 	return dst
 }
 
-// ParseProgress reads what AppendBinary wrote. The error is ErrMalformed.
+// ParseProgress decodes the output of AppendBinary. It fails with ErrMalformed.
 func ParseProgress(data []byte) (Progress, error) {
 	r := fields.NewReader(data)
-	p := Progress{Delivered: takePosition(&r), AckFloor: takePosition(&r)}
+	p := Progress{Delivered: readPosition(&r), AckFloor: readPosition(&r)}
 	for _, list := range [...]*[]Outstanding{&p.Pending, &p.Exhausted} {
 		before := uint64(0)
 		for range r.Count() {

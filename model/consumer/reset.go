@@ -6,11 +6,9 @@ import (
 	"weir/model/jsapi"
 )
 
-// Reset has the consumer deliver again from seq on, or after its ack floor when seq is 0, as if nothing from there on had
-// been delivered: pending messages, delivery counts and the times of activity are forgotten, and the consumer sequence
-// starts anew. It returns the sequence. A consumer that does not start at the beginning of the stream may not be sent
-// before its start; one that starts relative to what was there when it was created goes back to its ack floor only. It
-// costs O(pending).
+// Reset restarts delivery at seq, or after the ack floor if seq is 0, and returns that sequence. It clears the pending messages, delivery
+// counts and activity times, and restarts the consumer sequence. seq must not precede a configured start sequence or time, and must be 0
+// for the policies last, new and last_per_subject. It costs O(pending).
 func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	if refused := s.checkReset(seq); refused != nil {
 		return 0, refused
@@ -20,14 +18,14 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	}
 	before := s.urgency()
 	if s.config.DeliverPolicy == jsapi.DeliverLastPerSubject && !s.log.OnePerSubject() {
-		// What was not selected is not delivered now either: only what was handed out comes back.
+		// Messages that were skipped at creation stay skipped. Only the pending ones are delivered again.
 		s.skip = newSkipList(s.undelivered())
 	} else {
-		// Every message from there on is the last of its subject, those that were selected among them.
+		// Every message from there on is delivered, so no skip list is needed.
 		s.cursor, s.skip = max(seq, s.log.First()), skipList{}
 	}
 	s.pending.clear()
-	s.exhausted.dropFrom(s.cursor) // the others are not delivered again: the stream keeps them until they are acknowledged
+	s.exhausted.dropFrom(s.cursor) // earlier ones are not redelivered, and stay owed
 	s.unsent = 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
@@ -37,8 +35,7 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	return seq, nil
 }
 
-// Restart has the consumer go on at first, since the sequences of its stream, which is empty, begin anew there. The consumer
-// sequence goes on.
+// Restart moves the consumer to first, where its empty stream has restarted its sequences. The consumer sequence continues.
 func (s *State) Restart(b *Batch, first uint64) {
 	before := s.urgency()
 	s.pending.clear()
@@ -51,7 +48,7 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.check()
 }
 
-// checkReset reports why the consumer may not deliver from seq on, or nil. The texts are the reference server's.
+// checkReset validates the target of a Reset. The error texts are those of nats-server.
 func (s *State) checkReset(seq uint64) *jsapi.Error {
 	if seq == 0 {
 		return nil
@@ -73,7 +70,7 @@ func (s *State) checkReset(seq uint64) *jsapi.Error {
 	return jsapi.CodeConsumerInvalidReset.With("not allowed")
 }
 
-// undelivered lists, ascending, what is pending and still selected, and what is left of the skip list.
+// undelivered returns the pending messages that still match and the rest of the skip list, in ascending order.
 func (s *State) undelivered() []uint64 {
 	var seqs []uint64
 	for i := s.pending.head; i < len(s.pending.entries); i++ {

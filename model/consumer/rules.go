@@ -2,7 +2,7 @@ package consumer
 
 import "weir/model/jsapi"
 
-// rules is what a configuration says, in the form in which the operations use it.
+// rules is a configuration in the form that the operations use.
 type rules struct {
 	filters       []string
 	ack           jsapi.AckPolicy
@@ -11,8 +11,8 @@ type rules struct {
 	maxDeliver    uint64 // 0: no limit
 	maxAckPending int    // 0: no limit
 	samplePercent uint64
-	overflow      bool  // some requests wait until enough messages do
-	pauseUntil    int64 // unix nanoseconds, 0: not paused
+	overflow      bool  // the priority policy is overflow
+	pauseUntil    int64 // Unix nanoseconds, 0: not paused
 	deadLetters   bool  // see deadletter.go
 	ordered       bool  // see order.go
 	nakBacksOff   bool  // a NAK without a delay follows the back-off
@@ -44,7 +44,7 @@ func deriveRules(c *jsapi.ConsumerConfig) rules {
 	return r
 }
 
-// wait returns the ack wait, or the back-off of the deliveries-th delivery, the last one standing for all that follow.
+// wait returns the ack wait after a given delivery. The last backoff value applies to all later deliveries.
 func (r *rules) wait(deliveries uint64) int64 {
 	wait := r.ackWaitNanos
 	if n := uint64(len(r.backoffNanos)); n > 0 {
@@ -53,7 +53,7 @@ func (r *rules) wait(deliveries uint64) int64 {
 	return wait
 }
 
-// deadline is when a message that was delivered for the deliveries-th time at now is due again.
+// deadline returns when a delivery made at now times out.
 func (r *rules) deadline(now int64, deliveries uint64) int64 {
 	wait := r.wait(deliveries)
 	if wait <= 0 {
@@ -67,7 +67,7 @@ func (r *rules) exhausted(deliveries uint64) bool {
 	return r.maxDeliver > 0 && deliveries >= r.maxDeliver
 }
 
-// addNanos is now+wait, never when that is beyond the range of time.
+// addNanos returns now+wait, or never on overflow.
 func addNanos(now, wait int64) int64 {
 	if wait > never-max(now, 0) {
 		return never

@@ -7,7 +7,7 @@ import (
 	"weir/spec/assert"
 )
 
-// removedBit marks a place of a skipList as removed without disturbing the order of the list. Sequences stay far below it.
+// removedBit marks an element of a skipList as removed, in place. Sequences stay far below it.
 const removedBit = uint64(1) << 63
 
 // skipList is the ascending list of messages that last_per_subject selected when the consumer was created, without those
@@ -49,7 +49,7 @@ func (l *skipList) has(seq uint64) bool {
 	return found
 }
 
-// remove takes seq out of the list and reports whether it was there.
+// remove deletes seq and reports whether it was present.
 func (l *skipList) remove(seq uint64) bool {
 	i, found := l.find(seq)
 	if !found {
@@ -64,7 +64,7 @@ func (l *skipList) remove(seq uint64) bool {
 	return true
 }
 
-// find returns the place of a sequence that is in the list.
+// find returns the position of seq and whether it is present.
 func (l *skipList) find(seq uint64) (int, bool) {
 	if l.live == 0 {
 		return 0, false
@@ -82,7 +82,7 @@ func (l *skipList) find(seq uint64) (int, bool) {
 	return i, found && l.seqs[i]&removedBit == 0
 }
 
-// removeAll takes the sequences of a set out of the list. It costs the smaller of the two.
+// removeAll subtracts a set, iterating over the smaller of the two.
 func (l *skipList) removeAll(removed *seqset.Set) {
 	if removed.Len() < uint64(l.live) {
 		removed.Ranges(func(first, last uint64) bool {
@@ -100,7 +100,7 @@ func (l *skipList) removeAll(removed *seqset.Set) {
 	}
 }
 
-// compact gives the memory of removed places back. It costs O(list) and is called when most of the list is gone.
+// compact releases the memory of removed elements, in time proportional to the list.
 func (l *skipList) compact() {
 	kept := make([]uint64, 0, l.live)
 	for _, seq := range l.seqs[l.head:] {

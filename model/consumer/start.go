@@ -5,8 +5,8 @@ import (
 	"weir/spec/assert"
 )
 
-// start puts the consumer where its deliver policy says. In a stream that holds nothing that is the sequence after the
-// last one. A start sequence beyond the end is kept: nothing is delivered until the stream gets there.
+// start positions the consumer according to its deliver policy. A start sequence beyond the end of the stream is kept: nothing is delivered
+// until the stream reaches it.
 func (s *State) start() {
 	first, last := s.log.First(), s.log.Last()
 	assert.True(first >= 1 && first <= last+1, "1 <= first <= last+1", first, last)
@@ -40,7 +40,7 @@ func (s *State) start() {
 	s.numPending = s.log.Count(filters, at)
 }
 
-// startLastPerSubject selects the last message of each subject; what comes after the present end follows.
+// startLastPerSubject selects the last message of each subject, followed by all future messages.
 func (s *State) startLastPerSubject(last uint64) {
 	s.skip = newSkipList(s.log.LastSeqs(s.rules.filters))
 	s.cursor = last + 1

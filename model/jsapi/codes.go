@@ -1,6 +1,6 @@
 package jsapi
 
-// The error codes of the JetStream API. The name is that of the reference server, the comment is the description.
+// The error codes of the JetStream API. The name is that of nats-server, the comment is the description.
 const (
 	CodeAccountResourcesExceeded                   Code = 10002 // resource limits exceeded for account
 	CodeBadRequest                                 Code = 10003 // bad request

@@ -15,14 +15,14 @@ const (
 )
 
 // Normalize fills in the defaults of a client's consumer configuration and validates it, in the same order as nats-server. Checks against
-// other consumers are left to the stream. stream is the stream's normalized configuration. If strictly is set (pedantic mode), values that
+// other consumers are left to the stream. stream is the stream's normalized configuration. If pedantic is set, values that
 // would be corrected are rejected instead. Metadata is converted to its stored form. After an error the content of c is unspecified.
-func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, strictly bool) *Error {
+func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, pedantic bool) *Error {
 	level := c.requiredLevel() // as the client wrote it, before any correction
-	if err := c.clearNegatives(strictly); err != nil {
+	if err := c.clearNegatives(pedantic); err != nil {
 		return err
 	}
-	if err := c.fillDefaults(stream, limits, strictly); err != nil {
+	if err := c.fillDefaults(stream, limits, pedantic); err != nil {
 		return err
 	}
 	for _, check := range []func(*StreamConfig, *Limits) *Error{
@@ -37,7 +37,7 @@ func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, strictl
 	return nil
 }
 
-func (c *ConsumerConfig) clearNegatives(strictly bool) *Error {
+func (c *ConsumerConfig) clearNegatives(pedantic bool) *Error {
 	heartbeat, expires := int(c.IdleHeartbeat), int(c.MaxExpires)
 	inactive, pinned := int(c.InactiveThreshold), int(c.PriorityTimeout)
 	for _, field := range []struct {
@@ -56,8 +56,8 @@ func (c *ConsumerConfig) clearNegatives(strictly bool) *Error {
 		{&pinned, 0, "priority_timeout must not be negative"},
 	} {
 		if *field.value < field.floor {
-			if strictly {
-				return pedantic(field.text)
+			if pedantic {
+				return pedanticError(field.text)
 			}
 			*field.value = field.floor
 		}
@@ -70,7 +70,7 @@ func (c *ConsumerConfig) clearNegatives(strictly bool) *Error {
 	return nil
 }
 
-func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, strictly bool) *Error {
+func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, pedantic bool) *Error {
 	if !c.Push() && c.MaxWaiting == 0 {
 		c.MaxWaiting = maxWaitingDefault
 	}
@@ -78,21 +78,21 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, stri
 		c.AckWait = ackWaitDefault
 	}
 	if len(c.BackOff) > 0 {
-		if strictly && c.AckWait != c.BackOff[0] {
-			return pedantic("first backoff value has to equal batch AckWait")
+		if pedantic && c.AckWait != c.BackOff[0] {
+			return pedanticError("first backoff value has to equal batch AckWait")
 		}
 		// The first backoff value is the ack wait of the first delivery.
 		c.AckWait = c.BackOff[0]
 	}
 	if c.MaxAckPending == 0 {
-		if strictly && stream.ConsumerLimits.MaxAckPending > 0 {
-			return pedantic("max_ack_pending must be set if it's configured in stream limits")
+		if pedantic && stream.ConsumerLimits.MaxAckPending > 0 {
+			return pedanticError("max_ack_pending must be set if it's configured in stream limits")
 		}
 		c.MaxAckPending = stream.ConsumerLimits.MaxAckPending
 	}
 	if c.InactiveThreshold == 0 {
-		if strictly && stream.ConsumerLimits.InactiveThreshold > 0 {
-			return pedantic("inactive_threshold must be set if it's configured in stream limits")
+		if pedantic && stream.ConsumerLimits.InactiveThreshold > 0 {
+			return pedanticError("inactive_threshold must be set if it's configured in stream limits")
 		}
 		c.InactiveThreshold = stream.ConsumerLimits.InactiveThreshold
 	}
@@ -101,15 +101,15 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, stri
 		c.MaxAckPending = lowestLimit(maxAckPendingDefault, limits.ServerMaxAckPending, limits.Account.MaxAckPending)
 	}
 	if !c.Push() && c.MaxBatch == 0 && limits.MaxRequestBatch > 0 {
-		if strictly {
-			return pedantic("max_request_batch must be set if it's JetStream limits are set")
+		if pedantic {
+			return pedanticError("max_request_batch must be set if it's JetStream limits are set")
 		}
 		c.MaxBatch = limits.MaxRequestBatch
 	}
 	if c.PriorityPolicy == PriorityPinnedClient && c.PriorityTimeout == 0 {
 		c.PriorityTimeout = pinnedTTLDefault
 	}
-	if c.AckPolicy == AckFlowControl && !strictly {
+	if c.AckPolicy == AckFlowControl && !pedantic {
 		c.FlowControl, c.IdleHeartbeat = true, flowAckHeartbeat
 	}
 	return nil

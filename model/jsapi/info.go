@@ -29,9 +29,9 @@ type StreamState struct {
 	Deleted     []uint64      `json:"deleted,omitempty"`
 	Lost        *LostData     `json:"lost,omitempty"`
 	Consumers   int           `json:"consumer_count"`
-	// Gathered appears only in archives. It holds the last copied sequence of each source by its index name. nats-server ignores it and
+	// SourceSeqs appears only in archives. It holds the last copied sequence of each source by its index name. nats-server ignores it and
 	// derives the positions from the remaining messages.
-	Gathered map[string]uint64 `json:"weir_gathered,omitempty"`
+	SourceSeqs map[string]uint64 `json:"weir_gathered,omitempty"`
 }
 
 // LostData lists messages that storage lost.

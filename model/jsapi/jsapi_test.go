@@ -157,7 +157,7 @@ func TestNormalizingTwiceChangesNothing(t *testing.T) {
 	if config.DuplicateWindow != time.Minute || config.Metadata[MetadataRequiredLevel] != "0" || len(config.Metadata) != 2 {
 		t.Fatalf("normalised: %s", config.AppendJSON(nil))
 	}
-	if shown := config.Shown(); len(shown.Metadata) != 4 || len(config.Metadata) != 2 || !shown.Equal(&config) {
+	if shown := config.ForResponse(); len(shown.Metadata) != 4 || len(config.Metadata) != 2 || !shown.Equal(&config) {
 		t.Fatalf("shown: %v", shown.Metadata)
 	}
 	consumer := ConsumerConfig{Durable: "C", AckPolicy: AckExplicit}

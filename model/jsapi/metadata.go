@@ -34,8 +34,8 @@ func storedMetadata(metadata map[string]string, level int) map[string]string {
 	return stored
 }
 
-// shownMetadata returns the metadata of a response.
-func shownMetadata(metadata map[string]string) map[string]string {
+// responseMetadata returns the metadata of a response.
+func responseMetadata(metadata map[string]string) map[string]string {
 	shown := make(map[string]string, len(metadata)+2)
 	maps.Copy(shown, metadata)
 	shown[MetadataServerVersion] = Version
@@ -49,21 +49,21 @@ func comparedMetadata(metadata map[string]string) map[string]string {
 	return compared
 }
 
-// Shown returns a shallow copy for API responses, with the server's version and API level added to the metadata.
-func (c *StreamConfig) Shown() StreamConfig {
+// ForResponse returns a shallow copy for API responses, with the server's version and API level added to the metadata.
+func (c *StreamConfig) ForResponse() StreamConfig {
 	shown := *c
-	shown.Metadata = shownMetadata(c.Metadata)
+	shown.Metadata = responseMetadata(c.Metadata)
 	return shown
 }
 
-// Shown returns a shallow copy for API responses, with the server's version and API level added to the metadata.
-func (c *ConsumerConfig) Shown() *ConsumerConfig {
+// ForResponse returns a shallow copy for API responses, with the server's version and API level added to the metadata.
+func (c *ConsumerConfig) ForResponse() *ConsumerConfig {
 	shown := *c
-	shown.Metadata = shownMetadata(c.Metadata)
+	shown.Metadata = responseMetadata(c.Metadata)
 	return &shown
 }
 
-// Equal reports whether two normalised configurations are the same, reserved metadata aside.
+// Equal reports whether two normalized configurations are the same, reserved metadata aside.
 func (c *StreamConfig) Equal(other *StreamConfig) bool {
 	a, b := *c, *other
 	a.Metadata, b.Metadata = comparedMetadata(a.Metadata), comparedMetadata(b.Metadata)
@@ -81,7 +81,7 @@ func (c *ConsumerConfig) WithPause(until *Time) *ConsumerConfig {
 	return &changed
 }
 
-// Equal reports whether two normalised configurations are the same, reserved metadata aside.
+// Equal reports whether two normalized configurations are the same, reserved metadata aside.
 func (c *ConsumerConfig) Equal(other *ConsumerConfig) bool {
 	a, b := *c, *other
 	a.Metadata, b.Metadata = comparedMetadata(a.Metadata), comparedMetadata(b.Metadata)

@@ -16,7 +16,7 @@ func invalidStream(format string, args ...any) *Error {
 	return CodeStreamInvalidConfig.With(fmt.Sprintf(format, args...))
 }
 
-func pedantic(text string) *Error { return CodePedantic.With(text) }
+func pedanticError(text string) *Error { return CodePedantic.With(text) }
 
 func unsupported(feature string) string { return feature + " not supported by this server" }
 
@@ -26,21 +26,21 @@ func ValidName(name string) bool {
 }
 
 // Normalize fills in the defaults of a client's stream configuration and validates it, in the same order as nats-server. Checks against
-// other streams are left to the catalog. If strictly is set (pedantic mode), values that would be corrected are rejected instead. Metadata
+// other streams are left to the catalog. If pedantic is set, values that would be corrected are rejected instead. Metadata
 // is converted to its stored form. After an error the content of c is unspecified.
-func (c *StreamConfig) Normalize(limits *Limits, strictly bool) *Error {
-	return c.NormalizeAmong(limits, strictly, func(*StreamConfig) *Error { return nil })
+func (c *StreamConfig) Normalize(limits *Limits, pedantic bool) *Error {
+	return c.NormalizeWith(limits, pedantic, func(*StreamConfig) *Error { return nil })
 }
 
-// NormalizeAmong is like Normalize, and calls others at the point where nats-server checks a stream against its origins.
-func (c *StreamConfig) NormalizeAmong(limits *Limits, strictly bool, others func(*StreamConfig) *Error) *Error {
+// NormalizeWith is like Normalize, and calls others at the point where nats-server checks a stream against its origins.
+func (c *StreamConfig) NormalizeWith(limits *Limits, pedantic bool, others func(*StreamConfig) *Error) *Error {
 	checks := []func(*Limits, bool) *Error{
 		c.checkNames, c.checkCopyBounds, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
 		c.checkSchedulesAndPersist, c.checkMirror, c.checkSources, func(*Limits, bool) *Error { return others(c) },
 		c.normalizeSubjects, c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkReplicasPlaceable,
 	}
 	for _, check := range checks {
-		if err := check(limits, strictly); err != nil {
+		if err := check(limits, pedantic); err != nil {
 			return err
 		}
 	}
@@ -62,7 +62,7 @@ func (c *StreamConfig) checkNames(*Limits, bool) *Error {
 	return nil
 }
 
-func (c *StreamConfig) normalizeLimits(_ *Limits, strictly bool) *Error {
+func (c *StreamConfig) normalizeLimits(_ *Limits, pedantic bool) *Error {
 	if c.Replicas == 0 {
 		c.Replicas = 1
 	}
@@ -79,8 +79,8 @@ func (c *StreamConfig) normalizeLimits(_ *Limits, strictly bool) *Error {
 		name  string
 	}{{&c.MaxMsgs, "max_msgs"}, {&c.MaxMsgsPerSubject, "max_msgs_per_subject"}, {&c.MaxBytes, "max_bytes"},
 		{&size, "max_msg_size"}, {&consumers, "max_consumers"}} {
-		if strictly && *limit.value < -1 {
-			return pedantic(limit.name + " must be set to -1")
+		if pedantic && *limit.value < -1 {
+			return pedanticError(limit.name + " must be set to -1")
 		}
 		if *limit.value <= 0 {
 			*limit.value = -1
@@ -96,19 +96,19 @@ func (c *StreamConfig) normalizeLimits(_ *Limits, strictly bool) *Error {
 	return nil
 }
 
-func (c *StreamConfig) normalizeWindow(limits *Limits, strictly bool) *Error {
+func (c *StreamConfig) normalizeWindow(limits *Limits, pedantic bool) *Error {
 	// Mirrors and streams with sources get no default window: their origins have already deduplicated.
 	if c.DuplicateWindow == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		window := duplicateWindowDefault
 		if limits.DuplicateWindow > 0 && window > limits.DuplicateWindow {
-			if strictly {
-				return pedantic("duplicate window limits are higher than current limits")
+			if pedantic {
+				return pedanticError("duplicate window limits are higher than current limits")
 			}
 			window = limits.DuplicateWindow
 		}
 		if c.MaxAge != 0 && c.MaxAge < window {
-			if strictly {
-				return pedantic("duplicate window cannot be bigger than max age")
+			if pedantic {
+				return pedanticError("duplicate window cannot be bigger than max age")
 			}
 			window = c.MaxAge
 		}
@@ -152,7 +152,7 @@ func (c *StreamConfig) checkRollupAndDiscard(*Limits, bool) *Error {
 	return nil
 }
 
-func (c *StreamConfig) normalizeMarkers(_ *Limits, strictly bool) *Error {
+func (c *StreamConfig) normalizeMarkers(_ *Limits, pedantic bool) *Error {
 	switch {
 	case c.SubjectDeleteMarkerTTL < 0:
 		return invalidStream("subject delete marker TTL must not be negative")
@@ -160,9 +160,9 @@ func (c *StreamConfig) normalizeMarkers(_ *Limits, strictly bool) *Error {
 		return nil
 	case c.SubjectDeleteMarkerTTL < time.Second:
 		return invalidStream("subject delete marker TTL must be at least 1 second")
-	case strictly && !c.AllowMsgTTL:
+	case pedantic && !c.AllowMsgTTL:
 		return invalidStream("subject delete marker cannot be set if message TTLs are disabled")
-	case strictly && !c.AllowRollup:
+	case pedantic && !c.AllowRollup:
 		return invalidStream("subject delete marker cannot be set if roll-ups are disabled")
 	}
 	// A marker is a rollup with a TTL, so markers imply both features.
@@ -173,12 +173,12 @@ func (c *StreamConfig) normalizeMarkers(_ *Limits, strictly bool) *Error {
 	return nil
 }
 
-func (c *StreamConfig) checkSchedulesAndPersist(_ *Limits, strictly bool) *Error {
+func (c *StreamConfig) checkSchedulesAndPersist(_ *Limits, pedantic bool) *Error {
 	if c.AllowMsgSchedules {
 		if c.Discard == DiscardNew {
 			return invalidStream("message scheduling cannot use discard new")
 		}
-		if strictly && !c.AllowRollup {
+		if pedantic && !c.AllowRollup {
 			return invalidStream("message scheduling cannot be set if roll-ups are disabled")
 		}
 		if !c.AllowRollup {

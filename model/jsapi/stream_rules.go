@@ -100,8 +100,8 @@ func (s *StreamSource) checkExternal(subjects []string) *Error {
 }
 
 // CheckOrigin validates a stream against one that it copies; origin is nil if that does not exist. A mirror inherits mirror_direct from the
-// origin's allow_direct; if strictly is set, a difference is an error instead. It is deterministic.
-func (c *StreamConfig) CheckOrigin(origin *StreamConfig, strictly bool) *Error {
+// origin's allow_direct; if pedantic is set, a difference is an error instead. It is deterministic.
+func (c *StreamConfig) CheckOrigin(origin *StreamConfig, pedantic bool) *Error {
 	switch {
 	case origin == nil:
 		return nil
@@ -111,8 +111,8 @@ func (c *StreamConfig) CheckOrigin(origin *StreamConfig, strictly bool) *Error {
 		return nil
 	case c.MaxMsgSize > 0 && origin.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize:
 		return CodeMirrorMaxMessageSizeTooBig.Err()
-	case strictly && c.MirrorDirect != origin.AllowDirect:
-		return pedantic("origin stream has direct get set, mirror has it disabled")
+	case pedantic && c.MirrorDirect != origin.AllowDirect:
+		return pedanticError("origin stream has direct get set, mirror has it disabled")
 	}
 	c.MirrorDirect = origin.AllowDirect
 	return nil

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Time is an instant as unix nanoseconds. In JSON it is RFC3339 with nanoseconds in UTC; the value 0 stands for "no
-// time" and is written as year 1, as the reference server does.
+// Time is an instant as Unix nanoseconds. In JSON it is RFC3339 with nanoseconds in UTC; the value 0 stands for "no
+// time" and is written as year 1, as nats-server does.
 type Time int64
 
 const zeroTimeText = "0001-01-01T00:00:00Z"

@@ -87,21 +87,21 @@ func (c *StreamConfig) checkSubjectTransform(*Limits, bool) *Error {
 }
 
 // normalizeRepublish validates republishing. The destination must not overlap the stream's subjects, which would form a loop.
-func (c *StreamConfig) normalizeRepublish(_ *Limits, strictly bool) *Error {
+func (c *StreamConfig) normalizeRepublish(_ *Limits, pedantic bool) *Error {
 	r := c.Republish
 	if r == nil {
 		return nil
 	}
 	if r.Source == "" {
-		if strictly {
-			return pedantic("republish source can not be empty")
+		if pedantic {
+			return pedanticError("republish source can not be empty")
 		}
 		r.Source = ">"
 	}
 	t := c.SubjectTransform
 	if r.Source == ">" && r.Destination == ">" && t != nil && len(c.Subjects) == 1 && t.Source == c.Subjects[0] {
-		if strictly {
-			return pedantic("implicit republish based on subject transform")
+		if pedantic {
+			return pedanticError("implicit republish based on subject transform")
 		}
 		r.Source, r.Destination = t.Destination, t.Destination
 	}

@@ -32,7 +32,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ui
 		Account: id.account, Name: id.name, Group: m.nextGroup, Created: m.lastTime, Version: 1,
 		Config: p.Config, JSON: p.Config.AppendJSON(nil),
 	}
-	stream.BirthJSON = stream.JSON
+	stream.InitialJSON = stream.JSON
 	if refused := m.planner.placeNew(stream, p); refused != nil {
 		return 0, false, refused
 	}
@@ -208,7 +208,7 @@ func (m *Machine) adopt(s *Stream, server uint64, out *effect.List) {
 	assert.True(len(s.Replicas) == 0, "a stream of a catalog without servers has no replicas", s.Group)
 	next := *s
 	next.Replicas = []Replica{{ID: standaloneReplica, Server: server}}
-	next.Birth, next.Placement, next.Settled = next.Replicas, 1, 1
+	next.InitialReplicas, next.Placement, next.Settled = next.Replicas, 1, 1
 	m.replace(s, &next)
 	out.Add(effect.GroupPlaced).Group = s.Group
 }

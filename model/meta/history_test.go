@@ -76,7 +76,7 @@ func (j *judge) command(view *View) command.Command {
 		s := stream()
 		return command.DeleteStreamArgs{Account: "A", Name: s.Name}.Command()
 	case 4:
-		return view.TakeOff(stream(), server())
+		return view.MoveReplica(stream(), server())
 	case 5, 6, 7:
 		s := stream()
 		return Settled(s.Group, s.Placement-uint64(rapid.IntRange(0, 4).Draw(j.t, "old")/4))
@@ -154,7 +154,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 	if len(s.Replicas) == 0 || len(s.Replicas) > s.Config.Replicas || gone > 0 && gone < len(s.Replicas) {
 		j.t.Fatalf("%d replicas, %d of them on removed servers, %d asked for", len(s.Replicas), gone, s.Config.Replicas)
 	}
-	for _, r := range slices.Concat(s.Birth, s.Replicas, s.Former) {
+	for _, r := range slices.Concat(s.InitialReplicas, s.Replicas, s.Former) {
 		if owner, ok := j.owners[r.ID]; ok && (owner != r || j.groups[r.ID] != s.Group) {
 			j.t.Fatalf("replica id %d was that of %+v in group %d", r.ID, owner, j.groups[r.ID])
 		}

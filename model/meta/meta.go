@@ -73,7 +73,7 @@ func (m *Machine) Applying() string { return m.cmd.Describe(m.ordinal) }
 // Applied is the index of the last applied entry.
 func (m *Machine) Applied() uint64 { return m.applied }
 
-// LastTime is the newest timestamp applied, in unix nanoseconds.
+// LastTime is the newest timestamp applied, in Unix nanoseconds.
 func (m *Machine) LastTime() int64 { return m.lastTime }
 
 // Deadline is always 0: the catalog has no timers.

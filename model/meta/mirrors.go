@@ -26,10 +26,10 @@ func (m *Machine) Copiers(account, name string) []*Stream {
 }
 
 // CheckOrigin applies jsapi.StreamConfig.CheckOrigin for each existing stream that config copies, and rejects cycles.
-func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, strictly bool) *jsapi.Error {
+func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, pedantic bool) *jsapi.Error {
 	for _, copied := range config.Origins() {
 		if origin := m.byName[key{account, copied.Name}]; origin != nil {
-			if refused := config.CheckOrigin(origin.Config, strictly); refused != nil {
+			if refused := config.CheckOrigin(origin.Config, pedantic); refused != nil {
 				return refused
 			}
 		}

@@ -160,7 +160,7 @@ func TestScalingKeepsMembersAndLeader(t *testing.T) {
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 1}))
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}))
 	s := w.m.Stream("A", "S")
-	if s.Replicas[0] != s.Birth[0] || len(s.Replicas) != 3 || s.IsSettled() || s.Placement != 2 {
+	if s.Replicas[0] != s.InitialReplicas[0] || len(s.Replicas) != 3 || s.IsSettled() || s.Placement != 2 {
 		t.Fatalf("grown to %+v", s)
 	}
 	w.settle("S")
@@ -247,7 +247,7 @@ func TestServerOfTheSameNameTakesTheReplicasOver(t *testing.T) {
 	}
 	w.want("S", []uint64{11, 13, 99}, []uint64{12})
 	s := w.m.Stream("A", "S")
-	if fresh, _ := s.Member(99); fresh.ID <= before.Replicas[2].ID || s.IsSettled() || !slices.Equal(s.Birth, before.Birth) {
+	if fresh, _ := s.Member(99); fresh.ID <= before.Replicas[2].ID || s.IsSettled() || !slices.Equal(s.InitialReplicas, before.InitialReplicas) {
 		t.Fatalf("replaced: %+v", s)
 	}
 	if !w.m.Server(12).Removed || w.m.ServerNamed("n12").ID != 99 || !slices.Equal(w.m.Removed(), []uint64{12}) {
@@ -344,9 +344,9 @@ func TestDigestTellsCatalogsApart(t *testing.T) {
 		func(_ *Machine, s *Stream, _ *Server) { s.Settled++ },
 		func(_ *Machine, s *Stream, _ *Server) { s.Moving = true },
 		func(_ *Machine, s *Stream, _ *Server) { s.Replicas = s.Replicas[:2] },
-		func(_ *Machine, s *Stream, _ *Server) { s.Birth = s.Birth[:2] },
+		func(_ *Machine, s *Stream, _ *Server) { s.InitialReplicas = s.InitialReplicas[:2] },
 		func(_ *Machine, s *Stream, _ *Server) { s.Former = []Replica{{ID: 99, Server: 99}} },
-		func(_ *Machine, s *Stream, _ *Server) { s.BirthJSON = []byte("{}") },
+		func(_ *Machine, s *Stream, _ *Server) { s.InitialJSON = []byte("{}") },
 		func(_ *Machine, _ *Stream, s *Server) { s.Removed = true },
 		func(_ *Machine, _ *Stream, s *Server) { s.Tags = nil },
 		func(_ *Machine, _ *Stream, s *Server) { s.Replica++ },
@@ -370,13 +370,13 @@ func TestPeerRemoval(t *testing.T) {
 	w := newWorld(t, 3)
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 2}))
 	s := w.m.Stream("A", "S")
-	if err := w.apply(w.view.TakeOff(s, 13)).Err; !jsapi.CodeClusterPeerNotMember.Is(err) {
+	if err := w.apply(w.view.MoveReplica(s, 13)).Err; !jsapi.CodeClusterPeerNotMember.Is(err) {
 		t.Fatalf("a server that has no replica: %v", err)
 	}
-	w.must(w.apply(w.view.TakeOff(s, 11)).Err)
+	w.must(w.apply(w.view.MoveReplica(s, 11)).Err)
 	w.want("S", []uint64{12, 13}, []uint64{11})
 	for _, server := range []uint64{11, 12} {
-		if err := w.apply(w.view.TakeOff(s, server)).Err; !jsapi.CodePeerRemap.Is(err) {
+		if err := w.apply(w.view.MoveReplica(s, server)).Err; !jsapi.CodePeerRemap.Is(err) {
 			t.Fatalf("server %d with no spare one: %v", server, err)
 		}
 	}
@@ -429,7 +429,7 @@ func TestFirstServerAdoptsTheStreamsFromBefore(t *testing.T) {
 	apply(m, 2, new(View).Register(&Server{ID: 5, Name: "n5"}))
 	s := m.Stream("A", "S")
 	want := []Replica{{ID: standaloneReplica, Server: 5}}
-	if !slices.Equal(s.Replicas, want) || !slices.Equal(s.Birth, want) || !s.IsSettled() {
+	if !slices.Equal(s.Replicas, want) || !slices.Equal(s.InitialReplicas, want) || !s.IsSettled() {
 		t.Fatalf("adopted: %+v", s)
 	}
 	elsewhere := jsapi.StreamConfig{Name: "T", Placement: &jsapi.Placement{Cluster: "nowhere"}}

@@ -46,7 +46,7 @@ func (pl *planner) placeNew(s *Stream, p *proposal) *jsapi.Error {
 	for _, server := range servers {
 		s.Replicas = append(s.Replicas, pl.newReplica(server))
 	}
-	s.Birth = s.Replicas
+	s.InitialReplicas = s.Replicas
 	s.Placement, s.Settled = 1, 1
 	return nil
 }

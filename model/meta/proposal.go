@@ -62,8 +62,8 @@ func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.
 	return command.UpdateStreamArgs{Account: account, Name: config.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
-// TakeOff returns the command that moves a stream's replica from a server to another one.
-func (v *View) TakeOff(s *Stream, server uint64) command.Command {
+// MoveReplica returns the command that moves a stream's replica from a server to another one.
+func (v *View) MoveReplica(s *Stream, server uint64) command.Command {
 	p := proposal{View: *v, Server: server}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }

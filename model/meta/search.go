@@ -190,7 +190,7 @@ func (s *search) suits(server *Server) bool {
 	return true
 }
 
-// hasTag compares tags as the reference server does, without regard to case and surrounding space.
+// hasTag compares tags as nats-server does, without regard to case and surrounding space.
 func hasTag(server *Server, tag string) bool {
 	tag = strings.ToLower(strings.TrimSpace(tag))
 	return slices.ContainsFunc(server.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })

@@ -81,13 +81,13 @@ func appendStream(dst []byte, s *Stream) []byte {
 	dst = binary.AppendUvarint(dst, s.Placement)
 	dst = binary.AppendUvarint(dst, s.Settled)
 	dst = fields.AppendBool(dst, s.Moving)
-	dst = appendReplicas(dst, s.Birth)
+	dst = appendReplicas(dst, s.InitialReplicas)
 	dst = appendReplicas(dst, s.Replicas)
 	dst = appendReplicas(dst, s.Former)
-	if slices.Equal(s.BirthJSON, s.JSON) {
+	if slices.Equal(s.InitialJSON, s.JSON) {
 		dst = fields.AppendBytes(dst, nil)
 	} else {
-		dst = fields.AppendBytes(dst, s.BirthJSON)
+		dst = fields.AppendBytes(dst, s.InitialJSON)
 	}
 	dst = fields.AppendText(dst, s.Account)
 	return append(dst, s.JSON...)
@@ -180,8 +180,8 @@ func parseStream(data []byte) (*Stream, error) {
 	s := &Stream{Created: int64(r.Fixed64()), Version: r.Uvarint()}
 	if data[0] != versionStandalone {
 		s.Placement, s.Settled, s.Moving = r.Uvarint(), r.Uvarint(), r.Bool()
-		s.Birth, s.Replicas, s.Former = readReplicas(&r), readReplicas(&r), readReplicas(&r)
-		s.BirthJSON = slices.Clone(r.Bytes())
+		s.InitialReplicas, s.Replicas, s.Former = readReplicas(&r), readReplicas(&r), readReplicas(&r)
+		s.InitialJSON = slices.Clone(r.Bytes())
 	}
 	s.Account = string(r.Bytes())
 	if r.Failed() {
@@ -198,8 +198,8 @@ func parseStream(data []byte) (*Stream, error) {
 		return nil, fmt.Errorf("%w: %d replicas", ErrSection, config.Replicas)
 	}
 	s.Name, s.Config, s.JSON = config.Name, config, config.AppendJSON(nil)
-	if len(s.BirthJSON) == 0 {
-		s.BirthJSON = s.JSON
+	if len(s.InitialJSON) == 0 {
+		s.InitialJSON = s.JSON
 	}
 	return s, nil
 }

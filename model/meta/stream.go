@@ -20,19 +20,19 @@ type Stream struct {
 	Account, Name string
 	// Group is the stream's Raft group. It also serves as the incarnation, since a recreated stream gets a new group.
 	Group uint64
-	// Created is the time of creation in unix nanoseconds.
+	// Created is the time of creation in Unix nanoseconds.
 	Created int64
 	// Version counts configurations, from 1.
 	Version uint64
-	// Config is the normalised configuration.
+	// Config is the normalized configuration.
 	Config *jsapi.StreamConfig
 	// JSON is the canonical form of Config.
 	JSON []byte
 
-	// BirthJSON is the stream's initial configuration. A replica that replays the log from its start begins with it.
-	BirthJSON []byte
-	// Birth are the group's initial voters.
-	Birth []Replica
+	// InitialJSON is the stream's initial configuration. A replica that replays the log from its start begins with it.
+	InitialJSON []byte
+	// InitialReplicas are the group's initial voters.
+	InitialReplicas []Replica
 	// Replicas are the desired members, on distinct servers; the first is the preferred leader. There are fewer than configured if servers
 	// are lacking, and none on a standalone server.
 	Replicas []Replica

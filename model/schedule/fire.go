@@ -12,7 +12,7 @@ type Due struct {
 	// Subject and Header are those of the schedule's message.
 	Subject string
 	Header  []byte
-	// At is when it was due, Now the present time, both unix nanoseconds.
+	// At is when it was due, Now the present time, both Unix nanoseconds.
 	At, Now int64
 }
 

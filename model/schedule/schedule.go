@@ -56,7 +56,7 @@ func Parse(pattern string, zone *time.Location) (t Timing, ok bool) {
 // Repeats reports whether the schedule fires more than once.
 func (t *Timing) Repeats() bool { return !t.once }
 
-// Next returns when the schedule is due after from, both unix nanoseconds. Times that have passed at now are skipped: after
+// Next returns when the schedule is due after from, both Unix nanoseconds. Times that have passed at now are skipped: after
 // downtime a schedule fires once, not once for each time that it missed. It reports false when there is no such time in
 // the next five years.
 func (t *Timing) Next(from, now int64) (next time.Time, ok bool) {

@@ -13,7 +13,7 @@ func (s *Set) Add(seq uint64) bool {
 		return s.big.add(seq)
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	i, found := slices.BinarySearch(list, seq)
 	if found {
 		return false
@@ -74,7 +74,7 @@ func (s *Set) Remove(seq uint64) bool {
 		return removed
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	i, found := slices.BinarySearch(list, seq)
 	if !found {
 		return false
@@ -131,7 +131,7 @@ func (s *Set) RemoveRange(first, last uint64) uint64 {
 		return before - s.Len()
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	lo, _ := slices.BinarySearch(list, first)
 	hi, found := slices.BinarySearch(list, last)
 	if found {
@@ -177,7 +177,7 @@ func (s *Set) toChunks() {
 		return
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	*s = Set{big: &body{chunks: chunksOf(list), count: uint64(len(list))}}
 }
 

@@ -48,8 +48,8 @@ func (c *chunk) isRun() bool { return c.array == nil && c.dense == nil }
 // runEnd is the offset after a run.
 func (c *chunk) runEnd() uint32 { return uint32(c.lo) + c.n }
 
-// own turns a shallow copy of a chunk into a deep one.
-func (c *chunk) own() {
+// unshare turns a shallow copy of a chunk into a deep one.
+func (c *chunk) unshare() {
 	c.array = slices.Clone(c.array)
 	if c.dense != nil {
 		c.dense = c.dense.clone()
@@ -101,7 +101,7 @@ func (c *chunk) add(x uint16) bool {
 	}
 	c.array = slices.Insert(c.array, i, x)
 	c.n++
-	c.normalise()
+	c.normalize()
 	return true
 }
 
@@ -135,7 +135,7 @@ func (c *chunk) addRange(lo, hi uint16) {
 	c.toDense()
 	c.dense.setRange(lo, hi)
 	c.n = c.dense.count()
-	c.normalise()
+	c.normalize()
 }
 
 func (c *chunk) removeRange(lo, hi uint16) {
@@ -154,7 +154,7 @@ func (c *chunk) removeRange(lo, hi uint16) {
 		c.dense.clearRange(lo, hi)
 		c.n = c.dense.count()
 	}
-	c.normalise()
+	c.normalize()
 }
 
 // cutRun removes [lo, hi] from a run.
@@ -202,8 +202,8 @@ func (c *chunk) toDense() {
 	c.dense, c.array, c.lo = d, nil, 0
 }
 
-// normalise picks the smallest form after a change.
-func (c *chunk) normalise() {
+// normalize picks the smallest form after a change.
+func (c *chunk) normalize() {
 	if c.n == 0 {
 		*c = chunk{key: c.key}
 		return
@@ -235,7 +235,7 @@ func (c *chunk) joinDense(x uint16) {
 	openBelow := x > 0 && !c.dense.contains(x-1)
 	openAbove := x < offsetMax && !c.dense.contains(x+1)
 	if !openBelow && !openAbove {
-		c.normalise()
+		c.normalize()
 	}
 }
 

@@ -68,8 +68,8 @@ func (d *dense) open(b int) *block {
 	return d.maps[b]
 }
 
-// shut drops the bitmap of a block that is empty or full.
-func (d *dense) shut(b int) {
+// release drops the bitmap of a block that is empty or full.
+func (d *dense) release(b int) {
 	if d.counts[b] == 0 || d.counts[b] == blockSize {
 		d.maps[b] = nil
 	}
@@ -82,7 +82,7 @@ func (d *dense) add(x uint16) bool {
 	b, word, bit := split(x)
 	d.open(b)[word] |= 1 << bit
 	d.counts[b]++
-	d.shut(b)
+	d.release(b)
 	return true
 }
 
@@ -120,7 +120,7 @@ func (d *dense) eachMask(lo, hi uint16, change func(m *block, word int, mask uin
 			change(m, word, mask)
 		}
 		d.counts[b] = m.count()
-		d.shut(b)
+		d.release(b)
 		from = to + 1
 	}
 }

@@ -56,8 +56,8 @@ type body struct {
 	count uint64
 }
 
-// smallest returns the sequences of the inline or list form in ascending order; buf is room for the inline form.
-func (s *Set) smallest(buf *[inlineMax]uint64) []uint64 {
+// asList returns the sequences of the inline or list form in ascending order; buf is room for the inline form.
+func (s *Set) asList(buf *[inlineMax]uint64) []uint64 {
 	if s.big != nil {
 		return s.big.list
 	}
@@ -91,7 +91,7 @@ func (s *Set) Contains(seq uint64) bool {
 		return ok && s.big.chunks[i].contains(offsetOf(seq))
 	}
 	var buf [inlineMax]uint64
-	_, ok := slices.BinarySearch(s.smallest(&buf), seq)
+	_, ok := slices.BinarySearch(s.asList(&buf), seq)
 	return ok
 }
 
@@ -107,7 +107,7 @@ func (s *Set) Next(from uint64) (seq uint64, ok bool) {
 		return s.big.next(from)
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	i, _ := slices.BinarySearch(list, from)
 	if i == len(list) {
 		return 0, false
@@ -121,7 +121,7 @@ func (s *Set) Prev(from uint64) (seq uint64, ok bool) {
 		return s.big.prev(from)
 	}
 	var buf [inlineMax]uint64
-	list := s.smallest(&buf)
+	list := s.asList(&buf)
 	i, found := slices.BinarySearch(list, from)
 	if found {
 		return from, true
@@ -138,7 +138,7 @@ func (s *Set) Rank(seq uint64) uint64 {
 		return s.big.rank(seq)
 	}
 	var buf [inlineMax]uint64
-	i, found := slices.BinarySearch(s.smallest(&buf), seq)
+	i, found := slices.BinarySearch(s.asList(&buf), seq)
 	if found {
 		i++
 	}
@@ -169,7 +169,7 @@ func (s *Set) Ranges(visit func(first, last uint64) bool) {
 		}
 	} else {
 		var buf [inlineMax]uint64
-		for _, seq := range s.smallest(&buf) {
+		for _, seq := range s.asList(&buf) {
 			if !joined.add(seq, seq, visit) {
 				return
 			}
@@ -184,7 +184,7 @@ func (s *Set) Clone() Set {
 	if s.big != nil {
 		big := body{list: slices.Clone(s.big.list), chunks: slices.Clone(s.big.chunks), count: s.big.count}
 		for i := range big.chunks {
-			big.chunks[i].own()
+			big.chunks[i].unshare()
 		}
 		clone.big = &big
 	}

@@ -12,14 +12,14 @@ func (s *Set) Subtract(other *Set) {
 	case s.Len() == 0 || other.Len() == 0:
 		return
 	case !s.chunked():
-		for _, seq := range slices.Clone(s.smallest(&buf)) {
+		for _, seq := range slices.Clone(s.asList(&buf)) {
 			if other.Contains(seq) {
 				s.Remove(seq)
 			}
 		}
 		return
 	case !other.chunked():
-		for _, seq := range other.smallest(&buf) {
+		for _, seq := range other.asList(&buf) {
 			s.Remove(seq)
 		}
 		return
@@ -52,7 +52,7 @@ func (c *chunk) subtract(other *chunk) {
 	if c.array != nil {
 		c.array = slices.DeleteFunc(c.array, other.contains)
 		c.n = uint32(len(c.array))
-		c.normalise()
+		c.normalize()
 		return
 	}
 	bitmaps := *other
@@ -60,7 +60,7 @@ func (c *chunk) subtract(other *chunk) {
 	c.toDense()
 	c.dense.subtract(bitmaps.dense)
 	c.n = c.dense.count()
-	c.normalise()
+	c.normalize()
 }
 
 func (d *dense) subtract(other *dense) {
@@ -76,7 +76,7 @@ func (d *dense) subtract(other *dense) {
 				count += bits.OnesCount64(bitmap[i])
 			}
 			d.counts[b] = uint16(count)
-			d.shut(b)
+			d.release(b)
 		}
 	}
 }

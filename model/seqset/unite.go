@@ -7,12 +7,12 @@ func (s *Set) Unite(other *Set) {
 	var buf [inlineMax]uint64
 	switch {
 	case !other.chunked():
-		for _, seq := range other.smallest(&buf) {
+		for _, seq := range other.asList(&buf) {
 			s.Add(seq)
 		}
 		return
 	case !s.chunked():
-		few := slices.Clone(s.smallest(&buf))
+		few := slices.Clone(s.asList(&buf))
 		*s = other.Clone()
 		for _, seq := range few {
 			s.Add(seq)
@@ -25,7 +25,7 @@ func (s *Set) Unite(other *Set) {
 		at, found := b.find(theirs.key)
 		if !found {
 			c := *theirs
-			c.own()
+			c.unshare()
 			b.chunks = slices.Insert(b.chunks, at, c)
 			b.count += uint64(c.n)
 			continue
@@ -50,7 +50,7 @@ func (c *chunk) unite(other *chunk) {
 		c.dense.add(x)
 	}
 	c.n = c.dense.count()
-	c.normalise()
+	c.normalize()
 }
 
 func (d *dense) unite(other *dense) {
@@ -65,7 +65,7 @@ func (d *dense) unite(other *dense) {
 				bitmap[i] |= other.maps[b][i]
 			}
 			d.counts[b] = bitmap.count()
-			d.shut(b)
+			d.release(b)
 		}
 	}
 }

@@ -19,8 +19,8 @@ func (m *Machine) Sourced(name string) Copied {
 	return position
 }
 
-// Gathered returns the last copied sequence of each configured source by its index name. It is nil if nothing has been copied.
-func (m *Machine) Gathered() map[string]uint64 {
+// SourceSeqs returns the last copied sequence of each configured source by its index name. It is nil if nothing has been copied.
+func (m *Machine) SourceSeqs() map[string]uint64 {
 	var through map[string]uint64
 	for _, s := range m.config.Sources {
 		if copied := m.Sourced(s.IndexName()); copied.Through > 0 {

@@ -64,8 +64,8 @@ func (m *Machine) State() jsapi.StreamState {
 	return state
 }
 
-// Stored reports whether a message ID is in the duplicate window as of the last applied entry.
-func (m *Machine) Stored(id []byte) bool {
+// IsDuplicate reports whether a message ID is in the duplicate window as of the last applied entry.
+func (m *Machine) IsDuplicate(id []byte) bool {
 	if len(id) == 0 || !m.window.Enabled() {
 		return false
 	}
@@ -96,7 +96,7 @@ func (m *Machine) ConsumerInfo(name string) (jsapi.ConsumerInfo, bool) {
 		Stream:         m.name,
 		Name:           name,
 		Created:        jsapi.Time(s.Created()),
-		Config:         s.Config().Shown(),
+		Config:         s.Config().ForResponse(),
 		Delivered:      sequenceInfo(s.Delivered()),
 		AckFloor:       sequenceInfo(s.AckFloor()),
 		NumAckPending:  s.NumAckPending(),

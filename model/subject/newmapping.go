@@ -131,10 +131,10 @@ func checkDestination(tokens []string) error {
 	for i, token := range tokens {
 		switch body, isCall := callBody(token); {
 		case token == "", i > 0 && tokens[i-1] == ">":
-			return in(errTransform, token)
+			return withToken(errTransform, token)
 		case isCall:
 			if f, _ := cutFunction(body); f == noFunction {
-				return in(errFunction, token)
+				return withToken(errFunction, token)
 			}
 		case strings.ContainsAny(token, "\t\n\f\r "):
 			return errTransform
@@ -143,8 +143,8 @@ func checkDestination(tokens []string) error {
 	return nil
 }
 
-// in adds the offending token to an error.
-func in(err error, token string) error {
+// withToken adds the offending token to an error.
+func withToken(err error, token string) error {
 	if token == "" {
 		return err
 	}
@@ -200,7 +200,7 @@ func compileToken(token string, wildcards []int, hasWildcard bool) (mappedToken,
 		t.function, args = cutFunction(body)
 		err := error(nil)
 		if from, err = t.parse(args); err != nil {
-			return t, in(err, token)
+			return t, withToken(err, token)
 		}
 	} else if n, is := numberedWildcard(token); is {
 		t.function, from = wildcard, []int{n}
@@ -211,14 +211,14 @@ func compileToken(token string, wildcards []int, hasWildcard bool) (mappedToken,
 	case !hasWildcard && t.function == partition:
 		return t, nil // hashes the whole subject
 	case !hasWildcard:
-		return t, in(errOutOfRange, token)
+		return t, withToken(errOutOfRange, token)
 	}
 	for _, n := range from {
 		switch {
 		case n > len(wildcards):
-			return t, in(errOutOfRange, fmt.Sprintf("%s: [%d]", token, n))
+			return t, withToken(errOutOfRange, fmt.Sprintf("%s: [%d]", token, n))
 		case n < 1:
-			t.from = append(t.from, 0) // as in the reference server: the first token of the subject
+			t.from = append(t.from, 0) // as in nats-server: the first token of the subject
 		default:
 			t.from = append(t.from, wildcards[n-1])
 		}

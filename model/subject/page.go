@@ -18,8 +18,8 @@ type page[T any] struct {
 
 func (p *page[T]) len() int { return len(p.values) }
 
-// rest returns the key at i without the prefix.
-func (p *page[T]) rest(i int) []byte {
+// suffix returns the key at i without the prefix.
+func (p *page[T]) suffix(i int) []byte {
 	lo := uint32(0)
 	if i > 0 {
 		lo = p.ends[i-1]
@@ -29,7 +29,7 @@ func (p *page[T]) rest(i int) []byte {
 
 // appendKey appends the key at i to dst.
 func (p *page[T]) appendKey(dst []byte, i int) []byte {
-	return append(append(dst, p.prefix...), p.rest(i)...)
+	return append(append(dst, p.prefix...), p.suffix(i)...)
 }
 
 // search returns the position of a key, or its insertion point.
@@ -44,13 +44,13 @@ func (p *page[T]) search(key []byte) (int, bool) {
 	lo, hi := 0, p.len()
 	for lo < hi {
 		mid := int(uint(lo+hi) / 2)
-		if bytes.Compare(p.rest(mid), key) < 0 {
+		if bytes.Compare(p.suffix(mid), key) < 0 {
 			lo = mid + 1
 		} else {
 			hi = mid
 		}
 	}
-	return lo, lo < p.len() && bytes.Equal(p.rest(lo), key)
+	return lo, lo < p.len() && bytes.Equal(p.suffix(lo), key)
 }
 
 // insert adds a new key at the position that search returned.
@@ -79,7 +79,7 @@ func (p *page[T]) shorten(keep int) {
 	moved := p.prefix[keep:]
 	text := make([]byte, 0, len(p.text)+len(moved)*p.len())
 	for i := range p.len() {
-		rest := p.rest(i)
+		rest := p.suffix(i)
 		text = append(append(text, moved...), rest...)
 	}
 	for i := range p.ends {
@@ -90,7 +90,7 @@ func (p *page[T]) shorten(keep int) {
 
 // remove deletes the key at i.
 func (p *page[T]) remove(i int) {
-	rest := len(p.rest(i))
+	rest := len(p.suffix(i))
 	hi := int(p.ends[i])
 	p.text = slices.Delete(p.text, hi-rest, hi)
 	p.ends = slices.Delete(p.ends, i, i+1)
@@ -103,21 +103,21 @@ func (p *page[T]) remove(i int) {
 // part returns a new page with copies of the entries [lo, hi).
 func (p *page[T]) part(lo, hi int) page[T] {
 	var q page[T]
-	q.take(p, lo, hi)
+	q.copyFrom(p, lo, hi)
 	return q
 }
 
-// take replaces the entries of q by copies of p's entries [lo, hi) with the longest shared prefix. lo < hi.
-func (q *page[T]) take(p *page[T], lo, hi int) {
-	more := commonPrefix(p.rest(lo), p.rest(hi-1))
-	prefix := append(bytes.Clone(p.prefix), p.rest(lo)[:more]...)
+// copyFrom replaces the entries of q by copies of p's entries [lo, hi) with the longest shared prefix. lo < hi.
+func (q *page[T]) copyFrom(p *page[T], lo, hi int) {
+	more := commonPrefix(p.suffix(lo), p.suffix(hi-1))
+	prefix := append(bytes.Clone(p.prefix), p.suffix(lo)[:more]...)
 	size := 0
 	for i := lo; i < hi; i++ {
-		size += len(p.rest(i)) - more
+		size += len(p.suffix(i)) - more
 	}
 	text, ends := make([]byte, 0, size), make([]uint32, 0, hi-lo)
 	for i := lo; i < hi; i++ {
-		text = append(text, p.rest(i)[more:]...)
+		text = append(text, p.suffix(i)[more:]...)
 		ends = append(ends, uint32(len(text)))
 	}
 	*q = page[T]{prefix: slices.Clip(prefix), text: text, ends: ends, values: slices.Clone(p.values[lo:hi])}

@@ -95,7 +95,7 @@ func (t *Tree[V]) Delete(subject []byte) bool {
 		t.root = nil
 		return true
 	}
-	t.thin()
+	t.rebalance()
 	return true
 }
 
@@ -184,7 +184,7 @@ func splitPage[T any](p *page[T], inserted int) (right *page[T], first []byte) {
 	cut := p.cutAt(inserted)
 	assert.True(cut > 0, "a split leaves something on the left", uint64(p.len()))
 	upper := p.part(cut, p.len())
-	p.take(p, 0, cut)
+	p.copyFrom(p, 0, cut)
 	return &upper, upper.appendKey(nil, 0)
 }
 
@@ -194,8 +194,8 @@ func shortest[T any](p *page[T], key []byte) []byte {
 	return slices.Clip(key[:shared+1])
 }
 
-// thin restores the tree after a removal from the leaf at the end of path. It deletes empty nodes and merges small siblings.
-func (t *Tree[V]) thin() {
+// rebalance restores the tree after a removal from the leaf at the end of path. It deletes empty nodes and merges small siblings.
+func (t *Tree[V]) rebalance() {
 	depth := len(t.path) - 1
 	last := t.path[depth]
 	lost := false

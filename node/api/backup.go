@@ -39,7 +39,7 @@ func (c *call) snapshot(body []byte) {
 				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Progress: state.Export()})
 			}
 		}
-		order.State.Consumers, order.State.Gathered = len(order.Consumers), s.Gathered()
+		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()
 		config, start := s.Config(), jsapi.Time(c.backend.Now())
 		order.Began = func(err error) {
 			if err != nil {
@@ -47,7 +47,7 @@ func (c *call) snapshot(body []byte) {
 				return
 			}
 			state := order.State
-			state.Gathered = nil
+			state.SourceSeqs = nil
 			c.respond(jsrpc.SnapshotResponse{Response: c.response(), Config: config, State: &state})
 			c.advise(jsevent.SubjectSnapshotCreate, func(client *jsevent.ClientInfo) any {
 				return jsevent.SnapshotCreateEvent{

@@ -178,7 +178,7 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 			return
 		}
 		info := c.describeConsumer(entry, state)
-		info.Config = info.Config.Shown()
+		info.Config = info.Config.ForResponse()
 		if copies(config) {
 			c.identity = jsapi.Identity(entry.Created)
 		}

@@ -42,7 +42,7 @@ func (c *call) reset(r *Request) Outcome {
 			return
 		}
 		info := c.describeConsumer(entry, state)
-		info.Config = info.Config.Shown()
+		info.Config = info.Config.ForResponse()
 		if asked {
 			c.identity = jsapi.Identity(entry.Created)
 		}

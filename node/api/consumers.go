@@ -83,7 +83,7 @@ func (c *call) consumerInfo([]byte) {
 				return nil, jsapi.CodeConsumerNotFound.Err()
 			}
 			info := c.describeConsumer(entry, state)
-			info.Config = info.Config.Shown()
+			info.Config = info.Config.ForResponse()
 			return jsrpc.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info}, nil
 		})
 	})

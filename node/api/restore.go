@@ -199,7 +199,7 @@ func (r *restoration) complete(why error) {
 				return
 			}
 			c.api.Advisories.Stream(entry, jsevent.SubjectStreamCreated, jsevent.AdvisoryCreate)
-			info.Config, info.Domain = info.Config.Shown(), ""
+			info.Config, info.Domain = info.Config.ForResponse(), ""
 			if !c.api.clustered() {
 				info.Cluster = nil
 			}

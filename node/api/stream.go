@@ -24,8 +24,8 @@ type Stream interface {
 	BeginCensus(filter string, offset, limit int) *index.Census
 	// PrepareFilters starts to index the messages that the filters of a future consumer select.
 	PrepareFilters(filters []string) (step func(budget int) bool, release func())
-	// Gathered says up to which sequence the stream has the messages of its sources, by their index names.
-	Gathered() map[string]uint64
+	// SourceSeqs says up to which sequence the stream has the messages of its sources, by their index names.
+	SourceSeqs() map[string]uint64
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State
 	// ConsumerByName returns the state of the consumer, nil when there is none.

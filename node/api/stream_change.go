@@ -49,7 +49,7 @@ func (c *call) normalize(request *jsrpc.StreamConfigRequest) (err *jsapi.Error) 
 	if c.limits, err = c.limits.For(request.Replicas); err != nil {
 		return err
 	}
-	return request.NormalizeAmong(c.limits, request.Pedantic, func(config *jsapi.StreamConfig) *jsapi.Error {
+	return request.NormalizeWith(c.limits, request.Pedantic, func(config *jsapi.StreamConfig) *jsapi.Error {
 		if err := c.backend.Catalog().CheckSubjects(c.account, config); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (c *call) created(group uint64, isNew bool) {
 		if isNew {
 			c.api.Advisories.Stream(entry, jsevent.SubjectStreamCreated, jsevent.AdvisoryCreate)
 		}
-		info.Config, info.Domain = info.Config.Shown(), ""
+		info.Config, info.Domain = info.Config.ForResponse(), ""
 		if !c.api.clustered() {
 			info.Cluster, isNew = nil, true // a server on its own says so of every stream that is as it was asked for
 		}
@@ -138,7 +138,7 @@ func (c *call) updated(group uint64) {
 			return
 		}
 		c.api.Advisories.Stream(entry, jsevent.SubjectStreamUpdated, jsevent.AdvisoryModify)
-		info.Config = info.Config.Shown()
+		info.Config = info.Config.ForResponse()
 		if !c.api.clustered() {
 			info.Cluster = nil
 		} else {

@@ -73,7 +73,7 @@ func (c *call) streamInfo(body []byte) {
 
 func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsrpc.StreamInfoRequest) jsrpc.StreamInfoResponse {
 	response := jsrpc.StreamInfoResponse{Response: c.response(), StreamInfo: c.api.describe(entry, s)}
-	response.Config = response.Config.Shown()
+	response.Config = response.Config.ForResponse()
 	response.Alternates = c.api.alternates(entry)
 	if request.DeletedDetails {
 		response.State.Deleted = s.Deleted(deletedMax)

@@ -237,8 +237,8 @@ func (r *receiving) through(seq uint64, time int64) {
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
-		for _, name := range slices.Sorted(maps.Keys(b.State.Gathered)) {
-			r.add(new(command.FollowSourceArgs{Source: name, After: b.State.Gathered[name]}.Command()))
+		for _, name := range slices.Sorted(maps.Keys(b.State.SourceSeqs)) {
+			r.add(new(command.FollowSourceArgs{Source: name, After: b.State.SourceSeqs[name]}.Command()))
 		}
 		switch {
 		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0

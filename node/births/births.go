@@ -70,8 +70,8 @@ func Of(entry *meta.Stream, server uint64, found *event.Group) (Beginning, error
 			return Beginning{config, b.Version, mine, b.Members, found.Log.Meta, false}, nil
 		}
 	}
-	b := Birth{Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: 1, Config: entry.BirthJSON, Replica: mine}
-	for _, r := range entry.Birth {
+	b := Birth{Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: 1, Config: entry.InitialJSON, Replica: mine}
+	for _, r := range entry.InitialReplicas {
 		b.Members = append(b.Members, replica.Member{ID: r.ID, Server: r.Server})
 	}
 	if len(b.Members) == 0 {

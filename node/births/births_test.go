@@ -11,7 +11,7 @@ import (
 
 // TestLogWithoutDescriptionIsDamage: a server that took such a log for nothing would begin the stream anew, and remove its messages.
 func TestLogWithoutDescriptionIsDamage(t *testing.T) {
-	entry := &meta.Stream{Account: "$G", Name: "S", Group: 16, BirthJSON: []byte(`{"name":"S","subjects":["s"]}`)}
+	entry := &meta.Stream{Account: "$G", Name: "S", Group: 16, InitialJSON: []byte(`{"name":"S","subjects":["s"]}`)}
 	found := &event.Group{ID: 16, Log: wal.Group{ID: 16, Entries: []wal.Entry{{Index: 1, Term: 1}}}}
 	if first, err := Of(entry, 1, found); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("got %+v, %v, want ErrCorrupt", first, err)

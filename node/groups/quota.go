@@ -74,7 +74,7 @@ func (u *usage) refusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 		limits = tiers[g.use.tier]
 	}
 	refused := u.book.Refuses(&g.Account.used[g.use.tier], &g.use.Use, size, limits)
-	if refused == nil || g.Stream.Stored(header.Get(hdr, header.MsgID)) {
+	if refused == nil || g.Stream.IsDuplicate(header.Get(hdr, header.MsgID)) {
 		return nil
 	}
 	if u.warned == 0 || u.groups.now.Mono-u.warned > warnLimitNanos {

@@ -165,7 +165,7 @@ func groupName(id uint64, entry *meta.Stream) string {
 	if entry.Config.Storage == jsapi.MemoryStorage {
 		storage = "M"
 	}
-	return fmt.Sprintf("S-R%d%s-%s", max(len(entry.Birth), 1), storage, event.ServerID(id*groupNameMix).Short())
+	return fmt.Sprintf("S-R%d%s-%s", max(len(entry.InitialReplicas), 1), storage, event.ServerID(id*groupNameMix).Short())
 }
 
 // cluster describes the cluster to monitoring.

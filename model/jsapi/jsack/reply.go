@@ -12,7 +12,7 @@ type Reply struct {
 	Delivered uint64
 	// StreamSeq and ConsumerSeq are the sequence of the message and of the delivery.
 	StreamSeq, ConsumerSeq uint64
-	// TimeNanos is when the message was stored, unix nanoseconds.
+	// TimeNanos is when the message was stored, Unix nanoseconds.
 	TimeNanos int64
 	// Pending is the number of messages that still matched after this one.
 	Pending uint64

@@ -34,7 +34,7 @@ func (h *Handler) StreamPeerRemove(body []byte) {
 			h.Call.Refuse(jsapi.CodeClusterPeerNotMember.Err())
 			return
 		}
-		take := h.Call.View(entry).TakeOff(entry, server)
+		take := h.Call.View(entry).MoveReplica(entry, server)
 		h.Call.Propose(&take, func(r *effect.Effect) {
 			if r.Err != nil {
 				h.Call.Refuse(r.Err)
@@ -151,7 +151,7 @@ func (h *Handler) ServerEvacuate(body []byte) {
 			continue
 		}
 		open++
-		take := h.Call.View(entry).TakeOff(entry, server)
+		take := h.Call.View(entry).MoveReplica(entry, server)
 		h.Cluster.Propose(meta.Group, &take, func(r *effect.Effect) {
 			if jsapi.CodePeerRemap.Is(r.Err) {
 				kept++
@@ -190,7 +190,7 @@ func (h *Handler) AccountStreamMove(body []byte) {
 		h.Call.Refuse(jsapi.CodeClusterServerNotMember.Err())
 		return
 	}
-	take := h.Call.View(entry).TakeOff(entry, server)
+	take := h.Call.View(entry).MoveReplica(entry, server)
 	h.Call.Propose(&take, func(r *effect.Effect) {
 		if r.Err != nil {
 			h.Call.Refuse(r.Err)
