@@ -35,7 +35,6 @@ func (s *State) Term(b *Batch, d Delivery, reason string) {
 		reply = s.settle(b, d, false)
 	case !e.phase.failed(): // it ends when its dead letter is stored
 		s.pending.park(e, terminated)
-		s.changed = true
 	}
 	if s.rules.ack != jsapi.AckNone {
 		e := b.Out.Add(effect.Terminated)
@@ -56,7 +55,6 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 		return false
 	}
 	if kept {
-		s.changed = true
 		b.settled(d.StreamSeq)
 	}
 	before := s.urgency()
@@ -70,7 +68,6 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 		s.ackThrough(b, d.StreamSeq)
 	default:
 		s.floor.Last = b.Time
-		s.changed = true
 		e := s.pending.find(d.StreamSeq)
 		if e == nil {
 			return true
@@ -92,7 +89,6 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 		return
 	}
 	s.floor.Last = b.Time
-	s.changed = true
 	for e := s.pending.first(); e != nil && e.seq <= seq; e = s.pending.first() {
 		s.floor.Consumer = max(s.floor.Consumer, e.cseq)
 		b.settled(e.seq)
@@ -108,7 +104,6 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 // remains.
 func (s *State) finish(e *entry) {
 	wasFirst := s.pending.remove(e)
-	s.changed = true
 	first := s.pending.first()
 	switch {
 	case first == nil:
@@ -140,7 +135,6 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	out := b.Out.Add(effect.Naked)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries
 	before := s.urgency()
-	s.changed = true
 	if delay <= 0 && s.rules.nakBacksOff && e.phase < queued && !s.rules.exhausted(uint64(e.deliveries)) {
 		delay = s.rules.wait(uint64(e.deliveries))
 	}
@@ -168,7 +162,6 @@ func (s *State) Progress(b *Batch, d Delivery) {
 	to.phase, to.last = waiting, b.Time
 	to.deadline = s.rules.deadline(b.Time, uint64(e.deliveries))
 	s.pending.update(e, to)
-	s.changed = true
 }
 
 // Release undoes the latest delivery of a message, which no client received. The message is redelivered with the same delivery count. It
@@ -180,7 +173,6 @@ func (s *State) Release(b *Batch, d Delivery) {
 		return
 	}
 	before := s.urgency()
-	s.changed = true
 	to := *e
 	to.deliveries--
 	s.pending.update(e, to)

@@ -36,20 +36,16 @@ func (s *State) Stored(b *Batch, seq uint64) {
 	}
 	before := s.urgency()
 	s.numPending++
-	s.changed = true
 	s.wake(b, before)
 }
 
 // Removed notifies the consumer that a message has left the log. matched is set if the filters selected it. A pending message is
 // terminated.
 func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
-	if s.exhausted.remove(seq) {
-		s.changed = true
-	}
+	s.exhausted.remove(seq)
 	if matched && seq >= s.cursor || s.skip.remove(seq) {
 		assert.True(s.numPending > 0, "a message that is removed was counted", seq)
 		s.numPending--
-		s.changed = true
 		return
 	}
 	e := s.pending.find(seq)
@@ -90,7 +86,6 @@ func (s *State) Purged(b *Batch, first uint64) {
 	if s.pending.live == 0 {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	}
-	s.changed = true
 	s.wake(b, before)
 	s.check()
 }
@@ -98,14 +93,12 @@ func (s *State) Purged(b *Batch, first uint64) {
 // RemovedAll is equivalent to Removed for each message in a set. The cost is proportional to the smaller of that set and the consumer's
 // state, plus one Log.Count.
 func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
-	before, counted := s.urgency(), s.numPending
+	before := s.urgency()
 	if s.exhausted.seqs.Len() > 0 {
 		s.exhausted.removeAll(removed)
-		s.changed = true
 	}
 	s.skip.removeAll(removed)
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	s.changed = s.changed || s.numPending != counted
 	for _, seq := range s.pending.intersect(removed) {
 		s.terminateRemoved(b, s.pending.find(seq), why)
 	}

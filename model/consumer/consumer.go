@@ -95,8 +95,6 @@ type State struct {
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64
-	// changed is set if the state was modified since TakeChanged. It is not replicated.
-	changed bool
 }
 
 // Params describe a new consumer.
@@ -116,7 +114,7 @@ type Params struct {
 func New(p Params, log Log, created int64) *State {
 	s := &State{
 		id: p.ID, name: p.Name, created: created, config: p.Config, options: p.Options, log: log,
-		rules: deriveRules(p.Config), changed: true,
+		rules: deriveRules(p.Config),
 	}
 	s.paused = s.rules.pauseUntil > created
 	s.start()
@@ -200,16 +198,6 @@ func (s *State) NextNew() (seq uint64, unixNanos int64, ok bool) {
 
 // LastSeq is the highest sequence of the stream.
 func (s *State) LastSeq() uint64 { return s.log.Last() }
-
-// TakeChanged reports whether the state has changed since the last call.
-func (s *State) TakeChanged() bool {
-	changed := s.changed
-	s.changed = false
-	return changed
-}
-
-// Changed reports whether the state has changed since the last TakeChanged.
-func (s *State) Changed() bool { return s.changed }
 
 // urgency ranks the deliverable messages: 2 if there are redeliveries, 1 if there are only new messages, and 0 if there are none.
 func (s *State) urgency() int {

@@ -19,7 +19,6 @@ func (s *State) AckCopied(b *Batch, seq uint64) {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	}
 	s.floor.Last = b.Time
-	s.changed = true
 	s.result(b, done)
 	s.wake(b, before)
 	s.check()

@@ -41,7 +41,6 @@ func (s *State) Deliver(b *Batch, req Request) {
 	stop := s.deliverAll(&d)
 	if d.n > 0 {
 		s.delivered.Last = b.Time
-		s.changed = true
 	}
 	assert.True(s.delivered.Consumer == before+d.n+d.held, "each delivery has its own consumer sequence",
 		s.delivered.Consumer, before, d.n)
@@ -107,10 +106,7 @@ func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	seq, found = s.log.Next(s.rules.filters, s.cursor, d.budget)
 	assert.True(seq >= s.cursor, "search goes on from the cursor", seq, s.cursor)
 	d.budget -= int(min(seq-s.cursor, uint64(d.budget))) + 1
-	if seq > s.cursor {
-		s.cursor = seq
-		s.changed = true
-	}
+	s.cursor = seq
 	return seq, found
 }
 
@@ -121,7 +117,6 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	if busy {
 		s.delivered.Consumer++ // the ack floor needs a consumer sequence for every pending message
 		d.held++
-		s.changed = true
 	} else if !s.emitHandoff(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
 		return false
 	}

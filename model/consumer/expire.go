@@ -22,7 +22,6 @@ func (s *State) Tick(b *Batch) {
 		if e == nil || e.deadline > b.Time {
 			break
 		}
-		s.changed = true
 		s.requeue(b, e)
 	}
 	s.wake(b, before)

@@ -123,7 +123,6 @@ func (s *State) settleSent(b *Batch, seq uint64) {
 	if through == s.delivered.Stream {
 		s.unsent = 0
 	}
-	s.changed = true
 }
 
 // keepUnsent keeps a message that needs no acknowledgement in the stream until it has been sent.

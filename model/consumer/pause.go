@@ -15,7 +15,7 @@ func (s *State) pauseChanged(b *Batch) {
 // resume ends a pause that has elapsed.
 func (s *State) resume(b *Batch) {
 	if s.paused && s.rules.pauseUntil <= b.Time {
-		s.paused, s.changed = false, true
+		s.paused = false
 		s.ReportPause(b)
 	}
 }

@@ -102,7 +102,6 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		s.floor.Consumer, s.floor.Stream = first.cseq-1, min(first.seq-1, s.delivered.Stream)
 	}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	s.changed = true
 	s.check()
 	return refiltered
 }

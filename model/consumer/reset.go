@@ -29,7 +29,6 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	s.unsent = 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	s.changed = true
 	s.wake(b, before)
 	s.check()
 	return seq, nil
@@ -43,7 +42,6 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.cursor, s.skip, s.unsent, s.numPending = first, skipList{}, 0, 0
 	s.delivered.Stream = first - 1
 	s.floor = Position{Consumer: s.delivered.Consumer, Stream: first - 1, Last: s.floor.Last}
-	s.changed = true
 	s.wake(b, before)
 	s.check()
 }

@@ -11,7 +11,7 @@ import (
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
 	old, redirected := s.rules, s.config.Push() && s.config.DeliverSubject != config.DeliverSubject
-	s.config, s.rules, s.changed = config, deriveRules(config), true
+	s.config, s.rules = config, deriveRules(config)
 	refiltered := !slices.Equal(old.filters, s.rules.filters)
 	if refiltered {
 		s.refilter()
