@@ -18,6 +18,8 @@ const (
 	// scanBudget is the number of subjects in a slice, and subjectNanos about how long each takes.
 	scanBudget   = 4096
 	subjectNanos = 200
+	// fillBudget is the slice of a scan that encodes nothing. It takes about as long.
+	fillBudget = 3 * scanBudget
 	// fewSubjects is the number of subjects up to which a consumer needs no preparation.
 	fewSubjects = 1024
 	// scansMax and scanBytesMax bound the requests in the queue of an account, and their size.
@@ -189,7 +191,7 @@ func (p *consumerPreparation) step() (done bool) {
 	if p.fill == nil {
 		p.fill, p.release = p.stream.PrepareFilters(c.create.Config.Filters())
 	}
-	if !p.fill(scanBudget) {
+	if !p.fill(fillBudget) {
 		return false
 	}
 	// The charge keeps a burst of such requests from being applied in one step.

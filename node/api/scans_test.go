@@ -10,7 +10,7 @@ import (
 
 // TestScansOfManySubjectsTakeStepsAndStayExact changes the stream after every step of a request.
 func TestScansOfManySubjectsTakeStepsAndStayExact(t *testing.T) {
-	const subjects = 4 * scanBudget
+	const subjects = 3 * fillBudget
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["a.>"],"max_msgs":%d}`, subjects))
 	published := 0
@@ -34,7 +34,7 @@ func TestScansOfManySubjectsTakeStepsAndStayExact(t *testing.T) {
 			w.deferring, w.deferred = true, w.deferred[1:]
 			next()
 		}
-		if err := json.Unmarshal(w.replies[0].body, answer); err != nil || steps < subjects/scanBudget || len(w.api.scans) > 0 {
+		if err := json.Unmarshal(w.replies[0].body, answer); err != nil || steps <= subjects/fillBudget || len(w.api.scans) > 0 {
 			t.Fatalf("%s took %d steps: %v", request, steps, err)
 		}
 	}

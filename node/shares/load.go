@@ -5,8 +5,9 @@ const (
 	halfLifeNanos = int64(500e6)
 	// busyPieces is the number of recent pieces of work from which the other accounts count as busy: about 500 a second.
 	busyPieces = 375
-	// dominance is how many times the time of all others an account may use before it has to yield to them.
-	dominance = 2
+	// leadPercent is the time that an account may use, relative to all others together, before it has to yield to them. The margin keeps
+	// equally busy accounts from yielding to each other.
+	leadPercent = 125
 )
 
 // load is recent work, decaying exponentially.
@@ -26,5 +27,5 @@ func (l *load) add(now, nanos int64) {
 
 // dominates reports whether l is most of total while the rest of total is busy.
 func (l *load) dominates(total *load) bool {
-	return total.pieces-l.pieces >= busyPieces && l.nanos > dominance*(total.nanos-l.nanos)
+	return total.pieces-l.pieces >= busyPieces && 100*l.nanos > leadPercent*(total.nanos-l.nanos)
 }

@@ -7,7 +7,7 @@
 //
 // Half of the time is still too much next to an account that needs the engine briefly but all the time: one replicated publish enters
 // several engines, and would wait at every other one. And what an account asks for also causes work outside the engine and on other servers,
-// which cannot refuse it. So while the others are that busy, an account that uses more than twice their time pauses longer (Yield).
+// which cannot refuse it. So while the others are that busy, an account that uses clearly more time than they do pauses longer (Yield).
 //
 // The caller measures the time per account and stops reading the connections of a paused account, so that backpressure reaches only its
 // clients.

@@ -111,7 +111,7 @@ func TestDominantAccountYieldsToBusyOnes(t *testing.T) {
 	}{
 		{client{name: "occasional", work: millisecond / 100, pause: 50 * millisecond}, 0.49, 0.51},
 		{client{name: "busy", work: millisecond / 100, pause: millisecond / 2}, 0.16, 0.19},
-		{client{name: "busy and heavy", work: millisecond / 5, pause: millisecond}, 0.29, 0.38},
+		{client{name: "busy and heavy", work: millisecond / 5, pause: millisecond}, 0.19, 0.26},
 		{client{name: "greedy too", work: millisecond / 4}, 0.45, 0.51},
 	} {
 		greedy := &client{name: "greedy", work: millisecond / 10}
