@@ -55,7 +55,9 @@ func (r *Reader) Next(c *Command) bool {
 	}
 	body := r.rest[1+n : 1+n+int(size)]
 	r.rest = r.rest[1+n+int(size):]
-	*c = Command{Kind: kind}
+	if kind != Publish || c.Kind != Publish { // a Publish overwrites all fields of the previous one, and clearing is not free
+		*c = Command{Kind: kind}
+	}
 	f := fields.NewReader(body)
 	c.readBody(&f)
 	if !f.Done() {

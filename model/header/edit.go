@@ -82,6 +82,13 @@ func DeletePrefix(hdr []byte, prefix string) []byte {
 // StripStatus returns hdr without status and description on its first line: hdr itself when there are none, otherwise
 // a copy, and nil when no field is left.
 func StripStatus(hdr []byte) []byte {
+	if len(hdr) == 0 { // inlined, for the many messages without a header
+		return hdr
+	}
+	return stripStatus(hdr)
+}
+
+func stripStatus(hdr []byte) []byte {
 	line, rest, ok := cutLine(hdr)
 	if !ok || len(line) <= len(version) || !bytes.HasPrefix(line, []byte(version)) {
 		return hdr

@@ -232,9 +232,12 @@ func (w *writer) insert(p *admit.Message, seq uint64, time int64) uint32 {
 // acknowledge answers the publisher and records the message's ID.
 func (w *writer) acknowledge(p *admit.Message, seq uint64) {
 	if !p.Silent {
-		value, _ := w.index.Counters.Get(seq)
 		e := w.entry.Result()
-		e.Seq, e.Total = seq, value.Total
+		e.Seq = seq
+		if w.config.AllowMsgCounter {
+			value, _ := w.index.Counters.Get(seq)
+			e.Total = value.Total
+		}
 	}
 	if w.window.LastID != string(p.Fields.MsgID) {
 		w.window.LastID = string(p.Fields.MsgID)

@@ -59,6 +59,9 @@ func (c *Checker) Screen(p *Message) (original uint64, err *jsapi.Error) {
 	if err := c.checkForm(p); err != nil {
 		return 0, err
 	}
+	if len(p.Header) == 0 { // no ID and no expectations
+		return 0, nil
+	}
 	// A retry that has both a message ID and an expected sequence is a duplicate in a replicated stream of nats-server, and a wrong
 	// sequence in an unreplicated one. Clients rely on both behaviors.
 	if c.config.Replicas <= 1 {

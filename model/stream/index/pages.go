@@ -73,20 +73,26 @@ type page struct {
 // pageTable maps page numbers to the pages that hold messages.
 type pageTable struct {
 	pages map[uint64]*page
-	// recent and recentNumber cache the last lookup. recent may be nil.
-	recent       *page
-	recentNumber uint64
+	// recent caches the last two pages found: a stream at its limit alternates between its first and its last page.
+	recent [2]cachedPage
+}
+
+type cachedPage struct {
+	page   *page // nil if the entry is unused
+	number uint64
 }
 
 func newPageTable() pageTable { return pageTable{pages: make(map[uint64]*page)} }
 
 func (t *pageTable) find(number uint64) *page {
-	if t.recent != nil && t.recentNumber == number {
-		return t.recent
+	for i := range t.recent {
+		if c := &t.recent[i]; c.number == number && c.page != nil {
+			return c.page
+		}
 	}
 	p := t.pages[number]
 	if p != nil {
-		t.recent, t.recentNumber = p, number
+		t.recent[0], t.recent[1] = cachedPage{p, number}, t.recent[0]
 	}
 	return p
 }
@@ -98,7 +104,6 @@ func (t *pageTable) put(seq uint64, r row, ttl TTL) *page {
 	if p == nil {
 		p = &page{}
 		t.pages[number] = p
-		t.recent, t.recentNumber = p, number
 		if before := t.pages[number-1]; before != nil && len(before.rows) > pageRows/2 {
 			p.rows = make([]row, 0, pageRows)
 		}
@@ -185,5 +190,5 @@ func (t *pageTable) drop(seq uint64) (freed bool) {
 
 func (t *pageTable) free(number uint64) {
 	delete(t.pages, number)
-	t.recent = nil
+	clear(t.recent[:])
 }

@@ -24,7 +24,9 @@ func (x *Index) Remove(seq uint64) {
 	if x.Schedules.Len() > 0 && x.Schedules.SeqOf(r.subject) == seq {
 		x.Schedules.Remove(r.subject)
 	}
-	x.Counters.Remove(seq)
+	if x.Counters.Len() > 0 {
+		x.Counters.Remove(seq)
+	}
 	if subject.seqs.Len() == 0 {
 		x.Subjects.remove(r.subject)
 		x.dirty.Add(section.Subjects | uint64(r.subject/subjectChunk))
