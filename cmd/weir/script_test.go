@@ -171,7 +171,7 @@ func (s *script) run(number int, line string) {
 		if !polled || (<-poll).After(deadline) {
 			s.t.Fatalf("line %d: %s\ngot  %s\nwant %s", number, text, got, want)
 		}
-		s.timeout += s.timeout / 100
+		s.timeout = min(s.timeout+10*time.Millisecond, patience) // a loaded machine may need longer
 	}
 }
 

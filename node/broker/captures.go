@@ -99,13 +99,34 @@ func (a *Account) AdvertiseReplies(stream uint64, name string) {
 // takeHome subscribes JetStream to messages published on this server or on servers without JetStream. led is 1 for a stream led here.
 func (a *Account) takeHome(sub *route.Sub, led int) {
 	a.routes.Subscribe(sub)
-	a.broker.interest.ChangeHome(a.name, sub.Pattern, interest.Home{Count: 1, Led: led})
+	a.eachHome(sub, interest.Home{Count: 1, Led: led}, a.broker.interest.ChangeHome)
 }
 
 // leaveHome undoes takeHome.
 func (a *Account) leaveHome(sub *route.Sub, led int) {
+	a.eachHome(sub, interest.Home{Count: -1, Led: -led}, a.broker.interest.ChangeHome)
 	a.routes.Unsubscribe(sub)
-	a.broker.interest.ChangeHome(a.name, sub.Pattern, interest.Home{Count: -1, Led: -led})
+}
+
+// eachHome calls change for the pattern of a JetStream subscription, and for the patterns in other accounts that reach it through
+// stream imports.
+func (a *Account) eachHome(sub *route.Sub, by interest.Home, change func(account, pattern string, by interest.Home)) {
+	change(a.name, sub.Pattern, by)
+	for account, pattern := range a.routes.Imported(sub) {
+		change(account, pattern, by)
+	}
+}
+
+// countImportedHomes withdraws (-1) or announces (1) the patterns that streams capture through imports, around a change of the imports.
+func (i *intake) countImportedHomes(by int) {
+	for _, stream := range slices.Sorted(maps.Keys(i.captures)) {
+		c := i.captures[stream]
+		for _, sub := range c.subs {
+			for account, pattern := range c.account.routes.Imported(sub) {
+				i.interest.ChangeHome(account, pattern, interest.Home{Count: by, Led: by * c.led()})
+			}
+		}
+	}
 }
 
 // Release undoes Capture. Unknown streams are ignored.
@@ -154,7 +175,7 @@ func (c *capture) led() int {
 // eachLed calls change for each subject that should go to the stream's leader: its own subjects and its $JS subjects.
 func (c *capture) eachLed(by int, change func(account, pattern string, by interest.Home)) {
 	for _, sub := range c.subs {
-		change(c.account.name, sub.Pattern, interest.Home{Led: by})
+		c.account.eachHome(sub, interest.Home{Led: by}, change)
 	}
 	for _, s := range leaderSubjects {
 		change(c.account.name, s.before+c.name+s.after, interest.Home{Count: by, Led: by})
@@ -178,7 +199,7 @@ func (h *host) Homes(add func(account, pattern string, by interest.Home)) {
 	for _, stream := range slices.Sorted(maps.Keys(h.captures)) {
 		c := h.captures[stream]
 		for _, sub := range c.subs {
-			add(c.account.name, sub.Pattern, interest.Home{Count: 1})
+			c.account.eachHome(sub, interest.Home{Count: 1}, add)
 		}
 		if c.name != "" {
 			c.eachLed(1, add)

@@ -33,6 +33,8 @@ func (h *host) Describe(client event.ConnID, share bool) []byte {
 // Reshare replaces the exports, imports and mappings. They are validated, and all their accounts have been added.
 func (b *Broker) Reshare(shared []exports.Account) {
 	b.services.Clear()
+	b.countImportedHomes(-1)
+	defer b.countImportedHomes(1)
 	b.config.Shared, b.renames = shared, false
 	listened := make([][]*route.Sub, len(b.accounts))
 	for i, a := range b.accounts {
@@ -102,7 +104,7 @@ func (b *Broker) importServices() {
 // importStreams sets up stream imports for subsequent subscriptions.
 func (b *Broker) importStreams() {
 	b.imports(exports.Stream, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
-		a.routes.Import(route.StreamImport{From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
+		a.routes.Import(route.StreamImport{Exporter: from.name, From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
 	})
 }
 

@@ -155,7 +155,7 @@ func fixed(was, next *Config) []option {
 		line: "Reload: client_advertise = " + next.ClientAdvertise}
 	tags := option{name: "Tags", was: was.ServerTags, next: next.ServerTags, line: reloaded("tags")}
 	if was.Cluster.Port != 0 {
-		tags.line, advertise.line = "", "" // the other servers place streams by them, and tell their clients
+		advertise.line = "" // the other servers have passed it on to their clients
 	}
 	peerTLS := option{name: "Cluster TLS", was: was.Cluster.TLS, next: next.Cluster.TLS, line: reloaded("cluster"), secret: true}
 	if was.Cluster.TLS == nil || next.Cluster.TLS == nil {

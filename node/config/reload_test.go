@@ -68,7 +68,7 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		{"tls { cert_file: c, key_file: k }", "", "Reloaded: authorization timeout = 2s\nReloaded: tls = disabled"},
 		{"", "server_tags: [a]\nclient_advertise: \"h:1\"\nserver_metadata { a: b }",
 			"Reloaded: metadata\nReloaded: tags\nReload: client_advertise = h:1"},
-		{cluster, cluster + "server_tags: [a]", "config reload not supported for Tags: old=[], new=[a]"},
+		{cluster, cluster + "server_tags: [a]", "Reloaded: tags"},
 		{cluster, cluster + "client_advertise: \"h:1\"", "config reload not supported for ClientAdvertise: old=, new=h:1"},
 		{cluster, strings.Replace(cluster, "6222", "6223", 1), "config reload not supported for cluster port: old=6222, new=6223"},
 		{cluster, strings.Replace(cluster, "name: c", "name: d", 1), "config reload not supported for Cluster"},

@@ -226,9 +226,7 @@ func (c *Config) takeAccounts(v value) {
 	pairs, _ := v.entries("a list of names or a block of accounts")
 	for _, pair := range pairs {
 		if pair.variable {
-			if _, block := pair.raw.(map[string]any); !block {
-				continue
-			}
+			continue
 		}
 		a := Account{Name: pair.key}
 		var standard *Permissions

@@ -202,6 +202,9 @@ func (q *connzQuery) describe(c *Connection, now int64) connInfo {
 	if c.WebSocket {
 		info.Type = "websocket"
 	}
+	if c.Leaf {
+		info.Kind, info.Type = "Leafnode", ""
+	}
 	if t := c.TLS; t != nil {
 		info.TLSVersion, info.TLSCipher, info.TLSFirst = t.Version, t.Cipher, t.First
 		for i := 0; i < len(t.Peers) && q.auth; i++ {

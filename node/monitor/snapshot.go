@@ -201,6 +201,8 @@ type Connection struct {
 	Name, Lang, Version string
 	// Hub says that the other side of a link is the hub of this server.
 	Hub bool
+	// Leaf reports that the connection is a leaf node link.
+	Leaf bool
 	// Isolated is set if a link is not sent the interest of other links; Compression is its current S2 mode.
 	Isolated    bool
 	Compression string

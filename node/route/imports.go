@@ -1,6 +1,7 @@
 package route
 
 import (
+	"iter"
 	"slices"
 
 	"weir/model/subject"
@@ -14,8 +15,9 @@ type Passage interface {
 
 // StreamImport makes subjects of another table visible in this one.
 type StreamImport struct {
-	// From is the exporter's table. It may be the importer's own.
-	From *Table
+	// Exporter is the name of the exporting account and From its table, which may be the importer's own.
+	Exporter string
+	From     *Table
 	// Names translates between the subjects of the two tables.
 	Names *subject.Renaming
 	// Importer is the name of the importing account. AllowTrace lets the exporter's traces show its subscriptions.
@@ -74,6 +76,17 @@ func (t *Table) listen(s *Sub) {
 		t.shadows[s] = append(t.shadows[s], there)
 		t.listened++
 		i.From.insert(there)
+	}
+}
+
+// Imported yields the exporting account and the pattern there for each stream import that a subscription listens to.
+func (t *Table) Imported(s *Sub) iter.Seq2[string, string] {
+	return func(yield func(account, pattern string) bool) {
+		for _, there := range t.shadows[s] {
+			if !yield(there.Receiver.(*shadow).by.Exporter, there.Pattern) {
+				return
+			}
+		}
 	}
 }
 

@@ -175,10 +175,10 @@ func (l *leaf) send(o *outgoing) {
 	if s.headers {
 		msg.Header = m.Header
 	}
-	if s.reason != 0 || t != nil && !l.continueTrace(t, &msg, m.Imported) {
+	if s.reason != 0 || t != nil && !l.continueTrace(t, &msg) {
 		return
 	}
-	if (t == nil || m.Imported) && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
+	if t == nil && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
 		msg.Header = msgtrace.Disable(msg.Header) // the other server would report to a destination that was not checked here
 	}
 	s.begin()
@@ -186,13 +186,13 @@ func (l *leaf) send(o *outgoing) {
 	s.sent(m, len(msg.Header)+len(msg.Payload))
 }
 
-// continueTrace records that a traced message crosses the link, and reports whether it may. The trace of an imported message ends
-// here: the other server would publish its report in this account, on a subject that a client of another account chose.
-func (l *leaf) continueTrace(t *msgtrace.Trace, msg *wire.Msg, imported bool) bool {
+// continueTrace records that a traced message crosses the link, and reports whether it may. A service import has already replaced
+// the destination with a reply subject, so a client of another account cannot choose where the other server publishes.
+func (l *leaf) continueTrace(t *msgtrace.Trace, msg *wire.Msg) bool {
 	s := l.session
 	e := msgtrace.Egress{Conn: s.traceConn(), Account: s.identity.Account}
 	switch {
-	case l.remote.protocol >= leafProtocol && s.headers && !imported:
+	case l.remote.protocol >= leafProtocol && s.headers:
 		e.Hop, msg.Header = t.NextHop(msg.Header)
 	case t.Only:
 		e.Error = msgtrace.OnlyUnsupported // the other server would deliver it

@@ -71,7 +71,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 	if want.Connections {
 		var c monitor.Connection
 		v.world.EachSession(func(s *session.Session) { // the selection sorts
-			if s.Way().Leaf() || !listens(s, want.Select) {
+			if s.Way().Leaf() && !s.Connected() || !listens(s, want.Select) {
 				return
 			}
 			summarize(s, &c)
@@ -191,6 +191,7 @@ func showConnection(s *session.Session) monitor.Connection {
 		IP: s.Address(), Port: s.Port(), Name: connect.Name, Lang: connect.Lang, Version: connect.Version, WebSocket: s.Way() == auth.WebSocket,
 	}
 	summarize(s, &shown)
+	shown.Leaf = s.Way().Leaf()
 	shown.AccountTag, shown.Issuer, shown.Tags = identity.AccountTag, identity.Issuer, identity.Tags
 	t := s.TLS()
 	if t == nil {
