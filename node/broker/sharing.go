@@ -93,7 +93,7 @@ func (b *Broker) importServices() {
 	b.imports(exports.Service, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
 		for k := range b.config.Shared {
 			if exporter := &b.config.Shared[k]; exporter.Name == from.name {
-				export := exporter.Offers(i, a.name)
+				export := exporter.ExportFor(i, a.name)
 				assert.True(export != nil, "imports have been checked", a.number)
 				b.services.Import(a.routes, names, i.Share, exports.Provider{Account: from.name, Routes: from.routes, Export: *export, Mappings: from.mappings})
 			}

@@ -6,18 +6,18 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Callout is the auth_callout block: who decides about clients in place of the configuration.
+// Callout is the auth_callout block, which delegates authentication to a service.
 type Callout struct {
-	// Issuer is the public key of the account that signs answers, Key the curve key of the service; "" does not encrypt.
+	// Issuer is the public key of the account that signs responses. Key is the service's curve key; "" disables encryption.
 	Issuer, Key string
-	// Account is where the service is, Users are the users about whom the configuration decides.
+	// Account is the service's account. Users bypass the callout and are authenticated by the configuration.
 	Account string
 	Users   []string
-	// Allowed, when there are any, are the accounts whose users the service decides about.
+	// Allowed restricts the callout to the users of these accounts, unless it is empty.
 	Allowed []string
 }
 
-// takeCallout reads the block; nil when it is wrong.
+// takeCallout reads the block, and returns nil if it is invalid.
 func takeCallout(v value) *Callout {
 	c := &Callout{Account: GlobalAccount}
 	before := len(v.d.problems)
@@ -46,7 +46,7 @@ func takeCallout(v value) *Callout {
 	return c
 }
 
-// checkCallout asks that all that the callout names is there: a service that can not connect would keep everybody out.
+// checkCallout verifies that the callout's account and users exist: a service that cannot connect would lock out all clients.
 func (c *Config) checkCallout(add func(string, ...any)) {
 	o := c.Authorization.Callout
 	if o == nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Check reports what does not fit together once files and flags have been applied, as an error of type Problems.
+// Check validates the combination of all options, after files and flags have been applied. The error has type Problems.
 func (c *Config) Check() error {
 	var p Problems
 	add := func(text string, args ...any) { p = append(p, Problem{Text: fmt.Sprintf(text, args...)}) }
@@ -47,7 +47,7 @@ func (c *Config) Check() error {
 }
 
 func (c *Config) checkAccounts(add func(string, ...any)) {
-	// An account may have no users as long as others have some..
+	// An empty user list is harmless as long as another one makes authentication mandatory.
 	empty := func(a Account) bool { return a.Users != nil && len(a.Users) == 0 }
 	some := func(a Account) bool { return len(a.Users) > 0 }
 	protected := c.Authorization.User != "" || c.Authorization.Token != "" || len(c.Authorization.Users) > 0

@@ -9,29 +9,29 @@ import (
 	"strings"
 )
 
-// Cluster is the cluster block: the other servers that this one works together with.
+// Cluster is the cluster block.
 type Cluster struct {
 	// Name is the name of the cluster; servers of clusters with different names refuse each other.
 	Name string
-	// Host and Port are where other servers connect; port 0: there are none, -1 takes any free one. An empty host listens
-	// on all addresses.
+	// Host and Port are the address of the route listener. Port 0 disables clustering and -1 picks a free port. An empty host listens on
+	// all addresses.
 	Host string
 	Port int
-	// Advertise is the address, host or host:port, at which others reach this server instead.
+	// Advertise is the host or host:port that other servers dial in place of the listening address.
 	Advertise string
-	// NoAdvertise keeps the addresses for clients from other servers, and so from their clients.
+	// NoAdvertise hides this server's client URLs from other servers and their clients.
 	NoAdvertise bool
 	// Routes are the servers to connect to.
 	Routes []Route
-	// User and Password are what other servers have to know.
+	// User and Password authenticate incoming routes.
 	User, Password string
-	// TimeoutNanos is how long another server has to introduce itself.
+	// TimeoutNanos bounds the handshake of a route.
 	TimeoutNanos int64
-	// ConnectRetries bounds how often in a row a server is dialed that others told of; 0 does not.
+	// ConnectRetries bounds the consecutive attempts to dial a discovered server; 0 means no limit.
 	ConnectRetries int
-	// WriteDeadlineNanos bounds a write to another server; 0 takes that for clients.
+	// WriteDeadlineNanos bounds a write to a route; 0 uses Config.WriteDeadlineNanos.
 	WriteDeadlineNanos int64
-	// TLS, when not nil, protects the connections.
+	// TLS enables TLS on routes if it is not nil.
 	TLS *TLS
 }
 
@@ -39,7 +39,7 @@ type Cluster struct {
 type Route struct {
 	// Address is "host:port".
 	Address string
-	// User and Password introduce this server there; "" takes those of the cluster.
+	// User and Password are the credentials for this route; "" uses those of the cluster.
 	User, Password string
 }
 
@@ -53,22 +53,20 @@ func (c *Cluster) take(v value) {
 		{"routes", func(v value) { c.takeRoutes(v) }},
 		{"tls", func(v value) { c.TLS = takePeerTLS(v) }},
 		{"cluster_advertise advertise", func(v value) { v.text(&c.Advertise) }},
-		{"no_advertise", func(v value) { v.truth(&c.NoAdvertise) }},
+		{"no_advertise", func(v value) { v.boolean(&c.NoAdvertise) }},
 		{"connect_retries", func(v value) { v.integer(&c.ConnectRetries, 0, math.MaxInt32) }},
 		{"write_deadline", func(v value) { v.duration(&c.WriteDeadlineNanos) }},
-		// Tunings of the reference server's connections: here one connection carries everything, is watched all the time,
-		// and attempts to connect are always spaced out.
+		// These tune the routes of nats-server. Weir uses one connection per server, with constant heartbeats and reconnect backoff.
 		{"pool_size", func(v value) { v.number(-1, math.MaxInt32) }},
 		{"ping_interval", func(v value) { var n int64; v.duration(&n) }},
 		{"ping_max", func(v value) { v.number(0, math.MaxInt32) }},
-		{"connect_backoff", func(v value) { var b bool; v.truth(&b) }},
+		{"connect_backoff", func(v value) { var b bool; v.boolean(&b) }},
 		{"compression", takeCompression},
 		unsupported("permissions accounts write_timeout"),
 	})
 }
 
-// takeCompression accepts what the reference server knows. Not to compress suits every mode, and differs only in
-// speed.
+// takeCompression accepts the modes of nats-server. Routes are never compressed, which affects only their speed.
 func takeCompression(v value) {
 	mode := ""
 	switch v.raw.(type) {
@@ -138,7 +136,7 @@ var (
 func ParseRoute(text string) (Route, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil || u.Hostname() == "" || u.Port() == "" {
-		// The URL itself may hold a password.
+		// Do not quote the URL: it may contain a password.
 		return Route{}, errRoute
 	}
 	r := Route{Address: u.Host}
@@ -149,7 +147,7 @@ func ParseRoute(text string) (Route, error) {
 	return r, nil
 }
 
-// Listen takes the URL of the --cluster flag: nats://[user:password@]host:port; "" turns the cluster off.
+// Listen parses the URL of the --cluster flag, nats://[user:password@]host:port. An empty URL disables clustering.
 func (c *Cluster) Listen(text string) error {
 	if text == "" {
 		c.Port = 0
@@ -200,7 +198,7 @@ func ParseRoutes(text string) ([]Route, error) {
 	return routes, nil
 }
 
-// checkCluster reports what does not fit together about the cluster.
+// checkCluster validates the cluster block.
 func (c *Config) checkCluster(add func(string, ...any)) {
 	k := &c.Cluster
 	if strings.ContainsAny(k.Name, " \t") {

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// authTimeoutSpareNanos is what a client has for its credentials, at least, once its handshake is over.
+// authTimeoutSpareNanos is the minimum time for authentication after a TLS handshake.
 const authTimeoutSpareNanos = int64(time.Second)
 
-// Complete fills in what follows from several options together, and defaults. It is called once files and flags have been applied,
-// before Check.
+// Complete fills in defaults, including those that depend on other options. Call it after files and flags have been applied, and before
+// Check.
 func (c *Config) Complete() {
 	c.completeZeros()
 	if c.Authorization.TimeoutNanos != 0 {
@@ -21,7 +21,7 @@ func (c *Config) Complete() {
 	}
 }
 
-// completeZeros puts the default in the place of a zero where there has to be more than nothing, as the reference server does.
+// completeZeros replaces zero with the default for options that must be positive, as nats-server does.
 func (c *Config) completeZeros() {
 	usual := Default()
 	c.Port = cmp.Or(c.Port, usual.Port)

@@ -1,9 +1,7 @@
-// Package config is what an operator can set about a server: the options, their defaults, how they are read from a parsed
-// configuration file, and how they must agree.
+// Package config defines the options of a server and their defaults, reads them from a parsed configuration file, and validates them.
 //
-// It promises that no option is ignored: whatever a file holds is taken, or reported as unknown or as not supported by
-// this version, with its place in the file. It reads no files, no environment and no command line; the caller parses the
-// file's grammar and hands over the tree.
+// Unknown and unsupported options are rejected with file, line and column. The package reads no files, environment or command line; the
+// caller parses the file and passes the tree.
 package config
 
 import (
@@ -14,7 +12,7 @@ import (
 	"weir/node/msgtrace"
 )
 
-// Dynamic stands for a limit that the edge derives from the machine, and for "no limit" where the option says so.
+// Dynamic is a limit that is derived from the machine at startup, or no limit where an option documents that.
 const Dynamic = -1
 
 // The defaults of options, and limits on them.
@@ -32,22 +30,22 @@ const (
 	DefaultTLSTimeoutNanos     = int64(2 * time.Second)
 	DefaultAuthTimeoutNanos    = int64(2 * time.Second)
 
-	// LargePayloadBytes is the payload limit from which on a server warns.
+	// LargePayloadBytes is the max_payload above which the server warns.
 	LargePayloadBytes = 8 << 20
-	// LameDuckDurationMinNanos is the shortest time over which a server may send its clients away.
+	// LameDuckDurationMinNanos is the minimum lame_duck_duration.
 	LameDuckDurationMinNanos = int64(30 * time.Second)
 	// PortMax is the highest port.
 	PortMax = math.MaxUint16
 )
 
-// Config is everything that can be set. Times are nanoseconds, sizes are bytes.
+// Config holds all options. Times are in nanoseconds, sizes in bytes.
 type Config struct {
-	// Host and Port are where clients connect; port -1 takes any free one.
+	// Host and Port are the address of the client listener. Port -1 picks a free port.
 	Host string
 	Port int
-	// ServerName is the name of the server; "" takes its id.
+	// ServerName defaults to the server's id.
 	ServerName string
-	// ClientAdvertise is the address, host or host:port, that clients are told instead of the listening one.
+	// ClientAdvertise is the host or host:port that INFO names in place of the listening address.
 	ClientAdvertise string
 	// ServerTags and ServerMetadata are shown in monitoring.
 	ServerTags     []string
@@ -61,53 +59,53 @@ type Config struct {
 	PidFile      string
 	PortsFileDir string
 
-	// MaxControlLineBytes bounds a line of the protocol, MaxPayloadBytes header and body of a message, and
-	// MaxPendingBytes what is queued for one client.
+	// MaxControlLineBytes limits a protocol line, MaxPayloadBytes the header and body of a message, and MaxPendingBytes the unsent output
+	// of one client.
 	MaxControlLineBytes int
 	MaxPayloadBytes     int
 	MaxPendingBytes     int64
-	// MaxConnections bounds the clients; 0 or less refuses all of them.
+	// MaxConnections limits the number of clients; 0 or less rejects all.
 	MaxConnections int
-	// MaxSubscriptions bounds the subscriptions of a client; 0 does not.
+	// MaxSubscriptions limits the subscriptions of one client; 0 means no limit.
 	MaxSubscriptions int
 	// MaxClosedClients is how many closed connections monitoring remembers.
 	MaxClosedClients int
-	// PingIntervalNanos is the time between pings to an idle client; after PingMax without an answer it is closed.
+	// PingIntervalNanos is the time between pings to an idle client, which is closed after PingMax unanswered ones.
 	PingIntervalNanos int64
 	PingMax           int
 	// WriteDeadlineNanos bounds a write to a client.
 	WriteDeadlineNanos int64
-	// LameDuckDurationNanos is the time over which clients are sent away, after LameDuckGraceNanos.
+	// In lame duck mode, clients are closed over LameDuckDurationNanos, starting after LameDuckGraceNanos.
 	LameDuckDurationNanos int64
 	LameDuckGraceNanos    int64
 	// NoHeaderSupport refuses messages with headers.
 	NoHeaderSupport bool
 
-	// TLS, when not nil, protects the connections of clients; AllowNonTLS leaves it to them.
+	// TLS enables TLS for clients if it is not nil. AllowNonTLS makes it optional.
 	TLS         *TLS
 	AllowNonTLS bool
 
-	// Authorization is who may connect.
+	// Authorization is the authorization block.
 	Authorization Authorization
-	// NoAuthUser is the user that a client without credentials becomes; "" is none.
+	// NoAuthUser is the user of clients without credentials, if any.
 	NoAuthUser string
-	// Accounts are the accounts in the order of their names. Without any, all clients share the account "$G".
+	// Accounts is sorted by name. Without accounts, all clients share the global account.
 	Accounts []Account
-	// Mappings rename what clients of the account "$G" publish.
+	// Mappings are the subject mappings of the global account.
 	Mappings []exports.Mapping
-	// SystemAccount is the name of the account that may ask about the server.
+	// SystemAccount names the account for $SYS requests and events.
 	SystemAccount string
 
-	// Trust is about accounts that operators have signed.
+	// Trust configures operators and the account resolver.
 	Trust Trust
 
-	// JetStream is about persistence.
+	// JetStream is the jetstream block.
 	JetStream JetStream
-	// Cluster is about other servers.
+	// Cluster is the cluster block.
 	Cluster Cluster
-	// WebSocket is about clients that connect by WebSocket.
+	// WebSocket is the websocket block.
 	WebSocket WebSocket
-	// LeafNodes is about servers that take part like clients.
+	// LeafNodes is the leafnodes block.
 	LeafNodes LeafNodes
 }
 
@@ -146,112 +144,110 @@ type Log struct {
 
 // JetStream is the jetstream block.
 type JetStream struct {
-	// Enabled turns persistence on.
+	// Enabled turns JetStream on.
 	Enabled bool
-	// StoreDir is the directory given by the operator; the server keeps its data in a directory of its own below. ""
-	// leaves the choice to the edge.
+	// StoreDir is the parent of the data directory; "" selects a temporary directory.
 	StoreDir string
-	// MaxMemoryBytes and MaxFileBytes bound what all streams hold; Dynamic leaves it to the edge.
+	// MaxMemoryBytes and MaxFileBytes limit the total size of streams. They may be Dynamic; 0 forbids the storage type.
 	MaxMemoryBytes int64
 	MaxFileBytes   int64
 	// SyncIntervalNanos is how long acknowledged messages may stay without a sync; 0 acknowledges after the sync.
 	SyncIntervalNanos int64
-	// SyncAlways says that the file asks for what is the default, in so many words; it wins over SyncIntervalNanos.
+	// SyncAlways explicitly selects the default of syncing before each acknowledgement. It overrides SyncIntervalNanos.
 	SyncAlways bool
 	// Strict refuses unknown fields in API requests.
 	Strict bool
-	// Domain is the name under which clients of other systems reach these streams; "" is none.
+	// Domain is the JetStream domain, if any.
 	Domain string
-	// ReadLease lets leaders answer reads for a while without asking the others again; see node/replica/lease.go for what it
-	// trusts.
+	// ReadLease lets leaders serve reads under a lease, without confirming each with a quorum. Package replica documents the assumptions.
 	ReadLease bool
-	// UniqueTag is a prefix of the server tags by which replicas are kept apart.
+	// UniqueTag is the prefix of a server tag that must differ between the replicas of a stream.
 	UniqueTag string
-	// Limits bound what clients may ask for.
+	// Limits is the limits block.
 	Limits JetStreamLimits
 }
 
-// JetStreamLimits is the limits block of JetStream. 0 means that nothing was set.
+// JetStreamLimits is the limits block of JetStream. Zero fields are unset.
 type JetStreamLimits struct {
-	// MaxAckPending bounds what a consumer may ask for.
+	// MaxAckPending limits max_ack_pending of consumers.
 	MaxAckPending int64
 	// MaxRequestBatch bounds the batch of a pull request.
 	MaxRequestBatch int64
-	// MaxConsumers is the limit of streams that set none; -1 does not limit them.
+	// MaxConsumers is the consumer limit of streams that set none; -1 means no limit.
 	MaxConsumers int64
 	// DuplicateWindowNanos bounds the dedup window of a stream.
 	DuplicateWindowNanos int64
-	// BatchesPerStream and Batches bound the open batches of a stream and of the server, BatchMessages the messages of an
-	// atomic batch. A batch without a message for BatchTimeoutNanos is given up.
+	// BatchesPerStream and Batches limit the open batches of a stream and of the server, and BatchMessages the size of an atomic batch. A
+	// batch that is idle for BatchTimeoutNanos is abandoned.
 	BatchesPerStream, Batches, BatchMessages int64
 	BatchTimeoutNanos                        int64
 }
 
-// Authorization is the authorization block, and what the flags say of it.
+// Authorization holds the authorization block and the corresponding flags.
 type Authorization struct {
-	// Given says that there is such a block, whatever it holds.
+	// Given reports that the block is present, even if empty.
 	Given bool `json:"-"`
-	// User and Password are the one pair that may connect.
+	// User and Password configure a single user.
 	User, Password string
-	// Token is the one token that may connect.
+	// Token configures token authentication.
 	Token string
-	// Users are those who may connect, all of them in account "$G".
+	// Users are the users of the global account.
 	Users []User
-	// Permissions are those of User, and of Users that have none of their own; nil permits everything.
+	// Permissions apply to User, and to Users without their own; nil permits everything.
 	Permissions *Permissions
-	// Callout, when not nil, says who decides about clients in place of the configuration.
+	// Callout delegates authentication to a service if it is not nil.
 	Callout *Callout
-	// TimeoutNanos is how long a client has to authenticate; 0 leaves it to Complete.
+	// TimeoutNanos bounds authentication. Complete replaces 0 with the default.
 	TimeoutNanos int64
 }
 
 // User is one user of a list.
 type User struct {
-	// Name and Password are what a client sends; a password that starts with "$2" is a bcrypt hash.
+	// Name and Password are the credentials. A password that starts with "$2" is a bcrypt hash.
 	Name, Password string
-	// Permissions are nil when the default permissions count.
+	// Permissions is nil if the default permissions apply.
 	Permissions *Permissions
-	// ConnectionTypes are the ways in which the user may connect, in capitals; empty means all.
+	// ConnectionTypes lists the permitted connection types in upper case; empty permits all.
 	ConnectionTypes []string
-	// Nkey says that Name is the public key of the user, who signs instead of sending a password.
+	// Nkey reports that Name is a public key, and that the user authenticates by signature.
 	Nkey bool
 }
 
-// Permissions say which subjects a user may use.
+// Permissions restricts the subjects that a user may use.
 type Permissions struct {
-	// Publish and Subscribe are rules on subjects; those of Subscribe may be "subject queue".
+	// Publish and Subscribe are the rules for each action. An entry of Subscribe may be "subject queue".
 	Publish, Subscribe Rule
-	// Responses, when not nil, lets a user publish to the reply subject of what it received.
+	// Responses, if not nil, permits publishing to the reply subjects of received messages.
 	Responses *Responses
 }
 
 // Rule allows and denies subjects.
 type Rule struct {
-	// Allow are the patterns that are allowed; nil allows everything, an empty list nothing.
+	// Allow lists the permitted patterns. Nil permits everything, an empty list nothing.
 	Allow []string
-	// Deny are the patterns that are denied although they are allowed.
+	// Deny lists forbidden patterns, and overrides Allow.
 	Deny []string
 }
 
 // Responses bounds the use of reply subjects.
 type Responses struct {
-	// Max is how many messages may be sent to one reply subject; -1 does not limit them.
+	// Max limits the messages to one reply subject; -1 means no limit.
 	Max int
-	// ExpiresNanos is how long a reply subject may be used; 0 is for ever.
+	// ExpiresNanos is how long a reply subject stays usable; 0 means forever.
 	ExpiresNanos int64
 }
 
 // Account is one account of the accounts block.
 type Account struct {
-	// Name is the name.
+	// Name is unique among the accounts.
 	Name string
-	// Users are the users bound to it.
+	// Users are the account's users.
 	Users []User
-	// JetStream is nil when the account has no persistence.
+	// JetStream is nil if JetStream is disabled for the account.
 	JetStream *AccountJetStream
-	// Limits bound the clients of the account; nil does not.
+	// Limits is nil if the account's connections are unlimited.
 	Limits *AccountLimits
-	// Exports, Imports and Mappings are what the account shares with others, and how it renames subjects.
+	// Exports, Imports and Mappings are described in package exports.
 	Exports  []exports.Export
 	Imports  []exports.Import
 	Mappings []exports.Mapping
@@ -259,21 +255,21 @@ type Account struct {
 	Trace msgtrace.Sampling `json:",omitzero"`
 }
 
-// AccountLimits bound the clients of an account; negative ones do not.
+// AccountLimits limits the connections of an account. A negative value means no limit.
 type AccountLimits struct {
-	// MaxConnections is how many there may be on one server.
+	// MaxConnections limits the clients in the whole cluster.
 	MaxConnections int64
-	// MaxSubscriptions and MaxPayloadBytes bound each of them.
+	// MaxSubscriptions and MaxPayloadBytes apply to each client.
 	MaxSubscriptions, MaxPayloadBytes int64
-	// MaxLeafNodes bounds the leaf connections on one server.
+	// MaxLeafNodes limits the leaf node connections in the whole cluster.
 	MaxLeafNodes int64
 }
 
-// AccountJetStream is what an account may store; -1 does not limit it.
+// AccountJetStream holds the JetStream limits of an account; -1 means no limit.
 type AccountJetStream struct {
 	MaxMemoryBytes, MaxFileBytes int64
 	MaxStreams, MaxConsumers     int64
-	// MaxAckPending bounds what a consumer may ask for.
+	// MaxAckPending limits max_ack_pending of consumers.
 	MaxAckPending int64
 	// MemoryMaxStreamBytes and FileMaxStreamBytes bound max_bytes of a stream.
 	MemoryMaxStreamBytes, FileMaxStreamBytes int64
@@ -281,7 +277,7 @@ type AccountJetStream struct {
 	MaxBytesRequired bool
 }
 
-// Unlimited is the persistence of an account that sets no limits.
+// Unlimited returns JetStream limits that restrict nothing.
 func Unlimited() AccountJetStream {
 	return AccountJetStream{
 		MaxMemoryBytes: -1, MaxFileBytes: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
@@ -289,7 +285,7 @@ func Unlimited() AccountJetStream {
 	}
 }
 
-// Default returns what holds where nothing is set.
+// Default returns the default configuration.
 func Default() Config {
 	return Config{
 		Host:                  DefaultHost,

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// token is how the grammar's parser hands over a value together with its place in the file.
+// token is a parsed value with its position in the file.
 type token interface {
 	Value() any
 	Line() int
@@ -19,7 +19,7 @@ type token interface {
 	IsUsedVariable() bool
 }
 
-// value is one value of the tree: where it stands, under which key, and what it is.
+// value is a node of the tree with its key and position.
 type value struct {
 	d            *decoder
 	key          string
@@ -29,17 +29,17 @@ type value struct {
 	variable     bool // the key was used as a variable elsewhere
 }
 
-// decoder collects what is found wrong on the way through the tree.
+// decoder collects the problems and warnings of one file.
 type decoder struct {
 	problems Problems
 	warnings Problems
-	// open are the empty passwords of users, by name. They are wrong unless clients without credentials become that user.
-	open map[string]value
+	// emptyPasswords holds the empty passwords by user name. They are errors unless the user is a no_auth_user.
+	emptyPasswords map[string]value
 	// shared are the exports, imports and mappings of accounts.
 	shared []sharedItem
 }
 
-// value takes the token off a node of the tree. Below a value without a place, that of the parent counts.
+// value unwraps a node of the tree. A node without a position inherits its parent's.
 func (d *decoder) value(key string, node any, parent value) value {
 	v := value{d: d, key: key, raw: node, file: parent.file, line: parent.line, column: parent.column}
 	if t, ok := node.(token); ok {
@@ -57,7 +57,7 @@ func (v value) warn(text string, args ...any) {
 	v.d.warnings = append(v.d.warnings, v.report(text, args...))
 }
 
-// advise warns of a value that is valid: a check of the configuration passes.
+// advise adds a warning that does not fail "weir -t".
 func (v value) advise(text string, args ...any) {
 	advice := v.report(text, args...)
 	advice.Advice = true
@@ -68,8 +68,8 @@ func (v value) report(text string, args ...any) Problem {
 	return Problem{File: v.file, Line: v.line, Column: v.column, Text: fmt.Sprintf(text, args...)}
 }
 
-// wrong reports a value of another kind than the option takes.
-func (v value) wrong(want string) {
+// wrongType reports a value of the wrong type.
+func (v value) wrongType(want string) {
 	v.problem("%q takes %s, not %s", v.key, want, kind(v.raw))
 }
 
@@ -98,10 +98,10 @@ func (v value) text(dst *string) {
 		*dst = s
 		return
 	}
-	v.wrong("text (a number needs quotes there)")
+	v.wrongType("text (a number needs quotes there)")
 }
 
-// secret reads a password or a token. An empty one would let in everybody, or whoever knows the name, as when a variable is not set.
+// secret reads a password or a token. It rejects an empty one, which usually comes from an unset variable and would admit anyone.
 func (v value) secret(dst *string) {
 	before := len(v.d.problems)
 	if v.text(dst); *dst == "" && len(v.d.problems) == before {
@@ -113,29 +113,28 @@ func (v value) unprotected() {
 	v.problem("%q is empty, which would protect nothing; leave it out if that is meant", v.key)
 }
 
-// checkOpen reports the empty passwords of users that a client has to name. Whoever sends no credentials becomes a no_auth_user, so
-// that there is nothing to protect.
-func (d *decoder) checkOpen(c *Config) {
-	for _, name := range slices.Sorted(maps.Keys(d.open)) {
+// checkEmptyPasswords rejects empty passwords, except that of a no_auth_user, which needs no credentials anyway.
+func (d *decoder) checkEmptyPasswords(c *Config) {
+	for _, name := range slices.Sorted(maps.Keys(d.emptyPasswords)) {
 		if name != c.NoAuthUser && name != c.WebSocket.NoAuthUser {
-			d.open[name].unprotected()
+			d.emptyPasswords[name].unprotected()
 		}
 	}
 }
 
-func (v value) truth(dst *bool) {
+func (v value) boolean(dst *bool) {
 	if b, ok := v.raw.(bool); ok {
 		*dst = b
 		return
 	}
-	v.wrong("true or false")
+	v.wrongType("true or false")
 }
 
 // number reads a whole number within [lo, hi].
 func (v value) number(lo, hi int64) (int64, bool) {
 	n, ok := v.raw.(int64)
 	if !ok {
-		v.wrong("a number")
+		v.wrongType("a number")
 		return 0, false
 	}
 	if n < lo || n > hi {
@@ -181,7 +180,7 @@ func (v value) size(dst *int64) {
 // sizeMax bounds sizes so that sums of them do not overflow.
 const sizeMax = 1 << 60
 
-// duration reads a duration as text. A bare number counts seconds, with a warning, as in old files.
+// duration reads a duration string. A bare number means seconds, as in old files, and causes a warning.
 func (v value) duration(dst *int64) {
 	switch raw := v.raw.(type) {
 	case string:
@@ -199,7 +198,7 @@ func (v value) duration(dst *int64) {
 		}
 		*dst = raw * int64(time.Second)
 	default:
-		v.wrong("a duration in quotes")
+		v.wrongType("a duration in quotes")
 	}
 }
 
@@ -214,7 +213,7 @@ func (v value) seconds(dst *int64) {
 	case float64:
 		text = strconv.FormatFloat(raw, 'f', -1, 64) + "s"
 	default:
-		v.wrong("a number of seconds or a duration")
+		v.wrongType("a number of seconds or a duration")
 		return
 	}
 	d, err := time.ParseDuration(text)
@@ -225,7 +224,7 @@ func (v value) seconds(dst *int64) {
 	*dst = int64(d)
 }
 
-// texts reads one text or a list of them.
+// texts reads a string or a list of strings.
 func (v value) texts() []string {
 	if s, ok := v.raw.(string); ok {
 		return []string{s}
@@ -246,7 +245,7 @@ func (v value) texts() []string {
 func (v value) items(want string) ([]value, bool) {
 	list, ok := v.raw.([]any)
 	if !ok {
-		v.wrong(want)
+		v.wrongType(want)
 		return nil, false
 	}
 	out := make([]value, len(list))
@@ -260,7 +259,7 @@ func (v value) items(want string) ([]value, bool) {
 func (v value) entries(want string) ([]value, bool) {
 	block, ok := v.raw.(map[string]any)
 	if !ok {
-		v.wrong(want)
+		v.wrongType(want)
 		return nil, false
 	}
 	out := make([]value, 0, len(block))
@@ -273,14 +272,13 @@ func (v value) entries(want string) ([]value, bool) {
 	return out, true
 }
 
-// field is an option of a block: its names, and what takes its value. A nil take marks an option that exists elsewhere
-// and that this version refuses.
+// field is an option of a block: its names and the function that reads it. A nil take marks an unsupported option.
 type field struct {
 	names string // separated by spaces
 	take  func(value)
 }
 
-// block walks the pairs of a block and hands each to the field of its name.
+// block passes each entry of a block to the field of that name.
 func (v value) block(fields []field) {
 	pairs, ok := v.entries("a block")
 	if !ok {
@@ -310,7 +308,7 @@ func find(fields []field, key string) *field {
 	return nil
 }
 
-// unsupported lists options that other servers of this protocol know and that this version refuses.
+// unsupported lists options of nats-server that are rejected.
 func unsupported(names string) field { return field{names: names} }
 
 // noEffect lists options that tune mechanisms which only nats-server has. They are accepted with a warning.

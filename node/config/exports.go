@@ -10,8 +10,7 @@ import (
 	"weir/node/msgtrace"
 )
 
-// sharedItem remembers where an export, an import or a mapping stands in the file, to say what is wrong with it once all accounts are
-// known.
+// sharedItem records the position of an export, import or mapping, which can be validated only once all accounts are known.
 type sharedItem struct {
 	account string
 	list    string // "exports", "imports" or "mappings"
@@ -23,7 +22,7 @@ func (v value) noteShared(account, list string, at int) {
 	v.d.shared = append(v.d.shared, sharedItem{account, list, at, v})
 }
 
-// checkShared reports what does not fit between accounts.
+// checkShared validates exports, imports and mappings across accounts.
 func (d *decoder) checkShared(c *Config) {
 	if len(d.shared) == 0 || len(d.problems) > 0 {
 		return
@@ -42,7 +41,7 @@ func (d *decoder) checkShared(c *Config) {
 	}
 }
 
-// Shared returns what each account shares.
+// Shared returns the exports, imports and mappings of all accounts.
 func (c *Config) Shared() []exports.Account {
 	all := make([]exports.Account, 0, len(c.Accounts)+1)
 	if len(c.Mappings) > 0 {
@@ -92,7 +91,7 @@ func takeExport(v value) (e exports.Export) {
 		{"response response_type", only(func(v value) { e.Responses = takeResponseType(v) })},
 		{"threshold response_threshold response_max_time response_time", only(func(v value) { v.duration(&e.ThresholdNanos) })},
 		{"latency", only(func(v value) { e.Latency = takeLatency(v) })},
-		{"allow_trace", only(func(v value) { v.truth(&e.AllowTrace) })},
+		{"allow_trace", only(func(v value) { v.boolean(&e.AllowTrace) })},
 	})
 	switch {
 	case kinds != 1:
@@ -178,8 +177,8 @@ func takeImport(v value) (i exports.Import) {
 		{"service", kind(exports.Service)},
 		{"to", func(v value) { v.text(&i.To) }},
 		{"prefix", func(v value) { v.text(&prefix) }},
-		{"share", func(v value) { v.truth(&i.Share) }},
-		{"allow_trace", func(v value) { v.truth(&i.AllowTrace) }},
+		{"share", func(v value) { v.boolean(&i.Share) }},
+		{"allow_trace", func(v value) { v.boolean(&i.AllowTrace) }},
 	})
 	switch {
 	case kinds != 1:

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// enabled reads what turns a thing on or off in one word.
+// enabled reads a boolean, "enabled" or "disabled". It returns false if the value is neither a boolean nor a string.
 func (v value) enabled(dst *bool) bool {
 	switch raw := v.raw.(type) {
 	case bool:
@@ -26,25 +26,25 @@ func (v value) enabled(dst *bool) bool {
 	return false
 }
 
-// take reads the jetstream option: one word, or a block, which enables unless it says otherwise.
+// take reads the jetstream option: a single word, or a block, which implies enabled.
 func (j *JetStream) take(v value) {
 	if v.enabled(&j.Enabled) {
 		return
 	}
 	j.Enabled = true
 	v.block([]field{
-		{"enabled enable", func(v value) { v.truth(&j.Enabled) }},
-		{"strict", func(v value) { v.truth(&j.Strict) }},
+		{"enabled enable", func(v value) { v.boolean(&j.Enabled) }},
+		{"strict", func(v value) { v.boolean(&j.Strict) }},
 		{"store_dir store storedir", func(v value) { j.takeStoreDir(v) }},
 		{"sync_interval sync", func(v value) { j.takeSync(v) }},
-		{"sync_always", func(v value) { v.truth(&j.SyncAlways) }},
+		{"sync_always", func(v value) { v.boolean(&j.SyncAlways) }},
 		{"max_memory_store max_mem_store max_mem", func(v value) { v.size(&j.MaxMemoryBytes) }},
 		{"max_file_store max_file", func(v value) { v.size(&j.MaxFileBytes) }},
 		{"domain", func(v value) { j.takeDomain(v) }},
-		{"read_lease", func(v value) { v.truth(&j.ReadLease) }},
+		{"read_lease", func(v value) { v.boolean(&j.ReadLease) }},
 		{"unique_tag", func(v value) { v.text(&j.UniqueTag) }},
 		{"limits", func(v value) { j.Limits.take(v) }},
-		// Bounds of the reference server's queues between its parts; this server's queues have fixed bounds.
+		// These size internal queues of nats-server. Weir's queues have fixed bounds.
 		{"max_outstanding_catchup max_buffered_size", func(v value) { var n int64; v.size(&n) }},
 		{"max_buffered_msgs request_queue_limit info_queue_limit", func(v value) { v.number(0, math.MaxInt32) }},
 		{"extension_hint", func(v value) {
@@ -101,20 +101,20 @@ func (l *JetStreamLimits) takeBatch(v value) {
 	})
 }
 
-// take reads the jetstream option of an account.
+// takeJetStream reads the jetstream option of an account.
 func (a *Account) takeJetStream(v value) {
 	on := true
 	if !v.enabled(&on) {
 		limits := Unlimited()
 		a.JetStream = &limits
 		v.block([]field{
-			{"enabled enable", func(v value) { v.truth(&on) }},
+			{"enabled enable", func(v value) { v.boolean(&on) }},
 			{"max_memory max_mem mem memory", func(v value) { v.size(&limits.MaxMemoryBytes) }},
 			{"max_store max_file max_disk store disk", func(v value) { v.size(&limits.MaxFileBytes) }},
 			{"max_streams streams", func(v value) { v.integer64(&limits.MaxStreams, -1, math.MaxInt32) }},
 			{"max_consumers consumers", func(v value) { v.integer64(&limits.MaxConsumers, -1, math.MaxInt32) }},
 			{"max_ack_pending", func(v value) { v.integer64(&limits.MaxAckPending, -1, math.MaxInt32) }},
-			{"max_bytes_required max_stream_bytes max_bytes", func(v value) { v.truth(&limits.MaxBytesRequired) }},
+			{"max_bytes_required max_stream_bytes max_bytes", func(v value) { v.boolean(&limits.MaxBytesRequired) }},
 			{"mem_max_stream_bytes memory_max_stream_bytes", func(v value) { v.size(&limits.MemoryMaxStreamBytes) }},
 			{"disk_max_stream_bytes store_max_stream_bytes", func(v value) { v.size(&limits.FileMaxStreamBytes) }},
 			noEffect("cluster_traffic"),

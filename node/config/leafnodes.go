@@ -105,7 +105,7 @@ func (l *LeafNodes) take(v value) {
 		{"host net", func(v value) { v.text(&l.Host) }},
 		{"port", func(v value) { v.integer(&l.Port, -1, PortMax) }},
 		{"advertise leafnode_advertise", func(v value) { v.text(&l.Advertise) }},
-		{"no_advertise", func(v value) { v.truth(&l.NoAdvertise) }},
+		{"no_advertise", func(v value) { v.boolean(&l.NoAdvertise) }},
 		{"tls", func(v value) { l.TLS = takeClientTLS(v) }},
 		{"authorization", l.takeAuthorization},
 		{"remotes", func(v value) {
@@ -121,7 +121,7 @@ func (l *LeafNodes) take(v value) {
 		{"dial_timeout", func(v value) { v.seconds(&l.DialTimeoutNanos) }},
 		{"write_deadline", func(v value) { v.duration(&l.WriteDeadlineNanos) }},
 		{"compression", func(v value) { l.Compression = takeLeafCompression(v) }},
-		{"isolate_leafnode_interest isolate", func(v value) { v.truth(&l.Isolate) }},
+		{"isolate_leafnode_interest isolate", func(v value) { v.boolean(&l.Isolate) }},
 		{"min_version minimum_version", func(v value) {
 			v.text(&l.MinVersion)
 			if version, err := wire.ParseVersion(l.MinVersion); err != nil {
@@ -232,8 +232,8 @@ func takeRemote(item value) (r LeafRemote) {
 	item.block([]field{
 		{"url", r.takeURLs},
 		{"urls", r.takeURLs},
-		{"no_randomize dont_randomize", func(v value) { v.truth(&r.NoRandomize) }},
-		{"ignore_discovered_servers", func(v value) { v.truth(&r.IgnoreDiscovered) }},
+		{"no_randomize dont_randomize", func(v value) { v.boolean(&r.NoRandomize) }},
+		{"ignore_discovered_servers", func(v value) { v.boolean(&r.IgnoreDiscovered) }},
 		{"account local", func(v value) { v.text(&r.Account) }},
 		{"creds credentials", func(v value) { v.text(&r.Credentials) }},
 		{"nkey seed", func(v value) {
@@ -243,16 +243,16 @@ func takeRemote(item value) (r LeafRemote) {
 			}
 		}},
 		{"tls", func(v value) { r.TLS = takeRemoteTLS(v) }},
-		{"ws_compression ws_compress websocket_compression websocket_compress", func(v value) { v.truth(&r.Deflate) }},
-		{"ws_no_masking websocket_no_masking", func(v value) { v.truth(&r.NoMasking) }},
+		{"ws_compression ws_compress websocket_compression websocket_compress", func(v value) { v.boolean(&r.Deflate) }},
+		{"ws_no_masking websocket_no_masking", func(v value) { v.boolean(&r.NoMasking) }},
 		{"compression", func(v value) { r.Compression = takeLeafCompression(v) }},
 		{"proxy", func(v value) { r.Proxy = takeProxy(v) }},
 		{"deny_imports deny_import", func(v value) { r.DenyImports = takeSubjects(v) }},
 		{"deny_exports deny_export", func(v value) { r.DenyExports = takeSubjects(v) }},
-		{"hub", func(v value) { v.truth(&r.Hub) }},
-		{"isolate_leafnode_interest isolate", func(v value) { v.truth(&r.Isolate) }},
-		{"request_isolation", func(v value) { v.truth(&r.RequestIsolation) }},
-		{"disabled", func(v value) { v.truth(&r.Disabled) }},
+		{"hub", func(v value) { v.boolean(&r.Hub) }},
+		{"isolate_leafnode_interest isolate", func(v value) { v.boolean(&r.Isolate) }},
+		{"request_isolation", func(v value) { v.boolean(&r.RequestIsolation) }},
+		{"disabled", func(v value) { v.boolean(&r.Disabled) }},
 		{"dial_timeout", func(v value) { v.seconds(&r.DialTimeoutNanos) }},
 		{"first_info_timeout", func(v value) { v.seconds(&r.InfoTimeoutNanos) }},
 		{"jetstream_cluster_migrate js_cluster_migrate", func(v value) {

@@ -7,10 +7,9 @@ import (
 	"strings"
 )
 
-// Apply takes the options of a parsed file, given as the tree of its top-level block: values are bool, int64, float64,
-// string, []any and map[string]any, each perhaps wrapped in a token with its place. Options that the file does not name
-// keep what they are. It returns warnings, which do not keep a server from starting, and all problems as one error of
-// type Problems; after an error c is changed in part.
+// Apply reads the options of a parsed file. The tree's values are bool, int64, float64, string, []any and map[string]any, each optionally
+// wrapped in a token with its position. Options that the file omits keep their values. Apply returns the warnings, and all problems as one
+// error of type Problems; after an error, c is partly modified.
 func (c *Config) Apply(tree map[string]any) (Problems, error) {
 	d := &decoder{}
 	root := value{d: d, key: "configuration", raw: tree}
@@ -18,14 +17,14 @@ func (c *Config) Apply(tree map[string]any) (Problems, error) {
 	if c.Port == 0 {
 		c.Port = DefaultPort
 	}
-	d.checkOpen(c)
+	d.checkEmptyPasswords(c)
 	d.checkShared(c)
 	d.problems.sort()
 	d.warnings.sort()
 	return d.warnings, d.problems.err()
 }
 
-// options are all options of the top level.
+// options returns the top-level options.
 func (c *Config) options() []field {
 	var fields []field
 	fields = append(fields, c.listenOptions()...)
@@ -40,7 +39,7 @@ func (c *Config) options() []field {
 		field{"leafnodes leaf", func(v value) { c.LeafNodes.take(v) }},
 		unsupported("gateway mqtt"),
 		field{"tls", func(v value) { c.TLS = takeClientTLS(v) }},
-		field{"allow_non_tls", func(v value) { v.truth(&c.AllowNonTLS) }},
+		field{"allow_non_tls", func(v value) { v.boolean(&c.AllowNonTLS) }},
 		unsupported("ocsp ocsp_cache"),
 		field{"operator operators roots root root_operators root_operator", func(v value) { c.Trust.Operators = v.texts() }},
 		field{"trusted trusted_keys", func(v value) { c.Trust.takeKeys(v) }},
@@ -83,23 +82,23 @@ func (c *Config) listenOptions() []field {
 
 func (c *Config) logOptions() []field {
 	return []field{
-		{"debug", func(v value) { v.truth(&c.Log.Debug) }},
-		{"trace", func(v value) { v.truth(&c.Log.Trace) }},
+		{"debug", func(v value) { v.boolean(&c.Log.Debug) }},
+		{"trace", func(v value) { v.boolean(&c.Log.Trace) }},
 		{"trace_verbose", func(v value) {
-			v.truth(&c.Log.TraceVerbose)
+			v.boolean(&c.Log.TraceVerbose)
 			c.Log.Trace = c.Log.Trace || c.Log.TraceVerbose
 		}},
 		{"trace_headers", func(v value) {
-			v.truth(&c.Log.TraceHeaders)
+			v.boolean(&c.Log.TraceHeaders)
 			c.Log.Trace = c.Log.Trace || c.Log.TraceHeaders
 		}},
-		{"logtime", func(v value) { v.truth(&c.Log.Time) }},
-		{"logtime_utc", func(v value) { v.truth(&c.Log.TimeUTC) }},
+		{"logtime", func(v value) { v.boolean(&c.Log.Time) }},
+		{"logtime_utc", func(v value) { v.boolean(&c.Log.TimeUTC) }},
 		{"log_file logfile", func(v value) { v.text(&c.Log.File) }},
 		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.Log.SizeLimitBytes, 0, sizeMax) }},
 		{"log_max_num logfile_max_num", func(v value) { v.integer(&c.Log.FilesMax, 0, math.MaxInt32) }},
 		{"max_traced_msg_len", func(v value) { v.integer(&c.Log.MaxTracedBytes, -1, math.MaxInt32) }},
-		// How often failed attempts to connect to servers are logged: the first is, always, and the others when debugging.
+		// Weir always logs the first failed attempt to connect, and later ones at debug level.
 		{"connect_error_reports reconnect_error_reports", func(v value) { v.number(0, math.MaxInt32) }},
 	}
 }
@@ -128,9 +127,8 @@ func (c *Config) limitOptions() []field {
 			}
 		}},
 		{"lame_duck_grace_period", func(v value) { v.duration(&c.LameDuckGraceNanos) }},
-		{"no_header_support", func(v value) { v.truth(&c.NoHeaderSupport) }},
-		// Tunings of mechanisms that this server does not have: it never stalls a producer and caches no matches.
-		{"no_fast_producer_stall disable_sublist_cache no_sublist_cache", func(v value) { var b bool; v.truth(&b) }},
+		{"no_header_support", func(v value) { v.boolean(&c.NoHeaderSupport) }},
+		noEffect("no_fast_producer_stall disable_sublist_cache no_sublist_cache"),
 	}
 }
 

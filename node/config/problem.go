@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// Problem is something wrong at one place of a configuration file.
+// Problem is an error or a warning at one position of a configuration file.
 type Problem struct {
-	// File, Line (from 1) and Column (from 0) are the place; Line 0 means that it is not known.
+	// File, Line (from 1) and Column (from 0) are the position. Line is 0 if it is unknown.
 	File         string
 	Line, Column int
-	// Text is what is wrong.
+	// Text describes the problem.
 	Text string
-	// Advice says that the configuration is valid all the same.
+	// Advice marks a warning about a valid configuration.
 	Advice bool
 }
 
-// Error returns place and text.
+// Error implements error.
 func (p Problem) Error() string {
 	if p.Line == 0 {
 		return p.Text
@@ -26,7 +26,7 @@ func (p Problem) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, p.Text)
 }
 
-// Problems are all that is wrong with a configuration, in the order of the file.
+// Problems lists the problems of a configuration in file order.
 type Problems []Problem
 
 // Error returns one line for each problem.

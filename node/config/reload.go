@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// Difference is what a reload changes.
+// Difference describes the changes of a reload.
 type Difference struct {
-	// Lines say it to the operator, without anything secret.
+	// Lines are the log lines for the changes. They contain no secrets.
 	Lines []string
-	// Users says that who may connect, or what they may do, differs.
+	// Users reports that authentication or permissions changed.
 	Users bool
 }
 
 // option is one option before and after.
 type option struct {
-	// name is how operators of the reference server know the option in messages of a reload.
+	// name is the option's name in the reload errors of nats-server.
 	name      string
 	was, next any
-	// line is what the operator is told of a change; "" when the option can not be changed while the server runs.
+	// line is the log line for a change; "" if the option cannot be reloaded.
 	line string
 	// secret values are not shown.
 	secret bool
 }
 
-// Compare says what a reload from one configuration to another changes, both of which are complete and checked. An error
-// names the first difference that a running server can not take; nothing may be changed then.
+// Compare returns the changes between two complete and checked configurations. The error names the first option that differs and cannot be
+// reloaded; the caller must then apply nothing.
 func Compare(was, next *Config) (Difference, error) {
 	var d Difference
 	options := slices.Concat(logReload(was, next), limitReload(was, next), userReload(was, next), storageReload(was, next), tlsReload(was, next), fixed(was, next))
@@ -103,7 +103,7 @@ func userReload(was, next *Config) []option {
 	}
 }
 
-// storageReload is about what accounts may store.
+// storageReload compares the JetStream limits of the server and of its accounts.
 func storageReload(was, next *Config) []option {
 	a, b := &was.JetStream, &next.JetStream
 	return []option{
@@ -124,7 +124,7 @@ func accountStorage(c *Config) map[string]AccountJetStream {
 	return limits
 }
 
-// accountUsers are the users of each account, and their limits.
+// accountUsers returns the accounts by name, without their JetStream limits.
 func accountUsers(c *Config) map[string]Account {
 	users := make(map[string]Account, len(c.Accounts))
 	for _, a := range c.Accounts {
@@ -133,7 +133,7 @@ func accountUsers(c *Config) map[string]Account {
 	return users
 }
 
-// tlsReload is about protection. Files may hold something else under the same names, so that it is always read anew.
+// tlsReload compares the TLS options. Certificate files are read again on every reload, whether or not their names changed.
 func tlsReload(was, next *Config) []option {
 	state := "disabled"
 	if next.TLS != nil {
@@ -145,7 +145,7 @@ func tlsReload(was, next *Config) []option {
 	}
 }
 
-// fixed are the options that count from the start to the end of a server.
+// fixed compares the options that cannot be reloaded, or only in part.
 func fixed(was, next *Config) []option {
 	port := next.Port
 	if port <= 0 {
@@ -159,7 +159,7 @@ func fixed(was, next *Config) []option {
 	}
 	peerTLS := option{name: "Cluster TLS", was: was.Cluster.TLS, next: next.Cluster.TLS, line: reloaded("cluster"), secret: true}
 	if was.Cluster.TLS == nil || next.Cluster.TLS == nil {
-		peerTLS.line = "" // servers with it and servers without it do not understand each other
+		peerTLS.line = "" // servers with and without TLS cannot connect to each other
 	}
 	return []option{
 		tags,
@@ -188,7 +188,7 @@ func fixed(was, next *Config) []option {
 		{name: "LeafNode address", was: was.LeafNodes.address(), next: next.LeafNodes.address()},
 		{name: "LeafNodes", was: was.LeafNodes, next: next.LeafNodes, line: reloaded("leafnodes")},
 		{name: "Websocket", was: restOfWeb(was), next: restOfWeb(next), secret: true},
-		{name: "Cluster", was: rest(was), next: rest(next), secret: true},
+		{name: "Cluster", was: restOfCluster(was), next: restOfCluster(next), secret: true},
 	}
 }
 
@@ -199,7 +199,7 @@ func restOfJetStream(c *Config) JetStream {
 	return j
 }
 
-// restOfWeb is the block of WebSockets without what can be changed.
+// restOfWeb is the websocket block without its reloadable options.
 func restOfWeb(c *Config) WebSocket {
 	w := c.WebSocket
 	if w.TLS != nil {
@@ -208,8 +208,8 @@ func restOfWeb(c *Config) WebSocket {
 	return w
 }
 
-// rest is the block of the cluster without what can be changed.
-func rest(c *Config) Cluster {
+// restOfCluster is the cluster block without its reloadable options.
+func restOfCluster(c *Config) Cluster {
 	k := c.Cluster
 	k.Routes, k.TLS = nil, nil
 	return k

@@ -8,37 +8,35 @@ import (
 
 // TLS is a tls block.
 type TLS struct {
-	// CertFile and KeyFile hold what this server shows, CAFile the authorities of the others; "" takes those of the
-	// machine.
+	// CertFile and KeyFile hold this server's certificate. CAFile holds the trusted authorities; "" uses the system's.
 	CertFile, KeyFile, CAFile string
-	// Insecure does not check the servers that are dialed.
+	// Insecure skips the verification of dialed servers.
 	Insecure bool
-	// MinVersion is the oldest version that is spoken: "1.2" or "1.3".
+	// MinVersion is "1.2" or "1.3".
 	MinVersion string
 	// TimeoutNanos is how long a handshake may take.
 	TimeoutNanos int64
 
-	// The rest is about clients only. Between servers both sides always have to show a certificate that the authority
-	// signed.
+	// The remaining options apply to clients only. Routes always use mutual TLS.
 
-	// Verify has clients show a certificate that an authority signed; VerifyAndMap finds the user by it as well.
+	// Verify requires a client certificate. VerifyAndMap also derives the user from it.
 	Verify, VerifyAndMap bool
-	// CipherSuites and CurvePreferences are names as package crypto/tls has them; empty takes all that are safe.
+	// CipherSuites and CurvePreferences use the names of crypto/tls; empty selects the secure defaults.
 	CipherSuites, CurvePreferences []string
-	// InsecureCiphers permits CipherSuites that are not safe any more.
+	// InsecureCiphers permits insecure CipherSuites.
 	InsecureCiphers bool
-	// HandshakeFirst begins with the handshake, before the server says anything. Clients that wait for the server to
-	// speak get their way after FallbackNanos; 0 leaves them waiting.
+	// HandshakeFirst expects the TLS handshake before INFO. After FallbackNanos without one, the server sends INFO anyway; 0 disables the
+	// fallback.
 	HandshakeFirst bool
 	FallbackNanos  int64
-	// RateLimit bounds the handshakes within a second; 0 does not.
+	// RateLimit limits the handshakes per second; 0 means no limit.
 	RateLimit int64
 }
 
-// FallbackNanosDefault is how long a server of handshake_first "auto" waits for a client to begin.
+// FallbackNanosDefault is the fallback delay of handshake_first: "auto".
 const FallbackNanosDefault = int64(50 * time.Millisecond)
 
-// common are the options that every tls block has.
+// common returns the options of every tls block.
 func (t *TLS) common() []field {
 	return []field{
 		{"cert_file", func(v value) { v.text(&t.CertFile) }},
@@ -59,7 +57,7 @@ func (t *TLS) common() []field {
 	}
 }
 
-// NewTLS is a block in which nothing is set.
+// NewTLS returns a tls block with default values.
 func NewTLS() *TLS { return &TLS{TimeoutNanos: DefaultTLSTimeoutNanos, MinVersion: "1.2"} }
 
 // takePeerTLS reads the tls block of a cluster.
@@ -68,12 +66,12 @@ func takePeerTLS(v value) *TLS {
 	v.block(append(t.common(),
 		field{"verify", func(v value) {
 			verify := true
-			v.truth(&verify)
+			v.boolean(&verify)
 			if !verify {
 				v.advise("certificates of other servers are verified always")
 			}
 		}},
-		field{"insecure", func(v value) { v.truth(&t.Insecure) }},
+		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
 		unsupported("verify_and_map cipher_suites curve_preferences allow_insecure_cipher_suites"),
 		unsupported("handshake_first first immediate connection_rate_limit"),
 	))
@@ -96,35 +94,35 @@ func takeClientTLS(v value) *TLS {
 func takeRemoteTLS(v value) *TLS {
 	t := NewTLS()
 	v.block(append(t.common(),
-		field{"insecure", func(v value) { v.truth(&t.Insecure) }},
-		field{"handshake_first first immediate", func(v value) { v.truth(&t.HandshakeFirst) }},
+		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
+		field{"handshake_first first immediate", func(v value) { v.boolean(&t.HandshakeFirst) }},
 		// Common in existing files, and without effect: the dialed server is verified unless insecure is set.
-		field{"verify", func(v value) { v.truth(&t.Verify) }},
+		field{"verify", func(v value) { v.boolean(&t.Verify) }},
 		field{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
 		field{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
-		field{"allow_insecure_cipher_suites", func(v value) { v.truth(&t.InsecureCiphers) }},
+		field{"allow_insecure_cipher_suites", func(v value) { v.boolean(&t.InsecureCiphers) }},
 		unsupported("verify_and_map connection_rate_limit"),
 	))
 	return t
 }
 
-// takeWebTLS reads the tls block of WebSockets, which begin with the handshake always.
+// takeWebTLS reads the tls block of the WebSocket listener, where the handshake always comes first.
 func takeWebTLS(v value) *TLS {
 	t := NewTLS()
 	t.takeAccepting(v, unsupported("handshake_first first immediate connection_rate_limit"))
 	return t
 }
 
-// takeAccepting reads the block of a side that accepts clients, with more options than all of these have.
+// takeAccepting reads the tls block of a listener, with the additional options in more.
 func (t *TLS) takeAccepting(v value, more ...field) {
 	v.block(append(append(t.common(), more...),
-		field{"verify", func(v value) { v.truth(&t.Verify) }},
-		field{"verify_and_map", func(v value) { v.truth(&t.VerifyAndMap) }},
+		field{"verify", func(v value) { v.boolean(&t.Verify) }},
+		field{"verify_and_map", func(v value) { v.boolean(&t.VerifyAndMap) }},
 		field{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
 		field{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
-		field{"allow_insecure_cipher_suites", func(v value) { v.truth(&t.InsecureCiphers) }},
-		// It is about servers that are dialed, and a server dials no clients.
-		field{"insecure", func(v value) { v.truth(&t.Insecure) }},
+		field{"allow_insecure_cipher_suites", func(v value) { v.boolean(&t.InsecureCiphers) }},
+		// It has no effect on a listener.
+		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
 	))
 	t.Verify = t.Verify || t.VerifyAndMap
 	switch {
@@ -137,7 +135,7 @@ func (t *TLS) takeAccepting(v value, more ...field) {
 	}
 }
 
-// names reads a list of names, of which there has to be one.
+// names reads a non-empty list of names.
 func (v value) names() []string {
 	list := v.texts()
 	if len(list) == 0 {
@@ -146,12 +144,12 @@ func (v value) names() []string {
 	return list
 }
 
-// takeFirst reads true, false, "auto", or how long to wait for a client to begin.
+// takeFirst reads handshake_first: a boolean, "auto", or the fallback delay.
 func (t *TLS) takeFirst(v value) {
 	t.FallbackNanos = 0
 	text, ok := v.raw.(string)
 	if !ok {
-		v.truth(&t.HandshakeFirst)
+		v.boolean(&t.HandshakeFirst)
 		return
 	}
 	switch strings.ToLower(text) {
@@ -171,7 +169,7 @@ func (t *TLS) takeFirst(v value) {
 	}
 }
 
-// checkTLS reports what does not fit together about the protection of clients.
+// checkTLS validates the TLS options of clients.
 func (c *Config) checkTLS(add func(string, ...any)) {
 	switch {
 	case c.TLS == nil:

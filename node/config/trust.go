@@ -10,16 +10,16 @@ import (
 	"weir/node/auth"
 )
 
-// Trust says which operators sign accounts, and which accounts there are.
+// Trust configures the trusted operators and the account resolver.
 type Trust struct {
 	// Operators are JWTs of operators, or names of files that hold them.
 	Operators []string
 	// Keys are public keys of operators.
 	Keys []string
-	// Resolver says that accounts are those of Preload.
+	// Resolver reports that a resolver of any type is configured.
 	Resolver bool
-	// Dir is the directory in which accounts are kept that are pushed to the server; "" without one. AllowDelete lets operators delete
-	// some, Limit bounds how many there may be, 0 does not.
+	// Dir is the directory of a full or cache resolver. AllowDelete permits delete requests. Limit bounds the number of accounts; 0 means
+	// no limit.
 	Dir         string
 	AllowDelete bool
 	Limit       int
@@ -27,24 +27,23 @@ type Trust struct {
 	HardDelete bool
 	// TimeoutNanos bounds a lookup at other servers; 0 selects the default.
 	TimeoutNanos int64
-	// URL is where a web server has the accounts that are not known yet, "" without one, and TLS how it is asked; nil: as web servers are.
+	// URL is the address of a URL resolver. TLS configures its connections; nil uses the system's defaults.
 	URL string
 	TLS *TLS
-	// Cache says that Dir holds only the accounts whose users connect here, and TTLNanos after which time they are asked for again; 0:
-	// never.
+	// Cache selects the cache resolver, which fetches accounts on demand and again after TTLNanos; 0 means never again.
 	Cache    bool
 	TTLNanos int64
-	// IntervalNanos is how often servers of a cluster compare their accounts; 0 leaves it to the edge.
+	// IntervalNanos is how often servers synchronize their accounts; 0 selects the default.
 	IntervalNanos int64
 	// Preload are the JWTs of accounts in the order of the file.
 	Preload []string
-	// Sentinel is the JWT of a user that clients without one become; "" for none.
+	// Sentinel is the user JWT of clients that send none.
 	Sentinel string
-	// Pinned, when there are any, are the only accounts whose users may connect.
+	// Pinned restricts connections to these accounts, unless it is empty.
 	Pinned []string
 }
 
-// Enabled reports whether operators decide who may connect.
+// Enabled reports whether the server is in operator mode.
 func (t *Trust) Enabled() bool { return len(t.Operators) > 0 || len(t.Keys) > 0 }
 
 func (t *Trust) takeKeys(v value) {
@@ -56,7 +55,7 @@ func (t *Trust) takeKeys(v value) {
 	}
 }
 
-// takeResolver takes MEMORY, the address of a web server, or a block for accounts that are pushed to servers.
+// takeResolver reads MEMORY, URL(ADDRESS), or the block of a full or cache resolver.
 func (t *Trust) takeResolver(v value) {
 	text, ok := v.raw.(string)
 	switch {
@@ -69,7 +68,7 @@ func (t *Trust) takeResolver(v value) {
 	}
 }
 
-// takeURL takes URL(ADDRESS), with or without quotes around the address.
+// takeURL reads URL(ADDRESS), with or without quotes around the address.
 func (t *Trust) takeURL(v value, text string) {
 	inner, begins := "", len(text) > len("URL") && strings.EqualFold(text[:len("URL")], "URL")
 	if begins {
@@ -77,7 +76,7 @@ func (t *Trust) takeURL(v value, text string) {
 	}
 	u, err := url.Parse(inner)
 	if !begins || err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		// The text may hold a password.
+		// Do not quote the text: it may contain a password.
 		v.problem("resolver is none that weir knows: MEMORY, URL(http://HOST:PORT/PATH), { type: full } and { type: cache } are")
 		return
 	}
@@ -89,8 +88,8 @@ func (t *Trust) takeDirectory(v value) {
 	v.block([]field{
 		{"type", func(v value) { v.text(&kind) }},
 		{"dir", func(v value) { v.text(&t.Dir) }},
-		{"allow_delete", func(v value) { v.truth(&t.AllowDelete) }},
-		{"hard_delete", func(v value) { v.truth(&t.HardDelete) }},
+		{"allow_delete", func(v value) { v.boolean(&t.AllowDelete) }},
+		{"hard_delete", func(v value) { v.boolean(&t.HardDelete) }},
 		{"limit", func(v value) { v.integer(&t.Limit, 0, math.MaxInt32) }},
 		{"interval", func(v value) { v.duration(&t.IntervalNanos) }},
 		{"ttl", func(v value) { v.duration(&t.TTLNanos) }},
@@ -133,7 +132,7 @@ func (t *Trust) takePreload(v value) {
 	}
 }
 
-// checkTrust reports what does not fit together about operators.
+// checkTrust validates operator mode against the other options.
 func (c *Config) checkTrust(add func(string, ...any)) {
 	t := &c.Trust
 	for _, key := range t.Pinned {

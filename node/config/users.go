@@ -11,10 +11,10 @@ import (
 	"weir/node/auth"
 )
 
-// GlobalAccount is the account of all clients that are bound to no other.
+// GlobalAccount is the account of clients that belong to no other.
 const GlobalAccount = "$G"
 
-// connectionTypes are the ways to connect that a user can be restricted to.
+// connectionTypes are the valid values of allowed_connection_types.
 var connectionTypes = []string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS", "MQTT", "MQTT_WS", "IN_PROCESS"}
 
 func (c *Config) userOptions() []field {
@@ -26,7 +26,7 @@ func (c *Config) userOptions() []field {
 		{"system_account system", func(v value) { v.text(&c.SystemAccount) }},
 		{"no_system_account no_system no_sys_acc", func(v value) {
 			none := false
-			v.truth(&none)
+			v.boolean(&none)
 			if none {
 				c.SystemAccount = ""
 			}
@@ -107,10 +107,10 @@ func takeUsers(v value) []User {
 			item.problem("Duplicate user %q detected", u.Name)
 		}
 		if empty != nil {
-			if v.d.open == nil {
-				v.d.open = map[string]value{}
+			if v.d.emptyPasswords == nil {
+				v.d.emptyPasswords = map[string]value{}
 			}
-			v.d.open[u.Name] = *empty
+			v.d.emptyPasswords[u.Name] = *empty
 		}
 		users = append(users, u)
 	}
@@ -149,7 +149,7 @@ func takePermissions(v value) *Permissions {
 	return p
 }
 
-// takeRule reads what is allowed, as text or a list, or a block of what is allowed and denied.
+// takeRule reads a pattern or a list of patterns to allow, or a block with allow and deny.
 func takeRule(v value, queues bool) (r Rule) {
 	if _, block := v.raw.(map[string]any); !block {
 		r.Allow = takePatterns(v, queues)

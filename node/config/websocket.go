@@ -7,41 +7,40 @@ import (
 	"time"
 )
 
-// DefaultHandshakeTimeoutNanos is how long a client may take to ask for a WebSocket.
+// DefaultHandshakeTimeoutNanos is the default for WebSocket.HandshakeTimeoutNanos.
 const DefaultHandshakeTimeoutNanos = int64(2 * time.Second)
 
-// WebSocket is the websocket block: where clients connect that speak the protocol in the frames of WebSockets.
+// WebSocket is the websocket block.
 type WebSocket struct {
-	// Host and Port are where they connect; port 0: nowhere, -1 takes any free one. An empty host listens on all addresses.
+	// Host and Port are the address of the listener. Port 0 disables it and -1 picks a free port. An empty host listens on all addresses.
 	Host string
 	Port int
-	// Advertise is the address, host or host:port, that clients are told instead.
+	// Advertise is the host or host:port that INFO names in place of the listening address.
 	Advertise string
-	// NoTLS says that connections are not protected when there is no TLS.
+	// NoTLS permits a listener without TLS.
 	NoTLS bool
-	// TLS, when not nil, protects them.
+	// TLS enables TLS if it is not nil.
 	TLS *TLS
-	// SameOrigin refuses pages that come from another host, AllowedOrigins, when there are any, all pages but those from there.
+	// SameOrigin rejects requests whose Origin is another host. AllowedOrigins, unless empty, lists the only accepted origins.
 	SameOrigin     bool
 	AllowedOrigins []string
 	// Compression lets clients compress messages.
 	Compression bool
-	// HandshakeTimeoutNanos is how long a client may take to ask for the WebSocket.
+	// HandshakeTimeoutNanos bounds the HTTP upgrade.
 	HandshakeTimeoutNanos int64
-	// PingIntervalNanos is the time between pings; 0: as for other clients.
+	// PingIntervalNanos overrides Config.PingIntervalNanos unless it is 0.
 	PingIntervalNanos int64
-	// User and Password, or Token, are what clients have to know here, and NoAuthUser is who those without credentials become.
-	// One of them stands for everything of its kind elsewhere.
+	// User, Password, Token and NoAuthUser override the corresponding top-level options for WebSocket clients.
 	User, Password, Token, NoAuthUser string
-	// AuthTimeoutNanos is how long a client has to authenticate; 0: as long as others.
+	// AuthTimeoutNanos overrides Authorization.TimeoutNanos unless it is 0.
 	AuthTimeoutNanos int64
 	// JWTCookie, UserCookie, PasswordCookie and TokenCookie are the names of cookies that hold credentials.
 	JWTCookie, UserCookie, PasswordCookie, TokenCookie string
-	// Headers are sent with the answer to a client.
+	// Headers are added to the upgrade response.
 	Headers map[string]string
 }
 
-// Overrides reports whether the block says who may connect.
+// Overrides reports whether the block has its own authentication.
 func (w *WebSocket) Overrides() bool { return w.User != "" || w.Token != "" || w.NoAuthUser != "" }
 
 func (w *WebSocket) take(v value) {
@@ -50,11 +49,11 @@ func (w *WebSocket) take(v value) {
 		{"host net", func(v value) { v.text(&w.Host) }},
 		{"port", func(v value) { v.integer(&w.Port, -1, PortMax) }},
 		{"advertise", func(v value) { v.text(&w.Advertise) }},
-		{"no_tls", func(v value) { v.truth(&w.NoTLS) }},
+		{"no_tls", func(v value) { v.boolean(&w.NoTLS) }},
 		{"tls", func(v value) { w.TLS = takeWebTLS(v) }},
-		{"same_origin", func(v value) { v.truth(&w.SameOrigin) }},
+		{"same_origin", func(v value) { v.boolean(&w.SameOrigin) }},
 		{"allowed_origins allowed_origin allow_origins allow_origin origins origin", func(v value) { w.takeOrigins(v) }},
-		{"compress compression", func(v value) { v.truth(&w.Compression) }},
+		{"compress compression", func(v value) { v.boolean(&w.Compression) }},
 		{"handshake_timeout", func(v value) { v.seconds(&w.HandshakeTimeoutNanos) }},
 		{"ping_interval", func(v value) { v.duration(&w.PingIntervalNanos) }},
 		{"authorization authentication", func(v value) { w.takeAuthorization(v) }},
@@ -94,7 +93,7 @@ func (w *WebSocket) takeOrigins(v value) {
 	}
 }
 
-// ownHeaders are the headers of an answer that are not the operator's to set.
+// ownHeaders are the response headers that the configuration cannot set.
 var ownHeaders = []string{"host", "content-length", "connection", "upgrade", "nats-no-masking"}
 
 func (w *WebSocket) takeHeaders(v value) {
@@ -116,7 +115,7 @@ func (w *WebSocket) takeHeaders(v value) {
 	}
 }
 
-// checkWebSocket reports what does not fit together about WebSockets.
+// checkWebSocket validates the websocket block.
 func (c *Config) checkWebSocket(add func(string, ...any)) {
 	w := &c.WebSocket
 	if w.Port == 0 {

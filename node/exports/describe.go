@@ -43,7 +43,7 @@ func Describe(all []Account, name string) (d monitor.Sharing) {
 			Subject: jwt.Subject(i.Subject), Account: i.Account, Type: exportTypes[i.Kind], LocalSubject: jwt.RenamingSubject(i.Local()),
 		}}
 		if exporter := find(all, i.Account); exporter != nil {
-			shown.Latency = describeLatency(exporter.Offers(&i, name))
+			shown.Latency = describeLatency(exporter.ExportFor(&i, name))
 		}
 		d.Imports = append(d.Imports, shown)
 	}

@@ -186,7 +186,7 @@ func (a *Account) checkImport(at int, all []Account) error {
 	if _, err := subject.NewRenaming(i.Subject, i.Local()); err != nil {
 		return fmt.Errorf("%q can not be called %q here: %w", i.Subject, i.Local(), err)
 	}
-	if from.Offers(i, a.Name) == nil {
+	if from.ExportFor(i, a.Name) == nil {
 		return fmt.Errorf("%s %q of account %q: %w", i.Kind, i.Subject, i.Account, ErrNotExported)
 	}
 	same := func(o Import) bool {
@@ -198,9 +198,9 @@ func (a *Account) checkImport(at int, all []Account) error {
 	return nil
 }
 
-// Offers returns the export that authorizes an import by the account to, or nil. An export of exactly the imported subject overrides wider
+// ExportFor returns the export that authorizes an import by the account to, or nil. An export of exactly the imported subject overrides wider
 // ones.
-func (a *Account) Offers(i *Import, to string) *Export {
+func (a *Account) ExportFor(i *Import, to string) *Export {
 	exact := func(e Export) bool { return e.Kind == i.Kind && e.Subject == i.Subject }
 	if at := slices.IndexFunc(a.Exports, exact); at >= 0 {
 		if e := &a.Exports[at]; e.permits(i, to) {

@@ -13,9 +13,9 @@ import (
 	"weir/node/msgtrace"
 )
 
-// Signed converts the exports, imports and mappings of an account JWT. Activation tokens are verified against accounts, indexed by public
+// FromJWT converts the exports, imports and mappings of an account JWT. Activation tokens are verified against accounts, indexed by public
 // key, at the time wall in unix nanoseconds.
-func Signed(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
+func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
 	c := a.Claims
 	shared := Account{Name: c.Subject}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {

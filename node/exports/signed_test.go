@@ -57,12 +57,12 @@ func TestTokensActivateImports(t *testing.T) {
 		importer.Imports.Add(&jwt.Import{Subject: "private.x", LocalSubject: "x", Account: from, Type: jwt.Service, Token: c.token})
 		accounts := map[string]*auth.Account{from: {Claims: exporter}, to: {Claims: importer}}
 		wall := now.Add(time.Minute).UnixNano()
-		problems := Check([]Account{Signed(accounts[from], accounts, wall), Signed(accounts[to], accounts, wall)})
+		problems := Check([]Account{FromJWT(accounts[from], accounts, wall), FromJWT(accounts[to], accounts, wall)})
 		if len(problems) != 1-c.want {
 			t.Errorf("%s: %v", what, problems)
 		}
 	}
-	made := Signed(&auth.Account{Claims: exporter}, nil, 0).Exports[0]
+	made := FromJWT(&auth.Account{Claims: exporter}, nil, 0).Exports[0]
 	if made.Kind != Service || made.Responses != Streamed || made.ThresholdNanos != 1e9 || made.Accounts == nil {
 		t.Errorf("export: %+v", made)
 	}

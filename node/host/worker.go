@@ -44,7 +44,7 @@ type worker struct {
 	resting bool        // rest runs
 	endedAt time.Time   // when operations ended last
 	done    sync.WaitGroup
-	syncs   monitor.Times // how long those of the log took
+	syncs   monitor.Histogram // how long those of the log took
 
 	// Memory of whoever carries out operations.
 	completions []event.Completion

@@ -52,7 +52,7 @@ type AccountStats struct {
 	SlowConsumers    uint64    `json:"slow_consumers"`
 }
 
-// accVolume is the traffic of an account: all of it, and the parts that other kinds of connections have.
+// accVolume is the total traffic of an account, and its parts by kind of connection.
 type accVolume struct {
 	volume
 	Gateways volume `json:"gateways"`
@@ -95,10 +95,10 @@ func (r *request) accountz() (*accountz, error) {
 	return doc, nil
 }
 
-// accstatz counts the traffic of accounts: of those with connections, or of all.
+// accstatz reports the traffic of accounts with connections, or with unused=1 of all accounts.
 func (r *request) accstatz() (*accstatz, error) {
-	q := queryErr{query: r.query}
-	unused, asked := q.truth("unused"), r.query["acc"]
+	q := queryParser{query: r.query}
+	unused, asked := q.boolean("unused"), r.query["acc"]
 	if q.err != nil {
 		return nil, q.err
 	}

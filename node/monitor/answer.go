@@ -17,9 +17,9 @@ type Answer struct {
 	Status int
 	// ContentType is the value of that header.
 	ContentType string
-	// Body is the body; the caller owns it.
+	// Body belongs to the caller.
 	Body []byte
-	// Fault is the text of a panic that made this the answer, for the log; empty without one.
+	// Fault describes a recovered panic, for the log; empty if there was none.
 	Fault string
 }
 
@@ -34,26 +34,26 @@ const (
 
 // Source yields the state of the server for one request.
 type Source interface {
-	// Server is the server's own description.
+	// Server returns the description of the server.
 	Server() Server
-	// Snapshot is the state of the engine now, with the parts that are wanted.
+	// Snapshot returns the requested parts of the engine's current state.
 	Snapshot(Want) Snapshot
 }
 
-// request is one request on its way to an answer.
+// request is one monitoring request.
 type request struct {
 	query  url.Values
 	source Source
 }
 
-// Paths are what the monitoring port answers, below its base path.
+// Paths returns the monitoring endpoints, relative to the base path.
 func Paths() []string {
 	return []string{"/", "/varz", "/connz", "/subsz", "/subscriptionsz", "/jsz", "/healthz", "/routez", "/gatewayz",
 		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz"}
 }
 
-// Handle answers the request for a path with a query. Unknown paths get status 404. A panic on the way costs this answer only:
-// nothing here changes anything.
+// Handle serves one request. Unknown paths get status 404. A panic fails only this request, which is safe because monitoring changes no
+// state.
 func Handle(path string, query url.Values, source Source) (a Answer) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -64,7 +64,7 @@ func Handle(path string, query url.Values, source Source) (a Answer) {
 	return answer(path, query, source)
 }
 
-// answer is Handle without its guard.
+// answer is Handle without panic recovery.
 func answer(path string, query url.Values, source Source) Answer {
 	r := &request{query: query, source: source}
 	var body any
@@ -115,20 +115,20 @@ func text(status int, body string) Answer {
 	return Answer{Status: status, ContentType: "text/plain; charset=utf-8", Body: []byte(body)}
 }
 
-// queryErr keeps the first error of reading a query.
-type queryErr struct {
+// queryParser parses query parameters and keeps the first error.
+type queryParser struct {
 	query url.Values
 	err   error
 }
 
-func (q *queryErr) fail(kind, name string, err error) {
+func (q *queryParser) fail(kind, name string, err error) {
 	if q.err == nil {
 		//lint:ignore ST1005 The text is known to scripts.
 		q.err = fmt.Errorf("Error decoding %s for '%s': %w", kind, name, err)
 	}
 }
 
-func (q *queryErr) truth(name string) bool {
+func (q *queryParser) boolean(name string) bool {
 	value := q.query.Get(name)
 	if value == "" {
 		return false
@@ -140,7 +140,7 @@ func (q *queryErr) truth(name string) bool {
 	return on
 }
 
-func (q *queryErr) integer(name string) int {
+func (q *queryParser) integer(name string) int {
 	value := q.query.Get(name)
 	if value == "" {
 		return 0
@@ -152,7 +152,7 @@ func (q *queryErr) integer(name string) int {
 	return n
 }
 
-func (q *queryErr) unsigned(name string) uint64 {
+func (q *queryParser) unsigned(name string) uint64 {
 	value := q.query.Get(name)
 	if value == "" {
 		return 0
@@ -168,7 +168,7 @@ func (q *queryErr) unsigned(name string) uint64 {
 const pageDefault = 1024
 
 // page reads offset and limit.
-func (q *queryErr) page() (offset, limit int) {
+func (q *queryParser) page() (offset, limit int) {
 	offset, limit = max(q.integer("offset"), 0), q.integer("limit")
 	if limit <= 0 {
 		limit = pageDefault
@@ -176,8 +176,7 @@ func (q *queryErr) page() (offset, limit int) {
 	return offset, limit
 }
 
-// cut returns the page of a list. Offset and limit are those of page: not negative, and as large as the request says. So they
-// are never added.
+// cut returns one page of a list. Offset and limit are non-negative but come from the request, so their sum could overflow.
 func cut[T any](list []T, offset, limit int) []T {
 	list = list[min(offset, len(list)):]
 	return list[:min(limit, len(list))]
@@ -218,7 +217,7 @@ var errStopSort = errors.New("sort by stop only valid on closed connections")
 var errSubjectAlone = errors.New("filter by subject only valid with account filtering")
 var errReasonSort = errors.New("sort by reason only valid on closed connections")
 
-// root is a page with links, for a person.
+// root returns the HTML index of the endpoints.
 func (r *request) root() Answer {
 	server := r.source.Server()
 	var b strings.Builder

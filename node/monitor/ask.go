@@ -12,24 +12,24 @@ import (
 	"weir/spec/assert"
 )
 
-// Question is a request for what the monitoring port answers, made by a client on $SYS.
+// Question is a monitoring request that arrives on $SYS.
 type Question struct {
 	// What is one of Questions.
 	What string
-	// Body is JSON: filters that say which servers are meant, and what a query would say on the monitoring port.
+	// Body is a JSON object with server filters and the endpoint's options.
 	Body []byte
-	// Account, when it is not empty, is the only account that the answer is about.
+	// Account restricts the response to one account, unless it is empty.
 	Account string
 }
 
 // Reply is the answer to a Question: Data, or an error.
 type Reply struct {
-	// Data is a JSON document: null when the question could not be answered, nil when it could not even be read.
+	// Data is a JSON document: null if the request failed, nil if it could not be parsed.
 	Data []byte
-	// Code and Error are an error; Code is 0 without one.
+	// Code and Error describe a failure. Code is 0 on success.
 	Code  int
 	Error string
-	// Fault is the text of a panic that made this the reply, for the log; empty without one.
+	// Fault describes a recovered panic, for the log; empty if there was none.
 	Fault string
 }
 
@@ -39,18 +39,18 @@ const (
 	codeFailed  = 500
 )
 
-// paths are the documents that a Question may be about.
+// paths maps Question.What to the HTTP endpoint.
 var paths = map[string]string{
 	"VARZ": "/varz", "CONNZ": "/connz", "SUBSZ": "/subsz", "JSZ": "/jsz", "HEALTHZ": "/healthz", "ROUTEZ": "/routez",
 	"GATEWAYZ": "/gatewayz", "LEAFZ": "/leafz", "ACCOUNTZ": "/accountz", "STATZ": "/accstatz", "INFO": "/accountz", "STATSZ": "",
 	"RAFTZ": "/raftz", "IPQUEUESZ": "/ipqueuesz",
 }
 
-// Questions are the words of a Question, in order.
+// Questions returns the valid values of Question.What, sorted.
 func Questions() []string { return slices.Sorted(maps.Keys(paths)) }
 
-// Meant reports whether a request on $SYS is for this server, by the filters in its body.
-func Meant(body []byte, source Source) (bool, error) {
+// MatchesFilters reports whether a request on $SYS is for this server, by the filters in its body.
+func MatchesFilters(body []byte, source Source) (bool, error) {
 	var f filters
 	if len(body) > 0 {
 		if err := json.Unmarshal(body, &f); err != nil {
@@ -60,7 +60,7 @@ func Meant(body []byte, source Source) (bool, error) {
 	return f.match(source), nil
 }
 
-// filters say which servers a question is meant for. All of those that are set have to match.
+// filters selects the servers that respond. All fields that are set must match.
 type filters struct {
 	Name    string   `json:"server_name"`
 	Cluster string   `json:"cluster"`
@@ -70,7 +70,7 @@ type filters struct {
 	Domain  string   `json:"domain"`
 }
 
-// match reports whether this server is meant.
+// match reports whether the filters select this server.
 func (f *filters) match(source Source) bool {
 	s := source.Server()
 	matches := func(have, want string) bool {
@@ -92,7 +92,7 @@ func (f *filters) match(source Source) bool {
 	return matches(s.Name, f.Name) && matches(s.Host, f.Host) && matches(cluster, f.Cluster) && (f.Domain == "" || f.Domain == domain)
 }
 
-// Ask answers a question; false says that it is meant for other servers. A panic on the way costs this answer only.
+// Ask serves a request on $SYS. It returns false if this server must not respond. A panic fails only this request.
 func Ask(q Question, source Source) (r Reply, meant bool) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -103,7 +103,7 @@ func Ask(q Question, source Source) (r Reply, meant bool) {
 	return ask(q, source)
 }
 
-// ask is Ask without its guard.
+// ask is Ask without panic recovery.
 func ask(q Question, source Source) (Reply, bool) {
 	query, meant, err := q.query(source)
 	switch {
@@ -123,18 +123,18 @@ func ask(q Question, source Source) (Reply, bool) {
 		return Reply{Data: withStatus(a)}, true
 	}
 	if a.Status != statusOK {
-		if q.What == "RAFTZ" { // as the reference server says that it has no such group
+		if q.What == "RAFTZ" { // nats-server reports an unknown group this way
 			return Reply{Data: []byte("{}")}, true
 		}
 		if string(a.Body) == errNotLeader.Error() {
-			return Reply{}, false // the one that leads answers
+			return Reply{}, false // only the leader responds
 		}
 		return failed(string(a.Body)), true
 	}
 	return q.part(a.Body, source), true
 }
 
-// part is the document, or the part of it that is about the one account that was asked for.
+// part extracts the requested account from a JSZ or INFO document, and returns other documents whole.
 func (q *Question) part(body []byte, source Source) Reply {
 	var doc struct {
 		JetStream []json.RawMessage `json:"account_details"`
@@ -159,7 +159,7 @@ func (q *Question) part(body []byte, source Source) Reply {
 
 func failed(text string) Reply { return Reply{Data: []byte("null"), Code: codeFailed, Error: text} }
 
-// query reads the body as filters and as the query that it stands for.
+// query converts the body to HTTP query parameters, and evaluates its filters.
 func (q *Question) query(source Source) (query url.Values, meant bool, err error) {
 	query = url.Values{}
 	var f filters
@@ -185,7 +185,7 @@ func (q *Question) query(source Source) (query url.Values, meant bool, err error
 	return query, f.match(source), nil
 }
 
-// texts are the values of a member as a query has them.
+// texts converts a JSON value to query parameter values.
 func texts(value any) []string {
 	switch v := value.(type) {
 	case string:
@@ -206,7 +206,7 @@ func texts(value any) []string {
 	return nil
 }
 
-// translate adds a member of the body to the query, under the name that it has there.
+// translate adds a member of the body to the query, under its HTTP parameter name.
 func (q *Question) translate(query url.Values, name, text string) {
 	switch name {
 	case "account", "accounts":

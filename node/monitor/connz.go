@@ -79,7 +79,7 @@ const (
 	stateClosed
 )
 
-// connzQuery is what a request for connections asks for.
+// connzQuery holds the parameters of /connz.
 type connzQuery struct {
 	sort          string
 	auth          bool
@@ -92,15 +92,15 @@ type connzQuery struct {
 }
 
 func (r *request) connzQuery() (connzQuery, error) {
-	q := queryErr{query: r.query}
+	q := queryParser{query: r.query}
 	c := connzQuery{
-		sort: r.query.Get("sort"), auth: q.truth("auth"), cid: q.unsigned("cid"),
+		sort: r.query.Get("sort"), auth: q.boolean("auth"), cid: q.unsigned("cid"),
 		user: r.query.Get("user"), account: r.query.Get("acc"), mqtt: r.query.Get("mqtt_client"),
 	}
 	if subs := r.query.Get("subs"); strings.EqualFold(subs, "detail") {
 		c.details = true
 	} else {
-		c.list = q.truth("subs")
+		c.list = q.boolean("subs")
 	}
 	c.offset, c.limit = q.page()
 	if q.err != nil {
@@ -132,11 +132,10 @@ func (r *request) connzQuery() (connzQuery, error) {
 	return c, nil
 }
 
-// sortByReason is the sorting option for which connections are compared by a text.
+// sortByReason is the only sort option that compares strings.
 const sortByReason = "reason"
 
-// sortKeys are the sorting options, and the numbers by which connections are sorted, ascending. Those with equal numbers are in the
-// order of their ids.
+// sortKeys maps each sort option to its ascending key. Ties are ordered by connection id.
 var sortKeys = map[string]func(c *Connection, now int64) int64{
 	"cid":        nil,
 	"start":      nil,
@@ -154,7 +153,7 @@ var sortKeys = map[string]func(c *Connection, now int64) int64{
 	"rtt":        func(c *Connection, _ int64) int64 { return -c.RTTNanos },
 }
 
-// age is how long a connection lasted, or lasts.
+// age returns the duration of the connection.
 func (c *Connection) age(now int64) int64 {
 	if c.StopNanos != 0 {
 		return c.StopNanos - c.StartNanos
@@ -231,7 +230,7 @@ func (q *connzQuery) describe(c *Connection, now int64) connInfo {
 	return info
 }
 
-// detail describes a subscription. That of a closed connection names its account.
+// detail describes a subscription, with its account if the connection is closed.
 func (c *Connection) detail(i int) subDetail {
 	s := &c.List[i]
 	d := subDetail{Subject: s.Subject, Queue: s.Queue, SID: s.SID, Msgs: s.Msgs, Max: s.Max, CID: c.ID}
@@ -241,7 +240,7 @@ func (c *Connection) detail(i int) subDetail {
 	return d
 }
 
-// tag is the account's name for people.
+// tag returns the account's display name.
 func (c *Connection) tag() string {
 	if c.AccountTag != "" {
 		return c.AccountTag
@@ -281,8 +280,8 @@ type subsz struct {
 
 // subsz lists subscriptions of clients. The fan-out of cached results is not kept, so it is always 0.
 func (r *request) subsz() (*subsz, error) {
-	q := queryErr{query: r.query}
-	list := q.truth("subs")
+	q := queryParser{query: r.query}
+	list := q.boolean("subs")
 	offset, limit := q.page()
 	account, test := r.query.Get("acc"), r.query.Get("test")
 	if q.err != nil {

@@ -32,7 +32,7 @@ const (
 	healthConsumer   = "CONSUMER"
 )
 
-// healthQuery is what a probe asks for.
+// healthQuery holds the parameters of /healthz.
 type healthQuery struct {
 	account, stream, consumer string
 	details                   bool
@@ -40,14 +40,14 @@ type healthQuery struct {
 	metaOnly                  bool
 }
 
-// healthz answers a probe: parameters first, then whether persistence is ready, then what was asked for by name.
+// healthz validates the parameters, checks that JetStream is ready, and then checks the named account, stream or consumer.
 func (r *request) healthz() Answer {
-	q := queryErr{query: r.query}
+	q := queryParser{query: r.query}
 	h := healthQuery{account: r.query.Get("account"), stream: r.query.Get("stream"), consumer: r.query.Get("consumer")}
-	h.details, h.serverOnly = q.truth("details"), q.truth("js-server-only")
-	h.enabledOnly = q.truth("js-enabled-only")
-	h.enabledOnly = q.truth("js-enabled") || h.enabledOnly
-	h.metaOnly = q.truth("js-meta-only")
+	h.details, h.serverOnly = q.boolean("details"), q.boolean("js-server-only")
+	h.enabledOnly = q.boolean("js-enabled-only")
+	h.enabledOnly = q.boolean("js-enabled") || h.enabledOnly
+	h.metaOnly = q.boolean("js-meta-only")
 	if q.err != nil {
 		return text(statusBadRequest, q.err.Error())
 	}
@@ -58,7 +58,7 @@ func (r *request) healthz() Answer {
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
 	case !h.serverOnly:
-		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, Unwell: h.account == ""})
+		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
 		if snapshot.JetStream != nil && !h.enabledOnly {
 			doc.check(&snapshot, &h)
 		}
@@ -66,7 +66,7 @@ func (r *request) healthz() Answer {
 	return doc.answer(h.details)
 }
 
-// check looks for what is not served, or not served as the rest of the cluster does.
+// check reports streams that are unavailable or behind the rest of the cluster.
 func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	j := s.JetStream
 	switch {
@@ -92,7 +92,7 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	}
 }
 
-// checkMeta looks at the group of the catalog.
+// checkMeta checks the catalog's Raft group.
 func (d *healthz) checkMeta(m *MetaGroup) bool {
 	reason := ""
 	switch {
@@ -130,7 +130,7 @@ func (d *healthz) checkStream(account string, s *Stream) {
 	d.fail(statusUnavailable, healthError{Type: healthStream, Account: account, Stream: s.Info.Config.Name, Error: text})
 }
 
-// checkNamed looks at one account, stream or consumer.
+// checkNamed checks one account, stream or consumer.
 func (d *healthz) checkNamed(j *JetStream, q *healthQuery) {
 	var account *Account
 	for i := range j.Accounts {
@@ -176,7 +176,7 @@ func (s *Stream) has(consumer string) bool {
 	return false
 }
 
-// fail notes an error; the first one decides about the status.
+// fail records an error. The first one determines the HTTP status.
 func (d *healthz) fail(code int, e healthError) {
 	if len(d.Errors) == 0 {
 		d.code = code
@@ -184,7 +184,7 @@ func (d *healthz) fail(code int, e healthError) {
 	d.Errors = append(d.Errors, e)
 }
 
-// answer writes the compact document. Without details the first error stands for all.
+// answer encodes the result. Without details it reports only the first error.
 func (d *healthz) answer(details bool) Answer {
 	if len(d.Errors) > 0 {
 		d.Status = "unavailable"

@@ -39,7 +39,7 @@ type streamDetail struct {
 	Config    *jsapi.StreamConfig  `json:"config,omitempty"`
 	State     jsapi.StreamState    `json:"state"`
 	Consumers []jsapi.ConsumerInfo `json:"consumer_detail,omitempty"`
-	// Mirror and Sources say how far the stream is with what it copies.
+	// Mirror and Sources report the progress of copying.
 	Mirror    *jsapi.StreamSourceInfo   `json:"mirror,omitempty"`
 	Sources   []*jsapi.StreamSourceInfo `json:"sources,omitempty"`
 	RaftGroup string                    `json:"stream_raft_group,omitempty"`
@@ -51,7 +51,7 @@ type consumerGroup struct {
 	RaftGroup string `json:"raft_group"`
 }
 
-// jszQuery is what a request for streams asks for.
+// jszQuery holds the parameters of /jsz.
 type jszQuery struct {
 	account                              string
 	accounts, streams, consumers, config bool
@@ -60,12 +60,12 @@ type jszQuery struct {
 }
 
 func (r *request) jszQuery() (jszQuery, error) {
-	q := queryErr{query: r.query}
+	q := queryParser{query: r.query}
 	j := jszQuery{account: r.query.Get("acc")}
-	j.accounts, j.streams, j.consumers = q.truth("accounts"), q.truth("streams"), q.truth("consumers")
-	j.config, j.raft = q.truth("config"), q.truth("raft")
-	q.truth("direct-consumers") // there are none
-	j.leaderOnly, j.ledOnly = q.truth("leader-only"), q.truth("stream-leader-only")
+	j.accounts, j.streams, j.consumers = q.boolean("accounts"), q.boolean("streams"), q.boolean("consumers")
+	j.config, j.raft = q.boolean("config"), q.boolean("raft")
+	q.boolean("direct-consumers") // there are none
+	j.leaderOnly, j.ledOnly = q.boolean("leader-only"), q.boolean("stream-leader-only")
 	j.offset, j.limit = q.page()
 	j.streams = j.streams || j.consumers
 	j.accounts = j.accounts || j.streams && j.account == ""

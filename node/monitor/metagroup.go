@@ -6,21 +6,21 @@ import (
 	"weir/model/jsapi"
 )
 
-// Cluster is what a server knows of the cluster that it is a part of.
+// Cluster is a server's view of its cluster.
 type Cluster struct {
-	// Name is its name.
+	// Name is the cluster name.
 	Name string
-	// ActiveServers are the servers that can be reached, this one included.
+	// ActiveServers counts the reachable servers, including this one.
 	ActiveServers int
 	// Peers describes the sessions with the other servers, by server name.
 	Peers map[string]Peer
-	// ClientURLs are where clients reach the servers of the cluster, as they are told.
+	// ClientURLs are the client addresses that the cluster advertises.
 	ClientURLs []string
-	// WebURLs are where they reach them by WebSocket.
+	// WebURLs are the advertised WebSocket addresses.
 	WebURLs []string
-	// Clock says how the clock of this server differs from those of the majority, "" when it does not.
+	// Clock describes how this server's clock deviates from the majority; "" if it does not.
 	Clock string
-	// Meta is the group of the catalog; nil on a server without persistence.
+	// Meta is the catalog's Raft group; nil without JetStream.
 	Meta *MetaGroup
 }
 
@@ -28,27 +28,26 @@ type Cluster struct {
 type MetaGroup struct {
 	// Leader is the name of the server that leads it, Peer its short id; "" when none is known.
 	Leader, Peer string
-	// Leading says that this server does.
+	// Leading reports that this server is the leader.
 	Leading bool
 	// Replicas are the other members.
 	Replicas []*jsapi.PeerInfo
-	// Size is the number of its voters, Quorum how many of them decide.
+	// Size is the number of voters, and Quorum a majority of them.
 	Size, Quorum int
 	// Pending counts entries that are committed and not yet applied here.
 	Pending uint64
-	// UnsavedEntries and UnsavedBytes are those of the log that the next checkpoint covers, SavedNanos is when the last
-	// one was made, SaveNanos how long it took.
+	// UnsavedEntries and UnsavedBytes measure the log since the last checkpoint, which was written at SavedNanos and took SaveNanos.
 	UnsavedEntries, UnsavedBytes uint64
 	SavedNanos, SaveNanos        int64
-	// Behind is why this server's catalog is not what the leader's is, "" when it is.
+	// Behind explains why this replica is not current; "" if it is.
 	Behind string
-	// Unsaved is why it can not be written other than to the log, "" when all is well.
+	// Unsaved explains why checkpoints fail; "" if they succeed.
 	Unsaved string
-	// Removed says that this server belongs to the cluster no longer.
+	// Removed reports that this server has been removed from the cluster.
 	Removed bool
 }
 
-// metaCluster is the group of the catalog in documents.
+// metaCluster is the JSON form of MetaGroup.
 type metaCluster struct {
 	Name            string            `json:"name,omitempty"`
 	Leader          string            `json:"leader,omitempty"`
@@ -81,12 +80,12 @@ func (s *Snapshot) meta() *metaCluster {
 	}
 }
 
-// leads reports whether the server leads the catalog; one on its own does.
+// leads reports whether the server leads the catalog. A standalone server always does.
 func (s *Snapshot) leads() bool {
 	return s.Cluster == nil || s.Cluster.Meta != nil && s.Cluster.Meta.Leading
 }
 
-// activeServers is how many servers answer a question to all of them.
+// activeServers returns the number of servers that respond to a PING request.
 func (s *Snapshot) activeServers() int {
 	if s.Cluster == nil {
 		return 1
@@ -94,7 +93,7 @@ func (s *Snapshot) activeServers() int {
 	return s.Cluster.ActiveServers
 }
 
-// webURLs are those for WebSockets.
+// webURLs returns the advertised WebSocket addresses.
 func (s *Snapshot) webURLs() []string {
 	if s.Cluster == nil {
 		return nil
@@ -102,7 +101,7 @@ func (s *Snapshot) webURLs() []string {
 	return s.Cluster.WebURLs
 }
 
-// connectURLs are the addresses that clients are told.
+// connectURLs returns the advertised client addresses.
 func (s *Snapshot) connectURLs() []string {
 	if s.Cluster == nil {
 		return nil

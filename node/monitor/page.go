@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// Bounds of what one answer describes. A request that sets a higher limit gets a page of this length.
+// The maximum page sizes. A higher limit in a request is reduced to them.
 const (
 	// ConnectionsMax bounds the connections.
 	ConnectionsMax = 8192
-	// SubscriptionsMax bounds the subscriptions: of the list of them, or of all connections in an answer together.
+	// SubscriptionsMax bounds the subscriptions in one response, across all of its connections.
 	SubscriptionsMax = 16384
 )
 
-// Selection is the page of connections that an answer shows. There may be very many, so that the source describes only those on the
-// page: it shows each to Consider, in any order, and describes those that Chosen names.
+// Selection filters, sorts and pages connections, so that only one page has to be described in full. The source passes every connection to
+// Consider, in any order, and then describes those that Chosen returns.
 type Selection struct {
-	// Account and User are whose connections are shown; empty: all. ID is the only one that is shown; 0: all.
+	// Account, User and ID filter the connections. Zero values match all.
 	Account, User string
 	ID            uint64
-	// Subject leaves only open connections with a subscription that overlaps with it; "": all.
+	// Subject, unless empty, selects open connections with an overlapping subscription.
 	Subject string
-	// Nothing says that none is shown, but counted.
+	// Nothing counts the connections without selecting any.
 	Nothing bool
 	// Offset and Limit are the page, not negative.
 	Offset, Limit int
@@ -37,7 +37,7 @@ type Selection struct {
 
 // Candidate is a connection that may be on the page.
 type Candidate struct {
-	// ID is the id of the connection, At what the source gave to Consider.
+	// ID is the connection's id, and At the value passed to Consider.
 	ID uint64
 	At int
 
@@ -45,11 +45,11 @@ type Candidate struct {
 	text   string
 }
 
-// Begin takes the time by which ages are computed, in unix nanoseconds.
+// Begin sets the current time, in unix nanoseconds.
 func (s *Selection) Begin(now int64) { s.now = now }
 
-// Consider takes a connection of which the source fills in what it is sorted and selected by: ID, Account, User, Reason, Subscriptions,
-// and the times, bytes and messages.
+// Consider offers a connection. Only the fields for filtering and sorting have to be set: ID, Account, User, Reason, Subscriptions, the
+// times and the counters.
 func (s *Selection) Consider(c *Connection, at int) {
 	if s.Account != "" && s.Account != c.Account {
 		return
@@ -75,10 +75,10 @@ func (s *Selection) Chosen() []Candidate {
 	})
 }
 
-// SubscriptionPage is the page of subscriptions that an answer lists, in the order of the connections and of their lists. The source
-// describes the connections of those on the page, each with the part of its list that is on it.
+// SubscriptionPage selects a page of subscriptions, ordered by connection. The source returns their connections, each with only its
+// subscriptions on the page.
 type SubscriptionPage struct {
-	// Account is whose subscriptions are listed; empty: all. Test is a subject that they match; empty: any.
+	// Account and Test filter by account and by a matching subject. Empty values match all.
 	Account, Test string
 	// Offset and Limit are the page, not negative.
 	Offset, Limit int
@@ -86,8 +86,7 @@ type SubscriptionPage struct {
 	Total int
 }
 
-// Page returns the page of a list that sorting it by a total order would give, in time that grows with the list and not with its
-// logarithm. It reorders the list.
+// Page returns one page of a list under a total order. It uses quickselect instead of sorting the whole list, and reorders the list.
 func Page[T any](list []T, offset, limit int, compare func(a, b T) int) []T {
 	from := min(offset, len(list))
 	to := from + min(limit, len(list)-from)
@@ -96,18 +95,17 @@ func Page[T any](list []T, offset, limit int, compare func(a, b T) int) []T {
 	return list[from:to]
 }
 
-// order puts a part of a list in order.
+// order sorts one range of a list.
 type order[T any] struct {
 	compare func(a, b T) int
-	// patience is how often the list may still be divided before it is sorted: clients have a say in the order of their connections,
-	// and could make each division a bad one.
+	// patience is the number of partitions left before falling back to a sort. Clients influence the order and could force bad pivots.
 	patience int
 }
 
-// sortedWhole is the length up to which a list is sorted rather than divided.
+// sortedWhole is the length up to which a list is sorted instead of partitioned.
 const sortedWhole = 32
 
-// arrange moves the elements into [from, to) that are there in the sorted list, in order.
+// arrange makes the range [from, to) equal to that of the sorted list.
 func (o *order[T]) arrange(list []T, from, to int) {
 	for from < to {
 		if len(list) <= sortedWhole || to-from > len(list)/2 || o.patience == 0 {
@@ -128,7 +126,7 @@ func (o *order[T]) arrange(list []T, from, to int) {
 	}
 }
 
-// divide moves the elements to the front for which first is true, and returns how many they are.
+// divide moves the elements for which first is true to the front, and returns their number.
 func divide[T any](list []T, first func(T) bool) (n int) {
 	for i, e := range list {
 		if first(e) {

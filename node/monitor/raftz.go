@@ -9,7 +9,7 @@ import (
 
 // RaftGroup is a Raft group as its member on this server sees it.
 type RaftGroup struct {
-	// Account is whose stream it replicates, or the system account for the catalog. Name is the group's name.
+	// Account owns the stream; it is the system account for the catalog. Name is the group's name.
 	Account, Name string
 	// ID is the short id of this server, Leader that of the server that leads, "" when none is known.
 	ID, Leader string
@@ -17,13 +17,13 @@ type RaftGroup struct {
 	LeaderSince int64
 	// State is the role of this server.
 	State RaftState
-	// Voters is the number of members that decide.
+	// Voters is the number of voting members.
 	Voters int
 	// Committed, Applied and Last are indexes of the log, Term is the current term.
 	Committed, Applied, Last, Term uint64
 	// Unsaved is the size of the entries since the last checkpoint, in bytes.
 	Unsaved uint64
-	// Learning says that this server's replica is being filled.
+	// Learning reports that this replica is still catching up.
 	Learning bool
 	// Failure is why the replica is stopped, "" when it runs.
 	Failure string
@@ -35,7 +35,7 @@ type RaftGroup struct {
 type RaftPeer struct {
 	// ID is the short id of its server, Name the name.
 	ID, Name string
-	// Replicated is the newest entry that it is known to have; known to the leader only, otherwise 0.
+	// Replicated is the member's match index on the leader, and 0 elsewhere.
 	Replicated uint64
 	// SeenNanos is how long ago this server heard from it; 0 when it never did.
 	SeenNanos int64
@@ -44,7 +44,7 @@ type RaftPeer struct {
 // RaftState is the role of a member.
 type RaftState string
 
-// The closed set of roles, in the words of the reference server.
+// The roles, named as in nats-server.
 const (
 	RaftLeader    RaftState = "LEADER"
 	RaftFollower  RaftState = "FOLLOWER"
@@ -89,8 +89,8 @@ type raftPeer struct {
 	Seen       string `json:"last_seen,omitempty"`
 }
 
-// raftz describes the Raft groups of an account by their names: without one the catalog's, which belongs to the system account.
-// When there are none it says why.
+// raftz describes the Raft groups of an account by name; the default is the system account with the catalog. If there are none, it returns
+// the reason.
 func (r *request) raftz() (groups map[string]map[string]raftGroup, refused string) {
 	system := r.source.Server().SystemAccount
 	account, only := r.query.Get("acc"), r.query.Get("group")
@@ -138,10 +138,10 @@ type queueLength struct {
 	InProgress int `json:"in_progress,omitempty"`
 }
 
-// ipqueuesz describes the queues by their names: those that are not empty, or with all every one.
+// ipqueuesz describes the non-empty queues by name, or with all=1 every queue.
 func (r *request) ipqueuesz() (map[string]queueLength, error) {
-	q := queryErr{query: r.query}
-	all, part := q.truth("all"), r.query.Get("queues")
+	q := queryParser{query: r.query}
+	all, part := q.boolean("all"), r.query.Get("queues")
 	queues := map[string]queueLength{}
 	for _, queue := range r.source.Snapshot(Want{}).Queues {
 		if (all || queue.Pending > 0 || queue.InProgress > 0) && strings.Contains(queue.Name, part) {

@@ -12,14 +12,14 @@ type Route struct {
 	// ID is the number of the connection; RemoteID and RemoteName are those of the other server.
 	ID                   uint64
 	RemoteID, RemoteName string
-	// IP and Port are the other side.
+	// IP and Port are the remote address.
 	IP   string
 	Port int
-	// Solicited says that this server dialed, Configured that it did so because of its configuration.
+	// Solicited reports that this server dialed, and Configured that the route is in its configuration.
 	Solicited, Configured bool
-	// StartNanos is when the connection began, LastNanos when something came.
+	// StartNanos is the time of connection, and LastNanos that of the last input.
 	StartNanos, LastNanos int64
-	// What went through since.
+	// The traffic since StartNanos.
 	InMsgs, OutMsgs, InBytes, OutBytes int64
 	// Pending is how many bytes wait to be written.
 	Pending int
@@ -33,17 +33,17 @@ type Peer struct {
 	Subscriptions int
 }
 
-// ClusterOptions is what the configuration says of the cluster; its zero value: nothing.
+// ClusterOptions describes the cluster block. It is zero for a standalone server.
 type ClusterOptions struct {
-	// Name is its name, Host and Port are where other servers connect, URLs the servers that this one connects to.
+	// Name is the cluster name, Host and Port the route listener, and URLs the configured routes.
 	Name, Host string
 	Port       int
 	URLs       []string
 	// AuthTimeoutNanos and TLSTimeoutNanos bound handshakes.
 	AuthTimeoutNanos, TLSTimeoutNanos int64
-	// TLS says that connections are protected and both sides prove themselves.
+	// TLS reports that routes use mutual TLS.
 	TLS bool
-	// WriteDeadlineNanos bounds a write; 0 when it is that for clients.
+	// WriteDeadlineNanos bounds a write; 0 means the deadline of clients.
 	WriteDeadlineNanos int64
 }
 
@@ -127,7 +127,7 @@ func (c *ClusterOptions) varz() varzCluster {
 	}
 }
 
-// routeStat is a connection with another server in the description of a server.
+// routeStat describes a route in STATSZ.
 type routeStat struct {
 	ID       uint64 `json:"rid"`
 	Name     string `json:"name,omitempty"`
@@ -148,7 +148,7 @@ func (s *Server) routeStats() []routeStat {
 	return list
 }
 
-// remotes counts the servers that there are connections with.
+// remotes counts the distinct servers with a route.
 func (s *Server) remotes() int {
 	names := map[string]bool{}
 	for i := range s.Routes {

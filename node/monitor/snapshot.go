@@ -1,8 +1,8 @@
-// Package monitor turns a snapshot of a server into the answers of its monitoring port: the paths, queries, JSON
-// documents and error texts that dashboards and health probes of the reference server know.
+// Package monitor renders a snapshot of a server as monitoring responses, with the paths, parameters, JSON documents and error texts of
+// nats-server.
 //
-// It promises that equal snapshots give equal bytes. It is pure: the edge serves HTTP, takes the snapshot and counts
-// requests; this package neither listens nor looks at a running engine.
+// Equal snapshots give equal bytes. The package does no I/O and never touches a running engine: the caller serves HTTP and takes the
+// snapshots.
 package monitor
 
 import (
@@ -12,7 +12,7 @@ import (
 	"weir/node/auth"
 )
 
-// Want says which parts of a snapshot a request needs, so that nobody collects what is not shown.
+// Want selects the parts of a snapshot to collect.
 type Want struct {
 	// Connections and Closed ask for open and for remembered closed connections.
 	Connections, Closed bool
@@ -20,27 +20,26 @@ type Want struct {
 	Links bool
 	// Subscriptions asks for the subscriptions of each connection.
 	Subscriptions bool
-	// Select, when it is not nil, chooses among the open and the closed connections. Snapshot.Connections are those on its page then,
-	// in their order, with SubscriptionsMax subscriptions at most.
+	// Select, if not nil, restricts Snapshot.Connections to one sorted page of open and closed connections, with at most SubscriptionsMax
+	// subscriptions.
 	Select *Selection
-	// ClosedMax bounds how many of the connections that were closed last are there; 0: as many as are remembered.
+	// ClosedMax limits the closed connections to the most recent ones; 0 returns all that are remembered.
 	ClosedMax int
-	// List, when it is not nil, asks for a page of subscriptions. Snapshot.Connections are those that have them then.
+	// List, if not nil, restricts Snapshot.Connections to the owners of one page of subscriptions.
 	List *SubscriptionPage
-	// Usage asks for what the streams hold, together and of each account. Without it JetStream has only what costs nothing.
+	// Usage asks for the storage in use, in total and per account. Without it, JetStream has only its cheap fields.
 	Usage bool
 	// Streams and Consumers ask for a list of each account's streams, and of each stream's consumers. They imply Usage.
 	Streams, Consumers bool
-	// Account is the only one whose streams are listed; empty: all.
+	// Account restricts the list of streams to one account, unless it is empty.
 	Account string
-	// Unwell leaves out the streams with which all is well.
-	Unwell bool
+	// UnhealthyOnly omits healthy streams.
+	UnhealthyOnly bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
 }
 
-// Server is what is fixed while a server runs, and what only the edge knows. Times are unix nanoseconds or durations in
-// nanoseconds, sizes are bytes.
+// Server describes the configuration and the process. Times and durations are in nanoseconds, sizes in bytes.
 type Server struct {
 	// ID, Name and Version are those of INFO; GoVersion and GitCommit describe the build.
 	ID, Name, Version, GoVersion, GitCommit string
@@ -49,10 +48,10 @@ type Server struct {
 	Port int
 	// HTTP describes the monitoring listener.
 	HTTP HTTP
-	// AuthRequired says that clients need credentials.
+	// AuthRequired reports that clients need credentials.
 	AuthRequired bool
-	// TLSRequired says that clients have to begin TLS, TLSVerify that they have to show a certificate. TLSTimeoutNanos
-	// bounds a handshake, and CertificateEndNanos is when the server's own certificate expires, 0 without one.
+	// TLSRequired and TLSVerify report that clients need TLS and a certificate. TLSTimeoutNanos bounds a handshake. CertificateEndNanos is
+	// the expiry of the server's certificate, or 0.
 	TLSRequired, TLSVerify               bool
 	TLSTimeoutNanos, CertificateEndNanos int64
 	// The limits of the server, as in package config.
@@ -75,10 +74,10 @@ type Server struct {
 	MemoryBytes     int64
 	Cores, MaxProcs int
 	CPU             float64
-	// Cluster is what the configuration says of the cluster, Routes are the connections with its other servers.
+	// Cluster describes the cluster block, and Routes the open routes.
 	Cluster ClusterOptions
 	Routes  []Route
-	// WebSocket is what the configuration says of WebSockets.
+	// WebSocket describes the websocket block.
 	WebSocket WebSocket
 	// Leaf is the configuration of leaf nodes.
 	Leaf LeafOptions
@@ -94,7 +93,7 @@ type HTTP struct {
 	Port, TLSPort int
 }
 
-// WebSocket is what varz shows of the configuration of WebSockets. Its zero value means that there are none.
+// WebSocket is the websocket block as /varz shows it. It is zero without a listener.
 type WebSocket struct {
 	Host             string      `json:"host,omitempty"`
 	Port             int         `json:"port,omitempty"`
@@ -115,7 +114,7 @@ type WebSocket struct {
 type Snapshot struct {
 	// NowNanos is the moment in unix nanoseconds.
 	NowNanos int64
-	// Traffic is what went through.
+	// Traffic holds the server's counters.
 	Traffic Traffic
 	// Subscriptions describes the interest of all accounts.
 	Subscriptions Interest
@@ -126,29 +125,29 @@ type Snapshot struct {
 	Closed      []Connection
 	// Tenants are the accounts in the order of their names.
 	Tenants []Tenant
-	// JetStream is nil when persistence is off.
+	// JetStream is nil if JetStream is disabled.
 	JetStream *JetStream
-	// Cluster is nil for a server on its own.
+	// Cluster is nil for a standalone server.
 	Cluster *Cluster
 	// Raft are the Raft groups that were asked for, in no order.
 	Raft []RaftGroup
 	// Queues are the queues of the server.
 	Queues []Queue
-	// Commits is how long it took from the proposal of an entry until a majority had synced it and it was applied, in the groups
-	// that this server leads. Syncs is how long it took to write and sync the log.
-	Commits, Syncs Times
+	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
+	// the log.
+	Commits, Syncs Histogram
 }
 
-// Tenant is one account and what its clients do.
+// Tenant holds the connection and traffic counters of one account.
 type Tenant struct {
-	// Name is the name; JetStream says whether it has persistence.
+	// Name is the account's name. JetStream reports whether JetStream is enabled for it.
 	Name      string
 	JetStream bool
-	// Connections, Leafs and Subscriptions are how many clients, links to leaf nodes or hubs, and subscriptions there are.
+	// Connections, Leafs and Subscriptions count clients, leaf node connections and subscriptions.
 	Connections, Leafs, Subscriptions int
-	// What came from the clients of the account and went to them.
+	// The traffic from and to the account's clients.
 	InMsgs, InBytes, OutMsgs, OutBytes uint64
-	// SlowConsumers counts clients that were closed because they were.
+	// SlowConsumers counts the clients that were closed as slow consumers.
 	SlowConsumers uint64
 	// Interest describes the account's subscription table.
 	Interest Interest
@@ -160,17 +159,17 @@ type Traffic struct {
 	InMsgs, InBytes, OutMsgs, OutBytes uint64
 	// SlowConsumers and StaleConnections count clients that were closed for these reasons.
 	SlowConsumers, StaleConnections uint64
-	// TotalConnections counts all clients so far, OpenConnections those that are there.
+	// TotalConnections counts all connections since the start, and OpenConnections the current ones.
 	TotalConnections uint64
 	OpenConnections  int
 }
 
 // Interest counts subscriptions.
 type Interest struct {
-	// Count is how many there are, Inserts and Removes how many came and went, Matches how often they were searched.
+	// Count is the current number. Inserts, Removes and Matches count operations.
 	Count                     int
 	Inserts, Removes, Matches uint64
-	// Cached is how many results of searches are remembered, Hits how many searches those answered.
+	// Cached is the number of cached match results, and Hits counts the matches served from them.
 	Cached int
 	Hits   uint64
 }
@@ -182,53 +181,52 @@ type Connection struct {
 	// IP and Port are the client's address.
 	IP   string
 	Port int
-	// StartNanos and LastNanos are when it came and when it last sent or received; StopNanos when it went, 0 before.
+	// StartNanos, LastNanos and StopNanos are the times of connection, last activity and close. StopNanos is 0 while it is open.
 	StartNanos, LastNanos, StopNanos int64
-	// Reason is why it went.
+	// Reason is the reason for the close.
 	Reason string
 	// RTTNanos is the round trip last measured; 0 before the first.
 	RTTNanos int64
 	// PendingBytes wait to be written.
 	PendingBytes int64
-	// What came from the client and went to it.
+	// The traffic from and to the client.
 	InMsgs, OutMsgs, InBytes, OutBytes uint64
-	// Stalls is how often it had to wait because it publishes faster than somebody takes.
+	// Stalls counts how often a slow subscriber has stalled this publisher.
 	Stalls uint64
-	// Subscriptions is how many it has, List which, when asked for.
+	// Subscriptions counts the subscriptions. List holds them on request.
 	Subscriptions int
 	List          []Subscription
-	// Name, Lang and Version are what the client says about itself.
+	// Name, Lang and Version come from CONNECT.
 	Name, Lang, Version string
-	// Hub says that the other side of a link is the hub of this server.
+	// Hub reports that the remote side of a leaf node connection is the hub.
 	Hub bool
 	// Leaf reports that the connection is a leaf node link.
 	Leaf bool
 	// Isolated is set if a link is not sent the interest of other links; Compression is its current S2 mode.
 	Isolated    bool
 	Compression string
-	// WebSocket says that it connects by WebSocket.
+	// WebSocket reports that the connection is a WebSocket.
 	WebSocket bool
 	// User is the name it authenticated as, Account the account it is bound to.
 	User, Account string
-	// AccountTag is the account's name for people, "" when Account is. Issuer is the key that signed the user, and Tags are
-	// what its holder said of it.
+	// AccountTag is the account's display name, if it has one. Issuer and Tags come from the user JWT.
 	AccountTag, Issuer string
 	Tags               []string
-	// TLS is how it is protected; nil when it is not.
+	// TLS is nil for a plain connection.
 	TLS *TLS
 }
 
-// TLS is how a connection is protected.
+// TLS describes the TLS session of a connection.
 type TLS struct {
 	// Version and Cipher are the names of the version and of the cipher suite.
 	Version, Cipher string
-	// First says that the handshake came before INFO.
+	// First reports that the handshake preceded INFO.
 	First bool
 	// Peers are the certificates that the client sent.
 	Peers []PeerCertificate
 }
 
-// PeerCertificate is a certificate: its subject, and SHA-256 of its public key and of all of it, in hexadecimal.
+// PeerCertificate holds a certificate's subject and the hexadecimal SHA-256 sums of its public key and of the whole certificate.
 type PeerCertificate struct {
 	Subject, KeySum, Sum string
 }
@@ -237,25 +235,25 @@ type PeerCertificate struct {
 type Subscription struct {
 	// Subject, Queue and SID are as in SUB.
 	Subject, Queue, SID string
-	// Msgs counts what was delivered; Max is the number after which it ends, 0 for none.
+	// Msgs counts deliveries. Max is the auto-unsubscribe limit, or 0.
 	Msgs, Max uint64
 }
 
-// JetStream is the state of persistence.
+// JetStream holds the configuration and the state of JetStream.
 type JetStream struct {
-	// StoreDir is the directory on disk; MaxMemory and MaxStorage bound what streams may hold.
+	// StoreDir is the data directory. MaxMemory and MaxStorage limit the total size of streams.
 	StoreDir              string
 	MaxMemory, MaxStorage int64
 	// SyncIntervalNanos is 0 when every acknowledgement waits for the sync.
 	SyncIntervalNanos int64
-	// Strict says that unknown fields in requests are refused; UniqueTag keeps replicas apart.
+	// Strict and UniqueTag are the options of these names.
 	Strict    bool
 	UniqueTag string
-	// Domain is the name by which clients may address these streams, "" for none.
+	// Domain is the JetStream domain, if any.
 	Domain string
-	// Limits bound what clients may ask for; fields that are 0 are not shown.
+	// Limits is the limits block. Zero fields are omitted.
 	Limits JetStreamLimits
-	// Memory and Storage are held, ReservedMemory and ReservedStorage promised to streams, in bytes.
+	// Memory and Storage are the bytes in use; ReservedMemory and ReservedStorage are reserved by max_bytes.
 	Memory, Storage, ReservedMemory, ReservedStorage uint64
 	// APITotal and APIErrors count requests, APIInflight those under way. APILevel is the level of the API.
 	APITotal, APIErrors, APIInflight uint64
@@ -263,19 +261,19 @@ type JetStream struct {
 	// Streams, Consumers, Messages and Bytes are totals over all accounts.
 	Streams, Consumers int
 	Messages, Bytes    uint64
-	// HAAssets counts the streams and consumers with more than one replica of which one is here, and the catalog in a
-	// cluster. StreamsLed and ConsumersLed count those that this server leads.
+	// HAAssets counts the replicated streams and consumers with a replica here, plus the catalog in a cluster. StreamsLed and ConsumersLed
+	// count those led here.
 	HAAssets                 int
 	StreamsLed, ConsumersLed int
 	// Recovering is how many streams are not served yet after a start.
 	Recovering int
-	// Failure is why nothing can be written, "" when all is well.
+	// Failure explains why writes fail; "" if they succeed.
 	Failure string
-	// Accounts are those with persistence, in the order of their names.
+	// Accounts holds the accounts with JetStream, sorted by name.
 	Accounts []Account
 }
 
-// JetStreamLimits are what varz and jsz show of the server's limits.
+// JetStreamLimits is the limits block as /varz and /jsz show it.
 type JetStreamLimits struct {
 	MaxRequestBatch           int   `json:"max_request_batch,omitempty"`
 	MaxAckPending             int   `json:"max_ack_pending,omitempty"`
@@ -287,11 +285,11 @@ type JetStreamLimits struct {
 	DefaultMaxConsumers       int   `json:"default_max_consumers,omitempty"`
 }
 
-// Account is an account with persistence.
+// Account is the JetStream state of one account.
 type Account struct {
-	// Name is the name.
+	// Name is the account's name.
 	Name string
-	// Memory and Storage are held, the reserved ones what the account may hold; negative without a limit.
+	// Memory and Storage are the bytes in use. The reserved values are the account's limits; negative means none.
 	Memory, Storage                 uint64
 	ReservedMemory, ReservedStorage int64
 	// APITotal and APIErrors count its requests.
@@ -302,16 +300,16 @@ type Account struct {
 
 // Stream is one stream with its consumers.
 type Stream struct {
-	// Info is what the API says of it.
+	// Info is the stream's STREAM.INFO.
 	Info jsapi.StreamInfo
 	// RaftGroup is the name of its group.
 	RaftGroup string
-	// Failure is why it is not served here, Damage what of it can not be read, Unsaved why it can not be written other than to
-	// the log; "" when all is well. They say what to do, or that nothing is to be done.
+	// Failure explains why the stream is not served here, Damage which data is unreadable, and Unsaved why checkpoints fail. Each includes
+	// the remedy, and is "" for a healthy stream.
 	Failure, Damage, Unsaved string
-	// Led says that this server leads it.
+	// Led reports that this server is the leader.
 	Led bool
-	// Behind is why this server's replica is not what the leader's is, "" when it is.
+	// Behind explains why this replica is not current; "" if it is.
 	Behind string
 	// Consumers are its consumers in the order of their names, when asked for.
 	Consumers []jsapi.ConsumerInfo

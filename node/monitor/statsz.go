@@ -2,7 +2,7 @@ package monitor
 
 import "weir/model/jsapi"
 
-// statsz is how a server describes itself to whoever looks for servers.
+// statsz is the body of a STATSZ response or broadcast.
 type statsz struct {
 	Start            jsapi.Time     `json:"start"`
 	Mem              int64          `json:"mem"`

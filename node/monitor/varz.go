@@ -6,7 +6,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// empty is a block for something that this server does not have.
+// empty is the block of an unsupported feature.
 type empty struct{}
 
 // kinds counts events by the kind of connection.
@@ -17,7 +17,7 @@ type kinds struct {
 	Leafs    uint64 `json:"leafs"`
 }
 
-// ioWaits counts waits for a turn to use the disk. Nothing waits here: one worker does all writes, in order.
+// ioWaits counts waits for the disk semaphore of nats-server. It is always zero here.
 type ioWaits struct {
 	Waiters  int   `json:"waiters"`
 	Waits    int   `json:"waits"`
@@ -167,7 +167,7 @@ type apiStats struct {
 	Inflight uint64 `json:"inflight,omitempty"`
 }
 
-// defaultSyncNanos is the interval that is shown where it does not matter, as the default of the reference server.
+// defaultSyncNanos is the default sync interval of nats-server, which is shown beside sync_always.
 const defaultSyncNanos = 120e9
 
 func (j *JetStream) config() *jetStreamConfig {

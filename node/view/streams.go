@@ -130,7 +130,7 @@ func (v *View) stream(g *Group, want monitor.Want) (s monitor.Stream, ok bool) {
 	if clustered {
 		s.Behind, s.RaftGroup = v.behind(g), groupName(g.id(), g.Entry)
 	}
-	if want.Unwell && s.Damage == "" && s.Unsaved == "" && s.Behind == "" {
+	if want.UnhealthyOnly && s.Damage == "" && s.Unsaved == "" && s.Behind == "" {
 		return s, false
 	}
 	s.Info = jsapi.StreamInfo{

@@ -16,7 +16,7 @@ type View struct {
 	closed closedClients
 	answer uint64 // numbers the answers on $SYS
 	// commits is how long entries took that this server proposed.
-	commits monitor.Times
+	commits monitor.Histogram
 }
 
 // New returns the view of a server.

@@ -36,9 +36,9 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 }
 
 // histogram writes times in seconds.
-func (f family) histogram(out chan<- prometheus.Metric, t *monitor.Times, labels ...string) {
-	buckets, count := make(map[float64]uint64, len(monitor.TimeBounds)), uint64(0)
-	for i, bound := range monitor.TimeBounds {
+func (f family) histogram(out chan<- prometheus.Metric, t *monitor.Histogram, labels ...string) {
+	buckets, count := make(map[float64]uint64, len(monitor.HistogramBounds)), uint64(0)
+	for i, bound := range monitor.HistogramBounds {
 		count += t.Counts[i]
 		buckets[float64(bound)/1e9] = count
 	}

@@ -19,7 +19,7 @@ func (p *process) answerDiagnosis(r *event.Claims) {
 	if r.Reply == "" {
 		return
 	}
-	meant, err := monitor.Meant(r.Body, p.monitor)
+	meant, err := monitor.MatchesFilters(r.Body, p.monitor)
 	var request profiling.Request
 	if err == nil && len(r.Body) > 0 {
 		err = json.Unmarshal(r.Body, &request)

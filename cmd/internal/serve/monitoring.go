@@ -228,7 +228,7 @@ func (m *monitoring) Snapshot(want monitor.Want) monitor.Snapshot {
 	want.ClosedMax = m.process.MaxClosedClients
 	want.Closed = want.Closed && want.ClosedMax > 0
 	first := want
-	if want.Streams && !want.Unwell {
+	if want.Streams && !want.UnhealthyOnly {
 		first.Streams, first.Usage = false, true
 	}
 	var s monitor.Snapshot

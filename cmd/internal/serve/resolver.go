@@ -29,7 +29,7 @@ func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused [
 		byKey[a.Claims.Subject] = a
 	}
 	for _, a := range t.Accounts {
-		shared = append(shared, exports.Signed(a, byKey, time.Now().UnixNano()))
+		shared = append(shared, exports.FromJWT(a, byKey, time.Now().UnixNano()))
 	}
 	for {
 		problems := exports.Check(shared)

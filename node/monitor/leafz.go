@@ -7,7 +7,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// The documents about what is outside of the cluster: leaf nodes and hubs, and other clusters, of which there are none.
+// This file has the documents about leaf nodes and gateways. The list of gateways is always empty.
 
 type gatewayz struct {
 	ServerID string     `json:"server_id"`
@@ -23,7 +23,7 @@ type leafz struct {
 	Leafs    []leaf     `json:"leafs"`
 }
 
-// leaf describes a link to a leaf node, or to the hub of which this server is one.
+// leaf describes a leaf node connection, accepted or solicited.
 type leaf struct {
 	ID            uint64   `json:"id"`
 	Name          string   `json:"name"`
@@ -71,7 +71,7 @@ func (r *request) gatewayz() *gatewayz {
 	return &gatewayz{ServerID: r.source.Server().ID, Now: r.now()}
 }
 
-// leafz lists the links. With subs the subjects are listed too, with acc those of one account alone.
+// leafz lists the leaf node connections. The option subs adds their subjects, and acc selects an account.
 func (r *request) leafz() *leafz {
 	subs, only := r.query.Get("subs") != "" && r.query.Get("subs") != "0" && r.query.Get("subs") != "false", r.query.Get("acc")
 	n := r.source.Snapshot(Want{Links: true, Subscriptions: subs})
