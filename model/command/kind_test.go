@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestEveryKindHasAName asks for the name of each kind that the reader takes. Numbers and texts of zero bytes are 0 and empty,
-// so that one of the first few lengths is a whole body.
+// TestEveryKindHasAName discovers the kinds by decoding bodies of zero bytes, of which one short length is valid for each kind.
 func TestEveryKindHasAName(t *testing.T) {
 	known := 0
 	for kind := Kind(1); kind < 255; kind++ {

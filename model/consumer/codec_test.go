@@ -26,8 +26,7 @@ func sampleState() (*State, *fakeLog) {
 	return s, log
 }
 
-// TestRestoreReadsVersionOne holds the formats fast. Version 2 added two parts, which are empty here,
-// and version 3 whether the consumer is paused.
+// TestRestoreReadsVersionOne pins the encodings. Version 2 added two parts, which are empty here, and version 3 the paused flag.
 func TestRestoreReadsVersionOne(t *testing.T) {
 	s, log := sampleState()
 	got := s.AppendState(nil)

@@ -169,7 +169,7 @@ func (p *pair) step() {
 	p.twin.tick(now)
 }
 
-// compare holds state and twin against each other, effects first.
+// compare checks the state against the reference model, effects first.
 func (p *pair) compare(before bool) {
 	woke := false
 	got := slices.DeleteFunc(slices.Clone(p.list.Effects), func(e effect.Effect) bool {
@@ -201,7 +201,7 @@ func (p *pair) compare(before bool) {
 	}
 }
 
-// reload replaces the state by what its bytes restore.
+// reload encodes the state and replaces it with the decoded one.
 func (p *pair) reload() {
 	data := p.state.AppendState(nil)
 	restored, err := RestoreState(data, p.log, p.state.options)

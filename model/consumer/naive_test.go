@@ -17,7 +17,7 @@ type naiveEntry struct {
 	queued, nacked bool
 }
 
-// naive is the consumer that is too simple to be wrong: slices, full scans, and no derived state at all.
+// naive is the reference model of a consumer: slices, full scans, and no derived state.
 type naive struct {
 	log       *fakeLog
 	config    *jsapi.ConsumerConfig
@@ -59,7 +59,7 @@ func newNaive(config *jsapi.ConsumerConfig, log *fakeLog) *naive {
 	return n
 }
 
-// reset reports to which sequence the consumer went back, and whether it may.
+// reset returns the new position and whether the reset is allowed.
 func (n *naive) reset(seq uint64) (uint64, bool) {
 	policy := n.config.DeliverPolicy
 	switch {
@@ -350,7 +350,7 @@ func (n *naive) update(config *jsapi.ConsumerConfig) {
 	}
 }
 
-// copied ends everything up to seq, whether it was handed out or not.
+// copied acknowledges every message up to seq, delivered or not.
 func (n *naive) copied(now int64, seq uint64) {
 	seq = min(seq, n.log.last)
 	for len(n.pending) > 0 && n.pending[0].seq <= seq {

@@ -161,7 +161,7 @@ func FuzzBlock(f *testing.F) {
 	})
 }
 
-// TestFieldsFollowAnyBytes appends a field to blocks that end too early, or are none.
+// TestFieldsFollowAnyBytes appends a field to truncated and malformed blocks.
 func TestFieldsFollowAnyBytes(t *testing.T) {
 	for odd, kept := range map[string]string{
 		"": "", "X": "", "\r\n": "", "NATS/1.0\r\n": "", "NATS/1.0\r\nA:1": "A:1\r\n", "NATS/1.0\r\nA:1\r\n": "A:1\r\n", "NATS/1.0\r\nA:1\r\n\r\n": "A:1\r\n",

@@ -2,7 +2,7 @@ package jsapi
 
 import "testing"
 
-// TestNamesOfCopyConsumers has the names that the reference server gave to the consumers of the same streams.
+// TestNamesOfCopyConsumers pins the consumer names that nats-server generates for the same streams.
 func TestNamesOfCopyConsumers(t *testing.T) {
 	sources := Copier{Account: "$G", Config: &StreamConfig{Name: "DOWN", Sources: []*StreamSource{{Name: "WQ"}, {Name: "IN"}}}}
 	mirror := Copier{Account: "$G", Config: &StreamConfig{Name: "MIR", Mirror: &StreamSource{Name: "IN"}}}

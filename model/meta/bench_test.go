@@ -9,8 +9,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// BenchmarkCreate creates streams in a catalog that has ten thousand of them: nothing about a create may cost as much as
-// the catalog is large.
+// BenchmarkCreate adds streams to a catalog of ten thousand. The cost must not be proportional to the catalog's size.
 func BenchmarkCreate(b *testing.B) {
 	m := New()
 	view := View{Cluster: "C"}

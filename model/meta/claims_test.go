@@ -56,8 +56,8 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 	})
 }
 
-// TestComparingManySubjectsIsCheap compares long lists that have nothing in common. The work is about as much as there are subjects. Lists for
-// which that is not so are refused before the catalog compares them.
+// TestComparingManySubjectsIsCheap checks that comparing long disjoint lists takes linear work, and that other lists are rejected before
+// they are proposed.
 func TestComparingManySubjectsIsCheap(t *testing.T) {
 	const many = 5000
 	list := func(format string) []string {

@@ -15,7 +15,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// judge follows a random history and compares the catalog with what a plain reading of the rules allows.
+// judge checks a random history of the catalog against a naive model of the rules.
 type judge struct {
 	t      *rapid.T
 	m      *Machine
@@ -126,7 +126,7 @@ func (j *judge) step() {
 	}
 }
 
-// judgeEffects checks that every change of a placement is told, and nothing else.
+// judgeEffects checks that exactly the placement changes are reported.
 func (j *judge) judgeEffects(old map[uint64]*Stream, effects []effect.Effect) {
 	told := map[uint64]bool{}
 	for _, f := range effects {
@@ -179,7 +179,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 	}
 }
 
-// judgeSums counts again what the catalog keeps count of.
+// judgeSums recomputes the catalog's derived counts.
 func (j *judge) judgeSums() {
 	loads := map[uint64]Load{}
 	var reserved int64
@@ -262,7 +262,7 @@ func TestRandomHistoryOfClusterKeepsTheRules(t *testing.T) {
 	})
 }
 
-// restarted returns a machine made of the sections of m; it has to be the same in everything.
+// restarted returns a machine restored from the sections of m, and checks that it is identical.
 func restarted(t *rapid.T, m *Machine) *Machine {
 	again := New()
 	ids := []uint64{headSection, serversSection}
@@ -300,7 +300,7 @@ func TestReplicasFedAlikeAreAlike(t *testing.T) {
 			apply(one, int64(i), c)
 			apply(two, int64(i), c)
 			if rapid.IntRange(0, 4).Draw(t, "restart") == 0 {
-				two = restarted(t, two) // what no section holds would show
+				two = restarted(t, two) // exposes state that no section holds
 			}
 			if one.Digest() != two.Digest() {
 				t.Fatalf("digests %x and %x after step %d", one.Digest(), two.Digest(), i)

@@ -119,7 +119,7 @@ func TestLimitsOfTheCommandCount(t *testing.T) {
 	}
 }
 
-// twin is the catalog as a plain map, with overlap found by comparing every pair.
+// twin is the reference model: a plain map, with pairwise overlap checks.
 type twin map[string]*jsapi.StreamConfig
 
 func (w twin) overlaps(name string, config *jsapi.StreamConfig) bool {

@@ -219,7 +219,7 @@ func TestMoveKeepsWhatFitsAndExcludesOtherChanges(t *testing.T) {
 		t.Fatalf("move during a scale: %v", err)
 	}
 	w.settle("S")
-	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1})) // no placement any more is no move
+	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1})) // removing the placement is not a move
 	if !w.m.Stream("A", "S").IsSettled() {
 		t.Fatal("giving up the placement moved the stream")
 	}

@@ -11,9 +11,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// TestEveryPlacementKeepsTheRules follows a random history in which the servers of a stream have to differ in their zones. Whatever
-// brings a replica to a server (a client, a repair, a server that takes another's name), the stream's tags, the zones and the room
-// of the server allow it, and a repair chooses servers that are there.
+// TestEveryPlacementKeepsTheRules runs a random history with a unique zone tag. Every new replica, whether from a request, a repair or a
+// server replacement, must respect tags, zones and capacity. Repairs must choose online servers.
 func TestEveryPlacementKeepsTheRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := New()

@@ -6,7 +6,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// TestTiersCountByThemselves has an account with 100 bytes and one stream with one replica, and 50 bytes with three.
+// TestTiersCountByThemselves limits tier R1 to 100 bytes and one stream, and tier R3 to 50 bytes.
 func TestTiersCountByThemselves(t *testing.T) {
 	account := jsapi.Unlimited()
 	account.Tiers = map[string]jsapi.AccountLimits{"R1": jsapi.Unlimited(), "R3": jsapi.Unlimited()}

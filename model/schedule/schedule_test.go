@@ -101,7 +101,7 @@ func TestInvalidPatternsAreRefused(t *testing.T) {
 	}
 }
 
-// TestMissedTimesAreSkipped has a schedule fire a day late: the next time is in the future.
+// TestMissedTimesAreSkipped fires a schedule a day late. Its next time must be in the future.
 func TestMissedTimesAreSkipped(t *testing.T) {
 	day, half := int64(24*time.Hour), int64(time.Second/2)
 	for pattern, want := range map[string]int64{"@every 1h": day + int64(time.Hour), "@hourly": day + int64(time.Hour)} { // order-free: cases

@@ -28,7 +28,7 @@ func TestSetIsSmall(t *testing.T) {
 	}
 }
 
-// twin is the set as a sorted slice.
+// twin is the reference model: a sorted slice.
 type twin []uint64
 
 func (w *twin) add(seq uint64) bool {

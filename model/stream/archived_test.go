@@ -16,8 +16,7 @@ import (
 	"weir/sim/plants"
 )
 
-// TestStreamComesBackFromItsArchive is the property behind backups: a stream that is restored from what another one held has its
-// messages, and consumers that go on where those were.
+// TestStreamComesBackFromItsArchive checks that a restored backup has the original's messages and consumer positions.
 func TestStreamComesBackFromItsArchive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newRestoredRun(t)
@@ -33,7 +32,7 @@ func TestStreamComesBackFromItsArchive(t *testing.T) {
 	})
 }
 
-// TestPlantsInArchivesAreFound has the property find each planted fault.
+// TestPlantsInArchivesAreFound checks that this property detects each planted fault.
 func TestPlantsInArchivesAreFound(t *testing.T) {
 	for _, plant := range []string{"backup-without-pending", "restore-from-one"} {
 		plants.Put(t, plant)
@@ -122,8 +121,7 @@ func archived(m *Machine, now int64) string {
 	return differenceOf(m, restored)
 }
 
-// TestArchiveWithWhatNoStreamCanHold restores messages with a subject or a header that no client can publish and no message block
-// holds.
+// TestArchiveWithWhatNoStreamCanHold restores messages whose subject or header is too large for a message block.
 func TestArchiveWithWhatNoStreamCanHold(t *testing.T) {
 	for name, c := range map[string]command.Command{ // order-free: each by itself
 		"subject": {Subject: []byte(strings.Repeat("s", admit.SubjectBytesMax+1))},
@@ -145,7 +143,7 @@ func TestArchiveWithWhatNoStreamCanHold(t *testing.T) {
 
 func differenceOf(m, restored *Machine) string {
 	want, got := m.State(), restored.State()
-	if want.LastSeq == 0 { // that the first sequence is 1 may be said by 0
+	if want.LastSeq == 0 { // 0 also stands for a first sequence of 1
 		want.FirstSeq, got.FirstSeq = 0, 0
 	}
 	if !reflect.DeepEqual(got, want) {

@@ -18,8 +18,8 @@ func newMirror(t *testing.T) *Machine {
 	return New(Options{Account: "A", Name: "M", Config: &config, Incarnation: 3})
 }
 
-// TestOldHeadsAreRead restores heads of earlier versions. Of version 1 they lack what a mirror copied, two bytes that are
-// zero, of version 2 the number of sweeps, and of version 3 what outlives max_age, one such byte each.
+// TestOldHeadsAreRead derives older heads by dropping zero bytes: the max_age cursor for version 3, also the number of sweeps for version
+// 2, and also the mirror's position for version 1.
 func TestOldHeadsAreRead(t *testing.T) {
 	for version, lacks := range map[byte]int{1: 4, 2: 2, 3: 1} { // order-free: the versions are independent
 		restoreOldHead(t, version, lacks)
@@ -39,7 +39,7 @@ func restoreOldHead(t *testing.T, version byte, lacks int) {
 		data, _ := m.AppendSection(nil, id)
 		data[0] = version
 		if id == section.Rows {
-			data[len(data)-1] /= 4 // the size of the one message was in front of one flag, not of three
+			data[len(data)-1] /= 4 // sizes had one flag bit, not three
 		}
 		if id == section.Head {
 			const digestBytes = 8
@@ -83,8 +83,8 @@ func TestWhatAMirrorCopiedComesBack(t *testing.T) {
 	}
 }
 
-// TestCheckpointOfBeforeTheSources restores the state of a stream that had no sources yet into a machine that was made with its
-// present configuration, as a replica does that gets the state from another one while the configuration changes.
+// TestCheckpointOfBeforeTheSources loads a checkpoint without sources into a machine whose configuration has some. That happens when a
+// replica receives a snapshot during an update.
 func TestCheckpointOfBeforeTheSources(t *testing.T) {
 	config := unlimited()
 	config.Name, config.Subjects = "S", []string{"s"}
@@ -105,7 +105,7 @@ func TestCheckpointOfBeforeTheSources(t *testing.T) {
 	}
 }
 
-// TestScanLooksAtNoMoreThanItMay visits what matches, and says how far it looked.
+// TestScanLooksAtNoMoreThanItMay checks the limit of Scan and the position that it returns.
 func TestScanLooksAtNoMoreThanItMay(t *testing.T) {
 	config := unlimited()
 	config.Name, config.Subjects = "S", []string{"s.*"}
@@ -148,8 +148,7 @@ func TestScanLooksAtNoMoreThanItMay(t *testing.T) {
 	}
 }
 
-// TestMirrorThatBeginsAnewExpires lets a mirror follow another origin, whose sequences are lower than those of the messages that
-// have ended by max_age before.
+// TestMirrorThatBeginsAnewExpires follows a recreated origin whose sequences are below the max_age cursor.
 func TestMirrorThatBeginsAnewExpires(t *testing.T) {
 	m := newMirror(t)
 	config := *m.config

@@ -11,7 +11,7 @@ import (
 	"weir/model/stream/counter"
 )
 
-// TestTotalsAreBounded adds numbers that are too long, and has a total grow to its bound.
+// TestTotalsAreBounded adds oversized increments, and grows a total to its bound.
 func TestTotalsAreBounded(t *testing.T) {
 	config := unlimited()
 	config.Name, config.Subjects, config.AllowMsgCounter = "S", []string{"S.>"}, true
@@ -43,7 +43,7 @@ func TestTotalsAreBounded(t *testing.T) {
 	}
 }
 
-// TestSourcesOfACounterThatAreNoObject restores what no server writes, and has a source add to it.
+// TestSourcesOfACounterThatAreNoObject adds to a counter whose Nats-Counter-Sources is malformed.
 func TestSourcesOfACounterThatAreNoObject(t *testing.T) {
 	source := &jsapi.StreamSource{Name: "O"}
 	config := unlimited()
@@ -66,13 +66,13 @@ func TestSourcesOfACounterThatAreNoObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.index.Counters.Remove(1)
-	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: "null"}) // as of an archive
+	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: "null"}) // possible in an archive
 	copied.Origin.After, copied.Origin.Seq = 1, 2
 	if err := apply(&copied); !jsapi.CodeMessageCounterBroken.Is(err) {
 		t.Fatalf("%v, want a broken counter", err)
 	}
 	m.index.Counters.Remove(1)
-	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: `{"O":{"x":"7x"}}`}) // no number counts as none
+	m.index.Counters.Insert(1, counter.Value{Total: "1", Sources: `{"O":{"x":"7x"}}`}) // an invalid number counts as 0
 	err := apply(&copied)
 	if value, _ := m.index.Counters.Get(2); err != nil || value.Total != "2" {
 		t.Fatalf("%v, the total is %q, want 2", err, value.Total)

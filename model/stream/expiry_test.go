@@ -9,7 +9,7 @@ import (
 	"weir/model/header"
 )
 
-// expiring is a machine with life times and markers. Its clock is in seconds.
+// expiring returns a machine with TTLs and delete markers. Its clock is in seconds.
 func expiring(t *testing.T, first uint64) (m *Machine, apply func(second int64, c command.Command)) {
 	t.Helper()
 	config := unlimited()
@@ -28,8 +28,7 @@ func expiring(t *testing.T, first uint64) (m *Machine, apply func(second int64, 
 	}
 }
 
-// TestMessageEndsWithoutASequenceForItsMarker ends a message of a stream that has no sequence left: the message goes, and no Tick
-// is asked for again and again.
+// TestMessageEndsWithoutASequenceForItsMarker expires a message at SeqMax. It must be removed, or Ticks would repeat forever.
 func TestMessageEndsWithoutASequenceForItsMarker(t *testing.T) {
 	m, apply := expiring(t, SeqMax-1)
 	publish := func(subject string) command.Command {
@@ -46,8 +45,7 @@ func TestMessageEndsWithoutASequenceForItsMarker(t *testing.T) {
 	}
 }
 
-// TestSubjectGoesOnWithOlderMessages ends the last message of a subject that has an older one without a life time: this one stays, and
-// there is no marker.
+// TestSubjectGoesOnWithOlderMessages expires the newest message of a subject. An older one without a TTL stays, so there is no marker.
 func TestSubjectGoesOnWithOlderMessages(t *testing.T) {
 	m, apply := expiring(t, 1)
 	apply(1, command.Command{Kind: command.Publish, Subject: []byte("S.a")})

@@ -8,8 +8,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// TestRefusedMessagesCountForTheFlowOfAFastBatch refuses the message at which a publisher waits for an acknowledgement. It is told of
-// the error, and gets the acknowledgement as well: a ping would only repeat the one before.
+// TestRefusedMessagesCountForTheFlowOfAFastBatch rejects the message at which the publisher blocks. It must get the acknowledgement as well
+// as the error, since a ping only repeats the previous one.
 func TestRefusedMessagesCountForTheFlowOfAFastBatch(t *testing.T) {
 	m := New(options(&jsapi.StreamConfig{Name: "S", Subjects: []string{"s"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, AllowBatched: true}))
 	var out effect.List

@@ -14,8 +14,7 @@ import (
 	"weir/model/subject"
 )
 
-// TestLastSearchFindsOneStateOfTheStream changes a stream between the steps of a search: the result has to be what a look at
-// the whole stream finds after the last step.
+// TestLastSearchFindsOneStateOfTheStream changes the stream between steps. The result must equal a full scan after the last step.
 func TestLastSearchFindsOneStateOfTheStream(t *testing.T) {
 	patterns := []string{"k.*", "k.1", "*.2", "*.3.a", "*.3.b", "k.*.a", "l.*.a", "*.*.b", "m.>", "k.4"}
 	subjects := []string{"k.1", "k.2", "k.3", "l.2", "k.3.a", "k.3.b", "l.3.a", "m.1", "m.1.2", "k.4", "x.9", "x.9.c"}

@@ -24,7 +24,7 @@ var (
 	testFilters  = []string{"a.*", "a.>", "*.1", ">", "b", "a.1", "c.none", "*"}
 )
 
-// world runs a machine and its twin side by side, and keeps what a node would: checkpoints and the log behind them.
+// world runs a machine beside its reference model, and keeps checkpoints and the log as a node would.
 type world struct {
 	t       *rapid.T
 	m       *Machine
@@ -214,7 +214,7 @@ func (w *world) save() {
 	}
 	for _, id := range ids {
 		if section.Kind(id) == section.Dedup {
-			continue // what the ring has passed stays in the section until the chunk goes
+			continue // evicted entries stay in the section until the chunk is freed
 		}
 		if data, exists := w.m.AppendSection(nil, id); !exists || string(data) != string(w.saved[id]) {
 			w.t.Fatalf("section %#x changed without being dirty", id)
@@ -290,8 +290,7 @@ func (w *world) check(t *rapid.T) {
 	w.checkViews(t)
 }
 
-// checkClean holds the sections that do not count as changed against what was saved of them. Rows of messages that are
-// gone, and ids that the duplicate window has left, may differ.
+// checkClean compares the clean sections with their saved copies. Rows of removed messages and evicted IDs may differ.
 func (w *world) checkClean(t *rapid.T) {
 	if len(w.saved) == 0 {
 		return

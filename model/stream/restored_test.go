@@ -16,9 +16,8 @@ import (
 	"weir/model/stream/section"
 )
 
-// TestRestoredMachineGoesOnLikeTheOriginal is the property behind replicas: one that was restored from a checkpoint, whenever
-// that was taken, answers all coming commands as the one that has applied the whole log, and comes to the same state. Whatever a
-// machine remembers and no section holds breaks it.
+// TestRestoredMachineGoesOnLikeTheOriginal checks that a machine restored from a checkpoint at any point produces the same effects and
+// state as one that applied the whole log. It fails if any state is missing from the checkpoint.
 func TestRestoredMachineGoesOnLikeTheOriginal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newRestoredRun(t)
@@ -66,7 +65,7 @@ func (r *restoredRun) restore() {
 	}
 }
 
-// apply has all machines carry out one entry, and compares what they say and have.
+// apply applies one entry to all machines and compares their effects and states.
 func (r *restoredRun) apply(commands ...command.Command) {
 	entry := command.AppendHeader(nil, r.now, 7)
 	for i := range commands {
@@ -174,7 +173,7 @@ func (r *restoredRun) deliver(t *rapid.T) {
 	}
 }
 
-// answer acknowledges, refuses, prolongs, ends or takes back a delivery, one of the newest ones.
+// answer sends an Ack, Nak, Progress, Term or Release for a recent delivery.
 func (r *restoredRun) answer(t *rapid.T) {
 	if len(r.handed) == 0 {
 		return
@@ -199,7 +198,7 @@ func (r *restoredRun) update(t *rapid.T) {
 	config.Storage, config.DenyPurge, config.DenyDelete = r.m.config.Storage, false, false
 	config.Subjects = rapid.SampledFrom([][]string{config.Subjects, {"a.>"}, {">"}}).Draw(t, "subjects")
 	if rapid.Bool().Draw(t, "one message per subject") {
-		// What is decided by it has been wrong before, so that it changes often.
+		// Changed often, because it has caused bugs before.
 		config.MaxMsgsPerSubject = []int64{1, -1}[r.version%2]
 	}
 	r.version++

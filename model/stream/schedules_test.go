@@ -109,7 +109,7 @@ func TestScheduleFiresOncePerDueTime(t *testing.T) {
 	}
 }
 
-// TestScheduleEndsWithItsMessage ends schedules in the ways that there are.
+// TestScheduleEndsWithItsMessage covers every way to cancel a schedule.
 func TestScheduleEndsWithItsMessage(t *testing.T) {
 	s := newScheduling(t)
 	start := func(subject string) uint64 {

@@ -11,7 +11,7 @@ import (
 	"weir/model/subject"
 )
 
-// searched is a stream with thousands of subjects, and what changes it at random.
+// searched is a randomly changing stream with thousands of subjects.
 type searched struct {
 	m *Machine
 	r *rand.Rand
@@ -42,8 +42,8 @@ func (s *searched) want(pattern string, newest bool, from uint64) (found uint64)
 	return found
 }
 
-// TestSearchesAgreeWithTheStreamAtTheirEnd has the stream change between the steps of searches, mostly by the removal of what they are
-// about to find, and goes on with them when they are complete.
+// TestSearchesAgreeWithTheStreamAtTheirEnd changes the stream between steps, mostly by removing the expected result, and also continues
+// completed searches.
 func TestSearchesAgreeWithTheStreamAtTheirEnd(t *testing.T) {
 	s := &searched{r: rand.New(rand.NewPCG(1, 2))}
 	s.m, _ = benchMachine(1, unlimited())
@@ -86,7 +86,7 @@ func TestSearchesAgreeWithTheStreamAtTheirEnd(t *testing.T) {
 	}
 }
 
-// TestSearchesSeeRemovalsOfTheSameEntry has one entry expect the wrong message of a pattern, remove the right one, and expect the one before.
+// TestSearchesSeeRemovalsOfTheSameEntry applies one entry that searches a pattern, deletes the result, and searches again.
 func TestSearchesSeeRemovalsOfTheSameEntry(t *testing.T) {
 	m, _ := benchMachine(1, unlimited())
 	expect := func(batch []byte, seq int) []byte {

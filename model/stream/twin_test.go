@@ -11,7 +11,7 @@ import (
 	"weir/model/subject"
 )
 
-// twin is the stream as a list of messages, with every answer recomputed from it.
+// twin is the reference model: a list of messages from which every answer is recomputed.
 type twin struct {
 	config jsapi.StreamConfig
 	msgs   []twinMsg

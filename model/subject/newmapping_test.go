@@ -8,7 +8,7 @@ import (
 	"weir/model/subject"
 )
 
-// TestDestinationPatternsMatchWhatMappingsMake compares the pattern of each destination with the subjects that come of random ones.
+// TestDestinationPatternsMatchWhatMappingsMake maps random subjects and matches the results against the destination's pattern.
 func TestDestinationPatternsMatchWhatMappingsMake(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	for _, c := range []struct{ destination, want string }{

@@ -19,7 +19,7 @@ func patternsOf(tokens ...string) *rapid.Generator[string] {
 	})
 }
 
-// TestPatternsAgreeWithComparingEachPair holds the trie against the functions that compare two patterns.
+// TestPatternsAgreeWithComparingEachPair checks the trie against pairwise comparison.
 func TestPatternsAgreeWithComparingEachPair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		list := rapid.SliceOfN(patternsOf("a", "b", "*"), 0, 8).Draw(t, "set")
@@ -81,7 +81,7 @@ func TestScanFindsWhatAnyPatternMatches(t *testing.T) {
 	})
 }
 
-// TestScanCostsNoMoreThanTheSubjects scans for patterns of which each alone would have to look everywhere.
+// TestScanCostsNoMoreThanTheSubjects uses patterns that would each need a full walk on their own.
 func TestScanCostsNoMoreThanTheSubjects(t *testing.T) {
 	var tree Tree[int]
 	const subjects, patterns = 10_000, 5000

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestValuesAreAList holds the values of one pattern against a plain list: order, repetitions and all, below and above the size
-// from which on there is an index.
+// TestValuesAreAList checks order and duplicates against a plain list, with and without the index.
 func TestValuesAreAList(t *testing.T) {
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -41,7 +40,7 @@ func TestValuesAreAList(t *testing.T) {
 	}
 }
 
-// TestManyEqualPatternsEndInLinearTime does not end within the time of a test when removal searches a list.
+// TestManyEqualPatternsEndInLinearTime times out if removal is a linear search.
 func TestManyEqualPatternsEndInLinearTime(t *testing.T) {
 	const many = 500_000
 	list := NewSublist[int]()
