@@ -68,7 +68,7 @@ func (w relaying) Pass(to event.ServerID, id uint64, m *relay.Message) bool {
 // returned.
 const settleQuestion = "settle"
 
-// settleNanos is the timeout of the barrier. Messages that a server returns after it may be reordered.
+// settleNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
 const settleNanos = int64(500e6)
 
 // tellNanos is the time allowed for a server to process one batch of subscription interest.

@@ -111,12 +111,17 @@ func (r *Relay) Send(now int64, group uint64, m *Message) {
 	r.keep(group, m, false)
 }
 
-// Returned requeues a message that a server did not accept.
+// Returned requeues a message that a server did not accept. A publish that comes back too late to keep its order is refused.
 func (r *Relay) Returned(now int64, from event.ServerID, group uint64, m *Message) {
 	if m.Until <= 0 || m.Until > now+WaitNanos {
 		m.Until = now + WaitNanos
 	}
 	l := r.line(group)
+	if l.last != from && !m.Request {
+		// The wait for that server to settle has timed out, so later publishes may have been stored already.
+		r.world.Refuse(group, m)
+		return
+	}
 	if l.last == 0 {
 		l.last = from
 	}

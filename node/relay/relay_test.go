@@ -225,3 +225,14 @@ func TestRefusalsMayBeMessagesForTheSameGroup(t *testing.T) {
 		t.Errorf("taken are %q, %d of %d bytes wait; want %q and none", e.taken, e.relay.Waiting(), e.relay.bytes, want)
 	}
 }
+
+func TestLateReturnDoesNotReorderPublishes(t *testing.T) {
+	e := &echo{leader: 1}
+	e.relay = New(e)
+	e.relay.Send(1, group, &Message{Payload: []byte("second")})
+	e.relay.Returned(2, 2, group, &Message{Payload: []byte("first")})
+	e.relay.Returned(2, 2, group, &Message{Payload: []byte("request"), Request: true})
+	if !slices.Equal(e.taken, []string{"second", "request"}) || !slices.Equal(e.refused, []string{"first"}) {
+		t.Errorf("taken %q, refused %q", e.taken, e.refused)
+	}
+}
