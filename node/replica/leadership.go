@@ -25,8 +25,15 @@ func (r *Replica) Tick(sink Sink) {
 	}
 }
 
+// futileTermsMax is the number of terms without a commit after which a leaderless replica doubles its election timeout.
+const futileTermsMax = 3
+
 func (r *Replica) tickRaft() {
 	r.Reads.lease.tick(r.config.ElectionTicks)
+	// Votes are synced before they count. If a sync takes about as long as the timeout, each election is overtaken by the next one.
+	if r.skippedTick = !r.skippedTick && r.leaderID == 0 && r.term > r.Applied().Term+futileTermsMax; r.skippedTick {
+		return
+	}
 	if r.electionTimeout != nil {
 		role := Follower
 		switch {

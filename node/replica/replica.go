@@ -52,6 +52,7 @@ type Replica struct {
 	members  membership
 	transfer leaderTransfer
 
+	skippedTick     bool   // the last tick was withheld from Raft
 	electionTimeout *int   // inside node; nil without Config.Pin
 	recoveredIndex  uint64 // last index of the log at startup
 	snapshotTicks   int    // ticks since retrySnapshots last acted
