@@ -30,14 +30,14 @@ type decisions struct {
 	known    map[replicaKey]uint64      // replicas that a catalog has, and an index at which it has them
 	settled  map[wal.GroupID]uint64     // the newest placement that is settled
 	reported map[placementKey]bool      // placements that a server has reported as reached
-	left     map[replicaKey]bool        // replicas that are told to leave for good
+	left     map[replicaKey]bool        // replicas that are told to leave permanently
 	dropped  [][]replicaKey             // by machine, what it gives up in this step
 	ids      map[wal.GroupID][]uint64   // of all replicas that a stream ever had
 	changes  map[wal.GroupID][]changeAt // of the membership, as they were proposed
 	begun    [][]replicaKey             // by machine, logs that it begins again in this step
 	ending   map[ledgerKey]ending       // logs that end
 	running  []map[wal.GroupID]uint64   // by machine, the replicas that its catalog had when it was looked at last
-	ended    map[endedKey]bool          // replicas whose logs have ended for good
+	ended    map[endedKey]bool          // replicas whose logs have ended permanently
 }
 
 // ending is a submitted drop of a replica's log. had is a catalog index at which the replica still existed, or 0 if unknown.

@@ -235,7 +235,7 @@ func (m *Monitor) Synced(op *event.Op) {
 		}
 		l := m.ledger(write.Group)
 		if write.Drop {
-			l.hard = wal.HardState{} // what was under way for the replica that is gone has ended before
+			l.hard = wal.HardState{} // what was in progress for the replica that is gone has ended before
 			m.dropSynced(write.Group)
 			continue
 		}

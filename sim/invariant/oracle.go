@@ -8,7 +8,7 @@ import (
 	"weir/spec/oracle/shadow"
 )
 
-// followed is a stream whose log the oracle carries out as well.
+// followed is a stream whose log the oracle executes as well.
 type followed struct {
 	*shadow.Shadow
 	// sums are those of the entries, from the first on: other entries take their places when a lazy log has lost its end.
@@ -16,7 +16,7 @@ type followed struct {
 	lost bool
 }
 
-// follow has the oracle carry out an entry that no server had applied before, and compares the two streams.
+// follow has the oracle execute an entry that no server had applied before, and compares the two streams.
 func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 	if at.group < firstStream || m.Spoiled == at.group {
 		return

@@ -43,7 +43,7 @@ const (
 	BatchAgain = "batch-again"
 )
 
-// batches draws whether there are batches. The draws have a key of their own, so that other plans stay what they were.
+// batches draws whether there are batches. It has its own random key, so that other plans are unaffected.
 func (p *Plan) batches() {
 	r := keyed.Key(p.Seed).Rand("batches")
 	wanted := p.Plant == HalfBatch || p.Plant == BatchAgain

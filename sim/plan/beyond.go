@@ -7,14 +7,14 @@ import (
 	"weir/sim/keyed"
 )
 
-// Beyond is what faults are about that go further than the servers are promised to make good for: most of them lose the newest of what they
-// have acknowledged, at the same time. Then they have to serve again, with everything else.
+// Beyond marks faults that exceed the durability promise: a majority loses its newest acknowledged writes at once. The
+// cluster must still recover everything older.
 const Beyond = "beyond"
 
 // beyonds is how many of 1000 plans of clusters have such a fault.
 const beyonds = 40
 
-// beyond makes some plans such ones. The draws are their own, so that other plans stay as they are.
+// beyond applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
 func beyond(p *Plan) {
 	if keyed.Key(p.Seed).Rand("beyond").Chance(beyonds) && !p.Porcupine && p.Cluster.Bare == 0 {
 		p.Blackout()

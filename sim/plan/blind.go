@@ -15,8 +15,8 @@ const (
 	blindMillisMax = 4_000
 )
 
-// blind adds that to a plan of a cluster, and ends of processes meanwhile. Plans that damage something for good have none: the
-// two together may be more than anybody can make good for. The draws are their own, so that other plans stay as they are.
+// blind adds that to a plan of a cluster, and ends of processes meanwhile. Plans that damage something permanently have none: the
+// two together may be more than anybody can compensate for. It has its own random key, so that other plans are unaffected.
 func (p *Plan) blind() {
 	r := keyed.Key(p.Seed).Rand("blind")
 	damages := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Damages() || f.Kind == FaultMemory })

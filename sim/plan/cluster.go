@@ -95,8 +95,7 @@ func (p *Plan) cluster(r *keyed.Rand, nodes int) {
 	}
 }
 
-// victims keeps damage of what is durable to as few servers as every stream can lose: half of its replicas, rounded down.
-// Streams that could lose none get more replicas, and are not made smaller.
+// victims confines durable damage to one server, and keeps all streams at three or more replicas so that they tolerate it.
 func (p *Plan) victims(r *keyed.Rand) {
 	damaged := false
 	for i := range p.Faults {
@@ -128,7 +127,7 @@ func (p *Plan) victims(r *keyed.Rand) {
 	}
 }
 
-// replace lets a server leave for good, and another one, that nobody has seen before, join in its place.
+// replace lets a server leave permanently, and another one, that nobody has seen before, join in its place.
 func (p *Plan) replace(r *keyed.Rand, victim uint64) {
 	p.Spares = 1
 	leave := Fault{AtMillis: int64(r.Below(int(p.HealMillis))), Kind: FaultLeave, Nodes: victim}
@@ -171,7 +170,7 @@ const (
 	firstGroup   = 16
 )
 
-// aim draws which servers a fault of a cluster is about.
+// aim draws the target servers of a fault.
 func (p *Plan) aim(r *keyed.Rand, f *Fault) {
 	if p.Profile == reads && f.Kind != FaultClock {
 		p.depose(r, f)
@@ -211,8 +210,8 @@ func (p *Plan) aim(r *keyed.Rand, f *Fault) {
 	}
 }
 
-// depose aims a fault at the leader of the first stream, for about as long as its followers take to find another one:
-// what it answers then and later, not knowing better, must not be wrong.
+// depose aims a fault at the leader of the first stream for about an election timeout, to provoke stale answers from a
+// deposed leader.
 func (p *Plan) depose(r *keyed.Rand, f *Fault) {
 	f.Leads, f.Nodes = firstGroup, 0
 	timeout := int(p.Cluster.TickMillis) * p.Cluster.ElectionTicks

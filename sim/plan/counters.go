@@ -29,7 +29,7 @@ const additionsMax = 100
 // counterPlants begins the names of planted faults that take counters to show.
 const counterPlants = "counter-"
 
-// counters draws whether there is a stream that counts. The draws have a key of their own, so that other plans stay what they were.
+// counters draws whether there is a stream that counts. It has its own random key, so that other plans are unaffected.
 func (p *Plan) counters() {
 	r := keyed.Key(p.Seed).Rand("counters")
 	if !strings.HasPrefix(p.Plant, counterPlants) && (p.Plant != "" || p.Porcupine || !r.Chance(150)) {

@@ -13,7 +13,7 @@ const fastClocks = 50
 // agedMillis is the max_age of the first stream then: long enough that no message is too old while the clients read.
 const agedMillis = 60_000
 
-// fastClock adds that to a plan. The draws are their own, so that other plans stay as they are.
+// fastClock adds that to a plan. It has its own random key, so that other plans are unaffected.
 func (p *Plan) fastClock() {
 	r := keyed.Key(p.Seed).Rand("fast clock")
 	spoiled := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultMemory || f.Damages() })

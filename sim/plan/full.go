@@ -6,7 +6,7 @@ import "weir/sim/keyed"
 // written later, and never to be taken for done.
 const fullOf = 120
 
-// fill adds such faults to a plan of a cluster. The draws are their own, so that other plans stay as they are.
+// fill adds such faults to a plan of a cluster. It has its own random key, so that other plans are unaffected.
 func (p *Plan) fill() {
 	r := keyed.Key(p.Seed).Rand("full")
 	if !r.Chance(fullOf) || p.Porcupine {

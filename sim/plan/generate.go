@@ -18,12 +18,12 @@ type Options struct {
 	Nodes int
 	// Profile makes every seed use the tuned profile with the name; "" is all of them.
 	Profile string
-	// Swarm says whether half of the seeds draw which kinds of faults and operations they use at all (swarm testing,
+	// Swarm reports whether half of the seeds draw which kinds of faults and operations they use at all (swarm testing,
 	// Groce et al. 2012). Without it every seed uses a tuned profile.
 	Swarm bool
 }
 
-// profile weighs what a plan is made of. Weights are relative within their group.
+// profile holds the relative weights of faults and operations in a plan.
 type profile struct {
 	name   string
 	faults int // mean number
@@ -177,7 +177,7 @@ func (p *Plan) choose(r *keyed.Rand, options Options) profile {
 	}
 }
 
-// reserve lets most plans in which a disk is full have room in readiness.
+// reserve configures reserved disk space in most plans with a full disk.
 func (p *Plan) reserve() {
 	if slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultNoSpace }) {
 		p.Node.ReserveBytes = keyed.Pick(keyed.Key(p.Seed).Rand("reserve"), 0, 8<<10, 64<<10)
@@ -201,10 +201,10 @@ func (p *Plan) crowd() {
 	p.Disk.WorkMeanMicros = min(p.Disk.WorkMeanMicros, readMicros)
 }
 
-// porcupineFaults bounds the faults of a plan for the second judge.
+// porcupineFaults bounds the faults of a plan for Porcupine.
 const porcupineFaults = 3
 
-// calm leaves out what makes many outcomes unknown, which the second judge's search cannot bear.
+// calm removes the faults that cause many unknown outcomes, which make Porcupine's search too slow.
 func (p *Plan) calm() {
 	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
 		return f.Kind == FaultError || f.Kind == FaultNoSpace || f.Kind == FaultRot || f.Kind == FaultPause || f.Kind == FaultWipe || f.Kind == FaultStray

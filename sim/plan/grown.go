@@ -9,15 +9,16 @@ import (
 // growns is how many of 1000 plans of clusters begin with one server that has streams before the others join it.
 const growns = 40
 
-// grown makes some plans such ones. It comes last, as it changes everything that is created. The draws are their own, so that other plans
-// stay as they are.
+// grown applies this scenario to a share of the plans. It comes last, as it changes everything that is created. It has its own random key, so that other plans
+// are unaffected.
 func (p *Plan) grown() {
 	if keyed.Key(p.Seed).Rand("grown").Chance(growns) && !p.Porcupine && p.Cluster.Bare == 0 {
 		p.Grown()
 	}
 }
 
-// Grown makes the plan one in which nothing else goes wrong. A server alone has streams of one replica: they get others later.
+// Grown turns the plan into one in which a single server with streams becomes a cluster, and possibly a single server again.
+// It has no other faults.
 func (p *Plan) Grown() {
 	r := keyed.Key(p.Seed).Rand("how grown")
 	p.Still()

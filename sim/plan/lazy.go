@@ -10,15 +10,15 @@ import (
 // lazies is how many of 1000 plans of clusters have servers that sync at an interval, and lose power one after the other.
 const lazies = 50
 
-// lazy makes some plans such ones. The draws are their own, so that other plans stay as they are.
+// lazy applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
 func (p *Plan) lazy() {
 	if keyed.Key(p.Seed).Rand("sync interval").Chance(lazies) && !p.Porcupine {
 		p.Lazy()
 	}
 }
 
-// Lazy makes the plan one in which nothing else goes wrong. A server stays away long enough for the others to find a leader: one that has
-// everything.
+// Lazy turns the plan into one in which servers sync at an interval and lose power one at a time. Each stays down long
+// enough for the others to elect a leader. It has no other faults.
 func (p *Plan) Lazy() {
 	r := keyed.Key(p.Seed).Rand("how lazy")
 	p.Still()

@@ -6,7 +6,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// Lives is a stream whose messages have life times. Each has a subject of its own, on which a marker takes its place.
+// Lives is a stream whose messages have TTLs. Each has a subject of its own, on which a marker takes its place.
 type Lives struct {
 	// Name is its name, Replicas how many servers hold it; 0 is one.
 	Name     string `json:"name"`
@@ -17,20 +17,20 @@ type Lives struct {
 // Life is one message, which is published once.
 type Life struct {
 	AtMillis int64 `json:"at_ms"`
-	// Seconds is how long it lives; 0 is for ever.
+	// Seconds is how long it lives; 0 is forever.
 	Seconds int `json:"s,omitempty"`
 }
 
-// livesMax bounds the messages of a plan that have life times.
+// livesMax bounds the messages of a plan that have TTLs.
 const livesMax = 64
 
-// EndsEarly and MarksTwice are planted faults that take life times to show.
+// EndsEarly and MarksTwice are planted faults that take TTLs to show.
 const (
 	EndsEarly  = "ends-early"
 	MarksTwice = "marks-twice"
 )
 
-// lives draws whether there are messages with life times. The draws have a key of their own, so that other plans stay what they were.
+// lives draws whether there are messages with TTLs. It has its own random key, so that other plans are unaffected.
 func (p *Plan) lives() {
 	r := keyed.Key(p.Seed).Rand("lives")
 	if p.Plant != EndsEarly && p.Plant != MarksTwice && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {

@@ -6,8 +6,8 @@ import (
 	"weir/sim/keyed"
 )
 
-// Medley is a stream of which everything is drawn: its configuration, its consumers, and what its client asks for. Nobody waits for
-// certain answers. The oracle, which carries out the log of every stream, judges it.
+// Medley is a stream with random configuration, consumers and requests. Its client ignores most answers; the oracle checks
+// the stream by executing its log.
 type Medley struct {
 	// Name is its name, Replicas how many servers hold it; 0 is one.
 	Name     string `json:"name"`
@@ -23,7 +23,7 @@ type Medley struct {
 // medleyStepsMax bounds the steps of a medley.
 const medleyStepsMax = 1000
 
-// medley draws whether there is a medley. The draws have a key of their own, so that other plans stay what they were.
+// medley draws whether there is a medley. It has its own random key, so that other plans are unaffected.
 func (p *Plan) medley() {
 	r := keyed.Key(p.Seed).Rand("medley")
 	if p.Porcupine || !r.Chance(500) {

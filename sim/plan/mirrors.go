@@ -57,7 +57,7 @@ const (
 	SourceRepeats  = "source-repeats"
 )
 
-// mirrors draws whether streams have mirrors. The draws have a key of their own, so that other plans stay what they were, and
+// mirrors draws whether streams have mirrors. It has its own random key, so that other plans stay what they were, and
 // those with a planted fault have mirrors only when the fault is about them.
 func (p *Plan) mirrors() {
 	r := keyed.Key(p.Seed).Rand("mirrors")
@@ -98,7 +98,7 @@ func (p *Plan) mirrors() {
 	}
 }
 
-// lasting says whether something of what is durable goes for good, so that one replica is not enough.
+// lasting reports whether the plan destroys durable data, so that one replica is not enough.
 func (p *Plan) lasting() bool {
 	for i := range p.Faults {
 		if p.Faults[i].Damages() {

@@ -28,7 +28,7 @@ const movesMax = 128
 // movePlants begins the names of planted faults that take a Move to show.
 const movePlants = "move-"
 
-// moves draws whether there is a Move. The draws have a key of their own, so that other plans stay what they were.
+// moves draws whether there is a Move. It has its own random key, so that other plans are unaffected.
 func (p *Plan) moves() {
 	r := keyed.Key(p.Seed).Rand("moves")
 	if !strings.HasPrefix(p.Plant, movePlants) && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {

@@ -28,7 +28,7 @@ type occasion struct {
 	term   int64 // the election timeout
 }
 
-// occasions adds them to a plan of a cluster. They draw from a source of their own, so that other plans stay as they are.
+// occasions adds them to a plan of a cluster. They draw from a source of their own, so that other plans are unaffected.
 func (p *Plan) occasions() {
 	r := keyed.Key(p.Seed).Rand("occasions")
 	if !r.Chance(occasionsOf) || p.Porcupine || p.Clients+2*p.Nodes > ClientsMax {
@@ -144,7 +144,7 @@ func (p *Plan) succeed(r *keyed.Rand, o *occasion) (end int64) {
 // span is a time in milliseconds, and the distance between two operations in it.
 type span struct{ from, to, step int64 }
 
-// looksMax bounds the operations that one client carries out at an occasion.
+// looksMax bounds the operations that one client executes at an occasion.
 const looksMax = 40
 
 // look lets a client of the set repeat an operation.

@@ -39,7 +39,7 @@ type Plan struct {
 	Profile string `json:"profile,omitempty"`
 	// Plant is the deliberate fault that the node runs with; "" is none.
 	Plant string `json:"plant,omitempty"`
-	// Porcupine says that the second judge is to search this history too: few clients, few operations.
+	// Porcupine says that Porcupine is to search this history too: few clients, few operations.
 	Porcupine bool `json:"porcupine,omitempty"`
 	// Tie is how events of one instant are ordered: "fifo", "random" or "priorities".
 	Tie string `json:"tie"`
@@ -69,7 +69,7 @@ type Plan struct {
 	Bounds   *Script `json:"bounds,omitempty"`
 	// Batches is a stream that gets batches; nil is none.
 	Batches *Batches `json:"batches,omitempty"`
-	// Lives is a stream whose messages have life times; nil is none.
+	// Lives is a stream whose messages have TTLs; nil is none.
 	Lives *Lives `json:"lives,omitempty"`
 	// Schedules is a stream with scheduled messages; nil is none.
 	Schedules *Schedules `json:"schedules,omitempty"`
@@ -104,7 +104,7 @@ type Node struct {
 	ReserveBytes int `json:"reserve_bytes,omitempty"`
 	// Reconfigured makes every restart of a server draw new sizes; see Plan.NodeAt.
 	Reconfigured bool `json:"reconfigured,omitempty"`
-	// DriftPPM is how much faster than true time the monotone clock runs, in millionths.
+	// DriftPPM is how much faster than true time the monotonic clock runs, in millionths.
 	DriftPPM int64 `json:"drift_ppm,omitempty"`
 }
 
@@ -129,7 +129,7 @@ type Cluster struct {
 	DigestEvery int `json:"digest_every,omitempty"`
 	// Ordered keeps everything between two servers in order, as one connection does.
 	Ordered bool `json:"ordered,omitempty"`
-	// DriftsPPM are how much faster than true time the monotone clocks of the servers run, in millionths.
+	// DriftsPPM are how much faster than true time the monotonic clocks of the servers run, in millionths.
 	DriftsPPM []int64 `json:"drifts_ppm,omitempty"`
 	// ClocksMillis are how much later than true time the wall clocks of the servers show from the beginning.
 	ClocksMillis []int64 `json:"clocks_ms,omitempty"`
@@ -297,7 +297,7 @@ const (
 	FaultPause = "pause"
 	// FaultRot damages a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. A node
 	// that then refuses to serve, and says so, is right. What was written to the log last is spared, unless On is "newest":
-	// then it is damaged, if the others can make good for that. With On "running" the node goes on meanwhile, and is killed after
+	// then it is damaged, if the others can compensate for that. With On "running" the node goes on meanwhile, and is killed after
 	// DurMillis.
 	FaultRot = "rot"
 	// FaultWipe ends the process and empties the disk; what starts after DurMillis is a new server of the same name.
@@ -309,16 +309,16 @@ const (
 	// them as done; with On "groups" those of blocks and checkpoints only, with On "log" those of the log, and the process is
 	// killed at the end.
 	FaultStray = "stray"
-	// FaultLie lets the disk report syncs as done that it does not carry out, and ends with a power loss by the strategy named
-	// in Disk. What is lost is no more than the others can make good for; else the disk turns out to have told the truth.
+	// FaultLie lets the disk report syncs as done that it does not execute, and ends with a power loss by the strategy named
+	// in Disk. What is lost is no more than the others can compensate for; else the disk turns out to have told the truth.
 	FaultLie = "lie"
 	// FaultMemory makes the catalog in the memory of a server another one than its log leads to; with On "stream" the state of the
 	// group N.
 	FaultMemory = "memory"
 	// FaultBlind damages the catalogs of servers, and nothing else there, for DurMillis: then the very bytes are put back. More
-	// of them than the others can make good for may be concerned, and the damage is that of all or of none.
+	// of them than the others can compensate for may be concerned, and the damage is that of all or of none.
 	FaultBlind = "blind"
-	// FaultLeave ends a server for good, FaultJoin starts a spare machine.
+	// FaultLeave ends a server permanently, FaultJoin starts a spare machine.
 	FaultLeave = "leave"
 	FaultJoin  = "join"
 	// FaultPartition cuts links between servers for DurMillis, in the Shape named in On. N, when it is not 0, lets it come
@@ -359,7 +359,7 @@ type Fault struct {
 	Hold  bool   `json:"hold,omitempty"`
 }
 
-// Between says whether the fault is about links between servers.
+// Between reports whether the fault affects the network between servers.
 func (f *Fault) Between() bool {
 	switch f.Kind {
 	case FaultPartition, FaultGray, FaultLoss, FaultSessions:
@@ -368,7 +368,7 @@ func (f *Fault) Between() bool {
 	return false
 }
 
-// Damages says whether the fault takes or spoils what is durable.
+// Damages reports whether the fault destroys or corrupts durable data.
 func (f *Fault) Damages() bool {
 	switch f.Kind {
 	case FaultRot, FaultWipe, FaultRestore, FaultStray, FaultLie:
@@ -388,7 +388,7 @@ func (p *Plan) Founders() int {
 // Machines is the number of machines of the run.
 func (p *Plan) Machines() int { return max(p.Nodes, 1) + p.Spares }
 
-// Drift is how much faster than true time the monotone clock of a machine runs, in millionths.
+// Drift is how much faster than true time the monotonic clock of a machine runs, in millionths.
 func (p *Plan) Drift(node int) int64 {
 	if node < len(p.Cluster.DriftsPPM) {
 		return p.Cluster.DriftsPPM[node]
@@ -396,7 +396,7 @@ func (p *Plan) Drift(node int) int64 {
 	return p.Node.DriftPPM
 }
 
-// Drifts says whether a monotone clock runs at another rate than true time.
+// Drifts reports whether a monotonic clock runs at another rate than true time.
 func (p *Plan) Drifts() bool {
 	for node := range p.Machines() {
 		if p.Drift(node) != 0 {

@@ -57,7 +57,7 @@ const (
 	PauseEndsEarly    = "pause-ends-early"
 )
 
-// aboutQueues says whether the planted fault of the plan is one of those.
+// aboutQueues reports whether the planted fault of the plan is one of those.
 func (p *Plan) aboutQueues() bool {
 	switch p.Plant {
 	case RemovedOnDelivery, InterestRace, UnwantedKept, DeliveriesForgot, PauseEndsEarly:

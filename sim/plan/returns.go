@@ -13,7 +13,7 @@ const (
 )
 
 // comeAndGo adds that to a plan of a cluster: the server is cut off again and again, or ends and starts again, and a client
-// of another one has one stream after the other live twice. The draws are their own, so that other plans stay as they are.
+// of another one has one stream after the other live twice. It has its own random key, so that other plans are unaffected.
 func (p *Plan) comeAndGo() {
 	r := keyed.Key(p.Seed).Rand("returns")
 	if !r.Chance(returns) || p.Porcupine || p.Clients >= ClientsMax {

@@ -31,7 +31,7 @@ const schedulesMax = 32
 // schedulePlants begins the names of planted faults that take schedules to show.
 const schedulePlants = "schedule-"
 
-// schedules draws whether there are schedules. The draws have a key of their own, so that other plans stay what they were.
+// schedules draws whether there are schedules. It has its own random key, so that other plans are unaffected.
 func (p *Plan) schedules() {
 	r := keyed.Key(p.Seed).Rand("schedules")
 	if !strings.HasPrefix(p.Plant, schedulePlants) && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {

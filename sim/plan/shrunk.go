@@ -6,17 +6,18 @@ import (
 	"weir/sim/keyed"
 )
 
-// shrunks is how many of 1000 plans of clusters have streams made smaller than three replicas while a server is gone for good.
+// shrunks is how many of 1000 plans of clusters have streams made smaller than three replicas while a server is gone permanently.
 const shrunks = 40
 
-// shrunk makes some plans such ones. The draws are their own, so that other plans stay as they are.
+// shrunk applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
 func (p *Plan) shrunk() {
 	if keyed.Key(p.Seed).Rand("gone for good").Chance(shrunks) && !p.Porcupine && p.Cluster.Bare == 0 {
 		p.Shrunk()
 	}
 }
 
-// Shrunk makes the plan one in which nothing else goes wrong: what the streams keep must be on servers that are there.
+// Shrunk turns the plan into one in which streams are scaled below three replicas while a server is permanently lost. It has
+// no other faults.
 func (p *Plan) Shrunk() {
 	r := keyed.Key(p.Seed).Rand("how small")
 	p.Still()

@@ -18,7 +18,7 @@ func (p *Plan) ElectionMillis() int64 {
 	return 2*p.Cluster.TickMillis*int64(p.Cluster.ElectionTicks) + 4*(p.Disk.SyncMinMicros+p.Disk.SyncMeanMicros)/1000
 }
 
-// silence makes some plans such ones. The draws are their own, so that other plans stay as they are.
+// silence applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
 func (p *Plan) silence() {
 	if keyed.Key(p.Seed).Rand("silent").Chance(silences) && !p.Porcupine {
 		p.Silence()

@@ -6,8 +6,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// Solo is a stream with a single client, which therefore knows what every answer has to be: its configuration changes while
-// it is used.
+// Solo is a stream with a single client, which can therefore predict every answer, also across updates of the configuration.
 type Solo struct {
 	// Name is its name and the first token of its subjects.
 	Name string `json:"name"`
@@ -65,7 +64,7 @@ const (
 // solosOf is how many of 1000 plans have solos.
 const solosOf = 250
 
-// solos draws whether there are solos. The draws have a key of their own, so that other plans stay what they were.
+// solos draws whether there are solos. It has its own random key, so that other plans are unaffected.
 func (p *Plan) solos() {
 	r := keyed.Key(p.Seed).Rand("solos")
 	if p.Plant != "" || p.Porcupine || !r.Chance(solosOf) {
@@ -94,7 +93,7 @@ func (p *Plan) solos() {
 	}
 }
 
-// Undisturbed says that nothing goes wrong in the run, and that nobody asks for another leader: every request is served.
+// Undisturbed reports whether the plan has neither faults nor requested changes of leaders or replicas.
 func (p *Plan) Undisturbed() bool {
 	if !p.Faultless() {
 		return false
@@ -108,7 +107,7 @@ func (p *Plan) Undisturbed() bool {
 	return true
 }
 
-// Faultless says that nothing goes wrong in the run. Somebody may still ask for other leaders and replicas.
+// Faultless reports whether the plan has no faults. It may still request changes of leaders or replicas.
 func (p *Plan) Faultless() bool {
 	c := &p.Cluster
 	return len(p.Faults) == 0 && p.Gone == 0 && p.Spares == 0 && c.LossPerMille+c.ResetPerMille+c.LatePerMille == 0

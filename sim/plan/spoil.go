@@ -12,8 +12,8 @@ const (
 	spoilGapMillis = 100
 )
 
-// spoil adds that to a plan of a cluster in which three servers at least have the catalog in the end. The draws are their own,
-// so that other plans stay as they are.
+// spoil adds that to a plan of a cluster in which three servers at least have the catalog in the end. It has its own random key,
+// so that other plans are unaffected.
 func (p *Plan) spoil() {
 	r := keyed.Key(p.Seed).Rand("spoil")
 	left := p.Founders()

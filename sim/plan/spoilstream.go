@@ -20,7 +20,7 @@ const (
 )
 
 // spoilStream adds that to a plan whose streams have three replicas all the time, and in which nothing else takes one. The draws are
-// their own, so that other plans stay as they are.
+// their own, so that other plans are unaffected.
 func (p *Plan) spoilStream() {
 	r := keyed.Key(p.Seed).Rand("spoil stream")
 	takes := slices.ContainsFunc(p.Faults, func(f Fault) bool {

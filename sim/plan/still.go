@@ -9,14 +9,14 @@ const stills = 60
 // stillScratches is how many streams come and go in such a plan at least, each used through another server than it was created through.
 const stillScratches = 12
 
-// still makes some plans such ones. It comes last; its draws are its own, so that other plans stay as they are.
+// still applies this scenario to a share of the plans. It comes last; its draws are its own, so that other plans are unaffected.
 func (p *Plan) still() {
 	if keyed.Key(p.Seed).Rand("still").Chance(stills) {
 		p.Still()
 	}
 }
 
-// Still takes everything out of the plan that goes wrong.
+// Still removes all faults from the plan.
 func (p *Plan) Still() {
 	r := keyed.Key(p.Seed).Rand("what is still")
 	p.Faults, p.Gone, p.Spares = nil, 0, 0

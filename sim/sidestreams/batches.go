@@ -134,7 +134,7 @@ func (b *Batches) sendAtomic(a *BatchAttempt, n int) {
 	})
 }
 
-// answered takes the answer to the last message of an atomic batch. What can not have been stored, or may have been, is
+// answered takes the answer to the last message of an atomic batch. What cannot have been stored, or may have been, is
 // published again: message ids keep it from being stored twice.
 func (b *Batches) answered(a *BatchAttempt, m *Answer) {
 	var ack struct {

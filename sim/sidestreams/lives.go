@@ -9,7 +9,7 @@ import (
 	"weir/sim/plan"
 )
 
-// LifeSeen is what was seen of one message with a life time. Times are those of the simulation, in nanoseconds.
+// LifeSeen is what was seen of one message with a TTL. Times are those of the simulation, in nanoseconds.
 type LifeSeen struct {
 	// SentAt is when it was published, AckedAt when it was acknowledged; 0: never.
 	SentAt, AckedAt int64
@@ -30,7 +30,7 @@ const (
 	LifeMarked                  // the marker that took its place
 )
 
-// LivesFinal is the read-back of the stream with life times.
+// LivesFinal is the read-back of the stream with TTLs.
 type LivesFinal struct {
 	Seen []*LifeSeen
 	// Last is the last sequence of the stream.
@@ -40,7 +40,7 @@ type LivesFinal struct {
 // LifeOverdue is how long after its end a message may still be there: a cluster may have to elect a leader first.
 const LifeOverdue = 60 * second
 
-// Lives publishes the messages of the plan that have life times.
+// Lives publishes the messages of the plan that have TTLs.
 type Lives struct {
 	// Final is the read-back; nil before Read has ended, or when it was not available.
 	Final *LivesFinal
@@ -129,7 +129,7 @@ func (v *Lives) look(i int, done func(LifeState)) {
 	})
 }
 
-// Read reads the stream with life times back once what has to end has ended, or is overdue.
+// Read reads the stream with TTLs back once what has to end has ended, or is overdue.
 func (v *Lives) Read(done func()) {
 	if v == nil || v.client.Rotten() {
 		done()

@@ -40,7 +40,7 @@ func StartMedley(client Client, spec *plan.Medley) {
 	})
 }
 
-// step carries out the steps from one on.
+// step executes the steps from one on.
 func (m *medley) step(at int) {
 	if at == len(m.spec.Steps) || m.client.Rotten() {
 		return

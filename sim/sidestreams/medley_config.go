@@ -59,7 +59,7 @@ func (m *medley) putConsumer(r *keyed.Rand) {
 	before, updates := m.consumers[name]
 	for _, field := range [...]string{"ack_policy", "deliver_policy", "opt_start_seq", "opt_start_time"} {
 		if updates {
-			config[field] = before[field] // can not be changed
+			config[field] = before[field] // cannot be changed
 		}
 	}
 	if (config["max_deliver"] == 3 || config["max_deliver"] == -1) && r.Chance(400) {

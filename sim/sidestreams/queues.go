@@ -232,7 +232,7 @@ func (q *Queue) pull(i int, done func()) {
 	})
 }
 
-// delivered writes down a delivery. The client loses the message, refuses it, or acknowledges it, now and then after a look
+// delivered records a delivery. The client loses the message, refuses it, or acknowledges it, now and then after a look
 // whether the stream has it.
 func (q *Queue) delivered(i int, asked int64, m *Answer) {
 	meta, ok := answers.ParseDelivery(m.Reply)

@@ -15,7 +15,7 @@ import (
 	"weir/spec/oracle"
 )
 
-// Solo is the only client of a stream. Every request is one that may be carried out twice without harm, and is repeated until an
+// Solo is the only client of a stream. Every request is one that may be executed twice without harm, and is repeated until an
 // answer decides it: so the client always knows the state of the stream, and compares each answer with that of the oracle.
 type Solo struct {
 	client Client
@@ -30,7 +30,7 @@ type Solo struct {
 	lastID    string // header of the last message that was stored
 	life      uint32 // incarnation of the single server that gave the last answer
 
-	// repeated says that the request under way was sent before without an answer: the first may still arrive.
+	// repeated says that the request in progress was sent before without an answer: the first may still arrive.
 	repeated bool
 	// fixed forbids further updates: an earlier one may still arrive.
 	fixed bool
@@ -243,7 +243,7 @@ func (s *Solo) finish() {
 // subject draws one of the subjects that the stream may capture.
 func (s *Solo) subject(r *keyed.Rand) string { return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c") }
 
-// captures says whether the stream captures a subject.
+// captures reports whether the stream captures a subject.
 func (s *Solo) captures(subject string) bool {
 	return slices.ContainsFunc(s.model.Config.Subjects, func(p string) bool { return p == subject || p == s.spec.Name+".>" })
 }
@@ -305,7 +305,7 @@ func (s *Solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Err
 	return ack, refused
 }
 
-// stored says whether a message with the header, which is an id alone, is known.
+// stored reports whether a message with the header, which is an id alone, is known.
 func (s *Solo) stored(header string) bool { return header == s.lastID }
 
 // read reads a message by its sequence.

@@ -36,7 +36,7 @@ const shutdown = 409
 // soloConsumersMax bounds the consumers of a solo that are in use at a time.
 const soloConsumersMax = 3
 
-// consume carries out a step that is about consumers.
+// consume executes a step that is about consumers.
 func (s *Solo) consume(kind string, r *keyed.Rand) {
 	if kind == plan.SoloConsumer && (len(s.consumers) == 0 || len(s.consumers) < soloConsumersMax && r.Chance(500)) {
 		s.createConsumer(r)

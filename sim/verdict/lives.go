@@ -6,7 +6,7 @@ import (
 	"weir/sim/workload"
 )
 
-// lives judges messages with life times: none ends before its time, or is there long after; a marker takes its place, once. Where clocks
+// lives judges messages with TTLs: none ends before its time, or is there long after; a marker takes its place, once. Where clocks
 // jump nothing is known of the time, and a marker may have ended too.
 func lives(p *plan.Plan, o *workload.Observations) []Finding {
 	if o.Lives == nil {

@@ -180,7 +180,7 @@ func writers(p *plan.Plan, o *workload.Observations, stream int) map[uint64]uint
 	return known
 }
 
-// removes says whether messages of the stream may have gone other than by nothing at all: by a limit, a purge, a delete
+// removes reports whether messages of the stream may have gone other than by nothing at all: by a limit, a purge, a delete
 // or a rollup.
 func removes(p *plan.Plan, o *workload.Observations, stream int) bool {
 	s := &p.Streams[stream]

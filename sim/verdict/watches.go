@@ -53,7 +53,7 @@ func watch(p *plan.Plan, o *workload.Observations, w *workload.Watch) []Finding 
 	return found
 }
 
-// owed says whether a watch must have seen a message that is still stored in the end: one with a higher sequence was
+// owed reports whether a watch must have seen a message that is still stored in the end: one with a higher sequence was
 // seen, or the watch was there until the end. A watch that began with the last message of each subject owes what was
 // published after it was created.
 func owed(o *workload.Observations, w *workload.Watch, m *history.Message, last uint64) bool {

@@ -29,7 +29,7 @@ func (c *client) ask(r request, done func(m *message)) {
 	})
 }
 
-// later runs f after retryAfter. It is a call without a request, whose time-out is what is wanted.
+// later runs f after retryAfter.
 func (l *Workload) later(f func()) { l.at(l.world.Now()+retryAfter, f) }
 
 // at runs f at a time.
@@ -138,12 +138,12 @@ func (l *Workload) createConsumer(i int) {
 	})
 }
 
-// rottenDrainMax is how long the administrator pulls from a consumer of a damaged node before it gives up: the stream may
-// rightly have stopped at a message that cannot be read.
+// rottenDrainMax bounds the time spent draining a consumer on a damaged server, where the stream may stop at an unreadable
+// message.
 const rottenDrainMax = 30 * second
 
-// Drain lets the administrator take and acknowledge everything that the consumers still have to deliver. done is set
-// when every consumer says that nothing is left, or that it cannot be reached for a reason that waiting does not mend.
+// Drain fetches and acknowledges everything that consumers still have to deliver. It sets done when all are empty or
+// permanently unavailable.
 func (l *Workload) Drain(done *bool) { l.drain(0, l.world.Now(), done) }
 
 // drain drains the i-th consumer, begun at the given time, and everything after it.
@@ -204,7 +204,7 @@ func (l *Workload) consumerState(i int, call int64, m *message) *ConsumerState {
 	return &state
 }
 
-// ReadBack lets the administrator read everything that is stored. done is set when it has.
+// ReadBack reads every stored message, and sets done when it has finished.
 func (l *Workload) ReadBack(done *bool) { l.readBack(0, done) }
 
 func (l *Workload) readBack(i int, done *bool) {
@@ -228,8 +228,8 @@ func (l *Workload) readBack(i int, done *bool) {
 	})
 }
 
-// readAll reads every sequence of a stream and the last message of every subject: all at once, or one after the other
-// for the second judge, whose search suffers from operations that overlap.
+// readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in plans
+// for Porcupine, whose search is slow with overlapping operations.
 func (l *Workload) readAll(stream int, state *answers.StreamState, done func()) {
 	c := l.admin()
 	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}

@@ -27,11 +27,11 @@ type client struct {
 	dials     uint64
 	waiting   []func() // to be run once connected
 	out       []byte
-	ops       []int // of the plan, still to be carried out
+	ops       []int // of the plan, still to be executed
 
 	busy    bool
 	streams map[string]func(*message) // subscriptions beside the inbox, by sid
-	pending []uint64                  // calls under way, in order
+	pending []uint64                  // calls in progress, in order
 	pings   []*call                   // that wait for their PONG, in order
 	watches []*Watch
 }
@@ -64,7 +64,7 @@ func (c *client) dial() {
 	c.load.world.After(c.load.world.Now()+answerMax, uint64(c.index), timerHandshake|c.dials)
 }
 
-// homeAgain is how many of 1000 times a client dials the server again that it began with, as clients know them in an order.
+// homeAgain is the probability, per mille, that a client reconnects to its first server.
 const homeAgain = 600
 
 // server is the node that the client dials: at first the clients are spread evenly, later each tries any, most often its
@@ -77,7 +77,7 @@ func (c *client) server() int {
 	return int(c.load.world.Key().Below(uint64(nodes), "server", uint64(c.index), c.dials))
 }
 
-// lost forgets the connection and dials again later. What had no answer will get none.
+// lost fails the pending calls of a broken connection and schedules a reconnect.
 func (c *client) lost() {
 	c.connected = false
 	c.streams = map[string]func(*message){}
@@ -151,7 +151,7 @@ func (c *client) handle(op *wire.Op) {
 	}
 }
 
-// greet is the client's part of the handshake: PONG tells that the subscription stands.
+// greet sends the client's handshake. The PONG confirms the subscription of its inbox.
 func (c *client) greet() {
 	connect := wire.DefaultConnect()
 	connect.Verbose, connect.Pedantic, connect.Protocol = false, false, 1
@@ -248,8 +248,7 @@ func (l *Workload) finish(k *call, m *message) {
 	k.done(m)
 }
 
-// timedOut ends a call that nobody answered. The connection may be dead without a sign of it, so the client gives it up
-// and dials again.
+// timedOut fails an unanswered call. The connection may be dead, so the client also reconnects.
 func (c *client) timedOut(token uint64) {
 	k := c.load.calls[token]
 	if k == nil {

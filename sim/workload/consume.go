@@ -55,7 +55,7 @@ func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
 	l.world.After(l.world.Now()+p.ExpiresNanos+answerMax, uint64(c.index), timerCall|k.token)
 }
 
-// delivered writes down a delivery and answers it.
+// delivered records a delivery and answers it.
 func (c *client) delivered(consumer int, asked int64, m *message) {
 	l := c.load
 	meta, ok := answers.ParseDelivery(m.reply)
@@ -164,7 +164,7 @@ func (c *client) watch(op *plan.Op) {
 	})
 }
 
-// silentMax is how long a watch may bring nothing, not even a heartbeat, before its client gives it up.
+// silentMax is how long a client waits for a message or heartbeat before it abandons a watch.
 const silentMax = 15 * second
 
 // listen gives a watch up when it has been silent for too long, as clients do.
@@ -188,7 +188,7 @@ func (c *client) listen(w *Watch) {
 	l.world.After(w.heard+silentMax, uint64(c.index), timerCall|k.token)
 }
 
-// giveUp ends a watch that has missed something. A client begins a new one then; here others do.
+// giveUp ends a watch that has missed a message.
 func (c *client) giveUp(w *Watch) {
 	w.Ended = c.load.world.Now()
 	if i := slices.Index(c.watches, w); i >= 0 {
@@ -196,8 +196,8 @@ func (c *client) giveUp(w *Watch) {
 	}
 }
 
-// gap says that a delivery or a heartbeat with the number is not what the watch has to bring next: between the servers of
-// a cluster messages may be lost, and the client of an ordered consumer begins anew then.
+// gap reports whether a delivery or heartbeat shows that a watch has missed a message. That is allowed only in a cluster,
+// where messages between servers can be lost.
 func (c *client) gap(w *Watch, number uint64, heartbeat bool) bool {
 	want := uint64(1)
 	if n := len(w.Seen); n > 0 {
@@ -209,7 +209,7 @@ func (c *client) gap(w *Watch, number uint64, heartbeat bool) bool {
 	return c.load.world.Machines() > 1 && number != want
 }
 
-// watched writes down what a watch brings and answers flow control.
+// watched records a watch's delivery or heartbeat and answers flow control.
 func (c *client) watched(w *Watch, m *message) {
 	w.heard = c.load.world.Now()
 	if w.Ended != 0 {

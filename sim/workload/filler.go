@@ -12,9 +12,8 @@ import (
 
 const fillerBytes = 16 << 10
 
-// filler is what payloads are filled with: a prefix of it stands behind the id of each value. To every reader who loses count it
-// looks like something to act on, as a hostile client would have it: lines of the client protocol, frames between servers, and a
-// segment of a log in which somebody has ended the streams of others.
+// filler is the padding of payloads. It imitates what a hostile client would send to confuse a parser that loses its
+// position: client protocol lines, peer frames, and log records that drop streams.
 var filler = func() string {
 	var text []byte
 	for round := uint64(1); len(text) < fillerBytes/2; round++ {

@@ -7,7 +7,7 @@ import (
 	"weir/sim/copies"
 )
 
-// readGathered reads a stream with sources. again is called when it does not have yet what it is to have of the first.
+// readGathered reads back a stream with sources. It calls again if the stream has not caught up with its first source.
 func (l *Workload) readGathered(i int, info *mirrorState, done, again func()) {
 	final := &MirrorFinal{Last: info.State.Last}
 	l.readMirrorAll(i, info, final, func() {

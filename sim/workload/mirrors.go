@@ -86,13 +86,12 @@ func (l *Workload) createMirror(i int) {
 	})
 }
 
-// ReadMirrors lets the administrator read everything that the mirrors hold, once they have what their streams have. done is
-// set when it has.
+// ReadMirrors waits for mirrors and side streams to catch up, reads them back, and sets done.
 func (l *Workload) ReadMirrors(done *bool) {
 	l.readSideStreams(func() { l.readMirror(0, done) })
 }
 
-// mirrorState is what STREAM.INFO says of a mirror.
+// mirrorState is the answer to STREAM.INFO for a mirror.
 type mirrorState struct {
 	Error  *answers.Error      `json:"error"`
 	State  answers.StreamState `json:"state"`
@@ -171,7 +170,7 @@ func (l *Workload) readMirrorSeq(i int, seq uint64, final *MirrorFinal, done fun
 		case m.status != 0 && !l.world.Rotten():
 			l.later(func() { l.readMirrorSeq(i, seq, final, done) })
 			return
-		case m.status != 0: // it can not be read
+		case m.status != 0: // it cannot be read
 		default:
 			msg := history.Message{
 				Subject: answers.Field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: answers.Field(m.header, "Nats-Msg-Id"),

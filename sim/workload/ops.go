@@ -16,7 +16,7 @@ import (
 // retriesMax bounds how often a publish with an id is sent again after an unknown outcome.
 const retriesMax = 2
 
-// perform carries out one operation of the plan.
+// perform executes one operation of the plan.
 func (c *client) perform(op *plan.Op) {
 	switch op.Kind {
 	case plan.OpPub:
@@ -50,7 +50,7 @@ func (c *client) perform(op *plan.Op) {
 	}
 }
 
-// read carries out a read in the form that is drawn for it.
+// read executes a read in the form that is drawn for it.
 func (c *client) read(op *plan.Op) {
 	form := c.form(op, 4)
 	switch {
@@ -81,7 +81,7 @@ func less(newest uint64, delta int) uint64 {
 	return newest - uint64(delta)
 }
 
-// begin writes down a call.
+// begin records a call.
 func (c *client) begin(r history.Record) int {
 	l := c.load
 	l.ids++
@@ -91,7 +91,7 @@ func (c *client) begin(r history.Record) int {
 	return l.History.Begin(r)
 }
 
-// end writes down how a call ended. For an unknown outcome it returns nil, and the client becomes another one.
+// end records how a call ended. For an unknown outcome it returns nil, and the client becomes another one.
 func (c *client) end(i int, outcome history.Outcome) *history.Record {
 	l := c.load
 	r := &l.History.Records[i]

@@ -87,7 +87,7 @@ func (c *client) collect(stream int, body string, done func(messages []found, co
 	l.world.After(l.world.Now()+l.patience(), uint64(c.index), timerCall|k.token)
 }
 
-// observe writes down a read that was part of an answer, as if it had been asked for alone at the time of the call.
+// observe records a read that was part of an answer, as if it had been asked for alone at the time of the call.
 func (c *client) observe(r history.Record, call int64, f *found) {
 	i := c.begin(r)
 	c.load.History.Records[i].Call = call
@@ -120,7 +120,7 @@ func (c *client) getKeys(op *plan.Op) {
 	sidestreams.Together(append([]func(func()){read}, c.overwrites(op)...), c.finished)
 }
 
-// view asks for the last messages of all keys, and writes down what was answered.
+// view asks for the last messages of all keys, and records what was answered.
 func (c *client) view(op *plan.Op, body string, done func()) {
 	l := c.load
 	stream := &l.plan.Streams[op.Stream]

@@ -11,8 +11,8 @@ import (
 	"weir/sim/sidestreams"
 )
 
-// Reborn is a stream that lives twice while it has a mirror. Only the administrator uses it, and gives it up after an answer
-// that does not come: what was asked for may take effect at any time then.
+// Reborn is a mirrored stream that is deleted and created again. It is abandoned after an unanswered request, which could
+// still take effect at any time.
 type Reborn struct {
 	load *Workload
 	spec *plan.Rebirth

@@ -26,7 +26,7 @@ func valueOf(payload []byte) uint64 {
 	return id
 }
 
-// gotDirect writes down the answer of a direct get.
+// gotDirect records the answer of a direct get.
 func (c *client) gotDirect(stream int, i int, m *message) {
 	if m == nil || m.status != 0 && m.status != 404 {
 		c.end(i, history.Unknown)
@@ -56,7 +56,7 @@ func (c *client) gotDirect(stream int, i int, m *message) {
 // notFound is the error code of a message that is not there.
 const notFound = 10037
 
-// gotStored writes down the answer of STREAM.MSG.GET.
+// gotStored records the answer of STREAM.MSG.GET.
 func (c *client) gotStored(stream int, i int, m *message) {
 	var answer struct {
 		Error   *answers.Error `json:"error"`

@@ -7,13 +7,13 @@ import (
 	"weir/sim/answers"
 )
 
-// When nothing goes wrong, nobody is told that a request can not be served just now: whoever leads a stream, and whether it changes, is no
+// When nothing goes wrong, nobody is told that a request cannot be served just now: whoever leads a stream, and whether it changes, is no
 // matter of clients. A stream that was confirmed to exist has listeners at every server.
 
-// unavailable is how an answer of the API begins to say that it can not be served now.
+// unavailable marks an API error with code 503.
 var unavailable = []byte(`"error":{"code":503`)
 
-// full is in an answer that says what the stream has no room for: that is decided, whatever its code says.
+// full marks the error of a stream at its limits, which is definite although its code is 503.
 var full = []byte(`"err_code":10077`)
 
 // served checks an answer in a run without faults. Others may ask leaders to step down meanwhile.

@@ -21,7 +21,7 @@ type Update struct {
 	Refused bool
 }
 
-// Description is what STREAM.INFO said of a stream's description.
+// Description is a stream's description as returned by STREAM.INFO.
 type Description struct {
 	// Stream is the index of the stream, Text its description then.
 	Stream int
@@ -54,7 +54,7 @@ func (c *client) update(op *plan.Op) {
 	})
 }
 
-// administer asks for what only clusters know. Whatever the answer is: nothing that clients are promised depends on it.
+// administer sends a step-down or peer removal. The answer is ignored, because no guarantee depends on it.
 func (c *client) administer(op *plan.Op) {
 	stream := c.load.plan.Streams[op.Stream].Name
 	var ask request
@@ -71,7 +71,7 @@ func (c *client) administer(op *plan.Op) {
 	c.request(ask, func(*message) { c.finished() })
 }
 
-// operate asks for what only the operator may ask for.
+// operate asks the catalog's leader to step down, through the system account.
 func (c *client) operate(op *plan.Op) {
 	ask := request{subject: "$JS.API.META.LEADER.STEPDOWN"}
 	if op.N > 0 {
@@ -81,7 +81,7 @@ func (c *client) operate(op *plan.Op) {
 	system.whenReady(func() { system.request(ask, func(*message) { c.finished() }) })
 }
 
-// Repair lets the operator remove the servers that left for good from the catalog, until that is done.
+// Repair removes permanently lost servers from the catalog, and sets done when that is confirmed.
 func (l *Workload) Repair(done *bool) { l.repair(l.world.Gone(), done) }
 
 func (l *Workload) repair(names []string, done *bool) {

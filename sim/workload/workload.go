@@ -1,5 +1,5 @@
-// Package workload is the clients of a simulation: they carry out a plan's operations as bytes of the real protocol and
-// write down what they see.
+// Package workload is the clients of a simulation: they execute a plan's operations as bytes of the real protocol and
+// record what they see.
 //
 // A client is sequential: one operation at a time, on one connection, redialling when it is lost. An operation without
 // an answer has an unknown outcome, and the client goes on under a new number. The package promises that an outcome is
@@ -28,7 +28,7 @@ const (
 	redialMin = second / 100
 )
 
-// Observations are what the clients saw.
+// Observations records everything that the clients saw, for package verdict.
 type Observations struct {
 	// History holds the operations on streams.
 	History history.History
@@ -51,7 +51,7 @@ type Observations struct {
 	Mirrors []*MirrorFinal
 	// Batches is the stream with batches; nil without one.
 	Batches *sidestreams.Batches
-	// Lives is the stream with life times; nil without one.
+	// Lives is the stream with TTLs; nil without one.
 	Lives *sidestreams.Lives
 	// Move is the plan's move; nil without one.
 	Move *copies.Moving
@@ -100,7 +100,7 @@ type Delivery struct {
 	Boot int
 }
 
-// Wrong is an answer that contradicts itself, or what the only client of a stream did.
+// Wrong is an incorrect answer that a client has detected by itself.
 type Wrong struct {
 	// Class is the rule that is broken.
 	Class string
@@ -133,7 +133,7 @@ type Ack struct {
 	WaitNanos int64
 }
 
-// Ends reports whether the answer ends the delivery of the message for good.
+// Ends reports whether the answer ends the delivery of the message permanently.
 func (a *Ack) Ends() bool { return a.Kind == Acked || a.Kind == Ended }
 
 // Watch is one ordered push consumer on one connection.
@@ -153,7 +153,7 @@ type Watch struct {
 	heard int64 // when anything came last
 }
 
-// ConsumerState is what CONSUMER.INFO said.
+// ConsumerState is an answer to CONSUMER.INFO.
 type ConsumerState struct {
 	// Consumer is the index of the consumer; Call and Return are when it was asked for and answered.
 	Consumer                int
@@ -231,7 +231,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	return l
 }
 
-// Start dials for everybody and lets the administrator create what the plan asks for.
+// Start connects all clients and creates the plan's streams and consumers.
 func (l *Workload) Start() {
 	for _, c := range l.clients {
 		l.numbers++
@@ -243,7 +243,7 @@ func (l *Workload) Start() {
 
 func (l *Workload) admin() *client { return l.clients[l.adminAt] }
 
-// Done reports whether every client has carried out its operations.
+// Done reports whether every client has executed its operations.
 func (l *Workload) Done() bool {
 	if !l.ready {
 		return false
@@ -270,8 +270,7 @@ func (l *Workload) Waiting() string {
 	return text
 }
 
-// CaughtUp says that every watch whose connection lives has been brought the newest message that the read-back found for
-// it.
+// CaughtUp reports whether every watch on a live connection has received the newest matching message of the read-back.
 func (l *Workload) CaughtUp() bool {
 	for _, c := range l.clients {
 		for _, w := range c.watches {
@@ -317,7 +316,7 @@ func (l *Workload) Close() {
 	}
 }
 
-// Settle says that faults are over: from now on everything delivered is acknowledged and confirmed.
+// Settle marks the end of faults. From now on clients acknowledge every delivery and wait for the confirmation.
 func (l *Workload) Settle() { l.steady = true }
 
 // Receive implements world.Clients.
@@ -361,7 +360,7 @@ func (l *Workload) Timer(owner, token uint64) {
 	}
 }
 
-// see notes a sequence that a client was told.
+// see records a sequence that a client has observed.
 func (l *Workload) see(stream int, subject string, seq uint64) {
 	l.newest[stream] = max(l.newest[stream], seq)
 	if subject != "" {

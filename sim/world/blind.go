@@ -8,31 +8,30 @@ import (
 	"weir/sim/invariant"
 )
 
-// More catalogs than a cluster can do without may be damaged. Then nobody may take that for absence: streams stay as they are,
-// no other catalog is founded, and once an operator has put back what was damaged everything goes on, with all that was
-// acknowledged. The world puts back what the disk held then, as from a copy: while the catalog is damaged the server has no replica
-// that could promise anything new.
+// FaultBlind damages the catalog on more servers than the cluster tolerates. Servers must not mistake the damage for absence: they keep
+// their streams and found no new catalog. When the fault ends, the disks are restored and all acknowledged data must be served. Restoring
+// is safe because a server with a damaged catalog runs no replica that could acknowledge anything.
 
-// blinded is a damaged place on a machine's disk.
-type blinded struct {
+// catalogDamage is a damaged place on a machine's disk.
+type catalogDamage struct {
 	machine *machine
 	name    string
 	off     int64
 	whole   *memfs.FS // what the disk held before
 }
 
-// blindTries is how many places are looked at for one whose damage costs a server the catalog and nothing else.
+// blindTries bounds the search for a byte whose corruption damages only the catalog.
 const blindTries = 16
 
-// blind damages the catalogs of all the machines, or of none.
-func (w *World) blind(fault int, machines []*machine) bool {
+// damageCatalogs damages the catalogs of all the machines, or of none.
+func (w *World) damageCatalogs(fault int, machines []*machine) bool {
 	if !w.Invariants.Founded() {
 		w.trace.Note("not now: blind")
 		return false
 	}
-	var places []blinded
+	var places []catalogDamage
 	for _, m := range machines {
-		place, found := m.blindSpot(fault)
+		place, found := m.findCatalogByte(fault)
 		if !found || m.Node == nil || m.Paused {
 			w.trace.Note("not now: blind")
 			return false
@@ -44,7 +43,7 @@ func (w *World) blind(fault int, machines []*machine) bool {
 		p := &places[i]
 		p.machine.kill(memfs.KeepAll)
 		p.whole = p.machine.Disk.Crash(memfs.KeepAll, 0)
-		// What was under way when the process ended may have moved the bytes.
+		// Writes in flight at the kill may have moved the data.
 		all = p.machine.Disk.Damage(p.name, memfs.RotBit, p.off) == nil && p.machine.lacksCatalog(p.machine.Disk) && all
 	}
 	for i := range places {
@@ -54,22 +53,22 @@ func (w *World) blind(fault int, machines []*machine) bool {
 		places[i].machine.restartAfter(1_000_000, 0)
 	}
 	if all {
-		w.blinded[fault] = places
+		w.damagedCatalogs[fault] = places
 	}
 	return all
 }
 
-// putBack gives the machine the disk that it had.
-func (p *blinded) putBack() {
+// putBack restores the undamaged disk.
+func (p *catalogDamage) putBack() {
 	p.machine.Disk = p.whole
 	p.machine.watchDisk()
 	p.machine.applyDiskFaults()
 }
 
-// mend puts back what was damaged. Meanwhile nobody may have removed what is left of it.
-func (w *World) mend(fault int) {
-	for i := range w.blinded[fault] {
-		p := &w.blinded[fault][i]
+// restoreCatalogs restores the disks, after checking that no server has removed its damaged catalog.
+func (w *World) restoreCatalogs(fault int) {
+	for i := range w.damagedCatalogs[fault] {
+		p := &w.damagedCatalogs[fault][i]
 		m := p.machine
 		if m.Node != nil {
 			m.kill(memfs.KeepAll)
@@ -80,11 +79,11 @@ func (w *World) mend(fault int) {
 		p.putBack()
 		m.restartAfter(1_000_000, 0)
 	}
-	delete(w.blinded, fault)
+	delete(w.damagedCatalogs, fault)
 }
 
-// blindSpot looks for a place whose damage costs the server the catalog, and no stream.
-func (m *machine) blindSpot(fault int) (blinded, bool) {
+// findCatalogByte searches for a byte whose corruption damages the catalog but no stream.
+func (m *machine) findCatalogByte(fault int) (catalogDamage, bool) {
 	var names []string
 	for _, name := range m.Disk.Files(Dir) {
 		catalog := strings.Contains(name, "/"+storage.GroupDir(invariant.CatalogGroup)+"/checkpoint")
@@ -100,13 +99,13 @@ func (m *machine) blindSpot(fault int) (blinded, bool) {
 		off := int64(m.w.key.Below(uint64(m.Disk.Size(name)), "blind at", uint64(fault), m.Life(), try))
 		image := m.Disk.Crash(memfs.KeepAll, 0)
 		if image.Damage(name, memfs.RotBit, off) == nil && m.lacksCatalog(image) {
-			return blinded{machine: m, name: name, off: off}, true
+			return catalogDamage{machine: m, name: name, off: off}, true
 		}
 	}
-	return blinded{}, false
+	return catalogDamage{}, false
 }
 
-// lacksCatalog says whether a server that starts on a copy of the disk finds its catalog damaged, and everything else whole.
+// lacksCatalog reports whether recovery of the disk finds the catalog, and nothing else, damaged.
 func (m *machine) lacksCatalog(disk *memfs.FS) bool {
 	options := m.config().Storage
 	options.Patient = false

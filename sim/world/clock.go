@@ -5,20 +5,20 @@ import (
 	"weir/sim/sched"
 )
 
-// clock is a machine as a node.Clock.
+// clock adapts a machine to node.Clock.
 type clock machine
 
 // million is the scale of the drift.
 const million = 1_000_000
 
-// mono is the node's monotone clock: nanoseconds since its start, at the rate of its drift.
+// mono is the node's monotonic clock: nanoseconds since its start, at the rate of its drift.
 func (m *machine) mono() int64 {
 	elapsed := m.w.now - m.bootAt
 	rate := m.w.plan.Drift(m.Index)
 	return 1 + elapsed + elapsed/million*rate + elapsed%million*rate/million
 }
 
-// time is what the clocks of the machine show.
+// time reads the machine's clocks.
 func (m *machine) time() event.Time {
 	return event.Time{Mono: m.mono(), Wall: Epoch + m.w.now + m.wallOffset}
 }

@@ -8,7 +8,7 @@ import (
 // direction is one way between two machines.
 type direction struct{ from, to int }
 
-// cut is what a fault between servers does to one direction while it lasts.
+// cutState is an active network fault: the affected directions, and whether a flapping fault is currently on.
 type cutState struct {
 	ways []direction
 	on   bool
@@ -21,12 +21,12 @@ func (w *World) cutLinks(i int) {
 		return
 	}
 	if f.Kind == plan.FaultSessions {
-		for _, m := range w.hit(f) {
+		for _, m := range w.targets(f) {
 			w.mesh.Reset(m.Index)
 		}
 		return
 	}
-	w.cuts[i] = &cutState{ways: w.ways(f)}
+	w.cuts[i] = &cutState{ways: w.directions(f)}
 	w.toggle(i)
 	w.endLater(i)
 	if f.Kind == plan.FaultPartition && f.N > 0 {
@@ -34,7 +34,7 @@ func (w *World) cutLinks(i int) {
 	}
 }
 
-// flap turns a partition that comes and goes.
+// flap toggles an intermittent partition.
 func (w *World) flap(i int) {
 	if w.cuts[i] == nil {
 		return
@@ -43,8 +43,8 @@ func (w *World) flap(i int) {
 	w.queue.Push(sched.Event{At: w.now + w.plan.Faults[i].N*1_000_000, Kind: evFlap, N: uint64(i)})
 }
 
-// mendLinks ends a fault between servers.
-func (w *World) mendLinks(i int) {
+// healLinks ends a fault between servers.
+func (w *World) healLinks(i int) {
 	if c := w.cuts[i]; c != nil {
 		if c.on {
 			w.toggle(i)
@@ -53,7 +53,7 @@ func (w *World) mendLinks(i int) {
 	}
 }
 
-// toggle begins what a fault does to its directions, or takes it back.
+// toggle applies or reverts a network fault.
 func (w *World) toggle(i int) {
 	f, c := &w.plan.Faults[i], w.cuts[i]
 	c.on = !c.on
@@ -75,10 +75,10 @@ func (w *World) toggle(i int) {
 	}
 }
 
-// ways returns the directions that a fault between servers is about.
-func (w *World) ways(f *plan.Fault) []direction {
+// directions returns the directions that a network fault affects.
+func (w *World) directions(f *plan.Fault) []direction {
 	in := make([]bool, len(w.machines))
-	for _, m := range w.hit(f) {
+	for _, m := range w.targets(f) {
 		in[m.Index] = true
 	}
 	n := len(w.machines)
@@ -93,7 +93,7 @@ func (w *World) ways(f *plan.Fault) []direction {
 	return all
 }
 
-// concerned says whether a shape takes in a direction; in says which machines the fault is about.
+// concerned reports whether a shape includes a direction. in marks the fault's target machines.
 func concerned(shape string, in []bool, d direction) bool {
 	n := len(in)
 	switch shape {
@@ -102,7 +102,7 @@ func concerned(shape string, in []bool, d direction) bool {
 	case plan.ShapeIn:
 		return !in[d.from] && in[d.to]
 	case plan.ShapeBridge:
-		// Those it is about reach everybody, of the others the even ones do not reach the odd ones.
+		// The targets reach every machine. The rest is split into even and odd indexes.
 		return !in[d.from] && !in[d.to] && (d.from+d.to)%2 == 1
 	case plan.ShapeRing:
 		// Each reaches its two neighbours only; three are a line then.

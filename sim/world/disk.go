@@ -16,26 +16,26 @@ const (
 	storeWorker = 1
 )
 
-// worker is one of the two that carry out storage operations.
+// worker executes storage operations. A machine has one for the log and one for everything else.
 type worker struct {
 	queue []event.Op
-	batch []event.Op // under way
-	// idling says that the log prepares for later appends.
+	batch []event.Op // in progress
+	// idling is set while the log preallocates space.
 	idling bool
-	ends   uint64 // how often it came to an end
-	// slow says that what is under way takes longer than the disk takes now.
+	ends   uint64 // number of completed batches
+	// slow is set if the current batch was started during a FaultSlow.
 	slow bool
 }
 
-// lane numbers a worker of a machine among all.
+// lane returns a number for a worker that is unique across machines.
 func (m *machine) lane(at int) uint64 { return uint64(m.Index*len(m.workers) + at) }
 
 func (k *worker) busy() bool { return k.batch != nil || k.idling }
 
-// submitter is a machine as a node.Worker.
+// submitter adapts a machine to node.Worker.
 type submitter machine
 
-// Submit implements node.Worker: operations wait for the worker of their kind, which takes all that have gathered.
+// Submit implements node.Worker. It queues each operation for its worker.
 func (s *submitter) Submit(ops []event.Op) {
 	m := (*machine)(s)
 	m.w.Watcher.Submits(m.Index, ops)
@@ -52,8 +52,8 @@ func (s *submitter) Submit(ops []event.Op) {
 	m.diskStart(storeWorker)
 }
 
-// diskStart lets an idle worker begin with what has gathered. It is carried out when it ends, so that whatever changes
-// what it refers to meanwhile is caught, and a crash before that leaves any part of it done.
+// diskStart starts a batch of all queued operations if the worker is idle. The batch is executed only when it completes. That exposes
+// buffers that are modified too early, and lets a crash execute any prefix of it.
 func (m *machine) diskStart(at int) {
 	k := &m.workers[at]
 	if k.busy() || len(k.queue) == 0 {
@@ -64,7 +64,7 @@ func (m *machine) diskStart(at int) {
 	if m.w.trace.Keep {
 		m.w.trace.Note(describe(k.batch))
 	}
-	m.book(at, uint64(k.batch[0].Ticket))
+	m.scheduleCompletion(at, uint64(k.batch[0].Ticket))
 }
 
 // opNames are for the timeline.
@@ -88,8 +88,8 @@ func describe(ops []event.Op) string {
 	return text
 }
 
-// book lets what a worker has begun end after a time that is drawn for it.
-func (m *machine) book(at int, what uint64) {
+// scheduleCompletion schedules the completion of a worker's batch after a random latency.
+func (m *machine) scheduleCompletion(at int, what uint64) {
 	d := m.w.plan.Disk
 	took := d.SyncMinMicros*1000 + m.w.key.Exp(d.SyncMeanMicros*1000, "disk", m.lane(at), what, uint64(m.w.now)>>20)
 	if at == storeWorker {
@@ -97,11 +97,11 @@ func (m *machine) book(at int, what uint64) {
 	}
 	took *= m.slow
 	m.workers[at].slow = m.slow > 1
-	m.spring(at, took)
+	m.triggerCrash(at, took)
 	m.pushLife(sched.Event{At: m.w.now + took, Kind: evDisk, Conn: uint64(at)})
 }
 
-// diskEnd carries out what a worker had begun and tells the node.
+// diskEnd executes a worker's batch and passes the completions to the node.
 func (m *machine) diskEnd(at int) {
 	k := &m.workers[at]
 	var done []event.Completion
@@ -130,7 +130,7 @@ func (m *machine) diskEnd(at int) {
 	m.step(inputs...)
 }
 
-// account notes which appends to the log succeeded.
+// account reports finished operations to the checks.
 func (m *machine) account(batch []event.Op, done []event.Completion) {
 	next := 0
 	for i := range batch {
@@ -148,10 +148,10 @@ func (m *machine) account(batch []event.Op, done []event.Completion) {
 	}
 }
 
-// idleAfter is how long the log has had nothing to do before it prepares for later appends.
+// idleAfter is how long the log must be idle before it preallocates space.
 const idleAfter = 20_000_000
 
-// idle lets the log prepare for later appends, unless it has had something to do meanwhile.
+// idle starts the log's idle work, unless the log has been used since it was scheduled.
 func (m *machine) idle(ends uint64) {
 	k := &m.workers[logWorker]
 	if k.busy() || k.ends != ends {
@@ -159,10 +159,10 @@ func (m *machine) idle(ends uint64) {
 	}
 	k.idling = true
 	m.w.trace.Add(trace.DiskStart, m.lane(logWorker), 0, nil)
-	m.book(logWorker, ends)
+	m.scheduleCompletion(logWorker, ends)
 }
 
-// idleLog is the work of the log for idle times; it reports whether there is more.
+// idleLog does one piece of the log's idle work and reports whether there is more.
 func (m *machine) idleLog() bool {
 	more, err := m.Node.Storage().IdleLog()
 	if err != nil {
@@ -172,29 +172,26 @@ func (m *machine) idleLog() bool {
 	return more
 }
 
-// cut is where a batch ends that the process does not live to finish: after a number of disk calls, or after a number of
-// calls that make something durable.
+// cut is the point at which a crash interrupts a batch: after a number of disk calls, or after a number of syncs.
 type cut struct {
 	calls, syncs uint64
 }
 
-// cutOf draws where the batch of a worker ends: near its beginning for a crash that was meant to fall into this very
-// work, else anywhere.
+// cutOf draws the crash point in a worker's batch. It is near the beginning if the crash was aimed at this batch.
 func (m *machine) cutOf(at int) cut {
 	gen := m.Life()
 	if m.w.key.Chance(500, "cut at syncs", gen, uint64(at)) {
 		return cut{syncs: 1 + uint64(m.w.key.Exp(2, "syncs", gen, uint64(at)))}
 	}
-	if m.sprung {
+	if m.crashAimed {
 		return cut{calls: m.w.key.Below(10, "calls", gen, uint64(at))}
 	}
 	mean := int64(2) << m.w.key.Below(5, "mean of calls", gen, uint64(at))
 	return cut{calls: uint64(m.w.key.Exp(mean, "calls", gen, uint64(at)))}
 }
 
-// partly carries out a batch up to the cut. The process that would go on after a refused call does not exist any more,
-// so that whatever it makes of it means nothing.
-func (m *machine) partly(at int, c cut) {
+// executeUntil executes a batch up to the cut. Errors and panics after that point are ignored, since the process would be dead by then.
+func (m *machine) executeUntil(at int, c cut) {
 	defer func() {
 		if recover() != nil {
 			m.Disk.StopAfter(0)
@@ -215,14 +212,14 @@ func (m *machine) partly(at int, c cut) {
 	m.syncsLeft = 0
 }
 
-// watchDisk remembers where the log was appended to last, and turns the machine off when the syncs of a cut have been made.
+// watchDisk hooks the disk to run checks, to track the last append, and to stop the disk at a cut.
 func (m *machine) watchDisk() {
 	m.Disk.OnOp(func(op memfs.Op) {
 		if op.Kind&(memfs.OpRemove|memfs.OpRename) != 0 && strings.Contains(op.Name, "/wal/") {
 			m.segmentFreed = true
 		}
 		if op.Kind == memfs.OpSync {
-			m.checkpoints(op.Name)
+			m.checkBlocksDurable(op.Name)
 		}
 		switch {
 		case op.Kind == memfs.OpWrite && strings.Contains(op.Name, "/wal/") && !strings.HasSuffix(op.Name, "/mark") &&

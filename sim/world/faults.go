@@ -15,8 +15,8 @@ import (
 	"weir/sim/trace"
 )
 
-// hit returns the machines that a fault is about: those of its mask, and the one that leads the group it names.
-func (w *World) hit(f *plan.Fault) []*machine {
+// targets returns the targets of a fault: the machines in its mask, and the leader of the group that it names.
+func (w *World) targets(f *plan.Fault) []*machine {
 	mask := f.Nodes
 	if f.Leads != 0 {
 		if leader := w.Invariants.Leader(wal.GroupID(f.Leads)); leader >= 0 {
@@ -34,7 +34,7 @@ func (w *World) hit(f *plan.Fault) []*machine {
 	return all
 }
 
-// beginFault carries out a fault of the plan.
+// beginFault executes a fault of the plan.
 func (w *World) beginFault(i int) {
 	f := &w.plan.Faults[i]
 	w.trace.Add(trace.Fault, uint64(i), 0, nil)
@@ -43,10 +43,10 @@ func (w *World) beginFault(i int) {
 		w.cutLinks(i)
 		return
 	}
-	machines := w.hit(f)
+	machines := w.targets(f)
 	w.struck[i] = machines
 	if f.Kind == plan.FaultBlind {
-		if w.blind(i, machines) {
+		if w.damageCatalogs(i, machines) {
 			w.endLater(i)
 		}
 		return
@@ -65,7 +65,7 @@ func (w *World) endLater(i int) {
 	w.queue.Push(sched.Event{At: w.now + f.DurMillis*1_000_000, Kind: evFaultEnd, N: uint64(i)})
 }
 
-// beginFault carries out a fault on one machine and reports whether it lasts.
+// beginFault executes a fault on one machine and reports whether it lasts.
 func (m *machine) beginFault(i int) bool {
 	f := &m.w.plan.Faults[i]
 	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.monitor.Expendable() {
@@ -134,22 +134,22 @@ func (m *machine) beginFault(i int) bool {
 	return false
 }
 
-// crash ends the process, if it runs, and lets it start again later.
+// crash kills the process, if it is running, and schedules its restart.
 func (m *machine) crash(f *plan.Fault) {
 	if m.Node != nil {
 		strategy := strategyNamed(f.Disk)
 		if f.On == plan.Beyond {
 			m.w.Invariants.Waive()
 		} else {
-			strategy = m.bearableLoss(strategy)
+			strategy = m.tolerableLoss(strategy)
 		}
 		m.kill(strategy)
 		m.restartAfter(max(f.DurMillis, 1)*1_000_000, f.Again)
 	}
 }
 
-// spring lets a crash that waits for this kind of disk work fall into it.
-func (m *machine) spring(at int, took int64) {
+// triggerCrash schedules a crash in the middle of the current batch, if one is waiting for this kind of work.
+func (m *machine) triggerCrash(at int, took int64) {
 	saves := slices.ContainsFunc(m.workers[at].batch, func(op event.Op) bool { return op.Kind == event.Save })
 	for n, i := range m.armed {
 		f := &m.w.plan.Faults[i]
@@ -166,11 +166,11 @@ func (w *World) endFault(i int) {
 	f := &w.plan.Faults[i]
 	w.trace.Add(trace.FaultEnd, uint64(i), 0, nil)
 	if f.Between() {
-		w.mendLinks(i)
+		w.healLinks(i)
 		return
 	}
 	if f.Kind == plan.FaultBlind {
-		w.mend(i)
+		w.restoreCatalogs(i)
 		return
 	}
 	for _, m := range w.struck[i] {
@@ -193,7 +193,7 @@ func (m *machine) endFault(i int) {
 			m.restartAfter(1_000_000, 0)
 		}
 		if len(m.active) == 0 && m.failed && m.Node != nil {
-			// A node does not go on after a failed sync: somebody restarts it.
+			// A node stops serving after a failed sync, so the operator restarts it.
 			m.kill(memfs.KeepAll)
 			m.restartAfter(20_000_000, 0)
 		}
@@ -212,7 +212,7 @@ func (m *machine) endFault(i int) {
 	}
 }
 
-// resume lets a paused node go on: its timers first, then everything that was held, in a burst.
+// resume continues a paused node. Timers fire first, then all held events arrive in a burst.
 func (m *machine) resume() {
 	m.Paused = false
 	held := m.held
@@ -239,7 +239,7 @@ func (w *World) reset(client int) {
 	}
 }
 
-// applyDiskFaults makes the disk fail as the faults under way say.
+// applyDiskFaults injects the active faults into the disk.
 func (m *machine) applyDiskFaults() {
 	m.Disk.Heal()
 	m.Disk.SetCapacity(0)
@@ -282,7 +282,7 @@ func strategyNamed(name string) memfs.Strategy {
 	return memfs.KeepAll
 }
 
-// spoil makes the catalog in the memory of the machine a wrong one, or the state of a stream.
+// spoil corrupts the in-memory state of the catalog or of a stream.
 func (m *machine) spoil(f *plan.Fault) {
 	if m.Node == nil {
 		return

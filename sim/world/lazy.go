@@ -5,22 +5,22 @@ import (
 	"weir/sim/sched"
 )
 
-// In lazy mode a server acknowledges what the operating system has taken, and syncs at an interval. A power loss takes the messages since the
-// last sync from that server, and the others have to make good for them. Terms, votes and members are durable all the same.
+// In lazy mode a server acknowledges writes before syncing them, and syncs at an interval. A power loss drops its entries since the last
+// sync, which it must get back from the other servers. Terms, votes and membership are always synced.
 
-// lazy says whether the present incarnation is in lazy mode: the configuration changes between starts.
+// lazy reports whether the current incarnation is in lazy mode. Each start draws this again.
 func (m *machine) lazy() bool {
 	return m.w.plan.Cluster.LazyMillis > 0 && m.w.key.Chance(750, "lazy", m.Life())
 }
 
-// syncLater has the log synced after a time, if the process is in lazy mode.
+// syncLater schedules a sync of the log in lazy mode.
 func (m *machine) syncLater(after int64) {
 	if m.lazy() {
 		m.pushLife(sched.Event{At: m.w.now + after, Kind: evSync})
 	}
 }
 
-// syncLazily syncs the log as soon as nothing else is under way there.
+// syncLazily syncs the log as soon as its worker is idle.
 func (m *machine) syncLazily() {
 	const again = 1_000_000
 	if m.workers[logWorker].busy() {
@@ -35,9 +35,9 @@ func (m *machine) syncLazily() {
 	}
 }
 
-// bearableLoss is what a crash does to the disk. In lazy mode the power may fail for one server at a time: what it loses has to be on the
-// others again before the next one. Until then only the process ends.
-func (m *machine) bearableLoss(strategy memfs.Strategy) memfs.Strategy {
+// tolerableLoss returns the strategy for a crash. Lazy mode tolerates one power loss at a time, so a crash only kills the process until the
+// cluster has converged again.
+func (m *machine) tolerableLoss(strategy memfs.Strategy) memfs.Strategy {
 	if m.w.plan.Cluster.LazyMillis > 0 && m.w.Invariants.Unsettled() != "" {
 		m.w.trace.Note("not now: power loss")
 		return memfs.KeepAll

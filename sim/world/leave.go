@@ -8,22 +8,22 @@ import (
 	"weir/transport/wire"
 )
 
-// A process ends in order as in production (node/host): the others take over what it leads while it serves everybody; when
-// they have, or after leaveMax, its clients are closed and its disk work is completed.
+// Graceful shutdown follows node/host: the server hands over its leaderships while it keeps serving. After that, or after leaveMax, it
+// closes its clients and completes its disk work.
 const (
 	leaveMax  = int64(1500e6)
 	leavePoll = int64(1e6)
 )
 
-// leave begins to end the process in order, and has it started again some time after its end.
+// leave starts a graceful shutdown. The server restarts down nanoseconds after its exit.
 func (m *machine) leave(down int64) {
 	m.step(event.Input{Kind: event.Leave})
 	m.leaveUntil = m.w.now + leaveMax
 	m.pushLife(sched.Event{At: m.w.now, Kind: evLeave, N: uint64(down)})
 }
 
-// leaveOn ends the process if it has left, or its time is over.
-func (m *machine) leaveOn(e *sched.Event) {
+// pollShutdown stops the process once the handover is complete or has timed out.
+func (m *machine) pollShutdown(e *sched.Event) {
 	if m.Paused || m.w.now < m.leaveUntil && !m.Node.Engine().Left((*clock)(m).Now()) {
 		m.pushLife(sched.Event{At: m.w.now + leavePoll, Kind: evLeave, N: e.N})
 		return
@@ -32,7 +32,7 @@ func (m *machine) leaveOn(e *sched.Event) {
 	m.restartAfter(int64(e.N), 0)
 }
 
-// stop ends the process in order: clients are told and let go, what the workers have is carried out, files are closed.
+// stop disconnects the clients, completes all disk work, closes the files and ends the process.
 func (m *machine) stop() {
 	w := m.w
 	m.step(event.Input{Kind: event.Shutdown})

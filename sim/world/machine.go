@@ -44,31 +44,31 @@ type machine struct {
 
 	wallOffset int64
 	slow       int64
-	leaveUntil int64 // world time at which a process that leaves ends at the latest
+	leaveUntil int64 // deadline of a graceful shutdown
 	workers    [2]worker
 	inputs     []event.Input
-	written    []event.Input // what connections have handed to the kernel since the last step
+	written    []event.Input // write completions for the next step
 	spare      [][]byte
 
 	backup *memfs.FS // of the FaultRestore in progress
 	// lastLogWrite is the last write to a segment of the log.
 	lastLogWrite memfs.Op
 	syncsLeft    uint64 // of a cut; 0: none
-	sprung       bool   // the crash under way was waiting for this work
+	crashAimed   bool   // the current crash was aimed at the current batch
 	armed        []int  // crashes that wait for the disk, by number
-	active       []int  // faults under way that the disk must know of, by number
+	active       []int  // active disk faults, by number
 
-	// refused is why the node does not start although nothing but time could mend it.
+	// refused is the error of a start that failed although no fault was active.
 	refused      error
-	mayLose      bool // the others can bear the loss of what is durable here
-	unread       int  // starts in a row that ended as the disk did not read something
+	mayLose      bool // the cluster tolerates the loss of this disk
+	unread       int  // consecutive starts that failed with a read error
 	failed       bool // a disk error may have stopped the node; it is restarted when the error has gone
 	boots        int
 	covered      coverage
 	saved        map[wal.GroupID]savedUpdate
 	segmentFreed bool // since the last checkLog
-	// inherited are the files that the process before left un-synced: what it wrote behind its last checkpoint stays so until it
-	// is written again, and a new checkpoint does not speak of it before.
+	// inherited lists the files that the previous process left unsynced. No checkpoint refers to their unsynced part until it has been
+	// written again.
 	inherited []string
 }
 
@@ -106,14 +106,13 @@ func (m *machine) serverID() peerwire.ServerID {
 	return peerwire.ServerID(m.w.key.Draw("server", uint64(m.Index), wipes) | 1)
 }
 
-// secretSeed is what the files of this start are bound to.
+// secretSeed returns the seed of the checksum keys for files created by this incarnation.
 func (m *machine) secretSeed() (seed record.Seed) {
 	binary.LittleEndian.PutUint64(seed[:], m.w.key.Draw("secrets", m.Life(), uint64(m.boots)))
 	return seed
 }
 
-// boot starts the node on what the disk holds. again, when it is not 0, ends the process at that disk call of the
-// recovery.
+// boot starts the node from its disk. If again is not 0, the process crashes at that disk call of the recovery.
 func (m *machine) boot(again uint64) {
 	w := m.w
 	m.Gen++
@@ -131,7 +130,7 @@ func (m *machine) boot(again uint64) {
 	m.Disk.StopAfter(0)
 	switch {
 	case again > 0:
-		// The process ends here, wherever it has come to; what it handed out is gone with it.
+		// Advancing the generation discards the events that the crashed recovery has scheduled.
 		m.Gen++
 		m.crashDisk(m.strategy("again", uint64(m.boots)))
 		m.restartAfter(1_000_000, 0)
@@ -146,14 +145,14 @@ func (m *machine) boot(again uint64) {
 		m.unread++
 		m.restartAfter(node.PatienceNanos, 0)
 	case len(m.active) > 0:
-		// The disk fails at the moment: somebody tries again later.
+		// A disk fault is active; retry later.
 		m.restartAfter(100_000_000, 0)
 	default:
 		m.refused = fmt.Errorf("incarnation %d of node %d does not start: %w", m.Gen, m.Index, err)
 	}
 }
 
-// patient says whether the next start waits for a disk that does not read.
+// patient reports whether the next start treats read errors as temporary.
 func (m *machine) patient() bool { return m.unread < node.PatienceMax }
 
 func (m *machine) restartAfter(delay int64, again uint64) {
@@ -194,7 +193,7 @@ func (m *machine) name() string {
 // Name is the name of the server on a machine of a cluster.
 func Name(node int) string { return fmt.Sprintf("sim-%d", node+1) }
 
-// config is the configuration of the next incarnation: what production uses, with the plan's knobs.
+// config returns the configuration of the next incarnation: production defaults with the plan's settings.
 func (m *machine) config() node.Config {
 	w := m.w
 	id := fmt.Sprintf("NSIM%052d", m.Life())
@@ -221,7 +220,7 @@ func (m *machine) config() node.Config {
 			Server:  m.ID,
 			Observe: m.monitor.Applied,
 			Reads:   m.monitor.ReadStarted,
-			// A defect ends the run, whatever the server would do to live with it.
+			// A panic fails the run, even where production would contain it.
 			Panicked:     func(fault *replica.Fault) { panic(fault.Cause) },
 			ReadPanicked: func(cause any) { panic(cause) },
 		},
@@ -248,11 +247,10 @@ func (m *machine) config() node.Config {
 	return c
 }
 
-// SystemUser is the user of the system account of a cluster, which has no password that matters; everybody else is a user
-// of the account with the streams.
+// SystemUser is the name and the password of the user of the system account.
 const SystemUser = "sys"
 
-// users says who may connect: everybody, and in a cluster the operator too.
+// users returns the users: anonymous clients, the operator of a cluster, and one for each tenant.
 func (w *World) users() auth.Config {
 	tenants := w.tenants()
 	if len(w.machines) == 1 && len(tenants) == 0 {
@@ -278,7 +276,7 @@ func (w *World) tenants() []engine.Account {
 	return accounts
 }
 
-// clustered makes the node one of a cluster.
+// clustered adds the cluster settings to a configuration.
 func (m *machine) clustered(c *node.Config) {
 	p := &m.w.plan.Cluster
 	c.Engine.Cluster = engine.Cluster{
@@ -293,7 +291,7 @@ func (m *machine) clustered(c *node.Config) {
 	}
 }
 
-// step brings inputs to the node, behind what its connections have written since the last one.
+// step passes the pending write completions and then the inputs to the node, and checks the invariants.
 func (m *machine) step(in ...event.Input) {
 	m.inputs = m.readers.Settle(m.inputs[:0]) // which writes
 	m.inputs = append(append(m.inputs, m.written...), in...)
@@ -306,14 +304,14 @@ func (m *machine) step(in ...event.Input) {
 	}
 }
 
-// kill ends the process: batches under way are carried out in part, and the disk is left as the strategy says.
+// kill crashes the process. Batches in progress are partly executed, and strategy decides which unsynced data survives.
 func (m *machine) kill(strategy memfs.Strategy) {
 	life := m.Life()
 	first := int(m.w.key.Below(2, "first worker", life))
 	for i := range m.workers {
 		at := (first + i) % len(m.workers)
 		if m.workers[at].busy() && m.w.key.Chance(800, "partial", life, uint64(at)) {
-			m.partly(at, m.cutOf(at))
+			m.executeUntil(at, m.cutOf(at))
 		}
 	}
 	m.end(strategy)
@@ -331,7 +329,7 @@ func (m *machine) end(strategy memfs.Strategy) {
 	m.w.loseLinks(m)
 }
 
-// retire ends the server for good.
+// retire ends the server permanently.
 func (m *machine) retire() {
 	if m.Node != nil {
 		m.end(memfs.LoseAll)

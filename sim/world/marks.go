@@ -12,10 +12,10 @@ import (
 	"weir/node/storage"
 )
 
-// compactsEarly is the planted fault of the world itself: the log hears of a checkpoint when it is ordered.
+// compactsEarly is a planted fault implemented here: the log is compacted when a checkpoint is submitted, not when it is durable.
 const compactsEarly = "compacts-early"
 
-// orderedSave carries out compactsEarly.
+// orderedSave executes compactsEarly.
 func (m *machine) orderedSave(op *event.Op) {
 	if m.w.plan.Plant != compactsEarly || op.Kind != event.Save {
 		return
@@ -25,17 +25,16 @@ func (m *machine) orderedSave(op *event.Op) {
 	m.workers[logWorker].queue = append(m.workers[logWorker].queue, early)
 }
 
-// compacts checks a compaction mark on its way to the log: the log may give up only what a durable checkpoint has, or a power loss
-// would take it. What counts is the checkpoint that the disk would have without everything that is not synced.
-func (m *machine) compacts(write *wal.Write) {
+// checkCompaction checks that a compaction mark is covered by a checkpoint that would survive a power loss now.
+func (m *machine) checkCompaction(write *wal.Write) {
 	if write.Compact <= m.covered[write.Group] || m.Rotten || m.monitor.Forgot || len(m.active) > 0 {
-		return // damaged, or about to be: then the owner has lost what the log was told of
+		return // a fault may have destroyed the checkpoint
 	}
 	dir := Dir + "/" + storage.GroupDir(write.Group) + "/checkpoint"
 	state, err := checkpoint.Load(m.Disk.CrashUnder(dir, memfs.LoseAll, 0), dir, uint64(write.Group))
 	if err != nil || state.Index < write.Compact {
 		if m.Disk.Deceived(Dir + "/groups") {
-			return // the disk said of a checkpoint that it is durable, and lost a write: the server can not know before it reads it
+			return // the disk has silently lost a write, which the server cannot know yet
 		}
 		m.w.Invariants.Violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint is at %d (%v)",
 			m.Index, write.Group, write.Compact, state.Index, err)
@@ -45,7 +44,7 @@ func (m *machine) compacts(write *wal.Write) {
 	m.covered.cover(write.Group, state.Index)
 }
 
-// coverage is up to which index durable checkpoints of groups were seen in one incarnation of a server.
+// coverage caches the index of each group's durable checkpoint during one incarnation.
 type coverage map[wal.GroupID]uint64
 
 func (c *coverage) cover(group wal.GroupID, index uint64) {
@@ -55,8 +54,7 @@ func (c *coverage) cover(group wal.GroupID, index uint64) {
 	(*c)[group] = index
 }
 
-// follow notes what an operation does to the checkpoint of a group. Marks of one that was dropped may still wait for a slow log: they
-// take nothing away any more.
+// follow updates the cache after an operation. Marks of a dropped group may still be queued, and are harmless.
 func (c *coverage) follow(op *event.Op) {
 	switch {
 	case op.Kind == event.Drop:
@@ -66,10 +64,9 @@ func (c *coverage) follow(op *event.Op) {
 	}
 }
 
-// checkpoints checks a file of a checkpoint that is about to become durable: the message blocks of its group must be durable
-// already, or a power loss would leave a checkpoint of messages that do not exist. An installed snapshot brings blocks of its own:
-// those that it replaces need not be durable.
-func (m *machine) checkpoints(name string) {
+// checkBlocksDurable checks, before a checkpoint file is synced, that the group's message blocks are durable. Snapshot installs are exempt,
+// because they replace the blocks.
+func (m *machine) checkBlocksDurable(name string) {
 	if slices.ContainsFunc(m.workers[storeWorker].batch, func(op event.Op) bool { return op.Kind == event.Install }) {
 		return
 	}
@@ -87,7 +84,7 @@ func (m *machine) checkpoints(name string) {
 // submitted checks a log operation that the server hands to the disk.
 func (m *machine) submitted(op *event.Op) {
 	for i := range op.Writes {
-		m.compacts(&op.Writes[i])
+		m.checkCompaction(&op.Writes[i])
 	}
 	m.monitor.Submitted(op)
 }

@@ -17,8 +17,8 @@ type Link struct {
 
 	machine    *machine // at the other end
 	gen        uint32
-	nodeOpen   bool // the node may still hear of it
-	clientOpen bool // the client may still hear of it
+	nodeOpen   bool // the node's end is open
+	clientOpen bool // the client's end is open
 	toNode     int64
 	toClient   int64
 	parser     *wire.Parser
@@ -32,13 +32,13 @@ func (l *Link) Life() uint32 { return l.gen }
 // Machine returns the index of the machine that the link leads to.
 func (l *Link) Machine() int { return l.machine.Index }
 
-// Open says whether the client may use the link.
+// Open reports whether the client may use the link.
 func (l *Link) Open() bool { return l.clientOpen }
 
-// Alive says whether the node is still at the other end. A client cannot know; a judge can.
+// Alive reports whether both ends are open. It is for checks; a real client cannot know this.
 func (l *Link) Alive() bool { return l.clientOpen && l.nodeOpen }
 
-// poison overwrites bytes whose time is over, so that whoever kept them is found out.
+// poison overwrites a released buffer, which exposes code that still uses it.
 func poison(b []byte) {
 	for i := range b {
 		b[i] = 0xa5
@@ -53,7 +53,7 @@ func (w *World) latency(l *Link, direction uint64) int64 {
 		w.key.Exp(n.LatencyMeanMicros*1000, "net", uint64(l.Client), direction, l.sends, uint64(w.now)>>22)
 }
 
-// Dial opens a link to a node for a client. Whether it works shows later, by bytes or by Clients.Lost.
+// Dial connects a client to a node. The outcome arrives later, through Clients.Receive or Clients.Lost.
 func (w *World) Dial(client, node int) *Link {
 	w.nextID++
 	m := w.machines[node]
@@ -74,8 +74,7 @@ func (w *World) Dial(client, node int) *Link {
 // recoverMax is how long a server that starts waits for its streams before it lets clients in without them.
 const recoverMax = 600_000_000_000
 
-// admits reports whether the server takes connections. As "weir serve" does, one of its own opens its port once everything that it has
-// recovered is served.
+// admits reports whether the server accepts connections. As in "weir serve", a standalone server first recovers all its streams.
 func admits(m *machine) bool {
 	if m.Node == nil {
 		return false
@@ -84,10 +83,10 @@ func admits(m *machine) bool {
 	return m.admits
 }
 
-// Send puts bytes on the way to the node, in pieces or whole. The bytes are copied.
+// Send copies data and sends it to the node, possibly in pieces.
 func (w *World) Send(l *Link, data []byte) {
 	if !l.clientOpen || !l.nodeOpen {
-		return // Nobody is there; the client learns of it by Lost.
+		return // The client finds out through Lost or a timeout.
 	}
 	for len(data) > 0 {
 		piece := len(data)
@@ -115,7 +114,7 @@ func (w *World) Hangup(l *Link) {
 	}
 }
 
-// Cut ends a link at once, with the loss of everything under way.
+// Cut ends a link at once, with the loss of everything in progress.
 func (w *World) Cut(l *Link) {
 	if l.nodeOpen {
 		l.machine.push(sched.Event{At: w.now, Kind: evClosed, Gen: l.gen, Conn: uint64(l.ID), N: uint64(wire.ReadError)})
@@ -134,8 +133,7 @@ func (w *World) lose(l *Link) {
 	w.clients.Lost(l)
 }
 
-// loseLinks ends all links of a machine after its process has ended: some clients learn of it, the others wait for an
-// answer in vain. What had left the node before still arrives.
+// loseLinks closes the links of a machine whose process has ended. Only some clients see a reset. Data already sent still arrives.
 func (w *World) loseLinks(m *machine) {
 	for id := event.ConnID(1); id <= w.nextID; id++ {
 		l := w.links[id]
@@ -228,7 +226,7 @@ func (w *World) toClient(e *sched.Event) {
 	poison(e.Bytes)
 }
 
-// network is a machine as a node.Network.
+// network adapts a machine to node.Network.
 type network machine
 
 // Send implements node.Network.

@@ -26,7 +26,7 @@ func (n *network) SendPeers(out []event.PeerOut) {
 	}
 }
 
-// joined has a machine whose process has begun seek sessions with the others.
+// joined connects a newly started server to the mesh.
 func (w *World) joined(m *machine) {
 	if w.mesh == nil {
 		return
@@ -35,20 +35,20 @@ func (w *World) joined(m *machine) {
 	w.mesh.Boot(m.Index)
 }
 
-// left lets the others learn that the process of a machine has ended.
+// left reports the end of a process to the mesh.
 func (w *World) left(m *machine) {
 	if w.mesh != nil && m.Node != nil {
 		w.mesh.Ended(m.Index)
 	}
 }
 
-// hello is how the server introduces itself.
+// hello returns the server's handshake message.
 func (m *machine) hello() *peerwire.Hello {
 	h := m.Node.Engine().Hello()
 	return &h
 }
 
-// peers is the world as a mesh.Host.
+// peers adapts the world to mesh.Host.
 type peers World
 
 // Now implements mesh.Host.
@@ -100,7 +100,7 @@ func (p *peers) Frames(node int, peer peerwire.ServerID, frames []byte) {
 	m.step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 
-// meshConfig is what the plan says of the network between servers.
+// meshConfig returns the plan's settings for the network between servers.
 func (w *World) meshConfig() mesh.Config {
 	p := &w.plan.Cluster
 	return mesh.Config{

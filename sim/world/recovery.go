@@ -15,7 +15,7 @@ import (
 
 // honestDisk reports whether no fault can explain a difference between what the server wrote and what its disk holds.
 func (m *machine) honestDisk() bool {
-	return !m.Rotten && !m.failed && len(m.w.blinded) == 0 && !m.Disk.Deceived(Dir)
+	return !m.Rotten && !m.failed && len(m.w.damagedCatalogs) == 0 && !m.Disk.Deceived(Dir)
 }
 
 // checkLog checks that the log is still complete, if a segment has been removed or recycled since the last call.

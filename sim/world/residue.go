@@ -20,9 +20,8 @@ func (w *World) Idle() bool {
 	return true
 }
 
-// Residue says what a node at rest has in its log beside its catalog and its streams on disk: what is deleted has to go
-// from the log too, or it keeps old segments for ever and comes back at each start. It returns "" when there is nothing,
-// for a node that is not up or whose disk is damaged, and for a cluster, where a node need not host what the catalog holds.
+// Residue describes groups that an idle single server still has in its log although they are deleted. They would pin old segments forever.
+// It returns "" if there are none, if the server is down or damaged, and for clusters.
 func (w *World) Residue() string {
 	m := w.machines[0]
 	if len(w.machines) > 1 || m.Node == nil || w.Rotten() {

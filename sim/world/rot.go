@@ -7,10 +7,8 @@ import (
 	"weir/sim/plan"
 )
 
-// rot damages a byte of one file of the kind that the fault names, if there is one with content. What the last write to
-// the log put there is spared: nothing can tell damage of the newest append, with no mark behind it, from a write that
-// the power cut short, and with a single copy that loss is beyond what the server promises. A fault about the newest append
-// is about nothing else, where the others can make good for it.
+// rot corrupts a byte in a file of the kind that the fault names. The last append to the log is spared, because damage there cannot be told
+// from a torn write. A fault on "newest" hits exactly that append, provided that the other servers can compensate.
 func (m *machine) rot(f *plan.Fault) {
 	parts := map[string]string{"log": "/wal/", "blocks": "/msgs", "checkpoint": "/checkpoint"}
 	newest := f.On == "newest"
@@ -25,7 +23,7 @@ func (m *machine) rot(f *plan.Fault) {
 			size = min(size, m.lastLogWrite.Off)
 		}
 		if strings.HasSuffix(name, "/mark") && f.N%8 != 0 {
-			continue // Two small slots of many files: damaged less often than its share.
+			continue // The file is tiny, so it is chosen less often.
 		}
 		if strings.Contains(name, parts[f.Disk]) && size > 0 {
 			names, sizes = append(names, name), append(sizes, uint64(size))

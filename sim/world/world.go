@@ -1,10 +1,9 @@
-// Package world is the other world that nodes live in during a simulation: virtual time, machines whose disks and clocks
-// fail, connections of clients made of byte streams, and a network between the servers of a cluster (package mesh).
+// Package world simulates the environment of servers: virtual time, machines with faulty disks and clocks, client connections, and the
+// network of a cluster (package mesh).
 //
-// It runs the same node.New as production, with simulated implementations of the node's interfaces, and injects the
-// faults of a plan. It promises that a run is a function of its plan: there is no goroutine, no clock and no draw that
-// is not keyed by content. It knows nothing of what clients say or of what is right; see packages workload,
-// invariant and verdict.
+// It runs the same node.New as production on simulated implementations of the node's interfaces, and injects the faults of a plan. A run is
+// a pure function of its plan: there are no goroutines or real clocks, and every random draw is keyed by its content. Clients are in
+// package workload; checks are in packages invariant and verdict.
 package world
 
 import (
@@ -59,7 +58,7 @@ type Clients interface {
 // EventsPerInstantMax is how many events may pass without any progress of virtual time; more is a livelock.
 const EventsPerInstantMax = 200_000
 
-// EventsMax is how many events a run may have; with more, somebody answers somebody for ever. Long runs have a tenth of it.
+// EventsMax bounds the events of a run. Exceeding it is reported as a livelock.
 const EventsMax = 5_000_000
 
 // Livelock is the panic of a run that makes no progress in time, or too little.
@@ -87,12 +86,12 @@ type World struct {
 
 	machines []*machine
 	mesh     *mesh.Mesh                // nil for a single server
-	servers  map[peerwire.ServerID]int // by the identities that were seen so far
-	struck   map[int][]*machine        // by faults, by number
-	cuts     map[int]*cutState         // faults between servers that are under way, by number
+	servers  map[peerwire.ServerID]int // machine index of every identity seen so far
+	struck   map[int][]*machine        // targets, by fault number
+	cuts     map[int]*cutState         // faults between servers that are in progress, by number
 	healed   bool
 
-	blinded map[int][]blinded // damaged catalogs, by fault number
+	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
 	// Invariants checks the servers from the inside.
 	Invariants *invariant.Checker
@@ -106,7 +105,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	key := keyed.Key(p.Seed)
 	w := &World{
 		plan: p, key: key, trace: tr, queue: sched.New(modes[p.Tie], key),
-		links: map[event.ConnID]*Link{}, servers: map[peerwire.ServerID]int{}, blinded: map[int][]blinded{},
+		links: map[event.ConnID]*Link{}, servers: map[peerwire.ServerID]int{}, damagedCatalogs: map[int][]catalogDamage{},
 		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{},
 	}
 	w.Invariants = invariant.New(p, tr, w)
@@ -124,7 +123,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	return w
 }
 
-// Start boots the nodes; clients are told what happens from then on. Servers of a cluster start one after the other.
+// Start boots the servers, one after the other, and reports later events to clients.
 func (w *World) Start(clients Clients) {
 	w.clients = clients
 	w.machines[0].boot(0)
@@ -157,7 +156,7 @@ func (w *World) Up() int {
 	return n
 }
 
-// Refused is why a node does not start, nil while all may still come up.
+// Refused returns the error of a server that permanently fails to start, or nil.
 func (w *World) Refused() error {
 	for _, m := range w.machines {
 		if m.refused != nil {
@@ -167,10 +166,10 @@ func (w *World) Refused() error {
 	return nil
 }
 
-// Rotten says whether bytes at rest have been damaged that no other server has, so that refusing to serve them is right.
+// Rotten reports whether the disk of a single server has been corrupted, in which case the server may refuse to serve.
 func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rotten }
 
-// Heal ends what waits for an occasion: no fault begins any more.
+// Heal cancels the crashes that wait for disk work and ends random network faults.
 func (w *World) Heal() {
 	w.healed = true
 	for _, m := range w.machines {
@@ -181,8 +180,7 @@ func (w *World) Heal() {
 	}
 }
 
-// Retire ends servers for good, those that a cluster is promised to bear the loss of: bit i is the i-th. The others have to
-// do without them from now on.
+// Retire permanently stops the servers in a bit mask, as far as the cluster must tolerate their loss.
 func (w *World) Retire(nodes uint64) {
 	for i, m := range w.machines {
 		if nodes>>i&1 == 1 && m.monitor.Expendable() {
@@ -191,7 +189,7 @@ func (w *World) Retire(nodes uint64) {
 	}
 }
 
-// Gone returns the names of the servers that have left for good.
+// Gone returns the names of the servers that have left permanently.
 func (w *World) Gone() []string {
 	var names []string
 	for _, m := range w.machines {
@@ -216,8 +214,7 @@ func (w *World) After(at int64, owner, token uint64) {
 	w.queue.Push(sched.Event{At: max(at, w.now), Kind: evTimer, Conn: owner, N: token})
 }
 
-// RunUntil runs events until done says so after one of them, or virtual time would pass the limit; it reports whether
-// done said so.
+// RunUntil processes events until done returns true or virtual time reaches limit. It reports whether done returned true.
 func (w *World) RunUntil(limit int64, done func() bool) bool {
 	count := 0
 	for {
@@ -273,13 +270,13 @@ func (w *World) handle(e *sched.Event) {
 		w.flap(int(e.N))
 	case evFire:
 		if e.Gen == m.Gen && !w.healed {
-			m.sprung = true
+			m.crashAimed = true
 			m.crash(&w.plan.Faults[e.N])
-			m.sprung = false
+			m.crashAimed = false
 		}
 	case evLeave:
 		if e.Gen == m.Gen && m.Node != nil {
-			m.leaveOn(e)
+			m.pollShutdown(e)
 		}
 	case evFaultEnd:
 		w.endFault(int(e.N))
