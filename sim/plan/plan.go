@@ -77,6 +77,9 @@ type Plan struct {
 	Move *Move `json:"move,omitempty"`
 	// Counters is a stream that counts; nil is none.
 	Counters *Counters `json:"counters,omitempty"`
+	// Jobs is a work queue with dead letters, Backup a stream that is backed up and restored; nil is none.
+	Jobs   *Jobs   `json:"jobs,omitempty"`
+	Backup *Backup `json:"backup,omitempty"`
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.
 	Clients      int   `json:"clients"`
 	AnswerMillis int64 `json:"answer_ms,omitempty"`
@@ -472,6 +475,6 @@ func (p *Plan) Validate() error {
 	}
 	return errors.Join(
 		validateQueues(p), validateBatches(p), validateLives(p), validateSchedules(p), validateMove(p),
-		validateCounters(p), validateSolos(p), validateMedley(p), validateMirrors(p), validateScripts(p),
+		validateCounters(p), validateSolos(p), validateMedley(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
 	)
 }

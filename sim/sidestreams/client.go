@@ -68,6 +68,8 @@ type Pull struct {
 	ExpiresNanos int64
 	// MaxBytes limits the size of the batch; 0 means no limit.
 	MaxBytes int
+	// Members are further JSON members of the request, each preceded by a comma.
+	Members string
 	// Each receives the delivered messages.
 	Each func(*Answer)
 }
@@ -81,7 +83,7 @@ func (p *Pull) Request(reply string) Request {
 	if p.MaxBytes > 0 {
 		body = fmt.Appendf(body, `,"max_bytes":%d`, p.MaxBytes)
 	}
-	return Request{Subject: "$JS.API.CONSUMER.MSG.NEXT." + p.Consumer, Reply: reply, Body: append(body, '}')}
+	return Request{Subject: "$JS.API.CONSUMER.MSG.NEXT." + p.Consumer, Reply: reply, Body: append(body, p.Members+"}"...)}
 }
 
 // Request is a message of the client.

@@ -2,6 +2,7 @@ package sidestreams
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 
 	"weir/sim/keyed"
@@ -16,6 +17,12 @@ func (m *medley) configure(r *keyed.Rand) {
 		"name": m.spec.Name, "subjects": []string{m.spec.Name + ".>"}, "storage": "file", "num_replicas": max(m.spec.Replicas, 1),
 		"retention": keyed.Pick(r, "limits", "limits", "interest", "workqueue"), "first_seq": keyed.Pick(r, 0, 0, 50, 65_500),
 		"allow_atomic": r.Chance(700), "allow_msg_ttl": r.Chance(600),
+	}
+	if name := m.spec.Name; r.Chance(300) {
+		m.config["subject_transform"] = object{"src": name + ".*.b", "dest": name + ".$1"}
+	}
+	if name := m.spec.Name; r.Chance(300) {
+		m.config["republish"] = object{"src": name + ".>", "dest": name + "_AGAIN.>", "headers_only": r.Chance(500)}
 	}
 	m.limit(r)
 }
@@ -73,6 +80,13 @@ func (m *medley) putConsumer(r *keyed.Rand) {
 		if filter == "" {
 			config["filter_subject"] = m.spec.Name + ".>"
 		}
+	}
+	if config["ack_policy"] == "explicit" && r.Chance(400) {
+		options := object{"weir.order_per_subject": fmt.Sprint(r.Chance(600)), "weir.nak_backoff": fmt.Sprint(config["backoff"] != nil)}
+		if filter := config["filter_subject"]; filter != nil && filter != m.spec.Name+".>" {
+			options["weir.dead_letter_subject"] = m.spec.Name + ".dead.letter"
+		}
+		config["metadata"] = options
 	}
 	switch {
 	case updates:

@@ -26,6 +26,7 @@ func (l *Workload) startSideStreams() {
 	})
 	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
 	l.Counters = sidestreams.StartCounters(admin, l.plan.Counters)
+	l.awaited = append(l.awaited, sidestreams.StartJobs(admin, l.plan.Jobs), sidestreams.StartBackup(admin, l.plan.Backup))
 	sidestreams.StartMedley(admin, l.plan.Medley)
 	if l.plan.Pipeline != nil {
 		l.awaited = append(l.awaited, sidestreams.StartPipeline(l.connect(), l.plan))

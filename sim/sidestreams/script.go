@@ -1,0 +1,104 @@
+package sidestreams
+
+import (
+	"encoding/json"
+
+	"weir/sim/answers"
+)
+
+// The error codes that scripts expect.
+const (
+	messageNotFound   = 10037
+	sequenceNotFound  = 10043
+	streamNotFound    = 10059
+	wrongLastSequence = 10071
+)
+
+// script runs a sequence of requests through faults. It gives up once the disks are rotten.
+type script struct {
+	client   Client
+	finished bool
+}
+
+type object = map[string]any
+
+// reply holds the members of API replies that scripts read.
+type reply struct {
+	answers.Result
+	DeliverSubject string `json:"deliver_subject"`
+	AckPending     uint64 `json:"num_ack_pending"`
+	Pending        uint64 `json:"num_pending"`
+	Message        struct {
+		Subject string `json:"subject"`
+		Seq     uint64 `json:"seq"`
+		Header  []byte `json:"hdrs"`
+		Data    []byte `json:"data"`
+		Time    string `json:"time"`
+	} `json:"message"`
+}
+
+// apiRequest returns a request to the JetStream API. A nil body is sent as an empty one.
+func apiRequest(subject string, body object) Request {
+	r := Request{Subject: "$JS.API." + subject}
+	if body != nil {
+		r.Body = encodeObject(body)
+	}
+	return r
+}
+
+func encodeObject(body object) []byte {
+	data, err := json.Marshal(body)
+	if err != nil {
+		panic("sidestreams: a request cannot be encoded: " + err.Error())
+	}
+	return data
+}
+
+// call repeats a request until it succeeds or fails with the expected error code, which is 0 for none.
+func (s *script) call(r Request, expected int, done func(*reply)) {
+	s.client.Ask(r, func(a *Answer) {
+		var got reply
+		if a.Status != 0 || json.Unmarshal(a.Payload, &got) != nil || got.Error != nil && got.Error.ErrCode != expected {
+			s.retry(func() { s.call(r, expected, done) })
+			return
+		}
+		done(&got)
+	})
+}
+
+func (s *script) retry(f func()) {
+	if !s.client.Rotten() {
+		s.client.Later(f)
+	}
+}
+
+// whenSteady runs f once the faults have ended.
+func (s *script) whenSteady(f func()) {
+	if s.client.Steady() {
+		f()
+		return
+	}
+	s.retry(func() { s.whenSteady(f) })
+}
+
+// expect reports a finding unless ok.
+func (s *script) expect(ok bool, class, format string, args ...any) {
+	if !ok && !s.client.Rotten() {
+		s.client.Wrong(class, format, args...)
+	}
+}
+
+// readAll visits the messages of a stream from a sequence on, then calls done.
+func (s *script) readAll(stream string, from uint64, visit func(*reply), done func()) {
+	s.call(apiRequest("STREAM.MSG.GET."+stream, object{"seq": from, "next_by_subj": ">"}), messageNotFound, func(r *reply) {
+		if r.Error != nil {
+			done()
+			return
+		}
+		visit(r)
+		s.readAll(stream, r.Message.Seq+1, visit, done)
+	})
+}
+
+// Done reports whether the script has finished or given up.
+func (s *script) Done() bool { return s.finished || s.client.Rotten() }
