@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 )
@@ -57,7 +58,8 @@ func appendFrame(dst, plain []byte) []byte {
 	start, kind := len(dst), byte(frameCompressed)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, frameSum(plain))
-	packed := s2.Encode(nil, plain)
+	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
+	packed := s2.Encode(dst[len(dst):cap(dst)], plain) // in place
 	if len(packed) >= len(plain) {
 		kind, packed = framePlain, plain
 	}
@@ -95,7 +97,7 @@ func takeFrame(dst, data []byte, first bool) ([]byte, int, error) {
 	if size < frameSumBytes {
 		return dst, 0, fmt.Errorf("%w: frame of %d bytes", ErrMalformed, size)
 	}
-	plain, err := openFrame(kind, body[frameSumBytes:])
+	plain, err := openFrame(dst[len(dst):cap(dst)], kind, body[frameSumBytes:])
 	if err != nil {
 		return dst, 0, err
 	}
@@ -105,7 +107,8 @@ func takeFrame(dst, data []byte, first bool) ([]byte, int, error) {
 	return append(dst, plain...), n, nil
 }
 
-func openFrame(kind byte, body []byte) ([]byte, error) {
+// openFrame returns the plain bytes of a frame. It decompresses into room if that is large enough.
+func openFrame(room []byte, kind byte, body []byte) ([]byte, error) {
 	if kind == framePlain {
 		if len(body) > frameBytesMax {
 			return nil, fmt.Errorf("%w: frame of %d bytes", ErrMalformed, len(body))
@@ -116,7 +119,7 @@ func openFrame(kind byte, body []byte) ([]byte, error) {
 	if err != nil || n > frameBytesMax {
 		return nil, fmt.Errorf("%w: compressed frame of %d bytes", ErrMalformed, len(body))
 	}
-	plain, err := s2.Decode(nil, body)
+	plain, err := s2.Decode(room, body)
 	if err != nil {
 		return nil, fmt.Errorf("%w: compressed frame: %w", ErrMalformed, err)
 	}

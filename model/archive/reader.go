@@ -25,6 +25,9 @@ type Batch struct {
 	bytes int
 }
 
+// Size returns how many bytes the batch took in the archive, uncompressed.
+func (b *Batch) Size() int { return b.bytes }
+
 // Reader parses an archive incrementally. The zero value is ready to use. It buffers the unread input, plus one frame or message.
 type Reader struct {
 	packed []byte // unread input
@@ -64,11 +67,7 @@ func (r *Reader) Read() (Batch, error) {
 		if r.at += n; n > 0 {
 			continue
 		}
-		// Messages of the batch alias plain, which may only grow while there are none.
-		if len(b.Messages) > 0 {
-			b.More = len(r.packed) > 0
-			return b, nil
-		}
+		// Messages of the batch alias plain. Appending to it leaves their bytes alone.
 		before := len(r.packed)
 		if err := r.open(); err != nil {
 			return b, err

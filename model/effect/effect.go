@@ -6,6 +6,7 @@ package effect
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/model/jsapi"
 )
@@ -210,6 +211,9 @@ func (l *List) Add(kind Kind) *Effect {
 	l.Effects = append(l.Effects, Effect{Kind: kind})
 	return &l.Effects[len(l.Effects)-1]
 }
+
+// Grow makes room for n more effects.
+func (l *List) Grow(n int) { l.Effects = slices.Grow(l.Effects, n) }
 
 // Reset empties the list and keeps its memory.
 func (l *List) Reset() { l.Effects = l.Effects[:0] }

@@ -22,6 +22,8 @@ const (
 	waitingChunksMax = 8192
 	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
 	consumerBytesMax = 64 << 20
+	// commandOverhead is about how many bytes more a message takes in a command than in an archive.
+	commandOverhead = 16
 )
 
 // Restore describes a restore session: an archive that a client uploads into a new stream.
@@ -220,7 +222,7 @@ func (r *receiving) send(batch []byte) {
 
 func (r *receiving) add(c *command.Command) {
 	if len(r.batch) == 0 {
-		r.batch = command.AppendHeader(nil, 0, 0)
+		r.batch = command.AppendHeader(r.batch, 0, 0)
 	}
 	r.batch = command.Append(r.batch, c)
 }
@@ -248,6 +250,7 @@ func (r *receiving) take(b *archive.Batch) error {
 			r.through(b.State.FirstSeq-1, 0)
 		}
 	}
+	r.batch = slices.Grow(r.batch, b.Size()+len(b.Messages)*commandOverhead)
 	for i := range b.Messages {
 		m := &b.Messages[i]
 		if err := check(m); err != nil {

@@ -62,6 +62,8 @@ type follower struct {
 	err   *jsapi.Error
 	lag   uint64
 	heard int64
+
+	scratch []byte // of gather
 }
 
 // unfollow stops copying into a stream that is no longer led here.

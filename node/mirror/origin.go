@@ -136,8 +136,9 @@ type reading struct {
 
 // read is the result of reading one message. With neither a message nor an error, it has been removed.
 type read struct {
-	msg *msgstore.Msg
-	err error
+	msg   msgstore.Msg
+	found bool
+	err   error
 }
 
 // add adds a message to the response and reports false if it has no room.
@@ -166,8 +167,7 @@ func (c *Copier) read(r *reading) {
 		c.world.Fetch(r.request.group, r.known[i].Seq, func(m *msgstore.Msg, err error) {
 			r.msgs[i].err = err
 			if m != nil {
-				kept := *m
-				r.msgs[i].msg = &kept
+				r.msgs[i].msg, r.msgs[i].found = *m, true
 			}
 			c.wasRead(r)
 		})
@@ -198,7 +198,7 @@ func (c *Copier) wasRead(r *reading) {
 			}
 			break
 		}
-		if read.msg == nil {
+		if !read.found {
 			continue
 		}
 		out.batch = command.Append(out.batch, &command.Command{

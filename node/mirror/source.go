@@ -1,8 +1,8 @@
 package mirror
 
 import (
-	"fmt"
 	"math"
+	"strconv"
 	"strings"
 
 	"weir/model/command"
@@ -67,12 +67,19 @@ func (f *follower) failure(reason string) *jsapi.Error {
 
 // gather converts an origin's message for the sourcing stream. It applies the subject transforms and adds the Nats-Stream-Source header
 // (stream, sequence, filter, transform, subject, identity), unless the headers would become too large.
+// The command is valid until the next call.
 func (f *follower) gather(m *command.Command) {
-	m.Kind, m.Origin.Source = command.CopySource, []byte(f.source)
 	name, selection, _ := strings.Cut(f.source, " ")
 	m.Header = header.Delete(m.Header, header.StreamSource)
-	origin := fmt.Sprintf("%s %d %s %s %s", name, m.Origin.Seq, selection, m.Subject, f.identity)
-	if hdr := header.Append(m.Header, header.StreamSource, origin); len(hdr) <= math.MaxUint16 {
+	b := append(f.scratch[:0], f.source...)
+	b = append(append(header.AppendOpen(b, m.Header), header.StreamSource+": "...), name...)
+	b = strconv.AppendUint(append(b, ' '), m.Origin.Seq, 10)
+	b = append(append(b, ' '), selection...)
+	b = append(append(b, ' '), m.Subject...)
+	b = append(append(b, ' '), f.identity...)
+	f.scratch = header.AppendEnd(append(b, "\r\n"...))
+	m.Kind, m.Origin.Source = command.CopySource, f.scratch[:len(f.source)]
+	if hdr := f.scratch[len(f.source):]; len(hdr) <= math.MaxUint16 {
 		m.Header = hdr
 	}
 	for _, mapping := range f.mappings {

@@ -24,7 +24,7 @@ func (s *Storage) hold(op *event.Op) (event.PinID, error) {
 // pack writes a piece of an archive.
 func (s *Storage) pack(op *event.Op) ([]byte, error) {
 	order := op.Pack
-	plain := order.Entries
+	plain := append(s.plain[:0], order.Entries...)
 	for i := range order.Consumers {
 		plain = archive.AppendConsumer(plain, &order.Consumers[i], order.Now)
 	}
@@ -45,8 +45,8 @@ func (s *Storage) pack(op *event.Op) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if order.Last {
-		plain = archive.AppendEnd(plain)
+	if s.plain = plain; order.Last {
+		plain, s.plain = archive.AppendEnd(plain), nil
 	}
 	var packed []byte
 	if order.First {

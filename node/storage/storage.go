@@ -79,6 +79,9 @@ type Storage struct {
 	hidden    error
 	pins      map[event.PinID]*pin
 	newestPin event.PinID
+
+	locs  []msgstore.Loc // scratch space of fetchAll
+	plain []byte         // scratch space of pack, kept from one piece of an archive to the next
 }
 
 // groupFiles are the files of one group.
@@ -166,6 +169,11 @@ func (s *Storage) Do(ops []event.Op, done []event.Completion) []event.Completion
 		}
 		if n > 0 {
 			done = s.appendLog(ops[:n], done)
+			ops = ops[n:]
+			continue
+		}
+		if n = fetchRun(ops); n > 1 {
+			done = s.fetchAll(ops[:n], done)
 			ops = ops[n:]
 			continue
 		}

@@ -47,6 +47,9 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		return
 	}
 	r.index.RemoveAll(gone)
+	ranges := 0
+	gone.Ranges(func(_, _ uint64) bool { ranges++; return true })
+	r.entry.Out.Grow(ranges + ranges/8) // effects are large, and growing the list step by step would cost more than the removal
 	gone.Ranges(func(first, last uint64) bool {
 		r.forget(first, last)
 		return true
