@@ -91,7 +91,9 @@ func (d *Desk) Restores(group uint64) bool {
 // Abandon fails all restores, because this server no longer leads the catalog.
 func (d *Desk) Abandon() {
 	for _, r := range slices.Clone(d.receiving) {
-		r.forget()
+		if r.failed == nil {
+			r.fail(errors.New("the cluster has a new leader; start the restore again"), r.waits())
+		}
 	}
 }
 
