@@ -17,6 +17,9 @@ func (s *sequence) compare() {
 	for _, client := range []int{caller, receiver, observer} {
 		want, got := deliveries(s.reference.t, s.reference.read(client)), deliveries(s.reference.t, s.weir.read(client))
 		for _, d := range want {
+			if name, ok := strings.CutPrefix(d.subject, "$JS.EVENT.ADVISORY.CONSUMER.DELETED."); ok {
+				s.deleted = append(s.deleted, name)
+			}
 			if strings.HasPrefix(d.reply, "$JS.ACK.") {
 				d.at = time.Now()
 				s.handed = append(s.handed, d)
@@ -135,7 +138,8 @@ func (s *sequence) expectsNoReport(d delivery) bool {
 	case strings.Contains(d.body, "Unacknowledged message was deleted"):
 		return s.marks || last.purges()
 	case strings.HasPrefix(d.subject, "$JS.EVENT.ADVISORY.CONSUMER.PAUSE."):
-		return strings.Contains(last.text, "CONSUMER.CREATE")
+		name := strings.TrimPrefix(d.subject, "$JS.EVENT.ADVISORY.CONSUMER.PAUSE.")
+		return strings.Contains(last.text, "CONSUMER.CREATE") || s.waited() && slices.Contains(s.deleted, name)
 	}
 	return false
 }
@@ -163,6 +167,9 @@ func (s *sequence) normal(d delivery) any {
 
 // soften changes JSON objects of both servers so that what can not be compared does not show.
 func (s *sequence) soften(said object) {
+	if s.pinsExpire && said["pinned_ts"] != nil {
+		said["pinned_ts"] = "TIME" // it follows from redeliveries, each of which is a millisecond late in the reference server
+	}
 	if pending, _ := said["num_ack_pending"].(float64); pending > 0 && slices.ContainsFunc(s.steps, step.purges) {
 		delete(said, "ack_floor") // see the table of differences
 	}

@@ -83,6 +83,9 @@ var orderDifferences = []difference{
 			api STREAM.PURGE.S {"filter":"s.b"}
 			api CONSUMER.INFO.S.c`,
 		reference: `"ack_floor":{"consumer_seq":2`, weir: `"ack_floor":{"consumer_seq":0`, // see soften
+		explains: func(s *sequence, want, got []delivery) bool { // it ignores a NAK below its floor
+			return slices.ContainsFunc(s.steps, step.purges) && len(want) == 0 && len(got) == 1 && shows(got, "MSG_NAKED")
+		},
 	},
 	{
 		what: "the id of a message that nobody wants stays in the duplicate window",
@@ -116,7 +119,7 @@ var orderDifferences = []difference{
 			api CONSUMER.PAUSE.S.c {"pause_until":"2000-01-01T00:00:30Z"}
 			api CONSUMER.DELETE.S.c
 			wait 40s`,
-		reference: `"paused":false`, // random sequences let pauses end before they delete
+		reference: `"paused":false`, // see expectsNoReport
 	},
 	{
 		what: "the time until a late acknowledgement counts from the delivery",
@@ -129,6 +132,33 @@ var orderDifferences = []difference{
 			wait 4s
 			ack +ACK`,
 		reference: `"ack_time":1`, weir: `"ack_time":4`, // see sequence.ack
+	},
+	{
+		what: "an update can turn sampling off",
+		why:  "The reference server goes on with the former sample_freq if the new configuration has none.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","sample_freq":"100"}}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
+			pub s.a x
+			next S.c {"no_wait":true}
+			ack +ACK`,
+		reference: `METRIC.CONSUMER.ACK`, // random updates keep it
+	},
+	{
+		what: "a purged message is not pending",
+		why:  "The reference server goes on waiting for its acknowledgement if the purge ends among messages that interest retention dropped.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"retention":"interest"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.a"}}
+			pub s.b x
+			pub s.a x
+			pub s.b x
+			pub s.b x
+			next S.c {"expires":1000000000}
+			pub s.b x
+			pub s.b x
+			api STREAM.PURGE.S {"seq":6}
+			api CONSUMER.INFO.S.c`,
+		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random purges of such streams name no sequence
 	},
 }
 

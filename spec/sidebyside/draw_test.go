@@ -101,6 +101,9 @@ func (s *sequence) putStream(verb string) {
 		}
 	}
 	s.marks = s.marks || config["subject_delete_marker_ttl"] != nil
+	if verb == "UPDATE" && s.marks { // markers may be under way although the update turns them off
+		delete(config, "discard")
+	}
 	s.api("STREAM."+verb+"."+s.stream(), encode(config))
 }
 
@@ -122,6 +125,9 @@ func (s *sequence) putConsumer() {
 		config["ack_policy"] = "all"
 	}
 	consumerOptions.draw(s, config, consumerMembers...)
+	if s.sampled = s.sampled || config["sample_freq"] != nil; s.sampled { // see the table of differences
+		config["sample_freq"] = "100"
+	}
 	if s.aging {
 		delete(config, "max_ack_pending")
 	}
@@ -252,9 +258,6 @@ func (s *sequence) ask() {
 	case "STREAM.INFO":
 		s.api("STREAM.INFO."+stream, one(object{}, object{"deleted_details": true}, object{"subjects_filter": s.drawFilter()}))
 	case "CONSUMER.INFO", "CONSUMER.DELETE":
-		if api == "CONSUMER.DELETE" && time.Now().Before(s.pausedUntil) { // see the table of differences
-			s.wait(100 * time.Second)
-		}
 		s.api(api+"."+stream+"."+consumer, "")
 	case "CONSUMER.LIST", "CONSUMER.NAMES":
 		s.api(api+"."+stream, "")
@@ -263,6 +266,9 @@ func (s *sequence) ask() {
 	case "STREAM.MSG.DELETE":
 		s.api(api+"."+stream, one(object{"seq": seq}, object{"seq": seq, "no_erase": true}))
 	case "STREAM.PURGE":
+		if s.retention == "interest" { // see the table of differences
+			seq = 0
+		}
 		s.api(api+"."+stream, one(object{}, object{"filter": s.drawFilter()}, object{"seq": seq}, object{"keep": 1}, object{"filter": s.drawFilter(), "keep": 2},
 			object{"filter": s.drawFilter(), "seq": seq}))
 	case "CONSUMER.PAUSE":

@@ -38,6 +38,7 @@ var kinds = []kind{
 		name: "copies", stream: object{"max_age": nil, "allow_msg_ttl": nil, "subject_delete_marker_ttl": nil, "first_seq": nil},
 		begin: (*sequence).copyStream, actions: []func(*sequence){(*sequence).publish, (*sequence).askCopies},
 	},
+	{name: "configurations", actions: []func(*sequence){(*sequence).tryStream, (*sequence).tryConsumers, (*sequence).tryTransform}},
 }
 
 // publishAtomic publishes the messages of an atomic batch.

@@ -21,9 +21,9 @@ func (s step) String() string {
 	return strings.ReplaceAll(strings.TrimSpace(s.text), "\r\n", "\n    ")
 }
 
-// purges reports whether the step asks for a purge or a rollup.
+// purges reports whether the step asks for a purge or a rollup. Schedules imply rollups.
 func (s step) purges() bool {
-	return strings.Contains(s.text, "STREAM.PURGE") || strings.Contains(s.text, "Nats-Rollup")
+	return strings.Contains(s.text, "STREAM.PURGE") || strings.Contains(s.text, "Nats-Rollup") || strings.Contains(s.text, "Nats-Schedule")
 }
 
 // gist is what the difference is about, without numbers.

@@ -98,6 +98,10 @@ type sequence struct {
 	filters []string
 	// bounded says that a consumer had max_ack_pending.
 	bounded bool
+	// sampled says that a consumer had sample_freq.
+	sampled bool
+	// deleted has the names of the consumers that the reference server reported as deleted.
+	deleted []string
 	// headersOnly says that a consumer delivered headers only.
 	headersOnly bool
 	// handed are the deliveries of consumers, to be acknowledged.
