@@ -95,7 +95,7 @@ func (m *Machine) settle(c command.SettleArgs, out *effect.List) (changed bool) 
 		return false
 	}
 	stream := *old
-	stream.Former, stream.Settled, stream.Moving = nil, old.Placement, false
+	stream.Former, stream.Settled, stream.Moving, stream.Undo = nil, old.Placement, false, nil
 	m.replace(old, &stream)
 	out.Add(effect.GroupSettled).Group = stream.Group
 	// The servers of the former replicas are eligible again. A view without online servers comes from a proposer that knows no peers, and
@@ -113,6 +113,9 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group u
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
+	if p.Cancel {
+		return old.Group, m.cancelMove(old, out)
+	}
 	if p.Replica != 0 {
 		return old.Group, m.replaceReplica(old, p.Replica, out)
 	}
@@ -129,7 +132,11 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group u
 	if failed != nil {
 		return 0, jsapi.CodePeerRemap.Err()
 	}
-	m.relocate(old, servers, out)
+	next := *old
+	m.planner.setServers(&next, servers)
+	recordMove(&next, old)
+	m.replace(old, &next)
+	out.Add(effect.GroupPlaced).Group = old.Group
 	return old.Group, nil
 }
 

@@ -76,6 +76,9 @@ func (j *judge) command(view *View) command.Command {
 		s := stream()
 		return command.DeleteStreamArgs{Account: "A", Name: s.Name}.Command()
 	case 4:
+		if s := stream(); s.Undo != nil {
+			return CancelMove(s)
+		}
 		return view.MoveReplica(stream(), server())
 	case 5, 6, 7:
 		s := stream()

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -222,6 +223,25 @@ func TestMoveKeepsWhatFitsAndExcludesOtherChanges(t *testing.T) {
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1})) // removing the placement is not a move
 	if !w.m.Stream("A", "S").IsSettled() {
 		t.Fatal("giving up the placement moved the stream")
+	}
+}
+
+func TestCancelledMoveRestoresReplicasAndPlacement(t *testing.T) {
+	w := newWorld(t, 3)
+	w.must(w.create(jsapi.StreamConfig{Name: "S", Placement: &jsapi.Placement{Tags: []string{"az:11"}}}))
+	before := w.m.Stream("A", "S")
+	w.must(w.update(jsapi.StreamConfig{Name: "S", Placement: &jsapi.Placement{Tags: []string{"az:12"}}}))
+	moving := w.m.Stream("A", "S")
+	if read, err := parseStream(appendStream(nil, moving)); err != nil || !reflect.DeepEqual(read.Undo, moving.Undo) {
+		t.Fatalf("from a checkpoint: %+v, %v", read, err)
+	}
+	w.must(w.apply(CancelMove(moving)).Err)
+	w.want("S", []uint64{11}, []uint64{12})
+	if after := w.m.Stream("A", "S"); !slices.Equal(after.Replicas, before.Replicas) || !slices.Equal(after.JSON, before.JSON) {
+		t.Errorf("got %v with %s, want %v with %s", after.Replicas, after.JSON, before.Replicas, before.JSON)
+	}
+	if w.apply(CancelMove(moving)).Err == nil {
+		t.Error("a move is cancelled twice")
 	}
 }
 

@@ -86,7 +86,9 @@ func (pl *planner) replan(next, old *Stream, p *proposal) *jsapi.Error {
 	case moved && !old.IsSettled():
 		return jsapi.CodeStreamReconfigureInProgress.Err()
 	case moved:
-		return pl.move(next, p)
+		refused := pl.move(next, p)
+		recordMove(next, old)
+		return refused
 	case scaled && p.Config.Replicas > len(old.Replicas):
 		return pl.grow(next, p)
 	case scaled:
@@ -183,7 +185,7 @@ func (pl *planner) setServers(s *Stream, servers []uint64) bool {
 			former = append(former, r)
 		}
 	}
-	s.Replicas, s.Former = replicas, former
+	s.Replicas, s.Former, s.Undo = replicas, former, nil
 	s.Placement++
 	return true
 }

@@ -31,6 +31,7 @@ type proposal struct {
 	Server uint64              `json:"server,omitempty"` // PlaceStream: the server to leave
 
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
+	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
 }
 
 // registration is the JSON argument of RegisterServer.
@@ -72,6 +73,11 @@ func (v *View) MoveReplica(s *Stream, server uint64) command.Command {
 func (v *View) Replace(s *Stream, replica uint64) command.Command {
 	p := proposal{View: *v, Replica: replica}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
+}
+
+// CancelMove returns the command that takes back a stream's move in progress.
+func CancelMove(s *Stream) command.Command {
+	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &proposal{Cancel: true})}.Command()
 }
 
 // Register returns the command that adds or updates a server. It replaces an offline server with the same name.

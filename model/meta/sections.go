@@ -22,11 +22,13 @@ import (
 //	stream:  version (1) | created (8, LE) | config version | placement | settled | moving (1) |
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
-// A replica is its ID and its server. Version 1 had no servers or replicas.
+// A replica is its ID and its server. Version 1 had no servers or replicas. A stream whose move can be cancelled has version 3,
+// which is followed by its Undo in JSON.
 const (
 	headSection       uint64 = 0
 	serversSection    uint64 = 1
 	sectionVersion           = 2
+	versionUndo              = 3
 	versionStandalone        = 1
 )
 
@@ -75,7 +77,11 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 }
 
 func appendStream(dst []byte, s *Stream) []byte {
-	dst = append(dst, sectionVersion)
+	if s.Undo == nil {
+		dst = append(dst, sectionVersion)
+	} else {
+		dst = fields.AppendBytes(append(dst, versionUndo), jsapi.AppendJSON(nil, s.Undo))
+	}
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(s.Created))
 	dst = binary.AppendUvarint(dst, s.Version)
 	dst = binary.AppendUvarint(dst, s.Placement)
@@ -120,7 +126,7 @@ func (m *Machine) appendServers(dst []byte) []byte {
 
 // RestoreSection loads a section into a fresh machine. It fails with ErrSection.
 func (m *Machine) RestoreSection(id uint64, data []byte) error {
-	if len(data) == 0 || data[0] != sectionVersion && data[0] != versionStandalone {
+	if len(data) == 0 || data[0] != sectionVersion && data[0] != versionStandalone && (data[0] != versionUndo || id <= serversSection) {
 		return fmt.Errorf("%w: %d of %d bytes has another version", ErrSection, id, len(data))
 	}
 	switch id {
@@ -177,7 +183,11 @@ func (m *Machine) restoreServers(data []byte) error {
 
 func parseStream(data []byte) (*Stream, error) {
 	r := fields.NewReader(data[1:]) // skip the version
-	s := &Stream{Created: int64(r.Fixed64()), Version: r.Uvarint()}
+	s := new(Stream)
+	if data[0] == versionUndo && (json.Unmarshal(r.Bytes(), &s.Undo) != nil || s.Undo == nil || len(s.Undo.Servers) == 0) {
+		return nil, fmt.Errorf("%w: invalid origin of a move", ErrSection)
+	}
+	s.Created, s.Version = int64(r.Fixed64()), r.Uvarint()
 	if data[0] != versionStandalone {
 		s.Placement, s.Settled, s.Moving = r.Uvarint(), r.Uvarint(), r.Bool()
 		s.InitialReplicas, s.Replicas, s.Former = readReplicas(&r), readReplicas(&r), readReplicas(&r)

@@ -42,6 +42,8 @@ type Stream struct {
 	Placement, Settled uint64
 	// Moving is set while a change of the configured placement is not settled.
 	Moving bool
+	// Undo is set while the latest change of Replicas is a move that can be cancelled.
+	Undo *Undo
 }
 
 // IsSettled reports whether the group has reached its desired membership.

@@ -143,6 +143,7 @@ func endpoints() []endpoint {
 func systemEndpoints() []endpoint {
 	return []endpoint{
 		{words: "META.LEADER.STEPDOWN", kind: jsrpc.TypeMetaStepDown, failed: success, run: administer((*admin.Handler).MetaStepDown)},
+		{words: "META.RESCUE", kind: jsrpc.TypeMetaRescue, failed: bare, run: administer((*admin.Handler).MetaRescue)},
 		{words: "SERVER.REMOVE", kind: jsrpc.TypeMetaServerRemove, failed: success, run: administer((*admin.Handler).ServerRemove)},
 		{words: "SERVER.EVACUATE", kind: jsrpc.TypeMetaServerEvac, failed: success, run: administer((*admin.Handler).ServerEvacuate)},
 		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsrpc.TypeAccountPurge, failed: failedPurgeAccount,

@@ -69,6 +69,8 @@ func TestRefusalsOfAClusterAreThoseOfTheReferenceServer(t *testing.T) {
 		{"SYS", "ACCOUNT.STREAM.MOVE.A.R", `{"server":"zz"}`, "stream_update_response", `400 10044 server is not a member of the cluster`},
 		{"SYS", "ACCOUNT.STREAM.MOVE.A.zz", `{"server":"zz"}`, "stream_update_response", `404 10059 stream not found`},
 		{"SYS", "ACCOUNT.STREAM.CANCEL_MOVE.A.R", ``, "stream_cancel_move_response", `400 10129 stream reconfiguration not in progress`},
+		{"SYS", "META.RESCUE", `{"quorum_needed":1}`, "meta_rescue_response",
+			`400 10224 JetStream system rescue not applied: lowering the quorum is not supported by this server, as it can lose acknowledged changes`},
 		{"SYS", "INFO", ``, "account_info_response", `503 10039 JetStream not enabled for account`},
 		{"SYS", "STREAM.INFO.S", ``, "system_response", `503 10039 JetStream not enabled for account`},
 		{"A", "STREAM.CREATE.X", `{"name":"X","num_replicas":5}`, "stream_create_response", `400 10005 no suitable peers for placement`},
@@ -347,5 +349,14 @@ func TestElectionsAreAdvisedInBothAccounts(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestAccountPurgeDeletesItsStreams(t *testing.T) {
+	f := newFleet(3)
+	f.mustAsk(t, "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`)
+	answer := f.ask("SYS", "ACCOUNT.PURGE.A", "")
+	if left := f.catalog.Streams("A"); len(left) > 0 || !strings.Contains(answer, `"initiated":true`) {
+		t.Errorf("%d streams are left after %s", len(left), answer)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/world"
+	"weir/transport/wire"
 )
 
 // Update is one change of a stream's configuration: another description.
@@ -67,6 +68,11 @@ func (c *client) administer(op *plan.Op) {
 	case plan.OpPeerRemove:
 		ask.subject = "$JS.API.STREAM.PEER.REMOVE." + stream
 		ask.body = fmt.Appendf(nil, `{"peer":%q}`, world.Name(op.N))
+		if l := c.load; l.world.Key().Chance(300, "cancel move", uint64(op.AtMillis)) {
+			l.at(l.world.Now()+l.world.Key().Exp(20_000_000, "cancel move", uint64(op.AtMillis)), func() {
+				c.whenReady(func() { c.publishOnly(&wire.Msg{Subject: []byte("$JS.API.STREAM.CANCEL_MOVE." + stream)}) })
+			})
+		}
 	}
 	c.request(ask, func(*message) { c.finished() })
 }

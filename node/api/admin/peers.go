@@ -78,17 +78,25 @@ func (h *Handler) ConsumerPeerRemove(body []byte) {
 	})
 }
 
-// CancelMove answers STREAM.CANCEL_MOVE. A change of placement that has begun is completed.
-func (h *Handler) CancelMove([]byte) {
-	h.Call.Lookup(h.keepMoving)
+func (h *Handler) cancelMove(entry *meta.Stream) {
+	cancel := meta.CancelMove(entry)
+	h.Call.Propose(&cancel, func(r *effect.Effect) {
+		if r.Err != nil {
+			h.Call.Refuse(r.Err)
+			return
+		}
+		h.Call.Updated(r.Group)
+	})
 }
 
-func (h *Handler) keepMoving(entry *meta.Stream) {
-	if entry.IsSettled() {
-		h.Call.Refuse(jsapi.CodeStreamReconfigureNotInProgress.Err())
-		return
-	}
-	h.Call.Refuse(jsapi.CodeStreamGeneralError.With("cancelling a move is not supported by this server"))
+// MetaRescue refuses META.RESCUE, which would let a minority of the servers change the catalog.
+func (h *Handler) MetaRescue([]byte) {
+	h.Call.Refuse(jsapi.CodeClusterRescue.With("lowering the quorum is not supported by this server, as it can lose acknowledged changes"))
+}
+
+// CancelMove answers STREAM.CANCEL_MOVE: the stream returns to the servers that it is leaving.
+func (h *Handler) CancelMove([]byte) {
+	h.Call.Lookup(h.cancelMove)
 }
 
 // member reads the body of a request about a server of the cluster: by its short id or, without one, its name.
@@ -203,7 +211,7 @@ func (h *Handler) AccountStreamMove(body []byte) {
 // AccountStreamCancelMove answers ACCOUNT.STREAM.CANCEL_MOVE.
 func (h *Handler) AccountStreamCancelMove([]byte) {
 	if entry := h.accountStream(); entry != nil {
-		h.keepMoving(entry)
+		h.cancelMove(entry)
 	}
 }
 

@@ -1,0 +1,50 @@
+package meta
+
+import (
+	"weir/model/effect"
+	"weir/model/jsapi"
+)
+
+// Undo records where a stream was before a move, so that the move can be cancelled.
+type Undo struct {
+	// Servers held the replicas; the first was the preferred leader.
+	Servers []uint64 `json:"servers"`
+	// Placement was the configured placement.
+	Placement *jsapi.Placement `json:"placement,omitempty"`
+}
+
+// recordMove makes the move from old to next cancellable, provided that old was settled and so is a safe state to return to.
+func recordMove(next, old *Stream) {
+	if !old.IsSettled() || next.IsSettled() {
+		return
+	}
+	next.Undo = &Undo{Placement: old.Config.Placement}
+	for _, r := range old.Replicas {
+		next.Undo.Servers = append(next.Undo.Servers, r.Server)
+	}
+}
+
+// cancelMove returns a stream to the servers and the configured placement that it had before its current move. Those servers have kept
+// their replicas, since the move is not settled.
+func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
+	switch {
+	case old.IsSettled():
+		return jsapi.CodeStreamReconfigureNotInProgress.Err()
+	case old.Undo == nil || len(old.Undo.Servers) > old.Config.Replicas:
+		return jsapi.CodeStreamGeneralError.With("the change in progress is not a move; to undo scaling, update the number of replicas")
+	}
+	for _, server := range old.Undo.Servers {
+		if _, held := old.On(server); !held || m.planner.servers[server].Removed {
+			return jsapi.CodeStreamGeneralError.With("the move can not be cancelled: a server that held the stream has left the cluster")
+		}
+	}
+	next, config := *old, *old.Config
+	config.Placement = old.Undo.Placement
+	next.Config, next.JSON = &config, config.AppendJSON(nil)
+	next.Version++
+	m.planner.setServers(&next, old.Undo.Servers)
+	m.replace(old, &next)
+	out.Add(effect.GroupUpdated).Group = next.Group
+	out.Add(effect.GroupPlaced).Group = next.Group
+	return nil
+}
