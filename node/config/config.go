@@ -128,7 +128,7 @@ type Monitoring struct {
 type Log struct {
 	// Debug and Trace enable the log levels of these names.
 	Debug, Trace bool
-	// TraceVerbose also traces the system account. TraceHeaders omits the payloads of traced messages.
+	// TraceVerbose only implies Trace, which already covers the system account. TraceHeaders omits the payloads of traced messages.
 	TraceVerbose, TraceHeaders bool
 	// MaxTracedBytes truncates traced payloads; 0 means no limit.
 	MaxTracedBytes int

@@ -63,8 +63,8 @@ type Options struct {
 	SyncInterval time.Duration
 	// Log receives the lines for the operator. The protocol is shown at LevelTrace.
 	Log *slog.Logger
-	// TraceBytes cuts the payloads in lines that show the protocol; 0 does not.
-	TraceBytes int
+	// Trace configures the protocol trace, which the level of the log enables.
+	Trace TraceOptions
 }
 
 // Host is a running server. Its methods may be called from any goroutine.
@@ -126,7 +126,7 @@ func New(options Options) (*Host, error) {
 		lookups: newJudges(lookupsMax),
 	}
 	h.routers = newRouters(h.buffer)
-	h.tracer.Store(newTracer(options.Log, options.TraceBytes))
+	h.tracer.Store(newTracer(options.Log, options.Trace))
 	h.leafs.Store(cmp.Or(options.LeafNodes, &LeafNodes{}))
 	h.remotes = remotes.NewSet(h.serveRemote, options.Log)
 	h.timer = time.AfterFunc(time.Hour, h.wake)

@@ -29,8 +29,8 @@ type Change struct {
 	WriteDeadline time.Duration
 	// Cluster is about other servers; nil without any. Only its routes and its certificates can change.
 	Cluster *cluster.Options
-	// TraceBytes cuts the payloads in lines that show the protocol. What the log shows is looked at anew.
-	TraceBytes int
+	// Trace configures the protocol trace, which the level of the log enables.
+	Trace TraceOptions
 }
 
 // Answer publishes an answer in the system account.
@@ -49,7 +49,7 @@ func (h *Host) Reload(change Change) {
 		change.Clients.Judgements = h.rejudge(users)
 	}
 	h.mu.Lock()
-	h.options.Guard, h.options.WriteDeadline, h.options.TraceBytes = change.Guard, change.WriteDeadline, change.TraceBytes
+	h.options.Guard, h.options.WriteDeadline, h.options.Trace = change.Guard, change.WriteDeadline, change.Trace
 	if web := h.options.Web; web != nil {
 		next := *web
 		next.Guard = change.WebGuard
@@ -59,7 +59,7 @@ func (h *Host) Reload(change Change) {
 		h.leafs.Store(change.LeafNodes)
 		h.remotes.Update(change.LeafNodes.Remotes) // new links wait for the lock, and so find the new accounts
 	}
-	t := newTracer(h.options.Log, change.TraceBytes)
+	t := newTracer(h.options.Log, change.Trace)
 	if t != nil {
 		for id, c := range h.conns {
 			t.add(connName(c), id)

@@ -19,11 +19,19 @@ const LevelTrace = slog.LevelDebug - 4
 // redacted stands in trace lines for what a client proves itself with.
 const redacted = "[REDACTED]"
 
+// TraceOptions limits how much of a message the protocol trace logs.
+type TraceOptions struct {
+	// BytesMax truncates messages; 0 or less means no limit.
+	BytesMax int
+	// HeadersOnly omits payloads.
+	HeadersOnly bool
+}
+
 // tracer shows operators what goes over connections. It is nil unless somebody wants to see that.
 type tracer struct {
 	log     *slog.Logger
 	traces  bool // the protocol too, not only that connections come and go
-	textMax int  // bytes of a payload that are shown; 0: all
+	options TraceOptions
 
 	mu    sync.Mutex
 	conns map[event.ConnID]*traced
@@ -38,8 +46,8 @@ type traced struct {
 }
 
 // newTracer returns nil when the log shows neither debugging nor tracing.
-func newTracer(log *slog.Logger, textMax int) *tracer {
-	t := &tracer{log: log, textMax: textMax, conns: map[event.ConnID]*traced{}}
+func newTracer(log *slog.Logger, options TraceOptions) *tracer {
+	t := &tracer{log: log, options: options, conns: map[event.ConnID]*traced{}}
 	t.traces = log.Enabled(context.Background(), LevelTrace)
 	if !t.traces && !log.Enabled(context.Background(), slog.LevelDebug) {
 		return nil
@@ -135,9 +143,12 @@ func (t *tracer) show(c *traced, arrow string, op *wire.Op) {
 		return
 	}
 	text := append(append([]byte(nil), op.Header...), op.Payload...)
+	if t.options.HeadersOnly {
+		text = op.Header
+	}
 	more := ""
-	if t.textMax > 0 && len(text) > t.textMax {
-		text, more = text[:t.textMax], "..."
+	if t.options.BytesMax > 0 && len(text) > t.options.BytesMax {
+		text, more = text[:t.options.BytesMax], "..."
 	}
 	t.log.Log(ctx, LevelTrace, fmt.Sprintf("%s - %s MSG_PAYLOAD: [%q%s]", c.name, arrow, text, more))
 }

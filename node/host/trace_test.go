@@ -21,7 +21,7 @@ func TestTraceShowsNoSecrets(t *testing.T) {
 func TestTraceCutsPayloads(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: LevelTrace}))
-	tr := newTracer(log, 3)
+	tr := newTracer(log, TraceOptions{BytesMax: 3})
 	tr.opened("10.0.0.1:5 - cid:7", 7)
 	tr.received(7, []wire.Op{{Kind: wire.KindPub, Subject: []byte("foo"), Payload: []byte("hello")}})
 	tr.sent(7, []byte("MSG foo 1 5\r\nhel"))
@@ -62,7 +62,7 @@ func TestTraceShowsControlLinesAsTheyAreSent(t *testing.T) {
 }
 
 func TestNobodyTracesForNobody(t *testing.T) {
-	tr := newTracer(slog.New(slog.NewTextHandler(&strings.Builder{}, nil)), 0)
+	tr := newTracer(slog.New(slog.NewTextHandler(&strings.Builder{}, nil)), TraceOptions{})
 	if tr != nil {
 		t.Fatal("a tracer without anybody to read it")
 	}
@@ -70,4 +70,14 @@ func TestNobodyTracesForNobody(t *testing.T) {
 	tr.received(1, nil)
 	tr.sent(1, []byte("PONG\r\n"))
 	tr.closed(1, wire.ClientClosed)
+}
+
+func TestTraceHeadersOmitsPayloads(t *testing.T) {
+	var out strings.Builder
+	tr := newTracer(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: LevelTrace})), TraceOptions{HeadersOnly: true})
+	tr.opened("client", 7)
+	tr.received(7, []wire.Op{{Kind: wire.KindPub, Subject: []byte("a"), Header: []byte("NATS/1.0\r\n\r\n"), Payload: []byte("private")}})
+	if got := out.String(); strings.Contains(got, "private") || !strings.Contains(got, "NATS/1.0") {
+		t.Errorf("got %s", got)
+	}
 }

@@ -75,6 +75,7 @@ func (v *View) disconnected(s *session.Session) {
 		v.tellConnections(s.Identity().Account)
 	case s.Closed() == wire.AuthenticationFailure:
 		v.tell("$SYS.SERVER."+v.world.Self().Server.ID+".CLIENT.AUTH.ERR", made)
+		v.tell("$SYS.ACCOUNT.$G.DISCONNECT", made) // this is where "nats events" sees failed logins
 	}
 }
 

@@ -68,7 +68,7 @@ func settle(next, started *settings) {
 // change is what the host is told.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
-		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), TraceBytes: max(next.Log.MaxTracedBytes, 0),
+		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), Trace: traceOptions(&next.Log),
 	}
 	limits := clientLimits(&next.Config)
 	c.Clients = event.Reload{
@@ -120,4 +120,8 @@ func (p *process) renameFiles(was, next *settings) {
 	var err error
 	p.ports, err = writePorts(next.PortsFileDir, p.listeners(&next.Config))
 	complain(err)
+}
+
+func traceOptions(l *config.Log) host.TraceOptions {
+	return host.TraceOptions{BytesMax: l.MaxTracedBytes, HeadersOnly: l.TraceHeaders}
 }

@@ -259,7 +259,7 @@ func (p *process) options() (host.Options, error) {
 		Claims:        p.answerClaims,
 		FindAccount:   p.accountFinder(),
 		Callout:       p.calloutServer(),
-		TraceBytes:    max(p.Log.MaxTracedBytes, 0),
+		Trace:         traceOptions(&p.Log),
 	}
 	if o.Web, err = hostWeb(p.settings); err != nil {
 		return o, err
