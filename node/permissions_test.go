@@ -91,6 +91,9 @@ func TestNobodyCausesWhatHeMayNotPublish(t *testing.T) {
 		if random.IntN(3) == 0 {
 			config.Publish.Allow = []string{">"}
 		}
+		if seed%2 == 1 {
+			config.Publish.Deny = append(config.Publish.Deny, "$JS.API.STREAM.PURGE.>") // covers a target under its other name
+		}
 		config.Publish.Deny = deleteOpen(config.Publish.Deny)
 		permissions, err := auth.NewPermissions(config)
 		if err != nil {

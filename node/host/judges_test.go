@@ -103,6 +103,14 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 		h.judges.begin("")
 	}
 	waiting, wrong := visit(t, h, "hashed", "p"), visit(t, h, "hashed", "q")
+	queued := func() bool {
+		h.judges.mu.Lock()
+		defer h.judges.mu.Unlock()
+		return len(h.judges.turns) > 0
+	}
+	if h.waitFor(patience, queued); !queued() {
+		t.Fatal("hashed passwords are checked without waiting for a judge")
+	}
 	other := visit(t, h, "plain", "p")
 	other.hears("PONG")
 	idle, err := net.Dial("tcp", h.Addr().String())

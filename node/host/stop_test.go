@@ -2,6 +2,7 @@ package host
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -112,6 +113,41 @@ func TestShutdownEndsABacklog(t *testing.T) {
 			t.Fatal("the server does not end")
 		}
 		ended.Wait()
+	}
+}
+
+// TestNoWorkerStopsWhileWorkRemains keeps a drain from ending while a client causes work for both workers.
+func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
+	h := newHost(t, t.TempDir())
+	h.unfinished.begin(1)
+	var begun, ended sync.WaitGroup
+	ended.Go(func() { h.drain(time.Hour) })
+	begun.Add(1)
+	ended.Go(func() {
+		if err := flood(h, "S", &begun); err != nil {
+			t.Error(err)
+		}
+	})
+	begun.Wait()
+	for _, w := range []*worker{&h.log, &h.store} {
+		w.mu.Lock()
+		stopped := w.stopped
+		w.mu.Unlock()
+		if stopped {
+			t.Fatal("a worker has stopped although the other one may still need it")
+		}
+	}
+	// As in Shutdown, the node takes no more input before the drain ends.
+	h.mu.Lock()
+	h.sealed = true
+	h.mu.Unlock()
+	h.Disconnect(1)
+	h.unfinished.end(1)
+	ended.Wait()
+	h.vigil.stop()
+	close(h.quit)
+	if err := errors.Join(h.closeListeners(), h.node.Storage().Close()); err != nil {
+		t.Error(err)
 	}
 }
 
