@@ -188,6 +188,9 @@ func (m *Monitor) recovered() {
 		if m.Forgot {
 			l.base, l.hard = 0, wal.HardState{}
 		}
+		if l.meta != "" && replicaOf([]byte(l.meta)) != replicaOf(g.Meta) {
+			l.hard = wal.HardState{} // the write that replaced the replica was in flight at the crash; the new id has not voted
+		}
 		if l.hard.Term > g.HardState.Term || l.hard.Term == g.HardState.Term && l.hard.Vote != 0 && l.hard.Vote != g.HardState.Vote {
 			m.checker.Violate("vote-lost", "group %d on node %d: term %d with a vote for %d was durable, after a start it is term %d with a vote for %d",
 				g.ID, m.Index, l.hard.Term, l.hard.Vote, g.HardState.Term, g.HardState.Vote)
