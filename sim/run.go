@@ -175,6 +175,7 @@ func (r *run) phases() []verdict.Finding {
 	r.phase(3)
 	r.load.Close()
 	found := r.residue()
+	r.world.Invariants.Conclude()
 	if f := r.trouble("everything", true); f != nil {
 		found = append(f, found...)
 	}

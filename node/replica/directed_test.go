@@ -151,13 +151,39 @@ func TestEntriesOfEarlierTermsAreNotCommittedByCounting(t *testing.T) {
 	}
 }
 
-// TestPlantsBreakScenarios shows that the two scenarios above find what they are about.
+// absentLearner adds a learner that never answers. Two of the three voters are still a quorum.
+func absentLearner(w *world) {
+	a := w.host(1)
+	w.elect(1, 3)
+	w.work(1, 2, 3)
+	w.add(4)
+	w.only(1, 2)
+	err := a.replica.ChangeMembers(Change{Kind: AddLearner, Member: Member{ID: 4, Server: 4}}, a)
+	w.check(err == nil, "adding a learner: %v", err)
+	for range 3 {
+		w.work(1, 2)
+	}
+	a.propose()
+	for range 3 {
+		w.work(1, 2)
+	}
+	w.check(len(w.acked) == 1, "%d commands are acknowledged, want 1", len(w.acked))
+}
+
+func TestLearnersDoNotCountForTheQuorum(t *testing.T) {
+	if broken := directedRun(t, absentLearner); broken != "" {
+		t.Error(broken)
+	}
+}
+
+// TestPlantsBreakScenarios shows that the scenarios above find what they are about.
 func TestPlantsBreakScenarios(t *testing.T) {
 	for _, c := range []struct {
 		plant string
 		play  func(w *world)
 	}{
 		{"read-old-leader", formerLeader}, {"read-without-quorum", formerLeader}, {"commit-earlier-term", figure8},
+		{"learner-votes", absentLearner},
 	} {
 		plants.Put(t, c.plant)
 		if directedRun(t, c.play) == "" {

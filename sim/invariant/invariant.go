@@ -83,6 +83,7 @@ type Checker struct {
 	catalogOf    peerwire.ServerID // founder of the catalog; 0 before it is founded
 
 	violation *Violation
+	deferred  *Violation // reported by Conclude
 	waived    bool
 }
 
@@ -110,6 +111,13 @@ func (ch *Checker) Violated() *Violation { return ch.violation }
 func (ch *Checker) Violate(class, format string, args ...any) {
 	if ch.violation == nil && !ch.waived {
 		ch.violation = &Violation{class, fmt.Sprintf(format, args...)}
+	}
+}
+
+// Conclude is called at the end of a run. It reports a violation that was held back in case a more telling one would follow.
+func (ch *Checker) Conclude() {
+	if v := ch.deferred; v != nil {
+		ch.Violate(v.Class, "%s", v.Detail)
 	}
 }
 

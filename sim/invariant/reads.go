@@ -1,6 +1,11 @@
 package invariant
 
-import "weir/node/replica"
+import (
+	"cmp"
+	"fmt"
+
+	"weir/node/replica"
+)
 
 // ReadStarted records the start of a read and returns the function to call when it is answered. By then the replica must
 // have applied everything that any leader had committed at the start (Raft thesis, section 6.4).
@@ -12,9 +17,11 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 		if ch.hidden(group) || r.Volatile() {
 			return
 		}
-		// An unconfirmed read is only stale in rare schedules, but it is always too fast.
+		// An unconfirmed read is only stale in rare schedules, but it is always too fast. The run goes on, because a stale read would
+		// be the better report.
 		if took := ch.world.Now() - at; needsQuorum && voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
-			ch.Violate("read-unconfirmed", "group %d: node %d answers a read after %d ns, less than a round trip to a quorum", group, m.Index, took)
+			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)
+			ch.deferred = cmp.Or(ch.deferred, &Violation{"read-unconfirmed", detail})
 		}
 		if applied := r.Machine().Applied(); applied < committed {
 			ch.Violate("stale-read", "group %d: node %d answers a read of %d.%03ds from index %d, a leader had committed %d before",
