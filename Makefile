@@ -13,6 +13,7 @@
 #   make oracle [SEQUENCES=100000]                      random sequences on the state machine of streams and on its specification
 #   make sidebyside [SEQUENCES=10000]                   random requests to the reference server and to Weir, in virtual time
 #   make isolation [CASES=1000000]                      random accounts and permissions against a specification; 1 % on the reference server
+#   make coverage                                        statement coverage of model by these two, and with its own tests
 #   make release [PLATFORMS="linux/amd64"]               static binaries for Linux, macOS and Windows with checksums, in dist
 #   make bench [ARGS="--quick"]                          measure beside the reference server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
@@ -30,7 +31,7 @@ DURATION ?= 10m
 ARGS ?=
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-.PHONY: run cluster build release test check sim plants torture crash oracle sidebyside isolation bench fuzz
+.PHONY: run cluster build release test check sim plants torture crash oracle sidebyside coverage isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -75,7 +76,7 @@ crash:
 	CRASH_WORKLOADS=$(WORKLOADS) CRASH_FROM=0 $(GO) test ./sim/crash -run Crashes -timeout 2h -v
 
 oracle:
-	ORACLE_SEQUENCES=$(or $(SEQUENCES),100000) $(GO) test ./spec/oracle -run Agrees -timeout 24h -v
+	ORACLE_SEQUENCES=$(or $(SEQUENCES),100000) $(GO) test ./spec/oracle -run MachineAgrees -timeout 24h -v
 
 sidebyside:
 	SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Sequences -timeout 24h -v
@@ -83,6 +84,16 @@ sidebyside:
 isolation: CASES ?= 1000000
 isolation:
 	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -count=1 -timeout 2h -v
+
+COVER = $(GO) test -timeout 1h -coverpkg=weir/model/... -coverprofile
+
+coverage:
+	mkdir -p bin
+	ORACLE_SEQUENCES=12000 SIDE_BY_SIDE=1000 $(COVER) bin/differential.cover ./spec/oracle ./spec/sidebyside ./spec/conformance
+	$(COVER) bin/model.cover ./model/...
+	tail -n +2 bin/differential.cover >> bin/model.cover
+	@$(GO) tool cover -func bin/differential.cover | awk 'END { print $$NF, "against the oracle and the reference server" }'
+	@$(GO) tool cover -func bin/model.cover | awk 'END { print $$NF, "with the tests of model" }'
 
 bench: build
 	bin/weir bench $(ARGS)

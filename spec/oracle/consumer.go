@@ -254,7 +254,7 @@ func (s *Stream) Deadline() int64 {
 			consider(int64(*c.Config.PauseUntil))
 		}
 		for _, p := range c.Pending {
-			if !p.Queued {
+			if !p.Queued && p.Due != math.MaxInt64 {
 				consider(p.Due)
 			}
 		}

@@ -112,6 +112,9 @@ func (c *Consumer) dueAt(now int64, deliveries uint64) int64 {
 	if n := len(c.Config.BackOff); n > 0 {
 		wait = int64(c.Config.BackOff[min(max(int(deliveries), 1), n)-1])
 	}
+	if wait == 0 { // ack policy flow_control
+		return math.MaxInt64
+	}
 	return now + wait
 }
 

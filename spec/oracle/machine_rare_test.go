@@ -36,7 +36,7 @@ func (r *machineRun) ackTogether() {
 	for _, d := range r.handoffs {
 		if d.seq == chosen.seq {
 			r.do(command.Command{Kind: command.Ack, Consumer: r.ids[d.name], StreamSeq: d.seq, ConsumerSeq: d.cseq, Deliveries: d.deliveries},
-				fmt.Sprintf("%s acks %d", d.name, d.seq), fmt.Sprintf("answered %v", r.oracle.Consumer(d.name).Ack(d.seq)))
+				fmt.Sprintf("%s acks %d", d.name, d.seq), fmt.Sprintf("answered %v", r.oracle.Consumer(d.name).AckDelivery(d.seq, d.cseq)))
 		}
 	}
 	r.flush()

@@ -118,16 +118,16 @@ func (r *machineRun) archive() {
 	if r.oracle.First > 0 {
 		add(command.Command{Origin: command.Origin{Seq: r.oracle.First - 1}})
 	}
-	for _, msg := range r.oracle.Messages {
+	backup := r.backUp()
+	for _, msg := range backup.Messages {
 		add(command.Command{
-			Origin: command.Origin{Seq: msg.Seq, Time: msg.Time}, Subject: []byte(msg.Subject), Header: []byte(msg.Header),
-			Payload: []byte(msg.Payload),
+			Origin: command.Origin{Seq: msg.Seq, Time: msg.Time}, Subject: msg.Subject, Header: msg.Header,
+			Payload: msg.Payload,
 		})
 	}
 	add(command.Command{Origin: command.Origin{Seq: r.oracle.Last, Time: r.oracle.LastTime}})
-	for _, s := range m.Consumers() {
-		progress := s.Export()
-		apply(command.RestoreConsumerArgs{Name: s.Name(), Config: s.Config().AppendJSON(nil), Progress: progress.AppendBinary(nil)}.Command())
+	for _, s := range backup.Consumers {
+		apply(command.RestoreConsumerArgs{Name: s.Name, Config: s.Config.AppendJSON(nil), Progress: s.Progress.AppendBinary(nil)}.Command())
 	}
 	apply(command.PutStreamArgs{Version: 2, Config: m.Config().AppendJSON(nil)}.Command())
 	r.trace = append(r.trace, "archive")

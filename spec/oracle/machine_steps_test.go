@@ -90,6 +90,7 @@ func (r *machineRun) step() {
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
 		"reset": r.reset, "read": r.read, "archive": r.archive,
 		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
+		"ack copied": r.ackCopied,
 	}
 	if r.config.Mirror != nil {
 		steps["publish"], steps["batch"], steps["fast"], steps["schedule"] = r.copy, r.copy, r.copy, r.copy
@@ -372,6 +373,9 @@ func (r *machineRun) drawConsumerConfig(name string) *jsapi.ConsumerConfig {
 		at := jsapi.Time(r.now - int64(oneOf(t, "before", time.Duration(0), time.Second, 5*time.Second, time.Hour, -time.Hour)))
 		c.OptStartTime = &at
 	}
+	if r.sourced && oneOf(t, "flow acks", true, false) {
+		c.AckPolicy, c.DeliverSubject, c.AckWait, c.MaxDeliver, c.BackOff = jsapi.AckFlowControl, "to.a", 0, -1, nil
+	}
 	if r.extended && oneOf(t, "extensions", true, true, true, false) {
 		r.drawExtensions(c)
 	}
@@ -481,6 +485,11 @@ func (r *machineRun) ack() {
 	}
 	c := r.oracle.Consumer(d.name)
 	cmd := command.Command{Consumer: r.ids[d.name], StreamSeq: d.seq, ConsumerSeq: d.cseq, Deliveries: d.deliveries}
+	if c.Config.AckPolicy == jsapi.AckFlowControl {
+		cmd.Kind = command.Ack
+		r.do(cmd, fmt.Sprint("flow answer ", d), fmt.Sprint("answered ", c.AckDelivery(d.seq, d.cseq)))
+		return
+	}
 	want := ""
 	switch kind := oneOf(r.t, "kind", "ack", "ack", "ack", "nak", "nak", "term", "progress", "release"); kind {
 	case "term":

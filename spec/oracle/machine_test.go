@@ -56,6 +56,8 @@ type machineRun struct {
 	often []string
 	// extended says that most consumers have options in their metadata.
 	extended bool
+	// sourced says that consumers may feed other streams.
+	sourced bool
 
 	// batch gathers the commands of the next entry, expect what each has to answer.
 	batch  []command.Command
@@ -391,7 +393,7 @@ func TestMachineAgreesWithOracle(t *testing.T) {
 }
 
 // starts are the kinds of sequences that take turns in a long run.
-var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters}
+var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters, startSourced}
 
 func startMachine(t *rapid.T) *machineRun { return newMachineRun(t, drawConfig(t)) }
 

@@ -69,7 +69,7 @@ func (s *Stream) CheckConsumer(name string, config *jsapi.ConsumerConfig) *jsapi
 	if s.Consumer(name) == nil {
 		others := len(s.Consumers) > 0
 		switch {
-		case config.AckPolicy != jsapi.AckExplicit:
+		case config.AckPolicy != jsapi.AckExplicit && config.AckPolicy != jsapi.AckFlowControl:
 			return jsapi.CodeConsumerWQRequiresExplicitAck.Err()
 		case config.DeliverPolicy != jsapi.DeliverAll:
 			return jsapi.CodeConsumerWQConsumerNotDeliverAll.Err()

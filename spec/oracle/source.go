@@ -1,6 +1,10 @@
 package oracle
 
-import "weir/model/jsapi"
+import (
+	"slices"
+
+	"weir/model/jsapi"
+)
 
 // FollowSource has the stream copy one of its sources, which the index name tells, from now on, instead of an earlier stream of that
 // name (0: none), behind a sequence.
@@ -58,4 +62,36 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	}
 	s.Sourced[source] = Copied{incarnation, seq}
 	return nil
+}
+
+// AckCopied acknowledges everything up to seq, because another stream has stored it. Undelivered messages count as delivered.
+func (c *Consumer) AckCopied(seq uint64) {
+	seq = min(seq, c.stream.Last)
+	var done []uint64
+	for ; len(c.Pending) > 0 && c.Pending[0].Seq <= seq; c.Pending = c.Pending[1:] {
+		c.Floor.Consumer, done = max(c.Floor.Consumer, c.Pending[0].First), append(done, c.Pending[0].Seq)
+	}
+	c.Floor.Stream = max(c.Floor.Stream, min(seq, c.Delivered.Stream))
+	for _, m := range c.undelivered() {
+		if m.Seq <= seq {
+			c.Delivered, done = Position{c.Delivered.Consumer + 1, m.Seq}, append(done, m.Seq)
+		}
+	}
+	c.chosen = slices.DeleteFunc(c.chosen, func(chosen uint64) bool { return chosen <= seq })
+	c.cursor = max(c.cursor, seq+1)
+	if len(c.Pending) == 0 {
+		c.Floor = c.Delivered
+	}
+	for _, acked := range done {
+		c.acked(acked)
+	}
+}
+
+// AckDelivery is Ack with the consumer sequence. With the ack policy flow_control, an answer to a delivery below
+// the ack floor is stale and changes nothing.
+func (c *Consumer) AckDelivery(seq, consumerSeq uint64) (answered bool) {
+	if c.Config.AckPolicy == jsapi.AckFlowControl && consumerSeq <= c.Floor.Consumer {
+		return c.handedOut(seq)
+	}
+	return c.Ack(seq)
 }

@@ -1,0 +1,52 @@
+package oracle_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"weir/model/archive"
+	"weir/model/command"
+)
+
+// TestSourcingConsumersAgreeWithOracle is TestMachineAgreesWithOracle for consumers that are acknowledged by other streams.
+func TestSourcingConsumersAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startSourced)) }
+
+func startSourced(t *rapid.T) *machineRun {
+	r := startMachine(t)
+	r.sourced, r.often = true, slices.Repeat([]string{"ack copied", "deliver", "ack", "consumer"}, 5)
+	r.putConsumer()
+	return r
+}
+
+func (r *machineRun) ackCopied() {
+	if len(r.oracle.Consumers) == 0 {
+		return
+	}
+	c, seq := rapid.SampledFrom(r.oracle.Consumers).Draw(r.t, "consumer"), r.drawSeq("copied")
+	c.AckCopied(seq)
+	r.do(command.Command{Kind: command.AckCopied, Consumer: r.ids[c.Name], StreamSeq: seq}, fmt.Sprint(c.Name, " is copied up to ", seq), "")
+}
+
+// backUp writes the stream to an archive and returns what a reader finds in it.
+func (r *machineRun) backUp() archive.Batch {
+	state := r.machine.State()
+	plain := archive.AppendStart(nil, &state, r.now)
+	for _, s := range r.machine.Consumers() {
+		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: s.Name(), Config: s.Config(), Progress: s.Export()}, r.now)
+	}
+	for _, m := range r.oracle.Messages {
+		plain = archive.AppendMessage(plain, &archive.Message{
+			Seq: m.Seq, Time: m.Time, Subject: []byte(m.Subject), Header: []byte(m.Header), Payload: []byte(m.Payload),
+		})
+	}
+	var reader archive.Reader
+	reader.Feed(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
+	batch, err := reader.Read()
+	if err != nil || reader.Complete() != nil {
+		r.fail("the archive can not be read: %v, %v", err, reader.Complete())
+	}
+	return batch
+}
