@@ -66,3 +66,19 @@ func (r *rig) settleOnce() {
 	r.node.StepAll(append(inputs, event.Input{Kind: event.Woke}))
 	r.node.Step(event.Input{Kind: event.Woke})
 }
+
+// TestPublishBeyondTheBacklogIsRefused publishes while the log makes no progress.
+func TestPublishBeyondTheBacklogIsRefused(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`)
+	payload := make([]byte, 1<<20)
+	for range replica.WaitingBytesMax/len(payload) + 1 {
+		op := wire.Op{Kind: wire.KindPub, Subject: []byte("S"), Reply: []byte("in"), Payload: payload}
+		r.node.Step(event.Input{Kind: event.Ops, Conn: 1, Ops: []wire.Op{op}})
+	}
+	if got := r.read(1); strings.Count(got, `"code":429,"err_code":10167`) != 1 {
+		t.Errorf("want error 10167 for the last publish, got %q", got)
+	}
+}

@@ -24,7 +24,7 @@ var unusualStreamOptions = options{
 	"storage": {"memory", "tape"}, "sealed": {true}, "mirror_direct": {true}, "first_seq": {7},
 	"placement":         {object{}, object{"preferred": "x"}, object{"cluster": "x"}},
 	"subject_transform": {transform("u.*", "v.$1"), transform("u..", "v"), transform("u.*", "v.$2"), transform("", "v.>"), transform("u.*", "v.{{other(1)}}")},
-	"republish":         {transform("u.*", "v.$1"), transform("u.*", "u.$1"), transform("w.*", "v.$1"), transform("u.*", "v.$2"), object{}},
+	"republish":         {transform("u.*", "v.$1"), transform("u.*", "u.$1"), transform("w.*", "v.$1"), transform("u.*", "v.$2"), transform("", "v.>")},
 }
 
 var unusualConsumerOptions = options{

@@ -8,7 +8,7 @@ import (
 	"weir/model/jsapi/jsack"
 )
 
-// orderDifferences are the rows of the table of differences that concern who gets a message, and when.
+// orderDifferences are the rows of the table of differences that mostly concern who gets a message, and when.
 var orderDifferences = []difference{
 	{
 		what: "redeliveries come in the order of the stream",
@@ -160,6 +160,37 @@ var orderDifferences = []difference{
 			api CONSUMER.INFO.S.c`,
 		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random purges of such streams name no sequence
 	},
+	{
+		what: "a filtered consumer stops counting purged messages",
+		why:  "The reference server can miss a purge of messages that such a consumer selects, and goes on counting them as pending.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"storage":"memory"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subjects":["s.a.*","s.*"]}}
+			pub s.b.x x
+			pub s.a.x x
+			next S.c
+			api STREAM.PURGE.S {"filter":"s.*.x"}
+			api CONSUMER.INFO.S.c`,
+		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return slices.ContainsFunc(s.steps, step.purges) && backlog(want) > backlog(got)
+		},
+	},
+	{
+		what: "an update leaves an empty destination of republish empty",
+		why:  "The reference server replaces it by a wildcard in an update, though not at creation, and so accepts a cycle.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api STREAM.UPDATE.S {"name":"S","republish":{}}`,
+		reference: `"dest":"\u003e"`, weir: `"dest":""`, // random configurations name a destination
+	},
+	{
+		what: "a request without a batch size expires with one message missing",
+		why:  "Both servers would deliver one message to it, but the reference server reports that none is missing.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c"}}
+			next S.c {"expires":1000000000}
+			wait 2s`,
+		reference: `Nats-Pending-Messages: 0`, weir: `Nats-Pending-Messages: 1`, // random requests name a size
+	},
 }
 
 // ackReplies returns the ack reply subjects of the deliveries, by consumer and consumer sequence.
@@ -173,4 +204,18 @@ func ackReplies(all []delivery) (replies []jsack.Reply) {
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.ConsumerSeq, b.ConsumerSeq))
 	})
 	return replies
+}
+
+// backlog adds up the pending and the unacknowledged messages of the filtered consumers that the replies describe.
+func backlog(replies []delivery) (sum float64) {
+	for _, d := range replies {
+		forgive(decoded(d.body), func(said object) {
+			if config, ok := said["config"].(object); ok && (config["filter_subjects"] != nil || config["filter_subject"] != nil) {
+				pending, _ := said["num_pending"].(float64)
+				unacked, _ := said["num_ack_pending"].(float64)
+				sum += pending + unacked
+			}
+		})
+	}
+	return sum
 }

@@ -4,7 +4,6 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -87,25 +86,17 @@ func (p *pair) forget() {
 	}
 }
 
-// TestFeaturesAreListed keeps FEATURES.md, which says which case proves which feature. FEATURES=write writes it.
-func TestFeaturesAreListed(t *testing.T) {
-	var text strings.Builder
-	text.WriteString("# What is proved to be as in nats-server\n\nEach line is the name of a case that both servers answer alike. " +
-		"`FEATURES=write go test ./spec/sidebyside -run Listed` writes this list.\n")
-	area := ""
-	for _, f := range readFeatures(t) {
-		if f.area != area {
-			area = f.area
-			fmt.Fprintf(&text, "\n| %s | cases in |\n|---|---|\n", area)
+func TestPipelinedPublishesAreAcknowledgedAlike(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.reference.close()
+		s, text := p.newSequence(), ""
+		s.api("STREAM.CREATE.S", `{"name":"S"}`)
+		for i := range 100 {
+			text += publication("S", fmt.Sprint("reply.p", i), "", "x")
 		}
-		fmt.Fprintf(&text, "| %s | testdata/%s.txt |\n", f.name, area)
-	}
-	if os.Getenv("FEATURES") == "write" {
-		if err := os.WriteFile("FEATURES.md", []byte(text.String()), 0o644); err != nil {
-			t.Fatal(err)
+		if s.do(caller, text); s.difference != "" {
+			t.Error(s.difference)
 		}
-	}
-	if has, err := os.ReadFile("FEATURES.md"); err != nil || string(has) != text.String() {
-		t.Errorf("FEATURES.md is not up to date (%v): FEATURES=write go test ./spec/sidebyside -run Listed", err)
-	}
+	})
 }

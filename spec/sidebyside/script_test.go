@@ -18,6 +18,7 @@ import (
 //	next <stream.consumer> <body>            asks for messages of a consumer
 //	ack <body>                               acknowledges what was delivered last
 //	sub <subject> <queue>                    has the receiver listen
+//	restore <stream>                         backs the stream up, deletes it and restores it
 //	wait <duration>                          lets time pass
 //
 // Behind a "~" a line is not compared: what it shows is a known difference, or a moment.
@@ -54,6 +55,8 @@ func (p *pair) play(t *testing.T, script string, show func(line string, want, go
 			p.send(caller, publication(last.reply, reply, "", rest))
 		case "sub":
 			p.send(receiver, fmt.Sprintf("SUB %s %s s%d\r\n", first, body, n))
+		case "restore":
+			p.restore(t, first)
 		case "wait":
 			d, err := time.ParseDuration(first)
 			if err != nil {
