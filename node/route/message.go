@@ -2,6 +2,7 @@ package route
 
 import (
 	"bytes"
+	"strings"
 
 	"weir/node/event"
 	"weir/node/msgtrace"
@@ -36,8 +37,10 @@ type Message struct {
 	// subscriptions, for which the hub has chosen another copy.
 	Near, SkipHome bool
 	// Chosen limits queue delivery to Groups, the space-separated names that the far end of a link has chosen.
-	Chosen   bool
-	Groups   []byte
+	Chosen bool
+	Groups []byte
+	// groupSet indexes Groups once Names has needed it.
+	groupSet map[string]bool
 	deferred *Deferred
 	// Trace records the path of the message; nil unless it is traced. See Tracer.
 	Trace *msgtrace.Trace
@@ -47,10 +50,23 @@ type Message struct {
 // executing them would bypass permissions.
 func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
 
+// groupScanBytesMax is the length up to which Groups is scanned for each matching group. A leaf node controls both the length and the
+// number of groups, so scanning a long list would take quadratic time.
+const groupScanBytesMax = 512
+
 // Names reports whether the message is for a member of the queue group.
 func (m *Message) Names(group string) bool {
 	if !m.Chosen {
 		return true
+	}
+	if len(m.Groups) > groupScanBytesMax {
+		if m.groupSet == nil {
+			m.groupSet = map[string]bool{}
+			for name := range strings.SplitSeq(string(m.Groups), " ") {
+				m.groupSet[name] = true
+			}
+		}
+		return m.groupSet[group]
 	}
 	for rest := m.Groups; len(rest) > 0; {
 		name, after, _ := bytes.Cut(rest, []byte{' '})

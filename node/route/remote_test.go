@@ -27,13 +27,13 @@ type server struct {
 	table   *Table
 	subs    []*Sub
 	got     []*Sub // of the last message, in order
-	known   map[interestKey]Interest
+	known   map[originKey]Interest
 }
 
 func newCluster(servers int, seed uint64) *cluster {
 	c := &cluster{up: map[[2]int]bool{}}
 	for i := range servers {
-		s := &server{cluster: c, number: i, table: NewTable(rand.NewPCG(seed, uint64(i))), known: map[interestKey]Interest{}}
+		s := &server{cluster: c, number: i, table: NewTable(rand.NewPCG(seed, uint64(i))), known: map[originKey]Interest{}}
 		s.table.Join(s)
 		c.servers = append(c.servers, s)
 	}
@@ -66,7 +66,7 @@ func (c *cluster) link(a, b int, up bool) {
 }
 
 func (s *server) Announce(i *Interest) {
-	key := interestKey{i.Pattern, i.Queue}
+	key := originKey{interestKey{i.Pattern, i.Queue}, i.Origin}
 	if s.known[key] == *i {
 		panic(fmt.Sprintf("%v announced twice", *i))
 	}

@@ -20,8 +20,8 @@ const (
 	// leafHandshakeBytes bounds control lines before authentication, leafControlLineBytes afterwards, when they list queue groups.
 	leafHandshakeBytes   = 64 << 10
 	leafControlLineBytes = 1 << 20
-	// leafInterestBytes bounds subject plus queue group of one subscription, unless clients may send longer lines.
-	leafInterestBytes = 16 << 10
+	// leafSubjectBytes bounds a subject plus its queue group or reply subject, unless clients may send longer lines.
+	leafSubjectBytes = 16 << 10
 	// initialInterestBytes is how much of the initial interest is queued at a time, initialInterestBatch how often that is checked.
 	initialInterestBytes = 1 << 20
 	initialInterestBatch = 256
@@ -53,6 +53,9 @@ type leaf struct {
 	granted *auth.Permissions
 	// local never crosses the link; denyOut is not sent and denyIn not accepted.
 	local, denyOut, denyIn []string
+	// lastOutAllowed caches what local, denyOut and granted say about the subject lastOut.
+	lastOut        []byte
+	lastOutAllowed bool
 	// loopSubject is unique to this server and account.
 	loopSubject string
 	// homeGroup is the name of route.HomeGroup on the wire; empty unless this server is part of a spoke cluster.
@@ -200,11 +203,15 @@ func (l *leaf) subscribe(op *wire.Op) {
 		l.refuse(wire.ProtocolViolation, fmt.Sprintf("%s for leafnode account=%q. Delaying attempt to reconnect for 30s", textLoop, s.identity.Account))
 	case old != nil:
 		s.table.SetMembers(old, uint32(op.Max))
-	case len(op.Sid) > max(leafInterestBytes, s.config.Limits.ControlLineBytes) || !subject.Valid(op.Subject):
+	case l.tooLong(len(op.Sid)) || !subject.Valid(op.Subject):
 		s.sendErr("Invalid Subscription")
 	case p == nil || isLoopSubject(op) || p.MaySubscribeAny(string(op.Subject)):
 		s.subscribePermitted(op)
 	}
+}
+
+func (l *leaf) tooLong(nameBytes int) bool {
+	return nameBytes > max(leafSubjectBytes, l.session.config.Limits.ControlLineBytes)
 }
 
 func isLoopSubject(op *wire.Op) bool {

@@ -182,7 +182,7 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	if info.Import != nil || info.Export != nil {
 		publish, subscribe := cmp.Or(info.Export, &wire.SubjectRules{}), cmp.Or(info.Import, &wire.SubjectRules{})
 		granted, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules(*publish), Subscribe: auth.Rules(*subscribe)})
-		if l.granted = granted; err != nil {
+		if l.granted, l.lastOut = granted, nil; err != nil {
 			l.refuse(wire.ProtocolViolation, "invalid permissions in INFO")
 			return
 		}
@@ -274,7 +274,13 @@ func (l *leaf) establish() {
 // parallels reports whether another link joins the same two accounts, so that both would carry each message. Loop detection cannot
 // see that, because interest never returns to its origin. The servers of a spoke cluster have a link each by design.
 func (l *leaf) parallels(other *route.Link) bool {
-	return other.Up && other.Origin == l.link.Origin && l.session.host.Session(other.Conn).leaf.remote.account == l.remote.account
+	if !other.Up || other.Origin != l.link.Origin {
+		return false
+	}
+	o := l.session.host.Session(other.Conn)
+	// An accepted connection can claim any origin, so it only blocks others of its own user.
+	credible := o.leaf.uplink != nil || l.uplink == nil && o.identity.User == l.session.identity.User
+	return credible && o.leaf.remote.account == l.remote.account
 }
 
 // handleError handles -ERR. Errors about a single message or subscription leave the connection open.

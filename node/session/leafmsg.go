@@ -17,7 +17,7 @@ const gatewayRouteBytes = 19
 func (l *leaf) publish(op *wire.Op) {
 	s := l.session
 	s.stats.in(len(op.Header) + len(op.Payload))
-	if l.blocks(op.Subject, l.denyIn) {
+	if l.tooLong(len(op.Subject)+len(op.Reply)) || l.blocks(op.Subject, l.denyIn) {
 		return
 	}
 	s.traffic.in(len(op.Header) + len(op.Payload))
@@ -62,7 +62,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	m.Subject = m.To
 	if at := shownAt(m.Reply); at > 0 {
 		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
-		if !s.policy.mayShow(m.To, m.Subject) {
+		if !s.policy.mayShow(m.To, m.Subject) || l.blocks(m.Subject, l.denyIn) && s.table.Captured(m.To) {
 			s.publisher.reject(t, violation(m.Subject))
 			return
 		}
@@ -100,7 +100,12 @@ func (l *leaf) blocks(to []byte, denied []string) bool {
 
 // maySend reports whether deny lists and the permissions of both sides let a message cross for a queue group, or for none.
 func (l *leaf) maySend(m *route.Message, queue string) bool {
-	if l.blocks(m.To, l.denyOut) || l.granted != nil && !l.granted.MayPublish(m.To) {
+	// The other server controls the number of rules and of subscriptions, so the rules are not checked again for each subscription.
+	if !bytes.Equal(m.To, l.lastOut) {
+		l.lastOut = append(l.lastOut[:0], m.To...)
+		l.lastOutAllowed = !l.blocks(m.To, l.denyOut) && (l.granted == nil || l.granted.MayPublish(m.To))
+	}
+	if !l.lastOutAllowed {
 		return false
 	}
 	p := &l.session.policy

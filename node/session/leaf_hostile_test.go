@@ -1,0 +1,140 @@
+package session
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/node/auth"
+	"weir/node/event"
+	"weir/node/route"
+	"weir/transport/wire"
+)
+
+// dialLeaf opens a leaf connection to b and sends text.
+func dialLeaf(b *broker, config *Config, id event.ConnID, text string) *client {
+	c := &client{parser: wire.NewLeafParser(config.Limits)}
+	c.session = New(Params{ID: id, Way: auth.LeafNode, Nonce: "n"}, config, b)
+	b.clients[id] = c
+	b.drain()
+	b.send(c, []byte(text))
+	return c
+}
+
+func TestHostileLeafHandshakes(t *testing.T) {
+	const offer = "INFO {\"compression\":\"s2_fast\"}\r\n"
+	for _, c := range []struct {
+		text string
+		want wire.Reason
+	}{
+		{"LS+ >\r\n", wire.AuthenticationFailure},
+		{offer + "LMSG a 0\r\n\r\n", wire.AuthenticationFailure},
+		{offer + "PING\r\n", wire.AuthenticationFailure},
+		{offer + offer, wire.AuthenticationFailure},
+		{offer, wire.AuthenticationTimeout},
+		{"INFO {\"connect_info\":true,\"remote_account\":\"$G\"}\r\nLS+ >\r\n", wire.AuthenticationFailure},
+		{"INFO {\"compression\":\"zip\"}\r\n", wire.ProtocolViolation},
+		{"INFO [\r\n", wire.ProtocolViolation},
+		{"INFO " + strings.Repeat("x", leafHandshakeBytes+1), wire.MaxControlLineExceeded},
+		{"CONNECT {}\r\nCONNECT {}\r\n", wire.ProtocolViolation},
+		{"CONNECT {\"deny_pub\":[\"\"]}\r\n", wire.ProtocolViolation},
+		{"CONNECT {\"cluster\":\" 0.1\"}\r\n", wire.ProtocolViolation},
+		{"CONNECT {\"cluster\":\"" + strings.Repeat("x", nameBytesMax+1) + "\"}\r\n", wire.ProtocolViolation},
+	} {
+		b := newBroker()
+		s := dialLeaf(b, testConfig(), 1, c.text).session
+		b.now.Mono += 60e9
+		if s.Tick(); s.Closed() != c.want || b.members["$G leafs"] != 0 {
+			t.Errorf("%.60q: closed for %q, want %q; members %v", c.text, s.Closed(), c.want, b.members)
+		}
+	}
+}
+
+// leafUsers returns a configuration with the users a and b, who may only publish to "mine".
+func leafUsers(t *testing.T) *Config {
+	p, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"mine"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := testConfig()
+	if config.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "a"}, {Name: "b"}}, DefaultPermissions: p}); err != nil {
+		t.Fatal(err)
+	}
+	return config
+}
+
+func TestOnlyTheSameUserReplacesOrBlocksALeaf(t *testing.T) {
+	b, config := newBroker(), leafUsers(t)
+	const connect = `CONNECT {"user":%q,"is_hub":%t,"name":"edge","cluster":"E","remote_account":"A"}` + "\r\n"
+	impostor := dialLeaf(b, config, 1, fmt.Sprintf(connect, "b", true))
+	first := dialLeaf(b, config, 2, fmt.Sprintf(connect, "a", false))
+	if impostor.closed || first.closed {
+		t.Fatalf("leaf nodes of different users close each other: %q, %q", impostor.reason, first.reason)
+	}
+	if second := dialLeaf(b, config, 3, fmt.Sprintf(connect, "a", false)); second.closed || first.reason != wire.DuplicateLeafNode {
+		t.Errorf("after a reconnect the old link is closed for %q, the new one for %q", first.reason, second.reason)
+	}
+}
+
+// TestLeafCannotStoreUnderAForbiddenSubject disguises a publish as a consumer's delivery, which names its own subject.
+func TestLeafCannotStoreUnderAForbiddenSubject(t *testing.T) {
+	stream := &end{broker: newBroker()}
+	stream.Table(auth.GlobalAccount).Subscribe(&route.Sub{Receiver: stream, Pattern: ">", Home: true})
+	dialLeaf(stream.broker, leafUsers(t), 1, "CONNECT {\"user\":\"a\"}\r\nLMSG mine $JS.ACK.S.C.1.1.1.1.0@theirs 1\r\nx\r\n")
+	dialLeaf(stream.broker, testConfig(), 2, "CONNECT {}\r\nLMSG mine $JS.ACK.S.C.1.1.1.1.0@$JS.API.INFO 1\r\nx\r\n")
+	if len(stream.got) > 0 {
+		t.Errorf("the stream gets %q", stream.got)
+	}
+}
+
+func TestLeafMessagesAsClientsSeeThem(t *testing.T) {
+	b, config := newBroker(), testConfig()
+	reader := b.open(1, config)
+	b.send(reader, []byte("CONNECT {\"verbose\":false}\r\nSUB * 1\r\nSUB a q 2\r\n"))
+	leaf := dialLeaf(b, config, 2, "CONNECT {}\r\nINFO {}\r\n")
+	for _, c := range []struct{ line, want string }{
+		{"a _GR_.cccccc.ssssss.inbox", "MSG a 1 inbox 0\r\n\r\n"},
+		{"a |" + strings.Repeat(" q other", 1000), "MSG a 1 0\r\n\r\nMSG a 2 0\r\n\r\n"},
+		{"a |" + strings.Repeat(" other", 1000), "MSG a 1 0\r\n\r\n"},
+		{strings.Repeat("a", leafSubjectBytes+1), ""},
+	} {
+		reader.received = nil
+		if b.send(leaf, []byte("LMSG "+c.line+" 0\r\n\r\n")); string(reader.received) != c.want {
+			t.Errorf("%.40q: got %.80q", c.line, reader.received)
+		}
+	}
+}
+
+func TestInitialInterestContinuesWithEachPong(t *testing.T) {
+	hub, spoke := newEnd(t, "HUB", nil), newEnd(t, "SPOKE", &event.Uplink{Account: auth.GlobalAccount})
+	hub.session.config.PendingBytesMax = 8000
+	const subs = 5000
+	for i := range subs {
+		hub.Table(auth.GlobalAccount).Subscribe(&route.Sub{Receiver: hub, Pattern: fmt.Sprint("s.", i)})
+	}
+	if settle(t, hub, spoke); len(spoke.session.Subs()) != subs+1 {
+		t.Errorf("the spoke knows of %d subscriptions; closed: %q", len(spoke.session.Subs()), hub.session.Closed())
+	}
+}
+
+func TestAutoCompressionFollowsTheRoundTrip(t *testing.T) {
+	b := newBroker()
+	s := dialLeaf(b, testConfig(), 1, "INFO {\"compression\":\"accept\"}\r\nCONNECT {}\r\n").session
+	for i, want := range []wire.CompressionMode{wire.CompressionBest, wire.CompressionBetter, wire.CompressionFast, wire.CompressionStored} {
+		s.MeasureRoundTrip()
+		b.now.Mono += []int64{101e6, 100e6, 11e6, 10e6}[i]
+		s.Handle(&wire.Op{Kind: wire.KindPong})
+		if order := s.Take().Leaf; order == nil || order.Compress != want {
+			t.Errorf("got %+v, want %s", order, want)
+		}
+	}
+}
+
+func TestRelayingBetweenLeafNodesDoesNotAllocate(t *testing.T) {
+	b, config := newBroker(), testConfig()
+	from, to := dialLeaf(b, config, 1, "CONNECT {}\r\n").session, dialLeaf(b, config, 2, "CONNECT {}\r\nLS+ *\r\nLS+ * q 2\r\n").session
+	op := &wire.Op{Kind: wire.KindPub, Subject: []byte("a"), Reply: []byte("$JS.ACK.S.C.1.1.1.1.0@b"), Args: []byte("q")}
+	if n := testing.AllocsPerRun(100, func() { to.out = to.out[:0]; from.Handle(op) }); n != 0 || len(to.out) == 0 {
+		t.Errorf("%v allocations for %q", n, to.out)
+	}
+}
