@@ -57,7 +57,7 @@ func (b *Broker) Reload(r *event.Reload) {
 		return
 	}
 	for _, id := range slices.Backward(b.ids()) { // the newest have to go
-		b.clients[id].session.KeepBound()
+		b.clients[id].session.EnforceConnectionLimit()
 	}
 }
 

@@ -93,7 +93,7 @@ func (r *Router) publish(op *wire.Op) bool {
 		return false
 	}
 	found, direct, hit := r.finder.Find(r.from.Table(), op.Subject)
-	if !direct || found.Empty() && r.from.Direct().AwaitsNotice(op) || !r.allTake(found) {
+	if !direct || found.Empty() && r.from.Direct().WantsNoResponders(op) || !r.allTake(found) {
 		return false
 	}
 	r.dispatch.Matches++

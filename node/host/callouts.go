@@ -12,26 +12,26 @@ import (
 	"weir/node/event"
 )
 
-// CalloutTimeoutDefault bounds the time for an answer.
+// CalloutTimeoutDefault bounds an auth callout if no authorization timeout is configured.
 const CalloutTimeoutDefault = 2 * time.Second
 
 var errCalloutLate = errors.New("authorization callout: no answer in time")
 
-// delegate has a service decide about a client where the configuration asks for that.
+// delegate completes a judgement by auth callout, if the configuration requires one.
 func (h *Host) delegate(id event.ConnID, j *auth.Judgement, address string) {
 	q := j.Question()
 	if q == nil || h.options.Callout == nil {
 		return
 	}
-	user, err := h.ask(id, q, address)
+	user, err := h.requestCallout(id, q, address)
 	if err != nil {
 		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", address, q.Proof.Way.Short(), id, err))
 	}
 	j.Answer(user, err)
 }
 
-// ask sends the request and waits for the answer. The reader of the client's connection does; nobody else waits.
-func (h *Host) ask(id event.ConnID, q *auth.Question, address string) (*jwt.UserClaims, error) {
+// requestCallout sends the callout request and waits for the response. It blocks only the reader of the client's connection.
+func (h *Host) requestCallout(id event.ConnID, q *auth.Question, address string) (*jwt.UserClaims, error) {
 	pair, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, err

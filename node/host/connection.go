@@ -15,7 +15,7 @@ import (
 	"weir/transport/wire"
 )
 
-// connection is that of a client, or of a leaf node, as the host knows it. It is the tcp.Handler of its Conn.
+// connection is a client or leaf connection. It is the tcp.Handler of its Conn.
 type connection struct {
 	*tcp.Conn
 	host *Host
@@ -24,12 +24,12 @@ type connection struct {
 
 	// mu guards the client's session while several readers route messages to it, see route.
 	mu sync.Mutex
-	// written counts the bytes handed to the kernel that the session does not know of; listed says that Host.written has the connection.
+	// written counts sent bytes that have not been reported to the session. listed is set while the connection is in Host.written.
 	written atomic.Int64
 	listed  atomic.Bool
 
-	// The reader's own: whom it has routed messages to, and who of them has too much waiting; after how many batches it tries again to
-	// route something, and how many these were the last time.
+	// The remaining fields belong to the reader: receivers to flush, receivers over their pending limit, the number of batches until direct
+	// routing is tried again, and the last such backoff.
 	touched touched
 	crowded []event.ConnID
 	skips   int
@@ -43,13 +43,12 @@ func (h *Host) newConnection(id event.ConnID, sock *net.TCPConn) (c *connection,
 	return c, err
 }
 
-// skipsMax bounds the batches of operations that a reader leaves to the engine after attempts in vain: for a client that publishes to streams
-// each one costs time.
+// skipsMax bounds the backoff, in batches, after direct routing has failed. For a client that publishes to streams every attempt is wasted.
 const skipsMax = 63
 
-// Ops implements tcp.Handler. Messages to other clients are routed here, what follows the last of them is for the engine.
+// Ops implements tcp.Handler. It routes a leading run of client-to-client messages directly and passes the rest to the engine.
 func (c *connection) Ops(id uint64, ops []wire.Op) {
-	for len(ops) > 0 && ops[0].Kind == wire.KindPub && !c.host.tracer.Load().shows() {
+	for len(ops) > 0 && ops[0].Kind == wire.KindPub && !c.host.tracer.Load().logsTraffic() {
 		if c.skips > 0 {
 			c.skips--
 			break
@@ -68,7 +67,7 @@ func (c *connection) Ops(id uint64, ops []wire.Op) {
 	}
 }
 
-// route routes messages to other clients without the engine, side by side with other readers, and returns how many operations are done.
+// route delivers messages under the read lock, concurrently with other readers. It returns the number of operations consumed.
 func (c *connection) route(ops []wire.Op) (done int) {
 	h := c.host
 	h.mu.RLock()
@@ -84,7 +83,7 @@ func (c *connection) route(ops []wire.Op) (done int) {
 	r := h.routers.take(c.ID())
 	now := (*clock)(h).Now()
 	done = r.Route(from, ops)
-	stalls, stallNanos := c.hand(r, now)
+	stalls, stallNanos := c.queueParcels(r, now)
 	c.mu.Lock()
 	r.Finish(now, stalls)
 	c.mu.Unlock()
@@ -103,14 +102,14 @@ func (c *connection) route(ops []wire.Op) (done int) {
 	return done
 }
 
-// hand hands over what clients get. It returns how many of them are congested, and how long the publisher has to wait for them.
-func (c *connection) hand(r *router, now event.Time) (stalls int, stallNanos int64) {
+// queueParcels queues the routed messages at their receivers. It returns how many of those are congested and how long the publisher must stall.
+func (c *connection) queueParcels(r *router, now event.Time) (stalls int, stallNanos int64) {
 	parcels := r.Parcels()
 	for i := range parcels {
 		p := &parcels[i]
 		to := c.host.conns[p.To.ID()]
 		if to == nil {
-			continue // it is gone, and the engine is about to hear of that
+			continue // closed, but the engine does not know yet
 		}
 		to.mu.Lock()
 		fits, stall := p.Arrive(now, int(to.written.Swap(0)))
@@ -129,7 +128,7 @@ func (c *connection) hand(r *router, now event.Time) (stalls int, stallNanos int
 	return stalls, stallNanos
 }
 
-// Written implements tcp.Handler: it notes bytes for the next step.
+// Written implements tcp.Handler. The bytes are reported with the next step.
 func (c *connection) Written(_ uint64, n int, buffer []byte) {
 	lists := false
 	if n > 0 {
@@ -158,13 +157,13 @@ func (c *connection) Closed(id uint64, reason wire.Reason) { (*clients)(c.host).
 // Greet implements tcp.Handler.
 func (c *connection) Greet(id uint64) { (*clients)(c.host).Greet(id) }
 
-// router is a direct.Router and who may use it.
+// router is a direct.Router with its lock.
 type router struct {
 	mu sync.Mutex
 	*direct.Router
 }
 
-// routers are as many as there are processors: what one remembers of subjects serves all connections.
+// routers holds one router per CPU, so that connections share their subject caches.
 type routers []*router
 
 func newRouters(buffer func() []byte) routers {
@@ -175,7 +174,7 @@ func newRouters(buffer func() []byte) routers {
 	return rs
 }
 
-// take returns a router that is free, locked, preferably always the same one for a connection.
+// take locks and returns a router, preferably the same one for each call with an id.
 func (rs routers) take(id uint64) *router {
 	first := int(id % uint64(len(rs)))
 	for i := range rs {
@@ -188,7 +187,7 @@ func (rs routers) take(id uint64) *router {
 	return r
 }
 
-// settle has the accounts know of all messages that were routed without the engine. Host.mu is held.
+// settle adds directly routed messages to the account statistics. Host.mu is held.
 func (rs routers) settle() {
 	for _, r := range rs {
 		r.Settle()

@@ -12,7 +12,7 @@ import (
 	"weir/transport/wire"
 )
 
-// clock is the host as a node.Clock. Monotone time counts from the start of the process.
+// clock adapts Host to node.Clock. Monotonic time counts from the start of the host.
 type clock Host
 
 // Now reads the clock of the operating system once.
@@ -34,7 +34,7 @@ func (c *clock) Wake(at int64) {
 	c.timer.Reset(time.Duration(max(at-int64(time.Since(c.started)), 0)))
 }
 
-// network is the host as a node.Network.
+// network adapts Host to node.Network.
 type network Host
 
 // Send queues bytes and orders for connections; they are flushed after the step.
@@ -115,11 +115,10 @@ func (h *Host) buffer() []byte {
 	return buffer
 }
 
-// clients is the host as a tcp.Handler.
+// clients passes the events of connections to the node.
 type clients Host
 
-// Ops brings operations of a connection to the node. Each CONNECT begins a step of its own, before which it is decided who the
-// client is.
+// Ops passes operations to the node. Each CONNECT starts a new step, so that it can be authenticated outside the lock first.
 func (c *clients) Ops(id uint64, ops []wire.Op) {
 	c.tracer.Load().received(event.ConnID(id), ops)
 	for len(ops) > 0 {
@@ -129,34 +128,34 @@ func (c *clients) Ops(id uint64, ops []wire.Op) {
 		}
 		var j *auth.Judgement
 		if isConnect(ops[0]) {
-			j = (*Host)(c).judge(event.ConnID(id), ops[0].Args)
+			j = (*Host)(c).authenticate(event.ConnID(id), ops[0].Args)
 		}
 		ops = ops[c.operate(id, ops[:n], j):]
 		if len(ops) > 0 {
-			runtime.Gosched() // others that wait for the engine come first
+			runtime.Gosched() // let other goroutines take the lock
 		}
 	}
 }
 
-// operate brings operations to the node, and returns how many: a client whose account had to wait gets little done at a time.
+// operate passes operations to the node and returns how many. A throttled account gets only a few at a time.
 func (c *clients) operate(id uint64, ops []wire.Op, j *auth.Judgement) int {
 	c.mesh.AwaitClosed()
 	c.mu.Lock()
 	ops = (*Host)(c).takeTurn(event.ConnID(id), ops)
 	if c.ended {
-		c.mu.Unlock() // what comes after the end of the server is not answered
+		c.mu.Unlock() // the server is shutting down
 		return len(ops)
 	}
 	(*Host)(c).stepLocked(InlineBytesMax, event.Input{Kind: event.Ops, Conn: event.ConnID(id), Ops: ops, Judgement: j})
 	return len(ops)
 }
 
-// Refused brings the end of a connection's protocol to the node.
+// Refused reports a protocol error to the node.
 func (c *clients) Refused(id uint64, failure wire.Failure) {
 	(*Host)(c).step(event.Input{Kind: event.Refused, Conn: event.ConnID(id), Failure: failure})
 }
 
-// Closed brings the end of a connection to the node. The log tells of it afterwards, when monitoring shows it, too.
+// Closed reports a closed connection to the node. The debug line is logged afterwards, so that monitoring agrees with it.
 func (c *clients) Closed(id uint64, reason wire.Reason) {
 	defer func() { c.tracer.Load().closed(event.ConnID(id), reason) }()
 	c.mu.Lock()
@@ -169,14 +168,14 @@ func (c *clients) Closed(id uint64, reason wire.Reason) {
 
 var _ tcp.Handler = (*connection)(nil)
 
-// release takes written buffers back for the node.
+// release recycles a written buffer.
 func (h *Host) release(buffer []byte) {
 	h.writtenMu.Lock()
 	defer h.writtenMu.Unlock()
 	h.keep(buffer)
 }
 
-// keep keeps a written buffer, if it is of use. Host.writtenMu is held.
+// keep adds a buffer to the free list if it is within the limits. Host.writtenMu is held.
 func (h *Host) keep(buffer []byte) {
 	if cap(buffer) > 0 && cap(buffer) <= SpareBytesMax && len(h.spare) < SpareMax {
 		h.spare = append(h.spare, buffer[:0])

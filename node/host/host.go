@@ -1,12 +1,10 @@
 // Package host runs a node in the real world: sockets, files, clocks and threads.
 //
-// It is an edge: it schedules and pumps, and decides nothing that the node could decide. The engine runs under one
-// lock, driven by whoever brings an input: the reader of a connection after parsing, the worker of the storage after
-// its work, the timer. Replies are queued under the lock, which fixes their order, and written to the sockets after it
-// is released.
+// It is an edge: it schedules work and moves bytes, and leaves decisions to the node. The engine runs under one lock, on the goroutine that
+// has an input: a connection's reader, a storage worker or the timer. Output is queued under the lock, which fixes its order, and written
+// after the lock is released.
 //
-// Messages between clients are routed by the readers of their connections, side by side, while the engine rests: they share the lock
-// (connection.go).
+// While the engine is idle, readers route client-to-client messages concurrently under the read lock (connection.go).
 package host
 
 import (
@@ -33,7 +31,7 @@ import (
 	"weir/transport/wire"
 )
 
-// Options is what a host needs.
+// Options configures a host.
 type Options struct {
 	// Node is the configuration of the node.
 	Node node.Config
@@ -41,27 +39,26 @@ type Options struct {
 	Disk vfs.FS
 	// Listen is the address for clients, "host:port"; port 0 takes any free one.
 	Listen string
-	// Cluster is about other servers; nil without any.
+	// Cluster is nil for a standalone server.
 	Cluster *cluster.Options
-	// Guard, when it is not nil, is how the connections of clients are protected.
+	// Guard holds the TLS settings for clients, or nil.
 	Guard *tcp.Guard
-	// Web is where clients connect by WebSocket; nil: nowhere.
+	// Web configures the WebSocket port, or is nil.
 	Web *Web
-	// LeafNodes is about leaf nodes; nil: there are none.
+	// LeafNodes configures leaf connections, or is nil.
 	LeafNodes *LeafNodes
-	// Claims answers requests about the accounts of operators; nil without any. It is called on a goroutine of its own.
+	// Claims, if not nil, answers system requests about account JWTs and the process. Each call has its own goroutine.
 	Claims func(event.Claims)
-	// FindAccount looks for the account of operators that a client says to be of, if it is not known, and reloads when there is one; nil
-	// looks for none. It may take seconds, and is called by several goroutines at once.
+	// FindAccount, if not nil, resolves the account in a client's JWT and loads it. It may take seconds and is called concurrently.
 	FindAccount func(account string)
-	// Callout is who asks the services that decide about clients; nil: nobody does.
+	// Callout signs auth callout requests; nil disables them.
 	Callout *callout.Server
 	// WriteDeadline bounds a write to a client that does not read.
 	WriteDeadline time.Duration
 	// SyncInterval, when not 0, makes the log durable in the background at this interval instead of before every
 	// acknowledgement: the reference server's lazy mode.
 	SyncInterval time.Duration
-	// Log receives the lines for the operator. The protocol is shown at LevelTrace.
+	// Log receives the server log. Protocol traces use LevelTrace.
 	Log *slog.Logger
 	// Trace configures the protocol trace, which the level of the log enables.
 	Trace TraceOptions
@@ -72,9 +69,9 @@ type Host struct {
 	options  Options
 	listener net.Listener
 	web      net.Listener // nil without WebSockets
-	// leafNodes is where leaf nodes join; nil: nowhere.
+	// leafNodes is the leaf node port, or nil.
 	leafNodes net.Listener
-	// leafs is what Options.LeafNodes say by now; a reload puts another one here.
+	// leafs holds the current leaf node settings; a reload replaces them.
 	leafs   atomic.Pointer[LeafNodes]
 	remotes *remotes.Set
 	started time.Time
@@ -88,42 +85,41 @@ type Host struct {
 	wakeAt  int64
 	touched []*tcp.Conn // to be flushed after mu is released
 	inputs  []event.Input
-	// The stages of the end (stop.go): Shutdown was called; clients are heard no more; the node takes nothing any more but
-	// completions of the disk.
+	// Shutdown stages (stop.go): Shutdown has been called; client input is ignored; the node accepts only disk completions.
 	ending, ended, sealed bool
 
-	writtenMu sync.Mutex // guards what connections have written since the node last looked
+	writtenMu sync.Mutex // guards written and spare
 	written   []*connection
 	spare     [][]byte
 
-	tracer   atomic.Pointer[tracer]
-	mesh     *cluster.Mesh // nil without cluster
-	judges   *judges
-	lookups  *judges // looking for accounts takes turns like judging
-	requests requests
-	turns    turns
+	tracer    atomic.Pointer[tracer]
+	mesh      *cluster.Mesh // nil without cluster
+	authSlots *authSlots
+	lookups   *authSlots // limits concurrent account lookups
+	requests  requests
+	turns     turns
 
-	log   worker // write-ahead log
-	store worker // everything else on the disk
-	vigil vigil  // over the use of the log
-	// unfinished are the operations that both have to do.
+	log    worker       // write-ahead log
+	store  worker       // everything else on the disk
+	sysmon sysmonDamper // active while the log is in use
+	// unfinished counts the outstanding operations of both workers.
 	unfinished unfinished
 
 	accepting sync.WaitGroup
 	quit      chan struct{}
 }
 
-// New opens the data directory and the listener. The server does not accept anybody before Run.
+// New opens the data directory and the listeners. Clients are not accepted before Run.
 func New(options Options) (*Host, error) {
 	options.Node.Storage.Log.Lazy = options.SyncInterval > 0
-	_, _ = rand.Read(options.Node.Storage.Seed[:]) // it ends the process rather than fail
+	_, _ = rand.Read(options.Node.Storage.Seed[:]) // never fails
 	h := &Host{
-		options: options,
-		started: time.Now(),
-		conns:   map[event.ConnID]*connection{},
-		quit:    make(chan struct{}),
-		judges:  newJudges(judgesMax()),
-		lookups: newJudges(lookupsMax),
+		options:   options,
+		started:   time.Now(),
+		conns:     map[event.ConnID]*connection{},
+		quit:      make(chan struct{}),
+		authSlots: newAuthSlots(authSlotsMax()),
+		lookups:   newAuthSlots(lookupsMax),
 	}
 	h.routers = newRouters(h.buffer)
 	h.tracer.Store(newTracer(options.Log, options.Trace))
@@ -152,7 +148,7 @@ func New(options Options) (*Host, error) {
 	}
 	if h.node.Storage() != nil {
 		h.log.idle, h.log.chore = h.prepareLog, h.syncLog
-		h.vigil.start()
+		h.sysmon.start()
 	}
 	h.log.start()
 	h.store.start()
@@ -165,7 +161,7 @@ func New(options Options) (*Host, error) {
 	return h, nil
 }
 
-// openNode starts the node, after some patience with a disk that does not read.
+// openNode starts the node, retrying a few times after read errors.
 func (h *Host) openNode(env node.Env) (err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -182,13 +178,13 @@ func (h *Host) openNode(env node.Env) (err error) {
 	return err
 }
 
-// Addr is the address on which clients are accepted.
+// Addr returns the address of the client port.
 func (h *Host) Addr() net.Addr { return h.listener.Addr() }
 
 // View runs f with the engine, which f may read and must not keep.
 func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
 	h.mu.Lock()
-	h.stepLocked(0) // the engine learns of what has been written: while clients only talk to each other it has nothing else to do
+	h.stepLocked(0) // report written bytes: direct routing alone never steps the engine
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.routers.settle()
@@ -202,8 +198,8 @@ func (h *Host) Run() error {
 	return h.runAll()
 }
 
-// accepts accepts clients that connect in one way.
-func (h *Host) accepts(listener net.Listener, way auth.Way) error {
+// acceptLoop runs the accept loop of one listener.
+func (h *Host) acceptLoop(listener net.Listener, way auth.Way) error {
 	failing := false
 	for {
 		sock, err := listener.Accept()
@@ -215,7 +211,7 @@ func (h *Host) accepts(listener net.Listener, way auth.Way) error {
 			}
 			var transient interface{ Temporary() bool }
 			if errors.As(err, &transient) && transient.Temporary() {
-				if !failing { // it may fail for long, as while there are no file descriptors
+				if !failing { // log once: running out of file descriptors can last long
 					h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
 				}
 				failing = true
@@ -273,14 +269,14 @@ func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
 	go c.Serve()
 }
 
-// step brings one input to the node.
+// step passes one input to the node.
 func (h *Host) step(in event.Input) {
 	h.mu.Lock()
 	h.stepLocked(0, in)
 }
 
-// stepLocked is step with mu held; it releases mu, writes to the sockets what the step queued, and has the storage do
-// what the step asked for: on this goroutine if its appends are no larger than inlineBytes.
+// stepLocked is step with mu held. It releases mu, flushes the output and starts the storage operations. Appends of up to inlineBytes run
+// on the calling goroutine.
 func (h *Host) stepLocked(inlineBytes int, in ...event.Input) {
 	if h.sealed {
 		h.mu.Unlock()
@@ -291,8 +287,8 @@ func (h *Host) stepLocked(inlineBytes int, in ...event.Input) {
 	h.store.drive(0)
 }
 
-// advance brings inputs to the node with mu held, and releases mu. It writes what the step queued for other servers and
-// returns the connections to be flushed; the caller then has the storage do what the step asked for.
+// advance passes inputs to the node with mu held, releases mu and flushes the frames for other servers. The caller flushes the returned
+// connections and drives the workers.
 func (h *Host) advance(in ...event.Input) touched {
 	h.routers.settle()
 	h.inputs = h.takeWritten(h.inputs[:0])
@@ -309,7 +305,7 @@ func (h *Host) advance(in ...event.Input) touched {
 	return conns
 }
 
-// touched is the connections that a step queued something for.
+// touched lists connections with queued output.
 type touched []*tcp.Conn
 
 func (t touched) flush() {
@@ -318,12 +314,12 @@ func (t touched) flush() {
 	}
 }
 
-// takeWritten turns what connections have written since the last step into inputs.
+// takeWritten appends a Flushed input for each connection that has sent bytes since the last step.
 func (h *Host) takeWritten(inputs []event.Input) []event.Input {
 	h.writtenMu.Lock()
 	defer h.writtenMu.Unlock()
 	for _, c := range h.written {
-		c.listed.Store(false) // first: what is written from now on lists the connection again
+		c.listed.Store(false) // before the swap, so that a concurrent write lists the connection again
 		if n := c.written.Swap(0); n > 0 {
 			inputs = append(inputs, event.Input{Kind: event.Flushed, Conn: event.ConnID(c.ID()), N: int(n)})
 		}
@@ -341,7 +337,7 @@ func (h *Host) LameDuck() {
 	h.step(event.Input{Kind: event.LameDuck})
 }
 
-// Disconnect closes up to n connections, for leaving gradually, and returns how many are left.
+// Disconnect closes up to n connections and returns how many remain. Lame duck mode uses it to shed clients gradually.
 func (h *Host) Disconnect(n int) int {
 	h.mu.Lock()
 	var victims []*tcp.Conn
@@ -372,8 +368,7 @@ func (h *Host) syncLazily() {
 	}
 }
 
-// syncLog makes the log durable in lazy mode. After a failure the next append fails as well, and the node stops to take
-// changes.
+// syncLog syncs the log in lazy mode. After a failure the next append fails too, and the node stops accepting writes.
 func (h *Host) syncLog() {
 	begin := time.Now()
 	if err := h.node.Storage().Sync(); err != nil {

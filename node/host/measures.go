@@ -7,8 +7,7 @@ import (
 	"weir/node/monitor"
 )
 
-// Measure adds to a snapshot what waits in the queues of the host, and how long the log took to sync. It does not wait for the node,
-// so the node may ask for it.
+// Measure adds queue lengths and sync times to a snapshot. It does not take the engine lock, so the engine may call it.
 func (h *Host) Measure(s *monitor.Snapshot) {
 	s.Queues = append(s.Queues, h.log.measure("Writes of the log"), h.store.measure("Operations of the storage"))
 	h.log.mu.Lock()
@@ -27,8 +26,7 @@ func (w *worker) measure(name string) monitor.Queue {
 	return q
 }
 
-// perform carries out operations and appends their completions. Appends to the log end with its sync, unless that is left to the
-// background.
+// perform executes operations and appends their completions. Log appends include the sync unless the mode is lazy.
 func (w *worker) perform(ops []event.Op) []event.Completion {
 	storage := w.host.node.Storage()
 	if w != &w.host.log || w.host.options.SyncInterval > 0 {
@@ -40,7 +38,7 @@ func (w *worker) perform(ops []event.Op) []event.Completion {
 	return done
 }
 
-// noteSync notes that the log is synced.
+// noteSync records the duration of a sync.
 func (w *worker) noteSync(begin time.Time) {
 	took := time.Since(begin)
 	w.mu.Lock()

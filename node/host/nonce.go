@@ -5,12 +5,12 @@ import (
 	"encoding/base64"
 )
 
-// nonceBytes is how many random bytes a client is asked to sign.
+// nonceBytes is the number of random bytes in a nonce.
 const nonceBytes = 11
 
-// newNonce is what one client is asked to sign.
+// newNonce returns a challenge for a client to sign.
 func newNonce() string {
 	var random [nonceBytes]byte
-	_, _ = rand.Read(random[:]) // which never fails
+	_, _ = rand.Read(random[:]) // never fails
 	return base64.RawURLEncoding.EncodeToString(random[:])
 }

@@ -10,24 +10,24 @@ import (
 	"weir/transport/tcp"
 )
 
-// Change is what an operator can change while a host runs. All of it counts for what happens from now on.
+// Change holds the reloadable settings.
 type Change struct {
-	// Clients is what the node is told.
+	// Clients is passed to the node.
 	Clients event.Reload
-	// Accounts are all accounts, and Shared what they share.
+	// Accounts lists all accounts, Shared their exports, imports and mappings.
 	Accounts []engine.Account
 	Shared   []exports.Account
 	// JetStream holds the server-wide limits; nil keeps them.
 	JetStream *engine.JetStream
-	// Guard is how the connections of new clients are protected; nil leaves them plain.
+	// Guard holds the TLS settings for new clients, or nil.
 	Guard *tcp.Guard
-	// WebGuard is how those of new WebSockets are.
+	// WebGuard is the same for WebSockets.
 	WebGuard *tcp.Guard
 	// LeafNodes replaces the settings for leaf nodes, except for the address; nil keeps them.
 	LeafNodes *LeafNodes
 	// WriteDeadline bounds writes to new clients.
 	WriteDeadline time.Duration
-	// Cluster is about other servers; nil without any. Only its routes and its certificates can change.
+	// Cluster is nil for a standalone server. Only routes and certificates can change.
 	Cluster *cluster.Options
 	// Trace configures the protocol trace, which the level of the log enables.
 	Trace TraceOptions
@@ -43,10 +43,10 @@ func (h *Host) AnswerSigned(to, name string, value []byte) {
 	h.step(event.Input{Kind: event.Answer, Text: to, Frames: append([]byte(`"`+name+`":`), value...), N: 1})
 }
 
-// Reload changes what can be changed while the host runs. It returns when clients that may not stay have been told so.
+// Reload applies a change. When it returns, clients that are no longer authorized have been sent an error.
 func (h *Host) Reload(change Change) {
 	if users := change.Clients.Users; users != nil {
-		change.Clients.Judgements = h.rejudge(users)
+		change.Clients.Judgements = h.reauthenticate(users)
 	}
 	h.mu.Lock()
 	h.options.Guard, h.options.WriteDeadline, h.options.Trace = change.Guard, change.WriteDeadline, change.Trace

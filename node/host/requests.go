@@ -9,14 +9,14 @@ import (
 	"weir/node/event"
 )
 
-// requests are what this server asks services and other servers over NATS, on goroutines that wait for the answers.
+// requests tracks the pending NATS requests of the host itself.
 type requests struct {
 	mu      sync.Mutex
 	next    uint64
-	waiting map[string]chan []byte // by the subject of the answers
+	waiting map[string]chan []byte // by reply subject
 }
 
-// request publishes a request and returns where up to most answers arrive. The caller calls end.
+// request publishes r and returns a channel that buffers up to most responses. The caller must call end.
 func (h *Host) request(r *event.Request, most int) (answers <-chan []byte, end func()) {
 	q, arrived := &h.requests, make(chan []byte, most)
 	q.mu.Lock()
@@ -35,7 +35,7 @@ func (h *Host) request(r *event.Request, most int) (answers <-chan []byte, end f
 	}
 }
 
-// take hands over an answer. It reports false when the message is none. Answers for which there is no room are dropped.
+// take delivers a response, or drops it if the buffer is full. It reports false if m is not a response.
 func (q *requests) take(m *event.Claims) bool {
 	if !strings.HasPrefix(m.Subject, event.Replies) {
 		return false
@@ -43,7 +43,7 @@ func (q *requests) take(m *event.Claims) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	select {
-	case q.waiting[m.Subject] <- m.Body: // a nil channel takes nothing
+	case q.waiting[m.Subject] <- m.Body: // never ready if the channel is nil
 	default:
 	}
 	return true
@@ -52,7 +52,7 @@ func (q *requests) take(m *event.Claims) bool {
 // gatherMax bounds the answers to one Gather.
 const gatherMax = 1 << 16
 
-// Gather asks the other servers something in an account, and calls take with each answer until it returns false or the time is over.
+// Gather publishes a request and calls take with each response, until take returns false or the time is up.
 func (h *Host) Gather(r event.Request, within time.Duration, take func(answer []byte) (more bool)) {
 	answers, end := h.request(&r, gatherMax)
 	defer end()

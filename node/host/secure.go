@@ -18,16 +18,16 @@ import (
 	"weir/transport/tcp"
 )
 
-// Greet has the node say INFO to a client that waits for it.
+// Greet asks the node to send the INFO that a client is waiting for.
 func (c *clients) Greet(id uint64) {
 	(*Host)(c).step(event.Input{Kind: event.Greet, Conn: event.ConnID(id)})
 }
 
-// Secured tells the node how a connection is protected, or the operator why it is not.
+// Secured implements tcp.Handler. It reports a completed TLS or WebSocket handshake to the node, or logs its failure.
 func (c *connection) Secured(id uint64, h tcp.Handshake) {
 	host, conn := c.host, event.ConnID(id)
 	if h.Err != nil {
-		host.unsecured(conn, h.Err)
+		host.logHandshakeError(conn, h.Err)
 		return
 	}
 	in := event.Input{Kind: event.Secured, Conn: conn, Cookies: cookies(h.Web)}
@@ -46,7 +46,7 @@ func (c *connection) Secured(id uint64, h tcp.Handshake) {
 	host.step(in)
 }
 
-// versionName is the number of a version of TLS.
+// versionName returns a TLS version in the form "1.3".
 func versionName(version uint16) string { return strings.TrimPrefix(tls.VersionName(version), "TLS ") }
 
 func (h *Host) clientName(id event.ConnID) string {
@@ -69,9 +69,8 @@ func connName(c *connection) string {
 	return clientName(event.ConnID(c.ID()), c.Address().String(), way)
 }
 
-// unsecured tells the operator of a handshake that failed. Probes that look whether somebody listens are nothing to worry
-// about.
-func (h *Host) unsecured(id event.ConnID, err error) {
+// logHandshakeError logs a failed handshake. Failures typical of port probes are logged at debug level.
+func (h *Host) logHandshakeError(id event.ConnID, err error) {
 	var early *tcp.UpgradeError
 	if errors.As(err, &early) {
 		h.options.Log.Error(fmt.Sprintf("%s - websocket handshake error: %v", h.clientName(id), early.Reason))
@@ -87,7 +86,7 @@ func (h *Host) unsecured(id event.ConnID, err error) {
 	h.options.Log.Error(line)
 }
 
-// unverified names the certificates that were not accepted.
+// unverified describes the certificates that failed verification.
 func unverified(err error) string {
 	var refused *tls.CertificateVerificationError
 	if !errors.As(err, &refused) {
@@ -105,7 +104,7 @@ func sum(data []byte) string {
 	return hex.EncodeToString(s[:])
 }
 
-// certificate says who the client is that holds the first of the certificates.
+// certificate extracts the client's identity from its certificate chain.
 func certificate(sent []*x509.Certificate) *auth.Certificate {
 	own := sent[0]
 	c := &auth.Certificate{Names: slices.Concat(own.EmailAddresses, own.DNSNames)}
@@ -127,7 +126,7 @@ func certificate(sent []*x509.Certificate) *auth.Certificate {
 	return c
 }
 
-// domainComponent is the type of the parts of a distinguished name that spell a domain.
+// domainComponent is the OID of the DC attribute.
 const domainComponent = "0.9.2342.19200300.100.1.25"
 
 // attributeNames are the short names of the attributes that users can be named by.
@@ -136,7 +135,7 @@ var attributeNames = map[string]string{
 	"2.5.4.11": "OU", "2.5.4.17": "POSTALCODE", domainComponent: "DC",
 }
 
-// distinguishedName turns the order of a certificate around; nil when it has attributes without a short name.
+// distinguishedName converts a subject to string order, the reverse of the certificate's. It returns nil for unknown attributes.
 func distinguishedName(parts pkix.RDNSequence) (name auth.Name) {
 	for _, part := range slices.Backward(parts) {
 		var attributes []auth.Attribute
@@ -155,7 +154,7 @@ func distinguishedName(parts pkix.RDNSequence) (name auth.Name) {
 	return name
 }
 
-// domainOf writes the parts that spell a domain, in the order of the certificate.
+// domainOf formats the DC attributes in certificate order.
 func domainOf(parts pkix.RDNSequence) string {
 	var list []string
 	for _, part := range parts {

@@ -144,7 +144,7 @@ func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
 	h.Disconnect(1)
 	h.unfinished.end(1)
 	ended.Wait()
-	h.vigil.stop()
+	h.sysmon.stop()
 	close(h.quit)
 	if err := errors.Join(h.closeListeners(), h.node.Storage().Close()); err != nil {
 		t.Error(err)

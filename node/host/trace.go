@@ -13,10 +13,10 @@ import (
 	"weir/transport/wire"
 )
 
-// LevelTrace is the level of lines that show the protocol.
+// LevelTrace is the log level of protocol traces.
 const LevelTrace = slog.LevelDebug - 4
 
-// redacted stands in trace lines for what a client proves itself with.
+// redacted replaces credentials in protocol traces.
 const redacted = "[REDACTED]"
 
 // TraceOptions limits how much of a message the protocol trace logs.
@@ -27,21 +27,20 @@ type TraceOptions struct {
 	HeadersOnly bool
 }
 
-// tracer shows operators what goes over connections. It is nil unless somebody wants to see that.
+// tracer logs connection events and protocol traffic. It is nil unless debug or trace logging is enabled.
 type tracer struct {
 	log     *slog.Logger
-	traces  bool // the protocol too, not only that connections come and go
+	traces  bool // log traffic as well as connection events
 	options TraceOptions
 
 	mu    sync.Mutex
 	conns map[event.ConnID]*traced
 }
 
-// traced is what the tracer knows of a connection. Its parser is used by whoever holds the lock of the host, who alone
-// sends.
+// traced is the tracer's state for one connection. Host.mu guards its parser.
 type traced struct {
 	name   string
-	parser *wire.Parser // of what the server sends
+	parser *wire.Parser // parses outgoing bytes
 	ops    []wire.Op
 }
 
@@ -63,7 +62,7 @@ func (t *tracer) opened(name string, id event.ConnID) {
 	t.log.Debug(c.name + " - Client connection created")
 }
 
-// add begins to show a connection. What the server sends next on it is the beginning of an operation.
+// add starts tracing a connection, whose output must be at an operation boundary.
 func (t *tracer) add(name string, id event.ConnID) *traced {
 	c := &traced{name: name}
 	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: traceLineMax, PayloadBytes: tracePayloadMax})
@@ -73,12 +72,12 @@ func (t *tracer) add(name string, id event.ConnID) *traced {
 	return c
 }
 
-// clientName is how log lines begin that are about a connection.
+// clientName returns the prefix of log lines about a connection.
 func clientName(id event.ConnID, address string, way auth.Way) string {
 	return fmt.Sprintf("%s - %s:%d", address, way.Short(), id)
 }
 
-// The bounds of what the server may send and is still shown.
+// Parser limits for traced output.
 const (
 	traceLineMax    = 1 << 20
 	tracePayloadMax = 128 << 20
@@ -93,8 +92,8 @@ func (t *tracer) closed(id event.ConnID, reason wire.Reason) {
 	}
 }
 
-// shows reports whether the protocol is shown.
-func (t *tracer) shows() bool { return t != nil && t.traces }
+// logsTraffic reports whether traffic is logged.
+func (t *tracer) logsTraffic() bool { return t != nil && t.traces }
 
 func (t *tracer) find(id event.ConnID) *traced {
 	if t == nil {
@@ -105,7 +104,7 @@ func (t *tracer) find(id event.ConnID) *traced {
 	return t.conns[id]
 }
 
-// received shows what a client sent.
+// received logs incoming operations.
 func (t *tracer) received(id event.ConnID, ops []wire.Op) {
 	c := t.find(id)
 	if c == nil || !t.traces {
@@ -116,7 +115,7 @@ func (t *tracer) received(id event.ConnID, ops []wire.Op) {
 	}
 }
 
-// sent shows what goes to a client.
+// sent logs outgoing bytes.
 func (t *tracer) sent(id event.ConnID, bytes []byte) {
 	c := t.find(id)
 	if c == nil || !t.traces {
@@ -153,7 +152,7 @@ func (t *tracer) show(c *traced, arrow string, op *wire.Op) {
 	t.log.Log(ctx, LevelTrace, fmt.Sprintf("%s - %s MSG_PAYLOAD: [%q%s]", c.name, arrow, text, more))
 }
 
-// describe writes an operation as its control line.
+// describe formats the control line of an operation.
 func describe(op *wire.Op) string {
 	switch op.Kind {
 	case wire.KindConnect:
@@ -183,7 +182,7 @@ func describe(op *wire.Op) string {
 	return fmt.Sprintf("operation %d", op.Kind)
 }
 
-// withSizes writes the control line of an operation with a message: with a header it has another name and two sizes.
+// withSizes formats the control line of a message. With a header it has a different verb and two sizes.
 func withSizes(op *wire.Op, args ...[]byte) string {
 	name := "PUB"
 	if op.Kind == wire.KindMsg {
@@ -196,7 +195,7 @@ func withSizes(op *wire.Op, args ...[]byte) string {
 	return controlLine(name, append(args, strconv.AppendInt(nil, int64(len(op.Header)+len(op.Payload)), 10))...)
 }
 
-// controlLine joins a name and the arguments that are there.
+// controlLine joins a verb and its non-empty arguments.
 func controlLine(name string, args ...[]byte) string {
 	for _, arg := range args {
 		if len(arg) > 0 {
@@ -206,8 +205,7 @@ func controlLine(name string, args ...[]byte) string {
 	return name
 }
 
-// withoutSecrets writes the arguments of CONNECT with nothing that proves who the client is. Arguments that cannot be
-// read are not shown at all.
+// withoutSecrets formats the arguments of CONNECT with credentials redacted. Malformed arguments are omitted entirely.
 func withoutSecrets(args []byte) string {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(args, &fields); err != nil {

@@ -10,20 +10,20 @@ import (
 	"weir/transport/wire"
 )
 
-// turns has the clients of an account that keeps the engine busy wait, so that others are served in time. Host.mu guards it. While all
-// clients are in one account it has nothing to do.
+// turns throttles accounts that use much engine time, so that others are served promptly. It is inactive while all clients share one
+// account. Host.mu guards it.
 type turns struct {
 	shares   shares.Shares
-	account  string // for which the engine works since then, "" for none
+	account  string // the account being charged, or ""
 	since    int64
-	admitted bool                   // that work has waited for its turn
-	queues   map[string]*sync.Mutex // by account; held by the reader that waits for the account's next turn, others wait for that one
+	admitted bool                   // the current work had to wait for its turn
+	queues   map[string]*sync.Mutex // by account; only the holder waits for the next turn, other readers queue behind it
 }
 
 const (
-	// restMax is how long a reader waits before it looks again whether it still has to.
+	// restMax is the longest sleep before a throttled reader checks again.
 	restMax = 10 * time.Millisecond
-	// sharedOpsMax bounds the operations that are carried out at once for a client while clients of other accounts are served.
+	// sharedOpsMax bounds a client's operations per step while other accounts are active.
 	sharedOpsMax = 64
 	// yieldAlone and yieldClustered are shares.Yield. They leave an account at least a sixth of the engine's time. In a cluster a third of
 	// that is admitted, because replicas and remote interest repeat the work on other servers.
@@ -31,7 +31,7 @@ const (
 	yieldClustered = 16
 )
 
-// measureAccounts prepares the host for measuring how long the engine works for each account, while there are several.
+// measureAccounts enables per-account measurement of engine time.
 func (h *Host) measureAccounts(config *engine.Config) {
 	h.turns.queues = map[string]*sync.Mutex{}
 	h.turns.shares.Yield = yieldAlone
@@ -63,15 +63,15 @@ func (h *Host) workFor(account string, admitted bool) {
 	t.admitted = admitted
 }
 
-// takeTurn waits until the account of a client may use the engine, and returns what may be done at once of its operations. Host.mu is held
-// before and after, but not meanwhile.
+// takeTurn waits until the client's account may use the engine and returns the operations to run now. Host.mu is held, and released while
+// waiting.
 func (h *Host) takeTurn(id event.ConnID, ops []wire.Op) []wire.Op {
 	t := &h.turns
 	if !h.node.Engine().Shared() {
 		return ops
 	}
 	if isConnect(ops[0]) {
-		return ops[:1] // what follows may be for another account
+		return ops[:1] // later operations may belong to another account
 	}
 	if account := h.node.Engine().Broker().AccountOf(id); h.awaitTurn(account) || t.shares.Shared(account, (*clock)(h).Now().Mono) {
 		return ops[:min(len(ops), sharedOpsMax)]
@@ -79,8 +79,8 @@ func (h *Host) takeTurn(id event.ConnID, ops []wire.Op) []wire.Op {
 	return ops
 }
 
-// awaitTurn waits until an account may use the engine, and reports whether it had to. Host.mu is held before and after, but not
-// meanwhile. Of the readers of one account that have to wait only one at a time competes with those of others.
+// awaitTurn waits until an account may use the engine and reports whether it had to wait. Host.mu is held, and released while waiting. Only
+// one reader per account competes at a time.
 func (h *Host) awaitTurn(account string) (rested bool) {
 	t := &h.turns
 	if account == "" || h.rest(account) == 0 {

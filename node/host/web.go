@@ -9,19 +9,19 @@ import (
 	"weir/transport/tcp"
 )
 
-// Web is where clients connect by WebSocket.
+// Web configures the WebSocket port.
 type Web struct {
 	// Listen is the address, "host:port"; port 0 takes any free one.
 	Listen string
-	// Guard, when it is not nil, is how connections are protected; it is First.
+	// Guard holds the TLS settings, with First set, or nil.
 	Guard *tcp.Guard
-	// Sockets is how connections become WebSockets.
+	// Sockets configures the HTTP upgrade.
 	Sockets *tcp.WebSockets
 	// NoAdvertise keeps the address from other servers.
 	NoAdvertise bool
 }
 
-// openWeb listens for WebSockets, if the options say so.
+// openWeb opens the WebSocket port, if there is one.
 func (h *Host) openWeb() error {
 	w := h.options.Web
 	if w == nil {
@@ -39,7 +39,7 @@ func (h *Host) openWeb() error {
 	return nil
 }
 
-// closeWeb ends listening for WebSockets.
+// closeWeb closes the WebSocket port.
 func (h *Host) closeWeb() error {
 	if h.web == nil {
 		return nil
@@ -47,7 +47,7 @@ func (h *Host) closeWeb() error {
 	return h.web.Close()
 }
 
-// WebAddr is the address on which WebSockets are accepted; nil without any.
+// WebAddr returns the address of the WebSocket port, or nil.
 func (h *Host) WebAddr() net.Addr {
 	if h.web == nil {
 		return nil
@@ -55,7 +55,7 @@ func (h *Host) WebAddr() net.Addr {
 	return h.web.Addr()
 }
 
-// runAll accepts clients on all listeners until one fails, or the server ends.
+// runAll dials the remotes and accepts on all listeners until one fails or the server stops.
 func (h *Host) runAll() error {
 	h.remotes.Update(h.leafs.Load().Remotes)
 	others := 0
@@ -63,10 +63,10 @@ func (h *Host) runAll() error {
 	for way, listener := range map[auth.Way]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes} {
 		if listener != nil {
 			others++
-			go func() { ended <- h.accepts(listener, way) }()
+			go func() { ended <- h.acceptLoop(listener, way) }()
 		}
 	}
-	err := h.accepts(h.listener, auth.Standard)
+	err := h.acceptLoop(h.listener, auth.Standard)
 	if err != nil {
 		err = errors.Join(err, h.closeListeners())
 	}
@@ -76,7 +76,7 @@ func (h *Host) runAll() error {
 	return err
 }
 
-// cookies are what a request for a WebSocket brought; nil for nothing.
+// cookies converts the credentials of a WebSocket request. It returns nil if there are none.
 func cookies(c tcp.Credentials) *auth.Cookies {
 	if c == (tcp.Credentials{}) {
 		return nil

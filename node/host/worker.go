@@ -8,57 +8,54 @@ import (
 	"weir/node/monitor"
 )
 
-// InlineBytesMax is the size up to which whoever submits an append to an idle log carries it out itself, instead of
-// waking the worker: a lone synchronous publisher saves two thread switches, and a busy one is back at its socket before
-// much has gathered there.
+// InlineBytesMax is the largest append that the submitting goroutine executes itself if the log is idle. A single synchronous publisher
+// saves two thread switches, and a busy one returns to its socket before much input has piled up.
 const InlineBytesMax = 2048
 
-// InlinePeerBytesMax is the same for appends that another server asks for: its next ones gather in the socket meanwhile,
-// and nobody else waits for the reader.
+// InlinePeerBytesMax is the same for replicated appends. The next ones batch up in the socket, and nothing else waits for that reader.
 const InlinePeerBytesMax = 256 << 10
 
-// IdleAfter is how long the log has to rest before the worker prepares it for what comes next.
+// IdleAfter is how long the log must be idle before the worker prepares space for later appends.
 const IdleAfter = 50 * time.Millisecond
 
-// worker carries out storage operations in order, one batch at a time: on its own goroutine, or on that of whoever
-// submitted a small one.
+// worker executes storage operations in order, one batch at a time, on its own goroutine or inline on the submitter's.
 type worker struct {
 	host *Host
 	// idle, when not nil, is called while there is nothing to do, as long as it returns true.
 	idle func() bool
-	// chore is done once after each call of order, between two batches.
+	// chore runs between two batches after each call of order.
 	chore func()
 
-	mu      sync.Mutex
-	queue   []event.Op
-	taken   []event.Op // what is being carried out; its memory is that of the next queue but one
-	spare   []event.Op // of the next queue
-	bytes   int        // of the appends in queue
-	held    int        // bytes of blocks that are not written yet
-	busy    bool       // somebody carries out operations
-	ordered bool       // the chore is to be done
-	stopped bool
-	wakeup  chan struct{}
-	room    *sync.Cond  // held has become less
-	rest    *time.Timer // until it is time for idle
-	resting bool        // rest runs
-	endedAt time.Time   // when operations ended last
-	done    sync.WaitGroup
-	syncs   monitor.Histogram // how long those of the log took
+	mu        sync.Mutex
+	queue     []event.Op
+	taken     []event.Op // the running batch; its memory is reused for a later queue
+	spare     []event.Op // memory for the next queue
+	bytes     int        // of the appends in queue
+	held      int        // bytes of blocks that are not written yet
+	busy      bool       // a batch is running
+	ordered   bool       // the chore is due
+	stopped   bool
+	wakeup    chan struct{}
+	room      *sync.Cond  // signaled when held shrinks
+	idleTimer *time.Timer // fires when idle is due
+	idleArmed bool        // the timer is armed
+	endedAt   time.Time   // when the last batch ended
+	done      sync.WaitGroup
+	syncs     monitor.Histogram // durations of log syncs
 
-	// Memory of whoever carries out operations.
+	// Scratch space of the goroutine that runs a batch.
 	completions []event.Completion
 	inputs      []event.Input
 }
 
-// KeptMax is how many elements the memory that a worker keeps for the next batch has room for at most.
+// KeptMax bounds the capacity, in elements, of the slices that a worker reuses.
 const KeptMax = 256
 
 func (w *worker) init(h *Host) {
 	w.host = h
 	w.wakeup = make(chan struct{}, 1)
 	w.room = sync.NewCond(&w.mu)
-	w.rest, w.resting = time.NewTimer(IdleAfter), true
+	w.idleTimer, w.idleArmed = time.NewTimer(IdleAfter), true
 }
 
 func (w *worker) start() {
@@ -66,8 +63,7 @@ func (w *worker) start() {
 	go w.run()
 }
 
-// stop has the worker end with what is under way, and drop what has not begun. The caller waits for done; Host.drain says
-// when nothing is dropped.
+// stop lets running operations finish and drops the rest; see Host.drain. The caller waits for done.
 func (w *worker) stop() {
 	w.mu.Lock()
 	w.stopped = true
@@ -76,7 +72,7 @@ func (w *worker) stop() {
 	w.wake()
 }
 
-// submit queues an operation. Whoever submits calls drive once it has released the lock of the node.
+// submit queues an operation. The caller must call drive after releasing the engine lock.
 func (w *worker) submit(op event.Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -96,8 +92,8 @@ func blockBytes(op *event.Op) (bytes int) {
 	return bytes
 }
 
-// HeldBytesMax is how many bytes of message blocks may wait to be written before the log waits for them: else a disk that
-// is slow with checkpoints and not with the log would fill the memory.
+// HeldBytesMax is the size of unwritten message blocks at which the log stalls. Without it, a fast log and slow checkpoints would exhaust
+// memory.
 const HeldBytesMax = 64 << 20
 
 // waitForRoom waits until few blocks are left to be written.
@@ -109,7 +105,7 @@ func (w *worker) waitForRoom() {
 	w.mu.Unlock()
 }
 
-// wrote notes that operations are carried out.
+// wrote releases the held bytes of completed operations.
 func (w *worker) wrote(batch []event.Op) {
 	bytes := 0
 	for i := range batch {
@@ -131,8 +127,8 @@ func (w *worker) wake() {
 	}
 }
 
-// drive has the queue carried out: by the caller if its appends are not larger than inlineBytes, which is not 0, and
-// nobody is at it, else by the worker.
+// drive starts the queue. It runs inline if the worker is idle and the appends fit into a non-zero inlineBytes; otherwise it wakes the
+// worker.
 func (w *worker) drive(inlineBytes int) {
 	w.mu.Lock()
 	switch {
@@ -141,8 +137,8 @@ func (w *worker) drive(inlineBytes int) {
 	case inlineBytes > 0 && w.bytes <= inlineBytes:
 		batch := w.begin()
 		w.mu.Unlock()
-		left := w.carryOut(batch)
-		if w.waits() { // the worker has the next append made durable beside the answers to this one
+		left := w.execute(batch)
+		if w.hasQueued() { // the worker syncs the next append while these responses are written
 			w.end()
 			left.flush()
 		} else {
@@ -155,21 +151,21 @@ func (w *worker) drive(inlineBytes int) {
 	}
 }
 
-// waits reports whether there is more in the queue.
-func (w *worker) waits() bool {
+// hasQueued reports whether operations are queued.
+func (w *worker) hasQueued() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.queue) > 0
 }
 
-// begin takes the queue; the caller holds mu and calls end when it has carried it out.
+// begin takes the queue as a batch. The caller holds mu, and calls end after executing it.
 func (w *worker) begin() []event.Op {
 	w.taken = w.queue
 	w.queue, w.spare, w.bytes, w.busy = w.spare, nil, 0, true
 	return w.taken
 }
 
-// order has the chore done as soon as nobody carries out operations.
+// order schedules the chore for the next gap between batches.
 func (w *worker) order() {
 	w.mu.Lock()
 	w.ordered = true
@@ -180,7 +176,7 @@ func (w *worker) order() {
 	}
 }
 
-// end lets the next one begin and lets the rest begin anew.
+// end finishes a batch and restarts the idle timer.
 func (w *worker) end() {
 	w.release()
 	w.mu.Lock()
@@ -188,16 +184,16 @@ func (w *worker) end() {
 	w.mu.Unlock()
 }
 
-// arm sets the timer of the rest; mu is held. One that runs is left alone: it finds out itself that it came too early, which
-// costs less than to set it with every append.
+// arm starts the idle timer; mu is held. A running timer is left alone and re-arms itself if it fires early, which is cheaper than a reset
+// per append.
 func (w *worker) arm(after time.Duration) {
-	if !w.resting {
-		w.resting = true
-		w.rest.Reset(after)
+	if !w.idleArmed {
+		w.idleArmed = true
+		w.idleTimer.Reset(after)
 	}
 }
 
-// release lets the next one begin, after the chore if that is ordered, and leaves to the worker what has come meanwhile.
+// release runs the chore if it is due, marks the worker as free, and wakes it if operations have been queued meanwhile.
 func (w *worker) release() {
 	w.mu.Lock()
 	if w.ordered {
@@ -222,7 +218,7 @@ func (w *worker) release() {
 
 func (w *worker) run() {
 	defer w.done.Done()
-	defer w.rest.Stop()
+	defer w.idleTimer.Stop()
 	for {
 		w.mu.Lock()
 		if w.ordered && !w.busy {
@@ -239,16 +235,16 @@ func (w *worker) run() {
 			w.mu.Unlock()
 			select {
 			case <-w.wakeup:
-			case <-w.rest.C:
-				w.useRest()
+			case <-w.idleTimer.C:
+				w.runIdleWork()
 			}
 			continue
 		}
 		batch := w.begin()
 		w.mu.Unlock()
-		left := w.carryOut(batch)
-		if len(left) >= asideMin && w.waits() {
-			go left.flush() // which connection is written first is of no matter, the order on each is fixed
+		left := w.execute(batch)
+		if len(left) >= concurrentFlushMin && w.hasQueued() {
+			go left.flush() // order only matters within a connection
 		} else {
 			left.flush()
 		}
@@ -259,15 +255,14 @@ func (w *worker) run() {
 	}
 }
 
-// asideMin is the number of connections from which their answers are written beside the next append: to write to a socket
-// takes about a tenth of the time that it takes to sync.
-const asideMin = 2
+// concurrentFlushMin is the number of connections from which responses are flushed concurrently with the next append. A socket write takes about a
+// tenth of a sync.
+const concurrentFlushMin = 2
 
-// useRest does a piece of the work for idle times, unless somebody has begun something: then the rest begins anew when
-// that ends.
-func (w *worker) useRest() {
+// runIdleWork runs one piece of idle work, unless a batch is running; its end restarts the timer.
+func (w *worker) runIdleWork() {
 	w.mu.Lock()
-	w.resting = false
+	w.idleArmed = false
 	if w.idle == nil || w.busy || len(w.queue) > 0 {
 		w.mu.Unlock()
 		return
@@ -288,18 +283,18 @@ func (w *worker) useRest() {
 	}
 }
 
-// CompletedBytesMax bounds the messages that were read and wait for the rest of their batch before the node gets them.
+// CompletedBytesMax bounds the read results that are buffered before the node receives them.
 const CompletedBytesMax = 4 << 20
 
-// carryOut does the operations and brings their completions to the node: those of appends in one step, others in turns,
-// so that no read waits for the checkpoints behind it. What the last step queued is left to the caller to be flushed.
-func (w *worker) carryOut(batch []event.Op) (left touched) {
+// execute executes a batch and reports the completions: appends in one step, other operations in several, so that reads do not wait for
+// checkpoints behind them. The caller flushes the output of the last step.
+func (w *worker) execute(batch []event.Op) (left touched) {
 	h := w.host
 	if w == &h.log {
-		h.vigil.use()
+		h.sysmon.use()
 		h.store.waitForRoom()
 	}
-	for len(batch) > 0 && !w.ends() {
+	for len(batch) > 0 && !w.isStopping() {
 		n := turn(batch)
 		completions := w.perform(batch[:n])
 		w.wrote(batch[:n])
@@ -332,14 +327,14 @@ func (w *worker) carryOut(batch []event.Op) (left touched) {
 	return left
 }
 
-// ends reports whether the worker is to leave what has not begun.
-func (w *worker) ends() bool {
+// isStopping reports whether the worker is stopping.
+func (w *worker) isStopping() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.stopped
 }
 
-// turn is how many operations of a batch are carried out before the node is told.
+// turn returns how many operations to execute before reporting to the node.
 func turn(batch []event.Op) int {
 	bytes := 0
 	for i := range batch {
@@ -356,7 +351,7 @@ func turn(batch []event.Op) int {
 	return len(batch)
 }
 
-// prepareLog is the work of the log for idle times.
+// prepareLog is the idle work of the log.
 func (h *Host) prepareLog() bool {
 	more, err := h.node.Storage().IdleLog()
 	if err != nil {
@@ -366,7 +361,7 @@ func (h *Host) prepareLog() bool {
 	return more
 }
 
-// submitter is the host as a node.Worker.
+// submitter adapts Host to node.Worker.
 type submitter Host
 
 // Submit hands operations to the two workers.

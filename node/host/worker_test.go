@@ -15,7 +15,7 @@ func TestWorkerStopsAfterAnAppendOfSomebodyElse(t *testing.T) {
 	w.mu.Lock()
 	w.begin()
 	w.mu.Unlock()
-	w.rest.Stop()
+	w.idleTimer.Stop()
 	w.start()
 	stopped := make(chan struct{})
 	go func() {
@@ -71,7 +71,7 @@ func TestRestFollowsAChoreThatOutlastsItsTimer(t *testing.T) {
 	w.chore = func() {
 		for resting := true; resting; runtime.Gosched() {
 			w.mu.Lock()
-			resting = w.resting
+			resting = w.idleArmed
 			w.mu.Unlock()
 		}
 	}

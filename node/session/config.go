@@ -8,13 +8,13 @@ import (
 	"weir/transport/wire"
 )
 
-// Config is what sessions of one server share. It does not change; a reload hands sessions another one.
+// Config is shared by the sessions of a server. After a reload each session gets SetConfig.
 type Config struct {
-	// Info is what INFO says to every client; the session fills in what is the client's own.
+	// Info is the template of INFO; the session adds the per-client fields.
 	Info wire.Info
-	// Auth decides who clients are.
+	// Auth authenticates clients.
 	Auth *auth.Authenticator
-	// Limits are the parser's.
+	// Limits are the server's parser limits.
 	Limits wire.Limits
 	// PendingBytesMax bounds the bytes that wait to be sent; a client that falls further behind is closed.
 	PendingBytesMax int
@@ -28,10 +28,10 @@ type Config struct {
 	PingOutstandingMax int
 	// SystemAccount is the name of the system account.
 	SystemAccount string
-	// WebSockets is what differs for clients that connect by WebSocket, WebURLs what their INFO says in place of ConnectURLs.
+	// WebSockets holds the overrides for WebSocket clients, whose INFO lists WebURLs instead of ConnectURLs.
 	WebSockets event.Door
 	WebURLs    []string
-	// LeafNodes is what leaf nodes are told.
+	// LeafNodes configures leaf connections.
 	LeafNodes event.LeafNodes
 	// LeafURLs are the leaf node ports of the cluster.
 	LeafURLs []string
@@ -39,7 +39,7 @@ type Config struct {
 	Server event.ServerID
 }
 
-// Params is what distinguishes a session from others of the server.
+// Params describes one connection.
 type Params struct {
 	// ID identifies the connection, never 0.
 	ID event.ConnID
@@ -47,19 +47,19 @@ type Params struct {
 	Address string
 	// Port is the client's port.
 	Port int
-	// Random spreads the first ping; any number will do.
+	// Random jitters the first ping.
 	Random uint64
-	// Start is how the connection begins.
+	// Start determines whether INFO waits for a TLS or WebSocket handshake.
 	Start event.Start
-	// Way is how the client connects.
+	// Way is the connection type.
 	Way auth.Way
-	// Nonce is what the client has to sign, when it has to.
+	// Nonce is the challenge for nkey authentication.
 	Nonce string
-	// Uplink is set when this server has connected, as the leaf node of a hub.
+	// Uplink is set if this server dialed the connection.
 	Uplink *event.Uplink
 }
 
-// authTimeout is how long the client may take to send credentials; 0 for ever. A leaf node always has to say who it is.
+// authTimeout returns the time allowed for CONNECT, or 0 for no limit. Leaf connections always have a limit.
 func (c *Config) authTimeout(p *Params) int64 {
 	if p.Uplink != nil {
 		return uplinkHandshakeNanos
@@ -76,7 +76,7 @@ func (c *Config) authTimeout(p *Params) int64 {
 	return c.AuthTimeoutNanos
 }
 
-// pingInterval is the time between two pings.
+// pingInterval returns the time between pings.
 func (c *Config) pingInterval(p *Params) int64 {
 	if own := c.WebSockets.PingIntervalNanos; own != 0 && p.Way == auth.WebSocket {
 		return own
@@ -84,7 +84,7 @@ func (c *Config) pingInterval(p *Params) int64 {
 	return c.PingIntervalNanos
 }
 
-// subscriptionsMax is how many subscriptions the client may have; negative: any number.
+// subscriptionsMax returns the subscription limit of a connection; negative means none.
 func (c *Config) subscriptionsMax(l *auth.Limits) int64 {
 	most := int64(c.SubscriptionsMax)
 	if most == 0 {

@@ -6,7 +6,7 @@ import (
 	"weir/node/auth"
 )
 
-// Describe describes a client to others.
+// Describe returns the client information for events and services.
 func Describe(s *Session) *jsevent.ClientInfo {
 	stats, connect, identity := s.Stats(), s.Connect(), s.Identity()
 	start := jsapi.Time(stats.StartWall)

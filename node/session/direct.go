@@ -10,9 +10,8 @@ import (
 	"weir/transport/wire"
 )
 
-// What clients send each other need not enter the engine, see package direct. While the engine rests, several may work with sessions at a
-// time. They only read what the engine decides about: who a client is and what it subscribes to. What they change, the counts and what is on
-// its way to a client, they change for one session one after the other: Parcel.Arrive and Direct.Sent.
+// Client-to-client messages can bypass the engine; see package direct. While the engine is idle, several routers use sessions concurrently.
+// They only read identities and subscriptions. The two methods that write, Parcel.Arrive and Direct.Sent, must be serialized per session.
 
 // Direct is the part of a session that routers use outside the engine.
 type Direct struct {
@@ -24,14 +23,14 @@ type Direct struct {
 // Direct returns the session as routers use it.
 func (s *Session) Direct() *Direct { return &s.direct }
 
-// MayPublish reports whether messages of the client may go to other clients without the engine: none of them is answered.
+// MayPublish reports whether the client's messages may bypass the engine. That excludes verbose clients, which expect +OK.
 func (d *Direct) MayPublish() bool {
 	s := d.session
 	return s.reason == 0 && s.leaf == nil && s.admitted && s.timers.authAt == 0 && !s.connect.Verbose
 }
 
-// Routable reports whether an operation of a client that MayPublish is a message for others, and no error. Permissions to answer are
-// used up, which is left to the engine, as are headers by which a client may have the server do more than it may do itself, see policy.
+// Routable reports whether op is a valid, permitted publish that needs nothing but routing. Response permissions, which are consumed, and
+// headers that policy must check are left to the engine.
 func (d *Direct) Routable(op *wire.Op) bool {
 	s := d.session
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
@@ -44,23 +43,23 @@ func (d *Direct) Routable(op *wire.Op) bool {
 	return p == nil || p.MayPublish(op.Subject) && !bytes.Contains(op.Header, serverFields)
 }
 
-// serverFields begins the names of the fields that mean something to servers.
+// serverFields is the prefix of the header fields that servers interpret.
 var serverFields = []byte("Nats-")
 
-// AwaitsNotice reports whether the client is to be told when nobody takes a message.
-func (d *Direct) AwaitsNotice(op *wire.Op) bool {
+// WantsNoResponders reports whether the client expects a no-responders status for op.
+func (d *Direct) WantsNoResponders(op *wire.Op) bool {
 	s := d.session
 	return len(op.Reply) > 0 && s.connect.NoResponders
 }
 
-// Accepts reports whether a subscription of the client takes every message of another one, or of the client itself if that is who
-// publishes, without the engine: no permission is to be checked or granted, and it does not end with the message.
+// Accepts reports whether sub takes every message of from unconditionally: no permission must be checked or granted, and it has no
+// auto-unsubscribe limit.
 func (d *Direct) Accepts(sub *route.Sub, from *Session) bool {
 	s := d.session
 	return s.reason == 0 && sub.Max == 0 && !s.policy.filtered && s.policy.replies == nil && len(s.lagging.subs) == 0 && (s != from || s.connect.Echo)
 }
 
-// Parcel is what one client gets of messages that were routed together.
+// Parcel holds the messages of one routed batch for one client.
 type Parcel struct {
 	// To is the client.
 	To *Session
@@ -77,12 +76,12 @@ type taken struct {
 	messages uint64
 }
 
-// Open begins a parcel for a client. It writes to the buffer.
+// Open starts a parcel for a client, reusing buffer.
 func (p *Parcel) Open(to *Session, buffer []byte) {
 	p.To, p.Bytes, p.traffic = to, buffer[:0], Traffic{}
 }
 
-// Add adds a message for a subscription of the client and returns how many bytes of it count.
+// Add appends a message for sub and returns its size for statistics.
 func (p *Parcel) Add(sub *route.Sub, op *wire.Op) int {
 	m := wire.Msg{Subject: op.Subject, Sid: sub.Sid, Reply: op.Reply, Header: op.Header, Payload: op.Payload}
 	p.Bytes = wire.AppendMsg(p.Bytes, &m, p.To.headers)
@@ -99,8 +98,8 @@ func (p *Parcel) Add(sub *route.Sub, op *wire.Op) int {
 	return bytes
 }
 
-// Arrive counts the parcel as on its way to the client, of whose earlier bytes so many have been sent since Flushed. It reports false when that is more than may wait for the client: then the parcel is
-// dropped, and the client is closed by the next Flushed. stallNanos is how long the publisher has to wait because the client is congested.
+// Arrive adds the parcel to the client's pending bytes and subtracts flushed, the bytes sent since the last report. If fits is false, the
+// caller drops the parcel and the next Flushed closes the client. stallNanos is the backpressure for the publisher.
 func (p *Parcel) Arrive(now event.Time, flushed int) (fits bool, stallNanos int64) {
 	s := p.To
 	for i := range p.taken {
@@ -116,23 +115,22 @@ func (p *Parcel) Arrive(now event.Time, flushed int) (fits bool, stallNanos int6
 	return s.PendingBytes() <= s.config.PendingBytesMax, stallNanos
 }
 
-// Close forgets what the parcel refers to. The owner has taken Bytes.
+// Close resets the parcel. The caller has taken ownership of Bytes.
 func (p *Parcel) Close() {
 	clear(p.taken)
 	p.To, p.Bytes, p.taken = nil, nil, p.taken[:0]
 }
 
-// Dispatch counts messages that a client has published without the engine: In is what it sent, Out what others got.
+// Dispatch counts a client's directly routed messages: In as published, Out as delivered.
 type Dispatch struct {
 	Traffic
-	// Matches and Hits are those of route.Stats.
+	// Matches and Hits are as in route.Stats.
 	Matches, Hits uint64
-	// Stalls is how often the client has to wait.
+	// Stalls counts the times the client was throttled.
 	Stalls uint64
 }
 
-// Sent counts what the client has published. It reports whether the account has to be told by Settle: it does not know of anything yet that
-// the client has sent without the engine.
+// Sent records published messages. It reports true for the first ones since Settle, which the caller must then schedule.
 func (d *Direct) Sent(now event.Time, sent *Dispatch) (first bool) {
 	s := d.session
 	s.stats.InMsgs += sent.InMsgs
@@ -144,7 +142,7 @@ func (d *Direct) Sent(now event.Time, sent *Dispatch) (first bool) {
 	return first
 }
 
-// Settle tells the account of what the client has published without the engine. The engine does not work meanwhile, and nobody else does.
+// Settle adds the recorded messages to the account's totals. It needs exclusive access to the engine.
 func (d *Direct) Settle() {
 	s := d.session
 	s.traffic.Add(&d.unsettled.Traffic)
@@ -158,7 +156,7 @@ func (d *Dispatch) add(o *Dispatch) {
 	d.Hits += o.Hits
 }
 
-// Add adds the counts of others.
+// Add adds the counts of o.
 func (t *Traffic) Add(o *Traffic) {
 	t.InMsgs += o.InMsgs
 	t.InBytes += o.InBytes

@@ -6,8 +6,7 @@ import (
 	"weir/transport/wire"
 )
 
-// Handle carries out one operation of the client. Its slices are only read and not kept. Whatever the answer is, an error too,
-// counts against the pending bytes that the client may have.
+// Handle executes one operation. It neither modifies nor retains op's slices. All responses, including errors, count as pending bytes.
 func (s *Session) Handle(op *wire.Op) {
 	if s.reason != 0 {
 		return
@@ -54,14 +53,14 @@ func (s *Session) operate(op *wire.Op) {
 	}
 }
 
-// active notes that the client did something.
+// active records client activity.
 func (s *Session) active() {
 	now := s.host.Now()
 	s.stats.LastActivityWall = now.Wall
 	s.timers.lastIn = now.Mono
 }
 
-// handleConnect decides about the client. A second CONNECT decides anew and ends all subscriptions.
+// handleConnect authenticates the client. A repeated CONNECT authenticates again and drops all subscriptions.
 func (s *Session) handleConnect(args []byte) {
 	now := s.host.Now()
 	s.stats.LastActivityWall = now.Wall
@@ -104,7 +103,7 @@ func (s *Session) handleConnect(args []byte) {
 	}
 }
 
-// ping answers PING. The first answer after CONNECT is followed by INFO that tells the client what it is bound to.
+// ping answers PING. The first PONG after CONNECT is followed by an INFO that names the client's account.
 func (s *Session) ping() {
 	s.begin()
 	s.out = wire.AppendPong(s.out)

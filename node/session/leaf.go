@@ -85,7 +85,7 @@ func (s *Session) LeafStatus() LeafStatus {
 
 // BecomeLeaf turns a WebSocket session into a leaf connection, because its HTTP request asked for that. It precedes Secured.
 func (s *Session) BecomeLeaf() {
-	if s.reason != 0 || !s.unsettled {
+	if s.reason != 0 || !s.handshaking {
 		return
 	}
 	s.leave() // it may have been admitted as an anonymous client

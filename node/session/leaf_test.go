@@ -203,7 +203,7 @@ func TestALeafNodeAsksForNoMoreThanItMay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hub.session.become(auth.Identity{Account: auth.GlobalAccount, Permissions: permissions})
+	hub.session.updateIdentity(auth.Identity{Account: auth.GlobalAccount, Permissions: permissions})
 	hub.Table(auth.GlobalAccount).Subscribe(&route.Sub{Receiver: hub, Pattern: ">", Sid: []byte("1")})
 	publish := func(to, reply, hdr, body string) string {
 		hub.got = nil

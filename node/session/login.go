@@ -21,8 +21,7 @@ func (s *Session) Login() *Login { return &s.login }
 // Judge supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
 func (l *Login) Judge(j *auth.Judgement) { l.judgement = j }
 
-// authenticate decides by what the client said and by its certificate who it is. What was decided beside the engine is taken over
-// if it is about the same.
+// authenticate determines the client's identity. It uses the edge's judgement if that was made for the same credentials and users.
 func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 	s := l.session
 	proof, j := l.proof(), l.judgement
@@ -44,8 +43,8 @@ func (l *Login) proof() auth.Proof {
 	return proof
 }
 
-// Consider begins to judge the client by a CONNECT that it is about to be given, so that the edge can decide; nil when there is
-// nothing to decide. The client has said in time who it is: how long it waits for the decision does not count.
+// Consider returns an undecided judgement for a CONNECT that is about to be handled, or nil if it is malformed or the session is closed. It
+// stops the authentication timer, since the wait for the decision is not the client's fault.
 func (l *Login) Consider(args []byte) *auth.Judgement {
 	s := l.session
 	connect, err := l.decode(args)
@@ -57,7 +56,7 @@ func (l *Login) Consider(args []byte) *auth.Judgement {
 	return s.config.Auth.Consider(&connect, &proof)
 }
 
-// Reconsider begins to judge the client anew by what it said when it connected, for the users of a reload; nil when it said nothing.
+// Reconsider returns an undecided judgement of the client's CONNECT against reloaded users, or nil if none is needed.
 func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
 	s := l.session
 	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
@@ -67,7 +66,7 @@ func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
 	return users.Consider(&s.connect, &proof)
 }
 
-// decode is what the client has said of itself once the arguments of a CONNECT count.
+// decode returns the client's options with the arguments of a CONNECT applied.
 func (l *Login) decode(args []byte) (wire.Connect, error) {
 	s := l.session
 	connect := s.connect
@@ -78,7 +77,7 @@ func (l *Login) decode(args []byte) (wire.Connect, error) {
 	return connect, err
 }
 
-// takeCookies takes from cookies what the client did not say in CONNECT.
+// takeCookies fills in the credentials that CONNECT omits.
 func takeCookies(said *wire.Connect, cookies *auth.Cookies) {
 	if cookies == nil {
 		return

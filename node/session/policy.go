@@ -17,9 +17,8 @@ import (
 	"weir/node/route"
 )
 
-// What a client publishes can make the server publish in turn: an answer to the reply subject, what a consumer delivers, what a
-// stream publishes again. The server does so for a client only where the client may publish itself, or in an inbox that it may
-// subscribe to. Clients without permissions may do everything, and cost nothing here.
+// A publish can make the server publish in turn: a response, a consumer's deliveries, a stream's republished messages. That is only allowed
+// on subjects that the client may publish to, or on inboxes that it may subscribe to. Unrestricted clients skip these checks.
 
 // policy enforces the permissions of one connection.
 type policy struct {
@@ -55,22 +54,21 @@ func (p *policy) mayDeliver(m *route.Message, queue string) bool {
 	return p.permissions.MayDeliver(m.To, queue) && (bytes.Equal(m.To, m.Subject) || p.permissions.MayDeliver(m.Subject, queue))
 }
 
-// inboxPrefix begins the first token of inboxes, whatever a client adds to it.
+// inboxPrefix starts the first token of inboxes, including custom ones such as _INBOX_app.
 var inboxPrefix = []byte("_INBOX")
 
-// checkIndirect returns why a client may not publish a message whose subject it may publish to: what the server would do
-// in turn is not permitted. It returns "" when it is.
+// checkIndirect returns the permission violation that the server would commit on behalf of the message, or "".
 func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if p.permissions == nil {
 		return ""
 	}
 	if bytes.HasPrefix(reply, ackPrefix) {
-		reply = nil // of a leaf node: for whoever acknowledges what a consumer over there delivers
+		reply = nil // a delivery from a consumer behind a leaf connection
 	}
 	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {
 		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
 	}
-	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // the schedule that is named ends
+	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // Scheduler cancels the named schedule
 		if target := header.Get(hdr, name); len(target) > 0 && !p.mayCause(target) {
 			return violation(target)
 		}
@@ -78,7 +76,7 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if dest := []byte(msgtrace.Parse(hdr, "").Dest); len(dest) > 0 && !p.mayCause(dest) {
 		return violation(dest)
 	}
-	// A schedule may copy the last message of a subject to where the client reads it.
+	// A schedule can copy the last message of its source to a subject that the client reads.
 	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
 		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
 	}
@@ -90,8 +88,8 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	return ""
 }
 
-// markLimited returns the header of a message, with a mark if it asks for a restore and the client may not publish to every subject: where
-// the consumers of an archive deliver to is known to the server alone that reads it.
+// markLimited returns the header, with a mark on a restore request from a client that may not publish everywhere. The deliver subjects of
+// an archive's consumers can only be checked by the server that reads it.
 func (p *policy) markLimited(to, hdr []byte) []byte {
 	if p.permissions == nil || !bytes.HasPrefix(to, []byte("$JS.")) || !bytes.Contains(to, []byte(".STREAM.RESTORE.")) || p.permissions.MayPublishAll([]byte(">")) {
 		return hdr
@@ -103,24 +101,24 @@ func violation(to []byte) string {
 	return "Permissions Violation for Publish to " + strconv.Quote(string(to))
 }
 
-// mayBeSent reports whether the server may publish to a subject, or to those of a pattern, because the client asks it to.
+// mayBeSent reports whether the server may publish to a subject or pattern at the client's request.
 func (p *policy) mayBeSent(to []byte) bool {
 	return bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil) || p.mayCause(to)
 }
 
-// mayCause reports whether the client may itself publish to a subject, or to all of a pattern, under each of its names.
+// mayCause reports whether the client may publish to a subject or a whole pattern, including its form without a domain.
 func (p *policy) mayCause(to []byte) bool {
 	return !reserved(to, p.system) && (p.permissions == nil || p.permissions.MayPublishAll(to) && !p.deniedByDomain(to))
 }
 
-// deniedByDomain reports whether a subject names a domain and the client may not publish to what it stands for.
+// deniedByDomain reports whether a subject has a domain prefix and its local form is denied.
 func (p *policy) deniedByDomain(to []byte) bool {
 	local, aliased := jsapi.AppendLocal(p.local[:0], to)
 	p.local = local[:0]
 	return aliased && p.permissions.Denies(local)
 }
 
-// targets are the subjects to which an API request has the server publish later on, by what its body says.
+// targets returns the subjects that the body of an API request makes the server publish to.
 func targets(to, body []byte) (list []string) {
 	if len(body) == 0 || !bytes.HasPrefix(to, []byte("$JS.")) {
 		return nil
@@ -145,8 +143,8 @@ func targets(to, body []byte) (list []string) {
 		} `json:"config"`
 		publishing
 	}
-	// As jsapi.Decode reads a body: it may hold several values, of which later ones overwrite what they name. The API refuses what can
-	// not be read; as much as can is looked at here all the same.
+	// Decode like the API does: a body may hold several JSON values, and later fields override earlier ones. Whatever can be decoded of a
+	// malformed body is checked as well.
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	for mistyped := (*json.UnmarshalTypeError)(nil); ; {
 		if err := decoder.Decode(&request); err != nil && !errors.As(err, &mistyped) {
@@ -161,7 +159,7 @@ func targets(to, body []byte) (list []string) {
 	return request.Config.targets(request.publishing.targets(list))
 }
 
-// publishing is what a configuration of a stream has the server publish.
+// publishing holds the fields of a stream configuration that make the server publish.
 type publishing struct {
 	Republish struct {
 		Destination string `json:"dest"`
@@ -170,7 +168,7 @@ type publishing struct {
 	Sources []origin `json:"sources"`
 }
 
-// origin is a stream that is copied, of another account or domain if it has the prefix of an API.
+// origin is a mirror or source. External is set for another account or domain.
 type origin struct {
 	Name     string `json:"name"`
 	External struct {
@@ -187,7 +185,7 @@ func (p *publishing) targets(list []string) []string {
 		if api := strings.TrimSuffix(o.External.API, "."); api != "" {
 			list = append(list, api+".CONSUMER.CREATE."+o.Name+".>")
 		}
-		// The prefix may belong to this account: the domain that is asked can be our own.
+		// The deliveries may stay in this account, because the named domain can be the local one.
 		if deliver := strings.TrimSuffix(o.External.Deliver, "."); deliver != "" {
 			list = append(list, deliver+".*")
 		}

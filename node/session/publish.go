@@ -10,7 +10,7 @@ import (
 	"weir/transport/wire"
 )
 
-// Prefixes that belong to servers: clients may neither publish to the first three nor ask for answers on the others.
+// Prefixes reserved for servers; see reserved and reservedReply.
 var (
 	gatewayReplyPrefix    = []byte("_GR_.")
 	oldGatewayReplyPrefix = []byte("$GR.")
@@ -75,7 +75,7 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 		return
 	}
 	s.acknowledge()
-	// Field by field: to build and to clear a whole message is a tenth of what it costs to publish to nobody.
+	// Set single fields: building and clearing the whole struct is a tenth of the cost of a publish without subscribers.
 	m := &p.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
 	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
@@ -103,7 +103,7 @@ func reservedReply(reply []byte) bool {
 		bytes.HasPrefix(reply, oldGatewayReplyPrefix) || (bytes.HasPrefix(reply, ackPrefix) && len(reply) > len(ackPrefix))
 }
 
-// sendNoResponders tells the client that nobody took its request, on a subscription that waits for the answer.
+// sendNoResponders sends status 503 to the client's subscription for the reply subject, if it has one.
 func (p *publisher) sendNoResponders(op *wire.Op) {
 	s := p.session
 	if sub := s.table.PlainOf(s.params.ID, op.Reply); sub != nil {

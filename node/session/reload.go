@@ -8,10 +8,8 @@ import (
 	"weir/transport/wire"
 )
 
-// Reauthenticate has the client prove itself once more, by what it said when it connected, because the users have
-// changed. A client that may not stay is told so and closed; one that belongs to another account now is closed, to come
-// back as what it is. Subscriptions that are no longer permitted end, and the result is what the operator is told of
-// them.
+// Reauthenticate checks the client's credentials again after the users have changed. It closes a client that is no longer authorized or has
+// moved to another account. It removes subscriptions that are no longer permitted and returns a log line for each.
 func (s *Session) Reauthenticate() (removed []string) {
 	if s.reason != 0 || !s.connected && !s.admitted {
 		return nil
@@ -36,13 +34,12 @@ func (s *Session) Reauthenticate() (removed []string) {
 		s.Close(wire.ClientClosed, "")
 		return nil
 	}
-	s.become(identity)
-	return s.endForbidden()
+	s.updateIdentity(identity)
+	return s.removeForbiddenSubs()
 }
 
-// become gives the client another identity in the same account. What it may answer to it still may, as long as it may
-// answer at all.
-func (s *Session) become(identity auth.Identity) {
+// updateIdentity replaces the client's identity within the same account.
+func (s *Session) updateIdentity(identity auth.Identity) {
 	s.identity = identity
 	s.timers.expireWith(&identity, s.host.Now())
 	s.begin()
@@ -50,16 +47,16 @@ func (s *Session) become(identity auth.Identity) {
 	s.policy.setPermissions(identity.Permissions, s.subs)
 }
 
-// KeepBound closes the client when its account has more clients than it may have now.
-func (s *Session) KeepBound() {
+// EnforceConnectionLimit closes the client if its account is over the connection limit.
+func (s *Session) EnforceConnectionLimit() {
 	limit := s.config.connectionsMax(&s.identity, s.leaf != nil)
 	if s.reason == 0 && s.member && s.params.Uplink == nil && limit >= 0 && int64(s.host.Members(s.identity.Account, s.leaf != nil, 0)) > limit {
 		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
 	}
 }
 
-// endForbidden ends the subscriptions that the client may not have.
-func (s *Session) endForbidden() (removed []string) {
+// removeForbiddenSubs removes the subscriptions that are no longer permitted.
+func (s *Session) removeForbiddenSubs() (removed []string) {
 	p := s.identity.Permissions
 	if p == nil || s.leaf != nil {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"weir/node/event"
 )
 
-// Greet says INFO to a client that waits for it, on a connection that began silently.
+// Greet sends the delayed INFO of a connection that began silently.
 func (s *Session) Greet() {
 	if s.reason != 0 || !s.silent {
 		return
@@ -16,13 +16,13 @@ func (s *Session) Greet() {
 	s.appendInfo(&info)
 }
 
-// Secured tells how the connection is protected; nil: it is not, and what cookies it brought; nil without any. The time that a
-// client has for its credentials begins here. A client that began the handshake gets its INFO now.
+// Secured records the outcome of the TLS and WebSocket handshakes; either argument may be nil. It starts the authentication timer and sends
+// a delayed INFO.
 func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
-	if s.reason != 0 || !s.unsettled {
+	if s.reason != 0 || !s.handshaking {
 		return
 	}
-	s.unsettled, s.tls, s.login.cookies = false, protection, cookies
+	s.handshaking, s.tls, s.login.cookies = false, protection, cookies
 	s.timers.start(s.host.Now().Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if !s.silent {
 		return
@@ -36,5 +36,5 @@ func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
 	s.appendInfo(&info)
 }
 
-// TLS is how the connection is protected; nil when it is not. The caller only reads it.
+// TLS returns the TLS state, or nil. The caller must not modify it.
 func (s *Session) TLS() *event.TLS { return s.tls }

@@ -1,11 +1,9 @@
-// Package session is the protocol state of one client: handshake, subscriptions, permissions, limits, timers, answers.
+// Package session holds the protocol state of one client or leaf connection: handshake, subscriptions, permissions, limits and timers.
 //
-// It promises to answer operations in their order, byte for byte as clients of this protocol expect, and to depend on
-// nothing but the operations, the configuration and the time that its host tells. It reads no socket and starts no
-// timer: bytes to send wait until the host takes them, and the host calls Tick when Deadline has come.
+// A session answers operations in order, byte for byte as NATS clients expect, and depends only on the operations, the configuration and
+// the host's time. It uses no socket or timer: the host takes its output with Take and calls Tick at the Deadline.
 //
-// It does not know what becomes of a published message; the host decides that. Streams, consumers and the API are
-// subscriptions like any other from here.
+// The host routes published messages. To a session, streams and the API are ordinary subscriptions.
 package session
 
 import (
@@ -18,26 +16,23 @@ import (
 
 // Host is the engine as a session sees it.
 type Host interface {
-	// Now is the time of the present step.
+	// Now returns the time of the current step.
 	Now() event.Time
-	// Table holds the subscriptions of an account.
+	// Table returns the subscriptions of an account.
 	Table(account string) *route.Table
-	// Members changes how many clients an account has, or how many leaf nodes, and returns how many it has.
+	// Members adjusts an account's count of clients, or of leaf connections, and returns the result.
 	Members(account string, leaf bool, change int) int
-	// Traffic counts what the clients of an account do, together.
+	// Traffic returns the counters of an account.
 	Traffic(account string) *Traffic
-	// Sweep has the table of an account swept (see route.Table) until nothing is left to remove.
+	// Sweep schedules route.Table.Sweep for an account until nothing is left to remove.
 	Sweep(account string)
-	// Rename applies the mappings of the client's account to a subject that it publishes to, and reports whether there is one. A message
-	// whose subject becomes empty is dropped.
+	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
 	Rename(s *Session, to []byte) (renamed []byte, changed bool)
-	// Publish hands over a message that the client may publish, and reports whether anybody took it. The message and
-	// its slices are valid during the call only.
+	// Publish routes a permitted message and reports whether it had a receiver. The message is valid only during the call.
 	Publish(s *Session, m *route.Message) bool
-	// Ready is called when the session begins to have something for Take, once until Take. It returns a buffer for the
-	// bytes, whose contents do not matter; nil is one.
+	// Ready signals that Take has output; it is not called again before Take. It returns a buffer to reuse, or nil.
 	Ready(s *Session) []byte
-	// Session is the session of another connection; nil when it is gone.
+	// Session returns the session of a connection, or nil.
 	Session(id event.ConnID) *Session
 }
 
@@ -50,44 +45,44 @@ type Session struct {
 	connect   wire.Connect
 	identity  auth.Identity
 	connected bool // CONNECT was accepted
-	// admitted says that operations other than CONNECT are accepted: the identity is settled.
+	// admitted is set once the identity is known and operations other than CONNECT are accepted.
 	admitted bool
-	// headers says that server and client both want headers.
+	// headers is set if both sides support headers.
 	headers bool
-	// greeted says that the INFO after the first PONG is done with.
+	// greeted is set after the first PONG and its INFO.
 	greeted bool
-	// unsettled says that Secured has not been called yet, and silent that nobody has said INFO either.
-	unsettled, silent bool
-	// tls is how the connection is protected; nil when it is not.
+	// handshaking is set until Secured is called, silent until the first INFO is sent.
+	handshaking, silent bool
+	// tls is nil for a plain connection.
 	tls   *event.TLS
 	login Login
 
 	table *route.Table
-	// member says that the account counts the client.
+	// member is set while the connection counts towards its account.
 	member bool
-	// subs are the subscriptions; the Slot of each is its index. bySid finds them.
+	// subs holds each subscription at the index Slot; bySid indexes them by sid.
 	subs  []*route.Sub
 	bySid map[string]*route.Sub
-	// holder is theirs; nil without subscriptions.
+	// holder ends them together; nil without subscriptions.
 	holder *route.Holder
-	// traffic counts what all clients of the account do.
+	// traffic points to the account's counters.
 	traffic   *Traffic
 	policy    policy
 	publisher publisher
-	// limits are the parser's for this client.
+	// limits are the parser limits of this connection.
 	limits wire.Limits
-	// refusal is why the client was not let in, for the operator; nil when there is no more to say.
+	// refusal is a detail for the log about why the connection was refused, or nil.
 	refusal error
 	lagging lagging
 
-	// out are bytes that wait for Take; ready says that the host knows.
+	// out holds the bytes for Take. ready is set once Host.Ready has been called.
 	out   []byte
 	ready bool
 	// flightBytes were taken and have not been reported as flushed.
 	flightBytes int
 	orders      event.ConnOut
 	reason      wire.Reason
-	// lastSubs are the subscriptions at the end, which are no more.
+	// lastSubs holds the subscriptions at the time of closing.
 	lastSubs []*route.Sub
 
 	timers timers
@@ -97,7 +92,7 @@ type Session struct {
 	leaf *leaf
 }
 
-// New opens a session: INFO waits to be sent, unless the connection begins silently.
+// New opens a session and queues INFO, unless the connection begins silently or was dialed.
 func New(params Params, config *Config, host Host) *Session {
 	assert.True(params.ID != 0, "a connection has an id")
 	assert.True(config.PingIntervalNanos > 0, "ping interval > 0")
@@ -105,9 +100,9 @@ func New(params Params, config *Config, host Host) *Session {
 	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
 	s.login.session, s.publisher.session, s.direct.session = s, s, s
 	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
-	s.unsettled, s.silent = params.Start != event.Plain, params.Start == event.Silent
+	s.handshaking, s.silent = params.Start != event.Plain, params.Start == event.Silent
 	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
-	if s.unsettled {
+	if s.handshaking {
 		s.timers.authAt = 0
 	}
 	if params.Way.Leaf() {
@@ -129,37 +124,37 @@ func New(params Params, config *Config, host Host) *Session {
 // ID identifies the connection.
 func (s *Session) ID() event.ConnID { return s.params.ID }
 
-// Address is the client's address without port.
+// Address returns the client's address without port.
 func (s *Session) Address() string { return s.params.Address }
 
-// Port is the client's port.
+// Port returns the client's port.
 func (s *Session) Port() int { return s.params.Port }
 
-// Connect is what the client said about itself, the defaults before it did. The caller only reads it.
+// Connect returns the client's CONNECT options, or the defaults. The caller must not modify them.
 func (s *Session) Connect() *wire.Connect { return &s.connect }
 
 // Connected reports whether a CONNECT was accepted.
 func (s *Session) Connected() bool { return s.connected }
 
-// Identity is who the client is; empty before it is known.
+// Identity returns the authenticated identity, or the zero value.
 func (s *Session) Identity() auth.Identity { return s.identity }
 
-// Table holds the subscriptions of the client's account; nil before it is known.
+// Table returns the subscriptions of the client's account, or nil before authentication.
 func (s *Session) Table() *route.Table { return s.table }
 
-// Headers reports whether the client takes headers.
+// Headers reports whether the client supports headers.
 func (s *Session) Headers() bool { return s.headers }
 
-// Subs are the subscriptions, in no particular but a reproducible order. The caller only reads them.
+// Subs returns the subscriptions in a deterministic order. The caller must not modify them.
 func (s *Session) Subs() []*route.Sub { return s.subs }
 
-// LastSubs are the subscriptions that the session had when it ended, for monitoring. The caller only reads them.
+// LastSubs returns the subscriptions at the time of closing, for monitoring. The caller must not modify them.
 func (s *Session) LastSubs() []*route.Sub { return s.lastSubs }
 
 // PendingBytes counts bytes that wait to be sent, here and at the host.
 func (s *Session) PendingBytes() int { return len(s.out) + s.flightBytes }
 
-// Closed returns why the session has ended, 0 while it goes on. An ended session ignores everything.
+// Closed returns the reason for closing, or 0. A closed session ignores all input.
 func (s *Session) Closed() wire.Reason { return s.reason }
 
 // SetConfig replaces the configuration after a reload.
@@ -175,7 +170,7 @@ func (s *Session) SetConfig(config *Config) {
 	}
 }
 
-// setLimits has the parser keep to the limits of the server and of the client.
+// setLimits sends the parser the stricter of the server's and the user's limits.
 func (s *Session) setLimits() {
 	s.limits = s.config.Limits
 	if l := s.identity.Limits; l != nil && l.PayloadBytes >= 0 && (s.limits.PayloadBytes < 0 || l.PayloadBytes < int64(s.limits.PayloadBytes)) {
@@ -189,10 +184,10 @@ func (s *Session) setLimits() {
 	s.orders.Limits = s.limits
 }
 
-// Refusal is why the client was not let in, for the operator; nil when there is no more to say.
+// Refusal returns a detail for the log about why the connection was refused, or nil.
 func (s *Session) Refusal() error { return s.refusal }
 
-// Take returns what the session has for the host since Ready. The host owns the bytes and reports them by Flushed.
+// Take returns the output since Ready. The host owns the bytes and reports their progress with Flushed.
 func (s *Session) Take() event.ConnOut {
 	out := s.orders
 	out.Conn = s.params.ID
@@ -222,14 +217,14 @@ func (s *Session) Disconnected(reason wire.Reason) {
 	}
 }
 
-// Close ends the session: text, unless empty, goes to the client as an error first.
+// Close ends the session. A non-empty text is sent as -ERR first.
 func (s *Session) Close(reason wire.Reason, text string) {
 	if s.reason != 0 {
 		return
 	}
 	if text != "" {
 		if s.params.Way == auth.WebSocket {
-			s.Greet() // what is said waits until there is a WebSocket, and its client for INFO
+			s.Greet() // output is held until the upgrade, after which the client expects INFO first
 		}
 		s.sendErr(text)
 	}
@@ -237,16 +232,15 @@ func (s *Session) Close(reason wire.Reason, text string) {
 	s.end(reason)
 }
 
-// Part ends the subscriptions of a client that is sent to another server. What it has asked for is still carried out; nothing
-// that is sent to it arrives any more.
+// Part drops the subscriptions of a client that is being moved to another server. Its requests are still executed.
 func (s *Session) Part() {
 	s.lastSubs = s.dropSubs()
 }
 
-// Fail ends the session because its bytes are not the protocol.
+// Fail ends the session after a protocol error.
 func (s *Session) Fail(failure wire.Failure) { s.Close(failure.Reason(), failure.Text()) }
 
-// end removes the subscriptions and remembers why, and which they were.
+// end records the reason and releases subscriptions and account membership.
 func (s *Session) end(reason wire.Reason) {
 	assert.True(reason != 0, "a session ends for a reason")
 	s.reason = reason
@@ -265,7 +259,7 @@ func (s *Session) leave() {
 	}
 }
 
-// bind settles who the client is.
+// bind sets the identity and joins its account.
 func (s *Session) bind(identity auth.Identity) {
 	assert.True(len(s.subs) == 0, "an identity changes without subscriptions", uint64(len(s.subs)))
 	s.leave()
@@ -279,7 +273,7 @@ func (s *Session) bind(identity auth.Identity) {
 	s.admitted = true
 }
 
-// begin tells the host that there is something to take, once.
+// begin must precede any output. It notifies the host and obtains a buffer, once per Take.
 func (s *Session) begin() {
 	if s.ready {
 		return
@@ -301,7 +295,7 @@ func (s *Session) acknowledge() {
 	}
 }
 
-// checkPending ends the session when the client does not take its bytes.
+// checkPending closes a slow consumer.
 func (s *Session) checkPending() {
 	if s.PendingBytes() > s.config.PendingBytesMax && s.reason == 0 {
 		s.begin()
@@ -311,7 +305,7 @@ func (s *Session) checkPending() {
 	}
 }
 
-// info is INFO for this client.
+// info returns the INFO for this client.
 func (s *Session) info() wire.Info {
 	info := s.config.Info
 	info.ClientID = uint64(s.params.ID)
@@ -329,14 +323,13 @@ func (s *Session) info() wire.Info {
 	return info
 }
 
-// Way is how the client connects.
+// Way returns the connection type.
 func (s *Session) Way() auth.Way { return s.params.Way }
 
-// SendInfo sends INFO again, because it changed, to a client that expects it at any time. Before the first PONG clients
-// expect nothing else, and what follows that is up to date.
+// SendInfo sends an updated INFO if the client supports that. It does nothing before the first PONG, which is followed by a current one.
 func (s *Session) SendInfo() { s.sendInfo(false) }
 
-// LameDuck tells the client, if it expects INFO at any time, to move to another server.
+// LameDuck is SendInfo with the request to move to another server.
 func (s *Session) LameDuck() { s.sendInfo(true) }
 
 func (s *Session) sendInfo(lameDuck bool) {

@@ -7,22 +7,20 @@ import (
 	"weir/node/route"
 )
 
-// A client that publishes to one that falls behind is slowed down, for each message by stallNanos, or by stallHardNanos
-// when the other is about to be closed, and by stallMaxNanos at most per step. The numbers are the reference server's.
+// A publisher stalls for stallNanos per message to a congested client, for stallHardNanos if that client is about to be closed, and for at
+// most stallMaxNanos per step. The values are those of nats-server.
 const (
 	stallNanos     = 2e6
 	stallHardNanos = 5e6
 	stallMaxNanos  = 10e6
 )
 
-// Congested reports that the client is close to being closed as too slow: three quarters of the pending bytes it may have
-// wait to be sent.
+// Congested reports whether more than three quarters of the pending limit are in use.
 func (s *Session) Congested() bool { return congested(s.PendingBytes(), s.config.PendingBytesMax) }
 
 func congested(pending, limit int) bool { return pending > limit/4*3 }
 
-// slowDown makes the client that published to this one wait when this one is congested. The server itself, which paces
-// deliveries by other means, is not slowed down.
+// slowDown stalls the publisher if this client is congested. The server paces its own deliveries by other means.
 func (s *Session) slowDown(publisher event.ConnID) {
 	if publisher == 0 || publisher == s.params.ID || !s.Congested() {
 		return
@@ -34,7 +32,7 @@ func (s *Session) slowDown(publisher event.ConnID) {
 	from.wait(s.stallNanos())
 }
 
-// stallNanos is how long a client that publishes to this one, which is congested, waits for each message.
+// stallNanos returns the stall per message for publishers to this congested client.
 func (s *Session) stallNanos() int64 {
 	if s.PendingBytes() > s.config.PendingBytesMax/8*7 {
 		return stallHardNanos
@@ -42,10 +40,10 @@ func (s *Session) stallNanos() int64 {
 	return stallNanos
 }
 
-// Stall makes the client, which publishes faster than another server takes, wait.
+// Stall throttles a client that publishes faster than another server can receive.
 func (s *Session) Stall() { s.wait(stallNanos) }
 
-// Read has the connection read, or not read any more, because what it has sent takes long.
+// Read pauses or resumes reading from the connection.
 func (s *Session) Read(order event.Reading) {
 	if s.reason == 0 {
 		s.begin()
@@ -61,8 +59,8 @@ func (s *Session) wait(nanos int64) {
 	}
 }
 
-// A client for which more than one part in behindShare of the pending bytes it may have waits is behind, until less than
-// one part in caughtUpShare does. It is slow when Congested, until less than one part in steadyShare waits.
+// Divisors of the pending limit. A client is behind from 1/behindShare until it drops below 1/caughtUpShare, and slow from Congested until
+// it drops below 1/steadyShare.
 const (
 	behindShare   = 4
 	caughtUpShare = 8
@@ -76,8 +74,7 @@ type lagging struct {
 	ended int
 }
 
-// fallBehind lets the other servers of the cluster know that the client does not keep up with a message of theirs, so that
-// streams there hold back what they have for it, and clients there that publish to a slow one are slowed down.
+// fallBehind announces the lag of a subscription to the cluster, so that other servers hold back deliveries and stall publishers.
 func (l *lagging) fallBehind(table *route.Table, sub *route.Sub, pending, limit int) {
 	lag := route.KeepsUp
 	switch {
@@ -95,7 +92,7 @@ func (l *lagging) fallBehind(table *route.Table, sub *route.Sub, pending, limit 
 	table.SetLag(sub, lag)
 }
 
-// catchUp takes that back.
+// catchUp lowers the announced lag as the pending bytes drain.
 func (l *lagging) catchUp(table *route.Table, pending, limit int) {
 	if len(l.subs) == 0 || pending >= limit/steadyShare {
 		return
@@ -117,8 +114,7 @@ func (l *lagging) catchUp(table *route.Table, pending, limit int) {
 	}
 }
 
-// forget notes that one of the subscriptions has ended. They are removed together once they are half of the
-// list, so that a client with many ends in linear time.
+// forget counts an ended subscription. The list is compacted when half of it has ended, which keeps the total cost linear.
 func (l *lagging) forget() {
 	if l.ended++; 2*l.ended > len(l.subs) {
 		l.subs = slices.DeleteFunc(l.subs, func(sub *route.Sub) bool { return !sub.Active() })

@@ -42,7 +42,7 @@ func (s *Session) subscribePermitted(op *wire.Op) {
 	s.acknowledge()
 }
 
-// addSub makes a subscription of a valid operation.
+// addSub creates the subscription for a validated operation.
 func (s *Session) addSub(op *wire.Op) {
 	sid := string(op.Sid)
 	sub := &route.Sub{Conn: s.params.ID, Receiver: s, Pattern: string(op.Subject), Queue: string(op.Queue), Sid: []byte(sid),
@@ -64,7 +64,7 @@ func (s *Session) addSub(op *wire.Op) {
 	s.table.Subscribe(sub)
 }
 
-// unsubscribe ends a subscription, now or once it has received a number of messages in all.
+// unsubscribe removes a subscription, now or after a total number of messages.
 func (s *Session) unsubscribe(op *wire.Op) {
 	s.acknowledge()
 	sub := s.bySid[string(op.Sid)]
@@ -94,7 +94,7 @@ func (s *Session) removeSub(sub *route.Sub) {
 	}
 }
 
-// dropSubs ends all subscriptions, and returns them. The table may keep those of a client with very many until the host sweeps it.
+// dropSubs ends and returns all subscriptions. A large number stays in the table, inactive, until the host sweeps it.
 func (s *Session) dropSubs() []*route.Sub {
 	assert.True(len(s.bySid) == len(s.subs), "each subscription has a sid", uint64(len(s.bySid)), uint64(len(s.subs)))
 	ended := s.subs

@@ -9,22 +9,22 @@ import (
 const (
 	// firstPingNanos is when a client is pinged after CONNECT, to measure the round trip.
 	firstPingNanos = 2e9
-	// firstPingSpread divides the time to the first ping into the largest delay that is added to it.
+	// firstPingSpread limits the jitter of the first ping to 1/firstPingSpread of its delay.
 	firstPingSpread = 5
 	// roundTripAgeNanos is the age at which a measured round trip is too old.
 	roundTripAgeNanos = 3600 * 1e9
 )
 
-// timers are the deadlines of a session, in nanoseconds of the monotone clock.
+// timers holds the deadlines of a session in monotonic nanoseconds.
 type timers struct {
-	// authAt is when the client must have said something, 0 once it has or when there are no users. A client that may do
-	// without credentials has to show itself too: until then nobody knows whether it will send some.
+	// authAt is the deadline for the first operation, or 0. It also applies to clients that need no credentials, since they may still send
+	// some.
 	authAt int64
-	// endAt and accountEndAt are when the credentials, and those of the account, count no more; 0: never.
+	// endAt and accountEndAt are the expiry times of the user and the account, or 0.
 	endAt, accountEndAt int64
-	// pingAt is when the client is looked at next.
+	// pingAt is the time of the next liveness check.
 	pingAt int64
-	// lastIn is when the client last did something but answer pings.
+	// lastIn is the time of the last operation other than PONG.
 	lastIn int64
 	// opened is when the session began.
 	opened int64
@@ -36,7 +36,7 @@ type timers struct {
 	roundTrip int64
 }
 
-// start begins with the time between pings, and that for credentials: 0 for ever.
+// start sets the ping interval and the authentication timeout, which may be 0.
 func (t *timers) start(now, pings, credentials int64) {
 	t.opened, t.lastIn = now, now
 	t.pingAt = now + pings
@@ -45,7 +45,7 @@ func (t *timers) start(now, pings, credentials int64) {
 	}
 }
 
-// connected plans the first ping. Until it is answered, the time that the handshake took stands for the round trip.
+// connected schedules the first ping. Until its PONG, the duration of the handshake stands in for the round-trip time.
 func (t *timers) connected(now, pings int64, random uint64) {
 	t.authAt = 0
 	t.roundTrip = max(now-t.opened, 1)
@@ -63,7 +63,7 @@ func (t *timers) pong(now int64) {
 	}
 }
 
-// Deadline is the monotone time at which Tick has to be called, 0 for a closed session.
+// Deadline returns the monotonic time at which Tick must be called, or 0 for a closed session.
 func (s *Session) Deadline() int64 {
 	if s.reason != 0 {
 		return 0
@@ -77,7 +77,7 @@ func (s *Session) Deadline() int64 {
 	return at
 }
 
-// Tick does what has become due. Calling it early or often does no harm.
+// Tick handles expired deadlines. Extra calls are harmless.
 func (s *Session) Tick() {
 	if s.reason != 0 {
 		return
@@ -100,7 +100,7 @@ func (s *Session) Tick() {
 	}
 	interval := s.config.pingInterval(&s.params)
 	s.timers.pingAt = now + interval
-	if s.unsettled || s.leaf != nil && !s.leaf.linked {
+	if s.handshaking || s.leaf != nil && !s.leaf.linked {
 		return // a PING would corrupt the handshake, which has its own deadline
 	}
 	stale := s.timers.pinged == 0 || now-s.timers.pinged > roundTripAgeNanos
@@ -116,7 +116,7 @@ func (s *Session) Tick() {
 	s.checkPending()
 }
 
-// MeasureRoundTrip pings a connected client out of turn; monitoring asks for it.
+// MeasureRoundTrip sends a PING now, unless one is outstanding.
 func (s *Session) MeasureRoundTrip() {
 	if s.reason == 0 && s.connected && s.timers.outstanding == 0 {
 		s.sendPing(s.host.Now().Mono)
@@ -132,9 +132,9 @@ func (s *Session) sendPing(now int64) {
 
 // Traffic counts messages and bytes.
 type Traffic struct {
-	// InMsgs and InBytes count what clients published, header and body.
+	// InMsgs and InBytes count published messages, including headers.
 	InMsgs, InBytes uint64
-	// OutMsgs and OutBytes count what was delivered to them.
+	// OutMsgs and OutBytes count delivered messages.
 	OutMsgs, OutBytes uint64
 }
 
@@ -148,14 +148,14 @@ func (t *Traffic) out(bytes int) {
 	t.OutBytes += uint64(bytes)
 }
 
-// Stats counts what a session did, for monitoring.
+// Stats holds the counters of a session for monitoring.
 type Stats struct {
 	Traffic
 	// StartWall and LastActivityWall are unix nanoseconds.
 	StartWall, LastActivityWall int64
 	// RoundTripNanos is the last measured round trip, 0 before CONNECT.
 	RoundTripNanos int64
-	// Stalls is how often the client had to wait because it publishes faster than somebody takes.
+	// Stalls counts the times the client was throttled for a slow receiver.
 	Stalls uint64
 }
 

@@ -89,7 +89,7 @@ func TestSessionsKeepToWhatWasSigned(t *testing.T) {
 	}
 	one, two := b.open(5, &tight), b.open(6, &tight)
 	for _, c := range []*client{two, one} {
-		c.session.KeepBound()
+		c.session.EnforceConnectionLimit()
 	}
 	b.drain()
 	if one.closed || two.reason != wire.MaxAccountConnectionsExceeded {

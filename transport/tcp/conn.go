@@ -1,9 +1,8 @@
-// Package tcp pumps bytes between client sockets and a server: the only part of the transport that touches the network.
+// Package tcp moves bytes between sockets and a server, through TLS, WebSocket framing and S2 compression where these apply. It is the only
+// part of the transport that touches the network.
 //
-// It is thin. Reading: bytes go through the parser of transport/wire, whole batches of operations go to the Handler.
-// Writing: byte slices are queued in the order in which they are given and written by whoever calls Flush, without
-// waiting; only when the kernel takes no more does a goroutine of the connection take over. It decides nothing: limits,
-// answers and reasons for closing come from the Handler's side.
+// Input is parsed by package wire and passed to the Handler in batches. Output is queued in order and written without blocking by the
+// caller of Flush; a goroutine takes over only when a write would block. Limits, responses and reasons for closing come from the Handler.
 package tcp
 
 import (
@@ -26,20 +25,18 @@ const (
 	ReadBufferMax = 64 << 10
 )
 
-// Handler is told what happens on connections. Its methods are called from the goroutines of the connections, those
-// about one connection's input one after the other.
+// Handler receives the events of connections, on their goroutines. The input events of one connection are never concurrent.
 type Handler interface {
-	// Ops brings parsed operations; they are valid until Ops returns.
+	// Ops delivers parsed operations, which are valid until it returns.
 	Ops(id uint64, ops []wire.Op)
-	// Refused reports that the bytes after the last Ops are not the protocol. Nothing more is read.
+	// Refused reports a protocol error after the last Ops. Nothing more is read.
 	Refused(id uint64, failure wire.Failure)
-	// Closed reports that the connection can no longer be used, once.
+	// Closed is called once when the connection has ended.
 	Closed(id uint64, reason wire.Reason)
-	// Greet asks for what the server says first, because the client waits for it. It is called only with a guard that waits,
-	// and before Secured.
+	// Greet asks for INFO when a TLS-first listener falls back for a silent client. It precedes Secured.
 	Greet(id uint64)
-	// Secured reports that it is settled whether the connection is protected. It is called once with a guard, before any Ops,
-	// unless Refused or Closed come instead.
+	// Secured reports the outcome of the TLS and WebSocket handshakes. If there are any, it is called once before Ops, unless Refused or
+	// Closed comes instead.
 	Secured(id uint64, h Handshake)
 	// Written reports n bytes handed to the kernel, and gives back the buffer that held the last of them, if any.
 	Written(id uint64, n int, buffer []byte)
@@ -54,42 +51,40 @@ type Conn struct {
 	deadline time.Duration // of a blocked write
 	parser   *wire.Parser
 	guard    *Guard      // nil: the connection stays plain
-	web      *WebSockets // nil: it is none
+	web      *WebSockets // nil: not a WebSocket
 
 	mu      sync.Mutex
-	queue   [][]byte // nobody writes these; the last one may still grow
-	writing bool     // somebody is writing; whoever it is takes the queue before it stops
+	queue   [][]byte // not being written yet; the last one may still grow
+	writing bool     // a goroutine is writing, and will drain the queue before it stops
 	closing bool     // close once the queue is empty
-	parting bool     // end this side once the queue is empty; what is queued later is dropped
-	held    bool     // nothing may be written yet
+	parting bool     // half-close once the queue is empty; later output is dropped
+	held    bool     // output waits for the WebSocket upgrade
 	closed  bool
 	reason  wire.Reason
-	control func(*wire.Parser) // to be applied by the reader before it parses on
-	stall   time.Duration      // for the reader to wait before it reads on
-	paused  chan struct{}      // the reader waits until it is closed; nil: it reads
-	// protected says that sock is more than a socket, and can not be written without waiting.
+	control func(*wire.Parser) // applied by the reader before it parses more
+	stall   time.Duration      // delay before the next read
+	paused  chan struct{}      // if not nil, the reader waits until it is closed
+	// protected is set if sock is a TLS or WebSocket layer, which only supports blocking writes.
 	protected bool
 
-	begun []byte // read already before Serve
+	begun []byte // read before Serve and not parsed yet
 	leaf  atomic.Bool
 
-	taken      [][]byte   // the writer's
-	direct     direct     // the writer's
-	compressor compressor // the writer's
+	taken      [][]byte   // owned by the writer
+	direct     direct     // owned by the writer
+	compressor compressor // owned by the writer
 }
 
-// Protect has the connection begin as the guard says; nil leaves it plain. It is called before Serve, which settles it.
-// Until the handler is told so, the owner queues nothing but what a client may see unprotected.
+// Protect enables TLS unless g is nil. It must be called before Serve. Output that is queued before Handler.Secured is sent in the clear.
 func (c *Conn) Protect(g *Guard) { c.guard = g }
 
-// Upgrade has the connection become a WebSocket before anything else goes over it, once the guard is done. It is called before
-// Serve. What is queued meanwhile waits.
+// Upgrade makes Serve perform the WebSocket handshake, after TLS. It must be called before Serve. Output is held until then.
 func (c *Conn) Upgrade(w *WebSockets) { c.web, c.held = w, w != nil }
 
 // Web reports whether the connection is a WebSocket, or is to become one.
 func (c *Conn) Web() bool { return c.web != nil }
 
-// NewConn wraps an accepted socket. The caller calls Serve; writeDeadline bounds a write that the kernel does not take.
+// NewConn wraps a socket. The caller must call Serve. writeDeadline bounds each blocked write.
 func NewConn(id uint64, sock *net.TCPConn, handler Handler, writeDeadline time.Duration) (*Conn, error) {
 	c := &Conn{id: id, address: sock.RemoteAddr(), sock: sock, handler: handler, deadline: writeDeadline}
 	if err := c.direct.open(sock); err != nil {
@@ -99,13 +94,13 @@ func NewConn(id uint64, sock *net.TCPConn, handler Handler, writeDeadline time.D
 	return c, nil
 }
 
-// ID is the identity given to NewConn.
+// ID returns the id given to NewConn.
 func (c *Conn) ID() uint64 { return c.id }
 
-// Address is where the client is.
+// Address returns the remote address.
 func (c *Conn) Address() net.Addr { return c.address }
 
-// Control has f change the parser before any further bytes are parsed.
+// Control schedules f to modify the parser before more input is parsed.
 func (c *Conn) Control(f func(*wire.Parser)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,14 +111,14 @@ func (c *Conn) Control(f func(*wire.Parser)) {
 	c.control = f
 }
 
-// Stall has the reader wait once before it reads on, so that the peer is slowed down by its full socket.
+// Stall delays the next read by d, so that TCP backpressure slows the peer down.
 func (c *Conn) Stall(d time.Duration) {
 	c.mu.Lock()
 	c.stall = d
 	c.mu.Unlock()
 }
 
-// Pause has the reader wait before it reads on, until Resume is called or the connection is closed.
+// Pause stops reading until Resume or Close.
 func (c *Conn) Pause() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +153,7 @@ func (c *Conn) Serve() {
 			return
 		}
 	case c.web != nil:
-		if !c.become(Handshake{}) {
+		if !c.finishHandshake(Handshake{}) {
 			return
 		}
 	}
@@ -191,7 +186,7 @@ func (c *Conn) Serve() {
 	}
 }
 
-// readFailed ends the connection. A peer that has only ended its own side still gets what is queued for it.
+// readFailed closes the connection. After a half-close by the peer, queued output is still written.
 func (c *Conn) readFailed(err error) {
 	var wrong *frameError
 	switch {
@@ -206,7 +201,7 @@ func (c *Conn) readFailed(err error) {
 	}
 }
 
-// waitStalled waits as Pause and Stall said, and reports whether to read on: not while the connection is closing.
+// waitStalled applies Pause and Stall. It reports false if the connection is closing.
 func (c *Conn) waitStalled() bool {
 	c.mu.Lock()
 	paused := c.paused
@@ -225,7 +220,7 @@ func (c *Conn) waitStalled() bool {
 	return !closing
 }
 
-// parse hands over the operations in data; it reports false when the bytes are not the protocol.
+// parse passes the operations in data to the handler. It reports false after a protocol error.
 func (c *Conn) parse(data []byte, ops *[]wire.Op) bool {
 	for len(data) > 0 {
 		c.applyControl()
@@ -257,8 +252,7 @@ func (c *Conn) applyControl() {
 	}
 }
 
-// Close closes the connection once everything queued is written, at once with abort. Closed is reported with reason.
-// What a client does not take within the write deadline is dropped.
+// Close closes the connection after flushing it within the write deadline, or immediately if abort is set. Handler.Closed gets the reason.
 func (c *Conn) Close(reason wire.Reason, abort bool) {
 	c.mu.Lock()
 	if c.reason == 0 {
@@ -266,7 +260,7 @@ func (c *Conn) Close(reason wire.Reason, abort bool) {
 	}
 	waits := !abort && (c.writing || len(c.queue) > 0)
 	if waits && !c.closing && !c.closed {
-		// A failure shows at the writer, which closes as well.
+		// If this fails, so does the write, which closes the connection.
 		_ = c.sock.SetWriteDeadline(time.Now().Add(c.deadline))
 	}
 	c.closing = true
@@ -277,8 +271,8 @@ func (c *Conn) Close(reason wire.Reason, abort bool) {
 	}
 }
 
-// Part ends this side of the connection once everything queued is written. What the client sends is taken until it ends its
-// own side; nothing is written to it any more. A connection that can not end one side alone is closed.
+// Part half-closes the connection after flushing it. Input is still processed until the client closes its side. A WebSocket is closed
+// fully.
 func (c *Conn) Part(reason wire.Reason) {
 	c.mu.Lock()
 	if c.web != nil || c.held || c.closing || c.closed {
@@ -297,7 +291,7 @@ func (c *Conn) Part(reason wire.Reason) {
 	c.Flush()
 }
 
-// endWriting tells the client that nothing more comes.
+// endWriting shuts down the write side.
 func (c *Conn) endWriting() {
 	side, ok := c.sock.(interface{ CloseWrite() error })
 	if !ok || side.CloseWrite() != nil {
@@ -326,7 +320,7 @@ func (c *Conn) end(reason wire.Reason) {
 	case web:
 		go func() { _ = frames.closeFor(reason) }()
 	case protected:
-		go func() { _ = sock.Close() }() // it may wait until a last record is written
+		go func() { _ = sock.Close() }() // it may block on the TLS close_notify
 	default:
 		_ = sock.Close()
 	}

@@ -31,7 +31,7 @@ func RequestWebSocket(sock net.Conn, target *url.URL, deflate, unmasked bool) (c
 	if err != nil {
 		return nil, false, &UpgradeError{err}
 	}
-	if !holds(answer["Upgrade"], "websocket") || answer.Get("Sec-Websocket-Accept") != acceptKey(key) {
+	if !hasToken(answer["Upgrade"], "websocket") || answer.Get("Sec-Websocket-Accept") != acceptKey(key) {
 		return nil, false, &UpgradeError{errors.New("the response does not accept the request")}
 	}
 	extensions := answer.Get("Sec-Websocket-Extensions")

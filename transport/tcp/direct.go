@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// direct writes to a socket without waiting. One goroutine at a time may use it. Its fields are the argument and the
-// results of the one closure, so that a write allocates nothing.
+// direct performs non-blocking writes. It is not safe for concurrent use. Its fields carry the argument and results of one reused closure,
+// so that a write does not allocate.
 type direct struct {
 	raw     syscall.RawConn
 	buffers [][]byte
@@ -29,8 +29,8 @@ func (d *direct) open(sock *net.TCPConn) (err error) {
 	return err
 }
 
-// write hands the first VectorMax buffers to the kernel and returns how many bytes it took; EAGAIN when it takes none. A
-// deadline that has passed is that of an earlier write with waiting; the next one sets its own, and so EAGAIN asks for it.
+// write writes up to VectorMax buffers and returns the byte count, or EAGAIN. An expired deadline, left over from a blocking write, is also
+// reported as EAGAIN, because the next blocking write resets it.
 func (d *direct) write(buffers [][]byte) (int, error) {
 	d.buffers, d.written, d.err = buffers[:min(len(buffers), VectorMax)], 0, nil
 	if err := d.raw.Write(d.try); err != nil {
@@ -42,7 +42,7 @@ func (d *direct) write(buffers [][]byte) (int, error) {
 	return d.written, d.err
 }
 
-// writeFD is the body of write; it returns true always, so that the runtime does not wait for the socket.
+// writeFD is the callback of write. It always returns true, so the runtime never waits for the socket.
 func (d *direct) writeFD(fd uintptr) bool {
 	for {
 		var n int
@@ -60,7 +60,7 @@ func (d *direct) writeFD(fd uintptr) bool {
 	}
 }
 
-// directReader reads from a socket, waiting until there is something. One goroutine at a time may use it.
+// directReader reads with raw system calls. It is not safe for concurrent use.
 type directReader struct {
 	raw    syscall.RawConn
 	buffer []byte
@@ -69,7 +69,7 @@ type directReader struct {
 	try    func(fd uintptr) bool
 }
 
-// newDirectReader returns the reader of a connection that is not protected; else it returns the connection itself.
+// newDirectReader returns a directReader for a plain TCP socket, and any other connection unchanged.
 func newDirectReader(sock net.Conn) (io.Reader, error) {
 	plain, ok := sock.(*net.TCPConn)
 	if !ok {
@@ -98,7 +98,7 @@ func (d *directReader) Read(p []byte) (int, error) {
 	return d.read, err
 }
 
-// readFD is the body of Read; false has the runtime wait for the socket.
+// readFD is the callback of Read. Returning false makes the runtime wait for the socket.
 func (d *directReader) readFD(fd uintptr) bool {
 	for {
 		n, err := rawRead(fd, d.buffer)

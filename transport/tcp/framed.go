@@ -18,72 +18,71 @@ import (
 	"weir/transport/wire"
 )
 
-// The bounds of WebSockets.
+// WebSocket limits.
 const (
-	// InflatedBytesMax bounds what a compressed message is when it is not. It is read in pieces, whatever its size.
+	// InflatedBytesMax bounds the decompressed size of a message. Messages are streamed, never buffered whole.
 	InflatedBytesMax = 64 << 20
-	// compressedBytesMin is from how many bytes on compression is worth while.
+	// compressedBytesMin is the smallest payload worth compressing.
 	compressedBytesMin = 64
 	// joinedBytesMax bounds the payload that is copied behind its header, to be written by one call.
 	joinedBytesMax = 16 << 10
-	// goodbye bounds the time that the last frame takes.
-	goodbye = time.Second
+	// closeTimeout bounds the close handshake.
+	closeTimeout = time.Second
 )
 
-// framed is a socket on which bytes travel in the frames of a WebSocket. One goroutine may read while others write; where
-// messages begin and end means nothing to either side.
+// framed is a byte stream over WebSocket frames; message boundaries have no meaning. One goroutine may read while others write.
 type framed struct {
 	net.Conn
 	in         *bufio.Reader
 	compresses bool
-	masked     bool // clients have to mask what they send
-	masks      bool // this side is the client and masks what it sends
+	masked     bool // incoming frames must be masked
+	masks      bool // outgoing frames are masked
 	// s2 compresses whole frames on a leaf connection; nil otherwise.
 	s2 atomic.Pointer[compressor]
 
-	// The reader's: the frame that is being read.
+	// State of the frame being read, owned by the reader.
 	header     ws.Header
 	left       int64
-	offset     int  // of what comes next, in the payload
-	compressed bool // the message is
+	offset     int  // position in the payload
+	compressed bool // the current message is compressed
 	inflater   *wsflate.Reader
 	inflated   int64 // bytes of the message so far
 
-	mu      sync.Mutex // guards what follows, and writing
+	mu      sync.Mutex // guards writing and the following fields
 	joined  []byte
 	deflate bytes.Buffer
-	ended   bool // the last frame was sent, or there can be none
+	ended   bool // a close frame was sent or a write failed
 
 	pings pings
 }
 
 func newFramed(sock net.Conn, compresses, masked bool) *framed {
-	// Before the first frame is as after the last one of a message.
+	// Start as if a message had just ended.
 	return &framed{Conn: sock, in: bufio.NewReaderSize(sock, ReadBufferMin), compresses: compresses, masked: masked, header: ws.Header{Fin: true}}
 }
 
-// frameError is what a client did wrong, and the status that tells it so.
+// frameError is a WebSocket protocol error with its close status.
 type frameError struct {
 	status ws.StatusCode
 	err    error
 }
 
-// Error returns what.
+// Error implements error.
 func (e *frameError) Error() string { return "websocket: " + e.err.Error() }
 
-// Unwrap returns what as an error.
+// Unwrap returns the cause.
 func (e *frameError) Unwrap() error { return e.err }
 
 var errInflated = errors.New("a message is too long")
 
-// Read returns what is next in messages of the client. io.EOF is the end that the client announced.
+// Read returns payload bytes, and io.EOF after a close frame.
 func (f *framed) Read(p []byte) (int, error) {
 	for {
 		n, err := f.readMessage(p)
 		switch {
 		case n > 0:
 			return n, nil
-		case err == io.EOF: // only of the message
+		case err == io.EOF: // end of the message, not of the stream
 			if err := f.nextFrame(); err != nil {
 				return 0, f.failed(err)
 			}
@@ -97,16 +96,16 @@ func (f *framed) Read(p []byte) (int, error) {
 	}
 }
 
-// failed tells the client what it did wrong.
+// failed sends a close frame if err is a protocol error, and returns err.
 func (f *framed) failed(err error) error {
 	var wrong *frameError
 	if errors.As(err, &wrong) {
-		f.sayGoodbye(wrong.status, wrong.err.Error())
+		f.sendClose(wrong.status, wrong.err.Error())
 	}
 	return err
 }
 
-// readMessage reads from the present message; io.EOF is its end.
+// readMessage reads from the current message and returns io.EOF at its end.
 func (f *framed) readMessage(p []byte) (int, error) {
 	if !f.compressed {
 		return f.readFrames(p)
@@ -116,14 +115,14 @@ func (f *framed) readMessage(p []byte) (int, error) {
 		return 0, &frameError{ws.StatusMessageTooBig, errInflated}
 	}
 	var corrupt flate.CorruptInputError
-	cut := err == io.ErrUnexpectedEOF && f.header.Fin && f.left == 0 // the message is over, and not the connection
+	cut := err == io.ErrUnexpectedEOF && f.header.Fin && f.left == 0 // truncated deflate data in a complete message
 	switch {
 	case n > 0:
-		return n, nil // an error comes again
+		return n, nil // the next call repeats any error
 	case errors.As(err, &corrupt) || cut:
 		return 0, &frameError{ws.StatusInvalidFramePayloadData, err}
 	case err == io.EOF:
-		// What follows its last block in the message means nothing.
+		// Ignore data after the final deflate block.
 		f.compressed = false
 		if _, err := io.Copy(io.Discard, frameReader{f}); err != nil {
 			return 0, err
@@ -140,29 +139,29 @@ func (f *framed) beginInflating() {
 	f.inflater.Reset(frameReader{f})
 }
 
-// resettable is a decompressor in the form that its user knows.
+// resettable adapts a flate reader to the Reset method that wsflate expects.
 type resettable struct{ io.ReadCloser }
 
-// Reset begins anew with another source.
+// Reset switches to a new source.
 func (r *resettable) Reset(src io.Reader) {
-	// It has no dictionary, without which it can not fail.
+	// It cannot fail without a dictionary.
 	_ = r.ReadCloser.(flate.Resetter).Reset(src, nil)
 }
 
-// frameReader reads the payloads of the present message.
+// frameReader reads the raw payload of the current message.
 type frameReader struct{ f *framed }
 
 // Read implements io.Reader.
 func (r frameReader) Read(p []byte) (int, error) { return r.f.readFrames(p) }
 
-// readFrames reads from the payloads of the present message; io.EOF is its end.
+// readFrames reads the raw payload of the current message and returns io.EOF at its end.
 func (f *framed) readFrames(p []byte) (int, error) {
 	for f.left == 0 {
 		if f.header.Fin {
 			return 0, io.EOF
 		}
 		if err := f.nextFrame(); err != nil {
-			return 0, unfinished(err)
+			return 0, unexpectedEOF(err)
 		}
 	}
 	n, err := f.in.Read(p[:min(int64(len(p)), f.left)])
@@ -174,19 +173,18 @@ func (f *framed) readFrames(p []byte) (int, error) {
 	if n > 0 {
 		err = nil
 	}
-	return n, unfinished(err)
+	return n, unexpectedEOF(err)
 }
 
-// unfinished tells the end of the connection from that of a message.
-func unfinished(err error) error {
+// unexpectedEOF converts io.EOF, so that a closed connection is not mistaken for the end of a message.
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-// nextFrame reads up to the payload of the next frame with data, and answers what comes before it. io.EOF is the end that the
-// client announced.
+// nextFrame advances to the payload of the next data frame, handling control frames on the way. It returns io.EOF after a close frame.
 func (f *framed) nextFrame() error {
 	for {
 		h, err := ws.ReadHeader(f.in)
@@ -212,7 +210,7 @@ func (f *framed) nextFrame() error {
 	}
 }
 
-// check reports what is wrong with a header at this point.
+// check validates a frame header against the current state.
 func (f *framed) check(h ws.Header) error {
 	var state ws.State
 	if f.masked {
@@ -227,11 +225,11 @@ func (f *framed) check(h ws.Header) error {
 	return ws.CheckHeader(h, state)
 }
 
-// control takes a frame that is not data. Its length has been checked.
+// control handles a control frame, whose length has been checked.
 func (f *framed) control(h ws.Header) error {
 	payload := make([]byte, h.Length)
 	if _, err := io.ReadFull(f.in, payload); err != nil {
-		return unfinished(err)
+		return unexpectedEOF(err)
 	}
 	if h.Masked {
 		ws.Cipher(payload, h.Mask, 0)
@@ -242,23 +240,23 @@ func (f *framed) control(h ws.Header) error {
 			go f.answerPings()
 		}
 	case ws.OpClose:
-		return f.leave(payload)
+		return f.handleClose(payload)
 	}
 	return nil // a pong
 }
 
-// leave answers the last frame of a client.
-func (f *framed) leave(payload []byte) error {
+// handleClose answers a close frame.
+func (f *framed) handleClose(payload []byte) error {
 	switch code, reason := ws.ParseCloseFrameData(payload); {
 	case len(payload) == 0:
-		f.sayGoodbye(0, "")
+		f.sendClose(0, "")
 	case len(payload) == 1:
 		return &frameError{ws.StatusProtocolError, errors.New("close frame of one byte")}
 	default:
 		if err := ws.CheckCloseFrameData(code, reason); err != nil {
 			return &frameError{ws.StatusProtocolError, err}
 		}
-		f.sayGoodbye(code, reason)
+		f.sendClose(code, reason)
 	}
 	return io.EOF
 }
@@ -294,7 +292,7 @@ var deflaters = sync.Pool{New: func() any {
 	return w
 }}
 
-// syncTailBytes is the length of what each flush ends with, and compressed messages do not.
+// syncTailBytes is the length of the deflate sync marker, which permessage-deflate omits.
 const syncTailBytes = 4
 
 // compress leaves p compressed in f.deflate.
@@ -313,7 +311,7 @@ func (f *framed) compress(p []byte) error {
 	return nil
 }
 
-// writeFrame writes a frame; f.mu is held. After a failure nobody knows where the next one would begin.
+// writeFrame writes one frame; f.mu is held. A failure may leave a partial frame, so it ends all writing.
 func (f *framed) writeFrame(h ws.Header, payload []byte) error {
 	h.Length = int64(len(payload))
 	if h.Masked = f.masks; h.Masked {
@@ -343,10 +341,10 @@ func (f *framed) writeFrame(h ws.Header, payload []byte) error {
 	return err
 }
 
-// sayGoodbye sends the last frame, once; a status of 0 says nothing more.
-func (f *framed) sayGoodbye(status ws.StatusCode, text string) {
+// sendClose sends the close frame, once. Status 0 sends an empty one.
+func (f *framed) sendClose(status ws.StatusCode, text string) {
 	// If the deadline can not be set the socket is closed, and the write fails.
-	_ = f.Conn.SetWriteDeadline(time.Now().Add(goodbye))
+	_ = f.Conn.SetWriteDeadline(time.Now().Add(closeTimeout))
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.writePongs()
@@ -362,28 +360,28 @@ func (f *framed) sayGoodbye(status ws.StatusCode, text string) {
 	f.ended = true
 }
 
-// closeFor ends the connection and tells the client why.
+// closeFor closes the connection with the status for reason.
 func (f *framed) closeFor(reason wire.Reason) error {
-	f.sayGoodbye(statusOf(reason), reason.String())
+	f.sendClose(statusOf(reason), reason.String())
 	f.linger()
 	return f.Conn.Close()
 }
 
-// lingerBytesMax bounds what is read from a client that is on its way out.
+// lingerBytesMax bounds the input that linger discards.
 const lingerBytesMax = 1 << 20
 
-// linger waits until the client has closed its side too, but not long: a socket that is closed while the client still writes
-// makes the client lose what it was told last.
+// linger briefly waits for the peer to close its side. Closing a socket with unread input resets it, and the peer would lose the last
+// frames.
 func (f *framed) linger() {
 	half, can := f.Conn.(interface{ CloseWrite() error })
-	if !can || half.CloseWrite() != nil || f.Conn.SetReadDeadline(time.Now().Add(goodbye)) != nil {
+	if !can || half.CloseWrite() != nil || f.Conn.SetReadDeadline(time.Now().Add(closeTimeout)) != nil {
 		return
 	}
-	// Whatever comes, and however it ends, nobody is interested any more.
+	// Neither the data nor the error matters any more.
 	_, _ = io.Copy(io.Discard, io.LimitReader(f.Conn, lingerBytesMax))
 }
 
-// statusOf is the status by which clients are told why they are closed.
+// statusOf returns the close status for a reason.
 func statusOf(reason wire.Reason) ws.StatusCode {
 	switch reason {
 	case wire.ClientClosed:

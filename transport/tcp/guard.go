@@ -12,45 +12,44 @@ import (
 	"weir/transport/wire"
 )
 
-// Guard is how connections of clients become protected. It is shared by all that begin while it counts.
+// Guard holds the TLS settings and the handshake rate limit of a listener. Its connections share it.
 type Guard struct {
-	// Config is the server's side of the handshake.
+	// Config is the server's TLS configuration.
 	Config *tls.Config
 	// Timeout bounds the handshake, and with Optional how long a client may take to begin one.
 	Timeout time.Duration
-	// First says that clients begin with the handshake, before the server has said anything. With Fallback, one that sends
-	// nothing for that long is spoken to.
+	// First expects the TLS handshake before INFO. With a Fallback, a client that stays silent for that long gets INFO first.
 	First    bool
 	Fallback time.Duration
-	// Optional leaves it to clients whether to begin a handshake. First without Fallback does not.
+	// Optional also accepts plain connections, except with First and no Fallback.
 	Optional bool
-	// PerSecond bounds the handshakes that begin within a second; 0 does not.
+	// PerSecond bounds the handshakes per second; 0 means no limit.
 	PerSecond int64
 
 	mu     sync.Mutex
-	second time.Time // when the present second began
-	begun  int64     // in it
+	second time.Time // start of the current rate window
+	begun  int64     // handshakes in that window
 }
 
-// Handshake is how it was settled whether a connection is protected.
+// Handshake is the outcome of the TLS and WebSocket handshakes.
 type Handshake struct {
-	// State describes the protection; nil: the connection is plain, or has ended because of Err.
+	// State is nil for a plain or failed connection.
 	State *tls.ConnectionState
-	// First says that the client began, before the server had said anything.
+	// First is set if TLS preceded INFO.
 	First bool
-	// Web is what the cookies of a WebSocket say of the client.
+	// Web holds the credentials from WebSocket cookies.
 	Web Credentials
-	// Err is why the handshake, or the request for a WebSocket, failed.
+	// Err is set if a handshake failed.
 	Err error
 }
 
 // recordHandshake is the first byte of a TLS handshake. No operation of a client begins with it.
 const recordHandshake = 0x16
 
-// peekBytes is how much is read to see what a client begins with.
+// peekBytes is how much is read to detect a TLS handshake.
 const peekBytes = 8
 
-// Waits reports whether the server says nothing before a client has shown what it begins with.
+// Waits reports whether INFO is held back for the TLS handshake.
 func (g *Guard) Waits() bool { return g != nil && g.First }
 
 // admit reports whether one more handshake may begin.
@@ -67,8 +66,8 @@ func (g *Guard) admit(now time.Time) bool {
 	return g.begun <= g.PerSecond
 }
 
-// secure settles whether the connection is protected and tells the handler. It reports whether the connection goes on, and
-// returns what a plain client has sent already.
+// secure negotiates TLS and notifies the handler. It returns the bytes already read from a plain client, and false if the connection has
+// ended.
 func (c *Conn) secure(g *Guard) (begun []byte, goesOn bool) {
 	var err error
 	first := g.First
@@ -95,10 +94,10 @@ func (c *Conn) secure(g *Guard) (begun []byte, goesOn bool) {
 		c.handler.Refused(c.id, wire.FailureThrottled)
 		return nil, false
 	}
-	return nil, c.shakeHands(g, begun, first)
+	return nil, c.handshakeTLS(g, begun, first)
 }
 
-// peek reads the first bytes of the client; none when there are none in time.
+// peek reads the client's first bytes. It returns none after the timeout.
 func (c *Conn) peek(wait time.Duration) ([]byte, error) {
 	if err := c.sock.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return nil, err
@@ -111,11 +110,11 @@ func (c *Conn) peek(wait time.Duration) ([]byte, error) {
 	return begun[:n], c.sock.SetReadDeadline(time.Time{})
 }
 
-// shakeHands makes the handshake, of which the client has sent the beginning already.
-func (c *Conn) shakeHands(g *Guard, begun []byte, first bool) bool {
+// handshakeTLS performs the TLS handshake, of which begun has already been read.
+func (c *Conn) handshakeTLS(g *Guard, begun []byte, first bool) bool {
 	inner := c.sock
 	if len(begun) > 0 {
-		inner = &resumed{Conn: inner, begun: begun}
+		inner = &prefixedConn{Conn: inner, begun: begun}
 	}
 	sock := tls.Server(inner, g.Config)
 	limit, cancel := context.WithTimeout(context.Background(), g.Timeout)
@@ -126,7 +125,7 @@ func (c *Conn) shakeHands(g *Guard, begun []byte, first bool) bool {
 		return false
 	}
 	c.mu.Lock()
-	// What is queued was meant for a plain connection. The client has seen INFO, which is all that there may have been.
+	// Output queued now was meant for the plain connection. A well-behaved client has already read INFO, so there is none.
 	unsent := c.closing || c.writing || len(c.queue) > 0
 	if c.closed || unsent && !c.held {
 		c.mu.Unlock()
@@ -136,17 +135,17 @@ func (c *Conn) shakeHands(g *Guard, begun []byte, first bool) bool {
 	c.sock, c.protected = sock, true
 	c.mu.Unlock()
 	state := sock.ConnectionState()
-	return c.become(Handshake{State: &state, First: first})
+	return c.finishHandshake(Handshake{State: &state, First: first})
 }
 
-// resumed is a socket of which the first bytes have been read already.
-type resumed struct {
+// prefixedConn replays bytes that were peeked from a socket.
+type prefixedConn struct {
 	net.Conn
 	begun []byte
 }
 
 // Read implements net.Conn.
-func (r *resumed) Read(p []byte) (int, error) {
+func (r *prefixedConn) Read(p []byte) (int, error) {
 	if len(r.begun) == 0 {
 		return r.Conn.Read(p)
 	}

@@ -11,14 +11,14 @@ import (
 // pausing pauses its connection with each operation, and tells whether it had been resumed before that.
 type pausing struct {
 	*recorder
-	conn    *Conn
-	resumed atomic.Bool
-	got     chan bool
+	conn         *Conn
+	prefixedConn atomic.Bool
+	got          chan bool
 }
 
 func (p *pausing) Ops(uint64, []wire.Op) {
 	p.conn.Pause()
-	p.got <- p.resumed.Load()
+	p.got <- p.prefixedConn.Load()
 }
 
 // TestPausedConnectionIsReadOnceItIsResumed sends something to a paused connection, resumes it, and closes it while it is paused again.
@@ -39,7 +39,7 @@ func TestPausedConnectionIsReadOnceItIsResumed(t *testing.T) {
 	ping()
 	<-p.got
 	ping()
-	p.resumed.Store(true)
+	p.prefixedConn.Store(true)
 	c.Resume()
 	if !<-p.got {
 		t.Error("a paused connection was read")

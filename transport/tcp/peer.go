@@ -22,65 +22,65 @@ const (
 	// and larger than PeerReadKeptBytes.
 	PeerReadBytes     = 256 << 10
 	PeerReadKeptBytes = 4 << 20
-	// PeerQueueBytesMax is how much may wait to be written to a server that has taken nothing for PeerStandstillMax, before the
-	// session ends because it does not keep up. Above half of it datagrams are dropped. One that reads on may have up to
-	// PeerQueueReadMax, as single messages are large.
+	// A session ends if more than PeerQueueBytesMax is queued and the other server has read nothing for PeerStandstillMax. Above half of
+	// that, datagram frames are dropped. A server that keeps reading may have up to PeerQueueReadMax queued, because single messages can be
+	// large.
 	PeerQueueBytesMax = 128 << 20
 	PeerQueueReadMax  = 4 * PeerQueueBytesMax
 	PeerStandstillMax = time.Second
 )
 
-// The times after which the kernel asks the other side of an idle connection whether it is still there.
+// TCP keep-alive settings.
 const (
 	keepAliveIdle     = 5 * time.Second
 	keepAliveInterval = time.Second
 	keepAliveCount    = 5
 )
 
-// ErrPeerSlow ends a session whose other side does not take what is sent to it.
+// ErrPeerSlow ends a session whose other side does not read fast enough.
 var ErrPeerSlow = errors.New("the other server does not keep up with what is sent to it")
 
-// ErrPeerSilent ends a session whose other side says nothing any more, though it is to show signs of life.
+// ErrPeerSilent ends a session whose heartbeats have stopped.
 var ErrPeerSilent = errors.New("the other server has said nothing")
 
-// PeerOptions is how connections between servers are made.
+// PeerOptions configures a connection between servers.
 type PeerOptions struct {
-	// TLS, when it is not nil, protects the connection.
+	// TLS is nil for a plain connection.
 	TLS *tls.Config
-	// Timeout bounds the making of a connection, and then the handshake.
+	// Timeout bounds dialing and, separately, the handshake.
 	Timeout time.Duration
-	// WriteDeadline bounds a write that the kernel does not take.
+	// WriteDeadline bounds a blocked write.
 	WriteDeadline time.Duration
-	// Silence is how long nothing may come in a session before it ends, or up to an eighth more; 0 does not bound it.
+	// Silence is the read timeout of a session, which may be exceeded by an eighth; 0 means none.
 	Silence time.Duration
-	// Release takes buffers back that were queued and have been written. It must not block.
+	// Release takes back written buffers. It must not block.
 	Release func(buffer []byte)
 }
 
-// PeerConn is a connection with another server: first greetings go over it, one after the other, then frames.
+// PeerConn is a connection to another server. It carries the greetings of the handshake, then frames.
 //
-// Greet and Greeted belong to whoever makes the handshake. Start begins the session; from then on Queue, Flush and Close
-// may be called by anybody, and one goroutine calls Run.
+// One goroutine performs the handshake with Greet and Greeted. After Start, Queue, Flush and Close are safe for concurrent use, and one
+// goroutine calls Run.
 type PeerConn struct {
 	sock    net.Conn // the TLS connection, if there is one
-	base    net.Conn // the socket; to close the TLS connection could wait for the other side
+	base    net.Conn // the socket itself; closing the TLS layer could block
 	options PeerOptions
 
 	mu      sync.Mutex
 	queue   [][]byte
 	queued  int       // bytes that are not written yet
-	movedAt time.Time // when some of them were written last, while there are many
-	writing bool      // somebody is writing; whoever it is takes the queue before it stops
+	movedAt time.Time // time of the last progress while the queue is long
+	writing bool      // a goroutine is writing, and will drain the queue before it stops
 	closing bool      // close once the queue is empty
 	closed  bool
 	err     error // why it is closed
 
-	taken  [][]byte // the writer's
-	joined []byte   // the writer's
-	direct direct   // the writer's; closed with TLS
+	taken  [][]byte // owned by the writer
+	joined []byte   // owned by the writer
+	direct direct   // owned by the writer; unused with TLS
 
 	raw       syscall.RawConn // of base
-	awaitedAt time.Time       // the reader's: when it last set the time until which something has to come
+	awaitedAt time.Time       // owned by the reader: when it last extended the read deadline
 
 	framesIn, framesOut, bytesIn, bytesOut, lastNanos atomic.Int64 // as in PeerTraffic
 }
@@ -117,7 +117,7 @@ func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount}
 }
 
-// newPeer owns the socket. The handshake has Timeout from here on.
+// newPeer takes ownership of the socket and starts the handshake timeout.
 func newPeer(sock net.Conn, o PeerOptions) (*PeerConn, error) {
 	p := &PeerConn{sock: sock, base: sock, options: o}
 	err := sock.SetDeadline(time.Now().Add(o.Timeout))
@@ -132,7 +132,7 @@ func newPeer(sock net.Conn, o PeerOptions) (*PeerConn, error) {
 	return p, nil
 }
 
-// protect makes the TLS handshake.
+// protect performs the TLS handshake.
 func (p *PeerConn) protect(sock *tls.Conn) error {
 	p.sock = sock
 	if err := sock.Handshake(); err != nil {
@@ -142,7 +142,7 @@ func (p *PeerConn) protect(sock *tls.Conn) error {
 	return nil
 }
 
-// Address is where the other side is.
+// Address returns the remote address.
 func (p *PeerConn) Address() net.Addr { return p.sock.RemoteAddr() }
 
 // Greet sends a greeting.
@@ -155,7 +155,7 @@ func (p *PeerConn) Greet(g *peerwire.Greeting) error {
 	return err
 }
 
-// Greeted waits for a greeting. It reads nothing beyond it.
+// Greeted reads exactly one greeting.
 func (p *PeerConn) Greeted() (*peerwire.Greeting, error) {
 	var head [peerwire.GreetingHeadBytes]byte
 	if _, err := io.ReadFull(p.sock, head[:]); err != nil {
@@ -172,7 +172,7 @@ func (p *PeerConn) Greeted() (*peerwire.Greeting, error) {
 	return peerwire.ParseGreeting(data)
 }
 
-// Start begins the session: what is queued goes behind the last greeting, which is nil when the other side sent it.
+// Start ends the handshake. The final greeting, unless nil, is sent before any frame.
 func (p *PeerConn) Start(last *peerwire.Greeting) error {
 	if err := p.sock.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -188,8 +188,7 @@ func (p *PeerConn) Start(last *peerwire.Greeting) error {
 	return err
 }
 
-// Run hands over whole frames as they come, many at a time, valid until take returns. It returns when the connection has
-// ended, and says why.
+// Run passes batches of complete frames to take, valid until it returns. Run returns the error that ended the connection.
 func (p *PeerConn) Run(take func(frames []byte)) error {
 	buffer, have := make([]byte, PeerReadBytes), 0
 	reader, err := newDirectReader(p.sock)
@@ -233,8 +232,8 @@ func (p *PeerConn) Run(take func(frames []byte)) error {
 	}
 }
 
-// awaitMore sets the time until which something has to come. It is set anew when a sixteenth of it has passed only, which
-// is added to it: to set it with every read would cost more than the look at the clock.
+// awaitMore extends the read deadline. Doing so on every read would be costly, so it happens only after a sixteenth of the timeout, and the
+// deadline is longer to compensate.
 func (p *PeerConn) awaitMore() error {
 	if p.options.Silence == 0 {
 		return nil
@@ -247,8 +246,7 @@ func (p *PeerConn) awaitMore() error {
 	return p.sock.SetReadDeadline(now.Add(p.options.Silence + slack))
 }
 
-// readLate reads once more after the time has passed. If this process was paused, or got no processor, both what the other side
-// has sent and the end of the time came meanwhile: then it is not the other side that was silent.
+// readLate tries one more read after a timeout. If this process was paused or starved, data may have arrived in time.
 func (p *PeerConn) readLate(reader io.Reader, buffer []byte) (int, error) {
 	p.awaitedAt = time.Time{}
 	if err := p.sock.SetReadDeadline(time.Now().Add(p.options.Silence / 16)); err != nil {
@@ -257,8 +255,7 @@ func (p *PeerConn) readLate(reader io.Reader, buffer []byte) (int, error) {
 	return reader.Read(buffer)
 }
 
-// wholeFrames returns how many bytes of data are whole, undamaged frames, and how many frames. An error is about what
-// follows them.
+// wholeFrames returns the size and number of the complete, valid frames at the start of data. An error refers to the frame after them.
 func wholeFrames(data []byte) (whole, frames int, err error) {
 	for len(data)-whole >= peerwire.HeadBytes {
 		n, err := peerwire.Length(data[whole:])
@@ -277,8 +274,8 @@ func wholeFrames(data []byte) (whole, frames int, err error) {
 	return whole, frames, nil
 }
 
-// Ended reports whether the other side has ended the connection although Run, which reads what came before, has not
-// returned yet. It asks the kernel only if nothing has come for some time.
+// Ended reports whether the other side has closed the connection, even if Run is still reading earlier data. It asks the kernel only after
+// a period of silence.
 func (p *PeerConn) Ended(silence time.Duration) (ended bool) {
 	if p.raw == nil || time.Now().UnixNano()-p.lastNanos.Load() < int64(silence) {
 		return false
@@ -287,7 +284,7 @@ func (p *PeerConn) Ended(silence time.Duration) (ended bool) {
 	return err != nil || ended
 }
 
-// Close ends the connection at once; the first reason counts.
+// Close closes the connection immediately. The first reason is kept.
 func (p *PeerConn) Close(reason error) {
 	p.mu.Lock()
 	if p.closed {
@@ -305,7 +302,7 @@ func (p *PeerConn) Finish(reason error) {
 	p.mu.Lock()
 	idle := !p.writing && len(p.queue) == 0
 	if !idle && !p.closing {
-		// A failure shows at the writer, which closes as well.
+		// If this fails, so does the write, which closes the connection.
 		_ = p.sock.SetWriteDeadline(time.Now().Add(p.options.WriteDeadline))
 	}
 	p.closing = true
@@ -320,16 +317,16 @@ func (p *PeerConn) Finish(reason error) {
 	p.Flush()
 }
 
-// Err is why the connection has ended.
+// Err returns the reason why the connection ended.
 func (p *PeerConn) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
 }
 
-// PeerTraffic is what has gone over a connection with another server.
+// PeerTraffic holds the counters of a connection between servers.
 type PeerTraffic struct {
-	// FramesIn, FramesOut, BytesIn and BytesOut count what came and what was queued.
+	// FramesIn and BytesIn count received frames, FramesOut and BytesOut queued ones.
 	FramesIn, FramesOut, BytesIn, BytesOut int64
 	// Pending is how many bytes wait to be written.
 	Pending int
@@ -337,7 +334,7 @@ type PeerTraffic struct {
 	LastNanos int64
 }
 
-// Traffic is what has gone over the connection so far.
+// Traffic returns the current counters.
 func (p *PeerConn) Traffic() PeerTraffic {
 	p.mu.Lock()
 	pending := p.queued

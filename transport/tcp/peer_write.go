@@ -8,8 +8,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Queue adds whole frames to what is to be written, and owns them. It never blocks. When too much waits already the
-// session ends, and nothing more is sent in it; a part of the queue that is half full is kept free of datagrams.
+// Queue takes ownership of complete frames and queues them without blocking. It drops datagrams if the queue is half full, and ends the
+// session if it is full.
 func (p *PeerConn) Queue(frames []byte) {
 	p.mu.Lock()
 	if p.closed || p.closing {
@@ -37,7 +37,7 @@ func (p *PeerConn) Queue(frames []byte) {
 	p.bytesOut.Add(int64(len(frames)))
 }
 
-// withoutDatagrams takes the frames out that may be lost, in place.
+// withoutDatagrams removes, in place, the frames that may be lost.
 func withoutDatagrams(frames []byte) []byte {
 	kept := frames[:0]
 	for len(frames) > 0 {
@@ -53,7 +53,7 @@ func withoutDatagrams(frames []byte) []byte {
 	return kept
 }
 
-// count counts frames of this server.
+// count counts outgoing frames.
 func count(frames []byte) (n int) {
 	for len(frames) > 0 {
 		_, rest, err := peerwire.Split(frames)
@@ -65,8 +65,7 @@ func count(frames []byte) (n int) {
 	return n
 }
 
-// Flush writes what is queued as far as the kernel takes it without waiting, and leaves the rest to a goroutine of the
-// connection. Any goroutine may call it; if another is writing, that one takes the queue along.
+// Flush writes as much as possible without blocking and leaves the rest to a new goroutine. It is safe for concurrent use.
 func (p *PeerConn) Flush() {
 	p.mu.Lock()
 	if p.writing || p.closed || len(p.queue) == 0 {
@@ -100,7 +99,7 @@ func (p *PeerConn) Flush() {
 	go p.writeBlocked(nil)
 }
 
-// take gives the writer what is queued. When that is nothing it returns nil and the writer's turn is over.
+// take returns the queued buffers. If there are none, it returns nil and the caller stops being the writer.
 func (p *PeerConn) take() [][]byte {
 	p.mu.Lock()
 	clear(p.taken)
@@ -137,7 +136,7 @@ func (p *PeerConn) advance(buffers [][]byte, n int) [][]byte {
 	return buffers
 }
 
-// writeBlocked writes with waiting until nothing is queued, beginning with what the writer has taken already.
+// writeBlocked writes taken, and then the queue, with blocking writes.
 func (p *PeerConn) writeBlocked(taken [][]byte) {
 	for {
 		for len(taken) > 0 {
@@ -154,8 +153,8 @@ func (p *PeerConn) writeBlocked(taken [][]byte) {
 	}
 }
 
-// writeChunk writes a piece of the first buffers, in one call, so that TLS makes large records. Once the connection is
-// closing the deadline stays where it is.
+// writeChunk writes the start of the buffers in one call, so that TLS records are large. It does not extend the deadline of a closing
+// connection.
 func (p *PeerConn) writeChunk(buffers [][]byte) (int, error) {
 	p.mu.Lock()
 	if !p.closing {

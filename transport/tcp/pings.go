@@ -6,18 +6,18 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// pingsMax bounds the pings of a client that wait for their answer; of more the oldest are never answered (RFC 6455, 5.5.3).
+// pingsMax bounds unanswered pings. Beyond it the oldest are dropped, as RFC 6455, 5.5.3 allows.
 const pingsMax = 16
 
-// pings are what a client sent to be answered. The reader does not answer them itself: a client that writes and does not read
-// would keep it from reading, and so itself from writing and from ever reading again.
+// pings queues WebSocket pings for another goroutine to answer. If the reader wrote the pongs, it could deadlock with a client that is
+// blocked in a write.
 type pings struct {
 	mu        sync.Mutex
 	waiting   [][]byte
-	answering bool // somebody is about to answer what waits
+	answering bool // a goroutine is draining the queue
 }
 
-// add takes a ping and reports whether somebody has to begin to answer.
+// add queues a ping and reports whether the caller must start a goroutine to answer it.
 func (p *pings) add(payload []byte) (begin bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -30,7 +30,7 @@ func (p *pings) add(payload []byte) (begin bool) {
 	return begin
 }
 
-// next takes the oldest; false says that there is none, and that whoever answers has ended.
+// next returns the oldest ping. If there is none, it reports false and the answering goroutine must exit.
 func (p *pings) next() ([]byte, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,14 +43,14 @@ func (p *pings) next() ([]byte, bool) {
 	return payload, true
 }
 
-// answerPings answers what waits, once nobody else writes.
+// answerPings takes the write lock and answers the queued pings.
 func (f *framed) answerPings() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.writePongs()
 }
 
-// writePongs answers what waits; f.mu is held. After the last frame nothing is answered.
+// writePongs answers the queued pings, unless the close frame has been sent; f.mu is held.
 func (f *framed) writePongs() {
 	for {
 		payload, ok := f.pings.next()
@@ -58,7 +58,7 @@ func (f *framed) writePongs() {
 			return
 		}
 		if !f.ended {
-			// A failure shows at the next write, and at the reader.
+			// The next write and the reader will see any failure.
 			_ = f.writeFrame(ws.Header{Fin: true, OpCode: ws.OpPong}, payload)
 		}
 	}

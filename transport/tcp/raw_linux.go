@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A call on a socket that does not block returns at once, so the runtime is not told of it: after a pause it would wake
-// its monitor first, which costs more than the call and takes a processor from who is to work next.
+// Calls on non-blocking sockets return immediately, so they bypass the scheduler. After an idle period it would first wake sysmon, which
+// costs more than the call.
 
 func rawRead(fd uintptr, p []byte) (int, error) {
 	return rawResult(syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p))))
@@ -18,7 +18,7 @@ func rawWrite(fd uintptr, p []byte) (int, error) {
 	return rawResult(syscall.RawSyscall(syscall.SYS_WRITE, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p))))
 }
 
-// rawWritev writes buffers, of which there are no more than vector, its memory, has room for.
+// rawWritev writes buffers with one system call. vector is scratch space with room for all of them.
 func rawWritev(fd uintptr, vector []syscall.Iovec, buffers [][]byte) (int, error) {
 	for i, b := range buffers {
 		vector[i].Base = unsafe.SliceData(b)
@@ -36,8 +36,7 @@ func rawResult(n, _ uintptr, errno syscall.Errno) (int, error) {
 	return int(n), nil
 }
 
-// hungUp reports whether the other side of a socket has ended it, as far as the kernel knows. What it sent before may not be
-// read yet.
+// hungUp reports whether the kernel has seen the peer close the socket. Unread data may remain.
 func hungUp(fd uintptr) bool {
 	look := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 	n, err := unix.Poll(look[:], 0)

@@ -12,12 +12,12 @@ func rawRead(fd uintptr, p []byte) (int, error) { return unix.Read(int(fd), p) }
 
 func rawWrite(fd uintptr, p []byte) (int, error) { return unix.Write(int(fd), p) }
 
-// rawWritev writes buffers one after the other, as not every system is known to have a call for all of them.
+// rawWritev writes the buffers one by one, because writev is not available everywhere.
 func rawWritev(fd uintptr, _ []syscall.Iovec, buffers [][]byte) (written int, err error) {
 	for _, b := range buffers {
 		n, err := unix.Write(int(fd), b)
 		if err != nil && written > 0 {
-			return written, nil // the next call meets the error again
+			return written, nil // the next call repeats the error
 		}
 		if err != nil {
 			return 0, err
@@ -29,5 +29,5 @@ func rawWritev(fd uintptr, _ []syscall.Iovec, buffers [][]byte) (written int, er
 	return written, nil
 }
 
-// hungUp is not known here; the reader finds out.
+// hungUp cannot be determined on this system; the reader notices instead.
 func hungUp(uintptr) bool { return false }

@@ -18,39 +18,39 @@ import (
 	"weir/transport/wire"
 )
 
-// RequestBytesMax bounds the request by which a client asks for a WebSocket.
+// RequestBytesMax bounds an HTTP header during a handshake.
 const RequestBytesMax = 32 << 10
 
 // LeafPath ends the URL path of a leaf node's WebSocket request.
 const LeafPath = "/leafnode"
 
-// WebSockets is how the connections of a listener become WebSockets. It does not change.
+// WebSockets configures the HTTP upgrade of a listener. It is immutable.
 type WebSockets struct {
 	// Timeout bounds the request and its answer.
 	Timeout time.Duration
-	// SameOrigin refuses browsers whose page comes from another host. Origins, when there are any, are the only ones from
-	// which a page may come. Clients that are no browsers name no origin, and are not concerned.
+	// SameOrigin requires the Origin header to match the host. Origins, unless empty, lists the allowed ones. Requests without an Origin,
+	// which do not come from browsers, always pass.
 	SameOrigin bool
 	Origins    []Origin
 	// Compression lets clients ask for compressed messages.
 	Compression bool
 	// LeafNodes lets leaf nodes connect, at any path that ends in LeafPath.
 	LeafNodes bool
-	// Headers are sent with the answer, in the order of their names.
+	// Headers are added to the response, sorted by name.
 	Headers []Header
 	// Cookies are the names of the cookies from which credentials are taken.
 	Cookies Credentials
 }
 
-// Header is a header of the answer to a request.
+// Header is an HTTP response header.
 type Header struct{ Name, Value string }
 
-// Credentials are what cookies say of a client, or the names of these cookies.
+// Credentials holds the values, or the names, of the cookies that authenticate a client.
 type Credentials struct {
 	JWT, User, Password, Token string
 }
 
-// Origin is where a page comes from, in lower case.
+// Origin is a web origin in lower case.
 type Origin struct{ Scheme, Host, Port string }
 
 // ParseOrigin reads the URL of an origin.
@@ -80,30 +80,29 @@ func originOf(scheme, hostPort string) (Origin, error) {
 	return Origin{Scheme: strings.ToLower(scheme), Host: strings.ToLower(host), Port: port}, err
 }
 
-// refusal is why a request is refused, and the status of the answer that says so.
+// refusal is a rejected upgrade request with its HTTP status.
 type refusal struct {
 	status int
 	text   string
 }
 
-// Error returns why.
+// Error implements error.
 func (r *refusal) Error() string { return r.text }
 
-// UpgradeError is why a connection did not become a WebSocket.
+// UpgradeError reports a failed WebSocket handshake.
 type UpgradeError struct{ Reason error }
 
-// Error returns why.
+// Error implements error.
 func (e *UpgradeError) Error() string { return "websocket handshake error: " + e.Reason.Error() }
 
-// Unwrap returns why as an error.
+// Unwrap returns the cause.
 func (e *UpgradeError) Unwrap() error { return e.Reason }
 
 func refuse(status int, format string, args ...any) *refusal {
 	return &refusal{status: status, text: fmt.Sprintf(format, args...)}
 }
 
-// upgrade makes the connection a WebSocket: it reads the request and answers it. What is queued until then goes out as
-// messages.
+// upgrade reads and answers the HTTP request and switches to WebSocket frames, also for output that is already queued.
 func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 	sock := c.sock
 	limit := time.Now().Add(w.Timeout)
@@ -115,7 +114,7 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
-	reason := w.judge(request, c.protected)
+	reason := w.validate(request, c.protected)
 	if reason == nil && in.Buffered() > 0 {
 		reason = refuse(http.StatusBadRequest, "client sent data before handshake is complete")
 	}
@@ -137,7 +136,7 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 		return Credentials{}, net.ErrClosed
 	}
 	if c.closing {
-		// A failure shows at the writer, which closes as well.
+		// If this fails, so does the write, which closes the connection.
 		_ = sock.SetWriteDeadline(limit)
 	}
 	c.sock, c.protected, c.held = newFramed(sock, compresses, !unmasked), true, false
@@ -147,11 +146,11 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 	return w.credentials(request), nil
 }
 
-// noMaskingHeader is by which a client that is no browser asks to send unmasked frames.
+// noMaskingHeader lets a non-browser client ask to send unmasked frames.
 const noMaskingHeader = "Nats-No-Masking"
 
-// judge reports why a request is refused, nil when it is not.
-func (w *WebSockets) judge(r *http.Request, secure bool) *refusal {
+// validate validates an upgrade request and returns nil if it is acceptable.
+func (w *WebSockets) validate(r *http.Request, secure bool) *refusal {
 	key := r.Header.Get("Sec-Websocket-Key")
 	nonce, err := base64.StdEncoding.DecodeString(key)
 	path := r.URL.EscapedPath()
@@ -164,15 +163,15 @@ func (w *WebSockets) judge(r *http.Request, secure bool) *refusal {
 		return refuse(http.StatusMethodNotAllowed, "request method must be GET")
 	case r.Host == "":
 		return refuse(http.StatusBadRequest, "'Host' missing in request")
-	case !holds(r.Header["Upgrade"], "websocket"):
+	case !hasToken(r.Header["Upgrade"], "websocket"):
 		return refuse(http.StatusBadRequest, "invalid value for header 'Upgrade'")
-	case !holds(r.Header["Connection"], "Upgrade"):
+	case !hasToken(r.Header["Connection"], "Upgrade"):
 		return refuse(http.StatusBadRequest, "invalid value for header 'Connection'")
 	case key == "":
 		return refuse(http.StatusBadRequest, "key missing")
 	case err != nil || len(nonce) != 16:
 		return refuse(http.StatusBadRequest, "invalid websocket key")
-	case !holds(r.Header["Sec-Websocket-Version"], "13"):
+	case !hasToken(r.Header["Sec-Websocket-Version"], "13"):
 		return refuse(http.StatusBadRequest, "invalid version")
 	}
 	if err := w.checkOrigin(r, secure); err != nil {
@@ -181,8 +180,8 @@ func (w *WebSockets) judge(r *http.Request, secure bool) *refusal {
 	return nil
 }
 
-// holds reports whether one of the values, each a list, has the token.
-func holds(values []string, token string) bool {
+// hasToken reports whether any of the comma-separated header values contains the token.
+func hasToken(values []string, token string) bool {
 	for _, list := range values {
 		for one := range strings.SplitSeq(list, ",") {
 			if strings.EqualFold(strings.Trim(one, " \t"), token) {
@@ -193,7 +192,7 @@ func holds(values []string, token string) bool {
 	return false
 }
 
-// checkOrigin reports why a page may not connect.
+// checkOrigin returns an error if the request's origin is not allowed.
 func (w *WebSockets) checkOrigin(r *http.Request, secure bool) error {
 	text := r.Header.Get("Origin")
 	if text == "" {
@@ -225,8 +224,7 @@ func (w *WebSockets) checkOrigin(r *http.Request, secure bool) error {
 	return nil
 }
 
-// offersDeflate reports whether one of the offers of a client is compression by messages on their own. One that wants a
-// smaller window of this side is not taken.
+// offersDeflate reports whether the client offers permessage-deflate without restricting the server's window.
 func offersDeflate(values []string) bool {
 	for _, list := range values {
 		for offer := range strings.SplitSeq(list, ",") {
@@ -239,7 +237,7 @@ func offersDeflate(values []string) bool {
 	return false
 }
 
-// credentials are those in the cookies of a request.
+// credentials extracts the credentials from the cookies of a request.
 func (w *WebSockets) credentials(r *http.Request) (c Credentials) {
 	for _, cookie := range r.Cookies() {
 		switch cookie.Name {
@@ -257,7 +255,7 @@ func (w *WebSockets) credentials(r *http.Request) (c Credentials) {
 	return c
 }
 
-// acceptGUID is what the protocol adds to the key of a request.
+// acceptGUID is the constant of RFC 6455 that is appended to the key.
 const acceptGUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
 // acceptKey returns the Sec-WebSocket-Accept value for a request's key.
@@ -269,7 +267,7 @@ func acceptKey(key string) string {
 // deflateExtension is the only form of permessage-deflate in use: every message is compressed on its own.
 const deflateExtension = "permessage-deflate; server_no_context_takeover; client_no_context_takeover"
 
-// accept is the answer to a request that is granted.
+// accept returns the 101 response.
 func (w *WebSockets) accept(r *http.Request, compresses, unmasked bool) []byte {
 	var b bytes.Buffer
 	b.WriteString("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n")
@@ -287,7 +285,7 @@ func (w *WebSockets) accept(r *http.Request, compresses, unmasked bool) []byte {
 	return b.Bytes()
 }
 
-// answer is the answer to a request that is refused. Why is for the operator.
+// answer returns the error response. The detailed reason is only logged.
 func (r *refusal) answer() []byte {
 	text := http.StatusText(r.status) + "\n"
 	return fmt.Appendf(nil, "HTTP/1.1 %d %sSec-Websocket-Version: 13\r\nContent-Type: text/plain; charset=utf-8\r\n"+
@@ -295,9 +293,8 @@ func (r *refusal) answer() []byte {
 		r.status, strings.TrimSuffix(text, "\n")+"\r\n", len(text), text)
 }
 
-// become upgrades the connection when it is to be a WebSocket, and tells the handler how it is settled. It reports whether the
-// connection goes on.
-func (c *Conn) become(h Handshake) bool {
+// finishHandshake performs the WebSocket upgrade, if any, and calls Handler.Secured. It reports false if the connection has ended.
+func (c *Conn) finishHandshake(h Handshake) bool {
 	if c.web == nil {
 		c.handler.Secured(c.id, h)
 		return true

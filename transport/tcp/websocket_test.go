@@ -383,7 +383,7 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		reason := how.judge(r, false)
+		reason := how.validate(r, false)
 		if reason != nil {
 			if answer, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(reason.answer())), nil); err != nil || answer.StatusCode != reason.status {
 				t.Errorf("the answer to %q is %q", text, reason.answer())

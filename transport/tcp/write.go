@@ -9,21 +9,20 @@ import (
 	"weir/transport/wire"
 )
 
-// The bounds of writing.
+// Write limits.
 const (
 	// VectorMax bounds the buffers that one system call writes.
 	VectorMax = 64
-	// ChunkBytesMax bounds what a blocked write hands over at a time: each chunk has a deadline of its own, so that a
-	// slow client that keeps reading is not taken for a dead one.
+	// ChunkBytesMax bounds one blocking write. Each chunk has its own deadline, so a slow client that keeps reading is not mistaken for a
+	// dead one.
 	ChunkBytesMax = 256 << 10
 	// FlushTurnsMax bounds the writes that Flush does on its caller's goroutine, which has work of its own.
 	FlushTurnsMax = 16
 )
 
-// Queue adds bytes to what is to be written. The connection owns b until Written gives it back. It never blocks.
+// Queue appends b to the output without blocking. The connection owns b until Written returns it.
 //
-// Short bytes are copied to the end of the buffer before them if there is room, so that what waits for a slow client
-// takes memory in proportion to its bytes, whatever the capacity of the buffers.
+// b is copied into the previous buffer if it fits, so that a slow client's backlog uses memory in proportion to its length.
 func (c *Conn) Queue(b []byte) {
 	c.mu.Lock()
 	if c.closed {
@@ -45,8 +44,7 @@ func (c *Conn) Queue(b []byte) {
 	c.mu.Unlock()
 }
 
-// Flush writes what is queued as far as the kernel takes it without waiting, and leaves the rest to the connection's
-// own goroutine. Any goroutine may call it; if another is writing, that one takes the queue along.
+// Flush writes as much as possible without blocking and leaves the rest to a new goroutine. It is safe for concurrent use.
 func (c *Conn) Flush() {
 	starts, waits := c.startWriting()
 	if !starts {
@@ -79,8 +77,8 @@ func (c *Conn) Flush() {
 	go c.writeBlocked(nil)
 }
 
-// startWriting makes the caller the one who writes, if there is something to write and nobody does. waits says that this
-// can not be done without waiting.
+// startWriting makes the caller the writer if output is queued and there is none. waits is set if the connection only supports blocking
+// writes.
 func (c *Conn) startWriting() (starts, waits bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,8 +89,7 @@ func (c *Conn) startWriting() (starts, waits bool) {
 	return true, c.protected
 }
 
-// take gives the writer what is queued, and ends the turn of the writer, and what was to end with it, when that is
-// nothing.
+// take returns the queued buffers. If there are none, the caller stops being the writer, and a pending Close or Part completes.
 func (c *Conn) take() [][]byte {
 	c.mu.Lock()
 	clear(c.taken)
@@ -104,8 +101,8 @@ func (c *Conn) take() [][]byte {
 	c.writing = false
 	closing, parting := c.closing, c.parting
 	if c.protected && !closing && !c.closed {
-		// The deadline was of what is written now. What the layers below answer by themselves has none; it would fail once
-		// that one has passed. If it can not be changed the socket is closed, which shows at the reader.
+		// Clear the deadline, or it would later fail the writes that TLS and WebSocket make on their own. An error means that the socket is
+		// closed, which the reader notices.
 		_ = c.sock.SetWriteDeadline(time.Time{})
 	}
 	c.mu.Unlock()
@@ -118,7 +115,7 @@ func (c *Conn) take() [][]byte {
 	return nil
 }
 
-// tryWrite writes without waiting and returns what the kernel did not take.
+// tryWrite writes without blocking and returns the unwritten rest.
 func (c *Conn) tryWrite(buffers [][]byte) ([][]byte, error) {
 	for len(buffers) > 0 {
 		n, err := c.direct.write(buffers)
@@ -147,7 +144,7 @@ func (c *Conn) advance(buffers [][]byte, n int) [][]byte {
 	return buffers
 }
 
-// writeBlocked writes with waiting until nothing is queued, beginning with what the writer has taken already.
+// writeBlocked writes taken, and then the queue, with blocking writes.
 func (c *Conn) writeBlocked(taken [][]byte) {
 	for {
 		for len(taken) > 0 {
@@ -170,7 +167,7 @@ func (c *Conn) writeBlocked(taken [][]byte) {
 	}
 }
 
-// writeChunk writes a piece of b. Once the connection is closing the deadline stays where it is.
+// writeChunk writes the start of b. It does not extend the deadline of a closing connection.
 func (c *Conn) writeChunk(b []byte) (int, error) {
 	c.mu.Lock()
 	if !c.closing {

@@ -13,15 +13,15 @@ import (
 	"weir/transport/tcp"
 )
 
-// refusal is why a handshake ended without a session.
+// refusal is the reason why a handshake was rejected.
 type refusal struct {
 	code peerwire.Refusal
 	text string
-	// theirs says that the other side refused.
+	// theirs is set if the other server rejected it.
 	theirs bool
 }
 
-// Error is the text for the operator.
+// Error implements error.
 func (r *refusal) Error() string {
 	if r.theirs {
 		return "refused by the other server: " + r.text
@@ -35,7 +35,7 @@ func refuse(code peerwire.Refusal, text string, args ...any) *refusal {
 
 var errEnding = errors.New("this server shuts down")
 
-// closeOnStop closes a connection when the server ends while its handshake is made; the result undoes that.
+// closeOnStop closes conn if the mesh stops during the handshake. The result cancels that.
 func (m *Mesh) closeOnStop(conn *tcp.PeerConn) (undo func() bool) {
 	return context.AfterFunc(m.context, func() {
 		m.server.Lock()
@@ -50,7 +50,7 @@ func (m *Mesh) closeOnStop(conn *tcp.PeerConn) (undo func() bool) {
 	})
 }
 
-// introduction is the greeting that introduces this server. Only who dials shows the password.
+// introduction returns this server's greeting. Only the dialing side, which has a route, sends credentials.
 func (m *Mesh) introduction(r *route) *peerwire.Greeting {
 	m.server.Lock()
 	defer m.server.Unlock()
@@ -65,7 +65,7 @@ func (m *Mesh) introduction(r *route) *peerwire.Greeting {
 	return &peerwire.Greeting{Hello: &hello, Boot: m.self.Boot}
 }
 
-// dialHandshake makes the handshake of a connection that this server dialed.
+// dialHandshake performs the handshake on a dialed connection.
 func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
 	if err := conn.Greet(m.introduction(r)); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
 	return s, m.awaitDecision(s)
 }
 
-// serveAccepted makes the handshake of a connection that another server dialed, and runs the session.
+// serveAccepted performs the handshake on an accepted connection and runs the session.
 func (m *Mesh) serveAccepted(sock *net.TCPConn, pending *handshake) {
 	defer m.running.Done()
 	conn, err := tcp.AcceptPeer(sock, m.peerOptions(m.options.Load().ServerTLS))
@@ -123,7 +123,7 @@ func (m *Mesh) serveAccepted(sock *net.TCPConn, pending *handshake) {
 	}
 }
 
-// hostOf leaves the port out, which differs with each attempt.
+// hostOf strips the port, which differs with each attempt.
 func hostOf(address net.Addr) string {
 	host, _, err := net.SplitHostPort(address.String())
 	if err != nil {
@@ -146,7 +146,7 @@ func (m *Mesh) acceptHandshake(conn *tcp.PeerConn, pending *handshake) (*session
 		return nil, m.reject(conn, wrong)
 	}
 	if m.authenticatesPeers() {
-		m.pending.know(pending)
+		m.pending.markAuthenticated(pending)
 	}
 	answer := m.introduction(nil)
 	answer.Session = m.sessionWith(s.hello.ID)
@@ -163,7 +163,7 @@ func (m *Mesh) acceptHandshake(conn *tcp.PeerConn, pending *handshake) (*session
 	return s, m.decide(s, third.Session)
 }
 
-// readGreeting waits for a greeting that does not end the handshake.
+// readGreeting reads the next greeting. It returns a rejection as an error.
 func (m *Mesh) readGreeting(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
 	g, err := conn.Greeted()
 	switch {
@@ -177,13 +177,13 @@ func (m *Mesh) readGreeting(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
 	return g, nil
 }
 
-// reject tells the other side why there will be no session. What it can not be told it sees.
+// reject sends r to the other server, on a best-effort basis, and returns it.
 func (m *Mesh) reject(conn *tcp.PeerConn, r *refusal) error {
 	_ = conn.Greet(&peerwire.Greeting{Refused: r.code, Text: r.text})
 	return r
 }
 
-// checkHello takes the introduction of the other side if a session with it is possible.
+// checkHello validates the other server's introduction and stores it in s.
 func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 	own := &m.self
 	hello := g.Hello
@@ -200,9 +200,9 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 		return refuse(peerwire.RefusedName, "both servers are named %q", hello.Name)
 	}
 	hello.Address = complete(hello.Address, s.conn.Address())
-	hello.User, hello.Password = "", "" // checked with the greeting, and not to be kept
+	hello.User, hello.Password = "", "" // already checked; do not retain secrets
 	s.hello, s.boot = hello, g.Boot
-	// Looked at again before the session begins; here there is still a greeting to answer with.
+	// This is checked again before the session starts, but now the other server can still be told why.
 	m.server.Lock()
 	defer m.server.Unlock()
 	if now := m.sessions[hello.ID]; isClone(now, s) {
@@ -211,17 +211,16 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 	return nil
 }
 
-// authenticatesPeers reports whether a connection that was not refused so far is from a member of the cluster: it has shown a password or a
-// certificate. The name of a cluster, which every greeting tells, proves nothing.
+// authenticatesPeers reports whether the handshake proves membership by password or certificate. The cluster name is no secret.
 func (m *Mesh) authenticatesPeers() bool {
 	o := m.options.Load()
 	return o.User != "" || o.Password != "" || o.ServerTLS != nil
 }
 
-// authorize checks user and password, without telling by its time how much of them was right.
+// authorize checks user and password in constant time.
 func (m *Mesh) authorize(hello *peerwire.Hello) *refusal {
 	if m.options.Load().User == "" && m.options.Load().Password == "" || hello == nil {
-		return nil // judge turns down who does not introduce itself
+		return nil // checkHello rejects a missing introduction
 	}
 	right := subtle.ConstantTimeCompare([]byte(hello.User), []byte(m.options.Load().User)) &
 		subtle.ConstantTimeCompare([]byte(hello.Password), []byte(m.options.Load().Password))
@@ -231,10 +230,10 @@ func (m *Mesh) authorize(hello *peerwire.Hello) *refusal {
 	return refuse(peerwire.RefusedUser, "authorization violation: user or password of the cluster are wrong")
 }
 
-// decides reports whether this server decides for both which connection is their session.
+// decides reports whether this server picks the pair's connection. The lower ID does.
 func (m *Mesh) decides(s *session) bool { return m.self.Server < s.hello.ID }
 
-// sessionWith is the number of the session with a server, 0 for none.
+// sessionWith returns the number of the session with a server, or 0.
 func (m *Mesh) sessionWith(id event.ServerID) uint64 {
 	m.server.Lock()
 	defer m.server.Unlock()
@@ -244,9 +243,8 @@ func (m *Mesh) sessionWith(id event.ServerID) uint64 {
 	return 0
 }
 
-// decide makes the connection the session of the two servers, unless they have one already: the number that the other
-// side gave says whether both think of the same. One that has only just begun is not replaced, because the other side may
-// not know of it yet.
+// decide makes s the pair's session unless both sides already agree on one; theirs is the other side's session number. A very young session
+// is not replaced, because the other side may not know of it yet.
 func (m *Mesh) decide(s *session, theirs uint64) error {
 	m.server.Lock()
 	now := m.sessions[s.hello.ID]
@@ -270,7 +268,7 @@ func (m *Mesh) decide(s *session, theirs uint64) error {
 	return m.begin(s, &peerwire.Greeting{Verdict: s.number})
 }
 
-// awaitDecision waits for the decision of the other side and follows it. Of two that come at the same time the newer counts.
+// awaitDecision waits for the other server's decision and follows it. Of two concurrent decisions the newer wins.
 func (m *Mesh) awaitDecision(s *session) error {
 	verdict, err := m.readGreeting(s.conn)
 	if err != nil {
@@ -299,8 +297,8 @@ func (m *Mesh) awaitDecision(s *session) error {
 	return m.begin(s, nil)
 }
 
-// isClone reports whether two processes under one id are not one server that was started again: that would have its name and
-// its address still. A copy of a data directory would vote in the place of the original.
+// isClone reports whether two processes share an ID but differ in name or address, so that one is not a restart of the other. A copied data
+// directory must not vote in place of the original.
 func isClone(now, s *session) bool {
 	return now != nil && now.boot != s.boot && (now.hello.Name != s.hello.Name || now.hello.Address != s.hello.Address)
 }
@@ -309,7 +307,7 @@ func refuseTwin(one, other string) *refusal {
 	return refuse(peerwire.RefusedTwin, "the servers %q and %q have the same identity: one data directory is a copy of the other's", one, other)
 }
 
-// sameName is a session with another server of the same name. The engine lock is held.
+// sameName returns a session with a different server of the same name, or nil. The engine lock is held.
 func (m *Mesh) sameName(s *session) *session {
 	for _, other := range m.sessions {
 		if other.hello.Name == s.hello.Name && other.hello.ID != s.hello.ID {

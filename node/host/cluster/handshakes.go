@@ -6,9 +6,8 @@ import (
 	"sync"
 )
 
-// handshakes are the connections that are accepted from other servers and not yet sessions, at most HandshakesMax. When there is no
-// room for another one, the address that holds most of them gives up its oldest: a server says at once who it is, so that strangers
-// who hold connections open keep out nobody but each other.
+// handshakes tracks accepted connections that are not sessions yet, at most HandshakesMax. When it is full, the address with the most
+// connections loses its oldest. Real servers finish quickly, so idle attackers only displace each other.
 type handshakes struct {
 	mu   sync.Mutex
 	list []*handshake // the oldest first
@@ -17,13 +16,13 @@ type handshakes struct {
 var errCrowded = errors.New("too many pending handshakes; closing the oldest")
 
 type handshake struct {
-	sock    net.Conn
-	address string // without port
-	known   bool   // it has shown that it is of the cluster, and keeps its place
-	evicted bool   // it had to make room for another one
+	sock          net.Conn
+	address       string // without port
+	authenticated bool   // authenticated, and therefore never evicted
+	evicted       bool   // closed to make room
 }
 
-// begin makes room for a connection. It returns nil, and the connection is to be closed, if all others are known to be of the cluster.
+// begin registers a connection. It returns nil if the list is full of authenticated ones; the caller then closes it.
 func (hs *handshakes) begin(sock net.Conn) *handshake {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -35,19 +34,19 @@ func (hs *handshakes) begin(sock net.Conn) *handshake {
 	return h
 }
 
-// evict closes the oldest connection of the address that holds most, and reports whether there was one to close.
+// evict closes the oldest connection of the address that has the most, and reports whether it found one.
 func (hs *handshakes) evict() bool {
 	held, most := map[string]int{}, 0
 	for _, h := range hs.list {
-		if !h.known {
+		if !h.authenticated {
 			held[h.address]++
 			most = max(most, held[h.address])
 		}
 	}
 	for _, h := range hs.list {
-		if !h.known && held[h.address] == most {
+		if !h.authenticated && held[h.address] == most {
 			h.evicted = true
-			_ = h.sock.Close() // who made the handshake sees it
+			_ = h.sock.Close() // its handshake fails with the next read
 			hs.remove(h)
 			return true
 		}
@@ -55,14 +54,14 @@ func (hs *handshakes) evict() bool {
 	return false
 }
 
-// know notes that a connection is of the cluster.
-func (hs *handshakes) know(h *handshake) {
+// markAuthenticated marks a connection as authenticated.
+func (hs *handshakes) markAuthenticated(h *handshake) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	h.known = true
+	h.authenticated = true
 }
 
-// end notes that a handshake has ended, and reports whether that was to make room for another one.
+// end unregisters a connection and reports whether it had been evicted.
 func (hs *handshakes) end(h *handshake) (evicted bool) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()

@@ -21,26 +21,25 @@ import (
 	"weir/transport/tcp"
 )
 
-// Options is what a host needs to know of the other servers of a cluster. The name of the cluster and what introduces
-// this server are in the configuration of the engine.
+// Options configures the connections of a cluster.
 type Options struct {
 	// Listen is the address for other servers, "host:port"; port 0 takes any free one.
 	Listen string
-	// Advertise is where others reach this server instead, "host:port".
+	// Advertise is the "host:port" announced to other servers instead of Listen.
 	Advertise string
-	// NoAdvertise keeps the addresses for clients from other servers.
+	// NoAdvertise withholds this server's client addresses from the cluster.
 	NoAdvertise bool
-	// Routes are the servers to connect to; from them it learns of the others.
+	// Routes are the seed servers. Further ones are discovered through them.
 	Routes []Route
-	// User and Password are what other servers have to know; "" admits all.
+	// User and Password are required from other servers unless both are empty.
 	User, Password string
 	// Timeout bounds a handshake; 0 means TimeoutDefault.
 	Timeout time.Duration
-	// WriteDeadline bounds a write to another server; 0 takes that for clients.
+	// WriteDeadline bounds a write to another server; 0 selects the one for clients.
 	WriteDeadline time.Duration
-	// ServerTLS and ClientTLS protect what is accepted and what is dialed; nil without TLS.
+	// ServerTLS and ClientTLS apply to accepted and to dialed connections; nil without TLS.
 	ServerTLS, ClientTLS *tls.Config
-	// Retries bounds how often in a row a server is dialed that was learned from others; 0 does not.
+	// Retries bounds the consecutive failed attempts to reach a discovered server; 0 means no limit.
 	Retries int
 }
 
@@ -48,21 +47,21 @@ type Options struct {
 type Route struct {
 	// Address is "host:port".
 	Address string
-	// User and Password introduce this server there; without them those of the engine's configuration do.
+	// User and Password override the cluster's credentials for this route.
 	User, Password string
 }
 
-// The times and bounds of connections between servers.
+// Timeouts and limits of connections between servers.
 const (
 	// TimeoutDefault bounds a handshake.
 	TimeoutDefault = 2 * time.Second
-	// RedialMin and RedialMax bound the time between two attempts to reach a server, which grows and is jittered.
+	// RedialMin and RedialMax bound the exponential backoff between attempts, before jitter.
 	RedialMin = 100 * time.Millisecond
 	RedialMax = 2 * time.Second
 	// SettleTime is how old a session has to be before another connection of the same two processes may replace it.
 	SettleTime = 2 * time.Second
-	// HeartbeatInterval is how often each server shows that it is there, and SilenceMax how long a session lasts without that: the
-	// kernel would notice a broken path minutes later, and a healed one as well.
+	// HeartbeatInterval is the time between heartbeats. A session ends after SilenceMax without input, because TCP takes minutes to notice
+	// that a path has broken or healed.
 	HeartbeatInterval = time.Second
 	SilenceMax        = 5 * time.Second
 	// FlushMax is how long Stop lets other servers read what is queued for them.
@@ -131,13 +130,13 @@ type session struct {
 	hello     *peerwire.Hello
 	boot      uint64 // of the other process
 	number    uint64
-	rid       event.ConnID // what operators know it by
+	rid       event.ConnID // the route ID in logs and monitoring
 	started   time.Time
 	solicited bool // this server dialed
 	route     *route
 }
 
-// name is how log lines begin that are about the session.
+// name returns the prefix of log lines about the session.
 func (s *session) name() string { return fmt.Sprintf("%s - rid:%d", s.conn.Address(), s.rid) }
 
 // Listen opens the cluster port. No connection is accepted or dialed before Start.
@@ -156,7 +155,7 @@ func Listen(server Server, self Identity, o *Options, log *slog.Logger) (*Mesh, 
 	return m, nil
 }
 
-// withDefaults is a copy with what is left to defaults.
+// withDefaults returns a copy with defaults filled in.
 func (c *Options) withDefaults(writeDeadline time.Duration) *Options {
 	whole := *c
 	if whole.Timeout <= 0 {
@@ -168,8 +167,7 @@ func (c *Options) withDefaults(writeDeadline time.Duration) *Options {
 	return &whole
 }
 
-// reachable is the address that others are told: without a host when the server listens on all of them, which they
-// complete with the one that they see.
+// reachable returns the address to advertise. For a wildcard listener the host is empty, and other servers fill in the one they see.
 func reachable(listen string, bound net.Addr) string {
 	host, _, err := net.SplitHostPort(listen)
 	port := bound.(*net.TCPAddr).Port
@@ -195,7 +193,7 @@ func (m *Mesh) Addr() net.Addr {
 	return m.listener.Addr()
 }
 
-// Start accepts other servers and dials them.
+// Start begins to accept and dial connections.
 func (m *Mesh) Start() {
 	if m == nil {
 		return
@@ -210,7 +208,7 @@ func (m *Mesh) Start() {
 	}
 }
 
-// Stop ends all sessions once what is queued for them is written. The engine is not told: it has ended.
+// Stop flushes and closes all sessions. It does not notify the engine, which is shutting down.
 func (m *Mesh) Stop() {
 	if m == nil {
 		return
@@ -257,7 +255,7 @@ func (m *Mesh) accept() {
 		}
 		pending := m.pending.begin(sock)
 		if pending == nil {
-			_ = sock.Close() // nothing was promised to it; a server tries again
+			_ = sock.Close() // a real server retries
 			continue
 		}
 		m.running.Add(1)
@@ -265,7 +263,7 @@ func (m *Mesh) accept() {
 	}
 }
 
-// sendHeartbeats shows the other servers that this one is there.
+// sendHeartbeats keeps idle sessions alive until the mesh stops.
 func (m *Mesh) sendHeartbeats() {
 	defer m.running.Done()
 	for m.sleep(HeartbeatInterval) {
@@ -282,7 +280,7 @@ func (m *Mesh) sendHeartbeats() {
 	}
 }
 
-// sleep waits, and reports whether the server goes on.
+// sleep waits for d. It reports false if the mesh stops first.
 func (m *Mesh) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -294,7 +292,7 @@ func (m *Mesh) sleep(d time.Duration) bool {
 	}
 }
 
-// TakeTouched returns the connections to be flushed once the engine lock, which is held, is released.
+// TakeTouched returns the connections to flush after unlocking. The engine lock is held.
 func (m *Mesh) TakeTouched() []*tcp.PeerConn {
 	if m == nil {
 		return nil
@@ -312,19 +310,19 @@ func (m *Mesh) peerOptions(tls *tls.Config) tcp.PeerOptions {
 	}
 }
 
-// reports keeps servers that try in vain again and again from filling the log.
+// reports suppresses repeated error lines.
 type reports struct {
 	mu   sync.Mutex
 	last map[string]time.Time
 }
 
-// The bounds of what is not repeated.
+// A line is repeated after reportEach, and at most reportsKept lines are remembered.
 const (
 	reportEach  = time.Minute
 	reportsKept = 1024
 )
 
-// logError logs a line as an error if it is new, else for those who debug.
+// logError logs a new line as an error and a repeated one at debug level.
 func (m *Mesh) logError(line string) {
 	r := &m.reports
 	now := time.Now()
@@ -344,7 +342,7 @@ func (m *Mesh) logError(line string) {
 	m.log.Log(context.Background(), level, line)
 }
 
-// complete gives an address without host the host that a connection has.
+// complete fills in an empty host from the connection's remote address.
 func complete(address string, seen net.Addr) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

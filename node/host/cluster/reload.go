@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// errRouteRemoved has the text that operators know.
+// errRouteRemoved uses the text of nats-server.
 var errRouteRemoved = errors.New("Route Removed")
 
-// Reload begins to dial routes that are new, and dials those no more that are gone: the sessions that these have made are
-// to be ended by the caller. The engine lock is held.
+// Reload starts dialing added routes and stops dialing removed ones. The engine lock is held; after releasing it the caller must call
+// closeRemoved, which closes the sessions of removed routes.
 func (m *Mesh) Reload(next *Options) (closeRemoved func()) {
 	if m == nil || next == nil {
 		return func() {}
@@ -47,7 +47,7 @@ func (m *Mesh) Reload(next *Options) (closeRemoved func()) {
 	}
 }
 
-// drop has a route dialed no more. The engine lock is held.
+// drop stops dialing a route. The engine lock is held.
 func (m *Mesh) drop(r *route) {
 	r.removed = true
 	delete(m.routes, r.Address)

@@ -19,7 +19,7 @@ import (
 type route struct {
 	Route
 	configured bool
-	// id is the server that was last found there; 0 before. removed says that it is to be dialed no more. Guarded by the engine lock.
+	// id is the server last seen at the address, or 0. removed stops the dial loop. The engine lock guards both.
 	id      event.ServerID
 	removed bool
 }
@@ -34,7 +34,7 @@ func (m *Mesh) addRoute(r *route) {
 	go m.dialLoop(r)
 }
 
-// learn begins to dial a server that another one told of. Its id is 0 when that is not known. The engine lock is held.
+// learn starts dialing a discovered server, whose id may be 0. The engine lock is held.
 func (m *Mesh) learn(id event.ServerID, address string) {
 	own := &m.self
 	if !dialable(address) || id == own.Server || address == m.address || m.routes[address] != nil {
@@ -45,14 +45,14 @@ func (m *Mesh) learn(id event.ServerID, address string) {
 	}
 }
 
-// dialable reports whether an address that another server told is one, and fit to be shown in a log.
+// dialable reports whether a discovered address is well-formed and safe to log.
 func dialable(address string) bool {
 	host, port, err := net.SplitHostPort(address)
 	number, wrong := strconv.ParseUint(port, 10, 16)
 	return err == nil && wrong == nil && number > 0 && host != "" && len(address) <= addressBytesMax && !strings.ContainsFunc(address, unicode.IsControl)
 }
 
-// gossip tells the servers of a new session of each other. The engine lock is held.
+// gossip introduces the server of a new session and all other connected servers to each other. The engine lock is held.
 func (m *Mesh) gossip(s *session) {
 	m.learn(s.hello.ID, s.hello.Address)
 	for _, address := range s.hello.Addresses {
@@ -66,7 +66,7 @@ func (m *Mesh) gossip(s *session) {
 	}
 }
 
-// introduce tells one server of another. The engine lock is held.
+// introduce sends the address of one server to another. The engine lock is held.
 func (m *Mesh) introduce(to, of *session) {
 	if of.hello.Address == "" {
 		return
@@ -77,7 +77,7 @@ func (m *Mesh) introduce(to, of *session) {
 	m.touched = append(m.touched, to.conn)
 }
 
-// consumeGossip takes the frames out that are for the edge, in place, and learns from them. The engine lock is held.
+// consumeGossip handles the Known frames and removes them in place. The engine lock is held.
 func (m *Mesh) consumeGossip(frames []byte) []byte {
 	found := false
 	for rest := frames; len(rest) > 0 && !found; {
@@ -107,7 +107,7 @@ func (m *Mesh) consumeGossip(frames []byte) []byte {
 	return kept
 }
 
-// dialLoop dials a server as long as this one runs and there is no session with it.
+// dialLoop dials a route whenever there is no session with its server.
 func (m *Mesh) dialLoop(r *route) {
 	defer m.running.Done()
 	wait, failures := time.Duration(0), 0
@@ -119,7 +119,7 @@ func (m *Mesh) dialLoop(r *route) {
 			wait, failures = RedialMin, 0
 			continue
 		case errors.As(err, &refused) && refused.code == peerwire.RefusedSelf:
-			return // for good: it is this server
+			return // the route leads to this server
 		case errors.As(err, &refused) && refused.code == peerwire.RefusedDuplicate:
 			failures = 0 // there is or will be a session
 		default:
@@ -134,7 +134,7 @@ func (m *Mesh) dialLoop(r *route) {
 	}
 }
 
-// jitter keeps servers that lost each other at the same time from dialing each other at the same time for ever.
+// jitter randomizes d, so that two servers do not keep dialing each other simultaneously.
 func jitter(d time.Duration) time.Duration {
 	if d == 0 {
 		return 0
@@ -142,7 +142,7 @@ func jitter(d time.Duration) time.Duration {
 	return d/2 + rand.N(d)
 }
 
-// forget dials a server that others told of no more, until they tell of it again.
+// forget drops a discovered route until it is announced again.
 func (m *Mesh) forget(r *route) {
 	m.server.Lock()
 	if m.routes[r.Address] == r {
@@ -152,7 +152,7 @@ func (m *Mesh) forget(r *route) {
 	m.log.Info("Route " + r.Address + ", discovered through another server, is no longer retried")
 }
 
-// logDialError tells the operator of a failed attempt.
+// logDialError logs the first failed attempt as an error and later ones at debug level.
 func (m *Mesh) logDialError(r *route, attempt int, err error) {
 	if m.context.Err() != nil {
 		return
@@ -165,8 +165,7 @@ func (m *Mesh) logDialError(r *route, attempt int, err error) {
 	m.log.Debug(line)
 }
 
-// awaitDisconnected waits until there is no session with the server of the route; it reports false when this server ends, or
-// the route is to be dialed no more.
+// awaitDisconnected waits until the route needs dialing. It reports false if the mesh stops or the route is removed.
 func (m *Mesh) awaitDisconnected(r *route) bool {
 	for {
 		m.server.Lock()
@@ -197,7 +196,7 @@ func (m *Mesh) hasConfiguredRoute(r *route) bool {
 	return false
 }
 
-// dial makes a session with the server of a route and runs it to its end.
+// dial connects to a route and runs the session until it ends.
 func (m *Mesh) dial(r *route) error {
 	o := m.peerOptions(m.options.Load().ClientTLS)
 	if o.TLS != nil {
@@ -219,8 +218,8 @@ func (m *Mesh) dial(r *route) error {
 	return nil
 }
 
-// tlsName is the name that the certificate of a dialed server has to bear: the host of its address. Addresses that
-// were learned are often numbers, which certificates rarely name; for these the first name of the configuration counts.
+// tlsName returns the name to verify in a dialed server's certificate. Discovered addresses are often IP addresses, which certificates
+// rarely list, so the first configured host name stands in for them.
 func (m *Mesh) tlsName(r *route) string {
 	host, _, _ := net.SplitHostPort(r.Address)
 	if r.configured || net.ParseIP(host) == nil {

@@ -219,7 +219,7 @@ func TestTheBusiestAddressGivesWay(t *testing.T) {
 		return h
 	}
 	quiet, known := add("10.0.0.1"), add("10.0.0.9")
-	hs.know(known)
+	hs.markAuthenticated(known)
 	for range 3 * HandshakesMax {
 		add("10.0.0.9")
 	}
@@ -227,7 +227,7 @@ func TestTheBusiestAddressGivesWay(t *testing.T) {
 		t.Errorf("%d handshakes, or the wrong ones", hs.len())
 	}
 	for _, h := range hs.list {
-		h.known = true
+		h.authenticated = true
 	}
 	if hs.begin(addressed{address: "10.0.0.2:1"}) != nil {
 		t.Error("one of the cluster gave way")

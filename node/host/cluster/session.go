@@ -16,11 +16,10 @@ import (
 	"weir/transport/peerwire"
 )
 
-var errReplaced = errors.New("another connection of the two servers took its place")
+var errReplaced = errors.New("replaced by a newer connection")
 
-// begin makes a connection the session with its server, in place of the one that there may be, and tells the engine. The
-// last greeting of the handshake, when this server is to send it, goes before everything else. The engine lock is held, and
-// released.
+// begin installs s, replacing any session with the same server, and notifies the engine. last, if not nil, is the final greeting and is
+// sent first. begin is called with the engine lock held and releases it.
 func (m *Mesh) begin(s *session, last *peerwire.Greeting) error {
 	if err := s.conn.Start(last); err != nil {
 		m.server.Unlock()
@@ -44,7 +43,7 @@ func (m *Mesh) begin(s *session, last *peerwire.Greeting) error {
 	return nil
 }
 
-// publishSessions shows a change of the sessions, and wakes whoever waits for one. The engine lock is held.
+// publishSessions updates the lock-free snapshot and wakes goroutines that wait for a change. The engine lock is held.
 func (m *Mesh) publishSessions() {
 	shown := make([]*session, 0, len(m.sessions))
 	for _, s := range m.sessions {
@@ -56,11 +55,11 @@ func (m *Mesh) publishSessions() {
 	m.changed = make(chan struct{})
 }
 
-// framesMax bounds the frames of another server that are taken in one step. Many come together when this server was busy, and many small
-// ones may take long: the subscriptions of a client are announced one by one.
+// framesMax bounds the frames per step. Frames pile up while this server is busy, and many small ones, such as interest updates, would hold
+// the lock for too long.
 const framesMax = 512
 
-// run brings the frames of a session to the engine until it ends.
+// run passes the frames of a session to the engine until the session ends.
 func (m *Mesh) run(s *session) {
 	in := make([]event.Input, 1)
 	err := s.conn.Run(func(frames []byte) {
@@ -69,7 +68,7 @@ func (m *Mesh) run(s *session) {
 			first, frames = peerwire.Cut(frames, framesMax)
 			m.server.Lock()
 			if m.sessions[s.hello.ID] != s {
-				m.server.Unlock() // what comes after the end of the session is not the engine's
+				m.server.Unlock() // the session has been replaced
 				return
 			}
 			if first = m.consumeGossip(first); len(first) == 0 {
@@ -95,8 +94,8 @@ func (m *Mesh) run(s *session) {
 	m.server.Step(event.Input{Kind: event.PeerDown, Peer: s.hello.ID})
 }
 
-// AwaitClosed has the node learn of the servers whose process is gone before it gets anything else from a client: what it would
-// pass on to them would be lost. The kernel knows of it at once, the reader of the session a little later.
+// AwaitClosed waits until the engine knows of every connection that the kernel has already seen closed. It precedes client input, which
+// would be lost if it were forwarded to a dead server.
 func (m *Mesh) AwaitClosed() {
 	if m == nil || m.published.Load() == nil {
 		return
@@ -108,8 +107,7 @@ func (m *Mesh) AwaitClosed() {
 	}
 }
 
-// endedSilence is how long a server has to have said nothing before the kernel is asked for it, endedMax how long a client
-// waits for the end of its session.
+// The kernel is only asked about a connection that has been silent for endedSilence. endedMax bounds the wait.
 const (
 	endedSilence = time.Millisecond
 	endedMax     = 100 * time.Millisecond
@@ -133,7 +131,7 @@ func (m *Mesh) awaitSessionEnd(s *session) {
 	}
 }
 
-// closeReason is the end of a connection in words for operators.
+// closeReason describes the end of a connection for the log.
 func closeReason(err error) string {
 	switch {
 	case errors.Is(err, errEnding):
@@ -144,8 +142,8 @@ func closeReason(err error) string {
 	return err.Error()
 }
 
-// errUntrusted is why a session ends whose frames are not what they should be.
-var errUntrusted = errors.New("protocol violation")
+// errProtocol closes a session whose frames the engine has rejected.
+var errProtocol = errors.New("protocol violation")
 
 // Send queues frames for other servers; they are flushed after the step. Without a session they are lost, as the
 // engine expects.
@@ -158,14 +156,13 @@ func (m *Mesh) Send(out []event.PeerOut) {
 			s.conn.Queue(out[i].Frames)
 			m.touched = append(m.touched, s.conn)
 			if out[i].Close {
-				go s.conn.Close(errUntrusted)
+				go s.conn.Close(errProtocol)
 			}
 		}
 	}
 }
 
-// Routes lists the sessions with other servers in the order of their numbers. It does not wait for the node, and so may be
-// called by it.
+// Routes lists the sessions by ID. It does not take the engine lock.
 func (m *Mesh) Routes() []monitor.Route {
 	if m == nil || m.published.Load() == nil {
 		return nil

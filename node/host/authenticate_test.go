@@ -98,15 +98,15 @@ func (v *visitor) hears(start string) {
 // TestHashesAreProvedBesideTheNode has every judge busy: whoever has a hashed password waits, and nobody else does.
 func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	h, users := guarded(t)
-	busy := h.judges.free
+	busy := h.authSlots.free
 	for range busy {
-		h.judges.begin("")
+		h.authSlots.begin("")
 	}
 	waiting, wrong := visit(t, h, "hashed", "p"), visit(t, h, "hashed", "q")
 	queued := func() bool {
-		h.judges.mu.Lock()
-		defer h.judges.mu.Unlock()
-		return len(h.judges.turns) > 0
+		h.authSlots.mu.Lock()
+		defer h.authSlots.mu.Unlock()
+		return len(h.authSlots.turns) > 0
 	}
 	if h.waitFor(patience, queued); !queued() {
 		t.Fatal("hashed passwords are checked without waiting for a judge")
@@ -119,12 +119,12 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	}
 	(&visitor{t, idle, bufio.NewReader(idle)}).hears("-ERR 'Authentication Timeout'") // the others have not run into it
 	for range busy {
-		h.judges.end()
+		h.authSlots.end()
 	}
 	waiting.hears("PONG")
 	wrong.hears("-ERR 'Authorization Violation'")
 	for range busy {
-		h.judges.begin("")
+		h.authSlots.begin("")
 	}
 	visit(t, h, "hashed", "p").hears("PONG") // the password is known
 	next, err := auth.New(auth.Config{Users: append(users.Users, auth.User{Name: "new", Password: "p"})})
@@ -140,12 +140,12 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	waiting.hears("PONG")
 	visit(t, h, "new", "p").hears("PONG")
 	for range busy {
-		h.judges.end()
+		h.authSlots.end()
 	}
 }
 
 func TestAddressesTakeTurnsToBeJudged(t *testing.T) {
-	js := newJudges(judgesMax())
+	js := newAuthSlots(authSlotsMax())
 	js.free = 0
 	var order []string
 	queue := func(address string) {

@@ -10,28 +10,27 @@ import (
 	"weir/transport/wire"
 )
 
-// judges decide who clients are, beside the node: to prove a hashed password takes up to a tenth of a second of a processor. Only
-// as many decide at a time as leave processors for everybody else. Addresses take turns, so that strangers who try passwords make
-// others of the same address wait, and few besides.
-type judges struct {
+// authSlots is a semaphore for authentication work outside the engine, where one bcrypt hash can take 100 ms of CPU time. Client addresses are
+// served round-robin, so password guessing mostly delays its own address.
+type authSlots struct {
 	mu      sync.Mutex
 	free    int
 	waiting map[string][]chan struct{} // by address, none of them empty
 	turns   []string                   // the keys of waiting, the next one first
 }
 
-func newJudges(atOnce int) *judges {
-	return &judges{free: atOnce, waiting: map[string][]chan struct{}{}}
+func newAuthSlots(atOnce int) *authSlots {
+	return &authSlots{free: atOnce, waiting: map[string][]chan struct{}{}}
 }
 
-// judgesMax is how many judge at a time.
-func judgesMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+// authSlotsMax returns the number of concurrent authentications, which leaves CPUs for other work.
+func authSlotsMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
-// lookupsMax is how many clients at a time may have their account looked for.
+// lookupsMax bounds concurrent account lookups.
 const lookupsMax = 32
 
-// begin waits until it is the turn of a client of the address. The caller calls end.
-func (js *judges) begin(address string) {
+// begin acquires a slot for a client address. The caller must call end.
+func (js *authSlots) begin(address string) {
 	js.mu.Lock()
 	if js.free > 0 {
 		js.free--
@@ -47,8 +46,8 @@ func (js *judges) begin(address string) {
 	<-turn
 }
 
-// end lets the next one begin.
-func (js *judges) end() {
+// end releases a slot.
+func (js *authSlots) end() {
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	if len(js.turns) == 0 {
@@ -67,27 +66,26 @@ func (js *judges) end() {
 	close(next)
 }
 
-// judge decides about a client that has sent CONNECT; nil when there is nothing that takes time to decide.
-func (h *Host) judge(id event.ConnID, args []byte) *auth.Judgement {
+// authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
+func (h *Host) authenticate(id event.ConnID, args []byte) *auth.Judgement {
 	j, address := h.consider(id, args)
 	if j == nil || !j.Costly() {
 		return nil
 	}
 	h.lookUp(j, address)
-	h.judges.begin(address)
-	// The client may have gone meanwhile, its account have been found, or its password have been proved by another one.
+	h.authSlots.begin(address)
+	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
 	if j, _ = h.consider(id, args); j != nil {
 		j.Decide()
 	}
-	h.judges.end() // others need not wait for a service
+	h.authSlots.end() // a callout does not need the slot
 	if j != nil {
 		h.delegate(id, j, address)
 	}
 	return j
 }
 
-// lookUp gives the edge the occasion to find the account of a client. Those of other addresses do not wait for a stranger who names
-// accounts that nobody knows.
+// lookUp resolves the client's account. A client that names unknown accounts does not delay other addresses.
 func (h *Host) lookUp(j *auth.Judgement, address string) {
 	if h.options.FindAccount == nil {
 		return
@@ -113,23 +111,23 @@ func (h *Host) consider(id event.ConnID, args []byte) (*auth.Judgement, string) 
 	return h.node.Engine().Broker().Consider(id, args), address
 }
 
-// rejudge decides about the clients that are there by the users of a reload. Those that come meanwhile are judged in a second round;
-// what few come during that the node decides.
-func (h *Host) rejudge(users *auth.Authenticator) map[event.ConnID]*auth.Judgement {
+// reauthenticate authenticates the connected clients against reloaded users. A second round covers clients that connected meanwhile, and the
+// engine handles the few that remain.
+func (h *Host) reauthenticate(users *auth.Authenticator) map[event.ConnID]*auth.Judgement {
 	judged := map[event.ConnID]*auth.Judgement{}
 	for range 2 {
 		h.mu.Lock()
 		added := h.node.Engine().Broker().Reconsider(users, judged)
 		h.mu.Unlock()
 		for _, id := range added {
-			h.judges.begin("")
+			h.authSlots.begin("")
 			judged[id].Decide()
-			h.judges.end()
+			h.authSlots.end()
 			h.delegate(id, judged[id], "")
 		}
 	}
 	return judged
 }
 
-// isConnect reports whether the operation decides who a client is.
+// isConnect reports whether op is a CONNECT.
 func isConnect(op wire.Op) bool { return op.Kind == wire.KindConnect }

@@ -1,0 +1,24 @@
+package host
+
+import (
+	"runtime"
+	"testing"
+)
+
+// A sysmonDamper that ended by itself is begun again by the next use, any number of times, and no use waits for it.
+func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
+	var v sysmonDamper
+	v.start()
+	for range 3 {
+		v.use()
+		if v.asleep.Load() {
+			t.Fatal("the log is in use and the sysmonDamper asleep")
+		}
+		v.use()
+		for !v.asleep.Load() {
+			runtime.Gosched()
+		}
+	}
+	v.use()
+	v.stop() // in the middle of a sysmonDamper
+}

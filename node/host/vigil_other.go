@@ -1,9 +1,0 @@
-//go:build !linux
-
-package host
-
-import "time"
-
-const canSleepUnseen = false
-
-func sleepUnseen(time.Duration) {}
