@@ -79,7 +79,11 @@ func (b *broker) Rename(_ *Session, to []byte) ([]byte, bool) {
 }
 
 func (b *broker) Publish(s *Session, m *route.Message) bool {
-	return b.Table(s.Identity().Account).Route(m.Subject, m) > 0
+	to := m.To
+	if to == nil {
+		to = m.Subject
+	}
+	return b.Table(s.Identity().Account).Route(to, m) > 0
 }
 
 func (b *broker) Ready(s *Session) []byte {

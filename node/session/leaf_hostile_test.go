@@ -138,3 +138,13 @@ func TestRelayingBetweenLeafNodesDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations for %q", n, to.out)
 	}
 }
+
+// TestDeliveriesPassThroughToAHub relays a bucket watcher's delivery. A hub's interest is no stream, so the shown subject is harmless.
+func TestDeliveriesPassThroughToAHub(t *testing.T) {
+	const delivery = "LMSG inbox $JS.ACK.S.C.1.1.1.1.0@$KV.b.k 0\r\n\r\n"
+	b, config := newBroker(), testConfig()
+	hub := dialLeaf(b, config, 1, "CONNECT {\"is_hub\":true}\r\nLS+ inbox\r\n")
+	if dialLeaf(b, config, 2, "CONNECT {}\r\n"+delivery); !strings.HasSuffix(string(hub.received), delivery) {
+		t.Errorf("the hub gets %q", hub.received)
+	}
+}
