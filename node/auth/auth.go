@@ -105,9 +105,9 @@ type Config struct {
 
 // LeafNodes is the authorization of incoming leaf node connections.
 type LeafNodes struct {
-	// Users are users of leaf nodes alone; without any every leaf node may join.
+	// Users are the users that only leaf nodes can log in as. Without any, the rules for clients apply.
 	Users []User
-	// Account is that of leaf nodes without a user; empty means GlobalAccount.
+	// Account is the account of leaf nodes if clients need no credentials; empty means GlobalAccount.
 	Account string
 }
 
@@ -209,7 +209,7 @@ func New(config Config) (*Authenticator, error) {
 		}
 	}
 	a.doors[LeafNode] = leafDoor(*standard, &config)
-	a.doors[LeafWebSocket] = a.doors[LeafNode]
+	a.doors[LeafWebSocket] = leafWebDoor(a.doors[LeafNode], *web, &config)
 	return a, nil
 }
 
@@ -219,7 +219,7 @@ func leafDoor(clients door, config *Config) door {
 	d := clients
 	d.maps = config.MapLeafNodes
 	switch {
-	case l == nil:
+	case l == nil, len(l.Users) == 0 && clients.required: // an account alone must not open a secured server
 	case len(l.Users) == 0:
 		d.anonymous = &account{identity: Identity{Account: cmp.Or(l.Account, GlobalAccount)}}
 	default:
@@ -231,6 +231,26 @@ func leafDoor(clients door, config *Config) door {
 		d.ownByCert = distinguish(d.own)
 	}
 	return d
+}
+
+// leafWebDoor returns the rules for leaf nodes on the WebSocket port. Anyone who reaches that port can claim to be a leaf node, so its own
+// authorization decides what happens without credentials.
+func leafWebDoor(leaf, web door, config *Config) door {
+	if config.WebSockets == nil || leaf.own != nil {
+		return leaf
+	}
+	if leaf.required {
+		leaf.anonymous = web.anonymous
+		return leaf
+	}
+	asLeaf := func(user *account) *account {
+		if user == nil {
+			return nil
+		}
+		return &account{secret: user.secret, identity: leaf.anonymous.identity}
+	}
+	web.token, web.only = asLeaf(web.token), asLeaf(web.only)
+	return web
 }
 
 func tokenAccount(token string, permissions *Permissions) *account {
