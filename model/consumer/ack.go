@@ -31,6 +31,8 @@ func (s *State) Ack(b *Batch, d Delivery) {
 func (s *State) Term(b *Batch, d Delivery, reason string) {
 	reply := true
 	switch e := s.pending.find(d.StreamSeq); {
+	case e == nil && s.rules.deadLetters && s.exhausted.seqs.Contains(d.StreamSeq):
+		// The message has no dead letter, so a late or repeated Term must not release the original.
 	case e == nil || !s.rules.deadLetters:
 		reply = s.settle(b, d, false)
 	case !e.phase.failed(): // it ends when its dead letter is stored

@@ -40,13 +40,15 @@ func (f Failure) DeadLetterHeader(original []byte) []byte {
 	if f.Terminated {
 		reason = header.DeadLetterTerminated
 	}
-	// The server's fields come first, so that a malformed original can not hide or forge them.
+	// The server's fields come first, so that a malformed original cannot hide them.
 	hdr := header.AppendField(header.AppendStart(nil), header.DeadLetterSubject, f.Subject)
 	hdr = header.AppendUintField(hdr, header.DeadLetterSequence, f.Seq)
 	hdr = header.AppendField(hdr, header.DeadLetterConsumer, f.Consumer)
 	hdr = header.AppendUintField(hdr, header.DeadLetterDeliveries, f.Deliveries)
 	hdr = header.AppendField(hdr, header.DeadLetterReason, reason)
-	own := header.DeletePrefix(header.DeletePrefix(original, header.ServerPrefix), header.DeadLetterPrefix)
+	own := header.Without(original,
+		header.DeadLetterSubject, header.DeadLetterSequence, header.DeadLetterConsumer, header.DeadLetterDeliveries, header.DeadLetterReason)
+	own = header.DeletePrefix(header.DeletePrefix(own, header.ServerPrefix), header.DeadLetterPrefix)
 	for name, value := range header.Fields(own) {
 		hdr = header.AppendField(hdr, string(name), string(value))
 	}

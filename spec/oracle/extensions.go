@@ -26,6 +26,9 @@ func (c *Consumer) blocked(seq uint64) bool {
 // Term ends the delivery of a message like Ack, unless the message is to get a dead letter first.
 func (c *Consumer) Term(seq uint64) (answered bool) {
 	p := c.find(seq)
+	if p == nil && c.deadLetterSubject() != "" && slices.Contains(c.exhausted, seq) {
+		return true // it has no dead letter, so the stream keeps it
+	}
 	if p == nil || c.deadLetterSubject() == "" {
 		return c.Ack(seq)
 	}

@@ -1,0 +1,41 @@
+package consumer
+
+import (
+	"testing"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+)
+
+// TestRepeatedTermKeepsAMessageWithoutDeadLetter retries a Term after the stream has refused the copy.
+func TestRepeatedTermKeepsAMessageWithoutDeadLetter(t *testing.T) {
+	var log fakeLog
+	seq := log.store("job", 1, 10)
+	config := &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, Metadata: map[string]string{jsapi.MetadataDeadLetter: "dead"}}
+	s, b := New(Params{ID: 1, Name: "C", Config: config}, &log, 1), &Batch{Time: 1, Index: 1, Out: new(effect.List), Retains: true}
+	d := Delivery{StreamSeq: seq, ConsumerSeq: 1, Deliveries: 1}
+	s.Deliver(b, Request{Count: 1})
+	s.Term(b, d, "")
+	failure, _ := s.NextFailure(seq)
+	s.GiveUp(b, failure, false)
+	if s.Term(b, d, ""); !s.Owes(seq) || len(b.Settled) > 0 {
+		t.Error("the second Term releases the only copy of the message")
+	}
+	if s.Ack(b, d); s.Owes(seq) {
+		t.Error("an Ack does not release the message")
+	}
+}
+
+// TestDeadLetterFieldsCannotBeForged uses spellings that some client libraries take for the server's fields.
+func TestDeadLetterFieldsCannotBeForged(t *testing.T) {
+	f := Failure{Seq: 1, Deliveries: 2, Subject: "job", Consumer: "C"}
+	want := string(f.DeadLetterHeader([]byte("NATS/1.0\r\nKept: 1\r\n\r\n")))
+	for _, line := range []string{
+		"Weir-Dead-Letter-Subject: x", "weir-dead-letter-subject: x", " Weir-Dead-Letter-Reason: x",
+		"A: b\nWeir-Dead-Letter-Sequence: 9", "A: b\rWeir-Dead-Letter-Consumer: x",
+	} {
+		if got := f.DeadLetterHeader([]byte("NATS/1.0\r\n" + line + "\r\nKept: 1\r\n\r\n")); string(got) != want {
+			t.Errorf("%q: got %q", line, got)
+		}
+	}
+}
