@@ -176,8 +176,13 @@ func (l *leaf) closeStale(identity *auth.Identity) {
 // handleAcceptorInfo handles an INFO on a dialed connection.
 func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	s := l.session
-	if l.order().URLs = info.LeafURLs; s.params.Way == auth.LeafWebSocket {
+	switch {
+	case !l.greeted:
+		// The first INFO may precede TLS. A forged address in it would be sent the credentials.
+	case s.params.Way == auth.LeafWebSocket:
 		l.order().URLs = info.WebURLs
+	default:
+		l.order().URLs = info.LeafURLs
 	}
 	if info.Import != nil || info.Export != nil {
 		publish, subscribe := cmp.Or(info.Export, &wire.SubjectRules{}), cmp.Or(info.Import, &wire.SubjectRules{})

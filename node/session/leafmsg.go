@@ -23,6 +23,9 @@ func (l *leaf) publish(op *wire.Op) {
 	s.traffic.in(len(op.Header) + len(op.Payload))
 	if len(op.Header) > 0 {
 		if r := msgtrace.Parse(op.Header, s.table.Tracing.Dest); !r.IsZero() {
+			if !r.External && r.Dest != "" && l.blocks([]byte(r.Dest), l.denyIn) {
+				r.Dest = "" // the report would be a publish that the link does not admit
+			}
 			s.publisher.publishTraced(*op, r, l.accept)
 			return
 		}
