@@ -372,3 +372,11 @@ func TestSnapshotsUnderWayAreNoContradiction(t *testing.T) {
 		}
 	}
 }
+
+// TestRestartedLeaderPromotesOnlyInformedLearners plays a seed in which a removed replica is added again, and the leader restarts from
+// a checkpoint before it is asked to promote it. A voter that still considers itself removed would obstruct every election.
+func TestRestartedLeaderPromotesOnlyInformedLearners(t *testing.T) {
+	if _, broken := run(t, 3286, options{members: 1, lossy: true, resize: true}, 3000); broken != "" {
+		t.Error(broken)
+	}
+}

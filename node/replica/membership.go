@@ -20,7 +20,7 @@ const outsidersMax = 16
 type membership struct {
 	self      uint64
 	list      []Member // in ascending order of id; replaced, never modified
-	index     uint64   // of the entry or snapshot that produced list; 0 if it dates from startup
+	index     uint64   // of the entry, snapshot or checkpoint that list comes from
 	sole      bool     // this replica is the only member
 	soleVoter bool     // this replica is the only voter
 

@@ -99,7 +99,7 @@ func New(config Config) (*Replica, error) {
 	}
 	r.term, r.commit, r.last = hard.Term, hard.Commit, r.log.Last()
 	r.recoveredIndex = r.last
-	r.members.set(config.Members, 0)
+	r.members.set(config.Members, applied) // the last change may be as recent as the checkpoint
 	r.Checkpoints.membersDirty = len(config.Members) > 1 && (applied == 0 || r.staleLog)
 	if hard.Commit > r.last {
 		return nil, fmt.Errorf("the log of group %d ends at %d, committed is %d: %w", config.Group, r.last, hard.Commit, wal.ErrCorrupt)
