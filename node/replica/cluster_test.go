@@ -380,3 +380,11 @@ func TestRestartedLeaderPromotesOnlyInformedLearners(t *testing.T) {
 		t.Error(broken)
 	}
 }
+
+// TestPostponedChangeIsAppliedAfterLosingLeadership plays a seed in which a message deposes a leader just before it applies the change
+// that makes it the only voter.
+func TestPostponedChangeIsAppliedAfterLosingLeadership(t *testing.T) {
+	if _, broken := run(t, 9991, options{members: 2, lossy: true, resize: true}, 3000); broken != "" {
+		t.Error(broken)
+	}
+}

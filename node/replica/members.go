@@ -142,10 +142,8 @@ func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	// carries it to the followers.
 	if r.leader {
 		r.members.settledBy = r.last + 1
-		if err := r.node.Propose(nil); err != nil {
-			// Leadership is moving, and the next leader's first entry serves the same purpose.
-			assert.True(!r.members.soleVoter, "a single voter accepts every proposal", r.term)
-		}
+		// Raft refuses if leadership is moving, or was lost while this entry was postponed. The next leader's first entry does as well.
+		_ = r.node.Propose(nil)
 	}
 	r.writer.submit(r.writer.write(), pendingAppend{commitsMembers: true}, sink)
 	r.members.unsynced++
