@@ -163,7 +163,7 @@ func (r *run) sample(w work, server *contender, round int) (s sample, err error)
 	ctx, cancel := context.WithTimeoutCause(r.ctx, sampleMax, fmt.Errorf("it takes longer than %v", sampleMax))
 	defer cancel()
 	bounded.ctx = ctx
-	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round}
+	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax}
 	defer func() { err = errors.Join(err, t.stop()) }()
 	if err := t.start(); err != nil {
 		return nil, err
@@ -207,7 +207,24 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.RatioAlways = ratio(row.Weir, row.PeerAlways, more)
 		rows = append(rows, row)
 	}
+	if w.worst {
+		rows = append(rows, worstRow(w, &rows[0], samples[weirColumn]))
+	}
 	return rows
+}
+
+const worstSuffix = "-worst-round"
+
+// worstRow compares the lowest rate of Weir's rounds with the medians of the reference server.
+func worstRow(w work, medians *Row, rounds []sample) Row {
+	lowest, name := *medians.Weir, medians.Work+worstSuffix
+	for _, s := range rounds {
+		lowest = min(lowest, s[0].value)
+	}
+	return Row{
+		Work: name, Unit: medians.Unit, Weir: &lowest, target: w.targets[name],
+		RatioDefault: ratio(&lowest, medians.PeerDefault, true), RatioAlways: ratio(&lowest, medians.PeerAlways, true),
+	}
 }
 
 // median returns the middle value of a figure over the samples, the lower one of two middle values, or nil when no
@@ -245,7 +262,11 @@ func ratio(a, b *float64, more bool) *float64 {
 
 // compareBare relates publishing to the bare loops, where both were measured.
 func compareBare(rows []Row) {
-	for _, pair := range [...][2]string{{publishSync1, bareAppend}, {publishLarge, bareLarge}} {
+	pairs := [][2]string{{publishSync1, bareAppend}}
+	for _, l := range [...]largeWork{large4K, large64K, large1M, large16M} {
+		pairs = append(pairs, [2]string{l.publishRow(), l.bareRow()})
+	}
+	for _, pair := range pairs {
 		row := func(work string) int { return slices.IndexFunc(rows, func(r Row) bool { return r.Work == work }) }
 		if server, bare := row(pair[0]), row(pair[1]); server >= 0 && bare >= 0 {
 			rows[server].RatioBare = ratio(rows[server].Weir, rows[bare].Weir, true)

@@ -15,17 +15,43 @@ import (
 	"weir/disk/osfs"
 )
 
-// The work with large messages: some clients publish without waiting for each acknowledgement.
 const (
-	largeBytes   = 64 << 10
 	largeClients = 2
-	bareBatch    = 8 << 20 // what the bare loop writes before each sync: about what gathers during one
-	bareFileMax  = 1 << 30 // it begins anew in a new file behind so much
+	bareBatch    = 8 << 20 // bytes that the bare loop writes before each sync: about what a server gathers during one
+	bareFileMax  = 1 << 30 // size at which it starts a new file
 )
 
-// drivePublishLarge is followed by what the server wrote for each byte of payload and, when it is Weir's turn, by what the disk takes at
-// the same time without a server.
-func drivePublishLarge(t *trial) (sample, error) {
+// largeWork publishes large messages asynchronously from largeClients clients.
+type largeWork struct {
+	size            string // suffix of the names of its rows
+	bytes, inFlight int    // of a payload; messages of one client
+}
+
+var (
+	large4K  = largeWork{"4k", 4 << 10, inFlight}
+	large64K = largeWork{"64k", 64 << 10, inFlight}
+	large1M  = largeWork{"1m", 1 << 20, 32}
+	large16M = largeWork{"16m", 16e6, 2}
+)
+
+func (l largeWork) publishRow() string { return "publish-async-" + l.size }
+func (l largeWork) writtenRow() string { return "written-per-byte-" + l.size }
+func (l largeWork) memoryRow() string  { return "memory-in-flight-" + l.size }
+func (l largeWork) bareRow() string    { return "write-loop-" + l.size }
+
+// work describes l, with the targets for its rate, for the bytes written and for memory.
+func (l largeWork) work(rate, written, memory string) work {
+	return work{
+		name: l.publishRow(), drive: l.drive, payloadMax: l.bytes,
+		about: fmt.Sprintf("asynchronous publish of %d B, %d clients with %d in flight each; bytes written, peak memory, a bare loop",
+			l.bytes, largeClients, l.inFlight),
+		targets: map[string]string{l.publishRow(): rate, l.writtenRow(): written, l.memoryRow(): memory},
+	}
+}
+
+// drive measures the rate, the bytes that a server writes per byte of payload, and the highest resident memory of a server per byte
+// in flight. On Weir's turn it then measures the disk without a server.
+func (l largeWork) drive(t *trial) (sample, error) {
 	if err := t.stream(); err != nil {
 		return nil, err
 	}
@@ -35,24 +61,28 @@ func drivePublishLarge(t *trial) (sample, error) {
 		if err != nil {
 			return nil, err
 		}
-		windows[i] = &window{js: js, payload: make([]byte, largeBytes)}
+		windows[i] = &window{js: js, payload: make([]byte, l.bytes), limit: l.inFlight}
 	}
-	published, before := int64(0), t.written()
-	s, err := t.timed(publishLarge, func(until time.Time) (int, error) {
+	published := 0
+	before, _ := t.procValue("io", "write_bytes:")
+	s, err := t.timed(l.publishRow(), func(until time.Time) (int, error) {
 		n, err := publishWindows(windows, until)
-		published += int64(n)
+		published += n
 		return n, err
 	})
 	if err != nil {
 		return s, err
 	}
-	wrote := float64(t.written() - before)
-	s = append(s, figure{work: writtenLarge, unit: "B/B", value: wrote / float64(max(published, 1)*largeBytes)})
-	if t.server != t.servers[weirColumn] {
+	after, _ := t.procValue("io", "write_bytes:")
+	_, peakKiB := t.procValue("status", "VmHWM:")
+	s = append(s,
+		figure{work: l.writtenRow(), unit: "B/B", value: (after - before) / float64(max(published, 1)*t.Replicas) / float64(l.bytes)},
+		figure{work: l.memoryRow(), unit: "B/B", value: peakKiB * 1024 / float64(largeClients*l.inFlight*l.bytes)})
+	if t.server != t.servers[weirColumn] || t.Replicas > 1 {
 		return s, nil
 	}
 	bare, err := loopLarge(t.dir, t.Span)
-	return append(s, figure{work: bareLarge, unit: "op/s", value: bare}), err
+	return append(s, figure{work: l.bareRow(), unit: "op/s", value: bare / float64(l.bytes)}), err
 }
 
 // publishWindows publishes through all windows at once, until the time is over and everything is acknowledged.
@@ -82,7 +112,7 @@ func publishWindows(windows []*window, until time.Time) (int, error) {
 	return int(total.Load()), nil
 }
 
-// loopLarge writes new files and syncs them now and then. It returns how many payloads a second that would be.
+// loopLarge writes new files, syncing after every bareBatch, and returns the bytes per second.
 func loopLarge(dir string, span time.Duration) (float64, error) {
 	batch, name := make([]byte, bareBatch), filepath.Join(dir, "loop-large")
 	var f *os.File
@@ -108,28 +138,25 @@ func loopLarge(dir string, span time.Duration) (float64, error) {
 	}
 	took := time.Since(begin)
 	_ = f.Close() // all of it is synced
-	return float64(n*bareBatch/largeBytes) / took.Seconds(), os.Remove(name)
+	return float64(n*bareBatch) / took.Seconds(), os.Remove(name)
 }
 
-// written is how many bytes the servers have had written to the disk, 0 where /proc is missing.
-func (t *trial) written() (sum int64) {
+// procValue returns the sum and the maximum, over the servers, of the number after key in a file of /proc. Both are 0 without /proc.
+func (t *trial) procValue(file, key string) (sum, highest float64) {
 	for _, n := range t.nodes {
 		if n.cmd == nil {
 			continue
 		}
-		text, err := os.ReadFile("/proc/" + strconv.Itoa(n.cmd.Process.Pid) + "/io")
+		text, err := os.ReadFile("/proc/" + strconv.Itoa(n.cmd.Process.Pid) + "/" + file)
 		if err != nil {
-			return 0
+			return 0, 0
 		}
-		for line := range strings.Lines(string(text)) {
-			if bytes, ok := strings.CutPrefix(line, "write_bytes: "); ok {
-				count, err := strconv.ParseInt(strings.TrimSpace(bytes), 10, 64)
-				if err != nil {
-					return 0
-				}
-				sum += count
-			}
+		var value float64
+		_, rest, _ := strings.Cut(string(text), "\n"+key)
+		if _, err := fmt.Sscan(rest, &value); err != nil {
+			return 0, 0
 		}
+		sum, highest = sum+value, max(highest, value)
 	}
-	return sum
+	return sum, highest
 }

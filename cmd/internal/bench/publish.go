@@ -3,8 +3,10 @@
 package bench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,11 +59,12 @@ type window struct {
 	futures [inFlight]jetstream.PubAckFuture
 	sent    int
 	waited  int
+	limit   int    // of messages in flight; 0 means inFlight
 	payload []byte // nil: that of most works
 }
 
 func (w *window) publish(subject string) error {
-	if w.sent-w.waited == inFlight {
+	if w.sent-w.waited == cmp.Or(w.limit, inFlight) {
 		if err := w.wait(); err != nil {
 			return err
 		}
@@ -152,10 +155,20 @@ func publishSync(t *trial, name string, n int) (sample, error) {
 		}
 		publishers[i] = js
 	}
-	return t.together(name, n, func(client int) error {
+	var latencies []time.Duration // of a lone publisher
+	s, err := t.together(name, n, func(client int) error {
+		begin := time.Now()
 		_, err := publishers[client].Publish(t.ctx, subject, payload)
+		if n == 1 {
+			latencies = append(latencies, time.Since(begin))
+		}
 		return err
 	})
+	if err != nil || len(latencies) == 0 {
+		return s, err
+	}
+	slices.Sort(latencies)
+	return append(s, figure{work: syncP99, unit: "us", value: float64(latencies[len(latencies)*99/100].Microseconds())}), nil
 }
 
 // together times n clients that do the same again and again side by side.

@@ -28,7 +28,8 @@ type trial struct {
 	nodes  []*node
 	conns  []*nats.Conn
 	// first is the node that the next client connects to; each takes the one after it.
-	first int
+	first      int
+	payloadMax int // see work
 }
 
 // start runs the servers and returns once JetStream answers at each of them.
@@ -73,6 +74,9 @@ func (t *trial) configure() error {
 		}
 		text := fmt.Sprintf("server_name: %s\nlisten: %q\nhttp: %q\njetstream {\n  store_dir: %q\n  %s\n}\n",
 			n.name, addresses[portsEach*i], addresses[portsEach*i+1], filepath.Join(n.dir, "data"), t.server.extra)
+		if t.payloadMax > 1<<20 {
+			text += fmt.Sprintf("max_payload: %d\n", t.payloadMax)
+		}
 		if t.Replicas > 1 {
 			text += fmt.Sprintf("cluster {\n  name: bench\n  listen: %q\n  routes: [", addresses[portsEach*i+2])
 			for other := range t.Replicas {

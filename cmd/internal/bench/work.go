@@ -13,9 +13,8 @@ const (
 	publishSync1   = "publish-sync-1"
 	publishSync16  = "publish-sync-16"
 	publishSync64  = "publish-sync-64"
-	publishLarge   = "publish-async-64k"
-	writtenLarge   = "written-per-byte"
-	bareLarge      = "write-loop-64k"
+	syncP99        = "publish-sync-1-p99"
+	ackSync16      = "ack-sync-16"
 	bareAppend     = "fdatasync-loop"
 	bareFilled     = "fdatasync-loop-filled"
 	consume        = "consume"
@@ -62,26 +61,31 @@ const (
 
 // work is one thing that is measured.
 type work struct {
-	name    string
-	about   string
-	drive   func(*trial) (sample, error)
-	always  bool              // also on the reference with sync always
-	once    bool              // one round is enough, and long
-	targets map[string]string // row -> what Weir is held to
+	name       string
+	about      string
+	drive      func(*trial) (sample, error)
+	always     bool              // also on the reference with sync always
+	once       bool              // one round is enough, and long
+	payloadMax int               // max_payload that it needs, if that is above the default
+	worst      bool              // also report the slowest round of Weir
+	targets    map[string]string // row -> what Weir is held to
 }
 
 var works = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true,
 		targets: map[string]string{publishAsync: ">= 1.3, always >= 30"}},
-	{name: publishLarge, about: "asynchronous publish of 64 KiB, 2 clients with 500 in flight; bytes written for each; a bare loop of writes and syncs beside it",
-		drive: drivePublishLarge, targets: map[string]string{publishLarge: ">= 1.0, bare >= 0.8", writtenLarge: "<= 1.2"}},
+	large4K.work(">= 1.2", "", ""),
+	large64K.work(">= 1.0, bare >= 0.8", "<= 1.2", ""),
+	large1M.work(">= 1.0, bare >= 0.8", "<= 1.2", ""),
+	large16M.work("", "<= 1.2", "< 4"),
 	{name: publishSync1, about: "synchronous publish, one client; and bare loops of write and fdatasync beside it", drive: drivePublishSync1, always: true,
-		targets: map[string]string{publishSync1: "always >= 1.3, bare >= 0.65"}},
+		targets: map[string]string{publishSync1: "always >= 1.3, bare >= 0.79"}},
 	{name: publishSync16, about: "synchronous publish, 16 clients", drive: drivePublishSync16, always: true,
 		targets: map[string]string{publishSync16: ">= 0.8, always >= 4"}},
 	{name: publishSync64, about: "synchronous publish, 64 clients", drive: drivePublishSync64, always: true,
 		targets: map[string]string{publishSync64: ">= 1.0"}},
 	{name: kvPut16, about: "KV put, 16 clients", drive: driveKVPut16, always: true, targets: map[string]string{kvPut16: ">= 0.8"}},
+	{name: ackSync16, about: "confirmed acks, 16 clients of one consumer", drive: driveAckSync16, always: true},
 	{name: consume, about: "pull consumer, each message acked", drive: driveConsume,
 		targets: map[string]string{consume: ">= 1.0"}},
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch,
@@ -115,14 +119,17 @@ var works = []work{
 var clusterWorks = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true,
 		targets: map[string]string{publishAsync: ">= 1.2, always >= 2"}},
+	large64K.work(">= 1.0", "", ""),
 	{name: publishSync1, about: "synchronous publish, one client", drive: drivePublishSync1, always: true,
 		targets: map[string]string{publishSync1: "always >= 2"}},
 	{name: publishSync16, about: "synchronous publish, 16 clients", drive: drivePublishSync16, always: true,
 		targets: map[string]string{publishSync16: "always >= 4"}},
-	{name: kvPut, about: "KV put, one client", drive: driveKVPut, always: true, targets: map[string]string{kvPut: "always >= 2"}},
+	{name: kvPut, about: "KV put, one client", drive: driveKVPut, always: true, worst: true,
+		targets: map[string]string{kvPut: "always >= 2", kvPut + worstSuffix: "always >= 1.5"}},
 	{name: kvPut16, about: "KV put, 16 clients", drive: driveKVPut16, always: true, targets: map[string]string{kvPut16: "always >= 4"}},
 	{name: kvGet, about: "KV get, one client; linearizable against a read of any replica", drive: driveKVGet,
 		targets: map[string]string{kvGet: ">= 0.5"}},
+	{name: ackSync16, about: "confirmed acks, 16 clients of one consumer", drive: driveAckSync16, always: true},
 	{name: consume, about: "pull consumer, each message acked", drive: driveConsume, targets: map[string]string{consume: ">= 1.0"}},
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch, targets: map[string]string{fetch: ">= 1.0"}},
 	{name: failover, about: "time without an acknowledgement after the stream's leader is killed", drive: driveFailover, once: true,
