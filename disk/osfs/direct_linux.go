@@ -7,53 +7,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// directUnit is the unit of size, place and memory that every device takes.
-	directUnit = 4096
-	// directBytesMax bounds a write that goes past the cache. The cache hands a larger one to the device in pieces, of which
-	// the first is written while the last is still copied.
-	directBytesMax = 256 << 10
-)
-
-// direct writes whole pages of a file past the cache of the operating system. The cache would take new memory for them,
-// look for them at the next sync, and give the memory back some day, though nobody reads them.
-type direct struct {
-	f      *os.File
-	memory []byte // its place is a multiple of directUnit
-}
-
-// openDirect returns nil where the file system has no such writes.
-func openDirect(path string) *direct {
+// openDirect opens a file for direct I/O. It returns nil if the file system does not support that.
+func openDirect(path string) *os.File {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_DIRECT, fileMode)
 	if err != nil {
 		return nil
 	}
-	return &direct{f: f}
+	return f
 }
 
-// takes reports whether a write of so many bytes can go past the cache.
-func (d *direct) takes(bytes int, off int64) bool {
-	return d != nil && bytes%directUnit == 0 && off%directUnit == 0 && bytes <= directBytesMax
-}
-
-// write writes bytes that it takes. EINVAL says that the device can not, after all.
-func (d *direct) write(p []byte, off int64) (int, error) {
-	if len(d.memory) < len(p) {
-		n := directUnit
-		for n < len(p) {
-			n *= 2
-		}
-		memory := make([]byte, n+directUnit)
-		skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(memory)))) & (directUnit - 1)
-		d.memory = memory[skip : skip+n]
-	}
-	n := copy(d.memory, p)
-	return d.f.WriteAt(d.memory[:n], off)
-}
-
-func (d *direct) close() error {
-	if d == nil {
+// newStagingBuffer maps stagingBytes of memory, as one huge page if the kernel grants it. A device then gets one contiguous range
+// instead of hundreds of scattered pages, which more than doubles the throughput of some virtual disks. It returns nil on failure.
+func newStagingBuffer() []byte {
+	memory, err := unix.Mmap(-1, 0, 2*stagingBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
 		return nil
 	}
-	return d.f.Close()
+	skip := -int(uintptr(unsafe.Pointer(unsafe.SliceData(memory)))) & (stagingBytes - 1)
+	buffer := memory[skip : skip+stagingBytes]
+	_ = unix.Madvise(buffer, unix.MADV_HUGEPAGE) // only speed depends on it
+	return buffer
 }

@@ -2,13 +2,10 @@
 
 package osfs
 
-// direct is for systems that can write past their cache; here it is always nil.
-type direct struct{}
+import "os"
 
-func openDirect(string) *direct { return nil }
+// Direct I/O is used on Linux only.
 
-func (*direct) takes(int, int64) bool { return false }
+func openDirect(string) *os.File { return nil }
 
-func (*direct) write([]byte, int64) (int, error) { return 0, nil }
-
-func (*direct) close() error { return nil }
+func newStagingBuffer() []byte { return nil }

@@ -225,7 +225,7 @@ func describe(holder []byte) string {
 
 type osFile struct {
 	f      *os.File
-	direct *direct // nil: everything goes through the cache
+	direct *os.File // the same file, opened for direct I/O; may be nil
 }
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
@@ -234,27 +234,6 @@ func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 		err = mapError(err)
 	}
 	return n, err
-}
-
-// WriteUncached implements vfs.Uncached.
-func (o *osFile) WriteUncached() {
-	if o.direct == nil {
-		o.direct = openDirect(o.f.Name())
-	}
-}
-
-// WriteAt implements vfs.File.
-func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
-	if o.direct.takes(len(p), off) {
-		n, err := o.direct.write(p, off)
-		if !errors.Is(err, syscall.EINVAL) {
-			return n, mapError(err)
-		}
-		_ = o.direct.close() // nothing is written through it that is not synced through the other
-		o.direct = nil
-	}
-	n, err := o.f.WriteAt(p, off)
-	return n, mapError(err)
 }
 
 func (o *osFile) Truncate(size int64) error { return mapError(o.f.Truncate(size)) }
@@ -278,7 +257,7 @@ func (o *osFile) Sync() error {
 	}
 }
 
-func (o *osFile) Close() error { return mapError(errors.Join(o.direct.close(), o.f.Close())) }
+func (o *osFile) Close() error { return errors.Join(o.closeDirect(), mapError(o.f.Close())) }
 
 // mapError gives the errors of the operating system the identities that package vfs names.
 func mapError(err error) error {

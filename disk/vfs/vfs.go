@@ -15,6 +15,7 @@
 package vfs
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -113,6 +114,21 @@ func WriteUncached(f File) {
 	if u, ok := f.(Uncached); ok {
 		u.WriteUncached()
 	}
+}
+
+// BulkWriter is a File with a faster way to write large amounts of data that are not read soon.
+type BulkWriter interface {
+	// WriteBulk has the effect of WriteAt with the concatenation of parts.
+	WriteBulk(parts [][]byte, off int64) error
+}
+
+// WriteBulk writes the concatenation of parts at the offset, using BulkWriter if f implements it.
+func WriteBulk(f File, parts [][]byte, off int64) error {
+	if b, ok := f.(BulkWriter); ok {
+		return b.WriteBulk(parts, off)
+	}
+	_, err := f.WriteAt(bytes.Join(parts, nil), off)
+	return err
 }
 
 // CheckName returns an error that wraps ErrName unless the name is a valid path relative to the root.
