@@ -35,6 +35,9 @@ func (s *BlockState) SealedAs(section StateSection) bool {
 // checkpoint says is there. read is how many bytes were read. A file that is missing, damaged or another one does not
 // suit; an error is a failure of the device.
 func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err error) {
+	if f.promoted(s.ID) != nil {
+		return false, 0, nil // the file may still go back to the log
+	}
 	if f.failed != nil && slices.Contains(f.dirty, s.ID) {
 		return false, 0, nil // what the device took of it is unknown
 	}

@@ -98,5 +98,8 @@ func (f *Files) erase(loc Loc) error {
 			return err
 		}
 	}
+	if err := f.unshare(loc.Block); err != nil {
+		return err
+	}
 	return f.Write([]BlockWrite{{Block: loc.Block, Offset: int64(loc.Offset), Bytes: form.eraseMessage(data, loc)}})
 }

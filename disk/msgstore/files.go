@@ -39,6 +39,9 @@ type Files struct {
 	// pinned counts for each block who needs it beside the checkpoint; spared are those that would have been removed.
 	pinned map[BlockID]int
 	spared map[BlockID]bool
+
+	drafts      []draftFile // not yet covered by a checkpoint
+	renamedFrom string      // directory that drafts were promoted from since the last Sync, or ""
 }
 
 type openFile struct {
@@ -68,23 +71,30 @@ func ParseFileName(name string) (BlockID, bool) {
 // when the error wraps vfs.ErrNoSpace: nobody has to give them again. After any other error the files fail for good.
 func (f *Files) Write(writes []BlockWrite) error {
 	for i := range writes {
-		f.noteHeader(&writes[i])
+		w := &writes[i]
+		if w.Draft != nil {
+			f.takeDraft(w.Draft)
+			continue
+		}
+		f.noteHeader(w)
+		if f.promoted(w.Block) == nil { // otherwise the file already has these bytes
+			f.unwritten = append(f.unwritten, *w)
+		}
 	}
-	f.unwritten = append(f.unwritten, writes...)
 	return f.flush()
 }
 
 // flush writes what is still to be written.
 func (f *Files) flush() error {
 	for len(f.unwritten) > 0 && f.failed == nil {
-		w := &f.unwritten[0]
-		if err := f.write(w); errors.Is(err, vfs.ErrNoSpace) {
+		run := f.unwritten[:bulkRun(f.unwritten)]
+		if err := f.write(run); errors.Is(err, vfs.ErrNoSpace) {
 			return err
 		} else if err != nil {
 			f.failed = err
 			break
 		}
-		f.unwritten = f.unwritten[1:]
+		f.unwritten = f.unwritten[len(run):]
 	}
 	if len(f.unwritten) == 0 {
 		f.unwritten = nil
@@ -92,13 +102,36 @@ func (f *Files) flush() error {
 	return f.failed
 }
 
-func (f *Files) write(w *BlockWrite) error {
+// bulkBytesMin is the amount of large payloads from which a write bypasses the page cache.
+const bulkBytesMin = 512 << 10
+
+// bulkRun returns how many of the first writes are adjacent and worth one bulk write, or else 1.
+func bulkRun(writes []BlockWrite) int {
+	n, end := 0, writes[0].Offset
+	for n < len(writes) && writes[n].Block == writes[0].Block && writes[n].Offset == end && len(writes[n].Payload) > 0 {
+		end += int64(writes[n].Len())
+		n++
+	}
+	if end-writes[0].Offset < bulkBytesMin {
+		return 1
+	}
+	return n
+}
+
+// write writes adjacent ranges of one block.
+func (f *Files) write(run []BlockWrite) error {
+	w := &run[0]
 	file, err := f.fileForWriting(w.Block)
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteAt(w.Bytes, w.Offset)
-	if err == nil && len(w.Payload) > 0 {
+	if len(run) > 1 || len(w.Payload) >= bulkBytesMin {
+		parts := make([][]byte, 0, 2*len(run))
+		for i := range run {
+			parts = append(parts, run[i].Bytes, run[i].Payload)
+		}
+		err = vfs.WriteBulk(file, parts, w.Offset)
+	} else if _, err = file.WriteAt(w.Bytes, w.Offset); err == nil && len(w.Payload) > 0 {
 		_, err = file.WriteAt(w.Payload, w.Offset+int64(len(w.Bytes)))
 	}
 	if err != nil {
@@ -197,7 +230,13 @@ func (f *Files) Sync() error {
 			return f.failed
 		}
 	}
-	f.newDir = false
+	if f.renamedFrom != "" {
+		if err := f.fs.SyncDir(f.renamedFrom); err != nil {
+			f.failed = fmt.Errorf("sync directory %s: %w", f.renamedFrom, err)
+			return f.failed
+		}
+	}
+	f.newDir, f.renamedFrom = false, ""
 	return nil
 }
 

@@ -46,6 +46,8 @@ type BlockWrite struct {
 	Bytes []byte
 	// Payload is the large payload of the last message in Bytes; empty without one.
 	Payload []byte
+	// Draft, if set, replaces the range: it passes on the block's draft, which has been confirmed or refuted.
+	Draft *Draft
 }
 
 // Len is the size of the range.
@@ -57,6 +59,7 @@ type Index struct {
 	options IndexOptions
 	blocks  []*block // ascending by first; at most the last one is not sealed
 	next    BlockID
+	drafts  drafts
 	gone    []BlockID // removed since the last TakeState
 	taken   []BlockID // ids in the TakeState whose outcome is open
 	headSet bool      // next differs from what the last TakeState gave
@@ -89,6 +92,9 @@ func (x *Index) AppendShared(m Msg, recovered bool) {
 }
 
 func (x *Index) append(m *Msg, shared bool) {
+	if len(x.drafts.pending) > 0 && x.appendDrafted(m, shared) {
+		return
+	}
 	b := x.tail()
 	if b != nil && b.live == 0 && b.count() > 0 && m.Seq <= b.last() {
 		x.seal(b) // the stream begins anew with lower sequences
@@ -102,7 +108,8 @@ func (x *Index) append(m *Msg, shared bool) {
 		}
 	}
 	if b == nil {
-		b = x.begin(m.Seq, shared)
+		id, form := x.reserve()
+		b = x.begin(id, form, m.Seq, shared)
 	}
 	for b.first+uint64(b.count()) < m.Seq {
 		b.places = append(b.places, 0)
@@ -116,6 +123,12 @@ func (x *Index) append(m *Msg, shared bool) {
 	} else {
 		b.data = appendMessage(b.data, l, m)
 	}
+	x.noteAppended(b, before)
+}
+
+// noteAppended accounts for the message at the end of the block's memory, which took before bytes without it.
+func (x *Index) noteAppended(b *block, before int) {
+	at := b.size
 	b.places = append(b.places, uint32(at))
 	b.size = b.end()
 	assert.True(b.size < blockBytesMax, "block size < maximum", uint64(b.size))
@@ -132,11 +145,17 @@ func (x *Index) tail() *block {
 	return nil
 }
 
-// begin begins a block whose first message has the sequence, and perhaps a payload that is shared.
-func (x *Index) begin(first uint64, shared bool) *block {
-	b := &block{table: table{first: first}, id: x.next, form: formOf(x.options.Secrets.Next(), x.options.Group, x.next), dirty: true}
+// reserve returns the id and the form of a new block.
+func (x *Index) reserve() (BlockID, *form) {
+	id := x.next
 	x.next++
 	x.headSet = true
+	return id, formOf(x.options.Secrets.Next(), x.options.Group, id)
+}
+
+// begin begins a block whose first message has the sequence, and perhaps a payload that is shared.
+func (x *Index) begin(id BlockID, form *form, first uint64, shared bool) *block {
+	b := &block{table: table{first: first}, id: id, form: form, dirty: true}
 	room := tailBytesMin
 	if n := len(x.blocks); !shared && n > 0 && 2*x.blocks[n-1].size > x.options.BlockBytes {
 		room = x.options.BlockBytes // a stream that filled its last block will fill this one
@@ -200,6 +219,11 @@ func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 	if x.options.Volatile {
 		return dst
 	}
+	x.drafts.expire(x.drafts.entry)
+	for _, d := range x.drafts.ended {
+		dst = append(dst, BlockWrite{Block: d.Block, Draft: d})
+	}
+	x.drafts.ended = nil
 	// Only the newest blocks can have unwritten bytes.
 	at := len(x.blocks)
 	for at > 0 && x.blocks[at-1].unwritten() {

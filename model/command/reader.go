@@ -35,6 +35,9 @@ func (r *Reader) Time() int64 { return r.time }
 // Token returns the proposer's identifier of the batch.
 func (r *Reader) Token() uint64 { return r.token }
 
+// Len returns the number of bytes after the current command.
+func (r *Reader) Len() int { return len(r.rest) }
+
 // Ordinal is the 0-based position of the command that the last Next returned.
 func (r *Reader) Ordinal() int { return r.ordinal }
 

@@ -174,6 +174,8 @@ type JetStream struct {
 	CheckpointBytes int
 	// BlockBytes is the size of a message block; 0 means the default of disk/msgstore.
 	BlockBytes int
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
+	DraftBytes int
 	// SyncIntervalNanos is shown by monitoring; 0: every acknowledgement waits for the disk.
 	SyncIntervalNanos int64
 }
@@ -194,7 +196,8 @@ func (c *Config) groups() groups.Config {
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
 		ReadsMax:        cmp.Or(c.JetStream.Reads, reads.Max),
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
-		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
+		DraftBytes: c.JetStream.DraftBytes,
+		Hidden:     c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
 	}
 }
 

@@ -110,6 +110,8 @@ type Op struct {
 	Group wal.GroupID
 	// Writes are the records that a Persist appends, in order.
 	Writes []wal.Write
+	// Drafts are message blocks that a Persist may write in place of the payloads in Writes.
+	Drafts []*msgstore.Draft
 	// Resume acknowledges the failure of an earlier Persist. Without it, every Persist after a failed one fails too, so that the log has no
 	// gaps.
 	Resume bool

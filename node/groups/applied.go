@@ -27,6 +27,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 		}
 		return
 	}
+	g.Index.StartEntry(r.Machine().Applied())
 	stored, changed := false, false
 	for i := range effects.Effects {
 		f := &effects.Effects[i]

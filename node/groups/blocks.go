@@ -51,6 +51,9 @@ func (sv *saver) keep(g *Group, out *event.Outputs) {
 	}
 	if blocks := sv.takeWrites(g); len(blocks) > 0 {
 		out.Storage = append(out.Storage, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
+		if blocks[0].Draft != nil && g.Stream.State().Consumers == 0 {
+			g.Index.Evict(0) // a bulk load that nothing consumes would only fill the cache
+		}
 	}
 }
 

@@ -39,6 +39,8 @@ type Config struct {
 	CacheBytes, ReadsMax int
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed, BlockBytes the size of a message block.
 	CheckpointBytes, BlockBytes int
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
+	DraftBytes int
 	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
 	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then

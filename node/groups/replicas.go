@@ -4,6 +4,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/disk/wal"
+	"weir/node/drafts"
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
@@ -17,6 +18,7 @@ func (gs *Groups) Persist(w wal.Write) event.Ticket {
 	if gs.world.Shared() {
 		gs.journal.Share(g.writer(), &w)
 	}
+	gs.journal.AddDraft(drafts.Plan(g.Replica, g.Stream, g.Index, w.Entries, gs.config.DraftBytes))
 	return gs.journal.Persist(w, g.persisted)
 }
 

@@ -8,6 +8,7 @@ package journal
 import (
 	"maps"
 
+	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
@@ -38,6 +39,7 @@ type Journal struct {
 
 	writes     []wal.Write          // of the step
 	writeBytes int                  // of writes
+	drafts     []*msgstore.Draft    // for writes
 	writers    []func(event.Ticket) // callbacks of writes
 	ticket     event.Ticket         // of writes
 	lastTicket event.Ticket         // of any storage operation
@@ -96,6 +98,13 @@ func (j *Journal) Persist(w wal.Write, done func(event.Ticket)) event.Ticket {
 	return j.ticket
 }
 
+// AddDraft attaches a draft, which may be nil, to the append of the step. The caller adds the write with its entries next.
+func (j *Journal) AddDraft(d *msgstore.Draft) {
+	if d != nil {
+		j.drafts = append(j.drafts, d)
+	}
+}
+
 // Share charges a write to an account (nil for none); see package syncs.
 func (j *Journal) Share(a *syncs.Account, w *wal.Write) { j.syncs.Write(a, j.world.Now(), w) }
 
@@ -134,12 +143,13 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 		if j.full != nil {
 			j.awaitSpace(p)
 		} else {
-			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes})
+			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.drafts})
 			if j.turn || len(j.appends) == 0 {
 				j.load.NoteBegun(p.ticket)
 			}
 			j.appends = append(j.appends, p)
 		}
+		j.drafts = nil // an append that is retried keeps its payloads in the log
 	}
 	j.turn = false
 	if j.probe && j.full == nil {

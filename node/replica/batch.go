@@ -32,6 +32,7 @@ type Batch struct {
 
 	messages   bool // it holds a published message
 	single     bool // it holds one large command and takes no others
+	published  int  // number of Publish commands
 	publishers groupcommit.Publishers
 	storing    uint64 // sum of Published.Size
 	pause      int64  // see Proposals.MarkSlow

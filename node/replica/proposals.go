@@ -91,6 +91,7 @@ func (p *Proposals) Publish(m *Published) {
 	before := b.bytes()
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
+	b.published++
 	b.publishers.Add(m.From)
 	p.pacer.Published(m.From)
 	p.countMessages(b, m.Size)
@@ -157,6 +158,15 @@ func (p *Proposals) Overloaded() bool {
 
 // Storing returns the total Size of the messages that this leader has accepted and not yet applied.
 func (p *Proposals) Storing() uint64 { return p.storing }
+
+// ProposedMessages returns how many messages from Publish are proposed and not yet applied.
+func (p *Proposals) ProposedMessages() int {
+	n := 0
+	for _, b := range p.closed[:p.proposed] {
+		n += b.published
+	}
+	return n
+}
 
 func (p *Proposals) countBytes(delta int) {
 	p.bytes += delta

@@ -28,7 +28,9 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 		}
 		err := s.stalled
 		if err == nil {
-			err = s.appendWithReserve(&m)
+			if err = s.writeDrafts(ops[:n], &m); err == nil {
+				err = s.appendWithReserve(&m)
+			}
 			if err == nil && s.options.Log.Lazy && holdsCatalog(ops[:n]) {
 				err = s.log.Sync()
 			}

@@ -29,11 +29,12 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 		s.hidden = fmt.Errorf("damage in the log may hide groups: %w", wal.ErrCorrupt)
 	}
 	groups := make([]event.Group, 0, len(found.Groups)+len(found.Damaged))
+	drafts := map[string]bool{}
 	for i := range found.Groups {
-		groups = append(groups, s.recoverGroup(found.Groups[i], nil))
+		groups = append(groups, s.recoverGroup(found.Groups[i], nil, drafts))
 	}
 	for i := range found.Damaged {
-		groups = append(groups, s.recoverGroup(wal.Group{ID: found.Damaged[i].Group}, found.Damaged[i].Err))
+		groups = append(groups, s.recoverGroup(wal.Group{ID: found.Damaged[i].Group}, found.Damaged[i].Err, drafts))
 	}
 	orphans, err := s.orphans(groups)
 	if err != nil {
@@ -51,7 +52,7 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 		}
 		return 1
 	})
-	return groups, s.reap()
+	return groups, errors.Join(s.sweepDrafts(groups, drafts), s.reap())
 }
 
 // orphans finds groups that have files but no log. Either they were dropped and their files not yet moved, or the log has lost them; only
@@ -78,7 +79,7 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 }
 
 // recoverGroup reads the checkpoint of a group. Damage ends up in the result, the group's data stays as it is.
-func (s *Storage) recoverGroup(log wal.Group, damage error) event.Group {
+func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bool) event.Group {
 	g := event.Group{ID: log.ID, Log: log, NextBlock: 1, Damage: damage}
 	files := s.files(log.ID)
 	state, err := files.checkpoints.Load()
@@ -93,6 +94,9 @@ func (s *Storage) recoverGroup(log wal.Group, damage error) event.Group {
 	if err == nil {
 		g.Checkpoint = state
 		err = loadBlocks(files.blocks, &g)
+	}
+	if err == nil {
+		err = s.recoverDrafts(files, &g, drafts)
 	}
 	if err == nil {
 		err = s.noteLeftover(files)

@@ -12,6 +12,7 @@
 //	reserve             room for a checkpoint on a full disk
 //	log-reserve         room for the log on a full disk
 //	wal/                the write-ahead log (package wal)
+//	drafts/             message blocks that hold payloads of log entries (drafts.go)
 //	groups/G/checkpoint the checkpoint of group G (package checkpoint), G in hexadecimal
 //	groups/G/msgs       the message blocks of group G (package msgstore)
 //	groups/G/incoming-N a snapshot that group G receives from another server
@@ -74,6 +75,8 @@ type Storage struct {
 
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
+
+	hasDraftsDir bool // draftsDir is known to be durable
 
 	server    uint64
 	hidden    error
@@ -276,6 +279,7 @@ func (s *Storage) save(op *event.Op) error {
 	if err := g.checkpoints.Write(op.Save.Update); err != nil {
 		return fmt.Errorf("write checkpoint at index %d: %w", op.Save.Update.Index, err)
 	}
+	g.blocks.ReleaseDrafts(op.Save.Update.Index)
 	if g.staging == nil && g.leftover > 0 && g.leftover <= op.Save.Update.Index {
 		// The log has caught up with the staged snapshot. If this fails, a later start retries.
 		_ = s.unstage(g)

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"strconv"
 	"testing"
+
+	"weir/disk/memfs"
 )
 
 func TestMain(m *testing.M) {
@@ -58,5 +60,17 @@ func TestWorkloadsThatFailedOnce(t *testing.T) {
 		for _, f := range r.Failures {
 			t.Error(f)
 		}
+	}
+}
+
+// TestWorkloadWithDrafts runs the first workload that writes payloads once.
+func TestWorkloadWithDrafts(t *testing.T) {
+	t.Parallel()
+	const workload = 4
+	if !usesDrafts(memfs.Hash(workload, "crash")) {
+		t.Fatal("the workload has no drafts")
+	}
+	for _, f := range Run(Options{Workloads: 1, From: workload}).Failures {
+		t.Error(f)
 	}
 }

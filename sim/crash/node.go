@@ -21,6 +21,7 @@ import (
 type node struct {
 	seed    uint64
 	lazy    bool           // the log syncs messages later: they are acknowledged only after that
+	drafts  bool           // see usesDrafts
 	secrets *record.Source // of message blocks
 	storage *storage.Storage
 	groups  []*group // ascending by id
@@ -41,7 +42,7 @@ type group struct {
 const blockBytes = 2048
 
 func (n *node) newIndex(id wal.GroupID) *msgstore.Index {
-	return msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: blockBytes, Compress: true, Group: uint64(id), Secrets: n.secrets})
+	return msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: uint64(id), Secrets: n.secrets})
 }
 
 // errDamaged says that the storage reported damage of a group.
@@ -59,6 +60,7 @@ func start(fs vfs.FS, seed, key uint64, options storage.Options) (*node, map[wal
 		return nil, nil, errors.Join(err, s.Close())
 	}
 	n := &node{seed: seed, lazy: options.Log.Lazy, storage: s, next: 1, secrets: record.NewSource(options.Seed)}
+	n.drafts = usesDrafts(seed) && !n.lazy
 	damaged := map[wal.GroupID]error{}
 	for i := range found {
 		if found[i].Damage != nil {
@@ -92,7 +94,8 @@ func (n *node) recoverGroup(found *event.Group) (*group, error) {
 	g.behind = logged < found.Checkpoint.Index
 	for _, e := range found.Log.Entries {
 		c := commandAt(n.seed, g.id, e.Index)
-		if !c.is(e.Data) {
+		released := n.drafts && e.Data == nil && e.Index <= found.Checkpoint.Index // its draft is no longer needed
+		if !released && !c.is(e.Data) {
 			return nil, fmt.Errorf("group %d: entry %d is not what was appended", g.id, e.Index)
 		}
 		if e.Index <= found.Checkpoint.Index {
@@ -108,15 +111,20 @@ func (n *node) recoverGroup(found *event.Group) (*group, error) {
 }
 
 // apply applies one entry to machine and message index.
-func (g *group) apply(index uint64) {
+func (g *group) apply(index uint64) (removed []msgstore.Loc) {
 	var e effects
 	g.machine.apply(index, &e)
+	g.index.StartEntry(index)
 	for _, m := range e.store {
 		g.index.Append(m)
 	}
 	for _, seq := range e.forget {
+		if loc, ok := g.index.Lookup(seq); ok {
+			removed = append(removed, loc)
+		}
 		g.index.Forget(seq)
 	}
+	return removed
 }
 
 func (n *node) group(id wal.GroupID) *group {
@@ -137,8 +145,8 @@ func (n *node) do(ops ...event.Op) []event.Completion {
 }
 
 // persist appends writes; when it returns nil they are acknowledged.
-func (n *node) persist(writes []wal.Write) error {
-	for _, c := range n.do(event.Op{Kind: event.Persist, Writes: writes}) {
+func (n *node) persist(writes []wal.Write, drafts ...*msgstore.Draft) error {
+	for _, c := range n.do(event.Op{Kind: event.Persist, Writes: writes, Drafts: drafts}) {
 		if c.Err != nil {
 			return c.Err
 		}

@@ -24,12 +24,14 @@ type donor struct {
 }
 
 // newDonor makes a server whose group has the entries up to the index, with blocks and checkpoints of its own.
-func newDonor(seed, key uint64, id wal.GroupID, index uint64) (*donor, error) {
+func newDonor(receiver *node, key uint64, id wal.GroupID, index uint64) (*donor, error) {
+	seed := receiver.seed
 	fs := memfs.New(memfs.Options{Seed: key})
 	n, _, err := start(fs, seed, key, storage.Options{Log: wal.Options{SegmentBytes: segmentBytes}})
 	if err != nil {
 		return nil, err
 	}
+	n.drafts = receiver.drafts
 	g := &group{id: id, machine: &machine{seed: seed, id: id}, index: n.newIndex(id)}
 	n.groups = append(n.groups, g)
 	d := &donor{n, g}
@@ -64,7 +66,7 @@ func (s *script) receive(g *group) error {
 		return nil
 	}
 	target := g.last + 1 + s.draw("ahead", 20)
-	d, err := newDonor(s.node.seed, memfs.Hash(s.key, "donor", s.step), g.id, target)
+	d, err := newDonor(s.node, memfs.Hash(s.key, "donor", s.step), g.id, target)
 	if err != nil {
 		return err
 	}

@@ -101,20 +101,18 @@ func (s *script) publish() error {
 		w := &writes[i]
 		s.ledger.of(w.Group).pending = n.group(w.Group).last + uint64(len(w.Entries))
 	}
-	if s.disk != nil {
+	drafts := s.draft(writes)
+	if s.disk != nil && len(drafts) == 0 {
 		if err := s.forge(writes); err != nil {
 			return err
 		}
 	}
-	if err := n.persist(writes); err != nil {
+	if err := n.persist(writes, drafts...); err != nil {
 		return err
 	}
 	for i := range writes {
 		w := &writes[i]
 		g, a := n.group(w.Group), s.ledger.of(w.Group)
-		for _, e := range w.Entries {
-			g.apply(e.Index)
-		}
 		g.last += uint64(len(w.Entries))
 		g.behind = false
 		if !n.lazy {
@@ -125,6 +123,9 @@ func (s *script) publish() error {
 		}
 		if w.Compact > 0 {
 			g.saved = 0
+		}
+		if err := s.apply(g, w.Entries); err != nil {
+			return err
 		}
 		n.keep(g)
 	}

@@ -7,6 +7,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/node/storage"
 	"weir/sim/watch"
 )
 
@@ -196,6 +197,7 @@ func (m *Monitor) recovered() {
 				g.ID, m.Index, l.hard.Term, l.hard.Vote, g.HardState.Term, g.HardState.Vote)
 		}
 		l.hard, l.meta = g.HardState, string(g.Meta)
+		l.resolveReferences(g.Entries)
 		l.base, l.entries = max(g.Compact, l.base), l.entries[:0]
 		for k := range g.Entries {
 			if e := &g.Entries[k]; e.Index > l.base {
@@ -210,6 +212,16 @@ func (m *Monitor) recovered() {
 		}
 	})
 	m.Forgot = false
+}
+
+// resolveReferences replaces recovered entries that refer to a draft with the entries that were submitted.
+func (l *ledger) resolveReferences(entries []wal.Entry) {
+	for i := range entries {
+		e := &entries[i]
+		if submitted := l.at(e.Index); e.Type == storage.EntryReference && submitted != nil && submitted.term == e.Term {
+			e.Type, e.Data = submitted.kind, submitted.data
+		}
+	}
 }
 
 // checkLogMatching checks that entries with the same index and term, and their predecessors, are equal in all logs.

@@ -252,6 +252,9 @@ func draw(r *keyed.Rand, order []string, weights map[string]int) string {
 func (p *Plan) knobs(r *keyed.Rand) {
 	p.Tie = keyed.Pick(r, "fifo", "random", "priorities")
 	p.Node.drawSizes(r)
+	if p.Plant == "" { // plants of drafts are left to the crash enumerator
+		p.Node.DraftBytes = keyed.Pick(keyed.Key(p.Seed).Rand("drafts"), 0, 0, 0, 0, 1, 100)
+	}
 	if r.Chance(300) {
 		p.Node.DriftPPM = int64(r.Between(-200_000, 200_000))
 	}

@@ -101,6 +101,8 @@ type Node struct {
 	BlockBytes      int `json:"block_bytes"`
 	SegmentBytes    int `json:"segment_bytes"`
 	CacheBytes      int `json:"cache_bytes"`
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
+	DraftBytes int `json:"draft_bytes,omitempty"`
 	// Reads is the number of messages read from the disk at a time; 0 is what servers do.
 	Reads int `json:"reads,omitempty"`
 	// ReserveBytes is the room held in readiness for a full disk, for the log and again for checkpoints.

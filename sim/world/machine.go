@@ -213,7 +213,7 @@ func (m *machine) config() node.Config {
 			JetStream: engine.JetStream{
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
 				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
-				BlockBytes: sizes.BlockBytes, ReadLease: w.plan.Cluster.ReadLease,
+				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
 			},
 			Seed:    w.key.Draw("node", m.Life()),
 			Boot:    uint64(m.Gen),

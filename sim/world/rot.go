@@ -25,7 +25,8 @@ func (m *machine) rot(f *plan.Fault) {
 		if strings.HasSuffix(name, "/mark") && f.N%8 != 0 {
 			continue // The file is tiny, so it is chosen less often.
 		}
-		if strings.Contains(name, parts[f.Disk]) && size > 0 {
+		draft := f.Disk == "blocks" && strings.Contains(name, "/drafts/")
+		if (draft || strings.Contains(name, parts[f.Disk])) && size > 0 {
 			names, sizes = append(names, name), append(sizes, uint64(size))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/storage"
 )
 
 // machine is the common interface of the stream and catalog state machines.
@@ -92,6 +93,9 @@ func (l *look) showStream(g *wal.Group) {
 	}
 	m, err := fresh(entry, g)
 	if err == nil {
+		_, err = storage.ResolveReferences(l.fs, ".", g, state.Index)
+	}
+	if err == nil {
 		err = replay(m, &state, g)
 	}
 	if err != nil {
@@ -136,6 +140,9 @@ func fresh(entry *meta.Stream, g *wal.Group) (*stream.Machine, error) {
 func (l *look) entry(e *wal.Entry) {
 	fmt.Fprintf(l.Out, "    entry %d, term %d, %d bytes", e.Index, e.Term, len(e.Data))
 	switch {
+	case e.Type == storage.EntryReference:
+		fmt.Fprintln(l.Out, ": payloads are in a message block")
+		return
 	case e.Type != 0:
 		fmt.Fprintln(l.Out, ": change of membership")
 		return

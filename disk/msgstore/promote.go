@@ -1,0 +1,126 @@
+package msgstore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+
+	"weir/disk/vfs"
+)
+
+// draftFile is the file of a Draft that the log may still refer to. Until a checkpoint covers LastEntry it holds the only durable
+// copy of acknowledged payloads, so it is neither modified nor removed. It only moves between its own path and that of its block,
+// and recovery looks in both places.
+type draftFile struct {
+	DraftID
+	path     string
+	promoted bool // it is at the path of its block
+}
+
+// takeDraft takes ownership of the file of an ended draft, and promotes it to a block if the draft is confirmed.
+func (f *Files) takeDraft(d *Draft) {
+	if d.Path == "" {
+		return
+	}
+	file := draftFile{DraftID: d.DraftID, path: d.Path}
+	if d.confirmed && f.failed == nil {
+		err := f.promote(d)
+		if err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+			f.failed = fmt.Errorf("promote the draft of block %d: %w", d.Block, err)
+		}
+		file.promoted = err == nil
+	}
+	f.drafts = append(f.drafts, file)
+}
+
+func (f *Files) promote(d *Draft) error {
+	if !f.exists || f.newDirs {
+		// A crash could otherwise lose the directory, and the file with it.
+		if err := vfs.MakeDir(f.fs, f.dir); err != nil {
+			return err
+		}
+		f.exists, f.newDirs, f.newDir = true, false, true
+	}
+	f.forget(d.Block) // an earlier process may have left a file with this id
+	if err := f.fs.Rename(d.Path, f.path(d.Block)); err != nil {
+		return err
+	}
+	f.newDir, f.renamedFrom = true, path.Dir(d.Path)
+	return nil
+}
+
+// promoted returns the draft that serves as the given block while the log still refers to it, or nil.
+func (f *Files) promoted(id BlockID) *draftFile {
+	for i := range f.drafts {
+		if d := &f.drafts[i]; d.promoted && d.Block == id {
+			return d
+		}
+	}
+	return nil
+}
+
+// unshare makes a block modifiable: if it is a promoted draft, it returns the file to the log and writes a copy in its place.
+func (f *Files) unshare(id BlockID) error {
+	d := f.promoted(id)
+	if d == nil || f.failed != nil {
+		return nil
+	}
+	data, err := vfs.ReadFile(f.fs, f.path(id))
+	if err == nil {
+		err = f.demote(d)
+	}
+	if err != nil {
+		f.failed = fmt.Errorf("copy the draft of block %d: %w", id, err)
+		return f.failed
+	}
+	f.unwritten = append(f.unwritten, BlockWrite{Block: id, Bytes: data})
+	f.noteHeader(&f.unwritten[len(f.unwritten)-1])
+	return nil
+}
+
+// demote makes sure that a draft is durably at its own path, so that the path of its block can be written again.
+func (f *Files) demote(d *draftFile) error {
+	if d.promoted {
+		f.forget(d.Block)
+		if err := f.fs.Rename(f.path(d.Block), d.path); err != nil {
+			return err
+		}
+		d.promoted = false
+	}
+	// Sync even without a rename: a killed process may have made one.
+	if err := f.fs.SyncDir(path.Dir(d.path)); err != nil {
+		return err
+	}
+	if err := f.fs.SyncDir(f.dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// RecoverDraft takes ownership of a draft that the recovered log refers to. name is its own path; promoted is set if it was found
+// at the path of its block instead, which replaying the log would overwrite.
+func (f *Files) RecoverDraft(id DraftID, name string, promoted bool) error {
+	d := draftFile{DraftID: id, path: name, promoted: promoted}
+	if err := f.demote(&d); err != nil {
+		return fmt.Errorf("recover the draft of block %d: %w", id.Block, err)
+	}
+	f.drafts = append(f.drafts, d)
+	return nil
+}
+
+// ReleaseDrafts records that a checkpoint at the given log index is durable. Of the drafts that it covers, the promoted ones become
+// ordinary blocks and the others are removed.
+func (f *Files) ReleaseDrafts(index uint64) {
+	f.drafts = slices.DeleteFunc(f.drafts, func(d draftFile) bool {
+		if d.LastEntry > index {
+			return false
+		}
+		if d.promoted {
+			return true
+		}
+		err := f.fs.Remove(d.path)
+		return err == nil || errors.Is(err, fs.ErrNotExist) // otherwise retry after the next checkpoint
+	})
+}

@@ -1,0 +1,126 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"weir/disk/msgstore"
+	"weir/disk/vfs"
+	"weir/disk/wal"
+	"weir/node/event"
+)
+
+// Large payloads are written once, into a draft of their message block (msgstore.Draft). The order of the steps keeps them safe:
+//
+//  1. The draft is written to draftsDir. Its content and its name are synced.
+//  2. The entries are appended to the log with references in place of the payloads (reference.go), and synced. So a reference is
+//     never durable before its payload, and one that cannot be resolved always means damage.
+//  3. The entries are applied. A confirmed draft is renamed to become its block.
+//  4. A checkpoint covers the entries. The references are no longer needed, and an unconfirmed draft is removed.
+//
+// Recovery resolves the references after the checkpoint, reverts step 3 for them, and removes all other drafts.
+
+const draftsDir = "drafts"
+
+// writeDrafts writes the drafts of ops, and replaces their payloads in m with references.
+func (s *Storage) writeDrafts(ops []event.Op, m *merge) error {
+	if s.options.Log.Lazy {
+		return nil // an append must not wait for syncs
+	}
+	for i := range ops {
+		for _, d := range ops[i].Drafts {
+			err := s.writeDraft(d)
+			if errors.Is(err, vfs.ErrIO) {
+				return fmt.Errorf("write draft %s: %w", d.FileName(), err)
+			}
+			if err != nil {
+				continue // out of space or file descriptors: the payloads stay in the log, which has a reserve and an open file
+			}
+			m.own()
+			for j := range m.writes {
+				if w := &m.writes[j]; w.Group == wal.GroupID(d.Group) {
+					w.Entries = withReferences(w.Entries, d)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Storage) writeDraft(d *msgstore.Draft) error {
+	if s.logReserve.spent {
+		return vfs.ErrNoSpace // what is left belongs to the log
+	}
+	dir := path.Join(s.dir, draftsDir)
+	if !s.hasDraftsDir {
+		if err := vfs.MakeDir(s.fs, dir); err != nil {
+			return err
+		}
+		s.hasDraftsDir = true
+	}
+	name := path.Join(dir, d.FileName())
+	file, err := s.fs.Create(name)
+	if err != nil {
+		return err
+	}
+	if err = vfs.WriteBulk(file, d.Parts(), 0); err == nil {
+		err = file.Sync()
+	}
+	if err = errors.Join(err, file.Close()); err == nil {
+		err = s.fs.SyncDir(dir)
+	}
+	if err != nil {
+		_ = s.fs.Remove(name) // nothing refers to it; if this fails, the next start removes it
+		return err
+	}
+	d.Path = name
+	return nil
+}
+
+// recoverDrafts restores the payloads of a group's entries, and adds the names of their drafts to needed.
+func (s *Storage) recoverDrafts(files *groupFiles, g *event.Group, needed map[string]bool) error {
+	drafts, err := ResolveReferences(s.fs, s.dir, &g.Log, g.Checkpoint.Index)
+	if err != nil {
+		return err
+	}
+	for _, d := range drafts {
+		if d.Promoted && slices.ContainsFunc(g.Blocks, func(b msgstore.BlockInfo) bool { return b.State.ID == d.Block }) {
+			// The file is an ordinary block with the same payloads. The draft was removed after a checkpoint that is now lost.
+			return fmt.Errorf("draft %s is missing: %w", d.FileName(), wal.ErrCorrupt)
+		}
+		if err := files.blocks.RecoverDraft(d.DraftID, path.Join(s.dir, draftsDir, d.FileName()), d.Promoted); err != nil {
+			return err
+		}
+		needed[d.FileName()] = true
+	}
+	return nil
+}
+
+// sweepDrafts removes the drafts that are not needed. It keeps those of damaged groups, whose references are unknown.
+func (s *Storage) sweepDrafts(groups []event.Group, needed map[string]bool) error {
+	dir := path.Join(s.dir, draftsDir)
+	names, err := s.fs.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("list %s: %w", dir, err)
+	}
+	for _, name := range names {
+		prefix, _, _ := strings.Cut(name, "-")
+		id, err := strconv.ParseUint(prefix, 16, 64)
+		at := slices.IndexFunc(groups, func(g event.Group) bool { return g.ID == wal.GroupID(id) })
+		if err != nil || needed[name] || at >= 0 && groups[at].Damage != nil || at < 0 && s.hidden != nil {
+			continue
+		}
+		if err := s.fs.Remove(path.Join(dir, name)); err != nil {
+			return fmt.Errorf("remove draft %s: %w", name, err)
+		}
+	}
+	return nil
+}

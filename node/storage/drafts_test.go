@@ -1,0 +1,74 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"weir/disk/memfs"
+	"weir/disk/msgstore"
+	"weir/disk/wal"
+	"weir/model/fields"
+	"weir/node/event"
+)
+
+// draftedAppend returns an append of one entry whose payload is in a draft.
+func draftedAppend() event.Op {
+	data := []byte("before PAYLOAD after")
+	index := msgstore.NewIndex(msgstore.IndexOptions{Group: 7})
+	d := index.Draft([]msgstore.DraftMsg{{Msg: msgstore.Msg{Seq: 1, Payload: data[7:14]}, Entry: 1, EntryOffset: 7}})
+	w := wal.Write{Group: 7, Meta: []byte("m"), Entries: []wal.Entry{{Term: 1, Index: 1, Data: data}}}
+	return event.Op{Kind: event.Persist, Writes: []wal.Write{w}, Drafts: []*msgstore.Draft{d}}
+}
+
+func TestLostPayloadIsDamageNotAbsence(t *testing.T) {
+	for _, fault := range []string{"none", "changed", "truncated", "removed"} {
+		fs, op := memfs.New(memfs.Options{}), draftedAppend()
+		s, _ := open(t, fs)
+		must(t, errors.Join(do(t, s, op), s.Close()))
+		name, at := op.Drafts[0].Path, int64(op.Drafts[0].Messages[0].FileOffset)
+		file, err := fs.Open(name)
+		must(t, err)
+		switch fault {
+		case "changed":
+			_, err = file.WriteAt([]byte("x"), at)
+		case "truncated":
+			err = file.Truncate(at + 1)
+		case "removed":
+			err = fs.Remove(name)
+		}
+		must(t, errors.Join(err, file.Close()))
+		_, groups := open(t, fs)
+		g := &groups[0]
+		if errors.Is(g.Damage, wal.ErrCorrupt) != (fault != "none") {
+			t.Errorf("%s: damage is %v", fault, g.Damage)
+		}
+		if got := g.Log.Entries[0].Data; g.Damage == nil && !bytes.Equal(got, op.Writes[0].Entries[0].Data) {
+			t.Errorf("%s: the entry is %q", fault, got)
+		}
+		if _, err := fs.Open(name); err != nil && fault != "removed" {
+			t.Errorf("%s: the draft was not kept: %v", fault, err)
+		}
+	}
+}
+
+func TestDraftWithoutAReferenceIsRemovedAtStartup(t *testing.T) {
+	fs, d := memfs.New(memfs.Options{}), draftedAppend().Drafts[0]
+	s, _ := open(t, fs)
+	must(t, errors.Join(s.writeDraft(d), s.Close()))
+	open(t, fs)
+	if _, err := fs.Open(d.Path); err == nil {
+		t.Error("the draft is still there")
+	}
+}
+
+func FuzzExpandReference(f *testing.F) {
+	f.Add([]byte{0, 1, 'a', 1, 2, 0, 0, 0}, []byte("draft"))
+	f.Fuzz(func(t *testing.T, reference, draft []byte) {
+		r := fields.NewReader(reference)
+		data, err := expandReference(&r, draft)
+		if err != nil && !errors.Is(err, wal.ErrCorrupt) || len(data) > len(reference)+len(draft) {
+			t.Fatalf("%d bytes, %v", len(data), err)
+		}
+	})
+}
