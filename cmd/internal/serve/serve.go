@@ -22,6 +22,7 @@ import (
 
 	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/logfile"
+	"weir/cmd/internal/machine"
 	"weir/cmd/internal/serveflags"
 	"weir/disk/osfs"
 	"weir/node/config"
@@ -176,6 +177,7 @@ func (p *process) start(caught <-chan os.Signal) (err error) {
 		debug.FreeOSMemory()
 		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
 	}
+	machine.TuneGC()
 	p.served = make(chan error, 1)
 	go func() { p.served <- p.host.Run() }()
 	p.log.Info("Listening for client connections on " + listening(p.Host, p.host.Addr()))
