@@ -56,8 +56,8 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 
 // sendMessage sends a Raft message to a member's server.
 func (gs *Groups) sendMessage(r *replica.Replica, to replica.Member, m *pb.Message) {
-	gs.body = raftwire.AppendMessage(gs.body[:0], m)
-	gs.peers.Send(event.ServerID(to.Server), &peerwire.Frame{Kind: peerwire.Raft, Group: uint64(r.Group()), Payload: gs.body})
+	frame := peerwire.Frame{Kind: peerwire.Raft, Group: uint64(r.Group())}
+	gs.peers.SendWith(event.ServerID(to.Server), &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
 }
 
 // commitWorld adapts Groups to commits.World.

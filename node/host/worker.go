@@ -13,7 +13,8 @@ import (
 const InlineBytesMax = 2048
 
 // InlinePeerBytesMax is the same for replicated appends. The next ones batch up in the socket, and nothing else waits for that reader.
-const InlinePeerBytesMax = 256 << 10
+// It is below the size of one full read, so that a reader with a backlog keeps reading and many reads share a sync.
+const InlinePeerBytesMax = 128 << 10
 
 // IdleAfter is how long the log must be idle before the worker prepares space for later appends.
 const IdleAfter = 50 * time.Millisecond

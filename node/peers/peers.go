@@ -36,6 +36,7 @@ type Peer struct {
 
 	// frames is this step's output for it; beats are coalesced heartbeats, sent last.
 	frames, beats []byte
+	filled        [][]byte        // output of this step that precedes frames
 	ready         bool            // in Table.ready
 	pieces        peerwire.Joiner // reassembles a large frame
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
@@ -113,7 +114,7 @@ func (t *Table) Begin(id event.ServerID, hello *peerwire.Hello, mono int64) *Pee
 func (t *Table) End(p *Peer) {
 	delete(t.byID, p.ID)
 	t.all = slices.DeleteFunc(slices.Clone(t.all), func(o *Peer) bool { return o == p })
-	p.frames = nil
+	p.frames, p.filled = nil, nil
 	if len(t.heard) >= meta.ServersMax {
 		clear(t.heard)
 	}
@@ -164,13 +165,23 @@ func (t *Table) Beats(to event.ServerID) *[]byte {
 
 // Send queues a frame for a server. An oversized frame is dropped; sizes that clients control are checked earlier, where an error can be
 // returned.
-func (t *Table) Send(to event.ServerID, f *peerwire.Frame) {
+func (t *Table) Send(to event.ServerID, f *peerwire.Frame) { t.SendWith(to, f, nil) }
+
+// bufferBytes is the size from which a buffer takes no more frames. Growing it further would copy large payloads again and again.
+const bufferBytes = 32 << 10
+
+// SendWith is like Send, but encodes the payload in place; see peerwire.AppendWith. The caller makes sure that it fits a frame.
+func (t *Table) SendWith(to event.ServerID, f *peerwire.Frame, payload func(dst []byte) []byte) {
 	if !peerwire.Fits(f) {
 		t.config.Log(event.Error, fmt.Sprintf("Dropped a frame for server %s: too large to send", to.Short()))
 		return
 	}
 	out := t.Frames(to)
-	*out = peerwire.Append(*out, f)
+	if len(*out) >= bufferBytes {
+		p := t.byID[to]
+		p.filled, p.frames = append(p.filled, p.frames), t.config.Buffer()
+	}
+	*out = peerwire.AppendWith(*out, f, payload)
 }
 
 // Flush emits this step's frames.
@@ -183,9 +194,12 @@ func (t *Table) Flush(out *event.Outputs) {
 		}
 		p.ready = false
 		if (len(p.frames) > 0 || p.untrusted) && t.byID[p.ID] == p {
+			for _, frames := range p.filled {
+				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})
+			}
 			out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: p.frames, Close: p.untrusted})
 		}
-		p.frames = nil
+		p.frames, p.filled = nil, nil
 	}
 	t.ready = t.ready[:0]
 }

@@ -46,10 +46,16 @@ var ErrMalformed = errors.New("malformed frame between servers")
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Append appends a frame, in pieces if it is larger than FrameBytesMax. The frame fits (see Fits).
-func Append(dst []byte, f *Frame) []byte {
+func Append(dst []byte, f *Frame) []byte { return AppendWith(dst, f, nil) }
+
+// AppendWith is like Append, but lets payload, if not nil, append to the frame's payload in place.
+func AppendWith(dst []byte, f *Frame, payload func(dst []byte) []byte) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0, byte(f.Kind))
 	dst = appendBody(dst, f)
+	if payload != nil {
+		dst = payload(dst)
+	}
 	if len(dst)-start-HeadBytes > FrameBytesMax {
 		return cut(dst, start, PieceBytesMax)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -24,6 +25,9 @@ const (
 
 // entryBytesMin is the minimum size of an encoded entry: type, term, index and length.
 const entryBytesMin = 4
+
+// entryHeadBytesMax is the maximum size of these fields.
+const entryHeadBytesMax = 1 + 3*binary.MaxVarintLen64
 
 // isRemote reports whether messages of the type go from server to server.
 func isRemote(t pb.MessageType) bool {
@@ -56,6 +60,13 @@ func AppendMessage(dst []byte, m *pb.Message) []byte {
 	}
 	dst = appendBytes(dst, m.GetContext())
 	dst = binary.AppendUvarint(dst, uint64(len(m.Entries)))
+	if len(m.Entries) > 1 { // grow once; for a single entry, append does that without zeroing the memory first
+		size := 0
+		for _, e := range m.Entries {
+			size += entryHeadBytesMax + len(e.GetData())
+		}
+		dst = slices.Grow(dst, size)
+	}
 	for _, e := range m.Entries {
 		dst = append(dst, byte(e.GetType()))
 		dst = binary.AppendUvarint(dst, e.GetTerm())
