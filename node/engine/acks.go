@@ -64,6 +64,8 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	if c.Kind == command.Ack && done == nil && !next && g.Durable() && !consumer.AtMaxAckPending() {
 		// Neither the client nor a delivery waits for this ack, so it can share a later sync.
 		e.groups.ProposeLazily(g, &c)
+	} else if done != nil {
+		e.groups.ProposeFrom(g, m.From, &c, done)
 	} else {
 		e.groups.Propose(g, &c, done)
 	}

@@ -4,6 +4,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/node/event"
 	"weir/node/replica"
 )
 
@@ -52,6 +53,12 @@ func (gs *Groups) RefusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 // Propose proposes a command to a group with a local replica. done is optional; it gets the result, or nil if the outcome is unknown.
 func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect)) {
 	g.Replica.Proposals.Propose(c, done)
+	gs.proposals.markDirty(g)
+}
+
+// ProposeFrom is Propose for a command that may wait briefly to share a sync with those of other clients.
+func (gs *Groups) ProposeFrom(g *Group, from event.ConnID, c *command.Command, done func(*effect.Effect)) {
+	g.Replica.Proposals.ProposeFrom(from, c, done)
 	gs.proposals.markDirty(g)
 }
 

@@ -108,6 +108,15 @@ func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)
 	p.add(c, nil, done)
 }
 
+// ProposeFrom is like Propose for a command whose client waits for the result and is likely to send another one, such as a confirmed
+// ack. It takes part in group commit like a message.
+func (p *Proposals) ProposeFrom(from event.ConnID, c *command.Command, done func(result *effect.Effect)) {
+	b := p.add(c, nil, done)
+	b.messages = true
+	b.publishers.Add(from)
+	p.pacer.Published(from)
+}
+
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
 	before := b.bytes()
