@@ -154,6 +154,18 @@ func (s *Store) path(name string) string { return s.dir + "/" + name }
 
 func (s *Store) makeDir() error { return vfs.MakeDir(s.fs, s.dir) }
 
+// Sync makes the checkpoint that Load returned durable. A killed process may have written it without syncing it.
+func (s *Store) Sync() error {
+	f, err := s.fs.Open(s.path(fileName(s.generation)))
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close(), s.fs.SyncDir(s.dir))
+	}
+	if err != nil {
+		return fmt.Errorf("sync checkpoint %d: %w", s.generation, err)
+	}
+	return nil
+}
+
 // settle makes durable what a killed process may have left un-synced, in the file that was loaded and in the directory,
 // and removes older generations. An update that Load has seen must not be lost once a later one follows it.
 func (s *Store) settle() error {

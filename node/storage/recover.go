@@ -88,6 +88,10 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins behind index %d: %w",
 			state.Index, log.Compact, checkpoint.ErrCorrupt)
 	}
+	if err == nil && (state.Index > log.Compact || installNumber(state.Meta) != 0) {
+		// Nothing proves that this checkpoint is durable, and drafts, blocks and entries are about to be given up for it.
+		err = files.checkpoints.Sync()
+	}
 	if err == nil {
 		err = s.resumeInstall(log.ID, files, &state)
 	}

@@ -54,8 +54,10 @@ func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 
 // TestWorkloadsThatFailedOnce runs workloads that have found a fault of the storage:
 // 529: of a block pieces were staged, then the replica wrote it itself; the pieces were installed over it.
+// 11: a start removed a draft for a checkpoint that a killed process had not synced.
 func TestWorkloadsThatFailedOnce(t *testing.T) {
-	for _, number := range []uint64{529} {
+	t.Parallel()
+	for _, number := range []uint64{529, 11} {
 		r := Run(Options{Workloads: 1, From: number})
 		for _, f := range r.Failures {
 			t.Error(f)
