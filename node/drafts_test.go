@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -97,4 +98,14 @@ func TestErasingADraftedMessageKeepsTheLogIntact(t *testing.T) {
 	if r.blocksHold(draftedPayload('b')) || len(r.disk.Files("data/drafts")) != 0 {
 		t.Error("a copy of the message outlives the checkpoint")
 	}
+}
+
+func TestDraftsAreRecoveredFromACopyWithoutEmptyDirectories(t *testing.T) {
+	r := newDraftRig(t)
+	r.publishDrafted("ab")
+	if err := errors.Join(r.disk.SyncDir("data/drafts"), r.disk.SyncDir("data/groups/10/msgs"),
+		r.disk.Remove("data/drafts"), r.disk.SyncDir("data")); err != nil {
+		t.Fatal(err)
+	}
+	r.expectDrafted("ab")
 }

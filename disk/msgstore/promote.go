@@ -103,7 +103,11 @@ func (f *Files) demote(d *draftFile) error {
 // at the path of its block instead, which replaying the log would overwrite.
 func (f *Files) RecoverDraft(id DraftID, name string, promoted bool) error {
 	d := draftFile{DraftID: id, path: name, promoted: promoted}
-	if err := f.demote(&d); err != nil {
+	err := vfs.MakeDir(f.fs, path.Dir(name)) // a backup may have left out the empty directory
+	if err == nil {
+		err = f.demote(&d)
+	}
+	if err != nil {
 		return fmt.Errorf("recover the draft of block %d: %w", id.Block, err)
 	}
 	f.drafts = append(f.drafts, d)
