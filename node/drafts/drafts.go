@@ -25,13 +25,14 @@ const (
 //
 // Only a stream with one replica is drafted. A draft ends a block where an append ends, which differs between replicas, and a
 // follower that catches up can reuse only blocks that are equal to the leader's.
-func Plan(r *replica.Replica, s *stream.Machine, index *msgstore.Index, entries []wal.Entry, bytesMin int) *msgstore.Draft {
+func Plan(r *replica.Replica, index *msgstore.Index, entries []wal.Entry, bytesMin int) *msgstore.Draft {
 	bytesMin = cmp.Or(bytesMin, BytesDefault)
 	bytes := 0
 	for i := range entries {
 		bytes += len(entries[i].Data)
 	}
-	if bytes < bytesMin || index == nil || len(r.Members()) != 1 || !r.Serving() {
+	s, isStream := r.Machine().(*stream.Machine)
+	if bytes < bytesMin || !isStream || len(r.Members()) != 1 || !r.Serving() {
 		return nil
 	}
 	messages := published(entries, bytes/bytesMin*messagesMax)

@@ -61,11 +61,9 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 			}
 		}
 	}
-	if c.Kind == command.Ack && done == nil && !next && g.Durable() && !consumer.AtMaxAckPending() {
-		// Neither the client nor a delivery waits for this ack, so it can share a later sync.
-		e.groups.ProposeLazily(g, &c)
-	} else if done != nil {
-		e.groups.ProposeFrom(g, m.From, &c, done)
+	if done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending() {
+		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
+		e.groups.ProposeLazily(g, m.From, &c, done)
 	} else {
 		e.groups.Propose(g, &c, done)
 	}

@@ -56,15 +56,14 @@ func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect
 	gs.proposals.markDirty(g)
 }
 
-// ProposeFrom is Propose for a command that may wait briefly to share a sync with those of other clients.
-func (gs *Groups) ProposeFrom(g *Group, from event.ConnID, c *command.Command, done func(*effect.Effect)) {
-	g.Replica.Proposals.ProposeFrom(from, c, done)
-	gs.proposals.markDirty(g)
-}
-
-// ProposeLazily proposes a command that no caller waits for, such as an ack without a reply subject. It joins the next regular proposal, or
-// goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
-func (gs *Groups) ProposeLazily(g *Group, c *command.Command) {
+// ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. With done it takes part in group commit like a
+// message. Without, it joins the next regular proposal, or goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
+func (gs *Groups) ProposeLazily(g *Group, from event.ConnID, c *command.Command, done func(*effect.Effect)) {
+	if done != nil {
+		g.Replica.Proposals.ProposeFrom(from, c, done)
+		gs.proposals.markDirty(g)
+		return
+	}
 	g.Replica.Proposals.Propose(c, nil)
 	gs.proposals.markLazy(g)
 }

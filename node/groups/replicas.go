@@ -18,7 +18,7 @@ func (gs *Groups) Persist(w wal.Write) event.Ticket {
 	if gs.world.Shared() {
 		gs.journal.Share(g.writer(), &w)
 	}
-	gs.journal.AddDraft(drafts.Plan(g.Replica, g.Stream, g.Index, w.Entries, gs.config.DraftBytes))
+	gs.journal.AddDraft(drafts.Plan(g.Replica, g.Index, w.Entries, gs.config.DraftBytes))
 	return gs.journal.Persist(w, g.persisted)
 }
 

@@ -19,7 +19,7 @@ var floors = []floor{
 	{jetStream: "groups inquiry", shared: "view"},
 	{jetStream: "api placement", clients: "broker direct"},
 	{
-		jetStream: "backup batch births commits delivery firing journal leaders membership mirror reads relay repair sections transfer",
+		jetStream: "backup batch births commits drafts delivery firing journal leaders membership mirror reads relay repair sections transfer",
 		clients:   "exports interest mailbox session",
 	},
 	{jetStream: "replica", shared: "monitor peers", clients: "callout route"},
