@@ -66,11 +66,14 @@ func (s *session) judgeTraffic(name string, ops []*witness.Op) []witness.Finding
 	}
 	final := s.readBack(name, from, tap.Hash)
 	rules := s.log.Rules(name)
-	if !s.log.Full() { // Otherwise messages may have been purged since the recording stopped.
+	if !rules.Known && from != math.MaxUint64 {
+		s.report.Incomplete = true
+		s.note("Stream %s was not checked for lost messages: it is gone, or belongs to another account or domain.", name)
+	} else if !s.log.Full() { // Otherwise messages may have been purged since the recording stopped.
 		rules.Final = final
 	}
 	for _, op := range ops {
-		if rules.Rewrites && op.Kind == history.Publish {
+		if op.Kind == history.Publish && !rules.StoresUnchanged(op.Subject) {
 			op.Subject, op.Value = "", 0
 		}
 	}

@@ -88,3 +88,19 @@ func TestProxyFindsWhatAPowerCutTakes(t *testing.T) {
 		}
 	}
 }
+
+// TestAcksThatAServicePassesOnAreNotLoss answers requests with the acknowledgements of a local stream and of one that is out of reach.
+func TestAcksThatAServicePassesOnAreNotLoss(t *testing.T) {
+	connect, finish := record(t, weirtest.Start(t))
+	js, ctx := connect(), t.Context()
+	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "HERE"}))
+	must(js.Conn().Subscribe("local", func(m *nats.Msg) { must(0, js.Conn().PublishRequest("HERE", m.Reply, []byte("changed"))) }))
+	must(js.Conn().Subscribe("remote", func(m *nats.Msg) { must(0, m.Respond([]byte(`{"stream":"THERE","seq":1}`))) }))
+	must(0, js.Conn().FlushTimeout(time.Minute))
+	for _, subject := range []string{"local", "remote"} {
+		must(connect().Publish(ctx, subject, nil))
+	}
+	if report := finish(); len(report.Violations) > 0 || !strings.Contains(report.String(), "THERE was not checked") {
+		t.Error(report)
+	}
+}

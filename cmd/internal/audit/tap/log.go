@@ -4,6 +4,7 @@ package tap
 
 import (
 	"hash/fnv"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"weir/linearizability/history"
 	"weir/linearizability/witness"
+	"weir/model/subject"
 )
 
 // OpsMax is the number of operations at which a log is full. Each takes about 300 bytes.
@@ -29,8 +31,17 @@ type Log struct {
 // Rules are the guarantees that hold under all configurations seen for a stream.
 type Rules struct {
 	witness.Stream
-	// Rewrites says that a message may be stored with another subject or payload than it was published with.
-	Rewrites bool
+	// Known says that a configuration was seen. It is false for a stream of another account or domain.
+	Known bool
+
+	rewrites bool
+	subjects []string
+}
+
+// StoresUnchanged reports whether a message that was published on a subject, and acknowledged by the stream, is stored with that subject and
+// payload. A transform or a counter changes it, and so may a subject mapping or a service that passes it on.
+func (r *Rules) StoresUnchanged(published string) bool {
+	return !r.rewrites && slices.ContainsFunc(r.subjects, func(filter string) bool { return subject.Matches(published, filter) })
 }
 
 // NewLog returns an empty log.
@@ -80,13 +91,14 @@ func (l *Log) Configure(c *jetstream.StreamConfig) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	rules, known := l.streams[c.Name]
+	rules := l.streams[c.Name]
 	// Servers measure the window by their own clocks, so only half of it is relied on.
-	if window := int64(c.Duplicates / 2); !known || window < rules.WindowNanos {
+	if window := int64(c.Duplicates / 2); !rules.Known || window < rules.WindowNanos {
 		rules.WindowNanos = window
 	}
 	rules.Retention = max(rules.Retention, retention)
-	rules.Rewrites = rules.Rewrites || c.SubjectTransform != nil || c.AllowMsgCounter
+	rules.Known, rules.subjects = true, c.Subjects
+	rules.rewrites = rules.rewrites || c.SubjectTransform != nil || c.AllowMsgCounter
 	l.streams[c.Name] = rules
 }
 
@@ -97,7 +109,7 @@ func (l *Log) Rules(stream string) Rules {
 	if rules, known := l.streams[stream]; known {
 		return rules
 	}
-	return Rules{Stream: witness.Stream{Retention: witness.DropsAny}, Rewrites: true}
+	return Rules{Stream: witness.Stream{Retention: witness.DropsAny}}
 }
 
 // Hash returns the value that stands for a payload in the history of a Proxy.
