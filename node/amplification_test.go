@@ -71,6 +71,27 @@ func TestAmplifiedMessagesStopAtTheAccountLimit(t *testing.T) {
 	}
 }
 
+// TestDeadLettersStopAtTheAccountLimit terminates one large message at many consumers at once.
+func TestDeadLettersStopAtTheAccountLimit(t *testing.T) {
+	const limit, large, consumers = 1 << 20, 100_000, 40
+	a := newAttackWith(t, limit)
+	a.ask("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"],"storage":"memory"}`)
+	a.pub(a.from, "job", "_INBOX.hostile.x", strings.Repeat("x", large))
+	for name := range strings.FieldsSeq(repeated(consumers, "c#", " ")) {
+		a.ask("CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"durable_name":"`+name+
+			`","ack_policy":"explicit","filter_subject":"job","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+		a.pub(a.from, "$JS.API.CONSUMER.MSG.NEXT.S."+name, "_INBOX.hostile.x", "1")
+	}
+	a.send(a.from, repeated(consumers, "PUB $JS.ACK.S.c#.1.1.1.1.0 5\r\n+TERM\r\n", ""))
+	for range 20 {
+		a.sleep(200e6)
+	}
+	var info jsapi.StreamInfo
+	if err := json.Unmarshal([]byte(a.ask("STREAM.INFO.S", "")), &info); err != nil || info.State.Bytes < limit/2 || info.State.Bytes > limit+large {
+		t.Errorf("%d bytes are stored with a limit of %d: %v", info.State.Bytes, limit, err)
+	}
+}
+
 // TestCostlyConfigurationsAreRefused covers the parts of a request that are paid for with every message or every start.
 func TestCostlyConfigurationsAreRefused(t *testing.T) {
 	a := newAttack(t)

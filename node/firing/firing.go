@@ -122,6 +122,8 @@ func (r *Runner) deadLetter(in *round, failed stream.FailedMessage) {
 			r.fail(in)
 		case r.world.Term(in.group) != in.term:
 			r.done(in) // the next leader takes over
+		case !r.world.StoresMessages(in.group):
+			r.fail(in) // earlier copies of this round have used up the space
 		default:
 			letter := command.Command{
 				Kind: command.DeadLetter, Consumer: failed.Consumer, StreamSeq: failed.Seq, Header: m.Header, Payload: m.Payload,

@@ -122,10 +122,10 @@ func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 	}
 }
 
-// ProposeCopy is Propose for the commands of mirrors, sources and schedules. A message in c counts against the storage limits at once.
+// ProposeCopy is Propose for mirrors, sources, schedules and dead letters. A message in c counts against the storage limits at once.
 func (g *Group) ProposeCopy(gs *Groups, c *command.Command, done func(*effect.Effect)) {
 	gs.Propose(g, c, done)
-	if len(c.Subject) > 0 {
+	if len(c.Subject) > 0 || c.Kind == command.DeadLetter {
 		g.Replica.Proposals.Reserve(g.Stream.StoredSize(c.Subject, c.Header, c.Payload))
 		gs.usage.noteUse(g)
 		g.PaceScan(gs, g.Stream.ScanLength(c.Subject, c.Header))
