@@ -4,7 +4,7 @@
 // A plant is a file catalog/NAME.plant:
 //
 //	acknowledges before the log is synced          (completes the sentence "a server that ...")
-//	checker: lost-message                          (the class of finding that has to report it; optional; "crash": the
+//	checker: lost-message                          (the class of finding that reports it on its seed; "crash": the
 //	                                                enumerator of power losses, package sim/crash; "test": tests of packages)
 //	nodes: 3                                       (servers that it takes to show; default 1)
 //	seed: 17                                       (a seed that has caught it, tried before a search; optional)
@@ -46,7 +46,7 @@ var catalog embed.FS
 type Plant struct {
 	// Name is how commands call it, What completes the sentence "a server that ...".
 	Name, What string
-	// Checker is the class of the finding that has to report it; "" if any may.
+	// Checker is the class of the finding that reports it on Seed. On other seeds another check may fire first.
 	Checker string
 	// Missing says what the simulator lacks to catch it; "" if the simulator is expected to.
 	Missing string
