@@ -58,8 +58,7 @@ type Scope struct {
 // Scopes are the standard scopes. Two proposals meet each kind of fault in every order of messages and syncs, then one fault of each kind
 // in a single run. The rest cover elections, reads and membership changes.
 var Scopes = []string{
-	"propose=2,crash,drop",
-	"propose=2,duplicate",
+	"propose=2,crash,drop,duplicate",
 	"propose=2,timeout",
 	"propose=2,timeout,crash,drop,duplicate,delay,in-order",
 	"timeout=2,crash",
