@@ -57,6 +57,9 @@ type Config struct {
 	JetStream JetStream
 	// Seed feeds the engine's choices (queue group members, names of ephemeral consumers, message ids of advisories).
 	Seed uint64
+	// SecureRandom, if not nil, replaces Seed. A server with untrusted clients needs it: they see some of the numbers, and others protect
+	// the reply subjects of services, mirrors and restores.
+	SecureRandom func() uint64
 	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.

@@ -75,7 +75,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	}
 	config.JetStream.Limits.Clustered = config.Cluster.Name != ""
 	e := &Engine{
-		config: config, now: now, wall: now.Wall, random: random.New(config.Seed),
+		config: config, now: now, wall: now.Wall, random: random.New(config.Seed, config.SecureRandom),
 		watches:   map[consumerKey]uint64{},
 		listening: listening{listeners: map[uint64]func(*route.Message) bool{}, watchers: map[uint64]func(bool){}},
 		peering:   peering{origins: map[origin]event.ServerID{}},

@@ -32,7 +32,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	s := &server{at: at}
 	config.Enabled, config.Server, config.Name = true, serverID(at), "n"+string(rune('0'+at))
 	config.TickNanos, config.ElectionTicks, config.CheckpointBytes, config.ReadsMax = 1e8, 10, 1<<20, 1
-	source := random.New(uint64(at))
+	source := random.New(uint64(at), nil)
 	others := peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }})
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
 	s.Groups = New(s, config, Parts{Peers: others, Random: &source, Timers: &timers.Timers{}, Turns: &turns.Turns{}}, now)

@@ -113,6 +113,7 @@ type Host struct {
 func New(options Options) (*Host, error) {
 	options.Node.Storage.Log.Lazy = options.SyncInterval > 0
 	_, _ = rand.Read(options.Node.Storage.Seed[:]) // never fails
+	options.Node.Engine.SecureRandom = newSecureRandom()
 	h := &Host{
 		options:   options,
 		started:   time.Now(),

@@ -3,6 +3,7 @@ package host
 import (
 	"crypto/rand"
 	"encoding/base64"
+	mathrand "math/rand/v2"
 )
 
 // nonceBytes is the number of random bytes in a nonce.
@@ -13,4 +14,11 @@ func newNonce() string {
 	var random [nonceBytes]byte
 	_, _ = rand.Read(random[:]) // never fails
 	return base64.RawURLEncoding.EncodeToString(random[:])
+}
+
+// newSecureRandom returns a cryptographically strong generator, which is not safe for concurrent use.
+func newSecureRandom() func() uint64 {
+	var key [32]byte
+	_, _ = rand.Read(key[:]) // never fails
+	return mathrand.NewChaCha8(key).Uint64
 }

@@ -1,14 +1,20 @@
-// Package random is a seeded pseudo-random generator. It is predictable and must not be used for secrets.
+// Package random supplies the random numbers of an engine: reproducible in simulation, unpredictable in production.
 package random
 
-// Source is a generator of uniform numbers (splitmix64).
-type Source struct{ state uint64 }
+// Source is a generator of uniform numbers.
+type Source struct {
+	state  uint64
+	secure func() uint64
+}
 
-// New returns the source of a seed.
-func New(seed uint64) Source { return Source{state: seed} }
+// New returns a source that draws from secure. If that is nil, it runs splitmix64 on the seed, and one number reveals all others.
+func New(seed uint64, secure func() uint64) Source { return Source{state: seed, secure: secure} }
 
-// Uint64 is the next number.
+// Uint64 returns the next number.
 func (r *Source) Uint64() uint64 {
+	if r.secure != nil {
+		return r.secure()
+	}
 	r.state += 0x9e3779b97f4a7c15
 	z := r.state
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9

@@ -294,7 +294,7 @@ func newIdentity() (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	var random [16]byte
+	var random [8]byte
 	if _, err := rand.Read(random[:]); err != nil {
 		return identity{}, err
 	}
@@ -302,7 +302,7 @@ func newIdentity() (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	return identity{server: server, id: id, key: pair, seed: binary.LittleEndian.Uint64(random[:8]), boot: binary.LittleEndian.Uint64(random[8:])}, nil
+	return identity{server: server, id: id, key: pair, boot: binary.LittleEndian.Uint64(random[:])}, nil
 }
 
 // profiles are the modes of the --profile flag.

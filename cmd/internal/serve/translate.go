@@ -25,7 +25,6 @@ import (
 type identity struct {
 	id     string
 	key    nkeys.KeyPair // id is its public key
-	seed   uint64
 	boot   uint64
 	server event.ServerID // of the data directory, or of the process without one
 }
@@ -57,7 +56,6 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		SystemAccount: s.SystemAccount,
 		Shared:        s.shared,
 		Metadata:      s.ServerMetadata,
-		Seed:          self.seed,
 		Boot:          self.boot,
 		Server:        self.server,
 		Cluster:       clusterConfig(&s.Config),
