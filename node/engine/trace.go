@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"weir/model/jsapi"
 	"weir/node/groups"
 	"weir/node/msgtrace"
 	"weir/node/route"
@@ -12,7 +13,7 @@ func (c clients) ServerInfo() []byte { return c.e.view.ServerInfo() }
 // capturedTraced is Captured for a traced message.
 func (c clients) capturedTraced(g *groups.Group, m *route.Message) bool {
 	s := msgtrace.Stream{Config: g.Entry.Config, Local: g.Stream != nil}
-	if s.Local {
+	if s.Local && s.Config.Retention == jsapi.InterestRetention { // no other report depends on the consumers
 		for _, consumer := range g.Stream.Consumers() {
 			if s.Filters = append(s.Filters, consumer.Filters()...); len(consumer.Filters()) == 0 {
 				s.Filters = append(s.Filters, ">")

@@ -72,3 +72,16 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestLongNamesDoNotInflateAReport(t *testing.T) {
+	long := strings.Repeat("x", 4000)
+	for i, e := range []Egress{{Conn: Conn{Name: long}}, {Pattern: long}, {Queue: long}} {
+		trace := Start(Request{Dest: "a"}, Ingress{})
+		for range EventsMax {
+			trace.Egress(e)
+		}
+		if n := len(trace.Report([]byte("{}"), 64<<20)); n < len(long) || n > 256<<10 {
+			t.Errorf("case %d: the report has %d bytes", i, n)
+		}
+	}
+}

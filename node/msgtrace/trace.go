@@ -18,6 +18,8 @@ const (
 	EventsMax       = 1024
 	headerFieldsMax = 256
 	hopBytesMax     = 256
+	// textBytesMax bounds the names and subjects in the events. Subscribers choose them, and each may be repeated in every event.
+	textBytesMax = 128 << 10
 )
 
 // Kind is the type of a connection. The values are part of the report format.
@@ -112,6 +114,8 @@ type Trace struct {
 	report report
 	// hopPrefix is the hop id of this server and a dot; empty at the publisher's server.
 	hopPrefix string
+	// textBytes counts towards textBytesMax.
+	textBytes int
 }
 
 // Ingress describes the arrival of a message.
@@ -143,7 +147,11 @@ func Start(r Request, in Ingress) *Trace {
 }
 
 func (t *Trace) add(e event) {
-	if e.Time = t.report.Events[0].Time; len(t.report.Events) < EventsMax {
+	t.textBytes += len(e.Hop) + len(e.Account) + len(e.From) + len(e.To) + len(e.Pattern) + len(e.Queue) + len(e.Stored)
+	if e.Conn != nil {
+		t.textBytes += len(e.Name)
+	}
+	if e.Time = t.report.Events[0].Time; len(t.report.Events) < EventsMax && t.textBytes <= textBytesMax {
 		t.report.Events = append(t.report.Events, e)
 	}
 }
