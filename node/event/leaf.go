@@ -43,4 +43,6 @@ type LeafOrder struct {
 	URLs []string
 	// BackoffNanos delays the next attempt to dial, after a failure that an immediate retry would repeat.
 	BackoffNanos int64
+	// Warning, unless empty, is a line for the log.
+	Warning string
 }

@@ -60,7 +60,7 @@ func (n *network) Send(out []event.ConnOut) {
 			})
 		}
 		if o.Leaf != nil {
-			c.applyLeafOrder(o.Leaf)
+			(*Host)(n).applyLeafOrder(c, o.Leaf)
 		}
 		switch o.Reading {
 		case event.Paused:

@@ -95,7 +95,10 @@ func (h *Host) leafOpened(c *connection, detail string) {
 }
 
 // applyLeafOrder carries out what the session of a leaf connection asks for.
-func (c *connection) applyLeafOrder(order *event.LeafOrder) {
+func (h *Host) applyLeafOrder(c *connection, order *event.LeafOrder) {
+	if order.Warning != "" {
+		h.options.Log.Warn(connName(c) + " - " + order.Warning)
+	}
 	if order.Compress != "" {
 		c.Compress(order.Compress)
 	}

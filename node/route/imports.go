@@ -1,8 +1,11 @@
 package route
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"weir/model/subject"
 )
@@ -67,7 +70,7 @@ func (t *Table) listen(s *Sub) {
 			continue
 		}
 		there := &Sub{
-			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: s.Queue,
+			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: i.queueThere(s.Queue),
 			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: t.listened,
 		}
 		if t.shadows == nil {
@@ -77,6 +80,16 @@ func (t *Table) listen(s *Sub) {
 		t.listened++
 		i.From.insert(there)
 	}
+}
+
+// queueThere returns the queue group of a shadow. Groups span imports, except those of spoke clusters: a leaf node of the importer must
+// not compete with the streams of another account.
+func (i *imported) queueThere(queue string) string {
+	if !strings.HasPrefix(queue, SpokeGroupPrefix) {
+		return queue
+	}
+	importer := sha256.Sum256([]byte(i.Importer))
+	return fmt.Sprintf("%s.%x", queue, importer[:8])
 }
 
 // Imported yields the exporting account and the pattern there for each stream import that a subscription listens to.

@@ -120,3 +120,19 @@ func TestImportsCanBeReplaced(t *testing.T) {
 		t.Fatalf("delivered: %v", box.got)
 	}
 }
+
+func TestSpokeGroupsDoNotSpanImports(t *testing.T) {
+	for queue, want := range map[string]int{"workers": 1, SpokeGroupPrefix + "x": 3} {
+		exporter, box := newTable(1), &inbox{}
+		box.sub(exporter, "1", "a", queue)
+		for _, name := range []string{"B", "C"} {
+			importer := newTable(2)
+			importer.Import(StreamImport{From: exporter, Names: renaming(t, "a", "a"), Importer: name})
+			box.sub(importer, "2", "a", queue)
+			box.sub(importer, "3", "a", queue)
+		}
+		if got := send(exporter, "a"); got != want {
+			t.Errorf("group %s: %d deliveries, want %d", queue, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,10 @@ import (
 
 // LoopPrefix begins the subjects by which servers detect a loop of leaf connections: each announces one, and it must not come back.
 const LoopPrefix = "$LDS."
+
+// SpokeGroupPrefix begins the name under which a spoke cluster announces HomeGroup to its hub. Any other member of that group would
+// take messages away from the spoke's streams. The prefix is a whole token, so that the permissions of nats-server can deny it.
+const SpokeGroupPrefix = "_weir_."
 
 // Link is a leaf connection as a table sees it. Subscriptions with Sub.Link stand for the interest at its far end, and the table
 // announces the interest of this side to it.
@@ -50,6 +55,8 @@ type outline struct {
 	links   []*Link
 	// advertised counts the patterns given to Advertise. It is always maintained.
 	advertised map[string]int
+	// loopToken is empty until LoopSubject is called.
+	loopToken string
 }
 
 // uplink is the link of another server to a hub.
@@ -112,6 +119,15 @@ func (t *Table) Link(l *Link) {
 	t.outline.links = append(t.outline.links, l)
 }
 
+// LoopSubject returns the loop detection subject of this account on the given server. It is random, because a client at the far end
+// that subscribed to it would close the link.
+func (t *Table) LoopSubject(server string) string {
+	if t.outline.loopToken == "" {
+		t.outline.loopToken = fmt.Sprintf("%016x", t.random.Uint64())
+	}
+	return LoopPrefix + server + t.outline.loopToken
+}
+
 // Unlink stops announcing to l.
 func (t *Table) Unlink(l *Link) {
 	t.outline.links = slices.DeleteFunc(t.outline.links, func(o *Link) bool { return o == l })
@@ -156,6 +172,7 @@ func (l *Link) sees(k *outlined, theirs uint64) uint64 {
 func (o *outline) change(s *Sub, by int) {
 	switch {
 	case !o.kept || s.Unannounced:
+	case s.Origin == "" && strings.HasPrefix(s.Pattern, LoopPrefix): // a client or a stream must not fake a loop
 	case s.Queue == HubGroup:
 		o.changeUplink(uplink{s.remote.peer, s.Origin}, by)
 	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":

@@ -22,6 +22,12 @@ const (
 	leafControlLineBytes = 1 << 20
 	// leafSubjectBytes bounds a subject plus its queue group or reply subject, unless clients may send longer lines.
 	leafSubjectBytes = 16 << 10
+	// leafSendLineBytes bounds the subjects and queue groups of an outgoing message; nats-server closes the link at 64 KiB.
+	// spokeGroupBytes of that are reserved for the groups of spoke clusters, so that clients cannot crowd out streams.
+	leafSendLineBytes = 63 << 10
+	spokeGroupBytes   = 4 << 10
+	// dropWarningNanos is the shortest time between two warnings about what a link cannot carry.
+	dropWarningNanos = int64(10e9)
 	// initialInterestBytes is how much of the initial interest is queued at a time, initialInterestBatch how often that is checked.
 	initialInterestBytes = 1 << 20
 	initialInterestBatch = 256
@@ -56,6 +62,10 @@ type leaf struct {
 	// lastOutAllowed caches what local, denyOut and granted say about the subject lastOut.
 	lastOut        []byte
 	lastOutAllowed bool
+	// payloadBytesMax is the max_payload of a dialed server. It is 0 for a server that has dialed, which does not announce its limit.
+	payloadBytesMax int
+	// nextWarning is the monotonic time before which drops are not logged.
+	nextWarning int64
 	// loopSubject is unique to this server and account.
 	loopSubject string
 	// homeGroup is the name of route.HomeGroup on the wire; empty unless this server is part of a spoke cluster.
@@ -181,6 +191,9 @@ func (l *leaf) announce(pattern, queue string, count uint64) {
 	if queue == route.HomeGroup {
 		queue = l.homeGroup
 	}
+	if !l.fits("a subscription", len(pattern)+len(queue), leafSendLineBytes) {
+		return
+	}
 	s.begin()
 	s.out = wire.AppendLeafSub(s.out, pattern, queue, min(count, route.WeightMax))
 }
@@ -208,6 +221,19 @@ func (l *leaf) subscribe(op *wire.Op) {
 	case p == nil || isLoopSubject(op) || p.MaySubscribeAny(string(op.Subject)):
 		s.subscribePermitted(op)
 	}
+}
+
+// fits reports whether size is within a limit of the other server, and warns if not. A negative limit is none. The other server would
+// close the link, so sending regardless would let one client interrupt the whole account.
+func (l *leaf) fits(what string, size, limit int) bool {
+	if size <= limit || limit < 0 {
+		return true
+	}
+	if now := l.session.host.Now().Mono; now >= l.nextWarning {
+		l.nextWarning = now + dropWarningNanos
+		l.order().Warning = fmt.Sprintf("Leafnode connection drops %s: %d bytes exceed the limit of %d", what, size, limit)
+	}
+	return false
 }
 
 func (l *leaf) tooLong(nameBytes int) bool {

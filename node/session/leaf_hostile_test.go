@@ -148,3 +148,59 @@ func TestDeliveriesPassThroughToAHub(t *testing.T) {
 		t.Errorf("the hub gets %q", hub.received)
 	}
 }
+
+func TestClientsCannotJoinTheGroupOfASpoke(t *testing.T) {
+	b := newBroker()
+	c := b.open(1, testConfig())
+	b.send(c, []byte("CONNECT {}\r\nSUB a "+route.SpokeGroupPrefix+"x 1\r\n"))
+	if len(c.session.Subs()) > 0 || !strings.Contains(string(c.received), "Permissions Violation") {
+		t.Errorf("the client gets %q", c.received)
+	}
+}
+
+func TestSubscriptionsCannotCloseALink(t *testing.T) {
+	hub, spoke := newEnd(t, "HUB", nil), newEnd(t, "SPOKE", &event.Uplink{Account: auth.GlobalAccount})
+	settle(t, hub, spoke)
+	for _, pattern := range []string{spoke.session.leaf.loopSubject, strings.Repeat("x", 64<<10)} {
+		hub.session.table.Subscribe(&route.Sub{Receiver: hub, Pattern: pattern})
+		if settle(t, hub, spoke); spoke.session.Closed() != 0 {
+			t.Fatalf("%.40s closes the link: %v", pattern, spoke.session.Refusal())
+		}
+	}
+}
+
+func TestSpokeKeepsToThePayloadLimitOfItsHub(t *testing.T) {
+	hub, spoke := newEnd(t, "HUB", nil), newEnd(t, "SPOKE", &event.Uplink{Account: auth.GlobalAccount})
+	hub.Table(auth.GlobalAccount).Subscribe(&route.Sub{Receiver: hub, Pattern: "a"})
+	settle(t, hub, spoke)
+	for _, limit := range []int{100, 200} {
+		config := *hub.session.config
+		config.Limits.PayloadBytes, hub.got = limit, nil
+		hub.session.SetConfig(&config)
+		settle(t, hub, spoke)
+		spoke.now.Mono += dropWarningNanos
+		for _, size := range []int{limit + 1, limit} {
+			spoke.session.table.Route([]byte("a"), &route.Message{Subject: []byte("a"), Payload: make([]byte, size)})
+		}
+		warning := spoke.session.leaf.order().Warning
+		if settle(t, hub, spoke); len(hub.got) != 1 || !strings.Contains(warning, "max_payload") {
+			t.Errorf("limit %d: the hub gets %d messages; warning %q", limit, len(hub.got), warning)
+		}
+	}
+}
+
+func TestQueueGroupsFitIntoAControlLine(t *testing.T) {
+	const streams = route.SpokeGroupPrefix + "0123456789abcdef"
+	b, config := newBroker(), testConfig()
+	config.PendingBytesMax = 1 << 20
+	leaf := dialLeaf(b, config, 1, "CONNECT {}\r\n")
+	for i := range 4000 {
+		b.send(leaf, fmt.Appendf(nil, "LS+ a %020d 1\r\n", i))
+	}
+	b.send(leaf, []byte("LS+ a "+streams+" 1\r\n"))
+	leaf.received = nil
+	b.send(b.open(2, config), []byte("CONNECT {}\r\nPUB a 0\r\n\r\n"))
+	if stored := strings.Contains(string(leaf.received), streams); !stored || len(leaf.received) > 64<<10 {
+		t.Errorf("the line has %d bytes; it names the streams: %t", len(leaf.received), stored)
+	}
+}

@@ -184,6 +184,7 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	default:
 		l.order().URLs = info.LeafURLs
 	}
+	l.payloadBytesMax = cmp.Or(info.MaxPayload, l.payloadBytesMax)
 	if info.Import != nil || info.Export != nil {
 		publish, subscribe := cmp.Or(info.Export, &wire.SubjectRules{}), cmp.Or(info.Import, &wire.SubjectRules{})
 		granted, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules(*publish), Subscribe: auth.Rules(*subscribe)})
@@ -259,10 +260,10 @@ func (l *leaf) establish() {
 		l.refuse(wire.DuplicateLeafNode, "the two accounts are already joined by another leaf connection; list all URLs in one remote")
 		return
 	}
-	account := sha256.Sum256([]byte(s.identity.Account))
-	l.loopSubject = fmt.Sprintf("%s%s%x", route.LoopPrefix, own.ServerID, account[:8])
+	l.loopSubject = s.table.LoopSubject(own.ServerID)
 	if l.link.Up && own.Cluster != "" {
-		l.homeGroup = fmt.Sprintf("_weir_%x", sha256.Sum256(append(account[:], own.Cluster...)))[:24]
+		name := sha256.Sum256([]byte(own.Cluster + " " + s.identity.Account))
+		l.homeGroup = fmt.Sprintf("%s%x", route.SpokeGroupPrefix, name[:8])
 	}
 	if l.local = localSubjects; s.policy.system {
 		l.local = localSystemSubjects

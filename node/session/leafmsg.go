@@ -2,7 +2,9 @@ package session
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
+	"strings"
 
 	"weir/model/subject"
 	"weir/node/msgtrace"
@@ -131,6 +133,13 @@ func (l *leaf) Deliver(sub *route.Sub, m *route.Message) bool {
 		return false
 	}
 	if o := l.outgoingFor(m); sub.Queue != "" {
+		limit := leafSendLineBytes
+		if !strings.HasPrefix(sub.Queue, route.SpokeGroupPrefix) {
+			limit -= spokeGroupBytes
+		}
+		if !l.fits("queue groups of a message", len(o.to)+len(o.reply)+len(o.queues)+len(sub.Queue), limit) {
+			return false
+		}
 		o.queues = append(append(o.queues, ' '), sub.Queue...)
 	}
 	if sub.Delivered++; m.Routed {
@@ -188,6 +197,11 @@ func (l *leaf) send(o *outgoing) {
 	}
 	if t == nil && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
 		msg.Header = msgtrace.Disable(msg.Header) // the other server would report to a destination that was not checked here
+	}
+	// Header fields that this server has added can take a message beyond the limit, even if both sides have the same.
+	if !l.fits("a message beyond max_payload", len(msg.Header)+len(msg.Payload), cmp.Or(l.payloadBytesMax, s.config.Limits.PayloadBytes)) ||
+		!l.fits("a message with long subjects", len(o.to)+len(o.reply), leafSendLineBytes) {
+		return
 	}
 	s.begin()
 	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)

@@ -172,6 +172,7 @@ func (s *Session) SetConfig(config *Config) {
 
 // setLimits sends the parser the stricter of the server's and the user's limits.
 func (s *Session) setLimits() {
+	old := s.limits
 	s.limits = s.config.Limits
 	if l := s.identity.Limits; l != nil && l.PayloadBytes >= 0 && (s.limits.PayloadBytes < 0 || l.PayloadBytes < int64(s.limits.PayloadBytes)) {
 		s.limits.PayloadBytes = int(l.PayloadBytes)
@@ -179,6 +180,9 @@ func (s *Session) setLimits() {
 	if s.leaf != nil {
 		if s.limits.ControlLineBytes = leafHandshakeBytes; s.admitted {
 			s.limits.ControlLineBytes = leafControlLineBytes
+		}
+		if l := s.leaf; l.linked && l.uplink == nil && s.limits.PayloadBytes != old.PayloadBytes {
+			l.sendInfo(l.info()) // the leaf node drops what exceeds the limit it knows
 		}
 	}
 	s.orders.Limits = s.limits

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"strconv"
 
 	"weir/model/subject"
@@ -15,7 +16,8 @@ const systemQueue = "_sys_"
 // subscribe adds a subscription. A sid that is in use keeps its subscription.
 func (s *Session) subscribe(op *wire.Op) {
 	p := s.identity.Permissions
-	if string(op.Queue) == systemQueue || (p != nil && !p.MaySubscribe(op.Subject, op.Queue)) {
+	forServers := string(op.Queue) == systemQueue || bytes.HasPrefix(op.Queue, []byte(route.SpokeGroupPrefix))
+	if forServers || (p != nil && !p.MaySubscribe(op.Subject, op.Queue)) {
 		text := "Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject))
 		if op.Queue != nil {
 			text += " using queue " + strconv.Quote(string(op.Queue))
