@@ -204,3 +204,18 @@ func TestQueueGroupsFitIntoAControlLine(t *testing.T) {
 		t.Errorf("the line has %d bytes; it names the streams: %t", len(leaf.received), stored)
 	}
 }
+
+// TestLeafCannotDirectResponsesToAckSubjects disguises a request as a delivery. Behind another link the response would count as an ack.
+func TestLeafCannotDirectResponsesToAckSubjects(t *testing.T) {
+	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"$JS.ACK.>"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := policy{conn: 1, table: newBroker().Table(auth.GlobalAccount), permissions: permissions}
+	p.table.Subscribe(&route.Sub{Receiver: &end{}, Pattern: "$JS.>", Home: true})
+	for to, allowed := range map[string]bool{"$JS.M.inbox": true, "$JS.hub.API.DIRECT.GET.S.a": false, "$JS.API.DIRECT.GET.S.a": false} {
+		if refused := p.checkIndirect([]byte(to), []byte("$JS.ACK.S.C.1.1.1.1.0"), nil, nil); (refused == "") != allowed {
+			t.Errorf("%s: refusal %q, want allowed = %t", to, refused, allowed)
+		}
+	}
+}

@@ -62,7 +62,7 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if p.permissions == nil {
 		return ""
 	}
-	if bytes.HasPrefix(reply, ackPrefix) {
+	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) {
 		reply = nil // a delivery from a consumer behind a leaf connection
 	}
 	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {
@@ -116,6 +116,15 @@ func (p *policy) deniedByDomain(to []byte) bool {
 	local, aliased := jsapi.AppendLocal(p.local[:0], to)
 	p.local = local[:0]
 	return aliased && p.permissions.Denies(local)
+}
+
+// isAPIRequest reports whether a subject belongs to the JetStream API, with or without a domain.
+func (p *policy) isAPIRequest(to []byte) bool {
+	local, aliased := jsapi.AppendLocal(p.local[:0], to)
+	if p.local = local[:0]; aliased {
+		to = local
+	}
+	return bytes.HasPrefix(to, []byte("$JS.API."))
 }
 
 // targets returns the subjects that the body of an API request makes the server publish to.
