@@ -66,7 +66,10 @@ func (s *Stream) count(m *Message, fields map[string]string, before []Message) *
 		}
 		break
 	}
-	if origin := strings.Split(fields["Nats-Stream-Source"], " "); len(origin) == 5 {
+	if origin := strings.Split(fields["Nats-Stream-Source"], " "); origin[0] != "" {
+		for len(origin) < 5 { // older servers do not name the original subject
+			origin = append(origin, m.Subject)
+		}
 		now, ok := total(m.Payload)
 		if !ok {
 			return jsapi.CodeMessageCounterBroken.Err()

@@ -107,7 +107,7 @@ var orderDifferences = []difference{
 			api DIRECT.GET.S {"seq":1}`,
 		reference: `Nats-Stream: M`, weir: `NATS/1.0 503`,
 		explains: func(s *sequence, want, got []delivery) bool {
-			direct := strings.Contains(s.steps[len(s.steps)-1].text, "DIRECT.GET")
+			direct := s.lastStepHas("DIRECT.GET")
 			return s.copied && direct && (shows(want, "Nats-Stream: "+s.name+"M") || shows(want, "NATS/1.0 404") && shows(got, "NATS/1.0 503"))
 		},
 	},
@@ -161,7 +161,7 @@ var orderDifferences = []difference{
 		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random purges of such streams name no sequence
 	},
 	{
-		what: "a filtered consumer stops counting purged messages",
+		what: "a consumer with several filters stops counting purged messages",
 		why:  "The reference server can miss a purge of messages that such a consumer selects, and goes on counting them as pending.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"storage":"memory"}
 			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subjects":["s.a.*","s.*"]}}
@@ -172,7 +172,12 @@ var orderDifferences = []difference{
 			api CONSUMER.INFO.S.c`,
 		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`,
 		explains: func(s *sequence, want, got []delivery) bool {
-			return slices.ContainsFunc(s.steps, step.purges) && backlog(want) > backlog(got)
+			w, g := ackReplies(want), ackReplies(got)
+			counts := backlog(want, "filter_subjects") > backlog(got, "filter_subjects") ||
+				len(w) > 0 && len(g) > 0 && w[0].Consumer == "c3" && w[0].StreamSeq == g[0].StreamSeq && w[0].Pending > g[0].Pending
+			endsLater := s.waited() && len(want) > len(got) &&
+				(shows(want, "MSG_TERMINATED."+s.stream()+".c3") || shows(want, "MAX_DELIVERIES."+s.stream()+".c3"))
+			return slices.ContainsFunc(s.steps, step.purges) && (counts || endsLater)
 		},
 	},
 	{
@@ -191,6 +196,45 @@ var orderDifferences = []difference{
 			wait 2s`,
 		reference: `Nats-Pending-Messages: 0`, weir: `Nats-Pending-Messages: 1`, // random requests name a size
 	},
+	{
+		what: "a consumer with several filters that starts at a time skips nothing",
+		why:  "The reference server skips to the first match of one filter, over messages of a filter that also has earlier matches.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"storage":"memory"}
+			pub s.c x
+			wait 20s
+			pub s.b x
+			pub s.b.x x
+			pub s.a.y x
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"name":"c","filter_subjects":["s.*.x","s.*"],"deliver_policy":"by_start_time","opt_start_time":"2000-01-01T00:00:10Z"}}`,
+		reference: `"num_pending":1`, weir: `"num_pending":2`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.lastStepHas("opt_start_time") && backlog(want, "filter_subjects") < backlog(got, "filter_subjects")
+		},
+	},
+	{
+		what: "a schedule samples what an earlier schedule has just published",
+		why:  "The reference server fires schedules that are due within a moment together, and reads all of their sources first.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"allow_msg_schedules":true}
+			pub s.p [Nats-Schedule: @at 2000-01-01T00:00:01.1Z][Nats-Schedule-Target: s.a] new
+			pub s.q [Nats-Schedule: @at 2000-01-01T00:00:01.2Z][Nats-Schedule-Target: s.b][Nats-Schedule-Source: s.a] own
+			wait 5s
+			api STREAM.MSG.GET.S {"last_by_subj":"s.b"}`,
+		reference: `"data":"b3du"`, weir: `"data":"bmV3"`, // random schedules do not sample the targets of others
+	},
+	{
+		what: "an update is validated like a creation",
+		why:  "The reference server accepts delete markers in a new stream of counters, but refuses the same configuration in an update.",
+		script: `api STREAM.CREATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}
+			api STREAM.UPDATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}`,
+		reference: `cannot use message TTLs`, weir: `"allow_msg_ttl":true`,
+		explains: func(s *sequence, want, _ []delivery) bool {
+			return s.lastStepHas("STREAM.UPDATE") && s.lastStepHas("subject_delete_marker_ttl") && shows(want, "cannot use message TTLs")
+		},
+	},
+}
+
+func (s *sequence) lastStepHas(text string) bool {
+	return strings.Contains(s.steps[len(s.steps)-1].text, text)
 }
 
 // ackReplies returns the ack reply subjects of the deliveries, by consumer and consumer sequence.
@@ -206,11 +250,11 @@ func ackReplies(all []delivery) (replies []jsack.Reply) {
 	return replies
 }
 
-// backlog adds up the pending and the unacknowledged messages of the filtered consumers that the replies describe.
-func backlog(replies []delivery) (sum float64) {
+// backlog adds up the pending and the unacknowledged messages of those consumers in the replies that have an option.
+func backlog(replies []delivery, option string) (sum float64) {
 	for _, d := range replies {
 		forgive(decoded(d.body), func(said object) {
-			if config, ok := said["config"].(object); ok && (config["filter_subjects"] != nil || config["filter_subject"] != nil) {
+			if config, ok := said["config"].(object); ok && config[option] != nil {
 				pending, _ := said["num_pending"].(float64)
 				unacked, _ := said["num_ack_pending"].(float64)
 				sum += pending + unacked

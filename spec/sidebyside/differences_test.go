@@ -133,6 +133,9 @@ var stateDifferences = []difference{
 			next S.c {"no_wait":true,"batch":2}
 			api CONSUMER.INFO.S.c`,
 		reference: `"num_waiting":1`, weir: `"num_waiting":0`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.bounded && len(want) > 0 && len(got) == len(want)+1 && shows(got, "404 No Messages") && !shows(want, "404 No Messages")
+		},
 	},
 	{
 		what: "an update to interest retention removes what nobody wants, before it is answered",
@@ -196,6 +199,9 @@ var stateDifferences = []difference{
 			ack -NAK
 			api CONSUMER.INFO.S.c`,
 		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random sequences acknowledge the last delivery instead
+		explains: func(s *sequence, want, got []delivery) bool { // an update can make a past delivery the last one
+			return s.lastStepHas(`"max_deliver":1`) && backlog(want, "max_deliver") > backlog(got, "max_deliver")
+		},
 	},
 	{
 		what: "last_per_subject goes on behind messages that were removed",

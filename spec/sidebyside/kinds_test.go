@@ -94,7 +94,7 @@ func (s *sequence) publishSchedule() {
 	at := time.Now().Add(7 * time.Second).UTC().Format(time.RFC3339Nano)
 	fields := "Nats-Schedule: " + pick(s, "@at "+at, "@at "+at, "@every 13s", "@every x") +
 		"\r\nNats-Schedule-Target: " + s.name + "." + pick(s, "to", "to", "a", "*") + "\r\n" +
-		pick(s, "", "", "Nats-Schedule-Source: "+s.name+".a\r\n", "Nats-Schedule-Rollup: sub\r\n", "Nats-Schedule-TTL: 5m\r\n")
+		pick(s, "", "", "Nats-Schedule-Source: "+s.name+".b\r\n", "Nats-Schedule-Rollup: sub\r\n", "Nats-Schedule-TTL: 5m\r\n")
 	s.request(s.name+"."+pick(s, "plan", "plan2"), "NATS/1.0\r\n"+fields+"\r\n", pick(s, "", "x"))
 }
 
