@@ -120,7 +120,7 @@ func (t *trial) bucket() (jetstream.KeyValue, jetstream.JetStream, error) {
 		return nil, nil, err
 	}
 	err = t.patiently(func() error {
-		_, err := maker.CreateKeyValue(t.ctx, jetstream.KeyValueConfig{Bucket: bucket, Replicas: t.Replicas})
+		_, err := maker.CreateKeyValue(t.attempt(), jetstream.KeyValueConfig{Bucket: bucket, Replicas: t.Replicas})
 		return err
 	})
 	if err != nil {

@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -46,7 +47,7 @@ func (t *trial) start() error {
 	}
 	for _, n := range t.nodes {
 		err := n.until(func(js jetstream.JetStream) error {
-			_, err := js.AccountInfo(t.ctx)
+			_, err := js.AccountInfo(t.attempt())
 			return err
 		})
 		if err != nil {
@@ -138,7 +139,7 @@ func (t *trial) stream() error {
 		return err
 	}
 	err = t.patiently(func() error {
-		_, err := js.CreateStream(t.ctx, jetstream.StreamConfig{
+		_, err := js.CreateStream(t.attempt(), jetstream.StreamConfig{
 			Name: streamName, Subjects: []string{"bench.>"}, Storage: jetstream.FileStorage, Replicas: t.Replicas,
 		})
 		return err
@@ -148,6 +149,10 @@ func (t *trial) stream() error {
 	}
 	return t.settled(js, streamName)
 }
+
+// attempt returns the context for a request that is retried. It has no deadline, so the client applies its default timeout: a
+// starting cluster may drop a request, which must not use up the time of the whole trial.
+func (t *trial) attempt() context.Context { return context.WithoutCancel(t.ctx) }
 
 // patiently tries something that a young cluster may not be ready for.
 func (t *trial) patiently(do func() error) (err error) {
@@ -174,7 +179,7 @@ func (t *trial) leader(js jetstream.JetStream, name string) (int, error) {
 	}
 	var last error
 	for limit := time.Now().Add(startMax); time.Now().Before(limit) && t.ctx.Err() == nil; time.Sleep(10 * pollEach) {
-		stream, err := js.Stream(t.ctx, name)
+		stream, err := js.Stream(t.attempt(), name)
 		if last = err; err != nil {
 			continue
 		}
