@@ -175,7 +175,7 @@ var orderDifferences = []difference{
 			w, g := ackReplies(want), ackReplies(got)
 			counts := backlog(want, "filter_subjects") > backlog(got, "filter_subjects") ||
 				len(w) > 0 && len(g) > 0 && w[0].Consumer == "c3" && w[0].StreamSeq == g[0].StreamSeq && w[0].Pending > g[0].Pending
-			endsLater := s.waited() && len(want) > len(got) &&
+			endsLater := s.waited() && len(want) >= len(got) && // Weir may report the removal in the same step
 				(shows(want, "MSG_TERMINATED."+s.stream()+".c3") || shows(want, "MAX_DELIVERIES."+s.stream()+".c3"))
 			return slices.ContainsFunc(s.steps, step.purges) && (counts || endsLater)
 		},
