@@ -8,8 +8,8 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
-	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/ident"
 )
 
 func twoAccounts(t *testing.T) *rig {
@@ -46,7 +46,7 @@ func TestAccountsShareNoStreams(t *testing.T) {
 	r := twoAccounts(t)
 	r.open(1, `"user":"a"`)
 	r.open(2, `"user":"c"`)
-	for _, conn := range []event.ConnID{1, 2} {
+	for _, conn := range []ident.Conn{1, 2} {
 		r.send(conn, "SUB in.> 1\r\n")
 		r.pub(conn, "$JS.API.STREAM.CREATE.S", "in.create", `{"name":"S","subjects":["s"]}`)
 		if got := r.read(conn); !strings.Contains(got, `"did_create":true`) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi/jsrpc"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestConsumerShowsAsManyReplicasAsItAsksFor reads the members of consumers of a stream with three replicas.
@@ -37,7 +37,7 @@ func TestRepeatedPublishToAReplicatedStreamIsADuplicate(t *testing.T) {
 		c.create(stream, replicas)
 		const header = "NATS/1.0\r\nNats-Msg-Id: a\r\nNats-Expected-Last-Sequence: 0\r\n\r\n"
 		publish := func() string {
-			return c.exchange(0, func(r *rig, id event.ConnID) {
+			return c.exchange(0, func(r *rig, id ident.Conn) {
 				r.send(id, fmt.Sprintf("HPUB %s _INBOX.q.1 %d %d\r\n%sx\r\n", stream, len(header), len(header)+1, header))
 			})
 		}

@@ -12,6 +12,7 @@ import (
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // delivered is a message that a client was sent.
@@ -21,7 +22,7 @@ type delivered struct {
 }
 
 // messages reads what a client was sent.
-func (r *rig) messages(id event.ConnID) (all []delivered) {
+func (r *rig) messages(id ident.Conn) (all []delivered) {
 	r.t.Helper()
 	text := r.read(id)
 	for text != "" {

@@ -13,6 +13,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/ident"
 )
 
 // ask has a client of a server ask and decodes the answer, which must not be an error.
@@ -189,7 +190,7 @@ func systemUsers(t *testing.T) func(*engine.Config) {
 func (c *cluster) as(user string, i int, subject, body string) string {
 	c.t.Helper()
 	r := c.rigs[i]
-	id := event.ConnID(901)
+	id := ident.Conn(901)
 	if user == "sys" {
 		id = 902
 	}
@@ -364,8 +365,8 @@ func TestAnIsolatedLeaderSaysThatItLostItsQuorum(t *testing.T) {
 	c.settle()
 	for i := range c.rigs {
 		if i != lead {
-			c.rigs[i].node.Step(event.Input{Kind: event.PeerDown, Peer: event.ServerID(101 + lead)})
-			c.rigs[lead].node.Step(event.Input{Kind: event.PeerDown, Peer: event.ServerID(101 + i)})
+			c.rigs[i].node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + lead)})
+			c.rigs[lead].node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + i)})
 		}
 	}
 	c.run(60)

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -23,7 +23,7 @@ type cluster struct {
 	// unaware is a server that gets nothing of the catalog's group, nor gives; -1 for none.
 	unaware int
 	// mute is a group of which no frames arrive, so that it elects nobody; 0 for none.
-	mute uint64
+	mute ident.Group
 }
 
 // pass returns the frames that go from one server to another.
@@ -87,7 +87,7 @@ func (c *cluster) add(change func(*engine.Config)) {
 	r := newRig(c.t, func(config *engine.Config) {
 		config.ServerName = fmt.Sprintf("n%d", i+1)
 		config.ServerID = fmt.Sprintf("NTEST%d", i+1)
-		config.Server = event.ServerID(101 + i)
+		config.Server = ident.Server(101 + i)
 		config.Seed, config.Boot = uint64(7+i), uint64(1+100*i)
 		config.Cluster = engine.Cluster{Name: "C"}
 		change(config)
@@ -128,7 +128,7 @@ func (c *cluster) settle() {
 			if c.down[q.to] || c.down[q.from] {
 				continue
 			}
-			c.rigs[q.to].node.Step(event.Input{Kind: event.FromPeer, Peer: peerwire.ServerID(101 + q.from), Frames: q.frames})
+			c.rigs[q.to].node.Step(event.Input{Kind: event.FromPeer, Peer: ident.Server(101 + q.from), Frames: q.frames})
 			c.rigs[q.to].settle()
 		}
 	}
@@ -152,7 +152,7 @@ func (c *cluster) kill(i int) {
 	c.down[i] = true
 	for j, r := range c.rigs {
 		if j != i && !c.down[j] {
-			r.node.Step(event.Input{Kind: event.PeerDown, Peer: event.ServerID(101 + i)})
+			r.node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + i)})
 		}
 	}
 	c.settle()
@@ -171,14 +171,14 @@ func (c *cluster) restart(i int) {
 // request has a client of a server ask and returns the answer.
 func (c *cluster) request(i int, subject, body string) string {
 	c.t.Helper()
-	return c.exchange(i, func(r *rig, id event.ConnID) { r.pub(id, subject, "_INBOX.q.1", body) })
+	return c.exchange(i, func(r *rig, id ident.Conn) { r.pub(id, subject, "_INBOX.q.1", body) })
 }
 
 // exchange has a client of a server send something with the reply subject _INBOX.q.1, and returns what comes back.
-func (c *cluster) exchange(i int, send func(r *rig, id event.ConnID)) string {
+func (c *cluster) exchange(i int, send func(r *rig, id ident.Conn)) string {
 	c.t.Helper()
 	r := c.rigs[i]
-	id := event.ConnID(900)
+	id := ident.Conn(900)
 	if r.out[id] == nil {
 		r.open(id, `"headers":true,"no_responders":true`)
 		r.send(id, "SUB _INBOX.q.* 1\r\n")
@@ -296,9 +296,9 @@ func TestLeadershipComesBackToAServerThatWasAway(t *testing.T) {
 }
 
 // replica is the replica of a group on a server, nil where there is none.
-func (r *rig) replica(group uint64) (own *replica.Replica) {
-	r.node.Engine().EachReplica(func(id wal.GroupID, other *replica.Replica) {
-		if uint64(id) == group {
+func (r *rig) replica(group ident.Group) (own *replica.Replica) {
+	r.node.Engine().EachReplica(func(id ident.Group, other *replica.Replica) {
+		if id == group {
 			own = other
 		}
 	})
@@ -306,10 +306,10 @@ func (r *rig) replica(group uint64) (own *replica.Replica) {
 }
 
 // members are the members of the stream groups that a server has a replica of.
-func (c *cluster) members(i int) map[wal.GroupID]int {
-	members := map[wal.GroupID]int{}
-	c.rigs[i].node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
-		if uint64(group) != meta.Group {
+func (c *cluster) members(i int) map[ident.Group]int {
+	members := map[ident.Group]int{}
+	c.rigs[i].node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
+		if group != meta.Group {
 			members[group] = len(r.Members())
 		}
 	})

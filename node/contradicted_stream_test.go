@@ -8,6 +8,7 @@ import (
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestStreamIsJudgedByTheMajority spoils the state of a stream in the memory of one server, which leads it or follows: the two
@@ -39,7 +40,7 @@ func TestStreamIsJudgedByTheMajority(t *testing.T) {
 			if who == "follower" {
 				wrong = (wrong + 1) % 3
 			}
-			group := uint64(16)
+			group := ident.Group(16)
 			before := c.rigs[wrong].replica(group)
 			before.Machine().(*stream.Machine).Spoil()
 			publish(60)

@@ -7,8 +7,8 @@ import (
 
 	"weir/node/auth"
 	"weir/node/engine"
-	"weir/node/event"
 	"weir/node/exports"
+	"weir/spec/ident"
 )
 
 // limitedRig has an administrator and a user of one account, who may publish to the subjects given and listen to inboxes.
@@ -74,14 +74,14 @@ func TestArchivesDeliverNowhereElse(t *testing.T) {
 func TestNobodyEndsSchedulesOfOthers(t *testing.T) {
 	r := limitedRig(t, "way.>")
 	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["way.>","other.>"],"allow_msg_schedules":true,"allow_rollup_hdrs":true}`)
-	publish := func(conn event.ConnID, to, fields string) {
+	publish := func(conn ident.Conn, to, fields string) {
 		hdr := "NATS/1.0\r\n" + fields + "\r\n\r\n"
 		r.send(conn, fmt.Sprintf("HPUB %s _INBOX.x %d %d\r\n%s\r\n", to, len(hdr), len(hdr), hdr))
 	}
 	publish(1, "other.s", "Nats-Schedule: @every 1h\r\nNats-Schedule-Target: other.t")
 	end := "Nats-Scheduler: other.s\r\nNats-Schedule-Next: purge"
 	for _, c := range []struct {
-		conn event.ConnID
+		conn ident.Conn
 		want string
 	}{{2, "1"}, {1, "0"}} {
 		publish(c.conn, "way.x", "Nats-Scheduler: \r\n"+end) // of repeated fields the first counts, an empty one too

@@ -12,6 +12,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/hostile"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -20,12 +21,12 @@ var hostileSeeds = flag.Uint64("hostile", 8, "seeds of TestHostileClientLeavesOt
 // attack is a hostile client of one account of a rig, and a client of another account that stores a message after each operation.
 type attack struct {
 	*rig
-	from event.ConnID // the hostile client's connection
+	from ident.Conn // the hostile client's connection
 	acks int
 }
 
 // The victim's connection; those of the hostile client follow.
-const victim event.ConnID = 1
+const victim ident.Conn = 1
 
 func newAttack(t *testing.T) *attack { return newAttackWith(t, 16<<20) }
 

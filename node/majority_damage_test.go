@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
-	"weir/disk/wal"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // damagedGroups are the groups that a server which starts on a copy of the disk finds damaged.
-func damagedGroups(t *testing.T, disk *memfs.FS) (damaged []wal.GroupID) {
+func damagedGroups(t *testing.T, disk *memfs.FS) (damaged []ident.Group) {
 	t.Helper()
 	_, groups, err := storage.Open(disk.Crash(memfs.KeepAll, 0), "data", storage.Options{})
 	if err != nil {
@@ -26,7 +26,7 @@ func damagedGroups(t *testing.T, disk *memfs.FS) (damaged []wal.GroupID) {
 }
 
 // damageLog damages a place of the log that costs the server the group, and nothing else.
-func damageLog(t *testing.T, disk *memfs.FS, group wal.GroupID) {
+func damageLog(t *testing.T, disk *memfs.FS, group ident.Group) {
 	t.Helper()
 	for _, name := range disk.Files("data/wal") {
 		for off := int64(64); strings.HasSuffix(name, ".seg") && off < disk.Size(name); off += 64 {

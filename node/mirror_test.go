@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi/jsrpc"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -21,7 +22,7 @@ func newMirrored(t *testing.T) (r *rig, ask func(subject, body string) string) {
 }
 
 // asker connects a client and returns how it asks.
-func (r *rig) asker(id event.ConnID) func(subject, body string) string {
+func (r *rig) asker(id ident.Conn) func(subject, body string) string {
 	r.open(id, `"headers":true,"no_responders":true`)
 	r.send(id, "SUB in.> 1\r\n")
 	return func(subject, body string) string {

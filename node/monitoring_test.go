@@ -12,6 +12,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/view"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -34,7 +35,7 @@ func TestSubscriptionsOfClosedConnectionsAreBounded(t *testing.T) {
 	const step, steps = 200, 50
 	const each = step * steps
 	const conns = view.ClosedSubsMax/each + 2
-	for id := event.ConnID(1); id <= conns; id++ {
+	for id := ident.Conn(1); id <= conns; id++ {
 		r.open(id, `"name":"n"`)
 		for i := range steps {
 			var subs strings.Builder

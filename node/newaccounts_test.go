@@ -7,7 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestNewAccountsUseJetStreamOfOtherServers adds an account to a cluster while it runs. Its clients at a server without JetStream reach that
@@ -29,7 +29,7 @@ func TestNewAccountsUseJetStreamOfOtherServers(t *testing.T) {
 	}
 	r := c.rigs[1]
 	for i, user := range []string{"a", "b"} {
-		id := event.ConnID(i + 1)
+		id := ident.Conn(i + 1)
 		r.open(id, `"headers":true,"no_responders":true,"user":"`+user+`"`)
 		r.send(id, "SUB _INBOX.q.* 1\r\n")
 		c.settle()

@@ -92,7 +92,7 @@ func New(env Env, config Config) (*Node, error) {
 	var groups []event.Group
 	if config.Engine.JetStream.Enabled {
 		if config.Storage.NewServer == 0 {
-			config.Storage.NewServer = uint64(config.Engine.Server)
+			config.Storage.NewServer = config.Engine.Server
 		}
 		var err error
 		n.storage, groups, err = storage.Open(env.Disk, config.Dir, config.Storage)
@@ -103,7 +103,7 @@ func New(env Env, config Config) (*Node, error) {
 		if err := config.Engine.Hidden; err != nil && config.Engine.Cluster.Name == "" {
 			return nil, errors.Join(fmt.Errorf("open data directory %q: %w; restore it from a copy", config.Dir, err), n.storage.Close())
 		}
-		config.Engine.Server = event.ServerID(n.storage.Server())
+		config.Engine.Server = n.storage.Server()
 		config.Engine.BlockSecrets = record.NewSource(config.Storage.Seed.Derive("message blocks"))
 	}
 	var err error

@@ -12,6 +12,7 @@ import (
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -21,24 +22,24 @@ func TestPagesOfMonitoringAreThoseOfTheWholeList(t *testing.T) {
 	r := newRig(t, nil)
 	random := rand.New(rand.NewPCG(1, 1))
 	const clients = 40
-	for id := event.ConnID(1); id <= clients; id++ {
+	for id := ident.Conn(1); id <= clients; id++ {
 		r.open(id, fmt.Sprintf(`"name":"c%d"`, id))
 		for sid := range random.IntN(20) {
 			r.send(id, fmt.Sprintf("SUB %s %s %d\r\n", []string{"a.b", "a.*", "*.b", ">", "c"}[random.IntN(5)], []string{"", "q"}[random.IntN(2)], sid))
 		}
 		r.pub(id, "a.b", "", strings.Repeat("x", random.IntN(9)))
 	}
-	for id := event.ConnID(1); id <= clients; id += 3 {
+	for id := ident.Conn(1); id <= clients; id += 3 {
 		r.node.Step(event.Input{Kind: event.Closed, Conn: id, Reason: wire.ClientClosed})
 	}
 	whole := r.node.Engine().Snapshot(r.now, monitor.Want{Connections: true, Closed: true, Subscriptions: true})
-	ids := func(list []monitor.Connection) (ids []uint64) {
+	ids := func(list []monitor.Connection) (ids []ident.Conn) {
 		for _, c := range list {
 			ids = append(ids, c.ID)
 		}
 		return ids
 	}
-	for state, want := range map[string][]uint64{
+	for state, want := range map[string][]ident.Conn{
 		"open": ids(whole.Connections), "closed": ids(whole.Closed), "any": append(ids(whole.Connections), ids(whole.Closed)...),
 	} {
 		slices.Sort(want)
@@ -48,12 +49,12 @@ func TestPagesOfMonitoringAreThoseOfTheWholeList(t *testing.T) {
 			if all := pages(t, r, "/connz", "connections", query, 1000); !slices.Equal(got, all) {
 				t.Errorf("%s by %s: pages\n%s\nare not\n%s", state, sort, got, all)
 			}
-			var found []uint64
+			var found []ident.Conn
 			for _, text := range got {
 				var c struct {
-					ID   uint64 `json:"cid"`
-					Subs int    `json:"subscriptions"`
-					List []any  `json:"subscriptions_list_detail"`
+					ID   ident.Conn `json:"cid"`
+					Subs int        `json:"subscriptions"`
+					List []any      `json:"subscriptions_list_detail"`
 				}
 				if err := json.Unmarshal([]byte(text), &c); err != nil || len(c.List) != c.Subs {
 					t.Errorf("%s: %v", text, err)

@@ -11,7 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // targets are subjects that somebody may be kept from: of services, of streams, keys, the API, and inboxes of others.
@@ -21,28 +21,28 @@ var targets = []string{
 }
 
 // ways are all that a client can do to have a message appear on a subject. What they need to publish themselves is open to everybody.
-var ways = map[string]func(r *rig, user event.ConnID, to string){
-	"publish":         func(r *rig, u event.ConnID, to string) { r.pub(u, to, "", "x") },
-	"answer to store": func(r *rig, u event.ConnID, to string) { r.pub(u, "way.x", to, "x") },
-	"answer of API":   func(r *rig, u event.ConnID, to string) { r.pub(u, "$JS.API.INFO", to, "") },
-	"through domain":  func(r *rig, u event.ConnID, to string) { r.pub(u, "$JS.D.API.INFO", to, "") },
-	"who am I":        func(r *rig, u event.ConnID, to string) { r.pub(u, "$SYS.REQ.USER.INFO", to, "") },
-	"pull":            func(r *rig, u event.ConnID, to string) { r.pub(u, "$JS.API.CONSUMER.MSG.NEXT.S.c", to, "1") },
-	"direct get":      func(r *rig, u event.ConnID, to string) { r.pub(u, "$JS.API.DIRECT.GET.S", to, `{"seq":1}`) },
-	"acknowledge": func(r *rig, u event.ConnID, to string) {
+var ways = map[string]func(r *rig, user ident.Conn, to string){
+	"publish":         func(r *rig, u ident.Conn, to string) { r.pub(u, to, "", "x") },
+	"answer to store": func(r *rig, u ident.Conn, to string) { r.pub(u, "way.x", to, "x") },
+	"answer of API":   func(r *rig, u ident.Conn, to string) { r.pub(u, "$JS.API.INFO", to, "") },
+	"through domain":  func(r *rig, u ident.Conn, to string) { r.pub(u, "$JS.D.API.INFO", to, "") },
+	"who am I":        func(r *rig, u ident.Conn, to string) { r.pub(u, "$SYS.REQ.USER.INFO", to, "") },
+	"pull":            func(r *rig, u ident.Conn, to string) { r.pub(u, "$JS.API.CONSUMER.MSG.NEXT.S.c", to, "1") },
+	"direct get":      func(r *rig, u ident.Conn, to string) { r.pub(u, "$JS.API.DIRECT.GET.S", to, `{"seq":1}`) },
+	"acknowledge": func(r *rig, u ident.Conn, to string) {
 		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c", "_INBOX.admin.pull", "1")
 		got := r.read(1)
 		at := strings.Index(got, "$JS.ACK.")
 		r.pub(u, got[at:at+strings.IndexByte(got[at:], ' ')], to, "+ACK")
 	},
-	"push consumer": func(r *rig, u event.ConnID, to string) {
+	"push consumer": func(r *rig, u ident.Conn, to string) {
 		r.pub(u, "$JS.API.CONSUMER.CREATE.S.p", "", `{"stream_name":"S","config":{"name":"p","ack_policy":"none","deliver_subject":"`+to+`"}}`)
 		r.pub(1, "$JS.API.CONSUMER.DELETE.S.p", "", "")
 	},
-	"backup": func(r *rig, u event.ConnID, to string) {
+	"backup": func(r *rig, u ident.Conn, to string) {
 		r.pub(u, "$JS.API.STREAM.SNAPSHOT.S", "", `{"deliver_subject":"`+to+`"}`)
 	},
-	"push by domain": func(r *rig, u event.ConnID, to string) {
+	"push by domain": func(r *rig, u ident.Conn, to string) {
 		r.pub(u, "$JS.D.API.CONSUMER.CREATE.S.p", "", `{"stream_name":"S","Config":{"name":"p","ack_policy":"none","\u0064eliver_subject":"`+to+`"}}`)
 		r.pub(1, "$JS.API.CONSUMER.DELETE.S.p", "", "")
 	},

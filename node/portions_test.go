@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestStepsApplyPortions has a client fill a stream as fast as it can while another account is served. Each step applies one small entry
@@ -28,7 +28,7 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 		if reloaded {
 			c.Accounts = accounts[:1]
 		}
-		c.Observe = func(wal.GroupID, uint64, func() uint64, []effect.Effect) { entries++ }
+		c.Observe = func(ident.Group, uint64, func() uint64, []effect.Effect) { entries++ }
 		var err error
 		if c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "greedy", Account: "GREEDY"}, {Name: "other", Account: "OTHER"}}}); err != nil {
 			t.Fatal(err)

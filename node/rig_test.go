@@ -11,6 +11,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -22,9 +23,9 @@ type rig struct {
 	now     event.Time
 	ops     []event.Op
 	appends int // handed out so far
-	parsers map[event.ConnID]*wire.Parser
-	out     map[event.ConnID]*strings.Builder
-	orders  map[event.ConnID][]event.ConnOut // without bytes
+	parsers map[ident.Conn]*wire.Parser
+	out     map[ident.Conn]*strings.Builder
+	orders  map[ident.Conn][]event.ConnOut // without bytes
 	// unread holds back the reports that bytes were written.
 	unread  bool
 	written []event.Input
@@ -45,8 +46,8 @@ func newRig(t *testing.T, change func(*engine.Config)) *rig {
 	t.Helper()
 	r := &rig{
 		t: t, now: event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000},
-		parsers: map[event.ConnID]*wire.Parser{}, out: map[event.ConnID]*strings.Builder{},
-		orders: map[event.ConnID][]event.ConnOut{},
+		parsers: map[ident.Conn]*wire.Parser{}, out: map[ident.Conn]*strings.Builder{},
+		orders: map[ident.Conn][]event.ConnOut{},
 	}
 	config := engine.Config{
 		ServerID: "NTEST", ServerName: "test", Host: "127.0.0.1", Port: 4222, GoVersion: "go",
@@ -111,7 +112,7 @@ func (r *rig) settle() {
 }
 
 // open connects a client with the given options of CONNECT, not verbose.
-func (r *rig) open(id event.ConnID, connect string) {
+func (r *rig) open(id ident.Conn, connect string) {
 	r.parsers[id] = wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})
 	r.out[id] = &strings.Builder{}
 	r.node.Step(event.Input{Kind: event.Opened, Conn: id, Text: "127.0.0.1:5000"})
@@ -120,7 +121,7 @@ func (r *rig) open(id event.ConnID, connect string) {
 }
 
 // send has a client send protocol text and everything that follows from it happen.
-func (r *rig) send(id event.ConnID, text string) {
+func (r *rig) send(id ident.Conn, text string) {
 	r.t.Helper()
 	ops, used, err := r.parsers[id].Feed([]byte(text), nil)
 	if err != nil || used != len(text) {
@@ -131,13 +132,13 @@ func (r *rig) send(id event.ConnID, text string) {
 }
 
 // pub has a client publish.
-func (r *rig) pub(id event.ConnID, to, reply, body string) {
+func (r *rig) pub(id ident.Conn, to, reply, body string) {
 	r.t.Helper()
 	r.send(id, "PUB "+to+" "+reply+" "+itoa(len(body))+"\r\n"+body+"\r\n")
 }
 
 // read is what a client was sent since the last read.
-func (r *rig) read(id event.ConnID) string {
+func (r *rig) read(id ident.Conn) string {
 	text := r.out[id].String()
 	r.out[id].Reset()
 	return text

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
-	"weir/disk/wal"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // TestServerWhoseDiskWentBackIsReplacedByItself starts a server on what its disk held a while ago, as one that lied about syncs
@@ -43,12 +43,12 @@ func TestServerWhoseDiskWentBackIsReplacedByItself(t *testing.T) {
 	c.restart(victim)
 	c.run(300)
 	has := replicaIDs(r)
-	for _, group := range []wal.GroupID{1, 16} {
+	for _, group := range []ident.Group{1, 16} {
 		if has[group] == 0 || has[group] == had[group] {
 			t.Errorf("group %d has replica %d, it had %d when the disk went back", group, has[group], had[group])
 		}
 	}
-	r.node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	r.node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		if err := r.Broken(); err != nil {
 			t.Errorf("the replica of group %d is broken: %v", group, err)
 		}
@@ -65,8 +65,8 @@ func TestServerWhoseDiskWentBackIsReplacedByItself(t *testing.T) {
 	}
 }
 
-func replicaIDs(r *rig) map[wal.GroupID]uint64 {
-	ids := map[wal.GroupID]uint64{}
-	r.node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) { ids[group] = r.ID() })
+func replicaIDs(r *rig) map[ident.Group]uint64 {
+	ids := map[ident.Group]uint64{}
+	r.node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) { ids[group] = r.ID() })
 	return ids
 }

@@ -8,7 +8,7 @@ import (
 
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt keeps the catalog from one server while a stream changes its subjects. The
@@ -24,7 +24,7 @@ func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 	}
 	asker := (behind + 1) % 3
 	c.request(asker, "$JS.API.INFO", "") // its client is there
-	r, client := c.rigs[asker], event.ConnID(900)
+	r, client := c.rigs[asker], ident.Conn(900)
 	update := func(subject string) {
 		c.unaware = behind
 		r.pub(client, "$JS.API.STREAM.UPDATE.S", "_INBOX.q.1", `{"name":"S","subjects":["`+subject+`"]}`)
@@ -77,10 +77,10 @@ func TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp(t *testing.T) {
 		}
 	}
 	for group := range c.members(leader) { // the newest stream has the highest group
-		c.mute = max(c.mute, uint64(group))
+		c.mute = max(c.mute, group)
 	}
 	c.kill(leader)
-	client := event.ConnID(900)
+	client := ident.Conn(900)
 	for _, i := range left {
 		c.rigs[i].out[client].Reset()
 		c.rigs[i].pub(client, two, fmt.Sprint("_INBOX.q.n", i), "")

@@ -10,11 +10,12 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
 // hpub publishes a message with arbitrary bytes as its header.
-func (r *rig) hpub(id event.ConnID, to, hdr, payload string) {
+func (r *rig) hpub(id ident.Conn, to, hdr, payload string) {
 	r.t.Helper()
 	r.send(id, fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", to, len(hdr), len(hdr)+len(payload), hdr, payload))
 }

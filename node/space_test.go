@@ -9,6 +9,7 @@ import (
 	"weir/disk/vfs"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // blockBytes is what the files of message blocks take, checkpointBytes what those of checkpoints take.
@@ -24,7 +25,7 @@ func (r *rig) fileBytes(in string) (bytes int64) {
 	return bytes
 }
 
-func (r *rig) get(id event.ConnID, stream, seq string) string {
+func (r *rig) get(id ident.Conn, stream, seq string) string {
 	r.pub(id, "$JS.API.DIRECT.GET."+stream, "in.x", `{"seq":`+seq+`}`)
 	return r.read(id)
 }

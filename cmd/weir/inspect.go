@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/inspect"
+	"weir/spec/ident"
 )
 
 func inspectCommand() *cobra.Command {
@@ -29,7 +30,7 @@ func inspectCommand() *cobra.Command {
 				if err != nil || id == 0 {
 					return fmt.Errorf("--group %s: a group is a hexadecimal number, as in the output", group)
 				}
-				o.Group = id
+				o.Group = ident.Group(id)
 			}
 			out := bufio.NewWriter(os.Stdout)
 			o.Out = out

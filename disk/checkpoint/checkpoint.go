@@ -41,6 +41,7 @@ import (
 
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // Mark is a position in the log of a group.
@@ -116,11 +117,11 @@ func (p place) size(key *record.Key) int {
 }
 
 // keyOf returns the key of a file; those without a secret are of versionOld.
-func keyOf(secret record.Secret, group, generation uint64) *record.Key {
+func keyOf(secret record.Secret, group ident.Group, generation uint64) *record.Key {
 	if secret == (record.Secret{}) {
 		return record.OldKey(generation)
 	}
-	return record.NewKey(secret, "weir checkpoint", group, generation)
+	return record.NewKey(secret, "weir checkpoint", uint64(group), generation)
 }
 
 // change is a section that an update puts at a place, or deletes where there is no place.
@@ -164,7 +165,7 @@ type file struct {
 }
 
 // parse reads a checkpoint file of a group.
-func parse(data []byte, group, generation uint64) (file, error) {
+func parse(data []byte, group ident.Group, generation uint64) (file, error) {
 	secret, ok := record.ParsePreamble(data)
 	f := file{generation: generation, key: keyOf(secret, group, generation), sections: map[uint64]place{}}
 	off, known := int64(0), uint16(versionOld)
@@ -288,7 +289,7 @@ func readFile(fs vfs.FS, dir string, generation uint64) ([]byte, error) {
 }
 
 // readGeneration reads and parses the file of a generation.
-func readGeneration(fs vfs.FS, dir string, group, generation uint64) (file, []byte, error) {
+func readGeneration(fs vfs.FS, dir string, group ident.Group, generation uint64) (file, []byte, error) {
 	data, err := readFile(fs, dir, generation)
 	if err != nil {
 		return file{}, nil, err

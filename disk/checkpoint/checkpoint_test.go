@@ -13,6 +13,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 func must(t *testing.T, err error) {
@@ -336,7 +337,7 @@ func TestCheckpointOfAnotherGroupIsDamage(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	must(t, newStore(fs, "g").Write(Update{Index: 1, Put: []Section{{1, []byte("x")}}}))
 	for _, group := range []uint64{0, testGroup + 1, testGroup | 1<<63} {
-		if _, err := Load(fs, "g", group); !errors.Is(err, ErrCorrupt) {
+		if _, err := Load(fs, "g", ident.Group(group)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("group %d has the checkpoint of group %d: %v", group, testGroup, err)
 		}
 	}

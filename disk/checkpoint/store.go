@@ -12,6 +12,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 const (
@@ -35,7 +36,7 @@ func parseFileName(name string) (uint64, bool) {
 type Store struct {
 	fs      vfs.FS
 	dir     string
-	group   uint64
+	group   ident.Group
 	secrets *record.Source // each file gets one
 	loaded  bool
 	file             // of the newest generation; zero when there is none
@@ -49,7 +50,7 @@ type Store struct {
 
 // NewStore returns the checkpoints of a group in a directory, which is made when the first one is written. Every file gets a secret
 // from the source.
-func NewStore(fs vfs.FS, dir string, group uint64, secrets *record.Source) *Store {
+func NewStore(fs vfs.FS, dir string, group ident.Group, secrets *record.Source) *Store {
 	return &Store{fs: fs, dir: dir, group: group, secrets: secrets}
 }
 
@@ -74,7 +75,7 @@ func (s *Store) Load() (State, error) {
 }
 
 // Load reads the newest checkpoint of a group in a directory without anything being written, as Store.Load does.
-func Load(fs vfs.FS, dir string, group uint64) (State, error) {
+func Load(fs vfs.FS, dir string, group ident.Group) (State, error) {
 	return NewStore(fs, dir, group, nil).Load()
 }
 

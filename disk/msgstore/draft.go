@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"weir/spec/ident"
 )
 
 // Draft is a complete block that is laid out before its messages are committed, from a prediction of what the state machine will
@@ -27,7 +29,7 @@ type Draft struct {
 
 // DraftID identifies a draft.
 type DraftID struct {
-	Group uint64
+	Group ident.Group
 	Block BlockID
 	// LastEntry is the log index of the last message. A checkpoint at or after it makes the log independent of the file.
 	LastEntry uint64

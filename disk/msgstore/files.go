@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // FilesOpenMax bounds the block files of one stream that are kept open.
@@ -22,7 +23,7 @@ const blockSuffix = ".blk"
 type Files struct {
 	fs      vfs.FS
 	dir     string
-	group   uint64
+	group   ident.Group
 	forms   map[BlockID]*form // of blocks that were used
 	open    []openFile        // least recently used first
 	dirty   []BlockID         // written since the last Sync
@@ -50,7 +51,7 @@ type openFile struct {
 }
 
 // NewFiles returns the block files of a group in the directory, which is made when the first block is written.
-func NewFiles(fsys vfs.FS, dir string, group uint64) *Files {
+func NewFiles(fsys vfs.FS, dir string, group ident.Group) *Files {
 	return &Files{fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}}
 }
 

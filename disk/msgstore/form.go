@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/disk/record"
+	"weir/spec/ident"
 )
 
 // form is how a block is written: in which version, and with which seals.
@@ -24,11 +25,11 @@ const (
 )
 
 // formOf returns the form of a block with a secret; the zero secret stands for versionOld.
-func formOf(secret record.Secret, group uint64, id BlockID) *form {
+func formOf(secret record.Secret, group ident.Group, id BlockID) *form {
 	if secret == (record.Secret{}) {
 		return &form{old: true}
 	}
-	return &form{secret: secret, seal: record.NewSeal(secret, "weir message block", group, uint64(id))}
+	return &form{secret: secret, seal: record.NewSeal(secret, "weir message block", uint64(group), uint64(id))}
 }
 
 func (f *form) headBytes() int {
@@ -53,17 +54,17 @@ func (f *form) footerHeadBytes() int {
 }
 
 // appendBlockHeader appends the header of a new block.
-func appendBlockHeader(dst []byte, group uint64, id BlockID, f *form) []byte {
+func appendBlockHeader(dst []byte, group ident.Group, id BlockID, f *form) []byte {
 	dst = append(dst, magic...)
 	dst = append(dst, version)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(id))
-	dst = binary.LittleEndian.AppendUint64(dst, group)
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(group))
 	return append(dst, f.secret[:]...)
 }
 
 // parseBlockHeader returns the form of the block whose file begins with data. The error wraps ErrCorrupt where there is no header,
 // and where it is that of another block or another group.
-func parseBlockHeader(data []byte, group uint64, id BlockID) (*form, error) {
+func parseBlockHeader(data []byte, group ident.Group, id BlockID) (*form, error) {
 	if len(data) < blockHeaderOld || string(data[:len(magic)]) != magic {
 		return nil, fmt.Errorf("block %d has no header: %w", id, ErrCorrupt)
 	}
@@ -80,7 +81,7 @@ func parseBlockHeader(data []byte, group uint64, id BlockID) (*form, error) {
 	if len(data) < blockHeaderBytes {
 		return nil, fmt.Errorf("block %d has half a header: %w", id, ErrCorrupt)
 	}
-	if got := binary.LittleEndian.Uint64(data[16:]); got != group {
+	if got := binary.LittleEndian.Uint64(data[16:]); got != uint64(group) {
 		return nil, fmt.Errorf("block %d of group %d holds one of group %d: %w", id, group, got, ErrCorrupt)
 	}
 	return formOf(record.Secret(data[24:]), group, id), nil

@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/record"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // BlockBytesDefault is the size from which a block is sealed.
@@ -27,7 +28,7 @@ type IndexOptions struct {
 	// Volatile blocks live in memory only: nothing is handed out to be written, and nothing is evicted.
 	Volatile bool
 	// Group is the group whose stream it is: blocks are bound to it.
-	Group uint64
+	Group ident.Group
 	// Secrets gives each block a secret; nil stands for a source without a seed, for tests.
 	Secrets *record.Source
 	// Compress compresses payloads where that makes them smaller.

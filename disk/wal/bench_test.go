@@ -7,6 +7,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/osfs"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // discard is a file system whose open files swallow writes, to measure the log alone.
@@ -25,7 +26,7 @@ func (discardFile) Sync() error                            { return nil }
 func batch(groups, entries int) []Write {
 	ws := make([]Write, groups)
 	for i := range ws {
-		ws[i].Group = GroupID(i + 1)
+		ws[i].Group = ident.Group(i + 1)
 		for j := range entries {
 			ws[i].Entries = append(ws[i].Entries, Entry{Term: 1, Index: uint64(j + 1), Data: make([]byte, 200)})
 		}

@@ -11,6 +11,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/sim/plants"
+	"weir/spec/ident"
 )
 
 // crashRun drives a log and, at every call to the disk, checks what every crash there would leave.
@@ -209,7 +210,7 @@ func checkDamage(fs *memfs.FS, state twin, opts Options) (damaged int, err error
 		}
 		return 0, err
 	}
-	reported := map[GroupID]bool{}
+	reported := map[ident.Group]bool{}
 	for _, d := range rec.Damaged {
 		reported[d.Group] = true
 	}
@@ -395,7 +396,7 @@ func TestHalfAppendsLeaveNothingBehind(t *testing.T) {
 		second := Write{Group: 1, Entries: []Entry{{Term: 1, Index: 2, Data: make([]byte, size)}}}
 		large := []Write{second} // so that the second frame lies where the end will be
 		for i := range 3 {
-			large = append(large, Write{Group: GroupID(10 + i), Entries: []Entry{{Term: 1, Index: 1, Data: make([]byte, 100)}}})
+			large = append(large, Write{Group: ident.Group(10 + i), Entries: []Entry{{Term: 1, Index: 1, Data: make([]byte, 100)}}})
 		}
 		large = append(large, Write{Group: 9, Entries: []Entry{{Term: 1, Index: 1, Data: make([]byte, 64<<10)}}})
 		for range 5 {
@@ -448,8 +449,8 @@ func TestFullDiskRefusesAndRecoversWhenSpaceReturns(t *testing.T) {
 		must(t, err)
 		state := twin{}
 		refused := 0
-		for i := uint64(1); i < 200; i++ {
-			w := Write{Group: 1 + GroupID(i%3), Entries: []Entry{{Term: 1, Index: state[1+GroupID(i%3)].last + 1, Data: make([]byte, 200)}}}
+		for i := ident.Group(1); i < 200; i++ {
+			w := Write{Group: 1 + ident.Group(i%3), Entries: []Entry{{Term: 1, Index: state[1+ident.Group(i%3)].last + 1, Data: make([]byte, 200)}}}
 			err := l.Append([]Write{w})
 			if err == nil {
 				state.apply(w)

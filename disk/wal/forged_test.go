@@ -12,6 +12,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/sim/plants"
+	"weir/spec/ident"
 )
 
 // plantedSecret is the secret of every segment with the planted fault known-secret.
@@ -20,7 +21,7 @@ var plantedSecret = record.Secret{1}
 // forge returns a payload full of frames of the log, made to stand at the offset of a file. They are for the present use of the file
 // and for the coming ones, of this format and the one before it, and give a group of somebody else another state. Everything that
 // is needed for them a client can know, except for the secrets.
-func forge(at int64, segment uint64, size int, victim GroupID) []byte {
+func forge(at int64, segment uint64, size int, victim ident.Group) []byte {
 	payload := bytes.Repeat([]byte{'.'}, int(-at)&(record.Align-1))
 	for target := segment; len(payload) < size; target++ {
 		for _, key := range []*record.Key{keyOf(target, plantedSecret), keyOf(target, record.Secret{})} {
@@ -119,8 +120,8 @@ func forgery(t *testing.T, seed uint64, opts Options) (states int, err error) {
 		}
 	}()
 	state := twin{}
-	for i := range uint64(40) {
-		w := Write{Group: GroupID(1 + i%3), HasHardState: true, HardState: HardState{Term: 1, Vote: 1, Commit: i}, Meta: []byte("mine")}
+	for i := range ident.Group(40) {
+		w := Write{Group: ident.Group(1 + i%3), HasHardState: true, HardState: HardState{Term: 1, Vote: 1, Commit: uint64(i)}, Meta: []byte("mine")}
 		last := state[w.Group].last
 		if w.Compact = last; i%9 == 0 {
 			w.Compact = 0
@@ -129,7 +130,7 @@ func forgery(t *testing.T, seed uint64, opts Options) (states int, err error) {
 		data := append(slices.Clone(marker), make([]byte, 600+rng.IntN(1400))...)
 		w.Entries = []Entry{{Term: 1, Index: last + 1, Data: data}}
 		segment, at := whereTo(t, fs, opts, []Write{w}, marker)
-		w.Entries[0].Data = forge(at, segment, len(data), GroupID(1+(i+1)%3))
+		w.Entries[0].Data = forge(at, segment, len(data), ident.Group(1+(i+1)%3))
 		next := state.clone()
 		next.apply(w)
 		c.versions = append(c.versions, next)

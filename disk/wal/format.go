@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/record"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // version is the version of the format, written in every segment header. Segments of versionOld, whose frames are not bound to
@@ -252,7 +253,7 @@ func (r *parser) hardState() HardState {
 // entries of the write.
 func decodeGroup(payload []byte, entries []Entry) (w Write, number recordNumber, err error) {
 	r := parser{p: payload}
-	w.Group = GroupID(r.uint64())
+	w.Group = ident.Group(r.uint64())
 	flags := r.byte()
 	number = recordNumber{r.uvarint(), flags&flagFirst != 0}
 	w.Compact = r.uvarint()
@@ -293,7 +294,7 @@ type appendInfo struct {
 
 // listedGroup says which record of a group is the newest one.
 type listedGroup struct {
-	id     GroupID
+	id     ident.Group
 	number uint64
 }
 
@@ -320,7 +321,7 @@ func decodeAppend(payload []byte) (appendInfo, error) {
 		return appendInfo{}, errPayload
 	}
 	for range count {
-		a.groups = append(a.groups, listedGroup{GroupID(r.uvarint()), r.uvarint()})
+		a.groups = append(a.groups, listedGroup{ident.Group(r.uvarint()), r.uvarint()})
 	}
 	if r.bad || len(r.p) > 0 || a.synced < 0 || a.since < 0 {
 		return appendInfo{}, errPayload
@@ -354,7 +355,7 @@ func appendTableEntry(dst []byte, g *group) []byte {
 func decodeTable(dst []group, payload []byte) ([]group, error) {
 	r := parser{p: payload}
 	for len(r.p) > 0 && !r.bad {
-		g := group{id: GroupID(r.uint64())}
+		g := group{id: ident.Group(r.uint64())}
 		flags := r.byte()
 		g.hasHardState, g.damaged = flags&flagHardState != 0, flags&flagDamaged != 0
 		g.records, g.compact, g.last = r.uvarint(), r.uvarint(), r.uvarint()

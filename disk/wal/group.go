@@ -1,10 +1,13 @@
 package wal
 
-import "weir/spec/assert"
+import (
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
 
 // group is what the log remembers of a live group: what a table repeats, and where its entries lie.
 type group struct {
-	id           GroupID
+	id           ident.Group
 	records      uint64 // number of the newest record
 	fresh        bool   // no record is written yet
 	staged       bool   // part of the append in progress

@@ -10,6 +10,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Log is an open write-ahead log. It is used by one caller at a time.
@@ -21,7 +22,7 @@ type Log struct {
 	secrets *record.Source
 	err     error // the failure that poisoned the log; every later call returns it
 
-	groups map[GroupID]*group
+	groups map[ident.Group]*group
 	live   refs // live segments, the current one last
 
 	// The current segment.
@@ -355,7 +356,7 @@ func (l *Log) settle() error {
 
 // Pinning names a group that keeps the oldest segment while more segments are live than the options allow: the owner
 // should write a checkpoint of it and compact. It returns false when there is nothing to do.
-func (l *Log) Pinning() (GroupID, bool) {
+func (l *Log) Pinning() (ident.Group, bool) {
 	if len(l.live.segments) <= l.opts.LiveSegmentsMax {
 		return 0, false
 	}

@@ -9,6 +9,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/record"
+	"weir/spec/ident"
 )
 
 func entry(index uint64, data string) Entry { return Entry{Term: 1, Index: index, Data: []byte(data)} }
@@ -222,8 +223,8 @@ func FuzzOpen(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	for i := uint64(1); i < 5; i++ {
-		if err := l.Append([]Write{{Group: 1, Entries: []Entry{entry(i, "data")}}, {Group: GroupID(i + 1), HasHardState: true}}); err != nil {
+	for i := ident.Group(1); i < 5; i++ {
+		if err := l.Append([]Write{{Group: 1, Entries: []Entry{entry(uint64(i), "data")}}, {Group: ident.Group(i + 1), HasHardState: true}}); err != nil {
 			f.Fatal(err)
 		}
 	}
@@ -246,12 +247,12 @@ func TestDamagedPageConcernsTheGroupsWrittenThere(t *testing.T) {
 	fs := memfs.New(memfs.Options{SectorBytes: 4096})
 	l, _, err := Open(fs, "wal", Options{})
 	must(t, err)
-	for g := GroupID(1); g <= 50; g++ {
+	for g := ident.Group(1); g <= 50; g++ {
 		must(t, l.Append([]Write{{Group: g, HasHardState: true, Entries: []Entry{entry(1, strings.Repeat("idle", 100))}}}))
 	}
 	start := l.off
-	for i := uint64(2); i < 200; i++ {
-		must(t, l.Append([]Write{{Group: GroupID(1 + i%3), Entries: []Entry{entry(l.groups[GroupID(1+i%3)].last+1, "busy")}}}))
+	for i := ident.Group(2); i < 200; i++ {
+		must(t, l.Append([]Write{{Group: ident.Group(1 + i%3), Entries: []Entry{entry(l.groups[ident.Group(1+i%3)].last+1, "busy")}}}))
 	}
 	must(t, l.Close())
 	must(t, fs.Damage("wal/"+segmentName(1), memfs.RotZeros, (start+4096)/4096*4096))

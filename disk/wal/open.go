@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // Open reads the log in a directory, which it makes if it is not there, and readies it for Append. Damage is reported
@@ -22,7 +23,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 	if err := r.run(); err != nil {
 		return nil, Recovered{}, fmt.Errorf("open the log: %w", err)
 	}
-	l := &Log{fs: fs, dir: dir, opts: opts, groups: make(map[GroupID]*group, len(r.groups)), live: r.live}
+	l := &Log{fs: fs, dir: dir, opts: opts, groups: make(map[ident.Group]*group, len(r.groups)), live: r.live}
 	l.secrets = record.NewSource(opts.Seed)
 	l.incomplete, l.created = r.out.Incomplete, r.created
 	for id, f := range r.groups { // order-free: copies a map

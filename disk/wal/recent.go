@@ -1,5 +1,7 @@
 package wal
 
+import "weir/spec/ident"
+
 // windowBytes is how far back an append frame speaks for the groups: a damaged page behind which appends follow is
 // explained by the first of them, however many small appends the page held.
 const windowBytes = 2 * pageBytes
@@ -12,7 +14,7 @@ type recent struct {
 // recentWrite says that the append at an offset wrote a record of a group.
 type recentWrite struct {
 	at     int64
-	id     GroupID
+	id     ident.Group
 	number uint64
 }
 

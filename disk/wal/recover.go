@@ -12,6 +12,7 @@ import (
 
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // Scan reads the log in a directory without writing anything, for a person or a test. It finds what Open would find.
@@ -33,8 +34,8 @@ type recovery struct {
 	mark   mark
 	marked bool           // the mark file exists
 	chain  []*segmentFile // live segments, ascending
-	groups map[GroupID]*found
-	gone   map[GroupID]uint64 // dropped groups, with the number of their newest record
+	groups map[ident.Group]*found
+	gone   map[ident.Group]uint64 // dropped groups, with the number of their newest record
 	live   refs
 	// pending is the place of damage that nothing behind it has explained yet.
 	pending *record.Place
@@ -76,7 +77,7 @@ func (r *recovery) note(format string, args ...any) {
 
 // run reads everything.
 func (r *recovery) run() error {
-	r.groups, r.gone = map[GroupID]*found{}, map[GroupID]uint64{}
+	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
 	if err := r.list(); err != nil {
 		return err
 	}
@@ -288,7 +289,7 @@ func (r *recovery) holdsSynced(file *segmentFile) (bool, error) {
 // readChain reads the live segments in order. When the last one turns out to be torn from its very header, it leaves
 // the chain, and again is true: everything is to be read anew.
 func (r *recovery) readChain() (again bool, err error) {
-	r.groups, r.gone = map[GroupID]*found{}, map[GroupID]uint64{}
+	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
 	r.pending, r.live.segments, r.out.Segments, r.created = nil, nil, nil, 0
 	for _, file := range r.chain {
 		r.live.segments = append(r.live.segments, segmentRef{id: file.id})

@@ -8,6 +8,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // scan reads one segment.
@@ -357,7 +358,7 @@ func (f *found) own() {
 // reconcile holds the groups against the table of a segment, which is the truth at its start.
 func (s *scan) reconcile(table []group) {
 	r := s.r
-	listed := make(map[GroupID]bool, len(table))
+	listed := make(map[ident.Group]bool, len(table))
 	for i := range table {
 		t := &table[i]
 		listed[t.id] = true

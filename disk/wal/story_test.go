@@ -12,6 +12,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files in testdata. Commands:
@@ -147,7 +148,7 @@ func parseWrite(t *testing.T, line string) Write {
 		key, value, _ := strings.Cut(field, "=")
 		switch key {
 		case "group":
-			w.Group = GroupID(num(value))
+			w.Group = ident.Group(num(value))
 		case "hard":
 			parts := strings.Split(value, "/")
 			w.HasHardState, w.HardState = true, HardState{num(parts[0]), num(parts[1]), num(parts[2])}

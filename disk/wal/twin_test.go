@@ -9,10 +9,11 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/ident"
 )
 
 // twin is the naive log: what each group has, as one string per group.
-type twin map[GroupID]twinGroup
+type twin map[ident.Group]twinGroup
 
 type twinGroup struct {
 	hardState HardState
@@ -78,8 +79,8 @@ func describe(g Group) string {
 
 // check reports whether every group of the recovered log is as in one of the versions, the same or not for each group,
 // and no group is missing that all versions have.
-func check(rec Recovered, versions []twin, damaged map[GroupID]bool) error {
-	seen := map[GroupID]bool{}
+func check(rec Recovered, versions []twin, damaged map[ident.Group]bool) error {
+	seen := map[ident.Group]bool{}
 	for _, g := range rec.Groups {
 		seen[g.ID] = true
 		ok := false
@@ -109,21 +110,21 @@ func check(rec Recovered, versions []twin, damaged map[GroupID]bool) error {
 // generator makes random appends that fit a twin.
 type generator struct {
 	rng  *rand.Rand
-	next GroupID
+	next ident.Group
 }
 
 func (g *generator) writes(t twin) []Write {
 	var ws []Write
-	used := map[GroupID]bool{}
+	used := map[ident.Group]bool{}
 	for range 1 + g.rng.IntN(3) {
-		var id GroupID
+		var id ident.Group
 		if ids := slices.Sorted(maps.Keys(t)); len(ids) > 0 && g.rng.IntN(6) > 0 {
 			id = ids[g.rng.IntN(len(ids))]
 		} else if len(ids) < 6 {
 			g.next++
 			id = g.next
-			if again := 1 + g.rng.Uint64N(uint64(g.next)); g.rng.IntN(2) == 0 && !slices.Contains(ids, GroupID(again)) {
-				id = GroupID(again) // the id of a group that has ended, perhaps
+			if again := 1 + g.rng.Uint64N(uint64(g.next)); g.rng.IntN(2) == 0 && !slices.Contains(ids, ident.Group(again)) {
+				id = ident.Group(again) // the id of a group that has ended, perhaps
 			}
 		}
 		if id == 0 || used[id] {
@@ -135,7 +136,7 @@ func (g *generator) writes(t twin) []Write {
 	return ws
 }
 
-func (g *generator) write(id GroupID, t twin) Write {
+func (g *generator) write(id ident.Group, t twin) Write {
 	w := Write{Group: id}
 	have, known := t[id]
 	if known && g.rng.IntN(30) == 0 {

@@ -57,9 +57,6 @@ import (
 	"weir/spec/ident"
 )
 
-// GroupID identifies a Raft group of the node. An id may be used again once its group has ended with a Drop.
-type GroupID = ident.Group
-
 // Entry is a Raft entry.
 type Entry struct {
 	Term, Index uint64
@@ -74,7 +71,7 @@ type HardState struct {
 
 // Write is what one group appends. The slices are read during Append only.
 type Write struct {
-	Group GroupID
+	Group ident.Group
 	// Entries have consecutive indexes and follow or overwrite what the group has: the first is at most one above the
 	// last index (or above Compact, if that is higher). Entries of the group from the first index on are superseded.
 	Entries []Entry
@@ -159,7 +156,7 @@ type Recovered struct {
 
 // Group is the recovered state of one group.
 type Group struct {
-	ID           GroupID
+	ID           ident.Group
 	HardState    HardState
 	HasHardState bool
 	// Meta is the newest opaque bytes, or nil.
@@ -172,7 +169,7 @@ type Group struct {
 
 // Damage says that a group cannot be recovered from the log.
 type Damage struct {
-	Group GroupID
+	Group ident.Group
 	// Err wraps ErrCorrupt and says what is missing and where.
 	Err error
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/model/fields"
+	"weir/spec/ident"
 )
 
 // Args are the arguments of an infrequent kind of command. The fields are encoded in the order of their declaration.
@@ -232,7 +233,7 @@ type DeleteStreamArgs struct {
 	Account string
 	Name    string
 	// Group must match the stream unless it is 0. It protects a newer stream with the same name.
-	Group uint64
+	Group ident.Group
 }
 
 // Command implements Args.
@@ -241,7 +242,7 @@ func (a DeleteStreamArgs) Command() Command { return Command{Kind: DeleteStream,
 func (a DeleteStreamArgs) append(b []byte) []byte {
 	b = fields.AppendText(b, a.Account)
 	b = fields.AppendText(b, a.Name)
-	return binary.AppendUvarint(b, a.Group)
+	return binary.AppendUvarint(b, uint64(a.Group))
 }
 
 // RegisterServerArgs are the arguments of RegisterServer.
@@ -259,7 +260,7 @@ func (a RegisterServerArgs) append(b []byte) []byte {
 
 // RemoveServerArgs are the arguments of RemoveServer.
 type RemoveServerArgs struct {
-	Server uint64
+	Server ident.Server
 	// Proposal holds the proposer's view of the cluster, encoded by package meta.
 	Proposal []byte
 }
@@ -268,13 +269,13 @@ type RemoveServerArgs struct {
 func (a RemoveServerArgs) Command() Command { return Command{Kind: RemoveServer, Args: a} }
 
 func (a RemoveServerArgs) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, a.Server)
+	b = binary.AppendUvarint(b, uint64(a.Server))
 	return fields.AppendBytes(b, a.Proposal)
 }
 
 // SettleArgs are the arguments of Settle.
 type SettleArgs struct {
-	Group uint64
+	Group ident.Group
 	// Placement is the version of the membership that was reached.
 	Placement uint64
 	// View is the proposer's view of the cluster, encoded by package meta. Older logs have none.
@@ -285,14 +286,14 @@ type SettleArgs struct {
 func (a SettleArgs) Command() Command { return Command{Kind: Settle, Args: a} }
 
 func (a SettleArgs) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, a.Group)
+	b = binary.AppendUvarint(b, uint64(a.Group))
 	b = binary.AppendUvarint(b, a.Placement)
 	return append(b, a.View...)
 }
 
 // EndRestoreArgs are the arguments of EndRestore.
 type EndRestoreArgs struct {
-	Group uint64
+	Group ident.Group
 	// Complete is set if the stream becomes visible. Otherwise it is deleted.
 	Complete bool
 }
@@ -301,7 +302,7 @@ type EndRestoreArgs struct {
 func (a EndRestoreArgs) Command() Command { return Command{Kind: EndRestore, Args: a} }
 
 func (a EndRestoreArgs) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, a.Group)
+	b = binary.AppendUvarint(b, uint64(a.Group))
 	return fields.AppendBool(b, a.Complete)
 }
 
@@ -331,15 +332,15 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case PlaceStream:
 		return PlaceStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
 	case DeleteStream:
-		return DeleteStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Group: r.Uvarint()}
+		return DeleteStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Group: ident.Group(r.Uvarint())}
 	case RegisterServer:
 		return RegisterServerArgs{Registration: r.Bytes()}
 	case RemoveServer:
-		return RemoveServerArgs{Server: r.Uvarint(), Proposal: r.Bytes()}
+		return RemoveServerArgs{Server: ident.Server(r.Uvarint()), Proposal: r.Bytes()}
 	case Settle:
-		return SettleArgs{Group: r.Uvarint(), Placement: r.Uvarint(), View: r.Rest()}
+		return SettleArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
 	case EndRestore:
-		return EndRestoreArgs{Group: r.Uvarint(), Complete: r.Bool()}
+		return EndRestoreArgs{Group: ident.Group(r.Uvarint()), Complete: r.Bool()}
 	}
 	r.Fail()
 	return nil

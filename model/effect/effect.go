@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // Kind is the type of an effect.
@@ -189,9 +190,9 @@ type Effect struct {
 	// ConfigVersion is the version of the stream's configuration.
 	ConfigVersion uint64
 	// Group is the Raft group of a stream.
-	Group uint64
+	Group ident.Group
 	// Server is the ID of a server.
-	Server uint64
+	Server ident.Server
 }
 
 // List collects effects; it is reused from one batch to the next.

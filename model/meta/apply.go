@@ -7,10 +7,11 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // create adds a stream. It is idempotent for an identical configuration.
-func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group uint64, created bool, refused *jsapi.Error) {
+func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ident.Group, created bool, refused *jsapi.Error) {
 	p := parseProposal(c.Proposal)
 	id := key{c.Account, c.Name}
 	if refused := m.CheckOrigin(id.account, p.Config, false); refused != nil {
@@ -42,7 +43,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ui
 	return stream.Group, true, nil
 }
 
-func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
 	p := parseProposal(c.Proposal)
 	old := m.Stream(c.Account, c.Name)
 	if old == nil {
@@ -77,7 +78,7 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group ui
 	return stream.Group, nil
 }
 
-func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
 	stream := m.Stream(c.Account, c.Name)
 	if stream == nil || c.Group != 0 && c.Group != stream.Group {
 		return 0, jsapi.CodeStreamNotFound.Err()
@@ -107,7 +108,7 @@ func (m *Machine) settle(c command.SettleArgs, out *effect.List) (changed bool) 
 }
 
 // reassign moves a stream's replica to another server, or replaces a damaged one in place.
-func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
 	p := parseProposal(c.Proposal)
 	old := m.byName[key{c.Account, c.Name}]
 	if old == nil {
@@ -211,8 +212,8 @@ func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 }
 
 // adopt assigns a stream that predates the first registration to the formerly standalone server.
-func (m *Machine) adopt(s *Stream, server uint64, out *effect.List) {
-	assert.True(len(s.Replicas) == 0, "a stream of a catalog without servers has no replicas", s.Group)
+func (m *Machine) adopt(s *Stream, server ident.Server, out *effect.List) {
+	assert.True(len(s.Replicas) == 0, "a stream of a catalog without servers has no replicas", uint64(s.Group))
 	next := *s
 	next.Replicas = []Replica{{ID: standaloneReplica, Server: server}}
 	next.InitialReplicas, next.Placement, next.Settled = next.Replicas, 1, 1
@@ -222,7 +223,7 @@ func (m *Machine) adopt(s *Stream, server uint64, out *effect.List) {
 
 // succession describes the replacement of one server by another.
 type succession struct {
-	from, to uint64
+	from, to ident.Server
 	view     *View
 }
 
@@ -232,7 +233,7 @@ func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
 	if _, ok := s.Member(by.from); !ok || !m.planner.canSucceed(s, by) {
 		return
 	}
-	servers := make([]uint64, 0, len(s.Replicas))
+	servers := make([]ident.Server, 0, len(s.Replicas))
 	for _, r := range s.Replicas {
 		if r.Server == by.from {
 			r.Server = by.to

@@ -7,13 +7,14 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // BenchmarkCreate adds streams to a catalog of ten thousand. The cost must not be proportional to the catalog's size.
 func BenchmarkCreate(b *testing.B) {
 	m := New()
 	view := View{Cluster: "C"}
-	for i := range uint64(3) {
+	for i := range ident.Server(3) {
 		apply(m, 0, view.Register(&Server{ID: i + 1, Name: fmt.Sprint(i), Cluster: "C"}))
 	}
 	create := func(i int) {

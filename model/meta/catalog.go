@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Stream returns a stream of an account, or nil if it does not exist or is being restored.
@@ -16,7 +17,7 @@ func (m *Machine) Stream(account, name string) *Stream {
 }
 
 // ByGroup returns the stream of a Raft group, or nil.
-func (m *Machine) ByGroup(group uint64) *Stream { return m.byGroup[group] }
+func (m *Machine) ByGroup(group ident.Group) *Stream { return m.byGroup[group] }
 
 // Streams returns an account's streams sorted by name, except those being restored. The slice is read-only and valid until the next Apply.
 func (m *Machine) Streams(account string) []*Stream {
@@ -66,14 +67,14 @@ func compareStreams(a, b *Stream) int {
 
 func (m *Machine) insert(s *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, s, compareStreams)
-	assert.True(!found && m.byGroup[s.Group] == nil, "stream is new in the catalog", s.Group)
+	assert.True(!found && m.byGroup[s.Group] == nil, "stream is new in the catalog", uint64(s.Group))
 	m.order = slices.Insert(m.order, at, s)
 	m.track(s)
 }
 
 func (m *Machine) remove(s *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, s, compareStreams)
-	assert.True(found && m.order[at] == s, "stream is in the catalog", s.Group)
+	assert.True(found && m.order[at] == s, "stream is in the catalog", uint64(s.Group))
 	m.order = slices.Delete(m.order, at, at+1)
 	delete(m.byName, key{s.Account, s.Name})
 	delete(m.byGroup, s.Group)
@@ -83,14 +84,14 @@ func (m *Machine) remove(s *Stream) {
 // replace substitutes a new version of a stream for the old one.
 func (m *Machine) replace(old, next *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, old, compareStreams)
-	assert.True(found && m.order[at] == old && old.Group == next.Group, "stream is in the catalog", old.Group)
+	assert.True(found && m.order[at] == old && old.Group == next.Group, "stream is in the catalog", uint64(old.Group))
 	m.untrack(old)
 	m.order[at] = next
 	m.track(next)
 }
 
 func (m *Machine) track(s *Stream) {
-	assert.True(distinct(s), "the replicas of a stream are on distinct servers", s.Group)
+	assert.True(distinct(s), "the replicas of a stream are on distinct servers", uint64(s.Group))
 	m.byName[key{s.Account, s.Name}] = s
 	m.byGroup[s.Group] = s
 	if s.Config.Restoring() {
@@ -103,7 +104,7 @@ func (m *Machine) track(s *Stream) {
 		m.claimsOf(s.Account).add(pattern, s.Group)
 	}
 	m.copiers.add(s)
-	m.markDirty(s.Group)
+	m.markDirty(uint64(s.Group))
 }
 
 func (m *Machine) untrack(s *Stream) {
@@ -117,7 +118,7 @@ func (m *Machine) untrack(s *Stream) {
 		m.claimsOf(s.Account).drop(pattern, s.Group)
 	}
 	m.copiers.remove(s)
-	m.markDirty(s.Group)
+	m.markDirty(uint64(s.Group))
 }
 
 // distinct reports whether no server has two replicas of the stream, and no two replicas have one id.

@@ -6,6 +6,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // claims is a token tree of the subjects of one account's streams. Streams never overlap, so each pattern has one owner. The tree avoids
@@ -16,11 +17,11 @@ type claims struct {
 
 type claim struct {
 	below map[string]*claim // by token, wildcards included
-	owner uint64            // group of the stream whose pattern ends here, 0: none
+	owner ident.Group       // group of the stream whose pattern ends here, 0: none
 }
 
 // add records that a group captures a pattern.
-func (c *claims) add(pattern string, group uint64) {
+func (c *claims) add(pattern string, group ident.Group) {
 	at := &c.root
 	for lo := 0; lo <= len(pattern); {
 		hi := subject.TokenEnd(pattern, lo)
@@ -34,12 +35,12 @@ func (c *claims) add(pattern string, group uint64) {
 		}
 		at, lo = next, hi+1
 	}
-	assert.True(at.owner == 0 || at.owner == group, "a subject belongs to one stream", at.owner, group)
+	assert.True(at.owner == 0 || at.owner == group, "a subject belongs to one stream", uint64(at.owner), uint64(group))
 	at.owner = group
 }
 
 // drop undoes add and prunes empty branches.
-func (c *claims) drop(pattern string, group uint64) {
+func (c *claims) drop(pattern string, group ident.Group) {
 	path := []*claim{&c.root}
 	tokens := []string{""}
 	for lo := 0; lo <= len(pattern); {
@@ -65,8 +66,8 @@ const comparedMax = 1 << 20
 // comparison searches two trees for overlapping patterns. It walks both together, so with few wildcards its cost is proportional to the
 // smaller one.
 type comparison struct {
-	self uint64 // the group whose own claims do not count
-	left int    // remaining budget
+	self ident.Group // the group whose own claims do not count
+	left int         // remaining budget
 }
 
 func (c *comparison) foreign(at *claim) bool { return at != nil && at.owner != 0 && at.owner != c.self }
@@ -133,7 +134,7 @@ func (m *Machine) claimsOf(account string) *claims {
 }
 
 // taken reports whether one of the patterns overlaps the subjects of a group other than self.
-func (c *claims) taken(patterns []string, self uint64) bool {
+func (c *claims) taken(patterns []string, self ident.Group) bool {
 	search := comparison{self: self, left: math.MaxInt}
 	return search.overlap(&wanted(patterns).root, &c.root)
 }
@@ -147,7 +148,7 @@ func wanted(patterns []string) *claims {
 }
 
 // checkOverlap rejects subjects that overlap those of another stream in the account.
-func (m *Machine) checkOverlap(account string, group uint64, config *jsapi.StreamConfig) *jsapi.Error {
+func (m *Machine) checkOverlap(account string, group ident.Group, config *jsapi.StreamConfig) *jsapi.Error {
 	if m.claimsOf(account).taken(config.Subjects, group) {
 		return jsapi.CodeStreamSubjectOverlap.Err()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
@@ -25,23 +26,23 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		var c claims
-		plain := map[string]uint64{}
+		plain := map[string]ident.Group{}
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			p, group := pattern.Draw(t, "pattern"), rapid.Uint64Range(1, 3).Draw(t, "group")
 			want := false
 			for other, owner := range plain { // order-free: any overlap is one
-				want = want || owner != group && subject.Overlaps(other, p)
+				want = want || owner != ident.Group(group) && subject.Overlaps(other, p)
 			}
-			if got := c.taken([]string{p}, group); got != want {
+			if got := c.taken([]string{p}, ident.Group(group)); got != want {
 				t.Fatalf("%q for group %d beside %v: taken %v, want %v", p, group, plain, got, want)
 			}
 			switch {
-			case plain[p] == group:
-				c.drop(p, group)
+			case plain[p] == ident.Group(group):
+				c.drop(p, ident.Group(group))
 				delete(plain, p)
 			case !want:
-				c.add(p, group)
-				plain[p] = group
+				c.add(p, ident.Group(group))
+				plain[p] = ident.Group(group)
 			}
 			if c.taken([]string{">"}, 0) != (len(plain) > 0) {
 				t.Fatalf("%d patterns, but > is taken: %v", len(plain), len(plain) == 0)

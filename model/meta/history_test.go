@@ -13,6 +13,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // judge checks a random history of the catalog against a naive model of the rules.
@@ -69,9 +70,9 @@ func (j *judge) command(view *View) command.Command {
 		j.next++
 		name := fmt.Sprintf("n%d", rapid.IntRange(0, 6).Draw(j.t, "server name"))
 		tags := []string{rapid.SampledFrom([]string{"x", "y"}).Draw(j.t, "tag")}
-		return view.Register(&Server{ID: j.next, Name: name, Cluster: "C", Tags: tags, StoreMax: 40})
+		return view.Register(&Server{ID: ident.Server(j.next), Name: name, Cluster: "C", Tags: tags, StoreMax: 40})
 	case 2:
-		return view.Remove(server())
+		return view.Remove(ident.Server(server()))
 	case 3:
 		s := stream()
 		return command.DeleteStreamArgs{Account: "A", Name: s.Name}.Command()
@@ -79,7 +80,7 @@ func (j *judge) command(view *View) command.Command {
 		if s := stream(); s.Undo != nil {
 			return CancelMove(s)
 		}
-		return view.MoveReplica(stream(), server())
+		return view.MoveReplica(stream(), ident.Server(server()))
 	case 5, 6, 7:
 		s := stream()
 		return Settled(s.Group, s.Placement-uint64(rapid.IntRange(0, 4).Draw(j.t, "old")/4))
@@ -102,11 +103,11 @@ func (j *judge) step() {
 	view := j.view()
 	c := j.command(&view)
 	before := state(j.m)
-	old := map[uint64]*Stream{}
+	old := map[ident.Group]*Stream{}
 	for _, s := range j.m.All() {
 		old[s.Group] = s
 	}
-	counts := map[uint64]int{}
+	counts := map[ident.Server]int{}
 	for _, s := range j.m.Servers() {
 		counts[s.ID] = j.m.Load(s.ID).Replicas
 	}
@@ -130,8 +131,8 @@ func (j *judge) step() {
 }
 
 // judgeEffects checks that exactly the placement changes are reported.
-func (j *judge) judgeEffects(old map[uint64]*Stream, effects []effect.Effect) {
-	told := map[uint64]bool{}
+func (j *judge) judgeEffects(old map[ident.Group]*Stream, effects []effect.Effect) {
+	told := map[ident.Group]bool{}
 	for _, f := range effects {
 		if f.Kind == effect.GroupPlaced {
 			told[f.Group] = true
@@ -158,10 +159,10 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 		j.t.Fatalf("%d replicas, %d of them on removed servers, %d asked for", len(s.Replicas), gone, s.Config.Replicas)
 	}
 	for _, r := range slices.Concat(s.InitialReplicas, s.Replicas, s.Former) {
-		if owner, ok := j.owners[r.ID]; ok && (owner != r || j.groups[r.ID] != s.Group) {
+		if owner, ok := j.owners[r.ID]; ok && (owner != r || j.groups[r.ID] != uint64(s.Group)) {
 			j.t.Fatalf("replica id %d was that of %+v in group %d", r.ID, owner, j.groups[r.ID])
 		}
-		j.owners[r.ID], j.groups[r.ID] = r, s.Group
+		j.owners[r.ID], j.groups[r.ID] = r, uint64(s.Group)
 	}
 	if s.IsSettled() && (len(s.Former) > 0 || s.Moving) {
 		j.t.Fatalf("settled with former replicas: %+v", s)
@@ -184,7 +185,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 
 // judgeSums recomputes the catalog's derived counts.
 func (j *judge) judgeSums() {
-	loads := map[uint64]Load{}
+	loads := map[ident.Server]Load{}
 	var reserved int64
 	for _, s := range j.m.All() {
 		reserved += s.Config.MaxBytes
@@ -199,8 +200,8 @@ func (j *judge) judgeSums() {
 		}
 	}
 	for id := range j.next + 1 {
-		if got := j.m.Load(id); got != loads[id] {
-			j.t.Fatalf("load of server %d is %+v, counted %+v", id, got, loads[id])
+		if got := j.m.Load(ident.Server(id)); got != loads[ident.Server(id)] {
+			j.t.Fatalf("load of server %d is %+v, counted %+v", id, got, loads[ident.Server(id)])
 		}
 	}
 	if _, store := j.m.Reserved("A"); store != uint64(reserved) {
@@ -209,9 +210,9 @@ func (j *judge) judgeSums() {
 }
 
 // judgeCreate decides by counting whether a create had to succeed, and that no better server was passed over.
-func (j *judge) judgeCreate(c *command.Command, view *View, r *effect.Effect, counts map[uint64]int) {
+func (j *judge) judgeCreate(c *command.Command, view *View, r *effect.Effect, counts map[ident.Server]int) {
 	config := parseProposal(c.Args.(command.CreateStreamArgs).Proposal).Config
-	var suitable, there []uint64
+	var suitable, there []ident.Server
 	for _, s := range j.m.Servers() {
 		fits := s.StoreMax <= 0 || int64(counts[s.ID]*10)+config.MaxBytes <= s.StoreMax
 		if p := config.Placement; p != nil {
@@ -254,7 +255,7 @@ func TestRandomHistoryOfClusterKeepsTheRules(t *testing.T) {
 		view := View{Cluster: "C"}
 		for range rapid.IntRange(1, 6).Draw(t, "servers") {
 			j.next++
-			apply(j.m, 0, view.Register(&Server{ID: j.next, Name: fmt.Sprintf("n%d", j.next-1), Cluster: "C", Tags: []string{"x"}, StoreMax: 40}))
+			apply(j.m, 0, view.Register(&Server{ID: ident.Server(j.next), Name: fmt.Sprintf("n%d", j.next-1), Cluster: "C", Tags: []string{"x"}, StoreMax: 40}))
 		}
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			j.step()
@@ -268,16 +269,16 @@ func TestRandomHistoryOfClusterKeepsTheRules(t *testing.T) {
 // restarted returns a machine restored from the sections of m, and checks that it is identical.
 func restarted(t *rapid.T, m *Machine) *Machine {
 	again := New()
-	ids := []uint64{headSection, serversSection}
+	ids := []ident.Group{ident.Group(headSection), ident.Group(serversSection)}
 	for _, s := range m.All() {
 		ids = append(ids, s.Group)
 	}
 	for _, id := range ids {
-		data, ok := m.AppendSection(nil, id)
+		data, ok := m.AppendSection(nil, uint64(id))
 		if !ok {
 			continue
 		}
-		if err := again.RestoreSection(id, data); err != nil {
+		if err := again.RestoreSection(uint64(id), data); err != nil {
 			t.Fatalf("section %d: %v", id, err)
 		}
 	}
@@ -319,7 +320,7 @@ func TestCreatesAreBalanced(t *testing.T) {
 		servers := rapid.IntRange(1, 7).Draw(t, "servers")
 		for i := range servers {
 			id := rapid.Uint64Range(1, 1<<40).Draw(t, "id")*8 + uint64(i)
-			apply(m, 0, view.Register(&Server{ID: id, Name: fmt.Sprint(i), Cluster: "C"}))
+			apply(m, 0, view.Register(&Server{ID: ident.Server(id), Name: fmt.Sprint(i), Cluster: "C"}))
 		}
 		mixed := rapid.Bool().Draw(t, "mixed")
 		replicas := rapid.IntRange(1, min(servers, 5)).Draw(t, "replicas")
@@ -350,8 +351,8 @@ func TestCatalogOfVersionOneIsRead(t *testing.T) {
 	head := []byte{versionStandalone, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 17, 0, 0, 0, 0, 0, 0, 0}
 	stream := append([]byte{versionStandalone, 5, 0, 0, 0, 0, 0, 0, 0, 3, 1, 'A'}, config.AppendJSON(nil)...)
 	m := New()
-	for id, data := range map[uint64][]byte{headSection: head, FirstGroup: stream} { // order-free: sections stand for themselves
-		if err := m.RestoreSection(id, data); err != nil {
+	for id, data := range map[ident.Group][]byte{ident.Group(headSection): head, FirstGroup: stream} { // order-free: sections stand for themselves
+		if err := m.RestoreSection(uint64(id), data); err != nil {
 			t.Fatalf("section %d: %v", id, err)
 		}
 	}

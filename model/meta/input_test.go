@@ -19,8 +19,8 @@ func TestAcceptedNamesSurviveACheckpoint(t *testing.T) {
 		}
 		m, restored := New(), New()
 		apply(m, 1, Create("A", config, limits))
-		data, _ := m.AppendSection(nil, FirstGroup)
-		if err := restored.RestoreSection(FirstGroup, data); err != nil || restored.Stream("A", name) == nil {
+		data, _ := m.AppendSection(nil, uint64(FirstGroup))
+		if err := restored.RestoreSection(uint64(FirstGroup), data); err != nil || restored.Stream("A", name) == nil {
 			t.Errorf("stream %q is lost: %v", name, err)
 		}
 	}
@@ -51,7 +51,7 @@ func TestInvalidSourceFilterIsRejected(t *testing.T) {
 
 func TestImpossibleConfigInACheckpointIsAnError(t *testing.T) {
 	for _, config := range []string{`{"name":"S","num_replicas":-1}`, `{"name":"S","sources":[null]}`} {
-		if err := New().RestoreSection(FirstGroup, appendStream(nil, &Stream{JSON: []byte(config)})); !errors.Is(err, ErrSection) {
+		if err := New().RestoreSection(uint64(FirstGroup), appendStream(nil, &Stream{JSON: []byte(config)})); !errors.Is(err, ErrSection) {
 			t.Errorf("%s: %v", config, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // checkCreate validates a new stream against the limits and the other streams. As in nats-server, overlap is checked first in a cluster and
@@ -134,7 +135,7 @@ func (pl *planner) checkServers(old *Stream, p *proposal, more int64) *jsapi.Err
 }
 
 // fits reports whether the server has room for more bytes.
-func (pl *planner) fits(server uint64, storage jsapi.StorageType, more int64) bool {
+func (pl *planner) fits(server ident.Server, storage jsapi.StorageType, more int64) bool {
 	room := pl.servers[server].capacity(storage)
 	if room <= 0 {
 		return true

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Load sums up the replicas assigned to a server, excluding former ones.
@@ -17,9 +18,9 @@ type Load struct {
 }
 
 // Load returns the load of a server.
-func (m *Machine) Load(server uint64) Load { return m.planner.load(server) }
+func (m *Machine) Load(server ident.Server) Load { return m.planner.load(server) }
 
-func (pl *planner) load(server uint64) Load {
+func (pl *planner) load(server ident.Server) Load {
 	l := pl.loads[server]
 	if l == nil {
 		return Load{}
@@ -145,6 +146,6 @@ func (pl *planner) count(s *Stream, sign int) {
 			l.preferred += sign
 		}
 		change(l.reserved(s.Config.Storage), reservedBytes(s.Config))
-		assert.True(l.replicas >= l.preferred && l.preferred >= 0, "a server carries what was counted for it", r.Server)
+		assert.True(l.replicas >= l.preferred && l.preferred >= 0, "a server carries what was counted for it", uint64(r.Server))
 	}
 }

@@ -14,13 +14,14 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Group is the group of the catalog itself.
-const Group uint64 = 1
+const Group ident.Group = 1
 
 // FirstGroup is the group of the first stream ever created. Lower numbers belong to the groups of the server itself.
-const FirstGroup uint64 = 16
+const FirstGroup ident.Group = 16
 
 // StreamsMax bounds the catalog: a design load of ten thousand streams, with room.
 const StreamsMax = 100_000
@@ -31,9 +32,9 @@ type key struct{ account, name string }
 type Machine struct {
 	applied   uint64
 	lastTime  int64
-	nextGroup uint64
+	nextGroup ident.Group
 	byName    map[key]*Stream
-	byGroup   map[uint64]*Stream
+	byGroup   map[ident.Group]*Stream
 	order     []*Stream // ascending by account, then name
 	sum       uint64    // sum of the hashes of all streams
 	dirty     map[uint64]struct{}
@@ -57,9 +58,9 @@ type Machine struct {
 func New() *Machine {
 	return &Machine{
 		nextGroup: FirstGroup,
-		planner:   planner{servers: make(map[uint64]*Server), loads: make(map[uint64]*load), nextReplica: firstReplica},
+		planner:   planner{servers: make(map[ident.Server]*Server), loads: make(map[ident.Server]*load), nextReplica: firstReplica},
 		byName:    make(map[key]*Stream),
-		byGroup:   make(map[uint64]*Stream),
+		byGroup:   make(map[ident.Group]*Stream),
 		dirty:     make(map[uint64]struct{}),
 		quotas:    quotas{usages: make(map[string]*usage)},
 		claims:    make(map[string]*claims),
@@ -99,7 +100,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 }
 
 func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) {
-	var group uint64
+	var group ident.Group
 	var changed bool
 	var refused *jsapi.Error
 	switch c.Kind {

@@ -229,7 +229,7 @@ func FuzzRestoreSection(f *testing.F) {
 	m := New()
 	apply(m, 1, Create("A", normalised(f, jsapi.StreamConfig{Name: "S"}), limitsOf(jsapi.Unlimited())))
 	head, _ := m.AppendSection(nil, headSection)
-	stream, _ := m.AppendSection(nil, FirstGroup)
+	stream, _ := m.AppendSection(nil, uint64(FirstGroup))
 	f.Add(uint64(0), head)
 	f.Add(FirstGroup, stream)
 	f.Fuzz(func(t *testing.T, id uint64, data []byte) {

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 // Mirrors returns the mirrors of a stream within its account, oldest first.
@@ -67,7 +68,7 @@ func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
 }
 
 // copiers maps a stream, which need not exist, to the groups of the streams that copy it, in ascending order.
-type copiers map[key][]uint64
+type copiers map[key][]ident.Group
 
 // add records the origins of s; remove undoes that.
 func (c copiers) add(s *Stream) {

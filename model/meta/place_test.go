@@ -9,6 +9,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // clusterLimits are those of an account without limits on a server of a cluster.
@@ -34,7 +35,7 @@ type world struct {
 func newWorld(t *testing.T, servers int) *world {
 	w := &world{t: t, m: New(), view: View{Cluster: "C"}}
 	for i := range servers {
-		w.view.Online = append(w.view.Online, uint64(11+i))
+		w.view.Online = append(w.view.Online, ident.Server(11+i))
 	}
 	for _, id := range w.view.Online {
 		w.register(id, fmt.Sprintf("n%d", id))
@@ -42,7 +43,7 @@ func newWorld(t *testing.T, servers int) *world {
 	return w
 }
 
-func (w *world) register(id uint64, name string) effect.Effect {
+func (w *world) register(id ident.Server, name string) effect.Effect {
 	w.t.Helper()
 	return w.apply(w.view.Register(&Server{
 		ID: id, Name: name, Cluster: "C", Tags: []string{fmt.Sprintf("az:%d", id), "ALL"}, StoreMax: 1000,
@@ -79,8 +80,8 @@ func (w *world) settle(name string) {
 	}
 }
 
-func serversOf(replicas []Replica) []uint64 {
-	var ids []uint64
+func serversOf(replicas []Replica) []ident.Server {
+	var ids []ident.Server
 	for _, r := range replicas {
 		ids = append(ids, r.Server)
 	}
@@ -88,7 +89,7 @@ func serversOf(replicas []Replica) []uint64 {
 	return ids
 }
 
-func (w *world) want(name string, replicas, former []uint64) {
+func (w *world) want(name string, replicas, former []ident.Server) {
 	w.t.Helper()
 	s := w.m.Stream("A", name)
 	if got := serversOf(s.Replicas); !slices.Equal(got, replicas) {
@@ -127,33 +128,33 @@ func TestRefusalsOfPlacementSpeakLikeTheReferenceServer(t *testing.T) {
 
 func TestMajorityOfNewReplicasIsOnline(t *testing.T) {
 	w := newWorld(t, 3)
-	w.view.Online = []uint64{12, 13}
+	w.view.Online = []ident.Server{12, 13}
 	w.must(w.create(jsapi.StreamConfig{Name: "R3", Replicas: 3}))
 	w.must(w.create(jsapi.StreamConfig{Name: "R2", Replicas: 2}))
-	w.want("R2", []uint64{12, 13}, nil)
-	w.view.Online = []uint64{13}
+	w.want("R2", []ident.Server{12, 13}, nil)
+	w.view.Online = []ident.Server{13}
 	err := w.create(jsapi.StreamConfig{Name: "S", Replicas: 3})
 	if !jsapi.CodeClusterNoPeers.Is(err) || err.Description != "no suitable peers for placement, peer offline" {
 		t.Fatalf("three replicas with one server online: %v", err)
 	}
 	w.must(w.create(jsapi.StreamConfig{Name: "R1", Replicas: 1}))
-	w.want("R1", []uint64{13}, nil)
+	w.want("R1", []ident.Server{13}, nil)
 }
 
 func TestUniqueTagSpreadsReplicas(t *testing.T) {
 	w := newWorld(t, 0)
 	for id, zone := range []string{"z:a", "z:a", "z:b", "z:b", "other"} {
-		w.apply(w.view.Register(&Server{ID: uint64(id + 1), Name: fmt.Sprint(id), Cluster: "C", Tags: []string{zone}}))
+		w.apply(w.view.Register(&Server{ID: ident.Server(id + 1), Name: fmt.Sprint(id), Cluster: "C", Tags: []string{zone}}))
 	}
 	w.view.UniqueTag = "z:"
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 2}))
-	w.want("S", []uint64{1, 3}, nil)
+	w.want("S", []ident.Server{1, 3}, nil)
 	err := w.create(jsapi.StreamConfig{Name: "T", Replicas: 3})
 	if !jsapi.CodeClusterNoPeers.Is(err) || err.Description != "no suitable peers for placement, server tag not unique" {
 		t.Fatalf("three replicas in two zones: %v", err)
 	}
 	w.must(w.create(jsapi.StreamConfig{Name: "T", Replicas: 2, Placement: &jsapi.Placement{Tags: []string{"z:a"}}}))
-	w.want("T", []uint64{1, 2}, nil)
+	w.want("T", []ident.Server{1, 2}, nil)
 }
 
 func TestScalingKeepsMembersAndLeader(t *testing.T) {
@@ -167,12 +168,12 @@ func TestScalingKeepsMembersAndLeader(t *testing.T) {
 	w.settle("S")
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 5}))
 	w.settle("S")
-	w.want("S", []uint64{11, 12, 13, 14, 15}, nil)
-	w.view.Leader, w.view.Online = 14, []uint64{11, 12, 14, 15}
+	w.want("S", []ident.Server{11, 12, 13, 14, 15}, nil)
+	w.view.Leader, w.view.Online = 14, []ident.Server{11, 12, 14, 15}
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 4}))
-	w.want("S", []uint64{11, 12, 14, 15}, []uint64{13})
+	w.want("S", []ident.Server{11, 12, 14, 15}, []ident.Server{13})
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1}))
-	w.want("S", []uint64{14}, []uint64{11, 12, 13, 15})
+	w.want("S", []ident.Server{14}, []ident.Server{11, 12, 13, 15})
 	before := w.m.Stream("A", "S")
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3})) // before the change to one is settled
 	s = w.m.Stream("A", "S")
@@ -186,7 +187,7 @@ func TestScalingKeepsMembersAndLeader(t *testing.T) {
 	}
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1}))
 	w.settle("S")
-	w.want("S", []uint64{14}, nil)
+	w.want("S", []ident.Server{14}, nil)
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}))
 	if err := w.update(jsapi.StreamConfig{Name: "S", Replicas: 2}); err != nil {
 		t.Fatalf("a scale on top of a scale: %v", err)
@@ -197,7 +198,7 @@ func TestMoveKeepsWhatFitsAndExcludesOtherChanges(t *testing.T) {
 	w := newWorld(t, 5)
 	first := jsapi.StreamConfig{Name: "S", Replicas: 2, Placement: &jsapi.Placement{Tags: []string{"!az:13", "!az:14", "!az:15"}}}
 	w.must(w.create(first))
-	w.want("S", []uint64{11, 12}, nil)
+	w.want("S", []ident.Server{11, 12}, nil)
 	second := jsapi.StreamConfig{Name: "S", Replicas: 2, Placement: &jsapi.Placement{Tags: []string{"!az:11", "!az:14", "!az:15"}}}
 	scaled := second
 	scaled.Replicas = 1
@@ -205,7 +206,7 @@ func TestMoveKeepsWhatFitsAndExcludesOtherChanges(t *testing.T) {
 		t.Fatalf("move and scale: %v", err)
 	}
 	w.must(w.update(second))
-	w.want("S", []uint64{12, 13}, []uint64{11})
+	w.want("S", []ident.Server{12, 13}, []ident.Server{11})
 	if err := w.update(first); !jsapi.CodeStreamMoveInProgress.Is(err) {
 		t.Fatalf("move during a move: %v", err)
 	}
@@ -236,7 +237,7 @@ func TestCancelledMoveRestoresReplicasAndPlacement(t *testing.T) {
 		t.Fatalf("from a checkpoint: %+v, %v", read, err)
 	}
 	w.must(w.apply(CancelMove(moving)).Err)
-	w.want("S", []uint64{11}, []uint64{12})
+	w.want("S", []ident.Server{11}, []ident.Server{12})
 	if after := w.m.Stream("A", "S"); !slices.Equal(after.Replicas, before.Replicas) || !slices.Equal(after.JSON, before.JSON) {
 		t.Errorf("got %v with %s, want %v with %s", after.Replicas, after.JSON, before.Replicas, before.JSON)
 	}
@@ -248,7 +249,7 @@ func TestCancelledMoveRestoresReplicasAndPlacement(t *testing.T) {
 func TestStreamOfUnreachableServersIsOffline(t *testing.T) {
 	w := newWorld(t, 3)
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Placement: &jsapi.Placement{Tags: []string{"az:11"}}}))
-	w.view.Online = []uint64{12, 13}
+	w.view.Online = []ident.Server{12, 13}
 	if err := w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}); !jsapi.CodeStreamOffline.Is(err) {
 		t.Fatalf("update: %v", err)
 	}
@@ -261,16 +262,16 @@ func TestServerOfTheSameNameTakesTheReplicasOver(t *testing.T) {
 	if r := w.register(99, "n12"); !jsapi.CodeRaftGeneral.Is(r.Err) {
 		t.Fatalf("a second server took the name of one that is online: %v", r.Err)
 	}
-	w.view.Online = []uint64{11, 13, 99}
+	w.view.Online = []ident.Server{11, 13, 99}
 	if r := w.register(99, "n12"); r.Err != nil || !r.Changed {
 		t.Fatalf("replacement: %+v", r)
 	}
-	w.want("S", []uint64{11, 13, 99}, []uint64{12})
+	w.want("S", []ident.Server{11, 13, 99}, []ident.Server{12})
 	s := w.m.Stream("A", "S")
 	if fresh, _ := s.Member(99); fresh.ID <= before.Replicas[2].ID || s.IsSettled() || !slices.Equal(s.InitialReplicas, before.InitialReplicas) {
 		t.Fatalf("replaced: %+v", s)
 	}
-	if !w.m.Server(12).Removed || w.m.ServerNamed("n12").ID != 99 || !slices.Equal(w.m.Removed(), []uint64{12}) {
+	if !w.m.Server(12).Removed || w.m.ServerNamed("n12").ID != 99 || !slices.Equal(w.m.Removed(), []ident.Server{12}) {
 		t.Fatal("the former server is not removed")
 	}
 	if r := w.register(12, "n12"); !jsapi.CodeClusterServerNotMember.Is(r.Err) {
@@ -285,18 +286,18 @@ func TestRemovalMovesReplicasAsFarAsThereIsRoom(t *testing.T) {
 	w := newWorld(t, 4)
 	w.must(w.create(jsapi.StreamConfig{Name: "R3", Replicas: 3, Placement: &jsapi.Placement{Tags: []string{"all"}}}))
 	w.must(w.create(jsapi.StreamConfig{Name: "R1", Placement: &jsapi.Placement{Tags: []string{"az:12"}}}))
-	w.want("R3", []uint64{11, 12, 13}, nil)
+	w.want("R3", []ident.Server{11, 12, 13}, nil)
 	w.must(w.apply(w.view.Remove(12)).Err)
-	w.want("R3", []uint64{11, 13, 14}, []uint64{12})
-	w.want("R1", []uint64{12}, nil) // nowhere else to go: its data are there
+	w.want("R3", []ident.Server{11, 13, 14}, []ident.Server{12})
+	w.want("R1", []ident.Server{12}, nil) // nowhere else to go: its data are there
 	w.must(w.apply(w.view.Remove(13)).Err)
-	w.want("R3", []uint64{11, 14}, []uint64{12, 13})
+	w.want("R3", []ident.Server{11, 14}, []ident.Server{12, 13})
 	if err := w.apply(w.view.Remove(13)).Err; !jsapi.CodeClusterServerNotMember.Is(err) {
 		t.Fatalf("removed twice: %v", err)
 	}
 	w.settle("R3")
 	w.register(21, "n21")
-	w.want("R3", []uint64{11, 14, 21}, nil)
+	w.want("R3", []ident.Server{11, 14, 21}, nil)
 	w.must(w.apply(w.view.Remove(11)).Err)
 	w.must(w.apply(w.view.Remove(14)).Err)
 	if err := w.apply(w.view.Remove(21)).Err; !jsapi.CodeRaftGeneral.Is(err) {
@@ -307,12 +308,12 @@ func TestRemovalMovesReplicasAsFarAsThereIsRoom(t *testing.T) {
 func TestRepairWaitsForServersThatAreThere(t *testing.T) {
 	w := newWorld(t, 4)
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 3}))
-	w.want("S", []uint64{11, 12, 13}, nil)
-	w.view.Online = []uint64{11, 12}
+	w.want("S", []ident.Server{11, 12, 13}, nil)
+	w.view.Online = []ident.Server{11, 12}
 	w.must(w.apply(w.view.Remove(13)).Err)
-	w.want("S", []uint64{11, 12}, []uint64{13})
+	w.want("S", []ident.Server{11, 12}, []ident.Server{13})
 	w.register(14, "n14")
-	w.want("S", []uint64{11, 12, 14}, []uint64{13})
+	w.want("S", []ident.Server{11, 12, 14}, []ident.Server{13})
 }
 
 func TestSettlingMakesRoomForWhatIsMissing(t *testing.T) {
@@ -320,12 +321,12 @@ func TestSettlingMakesRoomForWhatIsMissing(t *testing.T) {
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 4}))
 	w.view.Leader = 12
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}))
-	w.want("S", []uint64{11, 12, 13}, []uint64{14})
+	w.want("S", []ident.Server{11, 12, 13}, []ident.Server{14})
 	w.must(w.apply(w.view.Remove(11)).Err)
-	w.want("S", []uint64{12, 13}, []uint64{11, 14})
+	w.want("S", []ident.Server{12, 13}, []ident.Server{11, 14})
 	s := w.m.Stream("A", "S")
 	effects := apply(w.m, 1, w.view.Settled(s.Group, s.Placement))
-	w.want("S", []uint64{12, 13, 14}, nil)
+	w.want("S", []ident.Server{12, 13, 14}, nil)
 	var kinds []effect.Kind
 	for _, f := range effects {
 		kinds = append(kinds, f.Kind)
@@ -345,10 +346,10 @@ func TestShrinkingKeepsWhatIsSettled(t *testing.T) {
 	for i := range 3 { // server 11 carries more than the others
 		w.must(w.create(jsapi.StreamConfig{Name: fmt.Sprint("T", i), Placement: &jsapi.Placement{Tags: []string{"az:11"}}}))
 	}
-	w.want("S", []uint64{11}, nil)
+	w.want("S", []ident.Server{11}, nil)
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}))
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1}))
-	if got := serversOf(w.m.Stream("A", "S").Replicas); !slices.Equal(got, []uint64{11}) {
+	if got := serversOf(w.m.Stream("A", "S").Replicas); !slices.Equal(got, []ident.Server{11}) {
 		t.Fatalf("the replica that has the data left, %v stays", got)
 	}
 }
@@ -394,9 +395,9 @@ func TestPeerRemoval(t *testing.T) {
 		t.Fatalf("a server that has no replica: %v", err)
 	}
 	w.must(w.apply(w.view.MoveReplica(s, 11)).Err)
-	w.want("S", []uint64{12, 13}, []uint64{11})
+	w.want("S", []ident.Server{12, 13}, []ident.Server{11})
 	for _, server := range []uint64{11, 12} {
-		if err := w.apply(w.view.MoveReplica(s, server)).Err; !jsapi.CodePeerRemap.Is(err) {
+		if err := w.apply(w.view.MoveReplica(s, ident.Server(server))).Err; !jsapi.CodePeerRemap.Is(err) {
 			t.Fatalf("server %d with no spare one: %v", server, err)
 		}
 	}
@@ -432,9 +433,9 @@ func TestOlderReportsSettleNothing(t *testing.T) {
 			t.Fatalf("%+v settled something: %+v", c, r)
 		}
 	}
-	w.want("S", []uint64{11}, []uint64{12, 13})
+	w.want("S", []ident.Server{11}, []ident.Server{12, 13})
 	for _, server := range []uint64{11, 12, 13} {
-		if r, ok := w.m.Stream("A", "S").On(server); !ok || r.Server != server {
+		if r, ok := w.m.Stream("A", "S").On(ident.Server(server)); !ok || r.Server != ident.Server(server) {
 			t.Fatalf("server %d would drop its replica", server)
 		}
 	}

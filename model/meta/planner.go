@@ -7,6 +7,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // standaloneReplica is the ID of every replica that was created on a standalone server. firstReplica is the first ID that the catalog assigns.
@@ -17,9 +18,9 @@ const (
 
 // planner decides which servers hold the replicas of a stream. It owns the servers, their loads and the replica IDs.
 type planner struct {
-	servers     map[uint64]*Server // including removed ones
-	roster      []*Server          // the current members, in order of registration
-	loads       map[uint64]*load
+	servers     map[ident.Server]*Server // including removed ones
+	roster      []*Server                // the current members, in order of registration
+	loads       map[ident.Server]*load
 	nextReplica uint64
 }
 
@@ -52,7 +53,7 @@ func (pl *planner) placeNew(s *Stream, p *proposal) *jsapi.Error {
 }
 
 // preferLeastPreferred moves the server with the fewest preferred leaders to the front.
-func (pl *planner) preferLeastPreferred(servers []uint64) {
+func (pl *planner) preferLeastPreferred(servers []ident.Server) {
 	best := 0
 	for i, server := range servers {
 		if pl.load(server).Preferred < pl.load(servers[best]).Preferred {
@@ -62,7 +63,7 @@ func (pl *planner) preferLeastPreferred(servers []uint64) {
 	servers[0], servers[best] = servers[best], servers[0]
 }
 
-func (pl *planner) newReplica(server uint64) Replica {
+func (pl *planner) newReplica(server ident.Server) Replica {
 	r := Replica{ID: pl.nextReplica, Server: server}
 	pl.nextReplica++
 	return r
@@ -155,7 +156,7 @@ func (pl *planner) shrink(s *Stream, p *proposal) {
 			cmp.Compare(la.Replicas, lb.Replicas), cmp.Compare(la.Store, lb.Store), cmp.Compare(la.Memory, lb.Memory))
 	})
 	stay := order[:min(len(order), s.Config.Replicas)]
-	var servers []uint64
+	var servers []ident.Server
 	for _, r := range s.Replicas {
 		if slices.Contains(stay, r) {
 			servers = append(servers, r.Server)
@@ -166,8 +167,8 @@ func (pl *planner) shrink(s *Stream, p *proposal) {
 
 // setServers places the stream on the servers, in this order, and reports whether anything changed. Replicas on other servers become former
 // replicas. A server's existing replica, current or former, keeps its ID, because it still has its Raft log and vote.
-func (pl *planner) setServers(s *Stream, servers []uint64) bool {
-	assert.True(len(servers) > 0 && len(servers) <= jsapi.ReplicasMax, "a stream keeps a replica", s.Group, uint64(len(servers)))
+func (pl *planner) setServers(s *Stream, servers []ident.Server) bool {
+	assert.True(len(servers) > 0 && len(servers) <= jsapi.ReplicasMax, "a stream keeps a replica", uint64(s.Group), uint64(len(servers)))
 	replicas := make([]Replica, 0, len(servers))
 	for _, server := range servers {
 		r, ok := s.On(server)
@@ -191,7 +192,7 @@ func (pl *planner) setServers(s *Stream, servers []uint64) bool {
 }
 
 // repairPlan returns the servers that a stream should be on, or nil if no repair is needed or possible.
-func (pl *planner) repairPlan(s *Stream, view *View) []uint64 {
+func (pl *planner) repairPlan(s *Stream, view *View) []ident.Server {
 	var keep, gone []Replica
 	for _, r := range s.Replicas {
 		if pl.servers[r.Server].Removed {
@@ -203,7 +204,7 @@ func (pl *planner) repairPlan(s *Stream, view *View) []uint64 {
 	if len(keep) >= s.Config.Replicas {
 		return nil
 	}
-	servers := make([]uint64, 0, s.Config.Replicas)
+	servers := make([]ident.Server, 0, s.Config.Replicas)
 	for _, r := range keep {
 		servers = append(servers, r.Server)
 	}

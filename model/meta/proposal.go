@@ -8,15 +8,16 @@ import (
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // View is the proposer's view of the cluster. It travels in the command, because the state machine cannot observe the network. In the zero
 // View every server is online.
 type View struct {
 	// Online lists the servers that the proposer can reach, including itself. Empty means all.
-	Online []uint64 `json:"online,omitempty"`
+	Online []ident.Server `json:"online,omitempty"`
 	// Leader is the server that leads the stream's group, or 0 if unknown.
-	Leader uint64 `json:"leader,omitempty"`
+	Leader ident.Server `json:"leader,omitempty"`
 	// Cluster is the default cluster for placement. Empty means any.
 	Cluster string `json:"cluster,omitempty"`
 	// UniqueTag is the prefix of a tag that must differ between the servers of a stream, or empty.
@@ -28,7 +29,7 @@ type proposal struct {
 	Config *jsapi.StreamConfig `json:"config,omitempty"`
 	Limits jsapi.Limits        `json:"limits"`
 	View   View                `json:"view"`
-	Server uint64              `json:"server,omitempty"` // PlaceStream: the server to leave
+	Server ident.Server        `json:"server,omitempty"` // PlaceStream: the server to leave
 
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
@@ -64,7 +65,7 @@ func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.
 }
 
 // MoveReplica returns the command that moves a stream's replica from a server to another one.
-func (v *View) MoveReplica(s *Stream, server uint64) command.Command {
+func (v *View) MoveReplica(s *Stream, server ident.Server) command.Command {
 	p := proposal{View: *v, Server: server}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
@@ -88,7 +89,7 @@ func (v *View) Register(s *Server) command.Command {
 }
 
 // Remove returns the command that takes a server out of the cluster.
-func (v *View) Remove(server uint64) command.Command {
+func (v *View) Remove(server ident.Server) command.Command {
 	return command.RemoveServerArgs{
 		Server: server, Proposal: jsapi.AppendJSON(nil, proposal{View: *v}),
 	}.Command()
@@ -103,12 +104,14 @@ func Delete(s *Stream) command.Command {
 
 // Settled returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
 // place replicas that are still missing.
-func (v *View) Settled(group, placement uint64) command.Command {
+func (v *View) Settled(group ident.Group, placement uint64) command.Command {
 	return command.SettleArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v)}.Command()
 }
 
 // Settled is View.Settled for a server that knows no peers. It places nothing.
-func Settled(group, placement uint64) command.Command { return new(View).Settled(group, placement) }
+func Settled(group ident.Group, placement uint64) command.Command {
+	return new(View).Settled(group, placement)
+}
 
 // Form returns the command with which the catalog's leader reports that all founding servers have joined.
 func Form() command.Command { return command.Command{Kind: command.FormCatalog} }

@@ -1,6 +1,9 @@
 package meta
 
-import "weir/model/effect"
+import (
+	"weir/model/effect"
+	"weir/spec/ident"
+)
 
 // repair moves a stream off removed servers and adds missing replicas, as far as servers are available. The last replica stays until there
 // is somewhere to move it.
@@ -11,7 +14,7 @@ func (m *Machine) repair(s *Stream, view *View, out *effect.List) {
 }
 
 // relocate places a stream on the servers without changing its configuration.
-func (m *Machine) relocate(s *Stream, servers []uint64, out *effect.List) {
+func (m *Machine) relocate(s *Stream, servers []ident.Server, out *effect.List) {
 	next := *s
 	if !m.planner.setServers(&next, servers) {
 		return

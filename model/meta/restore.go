@@ -4,18 +4,19 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // A stream that is being restored has a marked configuration (jsapi.StreamConfig.ForRestore). It reserves its name, subjects and space, but
 // is hidden from clients until EndRestore.
 
 // EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
-func EndRestore(group uint64, complete bool) command.Command {
+func EndRestore(group ident.Group, complete bool) command.Command {
 	return command.EndRestoreArgs{Group: group, Complete: complete}.Command()
 }
 
 // endRestore applies EndRestore. A repeated command is rejected, as the stream may be in use by then.
-func (m *Machine) endRestore(c command.EndRestoreArgs, out *effect.List) (group uint64, refused *jsapi.Error) {
+func (m *Machine) endRestore(c command.EndRestoreArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
 	old := m.byGroup[c.Group]
 	if old == nil || !old.Config.Restoring() {
 		return 0, jsapi.CodeStreamNotFound.Err()

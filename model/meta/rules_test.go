@@ -9,6 +9,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // TestEveryPlacementKeepsTheRules runs a random history with a unique zone tag. Every new replica, whether from a request, a repair or a
@@ -16,7 +17,7 @@ import (
 func TestEveryPlacementKeepsTheRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := New()
-		next := uint64(0)
+		next := ident.Server(0)
 		register := func(view *View) command.Command {
 			next++
 			return view.Register(&Server{
@@ -36,7 +37,7 @@ func TestEveryPlacementKeepsTheRules(t *testing.T) {
 			if rapid.Bool().Draw(t, "placed") {
 				config.Placement = &jsapi.Placement{Tags: []string{"x"}}
 			}
-			before := map[uint64]*Stream{}
+			before := map[ident.Group]*Stream{}
 			for _, s := range m.All() {
 				before[s.Group] = s
 			}
@@ -46,7 +47,7 @@ func TestEveryPlacementKeepsTheRules(t *testing.T) {
 			case kind < 3 || next == 0:
 				c = register(&view)
 			case kind == 3:
-				c = view.Remove(rapid.Uint64Range(1, next).Draw(t, "server"))
+				c = view.Remove(ident.Server(rapid.Uint64Range(1, uint64(next)).Draw(t, "server")))
 			case s == nil:
 				c = view.Create("A", clustered(t, config), clusterLimits())
 			case kind == 4:

@@ -8,6 +8,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // tagExclude is the tag that excludes a server from placement, as in nats-server.
@@ -19,10 +20,10 @@ type search struct {
 	config    *jsapi.StreamConfig
 	view      *View
 	clustered bool // whether placement rules and server capacity apply
-	online    map[uint64]struct{}
-	keep      []Replica // replicas that stay
-	skip      []Replica // replicas on servers that must not be chosen
-	only      uint64    // if not 0, the only server considered
+	online    map[ident.Server]struct{}
+	keep      []Replica    // replicas that stay
+	skip      []Replica    // replicas on servers that must not be chosen
+	only      ident.Server // if not 0, the only server considered
 	why       refusal
 }
 
@@ -68,7 +69,7 @@ func tagList(title string, tags map[string]struct{}) string {
 func (pl *planner) newSearch(p *proposal, keep, skip []Replica) *search {
 	s := &search{planner: pl, config: p.Config, view: &p.View, clustered: p.Limits.Clustered, keep: keep, skip: skip}
 	if len(p.View.Online) > 0 {
-		s.online = make(map[uint64]struct{}, len(p.View.Online))
+		s.online = make(map[ident.Server]struct{}, len(p.View.Online))
 		for _, id := range p.View.Online {
 			s.online[id] = struct{}{}
 		}
@@ -77,7 +78,7 @@ func (pl *planner) newSearch(p *proposal, keep, skip []Replica) *search {
 }
 
 // isOnline reports whether the proposer reached the server.
-func (s *search) isOnline(server uint64) bool {
+func (s *search) isOnline(server ident.Server) bool {
 	if s.online == nil {
 		return true
 	}
@@ -87,7 +88,7 @@ func (s *search) isOnline(server uint64) bool {
 
 // choose returns the servers for a replica count: first the kept ones in their order, then new ones. It prefers online servers, then those
 // with the fewest replicas, then those with the fewest reserved bytes. It fails if too few qualify, or if too few are online for a quorum.
-func (s *search) choose(replicas int) ([]uint64, *jsapi.Error) {
+func (s *search) choose(replicas int) ([]ident.Server, *jsapi.Error) {
 	wanted := replicas - len(s.keep)
 	assert.True(wanted >= 0, "a search does not take replicas away", uint64(replicas))
 	found := s.candidates()
@@ -103,7 +104,7 @@ func (s *search) choose(replicas int) ([]uint64, *jsapi.Error) {
 		}
 		return nil, jsapi.CodeClusterNoPeers.With(s.why.text())
 	}
-	servers := make([]uint64, 0, replicas)
+	servers := make([]ident.Server, 0, replicas)
 	for _, r := range s.keep {
 		servers = append(servers, r.Server)
 	}
@@ -149,7 +150,7 @@ func rank(a, b bool) int {
 	return -1
 }
 
-func (s *search) taken(server uint64) bool {
+func (s *search) taken(server ident.Server) bool {
 	_, kept := replicaOn(s.keep, server)
 	_, skipped := replicaOn(s.skip, server)
 	return kept || skipped

@@ -11,6 +11,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // A checkpoint consists of the head, the servers, and one section per stream, whose ID is the stream's group. Numbers without a size are
@@ -58,7 +59,7 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 		dst = append(dst, sectionVersion)
 		dst = binary.LittleEndian.AppendUint64(dst, m.applied)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.lastTime))
-		dst = binary.LittleEndian.AppendUint64(dst, m.nextGroup)
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.nextGroup))
 		dst = binary.AppendUvarint(dst, m.planner.nextReplica)
 		dst = binary.AppendUvarint(dst, m.registrations)
 		if m.formed {
@@ -69,7 +70,7 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	if id == serversSection {
 		return m.appendServers(dst), len(m.planner.servers) > 0
 	}
-	s := m.byGroup[id]
+	s := m.byGroup[ident.Group(id)]
 	if s == nil {
 		return dst, false
 	}
@@ -102,7 +103,7 @@ func appendStream(dst []byte, s *Stream) []byte {
 func appendReplicas(dst []byte, replicas []Replica) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(replicas)))
 	for _, r := range replicas {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.ID), r.Server)
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.ID), uint64(r.Server))
 	}
 	return dst
 }
@@ -110,7 +111,7 @@ func appendReplicas(dst []byte, replicas []Replica) []byte {
 func readReplicas(r *fields.Reader) []Replica {
 	var replicas []Replica
 	for range r.Count() {
-		replicas = append(replicas, Replica{ID: r.Uvarint(), Server: r.Uvarint()})
+		replicas = append(replicas, Replica{ID: r.Uvarint(), Server: ident.Server(r.Uvarint())})
 	}
 	return replicas
 }
@@ -139,11 +140,11 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("stream of group %d: %w", id, err)
 	}
-	s.Group = id
-	if m.byGroup[id] != nil || m.byName[key{s.Account, s.Name}] != nil {
+	s.Group = ident.Group(id)
+	if m.byGroup[ident.Group(id)] != nil || m.byName[key{s.Account, s.Name}] != nil {
 		return fmt.Errorf("%w: group %d is there twice", ErrSection, id)
 	}
-	if m.checkOverlap(s.Account, id, s.Config) != nil {
+	if m.checkOverlap(s.Account, ident.Group(id), s.Config) != nil {
 		return fmt.Errorf("%w: group %d captures subjects of another stream", ErrSection, id)
 	}
 	m.insert(s)
@@ -152,7 +153,7 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 
 func (m *Machine) restoreHead(data []byte) error {
 	r := fields.NewReader(data[1:])
-	m.applied, m.lastTime, m.nextGroup = r.Fixed64(), int64(r.Fixed64()), r.Fixed64()
+	m.applied, m.lastTime, m.nextGroup = r.Fixed64(), int64(r.Fixed64()), ident.Group(r.Fixed64())
 	if data[0] != versionStandalone {
 		m.planner.nextReplica, m.registrations = r.Uvarint(), r.Uvarint()
 		m.formed = r.Len() > 0
@@ -244,6 +245,6 @@ func (m *Machine) Digest() uint64 {
 // hashStream returns one stream's term of the digest.
 func hashStream(s *Stream) uint64 {
 	hash := fnv.New64a()
-	hash.Write(appendStream(binary.LittleEndian.AppendUint64(nil, s.Group), s))
+	hash.Write(appendStream(binary.LittleEndian.AppendUint64(nil, uint64(s.Group)), s))
 	return hash.Sum64()
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // ServersMax bounds the servers ever registered. Removed servers are remembered, so that none can rejoin with stale data.
@@ -12,7 +13,7 @@ const ServersMax = 4096
 // Server is a registered server. Values are immutable; a change replaces the whole entry.
 type Server struct {
 	// ID identifies the server and its disk: a wiped disk is another server.
-	ID uint64 `json:"id"`
+	ID ident.Server `json:"id"`
 	// Replica is the Raft ID of its catalog replica. It changes when a damaged replica is replaced.
 	Replica uint64 `json:"replica,omitempty"`
 	// Name is unique among the servers that are not removed.
@@ -45,7 +46,7 @@ func (s *Server) capacity(storage jsapi.StorageType) int64 {
 }
 
 // Server returns the server with an ID, even if it was removed, or nil if it never registered.
-func (m *Machine) Server(id uint64) *Server { return m.planner.servers[id] }
+func (m *Machine) Server(id ident.Server) *Server { return m.planner.servers[id] }
 
 // ServerNamed returns the current member with a name, or nil.
 func (m *Machine) ServerNamed(name string) *Server {
@@ -58,7 +59,7 @@ func (m *Machine) ServerNamed(name string) *Server {
 }
 
 // Holds reports whether a server has a current or former replica of any stream. It scans all streams.
-func (m *Machine) Holds(server uint64) bool {
+func (m *Machine) Holds(server ident.Server) bool {
 	return slices.ContainsFunc(m.order, func(s *Stream) bool {
 		_, former := s.FormerOn(server)
 		_, member := s.Member(server)
@@ -83,8 +84,8 @@ func (m *Machine) form() (changed bool) {
 }
 
 // Removed returns the ids of the servers that were removed, ascending.
-func (m *Machine) Removed() []uint64 {
-	var ids []uint64
+func (m *Machine) Removed() []ident.Server {
+	var ids []ident.Server
 	for id, s := range m.planner.servers { // order-free: sorted below
 		if s.Removed {
 			ids = append(ids, id)

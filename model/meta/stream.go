@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // Replica is one member of a stream's Raft group.
@@ -11,7 +12,7 @@ type Replica struct {
 	// ID is its Raft ID, which is never reused.
 	ID uint64
 	// Server is the id of the server.
-	Server uint64
+	Server ident.Server
 }
 
 // Stream is a catalog entry. Values are immutable; a change replaces the whole entry.
@@ -19,7 +20,7 @@ type Stream struct {
 	// Account and Name identify the stream; Name is unique in the account.
 	Account, Name string
 	// Group is the stream's Raft group. It also serves as the incarnation, since a recreated stream gets a new group.
-	Group uint64
+	Group ident.Group
 	// Created is the time of creation in Unix nanoseconds.
 	Created int64
 	// Version counts configurations, from 1.
@@ -50,20 +51,20 @@ type Stream struct {
 func (s *Stream) IsSettled() bool { return s.Placement == s.Settled }
 
 // Member returns the desired replica on a server.
-func (s *Stream) Member(server uint64) (Replica, bool) { return replicaOn(s.Replicas, server) }
+func (s *Stream) Member(server ident.Server) (Replica, bool) { return replicaOn(s.Replicas, server) }
 
 // FormerOn returns the leaving replica on a server.
-func (s *Stream) FormerOn(server uint64) (Replica, bool) { return replicaOn(s.Former, server) }
+func (s *Stream) FormerOn(server ident.Server) (Replica, bool) { return replicaOn(s.Former, server) }
 
 // On returns the desired or leaving replica on a server.
-func (s *Stream) On(server uint64) (Replica, bool) {
+func (s *Stream) On(server ident.Server) (Replica, bool) {
 	if r, ok := s.Member(server); ok {
 		return r, true
 	}
 	return s.FormerOn(server)
 }
 
-func replicaOn(replicas []Replica, server uint64) (Replica, bool) {
+func replicaOn(replicas []Replica, server ident.Server) (Replica, bool) {
 	for _, r := range replicas {
 		if r.Server == server {
 			return r, true
@@ -73,6 +74,6 @@ func replicaOn(replicas []Replica, server uint64) (Replica, bool) {
 }
 
 // without returns a copy of replicas that lacks the one on the server.
-func without(replicas []Replica, server uint64) []Replica {
+func without(replicas []Replica, server ident.Server) []Replica {
 	return slices.DeleteFunc(slices.Clone(replicas), func(r Replica) bool { return r.Server == server })
 }

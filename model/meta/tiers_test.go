@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // TestTiersCountByThemselves limits tier R1 to 100 bytes and one stream, and tier R3 to 50 bytes.
@@ -28,7 +29,7 @@ func TestTiersCountByThemselves(t *testing.T) {
 		if refused := m.checkCreate(key{"A", name}, p); refused != nil {
 			return refused
 		}
-		m.insert(&Stream{Account: "A", Name: name, Config: config, Group: uint64(len(m.order)) + 9})
+		m.insert(&Stream{Account: "A", Name: name, Config: config, Group: ident.Group(len(m.order)) + 9})
 		return nil
 	}
 	for _, step := range []struct {

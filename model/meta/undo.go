@@ -3,12 +3,13 @@ package meta
 import (
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // Undo records where a stream was before a move, so that the move can be cancelled.
 type Undo struct {
 	// Servers held the replicas; the first was the preferred leader.
-	Servers []uint64 `json:"servers"`
+	Servers []ident.Server `json:"servers"`
 	// Placement was the configured placement.
 	Placement *jsapi.Placement `json:"placement,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // accountInfo answers INFO.
@@ -15,7 +16,7 @@ func (c *call) accountInfo([]byte) {
 			c.refuse(err)
 			return
 		}
-		c.gatherUsage(func(of map[uint64]usage) {
+		c.gatherUsage(func(of map[ident.Group]usage) {
 			c.answer(func() (any, *jsapi.Error) {
 				stats := c.api.account(c.account, of)
 				return jsrpc.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
@@ -25,8 +26,8 @@ func (c *call) accountInfo([]byte) {
 }
 
 // gatherUsage calls done with what the streams of the account use by group, as the servers say that lead them.
-func (c *call) gatherUsage(done func(map[uint64]usage)) {
-	var of map[uint64]usage // stands for what no leader answers for
+func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
+	var of map[ident.Group]usage // stands for what no leader answers for
 	if !c.api.guarded(c.subject, func() { of = c.api.usageHere(c.account) }) {
 		c.refuse(defect())
 		return
@@ -59,8 +60,8 @@ func (c *call) gatherUsage(done func(map[uint64]usage)) {
 }
 
 // usageHere is what the streams of the account use of which this node has a replica, as applied here.
-func (a *API) usageHere(account string) map[uint64]usage {
-	of := map[uint64]usage{}
+func (a *API) usageHere(account string) map[ident.Group]usage {
+	of := map[ident.Group]usage{}
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		if s, ok := a.backend.Stream(entry.Group); ok {
 			state := s.State()
@@ -71,7 +72,7 @@ func (a *API) usageHere(account string) map[uint64]usage {
 }
 
 // account returns what the account uses of JetStream and what it may use. Each replica of a stream counts.
-func (a *API) account(account string, of map[uint64]usage) jsrpc.AccountStats {
+func (a *API) account(account string, of map[ident.Group]usage) jsrpc.AccountStats {
 	stats := jsrpc.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
 	if limits, ok := a.backend.Limits(account); ok {
 		stats.Limits = limits.Account
@@ -97,7 +98,7 @@ func (a *API) account(account string, of map[uint64]usage) jsrpc.AccountStats {
 }
 
 // tiers returns the same for each tier of an account that has some. What a stream holds counts for each replica here.
-func (a *API) tiers(account string, of map[uint64]usage, limits map[string]jsapi.AccountLimits) map[string]jsrpc.Tier {
+func (a *API) tiers(account string, of map[ident.Group]usage, limits map[string]jsapi.AccountLimits) map[string]jsrpc.Tier {
 	tiers := make(map[string]jsrpc.Tier, len(limits))
 	for name, l := range limits { // order-free: each by itself
 		tiers[name] = jsrpc.Tier{Limits: l}

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/api/admin"
+	"weir/spec/ident"
 )
 
 // administer adapts a handler of package admin to an endpoint. A single server refuses all such requests.
@@ -41,7 +42,7 @@ func (a adminCall) DecodeRequired(body []byte, v any) bool { return a.c.decodeRe
 func (a adminCall) Lookup(then func(*meta.Stream))         { a.c.lookup(then) }
 func (a adminCall) View(entry *meta.Stream) *meta.View     { return a.c.view(entry) }
 func (a adminCall) Refuse(err *jsapi.Error)                { a.c.refuse(err) }
-func (a adminCall) Updated(group uint64)                   { a.c.updated(group) }
+func (a adminCall) Updated(group ident.Group)              { a.c.updated(group) }
 
 func (a adminCall) LookupConsumer(then func(*meta.Stream)) {
 	a.c.withStream(func(entry *meta.Stream, s Stream) {

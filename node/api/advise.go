@@ -5,6 +5,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 func (c *call) audit(response []byte) {
@@ -35,9 +36,9 @@ type advising struct {
 	api *API
 }
 
-func (w advising) Members(group uint64) *jsapi.ClusterInfo { return w.api.members(group) }
+func (w advising) Members(group ident.Group) *jsapi.ClusterInfo { return w.api.members(group) }
 
-func (w advising) Consumers(group uint64) []*consumer.State {
+func (w advising) Consumers(group ident.Group) []*consumer.State {
 	if s, ok := w.Stream(group); ok {
 		return s.Consumers()
 	}

@@ -21,6 +21,7 @@ import (
 	"weir/node/api/advisory"
 	"weir/node/api/msgget"
 	"weir/node/backup"
+	"weir/spec/ident"
 )
 
 // State is what the node knows, read at the moment of the call.
@@ -32,17 +33,17 @@ type State interface {
 	// Catalog is the applied state of the catalog.
 	Catalog() *meta.Machine
 	// Stream is the applied state of the stream of the group; false when this node does not hold it or cannot use it.
-	Stream(group uint64) (Stream, bool)
+	Stream(group ident.Group) (Stream, bool)
 	// Activity says how many pull requests wait at a consumer and whether the deliver subject of a push consumer has
 	// interest.
-	Activity(group, consumer uint64) (waiting int, bound bool)
+	Activity(group ident.Group, consumer uint64) (waiting int, bound bool)
 	// Pin returns the client that a consumer has pinned, "" for none, and since when. Unpin has it pin another one.
-	Pin(group, consumer uint64) (pinID string, since jsapi.Time)
-	Unpin(group, consumer uint64, priorityGroup string)
+	Pin(group ident.Group, consumer uint64) (pinID string, since jsapi.Time)
+	Unpin(group ident.Group, consumer uint64, priorityGroup string)
 	// Mirror says how the stream of the group does as a mirror; nil when it is none.
-	Mirror(group uint64) *jsapi.StreamSourceInfo
+	Mirror(group ident.Group) *jsapi.StreamSourceInfo
 	// Sources says how the stream of the group does with each of its sources.
-	Sources(group uint64) []*jsapi.StreamSourceInfo
+	Sources(group ident.Group) []*jsapi.StreamSourceInfo
 	// Limits are the limits of the account; false when JetStream is not enabled for it.
 	Limits(account string) (*jsapi.Limits, bool)
 }
@@ -51,14 +52,14 @@ type State interface {
 type Groups interface {
 	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
 	// reason for which that cannot be known.
-	Barrier(group uint64, then func(*jsapi.Error))
+	Barrier(group ident.Group, then func(*jsapi.Error))
 	// Consult calls done with whether this node leads the group and a majority of it answers.
-	Consult(group uint64, done func(bool))
+	Consult(group ident.Group, done func(bool))
 	// Propose has the command applied by the group and calls done with its Result effect; Err is set when it was refused
 	// or when the group cannot tell. The effect is valid during the call.
-	Propose(group uint64, c *command.Command, done func(*effect.Effect))
+	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 	// Fetch reads the bytes of a message.
-	Fetch(group, seq uint64, done func(msgget.Message, msgget.Reading))
+	Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading))
 	// Later calls then in a later step, once others have had their turn: long work is done in slices. What is kept until then takes
 	// so many bytes. It reports false when too much waits already for the account; then the request has to be refused.
 	Later(account string, bytes int, then func()) bool
@@ -75,7 +76,7 @@ type Broker interface {
 	// HasInterest reports whether anybody in the account listens on the subject.
 	HasInterest(account, subject string) bool
 	// Pull hands a pull request to the delivery of its consumer. The request is valid during the call.
-	Pull(group, consumer uint64, r *Request)
+	Pull(group ident.Group, consumer uint64, r *Request)
 }
 
 // Archives carries streams to and from clients.
@@ -85,7 +86,7 @@ type Archives interface {
 	// Restore begins to take an archive, and returns the subject to which a client is to send it.
 	Restore(order *backup.Restore) (deliver string, err error)
 	// HasRoom reports why the stream of the group takes no further messages of so many bytes, or nil.
-	HasRoom(group uint64, bytes int) *jsapi.Error
+	HasRoom(group ident.Group, bytes int) *jsapi.Error
 }
 
 // Backend is everything the package needs from its node.

@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // asked is the answer to AskInfo and AskLimits: Info, or why there is none that will not pass.
@@ -24,10 +25,10 @@ type asked struct {
 // usage is what one stream uses, in the answer to AskUsage. Of two answers about one stream that with the higher index is
 // the newer.
 type usage struct {
-	Group     uint64 `json:"group"`
-	Index     uint64 `json:"index"`
-	Bytes     uint64 `json:"bytes"`
-	Consumers int    `json:"consumers"`
+	Group     ident.Group `json:"group"`
+	Index     uint64      `json:"index"`
+	Bytes     uint64      `json:"bytes"`
+	Consumers int         `json:"consumers"`
 }
 
 // Answer answers a question that another server asked, or this one itself. It calls done once, now or later, with nil
@@ -44,7 +45,7 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 			done(nil)
 			return
 		}
-		a.backend.Ended(group, q.Version, func(known bool) {
+		a.backend.Ended(ident.Group(group), q.Version, func(known bool) {
 			if !known {
 				done(nil)
 				return
@@ -138,7 +139,7 @@ func (c *call) askInfo(entry *meta.Stream, version uint64, wait int64, done func
 }
 
 // streamInfo calls done with what this node, as the leader, says about the stream of the group.
-func (a *API) streamInfo(group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
+func (a *API) streamInfo(group ident.Group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	entry := a.backend.Catalog().ByGroup(group)
 	if entry == nil || entry.Version < version {
 		done(nil, jsapi.CodeClusterNotAvail.Err()) // this node's catalog is behind
@@ -162,7 +163,7 @@ func (a *API) streamInfo(group, version uint64, done func(*jsapi.StreamInfo, *js
 }
 
 // takeOver brings the group of an updated stream to the newest configuration of the catalog and describes it.
-func (a *API) takeOver(group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
+func (a *API) takeOver(group ident.Group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	entry := a.backend.Catalog().ByGroup(group)
 	assert.True(entry != nil && entry.Version >= version, "the catalog has the version that is to be taken over", version)
 	put := command.PutStreamArgs{Config: entry.JSON, Version: entry.Version}.Command()
@@ -182,7 +183,7 @@ func (a *API) takeOver(group, version uint64, done func(*jsapi.StreamInfo, *jsap
 }
 
 // suits calls done with why the limits for consumers in a configuration do not suit the consumers that there are.
-func (a *API) suits(group uint64, body []byte, done func(*jsapi.Error)) {
+func (a *API) suits(group ident.Group, body []byte, done func(*jsapi.Error)) {
 	var config jsapi.StreamConfig
 	if json.Unmarshal(body, &config) != nil {
 		done(jsapi.CodeBadRequest.Err())
@@ -226,7 +227,7 @@ func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done 
 // server that was removed from the cluster, or replaced, and is not there does not count: who removed it has said that it serves
 // nobody. A leader that has a lease to read needs nobody for as long, so that the end of leases is waited for, unless all
 // servers know.
-func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []uint64)) {
+func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []ident.Server)) {
 	if !a.clustered() {
 		done(nil)
 		return
@@ -251,13 +252,13 @@ func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []uint64
 	}
 	for _, server := range servers {
 		q := &Question{
-			What: AskEnded, Server: server, Version: index, Body: strconv.AppendUint(nil, entry.Group, 10), WaitNanos: createWaitNanos,
+			What: AskEnded, Server: server, Version: index, Body: strconv.AppendUint(nil, uint64(entry.Group), 10), WaitNanos: createWaitNanos,
 		}
 		a.backend.Ask(q, func(answer []byte) {
 			open--
 			if answer != nil {
 				wanted--
-				unaware = slices.DeleteFunc(unaware, func(s uint64) bool { return s == server })
+				unaware = slices.DeleteFunc(unaware, func(s ident.Server) bool { return s == server })
 			}
 			switch {
 			case len(unaware) == 0:
@@ -272,9 +273,9 @@ func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []uint64
 }
 
 // holders are the servers that may have a replica of a stream, and how many more that are gone from the cluster had one.
-func (a *API) holders(entry *meta.Stream) (servers []uint64, gone int) {
+func (a *API) holders(entry *meta.Stream) (servers []ident.Server, gone int) {
 	online := a.backend.Servers()
-	var seen []uint64
+	var seen []ident.Server
 	for _, r := range slices.Concat(entry.Replicas, entry.Former) {
 		if slices.Contains(seen, r.Server) {
 			continue

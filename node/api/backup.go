@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
@@ -31,7 +30,7 @@ func (c *call) snapshot(body []byte) {
 			return
 		}
 		order := &backup.Backup{
-			Account: c.account, Stream: entry.Name, Group: wal.GroupID(entry.Group), State: s.State(), Deliver: request.DeliverSubject,
+			Account: c.account, Stream: entry.Name, Group: entry.Group, State: s.State(), Deliver: request.DeliverSubject,
 			ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
 		}
 		if !request.NoConsumers {

@@ -14,6 +14,7 @@ import (
 	"weir/model/meta"
 	"weir/node/api/msgget"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // call is one request on its way to an answer.
@@ -226,14 +227,14 @@ func (c *call) current(entry *meta.Stream, then func(Stream)) {
 
 // propose has a command applied by the group that decides about the request. While the request waited here, another node may have
 // begun to lead that group: nothing has happened yet, and the request begins anew there.
-func (c *call) propose(group uint64, command *command.Command, done func(*effect.Effect)) {
+func (c *call) propose(group ident.Group, command *command.Command, done func(*effect.Effect)) {
 	if !c.forwarded(group) {
 		c.backend.Propose(group, command, done)
 	}
 }
 
 // forwarded hands the request to the leader of the group if that is no longer this server, and reports whether it did.
-func (c *call) forwarded(group uint64) bool {
+func (c *call) forwarded(group ident.Group) bool {
 	if c.kept == nil || c.backend.Takes(group) {
 		return false
 	}

@@ -3,31 +3,32 @@ package api
 import (
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // Cluster is what the node knows of other servers, and what it asks of them. A server on its own has none.
 type Cluster interface {
 	// Members describes the replicas of the group as they are known here: the leader, "" when none is known, and the other
 	// members, ascending by name. Groups of one replica have neither name nor members besides the leader.
-	Members(group uint64) *jsapi.ClusterInfo
+	Members(group ident.Group) *jsapi.ClusterInfo
 	// Leads reports whether this node leads the group and serves it.
-	Leads(group uint64) bool
+	Leads(group ident.Group) bool
 	// Takes reports whether this node leads the group and has changes applied by it: one that hands over does not.
-	Takes(group uint64) bool
+	Takes(group ident.Group) bool
 	// Leader is the id of the server that leads the group, 0 when none is known.
-	Leader(group uint64) uint64
+	Leader(group ident.Group) ident.Server
 	// Servers are the ids of the servers with JetStream that can be reached now, this one included, ascending.
-	Servers() []uint64
+	Servers() []ident.Server
 	// Ask puts the question to the leader of its group, or to its server. It waits for a leader, and asks again when the
 	// one asked cannot answer or is lost, for WaitNanos. It calls done with what API.Answer gave, or with nil when time
 	// was over. The question is the callee's.
 	Ask(q *Question, done func(answer []byte))
 	// StepDown moves the leadership of the group, which is led here, to the server of that name, or to whichever follows
 	// best when the name is empty. It calls done when this node leads it no more, or with why it still does.
-	StepDown(group uint64, to string, done func(*jsapi.Error))
+	StepDown(group ident.Group, to string, done func(*jsapi.Error))
 	// Ended calls done once the end of the group, at the index of the catalog, is known here, even after a restart; with
 	// false when that takes too long.
-	Ended(group, index uint64, done func(known bool))
+	Ended(group ident.Group, index uint64, done func(known bool))
 	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
 	Routed(r Routed, done func())
 	// LeasesEnd calls done once all leases to read have ended that leaders may have now; at once where there are none.
@@ -41,7 +42,8 @@ type Question struct {
 	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore.
 	What string
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
-	Group, Server uint64
+	Group  ident.Group
+	Server ident.Server
 	// Account is the account that the question is about, for AskUsage.
 	Account string
 	// Version is the version of the stream's configuration that the answer has to be about at least, for AskInfo.
@@ -85,7 +87,7 @@ func (a *API) clustered() bool { return a.config.Cluster != "" }
 
 // Target returns the group whose leader answers the request; false for subjects that nobody answers. It is what decides
 // where a request is handled: the server that a client is connected to sends it there.
-func (a *API) Target(account, subject string) (group uint64, ok bool) {
+func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	e, args, ok := find(subject)
 	switch {
 	case account == a.config.SystemAccount && account != "":

@@ -13,6 +13,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 func (f *fleet) mustAsk(t *testing.T, tail, body string) string {
@@ -134,7 +135,7 @@ func TestAnswersAreTheSameWhoeverLeadsTheStream(t *testing.T) {
 		{"STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"consumer_limits":{"max_ack_pending":3}}`},
 		{"STREAM.DELETE.S", ``},
 	}
-	answers := func(leader uint64, deferring bool) []string {
+	answers := func(leader ident.Server, deferring bool) []string {
 		f := newFleet(3)
 		f.deferring = deferring
 		f.leaders[16] = leader
@@ -162,7 +163,7 @@ func TestAnswersAreTheSameWhoeverLeadsTheStream(t *testing.T) {
 			t.Errorf("%s %s: %s", r[0], r[1], want[i])
 		}
 	}
-	for leader := uint64(1); leader <= 3; leader++ {
+	for leader := ident.Server(1); leader <= 3; leader++ {
 		for _, deferring := range []bool{false, true} {
 			if diff := cmp.Diff(want, answers(leader, deferring)); diff != "" {
 				t.Errorf("led by n%d: %s", leader, diff)
@@ -305,7 +306,7 @@ func TestEvacuatedServerKeepsOnlyStreamsThatHaveNowhereToGo(t *testing.T) {
 			t.Errorf("%s: %s", c.server, got)
 		}
 		s := f.catalog.Stream("A", "S")
-		if r, on := s.Member(uint64(c.server[1] - '0')); on || len(s.Replicas) != 3 {
+		if r, on := s.Member(ident.Server(c.server[1] - '0')); on || len(s.Replicas) != 3 {
 			t.Errorf("%s keeps replica %v of %v", c.server, r, s.Replicas)
 		}
 		settled := meta.Settled(s.Group, s.Placement) // it has moved

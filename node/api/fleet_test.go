@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // fleet is a cluster of nodes without log and disk, which share one world: the catalog is the same everywhere, streams
@@ -16,8 +17,8 @@ import (
 type fleet struct {
 	*world
 	nodes   []*node
-	leaders map[uint64]uint64 // by group, the server
-	down    map[uint64]bool
+	leaders map[ident.Group]ident.Server // by group, the server
+	down    map[ident.Server]bool
 	refused *jsapi.Error // what steps down is told
 	stepped []string     // "group to", in order
 	late    bool         // the catalog learns of streams behind its barrier only
@@ -27,15 +28,15 @@ type fleet struct {
 // node is one server of a fleet.
 type node struct {
 	*fleet
-	id  uint64
+	id  ident.Server
 	api *API
 }
 
 func newFleet(servers int) *fleet {
-	f := &fleet{world: newWorld(), leaders: map[uint64]uint64{}, down: map[uint64]bool{}}
+	f := &fleet{world: newWorld(), leaders: map[ident.Group]ident.Server{}, down: map[ident.Server]bool{}}
 	f.limits.Clustered = true
 	for i := range servers {
-		n := &node{fleet: f, id: uint64(i + 1)}
+		n := &node{fleet: f, id: ident.Server(i + 1)}
 		n.api = New(Config{ServerName: fmt.Sprintf("n%d", n.id), Cluster: "C1", Strict: true, SystemAccount: "SYS", PendingBytes: 64 << 20},
 			Backend{State: n, Groups: n, Broker: n, Cluster: n})
 		f.nodes = append(f.nodes, n)
@@ -52,7 +53,7 @@ func newFleet(servers int) *fleet {
 }
 
 // leads is who leads the group: the preferred leader of a stream until it is told otherwise.
-func (f *fleet) leads(group uint64) uint64 {
+func (f *fleet) leads(group ident.Group) uint64 {
 	if f.leaders[group] == 0 {
 		if entry := f.catalog.ByGroup(group); entry != nil && len(entry.Replicas) > 0 {
 			f.leaders[group] = entry.Replicas[0].Server
@@ -61,7 +62,7 @@ func (f *fleet) leads(group uint64) uint64 {
 	if f.down[f.leaders[group]] {
 		return 0
 	}
-	return f.leaders[group]
+	return uint64(f.leaders[group])
 }
 
 func (n *node) Catalog() *meta.Machine {
@@ -73,16 +74,16 @@ func (n *node) Catalog() *meta.Machine {
 
 func (n *node) Limits(account string) (*jsapi.Limits, bool) { return &n.limits, account != "SYS" }
 
-func (n *node) Stream(group uint64) (Stream, bool) {
-	if n.leads(group) != n.id {
+func (n *node) Stream(group ident.Group) (Stream, bool) {
+	if n.leads(group) != uint64(n.id) {
 		return nil, false
 	}
 	return n.world.Stream(group)
 }
 
-func (n *node) Barrier(group uint64, then func(*jsapi.Error)) {
+func (n *node) Barrier(group ident.Group, then func(*jsapi.Error)) {
 	n.later(func() {
-		if n.leads(group) != n.id && !n.follows {
+		if n.leads(group) != uint64(n.id) && !n.follows {
 			then(jsapi.CodeClusterNotAvail.Err())
 			return
 		}
@@ -91,24 +92,24 @@ func (n *node) Barrier(group uint64, then func(*jsapi.Error)) {
 	})
 }
 
-func (n *node) Consult(group uint64, done func(bool)) {
-	n.later(func() { done(n.leads(group) == n.id) })
+func (n *node) Consult(group ident.Group, done func(bool)) {
+	n.later(func() { done(n.leads(group) == uint64(n.id)) })
 }
 
-func (n *node) Propose(group uint64, c *command.Command, done func(*effect.Effect)) {
-	if n.leads(group) != n.id {
+func (n *node) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
+	if n.leads(group) != uint64(n.id) {
 		n.later(func() { done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}) })
 		return
 	}
 	n.world.Propose(group, c, done)
 }
 
-func (n *node) Members(group uint64) *jsapi.ClusterInfo {
+func (n *node) Members(group ident.Group) *jsapi.ClusterInfo {
 	info := &jsapi.ClusterInfo{Name: "C1"}
 	if leader := n.leads(group); leader != 0 {
 		info.Leader = fmt.Sprintf("n%d", leader)
 	}
-	servers := []uint64{}
+	servers := []ident.Server{}
 	if entry := n.catalog.ByGroup(group); entry != nil {
 		for _, r := range entry.Replicas {
 			servers = append(servers, r.Server)
@@ -130,14 +131,14 @@ func (n *node) Members(group uint64) *jsapi.ClusterInfo {
 	return info
 }
 
-func (n *node) Leads(group uint64) bool { return n.leads(group) == n.id }
+func (n *node) Leads(group ident.Group) bool { return n.leads(group) == uint64(n.id) }
 
-func (n *node) Takes(group uint64) bool { return n.Leads(group) }
+func (n *node) Takes(group ident.Group) bool { return n.Leads(group) }
 
-func (n *node) Leader(group uint64) uint64 { return n.leads(group) }
+func (n *node) Leader(group ident.Group) ident.Server { return ident.Server(n.leads(group)) }
 
-func (n *node) Servers() []uint64 {
-	var ids []uint64
+func (n *node) Servers() []ident.Server {
+	var ids []ident.Server
 	for _, o := range n.nodes {
 		if !n.down[o.id] {
 			ids = append(ids, o.id)
@@ -149,7 +150,7 @@ func (n *node) Servers() []uint64 {
 func (n *node) Ask(q *Question, done func([]byte)) {
 	to := q.Server
 	if q.Group != 0 {
-		to = n.leads(q.Group)
+		to = ident.Server(n.leads(q.Group))
 	}
 	n.later(func() {
 		if to == 0 || n.down[to] {
@@ -160,7 +161,7 @@ func (n *node) Ask(q *Question, done func([]byte)) {
 	})
 }
 
-func (n *node) StepDown(group uint64, to string, done func(*jsapi.Error)) {
+func (n *node) StepDown(group ident.Group, to string, done func(*jsapi.Error)) {
 	n.stepped = append(n.stepped, strings.TrimSpace(fmt.Sprint(group, " ", to)))
 	done(n.refused)
 }
@@ -171,7 +172,9 @@ func (n *node) Routed(_ Routed, done func()) { done() }
 
 func (n *node) LeasesEnd(done func()) { done() }
 
-func (n *node) Ended(_, index uint64, done func(bool)) { done(n.Catalog().Applied() >= index) }
+func (n *node) Ended(_ ident.Group, index uint64, done func(bool)) {
+	done(n.Catalog().Applied() >= index)
+}
 
 // dispatch gives a request to the node that it is for.
 func (f *fleet) dispatch(r *Request) Outcome {

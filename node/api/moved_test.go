@@ -3,6 +3,8 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"weir/spec/ident"
 )
 
 // TestRequestsGoToTheNextLeader has another server lead the group that decides while a request waits for its barrier: nothing has been
@@ -22,7 +24,7 @@ func TestRequestsGoToTheNextLeader(t *testing.T) {
 			group := f.catalog.Stream("A", "S").Group
 			f.follows, f.replies = follows, nil
 			f.dispatch(&Request{Account: "A", Subject: "$JS.API." + c.tail, Reply: "_INBOX.1", Body: []byte(c.body)})
-			f.leaders[group] = f.leads(group)%3 + 1
+			f.leaders[group] = ident.Server(f.leads(group)%3 + 1)
 			f.drain()
 			answers := 0
 			for _, p := range f.replies {

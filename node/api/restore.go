@@ -13,6 +13,7 @@ import (
 	"weir/model/meta"
 	"weir/node/backup"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // A restore is led by the leader of the catalog. The stream is created first, marked as one that nobody sees; what the client
@@ -60,7 +61,7 @@ func (c *call) restore(body []byte) {
 // restoration is a restore whose stream has been created.
 type restoration struct {
 	call      *call
-	group     uint64
+	group     ident.Group
 	start     jsapi.Time
 	consumers int // read from the archive so far
 	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
@@ -117,7 +118,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 }
 
 // giveUp removes a stream that is not complete. What fails here is done by the leader of the catalog later.
-func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]uint64{r.group}) }
+func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]ident.Group{r.group}) }
 
 // carryWaitNanos is how long the leader of a stream may take to apply commands of an archive.
 const carryWaitNanos = int64(10e9)
@@ -234,7 +235,7 @@ func (r *restoration) answer(reply string, info *jsapi.StreamInfo, why error) {
 }
 
 // RemoveUnfinished removes the streams whose restore was led by another server, or before a restart.
-func (a *API) RemoveUnfinished(groups []uint64) {
+func (a *API) RemoveUnfinished(groups []ident.Group) {
 	for _, group := range groups {
 		remove := meta.EndRestore(group, false)
 		a.backend.Propose(meta.Group, &remove, func(*effect.Effect) {})

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // Every server routes messages to streams by what it knows of their subjects. So a change of a stream is answered once all
@@ -20,7 +21,7 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 		done()
 		return
 	}
-	body := binary.AppendUvarint(binary.AppendUvarint(nil, entry.Group), a.backend.Catalog().Applied())
+	body := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(entry.Group)), a.backend.Catalog().Applied())
 	servers := a.backend.Servers()
 	open := len(servers) + 1
 	answered := func([]byte) {
@@ -42,13 +43,14 @@ func (a *API) answerRouted(q *Question, done func(answer []byte)) {
 		done(nil)
 		return
 	}
-	a.backend.Routed(Routed{Group: group, Version: q.Version, Index: index}, func() { done([]byte("{}")) })
+	a.backend.Routed(Routed{Group: ident.Group(group), Version: q.Version, Index: index}, func() { done([]byte("{}")) })
 }
 
 // Routed is a configuration of a stream by which a server is to route.
 type Routed struct {
 	// Group is the stream's group, Version that of its configuration.
-	Group, Version uint64
+	Group   ident.Group
+	Version uint64
 	// Index is the index of the catalog that has it.
 	Index uint64
 }

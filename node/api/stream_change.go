@@ -9,6 +9,7 @@ import (
 	"weir/model/jsapi/jsevent"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // streamCreate answers STREAM.CREATE. A stream that exists with the same configuration is answered as if it were new.
@@ -58,7 +59,7 @@ func (c *call) normalize(request *jsrpc.StreamConfigRequest) (err *jsapi.Error) 
 }
 
 // created answers a create once the stream's group serves.
-func (c *call) created(group uint64, isNew bool) {
+func (c *call) created(group ident.Group, isNew bool) {
 	entry := c.backend.Catalog().ByGroup(group)
 	if entry == nil {
 		c.refuse(jsapi.CodeStreamNotFound.Err())
@@ -126,7 +127,7 @@ func (c *call) streamUpdate(body []byte) {
 }
 
 // updated answers an update once the stream's group has taken the configuration over.
-func (c *call) updated(group uint64) {
+func (c *call) updated(group ident.Group) {
 	entry := c.backend.Catalog().ByGroup(group)
 	if entry == nil {
 		c.refuse(jsapi.CodeStreamNotFound.Err())

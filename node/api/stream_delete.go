@@ -9,6 +9,7 @@ import (
 	"weir/model/jsapi/jsevent"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // A deletion is answered once so many of the stream's servers know of it that no others can serve the stream any more. When
@@ -69,7 +70,7 @@ func (c *call) deletedBefore() bool {
 // deleted answers a deletion that is committed.
 func (c *call) deleted(d deletion) {
 	name, unconfirmed := streamName{c.account, c.stream}, c.api.unconfirmed
-	c.api.Ended(d.entry, d.index, func(missing []uint64) {
+	c.api.Ended(d.entry, d.index, func(missing []ident.Server) {
 		if len(missing) == 0 {
 			if unconfirmed[name] == d {
 				delete(unconfirmed, name)
@@ -89,7 +90,7 @@ func (c *call) deleted(d deletion) {
 }
 
 // namesOf lists servers for a person.
-func (a *API) namesOf(servers []uint64) string {
+func (a *API) namesOf(servers []ident.Server) string {
 	var names []string
 	for _, id := range servers {
 		if s := a.backend.Catalog().Server(id); s != nil {

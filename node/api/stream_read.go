@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 // deletedMax bounds the deleted sequences that one info response lists.
@@ -49,7 +50,7 @@ func (a *API) alternates(entry *meta.Stream) []jsapi.StreamAlternate {
 }
 
 // members describes the group of a stream to clients.
-func (a *API) members(group uint64) *jsapi.ClusterInfo {
+func (a *API) members(group ident.Group) *jsapi.ClusterInfo {
 	if !a.clustered() {
 		return &jsapi.ClusterInfo{Leader: a.config.ServerName}
 	}

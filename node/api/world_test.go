@@ -11,6 +11,7 @@ import (
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/node/api/msgget"
+	"weir/spec/ident"
 )
 
 // world is a node without log and disk: a proposal is applied at once, a barrier is always open. With defer_ set,
@@ -20,8 +21,8 @@ type world struct {
 	busy     bool // answers have to wait for their turn
 	api      *API
 	catalog  *meta.Machine
-	streams  map[uint64]*stream.Machine
-	messages map[uint64]map[uint64]msgget.Message
+	streams  map[ident.Group]*stream.Machine
+	messages map[ident.Group]map[uint64]msgget.Message
 	limits   jsapi.Limits
 	now      int64
 	random   uint64
@@ -53,7 +54,7 @@ type published struct {
 
 func newWorld() *world {
 	w := &world{
-		catalog: meta.New(), streams: map[uint64]*stream.Machine{}, messages: map[uint64]map[uint64]msgget.Message{},
+		catalog: meta.New(), streams: map[ident.Group]*stream.Machine{}, messages: map[ident.Group]map[uint64]msgget.Message{},
 		limits: jsapi.Limits{Account: jsapi.Unlimited()}, now: 1_700_000_000_000_000_000, interest: map[string]bool{},
 	}
 	config := Config{ServerName: "srv", Strict: true, PendingBytes: 64 << 20, Panicked: func(_ string, cause any) {
@@ -67,7 +68,7 @@ func (w *world) Now() int64             { return w.now }
 func (w *world) Random() uint64         { w.random++; return w.random * 0x9e3779b97f4a7c15 }
 func (w *world) Catalog() *meta.Machine { return w.catalog }
 
-func (w *world) Stream(group uint64) (Stream, bool) {
+func (w *world) Stream(group ident.Group) (Stream, bool) {
 	s, ok := w.streams[group]
 	if w.defective {
 		return defective{}, ok
@@ -75,20 +76,20 @@ func (w *world) Stream(group uint64) (Stream, bool) {
 	return s, ok
 }
 
-func (w *world) Pin(uint64, uint64) (string, jsapi.Time) { return "", 0 }
+func (w *world) Pin(ident.Group, uint64) (string, jsapi.Time) { return "", 0 }
 
-func (w *world) Unpin(uint64, uint64, string) {}
+func (w *world) Unpin(ident.Group, uint64, string) {}
 
-func (w *world) Activity(uint64, uint64) (int, bool) { return 0, w.bound }
+func (w *world) Activity(ident.Group, uint64) (int, bool) { return 0, w.bound }
 
-func (w *world) Sources(group uint64) (list []*jsapi.StreamSourceInfo) {
+func (w *world) Sources(group ident.Group) (list []*jsapi.StreamSourceInfo) {
 	for _, source := range w.streams[group].Config().Sources {
 		list = append(list, &jsapi.StreamSourceInfo{Name: source.Name, External: source.External, Active: -1})
 	}
 	return list
 }
 
-func (w *world) Mirror(group uint64) *jsapi.StreamSourceInfo {
+func (w *world) Mirror(group ident.Group) *jsapi.StreamSourceInfo {
 	if config := w.streams[group].Config(); config.Mirror != nil {
 		return &jsapi.StreamSourceInfo{Name: config.Mirror.Name, External: config.Mirror.External, Active: -1}
 	}
@@ -122,11 +123,11 @@ func (w *world) Turn(string) bool { return !w.busy }
 
 func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharged, nanos) }
 
-func (w *world) Consult(_ uint64, done func(bool)) { done(true) }
+func (w *world) Consult(_ ident.Group, done func(bool)) { done(true) }
 
-func (w *world) Barrier(_ uint64, then func(*jsapi.Error)) { w.later(func() { then(nil) }) }
+func (w *world) Barrier(_ ident.Group, then func(*jsapi.Error)) { w.later(func() { then(nil) }) }
 
-func (w *world) Propose(group uint64, c *command.Command, done func(*effect.Effect)) {
+func (w *world) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	batch := command.Append(command.AppendHeader(nil, w.now, 1), c)
 	w.later(func() {
 		w.now++
@@ -159,7 +160,7 @@ func (w *world) follow(out *effect.List) {
 			entry := w.catalog.ByGroup(e.Group)
 			w.streams[e.Group] = stream.New(stream.Options{
 				Account: entry.Account, Name: entry.Name, Config: entry.Config, ConfigVersion: entry.Version,
-				Created: entry.Created, Incarnation: entry.Group,
+				Created: entry.Created, Incarnation: uint64(entry.Group),
 			})
 			w.messages[e.Group] = map[uint64]msgget.Message{}
 		case effect.GroupDeleted:
@@ -169,7 +170,7 @@ func (w *world) follow(out *effect.List) {
 	}
 }
 
-func (w *world) keep(group uint64, out *effect.List) {
+func (w *world) keep(group ident.Group, out *effect.List) {
 	for _, e := range out.Effects {
 		switch e.Kind {
 		case effect.Store:
@@ -186,7 +187,7 @@ func (w *world) keep(group uint64, out *effect.List) {
 	}
 }
 
-func (w *world) Fetch(group, seq uint64, done func(msgget.Message, msgget.Reading)) {
+func (w *world) Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading)) {
 	w.later(func() {
 		m, ok := w.messages[group][seq]
 		switch {
@@ -208,7 +209,7 @@ func (w *world) HasInterest(_, subject string) bool {
 	return w.interest[subject] || strings.HasPrefix(subject, "_INBOX.") && !w.gone
 }
 
-func (w *world) Pull(_, _ uint64, r *Request) { w.pulls = append(w.pulls, r.Subject) }
+func (w *world) Pull(_ ident.Group, _ uint64, r *Request) { w.pulls = append(w.pulls, r.Subject) }
 
 // publish stores a message in the stream that captures it and reports whether there is one.
 func (w *world) publish(to string, header, payload []byte) bool {

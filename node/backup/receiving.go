@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 type Restore struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
-	Group           uint64
+	Group           ident.Group
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
 	// Carry applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
@@ -84,7 +85,7 @@ func (d *Desk) Receive(order *Restore) (string, error) {
 }
 
 // Restores reports whether the group is being restored here.
-func (d *Desk) Restores(group uint64) bool {
+func (d *Desk) Restores(group ident.Group) bool {
 	return slices.ContainsFunc(d.receiving, func(r *receiving) bool { return r.order.Group == group })
 }
 

@@ -7,10 +7,10 @@ import (
 	"strconv"
 
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Limits on chunk and window sizes, as in the reference server.
@@ -37,7 +37,7 @@ const (
 type Backup struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
-	Group           wal.GroupID
+	Group           ident.Group
 	// View locates the messages; State is the matching stream state.
 	View  *msgstore.View
 	State jsapi.StreamState

@@ -12,6 +12,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // Limits bound the batches of a server. Zero fields mean the defaults.
@@ -78,7 +79,7 @@ type Outcome struct {
 
 // key identifies a batch.
 type key struct {
-	stream uint64
+	stream ident.Group
 	id     string
 }
 
@@ -105,7 +106,7 @@ type open struct {
 type Stage struct {
 	limits    Limits
 	batches   map[key]*open
-	perStream map[uint64]int
+	perStream map[ident.Group]int
 	// shares is the usage of each account with open batches; bytes is the total.
 	shares map[string]*share
 	bytes  int
@@ -115,7 +116,7 @@ type Stage struct {
 
 // NewStage returns a stage without batches.
 func NewStage(limits Limits) *Stage {
-	return &Stage{limits: limits, batches: map[key]*open{}, perStream: map[uint64]int{}, shares: map[string]*share{}}
+	return &Stage{limits: limits, batches: map[key]*open{}, perStream: map[ident.Group]int{}, shares: map[string]*share{}}
 }
 
 // SetLimits replaces the limits. They apply to open batches from their next message on.
@@ -265,7 +266,7 @@ func (s *Stage) remove(b *open) {
 }
 
 // Drop forgets the batches of a stream that is not led here any more.
-func (s *Stage) Drop(stream uint64) {
+func (s *Stage) Drop(stream ident.Group) {
 	if s.perStream[stream] == 0 {
 		return
 	}
@@ -285,7 +286,7 @@ func (s *Stage) Deadline() int64 {
 }
 
 // Expire abandons the batches without a message for too long, and calls abandoned for each.
-func (s *Stage) Expire(now int64, abandoned func(stream uint64, id string)) {
+func (s *Stage) Expire(now int64, abandoned func(stream ident.Group, id string)) {
 	for s.oldest != nil && s.oldest.until <= now {
 		b := s.oldest
 		s.remove(b)

@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // take gives the stage a message of a batch of stream 1. commit is "" for none.
@@ -102,7 +103,7 @@ func TestLimitsOfBatches(t *testing.T) {
 		t.Errorf("deadline %d, want that of b", s.Deadline())
 	}
 	var idle []string
-	s.Expire(11, func(stream uint64, id string) { idle = append(idle, id) })
+	s.Expire(11, func(stream ident.Group, id string) { idle = append(idle, id) })
 	if len(idle) != 1 || idle[0] != "b" || s.Deadline() != 0 {
 		t.Errorf("abandoned %v, then deadline %d", idle, s.Deadline())
 	}

@@ -1,8 +1,10 @@
 package batch
 
+import "weir/spec/ident"
+
 // Owner identifies the stream and account of a batch.
 type Owner struct {
-	Stream uint64
+	Stream ident.Group
 	// Account is the account that the batch counts for; empty when the server has only one, which may use everything.
 	Account string
 }

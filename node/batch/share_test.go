@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // TestAccountsLeaveRoomForBatchesOfOthers has accounts, one after the other, open as many batches as they can, or large ones.
@@ -15,7 +16,7 @@ func TestAccountsLeaveRoomForBatchesOfOthers(t *testing.T) {
 	} {
 		s := NewStage(limits)
 		hdr := []byte("NATS/1.0\r\nNats-Batch-Sequence: 1\r\n\r\n")
-		fill := func(stream uint64, account string) (taken int) {
+		fill := func(stream ident.Group, account string) (taken int) {
 			for ; ; taken++ {
 				m := &route.Message{Subject: []byte("s"), Header: hdr, Payload: make([]byte, size-len(hdr)-1)}
 				got := s.Take(0, Owner{stream, account}, []byte{byte(taken), byte(taken >> 8)}, m)
@@ -28,11 +29,11 @@ func TestAccountsLeaveRoomForBatchesOfOthers(t *testing.T) {
 			}
 		}
 		for i, account := range []string{"A", "B", "C", "D"} {
-			if got, least := fill(uint64(i), account), 64>>(i+1)-2; got < least {
+			if got, least := fill(ident.Group(i), account), 64>>(i+1)-2; got < least {
 				t.Errorf("%s: account %s has room for %d, want %d at least", name, account, got, least)
 			}
 		}
-		for i := range uint64(4) {
+		for i := range ident.Group(4) {
 			s.Drop(i)
 		}
 		if got := fill(1, ""); got < 60 || len(s.shares) != 0 {

@@ -10,6 +10,7 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Birth is the metadata that a stream's group writes with its first append: its initial catalog entry and members. Replay must start from
@@ -44,7 +45,7 @@ const aloneID = 1
 
 // Of returns the initial state of the stream on a server. It comes from the log, or from the catalog entry if the log is missing or stale.
 // The error wraps wal.ErrCorrupt if the log has the group but not its metadata.
-func Of(entry *meta.Stream, server uint64, found *event.Group) (Beginning, error) {
+func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Beginning, error) {
 	mine := uint64(aloneID)
 	if r, ok := entry.On(server); ok {
 		mine = r.ID

@@ -6,6 +6,7 @@ import (
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -62,7 +63,7 @@ func (c *client) hold(in event.Input) {
 }
 
 // fallBehind schedules a client's backlog for the following steps.
-func (b *Broker) fallBehind(id event.ConnID, c *client) {
+func (b *Broker) fallBehind(id ident.Conn, c *client) {
 	c.session.Read(event.Paused)
 	b.behind = append(b.behind, id)
 	b.armBacklogs()
@@ -99,7 +100,7 @@ func (b *Broker) workOff() {
 }
 
 // nextInput carries out the first input of a backlog, or as much of it as fits into a step.
-func (b *Broker) nextInput(id event.ConnID, c *client) {
+func (b *Broker) nextInput(id ident.Conn, c *client) {
 	in := &c.backlog.inputs[0]
 	done := b.handle(c, in.Ops, in.Judgement)
 	in.Judgement = nil

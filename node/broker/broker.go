@@ -18,6 +18,7 @@ import (
 	"weir/node/route"
 	"weir/node/session"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Config is the configuration of a broker.
@@ -54,7 +55,7 @@ type World interface {
 	// WorkFor charges the following work to an account; nil for none.
 	WorkFor(a *Account)
 	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.
-	Settled(server event.ServerID, done func())
+	Settled(server ident.Server, done func())
 	// Log writes a line for the operator.
 	Log(level event.Level, text string)
 }
@@ -84,11 +85,11 @@ type Broker struct {
 	renames  bool // an account has mappings
 	services *exports.Services
 
-	clients map[event.ConnID]*client
+	clients map[ident.Conn]*client
 	ready   []*session.Session // those with output of this step, each once
 	spare   [][]byte           // buffers for their output, and for that of sessions with other servers
 	claims  []event.Claims     // this step's requests for the host
-	behind  []event.ConnID     // clients with a backlog, each once, in the order of their turns
+	behind  []ident.Conn       // clients with a backlog, each once, in the order of their turns
 	swept   []*Account         // accounts whose tables hold subscriptions that have ended
 
 	together bool            // another server has connected at least once, so INFO lists URLs
@@ -101,7 +102,7 @@ type Broker struct {
 // New returns a broker without accounts. Call Add for each, then Open.
 func New(world World, table *peers.Table, config Config) *Broker {
 	b := &Broker{
-		config: config, world: world, peers: table, named: map[string]*Account{}, clients: map[event.ConnID]*client{},
+		config: config, world: world, peers: table, named: map[string]*Account{}, clients: map[ident.Conn]*client{},
 	}
 	b.intake = newIntake(interest.New((*host)(b), table))
 	b.services = exports.NewServices((*host)(b))

@@ -6,19 +6,20 @@ import (
 
 	"weir/node/interest"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // intake holds JetStream's subscriptions and watches.
 type intake struct {
 	interest  *interest.Exchange
-	captures  map[uint64]*capture // by stream
-	listeners map[uint64]listener // by token
-	watches   map[uint64]watch    // by token
-	changed   []*route.Watch      // scratch
+	captures  map[ident.Group]*capture // by stream
+	listeners map[uint64]listener      // by token
+	watches   map[uint64]watch         // by token
+	changed   []*route.Watch           // scratch
 }
 
 func newIntake(exchange *interest.Exchange) intake {
-	return intake{interest: exchange, captures: map[uint64]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
+	return intake{interest: exchange, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
 }
 
 // listener is a subscription of JetStream itself.
@@ -60,7 +61,7 @@ type capture struct {
 }
 
 // captureOf returns a stream's capture, creating it if necessary.
-func (a *Account) captureOf(stream uint64) *capture {
+func (a *Account) captureOf(stream ident.Group) *capture {
 	c := a.broker.captures[stream]
 	if c == nil {
 		c = &capture{account: a}
@@ -70,7 +71,7 @@ func (a *Account) captureOf(stream uint64) *capture {
 }
 
 // Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects.
-func (a *Account) Capture(stream uint64, subjects []string) {
+func (a *Account) Capture(stream ident.Group, subjects []string) {
 	c := a.captureOf(stream)
 	if slices.EqualFunc(c.subs, subjects, func(sub *route.Sub, pattern string) bool { return sub.Pattern == pattern }) {
 		a.broker.forgetUnused(stream, c)
@@ -79,7 +80,7 @@ func (a *Account) Capture(stream uint64, subjects []string) {
 	former := c.subs
 	c.subs = nil
 	for _, pattern := range subjects {
-		sub := &route.Sub{Receiver: (*captured)(a), Pattern: pattern, Handler: stream, Home: true}
+		sub := &route.Sub{Receiver: (*captured)(a), Pattern: pattern, Handler: uint64(stream), Home: true}
 		a.takeHome(sub, c.led())
 		c.subs = append(c.subs, sub)
 	}
@@ -90,7 +91,7 @@ func (a *Account) Capture(stream uint64, subjects []string) {
 }
 
 // AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release.
-func (a *Account) AdvertiseReplies(stream uint64, name string) {
+func (a *Account) AdvertiseReplies(stream ident.Group, name string) {
 	if c := a.captureOf(stream); c.replies == nil {
 		c.replies = a.readvertise(nil, []string{"$JS.ACK." + name + ".>", "$JS.FC." + name + ".>"})
 	}
@@ -130,7 +131,7 @@ func (i *intake) countImportedHomes(by int) {
 }
 
 // Release undoes Capture. Unknown streams are ignored.
-func (i *intake) Release(stream uint64) {
+func (i *intake) Release(stream ident.Group) {
 	c := i.captures[stream]
 	if c == nil {
 		return
@@ -142,21 +143,21 @@ func (i *intake) Release(stream uint64) {
 	i.forgetUnused(stream, c)
 }
 
-func (i *intake) forgetUnused(stream uint64, c *capture) {
+func (i *intake) forgetUnused(stream ident.Group, c *capture) {
 	if len(c.subs)+len(c.replies) == 0 && c.name == "" {
 		delete(i.captures, stream)
 	}
 }
 
 // Lead marks a stream as led here, so that servers without JetStream send its messages to this one.
-func (a *Account) Lead(stream uint64, name string) {
+func (a *Account) Lead(stream ident.Group, name string) {
 	c := a.captureOf(stream)
 	c.name = name
 	c.eachLed(1, a.broker.interest.ChangeHome)
 }
 
 // Resign undoes Lead. It is idempotent.
-func (i *intake) Resign(stream uint64) {
+func (i *intake) Resign(stream ident.Group) {
 	if c := i.captures[stream]; c != nil && c.name != "" {
 		c.eachLed(-1, i.interest.ChangeHome)
 		c.name = ""
@@ -212,8 +213,8 @@ type captured Account
 
 // Deliver implements route.Receiver.
 func (c *captured) Deliver(sub *route.Sub, m *route.Message) bool {
-	if m.Stream == sub.Handler {
+	if m.Stream == ident.Group(sub.Handler) {
 		return false // capturing its own consumers' deliveries would loop forever
 	}
-	return c.broker.world.Captured(sub.Handler, m)
+	return c.broker.world.Captured(ident.Group(sub.Handler), m)
 }

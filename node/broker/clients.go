@@ -9,6 +9,7 @@ import (
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -106,7 +107,7 @@ func (b *Broker) closed(in *event.Input) {
 }
 
 // disconnect forgets a connection that is gone.
-func (b *Broker) disconnect(id event.ConnID, reason wire.Reason) {
+func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 	c := b.clients[id]
 	if c == nil {
 		return
@@ -127,7 +128,7 @@ func (b *Broker) flushed(in *event.Input) {
 	}
 }
 
-func (b *Broker) tickClient(id event.ConnID) {
+func (b *Broker) tickClient(id ident.Conn) {
 	if c := b.clients[id]; c != nil {
 		c.armed = 0
 		c.session.Tick()
@@ -136,7 +137,7 @@ func (b *Broker) tickClient(id event.ConnID) {
 }
 
 // arm sets the deadline of a connection when it is earlier than the one that is set.
-func (b *Broker) arm(id event.ConnID, c *client) {
+func (b *Broker) arm(id ident.Conn, c *client) {
 	at := c.session.Deadline()
 	if at == 0 || c.armed != 0 && c.armed <= at {
 		return
@@ -146,11 +147,11 @@ func (b *Broker) arm(id event.ConnID, c *client) {
 }
 
 // ids returns the connections, in order.
-func (b *Broker) ids() []event.ConnID { return slices.Sorted(maps.Keys(b.clients)) }
+func (b *Broker) ids() []ident.Conn { return slices.Sorted(maps.Keys(b.clients)) }
 
 // Direct returns the session of a client whose messages may go to other clients without the engine (package direct); nil if they may not.
 // It changes nothing.
-func Direct(b *Broker, id event.ConnID) *session.Session {
+func Direct(b *Broker, id ident.Conn) *session.Session {
 	c := b.clients[id]
 	if c == nil || c.backlog.waits() || !c.session.Direct().MayPublish() || b.renames && b.named[c.session.Identity().Account].mappings != nil {
 		return nil
@@ -159,7 +160,7 @@ func Direct(b *Broker, id event.ConnID) *session.Session {
 }
 
 // Session returns the session of a connection; nil when there is none.
-func (b *Broker) Session(id event.ConnID) *session.Session {
+func (b *Broker) Session(id ident.Conn) *session.Session {
 	if c := b.clients[id]; c != nil {
 		return c.session
 	}
@@ -174,7 +175,7 @@ func (b *Broker) EachSession(visit func(*session.Session)) {
 }
 
 // AccountOf returns the account of a client, "" as long as it has none.
-func (b *Broker) AccountOf(id event.ConnID) string {
+func (b *Broker) AccountOf(id ident.Conn) string {
 	if c := b.clients[id]; c != nil {
 		return c.session.Identity().Account
 	}
@@ -182,7 +183,7 @@ func (b *Broker) AccountOf(id event.ConnID) string {
 }
 
 // Describer returns a function that describes a client for audits, also when it is gone; nil for no client of this server.
-func (b *Broker) Describer(id event.ConnID) func() *jsevent.ClientInfo {
+func (b *Broker) Describer(id ident.Conn) func() *jsevent.ClientInfo {
 	c := b.clients[id]
 	if c == nil {
 		return nil

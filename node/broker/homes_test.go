@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -17,7 +17,7 @@ func TestServersWithoutJetStreamKnowWhatItTakes(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		s := newStage(t, []string{"A:streams", "B", "SYS"})
 		begin := func() {
-			s.broker.PeerUp(s.peers.Begin(event.ServerID(3), &peerwire.Hello{}, s.now.Mono))
+			s.broker.PeerUp(s.peers.Begin(ident.Server(3), &peerwire.Hello{}, s.now.Mono))
 			s.finish()
 		}
 		begin()
@@ -28,14 +28,14 @@ func TestServersWithoutJetStreamKnowWhatItTakes(t *testing.T) {
 			switch random.IntN(8) {
 			case 0, 1, 2:
 				subjects := []string{randomSubject(random, true), randomSubject(random, true)}
-				a.Capture(stream, subjects[:random.IntN(3)])
+				a.Capture(ident.Group(stream), subjects[:random.IntN(3)])
 			case 3:
-				s.broker.Release(stream)
+				s.broker.Release(ident.Group(stream))
 			case 4, 5:
-				s.broker.Resign(stream)
-				a.Lead(stream, fmt.Sprint("S", stream))
+				s.broker.Resign(ident.Group(stream))
+				a.Lead(ident.Group(stream), fmt.Sprint("S", stream))
 			case 6:
-				s.broker.Resign(stream)
+				s.broker.Resign(ident.Group(stream))
 			default:
 				switch { // until B has streams of its own it may ask A for JetStream
 				case granted:

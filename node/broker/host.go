@@ -7,6 +7,7 @@ import (
 	"weir/node/route"
 	"weir/node/session"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // host adapts the broker to the interfaces of packages session, exports and interest.
@@ -76,7 +77,7 @@ func (h *host) Publish(s *session.Session, m *route.Message) bool {
 }
 
 // Session implements session.Host.
-func (h *host) Session(id event.ConnID) *session.Session { return (*Broker)(h).Session(id) }
+func (h *host) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }
 
 // Ready implements session.Host.
 func (h *host) Ready(s *session.Session) []byte {
@@ -85,14 +86,14 @@ func (h *host) Ready(s *session.Session) []byte {
 }
 
 // Stall implements interest.World.
-func (h *host) Stall(publisher event.ConnID) {
+func (h *host) Stall(publisher ident.Conn) {
 	if c := h.clients[publisher]; c != nil {
 		c.session.Stall()
 	}
 }
 
 // Settled implements interest.World.
-func (h *host) Settled(server event.ServerID, done func()) { h.world.Settled(server, done) }
+func (h *host) Settled(server ident.Server, done func()) { h.world.Settled(server, done) }
 
 // Changed implements interest.World.
 func (h *host) Changed() { h.mail.InterestChanged() }

@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"weir/node/event"
 	"weir/node/peers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -31,6 +31,6 @@ func (b *Broker) Deliver(p *peers.Peer, f *peerwire.Frame) { b.interest.Deliver(
 
 // Pass sends a frame with a message of a client to another server, and slows the client down when that one does not keep up. It reports
 // false, and the frame is dropped, when too much is under way.
-func (b *Broker) Pass(to event.ServerID, f *peerwire.Frame, publisher event.ConnID) bool {
+func (b *Broker) Pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool {
 	return b.interest.Pass(to, f, publisher)
 }

@@ -6,6 +6,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -63,7 +64,7 @@ func (b *Broker) Reload(r *event.Reload) {
 
 // Consider starts authenticating a CONNECT, or returns nil if that is unnecessary. The caller runs Decide outside the lock and passes the
 // result in with the operation.
-func (b *Broker) Consider(id event.ConnID, args []byte) *auth.Judgement {
+func (b *Broker) Consider(id ident.Conn, args []byte) *auth.Judgement {
 	if c := b.clients[id]; c != nil {
 		return c.session.Login().Consider(args)
 	}
@@ -72,7 +73,7 @@ func (b *Broker) Consider(id event.ConnID, args []byte) *auth.Judgement {
 
 // Reconsider starts reauthenticating connected clients against new users. It adds the costly judgements that begun lacks and returns their
 // connections in order.
-func (b *Broker) Reconsider(users *auth.Authenticator, begun map[event.ConnID]*auth.Judgement) (added []event.ConnID) {
+func (b *Broker) Reconsider(users *auth.Authenticator, begun map[ident.Conn]*auth.Judgement) (added []ident.Conn) {
 	users.Inherit(b.config.Sessions.Auth)
 	for _, id := range b.ids() {
 		if begun[id] != nil {

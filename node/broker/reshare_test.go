@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"weir/node/exports"
+	"weir/spec/ident"
 )
 
 // sharedAtRandom draws what three accounts share, such that it fits together.
@@ -61,7 +62,7 @@ func TestAReloadSharesAsAStartDoes(t *testing.T) {
 			both(func(s *stage) {
 				switch what {
 				case 0:
-					s.broker.named[name].Capture(uint64(i), []string{pattern})
+					s.broker.named[name].Capture(ident.Group(i), []string{pattern})
 				case 1:
 					s.broker.named[name].Listen(uint64(i), pattern)
 				default:

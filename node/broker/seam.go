@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // JetStream is the broker's view of the other side of the seam. Messages are valid only during the call.
@@ -12,7 +13,7 @@ type JetStream interface {
 	// Captured delivers a message on a stream's subject; see Account.Capture. It returns false if the message cannot be stored now, so that
 	// the publisher gets no-responders.
 	// It records its part of m.Trace, and does not store a trace-only message.
-	Captured(stream uint64, m *route.Message) bool
+	Captured(stream ident.Group, m *route.Message) bool
 	// Requested delivers an API request, an ack or a flow control response. It returns false for no-responders.
 	Requested(a *Account, m *route.Message) bool
 	// Heard delivers a message for an Account.Listen subscription and reports whether it was accepted.

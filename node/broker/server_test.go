@@ -8,6 +8,7 @@ import (
 	"weir/node/peers"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -25,7 +26,7 @@ type server struct {
 }
 
 type settling struct {
-	server event.ServerID
+	server ident.Server
 	done   func()
 }
 
@@ -112,7 +113,7 @@ func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
 // The rest implements World.
 
 // Settled asks the other server something: frames are dealt with in order.
-func (s *server) Settled(id event.ServerID, done func()) {
+func (s *server) Settled(id ident.Server, done func()) {
 	s.asked++
 	s.settling[s.asked] = settling{id, done}
 	s.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ask, Token: s.asked})
@@ -135,11 +136,11 @@ func (s *server) WorkFor(*Account) {}
 func (s *server) Log(level event.Level, text string) {
 	s.logs = append(s.logs, event.LogLine{Level: level, Text: text})
 }
-func (s *server) Opened()                                 {}
-func (s *server) Connected(*session.Session)              {}
-func (s *server) Closed(*session.Session) bool            { return false }
-func (s *server) Captured(uint64, *route.Message) bool    { return false }
-func (s *server) Requested(*Account, *route.Message) bool { return false }
-func (s *server) Heard(uint64, *route.Message) bool       { return false }
-func (s *server) InterestChanged(uint64, bool)            {}
-func (s *server) ServerInfo() []byte                      { return []byte("{}") }
+func (s *server) Opened()                                   {}
+func (s *server) Connected(*session.Session)                {}
+func (s *server) Closed(*session.Session) bool              { return false }
+func (s *server) Captured(ident.Group, *route.Message) bool { return false }
+func (s *server) Requested(*Account, *route.Message) bool   { return false }
+func (s *server) Heard(uint64, *route.Message) bool         { return false }
+func (s *server) InterestChanged(uint64, bool)              {}
+func (s *server) ServerInfo() []byte                        { return []byte("{}") }

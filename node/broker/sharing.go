@@ -7,18 +7,18 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/model/subject"
-	"weir/node/event"
 	"weir/node/exports"
 	"weir/node/msgtrace"
 	"weir/node/route"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Random implements exports.Host.
 func (h *host) Random() uint64 { return h.config.Random.Uint64() }
 
 // Describe implements exports.Host.
-func (h *host) Describe(client event.ConnID, share bool) []byte {
+func (h *host) Describe(client ident.Conn, share bool) []byte {
 	c := h.clients[client]
 	if c == nil {
 		return nil

@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/node/exports"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -104,13 +105,13 @@ func (s *stage) runJetStream(d *datadriven.TestData) bool {
 		for i := 2; i < len(d.CmdArgs); i++ {
 			subjects = append(subjects, word(d, i))
 		}
-		a.Capture(number(d, 0), subjects)
+		a.Capture(ident.Group(number(d, 0)), subjects)
 	case "release":
-		s.broker.Release(number(d, 0))
+		s.broker.Release(ident.Group(number(d, 0)))
 	case "lead":
-		a.Lead(number(d, 0), word(d, 2))
+		a.Lead(ident.Group(number(d, 0)), word(d, 2))
 	case "resign":
-		s.broker.Resign(number(d, 0))
+		s.broker.Resign(ident.Group(number(d, 0)))
 	case "watch":
 		s.say("interested %v", a.Watch(&route.Watch{Token: number(d, 0), Subject: word(d, 2), Group: word(d, 3)}))
 	case "unwatch":
@@ -126,7 +127,7 @@ func (s *stage) runJetStream(d *datadriven.TestData) bool {
 		}
 		m := route.Message{Subject: []byte(word(d, 1)), Payload: []byte(text)}
 		if len(d.CmdArgs) > 3 {
-			m.Stream = number(d, 3)
+			m.Stream = ident.Group(number(d, 3))
 		}
 		s.say("%d took it", s.broker.named[word(d, 0)].Publish(m.Subject, m))
 	case "congested":
@@ -151,9 +152,9 @@ func (s *stage) runServer(d *datadriven.TestData) bool {
 		s.broker.Reshare(shared(d.Input))
 	case "peer":
 		hello := &peerwire.Hello{JetStream: word(d, 1) != "plain", ClientURLs: []string{"10.0.0." + word(d, 0) + ":4222"}}
-		s.broker.PeerUp(s.peers.Begin(event.ServerID(number(d, 0)), hello, s.now.Mono))
+		s.broker.PeerUp(s.peers.Begin(ident.Server(number(d, 0)), hello, s.now.Mono))
 	case "gone":
-		p := s.peers.Get(event.ServerID(number(d, 0)))
+		p := s.peers.Get(ident.Server(number(d, 0)))
 		s.peers.End(p)
 		s.broker.PeerDown(p)
 	case "interest", "message":
@@ -164,7 +165,7 @@ func (s *stage) runServer(d *datadriven.TestData) bool {
 		if d.Cmd == "message" {
 			f = peerwire.Frame{Kind: peerwire.Msg, Account: f.Account, Subject: f.Subject, Payload: f.Queue, Plain: true}
 		}
-		s.peers.Receive(s.peers.Get(event.ServerID(number(d, 0))), peerwire.Append(nil, &f), s.now.Mono)
+		s.peers.Receive(s.peers.Get(ident.Server(number(d, 0))), peerwire.Append(nil, &f), s.now.Mono)
 	case "tick":
 		by, err := time.ParseDuration(word(d, 0))
 		if err != nil {

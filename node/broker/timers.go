@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"weir/model/heap"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // timers are the deadlines of a broker, in monotone nanoseconds.
@@ -18,7 +18,7 @@ type timers struct {
 // deadline is a connection's timer. It is never cancelled; the client ignores obsolete ones.
 type deadline struct {
 	at   int64
-	conn event.ConnID
+	conn ident.Conn
 }
 
 // Before orders by time, and by connection so that runs can be repeated.

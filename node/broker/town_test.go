@@ -7,6 +7,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -15,21 +16,21 @@ type town struct {
 	t       testing.TB
 	servers []*server
 	up      [][]bool
-	clients map[event.ConnID]*townsman
+	clients map[ident.Conn]*townsman
 	now     event.Time
-	last    event.ConnID
+	last    ident.Conn
 	// hold keeps frames on their way.
 	hold bool
 	held []parcel
 	// session numbers the session that the first server has with the second, where sessions are numbered.
 	session map[[2]int]int
-	orders  map[event.ConnID]event.ConnOut // the last, without bytes
+	orders  map[ident.Conn]event.ConnOut // the last, without bytes
 	logs    []string
 }
 
 // townsman is a client: a parser in front and text behind.
 type townsman struct {
-	id     event.ConnID
+	id     ident.Conn
 	at     int
 	parser *wire.Parser
 	text   strings.Builder
@@ -38,11 +39,11 @@ type townsman struct {
 	unread int
 }
 
-func townID(at int) event.ServerID { return event.ServerID(100 + at) }
+func townID(at int) ident.Server { return ident.Server(100 + at) }
 
 func newTown(t testing.TB, servers int) *town {
 	t.Helper()
-	town := &town{t: t, clients: map[event.ConnID]*townsman{}, orders: map[event.ConnID]event.ConnOut{}, session: map[[2]int]int{}, now: event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}}
+	town := &town{t: t, clients: map[ident.Conn]*townsman{}, orders: map[ident.Conn]event.ConnOut{}, session: map[[2]int]int{}, now: event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}}
 	responder, err := auth.NewPermissions(auth.PermissionsConfig{
 		Publish: auth.Rules{Deny: []string{">"}}, Subscribe: auth.Rules{Allow: []string{"service"}}, Responses: &auth.Responses{Max: 1},
 	})

@@ -11,6 +11,7 @@ import (
 	"weir/node/peers"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -22,7 +23,7 @@ type stage struct {
 	broker  *Broker
 	peers   *peers.Table
 	now     event.Time
-	clients map[event.ConnID]*actor
+	clients map[ident.Conn]*actor
 	log     []string
 	// homes is what JetStream takes here of other servers' clients, as far as server 3 was told, and whether it comes first.
 	homes map[string]bool
@@ -33,7 +34,7 @@ type stage struct {
 // actor is a client.
 type actor struct {
 	name   string
-	id     event.ConnID
+	id     ident.Conn
 	parser *wire.Parser
 	unread int
 	slow   bool // its bytes are not reported as written
@@ -41,7 +42,7 @@ type actor struct {
 }
 
 func newStage(t testing.TB, accounts []string) *stage {
-	s := &stage{t: t, now: event.Time{Mono: 1e9, Wall: 1e18}, clients: map[event.ConnID]*actor{}, homes: map[string]bool{}}
+	s := &stage{t: t, now: event.Time{Mono: 1e9, Wall: 1e18}, clients: map[ident.Conn]*actor{}, homes: map[string]bool{}}
 	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
 	var users []auth.User
 	for _, account := range append(accounts, "LATER") {
@@ -83,7 +84,7 @@ func (s *stage) client(name string) *actor {
 
 // open has a client connect that says nothing as yet.
 func (s *stage) open(name string) *actor {
-	c := &actor{name: name, id: event.ConnID(len(s.clients) + 1), parser: wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})}
+	c := &actor{name: name, id: ident.Conn(len(s.clients) + 1), parser: wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})}
 	s.clients[c.id] = c
 	s.broker.Step(&event.Input{Kind: event.Opened, Conn: c.id, Text: "10.0.0.9:5000"})
 	return c
@@ -164,7 +165,7 @@ func (s *stage) receive(c *actor, out *event.ConnOut) {
 }
 
 // carry writes down the frames for another server.
-func (s *stage) carry(to event.ServerID, frames []byte) {
+func (s *stage) carry(to ident.Server, frames []byte) {
 	for len(frames) > 0 {
 		frame, rest, err := peerwire.Split(frames)
 		var f peerwire.Frame
@@ -202,19 +203,19 @@ func (s *stage) take(p *peers.Peer, f *peerwire.Frame) error {
 
 // The rest implements World.
 
-func (s *stage) Now() event.Time                       { return s.now }
-func (s *stage) WorkFor(*Account)                      {}
-func (s *stage) Settled(_ event.ServerID, done func()) { done() }
-func (s *stage) Log(_ event.Level, text string)        { s.say("log: %s", text) }
-func (s *stage) Serve(*Account)                        {}
-func (s *stage) Opened()                               {}
-func (s *stage) Connected(c *session.Session)          { s.say("%s has connected", s.clients[c.ID()].name) }
+func (s *stage) Now() event.Time                     { return s.now }
+func (s *stage) WorkFor(*Account)                    {}
+func (s *stage) Settled(_ ident.Server, done func()) { done() }
+func (s *stage) Log(_ event.Level, text string)      { s.say("log: %s", text) }
+func (s *stage) Serve(*Account)                      {}
+func (s *stage) Opened()                             {}
+func (s *stage) Connected(c *session.Session)        { s.say("%s has connected", s.clients[c.ID()].name) }
 func (s *stage) Closed(c *session.Session) bool {
 	s.say("%s is gone", s.clients[c.ID()].name)
 	return c.Closed() == wire.SlowConsumerPendingBytes
 }
 
-func (s *stage) Captured(stream uint64, m *route.Message) bool {
+func (s *stage) Captured(stream ident.Group, m *route.Message) bool {
 	if !s.silent {
 		s.say("stream %d <- %s %q reply %s", stream, m.Subject, m.Payload, m.Reply)
 	}

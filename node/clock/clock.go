@@ -11,6 +11,8 @@ package clock
 import (
 	"cmp"
 	"slices"
+
+	"weir/spec/ident"
 )
 
 const (
@@ -38,7 +40,7 @@ type Clock struct {
 }
 
 type peer struct {
-	server  uint64
+	server  ident.Server
 	samples [samplesMax]sample
 	count   int
 }
@@ -72,7 +74,7 @@ func (c *Clock) Read(mono, wall int64) int64 {
 }
 
 // Heard records a reading of another server's wall clock, taken between the local monotonic times sent and mono.
-func (c *Clock) Heard(server uint64, sent, mono, wall int64) {
+func (c *Clock) Heard(server ident.Server, sent, mono, wall int64) {
 	if sent > mono || mono-sent > roundMax || wall == 0 {
 		return
 	}
@@ -94,7 +96,7 @@ func (c *Clock) Logged(wall int64) { c.logged = max(c.logged, wall) }
 func (c *Clock) Others() int { return len(c.peers) }
 
 // Forget removes a server that can not be reached any more.
-func (c *Clock) Forget(server uint64) {
+func (c *Clock) Forget(server ident.Server) {
 	c.peers = slices.DeleteFunc(c.peers, func(p peer) bool { return p.server == server })
 }
 

@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/node/clock"
+	"weir/spec/ident"
 )
 
 const second = int64(1e9)
@@ -21,7 +22,7 @@ func (s *server) mono(now int64) int64 { return now - s.boot }
 func (s *server) wall(now int64) int64 { return now + s.ahead }
 
 // ask has one server ask another: the answer is read at some time within the exchange.
-func ask(t *rapid.T, from, to *server, id uint64, now int64) {
+func ask(t *rapid.T, from, to *server, id ident.Server, now int64) {
 	round := rapid.SampledFrom([]int64{1e6, 1e6, 50e6, 400e6, 3 * second}).Draw(t, "round")
 	read := now - rapid.Int64Range(0, round).Draw(t, "read")
 	from.clock.Heard(id, from.mono(now-round), from.mono(now), to.wall(read))
@@ -50,7 +51,7 @@ func TestMinorityOfClocksDecidesNothing(t *testing.T) {
 				for i := range servers {
 					for j := range servers {
 						if i != j {
-							ask(t, &servers[i], &servers[j], uint64(j+1), now)
+							ask(t, &servers[i], &servers[j], ident.Server(j+1), now)
 						}
 					}
 				}
@@ -59,7 +60,7 @@ func TestMinorityOfClocksDecidesNothing(t *testing.T) {
 		for i := range servers { // each has heard every other once at least
 			for j := range servers {
 				if i != j {
-					servers[i].clock.Heard(uint64(j+1), servers[i].mono(now), servers[i].mono(now), servers[j].wall(now))
+					servers[i].clock.Heard(ident.Server(j+1), servers[i].mono(now), servers[i].mono(now), servers[j].wall(now))
 				}
 			}
 		}

@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"weir/model/effect"
+	"weir/spec/ident"
 )
 
 // Apply carries out an effect that an applied entry of a stream led here had on its consumers; others are ignored. The
 // owner passes the effects of an entry in their order, when the state is already that after the entry, and leaves out the
 // Handoff and Delivered of entries that another Desk proposed: those may have reached clients.
-func (d *Desk) Apply(now int64, group uint64, e *effect.Effect) {
+func (d *Desk) Apply(now int64, group ident.Group, e *effect.Effect) {
 	d.now = now
 	switch e.Kind {
 	case effect.Handoff:
@@ -40,7 +41,7 @@ func (d *Desk) Apply(now int64, group uint64, e *effect.Effect) {
 }
 
 // handoff deals one message out.
-func (d *Desk) handoff(group uint64, e *effect.Effect) {
+func (d *Desk) handoff(group ident.Group, e *effect.Effect) {
 	l := d.find(group, e.Consumer)
 	if l == nil {
 		return
@@ -73,7 +74,7 @@ func (d *Desk) handoff(group uint64, e *effect.Effect) {
 }
 
 // deliverEnded handles the end of a Deliver: why there are no more messages.
-func (d *Desk) deliverEnded(group uint64, e *effect.Effect) {
+func (d *Desk) deliverEnded(group ident.Group, e *effect.Effect) {
 	l := d.find(group, e.Consumer)
 	if l == nil {
 		return

@@ -8,6 +8,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // denseStream never ends.
@@ -31,17 +32,17 @@ type fastWorld struct {
 	bytes   int
 }
 
-func (w *fastWorld) Consumer(uint64, uint64) *consumer.State { return w.state }
-func (w *fastWorld) Fetch(uint64, uint64, uint64) (Stored, Presence) {
+func (w *fastWorld) Consumer(ident.Group, uint64) *consumer.State { return w.state }
+func (w *fastWorld) Fetch(ident.Group, uint64, uint64) (Stored, Presence) {
 	return w.message, Here
 }
-func (w *fastWorld) HasInterest(uint64, []byte) bool           { return true }
-func (w *fastWorld) Watch(uint64, uint64, string, string) bool { return true }
-func (w *fastWorld) Propose(_ uint64, c *command.Command) bool {
+func (w *fastWorld) HasInterest(ident.Group, []byte) bool           { return true }
+func (w *fastWorld) Watch(ident.Group, uint64, string, string) bool { return true }
+func (w *fastWorld) Propose(_ ident.Group, c *command.Command) bool {
 	w.deliver, w.waiting = *c, true
 	return true
 }
-func (w *fastWorld) Send(_ uint64, _ []byte, m *Message) int {
+func (w *fastWorld) Send(_ ident.Group, _ []byte, m *Message) int {
 	w.sends++
 	w.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload)
 	return 1

@@ -25,6 +25,7 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 const (
@@ -81,31 +82,31 @@ const (
 // World is what a Desk needs of its node.
 type World interface {
 	// Consumer returns the applied state of a consumer, for reading; nil when there is none.
-	Consumer(group, id uint64) *consumer.State
+	Consumer(group ident.Group, id uint64) *consumer.State
 	// Consumers returns the states of all consumers of a stream, in an order that depends on the stream alone.
-	Consumers(group uint64) []*consumer.State
+	Consumers(group ident.Group) []*consumer.State
 	// Fetch gets the bytes of a message. What it returns is valid until the next call of any method.
-	Fetch(group, seq, ticket uint64) (Stored, Presence)
+	Fetch(group ident.Group, seq, ticket uint64) (Stored, Presence)
 	// Propose adds a command to the next entry of the group, which keeps nothing of c, and reports whether it could. When
 	// the outcome of a Deliver can not be known any more, Dropped follows.
-	Propose(group uint64, c *command.Command) bool
+	Propose(group ident.Group, c *command.Command) bool
 	// Feeds reports whether another stream takes the messages of a push consumer, which then needs nobody on its deliver subject.
-	Feeds(group, id uint64) bool
+	Feeds(group ident.Group, id uint64) bool
 	// HasInterest reports whether anybody listens on the subject.
-	HasInterest(group uint64, subject []byte) bool
+	HasInterest(group ident.Group, subject []byte) bool
 	// Congested reports whether those who listen on the subject, all of them, should get nothing more for a moment, because
 	// too much waits to be sent to them.
-	Congested(group uint64, subject []byte) bool
+	Congested(group ident.Group, subject []byte) bool
 	// Send publishes m to the subject and returns how many subscriptions took it. Nothing of m is kept.
-	Send(group uint64, subject []byte, m *Message) int
+	Send(group ident.Group, subject []byte, m *Message) int
 	// Watch asks for calls of Interest when the interest in a literal subject changes: of plain subscriptions, or of one
 	// queue group. It replaces the watch that the consumer had and returns the present interest; an empty subject ends it.
-	Watch(group, id uint64, subject, queue string) bool
+	Watch(group ident.Group, id uint64, subject, queue string) bool
 	// Random is a number that nobody can guess.
 	Random() uint64
 	// Pinned and Unpinned report that a consumer serves one client of a priority group alone, and that it does no longer.
-	Pinned(group, id uint64, priorityGroup, pinID string)
-	Unpinned(group, id uint64, priorityGroup, reason string)
+	Pinned(group ident.Group, id uint64, priorityGroup, pinID string)
+	Unpinned(group ident.Group, id uint64, priorityGroup, reason string)
 }
 
 // Config is the fixed part of a Desk.
@@ -115,12 +116,15 @@ type Config struct {
 }
 
 // key names a consumer in one map.
-type key struct{ group, id uint64 }
+type key struct {
+	group ident.Group
+	id    uint64
+}
 
 // Desk serves the consumers of the streams that are led here. It is not safe for concurrent use.
 type Desk struct {
 	shared
-	groups map[uint64]*led
+	groups map[ident.Group]*led
 	lines  map[key]*line
 	last   *line // the line of the last lookup
 	// postponed are the pull requests that arrived while a message was being sent.
@@ -156,7 +160,7 @@ type led struct{ lines []*line }
 // NewDesk returns a Desk that serves nobody yet.
 func NewDesk(world World, config Config) *Desk {
 	return &Desk{
-		groups: make(map[uint64]*led), lines: make(map[key]*line),
+		groups: make(map[ident.Group]*led), lines: make(map[key]*line),
 		shared: shared{
 			world: world, tickets: make(map[uint64]*line), flows: make(map[string]*line),
 			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax,
@@ -164,7 +168,7 @@ func NewDesk(world World, config Config) *Desk {
 	}
 }
 
-func (d *Desk) find(group, id uint64) *line {
+func (d *Desk) find(group ident.Group, id uint64) *line {
 	k := key{group, id}
 	if d.last != nil && d.last.key == k {
 		return d.last
@@ -177,7 +181,7 @@ func (d *Desk) find(group, id uint64) *line {
 }
 
 // StreamLed starts to serve the consumers of a stream: this node leads it and has applied everything before its term.
-func (d *Desk) StreamLed(now int64, group uint64) {
+func (d *Desk) StreamLed(now int64, group ident.Group) {
 	d.now = now
 	if d.groups[group] != nil {
 		return
@@ -189,17 +193,19 @@ func (d *Desk) StreamLed(now int64, group uint64) {
 }
 
 // Serves reports whether the consumers of a stream are served here.
-func (d *Desk) Serves(group uint64) bool { return d.groups[group] != nil }
+func (d *Desk) Serves(group ident.Group) bool { return d.groups[group] != nil }
 
 // StreamLost stops to serve a stream that is led by another node now. Whoever waits is told.
-func (d *Desk) StreamLost(now int64, group uint64) { d.closeStream(now, group, statusLeadershipChange) }
+func (d *Desk) StreamLost(now int64, group ident.Group) {
+	d.closeStream(now, group, statusLeadershipChange)
+}
 
 // StreamDeleted stops to serve a stream that is deleted. Whoever waits is told.
-func (d *Desk) StreamDeleted(now int64, group uint64) {
+func (d *Desk) StreamDeleted(now int64, group ident.Group) {
 	d.closeStream(now, group, statusConsumerDeleted)
 }
 
-func (d *Desk) closeStream(now int64, group uint64, why status) {
+func (d *Desk) closeStream(now int64, group ident.Group, why status) {
 	d.now = now
 	g := d.groups[group]
 	if g == nil {
@@ -214,7 +220,7 @@ func (d *Desk) closeStream(now int64, group uint64, why status) {
 // Shutdown tells every waiting request that the server ends. The consumers go on to be served.
 func (d *Desk) Shutdown(now int64) {
 	d.now = now
-	ids := make([]uint64, 0, len(d.groups))
+	ids := make([]ident.Group, 0, len(d.groups))
 	for group := range d.groups { // order-free: sorted below
 		ids = append(ids, group)
 	}
@@ -228,7 +234,7 @@ func (d *Desk) Shutdown(now int64) {
 
 // Activity returns how many requests wait at a consumer, and whether the deliver subject of a push consumer has interest.
 // Requests that nobody listens for are forgotten first.
-func (d *Desk) Activity(group, id uint64) (waiting int, bound bool) {
+func (d *Desk) Activity(group ident.Group, id uint64) (waiting int, bound bool) {
 	l := d.find(group, id)
 	if l == nil {
 		return 0, false
@@ -241,10 +247,10 @@ func (d *Desk) Activity(group, id uint64) (waiting int, bound bool) {
 }
 
 // open makes the line of a consumer.
-func (d *Desk) open(group uint64, state *consumer.State) {
+func (d *Desk) open(group ident.Group, state *consumer.State) {
 	g := d.groups[group]
 	k := key{group, state.ID()}
-	assert.True(d.lines[k] == nil, "a consumer has one line", group, state.ID())
+	assert.True(d.lines[k] == nil, "a consumer has one line", uint64(group), state.ID())
 	l := newLine(&d.shared, k, state)
 	d.lines[k] = l
 	g.lines = append(g.lines, l)

@@ -7,6 +7,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jspull"
+	"weir/spec/ident"
 )
 
 // Requests of a consumer with a priority policy (ADR-42) are not equal: overflow serves some only while much waits,
@@ -213,7 +214,7 @@ func (p *puller) unpin(group, reason string) {
 }
 
 // Unpin has the consumer pin another client, which may be the same. The priority group is named in the advisory.
-func (d *Desk) Unpin(now int64, group, id uint64, priorityGroup string) {
+func (d *Desk) Unpin(now int64, group ident.Group, id uint64, priorityGroup string) {
 	d.now = now
 	if l := d.find(group, id); l != nil {
 		l.pull.unpin(priorityGroup, UnpinnedByAdmin)
@@ -221,7 +222,7 @@ func (d *Desk) Unpin(now int64, group, id uint64, priorityGroup string) {
 }
 
 // Pin returns the id of the client that a consumer has pinned, and since when, on the clock of the Desk; "" for none.
-func (d *Desk) Pin(group, id uint64) (pinID string, since int64) {
+func (d *Desk) Pin(group ident.Group, id uint64) (pinID string, since int64) {
 	if l := d.find(group, id); l != nil {
 		return l.pull.pin.id, l.pull.pin.since
 	}

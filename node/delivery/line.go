@@ -7,6 +7,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // line is one consumer as its leader serves it.
@@ -163,7 +164,7 @@ func (l *line) retryLater(token uint64) {
 }
 
 // Dropped reports that a Deliver will never be applied, or that nobody can tell.
-func (d *Desk) Dropped(now int64, group, id, token uint64) {
+func (d *Desk) Dropped(now int64, group ident.Group, id, token uint64) {
 	d.now = now
 	l := d.find(group, id)
 	if l == nil || l.proposed(token) == nil {
@@ -304,7 +305,7 @@ func after(at, nanos int64) int64 {
 }
 
 // Active reports that a client of a consumer did something, such as an acknowledgement.
-func (d *Desk) Active(now int64, group, id uint64) {
+func (d *Desk) Active(now int64, group ident.Group, id uint64) {
 	if l := d.find(group, id); l != nil {
 		l.active = now
 	}

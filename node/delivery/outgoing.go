@@ -6,6 +6,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsack"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // itemPhase is how far the bytes of an outgoing message have come.
@@ -271,7 +272,7 @@ func (o *outbox) deliver(it *item, stored Stored) {
 }
 
 // send sends the message in s.message. Requests that arrive out of it wait, because they use the same memory.
-func (s *shared) send(group uint64, to []byte) int {
+func (s *shared) send(group ident.Group, to []byte) int {
 	s.sending++
 	taken := s.world.Send(group, to, &s.message)
 	s.sending--

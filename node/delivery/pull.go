@@ -5,12 +5,14 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi/jspull"
+	"weir/spec/ident"
 )
 
 // PullRequest is a message that asks for messages of a consumer.
 type PullRequest struct {
 	// Group and Consumer identify the consumer.
-	Group, Consumer uint64
+	Group    ident.Group
+	Consumer uint64
 	// Reply is where messages go. Without one the request is ignored.
 	Reply string
 	// Body is the body of CONSUMER.MSG.NEXT, or what follows +NXT in an acknowledgement. Nothing is kept of it.

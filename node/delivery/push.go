@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jspull"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 const (
@@ -59,7 +60,7 @@ func (l *line) configurePush() {
 }
 
 // Interest reports that the interest in the deliver subject of a push consumer has come or gone.
-func (d *Desk) Interest(now int64, group, id uint64, interested bool) {
+func (d *Desk) Interest(now int64, group ident.Group, id uint64, interested bool) {
 	d.now = now
 	l := d.find(group, id)
 	if l == nil || l.push == nil || l.push.active == interested {
@@ -169,7 +170,7 @@ func (p *pusher) requestFlow() {
 // FlowControl takes the answer to a flow control request: a message on its reply subject. Only the latest request of a
 // consumer counts; for others it returns false. The header of the answer says up to which message a consumer with the ack policy
 // flow_control is acknowledged.
-func (d *Desk) FlowControl(now int64, group uint64, subject, hdr []byte) bool {
+func (d *Desk) FlowControl(now int64, group ident.Group, subject, hdr []byte) bool {
 	d.now = now
 	l := d.flows[string(subject)]
 	if l == nil || l.key.group != group { // the subject may come from another account
@@ -177,7 +178,7 @@ func (d *Desk) FlowControl(now int64, group uint64, subject, hdr []byte) bool {
 	}
 	delete(d.flows, string(subject))
 	p := l.push
-	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", l.key.group, l.key.id)
+	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", uint64(l.key.group), l.key.id)
 	p.window = min(2*p.window, windowMax)
 	p.unanswered = max(p.unanswered-p.flowBytes, 0)
 	p.flow, p.flowBytes = p.flow[:0], 0

@@ -3,6 +3,7 @@ package delivery
 import (
 	"weir/model/header"
 	"weir/model/jsapi/jspull"
+	"weir/spec/ident"
 )
 
 // status is what a request or a push subscription is told beside messages.
@@ -46,14 +47,14 @@ var statuses = [...]struct {
 const statusPrefix = "NATS/1.0 "
 
 // sendText sends a message without body whose header block begins with the given status.
-func (s *shared) sendText(group uint64, to []byte, text string) {
+func (s *shared) sendText(group ident.Group, to []byte, text string) {
 	s.header = append(append(s.header[:0], statusPrefix...), text...)
 	s.header = append(s.header, "\r\n"...)
 	s.sendHeader(group, to)
 }
 
 // sendHeader closes the header block in s.header and sends it.
-func (s *shared) sendHeader(group uint64, to []byte) {
+func (s *shared) sendHeader(group ident.Group, to []byte) {
 	s.header = header.AppendEnd(s.header)
 	s.message = Message{Subject: to, Header: s.header}
 	s.send(group, to)

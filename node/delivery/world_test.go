@@ -9,6 +9,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 const testGroup = 5
@@ -98,7 +99,7 @@ func newWorld() *fakeWorld {
 	return w
 }
 
-func (w *fakeWorld) Consumer(_, id uint64) *consumer.State {
+func (w *fakeWorld) Consumer(_ ident.Group, id uint64) *consumer.State {
 	for _, s := range w.states {
 		if s.ID() == id {
 			return s
@@ -107,14 +108,14 @@ func (w *fakeWorld) Consumer(_, id uint64) *consumer.State {
 	return nil
 }
 
-func (w *fakeWorld) Consumers(uint64) []*consumer.State { return w.states }
+func (w *fakeWorld) Consumers(ident.Group) []*consumer.State { return w.states }
 
 func (w *fakeWorld) stored(seq uint64) Stored {
 	m := w.stream.messages[seq-1]
 	return Stored{Subject: []byte(m.subject), Header: []byte(m.header), Payload: make([]byte, m.size)}
 }
 
-func (w *fakeWorld) Fetch(_, seq, ticket uint64) (Stored, Presence) {
+func (w *fakeWorld) Fetch(_ ident.Group, seq, ticket uint64) (Stored, Presence) {
 	if w.gone[seq] {
 		return Stored{}, Missing
 	}
@@ -125,7 +126,7 @@ func (w *fakeWorld) Fetch(_, seq, ticket uint64) (Stored, Presence) {
 	return w.stored(seq), Here
 }
 
-func (w *fakeWorld) Propose(_ uint64, c *command.Command) bool {
+func (w *fakeWorld) Propose(_ ident.Group, c *command.Command) bool {
 	if w.refuses {
 		return false
 	}
@@ -133,17 +134,17 @@ func (w *fakeWorld) Propose(_ uint64, c *command.Command) bool {
 	return true
 }
 
-func (w *fakeWorld) Feeds(uint64, uint64) bool { return false }
+func (w *fakeWorld) Feeds(ident.Group, uint64) bool { return false }
 
-func (w *fakeWorld) HasInterest(_ uint64, subject []byte) bool {
+func (w *fakeWorld) HasInterest(_ ident.Group, subject []byte) bool {
 	return w.listeners[string(subject)] != 0
 }
 
-func (w *fakeWorld) Congested(_ uint64, to []byte) bool {
+func (w *fakeWorld) Congested(_ ident.Group, to []byte) bool {
 	return w.congested && w.listeners[string(to)] != 0
 }
 
-func (w *fakeWorld) Send(_ uint64, to []byte, m *Message) int {
+func (w *fakeWorld) Send(_ ident.Group, to []byte, m *Message) int {
 	if w.listeners[string(to)] == 0 {
 		return 0
 	}
@@ -151,7 +152,7 @@ func (w *fakeWorld) Send(_ uint64, to []byte, m *Message) int {
 	return 1
 }
 
-func (w *fakeWorld) Watch(_, id uint64, subject, queue string) bool {
+func (w *fakeWorld) Watch(_ ident.Group, id uint64, subject, queue string) bool {
 	delete(w.watched, id)
 	if subject == "" {
 		return false
@@ -168,9 +169,11 @@ func (w *fakeWorld) interested(id uint64) bool {
 	return w.listeners[watch[0]] == 1
 }
 
-func (w *fakeWorld) Pinned(_, _ uint64, group, id string) { w.pins = append(w.pins, "pinned "+group) }
+func (w *fakeWorld) Pinned(_ ident.Group, _ uint64, group, id string) {
+	w.pins = append(w.pins, "pinned "+group)
+}
 
-func (w *fakeWorld) Unpinned(_, _ uint64, group, reason string) {
+func (w *fakeWorld) Unpinned(_ ident.Group, _ uint64, group, reason string) {
 	w.pins = append(w.pins, "unpinned "+group+" "+reason)
 }
 

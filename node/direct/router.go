@@ -13,6 +13,7 @@ import (
 	"weir/node/event"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -35,7 +36,7 @@ type Router struct {
 	deliveries int
 	bytes      int
 	parcels    []session.Parcel
-	at         map[event.ConnID]int // the parcel of each client
+	at         map[ident.Conn]int // the parcel of each client
 	// last is what the subject before had, places are the parcels of its plain subscriptions: most publishers keep to one subject.
 	last   *route.Result
 	places []int
@@ -46,7 +47,7 @@ type Router struct {
 // New returns a router. Random decides between members of queue groups; buffer returns a buffer for bytes that are sent to a client, nil is
 // one.
 func New(random route.Random, buffer func() []byte) *Router {
-	return &Router{random: random, buffer: buffer, at: map[event.ConnID]int{}}
+	return &Router{random: random, buffer: buffer, at: map[ident.Conn]int{}}
 }
 
 // Route routes the first operations of a client, as many as it can, and returns how many. Then Parcels are to be handed over, and Finish is

@@ -29,7 +29,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	if (e.config.Linked || account.Leafs() > 0) && e.isForeign(g, &ack) {
 		return false
 	}
-	e.desk.Active(e.now.Mono, uint64(g.ID), consumer.ID())
+	e.desk.Active(e.now.Mono, g.ID, consumer.ID())
 	if e.groups.Refuses(g) != nil {
 		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
 		return true
@@ -69,7 +69,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	}
 	if next {
 		e.desk.Pull(e.now.Mono, delivery.PullRequest{
-			Group: uint64(g.ID), Consumer: consumer.ID(), Reply: string(m.Reply), Body: body.Next,
+			Group: g.ID, Consumer: consumer.ID(), Reply: string(m.Reply), Body: body.Next,
 		})
 	}
 	return true

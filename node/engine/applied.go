@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/node/groups"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -35,22 +36,22 @@ func (w jetstream) Shared() bool { return w.e.shared }
 func (w jetstream) WorkFor(a *groups.Account) { w.e.workFor(a) }
 
 // Release implements groups.World.
-func (w jetstream) Release(g *groups.Group) { w.e.broker.Release(uint64(g.ID)) }
+func (w jetstream) Release(g *groups.Group) { w.e.broker.Release(g.ID) }
 
 // majorityNanos is the timeout of AskMajority.
 const majorityNanos = int64(1e9)
 
 // AskMajority implements groups.World.
 func (w jetstream) AskMajority(g *groups.Group, done func(heard bool)) {
-	q := &api.Question{What: api.AskMajority, Group: uint64(g.ID), WaitNanos: majorityNanos}
+	q := &api.Question{What: api.AskMajority, Group: g.ID, WaitNanos: majorityNanos}
 	backend(w).Ask(q, func(answer []byte) { done(answer != nil) })
 }
 
 // Schedule implements groups.World.
-func (w jetstream) Schedule(g *groups.Group) int64 { return w.e.firing.Deadline(uint64(g.ID)) }
+func (w jetstream) Schedule(g *groups.Group) int64 { return w.e.firing.Deadline(g.ID) }
 
 // Fire implements groups.World.
-func (w jetstream) Fire(g *groups.Group) { w.e.firing.Run(uint64(g.ID)) }
+func (w jetstream) Fire(g *groups.Group) { w.e.firing.Run(g.ID) }
 
 // Committed implements groups.Observer.
 func (w jetstream) Committed(nanos int64) { w.e.view.Committed(nanos) }
@@ -68,9 +69,9 @@ func (w jetstream) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effec
 		}
 	case effect.StreamUpdated:
 		if g.Serving() { // the end of a restore arrives as an update
-			w.e.desk.StreamLed(w.e.now.Mono, uint64(g.ID))
+			w.e.desk.StreamLed(w.e.now.Mono, g.ID)
 		}
-		w.e.mirrors.Configure(uint64(g.ID))
+		w.e.mirrors.Configure(g.ID)
 	case effect.Republish:
 		w.e.republish(g, batch, f)
 	default:
@@ -81,10 +82,10 @@ func (w jetstream) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effec
 // Applied implements groups.Observer.
 func (w jetstream) Applied(g *groups.Group, stored, changed bool) {
 	if stored {
-		w.e.mirrors.Stored(uint64(g.ID))
+		w.e.mirrors.Stored(g.ID)
 	}
 	if changed {
-		w.e.mirrors.Changed(uint64(g.ID))
+		w.e.mirrors.Changed(g.ID)
 	}
 	w.e.batches.noteFast(g)
 }
@@ -124,12 +125,12 @@ func (w jetstream) Undone(g *groups.Group, undone *replica.Batch) {
 // Elected implements groups.Observer. It releases the messages that were waiting for a leader.
 func (w jetstream) Elected(g *groups.Group) {
 	if len(g.Replica.Members()) > 1 {
-		w.e.api.Advisories.LeaderElected(uint64(g.ID))
+		w.e.api.Advisories.LeaderElected(g.ID)
 		if g.Entry != nil {
 			w.e.logf(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
 		}
 	}
-	w.e.relay.LeaderChanged(uint64(g.ID))
+	w.e.relay.LeaderChanged(g.ID)
 	if g.ID == groups.MetaID {
 		w.e.archives.removeUnfinished(0)
 	}
@@ -138,27 +139,27 @@ func (w jetstream) Elected(g *groups.Group) {
 // Serves implements groups.Observer.
 func (w jetstream) Serves(g *groups.Group) {
 	if !g.Stream.Config().Restoring() {
-		w.e.desk.StreamLed(w.e.now.Mono, uint64(g.ID))
+		w.e.desk.StreamLed(w.e.now.Mono, g.ID)
 	}
-	w.e.mirrors.Configure(uint64(g.ID))
+	w.e.mirrors.Configure(g.ID)
 }
 
 // Lost implements groups.Observer.
 func (w jetstream) Lost(g *groups.Group, stalled bool) {
 	if stalled {
-		w.e.api.Advisories.QuorumLost(uint64(g.ID))
+		w.e.api.Advisories.QuorumLost(g.ID)
 		if g.Entry != nil {
 			w.e.logf(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
 		}
 	}
-	w.e.batches.atomic.Drop(uint64(g.ID))
-	w.e.broker.Resign(uint64(g.ID))
+	w.e.batches.atomic.Drop(g.ID)
+	w.e.broker.Resign(g.ID)
 	if g.ID == groups.MetaID {
 		w.e.archives.backups.Abandon() // the next leader removes incomplete restores
 		return
 	}
-	w.e.mirrors.Lost(uint64(g.ID))
-	w.e.desk.StreamLost(w.e.now.Mono, uint64(g.ID))
+	w.e.mirrors.Lost(g.ID)
+	w.e.desk.StreamLost(w.e.now.Mono, g.ID)
 }
 
 // Appeared implements groups.Observer. It resumes the stream's mirrors and sources.
@@ -172,7 +173,7 @@ func (w jetstream) GivenUp(g *groups.Group) { w.e.batches.noteFast(g) }
 
 // Ending implements groups.Observer.
 func (w jetstream) Ending(g *groups.Group) {
-	e, id := w.e, uint64(g.ID)
+	e, id := w.e, g.ID
 	if g.Leads() {
 		e.api.StreamEnded(g.Entry, g.Stream)
 	}
@@ -203,7 +204,7 @@ func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
 	if len(replies) == 0 {
 		return
 	}
-	e.api.Ended(g.Entry, e.groups.Catalog().Applied(), func(missing []uint64) {
+	e.api.Ended(g.Entry, e.groups.Catalog().Applied(), func(missing []ident.Server) {
 		if len(missing) > 0 {
 			return
 		}
@@ -215,5 +216,5 @@ func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
 
 // ServerRemoved implements groups.Observer.
 func (w jetstream) ServerRemoved(s *meta.Server) {
-	w.e.api.Advisories.ServerRemoved(s.Name, event.ServerID(s.ID).Short())
+	w.e.api.Advisories.ServerRemoved(s.Name, s.ID.Short())
 }

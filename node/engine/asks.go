@@ -3,14 +3,13 @@ package engine
 import (
 	"slices"
 
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/node/api"
 	"weir/node/await"
-	"weir/node/event"
 	"weir/node/inquiry"
 	"weir/node/relay"
 	"weir/node/timers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -36,18 +35,18 @@ type asking struct{ e *Engine }
 var _ inquiry.World = asking{}
 
 // Leader implements inquiry.World.
-func (w asking) Leader(group uint64) event.ServerID {
-	return w.e.groups.Leader(wal.GroupID(group))
+func (w asking) Leader(group ident.Group) ident.Server {
+	return w.e.groups.Leader(group)
 }
 
 // Ended implements inquiry.World.
-func (w asking) Ended(group uint64) bool { return w.e.groups.Catalog().ByGroup(group) == nil }
+func (w asking) Ended(group ident.Group) bool { return w.e.groups.Catalog().ByGroup(group) == nil }
 
 // Reachable implements inquiry.World.
-func (w asking) Reachable(server event.ServerID) bool { return w.e.peers.Get(server) != nil }
+func (w asking) Reachable(server ident.Server) bool { return w.e.peers.Get(server) != nil }
 
 // Send implements inquiry.World.
-func (w asking) Send(to event.ServerID, f *peerwire.Frame) { w.e.peers.Send(to, f) }
+func (w asking) Send(to ident.Server, f *peerwire.Frame) { w.e.peers.Send(to, f) }
 
 // Answer implements inquiry.World.
 func (w asking) Answer(q *api.Question, done func([]byte)) { w.e.api.Answer(q, done) }
@@ -62,9 +61,9 @@ func (b backend) Ask(q *api.Question, done func([]byte)) {
 const endedNanos = int64(5e9)
 
 // Ended implements api.Cluster.
-func (b backend) Ended(group, index uint64, done func(bool)) {
+func (b backend) Ended(group ident.Group, index uint64, done func(bool)) {
 	b.e.awaits.Add(b.e.now.Mono+endedNanos, func() bool {
-		return b.e.groups.Catalog().Applied() >= index && !b.e.groups.Ending(wal.GroupID(group))
+		return b.e.groups.Catalog().Applied() >= index && !b.e.groups.Ending(group)
 	}, done)
 }
 
@@ -79,10 +78,10 @@ func (b backend) LeasesEnd(done func()) {
 }
 
 // asked answers a query from another server.
-func (e *Engine) asked(from event.ServerID, f *peerwire.Frame) {
+func (e *Engine) asked(from ident.Server, f *peerwire.Frame) {
 	token := f.Token
 	if string(f.Topic) == settleQuestion {
-		e.relay.Settles(from, f.Version)
+		e.relay.Settles(from, ident.Group(f.Version))
 		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
 		return
 	}
@@ -99,7 +98,7 @@ func (e *Engine) asked(from event.ServerID, f *peerwire.Frame) {
 }
 
 // answered handles the response to a query.
-func (e *Engine) answered(from event.ServerID, f *peerwire.Frame) {
+func (e *Engine) answered(from ident.Server, f *peerwire.Frame) {
 	var answer []byte
 	if f.OK {
 		answer = append([]byte{}, f.Payload...) // not nil, though it may be empty
@@ -108,8 +107,8 @@ func (e *Engine) answered(from event.ServerID, f *peerwire.Frame) {
 }
 
 // leaderFound resumes everything that was waiting for the group's leader.
-func (e *Engine) leaderFound(id uint64) {
-	g := e.groups.Get(wal.GroupID(id))
+func (e *Engine) leaderFound(id ident.Group) {
+	g := e.groups.Get(id)
 	if g == nil || e.groups.Leader(g.ID) == 0 {
 		return
 	}
@@ -138,18 +137,18 @@ func (e *Engine) askAgain() {
 }
 
 // StepDown implements api.Cluster.
-func (b backend) StepDown(id uint64, to string, done func(*jsapi.Error)) {
+func (b backend) StepDown(id ident.Group, to string, done func(*jsapi.Error)) {
 	e := b.e
-	g := e.groups.Get(wal.GroupID(id))
+	g := e.groups.Get(id)
 	if g == nil || g.Health.Stopped() || !g.Replica.IsLeader() {
 		done(jsapi.CodeClusterNotAvail.Err())
 		return
 	}
-	preferred := event.ServerID(0)
+	preferred := ident.Server(0)
 	if to != "" {
 		for _, s := range e.groups.Catalog().Servers() {
 			if s.Name == to {
-				preferred = event.ServerID(s.ID)
+				preferred = s.ID
 			}
 		}
 	}

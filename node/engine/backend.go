@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -13,6 +12,7 @@ import (
 	"weir/node/api/msgget"
 	"weir/node/delivery"
 	"weir/node/quota"
+	"weir/spec/ident"
 )
 
 // backend adapts the engine to the interfaces of package api.
@@ -28,8 +28,8 @@ func (b backend) Random() uint64 { return b.e.random.Uint64() }
 func (b backend) Catalog() *meta.Machine { return b.e.groups.Catalog() }
 
 // Stream implements api.State.
-func (b backend) Stream(id uint64) (api.Stream, bool) {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Stream(id ident.Group) (api.Stream, bool) {
+	g := b.e.groups.Get(id)
 	if g == nil || g.Health.Stopped() || g.Stream == nil {
 		return nil, false
 	}
@@ -37,12 +37,12 @@ func (b backend) Stream(id uint64) (api.Stream, bool) {
 }
 
 // Activity implements api.State.
-func (b backend) Activity(id, consumer uint64) (waiting int, bound bool) {
+func (b backend) Activity(id ident.Group, consumer uint64) (waiting int, bound bool) {
 	return b.e.desk.Activity(id, consumer)
 }
 
 // Pin implements api.State.
-func (b backend) Pin(id, consumer uint64) (pinID string, since jsapi.Time) {
+func (b backend) Pin(id ident.Group, consumer uint64) (pinID string, since jsapi.Time) {
 	pinID, at := b.e.desk.Pin(id, consumer)
 	if pinID == "" {
 		return "", 0
@@ -51,7 +51,7 @@ func (b backend) Pin(id, consumer uint64) (pinID string, since jsapi.Time) {
 }
 
 // Unpin implements api.State.
-func (b backend) Unpin(id, consumer uint64, priorityGroup string) {
+func (b backend) Unpin(id ident.Group, consumer uint64, priorityGroup string) {
 	b.e.desk.Unpin(b.e.now.Mono, id, consumer, priorityGroup)
 }
 
@@ -62,8 +62,8 @@ func (b backend) Limits(account string) (*jsapi.Limits, bool) {
 }
 
 // Barrier implements api.Groups.
-func (b backend) Barrier(id uint64, then func(*jsapi.Error)) {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Barrier(id ident.Group, then func(*jsapi.Error)) {
+	g := b.e.groups.Get(id)
 	switch {
 	case g == nil:
 		then(jsapi.CodeClusterNotAvail.Err())
@@ -83,14 +83,14 @@ func (b backend) Barrier(id uint64, then func(*jsapi.Error)) {
 }
 
 // Consult implements api.Groups.
-func (b backend) Consult(id uint64, done func(bool)) {
-	b.e.groups.Consult(b.e.groups.Get(wal.GroupID(id)), done)
+func (b backend) Consult(id ident.Group, done func(bool)) {
+	b.e.groups.Consult(b.e.groups.Get(id), done)
 }
 
 // Propose implements api.Groups.
-func (b backend) Propose(id uint64, c *command.Command, done func(*effect.Effect)) {
+func (b backend) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
 	e := b.e
-	g := b.e.groups.Get(wal.GroupID(id))
+	g := b.e.groups.Get(id)
 	if g == nil || !g.Health.Stopped() && g.Replica == nil || !e.groups.Formed(g) {
 		done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()})
 		return
@@ -112,8 +112,8 @@ func (b backend) Propose(id uint64, c *command.Command, done func(*effect.Effect
 }
 
 // Fetch implements api.Groups.
-func (b backend) Fetch(id, seq uint64, done func(msgget.Message, msgget.Reading)) {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Fetch(id ident.Group, seq uint64, done func(msgget.Message, msgget.Reading)) {
+	g := b.e.groups.Get(id)
 	if g == nil || g.Health.Stopped() || !b.e.groups.CanRead() {
 		done(msgget.Message{}, msgget.ReadFailed)
 		return
@@ -141,8 +141,8 @@ func (b backend) HasInterest(account, subject string) bool {
 }
 
 // Pull implements api.Broker.
-func (b backend) Pull(id, consumer uint64, r *api.Request) {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Pull(id ident.Group, consumer uint64, r *api.Request) {
+	g := b.e.groups.Get(id)
 	if g == nil || g.Health.Stopped() {
 		return
 	}
@@ -150,31 +150,31 @@ func (b backend) Pull(id, consumer uint64, r *api.Request) {
 }
 
 // Members implements api.Cluster.
-func (b backend) Members(id uint64) *jsapi.ClusterInfo {
+func (b backend) Members(id ident.Group) *jsapi.ClusterInfo {
 	return b.e.view.Members(id)
 }
 
 // Leads implements api.Cluster.
-func (b backend) Leads(id uint64) bool {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Leads(id ident.Group) bool {
+	g := b.e.groups.Get(id)
 	return g != nil && !g.Health.Stopped() && g.Leads()
 }
 
 // Takes implements api.Cluster.
-func (b backend) Takes(id uint64) bool {
-	g := b.e.groups.Get(wal.GroupID(id))
+func (b backend) Takes(id ident.Group) bool {
+	g := b.e.groups.Get(id)
 	return g != nil && !g.Health.Stopped() && b.e.groups.Takes(g)
 }
 
 // Leader implements api.Cluster.
-func (b backend) Leader(id uint64) uint64 { return uint64(b.e.groups.Leader(wal.GroupID(id))) }
+func (b backend) Leader(id ident.Group) ident.Server { return b.e.groups.Leader(id) }
 
 // Servers implements api.Cluster.
-func (b backend) Servers() []uint64 {
-	ids := []uint64{uint64(b.e.config.Server)}
+func (b backend) Servers() []ident.Server {
+	ids := []ident.Server{b.e.config.Server}
 	for _, p := range b.e.peers.All() {
 		if !p.Silent && p.Hello.JetStream {
-			ids = append(ids, uint64(p.ID))
+			ids = append(ids, p.ID)
 		}
 	}
 	slices.Sort(ids)

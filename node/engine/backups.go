@@ -2,12 +2,12 @@ package engine
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/node/backup"
 	"weir/node/event"
 	"weir/node/route"
 	"weir/node/timers"
+	"weir/spec/ident"
 )
 
 // archiving holds the backups and restores in progress.
@@ -47,8 +47,8 @@ func (b backend) Restore(order *backup.Restore) (string, error) {
 }
 
 // HasRoom implements api.Archives.
-func (b backend) HasRoom(id uint64, bytes int) *jsapi.Error {
-	e, g := b.e, b.e.groups.Get(wal.GroupID(id))
+func (b backend) HasRoom(id ident.Group, bytes int) *jsapi.Error {
+	e, g := b.e, b.e.groups.Get(id)
 	if g == nil || !g.Leads() {
 		return jsapi.CodeClusterNotAvail.Err()
 	}
@@ -76,7 +76,7 @@ func (ar *archiving) removeUnfinished(age int64) {
 	if len(restoring) == 0 || !ar.engine.groups.Meta().Leads() {
 		return
 	}
-	var groups []uint64
+	var groups []ident.Group
 	for _, entry := range restoring {
 		if !ar.backups.Restores(entry.Group) && (age == 0 || entry.Created+age <= ar.engine.wall) {
 			groups = append(groups, entry.Group)

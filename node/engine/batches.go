@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/header"
@@ -12,6 +11,7 @@ import (
 	"weir/node/replica"
 	"weir/node/route"
 	"weir/node/timers"
+	"weir/spec/ident"
 )
 
 // batching holds the uncommitted atomic and fast batches.
@@ -20,14 +20,14 @@ type batching struct {
 	atomic *batch.Stage
 	armed  int64 // monotone time of the timer for idle batches; 0: none
 	// fast counts the open fast batches of each stream that has a replica here, fastTotal all of them.
-	fast      map[wal.GroupID]int
+	fast      map[ident.Group]int
 	fastOf    map[*groups.Account]int // open fast batches per account
 	fastTotal int
 }
 
 func newBatching(e *Engine, limits batch.Limits) batching {
 	return batching{
-		engine: e, atomic: batch.NewStage(limits), fast: map[wal.GroupID]int{}, fastOf: map[*groups.Account]int{}}
+		engine: e, atomic: batch.NewStage(limits), fast: map[ident.Group]int{}, fastOf: map[*groups.Account]int{}}
 }
 
 // publishInBatch handles a message that belongs to a batch, and returns false for any other. size is its stored size.
@@ -45,7 +45,7 @@ func (bs *batching) publishInBatch(g *groups.Group, m *route.Message, size uint6
 	if len(id) == 0 {
 		return false
 	}
-	outcome := bs.atomic.Take(bs.engine.now.Mono, batch.Owner{Stream: uint64(g.ID), Account: bs.sharer(g)}, id, m)
+	outcome := bs.atomic.Take(bs.engine.now.Mono, batch.Owner{Stream: g.ID, Account: bs.sharer(g)}, id, m)
 	bs.armBatches()
 	if outcome.Abandoned != "" {
 		bs.adviseAbandoned(g, string(id), outcome.Abandoned)
@@ -167,7 +167,7 @@ func (bs *batching) noteFast(g *groups.Group) {
 
 // forgetBatches drops the batches of a stream that ends.
 func (bs *batching) forgetBatches(g *groups.Group) {
-	bs.atomic.Drop(uint64(g.ID))
+	bs.atomic.Drop(g.ID)
 	bs.countFast(g, 0)
 }
 
@@ -195,8 +195,8 @@ func (bs *batching) armBatches() {
 // abandonIdle discards the atomic batches that have timed out.
 func (bs *batching) abandonIdle() {
 	bs.armed = 0
-	bs.atomic.Expire(bs.engine.now.Mono, func(stream uint64, id string) {
-		if g := bs.engine.groups.Get(wal.GroupID(stream)); g != nil && g.Entry != nil {
+	bs.atomic.Expire(bs.engine.now.Mono, func(stream ident.Group, id string) {
+		if g := bs.engine.groups.Get(stream); g != nil && g.Entry != nil {
 			bs.adviseAbandoned(g, id, batch.Timeout)
 		}
 	})

@@ -3,13 +3,13 @@ package engine
 import (
 	"bytes"
 
-	"weir/disk/wal"
 	"weir/node/api"
 	"weir/node/broker"
 	"weir/node/event"
 	"weir/node/groups"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 )
 
 // clients adapts the engine to broker.World.
@@ -30,8 +30,8 @@ func (c clients) WorkFor(a *broker.Account) {
 }
 
 // Settled implements broker.World.
-func (c clients) Settled(server event.ServerID, done func()) {
-	q := &api.Question{What: settleQuestion, Server: uint64(server), WaitNanos: tellNanos}
+func (c clients) Settled(server ident.Server, done func()) {
+	q := &api.Question{What: settleQuestion, Server: server, WaitNanos: tellNanos}
 	backend(c).Ask(q, func([]byte) { done() })
 }
 
@@ -55,11 +55,11 @@ func (c clients) Closed(s *session.Session) (slow bool) { return c.e.view.Closed
 
 // Captured implements broker.JetStream: it proposes the message to the stream. Everything about it is decided when it is applied, in the
 // order of the log.
-func (c clients) Captured(stream uint64, m *route.Message) bool {
+func (c clients) Captured(stream ident.Group, m *route.Message) bool {
 	if m.Stream != 0 {
-		c.e.meter.generated(c.e.groups.Get(wal.GroupID(m.Stream)))
+		c.e.meter.generated(c.e.groups.Get(m.Stream))
 	}
-	g := c.e.groups.Get(wal.GroupID(stream))
+	g := c.e.groups.Get(stream)
 	if g != nil && m.Trace != nil {
 		return c.capturedTraced(g, m)
 	}

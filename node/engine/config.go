@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"weir/disk/record"
-	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
@@ -17,6 +16,7 @@ import (
 	"weir/node/replica"
 	"weir/node/session"
 	"weir/node/view"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -65,7 +65,7 @@ type Config struct {
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
 	// Observe, if not nil, is called for every applied entry. The simulator uses it to compare the replicas' digests at each index.
-	Observe func(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect)
+	Observe func(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect)
 	// Reads, if not nil, is called when a read starts, and its result when the read is answered. The simulator uses it to detect stale
 	// reads.
 	Reads func(r *replica.Replica) (answered func())
@@ -84,14 +84,14 @@ type Config struct {
 	// Process adds process information to system account responses. It may be nil.
 	Process view.Process
 	// Server is the identity of the data directory; not 0 with JetStream.
-	Server event.ServerID
+	Server ident.Server
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see groups.Config. A standalone server refuses to start then.
 	Hidden error
 	// Cluster configures clustering. The zero value means a standalone server.
 	Cluster Cluster
 	// Pin, when it is not nil, decides how many ticks a replica waits before it campaigns: at least ElectionTicks and less
 	// than twice that. It is for the simulator; production leaves it to Raft.
-	Pin func(group wal.GroupID, term uint64, role uint8) int
+	Pin func(group ident.Group, term uint64, role uint8) int
 }
 
 // Cluster configures a server's membership in a cluster.

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -12,14 +11,15 @@ import (
 	"weir/node/route"
 	"weir/node/timers"
 	"weir/node/turns"
+	"weir/spec/ident"
 )
 
 // desk adapts the engine to delivery.World.
 type desk struct{ e *Engine }
 
 // Consumer implements delivery.World.
-func (d desk) Consumer(id, consumer uint64) *consumer.State {
-	g := d.e.groups.Get(wal.GroupID(id))
+func (d desk) Consumer(id ident.Group, consumer uint64) *consumer.State {
+	g := d.e.groups.Get(id)
 	if g == nil || g.Stream == nil {
 		return nil
 	}
@@ -27,14 +27,14 @@ func (d desk) Consumer(id, consumer uint64) *consumer.State {
 }
 
 // Consumers implements delivery.World.
-func (d desk) Consumers(id uint64) []*consumer.State {
-	return d.e.groups.Get(wal.GroupID(id)).Stream.Consumers()
+func (d desk) Consumers(id ident.Group) []*consumer.State {
+	return d.e.groups.Get(id).Stream.Consumers()
 }
 
 // Fetch implements delivery.World.
-func (d desk) Fetch(id, seq, ticket uint64) (delivery.Stored, delivery.Presence) {
+func (d desk) Fetch(id ident.Group, seq, ticket uint64) (delivery.Stored, delivery.Presence) {
 	e := d.e
-	g := d.e.groups.Get(wal.GroupID(id))
+	g := d.e.groups.Get(id)
 	if g == nil {
 		return delivery.Stored{}, delivery.Missing
 	}
@@ -85,9 +85,9 @@ func (e *Engine) readAgain() {
 }
 
 // Propose implements delivery.World.
-func (d desk) Propose(id uint64, c *command.Command) bool {
+func (d desk) Propose(id ident.Group, c *command.Command) bool {
 	e := d.e
-	g := d.e.groups.Get(wal.GroupID(id))
+	g := d.e.groups.Get(id)
 	if g == nil || !g.Leads() || e.groups.Refuses(g) != nil {
 		return false
 	}
@@ -105,23 +105,23 @@ func (d desk) Propose(id uint64, c *command.Command) bool {
 }
 
 // Feeds implements delivery.World.
-func (d desk) Feeds(group, id uint64) bool { return d.e.mirrors.Feeds(group, id) }
+func (d desk) Feeds(group ident.Group, id uint64) bool { return d.e.mirrors.Feeds(group, id) }
 
 // HasInterest implements delivery.World.
-func (d desk) HasInterest(id uint64, subject []byte) bool {
-	g := d.e.groups.Get(wal.GroupID(id))
+func (d desk) HasInterest(id ident.Group, subject []byte) bool {
+	g := d.e.groups.Get(id)
 	return g != nil && g.Account.HasInterest(subject)
 }
 
 // Congested implements delivery.World.
-func (d desk) Congested(id uint64, subject []byte) bool {
-	g := d.e.groups.Get(wal.GroupID(id))
+func (d desk) Congested(id ident.Group, subject []byte) bool {
+	g := d.e.groups.Get(id)
 	return g != nil && g.Account.Congested(subject)
 }
 
 // Send implements delivery.World.
-func (d desk) Send(id uint64, subject []byte, m *delivery.Message) int {
-	g := d.e.groups.Get(wal.GroupID(id))
+func (d desk) Send(id ident.Group, subject []byte, m *delivery.Message) int {
+	g := d.e.groups.Get(id)
 	if g == nil {
 		return 0
 	}
@@ -135,42 +135,45 @@ func (d desk) Send(id uint64, subject []byte, m *delivery.Message) int {
 }
 
 // Watch implements delivery.World.
-func (d desk) Watch(group, id uint64, subject, queue string) (interested bool) {
+func (d desk) Watch(group ident.Group, id uint64, subject, queue string) (interested bool) {
 	e, key := d.e, consumerKey{group, id}
 	e.unwatch(e.watches[key])
 	delete(e.watches, key)
 	if subject == "" {
 		return false
 	}
-	w := &route.Watch{Subject: subject, Group: queue, Except: group}
-	e.watches[key], interested = e.watch(d.e.groups.Get(wal.GroupID(group)).Account, w, func(interested bool) {
+	w := &route.Watch{Subject: subject, Group: queue, Except: uint64(group)}
+	e.watches[key], interested = e.watch(d.e.groups.Get(group).Account, w, func(interested bool) {
 		e.desk.Interest(e.now.Mono, group, id, interested)
 	})
 	return interested
 }
 
-type consumerKey struct{ group, consumer uint64 }
+type consumerKey struct {
+	group    ident.Group
+	consumer uint64
+}
 
 // Random implements delivery.World.
 func (d desk) Random() uint64 { return d.e.random.Uint64() }
 
 // Pinned implements delivery.World.
-func (d desk) Pinned(id, consumer uint64, priorityGroup, pinID string) {
+func (d desk) Pinned(id ident.Group, consumer uint64, priorityGroup, pinID string) {
 	d.advisePin(id, consumer, jsevent.SubjectConsumerPinned, jsevent.PinEvent{
 		Event: jsevent.Event{Type: jsevent.TypePinned}, Group: priorityGroup, PinnedID: pinID,
 	})
 }
 
 // Unpinned implements delivery.World.
-func (d desk) Unpinned(id, consumer uint64, priorityGroup, reason string) {
+func (d desk) Unpinned(id ident.Group, consumer uint64, priorityGroup, reason string) {
 	d.advisePin(id, consumer, jsevent.SubjectConsumerUnpinned, jsevent.PinEvent{
 		Event: jsevent.Event{Type: jsevent.TypeUnpinned}, Group: priorityGroup, Reason: reason,
 	})
 }
 
-func (d desk) advisePin(id, consumer uint64, subject string, pin jsevent.PinEvent) {
+func (d desk) advisePin(id ident.Group, consumer uint64, subject string, pin jsevent.PinEvent) {
 	e := d.e
-	g, state := d.e.groups.Get(wal.GroupID(id)), d.Consumer(id, consumer)
+	g, state := d.e.groups.Get(id), d.Consumer(id, consumer)
 	if g == nil || state == nil {
 		return
 	}
@@ -189,7 +192,7 @@ func (e *Engine) deliverable(g *groups.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
 		if ours {
-			e.desk.Apply(e.now.Mono, uint64(g.ID), f)
+			e.desk.Apply(e.now.Mono, g.ID, f)
 		}
 	default:
 		if !g.Serving() || g.Stream.Config().Restoring() {
@@ -199,8 +202,8 @@ func (e *Engine) deliverable(g *groups.Group, ours bool, f *effect.Effect) {
 			e.advise(g, f)
 		}
 		if f.Kind == effect.Wake || f.Kind == effect.ConsumerUpdated || f.Kind == effect.ConsumerDeleted {
-			e.mirrors.Stored(uint64(g.ID)) // the consumer may feed a mirror or source
+			e.mirrors.Stored(g.ID) // the consumer may feed a mirror or source
 		}
-		e.desk.Apply(e.now.Mono, uint64(g.ID), f)
+		e.desk.Apply(e.now.Mono, g.ID, f)
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"weir/node/timers"
 	"weir/node/view"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Engine is a server without its I/O. It is not safe for concurrent use. The embedded structs are declared next to the code that uses them.
@@ -78,7 +79,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 		config: config, now: now, wall: now.Wall, random: random.New(config.Seed, config.SecureRandom),
 		watches:   map[consumerKey]uint64{},
 		listening: listening{listeners: map[uint64]func(*route.Message) bool{}, watchers: map[uint64]func(bool){}},
-		peering:   peering{origins: map[origin]event.ServerID{}},
+		peering:   peering{origins: map[origin]ident.Server{}},
 	}
 	e.meter.e, e.turns.Measured = e, config.Rest
 	e.peers = peers.New(peers.Config{Log: e.logf, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.take})

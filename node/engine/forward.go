@@ -3,14 +3,13 @@ package engine
 import (
 	"bytes"
 
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/node/api"
-	"weir/node/event"
 	"weir/node/groups"
 	"weir/node/relay"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -23,7 +22,7 @@ var (
 // requestPath describes how a request reached this server.
 type requestPath struct {
 	// taken is the group for which the request was accepted as leader, so that it is not forwarded again; 0 if none.
-	taken wal.GroupID
+	taken ident.Group
 	// client describes the client; it may be nil.
 	client func() *jsevent.ClientInfo
 }
@@ -42,7 +41,7 @@ func (e *Engine) requested(a *groups.Account, m *route.Message, path requestPath
 
 // elsewhere hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
 func (e *Engine) elsewhere(g *groups.Group, a *groups.Account, m *route.Message, path requestPath) bool {
-	if !e.clustered() || path.taken == g.ID || e.groups.Takes(g) && !e.relay.Busy(uint64(g.ID)) {
+	if !e.clustered() || path.taken == g.ID || e.groups.Takes(g) && !e.relay.Busy(g.ID) {
 		return false
 	}
 	out := relay.Message{Request: true}
@@ -73,7 +72,7 @@ func (e *Engine) decides(r *api.Request) *groups.Group {
 	if !ok {
 		return nil
 	}
-	return e.groups.Get(wal.GroupID(id))
+	return e.groups.Get(id)
 }
 
 // streamOfFlow extracts the stream name from $JS.FC.<stream>.<consumer>.<token>.
@@ -88,7 +87,7 @@ func (e *Engine) flowControl(a *groups.Account, m *route.Message, path requestPa
 	if g == nil {
 		return false
 	}
-	return e.elsewhere(g, a, m, path) || e.desk.FlowControl(e.now.Mono, uint64(g.ID), m.Subject, m.Header)
+	return e.elsewhere(g, a, m, path) || e.desk.FlowControl(e.now.Mono, g.ID, m.Subject, m.Header)
 }
 
 // origin identifies a forwarded request by its reply subject.
@@ -103,8 +102,8 @@ const directGets = "$JS.API.DIRECT.GET."
 
 // noteOrigin records which server forwarded a catalog request. Direct gets are excluded: their first message would wait for the catalog and
 // be overtaken by the rest.
-func (e *Engine) noteOrigin(from event.ServerID, f *peerwire.Frame) {
-	if f.Group == uint64(groups.MetaID) && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
+func (e *Engine) noteOrigin(from ident.Server, f *peerwire.Frame) {
+	if f.Group == groups.MetaID && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
 		if len(e.origins) >= originsMax {
 			clear(e.origins)
 		}

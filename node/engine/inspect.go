@@ -1,35 +1,35 @@
 package engine
 
 import (
-	"weir/disk/wal"
 	"weir/node/groups"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // EachReplica visits the local replicas in the order in which they started. The simulator uses it to check invariants; visit must not
 // modify them.
-func (e *Engine) EachReplica(visit func(group wal.GroupID, r *replica.Replica)) {
+func (e *Engine) EachReplica(visit func(group ident.Group, r *replica.Replica)) {
 	for _, g := range e.groups.All() {
 		visit(g.ID, g.Replica)
 	}
 }
 
 // Asleep is an invariant check for the simulator; see groups.Groups.Asleep.
-func (e *Engine) Asleep() (wal.GroupID, bool) { return e.groups.Asleep() }
+func (e *Engine) Asleep() (ident.Group, bool) { return e.groups.Asleep() }
 
 // Serves reports whether the server serves a group as its leader.
-func (e *Engine) Serves(group wal.GroupID) bool {
+func (e *Engine) Serves(group ident.Group) bool {
 	g := e.groups.Get(group)
 	return g != nil && g.Leads()
 }
 
 // Misled returns a group that is served here without being led here. The simulator checks that there is none.
-func (e *Engine) Misled() (wal.GroupID, bool) {
+func (e *Engine) Misled() (ident.Group, bool) {
 	for _, g := range e.groups.All() {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {
 			return g.ID, true
 		}
-		if g.ID != groups.MetaID && e.desk.Serves(uint64(g.ID)) && !g.Serving() {
+		if g.ID != groups.MetaID && e.desk.Serves(g.ID) && !g.Serving() {
 			return g.ID, true
 		}
 	}

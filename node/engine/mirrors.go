@@ -2,29 +2,28 @@ package engine
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
-	"weir/node/event"
 	"weir/node/groups"
 	"weir/node/mirror"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // mirrorWorld adapts the engine to mirror.World and firing.World.
 type mirrorWorld struct{ e *Engine }
 
-func (w mirrorWorld) group(id uint64) *groups.Group { return w.e.groups.Get(wal.GroupID(id)) }
+func (w mirrorWorld) group(id ident.Group) *groups.Group { return w.e.groups.Get(id) }
 
 // Now implements mirror.World.
 func (w mirrorWorld) Now() int64 { return w.e.now.Mono }
 
 // Stream implements mirror.World.
-func (w mirrorWorld) Stream(id uint64) *stream.Machine {
+func (w mirrorWorld) Stream(id ident.Group) *stream.Machine {
 	if g := w.group(id); g != nil {
 		return g.Stream
 	}
@@ -32,7 +31,7 @@ func (w mirrorWorld) Stream(id uint64) *stream.Machine {
 }
 
 // Term implements mirror.World.
-func (w mirrorWorld) Term(id uint64) uint64 {
+func (w mirrorWorld) Term(id ident.Group) uint64 {
 	if g := w.group(id); g != nil && g.Stream != nil && g.Leads() {
 		return g.Replica.Term()
 	}
@@ -40,27 +39,27 @@ func (w mirrorWorld) Term(id uint64) uint64 {
 }
 
 // Time implements firing.World.
-func (w mirrorWorld) Time(id uint64) int64 { return w.e.groups.Time(w.group(id)) }
+func (w mirrorWorld) Time(id ident.Group) int64 { return w.e.groups.Time(w.group(id)) }
 
 // Incarnation implements mirror.World.
 func (w mirrorWorld) Incarnation(id uint64) uint64 {
-	if w.group(id).Durable() {
+	if w.group(ident.Group(id)).Durable() {
 		return id
 	}
 	return 1<<63 | (id<<24^w.e.config.Boot)&^(1<<63)
 }
 
 // Origin implements mirror.World.
-func (w mirrorWorld) Origin(mirror uint64, name string) (group uint64, leader event.ServerID) {
+func (w mirrorWorld) Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server) {
 	entry := w.e.groups.Catalog().Stream(w.group(mirror).Entry.Account, name)
 	if entry == nil {
 		return 0, 0
 	}
-	return entry.Group, w.e.groups.Leader(wal.GroupID(entry.Group))
+	return entry.Group, w.e.groups.Leader(entry.Group)
 }
 
 // Identity implements mirror.World.
-func (w mirrorWorld) Identity(id uint64) string {
+func (w mirrorWorld) Identity(id ident.Group) string {
 	if entry := w.e.groups.Catalog().ByGroup(id); entry != nil {
 		return jsapi.Identity(entry.Created)
 	}
@@ -68,7 +67,7 @@ func (w mirrorWorld) Identity(id uint64) string {
 }
 
 // Copier implements mirror.World.
-func (w mirrorWorld) Copier(id uint64) *jsapi.Copier {
+func (w mirrorWorld) Copier(id ident.Group) *jsapi.Copier {
 	if entry := w.e.groups.Catalog().ByGroup(id); entry != nil {
 		return w.copier(entry)
 	}
@@ -80,7 +79,7 @@ func (w mirrorWorld) copier(entry *meta.Stream) *jsapi.Copier {
 }
 
 // Copiers implements mirror.World.
-func (w mirrorWorld) Copiers(id uint64) (list []*jsapi.Copier) {
+func (w mirrorWorld) Copiers(id ident.Group) (list []*jsapi.Copier) {
 	if origin := w.e.groups.Catalog().ByGroup(id); origin != nil {
 		for _, entry := range w.e.groups.Catalog().Copiers(origin.Account, origin.Name) {
 			list = append(list, w.copier(entry))
@@ -93,19 +92,19 @@ func (w mirrorWorld) Copiers(id uint64) (list []*jsapi.Copier) {
 func (w mirrorWorld) Current(then func(ok bool)) { w.e.groups.ReadCatalog(then) }
 
 // Takes implements mirror.World.
-func (w mirrorWorld) Takes(id uint64) bool {
+func (w mirrorWorld) Takes(id ident.Group) bool {
 	e, g := w.e, w.group(id)
 	return g != nil && g.Leads() && e.groups.Refuses(g) == nil && !g.Replica.Proposals.Full()
 }
 
 // StoresMessages implements mirror.World.
-func (w mirrorWorld) StoresMessages(id uint64) bool {
+func (w mirrorWorld) StoresMessages(id ident.Group) bool {
 	e, g := w.e, w.group(id)
 	return e.groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && e.groups.RefusesSize(g, nil, 1) == nil
 }
 
 // Propose implements mirror.World.
-func (w mirrorWorld) Propose(id uint64, c *command.Command, done func(*effect.Effect)) {
+func (w mirrorWorld) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
 	g := w.group(id)
 	g.ProposeCopy(w.e.groups, c, done)
 	w.e.meter.generated(g)
@@ -115,12 +114,12 @@ func (w mirrorWorld) Propose(id uint64, c *command.Command, done func(*effect.Ef
 func (w mirrorWorld) CanFetch() bool { return w.e.groups.CanRead() }
 
 // Fetch implements mirror.World.
-func (w mirrorWorld) Fetch(id, seq uint64, done func(m *msgstore.Msg, err error)) {
+func (w mirrorWorld) Fetch(id ident.Group, seq uint64, done func(m *msgstore.Msg, err error)) {
 	w.e.groups.Fetch(w.group(id), seq, done)
 }
 
 // Listen implements mirror.World.
-func (w mirrorWorld) Listen(id uint64, subject string, take func(m *mirror.Delivery)) (stop func()) {
+func (w mirrorWorld) Listen(id ident.Group, subject string, take func(m *mirror.Delivery)) (stop func()) {
 	e := w.e
 	token := e.subscribe(w.group(id).Account, subject, func(m *route.Message) bool {
 		take(&mirror.Delivery{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload})
@@ -130,7 +129,7 @@ func (w mirrorWorld) Listen(id uint64, subject string, take func(m *mirror.Deliv
 }
 
 // Publish implements mirror.World.
-func (w mirrorWorld) Publish(id uint64, to, reply string, payload []byte) bool {
+func (w mirrorWorld) Publish(id ident.Group, to, reply string, payload []byte) bool {
 	m := route.Message{Subject: []byte(to), Reply: []byte(reply), Payload: payload, Own: true}
 	return w.group(id).Account.Publish(m.Subject, m) > 0
 }
@@ -139,13 +138,13 @@ func (w mirrorWorld) Publish(id uint64, to, reply string, payload []byte) bool {
 func (w mirrorWorld) Token() string { return jsapi.EventID(w.e.random.Uint64(), w.e.random.Uint64()) }
 
 // KeepsUp implements mirror.World.
-func (w mirrorWorld) KeepsUp(server event.ServerID) bool {
+func (w mirrorWorld) KeepsUp(server ident.Server) bool {
 	p := w.e.peers.Get(server)
 	return p == nil || p.KeepsUp()
 }
 
 // Heard implements mirror.World.
-func (w mirrorWorld) Heard(server event.ServerID) int64 {
+func (w mirrorWorld) Heard(server ident.Server) int64 {
 	if p := w.e.peers.Get(server); p != nil {
 		return p.HeardNanos
 	}
@@ -153,7 +152,7 @@ func (w mirrorWorld) Heard(server event.ServerID) int64 {
 }
 
 // Send implements mirror.World. Responses count against the peer's window; requests are small and bounded in number.
-func (w mirrorWorld) Send(to event.ServerID, f *peerwire.Frame) bool {
+func (w mirrorWorld) Send(to ident.Server, f *peerwire.Frame) bool {
 	e := w.e
 	if f.Kind == peerwire.Copies {
 		p := e.peers.Get(to)
@@ -187,14 +186,14 @@ func (e *Engine) copyChanged(g *groups.Group, now *meta.Stream) {
 		if origin == nil {
 			continue
 		}
-		if at := e.groups.Get(wal.GroupID(origin.Group)); at != nil && at.Stream != nil {
+		if at := e.groups.Get(origin.Group); at != nil && at.Stream != nil {
 			e.mirrors.Abandoned(origin.Group, used)
 		}
 	}
 }
 
 // Mirror implements api.State.
-func (b backend) Mirror(id uint64) *jsapi.StreamSourceInfo { return b.e.mirrors.Info(id) }
+func (b backend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.e.mirrors.Info(id) }
 
 // Sources implements api.State.
-func (b backend) Sources(id uint64) []*jsapi.StreamSourceInfo { return b.e.mirrors.Sources(id) }
+func (b backend) Sources(id ident.Group) []*jsapi.StreamSourceInfo { return b.e.mirrors.Sources(id) }

@@ -5,6 +5,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/peers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -12,7 +13,7 @@ import (
 type peering struct {
 	peers *peers.Table
 	// origins maps forwarded requests to the servers that they came from.
-	origins map[origin]event.ServerID
+	origins map[origin]ident.Server
 }
 
 // Hello returns this server's current handshake.
@@ -49,7 +50,7 @@ func (e *Engine) peerUp(in *event.Input) {
 }
 
 // peerDown ends a session. Queries to the peer fail, and the groups that it led start elections.
-func (e *Engine) peerDown(id event.ServerID) {
+func (e *Engine) peerDown(id ident.Server) {
 	p := e.peers.Get(id)
 	if p == nil {
 		return

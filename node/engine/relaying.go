@@ -4,14 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/model/jsapi/jsevent"
 	"weir/node/api"
-	"weir/node/event"
 	"weir/node/groups"
 	"weir/node/peers"
 	"weir/node/relay"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -21,12 +20,12 @@ type relaying struct{ e *Engine }
 var _ relay.World = relaying{}
 
 // Self implements relay.World.
-func (w relaying) Self() event.ServerID { return w.e.config.Server }
+func (w relaying) Self() ident.Server { return w.e.config.Server }
 
 // Leader implements relay.World.
-func (w relaying) Leader(id uint64) event.ServerID {
+func (w relaying) Leader(id ident.Group) ident.Server {
 	e := w.e
-	g := e.groups.Get(wal.GroupID(id))
+	g := e.groups.Get(id)
 	if g == nil || g.Leads() && !e.groups.Takes(g) {
 		return 0
 	}
@@ -34,9 +33,9 @@ func (w relaying) Leader(id uint64) event.ServerID {
 }
 
 // Take implements relay.World.
-func (w relaying) Take(id uint64, m *relay.Message) {
+func (w relaying) Take(id ident.Group, m *relay.Message) {
 	e := w.e
-	g, a := e.groups.Get(wal.GroupID(id)), e.accountNamed[m.Account]
+	g, a := e.groups.Get(id), e.accountNamed[m.Account]
 	routed := route.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From}
 	taken := a != nil
 	e.workFor(a)
@@ -53,7 +52,7 @@ func (w relaying) Take(id uint64, m *relay.Message) {
 }
 
 // Pass implements relay.World.
-func (w relaying) Pass(to event.ServerID, id uint64, m *relay.Message) bool {
+func (w relaying) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
 	f := peerwire.Frame{
 		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
 		Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
@@ -75,13 +74,13 @@ const settleNanos = int64(500e6)
 const tellNanos = int64(10e9)
 
 // Settle implements relay.World.
-func (w relaying) Settle(server event.ServerID, id uint64) {
-	q := &api.Question{What: settleQuestion, Server: uint64(server), Version: id, WaitNanos: settleNanos}
+func (w relaying) Settle(server ident.Server, id ident.Group) {
+	q := &api.Question{What: settleQuestion, Server: server, Version: uint64(id), WaitNanos: settleNanos}
 	backend(w).Ask(q, func([]byte) { w.e.relay.Settled(server, id) })
 }
 
 // Refuse implements relay.World.
-func (w relaying) Refuse(_ uint64, m *relay.Message) {
+func (w relaying) Refuse(_ ident.Group, m *relay.Message) {
 	e := w.e
 	a := e.accountNamed[m.Account]
 	if a == nil {
@@ -120,7 +119,7 @@ func clientOf(data []byte) func() *jsevent.ClientInfo {
 // send forwards a client's message to the group's leader, or queues it until there is one.
 func (e *Engine) send(g *groups.Group, a *groups.Account, m *route.Message, out relay.Message) {
 	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
-	e.relay.Send(e.now.Mono, uint64(g.ID), &out)
+	e.relay.Send(e.now.Mono, g.ID, &out)
 	e.armRelay()
 }
 
@@ -135,7 +134,7 @@ func (e *Engine) armRelay() {
 func (e *Engine) mayBeLed(g *groups.Group) bool {
 	there := 0
 	for _, r := range g.Entry.Replicas {
-		if e.groups.Online(event.ServerID(r.Server)) {
+		if e.groups.Online(r.Server) {
 			there++
 		}
 	}
@@ -144,7 +143,7 @@ func (e *Engine) mayBeLed(g *groups.Group) bool {
 
 // passedOn handles a forwarded message, or returns it if this server is not the leader.
 func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
-	g, a := e.groups.Get(wal.GroupID(f.Group)), e.accountNamed[string(f.Account)]
+	g, a := e.groups.Get(f.Group), e.accountNamed[string(f.Account)]
 	m := route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload}
 	switch {
 	case !e.relay.Accepts(p.ID, f.Group, g != nil && a != nil && e.desk != nil && e.groups.Takes(g)):
@@ -178,7 +177,7 @@ func (e *Engine) givenBack(p *peers.Peer, f *peerwire.Frame) error {
 		e.nobody(e.accountNamed[m.Account], string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.ReturnedKind)
-	case e.groups.Get(wal.GroupID(f.Group)) == nil:
+	case e.groups.Get(f.Group) == nil:
 		relaying{e}.Refuse(f.Group, &m)
 	default:
 		e.relay.Returned(e.now.Mono, p.ID, f.Group, &m)

@@ -24,6 +24,6 @@ func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effe
 		hdr, payload = header.AppendUintField(hdr, header.MsgSize, uint64(len(payload))), nil
 	}
 	g.Account.Publish(f.Subject, route.Message{
-		Subject: f.Subject, Header: header.AppendEnd(hdr), Payload: payload, Stream: uint64(g.ID),
+		Subject: f.Subject, Header: header.AppendEnd(hdr), Payload: payload, Stream: g.ID,
 	})
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 
-	"weir/disk/wal"
 	"weir/model/subject"
 	"weir/node/api"
 	"weir/node/groups"
@@ -16,7 +15,7 @@ func (e *Engine) routesBy(r *api.Routed) bool {
 	if e.groups.Catalog().Applied() < r.Index {
 		return false
 	}
-	g := e.groups.Get(wal.GroupID(r.Group))
+	g := e.groups.Get(r.Group)
 	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
 }
 
@@ -40,7 +39,7 @@ func (e *Engine) storeRouted(g *groups.Group, m *route.Message) bool {
 	if slices.ContainsFunc(g.Entry.Config.Subjects, has) {
 		return e.store(g, m)
 	}
-	m.Stream = uint64(g.ID) // leaves this stream out
+	m.Stream = g.ID // leaves this stream out
 	taken := g.Account.RouteHome(m) > 0
 	if g.Stream != nil && slices.ContainsFunc(g.Stream.Config().Subjects, has) {
 		return e.store(g, m) || taken

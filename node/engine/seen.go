@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
@@ -12,6 +11,7 @@ import (
 	"weir/node/route"
 	"weir/node/session"
 	"weir/node/view"
+	"weir/spec/ident"
 )
 
 // seen adapts the engine to view.World.
@@ -100,7 +100,7 @@ func accountSeen(a *groups.Account) view.Account {
 func (s seen) EachSession(visit func(*session.Session)) { s.e.broker.EachSession(visit) }
 
 // Session implements view.Clients.
-func (s seen) Session(id event.ConnID) *session.Session { return s.e.broker.Session(id) }
+func (s seen) Session(id ident.Conn) *session.Session { return s.e.broker.Session(id) }
 
 // JetStream implements view.Streams.
 func (s seen) JetStream() *view.JetStream {
@@ -120,8 +120,8 @@ func (s seen) JetStream() *view.JetStream {
 func (s seen) Catalog() *meta.Machine { return s.e.groups.Catalog() }
 
 // Group implements view.Streams.
-func (s seen) Group(id uint64) *view.Group {
-	g := s.e.groups.Get(wal.GroupID(id))
+func (s seen) Group(id ident.Group) *view.Group {
+	g := s.e.groups.Get(id)
 	if id == meta.Group {
 		g = s.e.groups.Meta() // also while no replica of it runs
 	}
@@ -142,12 +142,12 @@ func (s seen) Group(id uint64) *view.Group {
 }
 
 // Complete implements view.Streams.
-func (s seen) Complete(group uint64, info *jsapi.StreamInfo) {
+func (s seen) Complete(group ident.Group, info *jsapi.StreamInfo) {
 	info.Mirror, info.Sources = s.e.mirrors.Info(group), s.e.mirrors.Sources(group)
 }
 
 // CompleteConsumer implements view.Streams.
-func (s seen) CompleteConsumer(group, consumer uint64, info *jsapi.ConsumerInfo) {
+func (s seen) CompleteConsumer(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo) {
 	info.NumWaiting, info.PushBound = s.e.desk.Activity(group, consumer)
 	info.PriorityGroups = info.Config.GroupStates(backend(s).Pin(group, consumer))
 }
@@ -181,12 +181,12 @@ func (s seen) Cluster() *view.Cluster {
 }
 
 // Leader implements view.Streams.
-func (s seen) Leader(group uint64) (server event.ServerID, since int64) {
-	return s.e.groups.Leader(wal.GroupID(group)), s.e.groups.LeaderSince(group)
+func (s seen) Leader(group ident.Group) (server ident.Server, since int64) {
+	return s.e.groups.Leader(group), s.e.groups.LeaderSince(group)
 }
 
 // Contact implements view.Streams.
-func (s seen) Contact(server event.ServerID) view.Contact {
+func (s seen) Contact(server ident.Server) view.Contact {
 	e := s.e
 	heard, ever := e.peers.Heard(server)
 	return view.Contact{Online: e.groups.Online(server), HeardNanos: heard, Heard: ever}

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"weir/disk/wal"
 	"weir/node/groups"
 	"weir/node/turns"
 	"weir/transport/peerwire"
@@ -33,7 +32,7 @@ func (m *meter) frame(f *peerwire.Frame) {
 		return
 	}
 	a := m.e.accountNamed[string(f.Account)]
-	if g := m.e.groups.Get(wal.GroupID(f.Group)); a == nil && g != nil {
+	if g := m.e.groups.Get(f.Group); a == nil && g != nil {
 		a = g.Account
 	}
 	m.e.workFor(a)

@@ -3,6 +3,7 @@ package event
 import (
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/spec/ident"
 )
 
 // Start describes how a connection begins with respect to TLS.
@@ -55,7 +56,7 @@ type Reload struct {
 	Storage map[string]*jsapi.AccountLimits
 	// Judgements are authentication results for connected clients, computed outside the engine with Users. The engine checks the other
 	// clients.
-	Judgements map[ConnID]*auth.Judgement
+	Judgements map[ident.Conn]*auth.Judgement
 	// ControlLineBytes and PayloadBytes limit one operation; PendingBytes limits the unsent output of one client.
 	ControlLineBytes, PayloadBytes, PendingBytes int
 	// Connections limits the number of clients. The newest connections beyond the limit are closed.

@@ -14,12 +14,6 @@ import (
 	"weir/transport/wire"
 )
 
-// ServerID identifies a server of the cluster.
-type ServerID = peerwire.ServerID
-
-// ConnID identifies a client connection. It is never reused while a node runs; clients see it as client_id and cid.
-type ConnID = ident.Conn
-
 // Ticket pairs a storage operation with its completion. It is never reused while a node runs; 0 means that no
 // completion is expected.
 type Ticket uint64
@@ -85,7 +79,7 @@ type Input struct {
 	// Kind determines which fields are used.
 	Kind InputKind
 	// Conn is the connection that the input is about.
-	Conn ConnID
+	Conn ident.Conn
 	// Ops are the operations of an Ops input, in order.
 	Ops []wire.Op
 	// Judgement is the authentication result for a CONNECT at the start of Ops, computed outside the engine. If nil, the engine
@@ -118,7 +112,7 @@ type Input struct {
 	// Done is the completion of a Done input.
 	Done Completion
 	// Peer is the server that the input is about.
-	Peer ServerID
+	Peer ident.Server
 	// Hello is the handshake of that server. The engine retains it.
 	Hello *peerwire.Hello
 	// Frames are whole frames (package peerwire), one after the other. They are valid during the step only.
@@ -141,7 +135,7 @@ const (
 // ConnOut is the output for one connection.
 type ConnOut struct {
 	// Conn is the connection.
-	Conn ConnID
+	Conn ident.Conn
 	// Bytes are written after all earlier output. The receiver owns them and may return the buffer through Outputs.Spare.
 	Bytes []byte
 	// Close asks to close the connection for Reason once Bytes are written, or at once when Abort is set as well.
@@ -165,7 +159,7 @@ type ConnOut struct {
 // PeerOut is the output for another server.
 type PeerOut struct {
 	// To is the server. Without a session with it the frames are lost.
-	To ServerID
+	To ident.Server
 	// Frames are whole frames, one after the other, in the order of their sending. The receiver owns them.
 	Frames []byte
 	// Close ends the session because the peer sent invalid data.

@@ -4,6 +4,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
 	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // IndexSections is the first section id of a checkpoint that belongs to the index of a stream's messages
@@ -13,7 +14,7 @@ const IndexSections = uint64(1) << 62
 // Group is the recovered state of one Raft group.
 type Group struct {
 	// ID is the group.
-	ID wal.GroupID
+	ID ident.Group
 	// Log is the group's part of the write-ahead log: hard state, metadata and the entries after the compaction mark.
 	Log wal.Group
 	// Checkpoint is the newest durable checkpoint; its Index is 0 without one.

@@ -6,6 +6,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
 	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // OpKind identifies the type of a storage operation.
@@ -107,7 +108,7 @@ type Op struct {
 	// Ticket pairs the operation with its completion.
 	Ticket Ticket
 	// Group is the Raft group that the operation is about.
-	Group wal.GroupID
+	Group ident.Group
 	// Writes are the records that a Persist appends, in order.
 	Writes []wal.Write
 	// Drafts are message blocks that a Persist may write in place of the payloads in Writes.
@@ -145,7 +146,7 @@ type Completion struct {
 	// Kind is the kind of the operation.
 	Kind OpKind
 	// Group is the group of the operation; 0 for a Persist or Probe.
-	Group wal.GroupID
+	Group ident.Group
 	// Err is why the operation failed. After a failed Persist nothing of it may be taken as durable, and every later
 	// Persist fails as well.
 	Err error

@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi/jsevent"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // Latency configures latency tracking for a service.
@@ -63,7 +64,7 @@ func (v *service) measure(m *route.Message) *measurement {
 }
 
 // client describes a client, or returns nil if it is not connected to this server.
-func (s *Services) client(id event.ConnID, share bool) *jsevent.ClientInfo {
+func (s *Services) client(id ident.Conn, share bool) *jsevent.ClientInfo {
 	var info jsevent.ClientInfo
 	if text := s.host.Describe(id, share); text == nil || json.Unmarshal(text, &info) != nil {
 		return nil
@@ -80,7 +81,7 @@ func (v *service) reportFailure(m *measurement, status int, why string) {
 
 // reportSuccess publishes the event for a response from the connection by, which is 0 for a client of another server. It does nothing if m
 // is nil.
-func (v *service) reportSuccess(m *measurement, by event.ConnID) {
+func (v *service) reportSuccess(m *measurement, by ident.Conn) {
 	if m == nil {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"weir/node/event"
 	"weir/node/msgtrace"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // CrossingsMax bounds the chained service imports that one request passes. Chains that branch at every account would otherwise
@@ -25,7 +26,7 @@ type Host interface {
 	// Random returns a number that clients cannot predict.
 	Random() uint64
 	// Describe returns a client's description in JSON, with all details if share is set; nil if the client is not connected here.
-	Describe(client event.ConnID, share bool) []byte
+	Describe(client ident.Conn, share bool) []byte
 }
 
 // Services forwards requests through service imports and routes the responses back. It is not safe for concurrent use.

@@ -9,6 +9,7 @@ import (
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // stage is two accounts, of which one asks the other, and a clock.
@@ -22,7 +23,7 @@ type stage struct {
 
 func (s *stage) Now() event.Time { return event.Time{Mono: s.now} }
 func (s *stage) Random() uint64  { return s.random.Uint64() }
-func (s *stage) Describe(client event.ConnID, share bool) []byte {
+func (s *stage) Describe(client ident.Conn, share bool) []byte {
 	return fmt.Appendf(nil, `{"id":%d,"all":%t}`, client, share)
 }
 

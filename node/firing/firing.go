@@ -14,6 +14,7 @@ import (
 	"weir/model/schedule"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 const (
@@ -28,32 +29,33 @@ const (
 // World is what a Runner needs of its node. Streams are named by their groups.
 type World interface {
 	// Stream returns the applied state of a stream, for reading.
-	Stream(group uint64) *stream.Machine
+	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
-	Term(group uint64) uint64
+	Term(group ident.Group) uint64
 	// Time is the time that the next entry of a stream will carry, unix nanoseconds.
-	Time(group uint64) int64
+	Time(group ident.Group) int64
 	// StoresMessages reports whether commands that store messages can be proposed to a stream now.
-	StoresMessages(group uint64) bool
+	StoresMessages(group ident.Group) bool
 	// CanFetch reports whether further reads of messages can be queued.
 	CanFetch() bool
 	// Fetch reads a message, at once or in a later step. done gets nil when the message is gone, and an error when it is
 	// stored but can not be read. Nobody changes its bytes.
-	Fetch(group, seq uint64, done func(m *msgstore.Msg, err error))
+	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
-	Propose(group uint64, c *command.Command, done func(*effect.Effect))
+	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 }
 
 // Runner fires the schedules of streams. It is not safe for concurrent use.
 type Runner struct {
 	world  World
-	rounds map[uint64]*round // by group
+	rounds map[ident.Group]*round // by group
 }
 
 // round is a set of schedules of one stream that are being fired. The next round begins when all of them are done.
 type round struct {
-	group, term uint64
+	group ident.Group
+	term  uint64
 	// open counts the schedules that are not done, failed says that one of them was not fired.
 	open   int
 	failed bool
@@ -64,11 +66,11 @@ type round struct {
 }
 
 // New returns a Runner.
-func New(world World) *Runner { return &Runner{world: world, rounds: make(map[uint64]*round)} }
+func New(world World) *Runner { return &Runner{world: world, rounds: make(map[ident.Group]*round)} }
 
 // Deadline is when Run is to be called for a stream that is led here, unix nanoseconds; 0: it has no schedule. It can change
 // whenever an entry was applied.
-func (r *Runner) Deadline(group uint64) int64 {
+func (r *Runner) Deadline(group ident.Group) int64 {
 	machine := r.world.Stream(group)
 	at := machine.ScheduleDeadline()
 	if len(machine.FailedMessages(1)) > 0 {
@@ -81,7 +83,7 @@ func (r *Runner) Deadline(group uint64) int64 {
 }
 
 // Run fires the schedules of a stream that are due, if it can store messages.
-func (r *Runner) Run(group uint64) {
+func (r *Runner) Run(group ident.Group) {
 	now := r.world.Time(group)
 	if at := r.Deadline(group); at == 0 || at > now {
 		return
@@ -163,7 +165,7 @@ func (r *Runner) fire(in *round, due stream.DueSchedule) {
 }
 
 // source returns the message that a schedule publishes instead of its own content.
-func (r *Runner) source(group uint64, hdr []byte) (last stream.Meta, found bool) {
+func (r *Runner) source(group ident.Group, hdr []byte) (last stream.Meta, found bool) {
 	from := schedule.Source(hdr)
 	if !subject.ValidLiteral(from) || r.world.Term(group) == 0 {
 		return last, false

@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/spec/ident"
 )
 
 // fakeWorld is one stream that this server leads. Reads and proposals wait until they are carried out.
@@ -37,13 +38,13 @@ func newWorld(t *testing.T) (*fakeWorld, *Runner) {
 	return w, New(w)
 }
 
-func (w *fakeWorld) Stream(uint64) *stream.Machine { return w.machine }
-func (w *fakeWorld) Term(uint64) uint64            { return w.term }
-func (w *fakeWorld) Time(uint64) int64             { return w.now * int64(time.Second) }
-func (w *fakeWorld) StoresMessages(uint64) bool    { return !w.full }
-func (w *fakeWorld) CanFetch() bool                { return true }
+func (w *fakeWorld) Stream(ident.Group) *stream.Machine { return w.machine }
+func (w *fakeWorld) Term(ident.Group) uint64            { return w.term }
+func (w *fakeWorld) Time(ident.Group) int64             { return w.now * int64(time.Second) }
+func (w *fakeWorld) StoresMessages(ident.Group) bool    { return !w.full }
+func (w *fakeWorld) CanFetch() bool                     { return true }
 
-func (w *fakeWorld) Fetch(_, seq uint64, done func(*msgstore.Msg, error)) {
+func (w *fakeWorld) Fetch(_ ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
 	w.reads = append(w.reads, func() {
 		if w.broken {
 			done(nil, errors.New("input/output error"))
@@ -55,7 +56,7 @@ func (w *fakeWorld) Fetch(_, seq uint64, done func(*msgstore.Msg, error)) {
 	})
 }
 
-func (w *fakeWorld) Propose(_ uint64, c *command.Command, done func(*effect.Effect)) {
+func (w *fakeWorld) Propose(_ ident.Group, c *command.Command, done func(*effect.Effect)) {
 	w.proposed, w.done = append(w.proposed, *c), append(w.done, done)
 }
 

@@ -97,8 +97,8 @@ func (l *lifecycle) capture(g *Group) {
 		l.groups.world.Release(g)
 		return
 	}
-	g.Account.Capture(uint64(g.ID), config.Subjects)
-	g.Account.AdvertiseReplies(uint64(g.ID), config.Name)
+	g.Account.Capture(g.ID, config.Subjects)
+	g.Account.AdvertiseReplies(g.ID, config.Name)
 }
 
 // serve starts serving a group that this server leads. It is idempotent.
@@ -108,9 +108,9 @@ func (gs *Groups) serve(g *Group) {
 	}
 	g.serving, g.ledSince = true, gs.now.Mono
 	if g.Account != nil && g.Entry != nil {
-		g.Account.Lead(uint64(g.ID), g.Entry.Name)
+		g.Account.Lead(g.ID, g.Entry.Name)
 	}
-	gs.leaders.Note(uint64(g.ID), gs.config.Server, g.Replica.Term(), gs.wall)
+	gs.leaders.Note(g.ID, gs.config.Server, g.Replica.Term(), gs.wall)
 	gs.ticker.announce(g)
 	gs.world.Elected(g)
 	if g.ID == MetaID {
@@ -140,7 +140,7 @@ func (gs *Groups) resign(g *Group) {
 	}
 	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
 	g.serving, g.ticking, g.following = false, false, 0
-	gs.leaders.Resigned(uint64(g.ID))
+	gs.leaders.Resigned(g.ID)
 	if g.ID != MetaID {
 		gs.usage.noteUse(g)
 	}

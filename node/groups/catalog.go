@@ -15,12 +15,13 @@ import (
 	"weir/node/event"
 	"weir/node/placement"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // lifecycle starts and stops replicas as the catalog dictates.
 type lifecycle struct {
 	groups    *Groups
-	recovered map[wal.GroupID]*event.Group // not yet claimed by the catalog
+	recovered map[ident.Group]*event.Group // not yet claimed by the catalog
 	opened    bool                         // the catalog has been up to date once since startup
 	asking    bool                         // a read barrier on the catalog is in flight
 	replacing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
@@ -52,7 +53,7 @@ func (l *lifecycle) openMeta() error {
 		return errors.New("the log holds streams and no catalog of them, restore the data directory from a copy")
 	case found == nil:
 		birth := placement.Birth{Founder: l.groups.config.Server, Replica: id}
-		birth.Members = []replica.Member{{ID: id, Server: uint64(l.groups.config.Server)}}
+		birth.Members = []replica.Member{{ID: id, Server: l.groups.config.Server}}
 		return l.startMeta(&birth, nil)
 	}
 	var birth placement.Birth
@@ -127,15 +128,15 @@ func (l *lifecycle) endUnknown() {
 
 // openStream registers a stream of the catalog and starts its replica if it is placed on this server.
 func (l *lifecycle) openStream(entry *meta.Stream) {
-	g := &Group{ID: wal.GroupID(entry.Group), Entry: entry, Account: l.groups.world.Account(entry.Account)}
+	g := &Group{ID: entry.Group, Entry: entry, Account: l.groups.world.Account(entry.Account)}
 	g.Health = l.groups.repairs.Watch(g.ID)
 	if l.groups.clustered() {
 		g.opened = &l.opened
 	}
 	l.groups.byID[g.ID] = g
 	l.groups.byName[streamKey{entry.Account, entry.Name}] = g
-	l.groups.leaders.Appeared(uint64(g.ID))
-	if _, ok := entry.On(uint64(l.groups.config.Server)); ok || len(entry.Replicas) == 0 {
+	l.groups.leaders.Appeared(g.ID)
+	if _, ok := entry.On(l.groups.config.Server); ok || len(entry.Replicas) == 0 {
 		l.startHere(g)
 		return
 	}
@@ -146,7 +147,7 @@ func (l *lifecycle) openStream(entry *meta.Stream) {
 }
 
 // recoveredOf returns the recovered state of a group, or nil if the group is new here.
-func (l *lifecycle) recoveredOf(id wal.GroupID) *event.Group {
+func (l *lifecycle) recoveredOf(id ident.Group) *event.Group {
 	found := l.recovered[id]
 	if found == nil && l.groups.config.Hidden != nil && !l.opened {
 		return &event.Group{ID: id, NextBlock: 1, Damage: l.groups.config.Hidden}
@@ -181,7 +182,7 @@ func (l *lifecycle) startHere(g *Group) {
 		if errors.Is(err, errNoStorage) {
 			g.kept = found
 		}
-		if mine, ok := g.Entry.On(uint64(l.groups.config.Server)); ok {
+		if mine, ok := g.Entry.On(l.groups.config.Server); ok {
 			g.stoppedID = mine.ID
 		}
 		l.groups.repairs.Unavailable(g.ID, err)
@@ -192,7 +193,7 @@ func (l *lifecycle) startHere(g *Group) {
 
 // ahead reports whether a log belongs to a newer replica than the one that the catalog places here. Replica ids only increase.
 func (l *lifecycle) ahead(entry *meta.Stream, found *event.Group) bool {
-	mine, here := entry.On(uint64(l.groups.config.Server))
+	mine, here := entry.On(l.groups.config.Server)
 	if !here || found == nil || len(found.Log.Meta) == 0 {
 		return false
 	}
@@ -207,7 +208,7 @@ func (l *lifecycle) startStream(g *Group, found *event.Group) error {
 	case found != nil && found.Damage != nil:
 		return found.Damage
 	}
-	first, err := births.Of(g.Entry, uint64(l.groups.config.Server), found)
+	first, err := births.Of(g.Entry, l.groups.config.Server, found)
 	if err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (l *lifecycle) startStream(g *Group, found *event.Group) error {
 // groupChanged reacts to a catalog change of one stream. The rest of the entry has been applied too, so a new stream may already be
 // deleted.
 func (l *lifecycle) groupChanged(f *effect.Effect) {
-	g, entry := l.groups.byID[wal.GroupID(f.Group)], l.groups.catalog.ByGroup(f.Group)
+	g, entry := l.groups.byID[f.Group], l.groups.catalog.ByGroup(f.Group)
 	if g != nil {
 		l.groups.world.Changes(g, entry)
 	}
@@ -245,7 +246,7 @@ func (l *lifecycle) groupChanged(f *effect.Effect) {
 	case entry == nil:
 	case f.Kind == effect.GroupCreated:
 		l.openStream(entry)
-		l.born(l.groups.byID[wal.GroupID(f.Group)])
+		l.born(l.groups.byID[f.Group])
 		l.groups.world.Appeared(entry)
 	case f.Kind == effect.GroupUpdated:
 		g.Entry = entry
@@ -271,7 +272,7 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 			l.groups.ticker.awaken(l.groups.meta)
 		case effect.ServerRemoved:
 			l.groups.ticker.awaken(l.groups.meta)
-			if event.ServerID(f.Server) == l.groups.config.Server {
+			if f.Server == l.groups.config.Server {
 				l.groups.placement.NoteRemoved()
 			}
 			if s := l.groups.catalog.Server(f.Server); s != nil && l.groups.meta.Leads() {
@@ -284,7 +285,7 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 
 // born starts the first election of a new group if this server is its preferred leader.
 func (l *lifecycle) born(g *Group) {
-	if !l.groups.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || event.ServerID(g.Entry.Replicas[0].Server) != l.groups.config.Server {
+	if !l.groups.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || g.Entry.Replicas[0].Server != l.groups.config.Server {
 		return
 	}
 	g.born = max(l.groups.ticker.ticks, 1)
@@ -294,7 +295,7 @@ func (l *lifecycle) born(g *Group) {
 // placed reacts to a new placement of a stream by starting, keeping or dropping the local replica.
 func (l *lifecycle) placed(g *Group, entry *meta.Stream) {
 	g.Entry = entry
-	mine, here := entry.On(uint64(l.groups.config.Server))
+	mine, here := entry.On(l.groups.config.Server)
 	switch {
 	case g.Replica != nil && (!here || g.Replica.ID() != mine.ID):
 		l.giveUp(g)

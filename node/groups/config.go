@@ -2,12 +2,11 @@ package groups
 
 import (
 	"weir/disk/record"
-	"weir/disk/wal"
 	"weir/model/effect"
-	"weir/node/event"
 	"weir/node/placement"
 	"weir/node/repair"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Config is the configuration of the groups of a server.
@@ -15,7 +14,7 @@ type Config struct {
 	// Enabled is set if the server runs JetStream.
 	Enabled bool
 	// Server is the identity of the data directory, Name the name of the server.
-	Server event.ServerID
+	Server ident.Server
 	Name   string
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
@@ -51,10 +50,10 @@ type Config struct {
 	Panicked func(fault *replica.Fault)
 	// Optional hooks for the simulator. Observe is called for every applied entry. Reads is called when a read starts, and its result when
 	// the read is answered. Roles is called when a replica's role or leader changes. Pin chooses the election timeout in ticks.
-	Observe func(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect)
+	Observe func(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect)
 	Reads   func(r *replica.Replica) (answered func())
 	Roles   func(r *replica.Replica)
-	Pin     func(group wal.GroupID, term uint64, role uint8) int
+	Pin     func(group ident.Group, term uint64, role uint8) int
 }
 
 // digestEveryDefault is the default of DigestEvery.

@@ -3,10 +3,10 @@ package groups
 import (
 	"slices"
 
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // giveUp drops the local replica of a stream that lives on elsewhere, and removes its files.
@@ -24,7 +24,7 @@ func (l *lifecycle) giveUp(g *Group) {
 
 // endStream removes a stream whose deletion is committed.
 func (l *lifecycle) endStream(g *Group) {
-	l.groups.leaders.Forget(uint64(g.ID))
+	l.groups.leaders.Forget(g.ID)
 	l.groups.world.Ending(g)
 	g.serving = false
 	if key := (streamKey{g.Entry.Account, g.Entry.Name}); l.groups.byName[key] == g { // a new stream may already have the name
@@ -55,7 +55,7 @@ func (l *lifecycle) endReplica(g *Group) []*replica.Batch {
 }
 
 // endLog drops a group from the log and removes its files.
-func (l *lifecycle) endLog(id wal.GroupID) {
+func (l *lifecycle) endLog(id ident.Group) {
 	assert.True(id != MetaID || l.groups.placement.Damaged(), "the catalog never ends, unless others have it")
 	if id != MetaID && l.groups.meta.Replica != nil {
 		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
@@ -67,4 +67,4 @@ func (l *lifecycle) endLog(id wal.GroupID) {
 }
 
 // Ending reports whether the drop of a group is not yet durable.
-func (gs *Groups) Ending(id wal.GroupID) bool { return gs.journal.Ending(id) }
+func (gs *Groups) Ending(id ident.Group) bool { return gs.journal.Ending(id) }

@@ -7,11 +7,12 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // damagedGroup is a group whose log or checkpoint can not be read.
-func damagedGroup(id wal.GroupID) event.Group {
+func damagedGroup(id ident.Group) event.Group {
 	return event.Group{ID: id, NextBlock: 1, Damage: fmt.Errorf("group %d: %w", id, wal.ErrCorrupt)}
 }
 

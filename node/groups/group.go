@@ -2,23 +2,23 @@ package groups
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/repair"
 	"weir/node/replica"
 	"weir/node/syncs"
+	"weir/spec/ident"
 )
 
 // MetaID is the Raft group of the catalog.
-const MetaID wal.GroupID = 1
+const MetaID ident.Group = 1
 
 // Group is one Raft group that this server knows: the catalog, or a stream with the index of its messages. A stream that
 // other servers hold has no replica here.
 type Group struct {
 	// Only this package changes the exported fields.
-	ID      wal.GroupID
+	ID      ident.Group
 	Replica *replica.Replica // nil when this server has none, or none yet
 	// Entry is the stream's current catalog entry, Stream its state machine and Index the locations of its messages. All are nil for the
 	// catalog.

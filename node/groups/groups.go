@@ -9,7 +9,6 @@
 package groups
 
 import (
-	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/model/meta"
 	"weir/node/clock"
@@ -26,6 +25,7 @@ import (
 	"weir/node/timers"
 	"weir/node/transfer"
 	"weir/node/turns"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -106,7 +106,7 @@ type Groups struct {
 
 	catalog  *meta.Machine
 	meta     *Group // of the catalog; nil without JetStream
-	byID     map[wal.GroupID]*Group
+	byID     map[ident.Group]*Group
 	byName   map[streamKey]*Group
 	order    []*Group // every group with a replica, in the order of their start
 	stopping bool     // the server is shutting down
@@ -135,12 +135,12 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs := &Groups{
 		world: world, config: config, peers: parts.Peers, random: parts.Random, timers: parts.Timers, turns: parts.Turns,
 		now: now, wall: now.Wall, start: now, clock: clock.New(now.Mono, now.Wall),
-		byID: map[wal.GroupID]*Group{}, byName: map[streamKey]*Group{},
+		byID: map[ident.Group]*Group{}, byName: map[streamKey]*Group{},
 	}
 	gs.journal = journal.New(logWorld{gs}, gs.timers)
 	gs.saver = saver{groups: gs, saves: map[event.Ticket]saving{}}
 	gs.ticker.groups, gs.usage.groups, gs.proposals.groups = gs, gs, gs
-	gs.lifecycle = lifecycle{groups: gs, recovered: map[wal.GroupID]*event.Group{}, opened: !config.Enabled}
+	gs.lifecycle = lifecycle{groups: gs, recovered: map[ident.Group]*event.Group{}, opened: !config.Enabled}
 	gs.commits = commits.New(commitWorld{logWorld{gs}}, gs.timers)
 	gs.leaders = leaders.New(leading{gs}, config.Server)
 	gs.reads = reads.New(stores{gs}, config.ReadsMax)

@@ -1,9 +1,8 @@
 package groups
 
 import (
-	"weir/disk/wal"
-	"weir/node/event"
 	"weir/node/leaders"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -19,39 +18,39 @@ type leading struct{ gs *Groups }
 var _ leaders.World = leading{}
 
 // Serves implements leaders.World.
-func (w leading) Serves(id uint64) bool {
-	g := w.gs.byID[wal.GroupID(id)]
+func (w leading) Serves(id ident.Group) bool {
+	g := w.gs.byID[id]
 	return g != nil && g.Leads()
 }
 
 // Elected implements leaders.World.
-func (w leading) Elected(id uint64) event.ServerID {
-	if g := w.gs.byID[wal.GroupID(id)]; g != nil && g.Replica != nil {
+func (w leading) Elected(id ident.Group) ident.Server {
+	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
 		if m, ok := g.Replica.Member(g.Replica.Leader()); ok {
-			return event.ServerID(m.Server)
+			return m.Server
 		}
 	}
 	return 0
 }
 
 // Reachable implements leaders.World.
-func (w leading) Reachable(server event.ServerID) bool { return w.gs.peers.Get(server) != nil }
+func (w leading) Reachable(server ident.Server) bool { return w.gs.peers.Get(server) != nil }
 
 // Leader returns the server that leads a group, or 0 if no reachable leader is known. It returns this server only while it serves the
 // group.
-func (gs *Groups) Leader(id wal.GroupID) event.ServerID {
+func (gs *Groups) Leader(id ident.Group) ident.Server {
 	if gs.byID[id] == nil {
 		return 0
 	}
-	return gs.leaders.Of(uint64(id))
+	return gs.leaders.Of(id)
 }
 
 // announceLed tells a server which groups this one leads.
-func (t *ticker) announceLed(to event.ServerID) {
+func (t *ticker) announceLed(to ident.Server) {
 	t.groups.body = t.groups.body[:0]
 	for _, g := range t.groups.order {
 		if g.Leads() {
-			t.groups.body = leaders.Append(t.groups.body, uint64(g.ID), g.Replica.Term())
+			t.groups.body = leaders.Append(t.groups.body, g.ID, g.Replica.Term())
 		}
 	}
 	if len(t.groups.body) > 0 {
@@ -61,7 +60,7 @@ func (t *ticker) announceLed(to event.ServerID) {
 
 // announce tells all servers that this one begins to lead a group.
 func (t *ticker) announce(g *Group) {
-	t.groups.body = leaders.Append(t.groups.body[:0], uint64(g.ID), g.Replica.Term())
+	t.groups.body = leaders.Append(t.groups.body[:0], g.ID, g.Replica.Term())
 	for _, p := range t.groups.peers.All() {
 		t.groups.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Lead, Payload: t.groups.body})
 	}
@@ -73,8 +72,8 @@ func (t *ticker) askLeader(g *Group) {
 	if (t.ticks+uint64(g.ID))%uint64(t.groups.config.ElectionTicks) != 0 || t.groups.placement.Removed() {
 		return
 	}
-	if last := t.groups.leaders.Last(uint64(g.ID)); last != 0 && last != t.groups.config.Server {
-		g.Replica.AskLeader(uint64(last), t.groups)
+	if last := t.groups.leaders.Last(g.ID); last != 0 && last != t.groups.config.Server {
+		g.Replica.AskLeader(last, t.groups)
 	}
 }
 
@@ -86,8 +85,8 @@ func (t *ticker) hasQuorum(g *Group) bool {
 			continue
 		}
 		voters++
-		p := t.groups.peers.Get(event.ServerID(m.Server))
-		if event.ServerID(m.Server) == t.groups.config.Server || p != nil && !p.Silent {
+		p := t.groups.peers.Get(m.Server)
+		if m.Server == t.groups.config.Server || p != nil && !p.Silent {
 			there++
 		}
 	}

@@ -1,8 +1,8 @@
 package groups
 
 import (
-	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Leave starts transferring all leaderships to other servers.
@@ -63,7 +63,7 @@ func (gs *Groups) Shutdown() {
 
 // StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
 // successor, the second whether the transfer has started.
-func (gs *Groups) StepDown(g *Group, preferred event.ServerID) (someone, begun bool) {
+func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun bool) {
 	successor := gs.placement.Successor(g.ID, preferred)
 	if successor == 0 {
 		return false, false

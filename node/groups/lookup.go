@@ -2,15 +2,14 @@ package groups
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/model/meta"
-	"weir/node/event"
 	"weir/node/reads"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // Get returns the group with the given id, or nil.
-func (gs *Groups) Get(id wal.GroupID) *Group { return gs.byID[id] }
+func (gs *Groups) Get(id ident.Group) *Group { return gs.byID[id] }
 
 // Named returns the group of the named stream, or nil.
 func (gs *Groups) Named(account, stream string) *Group { return gs.byName[streamKey{account, stream}] }
@@ -25,10 +24,10 @@ func (gs *Groups) Meta() *Group { return gs.meta }
 func (gs *Groups) Catalog() *meta.Machine { return gs.catalog }
 
 // LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
-func (gs *Groups) LeaderSince(group uint64) int64 { return gs.leaders.Since(group) }
+func (gs *Groups) LeaderSince(group ident.Group) int64 { return gs.leaders.Since(group) }
 
 // EachNewLeader calls do for each group whose leader has become known since the last call.
-func (gs *Groups) EachNewLeader(do func(group uint64)) { gs.leaders.EachNew(do) }
+func (gs *Groups) EachNewLeader(do func(group ident.Group)) { gs.leaders.EachNew(do) }
 
 // Recovering returns the number of groups that may still have to start; 0 once recovery is complete.
 func (gs *Groups) Recovering() int {
@@ -45,7 +44,7 @@ func (gs *Groups) Removed() bool { return gs.placement.Removed() }
 func (gs *Groups) Describe(h *peerwire.Hello) { gs.placement.Describe(h) }
 
 // Online reports whether a server can be reached.
-func (gs *Groups) Online(id event.ServerID) bool {
+func (gs *Groups) Online(id ident.Server) bool {
 	return id == gs.config.Server || gs.peers.Get(id) != nil
 }
 
@@ -79,7 +78,7 @@ func (gs *Groups) Adopt(a *Account) { gs.lifecycle.adoptStreams(a) }
 
 // Asleep returns a group that is not ticked although it is not quiescent, and would therefore never make progress. The simulator checks
 // that there is none.
-func (gs *Groups) Asleep() (wal.GroupID, bool) {
+func (gs *Groups) Asleep() (ident.Group, bool) {
 	for _, g := range gs.order {
 		r := g.Replica
 		alone := r.IsLeader() && len(r.Members()) == 1

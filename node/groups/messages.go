@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/reads"
+	"weir/spec/ident"
 )
 
 // stores adapts Groups to reads.World.
@@ -19,7 +19,7 @@ var _ reads.World = stores{}
 var errReplaced = errors.New("the replica of the stream on this server is being replaced")
 
 // Locate implements reads.World.
-func (w stores) Locate(id wal.GroupID, seq uint64) (msgstore.Loc, error) {
+func (w stores) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
 	g := w.gs.byID[id]
 	switch {
 	case g == nil: // the stream has been deleted
@@ -38,10 +38,10 @@ func (w stores) Locate(id wal.GroupID, seq uint64) (msgstore.Loc, error) {
 func (w stores) Ticket() event.Ticket { return w.gs.journal.Ticket() }
 
 // Succeeded implements reads.World.
-func (w stores) Succeeded(id wal.GroupID) { w.gs.repairs.ReadSucceeded(id) }
+func (w stores) Succeeded(id ident.Group) { w.gs.repairs.ReadSucceeded(id) }
 
 // Failed implements reads.World.
-func (w stores) Failed(id wal.GroupID, seq uint64, err error) {
+func (w stores) Failed(id ident.Group, seq uint64, err error) {
 	w.gs.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
 }
 

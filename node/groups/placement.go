@@ -1,12 +1,12 @@
 package groups
 
 import (
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/placement"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -43,7 +43,7 @@ func (w placementWorld) Consult(then func(ok bool)) { w.gs.Consult(w.gs.meta, th
 func (w placementWorld) Propose(c *command.Command) { w.gs.lifecycle.proposeMeta(c) }
 
 // Replica implements placement.World.
-func (w placementWorld) Replica(id wal.GroupID) placement.Replica {
+func (w placementWorld) Replica(id ident.Group) placement.Replica {
 	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
 		return g.Replica
 	}
@@ -51,34 +51,34 @@ func (w placementWorld) Replica(id wal.GroupID) placement.Replica {
 }
 
 // Leads implements placement.World.
-func (w placementWorld) Leads(id wal.GroupID) bool {
+func (w placementWorld) Leads(id ident.Group) bool {
 	g := w.gs.byID[id]
 	return g != nil && g.Leads()
 }
 
 // CanChange implements placement.World.
-func (w placementWorld) CanChange(id wal.GroupID) bool {
+func (w placementWorld) CanChange(id ident.Group) bool {
 	return w.Leads(id) && !w.gs.byID[id].Health.Stopped() && w.gs.journal.Full() == nil && w.gs.journal.Failure() == nil
 }
 
 // Wake implements placement.World.
-func (w placementWorld) Wake(id wal.GroupID) { w.gs.ticker.awaken(w.gs.byID[id]) }
+func (w placementWorld) Wake(id ident.Group) { w.gs.ticker.awaken(w.gs.byID[id]) }
 
 // Change implements placement.World.
-func (w placementWorld) Change(id wal.GroupID, c replica.Change) {
+func (w placementWorld) Change(id ident.Group, c replica.Change) {
 	_ = w.gs.byID[id].Replica.ChangeMembers(c, w.gs) // refused while another change is under way
 }
 
 // Transfer implements placement.World.
-func (w placementWorld) Transfer(id wal.GroupID, to uint64) bool {
+func (w placementWorld) Transfer(id ident.Group, to uint64) bool {
 	return w.gs.transferLead(w.gs.byID[id], to)
 }
 
 // Leader implements placement.World.
-func (w placementWorld) Leader(id wal.GroupID) event.ServerID { return w.gs.Leader(id) }
+func (w placementWorld) Leader(id ident.Group) ident.Server { return w.gs.Leader(id) }
 
 // LedNanos implements placement.World.
-func (w placementWorld) LedNanos(id wal.GroupID) int64 { return w.gs.now.Mono - w.gs.byID[id].ledSince }
+func (w placementWorld) LedNanos(id ident.Group) int64 { return w.gs.now.Mono - w.gs.byID[id].ledSince }
 
 // proposeMeta proposes a command to the catalog, forwarding it to the leader if necessary. It may be lost; callers check the catalog and
 // retry.
@@ -90,7 +90,7 @@ func (l *lifecycle) proposeMeta(c *command.Command) {
 		return
 	}
 	if to := l.groups.Leader(MetaID); to != 0 && to != l.groups.config.Server {
-		l.groups.peers.Send(to, &peerwire.Frame{Kind: peerwire.Propose, Group: uint64(MetaID), Payload: command.Append(nil, c)})
+		l.groups.peers.Send(to, &peerwire.Frame{Kind: peerwire.Propose, Group: MetaID, Payload: command.Append(nil, c)})
 	}
 }
 

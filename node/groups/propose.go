@@ -4,8 +4,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Crowded reports whether this step's log append is full, so that groups must wait for the next one.
@@ -58,7 +58,7 @@ func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect
 
 // ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. With done it takes part in group commit like a
 // message. Without, it joins the next regular proposal, or goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
-func (gs *Groups) ProposeLazily(g *Group, from event.ConnID, c *command.Command, done func(*effect.Effect)) {
+func (gs *Groups) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
 	if done != nil {
 		g.Replica.Proposals.ProposeFrom(from, c, done)
 		gs.proposals.markDirty(g)

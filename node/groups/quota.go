@@ -4,11 +4,11 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/quota"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -149,7 +149,7 @@ func (u *usage) peerUses(payload []byte) error {
 			}
 			values[i], payload = v, payload[n:]
 		}
-		if g := u.groups.byID[wal.GroupID(values[0])]; g != nil && g.use.toldIndex <= values[1] {
+		if g := u.groups.byID[ident.Group(values[0])]; g != nil && g.use.toldIndex <= values[1] {
 			g.use.toldIndex, g.use.told = values[1], values[2]
 			u.noteUse(g)
 		}

@@ -2,10 +2,10 @@ package groups
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/membership"
 	"weir/node/repair"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -21,13 +21,13 @@ func (w repairWorld) Now() int64 { return w.gs.now.Mono }
 func (w repairWorld) Log(level event.Level, text string) { w.gs.world.Log(level, text) }
 
 // Name implements repair.World.
-func (w repairWorld) Name(id wal.GroupID) string { return w.gs.describe(w.gs.byID[id]) }
+func (w repairWorld) Name(id ident.Group) string { return w.gs.describe(w.gs.byID[id]) }
 
 // Send implements repair.World.
-func (w repairWorld) Send(to event.ServerID, f *peerwire.Frame) { w.gs.peers.Send(to, f) }
+func (w repairWorld) Send(to ident.Server, f *peerwire.Frame) { w.gs.peers.Send(to, f) }
 
 // Replica implements repair.World.
-func (w repairWorld) Replica(id wal.GroupID) repair.Replica {
+func (w repairWorld) Replica(id ident.Group) repair.Replica {
 	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
 		return g.Replica
 	}
@@ -35,15 +35,15 @@ func (w repairWorld) Replica(id wal.GroupID) repair.Replica {
 }
 
 // Leads implements repair.World.
-func (w repairWorld) Leads(id wal.GroupID) bool { return w.gs.byID[id].Leads() }
+func (w repairWorld) Leads(id ident.Group) bool { return w.gs.byID[id].Leads() }
 
 // HandOver implements repair.World.
-func (w repairWorld) HandOver(id wal.GroupID) {
+func (w repairWorld) HandOver(id ident.Group) {
 	w.gs.placement.HandOver(id)
 }
 
 // Shared implements repair.World.
-func (w repairWorld) Shared(id wal.GroupID) bool {
+func (w repairWorld) Shared(id ident.Group) bool {
 	gs, g := w.gs, w.gs.byID[id]
 	switch {
 	case !gs.clustered():
@@ -56,16 +56,16 @@ func (w repairWorld) Shared(id wal.GroupID) bool {
 }
 
 // Fetch implements repair.World.
-func (w repairWorld) Fetch(id wal.GroupID, from event.ServerID) { w.gs.transfers.Repair(id, from) }
+func (w repairWorld) Fetch(id ident.Group, from ident.Server) { w.gs.transfers.Repair(id, from) }
 
 // Postpone implements repair.World.
-func (w repairWorld) Postpone(id wal.GroupID, nanos int64) { w.gs.transfers.Spare(id, nanos) }
+func (w repairWorld) Postpone(id ident.Group, nanos int64) { w.gs.transfers.Spare(id, nanos) }
 
 // Postponed implements repair.World.
-func (w repairWorld) Postponed(id wal.GroupID) bool { return w.gs.transfers.Spares(id) }
+func (w repairWorld) Postponed(id ident.Group) bool { return w.gs.transfers.Spares(id) }
 
 // Stop implements repair.World.
-func (w repairWorld) Stop(id wal.GroupID, why error) {
+func (w repairWorld) Stop(id ident.Group, why error) {
 	gs, g := w.gs, w.gs.byID[id]
 	if g.Replica != nil {
 		if g.Leads() {
@@ -74,16 +74,16 @@ func (w repairWorld) Stop(id wal.GroupID, why error) {
 		g.Replica.Fail(why)
 		gs.resign(g)
 	}
-	if mine, ok := g.Entry.On(uint64(gs.config.Server)); ok {
+	if mine, ok := g.Entry.On(gs.config.Server); ok {
 		g.stoppedID = mine.ID
 	}
 }
 
 // Replace implements repair.World. Replacing a replica deletes its data, so the leader must first confirm that it has a majority. Without
 // one, the damaged log may be the last copy of acknowledged messages and is kept for manual recovery.
-func (w repairWorld) Replace(id wal.GroupID) bool {
+func (w repairWorld) Replace(id ident.Group) bool {
 	gs, g := w.gs, w.gs.byID[id]
-	stopped, here := g.Entry.Member(uint64(gs.config.Server))
+	stopped, here := g.Entry.Member(gs.config.Server)
 	if !gs.clustered() || !here || len(g.Entry.Replicas) < 2 {
 		return false
 	}
@@ -91,7 +91,7 @@ func (w repairWorld) Replace(id wal.GroupID) bool {
 		if !heard || gs.byID[g.ID] != g || !g.Health.Stopped() {
 			return
 		}
-		if mine, ok := g.Entry.Member(uint64(gs.config.Server)); ok && mine.ID == stopped.ID {
+		if mine, ok := g.Entry.Member(gs.config.Server); ok && mine.ID == stopped.ID {
 			view := gs.placement.View()
 			c := view.Replace(g.Entry, mine.ID)
 			gs.lifecycle.proposeMeta(&c)
@@ -101,7 +101,7 @@ func (w repairWorld) Replace(id wal.GroupID) bool {
 }
 
 // NextOnDisk implements repair.World.
-func (w repairWorld) NextOnDisk(from wal.GroupID) (next wal.GroupID) {
+func (w repairWorld) NextOnDisk(from ident.Group) (next ident.Group) {
 	for _, g := range w.gs.order {
 		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !w.gs.transfers.Installing(g.ID) {
 			next = g.ID
@@ -111,7 +111,7 @@ func (w repairWorld) NextOnDisk(from wal.GroupID) (next wal.GroupID) {
 }
 
 // NextBlock implements repair.World.
-func (w repairWorld) NextBlock(id wal.GroupID, after msgstore.BlockID) (msgstore.Scrub, bool) {
+func (w repairWorld) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
 	if index := w.gs.byID[id].Index; index != nil {
 		return index.TakeScrub(after)
 	}

@@ -36,7 +36,7 @@ func withStream(t *testing.T) *server {
 	create := view.Create(globalAccount, config, limits)
 	s.lifecycle.proposeMeta(&create)
 	s.carryOut()
-	if s.catalog.Stream(globalAccount, "S") == nil || s.byID[wal.GroupID(meta.FirstGroup)] == nil {
+	if s.catalog.Stream(globalAccount, "S") == nil || s.byID[meta.FirstGroup] == nil {
 		t.Fatal("there is no stream")
 	}
 	return s
@@ -46,8 +46,8 @@ func withStream(t *testing.T) *server {
 func stateOf(m *meta.Machine, term uint64) checkpoint.State {
 	state := checkpoint.State{Index: m.Applied(), Term: term}
 	for id := range meta.FirstGroup + 1 {
-		if data, ok := m.AppendSection(nil, id); ok {
-			state.Sections = append(state.Sections, checkpoint.Section{ID: id, Data: data})
+		if data, ok := m.AppendSection(nil, uint64(id)); ok {
+			state.Sections = append(state.Sections, checkpoint.Section{ID: uint64(id), Data: data})
 		}
 	}
 	return state
@@ -72,7 +72,7 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 				t.Fatal(err)
 			}
 			drops := s.carryOut()
-			if drops > 0 || s.byID[wal.GroupID(meta.FirstGroup)] == nil || s.catalog.Stream(globalAccount, "S") == nil {
+			if drops > 0 || s.byID[meta.FirstGroup] == nil || s.catalog.Stream(globalAccount, "S") == nil {
 				t.Errorf("the stream is gone, %d groups are dropped", drops)
 			}
 			if own.Broken() != nil || s.meta.Replica != own {
@@ -92,7 +92,7 @@ func TestCatalogGoesOnWhenASnapshotIsInstalledInPart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := []replica.Member{{ID: 7, Server: uint64(serverID(0))}}
+	first := []replica.Member{{ID: 7, Server: serverID(0)}}
 	if err := s.lifecycle.startMeta(&placement.Birth{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
 		t.Fatal(err)
 	}

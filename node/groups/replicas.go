@@ -34,7 +34,7 @@ func (gs *Groups) persisted(g *Group, ticket event.Ticket) {
 
 // Send implements replica.Sink. The heartbeats of one step are coalesced per server.
 func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
-	server := event.ServerID(to.Server)
+	server := to.Server
 	if b, ok := replica.BeatOf(r, m); ok {
 		gs.ticker.addBeat(server, &b)
 		return
@@ -56,8 +56,8 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 
 // sendMessage sends a Raft message to a member's server.
 func (gs *Groups) sendMessage(r *replica.Replica, to replica.Member, m *pb.Message) {
-	frame := peerwire.Frame{Kind: peerwire.Raft, Group: uint64(r.Group())}
-	gs.peers.SendWith(event.ServerID(to.Server), &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
+	frame := peerwire.Frame{Kind: peerwire.Raft, Group: r.Group()}
+	gs.peers.SendWith(to.Server, &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
 }
 
 // commitWorld adapts Groups to commits.World.
@@ -83,8 +83,8 @@ func (gs *Groups) Role(r *replica.Replica) {
 	if !r.IsLeader() {
 		gs.resign(g)
 	}
-	if m, ok := r.Member(r.Leader()); ok && event.ServerID(m.Server) != gs.config.Server {
-		gs.leaders.Note(uint64(g.ID), event.ServerID(m.Server), r.Term(), gs.wall)
+	if m, ok := r.Member(r.Leader()); ok && m.Server != gs.config.Server {
+		gs.leaders.Note(g.ID, m.Server, r.Term(), gs.wall)
 	}
 	if gs.config.Roles != nil {
 		gs.config.Roles(r)
@@ -110,7 +110,7 @@ func (gs *Groups) Woke(r *replica.Replica) {
 
 // raftMessage handles a Raft message from another server.
 func (gs *Groups) raftMessage(p *peers.Peer, f *peerwire.Frame) error {
-	g := gs.byID[wal.GroupID(f.Group)]
+	g := gs.byID[f.Group]
 	if g == nil || g.Replica == nil || gs.transfers.Holds(g.ID) {
 		return nil // a group that this server does not have, or not yet
 	}
@@ -121,7 +121,7 @@ func (gs *Groups) raftMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if m.GetTo() != g.Replica.ID() || m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.journal.HasRoom() {
 		return nil // addressed to a former replica, or no room to append; Raft resends
 	}
-	if g.Replica.Receive(uint64(p.ID), m, gs) {
+	if g.Replica.Receive(p.ID, m, gs) {
 		gs.transfers.Offered(g.ID, p.ID, m)
 	}
 	if g.Replica.Dirty() {

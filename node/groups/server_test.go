@@ -13,6 +13,7 @@ import (
 	"weir/node/replica"
 	"weir/node/timers"
 	"weir/node/turns"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -42,7 +43,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 }
 
 // serverID is the identity of a server by its place.
-func serverID(at int) event.ServerID { return event.ServerID(100 + at) }
+func serverID(at int) ident.Server { return ident.Server(100 + at) }
 
 // noClients is the world of a broker that has none.
 type noClients struct{ broker.World }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"weir/disk/checkpoint"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
@@ -67,7 +66,7 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 	l.groups.noteTime(g, false)
 	l.groups.byID[g.ID] = g
 	l.groups.order = append(l.groups.order, g)
-	l.groups.leaders.Appeared(uint64(g.ID))
+	l.groups.leaders.Appeared(g.ID)
 	if g.ID == MetaID && s.mark.Index == 0 {
 		l.openStreams()
 	}
@@ -124,13 +123,13 @@ func (l *lifecycle) adoptStreams(a *Account) {
 		return
 	}
 	for _, entry := range l.groups.catalog.All() {
-		g := l.groups.byID[wal.GroupID(entry.Group)]
+		g := l.groups.byID[entry.Group]
 		if entry.Account != a.Name() || g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
 			continue
 		}
 		g.Account = a
 		l.groups.repairs.Watch(g.ID)
-		if _, here := entry.On(uint64(l.groups.config.Server)); here || len(entry.Replicas) == 0 {
+		if _, here := entry.On(l.groups.config.Server); here || len(entry.Replicas) == 0 {
 			l.startHere(g)
 		} else {
 			l.capture(g)

@@ -3,12 +3,12 @@ package groups
 import (
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/repair"
 	"weir/node/timers"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -23,7 +23,7 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.now.Wall)})
 	case peerwire.Pong:
 		p.RTTNanos = gs.now.Mono - int64(f.Token)
-		gs.clock.Heard(uint64(p.ID), int64(f.Token), gs.now.Mono, int64(f.Clock))
+		gs.clock.Heard(p.ID, int64(f.Token), gs.now.Mono, int64(f.Clock))
 	case peerwire.Lead:
 		return gs.leaders.Learn(p.ID, f.Payload, gs.wall)
 	case peerwire.Propose:
@@ -31,11 +31,11 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Join:
 		return gs.placement.Introduced(p, f)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:
-		if g := gs.byID[wal.GroupID(f.Group)]; g != nil && g.Replica != nil {
+		if g := gs.byID[f.Group]; g != nil && g.Replica != nil {
 			return gs.transfers.Take(p, f)
 		}
 	case peerwire.Digest:
-		gs.repairs.Told(wal.GroupID(f.Group), p.ID, f.Index, f.Digest)
+		gs.repairs.Told(f.Group, p.ID, f.Index, f.Digest)
 	case peerwire.Use:
 		return gs.usage.peerUses(f.Payload)
 	default:
@@ -72,7 +72,7 @@ func (gs *Groups) Done(c *event.Completion) {
 
 // Fire handles an expired timer.
 func (gs *Groups) Fire(t timers.Timer) {
-	g := gs.byID[wal.GroupID(t.Owner)] // nil for deadlines that belong to no group
+	g := gs.byID[ident.Group(t.Owner)] // nil for deadlines that belong to no group
 	switch t.Kind {
 	case timers.GroupDeadline:
 		if g != nil {
@@ -159,7 +159,7 @@ func (gs *Groups) Order(op event.Op) { gs.orders = append(gs.orders, op) }
 func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
 
 // ServerUp handles a new session with another server.
-func (gs *Groups) ServerUp(id event.ServerID) {
+func (gs *Groups) ServerUp(id ident.Server) {
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.now.Mono)}) // compare clocks as early as possible
 	gs.ticker.announceLed(id)
 	for _, g := range gs.order {
@@ -169,8 +169,8 @@ func (gs *Groups) ServerUp(id event.ServerID) {
 }
 
 // ServerDown handles the end of a session. The groups led by that server start an election.
-func (gs *Groups) ServerDown(id event.ServerID) {
-	gs.clock.Forget(uint64(id))
+func (gs *Groups) ServerDown(id ident.Server) {
+	gs.clock.Forget(id)
 	gs.leaders.Lost(id)
 	for _, g := range gs.order {
 		gs.ticker.succeed(g, id)

@@ -3,8 +3,8 @@ package groups
 import (
 	"slices"
 
-	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Normally a replica campaigns after an election timeout. Two cases skip the wait: a new group, and a closed connection to the leader's
@@ -37,10 +37,10 @@ func (t *ticker) campaign(g *Group) {
 
 // succeed starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
 // once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on with each tick.
-func (t *ticker) succeed(g *Group, gone event.ServerID) {
+func (t *ticker) succeed(g *Group, gone ident.Server) {
 	r := g.Replica
 	leader, ok := r.Member(r.Leader())
-	if !ok || event.ServerID(leader.Server) != gone {
+	if !ok || leader.Server != gone {
 		return
 	}
 	t.awaken(g)
@@ -58,7 +58,7 @@ func (t *ticker) takeTurn(g *Group) {
 		return
 	}
 	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {
-		return m.Learner || !t.groups.Online(event.ServerID(m.Server))
+		return m.Learner || !t.groups.Online(m.Server)
 	})
 	if len(candidates) > 0 && candidates[turn%uint64(len(candidates))].ID == r.ID() && !t.groups.leaving {
 		r.Campaign(t.groups)

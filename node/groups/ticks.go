@@ -3,12 +3,11 @@ package groups
 import (
 	"slices"
 
-	"weir/disk/wal"
-	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
 	"weir/node/timers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -127,16 +126,16 @@ func (t *ticker) listen() {
 }
 
 // wakeLedBy wakes the groups with a member on an unresponsive server, since they may need a new leader.
-func (t *ticker) wakeLedBy(id event.ServerID) {
+func (t *ticker) wakeLedBy(id ident.Server) {
 	for _, g := range t.groups.order {
-		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return event.ServerID(m.Server) == id }) {
+		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return m.Server == id }) {
 			t.awaken(g)
 		}
 	}
 }
 
 // addBeat queues a heartbeat or heartbeat response for a server.
-func (t *ticker) addBeat(to event.ServerID, b *raftwire.Beat) {
+func (t *ticker) addBeat(to ident.Server, b *raftwire.Beat) {
 	beats := t.groups.peers.Beats(to)
 	*beats = raftwire.AppendBeat(*beats, b)
 }
@@ -150,11 +149,11 @@ func (t *ticker) beatsFrom(p *peers.Peer, payload []byte) error {
 		if payload, err = raftwire.NextBeat(payload, &b); err != nil {
 			return err
 		}
-		g := t.groups.byID[wal.GroupID(b.Group)]
+		g := t.groups.byID[b.Group]
 		if g == nil || g.Replica == nil || t.groups.transfers.Holds(g.ID) || b.To != g.Replica.ID() {
 			continue
 		}
-		g.Replica.ReceiveBeat(uint64(p.ID), &b, t.groups)
+		g.Replica.ReceiveBeat(p.ID, &b, t.groups)
 		t.groups.lifecycle.noteForgotten(g)
 		if !g.Replica.Quiesced() {
 			t.awaken(g)

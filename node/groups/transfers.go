@@ -10,6 +10,7 @@ import (
 	"weir/node/replica"
 	"weir/node/transfer"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -25,7 +26,7 @@ func (w transferWorld) Now() int64 { return w.gs.now.Mono }
 func (w transferWorld) Log(level event.Level, text string) { w.gs.world.Log(level, text) }
 
 // Name implements transfer.World.
-func (w transferWorld) Name(id wal.GroupID) string {
+func (w transferWorld) Name(id ident.Group) string {
 	if g := w.gs.byID[id]; g != nil {
 		return w.gs.describe(g)
 	}
@@ -33,10 +34,10 @@ func (w transferWorld) Name(id wal.GroupID) string {
 }
 
 // Online implements transfer.World.
-func (w transferWorld) Online(server event.ServerID) bool { return w.gs.peers.Get(server) != nil }
+func (w transferWorld) Online(server ident.Server) bool { return w.gs.peers.Get(server) != nil }
 
 // Send implements transfer.World.
-func (w transferWorld) Send(to event.ServerID, f *peerwire.Frame) { w.gs.peers.Send(to, f) }
+func (w transferWorld) Send(to ident.Server, f *peerwire.Frame) { w.gs.peers.Send(to, f) }
 
 // Order implements transfer.World.
 func (w transferWorld) Order(op event.Op) event.Ticket {
@@ -48,7 +49,7 @@ func (w transferWorld) Order(op event.Op) event.Ticket {
 }
 
 // Replica implements transfer.World.
-func (w transferWorld) Replica(id wal.GroupID) transfer.Replica {
+func (w transferWorld) Replica(id ident.Group) transfer.Replica {
 	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
 		return g.Replica
 	}
@@ -56,13 +57,13 @@ func (w transferWorld) Replica(id wal.GroupID) transfer.Replica {
 }
 
 // Leads implements transfer.World.
-func (w transferWorld) Leads(id wal.GroupID) bool {
+func (w transferWorld) Leads(id ident.Group) bool {
 	g := w.gs.byID[id]
 	return g != nil && g.Leads()
 }
 
 // Save implements transfer.World.
-func (w transferWorld) Save(id wal.GroupID) bool {
+func (w transferWorld) Save(id ident.Group) bool {
 	g := w.gs.byID[id]
 	if !g.saving && g.Replica.Checkpoints.UnsavedBytes() == 0 && !g.moved {
 		return false
@@ -72,7 +73,7 @@ func (w transferWorld) Save(id wal.GroupID) bool {
 }
 
 // Writing implements transfer.World.
-func (w transferWorld) Writing(id wal.GroupID) bool {
+func (w transferWorld) Writing(id ident.Group) bool {
 	g := w.gs.byID[id]
 	if g.Replica.Behind() {
 		g.Replica.CatchUp(w.gs) // entries applied later would be written into the snapshot's files
@@ -82,12 +83,12 @@ func (w transferWorld) Writing(id wal.GroupID) bool {
 }
 
 // ReadFailed implements transfer.World.
-func (w transferWorld) ReadFailed(id wal.GroupID, err error) {
+func (w transferWorld) ReadFailed(id ident.Group, err error) {
 	w.gs.repairs.Failed(id, err)
 }
 
 // Refused implements transfer.World.
-func (w transferWorld) Refused(id wal.GroupID, why transfer.Refusal) {
+func (w transferWorld) Refused(id ident.Group, why transfer.Refusal) {
 	gs, g := w.gs, w.gs.byID[id]
 	switch {
 	case why == transfer.Damaged:
@@ -99,7 +100,7 @@ func (w transferWorld) Refused(id wal.GroupID, why transfer.Refusal) {
 
 // HalfInstalled implements transfer.World. A stream's blocks now match neither state, so its replica is fenced and replaced. The catalog is
 // entirely in memory and its log is intact, so it keeps running while the install is retried.
-func (w transferWorld) HalfInstalled(id wal.GroupID, err error) (again bool) {
+func (w transferWorld) HalfInstalled(id ident.Group, err error) (again bool) {
 	gs, g := w.gs, w.gs.byID[id]
 	if g != gs.meta {
 		gs.repairs.Fence(id, err)
@@ -110,7 +111,7 @@ func (w transferWorld) HalfInstalled(id wal.GroupID, err error) (again bool) {
 }
 
 // Installed implements transfer.World.
-func (w transferWorld) Installed(id wal.GroupID, s *transfer.Snapshot) error {
+func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
 	gs, g := w.gs, w.gs.byID[id]
 	machine, index := gs.lifecycle.emptyStateOf(g)
 	if index != nil {
@@ -122,7 +123,7 @@ func (w transferWorld) Installed(id wal.GroupID, s *transfer.Snapshot) error {
 	}
 	gs.saver.forget(g)
 	g.moved, g.firstUnsaved = false, 0
-	done := replica.Installation{Machine: machine, Mark: mark, Members: members, Server: uint64(s.From), Message: s.Offer}
+	done := replica.Installation{Machine: machine, Mark: mark, Members: members, Server: s.From, Message: s.Offer}
 	if g == gs.meta {
 		old := gs.catalog
 		gs.catalog, gs.lifecycle.replacing = machine.(*meta.Machine), true
@@ -162,12 +163,12 @@ func (l *lifecycle) adopt(g *Group, done *replica.Installation, repaired bool) b
 // catalogReplaced starts, updates and stops groups after a catalog snapshot, by comparing it with the old catalog.
 func (l *lifecycle) catalogReplaced(old *meta.Machine) {
 	for _, entry := range old.All() {
-		if g := l.groups.byID[wal.GroupID(entry.Group)]; g != nil && l.groups.catalog.ByGroup(entry.Group) == nil {
+		if g := l.groups.byID[entry.Group]; g != nil && l.groups.catalog.ByGroup(entry.Group) == nil {
 			l.endStream(g)
 		}
 	}
 	for _, entry := range l.groups.catalog.All() {
-		g := l.groups.byID[wal.GroupID(entry.Group)]
+		g := l.groups.byID[entry.Group]
 		if g == nil {
 			l.openStream(entry)
 			continue

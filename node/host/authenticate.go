@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"weir/node/auth"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -67,7 +67,7 @@ func (js *authSlots) end() {
 }
 
 // authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
-func (h *Host) authenticate(id event.ConnID, args []byte) *auth.Judgement {
+func (h *Host) authenticate(id ident.Conn, args []byte) *auth.Judgement {
 	j, address := h.consider(id, args)
 	if j == nil || !j.Costly() {
 		return nil
@@ -97,7 +97,7 @@ func (h *Host) lookUp(j *auth.Judgement, address string) {
 	}
 }
 
-func (h *Host) consider(id event.ConnID, args []byte) (*auth.Judgement, string) {
+func (h *Host) consider(id ident.Conn, args []byte) (*auth.Judgement, string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.conns[id]
@@ -113,8 +113,8 @@ func (h *Host) consider(id event.ConnID, args []byte) (*auth.Judgement, string) 
 
 // reauthenticate authenticates the connected clients against reloaded users. A second round covers clients that connected meanwhile, and the
 // engine handles the few that remain.
-func (h *Host) reauthenticate(users *auth.Authenticator) map[event.ConnID]*auth.Judgement {
-	judged := map[event.ConnID]*auth.Judgement{}
+func (h *Host) reauthenticate(users *auth.Authenticator) map[ident.Conn]*auth.Judgement {
+	judged := map[ident.Conn]*auth.Judgement{}
 	for range 2 {
 		h.mu.Lock()
 		added := h.node.Engine().Broker().Reconsider(users, judged)

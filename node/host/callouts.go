@@ -10,6 +10,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // CalloutTimeoutDefault bounds an auth callout if no authorization timeout is configured.
@@ -18,7 +19,7 @@ const CalloutTimeoutDefault = 2 * time.Second
 var errCalloutLate = errors.New("authorization callout: no answer in time")
 
 // delegate completes a judgement by auth callout, if the configuration requires one.
-func (h *Host) delegate(id event.ConnID, j *auth.Judgement, address string) {
+func (h *Host) delegate(id ident.Conn, j *auth.Judgement, address string) {
 	q := j.Question()
 	if q == nil || h.options.Callout == nil {
 		return
@@ -31,7 +32,7 @@ func (h *Host) delegate(id event.ConnID, j *auth.Judgement, address string) {
 }
 
 // requestCallout sends the callout request and waits for the response. It blocks only the reader of the client's connection.
-func (h *Host) requestCallout(id event.ConnID, q *auth.Question, address string) (*jwt.UserClaims, error) {
+func (h *Host) requestCallout(id ident.Conn, q *auth.Question, address string) (*jwt.UserClaims, error) {
 	pair, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, err

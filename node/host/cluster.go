@@ -9,6 +9,7 @@ import (
 	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/node/monitor"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -57,7 +58,7 @@ func (s meshServer) Step(in ...event.Input) {
 func (s meshServer) Hello() peerwire.Hello { return s.host.node.Engine().Hello() }
 
 // NextID implements cluster.Server.
-func (s meshServer) NextID() event.ConnID {
+func (s meshServer) NextID() ident.Conn {
 	s.host.nextID++
 	return s.host.nextID
 }

@@ -11,6 +11,7 @@ import (
 	"weir/node/broker"
 	"weir/node/direct"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -31,15 +32,15 @@ type connection struct {
 	// The remaining fields belong to the reader: receivers to flush, receivers over their pending limit, the number of batches until direct
 	// routing is tried again, and the last such backoff.
 	touched touched
-	crowded []event.ConnID
+	crowded []ident.Conn
 	skips   int
 	skipped int
 }
 
 // newConnection wraps the socket of a client or of a leaf node.
-func (h *Host) newConnection(id event.ConnID, sock *net.TCPConn) (c *connection, err error) {
+func (h *Host) newConnection(id ident.Conn, sock *net.TCPConn) (c *connection, err error) {
 	c = &connection{host: h}
-	c.Conn, err = tcp.NewConn(uint64(id), sock, c, h.options.WriteDeadline)
+	c.Conn, err = tcp.NewConn(id, sock, c, h.options.WriteDeadline)
 	return c, err
 }
 
@@ -47,7 +48,7 @@ func (h *Host) newConnection(id event.ConnID, sock *net.TCPConn) (c *connection,
 const skipsMax = 63
 
 // Ops implements tcp.Handler. It routes a leading run of client-to-client messages directly and passes the rest to the engine.
-func (c *connection) Ops(id uint64, ops []wire.Op) {
+func (c *connection) Ops(id ident.Conn, ops []wire.Op) {
 	for len(ops) > 0 && ops[0].Kind == wire.KindPub && !c.host.tracer.Load().logsTraffic() {
 		if c.skips > 0 {
 			c.skips--
@@ -75,7 +76,7 @@ func (c *connection) route(ops []wire.Op) (done int) {
 		h.mu.RUnlock()
 		return 0
 	}
-	from := broker.Direct(h.node.Engine().Broker(), event.ConnID(c.ID()))
+	from := broker.Direct(h.node.Engine().Broker(), ident.Conn(c.ID()))
 	if from == nil {
 		h.mu.RUnlock()
 		return 0
@@ -129,7 +130,7 @@ func (c *connection) queueParcels(r *router, now event.Time) (stalls int, stallN
 }
 
 // Written implements tcp.Handler. The bytes are reported with the next step.
-func (c *connection) Written(_ uint64, n int, buffer []byte) {
+func (c *connection) Written(_ ident.Conn, n int, buffer []byte) {
 	lists := false
 	if n > 0 {
 		c.written.Add(int64(n))
@@ -147,15 +148,15 @@ func (c *connection) Written(_ uint64, n int, buffer []byte) {
 }
 
 // Refused implements tcp.Handler.
-func (c *connection) Refused(id uint64, failure wire.Failure) {
+func (c *connection) Refused(id ident.Conn, failure wire.Failure) {
 	(*clients)(c.host).Refused(id, failure)
 }
 
 // Closed implements tcp.Handler.
-func (c *connection) Closed(id uint64, reason wire.Reason) { (*clients)(c.host).Closed(id, reason) }
+func (c *connection) Closed(id ident.Conn, reason wire.Reason) { (*clients)(c.host).Closed(id, reason) }
 
 // Greet implements tcp.Handler.
-func (c *connection) Greet(id uint64) { (*clients)(c.host).Greet(id) }
+func (c *connection) Greet(id ident.Conn) { (*clients)(c.host).Greet(id) }
 
 // router is a direct.Router with its lock.
 type router struct {

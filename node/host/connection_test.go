@@ -17,6 +17,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -325,7 +326,7 @@ func BenchmarkRoute(b *testing.B) {
 			ops[i] = wire.Op{Kind: wire.KindPub, Subject: fmt.Appendf(nil, "subject.%d", int(c.ID())/9-1), Payload: make([]byte, 128)}
 		}
 		for pb.Next() {
-			c.Ops(c.ID(), ops)
+			c.Ops(ident.Conn(c.ID()), ops)
 		}
 	})
 	b.ReportMetric(float64(b.N)*batch/b.Elapsed().Seconds(), "msgs/s")

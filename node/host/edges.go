@@ -8,6 +8,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -119,8 +120,8 @@ func (h *Host) buffer() []byte {
 type clients Host
 
 // Ops passes operations to the node. Each CONNECT starts a new step, so that it can be authenticated outside the lock first.
-func (c *clients) Ops(id uint64, ops []wire.Op) {
-	c.tracer.Load().received(event.ConnID(id), ops)
+func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
+	c.tracer.Load().received(id, ops)
 	for len(ops) > 0 {
 		n := 1 + slices.IndexFunc(ops[1:], isConnect)
 		if n == 0 {
@@ -128,7 +129,7 @@ func (c *clients) Ops(id uint64, ops []wire.Op) {
 		}
 		var j *auth.Judgement
 		if isConnect(ops[0]) {
-			j = (*Host)(c).authenticate(event.ConnID(id), ops[0].Args)
+			j = (*Host)(c).authenticate(id, ops[0].Args)
 		}
 		ops = ops[c.operate(id, ops[:n], j):]
 		if len(ops) > 0 {
@@ -138,32 +139,32 @@ func (c *clients) Ops(id uint64, ops []wire.Op) {
 }
 
 // operate passes operations to the node and returns how many. A throttled account gets only a few at a time.
-func (c *clients) operate(id uint64, ops []wire.Op, j *auth.Judgement) int {
+func (c *clients) operate(id ident.Conn, ops []wire.Op, j *auth.Judgement) int {
 	c.mesh.AwaitClosed()
 	c.mu.Lock()
-	ops = (*Host)(c).takeTurn(event.ConnID(id), ops)
+	ops = (*Host)(c).takeTurn(id, ops)
 	if c.ended {
 		c.mu.Unlock() // the server is shutting down
 		return len(ops)
 	}
-	(*Host)(c).stepLocked(InlineBytesMax, event.Input{Kind: event.Ops, Conn: event.ConnID(id), Ops: ops, Judgement: j})
+	(*Host)(c).stepLocked(InlineBytesMax, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: j})
 	return len(ops)
 }
 
 // Refused reports a protocol error to the node.
-func (c *clients) Refused(id uint64, failure wire.Failure) {
-	(*Host)(c).step(event.Input{Kind: event.Refused, Conn: event.ConnID(id), Failure: failure})
+func (c *clients) Refused(id ident.Conn, failure wire.Failure) {
+	(*Host)(c).step(event.Input{Kind: event.Refused, Conn: id, Failure: failure})
 }
 
 // Closed reports a closed connection to the node. The debug line is logged afterwards, so that monitoring agrees with it.
-func (c *clients) Closed(id uint64, reason wire.Reason) {
-	defer func() { c.tracer.Load().closed(event.ConnID(id), reason) }()
+func (c *clients) Closed(id ident.Conn, reason wire.Reason) {
+	defer func() { c.tracer.Load().closed(id, reason) }()
 	c.mu.Lock()
-	if conn := c.conns[event.ConnID(id)]; conn != nil && conn.Leaf() {
+	if conn := c.conns[id]; conn != nil && conn.Leaf() {
 		c.options.Log.Info(fmt.Sprintf("%s - Leafnode connection closed: %v", connName(conn), reason))
 	}
-	delete(c.conns, event.ConnID(id))
-	(*Host)(c).stepLocked(0, event.Input{Kind: event.Closed, Conn: event.ConnID(id), Reason: reason})
+	delete(c.conns, id)
+	(*Host)(c).stepLocked(0, event.Input{Kind: event.Closed, Conn: id, Reason: reason})
 }
 
 var _ tcp.Handler = (*connection)(nil)

@@ -27,6 +27,7 @@ import (
 	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/node/host/remotes"
+	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -79,8 +80,8 @@ type Host struct {
 	mu      sync.RWMutex // guards node and everything that the node calls; readers of connections share it to route messages
 	node    *node.Node
 	routers routers
-	conns   map[event.ConnID]*connection
-	nextID  event.ConnID
+	conns   map[ident.Conn]*connection
+	nextID  ident.Conn
 	timer   *time.Timer
 	wakeAt  int64
 	touched []*tcp.Conn // to be flushed after mu is released
@@ -117,7 +118,7 @@ func New(options Options) (*Host, error) {
 	h := &Host{
 		options:   options,
 		started:   time.Now(),
-		conns:     map[event.ConnID]*connection{},
+		conns:     map[ident.Conn]*connection{},
 		quit:      make(chan struct{}),
 		authSlots: newAuthSlots(authSlotsMax()),
 		lookups:   newAuthSlots(lookupsMax),
@@ -322,7 +323,7 @@ func (h *Host) takeWritten(inputs []event.Input) []event.Input {
 	for _, c := range h.written {
 		c.listed.Store(false) // before the swap, so that a concurrent write lists the connection again
 		if n := c.written.Swap(0); n > 0 {
-			inputs = append(inputs, event.Input{Kind: event.Flushed, Conn: event.ConnID(c.ID()), N: int(n)})
+			inputs = append(inputs, event.Input{Kind: event.Flushed, Conn: ident.Conn(c.ID()), N: int(n)})
 		}
 	}
 	clear(h.written)

@@ -15,17 +15,18 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/tcp"
 )
 
 // Greet asks the node to send the INFO that a client is waiting for.
-func (c *clients) Greet(id uint64) {
-	(*Host)(c).step(event.Input{Kind: event.Greet, Conn: event.ConnID(id)})
+func (c *clients) Greet(id ident.Conn) {
+	(*Host)(c).step(event.Input{Kind: event.Greet, Conn: id})
 }
 
 // Secured implements tcp.Handler. It reports a completed TLS or WebSocket handshake to the node, or logs its failure.
-func (c *connection) Secured(id uint64, h tcp.Handshake) {
-	host, conn := c.host, event.ConnID(id)
+func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
+	host, conn := c.host, id
 	if h.Err != nil {
 		host.logHandshakeError(conn, h.Err)
 		return
@@ -49,7 +50,7 @@ func (c *connection) Secured(id uint64, h tcp.Handshake) {
 // versionName returns a TLS version in the form "1.3".
 func versionName(version uint16) string { return strings.TrimPrefix(tls.VersionName(version), "TLS ") }
 
-func (h *Host) clientName(id event.ConnID) string {
+func (h *Host) clientName(id ident.Conn) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.conns[id]; c != nil {
@@ -66,11 +67,11 @@ func connName(c *connection) string {
 	if c.Leaf() {
 		way = auth.LeafNode
 	}
-	return clientName(event.ConnID(c.ID()), c.Address().String(), way)
+	return clientName(ident.Conn(c.ID()), c.Address().String(), way)
 }
 
 // logHandshakeError logs a failed handshake. Failures typical of port probes are logged at debug level.
-func (h *Host) logHandshakeError(id event.ConnID, err error) {
+func (h *Host) logHandshakeError(id ident.Conn, err error) {
 	var early *tcp.UpgradeError
 	if errors.As(err, &early) {
 		h.options.Log.Error(fmt.Sprintf("%s - websocket handshake error: %v", h.clientName(id), early.Reason))

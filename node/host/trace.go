@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"weir/node/auth"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -34,7 +34,7 @@ type tracer struct {
 	options TraceOptions
 
 	mu    sync.Mutex
-	conns map[event.ConnID]*traced
+	conns map[ident.Conn]*traced
 }
 
 // traced is the tracer's state for one connection. Host.mu guards its parser.
@@ -46,7 +46,7 @@ type traced struct {
 
 // newTracer returns nil when the log shows neither debugging nor tracing.
 func newTracer(log *slog.Logger, options TraceOptions) *tracer {
-	t := &tracer{log: log, options: options, conns: map[event.ConnID]*traced{}}
+	t := &tracer{log: log, options: options, conns: map[ident.Conn]*traced{}}
 	t.traces = log.Enabled(context.Background(), LevelTrace)
 	if !t.traces && !log.Enabled(context.Background(), slog.LevelDebug) {
 		return nil
@@ -54,7 +54,7 @@ func newTracer(log *slog.Logger, options TraceOptions) *tracer {
 	return t
 }
 
-func (t *tracer) opened(name string, id event.ConnID) {
+func (t *tracer) opened(name string, id ident.Conn) {
 	if t == nil {
 		return
 	}
@@ -63,7 +63,7 @@ func (t *tracer) opened(name string, id event.ConnID) {
 }
 
 // add starts tracing a connection, whose output must be at an operation boundary.
-func (t *tracer) add(name string, id event.ConnID) *traced {
+func (t *tracer) add(name string, id ident.Conn) *traced {
 	c := &traced{name: name}
 	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: traceLineMax, PayloadBytes: tracePayloadMax})
 	t.mu.Lock()
@@ -73,7 +73,7 @@ func (t *tracer) add(name string, id event.ConnID) *traced {
 }
 
 // clientName returns the prefix of log lines about a connection.
-func clientName(id event.ConnID, address string, way auth.Way) string {
+func clientName(id ident.Conn, address string, way auth.Way) string {
 	return fmt.Sprintf("%s - %s:%d", address, way.Short(), id)
 }
 
@@ -83,7 +83,7 @@ const (
 	tracePayloadMax = 128 << 20
 )
 
-func (t *tracer) closed(id event.ConnID, reason wire.Reason) {
+func (t *tracer) closed(id ident.Conn, reason wire.Reason) {
 	if c := t.find(id); c != nil {
 		t.mu.Lock()
 		delete(t.conns, id)
@@ -95,7 +95,7 @@ func (t *tracer) closed(id event.ConnID, reason wire.Reason) {
 // logsTraffic reports whether traffic is logged.
 func (t *tracer) logsTraffic() bool { return t != nil && t.traces }
 
-func (t *tracer) find(id event.ConnID) *traced {
+func (t *tracer) find(id ident.Conn) *traced {
 	if t == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (t *tracer) find(id event.ConnID) *traced {
 }
 
 // received logs incoming operations.
-func (t *tracer) received(id event.ConnID, ops []wire.Op) {
+func (t *tracer) received(id ident.Conn, ops []wire.Op) {
 	c := t.find(id)
 	if c == nil || !t.traces {
 		return
@@ -116,7 +116,7 @@ func (t *tracer) received(id event.ConnID, ops []wire.Op) {
 }
 
 // sent logs outgoing bytes.
-func (t *tracer) sent(id event.ConnID, bytes []byte) {
+func (t *tracer) sent(id ident.Conn, bytes []byte) {
 	c := t.find(id)
 	if c == nil || !t.traces {
 		return

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"weir/node/engine"
-	"weir/node/event"
 	"weir/node/shares"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -65,7 +65,7 @@ func (h *Host) workFor(account string, admitted bool) {
 
 // takeTurn waits until the client's account may use the engine and returns the operations to run now. Host.mu is held, and released while
 // waiting.
-func (h *Host) takeTurn(id event.ConnID, ops []wire.Op) []wire.Op {
+func (h *Host) takeTurn(id ident.Conn, ops []wire.Op) []wire.Op {
 	t := &h.turns
 	if !h.node.Engine().Shared() {
 		return ops

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"weir/node/api"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -20,13 +20,13 @@ const Max = 1 << 16
 // World is what questions need of their server.
 type World interface {
 	// Leader returns the server that leads a group, 0 when none is known that can be reached.
-	Leader(group uint64) event.ServerID
+	Leader(group ident.Group) ident.Server
 	// Ended reports whether a group is not, or no longer, in the catalog.
-	Ended(group uint64) bool
+	Ended(group ident.Group) bool
 	// Reachable reports whether there is a session with another server.
-	Reachable(server event.ServerID) bool
+	Reachable(server ident.Server) bool
 	// Send sends a frame to another server.
-	Send(to event.ServerID, f *peerwire.Frame)
+	Send(to ident.Server, f *peerwire.Frame)
 	// Answer answers a question for this server; with nil when it can not.
 	Answer(q *api.Question, done func(answer []byte))
 }
@@ -34,10 +34,10 @@ type World interface {
 // Desk tracks the outstanding queries of one server. It is not safe for concurrent use.
 type Desk struct {
 	world World
-	self  event.ServerID
+	self  ident.Server
 	asked map[uint64]*question // by token
 	// leaderless are the tokens of the questions about groups whose leader is not known.
-	leaderless map[uint64][]uint64
+	leaderless map[ident.Group][]uint64
 	last       uint64 // token
 }
 
@@ -46,13 +46,13 @@ type question struct {
 	*api.Question
 	token    uint64
 	done     func([]byte)
-	deadline int64          // monotone
-	to       event.ServerID // the server asked; 0: none yet, or it could not answer
+	deadline int64        // monotone
+	to       ident.Server // the server asked; 0: none yet, or it could not answer
 }
 
 // New returns an empty Desk for the server self.
-func New(world World, self event.ServerID) *Desk {
-	return &Desk{world: world, self: self, asked: map[uint64]*question{}, leaderless: map[uint64][]uint64{}}
+func New(world World, self ident.Server) *Desk {
+	return &Desk{world: world, self: self, asked: map[uint64]*question{}, leaderless: map[ident.Group][]uint64{}}
 }
 
 // Waiting returns how many questions wait for an answer. As long as there are any, Tick has to be called.
@@ -76,7 +76,7 @@ func (d *Desk) put(q *question) {
 		d.finish(q, nil)
 		return
 	}
-	q.to = event.ServerID(q.Server)
+	q.to = q.Server
 	if q.Group != 0 {
 		q.to = d.world.Leader(q.Group)
 	}
@@ -96,7 +96,7 @@ func (d *Desk) put(q *question) {
 }
 
 // Answered handles a response. A nil answer means that the server could not answer, and the next Tick retries. Late responses are ignored.
-func (d *Desk) Answered(from event.ServerID, token uint64, answer []byte) {
+func (d *Desk) Answered(from ident.Server, token uint64, answer []byte) {
 	q := d.asked[token]
 	switch {
 	case q == nil || q.to != from:
@@ -113,7 +113,7 @@ func (d *Desk) finish(q *question, answer []byte) {
 }
 
 // Lost redirects the queries that were sent to a disconnected server.
-func (d *Desk) Lost(server event.ServerID) {
+func (d *Desk) Lost(server ident.Server) {
 	for _, token := range slices.Sorted(maps.Keys(d.asked)) {
 		if q := d.asked[token]; q != nil && q.to == server {
 			d.put(q)
@@ -122,7 +122,7 @@ func (d *Desk) Lost(server event.ServerID) {
 }
 
 // LeaderKnown sends the queries that were waiting for the group's leader.
-func (d *Desk) LeaderKnown(group uint64) {
+func (d *Desk) LeaderKnown(group ident.Group) {
 	tokens := d.leaderless[group]
 	delete(d.leaderless, group)
 	for _, token := range tokens {

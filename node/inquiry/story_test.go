@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/node/api"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -18,18 +18,18 @@ import (
 type stage struct {
 	desk    *Desk
 	now     int64
-	leaders map[uint64]event.ServerID
-	online  map[event.ServerID]bool
-	ended   map[uint64]bool
+	leaders map[ident.Group]ident.Server
+	online  map[ident.Server]bool
+	ended   map[ident.Group]bool
 	log     []string
 }
 
 func (s *stage) say(format string, args ...any) { s.log = append(s.log, fmt.Sprintf(format, args...)) }
 
-func (s *stage) Leader(group uint64) event.ServerID   { return s.leaders[group] }
-func (s *stage) Ended(group uint64) bool              { return s.ended[group] }
-func (s *stage) Reachable(server event.ServerID) bool { return s.online[server] }
-func (s *stage) Send(to event.ServerID, f *peerwire.Frame) {
+func (s *stage) Leader(group ident.Group) ident.Server { return s.leaders[group] }
+func (s *stage) Ended(group ident.Group) bool          { return s.ended[group] }
+func (s *stage) Reachable(server ident.Server) bool    { return s.online[server] }
+func (s *stage) Send(to ident.Server, f *peerwire.Frame) {
 	s.say("server %d is asked %s, token %d", to, f.Topic, f.Token)
 }
 func (s *stage) Answer(q *api.Question, done func([]byte)) {
@@ -47,7 +47,7 @@ func (s *stage) Answer(q *api.Question, done func([]byte)) {
 //	tick DURATION
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &stage{leaders: map[uint64]event.ServerID{}, online: map[event.ServerID]bool{}, ended: map[uint64]bool{}}
+		s := &stage{leaders: map[ident.Group]ident.Server{}, online: map[ident.Server]bool{}, ended: map[ident.Group]bool{}}
 		s.desk = New(s, 1)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.log = nil
@@ -78,23 +78,23 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
 	case "online":
 		for i := range d.CmdArgs {
-			s.online[event.ServerID(number(i))] = true
+			s.online[ident.Server(number(i))] = true
 		}
 	case "lost":
-		s.online[event.ServerID(number(0))] = false
-		s.desk.Lost(event.ServerID(number(0)))
+		s.online[ident.Server(number(0))] = false
+		s.desk.Lost(ident.Server(number(0)))
 	case "leader":
-		if s.leaders[number(0)] = event.ServerID(number(1)); number(1) != 0 {
-			s.desk.LeaderKnown(number(0))
+		if s.leaders[ident.Group(number(0))] = ident.Server(number(1)); number(1) != 0 {
+			s.desk.LeaderKnown(ident.Group(number(0)))
 		}
 	case "end":
-		s.ended[number(0)] = true
+		s.ended[ident.Group(number(0))] = true
 	case "ask":
 		q := &api.Question{What: d.CmdArgs[0].Key, WaitNanos: duration(3)}
 		if d.CmdArgs[1].Key == "leader" {
-			q.Group = number(2)
+			q.Group = ident.Group(number(2))
 		} else {
-			q.Server = number(2)
+			q.Server = ident.Server(number(2))
 		}
 		s.desk.Ask(s.now, q, func(answer []byte) {
 			if answer == nil {
@@ -108,7 +108,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		if len(d.CmdArgs) > 2 {
 			answer = []byte(d.CmdArgs[2].Key)
 		}
-		s.desk.Answered(event.ServerID(number(0)), number(1), answer)
+		s.desk.Answered(ident.Server(number(0)), number(1), answer)
 	case "tick":
 		s.now += duration(0)
 		s.desk.Tick(s.now)

@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"slices"
 
-	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // Forward implements route.Mesh: a message travels to another server once, however many of its subscriptions get it. The
 // frame names the subject routed to, and in Text the one that receivers see when that is another.
-func (a *account) Forward(to event.ServerID, out *route.Outgoing) bool {
+func (a *account) Forward(to ident.Server, out *route.Outgoing) bool {
 	if len(out.Queues) > peerwire.QueuesMax {
 		part := *out
 		part.Plain, part.Queues = false, out.Queues[peerwire.QueuesMax:]
@@ -39,7 +39,7 @@ func (a *account) Forward(to event.ServerID, out *route.Outgoing) bool {
 
 // Pass sends a frame with a message of a client, 0 for one of the server itself, to another server. It reports false, and the frame is
 // dropped, when too much is under way. The client is slowed down before that.
-func (x *Exchange) Pass(to event.ServerID, f *peerwire.Frame, publisher event.ConnID) bool {
+func (x *Exchange) Pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool {
 	p := x.peers.Get(to)
 	if p == nil || !peerwire.Fits(f) {
 		return false

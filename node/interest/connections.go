@@ -3,9 +3,9 @@ package interest
 import (
 	"math"
 
-	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // The connection limits of an account apply to the whole cluster. Each server announces its connections as the members of a queue
@@ -42,7 +42,7 @@ func (x *Exchange) ShareConnections(account string, leaf bool, local int) (remot
 	return remote
 }
 
-func (a *account) announceConnections(to event.ServerID, kind int) {
+func (a *account) announceConnections(to ident.Server, kind int) {
 	a.announce(to, &route.Interest{Pattern: connectionPatterns[kind], Queue: connectionsGroup, Count: uint64(a.connections[kind])})
 }
 
@@ -58,7 +58,7 @@ func (x *Exchange) TellConnections(p *peers.Peer) {
 }
 
 // learnConnections records a count of another server.
-func (x *Exchange) learnConnections(from event.ServerID, key connectionKey, count uint64) {
+func (x *Exchange) learnConnections(from ident.Server, key connectionKey, count uint64) {
 	if x.connections[from] == nil {
 		x.connections[from] = map[connectionKey]int{}
 	}

@@ -1,15 +1,15 @@
 package interest
 
 import (
-	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // Servers learn of a new account one at a time, as each reloads. Interest is announced only once, so a server keeps it until it has the
 // account too.
 
 // early is the interest of other servers in accounts that this one does not have.
-type early map[event.ServerID]map[string]*waiting
+type early map[ident.Server]map[string]*waiting
 
 // waiting is one server's interest in one unknown account, in announcement order. Invariant: at[k] is the index of k in list, which is not
 // empty.
@@ -23,7 +23,7 @@ type interestKey struct{ pattern, queue, origin string }
 func keyOf(i *route.Interest) interestKey { return interestKey{i.Pattern, i.Queue, i.Origin} }
 
 // set is route.Table.SetInterest for an account that this server does not have.
-func (e early) set(peer event.ServerID, account string, i *route.Interest) int {
+func (e early) set(peer ident.Server, account string, i *route.Interest) int {
 	w := e[peer][account]
 	if w == nil {
 		w = &waiting{at: map[interestKey]int{}}
@@ -63,7 +63,7 @@ func (w *waiting) remove(at int) {
 }
 
 // forget forgets what a server has announced, and returns how many interests that was.
-func (e early) forget(peer event.ServerID) (count int) {
+func (e early) forget(peer ident.Server) (count int) {
 	for _, w := range e[peer] { // order-free: a sum
 		count += len(w.list)
 	}

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
-	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Clients of a server without JetStream still need streams and the API. JetStream servers announce those subjects to it as members of one
@@ -21,7 +21,7 @@ type Home struct{ Count, Led int }
 
 // homes holds the subjects announced to servers without JetStream.
 type homes struct {
-	guests []event.ServerID // those servers, in the order of their sessions
+	guests []ident.Server   // those servers, in the order of their sessions
 	taken  map[homeKey]Home // nil if there are none
 }
 
@@ -51,9 +51,9 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 }
 
 // leave undoes TellHomes.
-func (x *Exchange) leave(id event.ServerID) {
+func (x *Exchange) leave(id ident.Server) {
 	h := &x.homes
-	h.guests = slices.DeleteFunc(h.guests, func(guest event.ServerID) bool { return guest == id })
+	h.guests = slices.DeleteFunc(h.guests, func(guest ident.Server) bool { return guest == id })
 	if len(h.guests) == 0 {
 		h.taken = nil
 	}

@@ -13,6 +13,7 @@ import (
 	"weir/node/peers"
 	"weir/node/route"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -24,9 +25,9 @@ type World interface {
 	// Now returns the time of the current step.
 	Now() event.Time
 	// Stall slows a client down that publishes; 0 is the server itself.
-	Stall(publisher event.ConnID)
+	Stall(publisher ident.Conn)
 	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.
-	Settled(server event.ServerID, done func())
+	Settled(server ident.Server, done func())
 	// Changed reports that another server's interest has changed.
 	Changed()
 	// Sweep schedules route.Table.Sweep for an account until it is done.
@@ -48,7 +49,7 @@ type Exchange struct {
 	early    early
 	homes    homes
 	// connections holds the connection counts that other servers have announced.
-	connections map[event.ServerID]map[connectionKey]int
+	connections map[ident.Server]map[connectionKey]int
 	routing     route.Outgoing // the remote message being delivered
 	routed      route.Message  // of routing
 }
@@ -68,7 +69,7 @@ var _ route.Mesh = (*account)(nil)
 func New(world World, table *peers.Table) *Exchange {
 	return &Exchange{
 		world: world, peers: table, named: map[string]*account{}, early: early{},
-		connections: map[event.ServerID]map[connectionKey]int{},
+		connections: map[ident.Server]map[connectionKey]int{},
 	}
 }
 
@@ -88,7 +89,7 @@ func (a *account) Announce(i *route.Interest) {
 	}
 }
 
-func (a *account) announce(to event.ServerID, i *route.Interest) {
+func (a *account) announce(to ident.Server, i *route.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
 		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue),

@@ -1,9 +1,9 @@
 package interest
 
 import (
-	"weir/node/event"
 	"weir/node/msgtrace"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -12,7 +12,7 @@ import (
 const tracedMessage = 1
 
 // passTraced sends the frame of a traced message and records the egress.
-func (a *account) passTraced(to event.ServerID, f *peerwire.Frame, m *route.Message) bool {
+func (a *account) passTraced(to ident.Server, f *peerwire.Frame, m *route.Message) bool {
 	p := a.exchange.peers.Get(to)
 	if p == nil {
 		return false

@@ -7,6 +7,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -21,7 +22,7 @@ type town struct {
 type server struct {
 	town      *town
 	name      string
-	id        event.ServerID
+	id        ident.Server
 	jetStream bool
 	table     *peers.Table
 	exchange  *Exchange
@@ -34,7 +35,7 @@ type server struct {
 func newTown() *town { return &town{servers: map[string]*server{}} }
 
 func (w *town) open(name string, jetStream bool) {
-	s := &server{town: w, name: name, id: event.ServerID(len(w.order) + 1), jetStream: jetStream, subs: map[string]*route.Sub{}, homes: map[string]Home{}}
+	s := &server{town: w, name: name, id: ident.Server(len(w.order) + 1), jetStream: jetStream, subs: map[string]*route.Sub{}, homes: map[string]Home{}}
 	s.table = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }, Take: s.take})
 	s.exchange = New(s, s.table)
 	s.routes = route.NewTable(rand.NewPCG(1, uint64(s.id)))
@@ -112,12 +113,12 @@ func (s *server) say(format string, args ...any) {
 	s.town.log = append(s.town.log, s.name+": "+fmt.Sprintf(format, args...))
 }
 
-func (s *server) Stall(event.ConnID)                    { s.say("the publisher is slowed down") }
-func (s *server) Settled(_ event.ServerID, done func()) { s.waiting = append(s.waiting, done) }
-func (s *server) Changed()                              {}
-func (s *server) Sweep(string)                          {}
-func (s *server) Unheard(_ string, reply []byte)        { s.say("nobody listens, %s is told", reply) }
-func (s *server) Log(_ event.Level, text string)        { s.say("log: %s", text) }
+func (s *server) Stall(ident.Conn)                    { s.say("the publisher is slowed down") }
+func (s *server) Settled(_ ident.Server, done func()) { s.waiting = append(s.waiting, done) }
+func (s *server) Changed()                            {}
+func (s *server) Sweep(string)                        {}
+func (s *server) Unheard(_ string, reply []byte)      { s.say("nobody listens, %s is told", reply) }
+func (s *server) Log(_ event.Level, text string)      { s.say("log: %s", text) }
 func (s *server) Homes(add func(string, string, Home)) {
 	for pattern, h := range s.homes { // order-free: sorted before they are told
 		add("A", pattern, h)

@@ -15,6 +15,7 @@ import (
 	"weir/node/syncs"
 	"weir/node/timers"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // World is the interface to the groups that write.
@@ -43,7 +44,7 @@ type Journal struct {
 	writers    []func(event.Ticket) // callbacks of writes
 	ticket     event.Ticket         // of writes
 	lastTicket event.Ticket         // of any storage operation
-	ending     map[wal.GroupID]event.Ticket
+	ending     map[ident.Group]event.Ticket
 
 	appends []persisting // under way, oldest first
 	syncs   syncs.Log
@@ -73,7 +74,7 @@ type persisting struct {
 
 // New returns the log of a server that has just started.
 func New(world World, deadlines *timers.Timers) *Journal {
-	return &Journal{world: world, timers: deadlines, ending: map[wal.GroupID]event.Ticket{}}
+	return &Journal{world: world, timers: deadlines, ending: map[ident.Group]event.Ticket{}}
 }
 
 // StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
@@ -120,13 +121,13 @@ func (j *Journal) Append(w wal.Write) {
 }
 
 // End drops a group from the log.
-func (j *Journal) End(group wal.GroupID) {
+func (j *Journal) End(group ident.Group) {
 	j.Append(wal.Write{Group: group, Drop: true})
 	j.ending[group] = j.ticket
 }
 
 // Ending reports whether the drop of a group is not yet durable.
-func (j *Journal) Ending(group wal.GroupID) bool {
+func (j *Journal) Ending(group ident.Group) bool {
 	_, ending := j.ending[group]
 	return ending
 }
@@ -176,7 +177,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	}
 	j.noteSpace()
 	j.NoteShort(c.Short)
-	maps.DeleteFunc(j.ending, func(_ wal.GroupID, ticket event.Ticket) bool { return ticket <= c.Ticket })
+	maps.DeleteFunc(j.ending, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
 	j.turn = true
 	j.load.NoteSync(p.began, j.world.Now(), j.lastTicket)
 	for _, done := range p.writers {

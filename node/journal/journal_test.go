@@ -14,6 +14,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/timers"
+	"weir/spec/ident"
 )
 
 // stage writes down what the log asks of the disk, and what groups and operators are told.
@@ -65,11 +66,11 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		if len(d.CmdArgs) > 1 {
 			bytes, _ = strconv.Atoi(d.CmdArgs[1].Key)
 		}
-		s.journal.Persist(wal.Write{Group: wal.GroupID(group), Entries: []wal.Entry{{Data: make([]byte, bytes)}}}, func(ticket event.Ticket) {
+		s.journal.Persist(wal.Write{Group: ident.Group(group), Entries: []wal.Entry{{Data: make([]byte, bytes)}}}, func(ticket event.Ticket) {
 			s.say("group %d: append %d is durable", group, ticket)
 		})
 	case "end":
-		s.journal.End(wal.GroupID(s.number(d)))
+		s.journal.End(ident.Group(s.number(d)))
 	case "flush":
 		var out event.Outputs
 		s.journal.Flush(&out, false)

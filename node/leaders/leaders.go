@@ -8,7 +8,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -18,37 +18,37 @@ const Max = 1 << 20
 // World is what a Table needs of its server.
 type World interface {
 	// Serves reports whether this server serves a group as its leader.
-	Serves(group uint64) bool
+	Serves(group ident.Group) bool
 	// Elected returns the server that the replica here follows; 0 without a replica, or if it follows none.
-	Elected(group uint64) event.ServerID
+	Elected(group ident.Group) ident.Server
 	// Reachable reports whether there is a session with another server.
-	Reachable(server event.ServerID) bool
+	Reachable(server ident.Server) bool
 }
 
 // Table has the leaders of all groups. It is not safe for concurrent use.
 type Table struct {
 	world World
-	self  event.ServerID
-	known map[uint64]*leader
+	self  ident.Server
+	known map[ident.Group]*leader
 	// news lists the groups whose leader has changed since the last EachNew.
-	news []uint64
+	news []ident.Group
 }
 
 // leader is the server that led a group last, in a term.
 type leader struct {
-	server event.ServerID
+	server ident.Server
 	term   uint64
 	since  int64 // unix nanoseconds, as noticed here
 	ended  bool  // it leads no more
 }
 
 // New returns an empty table for the server self.
-func New(world World, self event.ServerID) *Table {
-	return &Table{world: world, self: self, known: map[uint64]*leader{}}
+func New(world World, self ident.Server) *Table {
+	return &Table{world: world, self: self, known: map[ident.Group]*leader{}}
 }
 
 // Note notes that a server leads a group in a term, at a time in unix nanoseconds. Older terms change nothing.
-func (t *Table) Note(group uint64, server event.ServerID, term uint64, now int64) {
+func (t *Table) Note(group ident.Group, server ident.Server, term uint64, now int64) {
 	l := t.known[group]
 	if l == nil {
 		if len(t.known) >= Max {
@@ -68,31 +68,31 @@ func (t *Table) Note(group uint64, server event.ServerID, term uint64, now int64
 }
 
 // Appeared is called when a group becomes known here. Its leader may have been announced earlier.
-func (t *Table) Appeared(group uint64) {
+func (t *Table) Appeared(group ident.Group) {
 	if t.known[group] != nil {
 		t.news = append(t.news, group)
 	}
 }
 
 // Lost forgets a server as the leader of whatever it led.
-func (t *Table) Lost(server event.ServerID) {
+func (t *Table) Lost(server ident.Server) {
 	for _, l := range t.known { // order-free: each by itself
 		l.ended = l.ended || l.server == server
 	}
 }
 
 // Resigned notes that this server leads a group no more.
-func (t *Table) Resigned(group uint64) {
+func (t *Table) Resigned(group ident.Group) {
 	if l := t.known[group]; l != nil && l.server == t.self {
 		l.ended = true
 	}
 }
 
 // Forget forgets a group that has ended.
-func (t *Table) Forget(group uint64) { delete(t.known, group) }
+func (t *Table) Forget(group ident.Group) { delete(t.known, group) }
 
 // Last returns the most recent leader of a group that is not known to have resigned, or 0. It may be unreachable.
-func (t *Table) Last(group uint64) event.ServerID {
+func (t *Table) Last(group ident.Group) ident.Server {
 	if l := t.known[group]; l != nil && !l.ended {
 		return l.server
 	}
@@ -100,11 +100,11 @@ func (t *Table) Last(group uint64) event.ServerID {
 }
 
 // Of returns the server that leads a group, 0 when none is known that can be reached.
-func (t *Table) Of(group uint64) event.ServerID {
+func (t *Table) Of(group ident.Group) ident.Server {
 	if t.world.Serves(group) {
 		return t.self
 	}
-	for _, server := range [...]event.ServerID{t.Last(group), t.world.Elected(group)} {
+	for _, server := range [...]ident.Server{t.Last(group), t.world.Elected(group)} {
 		if server != 0 && server != t.self && t.world.Reachable(server) {
 			return server
 		}
@@ -113,7 +113,7 @@ func (t *Table) Of(group uint64) event.ServerID {
 }
 
 // Since returns the time from which on the leader of a group has led it, in unix nanoseconds; 0 when that is not known.
-func (t *Table) Since(group uint64) int64 {
+func (t *Table) Since(group ident.Group) int64 {
 	if l := t.known[group]; l != nil && l.server == t.Of(group) {
 		return l.since
 	}
@@ -124,7 +124,7 @@ func (t *Table) Since(group uint64) int64 {
 func (t *Table) HasNews() bool { return len(t.news) > 0 }
 
 // EachNew calls do for each group whose leader has changed since the last call. do may cause further changes.
-func (t *Table) EachNew(do func(group uint64)) {
+func (t *Table) EachNew(do func(group ident.Group)) {
 	for i := 0; i < len(t.news); i++ {
 		do(t.news[i])
 	}
@@ -132,12 +132,12 @@ func (t *Table) EachNew(do func(group uint64)) {
 }
 
 // Append appends a leadership announcement to the payload of a peerwire.Lead frame.
-func Append(dst []byte, group, term uint64) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, group), term)
+func Append(dst []byte, group ident.Group, term uint64) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(group)), term)
 }
 
 // Learn records the announcements in the payload of a peerwire.Lead frame.
-func (t *Table) Learn(from event.ServerID, payload []byte, now int64) error {
+func (t *Table) Learn(from ident.Server, payload []byte, now int64) error {
 	for len(payload) > 0 {
 		group, n := binary.Uvarint(payload)
 		if n <= 0 {
@@ -148,7 +148,7 @@ func (t *Table) Learn(from event.ServerID, payload []byte, now int64) error {
 			return fmt.Errorf("%w: groups that are led", peerwire.ErrMalformed)
 		}
 		payload = payload[n+m:]
-		t.Note(group, from, term, now)
+		t.Note(ident.Group(group), from, term, now)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -16,14 +16,14 @@ import (
 type stage struct {
 	table   *Table
 	now     int64
-	serves  map[uint64]bool
-	elected map[uint64]event.ServerID
-	online  map[event.ServerID]bool
+	serves  map[ident.Group]bool
+	elected map[ident.Group]ident.Server
+	online  map[ident.Server]bool
 }
 
-func (s *stage) Serves(group uint64) bool             { return s.serves[group] }
-func (s *stage) Elected(group uint64) event.ServerID  { return s.elected[group] }
-func (s *stage) Reachable(server event.ServerID) bool { return s.online[server] }
+func (s *stage) Serves(group ident.Group) bool          { return s.serves[group] }
+func (s *stage) Elected(group ident.Group) ident.Server { return s.elected[group] }
+func (s *stage) Reachable(server ident.Server) bool     { return s.online[server] }
 
 // TestStories runs the files of testdata. Each command takes a nanosecond, and prints who leads the group 7 then, since when, and whether
 // that is news. Commands:
@@ -35,13 +35,13 @@ func (s *stage) Reachable(server event.ServerID) bool { return s.online[server] 
 //	appears | ends          the group is known here, or ends
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &stage{serves: map[uint64]bool{}, elected: map[uint64]event.ServerID{}, online: map[event.ServerID]bool{}}
+		s := &stage{serves: map[ident.Group]bool{}, elected: map[ident.Group]ident.Server{}, online: map[ident.Server]bool{}}
 		s.table = New(s, 1)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.now++
 			s.run(t, d)
 			news := ""
-			s.table.EachNew(func(group uint64) {
+			s.table.EachNew(func(group ident.Group) {
 				if group == 7 {
 					news = ", news"
 				}
@@ -64,11 +64,11 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 	}
 	switch d.Cmd {
 	case "says":
-		if err := s.table.Learn(event.ServerID(number(0)), Append(Append(nil, 8, 1), 7, number(1)), s.now); err != nil {
+		if err := s.table.Learn(ident.Server(number(0)), Append(Append(nil, 8, 1), 7, number(1)), s.now); err != nil {
 			d.Fatalf(t, "%v", err)
 		}
 	case "raft":
-		s.elected[7] = event.ServerID(number(0))
+		s.elected[7] = ident.Server(number(0))
 	case "serve":
 		s.serves[7] = true
 		s.table.Note(7, 1, number(0), s.now)
@@ -76,10 +76,10 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		s.serves[7] = false
 		s.table.Resigned(7)
 	case "up":
-		s.online[event.ServerID(number(0))] = true
+		s.online[ident.Server(number(0))] = true
 	case "down":
-		s.online[event.ServerID(number(0))] = false
-		s.table.Lost(event.ServerID(number(0)))
+		s.online[ident.Server(number(0))] = false
+		s.table.Lost(ident.Server(number(0)))
 	case "appears":
 		s.table.Appeared(7)
 	case "ends":

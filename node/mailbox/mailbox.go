@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"weir/model/subject"
-	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // InboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
@@ -105,7 +105,7 @@ func copied(m *route.Message) route.Message {
 
 // elsewhere reports whether another server has interest in a subject.
 func elsewhere(t *route.Table, to []byte) bool {
-	return t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(event.ServerID) bool { return true })
+	return t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(ident.Server) bool { return true })
 }
 
 // InterestChanged reports that another server's subscriptions have changed.

@@ -8,8 +8,8 @@ package membership
 import (
 	"slices"
 
-	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Group is the leader's view of its group.
@@ -25,7 +25,7 @@ type Group struct {
 	// Progress returns a member's replication progress.
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
-	Online func(server event.ServerID) bool
+	Online func(server ident.Server) bool
 }
 
 // Founding is the bootstrap state of the catalog.
@@ -75,7 +75,7 @@ func (g *Group) Next() Step {
 	for _, w := range g.Want {
 		at := slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID })
 		switch {
-		case at < 0 && g.Founding != nil && !g.Online(event.ServerID(w.Server)):
+		case at < 0 && g.Founding != nil && !g.Online(w.Server):
 			// Add it once its server is online.
 		case at < 0:
 			w.Learner = true
@@ -119,7 +119,7 @@ func (g *Group) useless() *replica.Member {
 			continue
 		}
 		replaced := slices.ContainsFunc(g.Want, func(w replica.Member) bool { return w.Server == m.Server })
-		if m.Learner || replaced || !g.Online(event.ServerID(m.Server)) {
+		if m.Learner || replaced || !g.Online(m.Server) {
 			return m
 		}
 	}
@@ -138,7 +138,7 @@ func (g *Group) remove(leaving replica.Member) Step {
 			continue
 		}
 		voters++
-		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && g.Online(event.ServerID(m.Server)) {
+		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && g.Online(m.Server) {
 			there++
 		}
 	}
@@ -188,10 +188,10 @@ func (g *Group) hopeless() bool {
 
 // Successor returns the Raft id of the most up-to-date wanted, online voter other than the leader, or 0. If preferred is set, only that
 // server qualifies.
-func (g *Group) Successor(preferred event.ServerID) uint64 {
+func (g *Group) Successor(preferred ident.Server) uint64 {
 	var best, bestMatch uint64
 	for _, w := range g.Want {
-		server := event.ServerID(w.Server)
+		server := w.Server
 		votes := slices.ContainsFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID && !m.Learner })
 		if !votes || w.ID == g.Self || !g.Online(server) || preferred != 0 && server != preferred {
 			continue

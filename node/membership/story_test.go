@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files of testdata. A member "3" is the replica with the Raft id 3 on server 3, "4@3" one with the id 4 on
@@ -33,7 +33,7 @@ func TestStories(t *testing.T) {
 
 type story struct {
 	group Group
-	away  []event.ServerID
+	away  []ident.Server
 	late  []uint64
 }
 
@@ -56,7 +56,7 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		if !elsewhere {
 			server = id
 		}
-		members = append(members, replica.Member{ID: number(id), Server: number(server), Learner: learner})
+		members = append(members, replica.Member{ID: number(id), Server: ident.Server(number(server)), Learner: learner})
 		ids = append(ids, number(id))
 	}
 	switch d.Cmd {
@@ -69,10 +69,10 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		s.group.Want = members
 	case "away":
 		for _, id := range ids {
-			s.away = append(s.away, event.ServerID(id))
+			s.away = append(s.away, ident.Server(id))
 		}
 	case "back":
-		s.away = slices.DeleteFunc(s.away, func(id event.ServerID) bool { return slices.Contains(ids, uint64(id)) })
+		s.away = slices.DeleteFunc(s.away, func(id ident.Server) bool { return slices.Contains(ids, uint64(id)) })
 	case "late":
 		s.late = append(s.late, ids...)
 	case "ready":
@@ -82,7 +82,7 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 	case "go":
 		return s.carryOut()
 	case "successor":
-		return fmt.Sprint(s.group.Successor(event.ServerID(append(ids, 0)[0])))
+		return fmt.Sprint(s.group.Successor(ident.Server(append(ids, 0)[0])))
 	default:
 		d.Fatalf(t, "unknown command %s", d.Cmd)
 	}
@@ -92,7 +92,7 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 func (s *story) progress(id uint64) (replica.Progress, bool) {
 	p := replica.Progress{Match: 100 - id, State: replica.Replicating, Active: true}
 	for _, m := range s.group.Have {
-		if m.ID == id && !s.online(event.ServerID(m.Server)) {
+		if m.ID == id && !s.online(m.Server) {
 			p.Active = false
 		}
 	}
@@ -102,7 +102,7 @@ func (s *story) progress(id uint64) (replica.Progress, bool) {
 	return p, true
 }
 
-func (s *story) online(server event.ServerID) bool { return !slices.Contains(s.away, server) }
+func (s *story) online(server ident.Server) bool { return !slices.Contains(s.away, server) }
 
 // carryOut does what the group says, until it waits.
 func (s *story) carryOut() string {
@@ -132,7 +132,7 @@ func show(s Step) string {
 		return s.Kind.String()
 	}
 	text := fmt.Sprintf("%v %d", s.Kind, s.Member.ID)
-	if s.Member.Server != s.Member.ID {
+	if s.Member.Server != ident.Server(s.Member.ID) {
 		text += fmt.Sprintf(" on server %d", s.Member.Server)
 	}
 	return text

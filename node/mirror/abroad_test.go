@@ -10,6 +10,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 // foreign is a stream in another domain, as the JetStream API and a push consumer show it.
@@ -31,7 +32,7 @@ type foreign struct {
 	answers []func()
 }
 
-func (s *fakeServer) Listen(_ uint64, subject string, take func(m *Delivery)) (stop func()) {
+func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *Delivery)) (stop func()) {
 	f := &s.abroad
 	if f.listeners == nil {
 		f.listeners = map[string]func(*Delivery){}
@@ -45,7 +46,7 @@ func (s *fakeServer) Token() string {
 	return fmt.Sprint("T", s.abroad.tokens)
 }
 
-func (s *fakeServer) Publish(_ uint64, to, reply string, payload []byte) bool {
+func (s *fakeServer) Publish(_ ident.Group, to, reply string, payload []byte) bool {
 	f := &s.abroad
 	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O.") {
 		return false

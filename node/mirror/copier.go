@@ -25,7 +25,7 @@ import (
 	"weir/model/heap"
 	"weir/model/jsapi"
 	"weir/model/stream"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -34,54 +34,54 @@ type World interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
 	// Stream returns the applied state of a stream, for reading; nil when this server has no replica of it.
-	Stream(group uint64) *stream.Machine
+	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
-	Term(group uint64) uint64
+	Term(group ident.Group) uint64
 	// Incarnation returns a nonzero id for the sequence space of a stream led here. It changes when a restart empties a memory stream.
 	Incarnation(group uint64) uint64
 	// Origin finds a stream by its name in the account of a mirror, and the server that leads it, 0 when that is not known.
 	// The group is 0 when there is no such stream.
-	Origin(mirror uint64, name string) (group uint64, leader event.ServerID)
+	Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server)
 	// Identity returns the client-visible id that distinguishes streams of the same name.
-	Identity(group uint64) string
+	Identity(group ident.Group) string
 	// Copier describes a stream that copies others; nil when the catalog has none here.
-	Copier(group uint64) *jsapi.Copier
+	Copier(group ident.Group) *jsapi.Copier
 	// Copiers describes the streams that copy the one of the group.
-	Copiers(group uint64) []*jsapi.Copier
+	Copiers(group ident.Group) []*jsapi.Copier
 	// Current calls then once the catalog here is as new as that of its leader, or with false when that can not be known.
 	Current(then func(ok bool))
 	// Takes reports whether commands can be proposed to a stream that is led here.
-	Takes(group uint64) bool
+	Takes(group ident.Group) bool
 	// StoresMessages reports whether commands that store messages can be proposed to a stream now.
-	StoresMessages(group uint64) bool
+	StoresMessages(group ident.Group) bool
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
-	Propose(group uint64, c *command.Command, done func(*effect.Effect))
+	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 	// CanFetch reports whether further reads of messages can be queued.
 	CanFetch() bool
 	// Fetch reads a message, at once or in a later step. done gets nil when the message is gone, and an error when it is
 	// stored but can not be read. Nobody changes its bytes.
-	Fetch(group, seq uint64, done func(m *msgstore.Msg, err error))
+	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Listen subscribes to a subject in the stream's account until stop is called. take must not retain the message. The interest is
 	// propagated to other servers, accounts and domains.
-	Listen(group uint64, subject string, take func(m *Delivery)) (stop func())
+	Listen(group ident.Group, subject string, take func(m *Delivery)) (stop func())
 	// Publish publishes in the stream's account and reports whether there was a subscriber.
-	Publish(group uint64, to, reply string, payload []byte) bool
+	Publish(group ident.Group, to, reply string, payload []byte) bool
 	// Token returns a unique subject token.
 	Token() string
 	// KeepsUp reports whether another server should be sent more messages. It is true for one without a session.
-	KeepsUp(server event.ServerID) bool
+	KeepsUp(server ident.Server) bool
 	// Heard returns the monotonic time of the last frame from a server, or 0 without a session.
-	Heard(server event.ServerID) int64
+	Heard(server ident.Server) int64
 	// Send sends a frame to another server, which keeps nothing of f. Without a session with that server the frame is lost.
 	// It reports false, and sends nothing, when f has messages and too many bytes are already on their way there.
-	Send(to event.ServerID, f *peerwire.Frame) bool
+	Send(to ident.Server, f *peerwire.Frame) bool
 }
 
 // Config is the fixed part of a Copier.
 type Config struct {
 	// Server is the id of this server.
-	Server event.ServerID
+	Server ident.Server
 	// Boot distinguishes this run of the process from all earlier ones of the same data.
 	Boot uint64
 }
@@ -93,14 +93,14 @@ type Copier struct {
 	config Config
 	timers heap.Heap[timer]
 
-	followers map[uint64][]*follower // by the group of the mirror, or of the stream with sources
-	requests  map[uint64]*follower   // by the token of the open request
+	followers map[ident.Group][]*follower // by the group of the mirror, or of the stream with sources
+	requests  map[uint64]*follower        // by the token of the open request
 	lastToken uint64
 
-	due     []*request            // requests to be answered, the oldest first
-	waiting map[uint64][]*request // requests that wait for new messages, by the group of the origin
-	reads   int                   // responses whose messages are being read
-	armed   bool                  // a timer is set for the requests that were postponed
+	due     []*request                 // requests to be answered, the oldest first
+	waiting map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
+	reads   int                        // responses whose messages are being read
+	armed   bool                       // a timer is set for the requests that were postponed
 	feeds   feeds
 }
 
@@ -108,14 +108,14 @@ type Copier struct {
 func New(world World, config Config) *Copier {
 	return &Copier{
 		world: world, config: config, lastToken: config.Boot << 24,
-		followers: map[uint64][]*follower{}, requests: map[uint64]*follower{}, waiting: map[uint64][]*request{},
-		feeds: feeds{used: map[feedKey]int64{}, abandoned: map[uint64][]string{}},
+		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
+		feeds: feeds{used: map[feedKey]int64{}, abandoned: map[ident.Group][]string{}},
 	}
 }
 
 // Configure starts or stops copying into a stream according to its configuration. Call it when this server becomes the leader and after
 // each update.
-func (c *Copier) Configure(group uint64) {
+func (c *Copier) Configure(group ident.Group) {
 	if c.world.Term(group) == 0 {
 		c.unfollow(group)
 		return
@@ -155,7 +155,7 @@ func (c *Copier) Configure(group uint64) {
 }
 
 // Lost stops serving a stream that is deleted or no longer led here. Waiting mirrors are told to find the new leader.
-func (c *Copier) Lost(group uint64) {
+func (c *Copier) Lost(group ident.Group) {
 	c.unfollow(group)
 	maps.DeleteFunc(c.feeds.used, func(k feedKey, _ int64) bool { return k.group == group })
 	waiting := c.waiting[group]
@@ -166,7 +166,7 @@ func (c *Copier) Lost(group uint64) {
 }
 
 // Stored wakes the requests that wait for a new message or a consumer change in the stream.
-func (c *Copier) Stored(group uint64) {
+func (c *Copier) Stored(group ident.Group) {
 	if waiting := c.waiting[group]; len(waiting) > 0 {
 		c.due = append(c.due, waiting...)
 		clear(waiting)
@@ -175,7 +175,7 @@ func (c *Copier) Stored(group uint64) {
 }
 
 // Changed resumes a stream's stopped followers after a removal or a configuration change.
-func (c *Copier) Changed(group uint64) {
+func (c *Copier) Changed(group ident.Group) {
 	for _, f := range c.followers[group] {
 		if f.stopped {
 			f.stopped = false
@@ -185,7 +185,7 @@ func (c *Copier) Changed(group uint64) {
 }
 
 // OriginFound resumes a stream's followers after an origin was created or elected a leader.
-func (c *Copier) OriginFound(group uint64) {
+func (c *Copier) OriginFound(group ident.Group) {
 	for _, f := range c.followers[group] {
 		f.stopped = false
 		c.request(f)
@@ -193,7 +193,7 @@ func (c *Copier) OriginFound(group uint64) {
 }
 
 // ServerLost drops a disconnected server's requests and resends those addressed to it.
-func (c *Copier) ServerLost(id event.ServerID) {
+func (c *Copier) ServerLost(id ident.Server) {
 	for _, group := range slices.Sorted(maps.Keys(c.followers)) {
 		for _, f := range c.followers[group] {
 			if f.token != 0 && f.to == id {
@@ -233,7 +233,7 @@ func (c *Copier) Tick() {
 // timer is a deadline of a mirror, or of all requests that were postponed.
 type timer struct {
 	at     int64
-	group  uint64
+	group  ident.Group
 	source string // as in follower
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 // An interest or work queue stream keeps a message until its consumers have acknowledged it. A stream that copies it therefore has a
@@ -21,21 +22,24 @@ import (
 const usedNanos = int64(2e9)
 
 // feedKey names a consumer of an origin.
-type feedKey struct{ group, consumer uint64 }
+type feedKey struct {
+	group    ident.Group
+	consumer uint64
+}
 
 // feeds tracks the sourcing consumers of the streams led here.
 type feeds struct {
 	// used is when each was last asked for.
 	used map[feedKey]int64
 	// abandoned holds the names of unused feeds by origin. The origin's leader removes them.
-	abandoned map[uint64][]string
+	abandoned map[ident.Group][]string
 }
 
 // abandonedMax bounds the feeds of one origin that wait for their removal.
 const abandonedMax = 256
 
 // Feeds reports whether a stream is copied by the consumer now.
-func (c *Copier) Feeds(group, consumer uint64) bool {
+func (c *Copier) Feeds(group ident.Group, consumer uint64) bool {
 	used, ok := c.feeds.used[feedKey{group, consumer}]
 	if !ok {
 		return false
@@ -101,7 +105,7 @@ func (q *request) sourceOf(copier *jsapi.Copier) *jsapi.StreamSource {
 func (c *Copier) makeFeed(q *request, copier *jsapi.Copier, source *jsapi.StreamSource) {
 	config := copier.ConsumerConfig(source)
 	start := q.start
-	if q.incarnation == c.world.Incarnation(q.group) {
+	if q.incarnation == c.world.Incarnation(uint64(q.group)) {
 		start = q.after + 1
 	}
 	switch {
@@ -143,7 +147,7 @@ func (c *Copier) ackCopied(q *request, feed *consumer.State) {
 }
 
 // Abandoned reports that a stream has stopped copying the group through the given consumer.
-func (c *Copier) Abandoned(group uint64, by jsapi.CopyConsumer) {
+func (c *Copier) Abandoned(group ident.Group, by jsapi.CopyConsumer) {
 	if state := c.world.Stream(group).ConsumerByName(by.Name); state != nil {
 		delete(c.feeds.used, feedKey{group, state.ID()})
 		c.Stored(group) // the requests of the stream end
@@ -154,7 +158,7 @@ func (c *Copier) Abandoned(group uint64, by jsapi.CopyConsumer) {
 }
 
 // abandon schedules the removal of a feed, unless it is used again.
-func (c *Copier) abandon(group uint64, name string) {
+func (c *Copier) abandon(group ident.Group, name string) {
 	if names := c.feeds.abandoned[group]; len(names) < abandonedMax && !slices.Contains(names, name) {
 		c.feeds.abandoned[group] = append(names, name)
 	}
@@ -163,7 +167,7 @@ func (c *Copier) abandon(group uint64, name string) {
 
 // removeFeeds deletes the unused feeds of a stream led here. It reads the catalog behind a barrier, because a stale one could miss a new
 // user of a feed.
-func (c *Copier) removeFeeds(group uint64) {
+func (c *Copier) removeFeeds(group ident.Group) {
 	if len(c.feeds.abandoned[group]) == 0 || c.world.Term(group) == 0 {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/subject"
-	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 
 // follower copies one origin into a stream led here. It is waiting for a response, for its proposals or for its alarm, or it has stopped.
 type follower struct {
-	group uint64
+	group ident.Group
 	// source is the index name of the source, "" for a mirror; config is what the configuration says of it, and mappings are its
 	// subject transforms.
 	source   string
@@ -39,12 +39,12 @@ type follower struct {
 	ended    bool // permanently stopped
 	// token identifies the open request, 0: none; to is the server that it was sent to.
 	token uint64
-	to    event.ServerID
+	to    ident.Server
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
 	proposed int
 	refused  *jsapi.Error
 	// origin and identity are the group and the client-visible identity of the stream asked last.
-	origin   uint64
+	origin   ident.Group
 	identity string
 	// scanned is the sequence up to which the origin has no further message for the mirror.
 	scanned uint64
@@ -67,7 +67,7 @@ type follower struct {
 }
 
 // unfollow stops copying into a stream that is no longer led here.
-func (c *Copier) unfollow(group uint64) {
+func (c *Copier) unfollow(group ident.Group) {
 	for _, f := range c.followers[group] {
 		c.end(f)
 	}
@@ -95,7 +95,7 @@ func (c *Copier) request(f *follower) {
 	}
 	mirror := c.world.Stream(f.group)
 	config := f.config
-	origin, leader := uint64(0), c.config.Server
+	origin, leader := ident.Group(0), c.config.Server
 	if config.External == nil {
 		origin, leader = c.world.Origin(f.group, config.Name)
 	}
@@ -176,7 +176,7 @@ func (c *Copier) tick(t timer) {
 }
 
 // receive handles a response. Responses to superseded requests are ignored.
-func (c *Copier) receive(from event.ServerID, r *response) {
+func (c *Copier) receive(from ident.Server, r *response) {
 	f := c.requests[r.token]
 	if f == nil || f.to != from {
 		return
@@ -266,7 +266,7 @@ func (c *Copier) propose(f *follower, m *command.Command, done func(*effect.Effe
 func (c *Copier) applied(f *follower) func(*effect.Effect) {
 	f.refused = nil
 	return func(result *effect.Effect) {
-		assert.True(f.proposed > 0, "a command that is applied was proposed", f.group)
+		assert.True(f.proposed > 0, "a command that is applied was proposed", uint64(f.group))
 		f.proposed--
 		switch {
 		case result == nil:
@@ -296,7 +296,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 }
 
 // Info returns the progress of a mirror, or nil if the stream is not one.
-func (c *Copier) Info(group uint64) *jsapi.StreamSourceInfo {
+func (c *Copier) Info(group ident.Group) *jsapi.StreamSourceInfo {
 	mirror := c.world.Stream(group)
 	if mirror == nil || mirror.Config().Mirror == nil {
 		return nil
@@ -305,7 +305,7 @@ func (c *Copier) Info(group uint64) *jsapi.StreamSourceInfo {
 }
 
 // Sources returns the progress of each source of a stream, or nil if it has none.
-func (c *Copier) Sources(group uint64) (list []*jsapi.StreamSourceInfo) {
+func (c *Copier) Sources(group ident.Group) (list []*jsapi.StreamSourceInfo) {
 	if c.world.Stream(group) == nil {
 		return nil
 	}
@@ -315,7 +315,7 @@ func (c *Copier) Sources(group uint64) (list []*jsapi.StreamSourceInfo) {
 	return list
 }
 
-func (c *Copier) describe(group uint64, source string, config *jsapi.StreamSource) *jsapi.StreamSourceInfo {
+func (c *Copier) describe(group ident.Group, source string, config *jsapi.StreamSource) *jsapi.StreamSourceInfo {
 	info := &jsapi.StreamSourceInfo{
 		Name: config.Name, FilterSubject: config.FilterSubject, SubjectTransforms: config.SubjectTransforms, External: config.External,
 		Active: -1,

@@ -69,7 +69,7 @@ func (c *Copier) answer(q *request) (more bool) {
 		c.respond(q, &response{unknown: true})
 		return false
 	}
-	origin, incarnation := c.world.Stream(q.group), c.world.Incarnation(q.group)
+	origin, incarnation := c.world.Stream(q.group), c.world.Incarnation(uint64(q.group))
 	feed, ready := c.feed(q, origin)
 	if !ready {
 		return false
@@ -187,7 +187,7 @@ func (c *Copier) wasRead(r *reading) {
 		c.respond(r.request, &response{unknown: true})
 		return
 	}
-	out := response{incarnation: c.world.Incarnation(group), through: r.through}
+	out := response{incarnation: c.world.Incarnation(uint64(group)), through: r.through}
 	out.batch = command.AppendHeader(make([]byte, 0, command.HeaderSize+r.bytes+len(r.known)*messageRoom), 0, 0)
 	for i := range r.msgs {
 		read, known := &r.msgs[i], &r.known[i]

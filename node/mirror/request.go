@@ -7,19 +7,19 @@ import (
 
 	"weir/model/fields"
 	"weir/model/subject"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // request asks a stream's leader for the messages after a sequence.
 type request struct {
 	// from is the server that asks, mirror the group for which it does, and token its own number of the request.
-	from   event.ServerID
-	mirror uint64
+	from   ident.Server
+	mirror ident.Group
 	source string // the index name of the source, "" for a mirror
 	token  uint64
 	// group is that of the origin; incarnation that of the stream which the mirror has copied so far, 0: none.
-	group       uint64
+	group       ident.Group
 	incarnation uint64
 	// after is the last sequence that the requester has. patterns filter by subject; none selects all.
 	after    uint64
@@ -55,7 +55,7 @@ type response struct {
 
 // frame encodes the request for another server.
 func (q *request) frame() *peerwire.Frame {
-	body := binary.AppendUvarint(nil, q.mirror)
+	body := binary.AppendUvarint(nil, uint64(q.mirror))
 	body = binary.AppendUvarint(body, q.incarnation)
 	body = binary.AppendUvarint(body, q.start)
 	body = binary.AppendVarint(body, q.startTime)
@@ -69,11 +69,11 @@ func (q *request) frame() *peerwire.Frame {
 }
 
 // Request takes a frame of kind Follow from another server. After an error the session has to end.
-func (c *Copier) Request(from event.ServerID, f *peerwire.Frame) error {
+func (c *Copier) Request(from ident.Server, f *peerwire.Frame) error {
 	r := fields.NewReader(f.Payload)
 	q := request{
 		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Subject)), behind: f.Mirror.NoWait,
-		mirror: r.Uvarint(), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
+		mirror: ident.Group(r.Uvarint()), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
 	}
 	q.source = string(r.Rest())
 	if !r.Done() {
@@ -86,14 +86,14 @@ func (c *Copier) Request(from event.ServerID, f *peerwire.Frame) error {
 // frame encodes the response for another server.
 func (r *response) frame() *peerwire.Frame {
 	return &peerwire.Frame{
-		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: r.incarnation,
+		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: ident.Group(r.incarnation),
 		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Payload: r.batch,
 	}
 }
 
 // Response takes a frame of kind Copies from another server.
-func (c *Copier) Response(from event.ServerID, f *peerwire.Frame) {
+func (c *Copier) Response(from ident.Server, f *peerwire.Frame) {
 	c.receive(from, &response{
-		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: f.Group, through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
+		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: uint64(f.Group), through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
 	})
 }

@@ -11,16 +11,17 @@ import (
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
-func newFollower(group uint64, source string, config *jsapi.StreamSource) *follower {
+func newFollower(group ident.Group, source string, config *jsapi.StreamSource) *follower {
 	f := &follower{group: group, source: source, config: config}
 	if source == "" {
 		return f // a mirror renames messages when they are applied
 	}
 	for _, t := range config.SubjectTransforms {
 		mapping, err := subject.NewMapping(t.Source, t.Destination)
-		assert.True(err == nil, "subject transforms of a source are valid", group)
+		assert.True(err == nil, "subject transforms of a source are valid", uint64(group))
 		if mapping != nil {
 			f.mappings = append(f.mappings, mapping)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files of testdata. Each command prints the frames that travelled because of it and what the mirrors
@@ -73,7 +73,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	on := word(d, 0) == "on"
 	switch d.Cmd {
 	case "stream":
-		w.create(config(t, d), event.ServerID(number(t, d, 0)))
+		w.create(config(t, d), ident.Server(number(t, d, 0)))
 	case "update":
 		w.update(word(d, 0), config(t, d))
 	case "consumer":
@@ -84,7 +84,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	case "remove":
 		w.remove(word(d, 0))
 	case "lead":
-		w.lead(word(d, 0), event.ServerID(number(t, d, 1)))
+		w.lead(word(d, 0), ident.Server(number(t, d, 1)))
 	case "publish":
 		for i := range d.CmdArgs[1:] {
 			w.byName(word(d, 0)).propose(&command.Command{Kind: command.Publish, Subject: []byte(word(d, i+1))}, nil)
@@ -108,7 +108,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	case "slow":
 		w.slow = on
 	case "down", "up":
-		w.session(event.ServerID(number(t, d, 0)), d.Cmd == "up")
+		w.session(ident.Server(number(t, d, 0)), d.Cmd == "up")
 	case "tick":
 		nanos, err := time.ParseDuration(word(d, 0))
 		if err != nil {
@@ -121,7 +121,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 }
 
 // session begins or ends the sessions of a server.
-func (w *fakeWorld) session(id event.ServerID, up bool) {
+func (w *fakeWorld) session(id ident.Server, up bool) {
 	w.server(id).down = !up
 	for _, s := range w.servers {
 		if !up && s.id != id {

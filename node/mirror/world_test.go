@@ -11,15 +11,15 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // fakeStream is a stream whose replicas are one machine, led by one of the servers.
 type fakeStream struct {
-	group   uint64
+	group   ident.Group
 	machine *stream.Machine
-	leader  event.ServerID // 0: nobody leads it
+	leader  ident.Server // 0: nobody leads it
 	term    uint64
 	stored  map[uint64]msgstore.Msg
 	batch   []byte // commands that are proposed
@@ -31,7 +31,7 @@ type fakeWorld struct {
 	servers []*fakeServer
 	streams []*fakeStream // in the order of their creation
 	now     int64
-	groups  uint64
+	groups  ident.Group
 	log     []string // frames that travelled
 	cold    bool     // messages are read in a later step
 	damaged uint64   // the sequence of a message that can not be read
@@ -44,30 +44,30 @@ type fakeWorld struct {
 // fakeServer is one server as its copier sees it.
 type fakeServer struct {
 	*fakeWorld
-	id     event.ServerID
+	id     ident.Server
 	copier *Copier
 	in     []sentFrame
 	down   bool
 }
 
 type sentFrame struct {
-	from  event.ServerID
+	from  ident.Server
 	frame peerwire.Frame
 }
 
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9, groups: 16}
 	for id := range 3 {
-		s := &fakeServer{fakeWorld: w, id: event.ServerID(id + 1)}
+		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1)}
 		s.copier = New(s, Config{Server: s.id, Boot: 1})
 		w.servers = append(w.servers, s)
 	}
 	return w
 }
 
-func (w *fakeWorld) server(id event.ServerID) *fakeServer { return w.servers[id-1] }
+func (w *fakeWorld) server(id ident.Server) *fakeServer { return w.servers[id-1] }
 
-func (w *fakeWorld) byGroup(group uint64) *fakeStream {
+func (w *fakeWorld) byGroup(group ident.Group) *fakeStream {
 	for _, s := range w.streams {
 		if s.group == group {
 			return s
@@ -87,14 +87,14 @@ func (w *fakeWorld) byName(name string) *fakeStream {
 
 func (w *fakeWorld) Now() int64 { return w.now }
 
-func (s *fakeServer) Stream(group uint64) *stream.Machine {
+func (s *fakeServer) Stream(group ident.Group) *stream.Machine {
 	if found := s.byGroup(group); found != nil {
 		return found.machine
 	}
 	return nil
 }
 
-func (s *fakeServer) Term(group uint64) uint64 {
+func (s *fakeServer) Term(group ident.Group) uint64 {
 	if found := s.byGroup(group); found != nil && found.leader == s.id {
 		return found.term
 	}
@@ -103,7 +103,7 @@ func (s *fakeServer) Term(group uint64) uint64 {
 
 func (s *fakeServer) Incarnation(group uint64) uint64 { return group }
 
-func (s *fakeServer) Origin(_ uint64, name string) (uint64, event.ServerID) {
+func (s *fakeServer) Origin(_ ident.Group, name string) (ident.Group, ident.Server) {
 	for _, o := range s.streams {
 		if o.machine.Name() == name {
 			return o.group, o.leader
@@ -112,16 +112,16 @@ func (s *fakeServer) Origin(_ uint64, name string) (uint64, event.ServerID) {
 	return 0, 0
 }
 
-func (s *fakeServer) Identity(group uint64) string { return fmt.Sprint("id", group) }
+func (s *fakeServer) Identity(group ident.Group) string { return fmt.Sprint("id", group) }
 
-func (s *fakeServer) Copier(group uint64) *jsapi.Copier {
+func (s *fakeServer) Copier(group ident.Group) *jsapi.Copier {
 	if f := s.byGroup(group); f != nil {
 		return &jsapi.Copier{Account: "A", Config: f.machine.Config()}
 	}
 	return nil
 }
 
-func (s *fakeServer) Copiers(group uint64) (list []*jsapi.Copier) {
+func (s *fakeServer) Copiers(group ident.Group) (list []*jsapi.Copier) {
 	for _, f := range s.streams {
 		for _, copied := range f.machine.Config().Origins() {
 			if copied.Name == s.byGroup(group).machine.Name() {
@@ -135,11 +135,11 @@ func (s *fakeServer) Copiers(group uint64) (list []*jsapi.Copier) {
 
 func (s *fakeServer) Current(then func(ok bool)) { then(true) }
 
-func (s *fakeServer) Takes(uint64) bool { return true }
+func (s *fakeServer) Takes(ident.Group) bool { return true }
 
-func (s *fakeServer) StoresMessages(uint64) bool { return !s.full }
+func (s *fakeServer) StoresMessages(ident.Group) bool { return !s.full }
 
-func (s *fakeServer) Propose(group uint64, c *command.Command, done func(*effect.Effect)) {
+func (s *fakeServer) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	s.byGroup(group).propose(c, done)
 }
 
@@ -153,7 +153,7 @@ func (f *fakeStream) propose(c *command.Command, done func(*effect.Effect)) {
 
 func (s *fakeServer) CanFetch() bool { return len(s.unread) < 4 }
 
-func (s *fakeServer) Fetch(group, seq uint64, done func(*msgstore.Msg, error)) {
+func (s *fakeServer) Fetch(group ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
 	read := func() {
 		m, ok := s.byGroup(group).stored[seq]
 		switch {
@@ -172,11 +172,11 @@ func (s *fakeServer) Fetch(group, seq uint64, done func(*msgstore.Msg, error)) {
 	read()
 }
 
-func (s *fakeServer) KeepsUp(event.ServerID) bool { return !s.slow }
+func (s *fakeServer) KeepsUp(ident.Server) bool { return !s.slow }
 
-func (s *fakeServer) Heard(event.ServerID) int64 { return s.now }
+func (s *fakeServer) Heard(ident.Server) int64 { return s.now }
 
-func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) bool {
+func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	text := fmt.Sprintf("%d asks %d for what follows %d", s.id, to, f.Mirror.Seq)
 	if f.Kind == peerwire.Copies {
 		count := 0
@@ -268,17 +268,17 @@ func (w *fakeWorld) apply(f *fakeStream) bool {
 }
 
 // create creates a stream under the leadership of a server.
-func (w *fakeWorld) create(config *jsapi.StreamConfig, leader event.ServerID) {
+func (w *fakeWorld) create(config *jsapi.StreamConfig, leader ident.Server) {
 	w.groups++
 	w.streams = append(w.streams, &fakeStream{
 		group: w.groups, stored: map[uint64]msgstore.Msg{},
-		machine: stream.New(stream.Options{Account: "A", Name: config.Name, Config: config, Incarnation: w.groups}),
+		machine: stream.New(stream.Options{Account: "A", Name: config.Name, Config: config, Incarnation: uint64(w.groups)}),
 	})
 	w.lead(config.Name, leader)
 }
 
 // lead moves the leadership of a stream; 0: nobody leads it.
-func (w *fakeWorld) lead(name string, leader event.ServerID) {
+func (w *fakeWorld) lead(name string, leader ident.Server) {
 	f := w.byName(name)
 	before := f.leader
 	f.leader, f.term = leader, f.term+1

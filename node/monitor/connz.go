@@ -7,6 +7,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 type connz struct {
@@ -20,7 +21,7 @@ type connz struct {
 }
 
 type connInfo struct {
-	CID           uint64      `json:"cid"`
+	CID           ident.Conn  `json:"cid"`
 	Kind          string      `json:"kind,omitempty"`
 	Type          string      `json:"type,omitempty"`
 	IP            string      `json:"ip"`
@@ -63,14 +64,14 @@ type peerCert struct {
 }
 
 type subDetail struct {
-	Account    string `json:"account,omitempty"`
-	AccountTag string `json:"account_tag,omitempty"`
-	Subject    string `json:"subject"`
-	Queue      string `json:"qgroup,omitempty"`
-	SID        string `json:"sid"`
-	Msgs       uint64 `json:"msgs"`
-	Max        uint64 `json:"max,omitempty"`
-	CID        uint64 `json:"cid"`
+	Account    string     `json:"account,omitempty"`
+	AccountTag string     `json:"account_tag,omitempty"`
+	Subject    string     `json:"subject"`
+	Queue      string     `json:"qgroup,omitempty"`
+	SID        string     `json:"sid"`
+	Msgs       uint64     `json:"msgs"`
+	Max        uint64     `json:"max,omitempty"`
+	CID        ident.Conn `json:"cid"`
 }
 
 // The states of connections that connz can be asked for.
@@ -85,7 +86,7 @@ type connzQuery struct {
 	auth          bool
 	list, details bool
 	offset, limit int
-	cid           uint64
+	cid           ident.Conn
 	state         int
 	user, account string
 	mqtt          string
@@ -94,7 +95,7 @@ type connzQuery struct {
 func (r *request) connzQuery() (connzQuery, error) {
 	q := queryParser{query: r.query}
 	c := connzQuery{
-		sort: r.query.Get("sort"), auth: q.boolean("auth"), cid: q.unsigned("cid"),
+		sort: r.query.Get("sort"), auth: q.boolean("auth"), cid: ident.Conn(q.unsigned("cid")),
 		user: r.query.Get("user"), account: r.query.Get("acc"), mqtt: r.query.Get("mqtt_client"),
 	}
 	if subs := r.query.Get("subs"); strings.EqualFold(subs, "detail") {

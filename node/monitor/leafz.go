@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // This file has the documents about leaf nodes and gateways. The list of gateways is always empty.
@@ -25,22 +26,22 @@ type leafz struct {
 
 // leaf describes a leaf node connection, accepted or solicited.
 type leaf struct {
-	ID            uint64   `json:"id"`
-	Name          string   `json:"name"`
-	Spoke         bool     `json:"is_spoke"`
-	Isolated      bool     `json:"is_isolated,omitempty"`
-	Account       string   `json:"account"`
-	IP            string   `json:"ip"`
-	Port          int      `json:"port"`
-	RTT           string   `json:"rtt,omitempty"`
-	InMsgs        uint64   `json:"in_msgs"`
-	OutMsgs       uint64   `json:"out_msgs"`
-	InBytes       uint64   `json:"in_bytes"`
-	OutBytes      uint64   `json:"out_bytes"`
-	Subscriptions int      `json:"subscriptions"`
-	List          []string `json:"subscriptions_list,omitempty"`
-	Compression   string   `json:"compression,omitempty"`
-	WebSocket     bool     `json:"websocket,omitempty"`
+	ID            ident.Conn `json:"id"`
+	Name          string     `json:"name"`
+	Spoke         bool       `json:"is_spoke"`
+	Isolated      bool       `json:"is_isolated,omitempty"`
+	Account       string     `json:"account"`
+	IP            string     `json:"ip"`
+	Port          int        `json:"port"`
+	RTT           string     `json:"rtt,omitempty"`
+	InMsgs        uint64     `json:"in_msgs"`
+	OutMsgs       uint64     `json:"out_msgs"`
+	InBytes       uint64     `json:"in_bytes"`
+	OutBytes      uint64     `json:"out_bytes"`
+	Subscriptions int        `json:"subscriptions"`
+	List          []string   `json:"subscriptions_list,omitempty"`
+	Compression   string     `json:"compression,omitempty"`
+	WebSocket     bool       `json:"websocket,omitempty"`
 }
 
 // LeafOptions is the leafnodes block as /varz shows it.

@@ -5,6 +5,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+
+	"weir/spec/ident"
 )
 
 // The maximum page sizes. A higher limit in a request is reduced to them.
@@ -20,7 +22,7 @@ const (
 type Selection struct {
 	// Account, User and ID filter the connections. Zero values match all.
 	Account, User string
-	ID            uint64
+	ID            ident.Conn
 	// Subject, unless empty, selects open connections with an overlapping subscription.
 	Subject string
 	// Nothing counts the connections without selecting any.
@@ -38,7 +40,7 @@ type Selection struct {
 // Candidate is a connection that may be on the page.
 type Candidate struct {
 	// ID is the connection's id, and At the value passed to Consider.
-	ID uint64
+	ID ident.Conn
 	At int
 
 	number int64

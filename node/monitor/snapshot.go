@@ -10,6 +10,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/spec/ident"
 )
 
 // Want selects the parts of a snapshot to collect.
@@ -177,7 +178,7 @@ type Interest struct {
 // Connection is one client. Times are unix nanoseconds.
 type Connection struct {
 	// ID is the id of the connection.
-	ID uint64
+	ID ident.Conn
 	// IP and Port are the client's address.
 	IP   string
 	Port int

@@ -11,6 +11,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Bounds of a report. Further events and header fields are omitted.
@@ -58,9 +59,9 @@ const (
 
 // Conn identifies the connection on which a message arrives or leaves.
 type Conn struct {
-	Kind Kind   `json:"kind"`
-	ID   uint64 `json:"cid"`
-	Name string `json:"name,omitempty"`
+	Kind Kind       `json:"kind"`
+	ID   ident.Conn `json:"cid"`
+	Name string     `json:"name,omitempty"`
 }
 
 // Egress describes a delivery to a client or to another server.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -106,7 +107,7 @@ func (t *Table) Taken(p *Peer, f *peerwire.Frame) error {
 }
 
 // KeepsUp reports whether there is a session with the server, and it should get more messages.
-func (t *Table) KeepsUp(id event.ServerID) bool {
+func (t *Table) KeepsUp(id ident.Server) bool {
 	p := t.byID[id]
 	return p != nil && p.KeepsUp()
 }

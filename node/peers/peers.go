@@ -12,13 +12,14 @@ import (
 
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // Peer is another server while there is a session with it.
 type Peer struct {
 	// ID identifies it. It does not change.
-	ID event.ServerID
+	ID ident.Server
 	// Hello is its latest handshake.
 	Hello *peerwire.Hello
 	// ClientURLs are where clients reach it, WebURLs where they do by WebSocket, as it said when the session began.
@@ -78,33 +79,33 @@ type Config struct {
 type Table struct {
 	config Config
 	all    []*Peer // ascending by ID
-	byID   map[event.ServerID]*Peer
+	byID   map[ident.Server]*Peer
 	ready  []*Peer // those with output of this step, each once
 	lost   []byte  // sink for frames to disconnected servers
 	frame  peerwire.Frame
 	// heard holds the monotonic time of the last frame from each disconnected server.
-	heard map[event.ServerID]int64
+	heard map[ident.Server]int64
 }
 
 // New returns a table without sessions.
 func New(config Config) *Table {
-	return &Table{config: config, byID: map[event.ServerID]*Peer{}, heard: map[event.ServerID]int64{}}
+	return &Table{config: config, byID: map[ident.Server]*Peer{}, heard: map[ident.Server]int64{}}
 }
 
 // All returns the servers with a session, ascending by ID. The slice is valid until a session begins or ends.
 func (t *Table) All() []*Peer { return t.all }
 
 // Get returns the server if there is a session with it, or nil.
-func (t *Table) Get(id event.ServerID) *Peer { return t.byID[id] }
+func (t *Table) Get(id ident.Server) *Peer { return t.byID[id] }
 
 // Begin begins a session. There must be none with the server.
-func (t *Table) Begin(id event.ServerID, hello *peerwire.Hello, mono int64) *Peer {
+func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer {
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
 		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono,
 		Interest: Interest{Untold: math.MaxInt},
 	}
-	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id event.ServerID) int { return cmp.Compare(o.ID, id) })
+	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
 	t.all = slices.Insert(t.all, at, p)
 	t.byID[id] = p
 	return p
@@ -122,7 +123,7 @@ func (t *Table) End(p *Peer) {
 }
 
 // Heard returns the monotonic time of the last frame from a server, and whether there ever was one.
-func (t *Table) Heard(id event.ServerID) (mono int64, ever bool) {
+func (t *Table) Heard(id ident.Server) (mono int64, ever bool) {
 	if p := t.byID[id]; p != nil {
 		return p.HeardNanos, true
 	}
@@ -140,7 +141,7 @@ func (p *Peer) FallsSilent(mono, patienceNanos int64) bool {
 }
 
 // Frames returns where encoded frames for a server are appended in this step. Without a session with it they are lost.
-func (t *Table) Frames(to event.ServerID) *[]byte {
+func (t *Table) Frames(to ident.Server) *[]byte {
 	p := t.byID[to]
 	if p == nil {
 		t.lost = t.lost[:0]
@@ -155,7 +156,7 @@ func (t *Table) Frames(to event.ServerID) *[]byte {
 
 // Beats returns where heartbeats for a server are appended in this step, as package replica encodes them. They leave in one frame
 // behind all others.
-func (t *Table) Beats(to event.ServerID) *[]byte {
+func (t *Table) Beats(to ident.Server) *[]byte {
 	frames := t.Frames(to)
 	if p := t.byID[to]; p != nil {
 		return &p.beats
@@ -165,13 +166,13 @@ func (t *Table) Beats(to event.ServerID) *[]byte {
 
 // Send queues a frame for a server. An oversized frame is dropped; sizes that clients control are checked earlier, where an error can be
 // returned.
-func (t *Table) Send(to event.ServerID, f *peerwire.Frame) { t.SendWith(to, f, nil) }
+func (t *Table) Send(to ident.Server, f *peerwire.Frame) { t.SendWith(to, f, nil) }
 
 // bufferBytes is the size from which a buffer takes no more frames. Growing it further would copy large payloads again and again.
 const bufferBytes = 32 << 10
 
 // SendWith is like Send, but encodes the payload in place; see peerwire.AppendWith. The caller makes sure that it fits a frame.
-func (t *Table) SendWith(to event.ServerID, f *peerwire.Frame, payload func(dst []byte) []byte) {
+func (t *Table) SendWith(to ident.Server, f *peerwire.Frame, payload func(dst []byte) []byte) {
 	if !peerwire.Fits(f) {
 		t.config.Log(event.Error, fmt.Sprintf("Dropped a frame for server %s: too large to send", to.Short()))
 		return

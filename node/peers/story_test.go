@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -104,7 +105,7 @@ func (w *town) run(t *testing.T, d *datadriven.TestData) {
 		}
 		return n
 	}
-	id := event.ServerID(number(0))
+	id := ident.Server(number(0))
 	p := w.table.Get(id)
 	m := &peerwire.Frame{Kind: peerwire.Msg, Account: []byte("A"), Subject: []byte("s"), Payload: make([]byte, message)}
 	switch d.Cmd {

@@ -1,9 +1,6 @@
 package placement
 
-import (
-	"weir/disk/wal"
-	"weir/node/event"
-)
+import "weir/spec/ident"
 
 // Leading costs more than following, and after an outage the other servers keep the leaderships that they took over. These move back to the
 // catalog's preferred servers gradually, and only while that improves the balance.
@@ -21,19 +18,19 @@ func (c *Controller) balance() {
 		return
 	}
 	streams := c.world.Catalog().All()
-	led := make(map[event.ServerID]int, len(c.peers.All())+1)
+	led := make(map[ident.Server]int, len(c.peers.All())+1)
 	for _, entry := range streams {
 		if len(entry.Replicas) > 1 {
-			led[c.world.Leader(wal.GroupID(entry.Group))]++
+			led[c.world.Leader(entry.Group)]++
 		}
 	}
 	for _, entry := range streams {
-		group := wal.GroupID(entry.Group)
+		group := entry.Group
 		if len(entry.Replicas) < 2 || !c.world.Leads(group) || !entry.IsSettled() || c.world.LedNanos(group) < balanceRestNanos {
 			continue
 		}
 		preferred := entry.Replicas[0]
-		server := event.ServerID(preferred.Server)
+		server := preferred.Server
 		if server == c.config.Server || led[c.config.Server]-led[server] < balanceGap {
 			continue
 		}
@@ -56,7 +53,7 @@ func (c *Controller) placeMissing() {
 		return
 	}
 	known := c.world.Catalog()
-	own := known.Server(uint64(c.config.Server))
+	own := known.Server(c.config.Server)
 	if own == nil || own.Removed {
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -20,7 +21,7 @@ import (
 // Birth is the metadata of the catalog's group in the log.
 type Birth struct {
 	// Founder is the server that founded the catalog.
-	Founder event.ServerID `json:"founder,string"`
+	Founder ident.Server `json:"founder,string"`
 	// Replica is the Raft id of this server's replica.
 	Replica uint64 `json:"replica,string"`
 	// Members are the members at the founding.
@@ -33,7 +34,7 @@ type Birth struct {
 type founding struct {
 	// founder is the server that founded the catalog; 0 as long as this server has no replica of it. first are the members then, and
 	// servers how many founded it together; 0: as many as are configured.
-	founder event.ServerID
+	founder ident.Server
 	first   []replica.Member
 	servers int
 	// replica is the Raft id of this server's replica, which may not have begun yet.
@@ -124,7 +125,7 @@ func (c *Controller) tellLost(server string) {
 
 // found creates the catalog with this server as its only member, expecting the given number of servers.
 func (c *Controller) found(servers int) {
-	own := replica.Member{ID: c.replica, Server: uint64(c.config.Server)}
+	own := replica.Member{ID: c.replica, Server: c.config.Server}
 	if err := c.world.Start(&Birth{Founder: c.config.Server, Replica: own.ID, Members: []replica.Member{own}, Servers: servers}); err != nil {
 		c.world.Log(event.Error, "Failed to create the stream catalog: "+err.Error())
 		return

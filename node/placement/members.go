@@ -1,10 +1,9 @@
 package placement
 
 import (
-	"weir/disk/wal"
-	"weir/node/event"
 	"weir/node/membership"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // The leader of each group reconciles its actual members with those in the catalog (see package membership). It then reports the placement
@@ -17,9 +16,9 @@ type settlement struct {
 }
 
 // Settled reports whether a group that is led here has the members that the catalog wants, as far as this server knows.
-func (c *Controller) Settled(group wal.GroupID) bool {
+func (c *Controller) Settled(group ident.Group) bool {
 	if group != catalog {
-		entry := c.world.Catalog().ByGroup(uint64(group))
+		entry := c.world.Catalog().ByGroup(group)
 		if entry == nil || !entry.IsSettled() {
 			return entry == nil // a stream that was deleted is not changed any more
 		}
@@ -39,14 +38,14 @@ func (c *Controller) Settled(group wal.GroupID) bool {
 }
 
 // wanted appends the members that a group should have.
-func (c *Controller) wanted(group wal.GroupID, dst []replica.Member) []replica.Member {
+func (c *Controller) wanted(group ident.Group, dst []replica.Member) []replica.Member {
 	if group == catalog {
 		for _, s := range c.world.Catalog().Servers() {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: s.ID})
 		}
 		return c.leaving(dst)
 	}
-	for _, r := range c.world.Catalog().ByGroup(uint64(group)).Replicas {
+	for _, r := range c.world.Catalog().ByGroup(group).Replicas {
 		dst = append(dst, replica.Member{ID: r.ID, Server: r.Server})
 	}
 	return dst
@@ -58,12 +57,12 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 	known := c.world.Catalog()
 	for _, m := range c.world.Replica(catalog).Members() {
 		s := known.Server(m.Server)
-		if s != nil && s.Removed && s.Replica == m.ID && !m.Learner && c.online(event.ServerID(s.ID)) && known.Holds(s.ID) {
+		if s != nil && s.Removed && s.Replica == m.ID && !m.Learner && c.online(s.ID) && known.Holds(s.ID) {
 			dst = append(dst, m)
 		}
 	}
 	for _, id := range known.Removed() {
-		p, s := c.peers.Get(event.ServerID(id)), known.Server(id)
+		p, s := c.peers.Get(id), known.Server(id)
 		if p != nil && p.Hello.Catalog == c.founder && p.Hello.Replica == s.Replica && !membership.Has(dst, s.Replica) && known.Holds(id) {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: id, Learner: true})
 		}
@@ -73,7 +72,7 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 
 // Reconcile makes one membership change towards the desired placement, if this server leads the group. It reads the catalog behind a
 // barrier: after a restart a stale catalog could bring back members that have already been removed.
-func (c *Controller) Reconcile(group wal.GroupID) {
+func (c *Controller) Reconcile(group ident.Group) {
 	if !c.world.CanChange(group) || c.Settled(group) || c.reading[group] || c.world.Replica(catalog) == nil {
 		return
 	}
@@ -92,7 +91,7 @@ func (c *Controller) Reconcile(group wal.GroupID) {
 }
 
 // step proposes the next membership change. If another is in progress, a later tick retries.
-func (c *Controller) step(group wal.GroupID) {
+func (c *Controller) step(group ident.Group) {
 	want := c.wanted(group, nil)
 	if len(want) == 0 {
 		return // the catalog knows no server yet
@@ -114,7 +113,7 @@ func (c *Controller) step(group wal.GroupID) {
 }
 
 // membership returns the planner's view of a group led here.
-func (c *Controller) membership(group wal.GroupID, want []replica.Member) membership.Group {
+func (c *Controller) membership(group ident.Group, want []replica.Member) membership.Group {
 	own := c.world.Replica(group)
 	m := membership.Group{
 		Self: own.ID(), Have: own.Members(), Want: want, Commit: own.Commit(), Progress: own.Progress, Online: c.online,
@@ -126,8 +125,8 @@ func (c *Controller) membership(group wal.GroupID, want []replica.Member) member
 }
 
 // settle tells the catalog that a stream's group has the members that it should have.
-func (c *Controller) settle(group wal.GroupID) {
-	entry := c.world.Catalog().ByGroup(uint64(group))
+func (c *Controller) settle(group ident.Group) {
+	entry := c.world.Catalog().ByGroup(group)
 	if group == catalog || entry.IsSettled() || !c.world.Replica(group).MembersSettled() {
 		return
 	}
@@ -141,14 +140,14 @@ func (c *Controller) settle(group wal.GroupID) {
 }
 
 // Forget drops what is known of a group that this server has no more.
-func (c *Controller) Forget(group wal.GroupID) { delete(c.settled, group) }
+func (c *Controller) Forget(group ident.Group) { delete(c.settled, group) }
 
 // HandOver gives the leadership of a group to another member, if one can have it.
-func (c *Controller) HandOver(group wal.GroupID) {
+func (c *Controller) HandOver(group ident.Group) {
 	c.handOver(group, c.world.Replica(group).Members())
 }
 
-func (c *Controller) handOver(group wal.GroupID, among []replica.Member) {
+func (c *Controller) handOver(group ident.Group, among []replica.Member) {
 	if to := c.successor(group, among, 0); to != 0 {
 		c.world.Transfer(group, to)
 	}
@@ -156,12 +155,12 @@ func (c *Controller) handOver(group wal.GroupID, among []replica.Member) {
 
 // Successor returns the Raft id of the voter that is most up to date and whose server has a session; 0 without one. With preferred, it is
 // that server or none.
-func (c *Controller) Successor(group wal.GroupID, preferred event.ServerID) uint64 {
+func (c *Controller) Successor(group ident.Group, preferred ident.Server) uint64 {
 	return c.successor(group, c.world.Replica(group).Members(), preferred)
 }
 
-func (c *Controller) successor(group wal.GroupID, among []replica.Member, preferred event.ServerID) uint64 {
+func (c *Controller) successor(group ident.Group, among []replica.Member, preferred ident.Server) uint64 {
 	m := c.membership(group, among)
-	m.Online = func(server event.ServerID) bool { return c.peers.Get(server) != nil }
+	m.Online = func(server ident.Server) bool { return c.peers.Get(server) != nil }
 	return m.Successor(preferred)
 }

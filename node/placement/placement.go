@@ -6,17 +6,17 @@
 package placement
 
 import (
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // catalog is the group of the catalog of streams.
-const catalog = wal.GroupID(meta.Group)
+const catalog = meta.Group
 
 // retryNanos is the delay before a proposal without effect is repeated.
 const retryNanos = int64(1e9)
@@ -42,20 +42,20 @@ type World interface {
 	// Propose proposes a command to the catalog, wherever it is led, and keeps nothing of c. The command may be lost.
 	Propose(c *command.Command)
 	// Replica returns this server's replica of a group; nil without one.
-	Replica(group wal.GroupID) Replica
+	Replica(group ident.Group) Replica
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
-	Leads(group wal.GroupID) bool
-	CanChange(group wal.GroupID) bool
+	Leads(group ident.Group) bool
+	CanChange(group ident.Group) bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
-	Wake(group wal.GroupID)
+	Wake(group ident.Group)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
-	Change(group wal.GroupID, c replica.Change)
+	Change(group ident.Group, c replica.Change)
 	// Transfer starts a leadership transfer and reports whether it could.
-	Transfer(group wal.GroupID, to uint64) bool
+	Transfer(group ident.Group, to uint64) bool
 	// Leader is the server that leads a group; 0 when that is not known. LedNanos is for how long this one has led it, counted anew from
 	// each Transfer.
-	Leader(group wal.GroupID) event.ServerID
-	LedNanos(group wal.GroupID) int64
+	Leader(group ident.Group) ident.Server
+	LedNanos(group ident.Group) int64
 }
 
 // Replica is what a Controller needs to know of a replica. It is a *replica.Replica.
@@ -72,7 +72,7 @@ type Replica interface {
 // Config is the fixed part of a Controller.
 type Config struct {
 	// Server and Name identify this server, Cluster is the name of its cluster; "" on its own.
-	Server        event.ServerID
+	Server        ident.Server
 	Name, Cluster string
 	// Expected is how many servers the configuration names, this one included.
 	Expected int
@@ -90,10 +90,10 @@ type Controller struct {
 	ticks  uint64
 
 	founding
-	registering map[uint64]int64 // by server: the monotone time until which its registration is not proposed again
+	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
 
-	reading     map[wal.GroupID]bool       // groups that wait for the catalog to be current
-	settled     map[wal.GroupID]settlement // the placements reported last
+	reading     map[ident.Group]bool       // groups that wait for the catalog to be current
+	settled     map[ident.Group]settlement // the placements reported last
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
 }
@@ -102,7 +102,7 @@ type Controller struct {
 func New(world World, config Config, others *peers.Table) *Controller {
 	return &Controller{
 		world: world, config: config, peers: others,
-		registering: map[uint64]int64{}, reading: map[wal.GroupID]bool{}, settled: map[wal.GroupID]settlement{},
+		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, settled: map[ident.Group]settlement{},
 	}
 }
 
@@ -120,16 +120,16 @@ func (c *Controller) Tick() {
 
 // View returns this server's view of the cluster, which catalog commands carry.
 func (c *Controller) View() meta.View {
-	v := meta.View{Cluster: c.config.Cluster, UniqueTag: c.config.UniqueTag, Online: []uint64{uint64(c.config.Server)}}
+	v := meta.View{Cluster: c.config.Cluster, UniqueTag: c.config.UniqueTag, Online: []ident.Server{c.config.Server}}
 	for _, p := range c.peers.All() {
 		if !p.Silent && p.Hello.JetStream {
-			v.Online = append(v.Online, uint64(p.ID))
+			v.Online = append(v.Online, p.ID)
 		}
 	}
 	return v
 }
 
 // online reports whether a server can be reached.
-func (c *Controller) online(id event.ServerID) bool {
+func (c *Controller) online(id ident.Server) bool {
 	return id == c.config.Server || c.peers.Get(id) != nil
 }

@@ -18,7 +18,7 @@ func (c *Controller) enterServers() {
 	hello := c.world.Hello()
 	c.Register(&hello)
 	for _, p := range c.peers.All() {
-		known := c.world.Catalog().Server(uint64(p.ID))
+		known := c.world.Catalog().Server(p.ID)
 		switch {
 		case !p.Hello.JetStream:
 		case p.Hello.Catalog == 0 && p.Hello.Unclaimed > 0 && known == nil:
@@ -53,7 +53,7 @@ func (c *Controller) Register(h *peerwire.Hello) {
 
 func serverOf(h *peerwire.Hello) meta.Server {
 	return meta.Server{
-		ID: uint64(h.ID), Replica: h.Replica, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags, StoreMax: h.StoreMax, MemoryMax: h.MemoryMax,
+		ID: h.ID, Replica: h.Replica, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags, StoreMax: h.StoreMax, MemoryMax: h.MemoryMax,
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files of testdata. Each command prints what the servers do because of it, and who holds the groups: 1 is the
@@ -61,7 +61,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData, args []string) {
 	case "damaged":
 		s := w.named(args[0])
 		s.joined = false
-		s.controller.Await(uint64(s.id)+10, true)
+		s.controller.Await(uint64(s.id+10), true)
 	case "streams":
 		w.named(args[0]).unclaimed = int(number(args[1]))
 	case "foreign":
@@ -91,10 +91,10 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData, args []string) {
 				view = s.controller.View()
 			}
 		}
-		remove := view.Remove(uint64(w.named(args[0]).id))
+		remove := view.Remove(w.named(args[0]).id)
 		w.apply(&remove)
 	case "lead":
-		g := w.groups[wal.GroupID(number(args[0]))]
+		g := w.groups[ident.Group(number(args[0]))]
 		g.leader, g.since = w.named(args[1]).id, w.now
 	case "tick":
 		w.tick(number(args[0]))

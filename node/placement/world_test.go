@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -20,21 +20,21 @@ type fakeWorld struct {
 	servers []*fakeServer
 	now     int64
 	catalog *meta.Machine
-	groups  map[wal.GroupID]*fakeGroup
+	groups  map[ident.Group]*fakeGroup
 	log     []string
 }
 
 // fakeGroup is a Raft group. The ids of its members are those that the catalog gave them.
 type fakeGroup struct {
 	members []replica.Member
-	leader  event.ServerID
+	leader  ident.Server
 	since   int64
 }
 
 // fakeServer is one server as its Controller sees it.
 type fakeServer struct {
 	*fakeWorld
-	id         event.ServerID
+	id         ident.Server
 	name       string
 	controller *Controller
 	peers      *peers.Table
@@ -46,9 +46,9 @@ type fakeServer struct {
 }
 
 func newWorld(names []string) *fakeWorld {
-	w := &fakeWorld{now: 1e9, catalog: meta.New(), groups: map[wal.GroupID]*fakeGroup{}}
+	w := &fakeWorld{now: 1e9, catalog: meta.New(), groups: map[ident.Group]*fakeGroup{}}
 	for i, name := range names {
-		s := &fakeServer{fakeWorld: w, id: event.ServerID(i + 1), name: name, expected: len(names)}
+		s := &fakeServer{fakeWorld: w, id: ident.Server(i + 1), name: name, expected: len(names)}
 		s.peers = peers.New(peers.Config{
 			Log: s.Log, Buffer: func() []byte { return nil },
 			Take: func(p *peers.Peer, f *peerwire.Frame) error { return s.controller.Introduced(p, f) },
@@ -122,8 +122,8 @@ func (w *fakeWorld) apply(c *command.Command) {
 			for _, r := range w.catalog.ByGroup(f.Group).Replicas {
 				g.members = append(g.members, replica.Member{ID: r.ID, Server: r.Server})
 			}
-			g.leader = event.ServerID(g.members[0].Server)
-			w.groups[wal.GroupID(f.Group)] = g
+			g.leader = g.members[0].Server
+			w.groups[f.Group] = g
 		case effect.ServerRemoved:
 			if s := w.servers[f.Server-1]; !s.down {
 				s.controller.NoteRemoved()
@@ -138,23 +138,23 @@ type fakeReplica struct {
 	server *fakeServer
 }
 
-func (s *fakeServer) Replica(group wal.GroupID) Replica {
+func (s *fakeServer) Replica(group ident.Group) Replica {
 	if g := s.groups[group]; g != nil && (group != catalog || s.joined) {
 		return fakeReplica{g, s}
 	}
 	return nil
 }
 
-func (s *fakeServer) Leads(group wal.GroupID) bool {
+func (s *fakeServer) Leads(group ident.Group) bool {
 	g := s.groups[group]
 	return g != nil && g.leader == s.id && !s.down
 }
 
-func (s *fakeServer) CanChange(group wal.GroupID) bool { return s.Leads(group) }
+func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
-func (s *fakeServer) Wake(wal.GroupID) {}
+func (s *fakeServer) Wake(ident.Group) {}
 
-func (s *fakeServer) Change(group wal.GroupID, c replica.Change) {
+func (s *fakeServer) Change(group ident.Group, c replica.Change) {
 	g := s.groups[group]
 	g.members = slices.DeleteFunc(slices.Clone(g.members), func(m replica.Member) bool { return m.ID == c.Member.ID })
 	what := "removes %s from"
@@ -166,11 +166,11 @@ func (s *fakeServer) Change(group wal.GroupID, c replica.Change) {
 	s.note("%s "+what+" group %d", s.name, s.servers[c.Member.Server-1].name, group)
 }
 
-func (s *fakeServer) Transfer(group wal.GroupID, to uint64) bool {
+func (s *fakeServer) Transfer(group ident.Group, to uint64) bool {
 	g := s.groups[group]
 	for _, m := range g.members {
 		if m.ID == to {
-			g.leader, g.since = event.ServerID(m.Server), s.now
+			g.leader, g.since = m.Server, s.now
 			s.note("%s hands group %d over to %s", s.name, group, s.servers[m.Server-1].name)
 			return true
 		}
@@ -178,13 +178,13 @@ func (s *fakeServer) Transfer(group wal.GroupID, to uint64) bool {
 	return false
 }
 
-func (s *fakeServer) Leader(group wal.GroupID) event.ServerID { return s.groups[group].leader }
+func (s *fakeServer) Leader(group ident.Group) ident.Server { return s.groups[group].leader }
 
-func (s *fakeServer) LedNanos(group wal.GroupID) int64 { return s.now - s.groups[group].since }
+func (s *fakeServer) LedNanos(group ident.Group) int64 { return s.now - s.groups[group].since }
 
 func (r fakeReplica) ID() uint64 {
 	for _, m := range r.members {
-		if m.Server == uint64(r.server.id) {
+		if m.Server == r.server.id {
 			return m.ID
 		}
 	}
@@ -277,7 +277,7 @@ func (w *fakeWorld) show() string {
 		}
 		out += fmt.Sprintf("group %d: %s", id, w.servers[g.leader-1].name)
 		for _, m := range g.members {
-			if event.ServerID(m.Server) != g.leader {
+			if m.Server != g.leader {
 				out += " " + w.servers[m.Server-1].name + map[bool]string{true: "+"}[m.Learner]
 			}
 		}

@@ -4,7 +4,7 @@
 // Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between.
 package portions
 
-import "weir/disk/wal"
+import "weir/spec/ident"
 
 // Bytes is how many bytes of entries a step applies for an account: about half a millisecond of work for small messages. Batches should
 // not be larger, as an entry is applied in one piece.
@@ -19,11 +19,11 @@ type Account struct {
 // Portions tracks the budgets of one server. The zero value is ready to use.
 type Portions struct {
 	step   uint64
-	behind []wal.GroupID
+	behind []ident.Group
 }
 
 // Postpones reports whether a group's next entry must wait for a later step. An account's first entry in a step is always applied.
-func (p *Portions) Postpones(a *Account, group wal.GroupID, bytes int) bool {
+func (p *Portions) Postpones(a *Account, group ident.Group, bytes int) bool {
 	if a.step != p.step {
 		*a = Account{step: p.step}
 	}
@@ -39,7 +39,7 @@ func (p *Portions) Postpones(a *Account, group wal.GroupID, bytes int) bool {
 func (p *Portions) Behind() bool { return len(p.behind) > 0 }
 
 // Take removes and returns the waiting groups, possibly with duplicates.
-func (p *Portions) Take() []wal.GroupID {
+func (p *Portions) Take() []ident.Group {
 	behind := p.behind
 	p.behind = nil
 	return behind

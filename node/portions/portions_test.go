@@ -4,19 +4,19 @@ import (
 	"slices"
 	"testing"
 
-	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // TestEachAccountGetsItsPortion has one account with entries of two groups, and another one with a few.
 func TestEachAccountGetsItsPortion(t *testing.T) {
 	var p Portions
 	var greedy, modest Account
-	left := map[wal.GroupID]int{1: 10, 2: 10}
+	left := map[ident.Group]int{1: 10, 2: 10}
 	for steps := 1; left[1]+left[2] > 0; steps++ {
 		before := left[1] + left[2]
 		groups := p.Take()
 		if steps == 1 {
-			groups = []wal.GroupID{1, 2}
+			groups = []ident.Group{1, 2}
 		}
 		for _, g := range groups {
 			for left[g] > 0 && !p.Postpones(&greedy, g, Bytes/2) {

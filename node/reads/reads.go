@@ -8,8 +8,8 @@ import (
 	"errors"
 
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Limits on reads. Reads in flight are bounded in number and, beyond the first, in bytes; the rest are queued. At WaitingMax callers must
@@ -26,12 +26,12 @@ var ErrGone = errors.New("the message has been removed")
 // World is what reads need of their server.
 type World interface {
 	// Locate returns the location of a message, ErrGone, or another error if its existence is unknown.
-	Locate(group wal.GroupID, seq uint64) (msgstore.Loc, error)
+	Locate(group ident.Group, seq uint64) (msgstore.Loc, error)
 	// Ticket returns a new ticket for an operation of the storage.
 	Ticket() event.Ticket
 	// Succeeded and Failed report the outcome of each disk read.
-	Succeeded(group wal.GroupID)
-	Failed(group wal.GroupID, seq uint64, err error)
+	Succeeded(group ident.Group)
+	Failed(group ident.Group, seq uint64, err error)
 }
 
 // Queue holds the reads of one server. It is not safe for concurrent use.
@@ -45,7 +45,7 @@ type Queue struct {
 }
 
 type read struct {
-	group wal.GroupID
+	group ident.Group
 	seq   uint64
 	bytes int
 	done  func(m *msgstore.Msg, err error)
@@ -72,7 +72,7 @@ func (q *Queue) Waiting() int { return len(q.wanted) }
 func (q *Queue) UnderWay() int { return len(q.underWay) }
 
 // Add queues a read of the given size. The message passed to done is read-only and valid only during the call.
-func (q *Queue) Add(group wal.GroupID, seq uint64, bytes int, done func(m *msgstore.Msg, err error)) {
+func (q *Queue) Add(group ident.Group, seq uint64, bytes int, done func(m *msgstore.Msg, err error)) {
 	q.wanted = append(q.wanted, read{group: group, seq: seq, bytes: bytes, done: done})
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // stage has one stream, and writes down what is read and who is told what.
@@ -30,7 +30,7 @@ var (
 
 func (s *stage) say(format string, args ...any) { s.log = append(s.log, fmt.Sprintf(format, args...)) }
 
-func (s *stage) Locate(_ wal.GroupID, seq uint64) (msgstore.Loc, error) {
+func (s *stage) Locate(_ ident.Group, seq uint64) (msgstore.Loc, error) {
 	switch {
 	case s.replacing:
 		return msgstore.Loc{}, errReplacing
@@ -45,8 +45,8 @@ func (s *stage) Ticket() event.Ticket {
 	return s.last
 }
 
-func (s *stage) Succeeded(wal.GroupID)                       { s.say("the disk is well") }
-func (s *stage) Failed(_ wal.GroupID, seq uint64, err error) { s.say("message %d: %v", seq, err) }
+func (s *stage) Succeeded(ident.Group)                       { s.say("the disk is well") }
+func (s *stage) Failed(_ ident.Group, seq uint64, err error) { s.say("message %d: %v", seq, err) }
 
 // TestStories runs the files of testdata. Each command is a step, and prints what is read and who is told what. Two reads are under way at
 // most. Commands:

@@ -10,7 +10,7 @@ import (
 	"maps"
 	"slices"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Limits on the queued messages of all groups. The timeout covers an election or two and is shorter than clients wait.
@@ -34,7 +34,7 @@ type Message struct {
 	// Client describes the client in JSON, for audits; it may be empty.
 	Client []byte
 	// From is the connection that it came on; 0 when that is not known.
-	From event.ConnID
+	From ident.Conn
 	// Until is the monotonic deadline; 0 starts a new timeout.
 	Until int64
 }
@@ -46,25 +46,25 @@ func (m *Message) bytes() int {
 // World is what a relay needs of its server.
 type World interface {
 	// Self is this server.
-	Self() event.ServerID
+	Self() ident.Server
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
-	Leader(group uint64) event.ServerID
+	Leader(group ident.Group) ident.Server
 	// Take executes a message on this server, which leads the group.
-	Take(group uint64, m *Message)
+	Take(group ident.Group, m *Message)
 	// Pass sends a message to another server. It returns false if the flow control window is full.
-	Pass(to event.ServerID, group uint64, m *Message) bool
+	Pass(to ident.Server, group ident.Group, m *Message) bool
 	// Settle calls Relay.Settled once the server has taken or returned all that was passed to it, or is gone.
-	Settle(server event.ServerID, group uint64)
+	Settle(server ident.Server, group ident.Group)
 	// Refuse tells the client that its message could not be delivered.
-	Refuse(group uint64, m *Message)
+	Refuse(group ident.Group, m *Message)
 }
 
 // Relay is the relay of one server. It is not safe for concurrent use.
 type Relay struct {
 	world World
-	lines map[uint64]*line
+	lines map[ident.Group]*line
 	// busy are the groups whose messages have to wait behind others.
-	busy    map[uint64]bool
+	busy    map[ident.Group]bool
 	waiting int
 	bytes   int
 	// returning are the senders whose messages this server returns until they ask it to settle.
@@ -73,35 +73,35 @@ type Relay struct {
 
 // sender is another server that passes messages for a group on to this one.
 type sender struct {
-	server event.ServerID
-	group  uint64
+	server ident.Server
+	group  ident.Group
 }
 
 // line is the queue for the leader of one group.
 type line struct {
 	// last is the server that has been sent messages and has not settled since; 0: none.
-	last event.ServerID
+	last ident.Server
 	// settling says that last was asked to settle, forwarding that held is being passed on.
 	settling, forwarding bool
 	// shy is a server that returned a message. It is not tried again until the leader changes or the next Tick.
-	shy event.ServerID
+	shy ident.Server
 	// returned are the messages that came back since last was asked to settle, held those behind them, in order.
 	returned, held []Message
 }
 
 // New makes the relay of a server.
 func New(w World) *Relay {
-	return &Relay{world: w, lines: map[uint64]*line{}, busy: map[uint64]bool{}, returning: map[sender]bool{}}
+	return &Relay{world: w, lines: map[ident.Group]*line{}, busy: map[ident.Group]bool{}, returning: map[sender]bool{}}
 }
 
 // Waiting is how many messages wait.
 func (r *Relay) Waiting() int { return r.waiting }
 
 // Busy reports whether the group has queued messages, so that new ones must use the relay even on the leader.
-func (r *Relay) Busy(group uint64) bool { return len(r.busy) > 0 && r.busy[group] }
+func (r *Relay) Busy(group ident.Group) bool { return len(r.busy) > 0 && r.busy[group] }
 
 // Send forwards a message to the group's leader, or queues it if there is none or earlier messages are waiting.
-func (r *Relay) Send(now int64, group uint64, m *Message) {
+func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	if m.Until == 0 {
 		m.Until = now + WaitNanos
 	}
@@ -112,7 +112,7 @@ func (r *Relay) Send(now int64, group uint64, m *Message) {
 }
 
 // Returned requeues a message that a server did not accept. A publish that comes back too late to keep its order is refused.
-func (r *Relay) Returned(now int64, from event.ServerID, group uint64, m *Message) {
+func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Message) {
 	if m.Until <= 0 || m.Until > now+WaitNanos {
 		m.Until = now + WaitNanos
 	}
@@ -132,7 +132,7 @@ func (r *Relay) Returned(now int64, from event.ServerID, group uint64, m *Messag
 
 // Accepts reports whether this server may accept a forwarded message, given whether it leads the group. After returning one message it
 // returns all that follow until the sender asks it to settle; otherwise they would overtake it.
-func (r *Relay) Accepts(from event.ServerID, group uint64, leads bool) bool {
+func (r *Relay) Accepts(from ident.Server, group ident.Group, leads bool) bool {
 	if !leads {
 		if len(r.returning) >= ReturningMax {
 			clear(r.returning) // bounded memory takes priority over ordering
@@ -144,15 +144,17 @@ func (r *Relay) Accepts(from event.ServerID, group uint64, leads bool) bool {
 }
 
 // Settles handles another server's request to settle.
-func (r *Relay) Settles(from event.ServerID, group uint64) { delete(r.returning, sender{from, group}) }
+func (r *Relay) Settles(from ident.Server, group ident.Group) {
+	delete(r.returning, sender{from, group})
+}
 
 // Gone tells that the session with another server ended.
-func (r *Relay) Gone(from event.ServerID) {
+func (r *Relay) Gone(from ident.Server) {
 	maps.DeleteFunc(r.returning, func(s sender, _ bool) bool { return s.server == from })
 }
 
 // Settled tells that a server has taken or returned all that was passed to it for the group.
-func (r *Relay) Settled(server event.ServerID, group uint64) {
+func (r *Relay) Settled(server ident.Server, group ident.Group) {
 	l := r.lines[group]
 	if l == nil || !l.settling || l.last != server {
 		return
@@ -164,7 +166,7 @@ func (r *Relay) Settled(server event.ServerID, group uint64) {
 }
 
 // LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
-func (r *Relay) LeaderChanged(group uint64) {
+func (r *Relay) LeaderChanged(group ident.Group) {
 	if l := r.lines[group]; l != nil {
 		l.shy = 0
 		r.forward(group, l)
@@ -172,7 +174,7 @@ func (r *Relay) LeaderChanged(group uint64) {
 }
 
 // Forget rejects the queued messages of a deleted group.
-func (r *Relay) Forget(group uint64) {
+func (r *Relay) Forget(group ident.Group) {
 	l := r.lines[group]
 	if l == nil {
 		return
@@ -186,7 +188,7 @@ func (r *Relay) Forget(group uint64) {
 
 // Tick retries queued messages and rejects expired ones. Call it several times a second while any are waiting.
 func (r *Relay) Tick(now int64) {
-	groups := make([]uint64, 0, len(r.busy))
+	groups := make([]ident.Group, 0, len(r.busy))
 	for group := range r.busy { // order-free: sorted below
 		groups = append(groups, group)
 	}
@@ -205,7 +207,7 @@ func (r *Relay) Tick(now int64) {
 	}
 }
 
-func (r *Relay) line(group uint64) *line {
+func (r *Relay) line(group ident.Group) *line {
 	l := r.lines[group]
 	if l == nil {
 		l = &line{}
@@ -215,7 +217,7 @@ func (r *Relay) line(group uint64) *line {
 }
 
 // deliver hands a message to the leader, if there is one that can have it now.
-func (r *Relay) deliver(group uint64, m *Message) bool {
+func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	to := r.world.Leader(group)
 	if to == 0 {
 		return false
@@ -239,7 +241,7 @@ func (r *Relay) deliver(group uint64, m *Message) bool {
 }
 
 // keep queues a message if there is room.
-func (r *Relay) keep(group uint64, m *Message, back bool) {
+func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	if r.waiting >= WaitingMax || r.bytes+m.bytes() > WaitingBytesMax {
 		r.world.Refuse(group, m)
 		return
@@ -262,7 +264,7 @@ func (r *Relay) keep(group uint64, m *Message, back bool) {
 }
 
 // settle asks the last server to settle, once.
-func (r *Relay) settle(group uint64, l *line) {
+func (r *Relay) settle(group ident.Group, l *line) {
 	if l.last != 0 && !l.settling {
 		l.settling = true
 		r.busy[group] = true
@@ -271,7 +273,7 @@ func (r *Relay) settle(group uint64, l *line) {
 }
 
 // forward sends as many of the group's queued messages as possible.
-func (r *Relay) forward(group uint64, l *line) {
+func (r *Relay) forward(group ident.Group, l *line) {
 	if l.settling || l.forwarding {
 		return
 	}
@@ -310,7 +312,7 @@ func expire(now int64, all, late []Message) (left, _ []Message) {
 
 // drop rejects messages that are already unlinked from their queue. They must be, because Refuse can re-enter Send: a reply subject may
 // belong to the same stream.
-func (r *Relay) drop(group uint64, messages []Message) {
+func (r *Relay) drop(group ident.Group, messages []Message) {
 	for i := range messages {
 		r.waiting--
 		r.bytes -= messages[i].bytes()

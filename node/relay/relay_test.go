@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // mesh is servers that pass messages on to each other: each connection keeps the order, and every server takes what is for a
@@ -15,47 +15,47 @@ import (
 type mesh struct {
 	t       *rapid.T
 	now     int64
-	leader  event.ServerID // 0: none
-	yields  bool           // the leader takes nothing for the moment
-	nodes   map[event.ServerID]*node
-	taken   map[event.ServerID][]int // numbers of the messages of each server, in the order in which leaders took them
-	refused map[event.ServerID][]int
+	leader  ident.Server // 0: none
+	yields  bool         // the leader takes nothing for the moment
+	nodes   map[ident.Server]*node
+	taken   map[ident.Server][]int // numbers of the messages of each server, in the order in which leaders took them
+	refused map[ident.Server][]int
 }
 
 // node is one server of a mesh; knows is the leader that it knows.
 type node struct {
 	mesh  *mesh
-	id    event.ServerID
+	id    ident.Server
 	relay *Relay
-	knows event.ServerID
+	knows ident.Server
 	sent  int
-	links map[event.ServerID][]func() // what is under way to a server, in order
+	links map[ident.Server][]func() // what is under way to a server, in order
 }
 
 const group = 7
 
 func newMesh(t *rapid.T, servers int) *mesh {
-	m := &mesh{t: t, now: 1, nodes: map[event.ServerID]*node{}, taken: map[event.ServerID][]int{}, refused: map[event.ServerID][]int{}}
-	for id := event.ServerID(1); id <= event.ServerID(servers); id++ {
-		n := &node{mesh: m, id: id, links: map[event.ServerID][]func(){}}
+	m := &mesh{t: t, now: 1, nodes: map[ident.Server]*node{}, taken: map[ident.Server][]int{}, refused: map[ident.Server][]int{}}
+	for id := ident.Server(1); id <= ident.Server(servers); id++ {
+		n := &node{mesh: m, id: id, links: map[ident.Server][]func(){}}
 		n.relay = New(n)
 		m.nodes[id] = n
 	}
 	return m
 }
 
-func (n *node) Self() event.ServerID { return n.id }
+func (n *node) Self() ident.Server { return n.id }
 
-func (n *node) Leader(uint64) event.ServerID {
+func (n *node) Leader(ident.Group) ident.Server {
 	if n.knows == n.id && (n.mesh.leader != n.id || n.mesh.yields) {
 		return 0
 	}
 	return n.knows
 }
 
-func (n *node) Take(_ uint64, m *Message) { n.take(n.id, m) }
+func (n *node) Take(_ ident.Group, m *Message) { n.take(n.id, m) }
 
-func (n *node) take(from event.ServerID, m *Message) {
+func (n *node) take(from ident.Server, m *Message) {
 	var number int
 	if _, err := fmt.Sscan(string(m.Payload), &number); err != nil {
 		n.mesh.t.Fatal(err)
@@ -63,7 +63,7 @@ func (n *node) take(from event.ServerID, m *Message) {
 	n.mesh.taken[from] = append(n.mesh.taken[from], number)
 }
 
-func (n *node) Pass(to event.ServerID, _ uint64, m *Message) bool {
+func (n *node) Pass(to ident.Server, _ ident.Group, m *Message) bool {
 	if len(n.links[to]) >= 5 {
 		return false
 	}
@@ -80,7 +80,7 @@ func (n *node) Pass(to event.ServerID, _ uint64, m *Message) bool {
 	return true
 }
 
-func (n *node) Settle(server event.ServerID, _ uint64) {
+func (n *node) Settle(server ident.Server, _ ident.Group) {
 	n.links[server] = append(n.links[server], func() {
 		other := n.mesh.nodes[server]
 		other.relay.Settles(n.id, group)
@@ -88,7 +88,7 @@ func (n *node) Settle(server event.ServerID, _ uint64) {
 	})
 }
 
-func (n *node) Refuse(_ uint64, m *Message) {
+func (n *node) Refuse(_ ident.Group, m *Message) {
 	var number int
 	if _, err := fmt.Sscan(string(m.Payload), &number); err != nil {
 		n.mesh.t.Fatal(err)
@@ -105,8 +105,8 @@ func TestMessagesAreTakenOnceAndInOrder(t *testing.T) {
 		server := rapid.Uint64Range(1, servers)
 		steps := rapid.SliceOfN(rapid.IntRange(0, 9), 100, 300).Draw(t, "steps")
 		for _, step := range steps {
-			n := m.nodes[event.ServerID(server.Draw(t, "server"))]
-			other := event.ServerID(server.Draw(t, "other"))
+			n := m.nodes[ident.Server(server.Draw(t, "server"))]
+			other := ident.Server(server.Draw(t, "other"))
 			switch {
 			case step <= 3:
 				n.sent++
@@ -142,7 +142,7 @@ func TestMessagesAreTakenOnceAndInOrder(t *testing.T) {
 }
 
 // arrive brings the oldest message of a connection to the other side.
-func (n *node) arrive(to event.ServerID) {
+func (n *node) arrive(to ident.Server) {
 	if under := n.links[to]; len(under) > 0 {
 		n.links[to] = under[1:]
 		under[0]()
@@ -152,11 +152,11 @@ func (n *node) arrive(to event.ServerID) {
 // settle goes on until nothing is under way.
 func (m *mesh) settle() {
 	for range 300 {
-		for id := event.ServerID(1); int(id) <= len(m.nodes); id++ {
+		for id := ident.Server(1); int(id) <= len(m.nodes); id++ {
 			n := m.nodes[id]
 			n.knows = m.leader
 			n.relay.LeaderChanged(group)
-			for to := event.ServerID(1); int(to) <= len(m.nodes); to++ {
+			for to := ident.Server(1); int(to) <= len(m.nodes); to++ {
 				for len(n.links[to]) > 0 {
 					n.arrive(to)
 				}
@@ -189,16 +189,16 @@ func TestWaitingIsBounded(t *testing.T) {
 // echo is a server whose answers to what it refuses are messages for the same group.
 type echo struct {
 	relay          *Relay
-	leader         event.ServerID
+	leader         ident.Server
 	taken, refused []string
 }
 
-func (e *echo) Self() event.ServerID                       { return 1 }
-func (e *echo) Leader(uint64) event.ServerID               { return e.leader }
-func (e *echo) Take(_ uint64, m *Message)                  { e.taken = append(e.taken, string(m.Payload)) }
-func (e *echo) Pass(event.ServerID, uint64, *Message) bool { return false }
-func (e *echo) Settle(server event.ServerID, which uint64) { e.relay.Settled(server, which) }
-func (e *echo) Refuse(which uint64, m *Message) {
+func (e *echo) Self() ident.Server                            { return 1 }
+func (e *echo) Leader(ident.Group) ident.Server               { return e.leader }
+func (e *echo) Take(_ ident.Group, m *Message)                { e.taken = append(e.taken, string(m.Payload)) }
+func (e *echo) Pass(ident.Server, ident.Group, *Message) bool { return false }
+func (e *echo) Settle(server ident.Server, which ident.Group) { e.relay.Settled(server, which) }
+func (e *echo) Refuse(which ident.Group, m *Message) {
 	e.refused = append(e.refused, string(m.Payload))
 	if len(m.Reply) > 0 {
 		e.relay.Send(WaitNanos+1, which, &Message{Payload: []byte("refusal of " + string(m.Payload))})

@@ -3,8 +3,8 @@ package repair
 import (
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -18,7 +18,7 @@ import (
 const catalogDigestEvery = 8
 
 // Applied starts a digest comparison if index is one of the comparison points.
-func (r *Repairer) Applied(group wal.GroupID, index uint64) {
+func (r *Repairer) Applied(group ident.Group, index uint64) {
 	switch every := r.config.DigestEvery; {
 	case every == 0:
 	case group == catalog && index%catalogDigestEvery == 0, group != catalog && index%every == 0 && len(r.world.Replica(group).Members()) > 1:
@@ -27,31 +27,31 @@ func (r *Repairer) Applied(group wal.GroupID, index uint64) {
 }
 
 // compare sends the local digest to the other replicas and checks it against theirs.
-func (r *Repairer) compare(group wal.GroupID) { r.judge(group, r.tell(group)) }
+func (r *Repairer) compare(group ident.Group) { r.judge(group, r.tell(group)) }
 
-func (r *Repairer) tell(group wal.GroupID) (index uint64) {
+func (r *Repairer) tell(group ident.Group) (index uint64) {
 	own := r.world.Replica(group)
 	index, digest := own.Machine().Applied(), own.Machine().Digest()
 	for _, m := range own.Members() {
-		if to := event.ServerID(m.Server); to != r.config.Server {
-			r.world.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: uint64(group), Index: index, Digest: digest})
+		if to := m.Server; to != r.config.Server {
+			r.world.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: group, Index: index, Digest: digest})
 		}
 	}
-	r.groups[group].digests.Note(index, uint64(r.config.Server), digest)
+	r.groups[group].digests.Note(index, r.config.Server, digest)
 	return index
 }
 
 // Told records another server's digest at an index.
-func (r *Repairer) Told(group wal.GroupID, from event.ServerID, index, digest uint64) {
+func (r *Repairer) Told(group ident.Group, from ident.Server, index, digest uint64) {
 	h, own := r.groups[group], r.world.Replica(group)
 	if h == nil || own == nil {
 		return
 	}
-	before, known := h.digests.Of(index, uint64(from))
-	h.digests.Note(index, uint64(from), digest)
+	before, known := h.digests.Of(index, from)
+	h.digests.Note(index, from, digest)
 	if group == catalog && index == own.Machine().Applied() {
 		// The sender may be verifying its own state. Reply unless it already has our digest and sent nothing new.
-		mine, told := h.digests.Of(index, uint64(r.config.Server))
+		mine, told := h.digests.Of(index, r.config.Server)
 		if news := !known || before != digest; !told || news && mine != digest {
 			r.tell(group)
 		}
@@ -60,9 +60,9 @@ func (r *Repairer) Told(group wal.GroupID, from event.ServerID, index, digest ui
 }
 
 // judge compares the state here at an entry with what a majority has.
-func (r *Repairer) judge(group wal.GroupID, index uint64) {
+func (r *Repairer) judge(group ident.Group, index uint64) {
 	h, own := r.groups[group], r.world.Replica(group)
-	digest, known := h.digests.Of(index, uint64(r.config.Server))
+	digest, known := h.digests.Of(index, r.config.Server)
 	verdict, right := h.digests.Judge(index, own.Members())
 	switch {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // A replica with a corrupt log, checkpoint or state may have forgotten votes or acknowledgements. It is fenced: it stops for good, and a
@@ -14,7 +14,7 @@ import (
 // stopped, with its data.
 
 // Fence stops the local replica of a stream, logs the reason and requests a replacement.
-func (r *Repairer) Fence(group wal.GroupID, why error) {
+func (r *Repairer) Fence(group ident.Group, why error) {
 	assert.True(group != catalog, "the catalog is repaired, or joined again: nobody else gives it another replica")
 	if !r.groups[group].note(fenced, why) {
 		return
@@ -29,11 +29,11 @@ func (r *Repairer) Fence(group wal.GroupID, why error) {
 }
 
 // Unavailable marks a stream as stopped for a reason that a new replica would not fix.
-func (r *Repairer) Unavailable(group wal.GroupID, why error) { r.groups[group].note(fenced, why) }
+func (r *Repairer) Unavailable(group ident.Group, why error) { r.groups[group].note(fenced, why) }
 
 // replaceStopped requests replacements for fenced replicas until they exist.
 func (r *Repairer) replaceStopped() {
-	r.stopped = slices.DeleteFunc(r.stopped, func(group wal.GroupID) bool {
+	r.stopped = slices.DeleteFunc(r.stopped, func(group ident.Group) bool {
 		h := r.groups[group]
 		return h == nil || !h.Stopped()
 	})
@@ -46,14 +46,14 @@ func (r *Repairer) replaceStopped() {
 
 // condemned is a replica that is to be fenced.
 type condemned struct {
-	group   wal.GroupID
+	group   ident.Group
 	replica Replica
 	why     error
 }
 
 // Condemn marks a replica for FenceCondemned. It cannot be fenced immediately, because it is running higher up the call stack and could not
 // transfer its leadership.
-func (r *Repairer) Condemn(group wal.GroupID, why error) {
+func (r *Repairer) Condemn(group ident.Group, why error) {
 	r.condemned = append(r.condemned, condemned{group, r.world.Replica(group), why})
 }
 

@@ -18,11 +18,12 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // catalog is the group of the catalog of streams.
-const catalog = wal.GroupID(meta.Group)
+const catalog = meta.Group
 
 // retryNanos is how long to wait before something that can not be done now is tried again.
 const retryNanos = int64(1e9)
@@ -33,30 +34,30 @@ type World interface {
 	Now() int64
 	// Log writes a line for the operator, in which Name describes a group.
 	Log(level event.Level, text string)
-	Name(group wal.GroupID) string
+	Name(group ident.Group) string
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
-	Send(to event.ServerID, f *peerwire.Frame)
+	Send(to ident.Server, f *peerwire.Frame)
 	// Replica returns this server's replica of a group; nil without one.
-	Replica(group wal.GroupID) Replica
+	Replica(group ident.Group) Replica
 	// Leads reports whether this server serves a group as its leader, and HandOver gives the leadership to another member, if one can
 	// have it.
-	Leads(group wal.GroupID) bool
-	HandOver(group wal.GroupID)
+	Leads(group ident.Group) bool
+	HandOver(group ident.Group)
 	// Shared reports whether other servers have the data of a group.
-	Shared(group wal.GroupID) bool
+	Shared(group ident.Group) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
-	Fetch(group wal.GroupID, from event.ServerID)
+	Fetch(group ident.Group, from ident.Server)
 	// Postpone suspends fetching for a group; Postponed reports whether it is suspended.
-	Postpone(group wal.GroupID, nanos int64)
-	Postponed(group wal.GroupID) bool
+	Postpone(group ident.Group, nanos int64)
+	Postponed(group ident.Group) bool
 	// Stop stops a stream's replica and keeps its files.
-	Stop(group wal.GroupID, why error)
+	Stop(group ident.Group, why error)
 	// Replace requests a replacement for the stopped replica. It returns false if there can be none.
-	Replace(group wal.GroupID) bool
+	Replace(group ident.Group) bool
 	// NextOnDisk returns the group with the lowest id, from the given one on, whose files can be verified now; 0 without one.
-	NextOnDisk(from wal.GroupID) wal.GroupID
+	NextOnDisk(from ident.Group) ident.Group
 	// NextBlock returns the scrub arguments for the block after the given one, or false after the last.
-	NextBlock(group wal.GroupID, after msgstore.BlockID) (msgstore.Scrub, bool)
+	NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool)
 	// Order hands an operation to the storage and returns its ticket.
 	Order(op event.Op) event.Ticket
 }
@@ -76,7 +77,7 @@ type Replica interface {
 // Config is the fixed part of a Repairer.
 type Config struct {
 	// Server is the id of this server.
-	Server event.ServerID
+	Server ident.Server
 	// DigestEvery is the distance in log entries between two comparisons of the states of a stream's replicas; 0: nothing is compared, as
 	// the server is on its own.
 	DigestEvery uint64
@@ -86,20 +87,20 @@ type Config struct {
 type Repairer struct {
 	world  World
 	config Config
-	groups map[wal.GroupID]*Health
+	groups map[ident.Group]*Health
 	// fetching lists the groups under repair; stopped those waiting for a replacement.
-	fetching, stopped []wal.GroupID
+	fetching, stopped []ident.Group
 	condemned         []condemned
 	scrub             scrub
 }
 
 // New returns a Repairer without groups.
 func New(world World, config Config) *Repairer {
-	return &Repairer{world: world, config: config, groups: map[wal.GroupID]*Health{}}
+	return &Repairer{world: world, config: config, groups: map[ident.Group]*Health{}}
 }
 
 // Watch starts monitoring a group, or resets its health for a new replica. The returned Health stays valid until Forget.
-func (r *Repairer) Watch(group wal.GroupID) *Health {
+func (r *Repairer) Watch(group ident.Group) *Health {
 	h := r.groups[group]
 	if h == nil {
 		h = &Health{}
@@ -110,7 +111,7 @@ func (r *Repairer) Watch(group wal.GroupID) *Health {
 }
 
 // Forget stops monitoring a deleted group.
-func (r *Repairer) Forget(group wal.GroupID) { delete(r.groups, group) }
+func (r *Repairer) Forget(group ident.Group) { delete(r.groups, group) }
 
 // Tick advances repairs and replacements. It is called on every Raft tick.
 func (r *Repairer) Tick() {
@@ -119,7 +120,7 @@ func (r *Repairer) Tick() {
 }
 
 // ReadFailed handles a failed read. what names the data for the log.
-func (r *Repairer) ReadFailed(group wal.GroupID, what string, err error) {
+func (r *Repairer) ReadFailed(group ident.Group, what string, err error) {
 	if h := r.groups[group]; h != nil && h.note(readFailed, err) {
 		r.world.Log(event.Error, fmt.Sprintf("%s of %s can not be read: %v", what, r.world.Name(group), err))
 	}
@@ -127,14 +128,14 @@ func (r *Repairer) ReadFailed(group wal.GroupID, what string, err error) {
 }
 
 // ReadSucceeded notes that data of a group could be read.
-func (r *Repairer) ReadSucceeded(group wal.GroupID) {
+func (r *Repairer) ReadSucceeded(group ident.Group) {
 	if h := r.groups[group]; h != nil {
 		h.note(readSucceeded, nil)
 	}
 }
 
 // Failed handles the error of a file operation, and starts a repair if it indicates corruption.
-func (r *Repairer) Failed(group wal.GroupID, err error) {
+func (r *Repairer) Failed(group ident.Group, err error) {
 	if !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		return
 	}
@@ -154,7 +155,7 @@ func (r *Repairer) Failed(group wal.GroupID, err error) {
 
 // Accepts reports whether a state fetched for repair may replace the local state at the same index. If they differ, a stream's replica is
 // fenced, while the catalog keeps its state until a majority decides.
-func (r *Repairer) Accepts(group wal.GroupID, fetched replica.Machine) bool {
+func (r *Repairer) Accepts(group ident.Group, fetched replica.Machine) bool {
 	switch {
 	case fetched.Digest() == r.world.Replica(group).Machine().Digest() || r.groups[group].state == Outvoted:
 		return true
@@ -167,11 +168,11 @@ func (r *Repairer) Accepts(group wal.GroupID, fetched replica.Machine) bool {
 }
 
 // Installed records that the leader's snapshot was installed. whole means that all files were verified with it.
-func (r *Repairer) Installed(group wal.GroupID, whole bool) {
+func (r *Repairer) Installed(group ident.Group, whole bool) {
 	h := r.groups[group]
 	if group == catalog {
-		h.digests.Forget(uint64(r.config.Server)) // they describe the replaced state
-		whole = true                              // it has no blocks that may be damaged still
+		h.digests.Forget(r.config.Server) // they describe the replaced state
+		whole = true                      // it has no blocks that may be damaged still
 	}
 	if whole && h.note(repaired, nil) {
 		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.world.Name(group)))
@@ -179,7 +180,7 @@ func (r *Repairer) Installed(group wal.GroupID, whole bool) {
 }
 
 // fetchLater queues a group for repair if its health requires one.
-func (r *Repairer) fetchLater(group wal.GroupID, h *Health) {
+func (r *Repairer) fetchLater(group ident.Group, h *Health) {
 	if h.Fetches() && !slices.Contains(r.fetching, group) {
 		r.fetching = append(r.fetching, group)
 		r.fetchAll()
@@ -188,7 +189,7 @@ func (r *Repairer) fetchLater(group wal.GroupID, h *Health) {
 
 // fetchAll advances all queued repairs.
 func (r *Repairer) fetchAll() {
-	r.fetching = slices.DeleteFunc(r.fetching, func(group wal.GroupID) bool {
+	r.fetching = slices.DeleteFunc(r.fetching, func(group ident.Group) bool {
 		h := r.groups[group]
 		if h != nil && h.state == Repairing && !r.world.Shared(group) {
 			h.note(damageFound, nil) // the others have left the group
@@ -201,7 +202,7 @@ func (r *Repairer) fetchAll() {
 }
 
 // fetch transfers the leadership if this server has it, and otherwise starts fetching from the leader.
-func (r *Repairer) fetch(group wal.GroupID) {
+func (r *Repairer) fetch(group ident.Group) {
 	if r.world.Leads(group) {
 		r.world.HandOver(group)
 		return
@@ -214,6 +215,6 @@ func (r *Repairer) fetch(group wal.GroupID) {
 	}
 	own := r.world.Replica(group)
 	if leader, known := own.Member(own.Leader()); known && leader.ID != own.ID() {
-		r.world.Fetch(group, event.ServerID(leader.Server))
+		r.world.Fetch(group, leader.Server)
 	}
 }

@@ -2,8 +2,8 @@ package repair
 
 import (
 	"weir/disk/msgstore"
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // ScrubNanos is the interval between calls of Scrub, which finds damage in cold data while other replicas still have it.
@@ -11,18 +11,18 @@ const ScrubNanos = int64(5e9)
 
 // scrub is the position of the background scan. It visits groups by id, and in each the blocks and then the checkpoint.
 type scrub struct {
-	group  wal.GroupID      // whose files are next
+	group  ident.Group      // whose files are next
 	after  msgstore.BlockID // the block of it that was verified last; 0: none
 	damage bool             // damage was found in this pass over the group
 	ticket event.Ticket     // of the verification under way; 0: there is none
 	last   bool             // that verification is the last of its group
-	of     wal.GroupID      // that group
+	of     ident.Group      // that group
 	// suspect is a group that is scanned without pauses because a peer reported damage; 0: none.
-	suspect wal.GroupID
+	suspect ident.Group
 }
 
 // Suspect verifies a group at once, from its first block on.
-func (r *Repairer) Suspect(group wal.GroupID) {
+func (r *Repairer) Suspect(group ident.Group) {
 	if s := &r.scrub; s.suspect == 0 && r.world.NextOnDisk(group) == group {
 		s.suspect, s.group, s.after = group, group, 0
 		r.Scrub()

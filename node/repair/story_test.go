@@ -10,8 +10,8 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/disk/wal"
-	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files of testdata. Each command prints what the servers 1 to 3 do because of it, and the health of data that is not
@@ -59,13 +59,13 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		}
 		args = append(args, n)
 	}
-	group := wal.GroupID(args[0])
+	group := ident.Group(args[0])
 	switch d.Cmd {
 	case "group":
 		w.group(group, args[1:])
 		return
 	case "lead":
-		w.lead(group, event.ServerID(args[1]))
+		w.lead(group, ident.Server(args[1]))
 		return
 	case "apply":
 		w.apply(group, args[1])
@@ -84,7 +84,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 }
 
 func (w *fakeWorld) happen(t *testing.T, d *datadriven.TestData, s *fakeServer, args []uint64) {
-	group := wal.GroupID(args[0])
+	group := ident.Group(args[0])
 	r := s.replicas[group]
 	switch d.Cmd {
 	case "spoil":
@@ -98,7 +98,7 @@ func (w *fakeWorld) happen(t *testing.T, d *datadriven.TestData, s *fakeServer, 
 	case "rot":
 		r.rotten[msgstore.BlockID(args[2])] = 1
 	case "alone":
-		r.members = []replica.Member{{ID: r.ID(), Server: r.ID()}}
+		r.members = []replica.Member{{ID: r.ID(), Server: ident.Server(r.ID())}}
 	case "suspect":
 		s.repairer.Suspect(group)
 	case "fetched":
@@ -112,10 +112,10 @@ func (w *fakeWorld) happen(t *testing.T, d *datadriven.TestData, s *fakeServer, 
 }
 
 // group gives servers replicas of a group that has no entries yet.
-func (w *fakeWorld) group(group wal.GroupID, servers []uint64) {
+func (w *fakeWorld) group(group ident.Group, servers []uint64) {
 	var members []replica.Member
 	for _, id := range servers {
-		members = append(members, replica.Member{ID: id, Server: id})
+		members = append(members, replica.Member{ID: id, Server: ident.Server(id)})
 	}
 	for _, s := range w.servers {
 		delete(s.replicas, group)
@@ -124,7 +124,7 @@ func (w *fakeWorld) group(group wal.GroupID, servers []uint64) {
 	for _, id := range servers {
 		s := w.servers[id-1]
 		s.replicas[group] = &fakeReplica{
-			id: s.id, leader: event.ServerID(servers[0]), members: members, blocks: 3, rotten: map[msgstore.BlockID]int{},
+			id: s.id, leader: ident.Server(servers[0]), members: members, blocks: 3, rotten: map[msgstore.BlockID]int{},
 		}
 		s.repairer.Watch(group)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // digestTally compares the states of a group's replicas. Each server reports the digest of its state at the same entries; the digest
@@ -37,7 +38,7 @@ const (
 
 // Note takes the digest that a server has of its state at an entry. It reports false when the entry is older than all that are
 // remembered.
-func (t *digestTally) Note(index, server, digest uint64) bool {
+func (t *digestTally) Note(index uint64, server ident.Server, digest uint64) bool {
 	at, found := slices.BinarySearchFunc(t.rounds, index, func(r tallyRound, index uint64) int {
 		switch {
 		case r.index < index:
@@ -59,31 +60,31 @@ func (t *digestTally) Note(index, server, digest uint64) bool {
 	}
 	r := &t.rounds[at]
 	for i := range r.reported {
-		if r.reported[i].server == server {
+		if r.reported[i].server == uint64(server) {
 			r.reported[i].digest = digest
 			return true
 		}
 	}
-	r.reported = append(r.reported, reportedDigest{server, digest})
+	r.reported = append(r.reported, reportedDigest{uint64(server), digest})
 	return true
 }
 
 // Forget removes what a server has reported: it has another state now.
-func (t *digestTally) Forget(server uint64) {
+func (t *digestTally) Forget(server ident.Server) {
 	for i := range t.rounds {
 		r := &t.rounds[i]
-		r.reported = slices.DeleteFunc(r.reported, func(d reportedDigest) bool { return d.server == server })
+		r.reported = slices.DeleteFunc(r.reported, func(d reportedDigest) bool { return d.server == uint64(server) })
 	}
 }
 
 // Of returns the digest that a server has reported of an entry.
-func (t *digestTally) Of(index, server uint64) (digest uint64, ok bool) {
+func (t *digestTally) Of(index uint64, server ident.Server) (digest uint64, ok bool) {
 	for i := range t.rounds {
 		if t.rounds[i].index != index {
 			continue
 		}
 		for _, d := range t.rounds[i].reported {
-			if d.server == server {
+			if d.server == uint64(server) {
 				return d.digest, true
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -23,10 +24,10 @@ type fakeWorld struct {
 // fakeServer is one server as its Repairer sees it.
 type fakeServer struct {
 	*fakeWorld
-	id        event.ServerID
+	id        ident.Server
 	repairer  *Repairer
-	replicas  map[wal.GroupID]*fakeReplica
-	postponed map[wal.GroupID]int64
+	replicas  map[ident.Group]*fakeReplica
+	postponed map[ident.Group]int64
 	in        []fakeFrame
 	ops       []event.Op
 	tickets   event.Ticket
@@ -34,14 +35,14 @@ type fakeServer struct {
 }
 
 type fakeFrame struct {
-	from  event.ServerID
+	from  ident.Server
 	frame peerwire.Frame
 }
 
 // fakeReplica is a replica whose Raft id is that of its server.
 type fakeReplica struct {
-	id      event.ServerID
-	leader  event.ServerID // also its Raft id
+	id      ident.Server
+	leader  ident.Server // also its Raft id
 	members []replica.Member
 	applied uint64
 	spoiled uint64                   // by how much its state is wrong
@@ -53,7 +54,7 @@ type fakeReplica struct {
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
-		s := &fakeServer{fakeWorld: w, id: event.ServerID(id + 1), replicas: map[wal.GroupID]*fakeReplica{}, postponed: map[wal.GroupID]int64{}}
+		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, postponed: map[ident.Group]int64{}}
 		s.repairer = New(s, Config{Server: s.id, DigestEvery: 16})
 		w.servers = append(w.servers, s)
 	}
@@ -68,30 +69,30 @@ func (w *fakeWorld) note(format string, args ...any) {
 
 func (s *fakeServer) Log(_ event.Level, text string) { s.note("%d logs: %s", s.id, text) }
 
-func (s *fakeServer) Name(group wal.GroupID) string {
+func (s *fakeServer) Name(group ident.Group) string {
 	if group == catalog {
 		return "the catalog"
 	}
 	return fmt.Sprint("stream ", group)
 }
 
-func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) {
+func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
 	if other := s.servers[to-1]; !s.down && !other.down {
 		other.in = append(other.in, fakeFrame{s.id, *f})
 	}
 }
 
-func (s *fakeServer) Replica(group wal.GroupID) Replica {
+func (s *fakeServer) Replica(group ident.Group) Replica {
 	if r := s.replicas[group]; r != nil {
 		return r
 	}
 	return nil
 }
 
-func (s *fakeServer) Leads(group wal.GroupID) bool { return s.replicas[group].IsLeader() }
+func (s *fakeServer) Leads(group ident.Group) bool { return s.replicas[group].IsLeader() }
 
 // HandOver has the next member lead that runs.
-func (s *fakeServer) HandOver(group wal.GroupID) {
+func (s *fakeServer) HandOver(group ident.Group) {
 	for i := range s.servers {
 		next := s.servers[(int(s.id)+i)%len(s.servers)]
 		if r := next.replicas[group]; r != nil && next != s && !r.stopped && !next.down {
@@ -101,7 +102,7 @@ func (s *fakeServer) HandOver(group wal.GroupID) {
 	}
 }
 
-func (w *fakeWorld) lead(group wal.GroupID, leader event.ServerID) {
+func (w *fakeWorld) lead(group ident.Group, leader ident.Server) {
 	w.note("%d leads %d", leader, group)
 	for _, s := range w.servers {
 		if r := s.replicas[group]; r != nil {
@@ -110,17 +111,17 @@ func (w *fakeWorld) lead(group wal.GroupID, leader event.ServerID) {
 	}
 }
 
-func (s *fakeServer) Shared(group wal.GroupID) bool { return len(s.replicas[group].members) > 1 }
+func (s *fakeServer) Shared(group ident.Group) bool { return len(s.replicas[group].members) > 1 }
 
-func (s *fakeServer) Fetch(group wal.GroupID, from event.ServerID) {
+func (s *fakeServer) Fetch(group ident.Group, from ident.Server) {
 	s.note("%d fetches %d from %d", s.id, group, from)
 }
 
-func (s *fakeServer) Postpone(group wal.GroupID, nanos int64) { s.postponed[group] = s.now + nanos }
+func (s *fakeServer) Postpone(group ident.Group, nanos int64) { s.postponed[group] = s.now + nanos }
 
-func (s *fakeServer) Postponed(group wal.GroupID) bool { return s.now < s.postponed[group] }
+func (s *fakeServer) Postponed(group ident.Group) bool { return s.now < s.postponed[group] }
 
-func (s *fakeServer) Stop(group wal.GroupID, _ error) {
+func (s *fakeServer) Stop(group ident.Group, _ error) {
 	r := s.replicas[group]
 	if r.IsLeader() {
 		s.HandOver(group)
@@ -128,7 +129,7 @@ func (s *fakeServer) Stop(group wal.GroupID, _ error) {
 	r.stopped = true
 }
 
-func (s *fakeServer) Replace(group wal.GroupID) bool {
+func (s *fakeServer) Replace(group ident.Group) bool {
 	if !s.Shared(group) {
 		return false
 	}
@@ -136,7 +137,7 @@ func (s *fakeServer) Replace(group wal.GroupID) bool {
 	return true
 }
 
-func (s *fakeServer) NextOnDisk(from wal.GroupID) (next wal.GroupID) {
+func (s *fakeServer) NextOnDisk(from ident.Group) (next ident.Group) {
 	for group, r := range s.replicas { // order-free: the lowest is taken
 		if group >= from && (next == 0 || group < next) && !r.stopped {
 			next = group
@@ -145,7 +146,7 @@ func (s *fakeServer) NextOnDisk(from wal.GroupID) (next wal.GroupID) {
 	return next
 }
 
-func (s *fakeServer) NextBlock(group wal.GroupID, after msgstore.BlockID) (msgstore.Scrub, bool) {
+func (s *fakeServer) NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
 	return msgstore.Scrub{Block: after + 1}, after < s.replicas[group].blocks
 }
 
@@ -185,7 +186,7 @@ func (m fakeMachine) Applied() uint64 { return m.of.applied }
 func (m fakeMachine) Digest() uint64 { return m.of.applied*1000 + m.of.spoiled }
 
 // apply has all replicas of a group apply entries, and fetch what they lack of them.
-func (w *fakeWorld) apply(group wal.GroupID, index uint64) {
+func (w *fakeWorld) apply(group ident.Group, index uint64) {
 	for applied := true; applied; {
 		applied = false
 		for _, s := range w.servers {
@@ -200,7 +201,7 @@ func (w *fakeWorld) apply(group wal.GroupID, index uint64) {
 }
 
 // fetched ends what a server fetches: it gets the state and the files of the leader.
-func (s *fakeServer) fetched(group wal.GroupID) {
+func (s *fakeServer) fetched(group ident.Group) {
 	r := s.replicas[group]
 	leader := s.servers[r.leader-1].replicas[group]
 	if r.applied == leader.applied && !s.repairer.Accepts(group, leader.Machine()) {
@@ -219,7 +220,7 @@ func (w *fakeWorld) settle() {
 			s.in = nil
 			for _, f := range frames {
 				busy = true
-				s.repairer.Told(wal.GroupID(f.frame.Group), f.from, f.frame.Index, f.frame.Digest)
+				s.repairer.Told(f.frame.Group, f.from, f.frame.Index, f.frame.Digest)
 			}
 			busy = s.repairer.FenceCondemned() || busy
 			ops := s.ops
@@ -270,7 +271,7 @@ func (w *fakeWorld) show() string {
 	}
 	w.log = nil
 	for _, s := range w.servers {
-		for _, group := range []wal.GroupID{catalog, 16, 17} {
+		for _, group := range []ident.Group{catalog, 16, 17} {
 			if h := s.repairer.groups[group]; h != nil && h.State() != Whole {
 				fmt.Fprintf(&out, "%d on %d is %v\n", group, s.id, h.State())
 			}

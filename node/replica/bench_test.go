@@ -10,6 +10,7 @@ import (
 	"weir/model/effect"
 	"weir/node/event"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 // idler is a machine that does nothing with entries.
@@ -57,7 +58,7 @@ func BenchmarkReplicate(b *testing.B) {
 func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 	var members []Member
 	for id := range n {
-		members = append(members, Member{ID: id + 1, Server: id + 1})
+		members = append(members, Member{ID: id + 1, Server: ident.Server(id + 1)})
 	}
 	var queue []envelope
 	var sinks []*instant
@@ -88,7 +89,7 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				sinks[e.to-1].self.Receive(m.GetFrom(), m, sinks[e.to-1])
+				sinks[e.to-1].self.Receive(ident.Server(m.GetFrom()), m, sinks[e.to-1])
 				busy = true
 			}
 		}

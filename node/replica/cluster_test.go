@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // step does something at random.
@@ -141,11 +142,11 @@ func (w *world) resize(h *host) {
 	back := w.left(h)
 	switch {
 	case back != 0 && w.rng.IntN(2) == 0:
-		c = Change{Kind: AddLearner, Member: Member{ID: back, Server: back, Learner: true}}
+		c = Change{Kind: AddLearner, Member: Member{ID: back, Server: ident.Server(back), Learner: true}}
 		w.back[back] = true
 	case w.rng.IntN(3) == 0 && len(members) < 6 && h.replica.Serving():
 		w.ids++
-		c = Change{Kind: AddLearner, Member: Member{ID: w.ids, Server: w.ids, Learner: true}}
+		c = Change{Kind: AddLearner, Member: Member{ID: w.ids, Server: ident.Server(w.ids), Learner: true}}
 		w.add(w.ids)
 	case m.Learner && w.rng.IntN(4) > 0:
 		c.Kind = Promote

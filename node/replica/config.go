@@ -9,6 +9,7 @@ import (
 	"weir/node/buffers"
 	"weir/node/event"
 	"weir/node/replica/groupcommit"
+	"weir/spec/ident"
 )
 
 // Machine is a deterministic state machine driven by a log.
@@ -68,7 +69,7 @@ type Sink interface {
 // Config identifies a replica and holds its initial state and its options. All callbacks are optional.
 type Config struct {
 	// Group is the Raft group.
-	Group wal.GroupID
+	Group ident.Group
 	// ID is the Raft id of this replica in its group. It is not 0.
 	ID uint64
 	// Members is the membership of the checkpoint (event.MembersSection), or else the initial membership of the group, in ascending

@@ -9,6 +9,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/replica/raftwire"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // A follower that needs entries which the leader has compacted gets a snapshot. Raft's MsgSnap only names the leader's newest
@@ -45,7 +46,7 @@ type Installation struct {
 	Mark    checkpoint.Mark
 	Members []Member
 	// Server sent Message, the MsgSnap that announced this snapshot or an older one.
-	Server  uint64
+	Server  ident.Server
 	Message *pb.Message
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/node/event"
 	"weir/sim/plants"
+	"weir/spec/ident"
 )
 
 // leaseWorld is three replicas of one group whose writes are durable at once and whose messages a test carries.
@@ -71,7 +72,7 @@ func (w *leaseWorld) carry(h *leaseHost) {
 		w.sent = nil
 		for _, m := range sent {
 			if !w.lost[m.GetTo()] && !w.lost[m.GetFrom()] {
-				w.replicas[m.GetTo()].Receive(m.GetFrom(), m, h)
+				w.replicas[m.GetTo()].Receive(ident.Server(m.GetFrom()), m, h)
 				moved = true
 			}
 		}

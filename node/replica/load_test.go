@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/spec/ident"
 )
 
 // TestLoadOfAllGroupsIsBounded gathers messages in several groups that share a node.
@@ -71,7 +72,7 @@ func unstarted(t *testing.T, load *Load, voters uint64) *Replica {
 	t.Helper()
 	config := Config{Group: 7, ID: 1, Machine: &idler{}, Load: load}
 	for id := range voters {
-		config.Members = append(config.Members, Member{ID: id + 1, Server: id + 1})
+		config.Members = append(config.Members, Member{ID: id + 1, Server: ident.Server(id + 1)})
 	}
 	r, err := New(config)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 // Member is a replica of a group.
@@ -107,7 +108,7 @@ func (s *membership) noteApplied(index uint64) {
 }
 
 // noteSender remembers the server of a sender that is not a member, so that it can be answered.
-func (s *membership) noteSender(id, server uint64) {
+func (s *membership) noteSender(id uint64, server ident.Server) {
 	if indexOf(s.list, id) >= 0 {
 		return
 	}

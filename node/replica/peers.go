@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"weir/node/undone"
+	"weir/spec/ident"
 )
 
 // Progress is a leader's view of a member.
@@ -68,7 +69,7 @@ func (r *Replica) Unreachable(id uint64) {
 
 // Receive handles a message from the given server and takes ownership of it. It returns true, and does nothing, for a MsgSnap whose
 // snapshot must be fetched first; the caller then passes the message to Install.
-func (r *Replica) Receive(server uint64, m *pb.Message, sink Sink) (fetch bool) {
+func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch bool) {
 	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID {
 		return false
 	}
@@ -88,7 +89,7 @@ func (r *Replica) Receive(server uint64, m *pb.Message, sink Sink) (fetch bool) 
 }
 
 // step passes a message of another replica to Raft, unless it violates Raft's assumptions.
-func (r *Replica) step(server uint64, m *pb.Message, sink Sink) {
+func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	r.members.noteSender(m.GetFrom(), server)
 	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit()) {
 		return

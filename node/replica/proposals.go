@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/node/replica/groupcommit"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Size limits of proposals.
@@ -82,7 +83,7 @@ type Published struct {
 	// Size is the number of bytes that the message will occupy in the stream.
 	Size uint64
 	// From is the publishing client, or 0 if it is not a client of this server.
-	From event.ConnID
+	From ident.Conn
 }
 
 // Publish adds a message to the open batch. The slices are copied.
@@ -110,7 +111,7 @@ func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)
 
 // ProposeFrom is like Propose for a command whose client waits for the result and is likely to send another one, such as a confirmed
 // ack. It takes part in group commit like a message.
-func (p *Proposals) ProposeFrom(from event.ConnID, c *command.Command, done func(result *effect.Effect)) {
+func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(result *effect.Effect)) {
 	b := p.add(c, nil, done)
 	b.messages = true
 	b.publishers.Add(from)

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 // An idle group is quiesced: its replicas do not tick and send no heartbeats. The leader announces this in its last heartbeat. From
@@ -68,7 +69,7 @@ func (r *Replica) requestHeartbeat(id uint64, sink Sink) {
 
 // AskLeader requests a heartbeat from the member on the given server, if the replica knows no leader. A learner has no other way to
 // find a quiesced leader, because it never campaigns.
-func (r *Replica) AskLeader(server uint64, sink Sink) {
+func (r *Replica) AskLeader(server ident.Server, sink Sink) {
 	if r.leaderID != 0 || r.broken != nil {
 		return
 	}
@@ -96,7 +97,7 @@ func (r *Replica) endsQuiescence(m *pb.Message) bool {
 
 // ReceiveBeat handles a heartbeat or a heartbeat response from the given server. If it announces quiescence, a follower that is up
 // to date quiesces too, and any other follower wakes the leader.
-func (r *Replica) ReceiveBeat(server uint64, b *raftwire.Beat, sink Sink) {
+func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) {
 	m := b.Message()
 	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID {
 		return

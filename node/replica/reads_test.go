@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition: messages take several ticks, and a follower repeats what may be
@@ -28,7 +29,7 @@ func TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition(t *testing.T) {
 		underWay[late-1] = w.sent
 		w.sent = nil
 		for _, m := range arriving {
-			w.replicas[m.GetTo()].Receive(m.GetFrom(), m, h)
+			w.replicas[m.GetTo()].Receive(ident.Server(m.GetFrom()), m, h)
 		}
 	}
 	if !answered || !ok {

@@ -35,6 +35,7 @@ import (
 	"weir/node/replica/raftlog"
 	"weir/node/replica/raftwire"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Replica is one member of a Raft group. It is not safe for concurrent use.
@@ -135,7 +136,7 @@ func (r *Replica) Start(sink Sink) {
 }
 
 // Group returns the id of the Raft group.
-func (r *Replica) Group() wal.GroupID { return r.config.Group }
+func (r *Replica) Group() ident.Group { return r.config.Group }
 
 // ID returns the Raft id of the replica.
 func (r *Replica) ID() uint64 { return r.config.ID }

@@ -16,6 +16,7 @@ import (
 	"weir/model/effect"
 	"weir/node/event"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 // ledger is a machine that keeps the numbers of the commands applied, and a hash over the entries.
@@ -198,7 +199,7 @@ func newWorld(t *testing.T, seed uint64, o options) *world {
 		leaders: map[uint64]uint64{}, votes: map[[2]uint64]uint64{}}
 	for range o.members {
 		w.ids++
-		w.birth = append(w.birth, Member{ID: w.ids, Server: w.ids})
+		w.birth = append(w.birth, Member{ID: w.ids, Server: ident.Server(w.ids)})
 	}
 	for _, m := range w.birth {
 		w.add(m.ID)
@@ -319,7 +320,7 @@ func (h *host) Send(r *Replica, to Member, m *pb.Message) {
 		w.check(hard.Term > m.GetTerm() || hard.Term == m.GetTerm() && hard.Vote == m.GetTo(),
 			"replica %d votes for %d in term %d, durable is %v", h.id, m.GetTo(), m.GetTerm(), hard)
 	}
-	p := packet{from: h.id, to: to.Server}
+	p := packet{from: h.id, to: uint64(to.Server)}
 	if b, ok := BeatOf(r, m); ok {
 		p.beat, p.data = true, raftwire.AppendBeat(nil, &b)
 	} else {
@@ -388,7 +389,7 @@ func (w *world) deliver() {
 		var b raftwire.Beat
 		rest, err := raftwire.NextBeat(p.data, &b)
 		w.check(err == nil && len(rest) == 0, "beat: %v", err)
-		h.replica.ReceiveBeat(p.from, &b, h)
+		h.replica.ReceiveBeat(ident.Server(p.from), &b, h)
 		if h.replica.Quiesced() {
 			w.rests++
 		}
@@ -396,7 +397,7 @@ func (w *world) deliver() {
 	}
 	m, err := raftwire.ParseMessage(p.data)
 	w.check(err == nil, "message: %v", err)
-	if h.replica.Receive(p.from, m, h) {
+	if h.replica.Receive(ident.Server(p.from), m, h) {
 		h.fetch = m
 	}
 }
@@ -423,7 +424,7 @@ func (h *host) install() {
 	c := h.content
 	h.content = savedState{}
 	if h.replica.Install(&Installation{Machine: c.machine, Mark: c.mark, Members: c.members,
-		Server: h.fetch.GetFrom(), Message: h.fetch}, h) {
+		Server: ident.Server(h.fetch.GetFrom()), Message: h.fetch}, h) {
 		h.machine = c.machine
 		w.snaps++
 	}

@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // InFlightMax is the number of pending appends at which a leader stops proposing. Batches therefore grow with the latency of the disk.
@@ -14,7 +15,7 @@ const InFlightMax = 2
 
 // logWriter builds the group's writes to the write-ahead log and tracks them until they are durable.
 type logWriter struct {
-	group     wal.GroupID
+	group     ident.Group
 	hard      wal.HardState // goes out with the next write
 	meta      []byte        // see Config.Meta
 	metaDirty bool          // meta has not been written

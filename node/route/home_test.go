@@ -3,15 +3,15 @@ package route
 import (
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // homeMesh remembers where messages for HomeGroup go.
-type homeMesh struct{ sent map[event.ServerID]int }
+type homeMesh struct{ sent map[ident.Server]int }
 
 func (m *homeMesh) Announce(*Interest) {}
 
-func (m *homeMesh) Forward(to event.ServerID, out *Outgoing) bool {
+func (m *homeMesh) Forward(to ident.Server, out *Outgoing) bool {
 	for _, queue := range out.Queues {
 		if string(queue) == HomeGroup {
 			m.sent[to]++
@@ -25,7 +25,7 @@ func homeInterest(pattern string, first bool) *Interest {
 }
 
 func TestOneServerGetsWhatSeveralTakeAtHomeAndThatIsTheFirst(t *testing.T) {
-	m := &homeMesh{sent: map[event.ServerID]int{}}
+	m := &homeMesh{sent: map[ident.Server]int{}}
 	table := NewTable(&counting{})
 	table.Join(m)
 	const rounds = 64
@@ -38,7 +38,7 @@ func TestOneServerGetsWhatSeveralTakeAtHomeAndThatIsTheFirst(t *testing.T) {
 			}
 		}
 	}
-	for id := event.ServerID(1); id <= 3; id++ {
+	for id := ident.Server(1); id <= 3; id++ {
 		table.SetInterest(id, homeInterest("s.>", false))
 		table.SetInterest(id, homeInterest(">", false))
 	}

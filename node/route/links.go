@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // LoopPrefix begins the subjects by which servers detect a loop of leaf connections: each announces one, and it must not come back.
@@ -26,7 +26,7 @@ const SpokeGroupPrefix = "_weir_."
 // keep messages in order, only the primary server announces them: the one with the lowest ID among those linked to that hub. If two
 // servers both take themselves for primary, order suffers but nothing is duplicated.
 type Link struct {
-	Conn event.ConnID
+	Conn ident.Conn
 	// Origin identifies the system at the far end; it is not empty. Interest and messages never return to their origin.
 	Origin string
 	// Up is set if the far end is the hub.
@@ -34,7 +34,7 @@ type Link struct {
 	// Isolated withholds the interest of other links.
 	Isolated bool
 	// Self is the ID of this server.
-	Self event.ServerID
+	Self ident.Server
 	// Announce is called when the far end needs to know a new number of subscriptions. It must not change any table.
 	Announce func(pattern, queue string, count uint64)
 
@@ -61,7 +61,7 @@ type outline struct {
 
 // uplink is the link of another server to a hub.
 type uplink struct {
-	server event.ServerID
+	server ident.Server
 	hub    string
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // recorder is the other side of a link: what it was told.
@@ -16,7 +16,7 @@ type recorder struct {
 	known map[string]uint64
 }
 
-func newRecorder(conn event.ConnID, up bool) *recorder {
+func newRecorder(conn ident.Conn, up bool) *recorder {
 	r := &recorder{known: map[string]uint64{}}
 	r.link = Link{Conn: conn, Origin: fmt.Sprint(conn), Up: up, Announce: func(pattern, queue string, count uint64) {
 		if r.known[pattern+" "+queue] = count; count == 0 {
@@ -36,11 +36,11 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 		}
 		box := &inbox{}
 		var subs []*Sub
-		links := map[event.ConnID]*recorder{}
+		links := map[ident.Conn]*recorder{}
 		for step := range 60 {
 			switch {
 			case step == 10 || step == 25:
-				conn := event.ConnID(10 + step)
+				conn := ident.Conn(10 + step)
 				r := newRecorder(conn, step == 25)
 				links[conn] = r
 				table.Link(&r.link)
@@ -51,7 +51,7 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 				table.Unsubscribe(subs[i])
 				subs = slices.Delete(subs, i, i+1)
 			default:
-				s := &Sub{Conn: event.ConnID(1 + random.IntN(3)), Receiver: box, Pattern: []string{"a", "b.*", ">"}[random.IntN(3)], Queue: []string{"", "q"}[random.IntN(2)]}
+				s := &Sub{Conn: ident.Conn(1 + random.IntN(3)), Receiver: box, Pattern: []string{"a", "b.*", ">"}[random.IntN(3)], Queue: []string{"", "q"}[random.IntN(2)]}
 				if len(links) > 0 && random.IntN(3) == 0 {
 					s.Conn, s.Link, s.Members = 20, true, uint32(random.IntN(3))
 					if len(links) > 1 && random.IntN(2) == 0 {

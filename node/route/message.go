@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"strings"
 
-	"weir/node/event"
 	"weir/node/msgtrace"
+	"weir/spec/ident"
 )
 
 // Message is a message being routed. Receivers must not modify or retain it.
 type Message struct {
 	// From is the publishing connection, 0 when the server itself publishes.
-	From event.ConnID
+	From ident.Conn
 	// To is the subject routed to. The table sets it.
 	To []byte
 	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
@@ -25,7 +25,7 @@ type Message struct {
 	// Routed says that the message came from another server.
 	Routed bool
 	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
-	Stream uint64
+	Stream ident.Group
 	// Own marks a request that the server makes on its own behalf, like a client.
 	Own bool
 	// Imported says that the message comes from another account, by the import of a service.

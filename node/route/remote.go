@@ -3,8 +3,8 @@ package route
 import (
 	"slices"
 
-	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Mesh carries an account's messages and interest to the other servers of the cluster. Its methods change no table.
@@ -13,7 +13,7 @@ type Mesh interface {
 	Announce(i *Interest)
 	// Forward sends a message to another server. What it is given is valid during the call only. It reports false when the
 	// message is dropped instead.
-	Forward(to event.ServerID, out *Outgoing) bool
+	Forward(to ident.Server, out *Outgoing) bool
 }
 
 // Interest summarizes a server's subscriptions to one pattern, either plain or in one queue group.
@@ -59,7 +59,7 @@ type Outgoing struct {
 // Peer is another server that has matching subscriptions.
 type Peer struct {
 	// ID is the server.
-	ID event.ServerID
+	ID ident.Server
 	// Plain says that subscriptions outside of groups are among them.
 	Plain bool
 
@@ -71,7 +71,7 @@ type Peer struct {
 
 // remote holds the details of a subscription that represents another server's Interest.
 type remote struct {
-	peer event.ServerID
+	peer ident.Server
 	// queue is the group's name.
 	queue []byte
 	// count is how many subscriptions it stands for, never 0.
@@ -91,7 +91,7 @@ type originKey struct {
 
 // peerInterest is the interest of one other server.
 type peerInterest struct {
-	id     event.ServerID
+	id     ident.Server
 	holder *Holder
 	byKey  map[originKey]*Sub
 	// subs are the same; the Slot of each is its index. Their order depends on the operations alone.
@@ -133,7 +133,7 @@ func (t *Table) Join(m Mesh) {
 }
 
 // SetInterest records another server's interest. It returns the change in that server's number of interests: 1, 0 or -1.
-func (t *Table) SetInterest(peer event.ServerID, i *Interest) int {
+func (t *Table) SetInterest(peer ident.Server, i *Interest) int {
 	p := t.peer(peer)
 	key := originKey{interestKey{i.Pattern, i.Queue}, i.Origin}
 	s := p.byKey[key]
@@ -162,7 +162,7 @@ func (t *Table) SetInterest(peer event.ServerID, i *Interest) int {
 
 // DropPeer forgets the interest of another server, and returns how many different interests it had. It reports whether Sweep has to
 // remove some of them.
-func (t *Table) DropPeer(peer event.ServerID) (dropped int, more bool) {
+func (t *Table) DropPeer(peer ident.Server) (dropped int, more bool) {
 	for i, p := range t.mesh.peers {
 		if p.id != peer {
 			continue
@@ -195,7 +195,7 @@ func (t *Table) SetLag(s *Sub, lag Lag) {
 	t.mesh.change(s, 0, lag)
 }
 
-func (t *Table) peer(id event.ServerID) *peerInterest {
+func (t *Table) peer(id ident.Server) *peerInterest {
 	for _, p := range t.mesh.peers {
 		if p.id == id {
 			return p
@@ -390,7 +390,7 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 
 // KeepsUp reports whether any receiver can take more: a local subscription for which here is true, or a remote one that is not behind and
 // for which there is true.
-func (r *Result) KeepsUp(here func(*Sub) bool, there func(event.ServerID) bool) bool {
+func (r *Result) KeepsUp(here func(*Sub) bool, there func(ident.Server) bool) bool {
 	remote := func(s *Sub) bool { return !s.remote.behind && there(s.remote.peer) }
 	either := func(s *Sub) bool { return s.remote == nil && here(s) || s.remote != nil && remote(s) }
 	if slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, remote) {
@@ -409,7 +409,7 @@ func (r *Result) KeepsUp(here func(*Sub) bool, there func(event.ServerID) bool) 
 }
 
 // peerOf returns the part of the result for another server, and makes it when it is missing.
-func (r *Result) peerOf(id event.ServerID) *Peer {
+func (r *Result) peerOf(id ident.Server) *Peer {
 	for i := range r.Peers {
 		if r.Peers[i].ID == id {
 			return &r.Peers[i]

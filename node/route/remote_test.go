@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/subject"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // cluster is a few servers, each with the table of one account, whose sessions carry everything at once.
@@ -40,7 +40,7 @@ func newCluster(servers int, seed uint64) *cluster {
 	return c
 }
 
-func id(number int) event.ServerID { return event.ServerID(number + 1) }
+func id(number int) ident.Server { return ident.Server(number + 1) }
 
 func (c *cluster) linked(a, b int) bool { return c.up[[2]int{min(a, b), max(a, b)}] }
 
@@ -78,7 +78,7 @@ func (s *server) Announce(i *Interest) {
 	}
 }
 
-func (s *server) Forward(to event.ServerID, out *Outgoing) bool {
+func (s *server) Forward(to ident.Server, out *Outgoing) bool {
 	s.cluster.frames++
 	s.cluster.slow[int(to-1)] = out.Slow
 	s.cluster.servers[to-1].table.RouteLocal(out)
@@ -193,7 +193,7 @@ func (c *cluster) checkBehind(t *rapid.T, from int, to string) {
 			}
 		}
 	}
-	if got := c.servers[from].table.Match([]byte(to)).KeepsUp(here, func(event.ServerID) bool { return true }); got != keepsUp {
+	if got := c.servers[from].table.Match([]byte(to)).KeepsUp(here, func(ident.Server) bool { return true }); got != keepsUp {
 		t.Fatalf("server %d: somebody keeps up with %q is %v", from, to, got)
 	}
 }
@@ -320,7 +320,7 @@ func TestInterestOfAPeerIsCountedOnce(t *testing.T) {
 type drain struct{ sent int }
 
 func (*drain) Announce(*Interest) {}
-func (d *drain) Forward(_ event.ServerID, out *Outgoing) bool {
+func (d *drain) Forward(_ ident.Server, out *Outgoing) bool {
 	d.sent += 1 + len(out.Queues)
 	return true
 }

@@ -14,9 +14,9 @@ import (
 	"slices"
 
 	"weir/model/subject"
-	"weir/node/event"
 	"weir/node/msgtrace"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Receiver takes messages for subscriptions: a client's session, or a part of the server.
@@ -30,7 +30,7 @@ type Receiver interface {
 // Sub is a subscription. The fields above the line are set by the creator and do not change while it is in a table.
 type Sub struct {
 	// Conn is the client connection, 0 for a subscription of the server itself.
-	Conn event.ConnID
+	Conn ident.Conn
 	// Receiver gets the messages.
 	Receiver Receiver
 	// Pattern is the subscribed subject. It is valid.
@@ -407,7 +407,7 @@ func (t *Table) Served(to []byte) bool {
 
 // OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns that start with a wildcard are
 // ignored, since they match everything.
-func (t *Table) OnlyOf(conn event.ConnID, to []byte) bool {
+func (t *Table) OnlyOf(conn ident.Conn, to []byte) bool {
 	result, own := t.Match(to), false
 	others := func(s *Sub) bool {
 		own = own || s.Conn == conn && s.remote == nil
@@ -445,7 +445,7 @@ func (t *Table) HasGroupInterest(to []byte, group string) bool {
 }
 
 // PlainOf returns the connection's first plain subscription that matches the subject, or nil. A no-responders status is sent to it.
-func (t *Table) PlainOf(conn event.ConnID, to []byte) *Sub {
+func (t *Table) PlainOf(conn ident.Conn, to []byte) *Sub {
 	for _, s := range t.Match(to).Plain {
 		if s.Conn == conn {
 			return s

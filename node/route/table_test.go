@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"weir/model/subject"
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // inbox is a receiver that notes what it gets.
@@ -317,7 +317,7 @@ func TestNoticeGoesToAPlainSubscriptionOfTheSameClient(t *testing.T) {
 	want := in.sub(table, "2", "inbox.*", "")
 	other := &Sub{Conn: 2, Receiver: in, Pattern: ">", Sid: []byte("3")}
 	table.Subscribe(other)
-	if got := table.PlainOf(event.ConnID(1), []byte("inbox.x")); got != want {
+	if got := table.PlainOf(ident.Conn(1), []byte("inbox.x")); got != want {
 		t.Errorf("got %v", got)
 	}
 	if got := table.PlainOf(3, []byte("inbox.x")); got != nil {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -34,7 +34,7 @@ func newPipeline(tb testing.TB, subscribers int, m *wire.Msg) *pipeline {
 	p.publisher = p.broker.open(1, config)
 	p.broker.send(p.publisher, hello)
 	for i := range subscribers {
-		c := p.broker.open(event.ConnID(i+2), config)
+		c := p.broker.open(ident.Conn(i+2), config)
 		p.broker.send(c, append(bytes.Clone(hello), "SUB orders.* 1\r\n"...))
 	}
 	p.chunk = bytes.Repeat(wire.AppendPub(nil, m), p.messages)

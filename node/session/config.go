@@ -5,6 +5,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -36,13 +37,13 @@ type Config struct {
 	// LeafURLs are the leaf node ports of the cluster.
 	LeafURLs []string
 	// Server identifies this server in its cluster.
-	Server event.ServerID
+	Server ident.Server
 }
 
 // Params describes one connection.
 type Params struct {
 	// ID identifies the connection, never 0.
-	ID event.ConnID
+	ID ident.Conn
 	// Address is the client's address without port, as INFO and monitoring show it.
 	Address string
 	// Port is the client's port.

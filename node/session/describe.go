@@ -11,7 +11,7 @@ func Describe(s *Session) *jsevent.ClientInfo {
 	stats, connect, identity := s.Stats(), s.Connect(), s.Identity()
 	start := jsapi.Time(stats.StartWall)
 	info := &jsevent.ClientInfo{
-		Start: &start, Host: s.Address(), ID: uint64(s.ID()), Account: identity.Account, User: identity.User, IssuerKey: identity.Issuer,
+		Start: &start, Host: s.Address(), ID: s.ID(), Account: identity.Account, User: identity.User, IssuerKey: identity.Issuer,
 		NameTag: identity.AccountTag, Tags: identity.Tags, Name: connect.Name, Lang: connect.Lang, Version: connect.Version,
 		RTT: stats.RoundTripNanos, Kind: "Client", ClientType: "nats",
 	}

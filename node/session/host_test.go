@@ -8,6 +8,7 @@ import (
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -15,7 +16,7 @@ import (
 type broker struct {
 	now     event.Time
 	tables  map[string]*route.Table
-	clients map[event.ConnID]*client
+	clients map[ident.Conn]*client
 	ready   []*Session
 	// buffers returns the buffers that sessions write to; nil lets them grow their own.
 	buffers func() []byte
@@ -42,7 +43,7 @@ type client struct {
 }
 
 func newBroker() *broker {
-	return &broker{now: event.Time{Mono: 1e9, Wall: 1e18}, tables: map[string]*route.Table{}, members: map[string]int{}, clients: map[event.ConnID]*client{}}
+	return &broker{now: event.Time{Mono: 1e9, Wall: 1e18}, tables: map[string]*route.Table{}, members: map[string]int{}, clients: map[ident.Conn]*client{}}
 }
 
 func (b *broker) Now() event.Time { return b.now }
@@ -94,7 +95,7 @@ func (b *broker) Ready(s *Session) []byte {
 	return nil
 }
 
-func (b *broker) Session(id event.ConnID) *Session {
+func (b *broker) Session(id ident.Conn) *Session {
 	if c := b.clients[id]; c != nil {
 		return c.session
 	}
@@ -102,12 +103,12 @@ func (b *broker) Session(id event.ConnID) *Session {
 }
 
 // open connects a client.
-func (b *broker) open(id event.ConnID, config *Config) *client {
+func (b *broker) open(id ident.Conn, config *Config) *client {
 	return b.begin(id, config, event.Plain)
 }
 
 // begin opens a connection that begins in one of the ways.
-func (b *broker) begin(id event.ConnID, config *Config, start event.Start) *client {
+func (b *broker) begin(id ident.Conn, config *Config, start event.Start) *client {
 	c := &client{parser: wire.NewParser(config.Limits)}
 	c.session = New(Params{ID: id, Address: "10.0.0.1", Random: uint64(id), Start: start, Nonce: fmt.Sprintf("n%d", id)}, config, b)
 	b.clients[id] = c
@@ -164,7 +165,7 @@ func (b *broker) drain() {
 func (b *broker) advance(nanos int64) {
 	b.now.Mono += nanos
 	b.now.Wall += nanos
-	for id := event.ConnID(0); int(id) <= len(b.clients); id++ {
+	for id := ident.Conn(0); int(id) <= len(b.clients); id++ {
 		if c := b.clients[id]; c != nil {
 			if at := c.session.Deadline(); at != 0 && at <= b.now.Mono {
 				c.session.Tick()

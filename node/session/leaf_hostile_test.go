@@ -8,11 +8,12 @@ import (
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
 // dialLeaf opens a leaf connection to b and sends text.
-func dialLeaf(b *broker, config *Config, id event.ConnID, text string) *client {
+func dialLeaf(b *broker, config *Config, id ident.Conn, text string) *client {
 	c := &client{parser: wire.NewLeafParser(config.Limits)}
 	c.session = New(Params{ID: id, Way: auth.LeafNode, Nonce: "n"}, config, b)
 	b.clients[id] = c

@@ -254,7 +254,7 @@ func (l *leaf) establish() {
 	case l.link.Up:
 		l.link.Origin = " " + r.id // the same on all servers of this cluster
 	default:
-		l.link.Origin = fmt.Sprintf(" %x.%d", uint64(s.config.Server), s.params.ID)
+		l.link.Origin = fmt.Sprintf(" %x.%d", s.config.Server, s.params.ID)
 	}
 	if slices.ContainsFunc(s.table.Links(), l.parallels) {
 		l.refuse(wire.DuplicateLeafNode, "the two accounts are already joined by another leaf connection; list all URLs in one remote")

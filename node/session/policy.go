@@ -12,9 +12,9 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/auth"
-	"weir/node/event"
 	"weir/node/msgtrace"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // A publish can make the server publish in turn: a response, a consumer's deliveries, a stream's republished messages. That is only allowed
@@ -23,7 +23,7 @@ import (
 // policy enforces the permissions of one connection.
 type policy struct {
 	host  Host
-	conn  event.ConnID
+	conn  ident.Conn
 	table *route.Table
 	// permissions is nil if everything is allowed.
 	permissions *auth.Permissions

@@ -12,6 +12,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -20,9 +21,9 @@ type script struct {
 	t      *testing.T
 	broker *broker
 	config *Config
-	order  []event.ConnID
-	seen   map[event.ConnID]int
-	told   map[event.ConnID]bool
+	order  []ident.Conn
+	seen   map[ident.Conn]int
+	told   map[ident.Conn]bool
 }
 
 // TestSessionsAsRecorded runs the conversations in testdata. Their answers were compared with those of the reference
@@ -35,7 +36,7 @@ func TestSessionsAsRecorded(t *testing.T) {
 		var s *script
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if s == nil || d.Cmd == "server" {
-				s = &script{broker: newBroker(), config: testConfig(), seen: map[event.ConnID]int{}, told: map[event.ConnID]bool{}}
+				s = &script{broker: newBroker(), config: testConfig(), seen: map[ident.Conn]int{}, told: map[ident.Conn]bool{}}
 			}
 			s.t = t
 			return s.run(d)
@@ -114,12 +115,12 @@ func (s *script) run(d *datadriven.TestData) string {
 	return s.news()
 }
 
-func (s *script) id(d *datadriven.TestData) event.ConnID {
+func (s *script) id(d *datadriven.TestData) ident.Conn {
 	n, err := strconv.ParseUint(d.CmdArgs[0].Key, 10, 64)
 	if err != nil {
 		s.t.Fatalf("%s: %v", d.Pos, err)
 	}
-	return event.ConnID(n)
+	return ident.Conn(n)
 }
 
 func (s *script) configure(d *datadriven.TestData) {

@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/node/route"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -33,7 +34,7 @@ type Host interface {
 	// Ready signals that Take has output; it is not called again before Take. It returns a buffer to reuse, or nil.
 	Ready(s *Session) []byte
 	// Session returns the session of a connection, or nil.
-	Session(id event.ConnID) *Session
+	Session(id ident.Conn) *Session
 }
 
 // Session is the state of one client connection.
@@ -122,7 +123,7 @@ func New(params Params, config *Config, host Host) *Session {
 }
 
 // ID identifies the connection.
-func (s *Session) ID() event.ConnID { return s.params.ID }
+func (s *Session) ID() ident.Conn { return s.params.ID }
 
 // Address returns the client's address without port.
 func (s *Session) Address() string { return s.params.Address }
@@ -312,7 +313,7 @@ func (s *Session) checkPending() {
 // info returns the INFO for this client.
 func (s *Session) info() wire.Info {
 	info := s.config.Info
-	info.ClientID = uint64(s.params.ID)
+	info.ClientID = s.params.ID
 	info.ClientIP = s.params.Address
 	info.MaxPayload = s.limits.PayloadBytes
 	if s.config.Auth.Signs() && !s.connected {

@@ -5,6 +5,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // A publisher stalls for stallNanos per message to a congested client, for stallHardNanos if that client is about to be closed, and for at
@@ -21,7 +22,7 @@ func (s *Session) Congested() bool { return congested(s.PendingBytes(), s.config
 func congested(pending, limit int) bool { return pending > limit/4*3 }
 
 // slowDown stalls the publisher if this client is congested. The server paces its own deliveries by other means.
-func (s *Session) slowDown(publisher event.ConnID) {
+func (s *Session) slowDown(publisher ident.Conn) {
 	if publisher == 0 || publisher == s.params.ID || !s.Congested() {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 
 // traceConn identifies the connection in traces.
 func (s *Session) traceConn() msgtrace.Conn {
-	c := msgtrace.Conn{Kind: msgtrace.Client, ID: uint64(s.params.ID), Name: s.connect.Name}
+	c := msgtrace.Conn{Kind: msgtrace.Client, ID: s.params.ID, Name: s.connect.Name}
 	if s.leaf != nil {
 		c.Kind = msgtrace.Leaf
 	}

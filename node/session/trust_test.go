@@ -11,6 +11,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -121,7 +122,7 @@ func TestWebSocketsAreToldWhereTheyAre(t *testing.T) {
 	}
 	config.Info.ConnectURLs, config.WebURLs = []string{"a:4222"}, []string{"a:80", "b:80"}
 	config.WebSockets = event.Door{Host: "a", Port: 80, Protected: true, AuthTimeoutNanos: 7e9}
-	open := func(id event.ConnID) *client {
+	open := func(id ident.Conn) *client {
 		c := &client{parser: wire.NewParser(config.Limits)}
 		c.session = New(Params{ID: id, Address: "10.0.0.1", Start: event.Silent, Way: auth.WebSocket}, config, b)
 		b.clients[id] = c

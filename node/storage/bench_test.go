@@ -19,7 +19,7 @@ func BenchmarkTransfer(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		return &copyOf{s: s, index: msgstore.NewIndex(msgstore.IndexOptions{Group: uint64(theGroup)})}
+		return &copyOf{s: s, index: msgstore.NewIndex(msgstore.IndexOptions{Group: theGroup})}
 	}
 	from := fresh()
 	from.store(64 << 20 / 132)

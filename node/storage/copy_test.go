@@ -12,6 +12,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // copyOf is one replica of a group: the storage of its server and the index of its messages.
@@ -24,14 +25,14 @@ type copyOf struct {
 	live  []uint64
 }
 
-const theGroup = wal.GroupID(16)
+const theGroup = ident.Group(16)
 
 func newCopy(t *testing.T, seed uint64) *copyOf {
 	fs := memfs.New(memfs.Options{Seed: seed})
 	s, _ := open(t, fs)
 	birth := wal.Write{Group: theGroup, HasHardState: true, Meta: []byte("m")}
 	must(t, s.Do([]event.Op{{Kind: event.Persist, Ticket: 1, Writes: []wal.Write{birth}}}, nil)[0].Err)
-	return &copyOf{t: t, fs: fs, s: s, index: msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: uint64(theGroup)})}
+	return &copyOf{t: t, fs: fs, s: s, index: msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: theGroup})}
 }
 
 func messageAt(seq uint64) msgstore.Msg {
@@ -105,7 +106,7 @@ func (c *copyOf) restart() event.Group {
 
 // adopt makes a group that was installed or recovered the one that is used.
 func (c *copyOf) adopt(g *event.Group, like *copyOf) {
-	c.index = msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: uint64(theGroup)})
+	c.index = msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: theGroup})
 	c.index.Restore(g.NextBlock, g.Blocks)
 	c.seq, c.live = like.seq, slices.Clone(like.live)
 }

@@ -13,6 +13,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Large payloads are written once, into a draft of their message block (msgstore.Draft). The order of the steps keeps them safe:
@@ -43,7 +44,7 @@ func (s *Storage) writeDrafts(ops []event.Op, m *merge) error {
 			}
 			m.own()
 			for j := range m.writes {
-				if w := &m.writes[j]; w.Group == wal.GroupID(d.Group) {
+				if w := &m.writes[j]; w.Group == d.Group {
 					w.Entries = withReferences(w.Entries, d)
 				}
 			}
@@ -114,7 +115,7 @@ func (s *Storage) sweepDrafts(groups []event.Group, needed map[string]bool) erro
 	for _, name := range names {
 		prefix, _, _ := strings.Cut(name, "-")
 		id, err := strconv.ParseUint(prefix, 16, 64)
-		at := slices.IndexFunc(groups, func(g event.Group) bool { return g.ID == wal.GroupID(id) })
+		at := slices.IndexFunc(groups, func(g event.Group) bool { return g.ID == ident.Group(id) })
 		if err != nil || needed[name] || at >= 0 && groups[at].Damage != nil || at < 0 && s.hidden != nil {
 			continue
 		}

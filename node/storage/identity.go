@@ -10,10 +10,11 @@ import (
 
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // Server returns the id of the data directory, assigned when it was created.
-func (s *Storage) Server() uint64 { return s.server }
+func (s *Storage) Server() ident.Server { return s.server }
 
 const (
 	// IdentityFile is the name of the file that holds the identity of a data directory.
@@ -90,15 +91,15 @@ func (s *Storage) settleIdentity(name string) error {
 }
 
 // appendIdentity appends the text of the identity file: the id, and the CRC-32C of the line before it.
-func appendIdentity(dst []byte, server uint64) []byte {
+func appendIdentity(dst []byte, server ident.Server) []byte {
 	line := fmt.Sprintf("weir server %016x", server)
 	return fmt.Appendf(dst, "%s %08x\n", line, record.Checksum(0, []byte(line)))
 }
 
 // ParseIdentity reads the text of an identity file. The error wraps record.ErrCorrupt.
-func ParseIdentity(data []byte) (uint64, error) {
+func ParseIdentity(data []byte) (ident.Server, error) {
 	bad := fmt.Errorf("identity %q: %w", data[:min(len(data), 64)], record.ErrCorrupt)
-	var server uint64
+	var server ident.Server
 	var sum uint32
 	if n, err := fmt.Sscanf(string(data), "weir server %016x %08x\n", &server, &sum); n != 2 || err != nil || server == 0 {
 		return 0, bad

@@ -6,11 +6,12 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/record"
+	"weir/spec/ident"
 )
 
 func TestIdentityIsMadeOnce(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
-	for i := range uint64(3) {
+	for i := range ident.Server(3) {
 		s, _, err := Open(fs, "data", Options{NewServer: 0xfeedface + i})
 		must(t, err)
 		if s.Server() != 0xfeedface {

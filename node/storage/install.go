@@ -8,6 +8,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // install makes the staged snapshot the state of its group. The order of the steps is what makes it atomic:
@@ -83,8 +84,8 @@ func (st *staging) durable(s *Storage, g *groupFiles) error {
 }
 
 // finishInstall performs the steps after the switch.
-func (s *Storage) finishInstall(id wal.GroupID, g *groupFiles, st *staging) (*event.Group, error) {
-	fresh := msgstore.NewFiles(s.fs, g.dir+"/"+blocksDir, uint64(id))
+func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging) (*event.Group, error) {
+	fresh := msgstore.NewFiles(s.fs, g.dir+"/"+blocksDir, id)
 	if err := fresh.Adopt(st.blocks); err != nil {
 		return nil, err
 	}
@@ -109,12 +110,12 @@ func (s *Storage) finishInstall(id wal.GroupID, g *groupFiles, st *staging) (*ev
 }
 
 // resumeInstall completes an install that a crash interrupted after the switch. state is the recovered checkpoint. It is idempotent.
-func (s *Storage) resumeInstall(id wal.GroupID, g *groupFiles, state *checkpoint.State) error {
+func (s *Storage) resumeInstall(id ident.Group, g *groupFiles, state *checkpoint.State) error {
 	number := installNumber(state.Meta)
 	if number == 0 {
 		return nil
 	}
-	from := msgstore.NewFiles(s.fs, g.dir+"/"+incomingDir(number), uint64(id))
+	from := msgstore.NewFiles(s.fs, g.dir+"/"+incomingDir(number), id)
 	if err := g.blocks.Adopt(from); err != nil {
 		return fmt.Errorf("go on with the snapshot at index %d: %w", state.Index, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // appendLog carries out consecutive operations on the log, as one append where that is possible, and completes them in
@@ -48,7 +49,7 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 // messages: a stream that was created, moved or deleted must not come back to what it was on some of the servers.
 func holdsCatalog(ops []event.Op) bool {
 	return slices.ContainsFunc(ops, func(op event.Op) bool {
-		return slices.ContainsFunc(op.Writes, func(w wal.Write) bool { return w.Group == wal.GroupID(meta.Group) && len(w.Entries) > 0 })
+		return slices.ContainsFunc(op.Writes, func(w wal.Write) bool { return w.Group == meta.Group && len(w.Entries) > 0 })
 	})
 }
 
@@ -58,7 +59,7 @@ const MergedBytesMax = 16 << 20
 // merge gathers writes for appends in each of which a group occurs once, as the log wants it.
 type merge struct {
 	writes []wal.Write
-	at     map[wal.GroupID]int
+	at     map[ident.Group]int
 	bytes  int
 	single bool // writes is the caller's slice, which is not to be changed
 }
@@ -93,7 +94,7 @@ func (m *merge) own() {
 	if m.at != nil {
 		return
 	}
-	m.at = make(map[wal.GroupID]int)
+	m.at = make(map[ident.Group]int)
 	taken := m.writes
 	m.writes = make([]wal.Write, 0, len(taken)+4)
 	for i := range taken {
@@ -178,7 +179,7 @@ func distinct(writes []wal.Write) bool {
 		}
 		return true
 	}
-	seen := make(map[wal.GroupID]bool, len(writes))
+	seen := make(map[ident.Group]bool, len(writes))
 	for i := range writes {
 		if seen[writes[i].Group] {
 			return false

@@ -14,6 +14,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // ReapMax bounds the files that one start removes from the quarantine of ended groups.
@@ -68,12 +69,12 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 	var orphans []event.Group
 	for _, name := range names {
 		id, err := strconv.ParseUint(name, 16, 64)
-		same := func(g event.Group) bool { return g.ID == wal.GroupID(id) }
+		same := func(g event.Group) bool { return g.ID == ident.Group(id) }
 		if err != nil || slices.ContainsFunc(known, same) {
 			continue
 		}
 		lost := fmt.Errorf("the log has no trace of the group: %w", wal.ErrCorrupt)
-		orphans = append(orphans, event.Group{ID: wal.GroupID(id), NextBlock: 1, Damage: lost})
+		orphans = append(orphans, event.Group{ID: ident.Group(id), NextBlock: 1, Damage: lost})
 	}
 	return orphans, nil
 }
@@ -129,7 +130,7 @@ func loadBlocks(files *msgstore.Files, g *event.Group) error {
 }
 
 // drop moves the files of a group that has ended into the quarantine. A later start reaps them.
-func (s *Storage) drop(id wal.GroupID) error {
+func (s *Storage) drop(id ident.Group) error {
 	g := s.groups[id]
 	if g == nil {
 		g = s.files(id)
@@ -223,4 +224,4 @@ func (s *Storage) reapTree(dir string, left int) (int, error) {
 	return left, s.fs.Remove(dir)
 }
 
-func (s *Storage) groupIDs() []wal.GroupID { return slices.Sorted(maps.Keys(s.groups)) }
+func (s *Storage) groupIDs() []ident.Group { return slices.Sorted(maps.Keys(s.groups)) }

@@ -90,7 +90,7 @@ func ResolveReferences(fsys vfs.FS, dir string, log *wal.Group, checkpoint uint6
 		if e.Type, e.Data = 0, nil; e.Index <= checkpoint {
 			continue
 		}
-		id := msgstore.DraftID{Group: uint64(log.ID), Block: msgstore.BlockID(r.Uvarint()), LastEntry: r.Uvarint(), Nonce: r.Uvarint()}
+		id := msgstore.DraftID{Group: log.ID, Block: msgstore.BlockID(r.Uvarint()), LastEntry: r.Uvarint(), Nonce: r.Uvarint()}
 		var err error
 		if n := len(drafts); n == 0 || drafts[n-1].DraftID != id {
 			drafts = append(drafts, FoundDraft{DraftID: id})
@@ -110,7 +110,7 @@ func ResolveReferences(fsys vfs.FS, dir string, log *wal.Group, checkpoint uint6
 func (d *FoundDraft) read(fsys vfs.FS, dir string) ([]byte, error) {
 	content, err := vfs.ReadFile(fsys, path.Join(dir, draftsDir, d.FileName()))
 	if d.Promoted = errors.Is(err, fs.ErrNotExist); d.Promoted {
-		content, err = vfs.ReadFile(fsys, path.Join(dir, GroupDir(wal.GroupID(d.Group)), blocksDir, msgstore.FileName(d.Block)))
+		content, err = vfs.ReadFile(fsys, path.Join(dir, GroupDir(d.Group), blocksDir, msgstore.FileName(d.Block)))
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrIO) {
 		return nil, fmt.Errorf("%w: %w", wal.ErrCorrupt, err)

@@ -17,7 +17,7 @@ func TestPurgeFreesAFullDisk(t *testing.T) {
 		fs := memfs.New(memfs.Options{CapacityBytes: 2 << 20})
 		s, _, err := Open(fs, "data", Options{ReserveBytes: reserve})
 		must(t, err)
-		c := &copyOf{t: t, fs: fs, s: s, index: msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: uint64(theGroup)})}
+		c := &copyOf{t: t, fs: fs, s: s, index: msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: theGroup})}
 		for err == nil {
 			c.store(100)
 			err = c.save()

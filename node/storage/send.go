@@ -8,14 +8,14 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
 	"weir/disk/snapshot"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // pin is a checkpoint of a group that another server reads, or the blocks that an archive is made of.
 type pin struct {
-	group  wal.GroupID
+	group  ident.Group
 	files  *msgstore.Files
 	state  *checkpoint.Pin // nil for an archive
 	ends   []uint64        // for each section, where it ends in part 0
@@ -23,7 +23,7 @@ type pin struct {
 }
 
 // pin pins the newest checkpoint of a group. It reads nothing but what is in memory, however large the group.
-func (s *Storage) pin(id wal.GroupID) (event.Pinned, error) {
+func (s *Storage) pin(id ident.Group) (event.Pinned, error) {
 	if len(s.pins) >= event.PinsMax {
 		return event.Pinned{}, event.ErrPinned
 	}
@@ -109,7 +109,7 @@ func (s *Storage) unpin(id event.PinID) {
 }
 
 // unpinGroup ends the pins of a group.
-func (s *Storage) unpinGroup(group wal.GroupID) {
+func (s *Storage) unpinGroup(group ident.Group) {
 	for _, id := range slices.Sorted(maps.Keys(s.pins)) {
 		if s.pins[id].group == group {
 			s.unpin(id)

@@ -14,8 +14,8 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/snapshot"
 	"weir/disk/vfs"
-	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // A snapshot is received in the directory "incoming-N" of its group: its parts, and the manifest for the next start. N is
@@ -78,13 +78,13 @@ func (s *Storage) incoming(g *groupFiles) ([]uint64, error) {
 }
 
 // beginStaging opens the directory for a snapshot: one that an earlier attempt has left, or a new one.
-func (s *Storage) beginStaging(id wal.GroupID, g *groupFiles, m snapshot.Manifest) (*staging, error) {
+func (s *Storage) beginStaging(id ident.Group, g *groupFiles, m snapshot.Manifest) (*staging, error) {
 	number, err := s.stagingNumber(g)
 	if err != nil {
 		return nil, err
 	}
 	st := &staging{fs: s.fs, number: number, dir: g.dir + "/" + incomingDir(number), manifest: m}
-	st.blocks = msgstore.NewFiles(s.fs, st.dir, uint64(id))
+	st.blocks = msgstore.NewFiles(s.fs, st.dir, id)
 	if err := s.fs.MkdirAll(st.dir); err != nil {
 		return nil, fmt.Errorf("make directory %s: %w", st.dir, err)
 	}

@@ -39,6 +39,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Version is the version of the layout of the data directory.
@@ -50,7 +51,7 @@ type Options struct {
 	Log wal.Options
 	// NewServer is the identity that a directory gets when it is made: a random number that no other server has. 0 is for
 	// a server that is never part of a cluster.
-	NewServer uint64
+	NewServer ident.Server
 	// Seed derives the files' checksum keys. It must be secret and new at each start.
 	Seed record.Seed
 	// Patient makes Open fail with an error that wraps vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts
@@ -70,7 +71,7 @@ type Storage struct {
 	log     *wal.Log
 	secrets *record.Source // of checkpoints
 	stalled error          // of the last append, until an operation resumes
-	groups  map[wal.GroupID]*groupFiles
+	groups  map[ident.Group]*groupFiles
 	open    []*groupFiles // whose files may be open, least recently used first
 
 	saveReserve reserve // of the operations that are not about the log
@@ -78,7 +79,7 @@ type Storage struct {
 
 	hasDraftsDir bool // draftsDir is known to be durable
 
-	server    uint64
+	server    ident.Server
 	hidden    error
 	pins      map[event.PinID]*pin
 	newestPin event.PinID
@@ -101,14 +102,14 @@ type groupFiles struct {
 const blocksDir = "msgs"
 
 // GroupDir is the directory of a group below the data directory.
-func GroupDir(id wal.GroupID) string { return "groups/" + strconv.FormatUint(uint64(id), 16) }
+func GroupDir(id ident.Group) string { return "groups/" + strconv.FormatUint(uint64(id), 16) }
 
 // ErrVersion says that the data directory has a layout that this server does not know.
 var ErrVersion = errors.New("unknown version of the data directory")
 
 // Open locks the data directory, makes it when it does not exist, and recovers what it holds, ascending by group.
 func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, error) {
-	s := &Storage{fs: fsys, dir: dir, options: options, groups: map[wal.GroupID]*groupFiles{}, pins: map[event.PinID]*pin{}}
+	s := &Storage{fs: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, nil, err
 	}
@@ -289,14 +290,14 @@ func (s *Storage) save(op *event.Op) error {
 }
 
 // files returns the files of a group, and closes those of another group when many are open.
-func (s *Storage) files(id wal.GroupID) *groupFiles {
+func (s *Storage) files(id ident.Group) *groupFiles {
 	g := s.groups[id]
 	if g == nil {
 		dir := path.Join(s.dir, GroupDir(id))
 		g = &groupFiles{
 			dir:         dir,
-			checkpoints: checkpoint.NewStore(s.fs, dir+"/checkpoint", uint64(id), s.secrets),
-			blocks:      msgstore.NewFiles(s.fs, dir+"/"+blocksDir, uint64(id)),
+			checkpoints: checkpoint.NewStore(s.fs, dir+"/checkpoint", id, s.secrets),
+			blocks:      msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id),
 		}
 		s.groups[id] = g
 	}

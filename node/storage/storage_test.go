@@ -15,6 +15,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 func must(t *testing.T, err error) {
@@ -53,7 +54,7 @@ func do(t *testing.T, s *Storage, op event.Op) error {
 	return done[0].Err
 }
 
-func save(t *testing.T, s *Storage, id wal.GroupID, index uint64) {
+func save(t *testing.T, s *Storage, id ident.Group, index uint64) {
 	t.Helper()
 	u := checkpoint.Update{Index: index, Term: 1, Put: []checkpoint.Section{{ID: 1, Data: []byte("state")}}}
 	must(t, do(t, s, event.Op{Kind: event.Save, Group: id, Save: event.Checkpoint{Update: u}}))
@@ -89,12 +90,12 @@ func TestUnknownLayoutIsRefusedAndUnlocked(t *testing.T) {
 func TestPersistsAppendTogether(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		last := map[wal.GroupID]uint64{}
+		last := map[ident.Group]uint64{}
 		var ops []event.Op
 		for range 1 + rng.IntN(8) {
 			op := event.Op{Kind: event.Persist}
 			for range 1 + rng.IntN(3) {
-				w := wal.Write{Group: wal.GroupID(1 + rng.IntN(3))}
+				w := wal.Write{Group: ident.Group(1 + rng.IntN(3))}
 				first := last[w.Group] + 1
 				if rng.IntN(5) == 0 && first > 2 {
 					first -= 2
@@ -262,7 +263,7 @@ func TestFilesOfManyGroupsAreNotAllOpen(t *testing.T) {
 	x.Append(msgstore.Msg{Seq: 1, Subject: []byte("s"), Payload: []byte("p")})
 	loc, _ := x.Lookup(1)
 	writes := x.TakeWrites(nil)
-	for id := wal.GroupID(1); id <= GroupsOpenMax+20; id++ {
+	for id := ident.Group(1); id <= GroupsOpenMax+20; id++ {
 		must(t, do(t, s, event.Op{Kind: event.Keep, Group: id, Blocks: writes}))
 	}
 	if n := len(s.open); n != GroupsOpenMax {
@@ -288,7 +289,7 @@ func TestLazyModeForgetsMessagesOnly(t *testing.T) {
 		"vote":    {write: wal.Write{Group: 16, HasHardState: true, HardState: wal.HardState{Term: 1, Vote: 3}}},
 		"members": {write: wal.Write{Group: 16, Entries: change}},
 		"end":     {write: wal.Write{Group: 16, Drop: true}},
-		"catalog": {write: wal.Write{Group: wal.GroupID(meta.Group), Entries: entries(1, 1)}},
+		"catalog": {write: wal.Write{Group: meta.Group, Entries: entries(1, 1)}},
 		"message": {write: wal.Write{Group: 16, Entries: entries(1, 1)}, forget: true},
 		"commit":  {write: wal.Write{Group: 16, HasHardState: true, HardState: wal.HardState{Term: 1, Commit: 1}}, forget: true},
 	} {

@@ -9,16 +9,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/disk/snapshot"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/peers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // receiving is a snapshot that this server fetches for its replica of a group.
 type receiving struct {
-	group wal.GroupID
-	from  event.ServerID
+	group ident.Group
+	from  ident.Server
 	// offer is the message by which Raft offered it.
 	offer    *pb.Message
 	pin      uint64
@@ -63,7 +63,7 @@ type staging struct {
 
 // Offered starts fetching the snapshot announced by a Raft message, or updates a running transfer with it. At ReceivingsMax it does
 // nothing; the leader offers again.
-func (t *Transfers) Offered(group wal.GroupID, from event.ServerID, offer *pb.Message) {
+func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Message) {
 	r := t.receivingOf(group)
 	if r == nil {
 		t.receive(&receiving{group: group, from: from, offer: offer})
@@ -78,7 +78,7 @@ func (t *Transfers) Offered(group wal.GroupID, from event.ServerID, offer *pb.Me
 
 // Repair begins to fetch the data of a group from the server that leads it, if there is room and nothing of the group is being fetched yet.
 // Only what is damaged here, or missing, comes over the network.
-func (t *Transfers) Repair(group wal.GroupID, from event.ServerID) {
+func (t *Transfers) Repair(group ident.Group, from ident.Server) {
 	if t.receivingOf(group) == nil {
 		t.receive(&receiving{group: group, from: from, repair: true})
 	}
@@ -94,18 +94,18 @@ func (t *Transfers) receive(r *receiving) {
 // pause is a time in which no snapshot of a group is fetched.
 type pause struct {
 	until int64
-	from  event.ServerID // not from this server; 0: not from any
+	from  ident.Server // not from this server; 0: not from any
 }
 
 // Spare suspends snapshot fetches for a group.
-func (t *Transfers) Spare(group wal.GroupID, nanos int64) {
+func (t *Transfers) Spare(group ident.Group, nanos int64) {
 	t.spared[group] = pause{until: t.world.Now() + nanos}
 }
 
 // Spares reports whether snapshot fetches for a group are suspended.
-func (t *Transfers) Spares(group wal.GroupID) bool { return t.spares(group, 0) }
+func (t *Transfers) Spares(group ident.Group) bool { return t.spares(group, 0) }
 
-func (t *Transfers) spares(group wal.GroupID, from event.ServerID) bool {
+func (t *Transfers) spares(group ident.Group, from ident.Server) bool {
 	p, spared := t.spared[group]
 	if spared && t.world.Now() >= p.until {
 		delete(t.spared, group)
@@ -115,26 +115,26 @@ func (t *Transfers) spares(group wal.GroupID, from event.ServerID) bool {
 }
 
 // Holds reports whether Raft messages must be withheld from the replica because a snapshot is about to replace its state.
-func (t *Transfers) Holds(group wal.GroupID) bool {
+func (t *Transfers) Holds(group ident.Group) bool {
 	r := t.receivingOf(group)
 	return r != nil && (r.installing || r.held)
 }
 
 // Installing reports whether a snapshot is replacing the group's files, which must not be read or written meanwhile.
-func (t *Transfers) Installing(group wal.GroupID) bool {
+func (t *Transfers) Installing(group ident.Group) bool {
 	r := t.receivingOf(group)
 	return r != nil && r.installing
 }
 
 // Forget cancels the fetch for a retired replica.
-func (t *Transfers) Forget(group wal.GroupID) {
+func (t *Transfers) Forget(group ident.Group) {
 	if r := t.receivingOf(group); r != nil {
 		t.endReceiving(r, nil)
 	}
 	delete(t.spared, group)
 }
 
-func (t *Transfers) receivingOf(group wal.GroupID) *receiving {
+func (t *Transfers) receivingOf(group ident.Group) *receiving {
 	for _, r := range t.receivings {
 		if r.group == group {
 			return r
@@ -146,7 +146,7 @@ func (t *Transfers) receivingOf(group wal.GroupID) *receiving {
 func (t *Transfers) askManifest(r *receiving) {
 	r.pin, r.missing, r.next, r.asked = 0, nil, 0, 0
 	r.until = t.world.Now() + IdleNanos
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: uint64(r.group), Topic: textManifest})
+	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
 }
 
 // refused ends a transfer that the sender has aborted.
@@ -244,7 +244,7 @@ func (t *Transfers) askParts(r *receiving) {
 		part := &r.missing[r.next]
 		size := min(part.Bytes-r.offset, pieceBytes)
 		t.world.Send(r.from, &peerwire.Frame{
-			Kind: peerwire.SnapGet, Group: uint64(r.group), Token: r.pin,
+			Kind: peerwire.SnapGet, Group: r.group, Token: r.pin,
 			Snapshot: peerwire.SnapshotRange{Part: part.Part, Offset: r.offset}, Topic: textPart,
 			Payload: binary.AppendUvarint(nil, size),
 		})
@@ -285,7 +285,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
 	t.remove(r)
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Reason: why})
+	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: why})
 }
 
 func (t *Transfers) remove(r *receiving) {
@@ -334,11 +334,11 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	if err == nil {
 		if err = t.world.Installed(r.group, &Snapshot{From: r.from, Offer: r.offer, Repair: r.repair, State: c.Installed}); err == nil {
 			t.remove(r)
-			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, OK: true})
+			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
 			return
 		}
 		// The bytes match the manifest, so the leader's in-memory state is corrupt. Tell it to step down.
-		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: r.pin, Reason: textUnusable})
+		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: textUnusable})
 		err = fmt.Errorf("the snapshot of its leader: %w: %w", event.ErrHalfInstalled, err)
 	}
 	if errors.Is(err, event.ErrHalfInstalled) && !t.world.HalfInstalled(r.group, err) {

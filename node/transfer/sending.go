@@ -7,16 +7,16 @@ import (
 	"slices"
 
 	"weir/disk/snapshot"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/peers"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // sending is a snapshot that another server is fetching.
 type sending struct {
-	group wal.GroupID
-	to    event.ServerID
+	group ident.Group
+	to    ident.Server
 	// member is the replica that Raft offered the snapshot to; 0: it did not.
 	member uint64
 	pin    event.PinID
@@ -30,8 +30,8 @@ type sending struct {
 
 // read is a piece that a receiver has asked for.
 type read struct {
-	to           event.ServerID
-	group        wal.GroupID
+	to           ident.Server
+	group        ident.Group
 	pin          event.PinID
 	part, offset uint64
 	size         int
@@ -50,7 +50,7 @@ const (
 )
 
 // Offer notes that Raft offers a snapshot to a member on another server.
-func (t *Transfers) Offer(group wal.GroupID, to event.ServerID, member uint64) {
+func (t *Transfers) Offer(group ident.Group, to ident.Server, member uint64) {
 	s := t.sendingTo(group, to)
 	if s == nil {
 		s = t.send(group, to)
@@ -62,7 +62,7 @@ func (t *Transfers) Offer(group wal.GroupID, to event.ServerID, member uint64) {
 func (t *Transfers) Busy() { t.busyUntil = t.world.Now() + busyNanos }
 
 // Saved notes that a checkpoint of a group has become durable.
-func (t *Transfers) Saved(group wal.GroupID) {
+func (t *Transfers) Saved(group ident.Group) {
 	for _, s := range t.sendings {
 		if s.group == group && s.saving {
 			s.saving = false
@@ -72,7 +72,7 @@ func (t *Transfers) Saved(group wal.GroupID) {
 }
 
 // SaveFailed notes that a checkpoint of a group could not be made.
-func (t *Transfers) SaveFailed(group wal.GroupID, err error) {
+func (t *Transfers) SaveFailed(group ident.Group, err error) {
 	for _, s := range slices.Clone(t.sendings) {
 		if s.group == group && s.saving {
 			t.refuse(s.to, group, err.Error())
@@ -89,13 +89,13 @@ func (t *Transfers) Wake() {
 	}
 }
 
-func (t *Transfers) send(group wal.GroupID, to event.ServerID) *sending {
+func (t *Transfers) send(group ident.Group, to ident.Server) *sending {
 	s := &sending{group: group, to: to}
 	t.sendings = append(t.sendings, s)
 	return s
 }
 
-func (t *Transfers) sendingTo(group wal.GroupID, to event.ServerID) *sending {
+func (t *Transfers) sendingTo(group ident.Group, to ident.Server) *sending {
 	for _, s := range t.sendings {
 		if s.group == group && s.to == to {
 			return s
@@ -105,7 +105,7 @@ func (t *Transfers) sendingTo(group wal.GroupID, to event.ServerID) *sending {
 }
 
 // get answers a request of a receiver.
-func (t *Transfers) get(from event.ServerID, group wal.GroupID, f *peerwire.Frame) {
+func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame) {
 	s := t.sendingTo(group, from)
 	if s == nil {
 		if !t.world.Leads(group) {
@@ -134,8 +134,8 @@ func (t *Transfers) get(from event.ServerID, group wal.GroupID, f *peerwire.Fram
 }
 
 // refuse ends a transfer at the receiver.
-func (t *Transfers) refuse(to event.ServerID, group wal.GroupID, why string) {
-	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(group), Reason: []byte(why)})
+func (t *Transfers) refuse(to ident.Server, group ident.Group, why string) {
+	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: group, Reason: []byte(why)})
 }
 
 // give reads the requested pieces as far as the rate limit allows.
@@ -202,7 +202,7 @@ func (t *Transfers) pinned(c *event.Completion) {
 		return
 	}
 	t.world.Send(s.to, &peerwire.Frame{
-		Kind: peerwire.SnapPart, Group: uint64(s.group), Token: uint64(s.pin), Topic: textManifest,
+		Kind: peerwire.SnapPart, Group: s.group, Token: uint64(s.pin), Topic: textManifest,
 		Payload: snapshot.AppendManifest(nil, &c.Pinned.Manifest),
 	})
 }
@@ -213,11 +213,11 @@ func (t *Transfers) partRead(c *event.Completion) {
 	delete(t.reads, c.Ticket)
 	if c.Err != nil {
 		t.world.ReadFailed(r.group, c.Err)
-		t.world.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: uint64(r.group), Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
+		t.world.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
 		return
 	}
 	t.world.Send(r.to, &peerwire.Frame{
-		Kind: peerwire.SnapPart, Group: uint64(r.group), Token: uint64(r.pin),
+		Kind: peerwire.SnapPart, Group: r.group, Token: uint64(r.pin),
 		Snapshot: peerwire.SnapshotRange{Part: r.part, Offset: r.offset}, Topic: textPart, Payload: c.Data,
 	})
 }

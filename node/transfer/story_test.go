@@ -10,8 +10,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/disk/wal"
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -64,7 +63,7 @@ func number(t *testing.T, d *datadriven.TestData, text string) uint64 {
 }
 
 func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
-	const group = wal.GroupID(7)
+	const group = ident.Group(7)
 	if d.Cmd == "tick" {
 		nanos, err := time.ParseDuration(word(d, 0))
 		if err != nil {
@@ -89,7 +88,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 			}
 		}
 	case "follow":
-		r.leader = event.ServerID(number(t, d, word(d, 1)))
+		r.leader = ident.Server(number(t, d, word(d, 1)))
 	case "offer":
 		leader := w.servers[r.leader-1]
 		leader.transfers.Offer(group, s.id, uint64(s.id))
@@ -107,7 +106,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	case "unsavable":
 		s.transfers.SaveFailed(group, errorNamed("io"))
 	case "unasked":
-		f := peerwire.Frame{Kind: peerwire.SnapPart, Group: uint64(group), Token: s.transfers.receivingOf(group).pin, Topic: textPart, Payload: make([]byte, 9)}
+		f := peerwire.Frame{Kind: peerwire.SnapPart, Group: group, Token: s.transfers.receivingOf(group).pin, Topic: textPart, Payload: make([]byte, 9)}
 		s.in = append(s.in, fakeFrame{r.leader, f}, fakeFrame{r.leader, f})
 	case "writing":
 		r.wrote = word(d, 1) == "on"

@@ -12,10 +12,10 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -25,32 +25,32 @@ type World interface {
 	Now() int64
 	// Log writes a line for the operator, in which Name describes a group.
 	Log(level event.Level, text string)
-	Name(group wal.GroupID) string
+	Name(group ident.Group) string
 	// Online reports whether there is a session with another server.
-	Online(server event.ServerID) bool
+	Online(server ident.Server) bool
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
-	Send(to event.ServerID, f *peerwire.Frame)
+	Send(to ident.Server, f *peerwire.Frame)
 	// Order hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; an Unpin has none.
 	Order(op event.Op) event.Ticket
 	// Replica returns this server's replica of a group; nil without one.
-	Replica(group wal.GroupID) Replica
+	Replica(group ident.Group) Replica
 	// Leads reports whether this server serves a group as its leader.
-	Leads(group wal.GroupID) bool
+	Leads(group ident.Group) bool
 	// Save starts a checkpoint, after which Transfers.Saved or SaveFailed is called. It returns false if the latest checkpoint is already
 	// current.
-	Save(group wal.GroupID) bool
+	Save(group ident.Group) bool
 	// Writing reports whether the group's files are being written and so cannot be replaced.
-	Writing(group wal.GroupID) bool
+	Writing(group ident.Group) bool
 	// Installed switches the replica to an installed snapshot. It fails if the snapshot's state is invalid, which means that the leader's
 	// is.
-	Installed(group wal.GroupID, s *Snapshot) error
+	Installed(group ident.Group, s *Snapshot) error
 	// HalfInstalled reports that the group's files match neither the old state nor the snapshot. It returns whether the install should be
 	// retried.
-	HalfInstalled(group wal.GroupID, err error) (again bool)
+	HalfInstalled(group ident.Group, err error) (again bool)
 	// ReadFailed tells that data of a group could not be read here.
-	ReadFailed(group wal.GroupID, err error)
+	ReadFailed(group ident.Group, err error)
 	// Refused tells the leader of a group that a receiver could not use its snapshot.
-	Refused(group wal.GroupID, why Refusal)
+	Refused(group ident.Group, why Refusal)
 }
 
 // Replica is what Transfers need to know of a replica. It is a *replica.Replica.
@@ -74,7 +74,7 @@ type Replica interface {
 type Snapshot struct {
 	// From is the server that it came from, Offer the message by which Raft offered it. For a repair, which Raft knows nothing of, the
 	// message is made up.
-	From  event.ServerID
+	From  ident.Server
 	Offer *pb.Message
 	// Repair says that it was fetched because data was damaged here.
 	Repair bool
@@ -119,21 +119,21 @@ type Transfers struct {
 
 	receivings []*receiving // at most one for each group
 	stagings   map[event.Ticket]staging
-	spared     map[wal.GroupID]pause
+	spared     map[ident.Group]pause
 }
 
 // New returns an idle Transfers.
 func New(world World) *Transfers {
 	return &Transfers{
 		world: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
-		spared: map[wal.GroupID]pause{},
+		spared: map[ident.Group]pause{},
 	}
 }
 
 // Take takes a frame of another server about a snapshot of a group that has a replica here. The error wraps peerwire.ErrMalformed or that
 // of a manifest: the session ends then.
 func (t *Transfers) Take(p *peers.Peer, f *peerwire.Frame) error {
-	group := wal.GroupID(f.Group)
+	group := f.Group
 	switch f.Kind {
 	case peerwire.SnapGet:
 		t.get(p.ID, group, f)

@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -24,9 +25,9 @@ type fakeWorld struct {
 // fakeServer is one server as its Transfers see it.
 type fakeServer struct {
 	*fakeWorld
-	id        event.ServerID
+	id        ident.Server
 	transfers *Transfers
-	replicas  map[wal.GroupID]*fakeReplica
+	replicas  map[ident.Group]*fakeReplica
 	in        []fakeFrame
 	ops       []event.Op
 	tickets   event.Ticket
@@ -38,14 +39,14 @@ type fakeServer struct {
 }
 
 type fakeFrame struct {
-	from  event.ServerID
+	from  ident.Server
 	frame peerwire.Frame
 }
 
 // fakeReplica is a replica whose Raft id is that of its server. It knows the parts of its data by their sizes.
 type fakeReplica struct {
 	*fakeServer
-	leader         event.ServerID
+	leader         ident.Server
 	index          uint64
 	parts, staged  map[uint64]uint64
 	rotten         map[uint64]bool // parts that can not be read
@@ -55,7 +56,7 @@ type fakeReplica struct {
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
-		s := &fakeServer{fakeWorld: w, id: event.ServerID(id + 1), replicas: map[wal.GroupID]*fakeReplica{}, fails: map[string][]error{}}
+		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
 		s.transfers = New(s)
 		w.servers = append(w.servers, s)
 	}
@@ -70,11 +71,11 @@ func (w *fakeWorld) note(format string, args ...any) {
 
 func (s *fakeServer) Log(_ event.Level, text string) { s.note("%d logs: %s", s.id, text) }
 
-func (s *fakeServer) Name(group wal.GroupID) string { return fmt.Sprint("group ", group) }
+func (s *fakeServer) Name(group ident.Group) string { return fmt.Sprint("group ", group) }
 
-func (s *fakeServer) Online(server event.ServerID) bool { return !s.down && !s.servers[server-1].down }
+func (s *fakeServer) Online(server ident.Server) bool { return !s.down && !s.servers[server-1].down }
 
-func (s *fakeServer) Send(to event.ServerID, f *peerwire.Frame) {
+func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
 	switch {
 	case f.Kind == peerwire.SnapEnd && f.OK:
 		s.note("%d tells %d: done", s.id, to)
@@ -99,25 +100,25 @@ func (s *fakeServer) Order(op event.Op) event.Ticket {
 	return op.Ticket
 }
 
-func (s *fakeServer) Replica(group wal.GroupID) Replica {
+func (s *fakeServer) Replica(group ident.Group) Replica {
 	if r := s.replicas[group]; r != nil {
 		return r
 	}
 	return nil
 }
 
-func (s *fakeServer) Leads(group wal.GroupID) bool { return s.replicas[group].IsLeader() }
+func (s *fakeServer) Leads(group ident.Group) bool { return s.replicas[group].IsLeader() }
 
-func (s *fakeServer) Save(group wal.GroupID) bool {
+func (s *fakeServer) Save(group ident.Group) bool {
 	if s.replicas[group].unsaved {
 		s.note("%d has to save first", s.id)
 	}
 	return s.replicas[group].unsaved
 }
 
-func (s *fakeServer) Writing(group wal.GroupID) bool { return s.replicas[group].wrote }
+func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
 
-func (s *fakeServer) Installed(group wal.GroupID, installed *Snapshot) error {
+func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) error {
 	if err := s.failure("restore"); err != nil {
 		return err
 	}
@@ -127,14 +128,14 @@ func (s *fakeServer) Installed(group wal.GroupID, installed *Snapshot) error {
 	return nil
 }
 
-func (s *fakeServer) HalfInstalled(wal.GroupID, error) bool {
+func (s *fakeServer) HalfInstalled(ident.Group, error) bool {
 	s.note("%d has neither state whole", s.id)
 	return !s.last
 }
 
-func (s *fakeServer) ReadFailed(_ wal.GroupID, err error) { s.note("%d could not read: %v", s.id, err) }
+func (s *fakeServer) ReadFailed(_ ident.Group, err error) { s.note("%d could not read: %v", s.id, err) }
 
-func (s *fakeServer) Refused(_ wal.GroupID, why Refusal) {
+func (s *fakeServer) Refused(_ ident.Group, why Refusal) {
 	s.note("%d hears that its snapshot is %v", s.id, why)
 }
 
@@ -152,7 +153,7 @@ func (r *fakeReplica) ID() uint64 { return uint64(r.id) }
 func (r *fakeReplica) Leader() uint64 { return uint64(r.leader) }
 
 func (r *fakeReplica) Member(id uint64) (replica.Member, bool) {
-	return replica.Member{ID: id, Server: id}, id != 0
+	return replica.Member{ID: id, Server: ident.Server(id)}, id != 0
 }
 
 func (r *fakeReplica) IsLeader() bool { return r.leader == r.id }

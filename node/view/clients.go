@@ -6,7 +6,6 @@ import (
 
 	"weir/model/subject"
 	"weir/node/auth"
-	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/route"
 	"weir/node/session"
@@ -91,7 +90,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 		var shown monitor.Connection
 		var subs []*route.Sub
 		if chosen.At == open {
-			s := v.world.Session(event.ConnID(chosen.ID))
+			s := v.world.Session(chosen.ID)
 			shown, subs = showConnection(s), s.Subs()
 		} else {
 			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
@@ -172,13 +171,13 @@ func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection)
 
 // showHolder describes some subscriptions of a client, with minimal connection details.
 func showHolder(s *session.Session, subs []*route.Sub) monitor.Connection {
-	return monitor.Connection{ID: uint64(s.ID()), Account: s.Identity().Account, AccountTag: s.Identity().AccountTag, List: showSubs(subs)}
+	return monitor.Connection{ID: s.ID(), Account: s.Identity().Account, AccountTag: s.Identity().AccountTag, List: showSubs(subs)}
 }
 
 // summarize sets the fields used for filtering and sorting.
 func summarize(s *session.Session, c *monitor.Connection) {
 	stats := s.Stats()
-	c.ID, c.StartNanos, c.LastNanos, c.RTTNanos = uint64(s.ID()), stats.StartWall, stats.LastActivityWall, stats.RoundTripNanos
+	c.ID, c.StartNanos, c.LastNanos, c.RTTNanos = s.ID(), stats.StartWall, stats.LastActivityWall, stats.RoundTripNanos
 	c.InMsgs, c.OutMsgs, c.InBytes, c.OutBytes = stats.InMsgs, stats.OutMsgs, stats.InBytes, stats.OutBytes
 	c.Stalls = stats.Stalls
 	c.PendingBytes, c.Subscriptions = int64(s.PendingBytes()), len(s.Subs())

@@ -8,10 +8,10 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
-	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -166,7 +166,7 @@ func (c *commands) Deliver(sub *route.Sub, m *route.Message) bool {
 		return false
 	}
 	var request struct {
-		Client uint64 `json:"cid"`
+		Client ident.Conn `json:"cid"`
 	}
 	answer := struct {
 		Server serverInfo   `json:"server"`
@@ -176,7 +176,7 @@ func (c *commands) Deliver(sub *route.Sub, m *route.Message) bool {
 	case err != nil:
 		answer.Error = &jsapi.Error{Code: 400, Description: fmt.Sprintf("the request can not be read: %v", err)}
 	default:
-		s := v.world.Session(event.ConnID(request.Client))
+		s := v.world.Session(request.Client)
 		switch {
 		case s == nil || s.Closed() != 0:
 			answer.Error = &jsapi.Error{Code: 500, Description: "no such client or leafnode id"}

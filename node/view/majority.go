@@ -1,9 +1,6 @@
 package view
 
-import (
-	"weir/model/meta"
-	"weir/node/event"
-)
+import "weir/model/meta"
 
 // Majority describes the catalog's leader and quorum.
 type Majority struct {
@@ -34,7 +31,7 @@ func (v *View) Majority() (m Majority) {
 			continue
 		}
 		m.Voters++
-		if server := event.ServerID(member.Server); !v.world.Contact(server).Online {
+		if server := member.Server; !v.world.Contact(server).Online {
 			m.Away = append(m.Away, v.serverName(server))
 		}
 	}

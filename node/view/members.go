@@ -8,17 +8,17 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/node/event"
 	"weir/node/membership"
 	"weir/node/monitor"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // lagMax is the lag in entries up to which a replica counts as current. It allows for entries in flight.
 const lagMax = 1024
 
 // Members describes the members of a group to clients, on a server without a cluster too.
-func (v *View) Members(id uint64) *jsapi.ClusterInfo {
+func (v *View) Members(id ident.Group) *jsapi.ClusterInfo {
 	if self := v.world.Self(); self.Cluster == "" {
 		return &jsapi.ClusterInfo{Leader: self.Server.Name}
 	}
@@ -26,7 +26,7 @@ func (v *View) Members(id uint64) *jsapi.ClusterInfo {
 }
 
 // membersOf returns a group's members, from the local replica if there is one and otherwise from the catalog.
-func (v *View) membersOf(id uint64) []replica.Member {
+func (v *View) membersOf(id ident.Group) []replica.Member {
 	if g := v.world.Group(id); g != nil && g.Replica != nil {
 		return g.Replica.Members()
 	}
@@ -40,7 +40,7 @@ func (v *View) membersOf(id uint64) []replica.Member {
 }
 
 // clusterInfo describes the members of a group to clients: who leads it, and the others.
-func (v *View) clusterInfo(id uint64) *jsapi.ClusterInfo {
+func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	leader, since := v.world.Leader(id)
 	info := &jsapi.ClusterInfo{Name: v.world.Self().Cluster, Leader: v.serverName(leader)}
 	entry := v.world.Catalog().ByGroup(id)
@@ -51,16 +51,16 @@ func (v *View) clusterInfo(id uint64) *jsapi.ClusterInfo {
 	if since != 0 {
 		info.LeaderSince = new(jsapi.Time(since))
 	}
-	info.RaftGroup, info.SystemAcc, info.TrafficAcc = groupName(id, entry), true, v.world.Self().Server.SystemAccount
+	info.RaftGroup, info.SystemAcc, info.TrafficAcc = groupName(uint64(id), entry), true, v.world.Self().Server.SystemAccount
 	for i := range members {
-		if event.ServerID(members[i].Server) != leader {
-			info.Replicas = append(info.Replicas, v.member(id, entry, &members[i], leader))
+		if members[i].Server != leader {
+			info.Replicas = append(info.Replicas, v.member(uint64(id), entry, &members[i], leader))
 		}
 	}
 	if entry != nil {
 		for _, r := range entry.Replicas {
 			if !membership.Has(members, r.ID) {
-				info.Replicas = append(info.Replicas, v.coming(event.ServerID(r.Server)))
+				info.Replicas = append(info.Replicas, v.coming(r.Server))
 			}
 		}
 	}
@@ -69,15 +69,15 @@ func (v *View) clusterInfo(id uint64) *jsapi.ClusterInfo {
 }
 
 // member describes a follower. Its progress is known only to the leader and to itself.
-func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader event.ServerID) *jsapi.PeerInfo {
-	server := event.ServerID(m.Server)
+func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
+	server := m.Server
 	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Learner}
 	if entry != nil {
 		if _, stays := entry.Member(m.Server); !stays {
 			info.Pending = true
 		}
 	}
-	g := v.world.Group(id)
+	g := v.world.Group(ident.Group(id))
 	switch {
 	case server == v.world.Self().ID:
 		if g != nil && g.Replica != nil && leader != 0 {
@@ -105,7 +105,7 @@ func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader e
 }
 
 // coming describes a server that is placed in the group but is not a member yet.
-func (v *View) coming(server event.ServerID) *jsapi.PeerInfo {
+func (v *View) coming(server ident.Server) *jsapi.PeerInfo {
 	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.world.Contact(server).Online}
 }
 
@@ -132,7 +132,7 @@ func (v *View) behind(g *Group) string {
 		return fmt.Sprintf("%d entries behind the leader", lag)
 	}
 	for _, m := range g.Replica.Members() {
-		if event.ServerID(m.Server) == v.world.Self().ID && m.Learner {
+		if m.Server == v.world.Self().ID && m.Learner {
 			return "catching up with the leader"
 		}
 	}
@@ -140,11 +140,11 @@ func (v *View) behind(g *Group) string {
 }
 
 // serverName is the name of a server by the catalog; its short id when the catalog does not know it, "" for none.
-func (v *View) serverName(server event.ServerID) string {
+func (v *View) serverName(server ident.Server) string {
 	if server == 0 {
 		return ""
 	}
-	if s := v.world.Catalog().Server(uint64(server)); s != nil {
+	if s := v.world.Catalog().Server(server); s != nil {
 		return s.Name
 	}
 	if self := v.world.Self(); server == self.ID {
@@ -165,7 +165,7 @@ func groupName(id uint64, entry *meta.Stream) string {
 	if entry.Config.Storage == jsapi.MemoryStorage {
 		storage = "M"
 	}
-	return fmt.Sprintf("S-R%d%s-%s", max(len(entry.InitialReplicas), 1), storage, event.ServerID(id*groupNameMix).Short())
+	return fmt.Sprintf("S-R%d%s-%s", max(len(entry.InitialReplicas), 1), storage, ident.Server(id*groupNameMix).Short())
 }
 
 // cluster describes the cluster to monitoring.
@@ -206,13 +206,13 @@ func (v *View) cluster(c *Cluster) *monitor.Cluster {
 // id is the number of the group.
 func (g *Group) id() uint64 {
 	if g.Entry == nil {
-		return meta.Group
+		return uint64(meta.Group)
 	}
-	return g.Entry.Group
+	return uint64(g.Entry.Group)
 }
 
 // leaderOf returns the server that leads the group, 0 when none is known.
-func (v *View) leaderOf(g *Group) event.ServerID {
-	leader, _ := v.world.Leader(g.id())
+func (v *View) leaderOf(g *Group) ident.Server {
+	leader, _ := v.world.Leader(ident.Group(g.id()))
 	return leader
 }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 
 	"weir/model/meta"
-	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Committed notes how long an entry took that this server proposed as a leader.
@@ -19,12 +19,12 @@ func (v *View) raftGroups(account string) (shown []monitor.RaftGroup) {
 	if self.Cluster == "" || v.world.JetStream() == nil {
 		return nil
 	}
-	add := func(id uint64, entry *meta.Stream) {
+	add := func(id ident.Group, entry *meta.Stream) {
 		g := v.world.Group(id)
 		if g == nil || g.Replica == nil && g.Damaged == nil {
 			return // it is on other servers
 		}
-		made := monitor.RaftGroup{Account: account, Name: groupName(id, entry), ID: self.ID.Short(), State: monitor.RaftClosed}
+		made := monitor.RaftGroup{Account: account, Name: groupName(uint64(id), entry), ID: self.ID.Short(), State: monitor.RaftClosed}
 		if g.Damaged != nil {
 			made.Failure = g.Damaged.Error()
 		}
@@ -44,7 +44,7 @@ func (v *View) raftGroups(account string) (shown []monitor.RaftGroup) {
 }
 
 // describeGroup adds what the replica of this server knows of its group.
-func (v *View) describeGroup(id uint64, r *replica.Replica, shown *monitor.RaftGroup) {
+func (v *View) describeGroup(id ident.Group, r *replica.Replica, shown *monitor.RaftGroup) {
 	leader, since := v.world.Leader(id)
 	if leader != 0 {
 		shown.Leader, shown.LeaderSince = leader.Short(), since
@@ -54,7 +54,7 @@ func (v *View) describeGroup(id uint64, r *replica.Replica, shown *monitor.RaftG
 		shown.Failure = r.Broken().Error()
 	case r.IsLeader():
 		shown.State = monitor.RaftLeader
-	case cmp.Or(uint64(leader), r.Leader()) == 0:
+	case cmp.Or(leader, ident.Server(r.Leader())) == 0:
 		shown.State = monitor.RaftCandidate
 	default:
 		shown.State = monitor.RaftFollower
@@ -65,7 +65,7 @@ func (v *View) describeGroup(id uint64, r *replica.Replica, shown *monitor.RaftG
 		if !m.Learner {
 			shown.Voters++
 		}
-		server := event.ServerID(m.Server)
+		server := m.Server
 		if server == v.world.Self().ID {
 			shown.Learning = m.Learner
 			continue

@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/model/jsapi"
-	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/route"
+	"weir/spec/ident"
 )
 
 // TestStories runs the files of testdata. This server is the first one that a story names. Commands:
@@ -57,10 +57,10 @@ func run(v *View, w *world, d *datadriven.TestData) string {
 		w.create(word(0), int(number(1)))
 	case "lead":
 		g := w.group(word(0))
-		w.leaders[g.id()] = w.servers[word(1)]
+		w.leaders[ident.Group(g.id())] = w.servers[word(1)]
 		g.Leads = w.servers[word(1)] == 1
 	case "away":
-		w.away[event.ServerID(w.servers[word(0)])] = w.now.Mono
+		w.away[w.servers[word(0)]] = w.now.Mono
 	case "pass":
 		w.now.Mono += number(0) * seconds
 		w.now.Wall += number(0) * seconds
@@ -69,7 +69,7 @@ func run(v *View, w *world, d *datadriven.TestData) string {
 			d.Fatalf(w.t, "%v", err)
 		}
 	case "members":
-		return showMembers(v.Members(w.group(word(0)).id()))
+		return showMembers(v.Members(ident.Group(w.group(word(0)).id())))
 	case "health":
 		return health(v, word(0))
 	case "ask":

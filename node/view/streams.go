@@ -9,6 +9,7 @@ import (
 	"weir/model/meta"
 	"weir/node/api"
 	"weir/node/monitor"
+	"weir/spec/ident"
 )
 
 // jetStream describes what is stored.
@@ -35,7 +36,7 @@ func (v *View) jetStream(j *JetStream, accounts []Account, want monitor.Want) *m
 		shown.Accounts = append(shown.Accounts, account)
 	}
 	if self := v.world.Self(); self.Cluster != "" {
-		here := catalog.Load(uint64(self.ID))
+		here := catalog.Load(self.ID)
 		shown.ReservedMemory, shown.ReservedStorage = uint64(here.Memory), uint64(here.Store)
 		if v.world.Group(meta.Group).Replica != nil {
 			shown.HAAssets++ // the catalog
@@ -135,14 +136,14 @@ func (v *View) stream(g *Group, want monitor.Want) (s monitor.Stream, ok bool) {
 	}
 	s.Info = jsapi.StreamInfo{
 		Config: *g.Stream.Config(), Created: jsapi.Time(g.Entry.Created), State: g.Stream.State(), TimeStamp: v.now(),
-		Cluster: v.Members(g.id()),
+		Cluster: v.Members(ident.Group(g.id())),
 	}
-	v.world.Complete(g.id(), &s.Info)
+	v.world.Complete(ident.Group(g.id()), &s.Info)
 	if want.Consumers {
 		for _, c := range g.Stream.Consumers() {
 			if info, ok := g.Stream.ConsumerInfo(c.Name()); ok {
 				info.TimeStamp, info.Config = v.now(), c.Config()
-				v.world.CompleteConsumer(g.id(), c.ID(), &info)
+				v.world.CompleteConsumer(ident.Group(g.id()), c.ID(), &info)
 				if clustered {
 					info.Cluster = api.ConsumerMembers(s.Info.Cluster, g.Entry, c.Config())
 				}

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"weir/disk/vfs"
-	"weir/node/event"
 	"weir/node/membership"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Health messages for operators. Each says what happened and what to do, or that no action is needed.
@@ -89,18 +89,18 @@ func (v *View) leaderless(g *Group) string {
 
 // holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
 // placements.
-func (v *View) holders(g *Group) []event.ServerID {
-	var servers []event.ServerID
+func (v *View) holders(g *Group) []ident.Server {
+	var servers []ident.Server
 	if members := g.Replica.Members(); membership.Has(members, g.Replica.ID()) {
 		for _, m := range members {
 			if !m.Learner {
-				servers = append(servers, event.ServerID(m.Server))
+				servers = append(servers, m.Server)
 			}
 		}
 		return servers
 	}
 	for _, r := range slices.Concat(g.Entry.Former, g.Entry.Replicas) {
-		if s := event.ServerID(r.Server); s != v.world.Self().ID && !slices.Contains(servers, s) {
+		if s := r.Server; s != v.world.Self().ID && !slices.Contains(servers, s) {
 			servers = append(servers, s)
 		}
 	}
@@ -108,9 +108,9 @@ func (v *View) holders(g *Group) []event.ServerID {
 }
 
 // nameOfLost returns a display name for an absent server, whose name may have been reused.
-func (v *View) nameOfLost(server event.ServerID) string {
+func (v *View) nameOfLost(server ident.Server) string {
 	name := v.serverName(server)
-	if s := v.world.Catalog().Server(uint64(server)); s != nil && s.Removed {
+	if s := v.world.Catalog().Server(server); s != nil && s.Removed {
 		return fmt.Sprintf("%s with the id %s, which was removed or replaced", name, server.Short())
 	}
 	return name

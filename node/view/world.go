@@ -10,6 +10,7 @@ import (
 	"weir/node/replica"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 )
 
 // World is the interface to the running server. Its results are neither modified nor retained.
@@ -40,7 +41,7 @@ type Clients interface {
 	// EachSession calls visit with every open connection, in no order.
 	EachSession(visit func(*session.Session))
 	// Session returns an open connection, or nil.
-	Session(id event.ConnID) *session.Session
+	Session(id ident.Conn) *session.Session
 }
 
 // Streams is the part of the World that stores.
@@ -50,18 +51,18 @@ type Streams interface {
 	// Catalog returns the catalog of streams; nil on a server without JetStream.
 	Catalog() *meta.Machine
 	// Group returns the local state of a Raft group, or nil.
-	Group(id uint64) *Group
+	Group(id ident.Group) *Group
 	// Complete adds the progress of mirrors and sources; CompleteConsumer adds the delivery state.
-	Complete(group uint64, info *jsapi.StreamInfo)
-	CompleteConsumer(group, consumer uint64, info *jsapi.ConsumerInfo)
+	Complete(group ident.Group, info *jsapi.StreamInfo)
+	CompleteConsumer(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo)
 	// Requests counts the requests to the API of an account; "" stands for all accounts.
 	Requests(account string) jsrpc.APIStats
 	// Cluster returns the state of the cluster; nil on a server without one.
 	Cluster() *Cluster
 	// Leader returns the server that leads a group, 0 when none is known, and since when, in unix nanoseconds, 0 when that is not known.
-	Leader(group uint64) (server event.ServerID, since int64)
+	Leader(group ident.Group) (server ident.Server, since int64)
 	// Contact says when this server heard from another one.
-	Contact(server event.ServerID) Contact
+	Contact(server ident.Server) Contact
 }
 
 // Self is how the server is configured.
@@ -71,7 +72,7 @@ type Self struct {
 	// Process, when it is not nil, knows more than the engine.
 	Process Process
 	// ID is the identity of the data directory.
-	ID event.ServerID
+	ID ident.Server
 	// Cluster is the name of the cluster, "" without one.
 	Cluster string
 	// Domain is that of JetStream, which is Enabled or not.

@@ -17,6 +17,7 @@ import (
 	"weir/node/replica"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 )
 
 const seconds = int64(1e9)
@@ -26,10 +27,10 @@ type world struct {
 	t       *testing.T
 	now     event.Time
 	catalog *meta.Machine
-	servers map[string]uint64
-	leaders map[uint64]uint64
-	away    map[event.ServerID]int64 // since when servers can not be reached
-	groups  map[uint64]*Group
+	servers map[string]ident.Server
+	leaders map[ident.Group]ident.Server
+	away    map[ident.Server]int64 // since when servers can not be reached
+	groups  map[ident.Group]*Group
 	// accounts are the system account, then that of the clients.
 	accounts []Account
 	inbox    []string
@@ -37,8 +38,8 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{
-		t: t, now: event.Time{Mono: 100 * seconds, Wall: 1_800_000_000 * seconds}, catalog: meta.New(), servers: map[string]uint64{},
-		leaders: map[uint64]uint64{}, away: map[event.ServerID]int64{}, groups: map[uint64]*Group{meta.Group: {}},
+		t: t, now: event.Time{Mono: 100 * seconds, Wall: 1_800_000_000 * seconds}, catalog: meta.New(), servers: map[string]ident.Server{},
+		leaders: map[ident.Group]ident.Server{}, away: map[ident.Server]int64{}, groups: map[ident.Group]*Group{meta.Group: {}},
 	}
 	for _, name := range []string{"$SYS", "A"} {
 		table := route.NewTable(rand.NewPCG(1, 2))
@@ -69,9 +70,9 @@ func (w *world) apply(c command.Command) {
 func (w *world) online() *meta.View { return &meta.View{} }
 
 func (w *world) register(name string) {
-	id := uint64(len(w.servers) + 1)
+	id := ident.Server(len(w.servers) + 1)
 	w.servers[name] = id
-	w.apply(w.online().Register(&meta.Server{ID: id, Replica: id, Name: name, Cluster: "C"}))
+	w.apply(w.online().Register(&meta.Server{ID: id, Replica: uint64(id), Name: name, Cluster: "C"}))
 }
 
 // create adds a stream, of which this server has a replica that has just started.
@@ -94,7 +95,7 @@ func (w *world) create(name string, replicas int) {
 	if !here {
 		return
 	}
-	g.Stream = stream.New(stream.Options{Account: "A", Name: name, Config: entry.Config, Incarnation: entry.Group})
+	g.Stream = stream.New(stream.Options{Account: "A", Name: name, Config: entry.Config, Incarnation: uint64(entry.Group)})
 	r, err := replica.New(replica.Config{ID: mine.ID, Members: members, Machine: g.Stream, Meta: []byte("m"), Load: &replica.Load{}})
 	if err != nil {
 		w.t.Fatal(err)
@@ -124,27 +125,27 @@ func (w *world) Publish(account uint64, to, payload []byte) {
 	w.accounts[account].Routes.Route(to, &route.Message{Subject: to, Payload: payload})
 }
 
-func (w *world) Log(_ event.Level, text string)        { w.inbox = append(w.inbox, "log: "+text) }
-func (w *world) Queues() []monitor.Queue               { return nil }
-func (w *world) System() (uint64, *route.Table)        { return 0, w.accounts[0].Routes }
-func (w *world) Accounts() []Account                   { return w.accounts }
-func (w *world) EachSession(func(*session.Session))    {}
-func (w *world) Session(event.ConnID) *session.Session { return nil }
-func (w *world) JetStream() *JetStream                 { return &JetStream{} }
-func (w *world) Catalog() *meta.Machine                { return w.catalog }
-func (w *world) Group(id uint64) *Group                { return w.groups[id] }
+func (w *world) Log(_ event.Level, text string)      { w.inbox = append(w.inbox, "log: "+text) }
+func (w *world) Queues() []monitor.Queue             { return nil }
+func (w *world) System() (uint64, *route.Table)      { return 0, w.accounts[0].Routes }
+func (w *world) Accounts() []Account                 { return w.accounts }
+func (w *world) EachSession(func(*session.Session))  {}
+func (w *world) Session(ident.Conn) *session.Session { return nil }
+func (w *world) JetStream() *JetStream               { return &JetStream{} }
+func (w *world) Catalog() *meta.Machine              { return w.catalog }
+func (w *world) Group(id ident.Group) *Group         { return w.groups[id] }
 
-func (w *world) Complete(uint64, *jsapi.StreamInfo)                   {}
-func (w *world) CompleteConsumer(uint64, uint64, *jsapi.ConsumerInfo) {}
-func (w *world) Requests(string) jsrpc.APIStats                       { return jsrpc.APIStats{} }
+func (w *world) Complete(ident.Group, *jsapi.StreamInfo)                   {}
+func (w *world) CompleteConsumer(ident.Group, uint64, *jsapi.ConsumerInfo) {}
+func (w *world) Requests(string) jsrpc.APIStats                            { return jsrpc.APIStats{} }
 
 func (w *world) Cluster() *Cluster { return &Cluster{Known: monitor.Cluster{Name: "C"}} }
 
-func (w *world) Leader(group uint64) (server event.ServerID, since int64) {
-	return event.ServerID(w.leaders[group]), 0
+func (w *world) Leader(group ident.Group) (server ident.Server, since int64) {
+	return w.leaders[group], 0
 }
 
-func (w *world) Contact(server event.ServerID) Contact {
+func (w *world) Contact(server ident.Server) Contact {
 	since, away := w.away[server]
 	if !away {
 		since = w.now.Mono

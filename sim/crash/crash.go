@@ -16,6 +16,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // Options say what to run.
@@ -274,7 +275,7 @@ func (e *enumerator) survivesDamage(fs *memfs.FS, l *ledger) error {
 }
 
 // adopt makes what a recovered node has the truth for what follows: it was there, so it stays.
-func (l *ledger) adopt(n *node, damaged map[wal.GroupID]error) {
+func (l *ledger) adopt(n *node, damaged map[ident.Group]error) {
 	for i := range l.groups {
 		a := &l.groups[i]
 		g := n.group(a.id)
@@ -290,8 +291,8 @@ func (l *ledger) adopt(n *node, damaged map[wal.GroupID]error) {
 	_ = damaged
 }
 
-func (l *ledger) newest() wal.GroupID {
-	var newest wal.GroupID
+func (l *ledger) newest() ident.Group {
+	var newest ident.Group
 	for i := range l.groups {
 		newest = max(newest, l.groups[i].id)
 	}

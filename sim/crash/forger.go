@@ -9,6 +9,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // In one of forgersShare workloads, a client publishes forged log frames for the exact offsets at which they will be stored. It knows
@@ -56,7 +57,7 @@ func (s *script) whereTo(writes []wal.Write, marker []byte) (segment uint64, at 
 }
 
 // frames returns what a log has at a place that was written for the victim.
-func (s *script) frames(segment uint64, at int64, victim wal.GroupID) ([]byte, error) {
+func (s *script) frames(segment uint64, at int64, victim ident.Group) ([]byte, error) {
 	disk := memfs.New(memfs.Options{})
 	options := wal.Options{SegmentBytes: 1 << 20, FirstSegment: segment}
 	log, _, err := wal.Open(disk, "wal", options)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // ledger records the acknowledged writes and those in flight at the power loss.
@@ -17,7 +17,7 @@ type ledger struct {
 
 // acknowledged bounds the recovered state of one group from below and above. Groups are never removed from the ledger.
 type acknowledged struct {
-	id wal.GroupID
+	id ident.Group
 	// last is the newest index that was acknowledged, term the newest term.
 	last, term uint64
 	// pending is the newest index that may be there, because it was appended.
@@ -26,7 +26,7 @@ type acknowledged struct {
 	dropping, dropped bool
 }
 
-func (l *ledger) of(id wal.GroupID) *acknowledged {
+func (l *ledger) of(id ident.Group) *acknowledged {
 	for i := range l.groups {
 		if l.groups[i].id == id {
 			return &l.groups[i]
@@ -56,7 +56,7 @@ func (l *ledger) clone() *ledger { return &ledger{l.seed, slices.Clone(l.groups)
 
 // verify holds a recovered node against the ledger. damaged are the groups that the storage reported; only a run with
 // damage allows any. It returns the first difference.
-func (l *ledger) verify(n *node, damaged map[wal.GroupID]error, allowDamage bool) error {
+func (l *ledger) verify(n *node, damaged map[ident.Group]error, allowDamage bool) error {
 	for i := range l.groups {
 		a := &l.groups[i]
 		if err := damaged[a.id]; err != nil {

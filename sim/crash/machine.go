@@ -10,7 +10,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/record"
-	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // command is the content of a log entry. It is a pure function of workload, group and index, so the checker can derive any entry.
@@ -23,7 +23,7 @@ type command struct {
 	key    uint64
 }
 
-func commandAt(seed uint64, id wal.GroupID, index uint64) command {
+func commandAt(seed uint64, id ident.Group, index uint64) command {
 	key := memfs.Hash(seed, "command", uint64(id), index)
 	c := command{messages: 1 + int(key%3), key: key}
 	switch memfs.Hash(key, "kind") % 6 {
@@ -86,7 +86,7 @@ type stored struct {
 // machine is the state of one group: what a stream's state machine is in a server.
 type machine struct {
 	seed    uint64
-	id      wal.GroupID
+	id      ident.Group
 	applied uint64
 	last    uint64 // newest sequence
 	living  []stored
@@ -179,7 +179,7 @@ func (m *machine) restore(state *checkpoint.State, below uint64) error {
 }
 
 // stateAt returns the machine after all entries up to the index, computed from nothing.
-func stateAt(seed uint64, id wal.GroupID, index uint64) *machine {
+func stateAt(seed uint64, id ident.Group, index uint64) *machine {
 	m := &machine{seed: seed, id: id}
 	for i := uint64(1); i <= index; i++ {
 		m.apply(i, nil)

@@ -14,6 +14,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // node is the smallest server that uses the storage as the engine does: it appends, applies what is durable, writes
@@ -30,7 +31,7 @@ type node struct {
 
 // group is one group of the node.
 type group struct {
-	id      wal.GroupID
+	id      ident.Group
 	machine *machine
 	index   *msgstore.Index
 	last    uint64 // newest index in the log
@@ -41,8 +42,8 @@ type group struct {
 
 const blockBytes = 2048
 
-func (n *node) newIndex(id wal.GroupID) *msgstore.Index {
-	return msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: uint64(id), Secrets: n.secrets})
+func (n *node) newIndex(id ident.Group) *msgstore.Index {
+	return msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: id, Secrets: n.secrets})
 }
 
 // errDamaged says that the storage reported damage of a group.
@@ -50,7 +51,7 @@ var errDamaged = errors.New("storage reports damage")
 
 // start opens the storage and recovers all groups. Groups that the storage reports as damaged are returned by id. The seed is that
 // of the workload; key is another one for each start, from which the secrets of files are drawn.
-func start(fs vfs.FS, seed, key uint64, options storage.Options) (*node, map[wal.GroupID]error, error) {
+func start(fs vfs.FS, seed, key uint64, options storage.Options) (*node, map[ident.Group]error, error) {
 	binary.LittleEndian.PutUint64(options.Seed[:], key)
 	s, found, err := storage.Open(fs, dir, options)
 	if err != nil {
@@ -61,7 +62,7 @@ func start(fs vfs.FS, seed, key uint64, options storage.Options) (*node, map[wal
 	}
 	n := &node{seed: seed, lazy: options.Log.Lazy, storage: s, next: 1, secrets: record.NewSource(options.Seed)}
 	n.drafts = usesDrafts(seed) && !n.lazy
-	damaged := map[wal.GroupID]error{}
+	damaged := map[ident.Group]error{}
 	for i := range found {
 		if found[i].Damage != nil {
 			damaged[found[i].ID] = found[i].Damage
@@ -127,8 +128,8 @@ func (g *group) apply(index uint64) (removed []msgstore.Loc) {
 	return removed
 }
 
-func (n *node) group(id wal.GroupID) *group {
-	i, ok := slices.BinarySearchFunc(n.groups, id, func(g *group, id wal.GroupID) int { return cmp.Compare(g.id, id) })
+func (n *node) group(id ident.Group) *group {
+	i, ok := slices.BinarySearchFunc(n.groups, id, func(g *group, id ident.Group) int { return cmp.Compare(g.id, id) })
 	if !ok {
 		return nil
 	}

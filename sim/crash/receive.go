@@ -7,6 +7,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // resetWrite returns the log record that follows a snapshot install and replaces the group's log.
@@ -24,7 +25,7 @@ type donor struct {
 }
 
 // newDonor makes a server whose group has the entries up to the index, with blocks and checkpoints of its own.
-func newDonor(receiver *node, key uint64, id wal.GroupID, index uint64) (*donor, error) {
+func newDonor(receiver *node, key uint64, id ident.Group, index uint64) (*donor, error) {
 	seed := receiver.seed
 	fs := memfs.New(memfs.Options{Seed: key})
 	n, _, err := start(fs, seed, key, storage.Options{Log: wal.Options{SegmentBytes: segmentBytes}})
@@ -94,7 +95,7 @@ func (s *script) receive(g *group) error {
 // transfer is the way of a snapshot from another server, at most so many pieces of it.
 type transfer struct {
 	from   *node
-	group  wal.GroupID
+	group  ident.Group
 	pieces int
 }
 

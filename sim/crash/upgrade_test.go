@@ -16,6 +16,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // oldDisks reads the disks in testdata/version1.tar.gz: what workloads left that ran on the storage of version 1, after an orderly end
@@ -40,13 +41,14 @@ func oldDisks(t *testing.T) (map[uint64]*memfs.FS, map[uint64]*ledger) {
 		must(t, err)
 		if name == "ledger" {
 			var groups []struct {
-				ID, Last, Term, Pending uint64
-				Dropping, Dropped       bool
+				ID                  ident.Group
+				Last, Term, Pending uint64
+				Dropping, Dropped   bool
 			}
 			must(t, json.Unmarshal(data, &groups))
 			l := &ledger{seed: memfs.Hash(number, "crash")}
 			for _, g := range groups {
-				l.groups = append(l.groups, acknowledged{wal.GroupID(g.ID), g.Last, g.Term, g.Pending, g.Dropping, g.Dropped})
+				l.groups = append(l.groups, acknowledged{g.ID, g.Last, g.Term, g.Pending, g.Dropping, g.Dropped})
 			}
 			disks[number], ledgers[number] = memfs.New(memfs.Options{Seed: number}), l
 			continue

@@ -4,6 +4,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/wal"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // script is a generated storage workload: a node driven by keyed choices.
@@ -12,7 +13,7 @@ type script struct {
 	ledger *ledger
 	key    uint64
 	step   uint64
-	nextID wal.GroupID
+	nextID ident.Group
 	steps  int
 	// disk gives the forging client access to the node's files (see forger.go); nil without one.
 	disk    *memfs.FS

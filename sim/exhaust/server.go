@@ -13,6 +13,7 @@ import (
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 const (
@@ -89,7 +90,7 @@ type server struct {
 func newServer(id uint64, scope *Scope) *server {
 	s := &server{id: id, leases: scope.Counts[Pause] > 0, now: event.Time{Mono: 1, Wall: 1}, log: wal.Group{ID: group}}
 	for member := uint64(1); member < servers || member == servers && !scope.Spare; member++ {
-		s.saved.members = append(s.saved.members, replica.Member{ID: member, Server: member})
+		s.saved.members = append(s.saved.members, replica.Member{ID: member, Server: ident.Server(member)})
 	}
 	s.start()
 	// With leases, a replica that has just started neither votes nor campaigns for an election timeout.
@@ -150,7 +151,7 @@ func (s *server) handle(in input, packets []packet) {
 		s.read(in.arg)
 	case Change:
 		c := changes[in.arg]
-		err := r.ChangeMembers(replica.Change{Kind: c.kind, Member: replica.Member{ID: c.id, Server: c.id}}, s)
+		err := r.ChangeMembers(replica.Change{Kind: c.kind, Member: replica.Member{ID: c.id, Server: ident.Server(c.id)}}, s)
 		if s.promoted = err == nil && c.kind == replica.Promote; err == nil {
 			s.checkOneChange()
 		}
@@ -189,17 +190,17 @@ func (s *server) receive(p *packet) {
 	if p.beat {
 		var b raftwire.Beat
 		must(raftwire.NextBeat(p.data, &b))
-		s.replica.ReceiveBeat(p.from, &b, s)
+		s.replica.ReceiveBeat(ident.Server(p.from), &b, s)
 		return
 	}
 	m := must(raftwire.ParseMessage(p.data))
-	if !s.replica.Receive(p.from, m, s) {
+	if !s.replica.Receive(ident.Server(p.from), m, s) {
 		return
 	}
 	about := m.GetSnapshot().GetMetadata()
 	mark, members := checkpoint.Mark{Index: about.GetIndex(), Term: about.GetTerm()}, must(raftwire.ParseMembers(m.GetSnapshot().GetData()))
 	s.saved, s.machine = saved{mark, members, p.snapshot}, &ledger{p.snapshot}
-	s.replica.Install(&replica.Installation{Machine: s.machine, Mark: mark, Members: members, Server: p.from, Message: m}, s)
+	s.replica.Install(&replica.Installation{Machine: s.machine, Mark: mark, Members: members, Server: ident.Server(p.from), Message: m}, s)
 }
 
 func (s *server) sync() {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/replica"
@@ -18,6 +17,7 @@ import (
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/sim/world"
+	"weir/spec/ident"
 )
 
 // StatesMax is the number of abstract states that can be told apart. States are hashed to numbers below it.
@@ -31,7 +31,7 @@ type Probe struct {
 	Faults map[string]int
 
 	plan   *plan.Plan
-	groups map[wal.GroupID]*[plan.NodesMax]condition
+	groups map[ident.Group]*[plan.NodesMax]condition
 	states map[uint32]bool
 }
 
@@ -58,7 +58,7 @@ func conditionOf(r *replica.Replica) (c condition) {
 
 // NewProbe returns a probe for a run of p.
 func NewProbe(p *plan.Plan) *Probe {
-	return &Probe{Faults: map[string]int{}, plan: p, groups: map[wal.GroupID]*[plan.NodesMax]condition{}, states: map[uint32]bool{}}
+	return &Probe{Faults: map[string]int{}, plan: p, groups: map[ident.Group]*[plan.NodesMax]condition{}, states: map[uint32]bool{}}
 }
 
 // Begin attaches the probe. Pass it as sim.Options.Watch.
@@ -73,7 +73,7 @@ func (p *Probe) note(kind string, state uint64) {
 
 // Stepped implements watch.Watcher.
 func (p *Probe) Stepped(node int, e *engine.Engine) {
-	e.EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	e.EachReplica(func(id ident.Group, r *replica.Replica) {
 		group := p.groups[id]
 		if group == nil {
 			group = new([plan.NodesMax]condition)

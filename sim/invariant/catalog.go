@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -16,27 +17,30 @@ import (
 
 // replicaKey names a replica of a stream.
 type replicaKey struct {
-	group wal.GroupID
+	group ident.Group
 	id    uint64
 }
 
 // placementKey names a placement of a stream.
-type placementKey struct{ group, number uint64 }
+type placementKey struct {
+	group  ident.Group
+	number uint64
+}
 
 // decisions accumulates the placements seen in any server's catalog.
 type decisions struct {
 	looked   []uint64                   // by machine, the index up to which its catalog was looked at
 	atStart  []uint64                   // by machine, what was committed to the catalog when its process began
 	known    map[replicaKey]uint64      // replicas that a catalog has, and an index at which it has them
-	settled  map[wal.GroupID]uint64     // the newest placement that is settled
+	settled  map[ident.Group]uint64     // the newest placement that is settled
 	reported map[placementKey]bool      // placements that a server has reported as reached
 	left     map[replicaKey]bool        // replicas that are told to leave permanently
 	dropped  [][]replicaKey             // by machine, what it gives up in this step
-	ids      map[wal.GroupID][]uint64   // of all replicas that a stream ever had
-	changes  map[wal.GroupID][]changeAt // of the membership, as they were proposed
+	ids      map[ident.Group][]uint64   // of all replicas that a stream ever had
+	changes  map[ident.Group][]changeAt // of the membership, as they were proposed
 	begun    [][]replicaKey             // by machine, logs that it begins again in this step
 	ending   map[ledgerKey]ending       // logs that end
-	running  []map[wal.GroupID]uint64   // by machine, the replicas that its catalog had when it was looked at last
+	running  []map[ident.Group]uint64   // by machine, the replicas that its catalog had when it was looked at last
 	ended    map[endedKey]bool          // replicas whose logs have ended permanently
 }
 
@@ -56,9 +60,9 @@ func newDecisions(machines int) decisions {
 	return decisions{
 		reported: map[placementKey]bool{},
 		looked:   make([]uint64, machines), atStart: make([]uint64, machines), known: map[replicaKey]uint64{},
-		settled: map[wal.GroupID]uint64{}, left: map[replicaKey]bool{}, dropped: make([][]replicaKey, machines),
-		ids: map[wal.GroupID][]uint64{}, changes: map[wal.GroupID][]changeAt{},
-		begun: make([][]replicaKey, machines), ending: map[ledgerKey]ending{}, running: make([]map[wal.GroupID]uint64, machines), ended: map[endedKey]bool{},
+		settled: map[ident.Group]uint64{}, left: map[replicaKey]bool{}, dropped: make([][]replicaKey, machines),
+		ids: map[ident.Group][]uint64{}, changes: map[ident.Group][]changeAt{},
+		begun: make([][]replicaKey, machines), ending: map[ledgerKey]ending{}, running: make([]map[ident.Group]uint64, machines), ended: map[endedKey]bool{},
 	}
 }
 
@@ -71,7 +75,7 @@ func (d *decisions) restart(machine int, committed uint64) {
 // Catalog returns the running server's catalog, or nil if it has none.
 func (m *Monitor) Catalog() *meta.Machine {
 	var found *meta.Machine
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		if group == CatalogGroup {
 			found, _ = r.Machine().(*meta.Machine)
 		}
@@ -96,15 +100,15 @@ func (ch *Checker) checkCatalog(m *Monitor) {
 	}
 	hello := m.Node.Engine().Hello()
 	m.CheckFounder(&hello)
-	d.looked[m.Index], d.running[m.Index] = c.Applied(), map[wal.GroupID]uint64{}
+	d.looked[m.Index], d.running[m.Index] = c.Applied(), map[ident.Group]uint64{}
 	for _, s := range c.All() {
-		group := wal.GroupID(s.Group)
+		group := s.Group
 		if ch.hidden(group) {
 			continue
 		}
 		for _, r := range slices.Concat(s.Replicas, s.Former) {
 			key := replicaKey{group, r.ID}
-			if peerwire.ServerID(r.Server) == m.ID {
+			if r.Server == m.ID {
 				d.running[m.Index][group] = r.ID
 			}
 			if _, known := d.known[key]; !known {
@@ -124,7 +128,7 @@ func (ch *Checker) checkCatalog(m *Monitor) {
 
 // markRemoved records the replicas that a settled placement no longer contains.
 func (ch *Checker) markRemoved(s *meta.Stream) {
-	group := wal.GroupID(s.Group)
+	group := s.Group
 	for _, id := range ch.decisions.ids[group] {
 		here := slices.ContainsFunc(slices.Concat(s.Replicas, s.Former), func(r meta.Replica) bool { return r.ID == id })
 		ch.decisions.left[replicaKey{group, id}] = ch.decisions.left[replicaKey{group, id}] || !here
@@ -134,7 +138,7 @@ func (ch *Checker) markRemoved(s *meta.Stream) {
 // proposed checks a catalog command that a server forwards to the leader or, as the leader, appends.
 func (m *Monitor) proposed(c *command.Command) {
 	report, ok := c.Args.(command.SettleArgs)
-	if !ok || m.Node == nil || m.checker.hidden(wal.GroupID(report.Group)) {
+	if !ok || m.Node == nil || m.checker.hidden(report.Group) {
 		return
 	}
 	m.checker.decisions.reported[placementKey{report.Group, report.Placement}] = true
@@ -149,14 +153,14 @@ func (m *Monitor) proposed(c *command.Command) {
 // them must still know that after a restart. The other replicas drop their logs now, so a voter unaware of the change would
 // wait for their votes forever.
 func (ch *Checker) checkSettled(m *Monitor, s *meta.Stream) {
-	group := wal.GroupID(s.Group)
+	group := s.Group
 	if !ch.hasMembers(group, s.Replicas) {
 		ch.Violate("settled-early", "group %d: node %d reports placement %d, no replica has the members %v", group, m.Index, s.Placement, s.Replicas)
 		return
 	}
 	last, aware := ch.lastChange(group), 0
 	for _, r := range s.Replicas {
-		id := peerwire.ServerID(r.Server)
+		id := r.Server
 		l := ch.ledgers.logs[ledgerKey{ch.servers[id], ch.disks[id], group}]
 		if l != nil && max(l.base, l.hard.Commit) >= last {
 			aware++
@@ -169,7 +173,7 @@ func (ch *Checker) checkSettled(m *Monitor, s *meta.Stream) {
 }
 
 // hasMembers reports whether some replica of a group has the wanted ones as members, all of them voters.
-func (ch *Checker) hasMembers(group wal.GroupID, wanted []meta.Replica) bool {
+func (ch *Checker) hasMembers(group ident.Group, wanted []meta.Replica) bool {
 	for _, known := range ch.raft.seen {
 		s := known[group]
 		if s == nil || len(s.members) != len(wanted) {
@@ -186,7 +190,7 @@ func (ch *Checker) hasMembers(group wal.GroupID, wanted []meta.Replica) bool {
 }
 
 // lastChange is the index of the newest change of a group's membership that is applied somewhere.
-func (ch *Checker) lastChange(group wal.GroupID) uint64 {
+func (ch *Checker) lastChange(group ident.Group) uint64 {
 	last := uint64(0)
 	for _, c := range ch.decisions.changes[group] {
 		if e, ok := ch.ledgers.committed[applied{group, c.index}]; ok && e.term == c.term {
@@ -206,18 +210,18 @@ func (ch *Checker) checkDrop(m *Monitor, c *meta.Machine, gone replicaKey) {
 		ch.Violate("dropped-unasked", "node %d ends the log of replica %d of group %d by the catalog of index %d, which has it at index %d",
 			m.Index, gone.id, gone.group, c.Applied(), since)
 	case known:
-		s := c.ByGroup(uint64(gone.group))
+		s := c.ByGroup(gone.group)
 		if s == nil {
 			return
 		}
-		if r, here := s.On(uint64(m.ID)); here && r.ID == gone.id {
+		if r, here := s.On(m.ID); here && r.ID == gone.id {
 			ch.Violate("dropped-unasked", "node %d ends the log of replica %d of group %d, which the catalog wants", m.Index, gone.id, gone.group)
 		}
 	}
 }
 
 // dropSubmitted records that a server is dropping a log.
-func (m *Monitor) dropSubmitted(group wal.GroupID, l *ledger) {
+func (m *Monitor) dropSubmitted(group ident.Group, l *ledger) {
 	if group < firstStream || !m.checker.clustered() {
 		return
 	}
@@ -237,7 +241,7 @@ func (m *Monitor) dropSubmitted(group wal.GroupID, l *ledger) {
 
 // dropSynced checks that the catalog entry which removed a replica is durably committed by the time its log is dropped.
 // Otherwise a restart would replay an older catalog and create the replica again, without its votes.
-func (m *Monitor) dropSynced(group wal.GroupID) {
+func (m *Monitor) dropSynced(group ident.Group) {
 	key := ledgerKey{m.Index, m.Wipes, group}
 	end, ok := m.checker.decisions.ending[key]
 	if !ok {
@@ -251,7 +255,7 @@ func (m *Monitor) dropSynced(group wal.GroupID) {
 }
 
 // logCreated records that a server creates a log.
-func (m *Monitor) logCreated(group wal.GroupID, data []byte) {
+func (m *Monitor) logCreated(group ident.Group, data []byte) {
 	key, id := ledgerKey{m.Index, m.Wipes, group}, replicaOf(data)
 	if d := &m.checker.decisions; id != 0 && d.ended[endedKey{key, id}] {
 		d.begun[m.Index] = append(d.begun[m.Index], replicaKey{group, id})
@@ -270,7 +274,7 @@ func replicaOf(data []byte) uint64 {
 }
 
 // checkEntry checks an entry that is being appended.
-func (m *Monitor) checkEntry(group wal.GroupID, e *wal.Entry) {
+func (m *Monitor) checkEntry(group ident.Group, e *wal.Entry) {
 	if e.Type != 0 {
 		m.checkChange(group, e)
 		return
@@ -291,7 +295,7 @@ func (m *Monitor) checkEntry(group wal.GroupID, e *wal.Entry) {
 
 // checkChange checks a membership change when it is first appended. A removed replica must not be added again, and a learner
 // must have the previous change in its log before it is promoted, or it would vote by an outdated membership.
-func (m *Monitor) checkChange(group wal.GroupID, e *wal.Entry) {
+func (m *Monitor) checkChange(group ident.Group, e *wal.Entry) {
 	d := &m.checker.decisions
 	at := changeAt{e.Index, e.Term}
 	if slices.Contains(d.changes[group], at) {
@@ -315,7 +319,7 @@ func (m *Monitor) checkChange(group wal.GroupID, e *wal.Entry) {
 	if d.left[replicaKey{group, c.Member.ID}] {
 		m.checker.Violate("brought-back", "group %d: node %d makes replica %d a member, which has been told to leave", group, m.Index, c.Member.ID)
 	}
-	id := peerwire.ServerID(c.Member.Server)
+	id := c.Member.Server
 	l := m.checker.ledgers.logs[ledgerKey{m.checker.servers[id], m.checker.disks[id], group}]
 	if c.Kind == replica.Promote && before.index > 0 && l != nil && !l.holds(before.index, before.term) {
 		m.checker.Violate("promoted-unaware", "group %d: node %d gives replica %d a vote, which has not entry %d in its log", group, m.Index, c.Member.ID, before.index)

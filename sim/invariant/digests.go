@@ -1,12 +1,12 @@
 package invariant
 
 import (
-	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/node/replica"
 	"weir/sim/trace"
+	"weir/spec/ident"
 )
 
 // digestEvery is how many applied entries pass between two digests of a group: a digest costs in proportion to the
@@ -24,12 +24,12 @@ type digests struct {
 }
 
 type applied struct {
-	group wal.GroupID
+	group ident.Group
 	index uint64
 }
 
 // Applied checks an entry that a replica has just applied. digest computes the digest of the resulting state.
-func (m *Monitor) Applied(group wal.GroupID, index uint64, digest func() uint64, effects []effect.Effect) {
+func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect) {
 	ch, at := m.checker, applied{group, index}
 	if ch.hidden(at.group) {
 		return
@@ -57,12 +57,12 @@ func (m *Monitor) Applied(group wal.GroupID, index uint64, digest func() uint64,
 }
 
 // forgets reports whether the group is a memory stream of a single server, which is empty after each start: its indexes begin anew.
-func (m *Monitor) forgets(group wal.GroupID) bool {
+func (m *Monitor) forgets(group ident.Group) bool {
 	memory := false
 	if len(m.checker.machines) > 1 || m.Node == nil {
 		return false
 	}
-	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(id ident.Group, r *replica.Replica) {
 		if s, ok := r.Machine().(*stream.Machine); ok && id == group {
 			memory = s.Config().Storage == jsapi.MemoryStorage
 		}

@@ -3,9 +3,9 @@ package invariant
 import (
 	"math/bits"
 
-	"weir/disk/wal"
 	"weir/node/replica"
 	"weir/sim/wellness"
+	"weir/spec/ident"
 )
 
 // A group has to have a leader again soon once a majority of its voters is well: their servers run, reach each other and have disks that
@@ -24,11 +24,11 @@ const (
 type elections struct {
 	next int64 // when it looks again
 	well wellness.Record
-	led  map[wal.GroupID]int64 // when a group was last seen with a leader, or for the first time
+	led  map[ident.Group]int64 // when a group was last seen with a leader, or for the first time
 }
 
 func newElections(machines int) elections {
-	return elections{well: wellness.New(machines), led: map[wal.GroupID]int64{}}
+	return elections{well: wellness.New(machines), led: map[ident.Group]int64{}}
 }
 
 // electionUnit returns the unit of the election bounds in nanoseconds.
@@ -51,7 +51,7 @@ func (ch *Checker) CheckElections() {
 }
 
 // hasLeader checks that a group has not been without a leader for too long.
-func (ch *Checker) hasLeader(group wal.GroupID, all []hosted) {
+func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 	e := &ch.elections
 	_, seen := e.led[group]
 	for _, h := range all {

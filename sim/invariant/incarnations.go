@@ -8,6 +8,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 )
 
 // reusedNumbers is the planted fault that lets an entry of a deleted stream be taken for one of its successor.
@@ -18,7 +19,7 @@ const firstStream = 16
 
 // hidden reports whether the ordinary checks skip a group. With reusedNumbers they would trip over the reused group id
 // before an entry reaches the wrong stream. The plan's own streams are never deleted, so they are always checked.
-func (ch *Checker) hidden(group wal.GroupID) bool {
+func (ch *Checker) hidden(group ident.Group) bool {
 	return ch.plan.Plant == reusedNumbers && int(group) >= firstStream+len(ch.plan.Streams)
 }
 
@@ -32,7 +33,7 @@ type incarnations struct {
 
 // strayAppend is a message with entries, wherever it gets to.
 type strayAppend struct {
-	group wal.GroupID
+	group ident.Group
 	sum   uint64
 }
 
@@ -73,7 +74,7 @@ func (m *Monitor) checkHiddenWrite(write *wal.Write) {
 }
 
 // recordHiddenAppend records which stream an append message of a hidden group belongs to.
-func (m *Monitor) recordHiddenAppend(group wal.GroupID, data []byte) {
+func (m *Monitor) recordHiddenAppend(group ident.Group, data []byte) {
 	if pb.MessageType(data[0]) == pb.MsgApp {
 		m.checker.incarnations.appends[strayAppend{group, sumOfBytes(data)}] = m.checker.incarnations.of[ledgerKey{m.Index, m.Wipes, group}]
 	}
@@ -81,7 +82,7 @@ func (m *Monitor) recordHiddenAppend(group wal.GroupID, data []byte) {
 
 // checkHiddenAppend checks that an append message of a hidden group is not offered to a replica of another stream that would
 // accept it.
-func (m *Monitor) checkHiddenAppend(group wal.GroupID, data []byte) {
+func (m *Monitor) checkHiddenAppend(group ident.Group, data []byte) {
 	all := &m.checker.incarnations
 	made, known := all.appends[strayAppend{group, sumOfBytes(data)}]
 	of, here := all.of[ledgerKey{m.Index, m.Wipes, group}]
@@ -92,7 +93,7 @@ func (m *Monitor) checkHiddenAppend(group wal.GroupID, data []byte) {
 	if err != nil || len(msg.GetEntries()) == 0 {
 		return
 	}
-	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(id ident.Group, r *replica.Replica) {
 		if id == group && r.ID() == msg.GetTo() && msg.GetTerm() >= r.Term() && r.Broken() == nil {
 			m.checker.Violate("entry-astray", "group %d: entries of the stream created at %d are offered to the replica on node %d, which is of that created at %d",
 				group, made, m.Index, of)

@@ -10,12 +10,11 @@ import (
 	"fmt"
 
 	"weir/disk/memfs"
-	"weir/disk/wal"
 	"weir/node"
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/wellness"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // Dir is the data directory on the simulated disks.
@@ -38,7 +37,7 @@ type Machine struct {
 	Index int
 	Name  string
 	// ID is the identity of the server on the current disk.
-	ID peerwire.ServerID
+	ID ident.Server
 	// Node is the running server, or nil while it is down.
 	Node *node.Node
 	// Gen numbers the incarnation. It increases at every start and every exit.
@@ -70,17 +69,17 @@ type Checker struct {
 	trace *trace.Trace
 
 	machines []*Monitor
-	servers  map[peerwire.ServerID]int    // machine index of every identity seen so far
-	disks    map[peerwire.ServerID]uint64 // Machine.Wipes of every identity seen so far
+	servers  map[ident.Server]int    // machine index of every identity seen so far
+	disks    map[ident.Server]uint64 // Machine.Wipes of every identity seen so far
 
 	ledgers      ledgers
 	raft         raftState
 	digests      digests
-	shadows      map[wal.GroupID]*followed
+	shadows      map[ident.Group]*followed
 	incarnations incarnations
 	decisions    decisions
 	elections    elections
-	catalogOf    peerwire.ServerID // founder of the catalog; 0 before it is founded
+	catalogOf    ident.Server // founder of the catalog; 0 before it is founded
 
 	violation *Violation
 	deferred  *Violation // reported by Conclude
@@ -91,9 +90,9 @@ type Checker struct {
 func New(p *plan.Plan, tr *trace.Trace, world World) *Checker {
 	n := p.Machines()
 	return &Checker{
-		world: world, plan: p, trace: tr, servers: map[peerwire.ServerID]int{}, disks: map[peerwire.ServerID]uint64{},
+		world: world, plan: p, trace: tr, servers: map[ident.Server]int{}, disks: map[ident.Server]uint64{},
 		ledgers: newLedgers(), raft: newRaftState(n), digests: digests{map[applied]uint64{}, map[applied]uint64{}, map[uint64]bool{}},
-		shadows: map[wal.GroupID]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
+		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
 	}
 }
 
@@ -133,7 +132,7 @@ type Monitor struct {
 	states  []*replicaState // cache of stateOf
 
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
-	Spoiled wal.GroupID
+	Spoiled ident.Group
 	// Forgot is set by a fault that silently loses synced data. The monitor clears it at the next start.
 	Forgot bool
 }

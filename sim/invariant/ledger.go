@@ -9,13 +9,14 @@ import (
 	"weir/node/replica"
 	"weir/node/storage"
 	"weir/sim/watch"
+	"weir/spec/ident"
 )
 
 // ledgerKey names the log of one group on one disk.
 type ledgerKey struct {
 	machine int
 	wipes   uint64
-	group   wal.GroupID
+	group   ident.Group
 }
 
 // ledger mirrors one group's log on one disk. It is built from the operations submitted to the disk, independently of the
@@ -38,7 +39,7 @@ type ledgerEntry struct {
 }
 
 // Log returns what a machine's disk holds of a group's log, for a watcher.
-func (ch *Checker) Log(node int, group wal.GroupID) watch.Log {
+func (ch *Checker) Log(node int, group ident.Group) watch.Log {
 	l := ch.ledgers.logs[ledgerKey{node, ch.machines[node].Wipes, group}]
 	if l == nil {
 		return watch.Log{}
@@ -68,7 +69,7 @@ func (l *ledger) holds(index, term uint64) bool {
 
 // entryKey names an entry of a group: there must be only one with each index and term.
 type entryKey struct {
-	group       wal.GroupID
+	group       ident.Group
 	index, term uint64
 }
 
@@ -90,17 +91,17 @@ type ledgers struct {
 	dropped   map[ledgerKey]*ledger // of replicas that are gone: what they told others may arrive after their end
 	entries   map[entryKey]entryFacts
 	committed map[applied]committedEntry
-	newest    map[wal.GroupID]uint64 // the highest index applied anywhere
+	newest    map[ident.Group]uint64 // the highest index applied anywhere
 }
 
 func newLedgers() ledgers {
 	return ledgers{
 		logs: map[ledgerKey]*ledger{}, dropped: map[ledgerKey]*ledger{}, entries: map[entryKey]entryFacts{},
-		committed: map[applied]committedEntry{}, newest: map[wal.GroupID]uint64{},
+		committed: map[applied]committedEntry{}, newest: map[ident.Group]uint64{},
 	}
 }
 
-func (m *Monitor) ledger(group wal.GroupID) *ledger {
+func (m *Monitor) ledger(group ident.Group) *ledger {
 	key := ledgerKey{m.Index, m.Wipes, group}
 	l := m.checker.ledgers.logs[key]
 	if l == nil {
@@ -205,7 +206,7 @@ func (m *Monitor) recovered() {
 			}
 		}
 	}
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		l := m.ledger(group)
 		for index := r.Applied().Index; l.base < index; l.base++ { // what a checkpoint covers
 			l.entries = l.entries[min(1, len(l.entries)):]

@@ -1,10 +1,10 @@
 package invariant
 
 import (
-	"weir/disk/wal"
 	"weir/model/effect"
 	"weir/model/stream"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/spec/oracle/shadow"
 )
 
@@ -57,11 +57,11 @@ func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 }
 
 // stream returns the state of a stream on the machine.
-func (m *Monitor) stream(group wal.GroupID) (found *stream.Machine) {
+func (m *Monitor) stream(group ident.Group) (found *stream.Machine) {
 	if m.Node == nil {
 		return nil
 	}
-	m.Node.Engine().EachReplica(func(id wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(id ident.Group, r *replica.Replica) {
 		if id == group {
 			found, _ = r.Machine().(*stream.Machine)
 		}

@@ -5,15 +5,15 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/disk/wal"
 	"weir/model/command"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // Sending checks outgoing frames: granted votes and acknowledged entries must be durable according to the ledger.
 func (m *Monitor) Sending(frames []byte) {
-	m.messages(frames, func(group wal.GroupID, data []byte) {
+	m.messages(frames, func(group ident.Group, data []byte) {
 		if m.checker.hidden(group) {
 			m.recordHiddenAppend(group, data)
 			return
@@ -23,7 +23,7 @@ func (m *Monitor) Sending(frames []byte) {
 }
 
 // messages calls each for every Raft message in frames, and checks forwarded proposals.
-func (m *Monitor) messages(frames []byte, each func(group wal.GroupID, data []byte)) {
+func (m *Monitor) messages(frames []byte, each func(group ident.Group, data []byte)) {
 	var f peerwire.Frame
 	for rest := frames; len(rest) > 0; {
 		frame, after, err := peerwire.Split(rest)
@@ -47,13 +47,13 @@ func (m *Monitor) messages(frames []byte, each func(group wal.GroupID, data []by
 			continue
 		}
 		if len(f.Payload) > 0 {
-			each(wal.GroupID(f.Group), f.Payload)
+			each(f.Group, f.Payload)
 		}
 	}
 }
 
 // promise checks one message of Raft.
-func (m *Monitor) promise(group wal.GroupID, data []byte) {
+func (m *Monitor) promise(group ident.Group, data []byte) {
 	kind := pb.MessageType(data[0])
 	if kind != pb.MsgVoteResp && kind != pb.MsgAppResp {
 		return

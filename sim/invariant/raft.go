@@ -4,21 +4,20 @@ import (
 	"fmt"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/node/replica"
 	"weir/sim/trace"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // lead identifies a term of a group.
 type lead struct {
-	group wal.GroupID
+	group ident.Group
 	term  uint64
 }
 
 // replicaState is a replica's state after the previous step of its server.
 type replicaState struct {
-	group   wal.GroupID
+	group   ident.Group
 	gen     uint32
 	id      uint64
 	term    uint64
@@ -32,22 +31,22 @@ type replicaState struct {
 // raftState tracks leaders and commit indexes across all servers.
 type raftState struct {
 	leaders map[lead]int // the machine
-	newest  map[wal.GroupID]lead
-	seen    []map[wal.GroupID]*replicaState // by machine
+	newest  map[ident.Group]lead
+	seen    []map[ident.Group]*replicaState // by machine
 	due     []applied                       // entries applied first in this step
-	commits map[wal.GroupID]uint64          // the highest commit of a leader
+	commits map[ident.Group]uint64          // the highest commit of a leader
 }
 
 func newRaftState(machines int) raftState {
-	i := raftState{leaders: map[lead]int{}, commits: map[wal.GroupID]uint64{}, newest: map[wal.GroupID]lead{}, seen: make([]map[wal.GroupID]*replicaState, machines)}
+	i := raftState{leaders: map[lead]int{}, commits: map[ident.Group]uint64{}, newest: map[ident.Group]lead{}, seen: make([]map[ident.Group]*replicaState, machines)}
 	for k := range i.seen {
-		i.seen[k] = map[wal.GroupID]*replicaState{}
+		i.seen[k] = map[ident.Group]*replicaState{}
 	}
 	return i
 }
 
 // Leader returns the machine that leads a group in the highest term seen, or -1 if there is none.
-func (ch *Checker) Leader(group wal.GroupID) int {
+func (ch *Checker) Leader(group ident.Group) int {
 	newest, ok := ch.raft.newest[group]
 	if !ok {
 		return -1
@@ -68,7 +67,7 @@ func (m *Monitor) Stepped() {
 		return
 	}
 	position := 0
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		if ch.hidden(group) {
 			return
 		}
@@ -81,7 +80,7 @@ func (m *Monitor) Stepped() {
 	ch.checkCatalog(m)
 	// A standalone server admits no client before it has replayed its whole catalog.
 	if !m.Standalone && ch.decisions.looked[m.Index] < ch.decisions.atStart[m.Index] {
-		m.Node.Engine().EachReplica(func(_ wal.GroupID, r *replica.Replica) { ch.checkServing(m, r) })
+		m.Node.Engine().EachReplica(func(_ ident.Group, r *replica.Replica) { ch.checkServing(m, r) })
 	}
 	ch.raft.due = ch.raft.due[:0]
 	if group, asleep := m.Node.Engine().Asleep(); asleep {
@@ -227,7 +226,7 @@ func (ch *Checker) ownTerm(m *Monitor, r *replica.Replica, s *replicaState) {
 func (ch *Checker) describeCopies(at applied, members []replica.Member) string {
 	text := ""
 	for i := range members {
-		id := peerwire.ServerID(members[i].Server)
+		id := members[i].Server
 		node := ch.servers[id]
 		l := ch.ledgers.logs[ledgerKey{node, ch.disks[id], at.group}]
 		text += fmt.Sprintf(" [node %d, learner %v", node, members[i].Learner)
@@ -250,7 +249,7 @@ func (ch *Checker) copies(at applied, term uint64, members []replica.Member) (co
 			continue
 		}
 		voters++
-		id := peerwire.ServerID(members[i].Server)
+		id := members[i].Server
 		key := ledgerKey{ch.servers[id], ch.disks[id], at.group}
 		l, gone := ch.ledgers.logs[key], ch.ledgers.dropped[key]
 		if l != nil && l.holds(at.index, term) || gone != nil && gone.holds(at.index, term) {

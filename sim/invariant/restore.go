@@ -3,9 +3,9 @@ package invariant
 import (
 	"hash/crc32"
 
-	"weir/disk/wal"
 	"weir/model/stream"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // twinEvery is how many applied entries pass between two looks at the state behind a digest, which cost in proportion to
@@ -18,7 +18,7 @@ func (ch *Checker) checkRestore(m *Monitor, at applied) {
 	if at.index%twinEvery != 0 || m.Node == nil || at.group == CatalogGroup {
 		return
 	}
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		s, ok := r.Machine().(*stream.Machine)
 		if group != at.group || !ok || s.Applied() != at.index {
 			return

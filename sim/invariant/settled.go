@@ -3,10 +3,9 @@ package invariant
 import (
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/replica"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // hosted is one replica of a group.
@@ -16,13 +15,13 @@ type hosted struct {
 }
 
 // replicas returns every group with its replicas on servers that run, in a fixed order.
-func (ch *Checker) replicas() (groups []wal.GroupID, of map[wal.GroupID][]hosted) {
-	of = map[wal.GroupID][]hosted{}
+func (ch *Checker) replicas() (groups []ident.Group, of map[ident.Group][]hosted) {
+	of = map[ident.Group][]hosted{}
 	for _, m := range ch.machines {
 		if m.Node == nil {
 			continue
 		}
-		m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+		m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 			if of[group] == nil {
 				groups = append(groups, group)
 			}
@@ -50,7 +49,7 @@ func (ch *Checker) Unsettled() string {
 	return ch.unsettledCatalog(of)
 }
 
-func (ch *Checker) unsettledGroup(group wal.GroupID, all []hosted) string {
+func (ch *Checker) unsettledGroup(group ident.Group, all []hosted) string {
 	at := ch.Leader(group)
 	if ch.hidden(group) {
 		return ""
@@ -72,13 +71,13 @@ func (ch *Checker) unsettledGroup(group wal.GroupID, all []hosted) string {
 		return fmt.Sprintf("the leader of group %d on node %d does not serve", group, at)
 	}
 	for _, m := range leader.Members() {
-		node, known := ch.servers[peerwire.ServerID(m.Server)]
+		node, known := ch.servers[m.Server]
 		switch {
 		case known && ch.machines[node].Gone && ch.plan.Spares == 0:
 			continue
 		case !known || ch.machines[node].Gone:
 			return fmt.Sprintf("group %d has a member that left for good", group)
-		case ch.machines[node].ID != peerwire.ServerID(m.Server):
+		case ch.machines[node].ID != m.Server:
 			return fmt.Sprintf("group %d has a member on a disk of node %d that was wiped", group, node)
 		case m.Learner:
 			return fmt.Sprintf("the replica of group %d on node %d is a learner; %s; the leader knows %+v", group, node, describe(leader),
@@ -92,7 +91,7 @@ func (ch *Checker) unsettledGroup(group wal.GroupID, all []hosted) string {
 }
 
 // difference describes how a member differs from its leader, or returns "".
-func difference(group wal.GroupID, leader *replica.Replica, all []hosted, m *Monitor) string {
+func difference(group ident.Group, leader *replica.Replica, all []hosted, m *Monitor) string {
 	for _, h := range all {
 		if h.machine != m {
 			continue
@@ -123,13 +122,13 @@ func progress(leader *replica.Replica, id uint64) replica.Progress {
 }
 
 // unsettledCatalog compares what the catalog asks for with what there is.
-func (ch *Checker) unsettledCatalog(of map[wal.GroupID][]hosted) string {
+func (ch *Checker) unsettledCatalog(of map[ident.Group][]hosted) string {
 	catalog, ok := of[CatalogGroup][0].replica.Machine().(*meta.Machine)
 	if !ok {
 		return "group 1 is not the catalog"
 	}
 	for _, s := range catalog.All() {
-		group := wal.GroupID(s.Group)
+		group := s.Group
 		if len(of[group]) == 0 {
 			return fmt.Sprintf("no server has group %d of stream %s", group, s.Name)
 		}

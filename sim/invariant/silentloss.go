@@ -11,7 +11,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/replica"
 	"weir/node/storage"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // A disk may say of an append that it is durable, and lose it without a trace: it lies about syncs, loses a write or puts it
@@ -64,7 +64,7 @@ func compareKeys(a, b ledgerKey) int {
 }
 
 // lossDetected reports whether a server that starts on image notices that it has lost data of a group.
-func lossDetected(image *memfs.FS, found *wal.Recovered, group wal.GroupID) bool {
+func lossDetected(image *memfs.FS, found *wal.Recovered, group ident.Group) bool {
 	if slices.ContainsFunc(found.Damaged, func(d wal.Damage) bool { return d.Group == group }) {
 		return true
 	}
@@ -76,7 +76,7 @@ func lossDetected(image *memfs.FS, found *wal.Recovered, group wal.GroupID) bool
 
 // forgotten holds a group's log before and after a silent loss.
 type forgotten struct {
-	group wal.GroupID
+	group ident.Group
 	had   *ledger
 	has   *wal.Group
 }
@@ -92,7 +92,7 @@ func (ch *Checker) compensated(m *Monitor, members []replica.Member, f forgotten
 	}
 	voters, entries, votes, concerned := 0, 0, 0, false
 	for i := range members {
-		id := peerwire.ServerID(members[i].Server)
+		id := members[i].Server
 		at, seen := ch.servers[id]
 		if members[i].Learner {
 			continue

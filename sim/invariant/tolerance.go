@@ -4,9 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/node/replica"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // Expendable reports whether the cluster must tolerate the loss of this machine's disk: every group keeps a majority of
@@ -44,7 +43,7 @@ func (ch *Checker) Founded() bool {
 func (ch *Checker) majorityWithout(members []replica.Member, m *Monitor) bool {
 	voters, whole, concerned := 0, 0, false
 	for i := range members {
-		id := peerwire.ServerID(members[i].Server)
+		id := members[i].Server
 		at, known := ch.servers[id]
 		if members[i].Learner {
 			continue
@@ -63,7 +62,7 @@ func (ch *Checker) majorityWithout(members []replica.Member, m *Monitor) bool {
 // changing reports whether a log of the machine has a change of the membership that is not applied.
 func (m *Monitor) changing() bool {
 	found := false
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		l := m.ledger(group)
 		for index := r.Applied().Index + 1; index <= l.base+uint64(len(l.entries)); index++ {
 			if e := l.at(index); e != nil && e.kind != 0 {

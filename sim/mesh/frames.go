@@ -5,6 +5,7 @@ import (
 
 	"weir/sim/sched"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -25,7 +26,7 @@ func sum(frame []byte) uint64 { return uint64(binary.LittleEndian.Uint32(frame[4
 
 // Send puts whole frames on the way from a server to the peer with the id. Without a session with it they are lost. The
 // bytes are copied.
-func (m *Mesh) Send(from, to int, peer peerwire.ServerID, frames []byte) {
+func (m *Mesh) Send(from, to int, peer ident.Server, frames []byte) {
 	s := m.sessions[m.current[m.at(from, to)]]
 	if s == nil || s.other(from).hello.ID != peer {
 		return
@@ -115,7 +116,7 @@ func (m *Mesh) datagram(s *session, from, to int, frame []byte) {
 // parcel is frames on their way.
 type parcel struct {
 	session uint64
-	sender  peerwire.ServerID
+	sender  ident.Server
 	frames  []byte
 }
 
@@ -131,7 +132,7 @@ func (m *Mesh) push(from, to int, at int64, p parcel) {
 func (m *Mesh) deliver(e *sched.Event) {
 	node, from := int(e.Node), int(e.Gen)
 	now := m.sessions[m.current[m.at(node, from)]]
-	if now == nil || !m.same(now.side(node)) || now.other(node).hello.ID != peerwire.ServerID(e.N) {
+	if now == nil || !m.same(now.side(node)) || now.other(node).hello.ID != ident.Server(e.N) {
 		return
 	}
 	if now.id != e.Conn || now.dead {

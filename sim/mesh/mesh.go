@@ -12,6 +12,7 @@ import (
 	"weir/sim/keyed"
 	"weir/sim/sched"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -45,8 +46,8 @@ type Host interface {
 	// Up, Down and Frames bring to a running server that a session with a peer began or broke, and what it brought. The
 	// bytes are valid during the call.
 	Up(node int, peer *peerwire.Hello)
-	Down(node int, peer peerwire.ServerID)
-	Frames(node int, peer peerwire.ServerID, frames []byte)
+	Down(node int, peer ident.Server)
+	Frames(node int, peer ident.Server, frames []byte)
 }
 
 // Config holds the knobs of a mesh.

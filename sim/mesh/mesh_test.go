@@ -9,14 +9,15 @@ import (
 
 	"weir/sim/keyed"
 	"weir/sim/sched"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // server is what a host of the tests knows of one server.
 type server struct {
 	gen   uint32
-	up    map[peerwire.ServerID]bool
-	got   map[peerwire.ServerID]uint64 // the number of the last ordered frame of the session
+	up    map[ident.Server]bool
+	got   map[ident.Server]uint64 // the number of the last ordered frame of the session
 	pings int
 }
 
@@ -42,7 +43,7 @@ func newHost(t interface{ Fatalf(string, ...any) }, c Config) *host {
 
 func (h *host) boot(node int) {
 	h.lives++
-	h.servers[node] = server{gen: h.lives, up: map[peerwire.ServerID]bool{}, got: map[peerwire.ServerID]uint64{}}
+	h.servers[node] = server{gen: h.lives, up: map[ident.Server]bool{}, got: map[ident.Server]uint64{}}
 	h.mesh.Boot(node)
 }
 
@@ -56,7 +57,7 @@ func (h *host) Push(e sched.Event)      { h.queue.Push(e) }
 func (h *host) Running(node int) uint32 { return h.servers[node].gen }
 
 func (h *host) Hello(node int) *peerwire.Hello {
-	return &peerwire.Hello{ID: peerwire.ServerID(node + 1), Name: fmt.Sprint(node)}
+	return &peerwire.Hello{ID: ident.Server(node + 1), Name: fmt.Sprint(node)}
 }
 
 func (h *host) Up(node int, peer *peerwire.Hello) {
@@ -67,7 +68,7 @@ func (h *host) Up(node int, peer *peerwire.Hello) {
 	s.up[peer.ID], s.got[peer.ID] = true, 0
 }
 
-func (h *host) Down(node int, peer peerwire.ServerID) {
+func (h *host) Down(node int, peer ident.Server) {
 	s := &h.servers[node]
 	if s.gen == 0 || !s.up[peer] {
 		h.t.Fatalf("server %d learns of the end of a session with %d that it has not", node, peer)
@@ -76,7 +77,7 @@ func (h *host) Down(node int, peer peerwire.ServerID) {
 }
 
 // Frames checks that ordered frames continue where those before them ended: the numbers of one session have no gap.
-func (h *host) Frames(node int, peer peerwire.ServerID, frames []byte) {
+func (h *host) Frames(node int, peer ident.Server, frames []byte) {
 	s := &h.servers[node]
 	if s.gen == 0 || !s.up[peer] {
 		h.t.Fatalf("server %d gets frames of %d without a session", node, peer)
@@ -104,7 +105,7 @@ func (h *host) Frames(node int, peer peerwire.ServerID, frames []byte) {
 
 // send sends an ordered frame with the next number, a ping, and another ordered frame.
 func (h *host) send(from, to int) {
-	if h.servers[from].gen == 0 || !h.servers[from].up[peerwire.ServerID(to+1)] {
+	if h.servers[from].gen == 0 || !h.servers[from].up[ident.Server(to+1)] {
 		return
 	}
 	way := [2]int{from, to}
@@ -117,7 +118,7 @@ func (h *host) send(from, to int) {
 		}
 		out = peerwire.Append(out, &peerwire.Frame{Kind: kind, Token: token, Payload: bytes.Repeat([]byte{1}, 10)})
 	}
-	h.mesh.Send(from, to, peerwire.ServerID(to+1), out)
+	h.mesh.Send(from, to, ident.Server(to+1), out)
 }
 
 func (h *host) run(nanos int64) {

@@ -15,6 +15,7 @@ import (
 	"weir/node/event"
 	"weir/node/session"
 	"weir/sim/keyed"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -42,13 +43,13 @@ type Readers struct {
 	idle []*direct.Router
 	busy []*reader
 	// crowded are clients that the engine has to close: too much waits for them.
-	crowded []event.ConnID
+	crowded []ident.Conn
 }
 
 // reader is one that has routed messages and not handed over everything.
 type reader struct {
 	router *direct.Router
-	conn   event.ConnID
+	conn   ident.Conn
 	left   []session.Parcel
 }
 
@@ -77,7 +78,7 @@ func (r *Readers) any() int { return int(r.Uint64() % uint64(len(r.busy))) }
 func (r *Readers) Busy() bool { return len(r.busy) > 0 }
 
 // Route routes the leading operations that concern only local clients and returns their number. The rest go to the engine.
-func (r *Readers) Route(conn event.ConnID, ops []wire.Op) int {
+func (r *Readers) Route(conn ident.Conn, ops []wire.Op) int {
 	if i := slices.IndexFunc(r.busy, func(b *reader) bool { return b.conn == conn }); i >= 0 {
 		r.finish(i)
 	}

@@ -14,6 +14,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/sim/keyed"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -22,14 +23,14 @@ type server struct {
 	tb       testing.TB
 	node     *node.Node
 	readers  *Readers
-	parsers  map[event.ConnID]*wire.Parser
-	received map[event.ConnID][]byte
+	parsers  map[ident.Conn]*wire.Parser
+	received map[ident.Conn][]byte
 	written  []event.Input
 	direct   int // operations that did not need the engine
 }
 
 func newServer(tb testing.TB, seed uint64, reads bool) *server {
-	s := &server{tb: tb, parsers: map[event.ConnID]*wire.Parser{}, received: map[event.ConnID][]byte{}}
+	s := &server{tb: tb, parsers: map[ident.Conn]*wire.Parser{}, received: map[ident.Conn][]byte{}}
 	config := engine.Config{
 		ServerID: "NTEST", ServerName: "test", Seed: 1, Boot: 1,
 		Limits: engine.Limits{
@@ -85,13 +86,13 @@ func (s *server) step(in ...event.Input) {
 	s.node.StepAll(inputs)
 }
 
-func (s *server) open(id event.ConnID, connect string) {
+func (s *server) open(id ident.Conn, connect string) {
 	s.parsers[id] = wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})
 	s.step(event.Input{Kind: event.Opened, Conn: id, Text: "127.0.0.1:5000"})
 	s.say(id, "CONNECT "+connect+"\r\n")
 }
 
-func (s *server) say(id event.ConnID, text string) {
+func (s *server) say(id ident.Conn, text string) {
 	ops, _, err := s.parsers[id].Feed([]byte(text), nil)
 	if err != nil {
 		s.tb.Fatalf("%q: %v", text, err)
@@ -143,7 +144,7 @@ var connects = []string{
 }
 
 // sentence is an operation of a client.
-func sentence(r *rand.Rand, id event.ConnID, number int) string {
+func sentence(r *rand.Rand, id ident.Conn, number int) string {
 	sid := r.IntN(4)
 	any := func(of ...string) string { return of[r.IntN(len(of))] }
 	subject := any("a", "a.b", "a.c", "b.1", "b.2", "b.3", fmt.Sprintf("b.x%d", number), "nobody", "_GR_.x")
@@ -177,10 +178,10 @@ func TestReadersDoWhatTheEngineDoes(t *testing.T) {
 		with, without := newServer(t, seed, true), newServer(t, seed, false)
 		both := func(do func(*server)) { do(with); do(without) }
 		for i, connect := range connects {
-			both(func(s *server) { s.open(event.ConnID(i+1), connect) })
+			both(func(s *server) { s.open(ident.Conn(i+1), connect) })
 		}
 		for number := range 300 {
-			id := event.ConnID(1 + r.IntN(len(connects)))
+			id := ident.Conn(1 + r.IntN(len(connects)))
 			text := ""
 			for range 1 + r.IntN(5) {
 				text += sentence(r, id, number)
@@ -223,15 +224,15 @@ func TestGroupsGetEachMessageOnce(t *testing.T) {
 	s := newServer(t, 1, true)
 	r := rand.New(rand.NewPCG(1, 1))
 	for i := range 6 {
-		s.open(event.ConnID(i+1), connects[1])
+		s.open(ident.Conn(i+1), connects[1])
 	}
 	s.say(1, "SUB work.> group 1\r\n")
 	const messages = 3000
 	for number := range messages {
 		if number%10 == 0 {
-			s.say(event.ConnID(2+r.IntN(2)), []string{"SUB work.* group 1\r\n", "UNSUB 1\r\n"}[r.IntN(2)])
+			s.say(ident.Conn(2+r.IntN(2)), []string{"SUB work.* group 1\r\n", "UNSUB 1\r\n"}[r.IntN(2)])
 		}
-		s.say(event.ConnID(4+r.IntN(3)), fmt.Sprintf("PUB work.%d 1\r\nm\r\n", number%20))
+		s.say(ident.Conn(4+r.IntN(3)), fmt.Sprintf("PUB work.%d 1\r\nm\r\n", number%20))
 	}
 	s.step()
 	got, members := map[string]int{}, 0

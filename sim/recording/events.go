@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/sim/trace"
+	"weir/spec/ident"
 )
 
 // events adds every record of the trace with its lane, a text, and the event that led to it.
@@ -132,9 +133,9 @@ func (b *builder) connection(i int, r *trace.Record) (lane, cause int, text stri
 		return b.begins(i, lane), None, what
 	}
 	cause = None
-	if waiting := b.toServer[r.A]; len(waiting) > 0 {
+	if waiting := b.toServer[ident.Conn(r.A)]; len(waiting) > 0 {
 		m := &b.messages[waiting[0]]
-		b.toServer[r.A] = waiting[1:]
+		b.toServer[ident.Conn(r.A)] = waiting[1:]
 		m.effect, m.arrives, cause = i, r.At, m.cause
 	}
 	return b.begins(i, b.owner[r.A]), cause, line([]byte(r.Text))
@@ -176,7 +177,7 @@ func phaseText(r *trace.Record) string {
 // role says how the role of a replica has changed.
 func (b *builder) role(r *trace.Record) string {
 	_, term, _ := strings.Cut(r.Text, "in term ")
-	name := b.groups[b.group(r.B)].Name
+	name := b.groups[b.group(ident.Group(r.B))].Name
 	if r.Leads() {
 		return fmt.Sprintf("leads %s in term %s", name, term)
 	}

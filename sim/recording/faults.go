@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/sim/plan"
+	"weir/spec/ident"
 )
 
 // faultNames say what a fault does to servers.
@@ -44,7 +45,7 @@ func (r *Recorder) fault(p *plan.Plan, i uint64) string {
 		}
 	}
 	if f.Leads != 0 {
-		who = append(who, "leader of "+r.groups[r.group(f.Leads)].Name)
+		who = append(who, "leader of "+r.groups[r.group(ident.Group(f.Leads))].Name)
 	}
 	if len(who) == 0 {
 		who = append(who, "server 1")

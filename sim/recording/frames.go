@@ -68,7 +68,7 @@ func (r *Recorder) describeFrame(m *message, data []byte) {
 		m.kind, m.text = Heartbeat, r.texts.add(beatText(f.Payload))
 		var b raftwire.Beat
 		if rest, err := raftwire.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
-			m.group, m.term = r.group(uint64(b.Group)), int(b.Term)
+			m.group, m.term = r.group(b.Group), int(b.Term)
 		}
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
 		m.kind, m.text = Routed, r.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)

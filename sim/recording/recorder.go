@@ -8,6 +8,7 @@ import (
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/sim/world"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -18,15 +19,15 @@ type Recorder struct {
 	texts texts
 
 	messages []message
-	sent     map[frameKey]int // the newest message between servers with the same frame
-	flying   map[*byte][]int  // messages between servers by the bytes that carry them
-	toServer map[uint64][]int // messages under way on a connection, the oldest first
+	sent     map[frameKey]int     // the newest message between servers with the same frame
+	flying   map[*byte][]int      // messages between servers by the bytes that carry them
+	toServer map[ident.Conn][]int // messages under way on a connection, the oldest first
 	toClient map[arrival]int
 	submits  []mark // work for the disk, by worker
 	steps    []mark // ends of steps, by server
 
 	groups   []Group
-	groupOf  map[uint64]int
+	groupOf  map[ident.Group]int
 	replicas map[replicaKey]*known
 	states   States
 	logs     Logs
@@ -60,8 +61,8 @@ type arrival struct {
 // New returns a recorder for one run.
 func New() *Recorder {
 	return &Recorder{
-		texts: newTexts(), sent: map[frameKey]int{}, flying: map[*byte][]int{}, toServer: map[uint64][]int{},
-		toClient: map[arrival]int{}, groupOf: map[uint64]int{}, replicas: map[replicaKey]*known{},
+		texts: newTexts(), sent: map[frameKey]int{}, flying: map[*byte][]int{}, toServer: map[ident.Conn][]int{},
+		toClient: map[arrival]int{}, groupOf: map[ident.Group]int{}, replicas: map[replicaKey]*known{},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"weir/sim/plan"
+	"weir/spec/ident"
 )
 
 // Version is the version of the format, which package explorer reads.
@@ -52,8 +53,8 @@ type Lane struct {
 
 // Group is a Raft group: the catalog or a stream.
 type Group struct {
-	ID   uint64 `json:"id"`
-	Name string `json:"name"`
+	ID   ident.Group `json:"id"`
+	Name string      `json:"name"`
 }
 
 // Events are all events in order, as trace.Record has them.

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/disk/wal"
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/replica"
 	"weir/sim/watch"
+	"weir/spec/ident"
 )
 
 // The roles of a replica.
@@ -21,7 +21,7 @@ const (
 // replicaKey names a replica.
 type replicaKey struct {
 	node  int
-	group uint64
+	group ident.Group
 }
 
 // known is the last recorded state of a replica.
@@ -37,7 +37,7 @@ type known struct {
 const catalog = 1
 
 // group returns the index of a Raft group.
-func (r *Recorder) group(id uint64) int {
+func (r *Recorder) group(id ident.Group) int {
 	if i, known := r.groupOf[id]; known {
 		return i
 	}
@@ -53,8 +53,8 @@ func (r *Recorder) group(id uint64) int {
 // Stepped implements watch.Watcher.
 func (r *Recorder) Stepped(node int, e *engine.Engine) {
 	r.steps = append(r.steps, mark{r.event(), node})
-	e.EachReplica(func(group wal.GroupID, rep *replica.Replica) {
-		key := replicaKey{node, uint64(group)}
+	e.EachReplica(func(group ident.Group, rep *replica.Replica) {
+		key := replicaKey{node, group}
 		k := r.replicas[key]
 		if k == nil {
 			k = &known{role: None}
@@ -108,7 +108,7 @@ func consumersText(m *stream.Machine) string {
 
 // log records what has changed at the end of a replica's log.
 func (r *Recorder) log(k *known, key replicaKey) {
-	log := r.world.Invariants.Log(key.node, wal.GroupID(key.group))
+	log := r.world.Invariants.Log(key.node, key.group)
 	end := log.End()
 	synced := min(max(k.synced, log.Base), end)
 	for synced > log.Base && !log.Entry(synced).Synced {

@@ -7,6 +7,7 @@ package watch
 import (
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Watcher is told what happens beside the trace. Bytes are valid during the call.
@@ -48,7 +49,7 @@ func (Nobody) Stepped(int, *engine.Engine) {}
 
 // Connection is one direction between a client and a server.
 type Connection struct {
-	ID           uint64
+	ID           ident.Conn
 	Client, Node int
 	ToServer     bool
 }

@@ -10,7 +10,7 @@ import (
 	"weir/sim/keyed"
 	"weir/sim/mesh"
 	"weir/sim/sched"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // T is what Start needs of a test. *testing.T, *testing.B and *rapid.T have it.
@@ -56,9 +56,9 @@ type Cluster struct {
 	skipped   time.Duration // added to the real clock by Advance
 	queue     *sched.Queue
 	servers   []*server
-	mesh      *mesh.Mesh                // nil for a single server
-	byID      map[peerwire.ServerID]int // servers by the identity on their disks
-	nextConn  uint64
+	mesh      *mesh.Mesh           // nil for a single server
+	byID      map[ident.Server]int // servers by the identity on their disks
+	nextConn  ident.Conn
 	delivered []delivery // for clients, after the turn
 	faults    []*Fault   // in force
 	played    []*Fault   // of schedules, by number; nil: dropped
@@ -78,7 +78,7 @@ func Start(t T, opts ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		t: t, options: defaults, virtual: inBubble(), wake: make(chan struct{}, 1), ended: make(chan struct{}),
-		byID: map[peerwire.ServerID]int{},
+		byID: map[ident.Server]int{},
 	}
 	for _, o := range opts {
 		o(&c.options)

@@ -14,6 +14,7 @@ import (
 	"weir/disk/memfs"
 	"weir/node/event"
 	"weir/sim/sched"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -26,7 +27,7 @@ type conn struct {
 	server int
 
 	// What follows belongs to the loop.
-	id       event.ConnID
+	id       ident.Conn
 	life     uint32
 	name     string // for the timeline
 	parser   *wire.Parser
@@ -161,7 +162,7 @@ func (c *Cluster) opened(l *conn) {
 	}
 	c.nextConn++
 	c.mu.Lock()
-	l.id = event.ConnID(c.nextConn)
+	l.id = c.nextConn
 	c.mu.Unlock()
 	l.name = fmt.Sprintf("client %d", l.id)
 	l.life, l.parser = s.life, wire.NewParser(wire.Limits{
@@ -193,7 +194,7 @@ func (c *Cluster) collect(l *conn) {
 }
 
 // greeted is a connection that a server is asked to greet when it starts.
-const greeted = event.ConnID(math.MaxUint32)
+const greeted = ident.Conn(math.MaxUint32)
 
 // learnGreeting finds out how the server greets clients.
 func (s *server) learnGreeting() {
@@ -347,7 +348,7 @@ func (c *Cluster) pace(l *conn, o *event.ConnOut) {
 
 // toClient notes bytes, or without any the end, for the client at the end of the turn.
 func (c *Cluster) toClient(s *server, e *sched.Event) {
-	if l := s.conns[event.ConnID(e.Conn)]; l != nil && l.life == e.Gen {
+	if l := s.conns[ident.Conn(e.Conn)]; l != nil && l.life == e.Gen {
 		c.delivered = append(c.delivered, delivery{to: l, bytes: e.Bytes, end: e.Bytes == nil})
 	}
 }

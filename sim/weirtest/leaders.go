@@ -4,17 +4,17 @@ import (
 	"math"
 	"slices"
 
-	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/monitor"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // account is the account of everybody who connects.
 const account = "$G"
 
 // catalog is the group of all servers that knows the streams.
-const catalog = wal.GroupID(meta.Group)
+const catalog = meta.Group
 
 // watch keeps up to date what the server leads.
 func (s *server) watch() {
@@ -22,7 +22,7 @@ func (s *server) watch() {
 		return
 	}
 	e, groups, changed := s.node.Engine(), 0, false
-	e.EachReplica(func(group wal.GroupID, _ *replica.Replica) {
+	e.EachReplica(func(group ident.Group, _ *replica.Replica) {
 		led, known := s.leads[group]
 		changed = changed || !known || led != e.Serves(group)
 		groups++
@@ -32,7 +32,7 @@ func (s *server) watch() {
 	}
 	before := s.leads[catalog]
 	clear(s.leads)
-	e.EachReplica(func(group wal.GroupID, _ *replica.Replica) { s.leads[group] = e.Serves(group) })
+	e.EachReplica(func(group ident.Group, _ *replica.Replica) { s.leads[group] = e.Serves(group) })
 	if s.leads[catalog] && !before {
 		s.c.note("%s leads the catalog of streams", name(s.index))
 	}
@@ -53,7 +53,7 @@ func (s *server) watch() {
 
 // unserved says what is not served yet, "" when everything is. No fault is in force.
 func (c *Cluster) unserved() string {
-	served := map[wal.GroupID]bool{}
+	served := map[ident.Group]bool{}
 	for _, s := range c.servers {
 		e := s.node.Engine()
 		if trouble := e.Snapshot((*clock)(s).Now(), monitor.Want{}).JetStream.Failure; trouble != "" {

@@ -8,6 +8,7 @@ import (
 	"weir/node/event"
 	"weir/sim/mesh"
 	"weir/sim/sched"
+	"weir/spec/ident"
 )
 
 // The kinds of events; those of the mesh have higher numbers.
@@ -148,11 +149,11 @@ func (c *Cluster) handle(e *sched.Event) {
 	case mesh.Opened, mesh.Broken, mesh.Deliver, mesh.Suspect:
 		c.mesh.Handle(e)
 	case evOpened:
-		s.open(s.conns[event.ConnID(e.Conn)])
+		s.open(s.conns[ident.Conn(e.Conn)])
 	case evFeed:
-		s.feed(s.conns[event.ConnID(e.Conn)], e.Bytes)
+		s.feed(s.conns[ident.Conn(e.Conn)], e.Bytes)
 	case evHangup, evDropped:
-		s.close(s.conns[event.ConnID(e.Conn)], e)
+		s.close(s.conns[ident.Conn(e.Conn)], e)
 	case evWake:
 		if e.N == s.wakes {
 			s.wakeAt = 0

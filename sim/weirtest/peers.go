@@ -4,6 +4,7 @@ import (
 	"weir/node/event"
 	"weir/sim/mesh"
 	"weir/sim/sched"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -52,12 +53,12 @@ func (p *peers) Up(server int, peer *peerwire.Hello) {
 }
 
 // Down implements mesh.Host.
-func (p *peers) Down(server int, peer peerwire.ServerID) {
+func (p *peers) Down(server int, peer ident.Server) {
 	p.servers[server].step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 
 // Frames implements mesh.Host.
-func (p *peers) Frames(server int, peer peerwire.ServerID, frames []byte) {
+func (p *peers) Frames(server int, peer ident.Server, frames []byte) {
 	p.servers[server].step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 

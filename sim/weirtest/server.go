@@ -9,7 +9,6 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/record"
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
@@ -18,6 +17,7 @@ import (
 	"weir/node/storage"
 	"weir/sim/sched"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // dataDir is the data directory on the simulated disks.
@@ -41,9 +41,9 @@ type server struct {
 	wakes    uint64
 	paused   bool
 	held     []sched.Event // what happened while it was paused
-	conns    map[event.ConnID]*conn
+	conns    map[ident.Conn]*conn
 	greeting []byte               // what it sends to new clients
-	leads    map[wal.GroupID]bool // for each group that it has a replica of
+	leads    map[ident.Group]bool // for each group that it has a replica of
 	led      []string             // the streams that it leads
 	inputs   []event.Input
 }
@@ -65,8 +65,8 @@ func (s *server) on() {
 	}
 	s.life++
 	s.bootAt, s.wakeAt = s.c.now, 0
-	s.lanes, s.conns = [2]lane{}, map[event.ConnID]*conn{}
-	s.leads, s.led = map[wal.GroupID]bool{}, nil
+	s.lanes, s.conns = [2]lane{}, map[ident.Conn]*conn{}
+	s.leads, s.led = map[ident.Group]bool{}, nil
 	s.paused, s.held = false, nil
 	n, err := node.New(node.Env{Clock: (*clock)(s), Network: (*wires)(s), Worker: (*submitter)(s), Disk: s.disk, Log: s.log}, s.config())
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *server) config() node.Config {
 	config := node.Config{Dir: dataDir, Engine: engine.Config{
 		ServerID: fmt.Sprintf("NTEST%051d", life), ServerName: name(s.index), Host: "127.0.0.1", Port: s.port, GoVersion: runtime.Version(),
 		Auth: everybody, Seed: c.key.Draw("node", life), Boot: uint64(s.life),
-		Server: event.ServerID(c.key.Draw("server", uint64(s.index)) | 1),
+		Server: ident.Server(c.key.Draw("server", uint64(s.index)) | 1),
 		Limits: engine.Limits{
 			ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 1 << 16,
 			PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: 2e9,
@@ -147,7 +147,7 @@ func (s *server) config() node.Config {
 			Name: "weirtest", Address: fmt.Sprintf("127.0.0.1:%d", 1000+s.index), Expected: len(c.servers),
 			ClientURLs: []string{s.address()}, TickNanos: tick, ElectionTicks: election,
 		}
-		config.Engine.Pin = func(group wal.GroupID, term uint64, role uint8) int {
+		config.Engine.Pin = func(group ident.Group, term uint64, role uint8) int {
 			return election + int(c.key.Below(uint64(election), "election", life, uint64(group), term, uint64(role)))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/spec/assert"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -16,13 +17,13 @@ const fillerBytes = 16 << 10
 // position: client protocol lines, peer frames, and log records that drop streams.
 var filler = func() string {
 	var text []byte
-	for round := uint64(1); len(text) < fillerBytes/2; round++ {
+	for round := ident.Group(1); len(text) < fillerBytes/2; round++ {
 		text = fmt.Appendf(text, "\r\nPUB s.0 5\r\nwrong\r\n+OK\r\nMSG s.0 1 5\r\nwrong\r\n")
 		for _, f := range []peerwire.Frame{
 			{Kind: peerwire.Msg, Account: []byte("$G"), Subject: []byte("s.0"), Payload: []byte("wrong")},
 			{Kind: peerwire.Publish, Group: 15 + round, Account: []byte("$G"), Subject: []byte("s.0"), Payload: []byte("wrong")},
-			{Kind: peerwire.Answer, Token: round, OK: true},
-			{Kind: peerwire.SnapEnd, Group: 15 + round, Token: round, OK: true},
+			{Kind: peerwire.Answer, Token: uint64(round), OK: true},
+			{Kind: peerwire.SnapEnd, Group: 15 + round, Token: uint64(round), OK: true},
 			{Kind: peerwire.Taken, TakenBytes: 1 << 40},
 		} {
 			text = peerwire.Append(text, &f)
@@ -40,7 +41,7 @@ func strayLog() []byte {
 	fs := memfs.New(memfs.Options{})
 	log, _, err := wal.Open(fs, "wal", wal.Options{SegmentBytes: 64 << 10})
 	assert.True(err == nil, "a log opens on an empty disk")
-	for group := wal.GroupID(1); group < 40; group++ {
+	for group := ident.Group(1); group < 40; group++ {
 		begun := wal.Write{Group: group, HasHardState: true, HardState: wal.HardState{Term: 1 << 20, Vote: 1}, Meta: []byte("{}")}
 		for _, w := range []wal.Write{begun, {Group: group, Drop: true}} {
 			err = log.Append([]wal.Write{w})

@@ -5,7 +5,6 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
-	"weir/disk/wal"
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
@@ -13,13 +12,14 @@ import (
 	"weir/sim/plan"
 	"weir/sim/sched"
 	"weir/sim/trace"
+	"weir/spec/ident"
 )
 
 // targets returns the targets of a fault: the machines in its mask, and the leader of the group that it names.
 func (w *World) targets(f *plan.Fault) []*machine {
 	mask := f.Nodes
 	if f.Leads != 0 {
-		if leader := w.Invariants.Leader(wal.GroupID(f.Leads)); leader >= 0 {
+		if leader := w.Invariants.Leader(ident.Group(f.Leads)); leader >= 0 {
 			mask |= 1 << leader
 		}
 	} else if mask == 0 {
@@ -232,7 +232,7 @@ func rank(kind uint8) int {
 
 // reset cuts the links of one client, or of all.
 func (w *World) reset(client int) {
-	for id := event.ConnID(1); id <= w.nextID; id++ {
+	for id := ident.Conn(1); id <= w.nextID; id++ {
 		if l := w.links[id]; l != nil && l.clientOpen && (client < 0 || l.Client == client) {
 			w.Cut(l)
 		}
@@ -294,8 +294,8 @@ func (m *machine) spoil(f *plan.Fault) {
 		}
 		return
 	}
-	m.Node.Engine().EachReplica(func(group wal.GroupID, r *replica.Replica) {
-		if s, ok := r.Machine().(*stream.Machine); ok && group == wal.GroupID(f.N) && len(r.Members()) > 2 && r.Broken() == nil {
+	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
+		if s, ok := r.Machine().(*stream.Machine); ok && group == ident.Group(f.N) && len(r.Members()) > 2 && r.Broken() == nil {
 			s.Spoil()
 			m.monitor.Spoiled = group
 		}

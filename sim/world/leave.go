@@ -5,6 +5,7 @@ import (
 	"weir/node/event"
 	"weir/sim/sched"
 	"weir/sim/trace"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -36,7 +37,7 @@ func (m *machine) pollShutdown(e *sched.Event) {
 func (m *machine) stop() {
 	w := m.w
 	m.step(event.Input{Kind: event.Shutdown})
-	for id := event.ConnID(1); id <= w.nextID; id++ {
+	for id := ident.Conn(1); id <= w.nextID; id++ {
 		if l := w.links[id]; l != nil && l.machine == m && l.nodeOpen && l.parser != nil {
 			m.step(event.Input{Kind: event.Closed, Conn: id, Reason: wire.ServerShutdown})
 		}

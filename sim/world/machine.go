@@ -21,7 +21,7 @@ import (
 	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/spec/assert"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // Dir is the data directory on the simulated disks.
@@ -65,7 +65,7 @@ type machine struct {
 	failed       bool // a disk error may have stopped the node; it is restarted when the error has gone
 	boots        int
 	covered      coverage
-	saved        map[wal.GroupID]savedUpdate
+	saved        map[ident.Group]savedUpdate
 	segmentFreed bool // since the last checkLog
 	// inherited lists the files that the previous process left unsynced. No checkpoint refers to their unsynced part until it has been
 	// written again.
@@ -98,12 +98,12 @@ func (m *machine) newDisk() {
 const wipedKeepsIdentity = "wiped-keeps-identity"
 
 // serverID is the identity that a server makes when its data directory is made.
-func (m *machine) serverID() peerwire.ServerID {
+func (m *machine) serverID() ident.Server {
 	wipes := m.Wipes
 	if m.w.plan.Plant == wipedKeepsIdentity {
 		wipes = 0
 	}
-	return peerwire.ServerID(m.w.key.Draw("server", uint64(m.Index), wipes) | 1)
+	return ident.Server(m.w.key.Draw("server", uint64(m.Index), wipes) | 1)
 }
 
 // secretSeed returns the seed of the checksum keys for files created by this incarnation.
@@ -116,7 +116,7 @@ func (m *machine) secretSeed() (seed record.Seed) {
 func (m *machine) boot(again uint64) {
 	w := m.w
 	m.Gen++
-	m.covered, m.saved = nil, map[wal.GroupID]savedUpdate{}
+	m.covered, m.saved = nil, map[ident.Group]savedUpdate{}
 	m.boots++
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
@@ -286,7 +286,7 @@ func (m *machine) clustered(c *node.Config) {
 		DigestEvery: p.DigestEvery,
 	}
 	life, ticks := m.Life(), uint64(p.ElectionTicks)
-	c.Engine.Pin = func(group wal.GroupID, term uint64, role uint8) int {
+	c.Engine.Pin = func(group ident.Group, term uint64, role uint8) int {
 		return int(ticks + m.w.key.Below(ticks, "election", life, uint64(group), term, uint64(role)))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // compactsEarly is a planted fault implemented here: the log is compacted when a checkpoint is submitted, not when it is durable.
@@ -31,7 +32,7 @@ func (m *machine) checkCompaction(write *wal.Write) {
 		return // a fault may have destroyed the checkpoint
 	}
 	dir := Dir + "/" + storage.GroupDir(write.Group) + "/checkpoint"
-	state, err := checkpoint.Load(m.Disk.CrashUnder(dir, memfs.LoseAll, 0), dir, uint64(write.Group))
+	state, err := checkpoint.Load(m.Disk.CrashUnder(dir, memfs.LoseAll, 0), dir, write.Group)
 	if err != nil || state.Index < write.Compact {
 		if m.Disk.Deceived(Dir + "/groups") {
 			return // the disk has silently lost a write, which the server cannot know yet
@@ -45,9 +46,9 @@ func (m *machine) checkCompaction(write *wal.Write) {
 }
 
 // coverage caches the index of each group's durable checkpoint during one incarnation.
-type coverage map[wal.GroupID]uint64
+type coverage map[ident.Group]uint64
 
-func (c *coverage) cover(group wal.GroupID, index uint64) {
+func (c *coverage) cover(group ident.Group, index uint64) {
 	if *c == nil {
 		*c = coverage{}
 	}

@@ -5,13 +5,14 @@ import (
 	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
 // Link is one connection: two byte streams, each delivered in order.
 type Link struct {
 	// ID is the connection as the node sees it.
-	ID event.ConnID
+	ID ident.Conn
 	// Client is the client at the other end.
 	Client int
 
@@ -94,7 +95,7 @@ func (w *World) Send(l *Link, data []byte) {
 			piece = 1 + int(w.key.Below(uint64(len(data)), "piece", uint64(l.Client), l.sends, uint64(len(data))))
 		}
 		l.toNode = max(l.toNode+1, w.now+w.latency(l, 0))
-		w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: l.machine.Index, ToServer: true}, l.toNode, data[:piece])
+		w.Watcher.Carries(watch.Connection{ID: l.ID, Client: l.Client, Node: l.machine.Index, ToServer: true}, l.toNode, data[:piece])
 		l.machine.push(sched.Event{
 			At: l.toNode, Kind: evToNode, Gen: l.gen, Conn: uint64(l.ID), Bytes: append([]byte(nil), data[:piece]...),
 		})
@@ -135,7 +136,7 @@ func (w *World) lose(l *Link) {
 
 // loseLinks closes the links of a machine whose process has ended. Only some clients see a reset. Data already sent still arrives.
 func (w *World) loseLinks(m *machine) {
-	for id := event.ConnID(1); id <= w.nextID; id++ {
+	for id := ident.Conn(1); id <= w.nextID; id++ {
 		l := w.links[id]
 		if l == nil || l.machine != m || !l.nodeOpen {
 			continue
@@ -151,7 +152,7 @@ func (w *World) loseLinks(m *machine) {
 // open brings a new connection to the node.
 func (m *machine) open(e *sched.Event) {
 	w := m.w
-	l := w.links[event.ConnID(e.Conn)]
+	l := w.links[ident.Conn(e.Conn)]
 	if l == nil || !l.nodeOpen || l.refused {
 		return
 	}
@@ -165,7 +166,7 @@ func (m *machine) open(e *sched.Event) {
 // feed brings bytes to the node, through the parser that production uses.
 func (m *machine) feed(e *sched.Event) {
 	w := m.w
-	l := w.links[event.ConnID(e.Conn)]
+	l := w.links[ident.Conn(e.Conn)]
 	if l == nil || !l.nodeOpen || l.refused || l.parser == nil {
 		return
 	}
@@ -198,9 +199,9 @@ const readersNanos = 100_000
 // close tells the node that a connection is gone.
 func (m *machine) close(e *sched.Event) {
 	w := m.w
-	l := w.links[event.ConnID(e.Conn)]
+	l := w.links[ident.Conn(e.Conn)]
 	if l == nil {
-		l = &Link{ID: event.ConnID(e.Conn)} // The client has forgotten it already.
+		l = &Link{ID: ident.Conn(e.Conn)} // The client has forgotten it already.
 	} else if !l.nodeOpen {
 		return
 	}
@@ -214,7 +215,7 @@ func (m *machine) close(e *sched.Event) {
 
 // toClient brings bytes, or the end of a link, to the client.
 func (w *World) toClient(e *sched.Event) {
-	l := w.links[event.ConnID(e.Conn)]
+	l := w.links[ident.Conn(e.Conn)]
 	if l == nil || !l.clientOpen {
 		return
 	}
@@ -244,7 +245,7 @@ func (n *network) Send(out []event.ConnOut) {
 		if len(o.Bytes) > 0 {
 			w.trace.Add(trace.ToClient, uint64(o.Conn), uint64(len(o.Bytes)), o.Bytes)
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
-			w.Watcher.Carries(watch.Connection{ID: uint64(l.ID), Client: l.Client, Node: m.Index}, l.toClient, o.Bytes)
+			w.Watcher.Carries(watch.Connection{ID: l.ID, Client: l.Client, Node: m.Index}, l.toClient, o.Bytes)
 			w.queue.Push(sched.Event{
 				At: l.toClient, Kind: evToClient, Conn: uint64(o.Conn), Bytes: append([]byte(nil), o.Bytes...),
 			})

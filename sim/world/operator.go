@@ -6,8 +6,8 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
-	"weir/disk/wal"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // restore restarts the server on a copy of its data directory: the backup if the cluster can compensate for its age, else a fresh copy.
@@ -70,7 +70,7 @@ func (w *World) SoleMember(node int) bool {
 		return false
 	}
 	sole := 0
-	m.Node.Engine().EachReplica(func(_ wal.GroupID, r *replica.Replica) {
+	m.Node.Engine().EachReplica(func(_ ident.Group, r *replica.Replica) {
 		if len(r.Members()) == 1 && r.IsLeader() {
 			sole++
 		}

@@ -5,6 +5,7 @@ import (
 	"weir/sim/mesh"
 	"weir/sim/sched"
 	"weir/sim/trace"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -85,14 +86,14 @@ func (p *peers) Up(node int, peer *peerwire.Hello) {
 }
 
 // Down implements mesh.Host.
-func (p *peers) Down(node int, peer peerwire.ServerID) {
+func (p *peers) Down(node int, peer ident.Server) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerDown, m.Life(), uint64(p.servers[peer]), nil)
 	m.step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 
 // Frames implements mesh.Host.
-func (p *peers) Frames(node int, peer peerwire.ServerID, frames []byte) {
+func (p *peers) Frames(node int, peer ident.Server, frames []byte) {
 	m := p.machines[node]
 	p.trace.Add(trace.FromPeer, m.Life(), uint64(p.servers[peer]), nil)
 	p.Watcher.Arrives(node, frames)

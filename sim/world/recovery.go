@@ -8,6 +8,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Wrong data on a disk shows only if the server restarts before later writes replace it. The checks in this file read the disk as a
@@ -31,7 +32,7 @@ func (m *machine) checkLog() {
 }
 
 // checkSaved compares a durable checkpoint with the update that it was saved from.
-func (m *machine) checkSaved(group wal.GroupID, state *checkpoint.State) {
+func (m *machine) checkSaved(group ident.Group, state *checkpoint.State) {
 	saved := m.saved[group]
 	if saved.index != state.Index {
 		return

@@ -17,7 +17,7 @@ import (
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/sim/wellness"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // Epoch is the wall clock at virtual time 0, in unix nanoseconds: 2026-01-01T00:00:00Z.
@@ -81,14 +81,14 @@ type World struct {
 	events int // so far
 
 	clients Clients
-	links   map[event.ConnID]*Link
-	nextID  event.ConnID
+	links   map[ident.Conn]*Link
+	nextID  ident.Conn
 
 	machines []*machine
-	mesh     *mesh.Mesh                // nil for a single server
-	servers  map[peerwire.ServerID]int // machine index of every identity seen so far
-	struck   map[int][]*machine        // targets, by fault number
-	cuts     map[int]*cutState         // faults between servers that are in progress, by number
+	mesh     *mesh.Mesh           // nil for a single server
+	servers  map[ident.Server]int // machine index of every identity seen so far
+	struck   map[int][]*machine   // targets, by fault number
+	cuts     map[int]*cutState    // faults between servers that are in progress, by number
 	healed   bool
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
@@ -105,7 +105,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	key := keyed.Key(p.Seed)
 	w := &World{
 		plan: p, key: key, trace: tr, queue: sched.New(modes[p.Tie], key),
-		links: map[event.ConnID]*Link{}, servers: map[peerwire.ServerID]int{}, damagedCatalogs: map[int][]catalogDamage{},
+		links: map[ident.Conn]*Link{}, servers: map[ident.Server]int{}, damagedCatalogs: map[int][]catalogDamage{},
 		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{},
 	}
 	w.Invariants = invariant.New(p, tr, w)

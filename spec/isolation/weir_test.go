@@ -11,6 +11,7 @@ import (
 	"weir/node/exports"
 	"weir/node/peers"
 	"weir/node/session"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -68,14 +69,14 @@ func startWeir(t *testing.T, s *scenario, accounts []exports.Account, random *ra
 		}
 		m.broker.Open()
 		for other := range s.servers {
-			if id := event.ServerID(other + 1); other != len(c.members) {
+			if id := ident.Server(other + 1); other != len(c.members) {
 				m.broker.PeerUp(m.peers.Begin(id, &peerwire.Hello{ID: id}, 1))
 			}
 		}
 		c.members = append(c.members, m)
 	}
 	for i, client := range s.clients {
-		c.members[client.server].broker.Step(&event.Input{Kind: event.Opened, Conn: event.ConnID(i + 1)})
+		c.members[client.server].broker.Step(&event.Input{Kind: event.Opened, Conn: ident.Conn(i + 1)})
 	}
 	return c
 }
@@ -106,7 +107,7 @@ func (c *cluster) reload(accounts []exports.Account) {
 func (c *cluster) send(client int, text string) {
 	ops, _, err := c.parser.Feed([]byte(text), nil)
 	must(c.t, err)
-	c.members[c.scenario.clients[client].server].broker.Step(&event.Input{Kind: event.Ops, Conn: event.ConnID(client + 1), Ops: ops})
+	c.members[c.scenario.clients[client].server].broker.Step(&event.Input{Kind: event.Ops, Conn: ident.Conn(client + 1), Ops: ops})
 	c.flush()
 }
 
@@ -123,7 +124,7 @@ func (c *cluster) flush() {
 			}
 			for _, o := range out.Peers {
 				to := c.members[o.To-1].peers
-				to.Receive(to.Get(event.ServerID(from+1)), o.Frames, 1)
+				to.Receive(to.Get(ident.Server(from+1)), o.Frames, 1)
 				moved = true
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -22,7 +23,7 @@ type weir struct {
 	wakeAt  int64
 	ops     []event.Op
 	written []event.Input
-	clients map[event.ConnID]*weirClient
+	clients map[ident.Conn]*weirClient
 }
 
 // weirClient is a parser for what it says and a text of what it hears.
@@ -35,7 +36,7 @@ var clientLimits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}
 
 func startWeir(t *testing.T) *weir {
 	t.Helper()
-	w := &weir{t: t, started: time.Now(), clients: map[event.ConnID]*weirClient{}}
+	w := &weir{t: t, started: time.Now(), clients: map[ident.Conn]*weirClient{}}
 	authenticator, err := auth.New(auth.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -60,14 +61,14 @@ func startWeir(t *testing.T) *weir {
 }
 
 func (w *weir) open(client int) {
-	id := event.ConnID(client)
+	id := ident.Conn(client)
 	w.clients[id] = &weirClient{parser: wire.NewParser(clientLimits)}
 	w.node.Step(event.Input{Kind: event.Opened, Conn: id})
 	w.settle()
 }
 
 func (w *weir) send(client int, text string) {
-	id := event.ConnID(client)
+	id := ident.Conn(client)
 	ops, used, err := w.clients[id].parser.Feed([]byte(text), nil)
 	if err != nil || used != len(text) {
 		w.t.Fatalf("parse %q: %d bytes, %v", text, used, err)
@@ -109,7 +110,7 @@ func (w *weir) sleep(d time.Duration) {
 }
 
 func (w *weir) read(client int) string {
-	c := w.clients[event.ConnID(client)]
+	c := w.clients[ident.Conn(client)]
 	text := c.heard.String()
 	c.heard.Reset()
 	return text

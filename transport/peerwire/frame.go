@@ -19,9 +19,6 @@ import (
 	"weir/spec/ident"
 )
 
-// ServerID identifies a server.
-type ServerID = ident.Server
-
 // msgCostMin is what a frame with a message costs beside its contents.
 const msgCostMin = 64
 
@@ -82,7 +79,7 @@ func appendBody(dst []byte, f *Frame) []byte {
 		flag = 1
 	}
 	dst = append(dst, flag)
-	for _, n := range [...]uint64{*s.count, *s.offset, *s.token, f.Group} {
+	for _, n := range [...]uint64{*s.count, *s.offset, *s.token, uint64(f.Group)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	for _, b := range [...][]byte{f.Account, *s.subject, f.Reply, f.Queue, *s.text, f.Header, *s.extra} {
@@ -160,7 +157,7 @@ func Parse(frame []byte, f *Frame) error {
 	s := f.slots()
 	*s.flag = frame[HeadBytes+1] == 1
 	r := reader{data: frame[HeadBytes+2:]}
-	*s.count, *s.offset, *s.token, f.Group = r.uvarint(), r.uvarint(), r.uvarint(), r.uvarint()
+	*s.count, *s.offset, *s.token, f.Group = r.uvarint(), r.uvarint(), r.uvarint(), ident.Group(r.uvarint())
 	for _, b := range [...]*[]byte{&f.Account, s.subject, &f.Reply, &f.Queue, s.text, &f.Header, s.extra} {
 		*b = r.bytes()
 	}

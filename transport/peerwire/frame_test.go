@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"weir/spec/ident"
 )
 
 func drawFrame(t *rapid.T) *Frame {
 	text := rapid.SliceOfN(rapid.Byte(), 0, 20)
-	f := &Frame{Kind: Kind(rapid.IntRange(1, int(kindMax)).Draw(t, "kind")), Group: rapid.Uint64().Draw(t, "group")}
+	f := &Frame{Kind: Kind(rapid.IntRange(1, int(kindMax)).Draw(t, "kind")), Group: ident.Group(rapid.Uint64().Draw(t, "group"))}
 	s := f.slots()
 	*s.flag = rapid.Bool().Draw(t, "flag")
 	for _, field := range []*uint64{s.count, s.offset, s.token} {
@@ -87,7 +89,7 @@ func TestLengthsAreBounded(t *testing.T) {
 
 func TestShortIDsDiffer(t *testing.T) {
 	seen := map[string]bool{}
-	for id := range ServerID(10_000) {
+	for id := range ident.Server(10_000) {
 		short := (id * 0x9E3779B97F4A7C15).Short()
 		if len(short) != 8 || seen[short] {
 			t.Fatalf("the id %d is short for %q", id, short)

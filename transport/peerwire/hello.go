@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+
+	"weir/spec/ident"
 )
 
 // Version is the version of the protocol. Servers of different versions refuse each other.
@@ -18,9 +20,9 @@ type Hello struct {
 	// Version is the protocol's.
 	Version int `json:"version"`
 	// ID and Name identify the server; Cluster is the name of its cluster.
-	ID      ServerID `json:"id,string"`
-	Name    string   `json:"name"`
-	Cluster string   `json:"cluster"`
+	ID      ident.Server `json:"id,string"`
+	Name    string       `json:"name"`
+	Cluster string       `json:"cluster"`
 	// Server is the id of the process that clients see.
 	Server string `json:"server,omitempty"`
 	// Address is where other servers reach it, "host:port"; Addresses are those of the others that it knows.
@@ -41,7 +43,7 @@ type Hello struct {
 	// Domain is its JetStream domain.
 	Domain string `json:"domain,omitempty"`
 	// Catalog identifies the catalog that it holds a replica of, 0 without one: the id of the server that founded it.
-	Catalog ServerID `json:"catalog,string"`
+	Catalog ident.Server `json:"catalog,string"`
 	// Lost says that it had one and can not read it: none is founded where it is.
 	Lost bool `json:"lost,omitempty"`
 	// Unclaimed is how many streams its disk has without a catalog that says what they are. A catalog that does not know
@@ -55,7 +57,7 @@ type Hello struct {
 	StoreMax  int64 `json:"store_max,omitempty"`
 	MemoryMax int64 `json:"memory_max,omitempty"`
 	// Removed is the receiver, when the catalog has it no more: whoever leads the catalog says so.
-	Removed ServerID `json:"removed,string,omitempty"`
+	Removed ident.Server `json:"removed,string,omitempty"`
 	// User and Password are for a cluster with authorization. They never leave the handshake.
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`

@@ -1,6 +1,10 @@
 package peerwire
 
-import "fmt"
+import (
+	"fmt"
+
+	"weir/spec/ident"
+)
 
 // Kind is the type of a frame. The values are part of the protocol.
 type Kind uint8
@@ -93,7 +97,7 @@ type Frame struct {
 	// Last is set on the final piece of a frame.
 	Last bool
 	// Group is the Raft group concerned.
-	Group uint64
+	Group ident.Group
 	// Token is chosen by one side of an exchange. The other side returns it without interpreting it.
 	Token uint64
 
@@ -129,7 +133,7 @@ type Frame struct {
 	// TakenBytes is the total MsgCost of the Msg, Publish, Request and Copies frames processed in this session.
 	TakenBytes uint64
 	// Server and Address identify a third server.
-	Server  ServerID
+	Server  ident.Server
 	Address []byte
 
 	Interest InterestState

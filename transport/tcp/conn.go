@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -28,23 +29,23 @@ const (
 // Handler receives the events of connections, on their goroutines. The input events of one connection are never concurrent.
 type Handler interface {
 	// Ops delivers parsed operations, which are valid until it returns.
-	Ops(id uint64, ops []wire.Op)
+	Ops(id ident.Conn, ops []wire.Op)
 	// Refused reports a protocol error after the last Ops. Nothing more is read.
-	Refused(id uint64, failure wire.Failure)
+	Refused(id ident.Conn, failure wire.Failure)
 	// Closed is called once when the connection has ended.
-	Closed(id uint64, reason wire.Reason)
+	Closed(id ident.Conn, reason wire.Reason)
 	// Greet asks for INFO when a TLS-first listener falls back for a silent client. It precedes Secured.
-	Greet(id uint64)
+	Greet(id ident.Conn)
 	// Secured reports the outcome of the TLS and WebSocket handshakes. If there are any, it is called once before Ops, unless Refused or
 	// Closed comes instead.
-	Secured(id uint64, h Handshake)
+	Secured(id ident.Conn, h Handshake)
 	// Written reports n bytes handed to the kernel, and gives back the buffer that held the last of them, if any.
-	Written(id uint64, n int, buffer []byte)
+	Written(id ident.Conn, n int, buffer []byte)
 }
 
 // Conn is one client connection.
 type Conn struct {
-	id       uint64
+	id       ident.Conn
 	address  net.Addr
 	sock     net.Conn
 	handler  Handler
@@ -85,7 +86,7 @@ func (c *Conn) Upgrade(w *WebSockets) { c.web, c.held = w, w != nil }
 func (c *Conn) Web() bool { return c.web != nil }
 
 // NewConn wraps a socket. The caller must call Serve. writeDeadline bounds each blocked write.
-func NewConn(id uint64, sock *net.TCPConn, handler Handler, writeDeadline time.Duration) (*Conn, error) {
+func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline time.Duration) (*Conn, error) {
 	c := &Conn{id: id, address: sock.RemoteAddr(), sock: sock, handler: handler, deadline: writeDeadline}
 	if err := c.direct.open(sock); err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func NewConn(id uint64, sock *net.TCPConn, handler Handler, writeDeadline time.D
 }
 
 // ID returns the id given to NewConn.
-func (c *Conn) ID() uint64 { return c.id }
+func (c *Conn) ID() uint64 { return uint64(c.id) }
 
 // Address returns the remote address.
 func (c *Conn) Address() net.Addr { return c.address }

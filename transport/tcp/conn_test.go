@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -24,17 +25,17 @@ type recorder struct {
 
 func newRecorder() *recorder { return &recorder{closed: make(chan struct{})} }
 
-func (r *recorder) Refused(uint64, wire.Failure) {}
-func (r *recorder) Greet(uint64)                 {}
-func (r *recorder) Secured(uint64, Handshake)    {}
+func (r *recorder) Refused(ident.Conn, wire.Failure) {}
+func (r *recorder) Greet(ident.Conn)                 {}
+func (r *recorder) Secured(ident.Conn, Handshake)    {}
 
-func (r *recorder) Ops(_ uint64, ops []wire.Op) {
+func (r *recorder) Ops(_ ident.Conn, ops []wire.Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops += len(ops)
 }
 
-func (r *recorder) Closed(_ uint64, reason wire.Reason) {
+func (r *recorder) Closed(_ ident.Conn, reason wire.Reason) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.reasons = append(r.reasons, reason)
@@ -43,7 +44,7 @@ func (r *recorder) Closed(_ uint64, reason wire.Reason) {
 	}
 }
 
-func (r *recorder) Written(_ uint64, n int, buffer []byte) {
+func (r *recorder) Written(_ ident.Conn, n int, buffer []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.written += n

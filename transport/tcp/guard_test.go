@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -25,7 +26,7 @@ type speaker struct {
 
 const infoLine = "INFO {}\r\n"
 
-func (s *speaker) Greet(uint64) { s.say() }
+func (s *speaker) Greet(ident.Conn) { s.say() }
 
 func (s *speaker) say() {
 	s.said.Do(func() {
@@ -34,19 +35,19 @@ func (s *speaker) say() {
 	})
 }
 
-func (s *speaker) Secured(_ uint64, h Handshake) {
+func (s *speaker) Secured(_ ident.Conn, h Handshake) {
 	if h.Err == nil {
 		s.say()
 	}
 	s.handshake <- h
 }
 
-func (s *speaker) Refused(_ uint64, f wire.Failure) {
+func (s *speaker) Refused(_ ident.Conn, f wire.Failure) {
 	s.refused <- f
 	s.conn.Close(f.Reason(), true)
 }
 
-func (s *speaker) Ops(_ uint64, ops []wire.Op) {
+func (s *speaker) Ops(_ ident.Conn, ops []wire.Op) {
 	for i := range ops {
 		switch ops[i].Kind {
 		case wire.KindPing:

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -16,7 +17,7 @@ type pausing struct {
 	got          chan bool
 }
 
-func (p *pausing) Ops(uint64, []wire.Op) {
+func (p *pausing) Ops(ident.Conn, []wire.Op) {
 	p.conn.Pause()
 	p.got <- p.prefixedConn.Load()
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gobwas/ws"
 
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -30,7 +31,7 @@ type web struct {
 	greeted chan struct{}
 }
 
-func (w *web) Ops(_ uint64, ops []wire.Op) {
+func (w *web) Ops(_ ident.Conn, ops []wire.Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range ops {
@@ -38,13 +39,13 @@ func (w *web) Ops(_ uint64, ops []wire.Op) {
 	}
 }
 
-func (w *web) Refused(_ uint64, failure wire.Failure) {
+func (w *web) Refused(_ ident.Conn, failure wire.Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.refused = append(w.refused, failure)
 }
 
-func (w *web) Secured(_ uint64, h Handshake) {
+func (w *web) Secured(_ ident.Conn, h Handshake) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.settled = append(w.settled, h)

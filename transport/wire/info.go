@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Info is the JSON of the INFO operation.
@@ -40,7 +41,7 @@ type Info struct {
 	// JetStream says that JetStream is enabled.
 	JetStream bool `json:"jetstream,omitempty"`
 	// ClientID is the id of this connection.
-	ClientID uint64 `json:"client_id,omitempty"`
+	ClientID ident.Conn `json:"client_id,omitempty"`
 	// ClientIP is the address of the client as the server sees it.
 	ClientIP string `json:"client_ip,omitempty"`
 	// Nonce is the text that a client with an nkey must sign.

@@ -23,6 +23,7 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // Options says what to print.
@@ -30,7 +31,7 @@ type Options struct {
 	// Dir is a data directory, or the store directory that holds it as "jetstream".
 	Dir string
 	// Group limits the output to one group; 0 prints all.
-	Group uint64
+	Group ident.Group
 	// Log prints every entry of the log, Messages every message of the blocks.
 	Log, Messages bool
 	// Out receives the text.
@@ -42,7 +43,7 @@ type look struct {
 	Options
 	fs      *shadow
 	catalog *meta.Machine
-	damaged map[wal.GroupID]error
+	damaged map[ident.Group]error
 }
 
 // Run prints. The error says that the directory could not be read at all; damage inside of it is part of the output.
@@ -59,7 +60,7 @@ func Run(o Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("a server uses %s, stop it first: %w", dir, err)
 	}
-	l := &look{Options: o, fs: newShadow(real), catalog: meta.New(), damaged: map[wal.GroupID]error{}}
+	l := &look{Options: o, fs: newShadow(real), catalog: meta.New(), damaged: map[ident.Group]error{}}
 	defer func() { err = errors.Join(err, l.fs.close(), lock.Close()) }()
 	format, err := vfs.ReadFile(l.fs, "format")
 	if err != nil {
@@ -111,20 +112,20 @@ func (l *look) segments(found *wal.Recovered) {
 // groups prints every group, the catalog first: it names the others.
 func (l *look) groups(found *wal.Recovered) {
 	for i := range found.Groups {
-		if found.Groups[i].ID == wal.GroupID(meta.Group) {
+		if found.Groups[i].ID == meta.Group {
 			l.showCatalog(&found.Groups[i])
 		}
 	}
-	if err := l.damaged[wal.GroupID(meta.Group)]; err != nil {
+	if err := l.damaged[meta.Group]; err != nil {
 		fmt.Fprintf(l.Out, "\ncatalog (group %x)\n  DAMAGE: %v\n", meta.Group, err)
 	}
 	for i := range found.Groups {
-		if g := &found.Groups[i]; g.ID != wal.GroupID(meta.Group) && l.wanted(g.ID) {
+		if g := &found.Groups[i]; g.ID != meta.Group && l.wanted(g.ID) {
 			l.showStream(g)
 		}
 	}
 	for _, d := range found.Damaged {
-		if d.Group != wal.GroupID(meta.Group) && l.wanted(d.Group) {
+		if d.Group != meta.Group && l.wanted(d.Group) {
 			l.title(d.Group)
 			fmt.Fprintf(l.Out, "  DAMAGE: %v\n", d.Err)
 			l.files(d.Group)
@@ -132,16 +133,16 @@ func (l *look) groups(found *wal.Recovered) {
 	}
 }
 
-func (l *look) wanted(id wal.GroupID) bool { return l.Group == 0 || uint64(id) == l.Group }
+func (l *look) wanted(id ident.Group) bool { return l.Group == 0 || id == l.Group }
 
 // title prints the heading of a group.
-func (l *look) title(id wal.GroupID) *meta.Stream {
-	entry := l.catalog.ByGroup(uint64(id))
+func (l *look) title(id ident.Group) *meta.Stream {
+	entry := l.catalog.ByGroup(id)
 	if entry == nil {
-		fmt.Fprintf(l.Out, "\ngroup %x: not in the catalog\n", uint64(id))
+		fmt.Fprintf(l.Out, "\ngroup %x: not in the catalog\n", id)
 		return nil
 	}
-	fmt.Fprintf(l.Out, "\nstream '%s > %s' (group %x), created %s\n  config: %s\n", entry.Account, entry.Name, uint64(id),
+	fmt.Fprintf(l.Out, "\nstream '%s > %s' (group %x), created %s\n  config: %s\n", entry.Account, entry.Name, id,
 		stamp(entry.Created), entry.JSON)
 	return entry
 }
@@ -166,8 +167,8 @@ func (l *look) raft(g *wal.Group) {
 }
 
 // checkpoint prints and returns the checkpoint of a group.
-func (l *look) checkpoint(id wal.GroupID) (checkpoint.State, error) {
-	state, err := checkpoint.Load(l.fs, storage.GroupDir(id)+"/checkpoint", uint64(id))
+func (l *look) checkpoint(id ident.Group) (checkpoint.State, error) {
+	state, err := checkpoint.Load(l.fs, storage.GroupDir(id)+"/checkpoint", id)
 	switch {
 	case err != nil:
 		fmt.Fprintf(l.Out, "  checkpoint: DAMAGE: %v\n", err)
@@ -184,7 +185,7 @@ func (l *look) checkpoint(id wal.GroupID) (checkpoint.State, error) {
 }
 
 // files prints checkpoint and blocks of a group and returns the checkpoint.
-func (l *look) files(id wal.GroupID) (checkpoint.State, bool) {
+func (l *look) files(id ident.Group) (checkpoint.State, bool) {
 	state, err := l.checkpoint(id)
 	if err != nil {
 		return state, false
@@ -200,7 +201,7 @@ func (l *look) files(id wal.GroupID) (checkpoint.State, bool) {
 		fmt.Fprintf(l.Out, "  blocks: DAMAGE: %v\n", err)
 		return state, false
 	}
-	files := msgstore.NewFiles(l.fs, storage.GroupDir(id)+"/msgs", uint64(id))
+	files := msgstore.NewFiles(l.fs, storage.GroupDir(id)+"/msgs", id)
 	blocks, err := files.Load(states)
 	if err != nil {
 		fmt.Fprintf(l.Out, "  blocks: DAMAGE: %v\n", err)

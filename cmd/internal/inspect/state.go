@@ -132,7 +132,7 @@ func fresh(entry *meta.Stream, g *wal.Group) (*stream.Machine, error) {
 		config, version = first, birth.Version
 	}
 	return stream.New(stream.Options{
-		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version, Created: entry.Created, Incarnation: entry.Group,
+		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version, Created: entry.Created, Incarnation: uint64(entry.Group),
 	}), nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/ident"
 )
 
 // identity is what a process is, apart from its configuration.
@@ -26,7 +27,7 @@ type identity struct {
 	id     string
 	key    nkeys.KeyPair // id is its public key
 	boot   uint64
-	server event.ServerID // of the data directory, or of the process without one
+	server ident.Server // of the data directory, or of the process without one
 }
 
 // nodeConfig translates the configuration into that of a node. The listening port is set by the host.

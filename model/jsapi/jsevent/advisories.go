@@ -1,7 +1,10 @@
 // Package jsevent defines the subjects and JSON bodies of JetStream advisories and metrics.
 package jsevent
 
-import "weir/model/jsapi"
+import (
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
 
 // Subjects of advisories and metrics. Those that end in a dot are followed by stream, or by stream and consumer.
 const (
@@ -74,7 +77,7 @@ type ClientInfo struct {
 	Start     *jsapi.Time `json:"start,omitempty"`
 	Stop      *jsapi.Time `json:"stop,omitempty"`
 	Host      string      `json:"host,omitempty"`
-	ID        uint64      `json:"id,omitempty"`
+	ID        ident.Conn  `json:"id,omitempty"`
 	Account   string      `json:"acc,omitempty"`
 	Service   string      `json:"svc,omitempty"`
 	User      string      `json:"user,omitempty"`

@@ -7,15 +7,16 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // Cluster is the part of the server that a Handler uses. Package api documents the methods.
 type Cluster interface {
 	Random() uint64
 	Catalog() *meta.Machine
-	Members(group uint64) *jsapi.ClusterInfo
-	StepDown(group uint64, to string, done func(*jsapi.Error))
-	Propose(group uint64, c *command.Command, done func(*effect.Effect))
+	Members(group ident.Group) *jsapi.ClusterInfo
+	StepDown(group ident.Group, to string, done func(*jsapi.Error))
+	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 }
 
 // Call is the request being handled. A method that fails has answered the request with an error.
@@ -37,7 +38,7 @@ type Call interface {
 	Refuse(err *jsapi.Error)
 	Succeed()
 	Initiated()
-	Updated(group uint64)
+	Updated(group ident.Group)
 }
 
 // Handler handles one request. Its methods do not keep the body.

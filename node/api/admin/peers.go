@@ -8,13 +8,13 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // server finds the server of that name or short id; "" is neither.
-func (h *Handler) server(name, id string) (uint64, bool) {
+func (h *Handler) server(name, id string) (ident.Server, bool) {
 	for _, s := range h.Cluster.Catalog().Servers() {
-		if name != "" && s.Name == name || id != "" && peerwire.ServerID(s.ID).Short() == id {
+		if name != "" && s.Name == name || id != "" && s.ID.Short() == id {
 			return s.ID, true
 		}
 	}
@@ -100,7 +100,7 @@ func (h *Handler) CancelMove([]byte) {
 }
 
 // member reads the body of a request about a server of the cluster: by its short id or, without one, its name.
-func (h *Handler) member(body []byte) (uint64, bool) {
+func (h *Handler) member(body []byte) (ident.Server, bool) {
 	var request jsrpc.ServerRequest
 	switch {
 	case !h.Call.DecodeRequired(body, &request):

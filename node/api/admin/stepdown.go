@@ -6,6 +6,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // StreamStepDown answers STREAM.LEADER.STEPDOWN.
@@ -24,7 +25,7 @@ func (h *Handler) ConsumerStepDown(body []byte) {
 func (h *Handler) MetaStepDown(body []byte) { h.stepDown(meta.Group, body) }
 
 // stepDown moves the leadership of the group. A group of one replica has nobody else to lead it, and stays.
-func (h *Handler) stepDown(group uint64, body []byte) {
+func (h *Handler) stepDown(group ident.Group, body []byte) {
 	var request jsrpc.StepDownRequest
 	if !h.Call.DecodeOptional(body, &request) {
 		return

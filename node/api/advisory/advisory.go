@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
+	"weir/spec/ident"
 )
 
 // World is the part of the server that a Publisher uses. Package api documents the methods.
@@ -14,11 +15,11 @@ type World interface {
 	Now() int64
 	Random() uint64
 	Catalog() *meta.Machine
-	Members(group uint64) *jsapi.ClusterInfo
+	Members(group ident.Group) *jsapi.ClusterInfo
 	Reply(account, subject string, header, body []byte)
 	HasInterest(account, subject string) bool
 	// Consumers returns the consumers of a stream, or nil if this server has no replica of it.
-	Consumers(group uint64) []*consumer.State
+	Consumers(group ident.Group) []*consumer.State
 }
 
 // Publisher publishes advisories.

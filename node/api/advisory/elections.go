@@ -4,11 +4,11 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/model/meta"
-	"weir/transport/peerwire"
+	"weir/spec/ident"
 )
 
 // LeaderElected announces that this node leads a group of several members from now on.
-func (p *Publisher) LeaderElected(group uint64) {
+func (p *Publisher) LeaderElected(group ident.Group) {
 	if group == meta.Group {
 		p.adviseSystem(jsevent.SubjectDomainLeaderElected, func() any {
 			all := p.everybody(p.World.Members(meta.Group))
@@ -39,7 +39,7 @@ func (p *Publisher) adviseConsumerLeader(account, stream, consumer string) {
 }
 
 // QuorumLost announces that this node leads the group no longer because too few of the others answer.
-func (p *Publisher) QuorumLost(group uint64) {
+func (p *Publisher) QuorumLost(group ident.Group) {
 	if group != meta.Group {
 		p.adviseGroup(group,
 			[2]string{jsevent.SubjectStreamQuorumLost, jsevent.TypeStreamQuorumLost},
@@ -64,7 +64,7 @@ func (p *Publisher) adviseSystem(subject string, build func() any) {
 
 // adviseGroup advises about the stream of a group, then about its consumers, which are in the same group. Each of stream
 // and consumer is a subject and a type.
-func (p *Publisher) adviseGroup(group uint64, stream, consumer [2]string) {
+func (p *Publisher) adviseGroup(group ident.Group, stream, consumer [2]string) {
 	entry := p.World.Catalog().ByGroup(group)
 	if entry == nil {
 		return
@@ -103,7 +103,7 @@ func (p *Publisher) everybody(members *jsapi.ClusterInfo) []*jsapi.PeerInfo {
 	if members.Leader != "" {
 		leader := &jsapi.PeerInfo{Name: members.Leader, Current: true}
 		if server := p.World.Catalog().ServerNamed(members.Leader); server != nil {
-			leader.Peer = peerwire.ServerID(server.ID).Short()
+			leader.Peer = server.ID.Short()
 		}
 		list = append(list, leader)
 	}

@@ -11,12 +11,13 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/stream/query"
+	"weir/spec/ident"
 )
 
 // Node is the part of the server that a Get uses. Package api documents the methods.
 type Node interface {
-	Barrier(group uint64, then func(*jsapi.Error))
-	Fetch(group, seq uint64, done func(Message, Reading))
+	Barrier(group ident.Group, then func(*jsapi.Error))
+	Fetch(group ident.Group, seq uint64, done func(Message, Reading))
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
 	Charge(account string, nanos int64)

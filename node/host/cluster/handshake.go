@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
 )
@@ -234,7 +234,7 @@ func (m *Mesh) authorize(hello *peerwire.Hello) *refusal {
 func (m *Mesh) decides(s *session) bool { return m.self.Server < s.hello.ID }
 
 // sessionWith returns the number of the session with a server, or 0.
-func (m *Mesh) sessionWith(id event.ServerID) uint64 {
+func (m *Mesh) sessionWith(id ident.Server) uint64 {
 	m.server.Lock()
 	defer m.server.Unlock()
 	if s := m.sessions[id]; s != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -52,7 +52,7 @@ func TestServersLearnOfEachOther(t *testing.T) {
 	seed := link(t, who{name: "a", id: 5, boot: 1}, Options{})
 	all := []*linked{seed}
 	for i, name := range []string{"b", "c", "d"} {
-		all = append(all, link(t, who{name: name, id: event.ServerID(10 - 3*i), boot: 1}, Options{Routes: []Route{seed.route()}}))
+		all = append(all, link(t, who{name: name, id: ident.Server(10 - 3*i), boot: 1}, Options{Routes: []Route{seed.route()}}))
 	}
 	for _, s := range all {
 		var met []string

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
 )
@@ -82,7 +83,7 @@ type Server interface {
 	// Hello returns the introduction of this server. The lock is held.
 	Hello() peerwire.Hello
 	// NextID allocates a connection ID. The lock is held.
-	NextID() event.ConnID
+	NextID() ident.Conn
 	// Stopping reports whether the server refuses new sessions because it shuts down. The lock is held.
 	Stopping() bool
 	// WriteDeadline returns the default for Options.WriteDeadline.
@@ -94,7 +95,7 @@ type Server interface {
 // Identity identifies this server in handshakes.
 type Identity struct {
 	// Server identifies the data directory, Boot this run of the process.
-	Server event.ServerID
+	Server ident.Server
 	Boot   uint64
 	// ServerID and ServerName are shown to clients and operators; Cluster is the name of the cluster.
 	ServerID, ServerName, Cluster string
@@ -117,7 +118,7 @@ type Mesh struct {
 	pending   handshakes
 
 	// The remaining fields are guarded by the engine lock.
-	sessions map[event.ServerID]*session
+	sessions map[ident.Server]*session
 	routes   map[string]*route // by address
 	touched  []*tcp.PeerConn   // to be flushed after the lock is released
 	number   uint64            // of the newest session that this server decided on
@@ -130,7 +131,7 @@ type session struct {
 	hello     *peerwire.Hello
 	boot      uint64 // of the other process
 	number    uint64
-	rid       event.ConnID // the route ID in logs and monitoring
+	rid       ident.Conn // the route ID in logs and monitoring
 	started   time.Time
 	solicited bool // this server dialed
 	route     *route
@@ -147,7 +148,7 @@ func Listen(server Server, self Identity, o *Options, log *slog.Logger) (*Mesh, 
 	}
 	m := &Mesh{
 		server: server, self: self, log: log, listener: listener, address: cmp.Or(o.Advertise, reachable(o.Listen, listener.Addr())),
-		sessions: map[event.ServerID]*session{}, routes: map[string]*route{}, changed: make(chan struct{}),
+		sessions: map[ident.Server]*session{}, routes: map[string]*route{}, changed: make(chan struct{}),
 		number: uint64(time.Now().UnixNano()),
 	}
 	m.options.Store(o.withDefaults(server.WriteDeadline()))

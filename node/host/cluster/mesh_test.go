@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
 )
@@ -27,7 +28,7 @@ type linked struct {
 	mesh   *Mesh
 	self   Identity
 	hello  peerwire.Hello
-	lastID event.ConnID
+	lastID ident.Conn
 	t      *testing.T
 	events chan string // "up NAME", "down ID", "from ID: TOKENS"
 	lines  lines
@@ -76,7 +77,7 @@ func (l *lines) await(t *testing.T, text string) {
 // who is a server of a test.
 type who struct {
 	name    string
-	id      event.ServerID
+	id      ident.Server
 	boot    uint64
 	cluster string
 }
@@ -106,7 +107,7 @@ func link(t *testing.T, w who, c Options) *linked {
 }
 
 func (s *linked) Hello() peerwire.Hello        { return s.hello }
-func (s *linked) NextID() event.ConnID         { s.lastID++; return s.lastID }
+func (s *linked) NextID() ident.Conn           { s.lastID++; return s.lastID }
 func (s *linked) Stopping() bool               { return false }
 func (s *linked) WriteDeadline() time.Duration { return patience }
 func (s *linked) Release([]byte)               {}
@@ -154,7 +155,7 @@ func (s *linked) expect(want string) {
 }
 
 // send sends a frame with a token, followed by bytes that only take room.
-func (s *linked) send(to event.ServerID, token uint64) {
+func (s *linked) send(to ident.Server, token uint64) {
 	s.Lock()
 	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Msg, Token: token})
 	s.mesh.Send([]event.PeerOut{{To: to, Frames: frame}})

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
 )
@@ -20,7 +20,7 @@ type route struct {
 	Route
 	configured bool
 	// id is the server last seen at the address, or 0. removed stops the dial loop. The engine lock guards both.
-	id      event.ServerID
+	id      ident.Server
 	removed bool
 }
 
@@ -35,7 +35,7 @@ func (m *Mesh) addRoute(r *route) {
 }
 
 // learn starts dialing a discovered server, whose id may be 0. The engine lock is held.
-func (m *Mesh) learn(id event.ServerID, address string) {
+func (m *Mesh) learn(id ident.Server, address string) {
 	own := &m.self
 	if !dialable(address) || id == own.Server || address == m.address || m.routes[address] != nil {
 		return

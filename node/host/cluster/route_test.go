@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -30,7 +30,7 @@ func TestSessionsComeAndGoInTurn(t *testing.T) {
 	}
 	all := make([]*linked, servers)
 	for i := range all {
-		all[i] = link(t, who{name: fmt.Sprint("s", i+1), id: event.ServerID(i + 1), boot: r.Uint64()}, Options{Listen: addresses[i], Routes: routes})
+		all[i] = link(t, who{name: fmt.Sprint("s", i+1), id: ident.Server(i + 1), boot: r.Uint64()}, Options{Listen: addresses[i], Routes: routes})
 	}
 	for range rounds {
 		awaitMesh(t, all)
@@ -92,7 +92,7 @@ func awaitMesh(t *testing.T, all []*linked) {
 }
 
 func meshed(all []*linked) bool {
-	numbers := map[[2]event.ServerID]uint64{}
+	numbers := map[[2]ident.Server]uint64{}
 	for _, s := range all {
 		own := s.self.Server
 		s.Lock()
@@ -101,7 +101,7 @@ func meshed(all []*linked) bool {
 			return false
 		}
 		for id, with := range s.mesh.sessions {
-			pair := [2]event.ServerID{min(own, id), max(own, id)}
+			pair := [2]ident.Server{min(own, id), max(own, id)}
 			if n, seen := numbers[pair]; seen && n != with.number || with.conn.Err() != nil {
 				return false
 			}
@@ -201,7 +201,7 @@ func TestStrangersKeepNoServerOut(t *testing.T) {
 func TestTheNameOfTheClusterProvesNothing(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	for i := range HandshakesMax + 1 {
-		dialAs(t, a).say(&peerwire.Greeting{Hello: who{name: fmt.Sprint("x", i), id: event.ServerID(100 + i)}.hello(), Boot: 2})
+		dialAs(t, a).say(&peerwire.Greeting{Hello: who{name: fmt.Sprint("x", i), id: ident.Server(100 + i)}.hello(), Boot: 2})
 	}
 	b := link(t, who{name: "b", id: 2, boot: 2}, Options{Routes: []Route{a.route()}})
 	b.expect("up a")
@@ -261,7 +261,7 @@ func TestStrangersAreNotBelieved(t *testing.T) {
 		for turn := range 1 + r.IntN(4) {
 			g := &peerwire.Greeting{Boot: r.Uint64N(3), Session: r.Uint64N(3), Verdict: r.Uint64N(3)}
 			if r.IntN(3) > 0 {
-				g.Hello = who{name: []string{"a", "b", ""}[r.IntN(3)], id: event.ServerID(r.IntN(3) * 100)}.hello()
+				g.Hello = who{name: []string{"a", "b", ""}[r.IntN(3)], id: ident.Server(r.IntN(3) * 100)}.hello()
 				g.Hello.User, g.Hello.Password = "u", []string{"p", "q"}[r.IntN(2)]
 			}
 			if r.IntN(5) == 0 {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Disk tracks the progress and the latency of the write-ahead log. All groups of a server share one.
@@ -35,10 +36,10 @@ func (d *Disk) SyncNanos() int64 { return d.syncNanos }
 const publishersMax = 64
 
 // Publishers is the set of local clients that have a message in a batch.
-type Publishers []event.ConnID
+type Publishers []ident.Conn
 
 // Add adds a client, unless the set is full or the id is 0.
-func (p *Publishers) Add(id event.ConnID) {
+func (p *Publishers) Add(id ident.Conn) {
 	if id != 0 && len(*p) < publishersMax && !slices.Contains(*p, id) {
 		*p = append(*p, id)
 	}

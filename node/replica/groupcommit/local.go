@@ -3,7 +3,7 @@ package groupcommit
 import (
 	"slices"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // A single voter acknowledges as soon as its disk has synced. Syncs are sequential, so messages that arrive during one share the
@@ -46,7 +46,7 @@ func (p *Pacer) waitUntil(publishers int) int64 {
 }
 
 // Published records that a client has published.
-func (p *Pacer) Published(from event.ConnID) {
+func (p *Pacer) Published(from ident.Conn) {
 	if i := slices.Index(p.awaited, from); i >= 0 {
 		last := len(p.awaited) - 1
 		p.awaited[i] = p.awaited[last]

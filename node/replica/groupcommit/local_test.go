@@ -3,7 +3,7 @@ package groupcommit
 import (
 	"testing"
 
-	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // leader is a pacer with the backlog that it decides about.
@@ -18,14 +18,14 @@ func soleVoter(n int) *leader {
 	r.gapNanos = 25e3
 	var acknowledged Publishers
 	for id := range n {
-		acknowledged.Add(event.ConnID(id + 1))
+		acknowledged.Add(ident.Conn(id + 1))
 	}
 	r.Acknowledged(acknowledged, nil)
 	return r
 }
 
 // comeBack adds a message from each of the publishers first to last.
-func comeBack(r *leader, first, last event.ConnID) {
+func comeBack(r *leader, first, last ident.Conn) {
 	for id := first; id <= last; id++ {
 		r.Messages = true
 		r.Publishers++

@@ -6,14 +6,14 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/disk/wal"
 	"weir/model/fields"
+	"weir/spec/ident"
 )
 
 // Beat is a heartbeat or a heartbeat response. The beats of many groups are concatenated in one frame.
 type Beat struct {
 	// Group is the group.
-	Group wal.GroupID
+	Group ident.Group
 	// Response is set for a response. Quiesce is set if the group quiesces with this heartbeat.
 	Response, Quiesce bool
 	// From and To are Raft ids, Term is the sender's, Commit what the receiver may commit.
@@ -78,7 +78,7 @@ func NextBeat(data []byte, b *Beat) ([]byte, error) {
 	r := reader{fields.NewReader(data)}
 	flags := r.Byte()
 	*b = Beat{Quiesce: flags&beatQuiesces != 0, Response: flags&beatResponds != 0}
-	b.Group = wal.GroupID(r.Uvarint())
+	b.Group = ident.Group(r.Uvarint())
 	for _, n := range [...]*uint64{&b.From, &b.To, &b.Term, &b.Commit} {
 		*n = r.Uvarint()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"weir/model/fields"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // idMax is the first of the ids that Raft reserves for itself.
@@ -22,7 +23,7 @@ type Member struct {
 	// ID is the Raft id in the group; never 0, never used twice in the group.
 	ID uint64
 	// Server is the id of the server that it is on.
-	Server uint64
+	Server ident.Server
 	// Learner is set if the member receives the log but does not vote.
 	Learner bool
 }
@@ -47,7 +48,7 @@ func AppendMembers(dst []byte, members []Member) []byte {
 // AppendMember appends the encoding of one member.
 func AppendMember(dst []byte, m *Member) []byte {
 	dst = binary.AppendUvarint(dst, m.ID)
-	dst = binary.AppendUvarint(dst, m.Server)
+	dst = binary.AppendUvarint(dst, uint64(m.Server))
 	if m.Learner {
 		return append(dst, 1)
 	}
@@ -77,7 +78,7 @@ func ParseMembers(data []byte) ([]Member, error) {
 
 // ReadMember decodes one member. It marks r as failed if the member is invalid.
 func ReadMember(r *fields.Reader) Member {
-	m := Member{ID: r.Uvarint(), Server: r.Uvarint()}
+	m := Member{ID: r.Uvarint(), Server: ident.Server(r.Uvarint())}
 	flag := r.Byte()
 	if !ValidID(m.ID) || flag > 1 {
 		r.Fail()

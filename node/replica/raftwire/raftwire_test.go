@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"weir/disk/wal"
+	"weir/spec/ident"
 )
 
 // randomMessage makes a message as Raft would.
@@ -43,7 +43,7 @@ func randomMessage(rng *rand.Rand) *pb.Message {
 			m.Context = []byte("abcdefgh")
 		}
 	case pb.MsgSnap:
-		members := []Member{{ID: *number(), Server: *number()}}
+		members := []Member{{ID: *number(), Server: ident.Server(*number())}}
 		m.Snapshot = &pb.Snapshot{Data: AppendMembers(nil, members), Metadata: &pb.SnapshotMetadata{}}
 		m.Snapshot.Metadata.ConfState = &pb.ConfState{Voters: []uint64{members[0].ID}}
 		m.Snapshot.Metadata.Index, m.Snapshot.Metadata.Term = number(), number()
@@ -80,7 +80,7 @@ func TestBeatsComeBackAsTheyWere(t *testing.T) {
 	var want []Beat
 	var data []byte
 	for range 500 {
-		b := Beat{Group: wal.GroupID(rng.Uint32()), Response: rng.IntN(2) == 0, Quiesce: rng.IntN(2) == 0, From: 1 + rng.Uint64()>>8,
+		b := Beat{Group: ident.Group(rng.Uint32()), Response: rng.IntN(2) == 0, Quiesce: rng.IntN(2) == 0, From: 1 + rng.Uint64()>>8,
 			To: 1 + rng.Uint64()>>8, Term: 1 + uint64(rng.Uint32()), Commit: rng.Uint64()}
 		if rng.IntN(2) == 0 {
 			b.Context = []byte("hgfedcba")
@@ -132,7 +132,7 @@ func TestEncodedForms(t *testing.T) {
 			}
 			data = AppendMembers(nil, members)
 		case "beat":
-			data = AppendBeat(nil, &Beat{Group: wal.GroupID(number("group")), From: number("from"), To: number("to"),
+			data = AppendBeat(nil, &Beat{Group: ident.Group(number("group")), From: number("from"), To: number("to"),
 				Term: number("term"), Commit: number("commit"), Response: d.HasArg("response"), Quiesce: d.HasArg("quiesce")})
 		case "message":
 			kind := pb.MessageType(pb.MessageType_value[d.CmdArgs[0].Key])
