@@ -15,7 +15,7 @@ import (
 func TestLeafNodesShowAnySubject(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.Linked = true })
 	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", Way: auth.LeafNode})
+	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
 	r.send(7, "CONNECT {\"headers\":true}\r\n")
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB s 1\r\n")
@@ -36,7 +36,7 @@ func TestMappingsRenameWhatLeafNodesPublish(t *testing.T) {
 		c.Shared = []exports.Account{{Name: "$G", Mappings: []exports.Mapping{{Subject: "old", Destinations: []exports.Destination{{Subject: "new", Weight: 100}}}}}}
 	})
 	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", Way: auth.LeafNode})
+	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
 	r.send(7, "CONNECT {\"headers\":true}\r\n")
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB old 1\r\nSUB new 2\r\nSUB shown 3\r\n")
@@ -50,7 +50,7 @@ func TestMappingsRenameWhatLeafNodesPublish(t *testing.T) {
 func TestLeafNodesWithoutPermissionsAskTheAPI(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.Linked, c.JetStream.Domain = true, "D" })
 	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", Way: auth.LeafNode})
+	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
 	r.send(7, "CONNECT {\"headers\":true}\r\nLS+ reply.to\r\n")
 	r.send(7, "LMSG $JS.D.API.INFO reply.to 0\r\n\r\n")
 	if got := r.read(7); !strings.Contains(got, "LMSG reply.to") || !strings.Contains(got, "account_info_response") {

@@ -83,7 +83,7 @@ func TestLeafNodesStoreNothingUnderForbiddenSubjects(t *testing.T) {
 	r := limitedRig(t, "kv.own.>")
 	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["kv.>"]}`)
 	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", Way: auth.LeafNode})
+	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
 	r.send(7, "CONNECT {\"user\":\"user\"}\r\n")
 	for _, shown := range []string{"kv.own.b", "kv.secret"} {
 		r.send(7, "LMSG kv.own.a $JS.ACK.S.C.1.1.1.1.0@"+shown+" 0\r\n\r\n")

@@ -96,7 +96,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 				}
 				return consumer.Normalize(config, c.limits, false)
 			},
-			Carry:  r.carry,
+			Apply:  r.carry,
 			Refuse: func(why error, reply string) { r.answer(reply, nil, why) },
 			End: func(why error, bytes int64, reply string) {
 				r.bytes, r.reply = bytes, reply

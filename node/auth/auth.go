@@ -59,8 +59,8 @@ type User struct {
 	Account string
 	// Permissions are the user's own; nil means the defaults.
 	Permissions *Permissions
-	// Ways lists the allowed connection types; empty allows all.
-	Ways []string
+	// ConnTypes lists the allowed connection types; empty allows all.
+	ConnTypes []string
 	// Limits restricts the user's connections; nil means no limits.
 	Limits *Limits
 	// Nkey means that Name is a public key and the client must sign the nonce.
@@ -113,19 +113,19 @@ type LeafNodes struct {
 
 // Authenticator authenticates clients. It is not safe for concurrent use, except for Judgement.Decide.
 type Authenticator struct {
-	users  map[string]*account
-	byCert []distinguished // users whose names are distinguished names, sorted; nil unless certificates are mapped
-	doors  [ways]door
-	trust  *trust // nil unless in operator mode
-	nkeys  bool   // there are users with keys
-	maps   bool   // some connection type maps certificates to users
+	users    map[string]*account
+	byCert   []distinguished // users whose names are distinguished names, sorted; nil unless certificates are mapped
+	policies [connTypes]policy
+	trust    *trust // nil unless in operator mode
+	nkeys    bool   // there are users with keys
+	maps     bool   // some connection type maps certificates to users
 	// callout is asked about clients; nil: the configuration decides.
 	callout *Callout
 	zone    func(name string) (*time.Location, error)
 }
 
-// door is the authorization of one connection type.
-type door struct {
+// policy is the authorization of one connection type.
+type policy struct {
 	token     *account
 	only      *account // the one user of an override; nil: all users
 	onlyName  string
@@ -140,15 +140,17 @@ type door struct {
 type account struct {
 	secret
 	// proven caches the SHA-256 of the last password that matched the bcrypt hash, or is nil. The array is immutable.
-	proven   *[sha256.Size]byte
-	identity Identity
-	ways     []string // empty: all
-	nkey     bool     // the name is a key
-	empty    bool     // there is no password
+	proven    *[sha256.Size]byte
+	identity  Identity
+	connTypes []string // empty: all
+	nkey      bool     // the name is a key
+	empty     bool     // there is no password
 }
 
 // mayUse reports whether the user may use a connection type.
-func (a *account) mayUse(w Way) bool { return len(a.ways) == 0 || slices.Contains(a.ways, w.String()) }
+func (a *account) mayUse(w ConnType) bool {
+	return len(a.connTypes) == 0 || slices.Contains(a.connTypes, w.String())
+}
 
 // New checks the configuration and returns its authenticator.
 func New(config Config) (*Authenticator, error) {
@@ -177,11 +179,11 @@ func New(config Config) (*Authenticator, error) {
 			identity.Permissions = config.DefaultPermissions
 		}
 		a.users[user.Name] = &account{
-			secret: newSecret(user.Password), identity: identity, ways: user.Ways, nkey: user.Nkey, empty: user.Password == "",
+			secret: newSecret(user.Password), identity: identity, connTypes: user.ConnTypes, nkey: user.Nkey, empty: user.Password == "",
 		}
 		a.nkeys = a.nkeys || user.Nkey
 	}
-	standard := &a.doors[Standard]
+	standard := &a.policies[Standard]
 	if config.Token != "" {
 		if len(config.Users) > 0 {
 			//lint:ignore ST1005 The text is known to operators.
@@ -199,7 +201,7 @@ func New(config Config) (*Authenticator, error) {
 	if err := a.setAnonymous(standard, config.NoAuthUser); err != nil {
 		return nil, err
 	}
-	web := &a.doors[WebSocket]
+	web := &a.policies[WebSocket]
 	*web = *standard
 	standard.maps, web.maps = config.MapCertificates, config.MapWebSockets
 	a.maps = standard.maps || web.maps || config.MapLeafNodes
@@ -208,13 +210,13 @@ func New(config Config) (*Authenticator, error) {
 			return nil, err
 		}
 	}
-	a.doors[LeafNode] = leafDoor(*standard, &config)
-	a.doors[LeafWebSocket] = leafWebDoor(a.doors[LeafNode], *web, &config)
+	a.policies[LeafNode] = leafDoor(*standard, &config)
+	a.policies[LeafWebSocket] = leafWebDoor(a.policies[LeafNode], *web, &config)
 	return a, nil
 }
 
 // leafDoor returns the rules for leaf nodes. They are those for clients unless leaf nodes have users of their own.
-func leafDoor(clients door, config *Config) door {
+func leafDoor(clients policy, config *Config) policy {
 	l := config.LeafNodes
 	d := clients
 	d.maps = config.MapLeafNodes
@@ -223,7 +225,7 @@ func leafDoor(clients door, config *Config) door {
 	case len(l.Users) == 0:
 		d.anonymous = &account{identity: Identity{Account: cmp.Or(l.Account, GlobalAccount)}}
 	default:
-		d = door{required: true, maps: config.MapLeafNodes, own: map[string]*account{}}
+		d = policy{required: true, maps: config.MapLeafNodes, own: map[string]*account{}}
 		for _, u := range l.Users {
 			identity := Identity{User: u.Name, Account: cmp.Or(u.Account, GlobalAccount)}
 			d.own[u.Name] = &account{secret: newSecret(u.Password), identity: identity, nkey: u.Nkey}
@@ -235,7 +237,7 @@ func leafDoor(clients door, config *Config) door {
 
 // leafWebDoor returns the rules for leaf nodes on the WebSocket port. Anyone who reaches that port can claim to be a leaf node, so its own
 // authorization decides what happens without credentials.
-func leafWebDoor(leaf, web door, config *Config) door {
+func leafWebDoor(leaf, web policy, config *Config) policy {
 	if config.WebSockets == nil || leaf.own != nil {
 		return leaf
 	}
@@ -258,7 +260,7 @@ func tokenAccount(token string, permissions *Permissions) *account {
 }
 
 // setAnonymous sets the user for clients without credentials. An empty name changes nothing.
-func (a *Authenticator) setAnonymous(d *door, name string) error {
+func (a *Authenticator) setAnonymous(d *policy, name string) error {
 	if name == "" {
 		return nil
 	}
@@ -271,7 +273,7 @@ func (a *Authenticator) setAnonymous(d *door, name string) error {
 }
 
 // override applies an Override to one connection type.
-func (a *Authenticator) override(d *door, o *Override, permissions *Permissions) error {
+func (a *Authenticator) override(d *policy, o *Override, permissions *Permissions) error {
 	d.token, d.anonymous, d.required = nil, nil, true
 	switch {
 	case o.Token != "":
@@ -284,8 +286,8 @@ func (a *Authenticator) override(d *door, o *Override, permissions *Permissions)
 }
 
 // Secured reports whether users or a token are configured for a connection type.
-func (a *Authenticator) Secured(w Way) bool {
-	return a.trust != nil || a.callout != nil || a.doors[w].required
+func (a *Authenticator) Secured(w ConnType) bool {
+	return a.trust != nil || a.callout != nil || a.policies[w].required
 }
 
 // HasOperators reports whether users are defined by JWTs.
@@ -298,13 +300,13 @@ func (a *Authenticator) Signs() bool { return a.trust != nil || a.nkeys }
 func (p *Proof) Revoked() bool { return errors.Is(p.Refusal, errRevoked) }
 
 // Required reports whether a client has to send credentials before anything else.
-func (a *Authenticator) Required(w Way) bool {
+func (a *Authenticator) Required(w ConnType) bool {
 	_, anonymous := a.Anonymous(w)
 	return !anonymous
 }
 
 // Anonymous returns the identity of a client without credentials, or false if they are required.
-func (a *Authenticator) Anonymous(w Way) (Identity, bool) {
+func (a *Authenticator) Anonymous(w ConnType) (Identity, bool) {
 	if a.callout != nil { // the service needs the CONNECT
 		return Identity{}, false
 	}
@@ -312,8 +314,8 @@ func (a *Authenticator) Anonymous(w Way) (Identity, bool) {
 }
 
 // anonymous returns the configured identity for clients without credentials.
-func (a *Authenticator) anonymous(w Way) (Identity, bool) {
-	user := a.doors[w].anonymous
+func (a *Authenticator) anonymous(w ConnType) (Identity, bool) {
+	user := a.policies[w].anonymous
 	if user == nil || !user.mayUse(w) {
 		return Identity{}, false
 	}
@@ -349,20 +351,20 @@ func (a *Authenticator) decide(j *Judgement) (Identity, bool) {
 // known authenticates against the configuration, without callout.
 func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 	c, p := &j.connect, &j.proof
-	d := &a.doors[p.Way]
+	d := &a.policies[p.ConnType]
 	bare := c.User == "" && c.Password == "" && c.Token == "" && c.Nkey == ""
 	if !d.required || (bare && d.anonymous != nil) {
-		return a.anonymous(p.Way)
+		return a.anonymous(p.ConnType)
 	}
 	user := a.user(d, j)
-	if user == nil || !user.mayUse(p.Way) {
+	if user == nil || !user.mayUse(p.ConnType) {
 		return Identity{}, false
 	}
 	return user.identity, true
 }
 
 // user returns the user whose credentials the client presents, or nil.
-func (a *Authenticator) user(d *door, j *Judgement) *account {
+func (a *Authenticator) user(d *policy, j *Judgement) *account {
 	c, p := &j.connect, &j.proof
 	users, byCert := a.users, a.byCert
 	if d.own != nil {
@@ -390,7 +392,7 @@ func (a *Authenticator) user(d *door, j *Judgement) *account {
 }
 
 // claimed returns the user that the client names, or nil, and the secret that it presents.
-func (a *Authenticator) claimed(d *door, c *wire.Connect) (user *account, given string) {
+func (a *Authenticator) claimed(d *policy, c *wire.Connect) (user *account, given string) {
 	switch {
 	case d.token != nil:
 		return d.token, c.Token

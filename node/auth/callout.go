@@ -68,8 +68,8 @@ func (a *Authenticator) delegate(j *Judgement, identity Identity, ok bool) (Iden
 	c := a.callout
 	switch {
 	case ok && slices.Contains(c.Users, identity.User):
-		return guarded(identity, c.Account), true
-	case ok && identity.Account != GlobalAccount && !j.proof.Way.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
+		return denyCallout(identity, c.Account), true
+	case ok && identity.Account != GlobalAccount && !j.proof.ConnType.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
 		return identity, true
 	}
 	j.question = &Question{Callout: *c, Connect: j.connect, Proof: j.proof}
@@ -84,7 +84,7 @@ func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
 		return identity, true
 	}
 	if external.AuthUsers.Contains(identity.User) {
-		return guarded(identity, identity.Account), true
+		return denyCallout(identity, identity.Account), true
 	}
 	j.question = &Question{
 		Callout: Callout{Account: a.Claims.Subject, Issuer: a.Claims.Subject, Key: external.XKey, Delegated: external.AllowedAccounts},
@@ -93,8 +93,8 @@ func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
 	return Identity{}, false
 }
 
-// guarded denies CalloutSubject to users of the callout account, so that they cannot impersonate the server.
-func guarded(identity Identity, account string) Identity {
+// denyCallout denies CalloutSubject to users of the callout account, so that they cannot impersonate the server.
+func denyCallout(identity Identity, account string) Identity {
 	if identity.Account != account {
 		return identity
 	}
@@ -125,7 +125,7 @@ func (a *Authenticator) place(q *Question, user *jwt.UserClaims) (identity Ident
 		identity.User = user.Name
 	}
 	identity.Delegated = true
-	return guarded(identity, q.Account), nil
+	return denyCallout(identity, q.Account), nil
 }
 
 func (a *Authenticator) placeHere(q *Question, user *jwt.UserClaims) (Identity, error) {

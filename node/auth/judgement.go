@@ -34,7 +34,7 @@ type Judgement struct {
 func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *Judgement {
 	j := &Judgement{by: a, connect: *c, proof: *p}
 	if a.trust == nil {
-		if user, _ := a.claimed(&a.doors[p.Way], c); user != nil {
+		if user, _ := a.claimed(&a.policies[p.ConnType], c); user != nil {
 			j.proven = user.proven
 		}
 	}
@@ -49,7 +49,7 @@ func (j *Judgement) Costly() bool {
 	if j.by.callout != nil {
 		return true // a service may have to be asked
 	}
-	d := &j.by.doors[j.proof.Way]
+	d := &j.by.policies[j.proof.ConnType]
 	if !d.required {
 		return false
 	}
@@ -80,7 +80,7 @@ func (j *Judgement) Decide() {
 
 // By reports whether j was made by a for the same credentials and connection properties.
 func (j *Judgement) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
-	return j != nil && j.decided && j.by == a && j.connect == *c && j.proof.Way == p.Way && j.proof.Nonce == p.Nonce &&
+	return j != nil && j.decided && j.by == a && j.connect == *c && j.proof.ConnType == p.ConnType && j.proof.Nonce == p.Nonce &&
 		j.proof.Address == p.Address && j.proof.Certificate == p.Certificate
 }
 
@@ -104,8 +104,8 @@ func (a *Authenticator) Inherit(from *Authenticator) {
 			user.proven = old.proven
 		}
 	}
-	for way := range a.doors {
-		for _, pair := range [...][2]*account{{a.doors[way].token, from.doors[way].token}, {a.doors[way].only, from.doors[way].only}} {
+	for way := range a.policies {
+		for _, pair := range [...][2]*account{{a.policies[way].token, from.policies[way].token}, {a.policies[way].only, from.policies[way].only}} {
 			if user, old := pair[0], pair[1]; user != nil && old != nil && old.proven != nil && string(old.hash) == string(user.hash) {
 				user.proven = old.proven
 			}

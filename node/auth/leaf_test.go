@@ -13,7 +13,7 @@ func TestLeafNodesDoNotBypassClientAuthentication(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		config  Config
-		way     Way
+		way     ConnType
 		connect wire.Connect
 		account string // empty if refused
 	}{
@@ -41,7 +41,7 @@ func TestLeafNodesDoNotBypassClientAuthentication(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if identity, ok := a.Authenticate(&c.connect, &Proof{Way: c.way}); identity.Account != c.account || ok != (c.account != "") {
+		if identity, ok := a.Authenticate(&c.connect, &Proof{ConnType: c.way}); identity.Account != c.account || ok != (c.account != "") {
 			t.Errorf("%s: admitted %t to account %q, want %q", c.name, ok, identity.Account, c.account)
 		}
 	}

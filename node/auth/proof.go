@@ -1,12 +1,12 @@
 package auth
 
-// Way is a connection type.
-type Way uint8
+// ConnType is a connection type.
+type ConnType uint8
 
 // The connection types.
 const (
 	// Standard is a plain NATS client connection.
-	Standard Way = iota
+	Standard ConnType = iota
 	// WebSocket is a client connection over WebSocket.
 	WebSocket
 	// LeafNode is a link between a leaf node and its hub.
@@ -14,19 +14,19 @@ const (
 	// LeafWebSocket is a leaf connection over a WebSocket.
 	LeafWebSocket
 
-	ways = iota
+	connTypes = iota
 )
 
 // String names the way as operators do in allowed_connection_types.
-func (w Way) String() string {
-	return [ways]string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS"}[w]
+func (w ConnType) String() string {
+	return [connTypes]string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS"}[w]
 }
 
 // Short returns the label of connection ids in the log.
-func (w Way) Short() string { return [ways]string{"cid", "wid", "lid", "lid_ws"}[w] }
+func (w ConnType) Short() string { return [connTypes]string{"cid", "wid", "lid", "lid_ws"}[w] }
 
 // Leaf reports whether the other side is a leaf node or a hub.
-func (w Way) Leaf() bool { return w == LeafNode || w == LeafWebSocket }
+func (w ConnType) Leaf() bool { return w == LeafNode || w == LeafWebSocket }
 
 // Cookies are credentials from a WebSocket handshake. Each is the default for the corresponding CONNECT field.
 type Cookies struct {
@@ -35,8 +35,8 @@ type Cookies struct {
 
 // Proof holds the inputs of authentication other than CONNECT.
 type Proof struct {
-	// Way is the connection type.
-	Way Way
+	// ConnType is the connection type.
+	ConnType ConnType
 	// Certificate is the verified client certificate, or nil.
 	Certificate *Certificate
 	// Nonce is the text that the client was asked to sign.

@@ -9,7 +9,7 @@ import (
 // TestWaysDifferInWhoMayConnect has users who may connect in one way only, and overrides for WebSockets. Credentials are
 // "user password"; those of a token have no user.
 func TestWaysDifferInWhoMayConnect(t *testing.T) {
-	users := []User{{Name: "any", Password: "x"}, {Name: "web", Password: "x", Ways: []string{"MQTT", "WEBSOCKET"}}, {Name: "tcp", Password: "x", Ways: []string{"STANDARD"}}}
+	users := []User{{Name: "any", Password: "x"}, {Name: "web", Password: "x", ConnTypes: []string{"MQTT", "WEBSOCKET"}}, {Name: "tcp", Password: "x", ConnTypes: []string{"STANDARD"}}}
 	type want struct{ standard, web string } // who is let in as whom; "-" refused, "" nobody
 	for name, c := range map[string]struct {
 		config Config
@@ -31,8 +31,8 @@ func TestWaysDifferInWhoMayConnect(t *testing.T) {
 			if given[0] == "" {
 				connect = wire.Connect{Token: given[1]}
 			}
-			for way, user := range map[Way]string{Standard: want.standard, WebSocket: want.web} {
-				identity, ok := a.Authenticate(&connect, &Proof{Way: way})
+			for way, user := range map[ConnType]string{Standard: want.standard, WebSocket: want.web} {
+				identity, ok := a.Authenticate(&connect, &Proof{ConnType: way})
 				if ok != (user != "-") || ok && identity.User != user {
 					t.Errorf("%s: %q by %v: %q, %v; want %q", name, given, way, identity.User, ok, user)
 				}

@@ -92,7 +92,7 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	if results.IsBlocking(false) {
 		return Identity{}, errJWT
 	}
-	if !counts(user.Claims(), p.Wall) {
+	if !validAt(user.Claims(), p.Wall) {
 		return Identity{}, errUserTime
 	}
 	a, err := t.accountOf(user, p.Wall)
@@ -107,14 +107,14 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 		return Identity{}, err
 	}
 	identity, err := identityOf(user, a, end)
-	if err == nil && p.Way.Leaf() {
+	if err == nil && p.ConnType.Leaf() {
 		identity.Limits.Connections = a.Claims.Limits.LeafNodeConn // clients have a limit of their own
 	}
 	return identity, err
 }
 
-// counts reports whether the claims are valid at the given time.
-func counts(c *jwt.ClaimsData, wall int64) bool {
+// validAt reports whether the claims are valid at the given time.
+func validAt(c *jwt.ClaimsData, wall int64) bool {
 	now := wall / secondNanos
 	return (c.Expires == 0 || now < c.Expires) && (c.NotBefore == 0 || now >= c.NotBefore)
 }
@@ -135,7 +135,7 @@ func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
 		return nil, errOperator
 	case user.Issuer != name && !a.Claims.SigningKeys.Contains(user.Issuer):
 		return nil, errIssuer
-	case !counts(a.Claims.Claims(), wall):
+	case !validAt(a.Claims.Claims(), wall):
 		return nil, errAccountEnd
 	}
 	return a, nil
@@ -161,11 +161,11 @@ func (t *trust) check(user *jwt.UserClaims, a *Account, c *wire.Connect, p *Proo
 // span checks how and when a user may connect, and returns until when it may stay, in unix nanoseconds; 0 for ever.
 func (t *trust) span(user *jwt.UserClaims, p *Proof) (end int64, err error) {
 	if len(user.AllowedConnectionTypes) > 0 && !slices.ContainsFunc(user.AllowedConnectionTypes, func(name string) bool {
-		return strings.EqualFold(name, p.Way.String())
+		return strings.EqualFold(name, p.ConnType.String())
 	}) {
 		return 0, errWay
 	}
-	if !counts(user.Claims(), p.Wall) {
+	if !validAt(user.Claims(), p.Wall) {
 		return 0, errUserTime
 	}
 	end = user.Expires * secondNanos

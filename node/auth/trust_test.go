@@ -83,7 +83,7 @@ func TestUsersWithoutPasswordsNeedCertificatesEverywhere(t *testing.T) {
 	if _, ok := a.Authenticate(&wire.Connect{User: "a@b"}, &Proof{}); ok {
 		t.Error("a user who is known by a certificate is let in without any")
 	}
-	if _, ok := a.Authenticate(&wire.Connect{}, &Proof{Way: WebSocket, Certificate: &Certificate{Names: []string{"a@b"}}}); !ok {
+	if _, ok := a.Authenticate(&wire.Connect{}, &Proof{ConnType: WebSocket, Certificate: &Certificate{Names: []string{"a@b"}}}); !ok {
 		t.Error("a certificate is not known")
 	}
 }
@@ -191,7 +191,7 @@ func TestWhatWasSignedDecides(t *testing.T) {
 		"by WebSocket only":     {change: func(r *realm) { r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket) }, want: errWay},
 		"by WebSocket": {change: func(r *realm) {
 			r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeMqtt, jwt.ConnectionTypeWebsocket)
-			r.proof.Way = WebSocket
+			r.proof.ConnType = WebSocket
 		}},
 		"by MQTT only":          {change: func(r *realm) { r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeMqtt) }, want: errWay},
 		"by proxy":              {change: func(r *realm) { r.claims.ProxyRequired = true }, want: errProxy},

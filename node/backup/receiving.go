@@ -34,8 +34,8 @@ type Restore struct {
 	Group           ident.Group
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
-	// Carry applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
-	Carry func(batch []byte, done func(*jsapi.Error))
+	// Apply applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
+	Apply func(batch []byte, done func(*jsapi.Error))
 	// End makes the stream visible, or removes it if why is not nil. bytes is the archive size. reply is the subject for the result, or "".
 	End func(why error, bytes int64, reply string)
 	// Refuse reports the failure to a client that keeps sending after End.
@@ -93,7 +93,7 @@ func (d *Desk) Restores(group ident.Group) bool {
 func (d *Desk) Abandon() {
 	for _, r := range slices.Clone(d.receiving) {
 		if r.failed == nil {
-			r.fail(errors.New("the cluster has a new leader; start the restore again"), r.waits())
+			r.fail(errors.New("the cluster has a new leader; start the restore again"), r.pendingReply())
 		}
 	}
 }
@@ -125,7 +125,7 @@ func (r *receiving) received(m *Message) {
 // proceed advances the restore as far as possible.
 func (r *receiving) proceed() {
 	if len(r.batch) > 0 && !r.carrying {
-		r.carry()
+		r.proposeQueued()
 	}
 	switch {
 	case r.unpacking || len(r.batch) > 0:
@@ -170,7 +170,7 @@ func (r *receiving) unpack() {
 			err = r.take(&order.Batch)
 		}
 		if err != nil {
-			r.fail(err, r.waits())
+			r.fail(err, r.pendingReply())
 			return
 		}
 		r.proceed()
@@ -179,8 +179,8 @@ func (r *receiving) unpack() {
 
 func (r *receiving) there() bool { return slices.Contains(r.desk.receiving, r) }
 
-// waits returns the reply subject on which the client is waiting.
-func (r *receiving) waits() string {
+// pendingReply returns the reply subject on which the client is waiting.
+func (r *receiving) pendingReply() string {
 	if r.whole {
 		return r.final
 	}
@@ -190,8 +190,8 @@ func (r *receiving) waits() string {
 	return ""
 }
 
-// carry proposes the queued commands.
-func (r *receiving) carry() {
+// proposeQueued proposes the queued commands.
+func (r *receiving) proposeQueued() {
 	batch := r.batch
 	r.batch, r.carrying = nil, true
 	r.retryUntil = r.desk.world.Now().Mono + retryNanos
@@ -203,7 +203,7 @@ const retryNanos = int64(20e9)
 
 // send proposes a batch. The commands are idempotent, so the batch is resent if its outcome is unknown.
 func (r *receiving) send(batch []byte) {
-	r.order.Carry(batch, func(refused *jsapi.Error) {
+	r.order.Apply(batch, func(refused *jsapi.Error) {
 		if r.there() && r.desk.world.Now().Mono < r.retryUntil &&
 			(jsapi.CodeClusterNotAvail.Is(refused) || jsapi.CodeStreamTooManyRequests.Is(refused)) {
 			r.retry = batch // by the next Tick
@@ -213,7 +213,7 @@ func (r *receiving) send(batch []byte) {
 		switch {
 		case !r.there() || r.failed != nil:
 		case refused != nil:
-			r.fail(errors.New(refused.Description), r.waits())
+			r.fail(errors.New(refused.Description), r.pendingReply())
 		case r.closing && len(r.batch) == 0:
 			r.forget()
 			r.order.End(nil, r.bytes, r.final)
@@ -317,7 +317,7 @@ func (r *receiving) complete() {
 		r.order.End(nil, r.bytes, r.final)
 		return
 	}
-	r.carry()
+	r.proposeQueued()
 }
 
 // fail aborts the restore and tells the client, now if it is waiting or else in response to its next chunk.

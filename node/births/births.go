@@ -26,8 +26,8 @@ type Birth struct {
 	Members []replica.Member `json:"members"`
 }
 
-// Beginning is the initial state of a stream's state machine and replica.
-type Beginning struct {
+// Initial is the initial state of a stream's state machine and replica.
+type Initial struct {
 	// Config and Version are the configuration of the machine.
 	Config  *jsapi.StreamConfig
 	Version uint64
@@ -45,7 +45,7 @@ const aloneID = 1
 
 // Of returns the initial state of the stream on a server. It comes from the log, or from the catalog entry if the log is missing or stale.
 // The error wraps wal.ErrCorrupt if the log has the group but not its metadata.
-func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Beginning, error) {
+func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Initial, error) {
 	mine := uint64(aloneID)
 	if r, ok := entry.On(server); ok {
 		mine = r.ID
@@ -53,22 +53,22 @@ func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Beginning,
 	if found != nil {
 		if len(found.Log.Meta) == 0 {
 			// Every group writes its metadata first, so this is damage. Starting afresh would delete the group's data.
-			return Beginning{}, fmt.Errorf("the log holds the group without its description: %w", wal.ErrCorrupt)
+			return Initial{}, fmt.Errorf("the log holds the group without its description: %w", wal.ErrCorrupt)
 		}
 		var b Birth
 		if err := json.Unmarshal(found.Log.Meta, &b); err != nil {
-			return Beginning{}, fmt.Errorf("description of the group in the log: %w", err)
+			return Initial{}, fmt.Errorf("description of the group in the log: %w", err)
 		}
 		if b.Account != entry.Account || b.Name != entry.Name || b.Created != entry.Created {
-			return Beginning{}, fmt.Errorf("the log holds stream '%s > %s' in the place of '%s > %s'",
+			return Initial{}, fmt.Errorf("the log holds stream '%s > %s' in the place of '%s > %s'",
 				b.Account, b.Name, entry.Account, entry.Name)
 		}
 		if b.Replica == mine {
 			config, err := jsapi.ParseStreamConfig(b.Config)
 			if err != nil {
-				return Beginning{}, fmt.Errorf("configuration of the stream in the log: %w", err)
+				return Initial{}, fmt.Errorf("configuration of the stream in the log: %w", err)
 			}
-			return Beginning{config, b.Version, mine, b.Members, found.Log.Meta, false}, nil
+			return Initial{config, b.Version, mine, b.Members, found.Log.Meta, false}, nil
 		}
 	}
 	b := Birth{Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: 1, Config: entry.InitialJSON, Replica: mine}
@@ -80,8 +80,8 @@ func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Beginning,
 	}
 	config, err := jsapi.ParseStreamConfig(b.Config)
 	if err != nil {
-		return Beginning{}, fmt.Errorf("first configuration of the stream: %w", err)
+		return Initial{}, fmt.Errorf("first configuration of the stream: %w", err)
 	}
 	data, err := json.Marshal(&b)
-	return Beginning{config, 1, mine, b.Members, data, found != nil}, err
+	return Initial{config, 1, mine, b.Members, data, found != nil}, err
 }

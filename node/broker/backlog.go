@@ -75,8 +75,8 @@ func (b *Broker) armBacklogs() {
 	}
 }
 
-// workOff processes a slice of one client's backlog, round robin.
-func (b *Broker) workOff() {
+// drainBacklog processes a slice of one client's backlog, round robin.
+func (b *Broker) drainBacklog() {
 	b.timers.behind = 0
 	id := b.behind[0]
 	b.behind = slices.Delete(b.behind, 0, 1)

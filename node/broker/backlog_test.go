@@ -27,8 +27,8 @@ func (s *stage) gather(account, subject string) *crowd {
 	return c
 }
 
-// workOff runs steps until no client has a backlog.
-func (s *stage) workOff() {
+// drainBacklog runs steps until no client has a backlog.
+func (s *stage) drainBacklog() {
 	for s.broker.Busy() {
 		s.now.Mono = s.broker.Deadline()
 		s.finish()
@@ -49,7 +49,7 @@ func TestMessagesToManyKeepTheirOrder(t *testing.T) {
 		t.Errorf("in the first step %d subscriptions got the message, and %q", len(crowd.got), s.log)
 	}
 	s.send(bob, "PUB all 1\r\n3\r\n") // others are served meanwhile
-	s.workOff()
+	s.drainBacklog()
 	count, turned := map[string]int{}, 0
 	for i, body := range crowd.got {
 		if count[body]++; body == "2" && count["1"] <= route.FanoutMax {
@@ -77,7 +77,7 @@ func TestClientsThatLogInBehindABacklogAreReported(t *testing.T) {
 	s := newStage(t, []string{"$G", "SYS"})
 	s.gather("$G", "all")
 	s.send(s.open("alice"), "PUB all 1\r\n1\r\nCONNECT {\"verbose\":false}\r\n")
-	s.workOff()
+	s.drainBacklog()
 	if !slices.Contains(s.log, "alice has connected") {
 		t.Errorf("the log has %q", s.log)
 	}

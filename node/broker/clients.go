@@ -30,7 +30,7 @@ func (b *Broker) connect(in *event.Input) {
 	c := &client{}
 	b.clients[in.Conn] = c
 	c.session = session.New(session.Params{
-		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.Way, Nonce: in.Nonce,
+		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
 		Uplink: in.Uplink,
 	}, &b.config.Sessions, (*host)(b))
 	b.world.Opened()
@@ -50,7 +50,7 @@ func (b *Broker) greet(in *event.Input) {
 // secured records the result of TLS negotiation.
 func (b *Broker) secured(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil {
-		if in.Way == auth.LeafWebSocket {
+		if in.ConnType == auth.LeafWebSocket {
 			c.session.BecomeLeaf()
 		}
 		c.session.Secured(in.TLS, in.Cookies)

@@ -98,8 +98,8 @@ func (h *host) Settled(server ident.Server, done func()) { h.world.Settled(serve
 // Changed implements interest.World.
 func (h *host) Changed() { h.mail.InterestChanged() }
 
-// Unheard implements interest.World.
-func (h *host) Unheard(account string, reply []byte) { h.named[account].SendNoResponders(reply) }
+// NoResponders implements interest.World.
+func (h *host) NoResponders(account string, reply []byte) { h.named[account].SendNoResponders(reply) }
 
 // Log implements interest.World.
 func (h *host) Log(level event.Level, text string) { h.world.Log(level, text) }

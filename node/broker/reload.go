@@ -18,11 +18,11 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 	s.PendingBytesMax, s.AuthTimeoutNanos = r.PendingBytes, r.AuthTimeoutNanos
 	s.PingIntervalNanos, s.PingOutstandingMax = r.PingIntervalNanos, r.PingsOut
 	s.Info.Host, s.Info.Port = cmp.Or(r.AdvertiseHost, b.config.Host), cmp.Or(r.AdvertisePort, b.config.Port)
-	s.Info.TLSRequired, s.Info.TLSAvailable, s.Info.TLSVerify = r.Protection.Required, r.Protection.Available, r.Protection.Verify
+	s.Info.TLSRequired, s.Info.TLSAvailable, s.Info.TLSVerify = r.TLSPolicy.Required, r.TLSPolicy.Available, r.TLSPolicy.Verify
 	address := s.WebSockets
 	s.WebSockets = r.WebSockets
 	s.WebSockets.Host, s.WebSockets.Port = address.Host, address.Port
-	address = s.LeafNodes.Door
+	address = s.LeafNodes.Endpoint
 	s.LeafNodes = r.LeafNodes
 	s.LeafNodes.Host, s.LeafNodes.Port = address.Host, address.Port
 	if r.Users != nil {

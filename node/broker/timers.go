@@ -51,7 +51,7 @@ func (b *Broker) Tick() {
 		b.tickClient(t.clients.Pop().conn)
 	}
 	if t.behind != 0 && t.behind <= now {
-		b.workOff()
+		b.drainBacklog()
 	}
 	if t.sweep != 0 && t.sweep <= now {
 		b.sweep()

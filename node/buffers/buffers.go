@@ -17,8 +17,8 @@ type Pool struct{ kept [][]byte }
 // Len is how many buffers there are.
 func (p *Pool) Len() int { return len(p.kept) }
 
-// Take returns an empty pooled buffer with a capacity of at least bytes, or else a new one with capacity anew.
-func (p *Pool) Take(bytes, anew int) []byte {
+// Get returns an empty pooled buffer with a capacity of at least bytes, or else a new one with capacity anew.
+func (p *Pool) Get(bytes, anew int) []byte {
 	for i, b := range slices.Backward(p.kept) {
 		if cap(b) >= bytes {
 			last := len(p.kept) - 1
@@ -30,8 +30,8 @@ func (p *Pool) Take(bytes, anew int) []byte {
 	return make([]byte, 0, anew)
 }
 
-// GiveBack returns a buffer to the pool. A full pool drops its smallest buffer.
-func (p *Pool) GiveBack(b []byte) {
+// Put returns a buffer to the pool. A full pool drops its smallest buffer.
+func (p *Pool) Put(b []byte) {
 	if cap(b) > BytesMax {
 		return
 	}

@@ -51,7 +51,7 @@ func (e *Engine) openAccounts() {
 func (e *Engine) addAccount(c Account) *groups.Account {
 	limits := e.storageLimits(c.Name, c.JetStream)
 	a := &groups.Account{Account: e.broker.Add(c.Name, limits != nil)}
-	a.Limit(limits)
+	a.SetLimits(limits)
 	e.accounts = append(e.accounts, a)
 	e.accountNamed[c.Name] = a
 	return a
@@ -79,12 +79,12 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 			e.broker.Serve(a.Account)
 			e.groups.Adopt(a)
 		case a.Limits() == nil && c.JetStream != nil:
-			if a.Limit(e.storageLimits(c.Name, c.JetStream)); a.Limits() != nil {
+			if a.SetLimits(e.storageLimits(c.Name, c.JetStream)); a.Limits() != nil {
 				e.broker.GrantStreams(a.Account)
 				e.groups.Adopt(a)
 			}
 		case a.Limits() != nil && c.JetStream == nil:
-			a.Limit(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // keep the data, but accept no more
+			a.SetLimits(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // keep the data, but accept no more
 		}
 	}
 	if len(shared)+len(e.config.Shared) > 0 && !reflect.DeepEqual(shared, e.config.Shared) {
@@ -99,7 +99,7 @@ func (e *Engine) limitStorage(of map[string]*jsapi.AccountLimits) {
 		if l := of[a.Name()]; l != nil && a.Limits() != nil {
 			limits := *a.Limits()
 			limits.Account = *l
-			a.Limit(&limits)
+			a.SetLimits(&limits)
 		}
 	}
 	e.groups.LimitsChanged()

@@ -19,7 +19,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	if g == nil {
 		return false
 	}
-	if e.elsewhere(g, account, m, path) {
+	if e.forwardToLeader(g, account, m, path) {
 		return true
 	}
 	consumer := g.Stream.ConsumerByName(ack.Consumer)

@@ -15,49 +15,49 @@ import (
 	"weir/transport/peerwire"
 )
 
-// jetstream adapts the engine to groups.World. It turns applied entries and leadership changes into replies, deliveries and advisories.
-type jetstream struct{ e *Engine }
+// groupsWorld adapts the engine to groups.World. It turns applied entries and leadership changes into replies, deliveries and advisories.
+type groupsWorld struct{ e *Engine }
 
-var _ groups.World = jetstream{}
+var _ groups.World = groupsWorld{}
 
 // Log implements groups.World.
-func (w jetstream) Log(level event.Level, text string) { w.e.logf(level, text) }
+func (w groupsWorld) Log(level event.Level, text string) { w.e.logf(level, text) }
 
 // Hello implements groups.World.
-func (w jetstream) Hello() peerwire.Hello { return w.e.Hello() }
+func (w groupsWorld) Hello() peerwire.Hello { return w.e.Hello() }
 
 // Account implements groups.World.
-func (w jetstream) Account(name string) *groups.Account { return w.e.accountNamed[name] }
+func (w groupsWorld) Account(name string) *groups.Account { return w.e.accountNamed[name] }
 
 // Shared implements groups.World.
-func (w jetstream) Shared() bool { return w.e.shared }
+func (w groupsWorld) Shared() bool { return w.e.shared }
 
 // WorkFor implements groups.World.
-func (w jetstream) WorkFor(a *groups.Account) { w.e.workFor(a) }
+func (w groupsWorld) WorkFor(a *groups.Account) { w.e.workFor(a) }
 
 // Release implements groups.World.
-func (w jetstream) Release(g *groups.Group) { w.e.broker.Release(g.ID) }
+func (w groupsWorld) Release(g *groups.Group) { w.e.broker.Release(g.ID) }
 
 // majorityNanos is the timeout of AskMajority.
 const majorityNanos = int64(1e9)
 
 // AskMajority implements groups.World.
-func (w jetstream) AskMajority(g *groups.Group, done func(heard bool)) {
+func (w groupsWorld) AskMajority(g *groups.Group, done func(heard bool)) {
 	q := &api.Question{What: api.AskMajority, Group: g.ID, WaitNanos: majorityNanos}
 	backend(w).Ask(q, func(answer []byte) { done(answer != nil) })
 }
 
 // Schedule implements groups.World.
-func (w jetstream) Schedule(g *groups.Group) int64 { return w.e.firing.Deadline(g.ID) }
+func (w groupsWorld) Schedule(g *groups.Group) int64 { return w.e.firing.Deadline(g.ID) }
 
 // Fire implements groups.World.
-func (w jetstream) Fire(g *groups.Group) { w.e.firing.Run(g.ID) }
+func (w groupsWorld) Fire(g *groups.Group) { w.e.firing.Run(g.ID) }
 
 // Committed implements groups.Observer.
-func (w jetstream) Committed(nanos int64) { w.e.view.Committed(nanos) }
+func (w groupsWorld) Committed(nanos int64) { w.e.view.Committed(nanos) }
 
 // Effect implements groups.Observer.
-func (w jetstream) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effect) {
+func (w groupsWorld) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Result:
 		if batch != nil {
@@ -75,12 +75,12 @@ func (w jetstream) Effect(g *groups.Group, batch *replica.Batch, f *effect.Effec
 	case effect.Republish:
 		w.e.republish(g, batch, f)
 	default:
-		w.e.deliverable(g, batch != nil && !batch.Late(), f)
+		w.e.consumerEffect(g, batch != nil && !batch.Late(), f)
 	}
 }
 
 // Applied implements groups.Observer.
-func (w jetstream) Applied(g *groups.Group, stored, changed bool) {
+func (w groupsWorld) Applied(g *groups.Group, stored, changed bool) {
 	if stored {
 		w.e.mirrors.Stored(g.ID)
 	}
@@ -114,16 +114,16 @@ func (e *Engine) answer(g *groups.Group, batch *replica.Batch, result *effect.Ef
 }
 
 // Undone implements groups.Observer. Publishers get a no-responders status and can safely retry.
-func (w jetstream) Undone(g *groups.Group, undone *replica.Batch) {
+func (w groupsWorld) Undone(g *groups.Group, undone *replica.Batch) {
 	for i := range undone.Len() {
 		if reply := undone.Reply(int32(i)); !batches.IsFast(reply) { // fast batch publishers detect gaps themselves
-			w.e.nobody(g.Account, string(reply))
+			w.e.sendNoResponders(g.Account, string(reply))
 		}
 	}
 }
 
 // Elected implements groups.Observer. It releases the messages that were waiting for a leader.
-func (w jetstream) Elected(g *groups.Group) {
+func (w groupsWorld) Elected(g *groups.Group) {
 	if len(g.Replica.Members()) > 1 {
 		w.e.api.Advisories.LeaderElected(g.ID)
 		if g.Entry != nil {
@@ -131,13 +131,13 @@ func (w jetstream) Elected(g *groups.Group) {
 		}
 	}
 	w.e.relay.LeaderChanged(g.ID)
-	if g.ID == groups.MetaID {
+	if g.ID == groups.CatalogID {
 		w.e.archives.removeUnfinished(0)
 	}
 }
 
 // Serves implements groups.Observer.
-func (w jetstream) Serves(g *groups.Group) {
+func (w groupsWorld) Serves(g *groups.Group) {
 	if !g.Stream.Config().Restoring() {
 		w.e.desk.StreamLed(w.e.now.Mono, g.ID)
 	}
@@ -145,7 +145,7 @@ func (w jetstream) Serves(g *groups.Group) {
 }
 
 // Lost implements groups.Observer.
-func (w jetstream) Lost(g *groups.Group, stalled bool) {
+func (w groupsWorld) Lost(g *groups.Group, stalled bool) {
 	if stalled {
 		w.e.api.Advisories.QuorumLost(g.ID)
 		if g.Entry != nil {
@@ -154,7 +154,7 @@ func (w jetstream) Lost(g *groups.Group, stalled bool) {
 	}
 	w.e.batches.atomic.Drop(g.ID)
 	w.e.broker.Resign(g.ID)
-	if g.ID == groups.MetaID {
+	if g.ID == groups.CatalogID {
 		w.e.archives.backups.Abandon() // the next leader removes incomplete restores
 		return
 	}
@@ -163,16 +163,16 @@ func (w jetstream) Lost(g *groups.Group, stalled bool) {
 }
 
 // Appeared implements groups.Observer. It resumes the stream's mirrors and sources.
-func (w jetstream) Appeared(entry *meta.Stream) { w.e.originFound(entry) }
+func (w groupsWorld) Appeared(entry *meta.Stream) { w.e.originFound(entry) }
 
 // Changes implements groups.Observer.
-func (w jetstream) Changes(g *groups.Group, next *meta.Stream) { w.e.copyChanged(g, next) }
+func (w groupsWorld) Changes(g *groups.Group, next *meta.Stream) { w.e.copyChanged(g, next) }
 
 // GivenUp implements groups.Observer.
-func (w jetstream) GivenUp(g *groups.Group) { w.e.batches.noteFast(g) }
+func (w groupsWorld) GivenUp(g *groups.Group) { w.e.batches.noteFast(g) }
 
 // Ending implements groups.Observer.
-func (w jetstream) Ending(g *groups.Group) {
+func (w groupsWorld) Ending(g *groups.Group) {
 	e, id := w.e, g.ID
 	if g.Leads() {
 		e.api.StreamEnded(g.Entry, g.Stream)
@@ -191,7 +191,7 @@ func (w jetstream) Ending(g *groups.Group) {
 
 // Ended implements groups.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
 // server could still commit and serve their messages.
-func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
+func (w groupsWorld) Ended(g *groups.Group, waiting []*replica.Batch) {
 	e := w.e
 	var replies []string
 	for _, b := range waiting {
@@ -209,12 +209,12 @@ func (w jetstream) Ended(g *groups.Group, waiting []*replica.Batch) {
 			return
 		}
 		for _, reply := range replies {
-			e.nobody(g.Account, reply)
+			e.sendNoResponders(g.Account, reply)
 		}
 	})
 }
 
 // ServerRemoved implements groups.Observer.
-func (w jetstream) ServerRemoved(s *meta.Server) {
+func (w groupsWorld) ServerRemoved(s *meta.Server) {
 	w.e.api.Advisories.ServerRemoved(s.Name, s.ID.Short())
 }

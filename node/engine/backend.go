@@ -163,7 +163,7 @@ func (b backend) Leads(id ident.Group) bool {
 // Takes implements api.Cluster.
 func (b backend) Takes(id ident.Group) bool {
 	g := b.e.groups.Get(id)
-	return g != nil && !g.Health.Stopped() && b.e.groups.Takes(g)
+	return g != nil && !g.Health.Stopped() && b.e.groups.Accepts(g)
 }
 
 // Leader implements api.Cluster.

@@ -73,7 +73,7 @@ func (ar *archiving) tickArchives() {
 // restore may be starting.
 func (ar *archiving) removeUnfinished(age int64) {
 	restoring := ar.engine.groups.Catalog().Restoring()
-	if len(restoring) == 0 || !ar.engine.groups.Meta().Leads() {
+	if len(restoring) == 0 || !ar.engine.groups.CatalogGroup().Leads() {
 		return
 	}
 	var groups []ident.Group

@@ -31,7 +31,7 @@ func (c clients) WorkFor(a *broker.Account) {
 
 // Settled implements broker.World.
 func (c clients) Settled(server ident.Server, done func()) {
-	q := &api.Question{What: settleQuestion, Server: server, WaitNanos: tellNanos}
+	q := &api.Question{What: barrierQuery, Server: server, WaitNanos: interestNanos}
 	backend(c).Ask(q, func([]byte) { done() })
 }
 
@@ -40,7 +40,7 @@ func (c clients) Log(level event.Level, text string) { c.e.logf(level, text) }
 
 // Serve implements broker.Monitor.
 func (c clients) Serve(a *broker.Account) {
-	seen := accountSeen(c.e.accounts[a.Number()])
+	seen := accountView(c.e.accounts[a.Number()])
 	c.e.view.Serve(a.Number(), &seen)
 }
 
@@ -72,7 +72,7 @@ func (c clients) Requested(a *broker.Account, m *route.Message) bool {
 	if bytes.HasPrefix(m.Subject, apiPrefix) {
 		path.client = c.e.broker.Describer(m.From)
 	}
-	return c.e.requested(c.e.accounts[a.Number()], m, path)
+	return c.e.dispatchRequest(c.e.accounts[a.Number()], m, path)
 }
 
 // listening holds JetStream's internal subscriptions and interest watches. Tokens are never reused.

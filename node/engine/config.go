@@ -35,9 +35,9 @@ type Config struct {
 	// Auth authenticates clients.
 	Auth *auth.Authenticator
 	// Protection holds the TLS fields of INFO.
-	Protection event.Protection
+	Protection event.TLSPolicy
 	// WebSockets describes the WebSocket listener.
-	WebSockets event.Door
+	WebSockets event.Endpoint
 	// LeafNodes configures leaf connections. Linked is set if there are any in either direction.
 	LeafNodes event.LeafNodes
 	Linked    bool

@@ -186,9 +186,9 @@ func (d desk) advisePin(id ident.Group, consumer uint64, subject string, pin jse
 	})
 }
 
-// deliverable passes a consumer effect to the desk and publishes its advisory. Deliveries are passed on only if this process proposed them
+// consumerEffect passes a consumer effect to the desk and publishes its advisory. Deliveries are passed on only if this process proposed them
 // (ours); otherwise no request is waiting here.
-func (e *Engine) deliverable(g *groups.Group, ours bool, f *effect.Effect) {
+func (e *Engine) consumerEffect(g *groups.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
 		if ours {

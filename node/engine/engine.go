@@ -57,7 +57,7 @@ type Engine struct {
 	desk      *delivery.Desk
 	mirrors   *mirror.Copier
 	firing    *firing.Runner
-	unsettled bool // work is left over, so another step is needed immediately
+	stepAgain bool // work is left over, so another step is needed immediately
 
 	peering
 	inquiring
@@ -82,15 +82,15 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 		peering:   peering{origins: map[origin]ident.Server{}},
 	}
 	e.meter.e, e.turns.Measured = e, config.Rest
-	e.peers = peers.New(peers.Config{Log: e.logf, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.take})
+	e.peers = peers.New(peers.Config{Log: e.logf, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame})
 	e.broker = broker.New(clients{e}, e.peers, e.clients())
-	e.groups = groups.New(jetstream{e}, config.groups(), groups.Parts{Peers: e.peers, Random: &e.random, Timers: &e.timers, Turns: &e.turns}, now)
+	e.groups = groups.New(groupsWorld{e}, config.groups(), groups.Parts{Peers: e.peers, Random: &e.random, Timers: &e.timers, Turns: &e.turns}, now)
 	e.mirrors = mirror.New(mirrorWorld{e}, mirror.Config{Server: config.Server, Boot: config.Boot})
 	e.firing = firing.New(mirrorWorld{e})
-	e.relay = relay.New(relaying{e})
-	e.inquiries = inquiry.New(asking{e}, config.Server)
+	e.relay = relay.New(relayWorld{e})
+	e.inquiries = inquiry.New(inquiryWorld{e}, config.Server)
 	e.archives, e.batches = e.newArchiving(), newBatching(e, config.JetStream.Batches)
-	e.started, e.view = now.Wall, view.New(seen{e})
+	e.started, e.view = now.Wall, view.New(viewWorld{e})
 	e.openAccounts()
 	if config.Process != nil {
 		e.timers.Set(now.Mono+1e9, timers.Statistics, 0)
@@ -118,7 +118,7 @@ func (e *Engine) Ready() bool { return e.groups.Ready() }
 
 // Step handles one input. Finish emits the outputs, so that inputs that arrive together are proposed, persisted and answered together.
 func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
-	e.tell(now)
+	e.setTime(now)
 	switch in.Kind {
 	case event.Woke:
 	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Closed, event.Flushed, event.Part:
@@ -155,8 +155,8 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	}
 }
 
-// tell sets the time of the step.
-func (e *Engine) tell(now event.Time) {
+// setTime sets the time of the step.
+func (e *Engine) setTime(now event.Time) {
 	e.now, e.wall = now, e.groups.Begin(now)
 }
 
@@ -171,23 +171,23 @@ func (e *Engine) done(c *event.Completion) {
 
 // Finish emits the outputs of all inputs since the last Finish.
 func (e *Engine) Finish(now event.Time, out *event.Outputs) {
-	e.tell(now)
+	e.setTime(now)
 	e.broker.Tick()
 	e.fire()
 	e.groups.Resume()
 	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
 	if e.desk != nil {
 		e.awaits.Check(e.now.Mono)
-		e.settle()
+		e.proposePending()
 		// Stop panicked replicas before Flush can checkpoint their state.
 		if e.groups.Fence() {
-			e.unsettled = true
+			e.stepAgain = true
 		}
 		out.Storage = append(out.Storage, e.archives.holds...)
 		clear(e.archives.holds)
 		e.archives.holds = e.archives.holds[:0]
 		if e.groups.Flush(out) {
-			e.unsettled = true
+			e.stepAgain = true
 		}
 	}
 	e.workFor(nil)
@@ -202,22 +202,22 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	if e.desk != nil {
 		out.WakeAt = timers.Earliest(out.WakeAt, e.desk.Deadline())
 	}
-	if e.unsettled {
+	if e.stepAgain {
 		out.WakeAt = e.now.Mono
 	}
 }
 
-// settleMax bounds the rounds of proposals in one Finish.
-const settleMax = 16
+// proposeRoundsMax bounds the rounds of proposals in one Finish.
+const proposeRoundsMax = 16
 
-// settle proposes all pending commands. Memory streams apply their entries immediately, which can produce further commands; those left
+// proposePending proposes all pending commands. Memory streams apply their entries immediately, which can produce further commands; those left
 // after settleMax rounds wait for the next step.
-func (e *Engine) settle() {
-	e.unsettled = false
-	for range settleMax {
+func (e *Engine) proposePending() {
+	e.stepAgain = false
+	for range proposeRoundsMax {
 		told := e.broker.TellInterest()
 		more := e.mirrors.Flush()
-		e.unsettled = e.unsettled || told || more
+		e.stepAgain = e.stepAgain || told || more
 		e.desk.Flush(e.now.Mono)
 		if !e.groups.ProposeAll() {
 			return
@@ -226,7 +226,7 @@ func (e *Engine) settle() {
 			break
 		}
 	}
-	e.unsettled = true
+	e.stepAgain = true
 }
 
 func (e *Engine) logf(level event.Level, text string) {

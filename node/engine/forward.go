@@ -27,8 +27,8 @@ type requestPath struct {
 	client func() *jsevent.ClientInfo
 }
 
-// requested dispatches a message on a $JS subject: an ack, a flow control response or an API request.
-func (e *Engine) requested(a *groups.Account, m *route.Message, path requestPath) bool {
+// dispatchRequest dispatches a message on a $JS subject: an ack, a flow control response or an API request.
+func (e *Engine) dispatchRequest(a *groups.Account, m *route.Message, path requestPath) bool {
 	switch {
 	case bytes.HasPrefix(m.Subject, ackPrefix):
 		return e.acknowledge(a, m, path)
@@ -39,9 +39,9 @@ func (e *Engine) requested(a *groups.Account, m *route.Message, path requestPath
 	}
 }
 
-// elsewhere hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
-func (e *Engine) elsewhere(g *groups.Group, a *groups.Account, m *route.Message, path requestPath) bool {
-	if !e.clustered() || path.taken == g.ID || e.groups.Takes(g) && !e.relay.Busy(g.ID) {
+// forwardToLeader hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
+func (e *Engine) forwardToLeader(g *groups.Group, a *groups.Account, m *route.Message, path requestPath) bool {
+	if !e.clustered() || path.taken == g.ID || e.groups.Accepts(g) && !e.relay.Busy(g.ID) {
 		return false
 	}
 	out := relay.Message{Request: true}
@@ -57,14 +57,14 @@ func (e *Engine) request(a *groups.Account, m *route.Message, path requestPath) 
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.client,
 	}
-	if g := e.decides(&request); g != nil && e.elsewhere(g, a, m, path) {
+	if g := e.targetGroup(&request); g != nil && e.forwardToLeader(g, a, m, path) {
 		return true
 	}
 	return e.api.Handle(&request) != api.NoResponders
 }
 
-// decides returns the group whose leader must answer a request, or nil if any server can.
-func (e *Engine) decides(r *api.Request) *groups.Group {
+// targetGroup returns the group whose leader must answer a request, or nil if any server can.
+func (e *Engine) targetGroup(r *api.Request) *groups.Group {
 	if !e.clustered() {
 		return nil
 	}
@@ -87,7 +87,7 @@ func (e *Engine) flowControl(a *groups.Account, m *route.Message, path requestPa
 	if g == nil {
 		return false
 	}
-	return e.elsewhere(g, a, m, path) || e.desk.FlowControl(e.now.Mono, g.ID, m.Subject, m.Header)
+	return e.forwardToLeader(g, a, m, path) || e.desk.FlowControl(e.now.Mono, g.ID, m.Subject, m.Header)
 }
 
 // origin identifies a forwarded request by its reply subject.
@@ -103,7 +103,7 @@ const directGets = "$JS.API.DIRECT.GET."
 // noteOrigin records which server forwarded a catalog request. Direct gets are excluded: their first message would wait for the catalog and
 // be overtaken by the rest.
 func (e *Engine) noteOrigin(from ident.Server, f *peerwire.Frame) {
-	if f.Group == groups.MetaID && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
+	if f.Group == groups.CatalogID && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
 		if len(e.origins) >= originsMax {
 			clear(e.origins)
 		}
@@ -133,8 +133,8 @@ const (
 	heldNanos      = int64(2e9)
 )
 
-// replied handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
-func (e *Engine) replied(f *peerwire.Frame) {
+// handleReply handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
+func (e *Engine) handleReply(f *peerwire.Frame) {
 	a := e.accountNamed[string(f.Account)]
 	if a == nil {
 		return

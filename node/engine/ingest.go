@@ -18,7 +18,7 @@ func (e *Engine) publish(g *groups.Group, m *route.Message) bool {
 		e.pubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())
 		return true
 	}
-	if !e.clustered() || g.Offline() || e.groups.Takes(g) && !e.relay.Busy(g.ID) {
+	if !e.clustered() || g.Offline() || e.groups.Accepts(g) && !e.relay.Busy(g.ID) {
 		return e.store(g, m)
 	}
 	if e.groups.Leader(g.ID) == 0 && !e.mayBeLed(g) {

@@ -29,7 +29,7 @@ func (e *Engine) Misled() (ident.Group, bool) {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {
 			return g.ID, true
 		}
-		if g.ID != groups.MetaID && e.desk.Serves(g.ID) && !g.Serving() {
+		if g.ID != groups.CatalogID && e.desk.Serves(g.ID) && !g.Serving() {
 			return g.ID, true
 		}
 	}

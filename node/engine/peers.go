@@ -70,13 +70,13 @@ func (e *Engine) fromPeer(in *event.Input) {
 	}
 }
 
-// take dispatches one frame.
-func (e *Engine) take(p *peers.Peer, f *peerwire.Frame) error {
+// handleFrame dispatches one frame.
+func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	e.meter.frame(f)
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,
 		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use:
-		return e.groups.Take(p, f)
+		return e.groups.HandleFrame(p, f)
 	case peerwire.Interest:
 		return e.broker.Learn(p, f)
 	case peerwire.Msg:
@@ -91,15 +91,15 @@ func (e *Engine) take(p *peers.Peer, f *peerwire.Frame) error {
 		return e.peers.Taken(p, f)
 	case peerwire.Publish, peerwire.Request:
 		e.peers.Passed(p, f)
-		e.passedOn(p, f)
+		e.handleForwarded(p, f)
 	case peerwire.NotLeader:
-		return e.givenBack(p, f)
+		return e.handleReturned(p, f)
 	case peerwire.Ask:
-		e.asked(p.ID, f)
+		e.handleQuery(p.ID, f)
 	case peerwire.Answer:
-		e.answered(p.ID, f)
+		e.handleQueryResponse(p.ID, f)
 	case peerwire.Reply:
-		e.replied(f)
+		e.handleReply(f)
 	default:
 		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
 	}

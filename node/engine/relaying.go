@@ -14,26 +14,26 @@ import (
 	"weir/transport/peerwire"
 )
 
-// relaying adapts the engine to relay.World.
-type relaying struct{ e *Engine }
+// relayWorld adapts the engine to relay.World.
+type relayWorld struct{ e *Engine }
 
-var _ relay.World = relaying{}
+var _ relay.World = relayWorld{}
 
 // Self implements relay.World.
-func (w relaying) Self() ident.Server { return w.e.config.Server }
+func (w relayWorld) Self() ident.Server { return w.e.config.Server }
 
 // Leader implements relay.World.
-func (w relaying) Leader(id ident.Group) ident.Server {
+func (w relayWorld) Leader(id ident.Group) ident.Server {
 	e := w.e
 	g := e.groups.Get(id)
-	if g == nil || g.Leads() && !e.groups.Takes(g) {
+	if g == nil || g.Leads() && !e.groups.Accepts(g) {
 		return 0
 	}
 	return e.groups.Leader(g.ID)
 }
 
 // Take implements relay.World.
-func (w relaying) Take(id ident.Group, m *relay.Message) {
+func (w relayWorld) Take(id ident.Group, m *relay.Message) {
 	e := w.e
 	g, a := e.groups.Get(id), e.accountNamed[m.Account]
 	routed := route.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From}
@@ -42,17 +42,17 @@ func (w relaying) Take(id ident.Group, m *relay.Message) {
 	switch {
 	case !taken:
 	case m.Request:
-		taken = e.requested(a, &routed, requestPath{taken: g.ID, client: clientOf(m.Client)})
+		taken = e.dispatchRequest(a, &routed, requestPath{taken: g.ID, client: clientOf(m.Client)})
 	default:
 		taken = e.storeRouted(g, &routed)
 	}
 	if !taken {
-		e.nobody(a, string(m.Reply))
+		e.sendNoResponders(a, string(m.Reply))
 	}
 }
 
 // Pass implements relay.World.
-func (w relaying) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
+func (w relayWorld) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
 	f := peerwire.Frame{
 		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
 		Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
@@ -63,24 +63,24 @@ func (w relaying) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
 	return w.e.broker.Pass(to, &f, m.From)
 }
 
-// settleQuestion is a barrier query. Frames are handled in order, so any response proves that all earlier messages were accepted or
+// barrierQuery is a barrier query. Frames are handled in order, so any response proves that all earlier messages were accepted or
 // returned.
-const settleQuestion = "settle"
+const barrierQuery = "settle"
 
-// settleNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
-const settleNanos = int64(500e6)
+// barrierNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
+const barrierNanos = int64(500e6)
 
-// tellNanos is the time allowed for a server to process one batch of subscription interest.
-const tellNanos = int64(10e9)
+// interestNanos is the time allowed for a server to process one batch of subscription interest.
+const interestNanos = int64(10e9)
 
 // Settle implements relay.World.
-func (w relaying) Settle(server ident.Server, id ident.Group) {
-	q := &api.Question{What: settleQuestion, Server: server, Version: uint64(id), WaitNanos: settleNanos}
+func (w relayWorld) Settle(server ident.Server, id ident.Group) {
+	q := &api.Question{What: barrierQuery, Server: server, Version: uint64(id), WaitNanos: barrierNanos}
 	backend(w).Ask(q, func([]byte) { w.e.relay.Settled(server, id) })
 }
 
 // Refuse implements relay.World.
-func (w relaying) Refuse(_ ident.Group, m *relay.Message) {
+func (w relayWorld) Refuse(_ ident.Group, m *relay.Message) {
 	e := w.e
 	a := e.accountNamed[m.Account]
 	if a == nil {
@@ -94,11 +94,11 @@ func (w relaying) Refuse(_ ident.Group, m *relay.Message) {
 			return
 		}
 	}
-	e.nobody(a, string(m.Reply))
+	e.sendNoResponders(a, string(m.Reply))
 }
 
-// nobody sends a no-responders status to reply.
-func (e *Engine) nobody(a *groups.Account, reply string) {
+// sendNoResponders sends a no-responders status to reply.
+func (e *Engine) sendNoResponders(a *groups.Account, reply string) {
 	if a != nil {
 		a.SendNoResponders([]byte(reply))
 	}
@@ -141,44 +141,44 @@ func (e *Engine) mayBeLed(g *groups.Group) bool {
 	return there > len(g.Entry.Replicas)/2
 }
 
-// passedOn handles a forwarded message, or returns it if this server is not the leader.
-func (e *Engine) passedOn(p *peers.Peer, f *peerwire.Frame) {
+// handleForwarded handles a forwarded message, or returns it if this server is not the leader.
+func (e *Engine) handleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	g, a := e.groups.Get(f.Group), e.accountNamed[string(f.Account)]
 	m := route.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload}
 	switch {
-	case !e.relay.Accepts(p.ID, f.Group, g != nil && a != nil && e.desk != nil && e.groups.Takes(g)):
-		e.giveBack(p, f)
+	case !e.relay.Accepts(p.ID, f.Group, g != nil && a != nil && e.desk != nil && e.groups.Accepts(g)):
+		e.returnForwarded(p, f)
 	case f.Kind == peerwire.Request:
 		e.noteOrigin(p.ID, f)
-		if !e.requested(a, &m, requestPath{taken: g.ID, client: clientOf(f.Client)}) {
-			e.nobody(a, string(f.Reply))
+		if !e.dispatchRequest(a, &m, requestPath{taken: g.ID, client: clientOf(f.Client)}) {
+			e.sendNoResponders(a, string(f.Reply))
 		}
-	case g == e.groups.Meta() || g.Account != a || !e.storeRouted(g, &m):
-		e.nobody(a, string(f.Reply))
+	case g == e.groups.CatalogGroup() || g.Account != a || !e.storeRouted(g, &m):
+		e.sendNoResponders(a, string(f.Reply))
 	}
 }
 
-// giveBack returns a forwarded message to its sender.
-func (e *Engine) giveBack(p *peers.Peer, f *peerwire.Frame) {
+// returnForwarded returns a forwarded message to its sender.
+func (e *Engine) returnForwarded(p *peers.Peer, f *peerwire.Frame) {
 	back := *f
 	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(f.Kind)
 	e.returnedAt = e.now.Mono
 	e.peers.Send(p.ID, &back)
 }
 
-// givenBack handles a forwarded message that the other server has returned.
-func (e *Engine) givenBack(p *peers.Peer, f *peerwire.Frame) error {
+// handleReturned handles a forwarded message that the other server has returned.
+func (e *Engine) handleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	m := relay.Message{
 		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
 		Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
 	}
 	switch {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it
-		e.nobody(e.accountNamed[m.Account], string(m.Reply))
+		e.sendNoResponders(e.accountNamed[m.Account], string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.ReturnedKind)
 	case e.groups.Get(f.Group) == nil:
-		relaying{e}.Refuse(f.Group, &m)
+		relayWorld{e}.Refuse(f.Group, &m)
 	default:
 		e.relay.Returned(e.now.Mono, p.ID, f.Group, &m)
 		e.armRelay()
@@ -192,6 +192,6 @@ func (b backend) Forward(r *api.Request) {
 	a := e.accountNamed[r.Account]
 	m := route.Message{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body}
 	if !e.request(a, &m, requestPath{client: r.Client}) {
-		e.nobody(a, r.Reply)
+		e.sendNoResponders(a, r.Reply)
 	}
 }

@@ -21,7 +21,7 @@ func (e *Engine) SetLimits(next *JetStream) {
 	e.batches.atomic.SetLimits(c.Batches)
 	for _, a := range e.accounts {
 		if a.Limits() != nil {
-			a.Limit(e.storageLimits(a.Name(), &a.Limits().Account))
+			a.SetLimits(e.storageLimits(a.Name(), &a.Limits().Account))
 		}
 	}
 }

@@ -14,7 +14,7 @@ func (e *Engine) fire() {
 		}
 		switch t.Kind {
 		case timers.Ask:
-			e.askAgain()
+			e.retryQueries()
 		case timers.Slice:
 			e.slice(t.At)
 		case timers.Batches:

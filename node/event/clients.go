@@ -13,10 +13,10 @@ type Start uint8
 const (
 	// Plain is a connection without TLS.
 	Plain Start = iota
-	// Guarded sends INFO and then nothing until the Secured input.
-	Guarded
-	// Silent sends nothing, not even INFO, until the Greet or Secured input.
-	Silent
+	// TLSAfterInfo sends INFO and then nothing until the Secured input.
+	TLSAfterInfo
+	// TLSFirst sends nothing, not even INFO, until the Greet or Secured input.
+	TLSFirst
 )
 
 // TLS describes the TLS session of a connection, as monitoring reports it.
@@ -29,14 +29,14 @@ type TLS struct {
 	Certificate *auth.Certificate
 }
 
-// Protection holds the TLS fields of INFO.
-type Protection struct {
+// TLSPolicy holds the TLS fields of INFO.
+type TLSPolicy struct {
 	// Required means that clients must start a handshake after INFO, Available that they may. Verify requires a client certificate.
 	Required, Available, Verify bool
 }
 
-// Door describes an additional listener, for WebSocket clients or leaf nodes, as INFO advertises it.
-type Door struct {
+// Endpoint describes an additional listener, for WebSocket clients or leaf nodes, as INFO advertises it.
+type Endpoint struct {
 	// Host and Port are the listening address.
 	Host string
 	Port int
@@ -75,10 +75,10 @@ type Reload struct {
 	Metadata map[string]string
 	// Subscriptions limits the subscriptions of one client; 0 means no limit. Existing subscriptions stay.
 	Subscriptions int
-	// Protection holds the TLS fields of INFO.
-	Protection Protection
+	// TLSPolicy holds the TLS fields of INFO.
+	TLSPolicy TLSPolicy
 	// WebSockets describes the WebSocket listener. Its address cannot change.
-	WebSockets Door
+	WebSockets Endpoint
 	// LeafNodes configures leaf connections; the address does not change.
 	LeafNodes LeafNodes
 }

@@ -33,9 +33,9 @@ type InputKind uint8
 const (
 	// Woke only advances the time: a deadline that the engine asked for may have passed.
 	Woke InputKind = iota
-	// Opened reports a new client connection: Conn, Text (remote address), Start, Way, Nonce.
+	// Opened reports a new client connection: Conn, Text (remote address), Start, ConnType, Nonce.
 	Opened
-	// Greet asks for INFO on a connection that was opened Silent, because the client waits for it: Conn.
+	// Greet asks for INFO on a connection that was opened TLSFirst, because the client waits for it: Conn.
 	Greet
 	// Secured reports the end of TLS negotiation on a connection that was not opened Plain: Conn, TLS (nil without TLS), Cookies (may be
 	// nil). It precedes the connection's first Ops.
@@ -87,8 +87,8 @@ type Input struct {
 	Judgement *auth.Judgement
 	// Start is how the connection begins.
 	Start Start
-	// Way is the connection type.
-	Way auth.Way
+	// ConnType is the connection type.
+	ConnType auth.ConnType
 	// Nonce is the unpredictable text that the client signs to prove possession of an nkey.
 	Nonce string
 	// TLS describes the TLS session. The engine retains it.

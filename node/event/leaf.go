@@ -7,7 +7,7 @@ import (
 // LeafNodes configures the leaf connections of a server.
 type LeafNodes struct {
 	// Door describes the leaf node port.
-	Door
+	Endpoint
 	// Compression applies to accepted connections.
 	Compression wire.Compression
 	// MinVersion is the oldest server version that is accepted; empty accepts all.

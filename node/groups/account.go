@@ -24,8 +24,8 @@ type Account struct {
 // Limits returns the account's JetStream limits, or nil without JetStream. The caller must not modify them.
 func (a *Account) Limits() *jsapi.Limits { return a.limits }
 
-// Limit sets the account's JetStream limits; nil disables JetStream for it.
-func (a *Account) Limit(limits *jsapi.Limits) {
+// SetLimits sets the account's JetStream limits; nil disables JetStream for it.
+func (a *Account) SetLimits(limits *jsapi.Limits) {
 	a.limits, a.tiers = limits, nil
 	if limits == nil || limits.Account.Tiers == nil {
 		return

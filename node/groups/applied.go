@@ -17,7 +17,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	if gs.config.Observe != nil {
 		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest, effects.Effects)
 	}
-	if g.ID == MetaID {
+	if g.ID == CatalogID {
 		// Start and stop groups first: a caller that is told of its new stream must find it.
 		gs.lifecycle.catalogApplied(effects)
 		gs.resolve(g, batch, effects)
@@ -113,7 +113,7 @@ func (gs *Groups) serve(g *Group) {
 	gs.leaders.Note(g.ID, gs.config.Server, g.Replica.Term(), gs.wall)
 	gs.ticker.announce(g)
 	gs.world.Elected(g)
-	if g.ID == MetaID {
+	if g.ID == CatalogID {
 		return
 	}
 	gs.lifecycle.followCatalog(g)
@@ -141,7 +141,7 @@ func (gs *Groups) resign(g *Group) {
 	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
 	g.serving, g.ticking, g.following = false, false, 0
 	gs.leaders.Resigned(g.ID)
-	if g.ID != MetaID {
+	if g.ID != CatalogID {
 		gs.usage.noteUse(g)
 	}
 	gs.world.Lost(g, stalled)

@@ -10,7 +10,7 @@ import (
 
 // emptyStateOf returns a fresh state machine and message index to restore a snapshot into.
 func (l *lifecycle) emptyStateOf(g *Group) (replica.Machine, *msgstore.Index) {
-	if g == l.groups.meta {
+	if g == l.groups.catalogGroup {
 		return meta.New(), nil
 	}
 	return stream.New(l.streamOptions(g.Entry, g.Entry.Config, g.Entry.Version)), l.newIndex(g.Entry)

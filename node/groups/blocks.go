@@ -29,7 +29,7 @@ func (sv *saver) flushBlocks(out *event.Outputs) {
 		}
 		sv.noteUnwritten(g)
 		if g.unwritten >= KeepBytesMin || sv.unwritten > UnwrittenBytesMax || g.keepDue {
-			sv.keep(g, out)
+			sv.writeBlocks(g, out)
 		}
 		if g.Index.Gone() >= GoneBlocksMax {
 			sv.wantSave(g)
@@ -43,8 +43,8 @@ func (sv *saver) flushBlocks(out *event.Outputs) {
 	sv.erases = sv.erases[:0]
 }
 
-// keep emits a group's pending block writes.
-func (sv *saver) keep(g *Group, out *event.Outputs) {
+// writeBlocks emits a group's pending block writes.
+func (sv *saver) writeBlocks(g *Group, out *event.Outputs) {
 	g.keepDue = false
 	if g.Index == nil || !g.Durable() {
 		return

@@ -28,13 +28,13 @@ type lifecycle struct {
 	drops     []event.Op                   // pending removals of the files of deleted groups
 }
 
-// openMeta starts the catalog from its recovered state, or creates it on a standalone server. A clustered server without a catalog waits to
+// openCatalog starts the catalog from its recovered state, or creates it on a standalone server. A clustered server without a catalog waits to
 // found or join one.
-func (l *lifecycle) openMeta() error {
-	found := l.recoveredOf(MetaID)
-	delete(l.recovered, MetaID)
-	l.groups.meta, l.groups.catalog = &Group{ID: MetaID, Health: l.groups.repairs.Watch(MetaID)}, meta.New()
-	l.groups.byID[MetaID] = l.groups.meta
+func (l *lifecycle) openCatalog() error {
+	found := l.recoveredOf(CatalogID)
+	delete(l.recovered, CatalogID)
+	l.groups.catalogGroup, l.groups.catalog = &Group{ID: CatalogID, Health: l.groups.repairs.Watch(CatalogID)}, meta.New()
+	l.groups.byID[CatalogID] = l.groups.catalogGroup
 	if found != nil && found.Damage == nil && len(found.Log.Meta) == 0 {
 		found.Damage = fmt.Errorf("the log holds it without its description: %w", wal.ErrCorrupt)
 	}
@@ -54,13 +54,13 @@ func (l *lifecycle) openMeta() error {
 	case found == nil:
 		birth := placement.Birth{Founder: l.groups.config.Server, Replica: id}
 		birth.Members = []replica.Member{{ID: id, Server: l.groups.config.Server}}
-		return l.startMeta(&birth, nil)
+		return l.startCatalog(&birth, nil)
 	}
 	var birth placement.Birth
 	if err := json.Unmarshal(found.Log.Meta, &birth); err != nil {
 		return fmt.Errorf("description of the catalog in the log: %w", err)
 	}
-	if err := l.startMeta(&birth, found); err != nil || l.groups.clustered() {
+	if err := l.startCatalog(&birth, found); err != nil || l.groups.clustered() {
 		return err
 	}
 	for _, g := range l.groups.order {
@@ -71,18 +71,18 @@ func (l *lifecycle) openMeta() error {
 	return nil
 }
 
-// startMeta starts this server's replica of the catalog.
-func (l *lifecycle) startMeta(birth *placement.Birth, found *event.Group) error {
+// startCatalog starts this server's replica of the catalog.
+func (l *lifecycle) startCatalog(birth *placement.Birth, found *event.Group) error {
 	initial, err := json.Marshal(birth)
 	if err != nil {
 		return err
 	}
 	if l.groups.placement.Damaged() {
-		l.endLog(MetaID)
+		l.endLog(CatalogID)
 	}
 	l.groups.placement.Begin(birth)
-	start := starting{machine: l.groups.catalog, found: found, initial: initial, id: birth.Replica, members: birth.Members}
-	if err := l.startGroup(l.groups.meta, &start); err != nil {
+	start := startState{machine: l.groups.catalog, found: found, initial: initial, id: birth.Replica, members: birth.Members}
+	if err := l.startGroup(l.groups.catalogGroup, &start); err != nil {
 		return fmt.Errorf("the catalog of streams can not be loaded: %w", err)
 	}
 	return nil
@@ -98,11 +98,11 @@ func (l *lifecycle) openStreams() {
 // becomeCurrent waits for the catalog to catch up with its leader, then drops the streams that were deleted or moved while this server was
 // down and starts serving the rest.
 func (l *lifecycle) becomeCurrent() {
-	if l.opened || l.asking || l.groups.meta == nil || l.groups.meta.Replica == nil || !l.groups.clockCompared() {
+	if l.opened || l.asking || l.groups.catalogGroup == nil || l.groups.catalogGroup.Replica == nil || !l.groups.clockCompared() {
 		return
 	}
 	l.asking = true
-	l.groups.Read(l.groups.meta, func(ok bool) {
+	l.groups.Read(l.groups.catalogGroup, func(ok bool) {
 		l.asking = false
 		if !ok || l.opened || l.replacing {
 			return
@@ -110,7 +110,7 @@ func (l *lifecycle) becomeCurrent() {
 		l.endUnknown()
 		l.opened = true
 		for _, g := range slices.Clone(l.groups.order) {
-			if g.ID != MetaID && g.Leads() {
+			if g.ID != CatalogID && g.Leads() {
 				l.groups.serve(g)
 				l.groups.proposals.armGroup(g)
 			}
@@ -222,7 +222,7 @@ func (l *lifecycle) startStream(g *Group, found *event.Group) error {
 	if found != nil {
 		g.Index.Restore(found.NextBlock, found.Blocks)
 	}
-	start := starting{machine: g.Stream, found: found, initial: first.Data, id: first.Replica, members: first.Members}
+	start := startState{machine: g.Stream, found: found, initial: first.Data, id: first.Replica, members: first.Members}
 	if err := l.startGroup(g, &start); err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (l *lifecycle) groupChanged(f *effect.Effect) {
 	case entry == nil:
 	case f.Kind == effect.GroupCreated:
 		l.openStream(entry)
-		l.born(l.groups.byID[f.Group])
+		l.campaignAsPreferred(l.groups.byID[f.Group])
 		l.groups.world.Appeared(entry)
 	case f.Kind == effect.GroupUpdated:
 		g.Entry = entry
@@ -257,7 +257,7 @@ func (l *lifecycle) groupChanged(f *effect.Effect) {
 			l.capture(g)
 		}
 	default:
-		l.placed(g, entry)
+		l.applyPlacement(g, entry)
 	}
 }
 
@@ -269,13 +269,13 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 		case effect.GroupCreated, effect.GroupUpdated, effect.GroupPlaced, effect.GroupSettled, effect.GroupDeleted:
 			l.groupChanged(f)
 		case effect.ServerRegistered:
-			l.groups.ticker.awaken(l.groups.meta)
+			l.groups.ticker.awaken(l.groups.catalogGroup)
 		case effect.ServerRemoved:
-			l.groups.ticker.awaken(l.groups.meta)
+			l.groups.ticker.awaken(l.groups.catalogGroup)
 			if f.Server == l.groups.config.Server {
 				l.groups.placement.NoteRemoved()
 			}
-			if s := l.groups.catalog.Server(f.Server); s != nil && l.groups.meta.Leads() {
+			if s := l.groups.catalog.Server(f.Server); s != nil && l.groups.catalogGroup.Leads() {
 				l.groups.world.ServerRemoved(s)
 			}
 		}
@@ -283,22 +283,22 @@ func (l *lifecycle) catalogApplied(effects *effect.List) {
 	l.becomeCurrent()
 }
 
-// born starts the first election of a new group if this server is its preferred leader.
-func (l *lifecycle) born(g *Group) {
+// campaignAsPreferred starts the first election of a new group if this server is its preferred leader.
+func (l *lifecycle) campaignAsPreferred(g *Group) {
 	if !l.groups.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || g.Entry.Replicas[0].Server != l.groups.config.Server {
 		return
 	}
-	g.born = max(l.groups.ticker.ticks, 1)
+	g.createdTick = max(l.groups.ticker.ticks, 1)
 	l.groups.ticker.campaign(g)
 }
 
-// placed reacts to a new placement of a stream by starting, keeping or dropping the local replica.
-func (l *lifecycle) placed(g *Group, entry *meta.Stream) {
+// applyPlacement reacts to a new placement of a stream by starting, keeping or dropping the local replica.
+func (l *lifecycle) applyPlacement(g *Group, entry *meta.Stream) {
 	g.Entry = entry
 	mine, here := entry.On(l.groups.config.Server)
 	switch {
 	case g.Replica != nil && (!here || g.Replica.ID() != mine.ID):
-		l.giveUp(g)
+		l.dropReplica(g)
 		if here {
 			l.startHere(g)
 		} else if g.Account != nil {

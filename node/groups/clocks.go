@@ -43,7 +43,7 @@ const compareNanos = int64(5e9)
 // clockCompared reports whether enough clocks have been compared to serve streams. A wrong clock would expire messages irreversibly. The
 // check needs no server that the catalog does not need anyway.
 func (gs *Groups) clockCompared() bool {
-	others, members := gs.clock.Others(), len(gs.meta.Replica.Members())
+	others, members := gs.clock.Others(), len(gs.catalogGroup.Replica.Members())
 	if 2*(others+1) > members {
 		return true
 	}

@@ -9,8 +9,8 @@ import (
 	"weir/spec/ident"
 )
 
-// giveUp drops the local replica of a stream that lives on elsewhere, and removes its files.
-func (l *lifecycle) giveUp(g *Group) {
+// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files.
+func (l *lifecycle) dropReplica(g *Group) {
 	l.groups.world.Release(g)
 	l.groups.resign(g)
 	l.endReplica(g)
@@ -56,11 +56,11 @@ func (l *lifecycle) endReplica(g *Group) []*replica.Batch {
 
 // endLog drops a group from the log and removes its files.
 func (l *lifecycle) endLog(id ident.Group) {
-	assert.True(id != MetaID || l.groups.placement.Damaged(), "the catalog never ends, unless others have it")
-	if id != MetaID && l.groups.meta.Replica != nil {
+	assert.True(id != CatalogID || l.groups.placement.Damaged(), "the catalog never ends, unless others have it")
+	if id != CatalogID && l.groups.catalogGroup.Replica != nil {
 		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
 		// its votes.
-		l.groups.journal.Append(l.groups.meta.Replica.CommitWrite())
+		l.groups.journal.Append(l.groups.catalogGroup.Replica.CommitWrite())
 	}
 	l.groups.journal.End(id)
 	l.drops = append(l.drops, event.Op{Kind: event.Drop, Ticket: l.groups.journal.Ticket(), Group: id})

@@ -31,14 +31,14 @@ func (w logWorld) Full() {
 	for _, g := range w.gs.order {
 		g.Replica.Reads.SkipProposals()
 	}
-	w.gs.ticker.leaveToOthers()
+	w.gs.ticker.transferAll()
 }
 
 // Short implements journal.World.
-func (w logWorld) Short() { w.gs.ticker.leaveToOthers() }
+func (w logWorld) Short() { w.gs.ticker.transferAll() }
 
-// leaveToOthers transfers all leaderships, because other servers may still have disk space.
-func (t *ticker) leaveToOthers() {
+// transferAll transfers all leaderships, because other servers may still have disk space.
+func (t *ticker) transferAll() {
 	for _, g := range t.groups.order {
 		if g.Leads() && len(g.Replica.Members()) > 1 {
 			t.groups.placement.HandOver(g.ID)
@@ -58,7 +58,7 @@ func (l *lifecycle) notePanic(g *Group, fault *replica.Fault) {
 	if l.groups.config.Panicked != nil {
 		l.groups.config.Panicked(fault)
 	}
-	if g == l.groups.meta {
+	if g == l.groups.catalogGroup {
 		panic(fmt.Errorf("the catalog of streams is not usable: %w; the server ends so that no stream is changed by it: keep the data "+
 			"directory, report this, and start a version without the defect", fault))
 	}

@@ -27,13 +27,13 @@ func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 	}{
 		"new servers":                         {3, nil, true},
 		"a new server alone":                  {1, nil, true},
-		"a server alone, damaged":             {1, map[int][]event.Group{0: {damagedGroup(MetaID), streams}}, false},
+		"a server alone, damaged":             {1, map[int][]event.Group{0: {damagedGroup(CatalogID), streams}}, false},
 		"a server alone without catalog":      {1, map[int][]event.Group{0: {streams}}, false},
-		"the one that founds is damaged":      {3, map[int][]event.Group{0: {damagedGroup(MetaID)}}, false},
-		"another one is damaged":              {3, map[int][]event.Group{2: {damagedGroup(MetaID), streams}}, false},
+		"the one that founds is damaged":      {3, map[int][]event.Group{0: {damagedGroup(CatalogID)}}, false},
+		"another one is damaged":              {3, map[int][]event.Group{2: {damagedGroup(CatalogID), streams}}, false},
 		"another one has streams, no catalog": {3, map[int][]event.Group{1: {streams}}, false},
 		"all are damaged": {3, map[int][]event.Group{
-			0: {damagedGroup(MetaID)}, 1: {damagedGroup(MetaID)}, 2: {damagedGroup(MetaID)},
+			0: {damagedGroup(CatalogID)}, 1: {damagedGroup(CatalogID)}, 2: {damagedGroup(CatalogID)},
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestOnlyTheCatalogThatKnowsAServerTakesItsStreams(t *testing.T) {
 // TestServerWithStreamsAndNoCatalogRefusesToStart is about a server without a cluster: there is nobody to ask.
 func TestServerWithStreamsAndNoCatalogRefusesToStart(t *testing.T) {
 	streams := event.Group{ID: 16, NextBlock: 1, Log: wal.Group{ID: 16}}
-	for _, recovered := range [][]event.Group{{streams}, {damagedGroup(MetaID), streams}} {
+	for _, recovered := range [][]event.Group{{streams}, {damagedGroup(CatalogID), streams}} {
 		s, err := start(t, 0, Config{}, recovered)
 		s.flush()
 		if err == nil || len(s.out.Storage) > 0 {

@@ -11,8 +11,8 @@ import (
 	"weir/spec/ident"
 )
 
-// MetaID is the Raft group of the catalog.
-const MetaID ident.Group = 1
+// CatalogID is the Raft group of the catalog.
+const CatalogID ident.Group = 1
 
 // Group is one Raft group that this server knows: the catalog, or a stream with the index of its messages. A stream that
 // other servers hold has no replica here.
@@ -57,13 +57,13 @@ type Group struct {
 	following uint64   // the configuration version that is proposed to the stream
 	newest    newestTime
 
-	kept      *event.Group // recovered state, retained while the account has no JetStream
-	stoppedID uint64       // Raft id of the stopped replica, valid while Health.Stopped
-	opened    *bool        // lifecycle.opened, for the streams of a cluster
-	ledSince  int64        // monotonic time at which this server became leader
-	born      uint64       // tick of the group's creation, while this server campaigns as preferred leader; else 0
-	orphaned  uint64       // 1 + the tick at which the leader's server disconnected; 0: it has a leader
-	awake     bool         // in ticker.awake: Raft ticks drive it
+	kept        *event.Group // recovered state, retained while the account has no JetStream
+	stoppedID   uint64       // Raft id of the stopped replica, valid while Health.Stopped
+	opened      *bool        // lifecycle.opened, for the streams of a cluster
+	ledSince    int64        // monotonic time at which this server became leader
+	createdTick uint64       // tick of the group's creation, while this server campaigns as preferred leader; else 0
+	orphaned    uint64       // 1 + the tick at which the leader's server disconnected; 0: it has a leader
+	awake       bool         // in ticker.awake: Raft ticks drive it
 }
 
 // writer returns the account that is charged for the group's syncs, or nil.

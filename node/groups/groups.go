@@ -104,13 +104,13 @@ type Groups struct {
 	clock  clock.Clock
 	body   []byte // scratch buffer for frame payloads
 
-	catalog  *meta.Machine
-	meta     *Group // of the catalog; nil without JetStream
-	byID     map[ident.Group]*Group
-	byName   map[streamKey]*Group
-	order    []*Group // every group with a replica, in the order of their start
-	stopping bool     // the server is shutting down
-	leaving  bool     // leaderships are being transferred for a shutdown
+	catalog      *meta.Machine
+	catalogGroup *Group // of the catalog; nil without JetStream
+	byID         map[ident.Group]*Group
+	byName       map[streamKey]*Group
+	order        []*Group // every group with a replica, in the order of their start
+	stopping     bool     // the server is shutting down
+	leaving      bool     // leaderships are being transferred for a shutdown
 
 	orders []event.Op // snapshot and archive operations, emitted after the step's checkpoints
 
@@ -142,8 +142,8 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs.ticker.groups, gs.usage.groups, gs.proposals.groups = gs, gs, gs
 	gs.lifecycle = lifecycle{groups: gs, recovered: map[ident.Group]*event.Group{}, opened: !config.Enabled}
 	gs.commits = commits.New(commitWorld{logWorld{gs}}, gs.timers)
-	gs.leaders = leaders.New(leading{gs}, config.Server)
-	gs.reads = reads.New(stores{gs}, config.ReadsMax)
+	gs.leaders = leaders.New(leadersWorld{gs}, config.Server)
+	gs.reads = reads.New(readsWorld{gs}, config.ReadsMax)
 	gs.transfers = transfer.New(transferWorld{gs})
 	gs.repairs = repair.New(repairWorld{gs}, config.repairs())
 	gs.placement = placement.New(placementWorld{gs}, config.placement(), gs.peers)
@@ -155,7 +155,7 @@ func (gs *Groups) Open(recovered []event.Group) error {
 	for i := range recovered {
 		gs.lifecycle.recovered[recovered[i].ID] = &recovered[i]
 	}
-	if err := gs.lifecycle.openMeta(); err != nil {
+	if err := gs.lifecycle.openCatalog(); err != nil {
 		return err
 	}
 	gs.ticker.armTicks()

@@ -12,19 +12,19 @@ func (g *Group) Leads() bool {
 	return g.Replica != nil && g.Replica.Serving() && (g.opened == nil || *g.opened)
 }
 
-// leading adapts Groups to leaders.World.
-type leading struct{ gs *Groups }
+// leadersWorld adapts Groups to leaders.World.
+type leadersWorld struct{ gs *Groups }
 
-var _ leaders.World = leading{}
+var _ leaders.World = leadersWorld{}
 
 // Serves implements leaders.World.
-func (w leading) Serves(id ident.Group) bool {
+func (w leadersWorld) Serves(id ident.Group) bool {
 	g := w.gs.byID[id]
 	return g != nil && g.Leads()
 }
 
 // Elected implements leaders.World.
-func (w leading) Elected(id ident.Group) ident.Server {
+func (w leadersWorld) Elected(id ident.Group) ident.Server {
 	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
 		if m, ok := g.Replica.Member(g.Replica.Leader()); ok {
 			return m.Server
@@ -34,7 +34,7 @@ func (w leading) Elected(id ident.Group) ident.Server {
 }
 
 // Reachable implements leaders.World.
-func (w leading) Reachable(server ident.Server) bool { return w.gs.peers.Get(server) != nil }
+func (w leadersWorld) Reachable(server ident.Server) bool { return w.gs.peers.Get(server) != nil }
 
 // Leader returns the server that leads a group, or 0 if no reachable leader is known. It returns this server only while it serves the
 // group.

@@ -36,7 +36,7 @@ func (gs *Groups) Left() bool {
 
 // Answered reports whether no caller is waiting for a command or a read.
 func (gs *Groups) Answered() bool {
-	if gs.reads.UnderWay()+gs.reads.Waiting() > 0 {
+	if gs.reads.InFlight()+gs.reads.Waiting() > 0 {
 		return false
 	}
 	for _, g := range gs.order {

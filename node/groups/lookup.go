@@ -17,8 +17,8 @@ func (gs *Groups) Named(account, stream string) *Group { return gs.byName[stream
 // All returns the groups with a local replica, in the order in which they started. The caller must not modify the slice.
 func (gs *Groups) All() []*Group { return gs.order }
 
-// Meta returns the catalog's group, or nil without JetStream. It may have no replica.
-func (gs *Groups) Meta() *Group { return gs.meta }
+// CatalogGroup returns the catalog's group, or nil without JetStream. It may have no replica.
+func (gs *Groups) CatalogGroup() *Group { return gs.catalogGroup }
 
 // Catalog returns the local copy of the catalog, which may be stale, or nil without JetStream.
 func (gs *Groups) Catalog() *meta.Machine { return gs.catalog }
@@ -58,7 +58,7 @@ func (gs *Groups) LeasesEnd() int64 {
 }
 
 // Reads returns the numbers of queued and running disk reads.
-func (gs *Groups) Reads() (waiting, underWay int) { return gs.reads.Waiting(), gs.reads.UnderWay() }
+func (gs *Groups) Reads() (waiting, underWay int) { return gs.reads.Waiting(), gs.reads.InFlight() }
 
 // CanRead reports whether another message may be read from the disk.
 func (gs *Groups) CanRead() bool { return gs.reads.Waiting() < reads.WaitingMax }

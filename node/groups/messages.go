@@ -10,16 +10,16 @@ import (
 	"weir/spec/ident"
 )
 
-// stores adapts Groups to reads.World.
-type stores struct{ gs *Groups }
+// readsWorld adapts Groups to reads.World.
+type readsWorld struct{ gs *Groups }
 
-var _ reads.World = stores{}
+var _ reads.World = readsWorld{}
 
 // errReplaced is returned for reads while this server has no complete replica of the stream.
 var errReplaced = errors.New("the replica of the stream on this server is being replaced")
 
 // Locate implements reads.World.
-func (w stores) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
+func (w readsWorld) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
 	g := w.gs.byID[id]
 	switch {
 	case g == nil: // the stream has been deleted
@@ -35,13 +35,13 @@ func (w stores) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
 }
 
 // Ticket implements reads.World.
-func (w stores) Ticket() event.Ticket { return w.gs.journal.Ticket() }
+func (w readsWorld) Ticket() event.Ticket { return w.gs.journal.Ticket() }
 
 // Succeeded implements reads.World.
-func (w stores) Succeeded(id ident.Group) { w.gs.repairs.ReadSucceeded(id) }
+func (w readsWorld) Succeeded(id ident.Group) { w.gs.repairs.ReadSucceeded(id) }
 
 // Failed implements reads.World.
-func (w stores) Failed(id ident.Group, seq uint64, err error) {
+func (w readsWorld) Failed(id ident.Group, seq uint64, err error) {
 	w.gs.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
 }
 

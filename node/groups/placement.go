@@ -28,7 +28,7 @@ func (w placementWorld) Hello() peerwire.Hello { return w.gs.world.Hello() }
 func (w placementWorld) Unclaimed() int { return len(w.gs.lifecycle.recovered) }
 
 // Start implements placement.World.
-func (w placementWorld) Start(b *placement.Birth) error { return w.gs.lifecycle.startMeta(b, nil) }
+func (w placementWorld) Start(b *placement.Birth) error { return w.gs.lifecycle.startCatalog(b, nil) }
 
 // Catalog implements placement.World.
 func (w placementWorld) Catalog() *meta.Machine { return w.gs.catalog }
@@ -37,10 +37,10 @@ func (w placementWorld) Catalog() *meta.Machine { return w.gs.catalog }
 func (w placementWorld) Current(then func(ok bool)) { w.gs.ReadCatalog(then) }
 
 // Consult implements placement.World.
-func (w placementWorld) Consult(then func(ok bool)) { w.gs.Consult(w.gs.meta, then) }
+func (w placementWorld) Consult(then func(ok bool)) { w.gs.Consult(w.gs.catalogGroup, then) }
 
 // Propose implements placement.World.
-func (w placementWorld) Propose(c *command.Command) { w.gs.lifecycle.proposeMeta(c) }
+func (w placementWorld) Propose(c *command.Command) { w.gs.lifecycle.proposeToCatalog(c) }
 
 // Replica implements placement.World.
 func (w placementWorld) Replica(id ident.Group) placement.Replica {
@@ -80,17 +80,17 @@ func (w placementWorld) Leader(id ident.Group) ident.Server { return w.gs.Leader
 // LedNanos implements placement.World.
 func (w placementWorld) LedNanos(id ident.Group) int64 { return w.gs.now.Mono - w.gs.byID[id].ledSince }
 
-// proposeMeta proposes a command to the catalog, forwarding it to the leader if necessary. It may be lost; callers check the catalog and
+// proposeToCatalog proposes a command to the catalog, forwarding it to the leader if necessary. It may be lost; callers check the catalog and
 // retry.
-func (l *lifecycle) proposeMeta(c *command.Command) {
-	if l.groups.meta.Leads() {
-		if l.groups.Refuses(l.groups.meta) == nil {
-			l.groups.Propose(l.groups.meta, c, nil)
+func (l *lifecycle) proposeToCatalog(c *command.Command) {
+	if l.groups.catalogGroup.Leads() {
+		if l.groups.Refuses(l.groups.catalogGroup) == nil {
+			l.groups.Propose(l.groups.catalogGroup, c, nil)
 		}
 		return
 	}
-	if to := l.groups.Leader(MetaID); to != 0 && to != l.groups.config.Server {
-		l.groups.peers.Send(to, &peerwire.Frame{Kind: peerwire.Propose, Group: MetaID, Payload: command.Append(nil, c)})
+	if to := l.groups.Leader(CatalogID); to != 0 && to != l.groups.config.Server {
+		l.groups.peers.Send(to, &peerwire.Frame{Kind: peerwire.Propose, Group: CatalogID, Payload: command.Append(nil, c)})
 	}
 }
 
@@ -103,8 +103,8 @@ func (l *lifecycle) proposeFor(f *peerwire.Frame) error {
 	if err != nil {
 		return err
 	}
-	if l.groups.meta != nil && l.groups.meta.Leads() && l.groups.Refuses(l.groups.meta) == nil {
-		l.groups.Propose(l.groups.meta, &c, nil)
+	if l.groups.catalogGroup != nil && l.groups.catalogGroup.Leads() && l.groups.Refuses(l.groups.catalogGroup) == nil {
+		l.groups.Propose(l.groups.catalogGroup, &c, nil)
 	}
 	return nil
 }

@@ -14,12 +14,14 @@ func (gs *Groups) Crowded() bool { return gs.journal.Crowded() }
 // ProposeAll proposes the commands collected in this step and reports whether there were any.
 func (gs *Groups) ProposeAll() bool { return gs.proposals.proposeAll() }
 
-// Takes reports whether this server leads the group and currently accepts commands for it.
-func (gs *Groups) Takes(g *Group) bool { return g.Leads() && !g.Replica.Transferring() && gs.Formed(g) }
+// Accepts reports whether this server leads the group and currently accepts commands for it.
+func (gs *Groups) Accepts(g *Group) bool {
+	return g.Leads() && !g.Replica.Transferring() && gs.Formed(g)
+}
 
 // Formed reports whether all founding servers have joined the catalog, which rejects client commands until then. It is always true for
 // streams.
-func (gs *Groups) Formed(g *Group) bool { return g != gs.meta || gs.placement.Formed() }
+func (gs *Groups) Formed(g *Group) bool { return g != gs.catalogGroup || gs.placement.Formed() }
 
 // Refuses returns the error with which the group currently rejects commands, or nil.
 func (gs *Groups) Refuses(g *Group) *jsapi.Error {
@@ -103,11 +105,11 @@ func (gs *Groups) Barrier(g *Group, then func(ok bool)) {
 
 // ReadCatalog is Read for the catalog. It fails if this server has no replica of it.
 func (gs *Groups) ReadCatalog(then func(ok bool)) {
-	if gs.meta == nil || gs.meta.Replica == nil {
+	if gs.catalogGroup == nil || gs.catalogGroup.Replica == nil {
 		then(false)
 		return
 	}
-	gs.Read(gs.meta, then)
+	gs.Read(gs.catalogGroup, then)
 }
 
 // Consult checks that a majority still follows this server as leader of the group.

@@ -101,8 +101,8 @@ func (u *usage) reportUse(g *Group) {
 	u.news = append(u.news, g)
 }
 
-// tellUse broadcasts the queued sizes.
-func (u *usage) tellUse() {
+// broadcastUsage broadcasts the queued sizes.
+func (u *usage) broadcastUsage() {
 	if u.groups.ticker.ticks%useAllTicks == 0 {
 		for _, g := range u.groups.order { // a server may have received a size before it knew the stream
 			u.reportUse(g)
@@ -138,8 +138,8 @@ func (gs *Groups) LimitsChanged() {
 	}
 }
 
-// peerUses records the stream sizes that another server reports.
-func (u *usage) peerUses(payload []byte) error {
+// receiveUsage records the stream sizes that another server reports.
+func (u *usage) receiveUsage(payload []byte) error {
 	for len(payload) > 0 {
 		var values [3]uint64 // group, index, bytes
 		for i := range values {

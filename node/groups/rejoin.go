@@ -18,15 +18,15 @@ import (
 
 // rejoinCatalog replaces a catalog replica that has lost acknowledged entries.
 func (l *lifecycle) rejoinCatalog() {
-	g := l.groups.meta
+	g := l.groups.catalogGroup
 	if g == nil || g.Replica == nil || g.saving || l.groups.transfers.Installing(g.ID) || l.groups.journal.Failure() != nil || !errors.Is(g.Replica.Broken(), replica.ErrForgotten) {
 		return
 	}
 	old, mark := g.Replica, g.Replica.Applied()
 	l.groups.world.Log(event.Error, fmt.Sprintf("The replica of the catalog on this server is stopped and will be replaced: %v", old.Broken()))
 	l.endReplica(g)
-	l.groups.meta = &Group{ID: MetaID, Health: l.groups.repairs.Watch(MetaID)}
-	l.groups.byID[MetaID] = l.groups.meta
+	l.groups.catalogGroup = &Group{ID: CatalogID, Health: l.groups.repairs.Watch(CatalogID)}
+	l.groups.byID[CatalogID] = l.groups.catalogGroup
 	birth := l.groups.placement.Renewed(l.groups.random.Uint64()>>1 | 1)
 	if mark.Index == 0 {
 		// There is no state to continue from; wait for an invitation.
@@ -34,27 +34,27 @@ func (l *lifecycle) rejoinCatalog() {
 		l.groups.placement.Introduce()
 		return
 	}
-	if err := l.continueMeta(birth, starting{mark: mark, term: old.Term(), members: old.Members()}); err != nil {
+	if err := l.continueCatalog(birth, startState{mark: mark, term: old.Term(), members: old.Members()}); err != nil {
 		l.groups.world.Log(event.Error, "Failed to rejoin the stream catalog: "+err.Error())
 		return
 	}
-	l.groups.meta.moved = true // the new log starts at a checkpoint that is not written yet
-	l.groups.saver.wantSave(l.groups.meta)
+	l.groups.catalogGroup.moved = true // the new log starts at a checkpoint that is not written yet
+	l.groups.saver.wantSave(l.groups.catalogGroup)
 	l.groups.placement.Introduce()
 }
 
-// continueMeta starts a new catalog replica on the current in-memory state.
-func (l *lifecycle) continueMeta(birth *placement.Birth, s starting) error {
+// continueCatalog starts a new catalog replica on the current in-memory state.
+func (l *lifecycle) continueCatalog(birth *placement.Birth, s startState) error {
 	initial, err := json.Marshal(birth)
 	if err != nil {
 		return err
 	}
 	l.groups.placement.Begin(birth)
 	s.machine, s.id, s.initial = l.groups.catalog, birth.Replica, initial
-	return l.startGroup(l.groups.meta, &s)
+	return l.startGroup(l.groups.catalogGroup, &s)
 }
 
-// goesOn returns the initial log of a replica that continues from its predecessor's in-memory state.
-func (s *starting) goesOn() (wal.Group, checkpoint.Mark) {
+// initialLog returns the initial log of a replica that continues from its predecessor's in-memory state.
+func (s *startState) initialLog() (wal.Group, checkpoint.Mark) {
 	return wal.Group{HardState: wal.HardState{Term: s.term, Commit: s.mark.Index}}, s.mark
 }

@@ -48,7 +48,7 @@ func (w repairWorld) Shared(id ident.Group) bool {
 	switch {
 	case !gs.clustered():
 		return false
-	case g == gs.meta:
+	case g == gs.catalogGroup:
 		members := g.Replica.Members()
 		return len(members) > 1 || !membership.Has(members, g.Replica.ID()) // a joining replica does not know the members yet
 	}
@@ -59,10 +59,10 @@ func (w repairWorld) Shared(id ident.Group) bool {
 func (w repairWorld) Fetch(id ident.Group, from ident.Server) { w.gs.transfers.Repair(id, from) }
 
 // Postpone implements repair.World.
-func (w repairWorld) Postpone(id ident.Group, nanos int64) { w.gs.transfers.Spare(id, nanos) }
+func (w repairWorld) Postpone(id ident.Group, nanos int64) { w.gs.transfers.Suspend(id, nanos) }
 
 // Postponed implements repair.World.
-func (w repairWorld) Postponed(id ident.Group) bool { return w.gs.transfers.Spares(id) }
+func (w repairWorld) Postponed(id ident.Group) bool { return w.gs.transfers.Suspended(id) }
 
 // Stop implements repair.World.
 func (w repairWorld) Stop(id ident.Group, why error) {
@@ -94,7 +94,7 @@ func (w repairWorld) Replace(id ident.Group) bool {
 		if mine, ok := g.Entry.Member(gs.config.Server); ok && mine.ID == stopped.ID {
 			view := gs.placement.View()
 			c := view.Replace(g.Entry, mine.ID)
-			gs.lifecycle.proposeMeta(&c)
+			gs.lifecycle.proposeToCatalog(&c)
 		}
 	})
 	return true

@@ -34,7 +34,7 @@ func withStream(t *testing.T) *server {
 	}
 	view := s.placement.View()
 	create := view.Create(globalAccount, config, limits)
-	s.lifecycle.proposeMeta(&create)
+	s.lifecycle.proposeToCatalog(&create)
 	s.carryOut()
 	if s.catalog.Stream(globalAccount, "S") == nil || s.byID[meta.FirstGroup] == nil {
 		t.Fatal("there is no stream")
@@ -59,7 +59,7 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 	for _, agrees := range []bool{true, false} {
 		t.Run(fmt.Sprintf("agrees %v", agrees), func(t *testing.T) {
 			s := withStream(t)
-			own := s.meta.Replica
+			own := s.catalogGroup.Replica
 			other := meta.New()
 			if agrees {
 				other = s.catalog
@@ -67,18 +67,18 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 			for other.Applied() < own.Applied().Index {
 				other.Apply(other.Applied()+1, nil, &effect.List{})
 			}
-			installed := &event.Group{ID: MetaID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
-			if err := (transferWorld{s.Groups}).Installed(MetaID, &transfer.Snapshot{Repair: true, State: installed}); err != nil {
+			installed := &event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
+			if err := (transferWorld{s.Groups}).Installed(CatalogID, &transfer.Snapshot{Repair: true, State: installed}); err != nil {
 				t.Fatal(err)
 			}
 			drops := s.carryOut()
 			if drops > 0 || s.byID[meta.FirstGroup] == nil || s.catalog.Stream(globalAccount, "S") == nil {
 				t.Errorf("the stream is gone, %d groups are dropped", drops)
 			}
-			if own.Broken() != nil || s.meta.Replica != own {
+			if own.Broken() != nil || s.catalogGroup.Replica != own {
 				t.Errorf("broken: %v", own.Broken())
 			}
-			if h := s.meta.Health; (h.State() == repair.Whole) != agrees {
+			if h := s.catalogGroup.Health; (h.State() == repair.Healthy) != agrees {
 				t.Errorf("the catalog is %v: %v", h.State(), h.Cause())
 			}
 		})
@@ -93,16 +93,16 @@ func TestCatalogGoesOnWhenASnapshotIsInstalledInPart(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := []replica.Member{{ID: 7, Server: serverID(0)}}
-	if err := s.lifecycle.startMeta(&placement.Birth{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
+	if err := s.lifecycle.startCatalog(&placement.Birth{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
 		t.Fatal(err)
 	}
 	s.carryOut()
-	own := s.meta.Replica
+	own := s.catalogGroup.Replica
 	half := fmt.Errorf("%w: group 1: %w", event.ErrHalfInstalled, wal.ErrCorrupt) // what was written can not be read
-	if again := (transferWorld{s.Groups}).HalfInstalled(MetaID, half); !again || s.meta.Health.State() != repair.Repairing {
-		t.Errorf("the snapshot is installed again: %v; the catalog is %v", again, s.meta.Health.State())
+	if again := (transferWorld{s.Groups}).HalfInstalled(CatalogID, half); !again || s.catalogGroup.Health.State() != repair.Repairing {
+		t.Errorf("the snapshot is installed again: %v; the catalog is %v", again, s.catalogGroup.Health.State())
 	}
-	if own.Broken() != nil || s.meta.Replica != own {
+	if own.Broken() != nil || s.catalogGroup.Replica != own {
 		t.Errorf("the replica is stopped: %v", own.Broken())
 	}
 }

@@ -49,7 +49,7 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		gs.transfers.Offer(r.Group(), server, to.ID)
 	}
-	if r.Group() == MetaID || !gs.commits.Hold(r, to, m) {
+	if r.Group() == CatalogID || !gs.commits.Hold(r, to, m) {
 		gs.sendMessage(r, to, m)
 	}
 }

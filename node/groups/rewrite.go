@@ -27,7 +27,7 @@ func (sv *saver) flushRewrites(out *event.Outputs) {
 		if sv.groups.byID[g.ID] != g || g.Index == nil || sv.groups.transfers.Installing(g.ID) {
 			continue
 		}
-		sv.keep(g, out)
+		sv.writeBlocks(g, out)
 		order, ok := g.Index.TakeRewrite()
 		if !ok {
 			continue

@@ -14,7 +14,7 @@ func TestRewriteOfAFormerReplicaIsIgnored(t *testing.T) {
 	g := s.Named(globalAccount, "S")
 	ticket := s.Ticket()
 	g.rewrite = ticket
-	s.lifecycle.giveUp(g)
+	s.lifecycle.dropReplica(g)
 	s.lifecycle.startHere(g)
 
 	s.Done(&event.Completion{Kind: event.Rewrite, Ticket: ticket, Group: g.ID})
@@ -22,7 +22,7 @@ func TestRewriteOfAFormerReplicaIsIgnored(t *testing.T) {
 		t.Error("the new index has taken over a block of the former replica")
 	}
 	s.Done(&event.Completion{Kind: event.Rewrite, Ticket: ticket, Group: g.ID, Err: wal.ErrCorrupt})
-	if state := g.Health.State(); state != repair.Whole {
+	if state := g.Health.State(); state != repair.Healthy {
 		t.Errorf("the new replica is %v", state)
 	}
 }

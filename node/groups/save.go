@@ -52,7 +52,7 @@ func (sv *saver) flushSaves(out *event.Outputs) {
 			continue
 		}
 		g.saving, g.moved, g.firstUnsaved = true, false, 0
-		sv.keep(g, out)
+		sv.writeBlocks(g, out)
 		save := event.Checkpoint{Update: g.Replica.Checkpoints.Take()}
 		if g.Index != nil {
 			save.Update.Put, save.Update.Delete = sections.AppendIndex(g.Index, save.Update.Put, save.Update.Delete)
@@ -157,8 +157,8 @@ func (sv *saver) saved(c *event.Completion) {
 	sv.groups.journal.Append(wal.Write{Group: g.ID, Compact: s.save.Update.Index})
 }
 
-// restNanos is how long a group must be idle before it is checkpointed and its blocks are evicted.
-const restNanos = int64(10e9)
+// idleNanos is how long a group must be idle before it is checkpointed and its blocks are evicted.
+const idleNanos = int64(10e9)
 
 // noteActive notes that a group is in use.
 func (sv *saver) noteActive(g *Group) {
@@ -169,33 +169,33 @@ func (sv *saver) noteActive(g *Group) {
 	g.active = true
 	sv.active = append(sv.active, g)
 	if len(sv.active) == 1 {
-		sv.groups.timers.Set(sv.groups.now.Mono+restNanos, timers.Rest, 0)
+		sv.groups.timers.Set(sv.groups.now.Mono+idleNanos, timers.Rest, 0)
 	}
 }
 
-// settleResting handles the groups that have become idle.
-func (sv *saver) settleResting() {
+// sweepIdle handles the groups that have become idle.
+func (sv *saver) sweepIdle() {
 	still := sv.active[:0]
 	for _, g := range sv.active {
 		switch {
 		case sv.groups.byID[g.ID] != g || g.Replica == nil:
-		case sv.groups.now.Mono-g.lastActive < restNanos:
+		case sv.groups.now.Mono-g.lastActive < idleNanos:
 			still = append(still, g)
 			continue
 		default:
-			sv.rest(g)
+			sv.saveIdle(g)
 		}
 		g.active = false
 	}
 	clear(sv.active[len(still):])
 	sv.active = still
 	if len(sv.active) > 0 {
-		sv.groups.timers.Set(sv.groups.now.Mono+restNanos, timers.Rest, 0)
+		sv.groups.timers.Set(sv.groups.now.Mono+idleNanos, timers.Rest, 0)
 	}
 }
 
-// rest checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
-func (sv *saver) rest(g *Group) {
+// saveIdle checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
+func (sv *saver) saveIdle(g *Group) {
 	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.saveFailed != nil || g.Index != nil && g.Index.Gone() > 0 {
 		sv.wantSave(g)
 	}

@@ -38,7 +38,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
 	s.Groups = New(s, config, Parts{Peers: others, Random: &source, Timers: &timers.Timers{}, Turns: &turns.Turns{}}, now)
 	s.account = &Account{Account: broker.New(noClients{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
-	s.account.Limit(&jsapi.Limits{Account: jsapi.Unlimited()})
+	s.account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
 	return s, s.Open(recovered)
 }
 

@@ -12,8 +12,8 @@ import (
 	"weir/node/replica/raftwire"
 )
 
-// starting is the initial state of a replica.
-type starting struct {
+// startState is the initial state of a replica.
+type startState struct {
 	machine replica.Machine
 	found   *event.Group
 	initial []byte
@@ -25,7 +25,7 @@ type starting struct {
 }
 
 // startGroup restores the machine from the group's checkpoint and starts its replica on the group's log.
-func (l *lifecycle) startGroup(g *Group, s *starting) error {
+func (l *lifecycle) startGroup(g *Group, s *startState) error {
 	slices.SortFunc(s.members, func(a, b replica.Member) int { return cmp.Compare(a.ID, b.ID) })
 	config := replica.Config{
 		Group: g.ID, ID: s.id, Members: s.members, Machine: s.machine, Meta: s.initial, Boot: l.groups.config.Boot, Load: l.groups.journal.Load(),
@@ -40,7 +40,7 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 		config.Pin = func(term uint64, role replica.Role) int { return pin(g.ID, term, uint8(role)) }
 	}
 	if s.mark.Index > 0 {
-		config.Log, config.Snapshot = s.goesOn()
+		config.Log, config.Snapshot = s.initialLog()
 	}
 	if s.found != nil {
 		config.Log = s.found.Log
@@ -53,7 +53,7 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 			config.Members = members
 		}
 		config.Snapshot = mark
-		if err := g.complete(); err != nil {
+		if err := g.verifyIndex(); err != nil {
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 	l.groups.byID[g.ID] = g
 	l.groups.order = append(l.groups.order, g)
 	l.groups.leaders.Appeared(g.ID)
-	if g.ID == MetaID && s.mark.Index == 0 {
+	if g.ID == CatalogID && s.mark.Index == 0 {
 		l.openStreams()
 	}
 	r.Start(l.groups)
@@ -75,8 +75,8 @@ func (l *lifecycle) startGroup(g *Group, s *starting) error {
 	return nil
 }
 
-// complete checks that the restored state machine and message index agree.
-func (g *Group) complete() error {
+// verifyIndex checks that the restored state machine and message index agree.
+func (g *Group) verifyIndex() error {
 	if g.Index == nil {
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Take handles a frame about groups from another server.
-func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
+// HandleFrame handles a frame about groups from another server.
+func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft:
 		return gs.raftMessage(p, f)
@@ -35,9 +35,9 @@ func (gs *Groups) Take(p *peers.Peer, f *peerwire.Frame) error {
 			return gs.transfers.Take(p, f)
 		}
 	case peerwire.Digest:
-		gs.repairs.Told(f.Group, p.ID, f.Index, f.Digest)
+		gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
 	case peerwire.Use:
-		return gs.usage.peerUses(f.Payload)
+		return gs.usage.receiveUsage(f.Payload)
 	default:
 		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
 	}
@@ -92,7 +92,7 @@ func (gs *Groups) Fire(t timers.Timer) {
 	case timers.SpaceProbe:
 		gs.journal.Probe()
 	case timers.Rest:
-		gs.saver.settleResting()
+		gs.saver.sweepIdle()
 	case timers.Scrub:
 		gs.repairs.Scrub()
 		gs.armScrub()
@@ -173,9 +173,9 @@ func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
 	gs.leaders.Lost(id)
 	for _, g := range gs.order {
-		gs.ticker.succeed(g, id)
+		gs.ticker.replaceLeader(g, id)
 	}
-	if gs.meta != nil && gs.meta.Leads() && !gs.placement.Settled(MetaID) {
-		gs.ticker.awaken(gs.meta) // a server that was removed is not waited for any longer
+	if gs.catalogGroup != nil && gs.catalogGroup.Leads() && !gs.placement.Settled(CatalogID) {
+		gs.ticker.awaken(gs.catalogGroup) // a server that was removed is not waited for any longer
 	}
 }

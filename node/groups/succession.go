@@ -10,8 +10,8 @@ import (
 // Normally a replica campaigns after an election timeout. Two cases skip the wait: a new group, and a closed connection to the leader's
 // server, which the kernel reports as soon as the process dies.
 
-// bornTicks is how long the preferred leader of a new group campaigns on every tick.
-const bornTicks = 20
+// firstElectionTicks is how long the preferred leader of a new group campaigns on every tick.
+const firstElectionTicks = 20
 
 // successionTicks is how long the members take turns campaigning after their leader has disconnected.
 const successionTicks = 8
@@ -25,19 +25,19 @@ func (t *ticker) campaign(g *Group) {
 	if g.orphaned != 0 {
 		t.takeTurn(g)
 	}
-	if g.born == 0 {
+	if g.createdTick == 0 {
 		return
 	}
-	if t.ticks-g.born > bornTicks || g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0 {
-		g.born = 0
+	if t.ticks-g.createdTick > firstElectionTicks || g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0 {
+		g.createdTick = 0
 		return
 	}
 	g.Replica.Campaign(t.groups)
 }
 
-// succeed starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
+// replaceLeader starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
 // once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on with each tick.
-func (t *ticker) succeed(g *Group, gone ident.Server) {
+func (t *ticker) replaceLeader(g *Group, gone ident.Server) {
 	r := g.Replica
 	leader, ok := r.Member(r.Leader())
 	if !ok || leader.Server != gone {

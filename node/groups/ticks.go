@@ -11,8 +11,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// restAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
-const restAfterTicks = 20
+// quiesceAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
+const quiesceAfterTicks = 20
 
 // ticker drives elections and heartbeats of the replicated groups that are not quiescent.
 type ticker struct {
@@ -59,7 +59,7 @@ func (t *ticker) awaken(g *Group) {
 // tick drives elections, heartbeats, membership changes and failure detection.
 func (t *ticker) tick() {
 	t.ticks++
-	t.listen()
+	t.pingPeers()
 	t.groups.checkClock()
 	// Swap the lists: ticking one group can wake others.
 	awake := t.awake
@@ -76,7 +76,7 @@ func (t *ticker) tick() {
 			continue
 		}
 		t.groups.placement.Reconcile(g.ID)
-		if !t.rests(g) {
+		if !t.tryQuiesce(g) {
 			if !g.awake {
 				g.awake = true
 				t.awake = append(t.awake, g)
@@ -91,13 +91,13 @@ func (t *ticker) tick() {
 	t.groups.repairs.Tick()
 	t.groups.lifecycle.becomeCurrent()
 	t.groups.transfers.Tick()
-	t.groups.usage.tellUse()
+	t.groups.usage.broadcastUsage()
 	t.armTicks()
 }
 
-// rests reports whether the group needs no more ticks. The leader quiesces a group once it has been idle for a while and all followers have
+// tryQuiesce reports whether the group needs no more ticks. The leader quiesces a group once it has been idle for a while and all followers have
 // caught up.
-func (t *ticker) rests(g *Group) bool {
+func (t *ticker) tryQuiesce(g *Group) bool {
 	if g.Replica.Quiesced() {
 		return true
 	}
@@ -107,26 +107,26 @@ func (t *ticker) rests(g *Group) bool {
 	if len(g.Replica.Members()) == 1 {
 		return true // no followers, so no heartbeats
 	}
-	if t.groups.now.Mono-g.lastActive < restAfterTicks*t.groups.config.TickNanos || !g.Replica.CanQuiesce() {
+	if t.groups.now.Mono-g.lastActive < quiesceAfterTicks*t.groups.config.TickNanos || !g.Replica.CanQuiesce() {
 		return false
 	}
 	g.Replica.Quiesce(t.groups)
 	return g.Replica.Quiesced()
 }
 
-// listen pings the other servers and detects unresponsive ones.
-func (t *ticker) listen() {
+// pingPeers pings the other servers and detects unresponsive ones.
+func (t *ticker) pingPeers() {
 	patience := int64(t.groups.config.ElectionTicks) * t.groups.config.TickNanos
 	for _, p := range t.groups.peers.All() {
 		t.groups.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(t.groups.now.Mono)})
 		if p.FallsSilent(t.groups.now.Mono, patience) {
-			t.wakeLedBy(p.ID)
+			t.wakeGroupsOn(p.ID)
 		}
 	}
 }
 
-// wakeLedBy wakes the groups with a member on an unresponsive server, since they may need a new leader.
-func (t *ticker) wakeLedBy(id ident.Server) {
+// wakeGroupsOn wakes the groups with a member on an unresponsive server, since they may need a new leader.
+func (t *ticker) wakeGroupsOn(id ident.Server) {
 	for _, g := range t.groups.order {
 		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return m.Server == id }) {
 			t.awaken(g)

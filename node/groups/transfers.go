@@ -93,7 +93,7 @@ func (w transferWorld) Refused(id ident.Group, why transfer.Refusal) {
 	switch {
 	case why == transfer.Damaged:
 		gs.repairs.Suspect(id)
-	case g != gs.meta: // for the catalog, digests decide which replica is right
+	case g != gs.catalogGroup: // for the catalog, digests decide which replica is right
 		gs.placement.HandOver(g.ID)
 	}
 }
@@ -102,7 +102,7 @@ func (w transferWorld) Refused(id ident.Group, why transfer.Refusal) {
 // entirely in memory and its log is intact, so it keeps running while the install is retried.
 func (w transferWorld) HalfInstalled(id ident.Group, err error) (again bool) {
 	gs, g := w.gs, w.gs.byID[id]
-	if g != gs.meta {
+	if g != gs.catalogGroup {
 		gs.repairs.Fence(id, err)
 		return false
 	}
@@ -124,7 +124,7 @@ func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
 	gs.saver.forget(g)
 	g.moved, g.firstUnsaved = false, 0
 	done := replica.Installation{Machine: machine, Mark: mark, Members: members, Server: s.From, Message: s.Offer}
-	if g == gs.meta {
+	if g == gs.catalogGroup {
 		old := gs.catalog
 		gs.catalog, gs.lifecycle.replacing = machine.(*meta.Machine), true
 		agreed := gs.lifecycle.adopt(g, &done, s.Repair)
@@ -174,7 +174,7 @@ func (l *lifecycle) catalogReplaced(old *meta.Machine) {
 			continue
 		}
 		changed := g.Entry.Version != entry.Version
-		l.placed(g, entry)
+		l.applyPlacement(g, entry)
 		if changed {
 			l.followCatalog(g)
 			if g.Replica == nil && g.Account != nil {

@@ -26,7 +26,7 @@ func (h *Host) delegate(id ident.Conn, j *auth.Judgement, address string) {
 	}
 	user, err := h.requestCallout(id, q, address)
 	if err != nil {
-		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", address, q.Proof.Way.Short(), id, err))
+		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", address, q.Proof.ConnType.Short(), id, err))
 	}
 	j.Answer(user, err)
 }
@@ -46,7 +46,7 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.Question, address string) (
 		timeout = CalloutTimeoutDefault
 	}
 	client := jwt.ClientInformation{Host: address, ID: uint64(id), User: q.Connect.User, Name: q.Connect.Name, Kind: "Client", Type: "nats"}
-	switch q.Proof.Way {
+	switch q.Proof.ConnType {
 	case auth.WebSocket:
 		client.Type = "websocket"
 	case auth.LeafNode, auth.LeafWebSocket:

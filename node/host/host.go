@@ -201,7 +201,7 @@ func (h *Host) Run() error {
 }
 
 // acceptLoop runs the accept loop of one listener.
-func (h *Host) acceptLoop(listener net.Listener, way auth.Way) error {
+func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
 	failing := false
 	for {
 		sock, err := listener.Accept()
@@ -230,7 +230,7 @@ func (h *Host) acceptLoop(listener net.Listener, way auth.Way) error {
 	}
 }
 
-func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
+func (h *Host) accept(sock *net.TCPConn, way auth.ConnType) {
 	h.mu.Lock()
 	h.nextID++
 	id := h.nextID
@@ -244,19 +244,19 @@ func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
 	start, guard := event.Plain, h.options.Guard
 	switch {
 	case way == auth.WebSocket:
-		start, guard = event.Silent, h.options.Web.Guard
+		start, guard = event.TLSFirst, h.options.Web.Guard
 		c.Upgrade(h.options.Web.Sockets)
 	case way == auth.LeafNode:
 		if guard = h.leafs.Load().Guard; guard.Waits() {
-			start = event.Silent
+			start = event.TLSFirst
 		} else if guard != nil {
-			start = event.Guarded
+			start = event.TLSAfterInfo
 		}
 		c.UseLeafProtocol()
 	case guard.Waits():
-		start = event.Silent
+		start = event.TLSFirst
 	case guard != nil:
-		start = event.Guarded
+		start = event.TLSAfterInfo
 	}
 	c.Protect(guard)
 	nonce := newNonce()
@@ -267,7 +267,7 @@ func (h *Host) accept(sock *net.TCPConn, way auth.Way) {
 	} else {
 		h.tracer.Load().opened(clientName(id, address, way), id)
 	}
-	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, Way: way, Nonce: nonce})
+	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: nonce})
 	go c.Serve()
 }
 

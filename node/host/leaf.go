@@ -81,7 +81,7 @@ func (h *Host) serveRemote(ctx context.Context, link *remotes.Link) {
 	}
 	h.conns[id] = c
 	h.leafOpened(c, " for account: "+link.Uplink.Account)
-	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: c.Address().String(), Way: link.Way, Uplink: &link.Uplink})
+	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: c.Address().String(), ConnType: link.Way, Uplink: &link.Uplink})
 	defer context.AfterFunc(ctx, func() { c.Close(wire.ClientClosed, false) })()
 	c.Serve()
 }

@@ -33,7 +33,7 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 	}
 	in := event.Input{Kind: event.Secured, Conn: conn, Cookies: cookies(h.Web)}
 	if c.Web() && c.Leaf() {
-		in.Way = auth.LeafWebSocket
+		in.ConnType = auth.LeafWebSocket
 		host.leafOpened(c, " over WebSocket")
 	}
 	if h.State != nil {

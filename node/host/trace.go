@@ -73,7 +73,7 @@ func (t *tracer) add(name string, id ident.Conn) *traced {
 }
 
 // clientName returns the prefix of log lines about a connection.
-func clientName(id ident.Conn, address string, way auth.Way) string {
+func clientName(id ident.Conn, address string, way auth.ConnType) string {
 	return fmt.Sprintf("%s - %s:%d", address, way.Short(), id)
 }
 

@@ -60,7 +60,7 @@ func (h *Host) runAll() error {
 	h.remotes.Update(h.leafs.Load().Remotes)
 	others := 0
 	ended := make(chan error, 2)
-	for way, listener := range map[auth.Way]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes} {
+	for way, listener := range map[auth.ConnType]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes} {
 		if listener != nil {
 			others++
 			go func() { ended <- h.acceptLoop(listener, way) }()

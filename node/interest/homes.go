@@ -21,8 +21,8 @@ type Home struct{ Count, Led int }
 
 // homes holds the subjects announced to servers without JetStream.
 type homes struct {
-	guests []ident.Server   // those servers, in the order of their sessions
-	taken  map[homeKey]Home // nil if there are none
+	coreServers []ident.Server   // those servers, in the order of their sessions
+	taken       map[homeKey]Home // nil if there are none
 }
 
 // homeKey is a pattern in an account.
@@ -43,7 +43,7 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 		h.taken = map[homeKey]Home{}
 		x.world.Homes(x.ChangeHome)
 	}
-	h.guests = append(h.guests, p.ID)
+	h.coreServers = append(h.coreServers, p.ID)
 	for _, k := range slices.SortedFunc(maps.Keys(h.taken), homeKey.compare) {
 		shown := h.taken[k].shown(k)
 		x.named[k.account].announce(p.ID, &shown)
@@ -53,8 +53,8 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 // leave undoes TellHomes.
 func (x *Exchange) leave(id ident.Server) {
 	h := &x.homes
-	h.guests = slices.DeleteFunc(h.guests, func(guest ident.Server) bool { return guest == id })
-	if len(h.guests) == 0 {
+	h.coreServers = slices.DeleteFunc(h.coreServers, func(guest ident.Server) bool { return guest == id })
+	if len(h.coreServers) == 0 {
 		h.taken = nil
 	}
 }
@@ -77,7 +77,7 @@ func (x *Exchange) ChangeHome(account, pattern string, by Home) {
 	if shown == before.shown(k) {
 		return
 	}
-	for _, guest := range h.guests {
+	for _, guest := range h.coreServers {
 		x.named[account].announce(guest, &shown)
 	}
 }

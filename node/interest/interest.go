@@ -32,8 +32,8 @@ type World interface {
 	Changed()
 	// Sweep schedules route.Table.Sweep for an account until it is done.
 	Sweep(account string)
-	// Unheard sends a no-responders status to reply.
-	Unheard(account string, reply []byte)
+	// NoResponders sends a no-responders status to reply.
+	NoResponders(account string, reply []byte)
 	// Homes calls add for each of JetStream's local subscriptions.
 	Homes(add func(account, pattern string, by Home))
 	// Log writes a line for the operator.

@@ -117,7 +117,7 @@ func (s *server) Stall(ident.Conn)                    { s.say("the publisher is 
 func (s *server) Settled(_ ident.Server, done func()) { s.waiting = append(s.waiting, done) }
 func (s *server) Changed()                            {}
 func (s *server) Sweep(string)                        {}
-func (s *server) Unheard(_ string, reply []byte)      { s.say("nobody listens, %s is told", reply) }
+func (s *server) NoResponders(_ string, reply []byte) { s.say("nobody listens, %s is told", reply) }
 func (s *server) Log(_ event.Level, text string)      { s.say("log: %s", text) }
 func (s *server) Homes(add func(string, string, Home)) {
 	for pattern, h := range s.homes { // order-free: sorted before they are told

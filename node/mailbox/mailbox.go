@@ -18,16 +18,16 @@ import (
 // InboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
 const InboxPrefix = "_INBOX."
 
-// LettersMax and BytesMax bound a mailbox. Further messages are dropped.
+// MessagesMax and BytesMax bound a mailbox. Further messages are dropped.
 const (
-	LettersMax = 10_000
-	BytesMax   = 64 << 20
+	MessagesMax = 10_000
+	BytesMax    = 64 << 20
 )
 
 // Mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
 type Mailbox struct {
 	inboxes []*inbox
-	letters []letter
+	letters []heldMessage
 	bytes   int
 	// changed is set if remote interest has changed since the last Forward. forwarding keeps a forwarded message from being captured again.
 	changed, forwarding bool
@@ -42,8 +42,8 @@ type inbox struct {
 	arrived bool
 }
 
-// letter is a held message.
-type letter struct {
+// heldMessage is a held message.
+type heldMessage struct {
 	table   *route.Table
 	to      []byte
 	message route.Message
@@ -72,11 +72,11 @@ func (i *inbox) Deliver(_ *route.Sub, msg *route.Message) bool {
 	} else if !subject.Matches(string(to), i.sub.Pattern) {
 		return false
 	}
-	l := letter{i.table, to, route.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
+	l := heldMessage{i.table, to, route.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
 	if elsewhere(i.table, to) {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}
-	if len(m.letters) >= LettersMax || m.bytes+l.bytes() > BytesMax {
+	if len(m.letters) >= MessagesMax || m.bytes+l.bytes() > BytesMax {
 		return false
 	}
 	l.to, l.message = bytes.Clone(to), copied(msg)
@@ -85,12 +85,12 @@ func (i *inbox) Deliver(_ *route.Sub, msg *route.Message) bool {
 	return true
 }
 
-func (l *letter) bytes() int {
+func (l *heldMessage) bytes() int {
 	return len(l.to) + len(l.message.Subject) + len(l.message.Reply) + len(l.message.Header) + len(l.message.Payload)
 }
 
 // send sends a message on to other servers.
-func (m *Mailbox) send(l *letter) bool {
+func (m *Mailbox) send(l *heldMessage) bool {
 	m.forwarding = true
 	taken := l.table.Route(l.to, &l.message)
 	m.forwarding = false

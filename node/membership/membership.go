@@ -68,7 +68,7 @@ type Step struct {
 
 // Next returns the next step.
 func (g *Group) Next() Step {
-	if m := g.useless(); m != nil {
+	if m := g.removableFirst(); m != nil {
 		return g.remove(*m)
 	}
 	voting := 0
@@ -87,7 +87,7 @@ func (g *Group) Next() Step {
 			return Step{Promote, w}
 		}
 	}
-	if voting < len(g.Want) && !g.hopeless() {
+	if voting < len(g.Want) && !g.mayRemoveEarly() {
 		return Step{} // the others leave once the new ones vote
 	}
 	for _, m := range g.Have {
@@ -110,9 +110,9 @@ func Has(members []replica.Member, id uint64) bool {
 	return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == id })
 }
 
-// useless returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
+// removableFirst returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
 // contributing to it, so one more failure could stall the group.
-func (g *Group) useless() *replica.Member {
+func (g *Group) removableFirst() *replica.Member {
 	for i := range g.Have {
 		m := &g.Have[i]
 		if Has(g.Want, m.ID) || m.ID == g.Self {
@@ -174,9 +174,9 @@ func (g *Group) caughtUp(id uint64) bool {
 	return ok && p.Active && p.State == replica.Replicating && p.Match+caughtUpEntries >= g.Commit
 }
 
-// hopeless reports whether unwanted members may be removed before all wanted ones vote: a catalog server was replaced or removed, and a
+// mayRemoveEarly reports whether unwanted members may be removed before all wanted ones vote: a catalog server was replaced or removed, and a
 // majority of the wanted members already votes.
-func (g *Group) hopeless() bool {
+func (g *Group) mayRemoveEarly() bool {
 	voting := 0
 	for _, m := range g.Have {
 		if !m.Learner && Has(g.Want, m.ID) {

@@ -33,7 +33,7 @@ type foreign struct {
 }
 
 func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *Delivery)) (stop func()) {
-	f := &s.abroad
+	f := &s.external
 	if f.listeners == nil {
 		f.listeners = map[string]func(*Delivery){}
 	}
@@ -42,12 +42,12 @@ func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *Delivery
 }
 
 func (s *fakeServer) Token() string {
-	s.abroad.tokens++
-	return fmt.Sprint("T", s.abroad.tokens)
+	s.external.tokens++
+	return fmt.Sprint("T", s.external.tokens)
 }
 
 func (s *fakeServer) Publish(_ ident.Group, to, reply string, payload []byte) bool {
-	f := &s.abroad
+	f := &s.external
 	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O.") {
 		return false
 	}
@@ -114,12 +114,12 @@ func TestAMirrorOfAnotherDomainHasEachMessageOnce(t *testing.T) {
 	for seed := range uint64(60) {
 		w := newWorld()
 		random := rand.New(rand.NewPCG(seed, 9))
-		w.abroad = foreign{first: 1 + seed%7, random: random, loses: int(seed % 4 * 5)}
+		w.external = foreign{first: 1 + seed%7, random: random, loses: int(seed % 4 * 5)}
 		filter := []string{"", "a"}[seed%2]
 		w.create(foreignMirror(filter), 2)
 		for range 6 {
 			for range random.IntN(40) {
-				w.abroad.subjects = append(w.abroad.subjects, []string{"a", "b"}[random.IntN(2)])
+				w.external.subjects = append(w.external.subjects, []string{"a", "b"}[random.IntN(2)])
 			}
 			w.settle()
 			if random.IntN(3) == 0 {
@@ -127,12 +127,12 @@ func TestAMirrorOfAnotherDomainHasEachMessageOnce(t *testing.T) {
 			}
 			w.tick(int64(random.IntN(10)) * 1e9)
 		}
-		w.abroad.loses = 0
+		w.external.loses = 0
 		w.tick(40e9)
 		var want, got []uint64
-		for i, name := range w.abroad.subjects {
+		for i, name := range w.external.subjects {
 			if filter == "" || name == filter {
-				want = append(want, w.abroad.first+uint64(i))
+				want = append(want, w.external.first+uint64(i))
 			}
 		}
 		for seq := range w.byName("M").stored { // order-free: sorted below
@@ -146,28 +146,28 @@ func TestAMirrorOfAnotherDomainHasEachMessageOnce(t *testing.T) {
 
 func TestWhatWaitsOfAnotherDomainIsBounded(t *testing.T) {
 	w := newWorld()
-	w.abroad = foreign{first: 1, subjects: slices.Repeat([]string{"a"}, 3*keptMax)}
+	w.external = foreign{first: 1, subjects: slices.Repeat([]string{"a"}, 3*keptMax)}
 	w.full = true
 	w.create(foreignMirror(""), 1)
 	w.tick(5e9)
 	w.full = false
 	w.tick(60e9)
-	if n := len(w.byName("M").stored); n != 3*keptMax || w.abroad.made > 12 {
-		t.Errorf("the mirror holds %d messages, by %d consumers", n, w.abroad.made)
+	if n := len(w.byName("M").stored); n != 3*keptMax || w.external.made > 12 {
+		t.Errorf("the mirror holds %d messages, by %d consumers", n, w.external.made)
 	}
 }
 
 func TestAMirrorSaysWhyAnotherDomainGivesNothing(t *testing.T) {
 	for _, reason := range []string{"stream not found", "silent"} {
 		w := newWorld()
-		w.abroad.refuses = reason
+		w.external.refuses = reason
 		w.create(foreignMirror(""), 1)
 		w.tick(1e9)
 		info := w.server(1).copier.Info(w.byName("M").group)
 		if info.Error == nil || info.External == nil {
 			t.Errorf("%s: info is %+v", reason, info)
 		}
-		w.abroad.refuses, w.abroad.first, w.abroad.subjects = "", 5, []string{"a"}
+		w.external.refuses, w.external.first, w.external.subjects = "", 5, []string{"a"}
 		w.tick(10e9)
 		if info := w.server(1).copier.Info(w.byName("M").group); info.Error != nil || w.byName("M").stored[5].Seq != 5 {
 			t.Errorf("%s: the mirror does not go on: %+v", reason, info.Error)

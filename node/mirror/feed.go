@@ -176,7 +176,7 @@ func (c *Copier) removeFeeds(group ident.Group) {
 			return // the next leader does it
 		}
 		origin, copiers := c.world.Stream(group), c.world.Copiers(group)
-		if !ok || !c.world.Takes(group) || !fed(origin, copiers) {
+		if !ok || !c.world.Takes(group) || !allHaveFeeds(origin, copiers) {
 			c.timers.Push(timer{at: c.world.Now() + retryMaxNanos, group: group, source: removal})
 			return
 		}
@@ -212,9 +212,9 @@ func feedsOf(copiers []*jsapi.Copier, origin string, yield func(jsapi.CopyConsum
 	return true
 }
 
-// fed reports whether every copier of the origin has its feed. After an update the new feed must exist before the old one is removed, or
+// allHaveFeeds reports whether every copier of the origin has its feed. After an update the new feed must exist before the old one is removed, or
 // messages in between would be dropped for lack of interest.
-func fed(origin *stream.Machine, copiers []*jsapi.Copier) bool {
+func allHaveFeeds(origin *stream.Machine, copiers []*jsapi.Copier) bool {
 	return feedsOf(copiers, origin.Name(), func(f jsapi.CopyConsumer) bool { return f.Own || origin.ConsumerByName(f.Name) != nil })
 }
 

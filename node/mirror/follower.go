@@ -55,8 +55,8 @@ type follower struct {
 	alarm, armed int64
 	failures     int // consecutive failed requests
 
-	// abroad is set for an origin in another account or domain.
-	abroad *abroad
+	// external is set for an origin in another account or domain.
+	external *external
 
 	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
 	err   *jsapi.Error
@@ -77,9 +77,9 @@ func (c *Copier) unfollow(group ident.Group) {
 func (c *Copier) end(f *follower) {
 	c.closeRequest(f)
 	f.ended = true
-	if f.abroad != nil {
-		f.abroad.waiting = nil
-		f.abroad.stop()
+	if f.external != nil {
+		f.external.waiting = nil
+		f.external.stop()
 	}
 }
 
@@ -239,7 +239,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		m.Header = header.DeletePrefix(header.DeletePrefix(m.Header, "Nats-Expected-"), "Nats-Batch-")
 		m.Origin.After, through = through, m.Origin.Seq
 		if f.source != "" {
-			f.gather(&m)
+			f.convertSourced(&m)
 		}
 		c.propose(f, &m, done)
 	}

@@ -66,10 +66,10 @@ func (f *follower) failure(reason string) *jsapi.Error {
 	return jsapi.CodeSourceConsumerSetupFailed.With(reason)
 }
 
-// gather converts an origin's message for the sourcing stream. It applies the subject transforms and adds the Nats-Stream-Source header
+// convertSourced converts an origin's message for the sourcing stream. It applies the subject transforms and adds the Nats-Stream-Source header
 // (stream, sequence, filter, transform, subject, identity), unless the headers would become too large.
 // The command is valid until the next call.
-func (f *follower) gather(m *command.Command) {
+func (f *follower) convertSourced(m *command.Command) {
 	name, selection, _ := strings.Cut(f.source, " ")
 	m.Header = header.Delete(m.Header, header.StreamSource)
 	b := append(f.scratch[:0], f.source...)

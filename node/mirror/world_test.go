@@ -28,17 +28,17 @@ type fakeStream struct {
 
 // fakeWorld is three servers that share streams and a clock. Frames, proposals and reads wait until settle carries them out.
 type fakeWorld struct {
-	servers []*fakeServer
-	streams []*fakeStream // in the order of their creation
-	now     int64
-	groups  ident.Group
-	log     []string // frames that travelled
-	cold    bool     // messages are read in a later step
-	damaged uint64   // the sequence of a message that can not be read
-	full    bool     // no stream stores messages
-	slow    bool     // no server keeps up
-	unread  []func()
-	abroad  foreign
+	servers  []*fakeServer
+	streams  []*fakeStream // in the order of their creation
+	now      int64
+	groups   ident.Group
+	log      []string // frames that travelled
+	cold     bool     // messages are read in a later step
+	damaged  uint64   // the sequence of a message that can not be read
+	full     bool     // no stream stores messages
+	slow     bool     // no server keeps up
+	unread   []func()
+	external foreign
 }
 
 // fakeServer is one server as its copier sees it.
@@ -219,7 +219,7 @@ func (w *fakeWorld) settle() {
 		for _, f := range slices.Clone(w.streams) {
 			busy = w.apply(f) || busy
 		}
-		busy = w.abroad.deliver() || busy
+		busy = w.external.deliver() || busy
 	}
 }
 

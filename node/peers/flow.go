@@ -30,8 +30,8 @@ type flow struct {
 	received, reported uint64
 	// dropped counts messages that were dropped since too much was under way.
 	dropped uint64
-	// crowd counts the bytes per account since the congestion began; it is empty otherwise. It has at most ReservesMax entries.
-	crowd map[string]uint64
+	// congestedBytes counts the bytes per account since the congestion began; it is empty otherwise. It has at most ReservesMax entries.
+	congestedBytes map[string]uint64
 }
 
 func (f *flow) underWay() uint64 { return f.sent - f.taken }
@@ -47,17 +47,17 @@ func (p *Peer) admits(f *peerwire.Frame) bool {
 	if p.KeepsUp() {
 		return true
 	}
-	sent, known := p.flow.crowd[string(f.Account)]
-	if !known && len(p.flow.crowd) == ReservesMax {
+	sent, known := p.flow.congestedBytes[string(f.Account)]
+	if !known && len(p.flow.congestedBytes) == ReservesMax {
 		return !p.Blocked()
 	}
 	if sent += peerwire.MsgCost(f); p.Blocked() && sent > ReserveBytes {
 		return false
 	}
-	if p.flow.crowd == nil {
-		p.flow.crowd = map[string]uint64{}
+	if p.flow.congestedBytes == nil {
+		p.flow.congestedBytes = map[string]uint64{}
 	}
-	p.flow.crowd[string(f.Account)] = sent
+	p.flow.congestedBytes[string(f.Account)] = sent
 	return true
 }
 
@@ -98,7 +98,7 @@ func (t *Table) Taken(p *Peer, f *peerwire.Frame) error {
 	if !p.KeepsUp() {
 		return nil
 	}
-	clear(p.flow.crowd)
+	clear(p.flow.congestedBytes)
 	if p.flow.dropped > 0 {
 		t.config.Log(event.Warn, fmt.Sprintf("Server %s has caught up; %d messages were dropped", p.ID.Short(), p.flow.dropped))
 		p.flow.dropped = 0

@@ -107,14 +107,14 @@ func (c *Controller) FoundOrJoin() {
 	}
 	switch {
 	case lost != "":
-		c.tellLost(lost)
+		c.logLost(lost)
 	case first:
-		c.found(min(with, c.config.Expected))
+		c.bootstrap(min(with, c.config.Expected))
 	}
 }
 
-// tellLost logs once why no catalog is created.
-func (c *Controller) tellLost(server string) {
+// logLost logs once why no catalog is created.
+func (c *Controller) logLost(server string) {
 	if c.toldLost {
 		return
 	}
@@ -123,8 +123,8 @@ func (c *Controller) tellLost(server string) {
 		"server %q, which cannot read its copy: restore the data directory of a server from a copy", server))
 }
 
-// found creates the catalog with this server as its only member, expecting the given number of servers.
-func (c *Controller) found(servers int) {
+// bootstrap creates the catalog with this server as its only member, expecting the given number of servers.
+func (c *Controller) bootstrap(servers int) {
 	own := replica.Member{ID: c.replica, Server: c.config.Server}
 	if err := c.world.Start(&Birth{Founder: c.config.Server, Replica: own.ID, Members: []replica.Member{own}, Servers: servers}); err != nil {
 		c.world.Log(event.Error, "Failed to create the stream catalog: "+err.Error())

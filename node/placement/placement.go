@@ -115,7 +115,7 @@ func (c *Controller) Tick() {
 	c.balance()
 	c.placeMissing()
 	c.FoundOrJoin()
-	c.enterServers()
+	c.admitServers()
 }
 
 // View returns this server's view of the cluster, which catalog commands carry.

@@ -10,8 +10,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// enterServers invites servers without a catalog and registers those that have started a replica. Only the catalog leader does this.
-func (c *Controller) enterServers() {
+// admitServers invites servers without a catalog and registers those that have started a replica. Only the catalog leader does this.
+func (c *Controller) admitServers() {
 	if !c.world.Leads(catalog) {
 		return
 	}
@@ -22,11 +22,11 @@ func (c *Controller) enterServers() {
 		switch {
 		case !p.Hello.JetStream:
 		case p.Hello.Catalog == 0 && p.Hello.Unclaimed > 0 && known == nil:
-			c.tellForeign(p) // a server is in the catalog before it gets a stream
+			c.logForeign(p) // a server is in the catalog before it gets a stream
 		case p.Hello.Catalog == 0:
 			c.invite(p)
 		case p.Hello.Catalog != c.founder:
-			c.tellForeign(p)
+			c.logForeign(p)
 		case known != nil && known.Removed:
 			c.tellRemoved(p)
 		default:
@@ -79,8 +79,8 @@ func (c *Controller) invite(p *peers.Peer) {
 	})
 }
 
-// tellForeign logs once that a server holds the data of another catalog.
-func (c *Controller) tellForeign(p *peers.Peer) {
+// logForeign logs once that a server holds the data of another catalog.
+func (c *Controller) logForeign(p *peers.Peer) {
 	if !p.Catalog.Foreign {
 		p.Catalog.Foreign = true
 		c.world.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",

@@ -38,7 +38,7 @@ type World interface {
 type Queue struct {
 	world    World
 	most     int
-	underWay map[event.Ticket]read
+	inFlight map[event.Ticket]read
 	bytes    int    // of underWay
 	wanted   []read // queued
 	missing  []read // reads whose message could not be located
@@ -62,14 +62,14 @@ func (r *read) answer(err error) {
 
 // New returns a queue with at most the given number of reads in flight.
 func New(world World, most int) *Queue {
-	return &Queue{world: world, most: most, underWay: map[event.Ticket]read{}}
+	return &Queue{world: world, most: most, inFlight: map[event.Ticket]read{}}
 }
 
 // Waiting returns the number of queued reads.
 func (q *Queue) Waiting() int { return len(q.wanted) }
 
-// UnderWay returns the number of reads in flight.
-func (q *Queue) UnderWay() int { return len(q.underWay) }
+// InFlight returns the number of reads in flight.
+func (q *Queue) InFlight() int { return len(q.inFlight) }
 
 // Add queues a read of the given size. The message passed to done is read-only and valid only during the call.
 func (q *Queue) Add(group ident.Group, seq uint64, bytes int, done func(m *msgstore.Msg, err error)) {
@@ -79,7 +79,7 @@ func (q *Queue) Add(group ident.Group, seq uint64, bytes int, done func(m *msgst
 // Flush appends the next reads to ops. missing reports that AnswerMissing has work to do.
 func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 	n := 0
-	for n < len(q.wanted) && len(q.underWay) < q.most && (q.bytes == 0 || q.bytes+q.wanted[n].bytes <= BytesMax) {
+	for n < len(q.wanted) && len(q.inFlight) < q.most && (q.bytes == 0 || q.bytes+q.wanted[n].bytes <= BytesMax) {
 		r := q.wanted[n]
 		n++
 		loc, err := q.world.Locate(r.group, r.seq) // as late as possible, since blocks may be rewritten
@@ -89,7 +89,7 @@ func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 			continue
 		}
 		ticket := q.world.Ticket()
-		q.underWay[ticket] = r
+		q.inFlight[ticket] = r
 		q.bytes += r.bytes
 		ops = append(ops, event.Op{Kind: event.Fetch, Ticket: ticket, Group: r.group, Loc: loc})
 	}
@@ -110,11 +110,11 @@ func (q *Queue) AnswerMissing() {
 
 // Done handles the end of a read.
 func (q *Queue) Done(c *event.Completion) {
-	r, ok := q.underWay[c.Ticket]
+	r, ok := q.inFlight[c.Ticket]
 	if !ok {
 		return
 	}
-	delete(q.underWay, c.Ticket)
+	delete(q.inFlight, c.Ticket)
 	q.bytes -= r.bytes
 	if c.Err == nil {
 		q.world.Succeeded(r.group)

@@ -67,7 +67,7 @@ func TestStories(t *testing.T) {
 			for i := range ops {
 				s.say("operation %d reads message %d", ops[i].Ticket, ops[i].Loc.Offset)
 			}
-			s.say("%d under way, %d wait", s.queue.UnderWay(), s.queue.Waiting())
+			s.say("%d under way, %d wait", s.queue.InFlight(), s.queue.Waiting())
 			return strings.Join(s.log, "\n") + "\n"
 		})
 	})

@@ -62,7 +62,7 @@ type World interface {
 // Relay is the relay of one server. It is not safe for concurrent use.
 type Relay struct {
 	world World
-	lines map[ident.Group]*line
+	lines map[ident.Group]*queue
 	// busy are the groups whose messages have to wait behind others.
 	busy    map[ident.Group]bool
 	waiting int
@@ -77,21 +77,21 @@ type sender struct {
 	group  ident.Group
 }
 
-// line is the queue for the leader of one group.
-type line struct {
+// queue is the queue for the leader of one group.
+type queue struct {
 	// last is the server that has been sent messages and has not settled since; 0: none.
 	last ident.Server
 	// settling says that last was asked to settle, forwarding that held is being passed on.
 	settling, forwarding bool
-	// shy is a server that returned a message. It is not tried again until the leader changes or the next Tick.
-	shy ident.Server
+	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
+	backoff ident.Server
 	// returned are the messages that came back since last was asked to settle, held those behind them, in order.
 	returned, held []Message
 }
 
 // New makes the relay of a server.
 func New(w World) *Relay {
-	return &Relay{world: w, lines: map[ident.Group]*line{}, busy: map[ident.Group]bool{}, returning: map[sender]bool{}}
+	return &Relay{world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, returning: map[sender]bool{}}
 }
 
 // Waiting is how many messages wait.
@@ -116,7 +116,7 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	if m.Until <= 0 || m.Until > now+WaitNanos {
 		m.Until = now + WaitNanos
 	}
-	l := r.line(group)
+	l := r.queue(group)
 	if l.last != from && !m.Request {
 		// The wait for that server to settle has timed out, so later publishes may have been stored already.
 		r.world.Refuse(group, m)
@@ -125,7 +125,7 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	if l.last == 0 {
 		l.last = from
 	}
-	l.shy = from
+	l.backoff = from
 	r.keep(group, m, true)
 	r.settle(group, l)
 }
@@ -168,7 +168,7 @@ func (r *Relay) Settled(server ident.Server, group ident.Group) {
 // LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
 func (r *Relay) LeaderChanged(group ident.Group) {
 	if l := r.lines[group]; l != nil {
-		l.shy = 0
+		l.backoff = 0
 		r.forward(group, l)
 	}
 }
@@ -198,7 +198,7 @@ func (r *Relay) Tick(now int64) {
 		if l == nil {
 			continue // an earlier rejection removed the group
 		}
-		l.shy = 0
+		l.backoff = 0
 		var late []Message
 		l.returned, late = expire(now, l.returned, late)
 		l.held, late = expire(now, l.held, late)
@@ -207,10 +207,10 @@ func (r *Relay) Tick(now int64) {
 	}
 }
 
-func (r *Relay) line(group ident.Group) *line {
+func (r *Relay) queue(group ident.Group) *queue {
 	l := r.lines[group]
 	if l == nil {
-		l = &line{}
+		l = &queue{}
 		r.lines[group] = l
 	}
 	return l
@@ -223,7 +223,7 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 		return false
 	}
 	l := r.lines[group]
-	if l != nil && (l.shy == to || l.last != 0 && l.last != to) {
+	if l != nil && (l.backoff == to || l.last != 0 && l.last != to) {
 		return false
 	}
 	if to == r.world.Self() {
@@ -234,7 +234,7 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 		return false
 	}
 	if l == nil {
-		l = r.line(group)
+		l = r.queue(group)
 	}
 	l.last = to
 	return true
@@ -251,7 +251,7 @@ func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	kept.Header, kept.Payload = slices.Clone(m.Header), slices.Clone(m.Payload)
 	r.waiting++
 	r.bytes += kept.bytes()
-	l := r.line(group)
+	l := r.queue(group)
 	if back {
 		l.returned = append(l.returned, kept)
 	} else {
@@ -264,7 +264,7 @@ func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 }
 
 // settle asks the last server to settle, once.
-func (r *Relay) settle(group ident.Group, l *line) {
+func (r *Relay) settle(group ident.Group, l *queue) {
 	if l.last != 0 && !l.settling {
 		l.settling = true
 		r.busy[group] = true
@@ -273,7 +273,7 @@ func (r *Relay) settle(group ident.Group, l *line) {
 }
 
 // forward sends as many of the group's queued messages as possible.
-func (r *Relay) forward(group ident.Group, l *line) {
+func (r *Relay) forward(group ident.Group, l *queue) {
 	if l.settling || l.forwarding {
 		return
 	}

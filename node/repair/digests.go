@@ -41,8 +41,8 @@ func (r *Repairer) tell(group ident.Group) (index uint64) {
 	return index
 }
 
-// Told records another server's digest at an index.
-func (r *Repairer) Told(group ident.Group, from ident.Server, index, digest uint64) {
+// ReceiveDigest records another server's digest at an index.
+func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, digest uint64) {
 	h, own := r.groups[group], r.world.Replica(group)
 	if h == nil || own == nil {
 		return

@@ -9,8 +9,8 @@ type State uint8
 
 // The closed set of states. Those from Repairing to Outvoted end when the leader's data has been installed.
 const (
-	// Whole says that nothing is known to be wrong.
-	Whole State = iota
+	// Healthy says that nothing is known to be wrong.
+	Healthy State = iota
 	// Unreadable means that a read failed. The next one may succeed.
 	Unreadable
 	// Damaged means that data is corrupt and no other server has it. The readable part is served.
@@ -77,20 +77,20 @@ func (e occurrence) String() string {
 
 // transitions maps an event and the current state to the next state. Only a new replica leaves Stopped.
 var transitions = [events][states]State{
-	//              Whole       Unreadable  Damaged    Repairing  Disputed   Outvoted  Stopped
+	//              Healthy       Unreadable  Damaged    Repairing  Disputed   Outvoted  Stopped
 	readFailed:    {Unreadable, Unreadable, Damaged, Repairing, Disputed, Outvoted, Stopped},
-	readSucceeded: {Whole, Whole, Damaged, Repairing, Disputed, Outvoted, Stopped},
+	readSucceeded: {Healthy, Healthy, Damaged, Repairing, Disputed, Outvoted, Stopped},
 	damageFound:   {Damaged, Damaged, Damaged, Damaged, Disputed, Outvoted, Stopped},
 	repairNeeded:  {Repairing, Repairing, Repairing, Repairing, Disputed, Outvoted, Stopped},
 	contradicted:  {Disputed, Disputed, Disputed, Disputed, Disputed, Outvoted, Stopped},
-	confirmed:     {Whole, Unreadable, Damaged, Repairing, Repairing, Outvoted, Stopped},
+	confirmed:     {Healthy, Unreadable, Damaged, Repairing, Repairing, Outvoted, Stopped},
 	overruled:     {Outvoted, Outvoted, Outvoted, Outvoted, Outvoted, Outvoted, Stopped},
-	verified:      {Whole, Whole, Whole, Repairing, Disputed, Outvoted, Stopped},
-	repaired:      {Whole, Whole, Whole, Whole, Whole, Whole, Stopped},
+	verified:      {Healthy, Healthy, Healthy, Repairing, Disputed, Outvoted, Stopped},
+	repaired:      {Healthy, Healthy, Healthy, Healthy, Healthy, Healthy, Stopped},
 	fenced:        {Stopped, Stopped, Stopped, Stopped, Stopped, Stopped, Stopped},
 }
 
-// Health tracks the State of one group on this server. Only the Repairer changes it. The zero value is Whole.
+// Health tracks the State of one group on this server. Only the Repairer changes it. The zero value is Healthy.
 type Health struct {
 	state State
 	cause error
@@ -103,7 +103,7 @@ type Health struct {
 // State returns the state.
 func (h *Health) State() State { return h.state }
 
-// Cause returns the newest error that says what is wrong, or why the replica was stopped; nil when it is Whole.
+// Cause returns the newest error that says what is wrong, or why the replica was stopped; nil when it is Healthy.
 func (h *Health) Cause() error { return h.cause }
 
 // Undecided describes a digest mismatch that has no majority, or returns nil.
@@ -123,7 +123,7 @@ func (h *Health) note(event occurrence, cause error) (changed bool) {
 	before := h.state
 	h.state = transitions[event][before]
 	switch {
-	case h.state == Whole:
+	case h.state == Healthy:
 		h.cause = nil
 	case cause != nil && before != Stopped:
 		h.cause = cause

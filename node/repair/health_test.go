@@ -13,7 +13,7 @@ import (
 func TestTransitions(t *testing.T) {
 	datadriven.RunTest(t, "testdata/health/transitions", func(t *testing.T, d *datadriven.TestData) string {
 		var out strings.Builder
-		for from := Whole; from < states; from++ {
+		for from := Healthy; from < states; from++ {
 			fmt.Fprintf(&out, "%v\n", from)
 			for event := readFailed; event < events; event++ {
 				if h := (Health{state: from}); h.note(event, errors.New("why")) {
@@ -26,14 +26,14 @@ func TestTransitions(t *testing.T) {
 }
 
 func TestHealthHasACauseWhileSomethingIsWrong(t *testing.T) {
-	for from := Whole; from < states; from++ {
+	for from := Healthy; from < states; from++ {
 		for event := readFailed; event < events; event++ {
 			h := Health{state: from, cause: errors.New("old")}
-			if from == Whole {
+			if from == Healthy {
 				h.cause = nil
 			}
 			h.note(event, errors.New("new"))
-			if (h.Cause() == nil) != (h.State() == Whole) {
+			if (h.Cause() == nil) != (h.State() == Healthy) {
 				t.Errorf("%v, %v: %v because of %v", from, event, h.State(), h.Cause())
 			}
 			if from == Stopped && h.Cause().Error() != "old" {
@@ -44,7 +44,7 @@ func TestHealthHasACauseWhileSomethingIsWrong(t *testing.T) {
 }
 
 func TestEveryStateAndEventHasAName(t *testing.T) {
-	for s := Whole; s < states; s++ {
+	for s := Healthy; s < states; s++ {
 		if s.String() == "" {
 			t.Errorf("state %d has no name", s)
 		}

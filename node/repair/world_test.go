@@ -220,7 +220,7 @@ func (w *fakeWorld) settle() {
 			s.in = nil
 			for _, f := range frames {
 				busy = true
-				s.repairer.Told(f.frame.Group, f.from, f.frame.Index, f.frame.Digest)
+				s.repairer.ReceiveDigest(f.frame.Group, f.from, f.frame.Index, f.frame.Digest)
 			}
 			busy = s.repairer.FenceCondemned() || busy
 			ops := s.ops
@@ -272,7 +272,7 @@ func (w *fakeWorld) show() string {
 	w.log = nil
 	for _, s := range w.servers {
 		for _, group := range []ident.Group{catalog, 16, 17} {
-			if h := s.repairer.groups[group]; h != nil && h.State() != Whole {
+			if h := s.repairer.groups[group]; h != nil && h.State() != Healthy {
 				fmt.Fprintf(&out, "%d on %d is %v\n", group, s.id, h.State())
 			}
 		}

@@ -235,13 +235,13 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 	case single && p.members.sole: // the entry keeps the buffer; see withhold
 		return make([]byte, 0, singleHeadBytes)
 	case single:
-		return pool.Take(singleHeadBytes+bytes, singleHeadBytes)
+		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
 	case bytes >= mediumBytesMin:
-		return pool.Take(mediumBatchBytes, mediumBatchBytes)
+		return pool.Get(mediumBatchBytes, mediumBatchBytes)
 	}
 	// Expect a little more than last time, so that the batch rarely has to grow.
 	capacity := min(max(512, p.lastBytes*5/4), mediumBatchBytes)
-	return pool.Take(capacity, capacity)
+	return pool.Get(capacity, capacity)
 }
 
 // close closes the open batch, if there is one.
@@ -294,7 +294,7 @@ func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
 			break
 		}
 		if b.withheld == nil {
-			p.config.Load.buffers.GiveBack(b.data)
+			p.config.Load.buffers.Put(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)
 		if b.pause > 0 {

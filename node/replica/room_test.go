@@ -35,7 +35,7 @@ func TestLargeMessagesAreCopiedOnce(t *testing.T) {
 		}
 		r.Proposals.close()
 		for _, b := range r.Proposals.closed {
-			r.config.Load.buffers.GiveBack(b.data)
+			r.config.Load.buffers.Put(b.data)
 		}
 		r.Proposals.closed = nil
 		if got := publish(); got > 1 {

@@ -10,8 +10,8 @@ import (
 	"weir/model/subject"
 )
 
-// Passage is a receiver that forwards messages to another table, where the real interest is.
-type Passage interface {
+// Forwarder is a receiver that forwards messages to another table, where the real interest is.
+type Forwarder interface {
 	// Reaches reports whether a message on the subject would have a receiver.
 	Reaches(to []byte) bool
 }

@@ -56,7 +56,7 @@ type Sub struct {
 	// Members is how many subscriptions it stands for, 0 for one.
 	Members uint32
 	// Through is set when the receiver hands messages on to another table.
-	Through Passage
+	Through Forwarder
 
 	// Delivered counts the messages that the receiver took. The receiver keeps it.
 	Delivered uint64

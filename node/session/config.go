@@ -30,7 +30,7 @@ type Config struct {
 	// SystemAccount is the name of the system account.
 	SystemAccount string
 	// WebSockets holds the overrides for WebSocket clients, whose INFO lists WebURLs instead of ConnectURLs.
-	WebSockets event.Door
+	WebSockets event.Endpoint
 	WebURLs    []string
 	// LeafNodes configures leaf connections.
 	LeafNodes event.LeafNodes
@@ -53,7 +53,7 @@ type Params struct {
 	// Start determines whether INFO waits for a TLS or WebSocket handshake.
 	Start event.Start
 	// Way is the connection type.
-	Way auth.Way
+	Way auth.ConnType
 	// Nonce is the challenge for nkey authentication.
 	Nonce string
 	// Uplink is set if this server dialed the connection.

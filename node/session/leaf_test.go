@@ -73,7 +73,7 @@ func (e *end) Deliver(sub *route.Sub, m *route.Message) bool {
 // within the handshake would be taken for a part of it.
 func TestTimeOfLeafNodesBeginsBehindTheHandshake(t *testing.T) {
 	e := newEnd(t, "hub", nil)
-	s := New(Params{ID: 7, Way: auth.LeafNode, Nonce: "n", Start: event.Guarded}, e.session.config, e.broker)
+	s := New(Params{ID: 7, Way: auth.LeafNode, Nonce: "n", Start: event.TLSAfterInfo}, e.session.config, e.broker)
 	tick := func(seconds int64) wire.Reason {
 		e.now.Mono += seconds * 1e9
 		s.Tick()

@@ -36,7 +36,7 @@ func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 
 func (l *Login) proof() auth.Proof {
 	s := l.session
-	proof := auth.Proof{Way: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.host.Now().Wall}
+	proof := auth.Proof{ConnType: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.host.Now().Wall}
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
 	}

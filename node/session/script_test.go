@@ -53,9 +53,9 @@ func (s *script) run(d *datadriven.TestData) string {
 		id, start := s.id(d), event.Plain
 		switch {
 		case d.HasArg("guarded"):
-			start = event.Guarded
+			start = event.TLSAfterInfo
 		case d.HasArg("silent"):
-			start = event.Silent
+			start = event.TLSFirst
 		}
 		s.order = append(s.order, id)
 		s.broker.begin(id, s.config, start)

@@ -101,7 +101,7 @@ func New(params Params, config *Config, host Host) *Session {
 	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
 	s.login.session, s.publisher.session, s.direct.session = s, s, s
 	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
-	s.handshaking, s.silent = params.Start != event.Plain, params.Start == event.Silent
+	s.handshaking, s.silent = params.Start != event.Plain, params.Start == event.TLSFirst
 	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if s.handshaking {
 		s.timers.authAt = 0
@@ -329,7 +329,7 @@ func (s *Session) info() wire.Info {
 }
 
 // Way returns the connection type.
-func (s *Session) Way() auth.Way { return s.params.Way }
+func (s *Session) Way() auth.ConnType { return s.params.Way }
 
 // SendInfo sends an updated INFO if the client supports that. It does nothing before the first PONG, which is followed by a current one.
 func (s *Session) SendInfo() { s.sendInfo(false) }

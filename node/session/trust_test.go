@@ -117,14 +117,14 @@ func TestWebSocketsAreToldWhereTheyAre(t *testing.T) {
 	b := newBroker()
 	config := testConfig()
 	var err error
-	if config.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "u", Password: "p", Ways: []string{"WEBSOCKET"}}}}); err != nil {
+	if config.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "u", Password: "p", ConnTypes: []string{"WEBSOCKET"}}}}); err != nil {
 		t.Fatal(err)
 	}
 	config.Info.ConnectURLs, config.WebURLs = []string{"a:4222"}, []string{"a:80", "b:80"}
-	config.WebSockets = event.Door{Host: "a", Port: 80, Protected: true, AuthTimeoutNanos: 7e9}
+	config.WebSockets = event.Endpoint{Host: "a", Port: 80, Protected: true, AuthTimeoutNanos: 7e9}
 	open := func(id ident.Conn) *client {
 		c := &client{parser: wire.NewParser(config.Limits)}
-		c.session = New(Params{ID: id, Address: "10.0.0.1", Start: event.Silent, Way: auth.WebSocket}, config, b)
+		c.session = New(Params{ID: id, Address: "10.0.0.1", Start: event.TLSFirst, Way: auth.WebSocket}, config, b)
 		b.clients[id] = c
 		b.drain()
 		return c

@@ -49,8 +49,8 @@ const (
 // ReceivingsMax bounds the snapshots that are fetched at a time.
 const ReceivingsMax = 4
 
-// spareNanos is the backoff after the local disk failed to store a snapshot, since each attempt transfers everything again.
-const spareNanos = int64(4e9)
+// diskBackoffNanos is the backoff after the local disk failed to store a snapshot, since each attempt transfers everything again.
+const diskBackoffNanos = int64(4e9)
 
 // refusedNanos is the backoff after a sender refused.
 const refusedNanos = int64(1e9)
@@ -85,7 +85,7 @@ func (t *Transfers) Repair(group ident.Group, from ident.Server) {
 }
 
 func (t *Transfers) receive(r *receiving) {
-	if !t.spares(r.group, r.from) && len(t.receivings) < ReceivingsMax {
+	if !t.suspendedFor(r.group, r.from) && len(t.receivings) < ReceivingsMax {
 		t.receivings = append(t.receivings, r)
 		t.askManifest(r)
 	}
@@ -97,15 +97,15 @@ type pause struct {
 	from  ident.Server // not from this server; 0: not from any
 }
 
-// Spare suspends snapshot fetches for a group.
-func (t *Transfers) Spare(group ident.Group, nanos int64) {
+// Suspend suspends snapshot fetches for a group.
+func (t *Transfers) Suspend(group ident.Group, nanos int64) {
 	t.spared[group] = pause{until: t.world.Now() + nanos}
 }
 
-// Spares reports whether snapshot fetches for a group are suspended.
-func (t *Transfers) Spares(group ident.Group) bool { return t.spares(group, 0) }
+// Suspended reports whether snapshot fetches for a group are suspended.
+func (t *Transfers) Suspended(group ident.Group) bool { return t.suspendedFor(group, 0) }
 
-func (t *Transfers) spares(group ident.Group, from ident.Server) bool {
+func (t *Transfers) suspendedFor(group ident.Group, from ident.Server) bool {
 	p, spared := t.spared[group]
 	if spared && t.world.Now() >= p.until {
 		delete(t.spared, group)
@@ -278,7 +278,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		t.endReceiving(r, textDamaged)
 		return
 	}
-	t.Spare(r.group, spareNanos) // the local disk is at fault
+	t.Suspend(r.group, diskBackoffNanos) // the local disk is at fault
 	t.endReceiving(r, nil)
 }
 

@@ -85,7 +85,7 @@ func (t *Transfers) SaveFailed(group ident.Group, err error) {
 func (t *Transfers) Wake() {
 	t.piecesAt = 0
 	for _, s := range t.sendings {
-		t.give(s)
+		t.readRequested(s)
 	}
 }
 
@@ -129,7 +129,7 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 		t.refuse(from, group, "too many pieces requested")
 	default:
 		s.asked = append(s.asked, read{from, group, s.pin, f.Snapshot.Part, f.Snapshot.Offset, int(size)})
-		t.give(s)
+		t.readRequested(s)
 	}
 }
 
@@ -138,8 +138,8 @@ func (t *Transfers) refuse(to ident.Server, group ident.Group, why string) {
 	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: group, Reason: []byte(why)})
 }
 
-// give reads the requested pieces as far as the rate limit allows.
-func (t *Transfers) give(s *sending) {
+// readRequested reads the requested pieces as far as the rate limit allows.
+func (t *Transfers) readRequested(s *sending) {
 	n, now := 0, t.world.Now()
 	for ; n < len(s.asked) && s.freeAt <= now; n++ {
 		r := s.asked[n]

@@ -142,7 +142,7 @@ func TestPiecesGoAtAPaceWhileClientsPublish(t *testing.T) {
 	}
 	began := w.now
 	x.busyUntil = began + 3600e9
-	x.give(s)
+	x.readRequested(s)
 	for len(s.asked) > 0 {
 		if x.Deadline() <= w.now {
 			t.Fatal("pieces wait, and nobody is told when they may go")

@@ -25,8 +25,8 @@ const (
 	BytesMax = 16 << 20
 )
 
-// line is the work queue of one account.
-type line struct {
+// queue is the work queue of one account.
+type queue struct {
 	account string
 	waiting []work
 	bytes   int // held by what waits
@@ -47,18 +47,18 @@ type Turns struct {
 	Measured func(account string) int64
 
 	shares shares.Shares
-	of     map[string]*line
-	lines  []*line // those with work that waits, in the order of their turns
-	spent  int64   // by this step
+	of     map[string]*queue
+	queues []*queue // those with work that waits, in the order of their turns
+	spent  int64    // by this step
 }
 
-func (t *Turns) line(account string) *line {
+func (t *Turns) queue(account string) *queue {
 	l := t.of[account]
 	if l == nil {
 		if t.of == nil {
-			t.of = map[string]*line{}
+			t.of = map[string]*queue{}
 		}
-		l = &line{account: account}
+		l = &queue{account: account}
 		t.of[account] = l
 	}
 	return l
@@ -88,12 +88,12 @@ func (t *Turns) EndStep() { t.spent = 0 }
 
 // Ready reports whether the account may work in this step: budget is left, it is not paused, and its queue is empty.
 func (t *Turns) Ready(account string, now int64) bool {
-	return t.spent < stepNanos && len(t.line(account).waiting) == 0 && t.shares.Rest(account, now) == 0 &&
+	return t.spent < stepNanos && len(t.queue(account).waiting) == 0 && t.shares.Rest(account, now) == 0 &&
 		(t.Measured == nil || t.Measured(account) == 0)
 }
 
 // wait returns how many nanoseconds the next piece of a line has to wait.
-func (t *Turns) wait(l *line, now int64) int64 {
+func (t *Turns) wait(l *queue, now int64) int64 {
 	if l.heldUntil == 0 && t.Measured != nil {
 		if rest := t.Measured(l.account); rest > 0 {
 			l.heldUntil = now + rest
@@ -104,12 +104,12 @@ func (t *Turns) wait(l *line, now int64) int64 {
 
 // Add queues do, which retains the given bytes, for the account's next turn. It returns false, and drops do, if the queue is full.
 func (t *Turns) Add(account string, bytes int, do func()) bool {
-	l := t.line(account)
+	l := t.queue(account)
 	if len(l.waiting) >= WaitingMax || len(l.waiting) > 0 && l.bytes+bytes > BytesMax {
 		return false
 	}
 	if len(l.waiting) == 0 {
-		t.lines = append(t.lines, l)
+		t.queues = append(t.queues, l)
 	}
 	l.waiting = append(l.waiting, work{do, bytes})
 	l.bytes += bytes
@@ -118,12 +118,12 @@ func (t *Turns) Add(account string, bytes int, do func()) bool {
 
 // Next is the earliest time at which Run finds something to do; false when nothing waits.
 func (t *Turns) Next(now int64) (at int64, waits bool) {
-	for i, l := range t.lines {
+	for i, l := range t.queues {
 		if free := now + t.wait(l, now); i == 0 || free < at {
 			at = free
 		}
 	}
-	return at, len(t.lines) > 0
+	return at, len(t.queues) > 0
 }
 
 // Run runs queued work round robin until the step's budget is spent, skipping paused accounts.
@@ -138,7 +138,7 @@ func (t *Turns) Run(now int64) {
 }
 
 func (t *Turns) runOne(now int64) bool {
-	for i, l := range t.lines {
+	for i, l := range t.queues {
 		if t.wait(l, now) > 0 {
 			continue
 		}
@@ -147,9 +147,9 @@ func (t *Turns) runOne(now int64) bool {
 		l.waiting = l.waiting[1:]
 		l.bytes -= next.bytes
 		l.heldUntil = 0
-		t.lines = append(t.lines[:i], t.lines[i+1:]...)
+		t.queues = append(t.queues[:i], t.queues[i+1:]...)
 		if len(l.waiting) > 0 {
-			t.lines = append(t.lines, l)
+			t.queues = append(t.queues, l)
 		} else {
 			l.waiting = nil
 		}

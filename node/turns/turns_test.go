@@ -40,8 +40,8 @@ func TestOneAccountKeepsNobodyWaiting(t *testing.T) {
 	if greedy > now/10 || greedy < now/20 {
 		t.Errorf("the greedy account had %d of %d", greedy, now)
 	}
-	if refused == 0 || len(turns.line("greedy").waiting) != WaitingMax {
-		t.Errorf("%d refused, %d wait", refused, len(turns.line("greedy").waiting))
+	if refused == 0 || len(turns.queue("greedy").waiting) != WaitingMax {
+		t.Errorf("%d refused, %d wait", refused, len(turns.queue("greedy").waiting))
 	}
 }
 

@@ -49,7 +49,7 @@ func (g *Group) damage() string {
 		return g.Contradicted.Error() + "; compare what clients read through each server, or restore the stream"
 	case g.ReadFailed == nil:
 		return ""
-	case g.Mending:
+	case g.Repairing:
 		return g.ReadFailed.Error() + "; it is being fetched from the other servers"
 	}
 	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the messages, or restore the stream"

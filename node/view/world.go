@@ -124,8 +124,8 @@ type Group struct {
 	// Damaged stops the group on this server. ReadFailed affects some messages, SaveFailed the last checkpoint. Contradicted is a digest
 	// mismatch without a majority.
 	Damaged, ReadFailed, SaveFailed, Contradicted error
-	// Mending is set while damaged data is fetched from other servers.
-	Mending bool
+	// Repairing is set while damaged data is fetched from other servers.
+	Repairing bool
 }
 
 // Cluster is the state of the cluster as a whole.

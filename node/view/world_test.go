@@ -162,7 +162,7 @@ func (g *Group) wrong(what, why string) error {
 	case "unreadable":
 		g.ReadFailed = err
 	case "mending":
-		g.ReadFailed, g.Mending = err, true
+		g.ReadFailed, g.Repairing = err, true
 	case "unsaved":
 		g.SaveFailed = err
 	case "contradicted":

@@ -192,7 +192,7 @@ func authConfig(s *settings) auth.Config {
 			u := &users[i]
 			a.Users = append(a.Users, auth.User{
 				Name: u.Name, Password: u.Password, Account: account, Permissions: permissions(u.Permissions),
-				Ways: u.ConnectionTypes, Nkey: u.Nkey, Limits: limits,
+				ConnTypes: u.ConnectionTypes, Nkey: u.Nkey, Limits: limits,
 			})
 		}
 	}
@@ -242,9 +242,9 @@ func permissions(p *config.Permissions) *auth.Permissions {
 }
 
 // protection is what INFO says about it.
-func protection(c *config.Config) event.Protection {
+func protection(c *config.Config) event.TLSPolicy {
 	if c.TLS == nil {
-		return event.Protection{}
+		return event.TLSPolicy{}
 	}
-	return event.Protection{Required: !c.AllowNonTLS, Available: c.AllowNonTLS, Verify: c.TLS.Verify}
+	return event.TLSPolicy{Required: !c.AllowNonTLS, Available: c.AllowNonTLS, Verify: c.TLS.Verify}
 }

@@ -21,9 +21,9 @@ import (
 func webHost(c *config.Config) string { return cmp.Or(c.WebSocket.Host, config.DefaultHost) }
 
 // door is what clients that connect by WebSocket are told.
-func door(c *config.Config) event.Door {
+func door(c *config.Config) event.Endpoint {
 	w := &c.WebSocket
-	d := event.Door{
+	d := event.Endpoint{
 		Host: webHost(c), Port: max(w.Port, 0), AuthTimeoutNanos: w.AuthTimeoutNanos, PingIntervalNanos: w.PingIntervalNanos,
 		Protected: w.TLS != nil,
 	}

@@ -45,7 +45,7 @@ type Link struct {
 	Conn net.Conn
 	// Unread is the remote's INFO line, or nil if the remote repeats it in compressed form.
 	Unread []byte
-	Way    auth.Way
+	Way    auth.ConnType
 	Uplink event.Uplink
 	// Feedback receives the session's orders for later attempts. It does not block.
 	Feedback func(*event.LeafOrder)

@@ -28,8 +28,8 @@ const (
 	silenceNanos   = int64(7e9)
 )
 
-// abroad is the push consumer through which a follower reads an external origin.
-type abroad struct {
+// external is the push consumer through which a follower reads an external origin.
+type external struct {
 	f *follower
 	// waiting is the open request of the follower; nil without one.
 	waiting *request
@@ -54,8 +54,8 @@ type keptMessage struct {
 	command  []byte
 }
 
-// incarnationAbroad derives an incarnation from the name of an external origin. A recreated stream cannot be detected.
-func incarnationAbroad(s *jsapi.StreamSource) uint64 {
+// externalIncarnation derives an incarnation from the name of an external origin. A recreated stream cannot be detected.
+func externalIncarnation(s *jsapi.StreamSource) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(s.External.APIPrefix + " " + s.Name)) // never fails
 	return h.Sum64() | 1<<62
@@ -63,13 +63,13 @@ func incarnationAbroad(s *jsapi.StreamSource) uint64 {
 
 // ask serves a follower's request from its external consumer, recreating the consumer if it is at another position.
 func (c *Copier) ask(f *follower, q *request) {
-	a := f.abroad
+	a := f.external
 	if a == nil {
-		a = &abroad{f: f}
-		f.abroad = a
+		a = &external{f: f}
+		f.external = a
 	}
 	a.waiting = q
-	begun := q.incarnation == incarnationAbroad(f.config)
+	begun := q.incarnation == externalIncarnation(f.config)
 	elsewhere := begun && (q.after < a.base || q.after > a.through)
 	if begun && !elsewhere {
 		a.drop(q.after)
@@ -78,14 +78,14 @@ func (c *Copier) ask(f *follower, q *request) {
 	if elsewhere || silent || len(a.stops) == 0 && len(a.kept) == 0 {
 		c.consume(a, q, begun)
 	}
-	c.hand(a)
+	c.serveBuffered(a)
 	if f.token == q.token {
 		c.setAlarm(f, silenceNanos)
 	}
 }
 
 // consume creates a consumer that starts after the follower's last message.
-func (c *Copier) consume(a *abroad, q *request, begun bool) {
+func (c *Copier) consume(a *external, q *request, begun bool) {
 	a.stop()
 	external, token := a.f.config.External, c.world.Token()
 	deliver := "$JS.M." + token
@@ -120,12 +120,12 @@ func (c *Copier) consume(a *abroad, q *request, begun bool) {
 		c.world.Listen(a.f.group, answer, func(m *Delivery) { c.created(a, m) }))
 	body := jsapi.AppendJSON(nil, map[string]any{"stream_name": a.f.config.Name, "config": &config})
 	if !c.world.Publish(a.f.group, to, answer, body) {
-		c.failAbroad(a, "nobody answers on "+prefix)
+		c.failExternal(a, "nobody answers on "+prefix)
 	}
 }
 
 // stop unsubscribes from the consumer, which then expires.
-func (a *abroad) stop() {
+func (a *external) stop() {
 	for _, stop := range a.stops {
 		stop()
 	}
@@ -133,8 +133,8 @@ func (a *abroad) stop() {
 	a.stops, a.kept, a.keptBytes = nil, a.kept[:0], 0
 }
 
-// failAbroad reports an error to the follower, which retries later.
-func (c *Copier) failAbroad(a *abroad, reason string) {
+// failExternal reports an error to the follower, which retries later.
+func (c *Copier) failExternal(a *external, reason string) {
 	a.stop()
 	if q := a.waiting; q != nil {
 		a.waiting = nil
@@ -143,7 +143,7 @@ func (c *Copier) failAbroad(a *abroad, reason string) {
 }
 
 // created handles the response to the consumer create request.
-func (c *Copier) created(a *abroad, m *Delivery) {
+func (c *Copier) created(a *external, m *Delivery) {
 	var answer struct {
 		Error   *jsapi.Error `json:"error"`
 		Pending uint64       `json:"num_pending"`
@@ -153,15 +153,15 @@ func (c *Copier) created(a *abroad, m *Delivery) {
 		} `json:"config"`
 	}
 	if code, _ := header.Status(m.Header); len(code) > 0 {
-		c.failAbroad(a, "nobody answers on "+a.f.config.External.APIPrefix)
+		c.failExternal(a, "nobody answers on "+a.f.config.External.APIPrefix)
 		return
 	}
 	if err := json.Unmarshal(m.Payload, &answer); err != nil {
-		c.failAbroad(a, "the answer can not be read")
+		c.failExternal(a, "the answer can not be read")
 		return
 	}
 	if answer.Error != nil {
-		c.failAbroad(a, answer.Error.Description)
+		c.failExternal(a, answer.Error.Description)
 		return
 	}
 	if ack := answer.Config.AckPolicy; ack != "" && ack != "none" {
@@ -170,19 +170,19 @@ func (c *Copier) created(a *abroad, m *Delivery) {
 		if jsapi.ValidName(answer.Name) && len(answer.Name) <= jsapi.NameBytesMax { // any subscriber can have sent the answer
 			c.world.Publish(a.f.group, prefix+".CONSUMER.DELETE."+a.f.config.Name+"."+answer.Name, "", nil)
 		}
-		c.failAbroad(a, "a stream elsewhere that keeps its messages for consumers can not be copied")
+		c.failExternal(a, "a stream elsewhere that keeps its messages for consumers can not be copied")
 		return
 	}
 	a.ready, a.heard, a.lag = true, c.world.Now(), answer.Pending
-	c.hand(a)
+	c.serveBuffered(a)
 }
 
 // delivered handles a message or heartbeat from the consumer.
-func (c *Copier) delivered(a *abroad, m *Delivery) {
+func (c *Copier) delivered(a *external, m *Delivery) {
 	a.heard = c.world.Now()
 	if code, _ := header.Status(m.Header); len(code) > 0 {
 		if last := header.Get(m.Header, "Nats-Last-Consumer"); len(last) > 0 && string(last) != strconv.FormatUint(a.delivered, 10) {
-			a.lapse() // messages were lost on the way
+			a.dropConsumer() // messages were lost on the way
 		}
 		return
 	}
@@ -191,38 +191,38 @@ func (c *Copier) delivered(a *abroad, m *Delivery) {
 	case !ok || at.StreamSeq == 0 || at.ConsumerSeq <= a.delivered:
 		return
 	case at.ConsumerSeq != a.delivered+1:
-		a.lapse()
+		a.dropConsumer()
 		return
 	}
 	a.ready, a.delivered = true, at.ConsumerSeq
 	a.through, a.lag = at.StreamSeq, at.Pending
 	message := command.Append(nil, &command.Command{
 		Kind:    command.Copy,
-		Origin:  command.Origin{Incarnation: incarnationAbroad(a.f.config), Seq: at.StreamSeq, Time: at.TimeNanos},
+		Origin:  command.Origin{Incarnation: externalIncarnation(a.f.config), Seq: at.StreamSeq, Time: at.TimeNanos},
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 	})
 	a.kept = append(a.kept, keptMessage{at.StreamSeq, at.Pending, message})
 	if a.keptBytes += len(message); len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax {
-		a.lapse()
+		a.dropConsumer()
 	}
-	c.hand(a)
+	c.serveBuffered(a)
 }
 
-// lapse drops the consumer but keeps the buffer. The consumer is recreated once the buffer has been copied.
-func (a *abroad) lapse() {
+// dropConsumer drops the consumer but keeps the buffer. The consumer is recreated once the buffer has been copied.
+func (a *external) dropConsumer() {
 	for _, stop := range a.stops {
 		stop()
 	}
 	a.stops = nil
 }
 
-// hand answers the follower's request from the buffer.
-func (c *Copier) hand(a *abroad) {
+// serveBuffered answers the follower's request from the buffer.
+func (c *Copier) serveBuffered(a *external) {
 	q := a.waiting
 	if q == nil {
 		return
 	}
-	incarnation := incarnationAbroad(a.f.config)
+	incarnation := externalIncarnation(a.f.config)
 	if q.incarnation != incarnation {
 		// The first message reveals where the stream starts.
 		if len(a.kept) > 0 {
@@ -251,7 +251,7 @@ func (c *Copier) hand(a *abroad) {
 }
 
 // drop forgets messages that have been copied.
-func (a *abroad) drop(through uint64) {
+func (a *external) drop(through uint64) {
 	n := 0
 	for n < len(a.kept) && a.kept[n].seq <= through {
 		a.keptBytes -= len(a.kept[n].command)

@@ -14,10 +14,10 @@ import (
 	"weir/spec/ident"
 )
 
-// seen adapts the engine to view.World.
-type seen struct{ e *Engine }
+// viewWorld adapts the engine to view.World.
+type viewWorld struct{ e *Engine }
 
-var _ view.World = seen{}
+var _ view.World = viewWorld{}
 
 // tlsTimeoutNanos is the TLS handshake timeout that monitoring reports by default.
 const tlsTimeoutNanos = int64(2e9)
@@ -34,13 +34,13 @@ func (e *Engine) View() *view.View { return e.view }
 func (e *Engine) Broker() *broker.Broker { return e.broker }
 
 // Now implements view.World.
-func (s seen) Now() event.Time { return s.e.now }
+func (s viewWorld) Now() event.Time { return s.e.now }
 
 // Wall implements view.World.
-func (s seen) Wall() int64 { return s.e.wall }
+func (s viewWorld) Wall() int64 { return s.e.wall }
 
 // Self implements view.World.
-func (s seen) Self() view.Self {
+func (s viewWorld) Self() view.Self {
 	c, info := &s.e.config, &s.e.broker.Sessions().Info
 	return view.Self{
 		Server: monitor.Server{
@@ -53,12 +53,12 @@ func (s seen) Self() view.Self {
 }
 
 // Publish implements view.World.
-func (s seen) Publish(account uint64, to, payload []byte) {
+func (s viewWorld) Publish(account uint64, to, payload []byte) {
 	s.e.accounts[account].Send(to, nil, payload)
 }
 
 // Queues implements view.World.
-func (s seen) Queues() []monitor.Queue {
+func (s viewWorld) Queues() []monitor.Queue {
 	waiting, underWay := s.e.groups.Reads()
 	return []monitor.Queue{
 		{Name: "Messages for leaders on other servers", Pending: s.e.relay.Waiting()},
@@ -67,28 +67,28 @@ func (s seen) Queues() []monitor.Queue {
 }
 
 // Token implements view.World.
-func (s seen) Token() string { return jsapi.EventID(s.e.random.Uint64(), s.e.random.Uint64()) }
+func (s viewWorld) Token() string { return jsapi.EventID(s.e.random.Uint64(), s.e.random.Uint64()) }
 
 // System implements view.Clients.
-func (s seen) System() (uint64, *route.Table) {
+func (s viewWorld) System() (uint64, *route.Table) {
 	a := s.e.accountNamed[s.e.config.SystemAccount]
 	return a.Number(), a.Routes()
 }
 
 // Log implements view.World.
-func (s seen) Log(level event.Level, text string) { s.e.logf(level, text) }
+func (s viewWorld) Log(level event.Level, text string) { s.e.logf(level, text) }
 
 // Accounts implements view.Clients.
-func (s seen) Accounts() []view.Account {
+func (s viewWorld) Accounts() []view.Account {
 	all := make([]view.Account, len(s.e.accounts))
 	for i, a := range s.e.accounts {
-		all[i] = accountSeen(a)
+		all[i] = accountView(a)
 	}
 	return all
 }
 
-// accountSeen describes an account to monitoring.
-func accountSeen(a *groups.Account) view.Account {
+// accountView describes an account to monitoring.
+func accountView(a *groups.Account) view.Account {
 	members, t, slow := a.Clients()
 	return view.Account{Routes: a.Routes(), Limits: a.Limits(), Tenant: monitor.Tenant{
 		Name: a.Name(), JetStream: a.Limits() != nil, Connections: members, Leafs: a.Leafs(), Subscriptions: a.Routes().Len(),
@@ -97,13 +97,13 @@ func accountSeen(a *groups.Account) view.Account {
 }
 
 // EachSession implements view.Clients.
-func (s seen) EachSession(visit func(*session.Session)) { s.e.broker.EachSession(visit) }
+func (s viewWorld) EachSession(visit func(*session.Session)) { s.e.broker.EachSession(visit) }
 
 // Session implements view.Clients.
-func (s seen) Session(id ident.Conn) *session.Session { return s.e.broker.Session(id) }
+func (s viewWorld) Session(id ident.Conn) *session.Session { return s.e.broker.Session(id) }
 
 // JetStream implements view.Streams.
-func (s seen) JetStream() *view.JetStream {
+func (s viewWorld) JetStream() *view.JetStream {
 	c := &s.e.config.JetStream
 	if !c.Enabled {
 		return nil
@@ -117,13 +117,13 @@ func (s seen) JetStream() *view.JetStream {
 }
 
 // Catalog implements view.Streams.
-func (s seen) Catalog() *meta.Machine { return s.e.groups.Catalog() }
+func (s viewWorld) Catalog() *meta.Machine { return s.e.groups.Catalog() }
 
 // Group implements view.Streams.
-func (s seen) Group(id ident.Group) *view.Group {
+func (s viewWorld) Group(id ident.Group) *view.Group {
 	g := s.e.groups.Get(id)
 	if id == meta.Group {
-		g = s.e.groups.Meta() // also while no replica of it runs
+		g = s.e.groups.CatalogGroup() // also while no replica of it runs
 	}
 	if g == nil {
 		return nil
@@ -131,7 +131,7 @@ func (s seen) Group(id ident.Group) *view.Group {
 	shown := &view.Group{
 		Entry: g.Entry, Replica: g.Replica, Stream: g.Stream, Leads: g.Leads(), Durable: g.Durable(),
 		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.SaveFailed(),
-		Contradicted: g.Health.Undecided(), Mending: g.Health.Fetches(),
+		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(),
 	}
 	if g.Health.Stopped() {
 		shown.Damaged = g.Health.Cause()
@@ -142,18 +142,18 @@ func (s seen) Group(id ident.Group) *view.Group {
 }
 
 // Complete implements view.Streams.
-func (s seen) Complete(group ident.Group, info *jsapi.StreamInfo) {
+func (s viewWorld) Complete(group ident.Group, info *jsapi.StreamInfo) {
 	info.Mirror, info.Sources = s.e.mirrors.Info(group), s.e.mirrors.Sources(group)
 }
 
 // CompleteConsumer implements view.Streams.
-func (s seen) CompleteConsumer(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo) {
+func (s viewWorld) CompleteConsumer(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo) {
 	info.NumWaiting, info.PushBound = s.e.desk.Activity(group, consumer)
 	info.PriorityGroups = info.Config.GroupStates(backend(s).Pin(group, consumer))
 }
 
 // Requests implements view.Streams.
-func (s seen) Requests(account string) jsrpc.APIStats {
+func (s viewWorld) Requests(account string) jsrpc.APIStats {
 	if account == "" {
 		return s.e.api.Total()
 	}
@@ -161,14 +161,14 @@ func (s seen) Requests(account string) jsrpc.APIStats {
 }
 
 // Cluster implements view.Streams.
-func (s seen) Cluster() *view.Cluster {
+func (s viewWorld) Cluster() *view.Cluster {
 	e := s.e
 	if !e.clustered() {
 		return nil
 	}
 	var undecided error
-	if e.groups.Meta() != nil { // without JetStream there is no catalog
-		undecided = e.groups.Meta().Health.Undecided()
+	if e.groups.CatalogGroup() != nil { // without JetStream there is no catalog
+		undecided = e.groups.CatalogGroup().Health.Undecided()
 	}
 	peers := map[string]monitor.Peer{}
 	for _, p := range e.peers.All() {
@@ -181,12 +181,12 @@ func (s seen) Cluster() *view.Cluster {
 }
 
 // Leader implements view.Streams.
-func (s seen) Leader(group ident.Group) (server ident.Server, since int64) {
+func (s viewWorld) Leader(group ident.Group) (server ident.Server, since int64) {
 	return s.e.groups.Leader(group), s.e.groups.LeaderSince(group)
 }
 
 // Contact implements view.Streams.
-func (s seen) Contact(server ident.Server) view.Contact {
+func (s viewWorld) Contact(server ident.Server) view.Contact {
 	e := s.e
 	heard, ever := e.peers.Heard(server)
 	return view.Contact{Online: e.groups.Online(server), HeardNanos: heard, Heard: ever}

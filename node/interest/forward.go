@@ -68,7 +68,7 @@ func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
 	x.routing = route.Outgoing{To: f.Subject, Plain: f.Plain, Queues: f.Queues, Message: &x.routed}
 	a.routes.RouteLocal(&x.routing)
 	if slices.ContainsFunc(f.Queues, isHome) && a.routes.RouteHome(f.Subject, &x.routed) == 0 && len(f.Reply) > 0 {
-		x.world.Unheard(string(a.name), f.Reply)
+		x.world.NoResponders(string(a.name), f.Reply)
 	}
 	if t := x.routed.Trace; t != nil {
 		a.routes.Tracing.Finish(t)

@@ -29,27 +29,29 @@ type inquiring struct {
 	returnedAt int64
 }
 
-// asking adapts the engine to inquiry.World.
-type asking struct{ e *Engine }
+// inquiryWorld adapts the engine to inquiry.World.
+type inquiryWorld struct{ e *Engine }
 
-var _ inquiry.World = asking{}
+var _ inquiry.World = inquiryWorld{}
 
 // Leader implements inquiry.World.
-func (w asking) Leader(group ident.Group) ident.Server {
+func (w inquiryWorld) Leader(group ident.Group) ident.Server {
 	return w.e.groups.Leader(group)
 }
 
 // Ended implements inquiry.World.
-func (w asking) Ended(group ident.Group) bool { return w.e.groups.Catalog().ByGroup(group) == nil }
+func (w inquiryWorld) Ended(group ident.Group) bool {
+	return w.e.groups.Catalog().ByGroup(group) == nil
+}
 
 // Reachable implements inquiry.World.
-func (w asking) Reachable(server ident.Server) bool { return w.e.peers.Get(server) != nil }
+func (w inquiryWorld) Reachable(server ident.Server) bool { return w.e.peers.Get(server) != nil }
 
 // Send implements inquiry.World.
-func (w asking) Send(to ident.Server, f *peerwire.Frame) { w.e.peers.Send(to, f) }
+func (w inquiryWorld) Send(to ident.Server, f *peerwire.Frame) { w.e.peers.Send(to, f) }
 
 // Answer implements inquiry.World.
-func (w asking) Answer(q *api.Question, done func([]byte)) { w.e.api.Answer(q, done) }
+func (w inquiryWorld) Answer(q *api.Question, done func([]byte)) { w.e.api.Answer(q, done) }
 
 // Ask implements api.Cluster.
 func (b backend) Ask(q *api.Question, done func([]byte)) {
@@ -77,10 +79,10 @@ func (b backend) LeasesEnd(done func()) {
 	b.e.awaits.Add(over, func() bool { return false }, func(bool) { done() })
 }
 
-// asked answers a query from another server.
-func (e *Engine) asked(from ident.Server, f *peerwire.Frame) {
+// handleQuery answers a query from another server.
+func (e *Engine) handleQuery(from ident.Server, f *peerwire.Frame) {
 	token := f.Token
-	if string(f.Topic) == settleQuestion {
+	if string(f.Topic) == barrierQuery {
 		e.relay.Settles(from, ident.Group(f.Version))
 		e.peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
 		return
@@ -97,8 +99,8 @@ func (e *Engine) asked(from ident.Server, f *peerwire.Frame) {
 	}, answer)
 }
 
-// answered handles the response to a query.
-func (e *Engine) answered(from ident.Server, f *peerwire.Frame) {
+// handleQueryResponse handles the response to a query.
+func (e *Engine) handleQueryResponse(from ident.Server, f *peerwire.Frame) {
 	var answer []byte
 	if f.OK {
 		answer = append([]byte{}, f.Payload...) // not nil, though it may be empty
@@ -126,8 +128,8 @@ func (e *Engine) armAsks() {
 	}
 }
 
-// askAgain retries or expires queries and relayed messages.
-func (e *Engine) askAgain() {
+// retryQueries retries or expires queries and relayed messages.
+func (e *Engine) retryQueries() {
 	e.askArmed = false
 	e.inquiries.Tick(e.now.Mono)
 	e.relay.Tick(e.now.Mono)
