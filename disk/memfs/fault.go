@@ -169,6 +169,8 @@ func (f *FS) enter(op Op) error {
 	return nil
 }
 
+//go:generate go tool stringer -type=Rot -output=enum_string.go
+
 // Rot is a kind of damage to bytes at rest.
 type Rot uint8
 

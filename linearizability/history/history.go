@@ -75,6 +75,8 @@ func (k Kind) String() string {
 	}
 }
 
+//go:generate go tool stringer -type=Outcome -output=enum_string.go
+
 // Outcome is the result of an operation as the client knows it.
 type Outcome uint8
 

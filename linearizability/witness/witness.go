@@ -26,6 +26,8 @@ type Op struct {
 	Attempt uint64
 }
 
+//go:generate go tool stringer -type=Retention -output=enum_string.go
+
 // Retention says which messages a stream may remove without a request. Each value allows all that the smaller ones allow.
 type Retention uint8
 

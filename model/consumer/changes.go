@@ -6,6 +6,8 @@ import (
 	"weir/spec/assert"
 )
 
+//go:generate go tool stringer -type=Removal,phase -output=enum_string.go
+
 // Removal is why a message left the stream.
 type Removal uint8
 

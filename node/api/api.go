@@ -114,6 +114,8 @@ type Request struct {
 	Client func() *jsevent.ClientInfo
 }
 
+//go:generate go tool stringer -type=Outcome,form -output=enum_string.go
+
 // Outcome is what became of a request.
 type Outcome uint8
 

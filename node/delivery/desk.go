@@ -67,6 +67,8 @@ type Message struct {
 	Header, Payload []byte
 }
 
+//go:generate go tool stringer -type=Presence,itemPhase,status -output=enum_string.go
+
 // Presence says what became of a Fetch.
 type Presence uint8
 

@@ -6,6 +6,8 @@ import (
 	"weir/spec/ident"
 )
 
+//go:generate go tool stringer -type=Start,InputKind,Reading,Level,OpKind -output=enum_string.go
+
 // Start describes how a connection begins with respect to TLS.
 type Start uint8
 

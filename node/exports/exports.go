@@ -33,6 +33,8 @@ func (k Kind) String() string {
 	return "stream"
 }
 
+//go:generate go tool stringer -type=Responses -output=enum_string.go
+
 // Responses is the response type of a service: the number of messages that answer one request.
 type Responses uint8
 

@@ -26,7 +26,7 @@ const (
 	states // how many there are
 )
 
-var stateNames = [states]string{"whole", "unreadable", "damaged", "repairing", "disputed", "outvoted", "stopped"}
+var stateNames = [states]string{"healthy", "unreadable", "damaged", "repairing", "disputed", "outvoted", "stopped"}
 
 // String names the state.
 func (s State) String() string {

@@ -24,6 +24,8 @@ type reportedDigest struct{ server, digest uint64 }
 // tallyRoundsMax bounds the entries that a digestTally remembers: a replica that lags behind reports its digests later than the others.
 const tallyRoundsMax = 8
 
+//go:generate go tool stringer -type=tallyResult -output=enum_string.go
+
 // tallyResult is the state of the comparison at one entry.
 type tallyResult uint8
 

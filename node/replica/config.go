@@ -142,6 +142,8 @@ type Load struct {
 	buffers   buffers.Pool
 }
 
+//go:generate go tool stringer -type=Role,ChangeKind,ProgressState -output=enum_string.go
+
 // Role is the Raft role of a replica.
 type Role uint8
 

@@ -32,6 +32,8 @@ type Interest struct {
 	First bool
 }
 
+//go:generate go tool stringer -type=Lag -output=enum_string.go
+
 // Lag is how well the client of a subscription keeps up with what it is sent.
 type Lag uint8
 

@@ -17,6 +17,8 @@ type Timer struct {
 	Owner uint64 // the group, for the kinds that belong to one
 }
 
+//go:generate go tool stringer -type=Kind -output=enum_string.go
+
 // Kind says what a deadline is for. Of deadlines at one time the lower kind comes first.
 type Kind uint8
 

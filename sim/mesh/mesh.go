@@ -102,6 +102,8 @@ type end struct {
 	up    int64 // when this end learns of the session
 }
 
+//go:generate go tool stringer -type=endState -output=enum_string.go
+
 type endState uint8
 
 const (

@@ -27,6 +27,8 @@ type Event struct {
 	tie, seq uint64
 }
 
+//go:generate go tool stringer -type=Mode -output=enum_string.go
+
 // Mode decides in which order events of one instant come.
 type Mode uint8
 

@@ -8,6 +8,8 @@ import (
 	"weir/sim/plan"
 )
 
+//go:generate go tool stringer -type=AdditionSeen,LifeState -output=enum_string.go
+
 // AdditionSeen is what the publisher of an addition was told.
 type AdditionSeen uint8
 

@@ -109,6 +109,8 @@ type Wrong struct {
 	Detail string
 }
 
+//go:generate go tool stringer -type=AckKind -output=enum_string.go
+
 // AckKind is what a client answered to a delivery.
 type AckKind uint8
 

@@ -105,7 +105,7 @@ func parse(t *testing.T, text string) *source {
 
 // ruleNames is every rule that check can report.
 var ruleNames = []string{
-	"layer", "floor", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
+	"layer", "floor", "enum", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
 	"test-time", "file-size", "function-size", "parameters", "doc", "unfinished", "plant", "excuse",
 }
 
@@ -130,6 +130,7 @@ func check(m *module) []finding {
 	}
 	checkPackageDocs(r, m)
 	checkRooms(r, m)
+	checkEnums(r, m)
 	checkExcuses(r, m)
 	slices.SortStableFunc(r.findings, func(a, b finding) int {
 		if c := strings.Compare(a.name, b.name); c != 0 {

@@ -102,7 +102,7 @@ func checkTestTime(r *report, s *source) {
 }
 
 func checkDocs(r *report, s *source) {
-	if s.file.Name.Name == "main" {
+	if s.file.Name.Name == "main" || ast.IsGenerated(s.file) {
 		return
 	}
 	for _, decl := range s.file.Decls {

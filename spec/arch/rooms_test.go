@@ -14,10 +14,6 @@ const (
 	packageLinesMax = 3500
 )
 
-// larger is what was larger when the limits came, and how large it may be. The numbers only go down: a change that takes something out
-// lowers them, and none raises one.
-var larger = map[string]int{}
-
 // entity is a type with what belongs to it.
 type entity struct {
 	source  *source
@@ -46,13 +42,8 @@ func checkRooms(r *report, m *module) {
 		}
 	}
 	judge := func(s *source, node ast.Node, what string, n, most int) {
-		allowed, listed := larger[what]
-		listed = listed && m.path == "weir" // not a module of breaches
-		switch {
-		case n > max(most, allowed):
-			r.add(s, node.Pos(), "room", fmt.Sprintf("%s: %d, %d are allowed; give a part of it a package of its own", what, n, max(most, allowed)))
-		case listed && n <= most*9/10:
-			r.add(s, node.Pos(), "room", what+" are no longer too many; take them off the list")
+		if n > most {
+			r.add(s, node.Pos(), "room", fmt.Sprintf("%s: %d, %d are allowed; give a part of it a package of its own", what, n, most))
 		}
 	}
 	for name, e := range types { // order-free: findings are sorted

@@ -23,6 +23,8 @@ type Entry struct {
 	Op Op
 }
 
+//go:generate go tool stringer -type=Op -output=enum_string.go
+
 // Op is an operation on a key.
 type Op uint8
 

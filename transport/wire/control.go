@@ -4,6 +4,8 @@ import (
 	"weir/spec/assert"
 )
 
+//go:generate go tool stringer -type=verb,Kind,phase,sender -output=enum_string.go
+
 // verb is the first word of a control line.
 type verb uint8
 

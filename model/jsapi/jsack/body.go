@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+//go:generate go tool stringer -type=Kind -output=enum_string.go
+
 // Kind is the action that the body of an acknowledgement requests.
 type Kind uint8
 

@@ -30,6 +30,8 @@ type View struct {
 	mark  uint64 // value of Views.marks when route last returned the view
 }
 
+//go:generate go tool stringer -type=viewKind -output=enum_string.go
+
 // viewKind says where the sequences of a view are kept.
 type viewKind uint8
 

@@ -47,6 +47,8 @@ type Get struct {
 	attempts int // how often a message was removed while it was being read
 }
 
+//go:generate go tool stringer -type=Reading -output=enum_string.go
+
 // Reading is what became of a Fetch.
 type Reading uint8
 
