@@ -18,7 +18,7 @@ import (
 	"weir/cmd/internal/serveflags"
 )
 
-// rootContext is what the commands run under; signals end it where a command asks for that.
+// rootContext is the base context of all commands. Signals cancel it for commands that ask for that.
 var rootContext = context.Background()
 
 // exitCode is an error that stands for an exit code; its command has already said what is wrong.
@@ -56,7 +56,7 @@ func run(args []string) int {
 	return 0
 }
 
-// serveCommand leaves its flags to the server, whose form of flags (one dash or two) is another than that of the tools.
+// serveCommand leaves flag parsing to the server, which unlike the tools accepts one or two dashes.
 func serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:                "serve [options]",

@@ -12,7 +12,7 @@ import (
 	"weir/cmd/weir/simdriver"
 )
 
-// simGCPercent lets the garbage collector wait longer: a run is short and leaves much behind.
+// simGCPercent makes garbage collection less frequent: runs are short and produce much garbage.
 const simGCPercent = 400
 
 func simCommand() *cobra.Command {
@@ -35,7 +35,7 @@ func simCommand() *cobra.Command {
 			}
 			o.Swarm, o.Args = swarm == "on", os.Args[1:]
 			debug.SetGCPercent(simGCPercent)
-			runtime.MemProfileRate = 0 // nobody asks for the profile, whose stacks become more and more with the seeds
+			runtime.MemProfileRate = 0 // the profile is unused, and its stack table would grow with the seeds
 			if o.Campaign != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = 0
 			}

@@ -89,7 +89,7 @@ func tortureCommand() *cobra.Command {
 	return c
 }
 
-// attackName is the hidden command that is the hostile clients.
+// attackName is the hidden command that runs the hostile clients.
 const attackName = "attack"
 
 func attackCommand() *cobra.Command {

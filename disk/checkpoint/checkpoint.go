@@ -57,7 +57,7 @@ type Section struct {
 	Data []byte
 }
 
-// Update is what changed since the Write before.
+// Update holds the changes since the previous Write.
 type Update struct {
 	// Index and Term are the newest log entry that the state includes.
 	Index, Term uint64
@@ -154,7 +154,7 @@ func decodeCommit(p []byte) (commit, bool) {
 	return commit{n(0), int64(n(1)), n(2), n(3), n(4), p[commitBytes:]}, true
 }
 
-// file is what the bytes of a checkpoint file hold.
+// file is a decoded checkpoint file.
 type file struct {
 	generation uint64
 	key        *record.Key

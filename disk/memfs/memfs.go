@@ -20,7 +20,7 @@ import (
 	"weir/spec/assert"
 )
 
-// ErrStopped is what every call returns after the operation number set by StopAfter: the power is off.
+// ErrStopped is returned by every call after the operation number set by StopAfter: the power is off.
 var ErrStopped = errors.New("the machine is off")
 
 // Options fix the properties of a simulated disk.

@@ -14,7 +14,7 @@ type copying struct {
 	size int // bytes of header and messages of the new block
 }
 
-// note takes the tables of an order, which nobody changes, and a copy of the new block's table, which the index changes.
+// note keeps the rewrite's tables, which are immutable, and copies the new block's table, which the index modifies.
 func (c *copying) note(r *Rewrite, done *Rewritten) {
 	*c = copying{from: r.From, id: done.To, size: done.Size}
 	c.to = table{first: done.copied.first, places: slices.Clone(done.copied.places), seqs: slices.Clone(done.copied.seqs)}

@@ -68,8 +68,8 @@ func ParseFileName(name string) (BlockID, bool) {
 	return BlockID(id), err == nil
 }
 
-// Write writes ranges of blocks. They are durable after Sync. The bytes are kept, and written before anything else later,
-// when the error wraps vfs.ErrNoSpace: nobody has to give them again. After any other error the files fail for good.
+// Write writes ranges of blocks. They are durable after Sync. If the error wraps vfs.ErrNoSpace, the bytes are retained and written before
+// any later ones, so the caller need not resubmit them. After any other error the files fail permanently.
 func (f *Files) Write(writes []BlockWrite) error {
 	for i := range writes {
 		w := &writes[i]

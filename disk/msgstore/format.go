@@ -68,9 +68,9 @@ const (
 	compressFromBytes = 256
 	payloadBytesMax   = 1 << 30 // more than any message has; bounds what a damaged length can ask for
 
-	// SubjectBytesMax is what the format can hold of a subject in bytes; the client protocol allows less.
+	// SubjectBytesMax is the longest subject that the format can hold; the client protocol allows less.
 	SubjectBytesMax = 1<<16 - 1
-	// HeaderBytesMax is what the format can hold of a header in bytes; the client protocol allows less.
+	// HeaderBytesMax is the longest header that the format can hold; the client protocol allows less.
 	HeaderBytesMax = 1<<31 - 1
 )
 

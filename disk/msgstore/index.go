@@ -86,8 +86,8 @@ func NewIndex(options IndexOptions) *Index {
 // Append lays out a message, whose sequence is higher than that of every one that is there. The bytes are copied.
 func (x *Index) Append(m Msg) { x.append(&m, false) }
 
-// AppendShared is Append for a message whose payload nobody changes any more: a large one is not copied, unless it was recovered. Then it
-// would keep all that was read of the log in memory.
+// AppendShared is Append for a message with an immutable payload. A large payload is not copied, unless it was recovered: it would then pin
+// everything that was read from the log in memory.
 func (x *Index) AppendShared(m Msg, recovered bool) {
 	x.append(&m, !recovered && len(m.Payload) >= x.options.LargeBytes && !x.options.Volatile && !x.options.Compress)
 }
@@ -268,8 +268,7 @@ func (x *Index) Lookup(seq uint64) (Loc, bool) {
 	return Loc{Block: b.id, Offset: b.places[i], Size: uint32(b.sizeAt(i, b.size)), Seq: seq}, true
 }
 
-// Cached returns a message whose bytes are in memory. The slices alias the block's memory, which is not changed as long
-// as somebody holds it.
+// Cached returns a message whose bytes are in memory. The slices alias the block's memory, which is not modified while it is referenced.
 func (x *Index) Cached(seq uint64) (Msg, bool) {
 	b := x.find(seq)
 	if b == nil {

@@ -9,7 +9,7 @@ import (
 
 // BlockInfo is a block as found on the disk, for Restore.
 type BlockInfo struct {
-	// State is what the checkpoint said.
+	// State is the block's state in the checkpoint.
 	State BlockState
 	// found says where the messages are.
 	found table

@@ -9,8 +9,8 @@ import (
 // LargeBytesDefault is the default of IndexOptions.LargeBytes.
 const LargeBytesDefault = 32 << 10
 
-// memory is the newest bytes of a block, from base on up to its end. They lie in parts, which nobody changes any more, and
-// behind them in data, which grows. A large payload is a part of its own: the memory in which it came.
+// memory holds the newest bytes of a block, from base to its end: first the immutable parts, then data, which grows. A large payload is a
+// part of its own and aliases the buffer in which it arrived.
 type memory struct {
 	base  int    // offset in the block of the first byte that is here
 	tail  int    // offset of data[0]

@@ -26,7 +26,7 @@ const headSection = 0
 // another version.
 var errState = errors.New("malformed state of a message index")
 
-// BlockState is what a checkpoint says about a block.
+// BlockState is a checkpoint's record of a block.
 type BlockState struct {
 	// ID is the block.
 	ID BlockID
@@ -228,7 +228,7 @@ func decodeBlockState(s StateSection) (BlockState, error) {
 	return b, nil
 }
 
-// Restore loads the state of a checkpoint into a fresh index. blocks are what Files.Load found, in its order.
+// Restore loads the state of a checkpoint into a fresh index. blocks is the result of Files.Load, in the same order.
 func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 	assert.True(len(x.blocks) == 0, "an index is restored once", uint64(len(x.blocks)))
 	x.next, x.headSet = next, false

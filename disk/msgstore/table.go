@@ -12,7 +12,7 @@ import (
 // known.
 const dead = 1 << 31
 
-// blockBytesMax is what places can express.
+// blockBytesMax is the largest block size that places can address.
 const blockBytesMax = dead
 
 // table says which sequences a block covers and where their messages lie. Entries ascend by sequence and by place.

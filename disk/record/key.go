@@ -13,7 +13,7 @@ import (
 // Secret is the random number that the frames of one use of a file are bound to. It stands in the file itself.
 type Secret [16]byte
 
-// Seed is what secrets are drawn from: random bytes that no client knows. In simulation they come from the seed of the run.
+// Seed is the source of secrets: random bytes that no client knows. In simulation they come from the seed of the run.
 type Seed [32]byte
 
 // Derive returns an independent seed for a purpose, so that two owners can draw from one without sharing a Source.

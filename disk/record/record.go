@@ -47,7 +47,7 @@ import (
 const (
 	// HeaderBytes is the size of a frame without payload and padding.
 	HeaderBytes = 24
-	// Align is what every frame's offset is a multiple of.
+	// Align is the alignment of frame offsets.
 	Align = 8
 	// PayloadBytesMax bounds a payload; a longer length field is damage.
 	PayloadBytesMax = 1 << 30

@@ -104,8 +104,8 @@ type File interface {
 
 // Uncached is a File that can be written past the cache of the operating system.
 type Uncached interface {
-	// WriteUncached says that the file is written in whole pages of 4096 bytes, each write is waited for, and nobody reads
-	// soon what was written. Nothing but speed depends on it.
+	// WriteUncached hints that the file is written in whole pages of 4096 bytes, that each write is waited for, and that the data will not
+	// be read soon. It affects only performance.
 	WriteUncached()
 }
 

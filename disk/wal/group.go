@@ -5,7 +5,7 @@ import (
 	"weir/spec/ident"
 )
 
-// group is what the log remembers of a live group: what a table repeats, and where its entries lie.
+// group is the log's state for a live group: the fields that a table repeats, and the locations of its entries.
 type group struct {
 	id           ident.Group
 	records      uint64 // number of the newest record

@@ -147,7 +147,7 @@ func (l *Log) takeSpare() error {
 	return nil
 }
 
-// useFile tells the file of a segment how it is written. In lazy mode nobody waits for the disk.
+// useFile tells the file of a segment how it is written. In lazy mode writes do not wait for the disk.
 func (l *Log) useFile(f vfs.File) {
 	if !l.opts.Lazy {
 		vfs.WriteUncached(f)

@@ -64,12 +64,12 @@ type Entry struct {
 	Data        []byte
 }
 
-// HardState is what a Raft replica must remember: its term, whom it voted for in it, and a lower bound of its commit.
+// HardState is the persistent state of a Raft replica: its term, its vote in that term, and a lower bound of its commit index.
 type HardState struct {
 	Term, Vote, Commit uint64
 }
 
-// Write is what one group appends. The slices are read during Append only.
+// Write is one group's part of an Append. The slices are read during Append only.
 type Write struct {
 	Group ident.Group
 	// Entries have consecutive indexes and follow or overwrite what the group has: the first is at most one above the
@@ -120,7 +120,7 @@ type Options struct {
 	// Patient ends Open with an error that wraps vfs.ErrIO when the device does not read something: it may do so later.
 	// Without it, what is not readable is damaged.
 	Patient bool
-	// Seed is what the secrets of segments are drawn from: random bytes that no client knows and that no other start has.
+	// Seed is the source of the segments' secrets: random bytes that no client knows, unique to each start.
 	Seed record.Seed
 }
 
@@ -140,7 +140,7 @@ var ErrDamaged = errors.New("the log of the group is damaged")
 // ErrClosed says that the log was closed.
 var ErrClosed = errors.New("the write-ahead log is closed")
 
-// Recovered is what Open found.
+// Recovered is the state that Open found.
 type Recovered struct {
 	// Groups are the sound groups, in ascending order of id.
 	Groups []Group

@@ -248,7 +248,7 @@ func (j *judge) addPhantoms(ops []seqlin.Op) []seqlin.Op {
 		}
 	}
 	if len(missing) > len(j.unresolved) {
-		return ops // The exact checker reports a revision that nobody wrote.
+		return ops // The exact checker reports a revision that was never written.
 	}
 	earliest := int64(math.MaxInt64)
 	for _, r := range j.unresolved {

@@ -58,7 +58,7 @@ func Resolve(records []Record, final *Final, complete bool) []Record {
 			continue
 		}
 		if r.Reads() {
-			continue // An observation that nobody got constrains nothing.
+			continue // An unanswered observation constrains nothing.
 		}
 		if r.Kind == Publish {
 			if seq, ok := seen[r.ID]; ok {

@@ -42,9 +42,9 @@ type log struct {
 // Stream is the model of one whole stream: publishes with deduplication and expectations, all reads, purges, deletes,
 // and limits that discard old messages. records are the whole history, resolved.
 //
-// An unanswered operation that would change nothing is only placed behind all answered ones: any earlier place leads to
-// the same states, and trying them all is what makes searches endless. For the same reason an unanswered publish only
-// takes a sequence that is known to have been given out and has no known writer; if it took a later one, nobody saw it.
+// An unanswered operation that would change nothing is only placed after all answered ones: any earlier position leads to the same states,
+// and trying them all makes the search explode. For the same reason an unanswered publish only takes a sequence that is known to be
+// assigned and has no known writer; if it took a later one, no client observed it.
 func Stream(records []history.Record, limits Limits, budget *Budget) porcupine.Model {
 	answered, free := countAnswered(records), unclaimed(records)
 	return porcupine.Model{

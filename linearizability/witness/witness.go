@@ -43,7 +43,7 @@ const (
 	DropsAny
 )
 
-// Stream is what is known about a stream besides its history.
+// Stream holds the facts known about a stream besides its history.
 type Stream struct {
 	// Retention is the weakest that the stream had during the history.
 	Retention Retention

@@ -25,9 +25,9 @@ func (c *call) accountInfo([]byte) {
 	})
 }
 
-// gatherUsage calls done with what the streams of the account use by group, as the servers say that lead them.
+// gatherUsage asks the leaders of the account's streams for their usage and calls done with it, keyed by group.
 func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
-	var of map[ident.Group]usage // stands for what no leader answers for
+	var of map[ident.Group]usage // fallback for streams whose leader does not answer
 	if !c.api.guarded(c.subject, func() { of = c.api.usageHere(c.account) }) {
 		c.refuse(defect())
 		return
@@ -59,7 +59,7 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
 	}
 }
 
-// usageHere is what the streams of the account use of which this node has a replica, as applied here.
+// usageHere returns the usage of the account's streams that have a replica on this node, from locally applied state.
 func (a *API) usageHere(account string) map[ident.Group]usage {
 	of := map[ident.Group]usage{}
 	for _, entry := range a.backend.Catalog().Streams(account) {
@@ -71,7 +71,7 @@ func (a *API) usageHere(account string) map[ident.Group]usage {
 	return of
 }
 
-// account returns what the account uses of JetStream and what it may use. Each replica of a stream counts.
+// account returns the JetStream usage and limits of the account. Each replica of a stream counts.
 func (a *API) account(account string, of map[ident.Group]usage) jsrpc.AccountStats {
 	stats := jsrpc.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
 	if limits, ok := a.backend.Limits(account); ok {

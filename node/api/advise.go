@@ -19,8 +19,8 @@ func (c *call) audit(response []byte) {
 	c.backend.Reply(c.account, jsevent.SubjectAPIAudit, nil, jsapi.AppendJSON(nil, audit))
 }
 
-// StreamEnded tells who listens that the consumers of a stream ended with it. In a cluster, the node that led the stream
-// calls it; on a server on its own the answer to the request tells.
+// StreamEnded publishes deletion advisories for the consumers of a deleted stream. In a cluster, the node that led the stream calls it; a
+// standalone server publishes them when it answers the request.
 func (a *API) StreamEnded(entry *meta.Stream, s Stream) {
 	if !a.clustered() {
 		return

@@ -1,10 +1,9 @@
 // Package api answers requests on $JS.API: it reads the request, checks it in the order of the reference server, and
 // answers from the state of the catalog and the streams, or proposes a command whose result completes the answer.
 //
-// It promises that a reply about a change is sent after the change is committed and applied, that reads are made behind
-// a barrier of their group, and that what this version does not do is answered with the error that says so. It holds no
-// state but counters: everything it decides it reads through Backend at that moment. It does not serve pull requests,
-// which it only directs to their consumer.
+// A change is answered only after it is committed and applied, reads wait for a barrier of their group, and unsupported requests get an
+// explicit error. The package keeps no replicated state: it reads what it needs through Backend each time. Pull requests are only routed to
+// their consumer, not served here.
 //
 // Its subpackages read stored messages (msgget), move leaders and replicas (admin), and publish events (advisory).
 //
@@ -24,11 +23,11 @@ import (
 	"weir/spec/ident"
 )
 
-// State is what the node knows, read at the moment of the call.
+// State gives access to the node's current state.
 type State interface {
 	// Now is the wall clock in unix nanoseconds.
 	Now() int64
-	// Random is a number that nobody can guess, for names and ids.
+	// Random returns an unpredictable number, for names and ids.
 	Random() uint64
 	// Catalog is the applied state of the catalog.
 	Catalog() *meta.Machine
@@ -37,35 +36,35 @@ type State interface {
 	// Activity says how many pull requests wait at a consumer and whether the deliver subject of a push consumer has
 	// interest.
 	Activity(group ident.Group, consumer uint64) (waiting int, bound bool)
-	// Pin returns the client that a consumer has pinned, "" for none, and since when. Unpin has it pin another one.
+	// Pin returns a consumer's pinned client ("" for none) and when it was pinned. Unpin makes the consumer pin another one.
 	Pin(group ident.Group, consumer uint64) (pinID string, since jsapi.Time)
 	Unpin(group ident.Group, consumer uint64, priorityGroup string)
-	// Mirror says how the stream of the group does as a mirror; nil when it is none.
+	// Mirror returns the mirror status of the group's stream, or nil if it is not a mirror.
 	Mirror(group ident.Group) *jsapi.StreamSourceInfo
-	// Sources says how the stream of the group does with each of its sources.
+	// Sources returns the status of each source of the group's stream.
 	Sources(group ident.Group) []*jsapi.StreamSourceInfo
 	// Limits are the limits of the account; false when JetStream is not enabled for it.
 	Limits(account string) (*jsapi.Limits, bool)
 }
 
-// Groups carry out what changes or reads replicated state.
+// Groups reads and changes replicated state.
 type Groups interface {
 	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
 	// reason for which that cannot be known.
 	Barrier(group ident.Group, then func(*jsapi.Error))
 	// Consult calls done with whether this node leads the group and a majority of it answers.
 	Consult(group ident.Group, done func(bool))
-	// Propose has the command applied by the group and calls done with its Result effect; Err is set when it was refused
-	// or when the group cannot tell. The effect is valid during the call.
+	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
+	// is unknown. The effect is valid only during the call.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 	// Fetch reads the bytes of a message.
 	Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading))
-	// Later calls then in a later step, once others have had their turn: long work is done in slices. What is kept until then takes
-	// so many bytes. It reports false when too much waits already for the account; then the request has to be refused.
+	// Later calls then in a later step, so that long work can yield between slices. bytes is the memory held until then. It reports false
+	// if the account has too much work queued; the caller must then refuse the request.
 	Later(account string, bytes int, then func()) bool
 	// Turn reports whether long work for an account may be done now: it has not had more than its share of the server's time.
 	Turn(account string) bool
-	// Charge notes that the step does work for the account that takes about so many nanoseconds.
+	// Charge bills the account for about nanos nanoseconds of work in this step.
 	Charge(account string, nanos int64)
 }
 
@@ -73,7 +72,7 @@ type Groups interface {
 type Broker interface {
 	// Reply publishes a message of the server in the account. It owns header and body.
 	Reply(account, subject string, header, body []byte)
-	// HasInterest reports whether anybody in the account listens on the subject.
+	// HasInterest reports whether the subject has a subscriber in the account.
 	HasInterest(account, subject string) bool
 	// Pull hands a pull request to the delivery of its consumer. The request is valid during the call.
 	Pull(group ident.Group, consumer uint64, r *Request)
@@ -83,9 +82,9 @@ type Broker interface {
 type Archives interface {
 	// Backup sends the stream as it is now. The order lacks the View, which the callee takes, and Current.
 	Backup(order *backup.Backup)
-	// Restore begins to take an archive, and returns the subject to which a client is to send it.
+	// Restore starts receiving an archive and returns the subject to which the client must send it.
 	Restore(order *backup.Restore) (deliver string, err error)
-	// HasRoom reports why the stream of the group takes no further messages of so many bytes, or nil.
+	// HasRoom returns an error if the group's stream has no room for further messages of the given size.
 	HasRoom(group ident.Group, bytes int) *jsapi.Error
 }
 
@@ -96,7 +95,7 @@ type Backend struct {
 	Broker
 	// Archives carries streams to and from clients.
 	Archives
-	// Cluster is nil on a server on its own.
+	// Cluster is nil on a standalone server.
 	Cluster
 }
 
@@ -116,16 +115,16 @@ type Request struct {
 
 //go:generate go tool stringer -type=Outcome,form -output=enum_string.go
 
-// Outcome is what became of a request.
+// Outcome describes how a request was handled.
 type Outcome uint8
 
 // The outcomes.
 const (
 	// Handled: the request is answered now or later, or asks for no answer.
 	Handled Outcome = iota
-	// Ignored: nobody answers such a subject, and nobody says so.
+	// Ignored: the request is dropped silently.
 	Ignored
-	// NoResponders: nobody answers, and the requester is told so.
+	// NoResponders: the requester gets a no-responders status.
 	NoResponders
 )
 
@@ -133,17 +132,17 @@ const (
 type Config struct {
 	// ServerName and Domain appear in responses.
 	ServerName, Domain string
-	// Cluster is the name of the cluster, "" for a server on its own.
+	// Cluster is the name of the cluster, "" for a standalone server.
 	Cluster string
 	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ, "" for no such rule.
 	UniqueTag string
 	// Strict refuses unknown JSON fields.
 	Strict bool
-	// SystemAccount is the account that has no streams, and is told so on every subject of the API.
+	// SystemAccount cannot have streams; its requests on any API subject get an error that says so.
 	SystemAccount string
 	// PendingBytes is the default and the cap of the bytes of one batch of a direct get.
 	PendingBytes int
-	// Panicked is told of a panic that has cost the answer to the request on a subject, while its stack is there.
+	// Panicked is called when a request on the subject fails with a panic, before the stack is unwound.
 	Panicked func(subject string, cause any)
 }
 
@@ -155,7 +154,7 @@ type API struct {
 	config   Config
 	backend  Backend
 	counters map[string]*jsrpc.APIStats
-	// unconfirmed are the deletions that were answered as such.
+	// unconfirmed holds the deletions that were reported to the client as unconfirmed.
 	unconfirmed map[streamName]deletion
 	// scans holds the queue of each account that has a scan in progress.
 	scans map[string]*scanQueue
@@ -196,11 +195,11 @@ func (a *API) Total() jsrpc.APIStats {
 	return total
 }
 
-// largeBytes is the size from which on requests are charged to their account, and wait for its turn.
+// largeBytes is the size at which a request is charged to its account and must wait for the account's turn.
 const largeBytes = 8 << 10
 
-// About how long it takes to read and check a byte of a request, to make the shortest answer, a byte of one, and to ask for a stream
-// that is listed.
+// Estimated costs of decoding and validating one request byte, building a minimal response, encoding one response byte, and querying one
+// stream for a list.
 const (
 	listedNanos = 10_000
 	readNanos   = 100
@@ -208,7 +207,7 @@ const (
 	writeNanos  = 30
 )
 
-// Handle answers the request, now or later. In a cluster it belongs on the leader of the request's Target.
+// Handle answers the request, now or later. In a cluster it should be called on the leader of the request's Target.
 func (a *API) Handle(r *Request) Outcome {
 	e, args, ok := a.endpoint(r)
 	if !ok {
@@ -234,7 +233,7 @@ func (a *API) Handle(r *Request) Outcome {
 	return Handled
 }
 
-// overloaded answers that too much waits already for the account.
+// overloaded refuses the request because the account has too much work queued.
 func (c *call) overloaded() {
 	if c.endpoint.failed == nil {
 		c.status("503 " + jsapi.CodeInsufficientResources.Err().Description)
@@ -260,7 +259,7 @@ func (a *API) handle(c *call, r *Request) Outcome {
 	return Handled
 }
 
-// endpoint returns who answers the request; false when nobody does, and says so.
+// endpoint returns the endpoint for the request, or false if there are no responders.
 func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 	e, args, ok := find(r.Subject)
 	system := a.config.SystemAccount != "" && r.Account == a.config.SystemAccount

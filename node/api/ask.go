@@ -14,7 +14,7 @@ import (
 	"weir/spec/ident"
 )
 
-// asked is the answer to AskInfo and AskLimits: Info, or why there is none that will not pass.
+// asked is the answer to AskInfo and AskLimits: Info or a permanent error.
 type asked struct {
 	Info  *jsapi.StreamInfo `json:"info,omitempty"`
 	Error *jsapi.Error      `json:"error,omitempty"`
@@ -22,8 +22,8 @@ type asked struct {
 	SameConfig bool `json:"same_config,omitempty"`
 }
 
-// usage is what one stream uses, in the answer to AskUsage. Of two answers about one stream that with the higher index is
-// the newer.
+// usage is the resource usage of one stream, in the answer to AskUsage. Of two answers for a stream, the one with the higher index is
+// newer.
 type usage struct {
 	Group     ident.Group `json:"group"`
 	Index     uint64      `json:"index"`
@@ -101,13 +101,13 @@ func reply(done func([]byte), answer asked) {
 	done(jsapi.AppendJSON(nil, answer))
 }
 
-// passing reports whether an error says no more than that another server is to be asked, or this one again.
+// passing reports whether an error is transient: the question should be retried, here or on another server.
 func passing(err *jsapi.Error) bool {
 	return jsapi.CodeClusterNotAvail.Is(err) || jsapi.CodeStreamOffline.Is(err) || jsapi.CodeClusterNotLeader.Is(err)
 }
 
-// info calls done with what the leader of the stream's group says about it, once it has the version of the configuration.
-// Without an answer in time the system is not available.
+// info fetches the stream's info from its leader, once the leader has the given configuration version. On timeout, done gets a "not
+// available" error.
 func (c *call) info(entry *meta.Stream, version uint64, wait int64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	if !c.api.clustered() || c.backend.Leads(entry.Group) {
 		c.api.streamInfo(entry.Group, version, func(info *jsapi.StreamInfo, err *jsapi.Error) {
@@ -138,7 +138,7 @@ func (c *call) askInfo(entry *meta.Stream, version uint64, wait int64, done func
 	})
 }
 
-// streamInfo calls done with what this node, as the leader, says about the stream of the group.
+// streamInfo calls done with the info of a stream that this node leads.
 func (a *API) streamInfo(group ident.Group, version uint64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	entry := a.backend.Catalog().ByGroup(group)
 	if entry == nil || entry.Version < version {
@@ -182,7 +182,7 @@ func (a *API) takeOver(group ident.Group, version uint64, done func(*jsapi.Strea
 	})
 }
 
-// suits calls done with why the limits for consumers in a configuration do not suit the consumers that there are.
+// suits checks the consumer limits of an encoded configuration against the existing consumers and calls done with the result.
 func (a *API) suits(group ident.Group, body []byte, done func(*jsapi.Error)) {
 	var config jsapi.StreamConfig
 	if json.Unmarshal(body, &config) != nil {
@@ -202,7 +202,7 @@ func (a *API) suits(group ident.Group, body []byte, done func(*jsapi.Error)) {
 	})
 }
 
-// checkLimits calls done with why a new configuration of a stream does not suit its consumers.
+// checkLimits checks a new stream configuration against the stream's consumers and calls done with the result.
 func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done func(*jsapi.Error)) {
 	if !c.api.clustered() {
 		c.current(entry, func(s Stream) { done(checkConsumerLimits(config, s)) })
@@ -222,18 +222,17 @@ func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done 
 	})
 }
 
-// Ended calls done once so many servers know of the end of a stream, at the index of the catalog, that no others can serve it
-// any more: that nobody is told of the end before. Without enough of them in time it calls done with those that are missing. A
-// server that was removed from the cluster, or replaced, and is not there does not count: who removed it has said that it serves
-// nobody. A leader that has a lease to read needs nobody for as long, so that the end of leases is waited for, unless all
-// servers know.
+// Ended calls done once enough servers know of a stream's deletion, at the given catalog index, that the rest cannot serve the stream. The
+// deletion must not be confirmed earlier. On timeout, done gets the missing servers. An absent server that was removed or replaced is not
+// counted: by removing it, the operator asserted that it serves no clients. A leader with a read lease needs no majority, so Ended also
+// waits for leases to expire unless all servers know.
 func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []ident.Server)) {
 	if !a.clustered() {
 		done(nil)
 		return
 	}
 	servers, gone := a.holders(entry)
-	// Of the members that have settled a majority serves; while they change every one may be a majority.
+	// A settled placement needs a majority to serve. During a membership change any single member may be a majority.
 	wanted := len(servers)
 	if entry.IsSettled() {
 		wanted -= (len(servers) + gone) / 2
@@ -272,7 +271,7 @@ func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []ident.
 	}
 }
 
-// holders are the servers that may have a replica of a stream, and how many more that are gone from the cluster had one.
+// holders returns the servers that may have a replica of a stream, and the number of former holders that have left the cluster.
 func (a *API) holders(entry *meta.Stream) (servers []ident.Server, gone int) {
 	online := a.backend.Servers()
 	var seen []ident.Server
@@ -290,7 +289,7 @@ func (a *API) holders(entry *meta.Stream) (servers []ident.Server, gone int) {
 	return servers, gone
 }
 
-// usage is what the streams of the account use that this node leads.
+// usage returns the usage of the account's streams that this node leads.
 func (a *API) usage(account string) []usage {
 	list := []usage{}
 	for _, entry := range a.backend.Catalog().Streams(account) {

@@ -72,7 +72,7 @@ func (c *call) snapshotEnded(start jsapi.Time, why error) {
 	})
 }
 
-// advise publishes an advisory about the stream of the request, if anybody listens.
+// advise publishes an advisory about the request's stream, if the subject has a subscriber.
 func (c *call) advise(to string, build func(*jsevent.ClientInfo) any) {
 	if to += c.stream; !c.backend.HasInterest(c.account, to) {
 		return

@@ -17,7 +17,7 @@ import (
 	"weir/spec/ident"
 )
 
-// call is one request on its way to an answer.
+// call is the state of one request in progress.
 type call struct {
 	api      *API
 	backend  *Backend
@@ -31,24 +31,23 @@ type call struct {
 	limits *jsapi.Limits
 	// create is the decoded body of a consumer create, nil for other requests.
 	create *jsrpc.ConsumerCreateRequest
-	// body is the request for the audit; it is kept only when somebody listens.
+	// body is the request body for the audit advisory. It is kept only if the advisory has a subscriber.
 	body    string
 	audited bool
-	// limited says that the client may not publish to every subject; only a restore asks.
+	// limited is set if the client has publish restrictions. Only restores use it.
 	limited bool
-	// expected is the identity that the request expects of its stream, "" if it does not; identity is told in the header of the answer,
-	// unless it is "".
+	// expected is the stream identity that the request requires; identity is returned in the response header. Both are "" if unused.
 	expected, identity string
 	client             func() *jsevent.ClientInfo
-	// missing, when it is not nil, may answer in the place of lookup when there is no such stream; it reports whether it does.
+	// missing, if set, is called by lookup when the stream does not exist. It reports whether it answered the request.
 	missing func() bool
-	// kept is the request, for as long as another node may turn out to be the one that decides; nil when none can.
+	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
 	kept *Request
 	// answered guards against two answers.
 	answered bool
 }
 
-// begin keeps what the audit needs, while the request is still there.
+// begin copies the data for the audit advisory while the request is still valid.
 func (c *call) begin(r *Request) {
 	c.client = r.Client
 	if c.backend.HasInterest(c.account, jsevent.SubjectAPIAudit) {
@@ -69,7 +68,7 @@ func (c *call) admit(r *Request) bool {
 	}
 	limits, enabled := c.backend.Limits(c.account)
 	if !enabled {
-		// Not counted: there is nothing that the account has of JetStream.
+		// Not counted in the API statistics: the account does not have JetStream.
 		c.send(c.endpoint.failed(jsrpc.Response{Type: c.endpoint.kind, Error: jsapi.CodeNotEnabledForAccount.Err()}), c.audited)
 		return false
 	}
@@ -90,7 +89,7 @@ func levelServed(hdr []byte) bool {
 	return err == nil && level <= jsapi.APILevel
 }
 
-// response is the beginning of a successful response.
+// response returns the common fields of a successful response.
 func (c *call) response() jsrpc.Response { return jsrpc.Response{Type: c.endpoint.kind} }
 
 // refuse answers with an error.
@@ -162,7 +161,7 @@ func (c *call) requireEmpty(body []byte) bool {
 	return true
 }
 
-// emptyBody reports whether a body asks for nothing: no bytes, or an object without members.
+// emptyBody reports whether a body is empty or an empty JSON object.
 func emptyBody(body []byte) bool {
 	if len(body) == 0 || string(body) == "{}" {
 		return true
@@ -225,8 +224,8 @@ func (c *call) current(entry *meta.Stream, then func(Stream)) {
 	})
 }
 
-// propose has a command applied by the group that decides about the request. While the request waited here, another node may have
-// begun to lead that group: nothing has happened yet, and the request begins anew there.
+// propose proposes a command to the group responsible for the request. If leadership moved while the request waited, nothing has been
+// changed yet, so the request is forwarded and starts over on the new leader.
 func (c *call) propose(group ident.Group, command *command.Command, done func(*effect.Effect)) {
 	if !c.forwarded(group) {
 		c.backend.Propose(group, command, done)

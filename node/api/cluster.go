@@ -6,38 +6,36 @@ import (
 	"weir/spec/ident"
 )
 
-// Cluster is what the node knows of other servers, and what it asks of them. A server on its own has none.
+// Cluster gives access to the other servers. A standalone server has none.
 type Cluster interface {
 	// Members describes the replicas of the group as they are known here: the leader, "" when none is known, and the other
 	// members, ascending by name. Groups of one replica have neither name nor members besides the leader.
 	Members(group ident.Group) *jsapi.ClusterInfo
 	// Leads reports whether this node leads the group and serves it.
 	Leads(group ident.Group) bool
-	// Takes reports whether this node leads the group and has changes applied by it: one that hands over does not.
+	// Takes reports whether this node leads the group and accepts proposals, which it does not during a leadership transfer.
 	Takes(group ident.Group) bool
 	// Leader is the id of the server that leads the group, 0 when none is known.
 	Leader(group ident.Group) ident.Server
 	// Servers are the ids of the servers with JetStream that can be reached now, this one included, ascending.
 	Servers() []ident.Server
-	// Ask puts the question to the leader of its group, or to its server. It waits for a leader, and asks again when the
-	// one asked cannot answer or is lost, for WaitNanos. It calls done with what API.Answer gave, or with nil when time
-	// was over. The question is the callee's.
+	// Ask sends the question to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the
+	// recipient cannot answer or is lost. It calls done with the result of API.Answer, or nil on timeout. Ask takes ownership of q.
 	Ask(q *Question, done func(answer []byte))
-	// StepDown moves the leadership of the group, which is led here, to the server of that name, or to whichever follows
-	// best when the name is empty. It calls done when this node leads it no more, or with why it still does.
+	// StepDown transfers leadership of a group led here to the named server, or to the most up-to-date follower if the name is empty. It
+	// calls done with nil once this node is no longer the leader, or with an error.
 	StepDown(group ident.Group, to string, done func(*jsapi.Error))
-	// Ended calls done once the end of the group, at the index of the catalog, is known here, even after a restart; with
-	// false when that takes too long.
+	// Ended calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
 	Ended(group ident.Group, index uint64, done func(known bool))
 	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
 	Routed(r Routed, done func())
-	// LeasesEnd calls done once all leases to read have ended that leaders may have now; at once where there are none.
+	// LeasesEnd calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
 	LeasesEnd(done func())
-	// Forward dispatches a request as if it had just arrived here. The request is the callee's.
+	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
 	Forward(r *Request)
 }
 
-// Question is what the API of one server asks that of another.
+// Question is a request from one server's API to another's.
 type Question struct {
 	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore.
 	What string
@@ -46,7 +44,7 @@ type Question struct {
 	Server ident.Server
 	// Account is the account that the question is about, for AskUsage.
 	Account string
-	// Version is the version of the stream's configuration that the answer has to be about at least, for AskInfo.
+	// Version is the minimum configuration version that the answer to AskInfo must reflect.
 	Version uint64
 	// Body is a configuration, for AskLimits, a group, for AskEnded, or the version of the configuration that the
 	// asking server has (a uvarint), for AskInfo.
@@ -59,7 +57,7 @@ type Question struct {
 const (
 	// AskInfo asks for a jsapi.StreamInfo.
 	AskInfo = "info"
-	// AskLimits asks whether the limits for consumers in a configuration suit the consumers that there are.
+	// AskLimits asks whether the existing consumers satisfy the consumer limits of a configuration.
 	AskLimits = "limits"
 	// AskEnded asks whether a server knows, even after a restart, that the group in Body (a number) has ended at the index
 	// of the catalog in Version.
@@ -71,11 +69,11 @@ const (
 	// AskRouted asks a server to answer once it routes by the configuration of a stream in Version; Body has the group and the
 	// index of the catalog (uvarints).
 	AskRouted = "routed"
-	// AskRestore asks the leader of a stream that is being restored to have the commands in Body applied.
+	// AskRestore asks the leader of a stream under restore to propose the commands in Body.
 	AskRestore = "restore"
 )
 
-// How long answers of other servers are waited for. Clients wait five seconds.
+// Timeouts for answers from other servers. Clients wait five seconds.
 const (
 	createWaitNanos = int64(4_800e6)
 	listWaitNanos   = int64(4_000e6)
@@ -85,8 +83,8 @@ const (
 // clustered reports whether other servers take part.
 func (a *API) clustered() bool { return a.config.Cluster != "" }
 
-// Target returns the group whose leader answers the request; false for subjects that nobody answers. It is what decides
-// where a request is handled: the server that a client is connected to sends it there.
+// Target returns the group whose leader answers the request, or false if the subject has no handler. The client's server uses it to route
+// the request.
 func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	e, args, ok := find(subject)
 	switch {
@@ -103,7 +101,7 @@ func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	return meta.Group, true
 }
 
-// Unavailable answers a request whose group has no leader that is known.
+// Unavailable answers a request whose group has no known leader.
 func (a *API) Unavailable(r *Request) Outcome {
 	e, args, ok := a.endpoint(r)
 	if !ok {
@@ -118,8 +116,8 @@ func (a *API) Unavailable(r *Request) Outcome {
 	return Handled
 }
 
-// unavailable is why nobody answers: the leader of the catalog, or of the stream, is not known, or no server that holds
-// the stream is there.
+// unavailable returns the error for a request that cannot be served: the catalog or the stream has no known leader, or all of the stream's
+// servers are offline.
 func (c *call) unavailable() *jsapi.Error {
 	entry := c.backend.Catalog().Stream(c.account, c.stream)
 	if c.endpoint.catalog || entry == nil {
@@ -134,7 +132,7 @@ func (c *call) unavailable() *jsapi.Error {
 	return jsapi.CodeStreamOffline.Err()
 }
 
-// copied is the request with memory of its own.
+// copied returns a deep copy of the request.
 func (r *Request) copied() *Request {
 	kept := *r
 	kept.Header, kept.Body = append([]byte(nil), r.Header...), append([]byte(nil), r.Body...)

@@ -66,11 +66,11 @@ func (c *call) consumerCreate([]byte) {
 	})
 }
 
-// copies reports whether another stream is copied by the consumer. It needs to know whether it still is the stream that it began with.
+// copies reports whether the consumer serves a mirror or source, which must be able to detect that its origin was recreated.
 func copies(config *jsapi.ConsumerConfig) bool { return config.Direct || config.Sourcing }
 
-// adaptCopying has the consumer by which another server copies the stream be one that the stream needs: of one that keeps messages for its
-// consumers alone it has to be durable and acknowledge, of others it gets a name of its own each time.
+// adaptCopying adapts the consumer of a mirror or source to the origin's retention. On an interest or work queue stream it must be durable
+// and use acks; on other streams it gets a unique name each time.
 func (c *call) adaptCopying(stream *jsapi.StreamConfig) {
 	config := &c.create.Config
 	switch {
@@ -90,8 +90,8 @@ func consumerName(config *jsapi.ConsumerConfig) string {
 	return config.Name
 }
 
-// matchSubject holds the body of a create against its subject, which has three forms: the old one for ephemerals
-// (stream), the old one for durables (DURABLE, stream, name), and the present one (stream, name, filter).
+// matchSubject checks the body of a create against its subject, which has three forms: legacy ephemeral (stream), legacy durable (DURABLE,
+// stream, name), and current (stream, name, filter).
 func (c *call) matchSubject() *jsapi.Error {
 	config := &c.create.Config
 	durable := strings.HasPrefix(c.endpoint.words, "CONSUMER.DURABLE.")
@@ -126,8 +126,8 @@ func (c *call) matchSubject() *jsapi.Error {
 	return nil
 }
 
-// checkLive makes the checks that look at soft state: the deliver subject of a bound push consumer stays, and an
-// account may allow fewer consumers than the stream. The machine makes all others.
+// checkLive runs the checks that depend on soft state: a bound push consumer cannot change its deliver subject, and an account may allow
+// fewer consumers than the stream. The state machine runs all other checks.
 func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
 	config := &c.create.Config
 	old := s.ConsumerByName(c.consumer)

@@ -35,7 +35,7 @@ func (c *call) consumerPause(body []byte) {
 				return
 			}
 			response := jsrpc.PauseResponse{Response: c.response(), PauseUntil: request.PauseUntil}
-			if until, now := int64(request.PauseUntil), c.backend.Now(); until > now { // a time long ago is less than any difference
+			if until, now := int64(request.PauseUntil), c.backend.Now(); until > now { // compare first: subtracting from a time far in the past could overflow
 				response.Paused, response.PauseRemaining = true, time.Duration(until-now)
 			}
 			c.respond(response)

@@ -13,7 +13,7 @@ import (
 	"weir/model/meta"
 )
 
-// describeConsumer is what create and info responses say about a consumer, and lists but for the metadata.
+// describeConsumer returns the consumer info for create and info responses. Lists use it too, except for the metadata.
 func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsapi.ConsumerInfo {
 	info := &jsapi.ConsumerInfo{
 		Stream:         entry.Name,
@@ -38,8 +38,8 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 	return info
 }
 
-// ConsumerMembers describes the group of a consumer to clients, given that of its stream, which it is. As many members are
-// shown as the consumer asks for, the leader and then those that are current: clients compare that with num_replicas.
+// ConsumerMembers derives a consumer's cluster info from that of its stream, whose group it shares. Clients compare the member count with
+// num_replicas, so only that many are shown: the leader first, then current members.
 func ConsumerMembers(stream *jsapi.ClusterInfo, entry *meta.Stream, config *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
 	replicas := config.Replicas
 	if replicas == 0 && (config.Durable != "" || entry.Config.Retention != jsapi.LimitsRetention) {

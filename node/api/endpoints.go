@@ -9,10 +9,10 @@ import (
 	"weir/spec/assert"
 )
 
-// prefix is what every API subject begins with.
+// prefix starts every API subject.
 const prefix = "$JS.API."
 
-// endpoint is one row of the API: which subject, which response, and who answers.
+// endpoint is one row of the API table: a subject, its response type and its handler.
 type endpoint struct {
 	// words are the tokens between the prefix and the arguments, each with a final dot unless there are no arguments.
 	words string
@@ -20,7 +20,7 @@ type endpoint struct {
 	form form
 	// catalog says that the leader of the catalog answers, not that of the stream's group.
 	catalog bool
-	// system says that only the system account asks, and only in a cluster.
+	// system restricts the endpoint to the system account of a cluster.
 	system bool
 	// kind is the type of the response.
 	kind string
@@ -34,7 +34,7 @@ type endpoint struct {
 	direct func(*call, *Request) Outcome
 }
 
-// form is which arguments follow the words of an endpoint.
+// form describes the arguments that follow the words of an endpoint.
 type form uint8
 
 const (
@@ -78,7 +78,7 @@ func failedPause(r jsrpc.Response) any { return jsrpc.PauseResponse{Response: r}
 
 func failedReset(r jsrpc.Response) any { return jsrpc.ResetResponse{Response: r} }
 
-// systemEndpoint stands for all that the system account asks for. It is never admitted.
+// systemEndpoint is the catch-all for requests of the system account. It is never admitted.
 var systemEndpoint = endpoint{kind: jsrpc.TypeSystem, failed: bare, run: func(*call, []byte) {
 	assert.Unreachable("the system account is never admitted")
 }}
@@ -139,7 +139,7 @@ func endpoints() []endpoint {
 	}
 }
 
-// systemEndpoints are what the system account asks of a cluster.
+// systemEndpoints returns the cluster administration endpoints of the system account.
 func systemEndpoints() []endpoint {
 	return []endpoint{
 		{words: "META.LEADER.STEPDOWN", kind: jsrpc.TypeMetaStepDown, failed: success, run: administer((*admin.Handler).MetaStepDown)},

@@ -5,14 +5,13 @@ import (
 	"weir/node/api/msgget"
 )
 
-// Reads change nothing, so that a panic in one costs its answer only: the request gets an error, the operator a line in the log, and
-// everybody else is served. What changes something, or hands over to the node, is never guarded: its state could be half changed.
+// Reads have no side effects, so a panic in one is recovered: the request gets an error, the panic is logged, and the server keeps running.
+// Code that changes state or calls into the node is never guarded, because a panic could leave the state half updated.
 
 // defect is the error for a request whose answer could not be made because of a panic.
 func defect() *jsapi.Error { return msgget.Defect() }
 
-// guarded runs read, which changes nothing but the variables of its caller, for the request on a subject. It reports whether read
-// returned: after a panic it has not.
+// guarded runs read for a request on the subject and reports false if it panicked. read must change nothing but its caller's variables.
 func (a *API) guarded(subject string, read func()) (ok bool) {
 	defer func() {
 		if !ok {
@@ -38,7 +37,7 @@ func (c *call) answer(build func() (any, *jsapi.Error)) {
 // wanted reports whether the answer would still reach a subscriber.
 func (c *call) wanted() bool { return c.audited || c.backend.HasInterest(c.account, c.reply) }
 
-// inTurn does what may take long when it is the account's turn, or refuses.
+// inTurn runs expensive work in the account's turn, or refuses the request.
 func (c *call) inTurn(do func()) {
 	if c.backend.Turn(c.account) {
 		do()

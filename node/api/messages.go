@@ -30,8 +30,8 @@ func (c *call) streamPurge(body []byte) {
 	c.lookup(func(entry *meta.Stream) { c.inTurn(func() { c.purge(entry, &request) }) })
 }
 
-// purgeNanos is about how long it takes to purge what a filter selects, unless that is much. Purges that come together must not be
-// applied in one step.
+// purgeNanos is the estimated cost of a filtered purge of moderate size. Charging it keeps a burst of purges from being applied in one
+// step.
 const purgeNanos = int64(1e6)
 
 func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest) {

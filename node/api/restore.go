@@ -16,9 +16,8 @@ import (
 	"weir/spec/ident"
 )
 
-// A restore is led by the leader of the catalog. The stream is created first, marked as one that nobody sees; what the client
-// sends is applied by the stream's leader; then the catalog lets the stream appear. When anything fails, or another server
-// leads the catalog, the stream is removed.
+// The catalog leader coordinates a restore. It first creates the stream as hidden; the stream's leader applies the uploaded data; then the
+// catalog makes the stream visible. After any failure or a change of catalog leader, the stream is removed.
 
 // restore answers STREAM.RESTORE with the subject to which the archive is to be sent.
 func (c *call) restore(body []byte) {
@@ -69,7 +68,7 @@ type restoration struct {
 	reply string
 }
 
-// receive begins to take the archive, once the stream's group serves.
+// receive starts receiving the archive, once the stream's group is serving.
 func (r *restoration) receive(config *jsapi.StreamConfig) {
 	c, group := r.call, r.group
 	entry := c.backend.Catalog().ByGroup(group)
@@ -117,13 +116,13 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 	})
 }
 
-// giveUp removes a stream that is not complete. What fails here is done by the leader of the catalog later.
+// giveUp removes an incomplete stream. If that fails, the catalog leader removes it later.
 func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]ident.Group{r.group}) }
 
 // carryWaitNanos is how long the leader of a stream may take to apply commands of an archive.
 const carryWaitNanos = int64(10e9)
 
-// carry has commands applied by the stream's leader.
+// carry sends a batch of commands to the stream's leader to be applied.
 func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
 	c, group := r.call, r.group
 	q := &Question{What: AskRestore, Group: group, Body: batch, WaitNanos: carryWaitNanos}
@@ -179,7 +178,7 @@ func (a *API) answerRestore(q *Question, done func(*jsapi.Error)) {
 	applied(&effect.Effect{})
 }
 
-// complete lets the stream appear, or removes it, and tells the client.
+// complete makes the stream visible, or removes it after an error, and answers the client.
 func (r *restoration) complete(why error) {
 	c := r.call
 	if why != nil {

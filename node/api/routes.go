@@ -7,9 +7,8 @@ import (
 	"weir/spec/ident"
 )
 
-// Every server routes messages to streams by what it knows of their subjects. So a change of a stream is answered once all
-// servers that can be reached route by it: otherwise a client of another server could still publish to a subject that the
-// stream has given up, or find nobody on a new one.
+// Each server routes messages by its own view of the streams' subjects. A stream change is therefore answered only once all reachable
+// servers route by it. Otherwise a client of another server could still publish to a removed subject, or get no responders on a new one.
 
 // routedWaitNanos is how long a server may take to route by a change. One that is slower may have stopped; its clients do not
 // get answers either.

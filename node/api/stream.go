@@ -14,7 +14,7 @@ type Stream interface {
 	msgget.Stream
 	// Config is the current configuration; it is not changed.
 	Config() *jsapi.StreamConfig
-	// ConfigVersion is the version of the catalog's configuration that Config is.
+	// ConfigVersion is the catalog's version number of Config.
 	ConfigVersion() uint64
 	// Applied is the index of the last applied entry of the stream's group.
 	Applied() uint64
@@ -24,7 +24,7 @@ type Stream interface {
 	BeginCensus(filter string, offset, limit int) *index.Census
 	// PrepareFilters starts to index the messages that the filters of a future consumer select.
 	PrepareFilters(filters []string) (step func(budget int) bool, release func())
-	// SourceSeqs says up to which sequence the stream has the messages of its sources, by their index names.
+	// SourceSeqs returns the last sequence copied from each source, keyed by index name.
 	SourceSeqs() map[string]uint64
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State

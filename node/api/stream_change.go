@@ -45,7 +45,7 @@ func (c *call) streamCreate(body []byte) {
 	})
 }
 
-// normalize checks what can be known of a configuration before the catalog decides, and fills in its defaults.
+// normalize runs the checks of a configuration that can precede the catalog's decision, and fills in its defaults.
 func (c *call) normalize(request *jsrpc.StreamConfigRequest) (err *jsapi.Error) {
 	if c.limits, err = c.limits.For(request.Replicas); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (c *call) created(group ident.Group, isNew bool) {
 		}
 		info.Config, info.Domain = info.Config.ForResponse(), ""
 		if !c.api.clustered() {
-			info.Cluster, isNew = nil, true // a server on its own says so of every stream that is as it was asked for
+			info.Cluster, isNew = nil, true // a standalone server also reports an existing, identical stream as created
 		}
 		c.api.routed(entry, func() {
 			c.respond(jsrpc.StreamCreateResponse{Response: c.response(), StreamInfo: info, DidCreate: isNew})
@@ -171,7 +171,7 @@ func checkConsumerLimits(config *jsapi.StreamConfig, s Stream) *jsapi.Error {
 	return jsapi.CodeStreamUpdate.With("change to limits violates consumers: " + strings.Join(violators, ", "))
 }
 
-// limitsChange reports whether a configuration sets limits for consumers that were others before.
+// limitsChange reports whether a configuration sets consumer limits that differ from the previous ones.
 func limitsChange(config, before *jsapi.StreamConfig) bool {
 	old, limits := before.ConsumerLimits, config.ConsumerLimits
 	return newLimit(limits.InactiveThreshold, old.InactiveThreshold) ||

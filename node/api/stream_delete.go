@@ -12,16 +12,15 @@ import (
 	"weir/spec/ident"
 )
 
-// A deletion is answered once so many of the stream's servers know of it that no others can serve the stream any more. When
-// they can not be reached, the catalog has dropped the stream all the same, and they end it when they come back. To say then
-// that it is deleted could be wrong for whoever is connected to them; to say nothing would tell less than is known. So the
-// answer is an error, with the servers that are missing and what ends that, and whoever asks again waits for the same deletion,
-// as long as the catalog is led by the server that knows of it: later it is that there is no such stream.
+// A deletion is confirmed once enough of the stream's servers know of it that the rest cannot serve the stream. If they are unreachable,
+// the catalog has still dropped the stream, and they delete it when they return. Reporting success could be wrong for their clients, and
+// silence would withhold what is known, so the response is an error that names the missing servers and the remedy. A retry waits for the
+// same deletion as long as this server leads the catalog; after that it gets "stream not found".
 
 // streamName names a stream in an account.
 type streamName struct{ account, stream string }
 
-// deletion is one that is committed: the entry of the stream, and the index of the catalog from which on it is gone.
+// deletion is a committed deletion: the stream's entry and the catalog index at which it was removed.
 type deletion struct {
 	entry *meta.Stream
 	index uint64
@@ -89,7 +88,7 @@ func (c *call) deleted(d deletion) {
 	})
 }
 
-// namesOf lists servers for a person.
+// namesOf formats a list of servers for an error message.
 func (a *API) namesOf(servers []ident.Server) string {
 	var names []string
 	for _, id := range servers {

@@ -13,7 +13,7 @@ import (
 // deletedMax bounds the deleted sequences that one info response lists.
 const deletedMax = 1 << 20
 
-// describe is what is said about a stream, of which create, update, info and list show different parts.
+// describe returns the full info of a stream. Create, update, info and list each show a part of it.
 func (a *API) describe(entry *meta.Stream, s Stream) *jsapi.StreamInfo {
 	return &jsapi.StreamInfo{
 		Config:    *s.Config(),
@@ -27,7 +27,7 @@ func (a *API) describe(entry *meta.Stream, s Stream) *jsapi.StreamInfo {
 	}
 }
 
-// described is describe for the answer to a request or to another server, or why there is none.
+// described wraps describe for answers to clients and other servers, and returns an error if it fails.
 func (a *API) described(entry *meta.Stream, s Stream) (info *jsapi.StreamInfo, err *jsapi.Error) {
 	if !a.guarded("STREAM.INFO."+entry.Name, func() { info = a.describe(entry, s) }) {
 		return nil, defect()
@@ -35,8 +35,8 @@ func (a *API) described(entry *meta.Stream, s Stream) (info *jsapi.StreamInfo, e
 	return info, nil
 }
 
-// alternates are the stream and its mirrors, if it has any, in a cluster. Which cluster suits a client best does not matter as
-// long as there is one.
+// alternates returns the stream and its mirrors, if it has any, in a cluster. With only one cluster there is no need to rank them for the
+// client.
 func (a *API) alternates(entry *meta.Stream) []jsapi.StreamAlternate {
 	mirrors := a.backend.Catalog().Mirrors(entry.Account, entry.Name)
 	if !a.clustered() || len(mirrors) == 0 {

@@ -155,7 +155,7 @@ func cover(rules []rule, pattern, queue []byte) (plain, named, group bool) {
 	return plain, named, group
 }
 
-// queueMatches reports whether a group is what a rule names. Groups may look like patterns themselves.
+// queueMatches reports whether a queue group matches the one that a rule names. Group names may themselves look like patterns.
 func queueMatches(queue []byte, named string) bool {
 	return string(queue) == named || (subject.Valid(named) && subject.Matches(queue, named))
 }

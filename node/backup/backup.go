@@ -16,7 +16,7 @@ import (
 // SessionsMax bounds concurrent backups, and separately concurrent restores.
 const SessionsMax = event.PinsMax / 2
 
-// World is what the package needs of its node.
+// World is the part of the server that this package uses.
 type World interface {
 	// Shared reports whether the server has several accounts.
 	Shared() bool

@@ -46,7 +46,7 @@ type Config struct {
 	Random route.Random
 }
 
-// World is what a broker needs of its server.
+// World is the part of the server that a broker uses.
 type World interface {
 	Monitor
 	JetStream

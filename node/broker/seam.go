@@ -18,7 +18,7 @@ type JetStream interface {
 	Requested(a *Account, m *route.Message) bool
 	// Heard delivers a message for an Account.Listen subscription and reports whether it was accepted.
 	Heard(token uint64, m *route.Message) bool
-	// InterestChanged tells that a subject which is watched has gained its first subscription, or lost the last one.
+	// InterestChanged reports that a watched subject has gained its first subscription or lost its last.
 	InterestChanged(token uint64, interested bool)
 }
 

@@ -15,7 +15,7 @@ import (
 	"weir/node/auth"
 )
 
-// audience is what requests are for.
+// audience is the JWT audience of authorization requests.
 const audience = "nats-authorization-request"
 
 // Server is who asks.
@@ -31,7 +31,7 @@ type Request struct {
 	server   *Server
 	question *auth.Question
 	user     string // the key that the answer has to be about
-	// Header is empty, or a block of headers; Body is what the service gets.
+	// Header is a header block or empty; Body is the payload for the service.
 	Header, Body []byte
 }
 

@@ -7,9 +7,9 @@ import (
 	"weir/spec/ident"
 )
 
-// Apply carries out an effect that an applied entry of a stream led here had on its consumers; others are ignored. The
-// owner passes the effects of an entry in their order, when the state is already that after the entry, and leaves out the
-// Handoff and Delivered of entries that another Desk proposed: those may have reached clients.
+// Apply handles a consumer effect of a stream led here and ignores other effects. The owner passes an entry's effects in order, after
+// applying the whole entry. It must omit the Handoff and Delivered effects of entries proposed by another Desk, which may already have
+// reached clients.
 func (d *Desk) Apply(now int64, group ident.Group, e *effect.Effect) {
 	d.now = now
 	switch e.Kind {
@@ -40,7 +40,7 @@ func (d *Desk) Apply(now int64, group ident.Group, e *effect.Effect) {
 	}
 }
 
-// handoff deals one message out.
+// handoff assigns one message to its recipient.
 func (d *Desk) handoff(group ident.Group, e *effect.Effect) {
 	l := d.find(group, e.Consumer)
 	if l == nil {
@@ -52,7 +52,7 @@ func (d *Desk) handoff(group ident.Group, e *effect.Effect) {
 	l.out.handed = e.ConsumerSeq
 	if e.Deliveries == 1 {
 		if e.Seq <= l.out.confirmed {
-			l.out.confirmed = 0 // the consumer was sent back, or its stream began anew
+			l.out.confirmed = 0 // the consumer was rewound, or its stream started over
 		}
 		l.pace.storedAt, l.pace.handedAt = e.Time, d.now
 	}

@@ -1,14 +1,12 @@
-// Package delivery is what the leader of a stream knows about the clients of its consumers and may forget at any time:
-// waiting pull requests, bound push subscriptions, flow control, heartbeats and inactivity (ADR-13, ADR-15).
+// Package delivery holds a stream leader's soft state about the clients of its consumers: waiting pull requests, bound push subscriptions,
+// flow control, heartbeats and inactivity (ADR-13, ADR-15). The state may be lost at any time.
 //
-// It promises that a request never gets more messages than it asked for, nor more bytes; that what a client is sent was
-// recorded as delivered before; that the messages of a consumer leave in the order in which they were handed out, also
-// when some have to be read from a disk first; that a message which reached nobody is given back; and that everybody who
-// waits is told in the words of the reference server why nothing more will come.
+// It guarantees that a request never gets more messages or bytes than it asked for; that a message is recorded as delivered before it is
+// sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
+// subscriber is released; and that waiting requests are ended with the same statuses as in the reference server.
 //
-// It decides nothing that lasts: it proposes Deliver, Release and DeleteConsumer commands and carries out the Handoff
-// effects that come back. It reads no clock: times are nanoseconds of one clock that never steps. It does not know how
-// messages travel, nor who may see them.
+// It makes no durable decisions: it proposes Deliver, Release and DeleteConsumer commands and executes the resulting Handoff effects. It
+// reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
 //
 // A Desk is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
 // by Tick. Each may send at once. Proposals are made by Flush only, so that whatever comes together in one step is
@@ -39,7 +37,7 @@ const (
 	FetchesMax = 16
 	// RetryNanos is how long a refused proposal waits for the next attempt.
 	RetryNanos = 50_000_000
-	// CongestedNanos is how long messages wait for a client that has to take what was sent to it before.
+	// CongestedNanos is how long messages wait for a congested client.
 	CongestedNanos = 20_000_000
 	// UncheckedBytesMax is how much a consumer sends before it looks again whether its clients keep up.
 	UncheckedBytesMax = 64 << 10
@@ -47,21 +45,21 @@ const (
 	WaitingDefaultMax = 512
 	// WaitingMax bounds the waiting requests of a consumer whatever its configuration says.
 	WaitingMax = 1 << 16
-	// sweepMax is how many waiting requests are examined for one that comes. A consumer with more than WaitingDefaultMax of
-	// them rests for restNanos for each before it looks at all of them again: many that wait do not keep the server busy.
+	// sweepMax is how many waiting requests are examined per new request. A consumer with more than WaitingDefaultMax of them pauses
+	// restNanos per request between full scans, so that a long queue does not keep the server busy.
 	sweepMax  = 128
 	restNanos = 1000
 )
 
 // Stored is the bytes of a stored message.
 type Stored struct {
-	// Subject, Header and Payload are as they were stored; nobody changes them.
+	// Subject, Header and Payload are the stored bytes and must not be modified.
 	Subject, Header, Payload []byte
 }
 
-// Message is what is sent to clients.
+// Message is an outgoing message to a client.
 type Message struct {
-	// Subject is what clients see, Reply the ack reply subject or that of a flow control request.
+	// Subject is the subject that clients see; Reply is the ack or flow control reply subject.
 	Subject, Reply []byte
 	// Header is a header block, empty without one; Payload is the body.
 	Header, Payload []byte
@@ -69,7 +67,7 @@ type Message struct {
 
 //go:generate go tool stringer -type=Presence,itemPhase,status -output=enum_string.go
 
-// Presence says what became of a Fetch.
+// Presence is the outcome of a Fetch.
 type Presence uint8
 
 const (
@@ -81,7 +79,7 @@ const (
 	Missing
 )
 
-// World is what a Desk needs of its node.
+// World is the part of the server that a Desk uses.
 type World interface {
 	// Consumer returns the applied state of a consumer, for reading; nil when there is none.
 	Consumer(group ident.Group, id uint64) *consumer.State
@@ -89,24 +87,23 @@ type World interface {
 	Consumers(group ident.Group) []*consumer.State
 	// Fetch gets the bytes of a message. What it returns is valid until the next call of any method.
 	Fetch(group ident.Group, seq, ticket uint64) (Stored, Presence)
-	// Propose adds a command to the next entry of the group, which keeps nothing of c, and reports whether it could. When
-	// the outcome of a Deliver can not be known any more, Dropped follows.
+	// Propose adds a command to the group's next entry and reports whether it was accepted. It does not retain c. If the outcome of a
+	// Deliver becomes unknown, Dropped is called.
 	Propose(group ident.Group, c *command.Command) bool
-	// Feeds reports whether another stream takes the messages of a push consumer, which then needs nobody on its deliver subject.
+	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.
 	Feeds(group ident.Group, id uint64) bool
-	// HasInterest reports whether anybody listens on the subject.
+	// HasInterest reports whether the subject has a subscriber.
 	HasInterest(group ident.Group, subject []byte) bool
-	// Congested reports whether those who listen on the subject, all of them, should get nothing more for a moment, because
-	// too much waits to be sent to them.
+	// Congested reports whether all subscribers of the subject have too much pending output to take more.
 	Congested(group ident.Group, subject []byte) bool
 	// Send publishes m to the subject and returns how many subscriptions took it. Nothing of m is kept.
 	Send(group ident.Group, subject []byte, m *Message) int
 	// Watch asks for calls of Interest when the interest in a literal subject changes: of plain subscriptions, or of one
 	// queue group. It replaces the watch that the consumer had and returns the present interest; an empty subject ends it.
 	Watch(group ident.Group, id uint64, subject, queue string) bool
-	// Random is a number that nobody can guess.
+	// Random returns an unpredictable number.
 	Random() uint64
-	// Pinned and Unpinned report that a consumer serves one client of a priority group alone, and that it does no longer.
+	// Pinned and Unpinned report that a consumer has pinned or unpinned a client of a priority group.
 	Pinned(group ident.Group, id uint64, priorityGroup, pinID string)
 	Unpinned(group ident.Group, id uint64, priorityGroup, reason string)
 }
@@ -159,7 +156,7 @@ type shared struct {
 // led is one stream that is led here, with its lines in order of their consumers.
 type led struct{ lines []*line }
 
-// NewDesk returns a Desk that serves nobody yet.
+// NewDesk returns a Desk with no streams.
 func NewDesk(world World, config Config) *Desk {
 	return &Desk{
 		groups: make(map[ident.Group]*led), lines: make(map[key]*line),
@@ -197,12 +194,12 @@ func (d *Desk) StreamLed(now int64, group ident.Group) {
 // Serves reports whether the consumers of a stream are served here.
 func (d *Desk) Serves(group ident.Group) bool { return d.groups[group] != nil }
 
-// StreamLost stops to serve a stream that is led by another node now. Whoever waits is told.
+// StreamLost stops serving a stream after a leader change and notifies the waiting requests.
 func (d *Desk) StreamLost(now int64, group ident.Group) {
 	d.closeStream(now, group, statusLeadershipChange)
 }
 
-// StreamDeleted stops to serve a stream that is deleted. Whoever waits is told.
+// StreamDeleted stops serving a deleted stream and notifies the waiting requests.
 func (d *Desk) StreamDeleted(now int64, group ident.Group) {
 	d.closeStream(now, group, statusConsumerDeleted)
 }
@@ -219,7 +216,7 @@ func (d *Desk) closeStream(now int64, group ident.Group, why status) {
 	}
 }
 
-// Shutdown tells every waiting request that the server ends. The consumers go on to be served.
+// Shutdown notifies all waiting requests of the server's shutdown. The consumers are still served afterwards.
 func (d *Desk) Shutdown(now int64) {
 	d.now = now
 	ids := make([]ident.Group, 0, len(d.groups))
@@ -234,8 +231,8 @@ func (d *Desk) Shutdown(now int64) {
 	}
 }
 
-// Activity returns how many requests wait at a consumer, and whether the deliver subject of a push consumer has interest.
-// Requests that nobody listens for are forgotten first.
+// Activity returns the number of waiting requests of a consumer, and whether the deliver subject of a push consumer has interest. It first
+// drops requests whose inbox has no subscriber.
 func (d *Desk) Activity(group ident.Group, id uint64) (waiting int, bound bool) {
 	l := d.find(group, id)
 	if l == nil {
@@ -259,7 +256,7 @@ func (d *Desk) open(group ident.Group, state *consumer.State) {
 	l.configure(state)
 }
 
-// close ends a line; whoever waits is told why.
+// close closes a line and ends its waiting requests with the given status.
 func (d *Desk) close(l *line, why status) {
 	l.pull.dismiss(why)
 	if l.push != nil {

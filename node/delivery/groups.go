@@ -23,7 +23,7 @@ type backlog struct {
 	pending, queued, unacked uint64
 }
 
-// The reasons for which a client is pinned no longer, as advisories name them.
+// The reasons for unpinning a client, as named in advisories.
 const (
 	UnpinnedByAdmin   = "admin"
 	UnpinnedByTimeout = "timeout"
@@ -31,7 +31,7 @@ const (
 
 // pin is the client that a consumer with the policy pinned_client serves alone.
 type pin struct {
-	// id is what the client has to name in its requests; empty when none is pinned.
+	// id is the pin id that the client must send in its requests; empty if none is pinned.
 	id string
 	// group is the priority group of the client.
 	group string
@@ -41,12 +41,12 @@ type pin struct {
 	served bool
 }
 
-// terms are what a request says about its priority.
+// terms are the priority options of a request.
 type terms struct {
 	group string
 	// pin is the id that the request named or got.
 	pin string
-	// minPending and minAckPending are from how many messages on an overflow request is served; 0: no such condition.
+	// minPending and minAckPending are the thresholds at which an overflow request is served; 0 if unset.
 	minPending, minAckPending int64
 	// priority is 0 for the most urgent requests.
 	priority int
@@ -176,7 +176,7 @@ func (p *puller) nextInGroup() *request {
 	return r
 }
 
-// pinClient has the client of a request served alone from now on.
+// pinClient pins the client of a request.
 func (p *puller) pinClient(r *request) {
 	id := jsapi.EventID(p.world.Random(), p.world.Random())
 	r.terms.pin = id
@@ -213,7 +213,7 @@ func (p *puller) unpin(group, reason string) {
 	p.line.mark()
 }
 
-// Unpin has the consumer pin another client, which may be the same. The priority group is named in the advisory.
+// Unpin makes the consumer pin a client again, possibly the same one. The priority group is named in the advisory.
 func (d *Desk) Unpin(now int64, group ident.Group, id uint64, priorityGroup string) {
 	d.now = now
 	if l := d.find(group, id); l != nil {

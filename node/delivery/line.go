@@ -10,7 +10,7 @@ import (
 	"weir/spec/ident"
 )
 
-// line is one consumer as its leader serves it.
+// line is the leader's delivery state for one consumer.
 type line struct {
 	*shared
 	key          key
@@ -53,7 +53,7 @@ func (l *line) configure(state *consumer.State) {
 	before := l.config
 	l.config = state.Config()
 	if before != nil && before.InactiveThreshold != l.config.InactiveThreshold {
-		l.active = l.now // else a new threshold could end at once what has not been used for as long
+		l.active = l.now // otherwise a new inactive threshold could delete an idle consumer immediately
 		if l.push != nil {
 			l.push.idleSince = l.now
 		}
@@ -82,7 +82,7 @@ type proposal struct {
 	token uint64
 	// count is how many more messages it may bring.
 	count int
-	// exclusive is the only request that it serves, nil when it serves whoever is next. It is alone under way.
+	// exclusive is the only request that the proposal serves, or nil if it is shared. An exclusive proposal is the only one in flight.
 	exclusive *request
 }
 
@@ -118,7 +118,7 @@ func (l *line) exclusive() *request {
 	return l.proposals[0].exclusive
 }
 
-// pump proposes a Deliver when somebody waits for messages and there are some.
+// pump proposes a Deliver if a client is waiting and messages are available.
 func (l *line) pump() {
 	if l.withoutAcks() {
 		l.out.confirmSent()
@@ -163,7 +163,7 @@ func (l *line) retryLater(token uint64) {
 	l.arm(l.retryAt)
 }
 
-// Dropped reports that a Deliver will never be applied, or that nobody can tell.
+// Dropped reports that a Deliver will never be applied or that its outcome is unknown.
 func (d *Desk) Dropped(now int64, group ident.Group, id, token uint64) {
 	d.now = now
 	l := d.find(group, id)
@@ -174,7 +174,7 @@ func (d *Desk) Dropped(now int64, group ident.Group, id, token uint64) {
 	l.catchUp()
 }
 
-// catchUp catches up, once no proposal is under way, with what had to wait for that.
+// catchUp runs the work that was deferred until no proposal is in flight.
 func (l *line) catchUp() {
 	if l.overdue && len(l.proposals) == 0 {
 		l.overdue = false
@@ -251,8 +251,8 @@ func (l *line) idleAt() int64 {
 	return after(l.active, threshold)
 }
 
-// retire asks for the end of a consumer that nobody has been interested in for its inactive threshold. Messages that a
-// client of a pull consumer may still work on extend it by their ack wait.
+// retire proposes to delete a consumer that has been idle for its inactive threshold. Messages that a pull client may still be processing
+// extend the threshold by their ack wait.
 func (l *line) retire() {
 	threshold := int64(l.config.InactiveThreshold)
 	if threshold <= 0 {
@@ -272,7 +272,7 @@ func (l *line) retire() {
 		}
 		l.pull.dropUninterested(l.pull.waiting.len())
 		if l.pull.waiting.len() > 0 {
-			l.active = l.now // somebody listens: the threshold counts from the end of that
+			l.active = l.now // there is interest: the threshold counts from when it ends
 			return
 		}
 		state := l.state()
@@ -295,7 +295,7 @@ func longestWait(c *jsapi.ConsumerConfig) int64 {
 	return int64(wait)
 }
 
-// after is at+nanos, as late as possible when that is out of range.
+// after returns at+nanos, saturating on overflow.
 func after(at, nanos int64) int64 {
 	const never = 1<<63 - 1
 	if nanos > never-max(at, 0) {

@@ -9,7 +9,7 @@ import (
 	"weir/spec/ident"
 )
 
-// itemPhase is how far the bytes of an outgoing message have come.
+// itemPhase is the read state of an outgoing message's bytes.
 type itemPhase uint8
 
 const (
@@ -25,12 +25,12 @@ const (
 
 // item is one message or status on its way out.
 type item struct {
-	// request is whom it is for, nil for the subject of a push consumer.
+	// request is the recipient; nil for a push consumer.
 	request *request
-	// status is what to say, statusNone for a message.
+	// status is the status to send; statusNone for a message.
 	status status
 	phase  itemPhase
-	// ticket is that of the read, stored what it brought.
+	// ticket identifies the read, and stored holds its result.
 	ticket uint64
 	stored Stored
 	// The handoff: which message, in which delivery, how many are left, when it was stored.
@@ -95,8 +95,8 @@ func (o *outbox) firstMessage() *item {
 	return nil
 }
 
-// hold makes the line wait when whoever gets the next message has too much to read already: a client that asked for more
-// than its connection holds gets it at the rate at which it reads.
+// hold pauses the line if the recipient of the next message is congested. A client that asked for more than its connection can buffer is
+// thus served at the rate at which it reads.
 func (o *outbox) hold(it *item) bool {
 	if o.unchecked < o.uncheckedMax {
 		return false
@@ -161,7 +161,7 @@ func (o *outbox) drain() {
 // line was held. What was confirmed must not come again.
 func (o *outbox) overtaken(it *item) bool {
 	if it.deliveries <= 1 {
-		return false // Nobody has seen the message, so nobody can have answered it.
+		return false // A message that was never delivered cannot have been acknowledged.
 	}
 	state := o.line.state()
 	return state == nil || !state.Outstanding(it.streamSeq, it.deliveries)
@@ -201,7 +201,7 @@ func (o *outbox) readAhead() {
 		o.lastTicket++
 		_, there := o.world.Fetch(o.line.key.group, it.streamSeq, o.lastTicket)
 		switch there {
-		case Here: // It is got again when its turn comes: its bytes are valid until the next call only.
+		case Here: // Fetch it again when its turn comes: the bytes are valid only until the next call.
 		case Missing:
 			it.phase = itemMissing
 		case Coming:
@@ -212,7 +212,7 @@ func (o *outbox) readAhead() {
 	}
 }
 
-// Fetched takes the end of a read. The bytes become the Desk's; not ok means that the message is gone or can not be read.
+// Fetched completes a read. The Desk takes ownership of the bytes; ok is false if the message is gone or unreadable.
 func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 	d.now = now
 	l := d.tickets[ticket]
@@ -235,7 +235,7 @@ func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 	l.out.drain()
 }
 
-// deliver sends one message, to another request when the one it was meant for has nobody listening.
+// deliver sends one message. If its request has lost interest, the message goes to another request.
 func (o *outbox) deliver(it *item, stored Stored) {
 	o.reply = jsack.AppendReply(o.reply[:0], &jsack.Reply{
 		Stream: o.line.stream, Consumer: o.line.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
@@ -271,7 +271,7 @@ func (o *outbox) deliver(it *item, stored Stored) {
 	o.giveBack(it)
 }
 
-// send sends the message in s.message. Requests that arrive out of it wait, because they use the same memory.
+// send sends s.message. Pull requests triggered by the send are postponed, because they use the same buffers.
 func (s *shared) send(group ident.Group, to []byte) int {
 	s.sending++
 	taken := s.world.Send(group, to, &s.message)
@@ -279,7 +279,7 @@ func (s *shared) send(group ident.Group, to []byte) int {
 	return taken
 }
 
-// giveBack has a message that reached nobody delivered again with the same delivery count.
+// giveBack releases a message that reached no subscriber, so that it is redelivered with the same delivery count.
 func (o *outbox) giveBack(it *item) {
 	if o.line.config.AckPolicy == jsapi.AckNone {
 		return
@@ -294,7 +294,7 @@ func (o *outbox) giveBack(it *item) {
 	o.line.arm(o.line.retryAt)
 }
 
-// giveBackRest proposes what could not be given back when it should have been, and reports false when some is left.
+// giveBackRest retries refused Release commands and reports false if any remain.
 func (o *outbox) giveBackRest() bool {
 	for i := range o.returns {
 		if !o.world.Propose(o.line.key.group, &o.returns[i]) {
@@ -308,11 +308,10 @@ func (o *outbox) giveBackRest() bool {
 	return true
 }
 
-// number is the consumer sequence that clients are told for one of the replicated state. Without acknowledgements they take
-// a gap for a lost message and make the consumer anew, so messages that were removed before they could be sent, as happens
-// to keys that are written while a watcher reads the bucket from the disk, are not counted. With acknowledgements the
-// sequence has to be that of the state, which finds the delivery by it. A new leader counts as the state does: clients see
-// one gap, as they do when it has lost what the old one was about to send.
+// number maps a consumer sequence of the replicated state to the one that clients see. Clients of a consumer without acks treat a gap as
+// message loss and recreate the consumer, so messages removed before they could be sent are not counted. That happens to keys overwritten
+// while a watcher reads the bucket from disk. With acks the sequence is unchanged, because the state looks up deliveries by it. A new
+// leader starts from the state's numbering: clients see one gap, as they do when the old leader's unsent messages are lost.
 func (o *outbox) number(consumerSeq uint64) uint64 { return consumerSeq - min(o.skipped, consumerSeq) }
 
 // miss passes over a message that was removed before it could be sent, and gives its request the turn back.

@@ -6,10 +6,9 @@ import (
 )
 
 const (
-	// burstBytes is what a consumer with a rate limit may send at once after a pause: one message of the largest usual
-	// size.
+	// burstBytes is the burst size of a rate-limited consumer: one message of the largest usual size.
 	burstBytes = 1 << 20
-	// rateMax is the rate in bytes per second from which a limit limits nothing.
+	// rateMax is the rate, in bytes per second, at which a limit is treated as unlimited.
 	rateMax = 1 << 30
 	// paceNanos is how long a consumer that has used up its rate waits at least, so that it sends more than one small
 	// message at a time.
@@ -23,8 +22,8 @@ type pacer struct {
 	*shared
 	line *line
 
-	// waitUntil is when the next Deliver may be proposed; 0 for at once. inGap says that it is a gap of a replay that the line
-	// waits for, not its rate.
+	// waitUntil is when the next Deliver may be proposed; 0 for immediately. inGap is set if the wait is for a replay gap, not for the rate
+	// limit.
 	waitUntil int64
 	inGap     bool
 
@@ -74,8 +73,8 @@ func (p *pacer) bytesAllowed() (bytes int, ok bool) {
 	return 0, false
 }
 
-// waitForBytes holds a line back whose next message exceeds what the rate limit let through, until twice as much is at
-// hand or everything is paid for. It reports false when everything is.
+// waitForBytes pauses a line whose next message exceeds its byte allowance, until the allowance has doubled or is full. It reports false if
+// it is full already.
 func (p *pacer) waitForBytes() bool {
 	if p.rate == 0 || p.paidAt <= p.now {
 		return false
@@ -84,7 +83,7 @@ func (p *pacer) waitForBytes() bool {
 	return true
 }
 
-// pay keeps account of bytes that were sent.
+// pay charges sent bytes against the rate limit.
 func (p *pacer) pay(now int64, bytes int) {
 	if p.rate > 0 {
 		p.paidAt = max(p.paidAt, now) + int64(bytes)*1_000_000_000/p.rate

@@ -35,7 +35,7 @@ func (d *Desk) Pull(now int64, r PullRequest) {
 	}
 }
 
-// postponed is a pull request that arrived out of a message that was being sent.
+// postponed is a pull request that arrived reentrantly, while a message was being sent.
 type postponed struct {
 	key         key
 	reply, body string
@@ -105,7 +105,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	return ""
 }
 
-// refuseNoWait holds a request that does not want to wait against what there is to deliver and who waits before it.
+// refuseNoWait checks a no_wait request against the available messages and the requests queued ahead of it.
 func (p *puller) refuseNoWait(r *jspull.Request) status {
 	state := p.line.state()
 	if state == nil {
@@ -145,8 +145,8 @@ func (p *puller) full() bool {
 	return p.waiting.len() >= most
 }
 
-// pump proposes a Deliver for the requests that wait. One for all of them suffices: the messages are dealt out when
-// they come, one to each request in turn. A request with a bound of bytes needs one of its own.
+// pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
+// max_bytes needs its own.
 func (p *puller) pump(state *consumer.State) {
 	if state.Paused() {
 		if len(p.line.proposals) == 0 {
@@ -194,8 +194,8 @@ func (p *puller) pump(state *consumer.State) {
 	}
 }
 
-// proposeAlone proposes a Deliver for one request. The state of a consumer measures whole messages: where only headers are delivered
-// a request with a bound of bytes gets one message at a time instead, and ends when the bound is reached.
+// proposeAlone proposes a Deliver for one request. The consumer state measures whole messages, so with headers_only a request with
+// max_bytes gets one message at a time and ends when the limit is reached.
 func (p *puller) proposeAlone(r *request, count int) {
 	if r.bounded && p.line.config.HeadersOnly {
 		p.line.propose(r, 1, 0)
@@ -204,8 +204,8 @@ func (p *puller) proposeAlone(r *request, count int) {
 	p.line.propose(r, count, r.bytesLeft)
 }
 
-// sharedCount is how many messages the requests at the head of the queue can take, beside those that are promised, before
-// one with a bound of bytes has its turn.
+// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take before it is the turn of one
+// with max_bytes.
 func (p *puller) sharedCount(promised int) int {
 	most := DeliverBatchMax + promised
 	total := 0
@@ -244,7 +244,7 @@ func (p *puller) assign(from *proposal) *request {
 	return r
 }
 
-// nextUnbounded takes the first request without a bound of bytes out of the queue.
+// nextUnbounded dequeues the first request without max_bytes.
 func (p *puller) nextUnbounded() *request {
 	for i, r := range p.waiting.all() {
 		if r.bounded {
@@ -267,8 +267,7 @@ func (p *puller) remove(r *request) {
 	p.waiting.filter(func(o *request) bool { return o != r })
 }
 
-// end tells a request, which is not queued, that nothing more will come. The status follows the messages that are on
-// their way.
+// end terminates a dequeued request. The status is sent after its outstanding messages.
 func (p *puller) end(r *request, s status) {
 	r.ended = true
 	if p.line.out.len() == 0 {
@@ -303,8 +302,8 @@ func (p *puller) endNoWait() {
 	})
 }
 
-// dropUninterested forgets those among the first n requests that nobody listens for any more. It looks at sweepMax of them
-// at most, and at the next ones when it is called again.
+// dropUninterested drops those of the first n requests whose inbox has no subscriber. It checks at most sweepMax per call and continues
+// from there on the next.
 func (p *puller) dropUninterested(n int) {
 	all := p.waiting.all()
 	all = all[:min(n, len(all))]
@@ -340,8 +339,8 @@ func (p *puller) dismiss(s status) {
 	})
 }
 
-// heartbeat sends the heartbeats that are due to idle requests. One that does not want to wait, and still does since
-// max_ack_pending is reached, gets its end instead: it was left the time for an acknowledgement.
+// heartbeat sends due heartbeats to idle requests. A no_wait request that is still blocked by max_ack_pending is ended instead: it has
+// waited long enough for an ack.
 func (p *puller) heartbeat() {
 	if len(p.line.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
 		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
@@ -359,7 +358,7 @@ func (p *puller) heartbeat() {
 	}
 }
 
-// abandon takes a message away from a request that nobody listens for, and ends the request.
+// abandon takes a message back from a request whose inbox has no subscriber, and ends the request.
 func (p *puller) abandon(r *request) {
 	r.unsent--
 	if !r.lost {
@@ -368,8 +367,8 @@ func (p *puller) abandon(r *request) {
 	}
 }
 
-// substitute returns the next request that can take the message of one that is gone. Those with a bound of bytes are passed
-// over: the message was not measured for them.
+// substitute returns the next request that can take over the message of an abandoned one. Requests with max_bytes are skipped: the message
+// was not measured for them.
 func (p *puller) substitute() *request {
 	if p.grouped() {
 		return nil // it was meant for this one
@@ -387,9 +386,9 @@ func (p *puller) substitute() *request {
 	return r
 }
 
-// sent keeps account of a message that was sent to a request, and ends the request when it has got everything.
+// sent accounts for a message sent to a request, and ends the request once it is satisfied.
 func (p *puller) sent(r *request, size int) {
-	p.line.active = p.now // who waited for long works on the message now, and has the whole threshold for that
+	p.line.active = p.now // however long the client waited, it gets the full inactive threshold to process the message
 	r.unsent--
 	if r.heartbeatNanos > 0 {
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)

@@ -37,8 +37,7 @@ type pusher struct {
 
 	// window is how many bytes may be unanswered, unanswered how many are.
 	window, unanswered int
-	// flow is the reply subject of the flow control request that waits for its answer, empty when none does; the answer
-	// will answer for flowBytes.
+	// flow is the reply subject of the outstanding flow control request, or empty. Its response covers flowBytes.
 	flow      []byte
 	flowBytes int
 	// single says that the next message did not fit into what was left of the window: it is to be sent alone.
@@ -111,8 +110,8 @@ func (p *pusher) pump(state *consumer.State) {
 	p.line.propose(nil, count, allowed)
 }
 
-// stopped draws the conclusion from a Deliver that could not fit its first message: if the window and the rate allow as
-// much as they ever will, the next message is sent alone, whatever its size; else it waits for the rate.
+// stopped handles a Deliver whose first message did not fit. If the window and the rate allowance are at their maximum, the next message is
+// sent alone regardless of size; otherwise it waits for the rate limit.
 func (p *pusher) stopped(e *effect.Effect) {
 	p.single = false
 	if e.Stop != effect.StopBytes || e.Count > 0 {
@@ -121,7 +120,7 @@ func (p *pusher) stopped(e *effect.Effect) {
 	p.single = !p.line.pace.waitForBytes()
 }
 
-// sent keeps account of a message that was sent to a push consumer.
+// sent accounts for a message sent to a push consumer.
 func (p *pusher) sent(size int) {
 	if p.line.config.IdleHeartbeat > 0 {
 		p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
@@ -139,8 +138,7 @@ func (p *pusher) sent(size int) {
 	}
 }
 
-// stalledOnAcks reports whether a consumer that is acknowledged by flow control sends its last message before it has to wait for
-// that.
+// stalledOnAcks reports whether a consumer with ack policy flow_control is sending its last message before it must wait for acks.
 func (p *pusher) stalledOnAcks() bool {
 	if p.line.config.AckPolicy != jsapi.AckFlowControl || p.line.out.len() > 1 {
 		return false

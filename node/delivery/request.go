@@ -19,12 +19,12 @@ type request struct {
 	// expiresAt is when the request times out, 0 for never; heartbeatAt when the next heartbeat is due, each
 	// heartbeatNanos long, 0 for none.
 	expiresAt, heartbeatAt, heartbeatNanos int64
-	// ended says that the request has been told, or will be told behind its messages, that nothing more comes; lost that
-	// nobody listens for it any more. Neither is queued.
+	// ended is set once the final status is sent or queued; lost once the inbox has no subscriber. In either case the request is no longer
+	// queued.
 	ended, lost bool
 }
 
-// impatient reports whether the request does not want to wait for more: it has no time for that, or got something.
+// impatient reports whether a no_wait request should end now: it has no expiry, or has received a message.
 func (r *request) impatient() bool { return r.noWait && (r.expiresAt == 0 || r.got) }
 
 // queue is a first-in first-out queue of requests. What a request wants does not change while it is queued.

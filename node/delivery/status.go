@@ -6,7 +6,7 @@ import (
 	"weir/spec/ident"
 )
 
-// status is what a request or a push subscription is told beside messages.
+// status is a control message sent to a pull request or a push subscription.
 type status uint8
 
 const (
@@ -60,7 +60,7 @@ func (s *shared) sendHeader(group ident.Group, to []byte) {
 	s.send(group, to)
 }
 
-// sendStatus tells a request how it ends.
+// sendStatus sends the final status of a request.
 func (p *puller) sendStatus(r *request, s status) {
 	row := statuses[s]
 	p.header = append(append(p.header[:0], statusPrefix...), row.text...)

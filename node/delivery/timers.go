@@ -8,7 +8,7 @@ type timer struct {
 	key key
 }
 
-// Before orders by time; what comes at one time has an order of its own, so that runs can be repeated.
+// Before orders timers by time and breaks ties deterministically.
 func (t timer) Before(o timer) bool {
 	switch {
 	case t.at != o.at:

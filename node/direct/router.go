@@ -1,8 +1,8 @@
 // Package direct routes what clients of a server send each other, without its engine.
 //
-// Most messages of core NATS concern nobody but a publisher and some subscribers of the same server. While the engine rests, any number of
-// routers may handle such messages at the same time, each for one publisher: nobody changes a subscription meanwhile, and what a client gets
-// is gathered in a parcel, which the owner hands over once everything is routed. Parcels for one client are handed over one after the other.
+// Most core NATS messages involve only a publisher and subscribers on the same server. While the engine is idle, any number of routers may
+// handle such messages concurrently, one per publisher. Subscriptions do not change meanwhile. Each client's output is collected in a
+// parcel, which the owner hands over once everything is routed. Parcels for one client are handed over sequentially.
 //
 // A router promises that others see no difference to a publish by the engine: whatever is more than a message between clients is left to it,
 // from that operation on. That is everything that a stream captures, the API, subjects in which other servers or accounts are interested,
@@ -37,7 +37,8 @@ type Router struct {
 	bytes      int
 	parcels    []session.Parcel
 	at         map[ident.Conn]int // the parcel of each client
-	// last is what the subject before had, places are the parcels of its plain subscriptions: most publishers keep to one subject.
+	// last caches the match of the previous subject, and places the parcels of its plain subscriptions: most publishers keep to one
+	// subject.
 	last   *route.Result
 	places []int
 
@@ -62,7 +63,7 @@ func (r *Router) Route(from *session.Session, ops []wire.Op) int {
 	return len(ops)
 }
 
-// Parcels are what clients get, each client once.
+// Parcels returns the collected output, one parcel per client.
 func (r *Router) Parcels() []session.Parcel { return r.parcels }
 
 // Finish counts what the publisher has sent, once everything is handed over. The publisher had to wait so often because clients are

@@ -26,7 +26,7 @@ const (
 	retryNanos = int64(1e9)
 )
 
-// World is what a Runner needs of its node. Streams are named by their groups.
+// World is the part of the server that a Runner uses. Streams are identified by their groups.
 type World interface {
 	// Stream returns the applied state of a stream, for reading.
 	Stream(group ident.Group) *stream.Machine
@@ -38,8 +38,8 @@ type World interface {
 	StoresMessages(group ident.Group) bool
 	// CanFetch reports whether further reads of messages can be queued.
 	CanFetch() bool
-	// Fetch reads a message, at once or in a later step. done gets nil when the message is gone, and an error when it is
-	// stored but can not be read. Nobody changes its bytes.
+	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.
+	// Its bytes are immutable.
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.

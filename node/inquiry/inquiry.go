@@ -17,7 +17,7 @@ import (
 // Max bounds the questions that wait for an answer.
 const Max = 1 << 16
 
-// World is what questions need of their server.
+// World is the part of the server that this package uses.
 type World interface {
 	// Leader returns the server that leads a group, 0 when none is known that can be reached.
 	Leader(group ident.Group) ident.Server

@@ -20,7 +20,7 @@ import (
 // Max bounds the different interests of one other server, over all accounts.
 const Max = 1 << 20
 
-// World is what an Exchange needs of its server.
+// World is the part of the server that an Exchange uses.
 type World interface {
 	// Now returns the time of the current step.
 	Now() event.Time

@@ -15,7 +15,7 @@ import (
 // Max bounds the tracked groups. Announcements may name groups that the local catalog does not have yet.
 const Max = 1 << 20
 
-// World is what a Table needs of its server.
+// World is the part of the server that a Table uses.
 type World interface {
 	// Serves reports whether this server serves a group as its leader.
 	Serves(group ident.Group) bool

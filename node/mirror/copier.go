@@ -29,7 +29,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// World is what a Copier needs of its node. Streams are named by their groups.
+// World is the part of the server that a Copier uses. Streams are identified by their groups.
 type World interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
@@ -59,8 +59,8 @@ type World interface {
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 	// CanFetch reports whether further reads of messages can be queued.
 	CanFetch() bool
-	// Fetch reads a message, at once or in a later step. done gets nil when the message is gone, and an error when it is
-	// stored but can not be read. Nobody changes its bytes.
+	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.
+	// Its bytes are immutable.
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Listen subscribes to a subject in the stream's account until stop is called. take must not retain the message. The interest is
 	// propagated to other servers, accounts and domains.

@@ -31,8 +31,7 @@ const (
 // follower copies one origin into a stream led here. It is waiting for a response, for its proposals or for its alarm, or it has stopped.
 type follower struct {
 	group ident.Group
-	// source is the index name of the source, "" for a mirror; config is what the configuration says of it, and mappings are its
-	// subject transforms.
+	// source is the index name of the source, "" for a mirror; config is its configuration, and mappings are its subject transforms.
 	source   string
 	config   *jsapi.StreamSource
 	mappings []*subject.Mapping

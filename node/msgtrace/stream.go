@@ -8,7 +8,7 @@ import (
 	"weir/model/subject"
 )
 
-// Stream is what a trace needs to know about a stream that captures the message.
+// Stream describes a stream that captures the traced message.
 type Stream struct {
 	// Config is the stream's configuration.
 	Config *jsapi.StreamConfig

@@ -65,7 +65,7 @@ type Catalog struct {
 	ToldRemoved bool
 }
 
-// Config is what a Table needs of its server.
+// Config configures a Table.
 type Config struct {
 	// Log writes a line for the operator.
 	Log func(level event.Level, text string)

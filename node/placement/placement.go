@@ -21,7 +21,7 @@ const catalog = meta.Group
 // retryNanos is the delay before a proposal without effect is repeated.
 const retryNanos = int64(1e9)
 
-// World is what a Controller needs of its server.
+// World is the part of the server that a Controller uses.
 type World interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
@@ -58,7 +58,7 @@ type World interface {
 	LedNanos(group ident.Group) int64
 }
 
-// Replica is what a Controller needs to know of a replica. It is a *replica.Replica.
+// Replica is the part of *replica.Replica that a Controller uses.
 type Replica interface {
 	ID() uint64
 	Members() []replica.Member

@@ -23,7 +23,7 @@ const (
 // ErrGone reports that a message has been removed.
 var ErrGone = errors.New("the message has been removed")
 
-// World is what reads need of their server.
+// World is the part of the server that this package uses.
 type World interface {
 	// Locate returns the location of a message, ErrGone, or another error if its existence is unknown.
 	Locate(group ident.Group, seq uint64) (msgstore.Loc, error)

@@ -43,7 +43,7 @@ func (m *Message) bytes() int {
 	return len(m.Account) + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Client)
 }
 
-// World is what a relay needs of its server.
+// World is the part of the server that a relay uses.
 type World interface {
 	// Self is this server.
 	Self() ident.Server
@@ -148,12 +148,12 @@ func (r *Relay) Settles(from ident.Server, group ident.Group) {
 	delete(r.returning, sender{from, group})
 }
 
-// Gone tells that the session with another server ended.
+// Gone handles the end of the session with another server.
 func (r *Relay) Gone(from ident.Server) {
 	maps.DeleteFunc(r.returning, func(s sender, _ bool) bool { return s.server == from })
 }
 
-// Settled tells that a server has taken or returned all that was passed to it for the group.
+// Settled records that a server has accepted or returned everything relayed to it for the group.
 func (r *Relay) Settled(server ident.Server, group ident.Group) {
 	l := r.lines[group]
 	if l == nil || !l.settling || l.last != server {

@@ -28,7 +28,7 @@ const catalog = meta.Group
 // retryNanos is how long to wait before something that can not be done now is tried again.
 const retryNanos = int64(1e9)
 
-// World is what a Repairer needs of its server.
+// World is the part of the server that a Repairer uses.
 type World interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
@@ -62,7 +62,7 @@ type World interface {
 	Order(op event.Op) event.Ticket
 }
 
-// Replica is what a Repairer needs to know of a replica. It is a *replica.Replica.
+// Replica is the part of *replica.Replica that a Repairer uses.
 type Replica interface {
 	// ID is the replica's Raft id, Leader that of the leader that it knows; 0: none.
 	ID() uint64

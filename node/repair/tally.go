@@ -7,8 +7,8 @@ import (
 	"weir/spec/ident"
 )
 
-// digestTally compares the states of a group's replicas. Each server reports the digest of its state at the same entries; the digest
-// that a majority of the voters has is right, whoever leads. The zero value is ready.
+// digestTally compares the states of a group's replicas. Each server reports its digest at the same entries; the digest of a majority of
+// the voters wins, even against the leader. The zero value is ready to use.
 type digestTally struct {
 	// rounds are the newest entries that anybody reported a digest of, ascending by index.
 	rounds []tallyRound

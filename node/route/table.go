@@ -138,7 +138,7 @@ type Table struct {
 	listened int
 	// ending are the subscriptions of holders that have ended and that are still in the sublist.
 	ending [][]*Sub
-	// parts says that the message may be handed out in parts; rest is what is left of it then.
+	// parts allows the message to be handed out in parts; rest then holds the remainder.
 	parts bool
 	rest  *Fanout
 	// scratch are results for lookups made while results of the cache are in use, one per depth of Route.

@@ -75,7 +75,7 @@ type leaf struct {
 	outgoing []*outgoing
 }
 
-// remoteServer is what the other server has said about itself.
+// remoteServer is the other server's description of itself.
 type remoteServer struct {
 	id, name, cluster, account string
 	protocol                   int

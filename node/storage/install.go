@@ -11,7 +11,7 @@ import (
 	"weir/spec/ident"
 )
 
-// install makes the staged snapshot the state of its group. The order of the steps is what makes it atomic:
+// install makes the staged snapshot the state of its group. The order of the steps makes it atomic:
 //
 //  1. Everything that was staged is durable, blocks and their names, and so are the blocks of the replica that stand for
 //     parts of the snapshot.

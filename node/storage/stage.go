@@ -14,7 +14,7 @@ import (
 // StageBytesMax is about how many bytes of blocks one Stage reads.
 const StageBytesMax = 64 << 20
 
-// lookBytes is what a look at one block counts for beside the bytes read.
+// lookBytes is the fixed cost charged for examining one block, on top of the bytes read.
 const lookBytes = 4096
 
 // stage determines which parts of a snapshot are still missing.

@@ -36,7 +36,7 @@ type staging struct {
 	blocks   *msgstore.Files
 	sections vfs.File // part 0
 	have     uint64   // bytes of part 0 that are there
-	whole    bool     // part 0 is there and is what the manifest describes
+	whole    bool     // part 0 is present and matches the manifest
 	// states are the blocks of the snapshot, ascending by id, and found says for each where it is; once part 0 is whole.
 	states []msgstore.BlockState
 	found  []stagedBlock

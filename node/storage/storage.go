@@ -252,8 +252,8 @@ func (s *Storage) scrub(op *event.Op) error {
 	return g.blocks.Scrub(&op.Snapshot.Scrub)
 }
 
-// keep writes blocks behind the log. Nobody waits for it: the files keep what a full disk refused, and what failed
-// otherwise shows at the next Save, which the ranges have to be durable for.
+// keep writes blocks behind the log and reports no result. The files retain data that a full disk refused; other failures surface at the
+// next Save, which needs the ranges to be durable.
 func (s *Storage) keep(op *event.Op) {
 	if g := s.files(op.Group); !g.half {
 		_ = g.blocks.Write(op.Blocks)

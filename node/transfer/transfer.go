@@ -19,7 +19,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// World is what Transfers need of their server.
+// World is the part of the server that Transfers uses.
 type World interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
@@ -47,13 +47,13 @@ type World interface {
 	// HalfInstalled reports that the group's files match neither the old state nor the snapshot. It returns whether the install should be
 	// retried.
 	HalfInstalled(group ident.Group, err error) (again bool)
-	// ReadFailed tells that data of a group could not be read here.
+	// ReadFailed reports that data of a group could not be read here.
 	ReadFailed(group ident.Group, err error)
 	// Refused tells the leader of a group that a receiver could not use its snapshot.
 	Refused(group ident.Group, why Refusal)
 }
 
-// Replica is what Transfers need to know of a replica. It is a *replica.Replica.
+// Replica is the part of *replica.Replica that Transfers uses.
 type Replica interface {
 	// ID is the replica's Raft id, Leader that of the leader that it knows; 0: none.
 	ID() uint64

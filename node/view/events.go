@@ -15,7 +15,7 @@ import (
 	"weir/transport/wire"
 )
 
-// What happens to clients and servers is told in the system account, as far as somebody listens there.
+// Client and server events are published in the system account if they have a subscriber.
 
 // The types of events.
 const (
@@ -39,7 +39,7 @@ type volume struct {
 	Bytes uint64 `json:"bytes"`
 }
 
-// tell publishes an event to a subject of the system account if somebody listens. document makes it.
+// tell publishes the event that document builds on a subject of the system account, if it has a subscriber.
 func (v *View) tell(subject string, document func() any) {
 	if at, routes := v.world.System(); routes.HasInterest([]byte(subject)) {
 		v.publish(at, []byte(subject), document())
@@ -133,7 +133,7 @@ func (v *View) TellStatistics() {
 	})
 }
 
-// TellEnd tells that the server sends its clients away (LAMEDUCK), or ends (SHUTDOWN).
+// TellEnd announces that the server enters lame duck mode (LAMEDUCK) or shuts down (SHUTDOWN).
 func (v *View) TellEnd(what string) {
 	v.tell("$SYS.SERVER."+v.world.Self().Server.ID+"."+what, func() any {
 		info := v.signature()

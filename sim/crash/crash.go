@@ -95,7 +95,7 @@ type enumerator struct {
 	options     storage.Options
 	report      *Report
 	failuresMax int
-	seen        map[uint64]bool // disks that were recovered already, with the ledger that they were held against
+	seen        map[uint64]bool // disks already recovered, with the ledger that they were checked against
 }
 
 func (e *enumerator) fail(call, strategy string, err error) {
@@ -274,7 +274,7 @@ func (e *enumerator) survivesDamage(fs *memfs.FS, l *ledger) error {
 	return errors.Join(l.verify(n, damaged, true), n.storage.Close())
 }
 
-// adopt makes what a recovered node has the truth for what follows: it was there, so it stays.
+// adopt makes the recovered state the new baseline: data that survived once must not be lost later.
 func (l *ledger) adopt(n *node, damaged map[ident.Group]error) {
 	for i := range l.groups {
 		a := &l.groups[i]

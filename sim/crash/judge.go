@@ -54,8 +54,8 @@ func (l *ledger) digest() uint64 {
 
 func (l *ledger) clone() *ledger { return &ledger{l.seed, slices.Clone(l.groups)} }
 
-// verify holds a recovered node against the ledger. damaged are the groups that the storage reported; only a run with
-// damage allows any. It returns the first difference.
+// verify checks a recovered node against the ledger and returns the first difference. damaged lists the groups that the storage reported,
+// which is allowed only in a run with damage.
 func (l *ledger) verify(n *node, damaged map[ident.Group]error, allowDamage bool) error {
 	for i := range l.groups {
 		a := &l.groups[i]

@@ -60,8 +60,7 @@ func (d *donor) step(draw uint64) error {
 // pieceBytes bounds the pieces in which snapshots travel here.
 const pieceBytes = 1500
 
-// receive has a group take over the state of a server that is ahead. Now and then it is left half-way, to be taken up by
-// a later call with another snapshot.
+// receive installs a snapshot from a server that is ahead. Sometimes it stops halfway, and a later call resumes with another snapshot.
 func (s *script) receive(g *group) error {
 	if g.last == 0 {
 		return nil
@@ -92,7 +91,7 @@ func (s *script) receive(g *group) error {
 	return s.install(g, snap)
 }
 
-// transfer is the way of a snapshot from another server, at most so many pieces of it.
+// transfer describes a snapshot transfer from another server, limited to a number of pieces.
 type transfer struct {
 	from   *node
 	group  ident.Group

@@ -31,7 +31,7 @@ const (
 	release                      // all Delays end
 )
 
-// input is what happens to a server.
+// input is an event for a server.
 type input struct {
 	kind Event
 	// arg is the number of the packet that is delivered, the index that a Read must see, or the position of a Change in changes.

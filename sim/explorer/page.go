@@ -33,7 +33,7 @@ func asset(name string) string {
 // HTML returns the page of a recording.
 func HTML(r *recording.Recording) []byte { return page(r, "null") }
 
-// page returns the page of a recording, which is nil if there is none yet. site is what it knows as a part of a site, in JSON.
+// page returns the page of a recording, which is nil if there is none yet. site describes, in JSON, the site that the page belongs to.
 func page(r *recording.Recording, site string) []byte {
 	program := strings.Builder{}
 	program.WriteString("\"use strict\";\n")

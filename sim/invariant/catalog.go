@@ -12,8 +12,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The catalog decides what streams there are and which servers have them. What a server does about that has to wait until it
-// is decided, and until the server knows it: the checker keeps account of all that any catalog has said.
+// The catalog decides which streams exist and where they are placed. A server may act on a decision only once it is committed and known
+// locally. To check that, the checker records the decisions seen in every server's catalog.
 
 // replicaKey names a replica of a stream.
 type replicaKey struct {
@@ -35,7 +35,7 @@ type decisions struct {
 	settled  map[ident.Group]uint64     // the newest placement that is settled
 	reported map[placementKey]bool      // placements that a server has reported as reached
 	left     map[replicaKey]bool        // replicas that are told to leave permanently
-	dropped  [][]replicaKey             // by machine, what it gives up in this step
+	dropped  [][]replicaKey             // by machine, the replicas dropped in this step
 	ids      map[ident.Group][]uint64   // of all replicas that a stream ever had
 	changes  map[ident.Group][]changeAt // of the membership, as they were proposed
 	begun    [][]replicaKey             // by machine, logs that it begins again in this step
@@ -92,7 +92,7 @@ func (ch *Checker) checkCatalog(m *Monitor) {
 	}
 	d.dropped[m.Index] = d.dropped[m.Index][:0]
 	for _, again := range d.begun[m.Index] {
-		// One that a catalog begins and ends in one go, as it is replayed, promises nothing.
+		// A replica created and removed within one catalog replay has promised nothing.
 		ch.Violate("begun-again", "node %d begins replica %d of group %d, whose log it has ended", m.Index, again.id, again.group)
 	}
 	if c == nil || c.Applied() == d.looked[m.Index] {
@@ -227,7 +227,7 @@ func (m *Monitor) dropSubmitted(group ident.Group, l *ledger) {
 	}
 	d := &m.checker.decisions
 	d.begun[m.Index] = slices.DeleteFunc(d.begun[m.Index], func(key replicaKey) bool { return key.group == group })
-	if l == nil || l.meta == "" || m.Forgot { // the account is of what the disk had before it forgot
+	if l == nil || l.meta == "" || m.Forgot { // the ledger describes the disk before its silent loss
 		return
 	}
 	gone := replicaKey{group, replicaOf([]byte(l.meta))}

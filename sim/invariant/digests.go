@@ -44,7 +44,7 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	before, known := ch.digests.seen[at]
 	if m.Spoiled != 0 && at.group == m.Spoiled {
 		if !known || before != now {
-			return // it is wrong, as the plan says, until it has been mended
+			return // the plan has corrupted it, and it is not repaired yet
 		}
 		m.Spoiled = 0
 	}

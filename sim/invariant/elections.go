@@ -8,9 +8,8 @@ import (
 	"weir/spec/ident"
 )
 
-// A group has to have a leader again soon once a majority of its voters is well: their servers run, reach each other and have disks that
-// keep up. The others may go on failing meanwhile, and must not keep a leader from being found. So the time to a new leader has a
-// bound of its own, also while faults go on.
+// A group must elect a leader soon after a majority of its voters is healthy: running, connected to each other, and with disks that keep
+// up. Faults on the other servers must not prevent that, so the bound also applies while faults continue.
 
 // Bounds on the time without a leader that serves, in units of electionUnit. Of 200 seeds the slowest took three. A network that loses
 // messages all the time makes elections begin again.
@@ -22,7 +21,7 @@ const (
 
 // elections tracks how long groups have been without a leader.
 type elections struct {
-	next int64 // when it looks again
+	next int64 // time of the next check
 	well wellness.Record
 	led  map[ident.Group]int64 // when a group was last seen with a leader, or for the first time
 }
@@ -78,8 +77,7 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 	}
 }
 
-// majorityWell returns since when some set of servers has been well that has a majority of the voters, whichever of the memberships
-// counts that the replicas know.
+// majorityWell returns since when some set of servers has been healthy that is a majority under every membership that the replicas know.
 func (ch *Checker) majorityWell(all []hosted) (since int64, found bool) {
 	able := uint64(0)
 	for _, h := range all {

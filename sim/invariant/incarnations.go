@@ -23,21 +23,20 @@ func (ch *Checker) hidden(group ident.Group) bool {
 	return ch.plan.Plant == reusedNumbers && int(group) >= firstStream+len(ch.plan.Streams)
 }
 
-// incarnations tells entries of streams apart whose groups have one number, which only a planted fault gives them: an entry
-// must not get into the log of another stream than it was made for.
+// incarnations checks that an entry never reaches the log of another stream with the same group id. Only a planted fault reuses group ids.
 type incarnations struct {
-	of      map[ledgerKey]int64   // when the stream was created that a log is of
-	entries map[strayEntry]int64  // when the stream was created that an entry was made for
-	appends map[strayAppend]int64 // when the stream was created that a message with entries was made for
+	of      map[ledgerKey]int64   // creation time of each log's stream
+	entries map[strayEntry]int64  // creation time of each entry's stream
+	appends map[strayAppend]int64 // creation time of each append message's stream
 }
 
-// strayAppend is a message with entries, wherever it gets to.
+// strayAppend identifies an append message independently of its recipient.
 type strayAppend struct {
 	group ident.Group
 	sum   uint64
 }
 
-// strayEntry is what an entry is wherever it gets to.
+// strayEntry identifies an entry independently of the log that holds it.
 type strayEntry struct {
 	entryKey
 	sum uint64
@@ -61,7 +60,7 @@ func (m *Monitor) checkHiddenWrite(write *wal.Write) {
 	for i := range write.Entries {
 		e := &write.Entries[i]
 		if e.Type != 0 || len(e.Data) == 0 {
-			continue // what it says may be the same in both
+			continue // its content may be equal in both streams
 		}
 		stray := strayEntry{entryKey{write.Group, e.Index, e.Term}, sumOf(e)}
 		if made, known := all.entries[stray]; !known {

@@ -25,7 +25,7 @@ type ledger struct {
 	base    uint64 // entries up to here are covered by a checkpoint that was installed
 	entries []ledgerEntry
 	hard    wal.HardState // the newest one that is durable
-	meta    string        // which replica it is of
+	meta    string        // identifies the replica
 }
 
 // ledgerEntry is one log entry. An entry lost in a crash stays in the ledger until it is overwritten or the log is
@@ -88,7 +88,7 @@ type committedEntry struct {
 // ledgers is the simulator's account of all logs.
 type ledgers struct {
 	logs      map[ledgerKey]*ledger
-	dropped   map[ledgerKey]*ledger // of replicas that are gone: what they told others may arrive after their end
+	dropped   map[ledgerKey]*ledger // of removed replicas, whose messages may still be in flight
 	entries   map[entryKey]entryFacts
 	committed map[applied]committedEntry
 	newest    map[ident.Group]uint64 // the highest index applied anywhere
@@ -175,7 +175,7 @@ func (m *Monitor) Submitted(op *event.Op) {
 func (m *Monitor) recovered() {
 	found, err := wal.Scan(m.Disk, Dir+"/wal", nil)
 	if err != nil {
-		return // The disk fails at the moment; the account stays as it was.
+		return // The disk is failing; keep the ledgers unchanged.
 	}
 	m.forget(&found)
 	for i := range found.Groups {
@@ -251,7 +251,7 @@ func (m *Monitor) Synced(op *event.Op) {
 		}
 		l := m.ledger(write.Group)
 		if write.Drop {
-			l.hard = wal.HardState{} // what was in progress for the replica that is gone has ended before
+			l.hard = wal.HardState{} // the removed replica's writes have completed by now
 			m.dropSynced(write.Group)
 			continue
 		}

@@ -16,7 +16,7 @@ type followed struct {
 	lost bool
 }
 
-// follow has the oracle execute an entry that no server had applied before, and compares the two streams.
+// follow applies an entry to the oracle the first time that any server applies it, and compares the two streams.
 func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 	if at.group < firstStream || m.Spoiled == at.group {
 		return

@@ -66,7 +66,7 @@ func (m *Monitor) promise(group ident.Group, data []byte) {
 	if msg.GetReject() {
 		return
 	}
-	// The step may have ended the replica that it speaks for.
+	// The step may have removed the sending replica.
 	key := ledgerKey{m.Index, m.Wipes, group}
 	class, text := promised(m.checker.ledgers.logs[key], msg)
 	if class == "" {
@@ -97,7 +97,7 @@ func promised(l *ledger, msg *pb.Message) (class, text string) {
 		return "term-before-durable", fmt.Sprintf("it acknowledges in term %d, on its disk is term %d", msg.GetTerm(), hard.Term)
 	}
 	if n := len(l.entries); n > 0 && l.entries[n-1].term > msg.GetTerm() {
-		return "", "" // a newer leader's entries are on their way over those that it speaks of
+		return "", "" // a newer leader's entries are overwriting the acknowledged ones
 	}
 	if e := l.at(index); index > l.base && (e == nil || !e.synced) {
 		return "acknowledged-before-durable", fmt.Sprintf("it acknowledges entry %d, its log has %d entries behind %d",

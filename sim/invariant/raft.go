@@ -139,7 +139,7 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 		ch.countCopies(m, r, s.members)
 		ch.ownTerm(m, r, s)
 	case s.leader:
-		// It committed, and left its office in the same step.
+		// It committed and stepped down in the same step.
 		ch.raft.commits[group] = max(ch.raft.commits[group], r.Commit())
 	}
 	for _, at := range ch.raft.due {
@@ -212,8 +212,8 @@ func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.
 		at.group, m.Index, at.index, e.term, copies, voters, ch.describeCopies(at, r.Members()))
 }
 
-// ownTerm checks that a leader commits by counting copies only what is of its own term, and with it what came before
-// (Raft, section 5.4.2).
+// ownTerm checks that a leader commits only entries of its own term by counting replicas, and earlier ones indirectly (Raft, section
+// 5.4.2).
 func (ch *Checker) ownTerm(m *Monitor, r *replica.Replica, s *replicaState) {
 	e := m.ledger(r.Group()).at(r.Commit())
 	if e != nil && s.leader && s.term == r.Term() && e.term != r.Term() {

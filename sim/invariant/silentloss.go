@@ -14,11 +14,10 @@ import (
 	"weir/spec/ident"
 )
 
-// A disk may say of an append that it is durable, and lose it without a trace: it lies about syncs, loses a write or puts it
-// elsewhere, or the newest append decays before anything behind it speaks for it. Then nothing on the server can tell that it
-// has forgotten what it promised, and no protocol that goes on with a majority bears that at any moment: an entry that one
-// other server has committed together with this one is on one disk only. So a disk may forget here what the others can make
-// good for, and turns out to have told the truth otherwise:
+// A disk can report an append as durable and lose it without a trace: it lies about syncs, loses or misdirects a write, or the newest
+// append is corrupted before a later one vouches for it. The server cannot detect that, and no majority protocol tolerates it at all times:
+// an entry committed by this server and one other is left on a single disk. A simulated disk therefore loses data only if the other servers
+// can compensate, and keeps it otherwise:
 //
 //   - every entry that it had acknowledged is on the disks of a majority without it;
 //   - a majority without it has voted as it had, or is in a later term: nobody else can win the term of a forgotten vote.

@@ -17,7 +17,7 @@ func (m *Monitor) Expendable() bool {
 	}
 	for _, other := range ch.machines {
 		if other.Node != nil && other.changing() {
-			return false // The membership that counts is about to be another one.
+			return false // The membership is about to change.
 		}
 	}
 	for _, known := range ch.raft.seen {

@@ -89,7 +89,7 @@ func (m *Mesh) datagram(s *session, from, to int, frame []byte) {
 	c, l, sender := &m.config, m.link(from, to), s.side(from).hello.ID
 	id := [4]uint64{uint64(from), uint64(to), sum(frame), uint64(m.host.Now()) >> 20}
 	if l.cuts > 0 {
-		// Of what waits at a cut, some passes when it is mended, however late that is.
+		// Some datagrams held at a cut are delivered when it heals, however late.
 		if m.key.Chance(200, "held", id[:]...) {
 			m.hold(from, to, heldFrames{parcel{s.id, sender, frame}, true})
 		}

@@ -7,8 +7,8 @@ import (
 	"weir/spec/assert"
 )
 
-// Cut blocks one direction. What is sent meanwhile waits, or is lost if it may be. Unless hold is set, the ends give up
-// the session after a while if the direction stays blocked.
+// Cut blocks one direction. Frames sent meanwhile are held; datagrams may be lost. Unless hold is set, the session times out if the
+// direction stays blocked.
 func (m *Mesh) Cut(from, to int, hold bool) {
 	l := m.link(from, to)
 	l.cuts++
@@ -24,7 +24,7 @@ func (m *Mesh) Cut(from, to int, hold bool) {
 	}
 }
 
-// doubt lets both ends of a session give it up later.
+// doubt schedules a session timeout at both ends.
 func (m *Mesh) doubt(s *session) {
 	for i := range s.ends {
 		e := &s.ends[i]
@@ -47,8 +47,7 @@ func (m *Mesh) suspect(s *session, side *end, since int64) {
 	s.dead = true
 	m.broken(s, side)
 	if other.state == open {
-		// What this end sent to end the session cannot pass; the other end has doubts of its own, or learns of it when
-		// the links are whole again.
+		// This end's close cannot get through. The other end times out by itself, or learns of it when the links heal.
 		m.host.Push(sched.Event{
 			At: m.host.Now() + suspectMin + m.key.Exp(2*suspectMean, "other end", s.id), Kind: Broken, Node: uint32(other.node), Conn: s.id,
 		})
@@ -60,7 +59,7 @@ func (m *Mesh) blockedSince(from, to int, since int64) bool {
 	return l.cuts > l.holds && l.whole <= since
 }
 
-// Mend takes back one Cut of the same kind. What waited passes.
+// Mend reverts one Cut of the same kind and releases the held frames.
 func (m *Mesh) Mend(from, to int, hold bool) {
 	l := m.link(from, to)
 	assert.True(l.cuts > 0, "a direction that is mended was cut", uint64(from), uint64(to))
@@ -131,8 +130,8 @@ func (l *link) lossPerMille() uint64 {
 	return n
 }
 
-// Whole returns the session over which two servers reach each other, in both directions and as well as the network does at
-// its best apart from what it loses everywhere; 0 when they do not. It changes whenever that was interrupted.
+// Whole returns the session between two servers if both directions are free of faults other than background loss, and 0 otherwise. The
+// value changes after any interruption.
 func (m *Mesh) Whole(a, b int) (session uint64, since int64) {
 	id, to, from := m.current[m.at(a, b)], m.link(a, b), m.link(b, a)
 	if id == 0 || id != m.current[m.at(b, a)] || m.sessions[id].dead {

@@ -43,8 +43,8 @@ type Host interface {
 	Running(node int) uint32
 	// Hello returns the current handshake of a running server.
 	Hello(node int) *peerwire.Hello
-	// Up, Down and Frames bring to a running server that a session with a peer began or broke, and what it brought. The
-	// bytes are valid during the call.
+	// Up, Down and Frames tell a running server that a session with a peer opened, broke or delivered frames. The bytes are valid during
+	// the call.
 	Up(node int, peer *peerwire.Hello)
 	Down(node int, peer ident.Server)
 	Frames(node int, peer ident.Server, frames []byte)
@@ -84,7 +84,7 @@ type link struct {
 	whole   int64 // since when it has not been cut, if it is not
 	factors []int64
 	loss    []uint64
-	held    []heldFrames // what waits for the link to be whole again
+	held    []heldFrames // frames held until the link heals
 }
 
 type heldFrames struct {
@@ -161,7 +161,7 @@ func (m *Mesh) at(from, to int) int { return from*m.config.Nodes + to }
 
 func (m *Mesh) link(from, to int) *link { return &m.links[m.at(from, to)] }
 
-// Calm ends loss, repetition and lateness from now on; cuts are the owner's to end.
+// Calm stops random loss, duplication and late delivery. Cuts remain until the owner mends them.
 func (m *Mesh) Calm() { m.calm = true }
 
 // Boot says that a server runs from now on: it seeks sessions with all others.
@@ -201,7 +201,7 @@ func (m *Mesh) End(node, peer int) {
 	}
 }
 
-// dial has a pair try for a session at a time, unless it does already.
+// dial schedules a connection attempt for a pair, unless one is pending.
 func (m *Mesh) dial(a, b int, at int64) {
 	a, b = min(a, b), max(a, b)
 	if m.dialing[m.at(a, b)] {
@@ -211,7 +211,7 @@ func (m *Mesh) dial(a, b int, at int64) {
 	m.host.Push(sched.Event{At: at, Kind: Connect, N: uint64(m.at(a, b))})
 }
 
-// again has a pair try for a session after a pause.
+// again schedules a connection attempt for a pair after a pause.
 func (m *Mesh) again(a, b int) {
 	m.dials++
 	pause := dialMin + m.key.Exp(dialMean, "dial", uint64(min(a, b)), uint64(max(a, b)), uint64(m.host.Now())>>20)
@@ -301,7 +301,7 @@ func (m *Mesh) opened(s *session, side *end) {
 		return
 	}
 	if old := m.sessions[m.current[m.at(side.node, other.node)]]; old != nil {
-		// The new session takes the place of one that this end still believed in.
+		// The new session replaces one that this end still considered open.
 		m.kill(old, "replaced")
 		m.broken(old, old.side(side.node))
 	}

@@ -11,7 +11,7 @@ type Batches struct {
 	// Name is its name, Replicas how many servers hold it; 0 is one.
 	Name     string `json:"name"`
 	Replicas int    `json:"replicas,omitempty"`
-	// Batches are published each by itself, so that they overlap.
+	// Batches are published independently, so they overlap.
 	Batches []Batch `json:"batches"`
 }
 
@@ -24,20 +24,20 @@ type Batch struct {
 	Count int `json:"n"`
 	// Fast makes it a fast batch, otherwise it is atomic.
 	Fast bool `json:"fast,omitempty"`
-	// Spoiled is the number of a message of an atomic batch that no stream may take, 0 is none. End commits an atomic batch by
-	// a message that is not a part of it.
+	// Spoiled is the number of an invalid message in an atomic batch; 0 is none. End commits an atomic batch with an end marker that is not
+	// part of it.
 	Spoiled int  `json:"spoiled,omitempty"`
 	End     bool `json:"end,omitempty"`
 	// Lost is the number of a message, other than the last, that the first attempt leaves out as if it had been lost; 0 is none.
 	Lost int `json:"lost,omitempty"`
-	// Plain leaves out message ids; then an atomic batch is published once, whatever becomes of it.
+	// Plain omits message ids; an atomic batch is then never retried.
 	Plain bool `json:"plain,omitempty"`
 }
 
 // batchesMax bounds the batches of a plan.
 const batchesMax = 64
 
-// HalfBatch and BatchAgain are planted faults that take batches to show.
+// HalfBatch and BatchAgain are planted faults that need batches to show.
 const (
 	HalfBatch  = "half-batch"
 	BatchAgain = "batch-again"

@@ -11,7 +11,7 @@ import (
 // cluster must still recover everything older.
 const Beyond = "beyond"
 
-// beyonds is how many of 1000 plans of clusters have such a fault.
+// beyonds is the share of cluster plans, per mille, with such a fault.
 const beyonds = 40
 
 // beyond applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
@@ -32,10 +32,10 @@ func (p *Plan) Blackout() {
 	unit := p.ElectionMillis()
 	at := formedMillis + 4*unit + int64(r.Below(int(max(p.HealMillis/2, 1))))
 	for i := range p.Nodes {
-		// Who starts late may know more than those who have a leader by then.
+		// A server that starts late may have a longer log than those that have elected a leader by then.
 		f := Fault{AtMillis: at, DurMillis: int64(r.LogBetween(1, int(6*unit))), Kind: FaultCrash, On: Beyond, Nodes: 1 << i, Disk: memfs.LoseAll.String()}
 		if r.Chance(300) {
-			f.Disk = memfs.KeepAll.String() // its disk has written what nobody had asked it to
+			f.Disk = memfs.KeepAll.String() // its disk happened to persist the unsynced writes
 		}
 		p.Faults = append(p.Faults, f)
 	}
@@ -72,5 +72,5 @@ func (p *Plan) Forgiven() (from, to int64, any bool) {
 	return from, to, any
 }
 
-// syncMillis is how long a sync may take that is due, at most.
+// syncMillis is the longest time that a due sync may take.
 const syncMillis = 1_000

@@ -6,17 +6,17 @@ import (
 	"weir/sim/keyed"
 )
 
-// blindOf is how many of 1000 plans of clusters have the catalogs of a majority of the servers, or of all, damaged for a while.
+// blindOf is the share of cluster plans, per mille, in which the catalog is temporarily damaged on a majority of the servers or on all.
 const blindOf = 80
 
-// Bounds of how long that is, in milliseconds.
+// Bounds of the duration of the damage, in milliseconds.
 const (
 	blindMillisMin = 200
 	blindMillisMax = 4_000
 )
 
-// blind adds that to a plan of a cluster, and ends of processes meanwhile. Plans that damage something permanently have none: the
-// two together may be more than anybody can compensate for. It has its own random key, so that other plans are unaffected.
+// blind adds catalog damage, and crashes during it, to a cluster plan. Plans with permanent damage are skipped: the combination may be
+// unrecoverable. It has its own random key, so that other plans are unaffected.
 func (p *Plan) blind() {
 	r := keyed.Key(p.Seed).Rand("blind")
 	damages := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Damages() || f.Kind == FaultMemory })

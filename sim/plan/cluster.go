@@ -21,7 +21,7 @@ func everyClusterOp() map[string]int {
 	return mix
 }
 
-// clusterDensity is how many times more operations a cluster gets: what matters of them happens while leadership moves.
+// clusterDensity multiplies the operations of a cluster plan, since the interesting ones are those that overlap a leader change.
 const clusterDensity = 3
 
 // Profiles of clusters that change knobs as well.
@@ -79,7 +79,7 @@ func (p *Plan) cluster(r *keyed.Rand, nodes int) {
 		}
 	}
 	if r.Chance(200) {
-		c.ReadLease = true // it trusts that clocks differ by less than a tenth
+		c.ReadLease = true // leases assume that clocks differ by less than a tenth
 		for i := range c.DriftsPPM {
 			c.DriftsPPM[i] /= 4
 		}
@@ -127,27 +127,27 @@ func (p *Plan) victims(r *keyed.Rand) {
 	}
 }
 
-// replace lets a server leave permanently, and another one, that nobody has seen before, join in its place.
+// replace makes a server leave permanently and a new one join in its place.
 func (p *Plan) replace(r *keyed.Rand, victim uint64) {
 	p.Spares = 1
 	leave := Fault{AtMillis: int64(r.Below(int(p.HealMillis))), Kind: FaultLeave, Nodes: victim}
 	join := Fault{AtMillis: int64(r.Below(int(p.HealMillis))), Kind: FaultJoin, Nodes: 1 << p.Nodes}
 	// A cluster is founded by all its servers: none leaves before that.
 	leave.AtMillis = max(leave.AtMillis, p.HealMillis/2)
-	// One that joins before that would found it with some of the others.
+	// A server that joined earlier would found the cluster with some of the others.
 	join.AtMillis = max(join.AtMillis, p.HealMillis/4)
 	p.Faults = append(p.Faults, leave, join)
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 }
 
-// The smallest cluster with a server that has no JetStream, and how often of 1000 times there is one.
+// The minimum cluster size for a server without JetStream, and the share of plans, per mille, that have one.
 const (
 	bareNodes = 5
 	bareOf    = 250
 )
 
-// bare leaves one server of some clusters without JetStream: its clients reach streams through the others. Its draws are its
-// own, so that plans without such a server are what they were.
+// bare disables JetStream on one server of some clusters: its clients reach streams through the others. It has its own random key, so that
+// other plans are unaffected.
 func (p *Plan) bare() {
 	r := keyed.Key(p.Seed).Rand("bare")
 	if p.Nodes < bareNodes || !r.Chance(bareOf) {
@@ -201,7 +201,7 @@ func (p *Plan) aim(r *keyed.Rand, f *Fault) {
 	case FaultLoss:
 		f.DurMillis, f.N = int64(r.LogBetween(100, 5_000)), int64(r.Between(50, 700))
 	case FaultStray:
-		// Of the log the newest append is promised to none: nothing tells its loss from a write that was never made.
+		// There is no guarantee for the newest log append: its loss cannot be distinguished from a write that was never made.
 		f.DurMillis, f.N, f.Disk, f.On = int64(r.LogBetween(100, 3_000)), int64(r.Between(1, 3)), keyed.Pick(r, "lost", "stray"), "groups"
 	case FaultWipe:
 		f.DurMillis = int64(r.LogBetween(1, 1_000))

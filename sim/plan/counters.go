@@ -7,7 +7,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// Counters is a stream that counts. The n-th addition adds 4^n, so that the digits of a total in base 4 tell how often each was made.
+// Counters is a counter stream. The n-th addition adds 4^n, so the base-4 digits of a total show how often each was applied.
 type Counters struct {
 	// Name is its name, Replicas how many servers hold it; 0 is one.
 	Name     string     `json:"name"`
@@ -18,7 +18,7 @@ type Counters struct {
 // Addition is one addition to a counter, which is published once.
 type Addition struct {
 	AtMillis int64 `json:"at_ms"`
-	// Batch has it in an atomic batch, with the same addition to a second counter. Spoiled makes that one invalid.
+	// Batch sends it in an atomic batch, with the same addition to a second counter. Spoiled makes the second one invalid.
 	Batch   bool `json:"batch,omitempty"`
 	Spoiled bool `json:"spoiled,omitempty"`
 }
@@ -26,7 +26,7 @@ type Addition struct {
 // additionsMax bounds the additions of a plan.
 const additionsMax = 100
 
-// counterPlants begins the names of planted faults that take counters to show.
+// counterPlants is the name prefix of planted faults that need counters to show.
 const counterPlants = "counter-"
 
 // counters draws whether there is a stream that counts. It has its own random key, so that other plans are unaffected.

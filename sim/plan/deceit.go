@@ -7,11 +7,11 @@ import (
 	"weir/sim/keyed"
 )
 
-// deceits is how many of 1000 plans have a disk that says what is not so of the log.
+// deceits is the share of plans, per mille, in which a disk falsely reports log operations as done.
 const deceits = 150
 
-// deceive adds to a plan of a cluster faults after which a replica has forgotten what it promised, without a trace on its
-// disk. They draw from a source of their own, so that other plans stay as they are. victims chooses the server.
+// deceive adds faults to a cluster plan after which a replica has lost acknowledged state without a trace on its disk. It has its own
+// random key, so that other plans are unaffected. victims chooses the server.
 func (p *Plan) deceive() {
 	r := keyed.Key(p.Seed).Rand("deceit")
 	if !r.Chance(deceits) || p.Porcupine {

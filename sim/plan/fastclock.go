@@ -7,13 +7,13 @@ import (
 	"weir/sim/keyed"
 )
 
-// fastClocks is how many of 1000 plans of clusters have one server whose clock is wrong, and nothing else that goes wrong.
+// fastClocks is the share of cluster plans, per mille, whose only fault is one server's wrong clock.
 const fastClocks = 50
 
 // agedMillis is the max_age of the first stream then: long enough that no message is too old while the clients read.
 const agedMillis = 60_000
 
-// fastClock adds that to a plan. It has its own random key, so that other plans are unaffected.
+// fastClock applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
 func (p *Plan) fastClock() {
 	r := keyed.Key(p.Seed).Rand("fast clock")
 	spoiled := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultMemory || f.Damages() })
@@ -46,7 +46,7 @@ func (p *Plan) FastClock() {
 	p.inOrder()
 }
 
-// wrongFromStart has the clock that would step be wrong before the server starts.
+// wrongFromStart replaces the clock step with an offset that exists before the server starts.
 func (p *Plan) wrongFromStart(r *keyed.Rand, node int) {
 	p.Cluster.ClocksMillis = make([]int64, p.Nodes)
 	p.Cluster.ClocksMillis[node] = p.Faults[0].N

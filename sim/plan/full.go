@@ -2,8 +2,8 @@ package plan
 
 import "weir/sim/keyed"
 
-// fullOf is how many of 1000 plans of clusters have disks that fill up: what does not fit has to be kept, refused, or
-// written later, and never to be taken for done.
+// fullOf is the share of cluster plans, per mille, in which disks fill up. A write that does not fit must be kept, refused or retried,
+// never treated as done.
 const fullOf = 120
 
 // fill adds such faults to a plan of a cluster. It has its own random key, so that other plans are unaffected.

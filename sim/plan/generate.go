@@ -11,7 +11,7 @@ import (
 
 // Options steer the generator.
 type Options struct {
-	// Plant is put into the plan. Unless Ordinary is set, the plan is about what shows that fault, and leaves other features out.
+	// Plant is the plan's planted fault. Unless Ordinary is set, the plan focuses on exposing it and omits other features.
 	Plant    string
 	Ordinary bool
 	// Nodes is the number of servers; 0 is one.
@@ -213,7 +213,7 @@ func (p *Plan) calm() {
 	p.Faults = p.Faults[:min(len(p.Faults), porcupineFaults)]
 }
 
-// swarm draws which kinds are on at all, each with one half, and their weights.
+// swarm enables each kind with probability 1/2 and draws its weight.
 func swarm(r *keyed.Rand, faults, ops []string, base map[string]int) profile {
 	s := profile{name: "swarm", faults: r.Below(12), ops: r.LogBetween(40, 320), kinds: map[string]int{}, mix: map[string]int{}}
 	for _, kind := range faults {
@@ -447,7 +447,7 @@ func (p *Plan) faults(r *keyed.Rand, chosen *profile) {
 	}
 }
 
-// sparesLog is how many of 1000 disk errors spare the log: those that do not, mostly end the process.
+// sparesLog is the share of disk errors, per mille, that spare the log. The others usually end the process.
 const sparesLog = 500
 
 func (p *Plan) fault(r *keyed.Rand, kind string) Fault {
@@ -474,7 +474,7 @@ func (p *Plan) fault(r *keyed.Rand, kind string) Fault {
 		if r.Chance(sparesLog) {
 			f.On = "groups"
 		} else if f.N%3 == 0 {
-			f.On = "log" // full for everything that is written there, also over what is there already
+			f.On = "log" // every log write fails, including overwrites
 		}
 	case FaultSlow:
 		f.DurMillis, f.N = int64(r.LogBetween(10, 3_000)), int64(r.LogBetween(2, 100))
@@ -487,7 +487,7 @@ func (p *Plan) fault(r *keyed.Rand, kind string) Fault {
 	case FaultPause:
 		f.DurMillis = int64(r.LogBetween(1, 5_000))
 	case FaultRot:
-		const runningOf = 5 // one in so many damages the files of a server that goes on
+		const runningOf = 5 // one in this many damages the files of a running server
 		f.DurMillis, f.Disk = int64(r.LogBetween(1, 300)), keyed.Pick(r, "log", "log", "log", "blocks", "checkpoint")
 		if f.N = int64(r.Uint64() >> 1); f.N%runningOf == 0 {
 			f.On = "running"

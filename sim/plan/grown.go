@@ -6,7 +6,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// growns is how many of 1000 plans of clusters begin with one server that has streams before the others join it.
+// growns is the share of cluster plans, per mille, that start with a single server that has streams before the others join.
 const growns = 40
 
 // grown applies this scenario to a share of the plans. It comes last, as it changes everything that is created. It has its own random key, so that other plans

@@ -7,7 +7,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// lazies is how many of 1000 plans of clusters have servers that sync at an interval, and lose power one after the other.
+// lazies is the share of cluster plans, per mille, in which servers run in lazy mode and lose power one at a time.
 const lazies = 50
 
 // lazy applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
@@ -38,7 +38,7 @@ func (p *Plan) Lazy() {
 	p.HealMillis = max(p.HealMillis, at)
 }
 
-// replicate gives everything that is created three replicas: what only one server has is gone with it.
+// replicate gives every stream three replicas, since data held by a single server would be lost with it.
 func (p *Plan) replicate() {
 	for i := range p.Streams {
 		p.Streams[i].Replicas = 3

@@ -24,7 +24,7 @@ type Life struct {
 // livesMax bounds the messages of a plan that have TTLs.
 const livesMax = 64
 
-// EndsEarly and MarksTwice are planted faults that take TTLs to show.
+// EndsEarly and MarksTwice are planted faults that need TTLs to show.
 const (
 	EndsEarly  = "ends-early"
 	MarksTwice = "marks-twice"

@@ -15,7 +15,7 @@ type Medley struct {
 	// AtMillis is when it is created, EveryMillis the time between two steps.
 	AtMillis    int64 `json:"at_ms"`
 	EveryMillis int64 `json:"every_ms"`
-	// Config keys its configuration, Steps are the keys of what its client does.
+	// Config is the random key of its configuration, Steps those of its client's actions.
 	Config uint64   `json:"config"`
 	Steps  []uint64 `json:"steps"`
 }

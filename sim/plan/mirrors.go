@@ -19,7 +19,7 @@ type Mirror struct {
 	StartSeq uint64 `json:"start_seq,omitempty"`
 	// Renames says that the mirror stores messages under subjects of its own.
 	Renames bool `json:"renames,omitempty"`
-	// Gathers says that it is no mirror: the stream, and all others of the run, are its sources.
+	// Gathers makes it a stream that sources all streams of the run, instead of a mirror.
 	Gathers bool `json:"gathers,omitempty"`
 	// AtMillis is when it is created, StepMillis are times at which its leader is asked to step down.
 	AtMillis   int64   `json:"at_ms"`
@@ -28,8 +28,8 @@ type Mirror struct {
 
 // Rebirth is a stream that is deleted and created again while it has a mirror.
 type Rebirth struct {
-	// Name is the name of the stream, that of the mirror is "M" before it. Count is how many messages its first life has; the
-	// second has one more.
+	// Name is the name of the stream; the mirror is "M"+Name. Count is the number of messages in its first incarnation; the second has one
+	// more.
 	Name  string `json:"name"`
 	Count int    `json:"count"`
 	// Replicas is how many servers hold each of the two; 0 is one.
@@ -39,7 +39,7 @@ type Rebirth struct {
 	PurgeMirror bool  `json:"purge,omitempty"`
 }
 
-// Subject is the subject under which the mirror has the messages of one.
+// Subject maps an origin subject to the one under which the mirror stores it.
 func (m *Mirror) Subject(of string) string {
 	if m.Renames {
 		return "renamed." + of

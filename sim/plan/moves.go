@@ -9,7 +9,7 @@ import (
 
 // Move is a stream whose messages another stream takes over: a work queue, or a stream with interest retention.
 type Move struct {
-	// Name is its name, that of the other stream is "TO" before it. Count is how many messages it gets.
+	// Name is its name; the other stream is "TO"+Name. Count is how many messages it gets.
 	Name  string `json:"name"`
 	Count int    `json:"count"`
 	// Interest says that the stream has interest retention, Mirrors that the other one is its mirror.
@@ -25,7 +25,7 @@ type Move struct {
 // movesMax bounds the messages of a Move.
 const movesMax = 128
 
-// movePlants begins the names of planted faults that take a Move to show.
+// movePlants is the name prefix of planted faults that need a Move to show.
 const movePlants = "move-"
 
 // moves draws whether there is a Move. It has its own random key, so that other plans are unaffected.

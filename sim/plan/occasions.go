@@ -8,15 +8,14 @@ import (
 	"weir/sim/keyed"
 )
 
-// Some plans of clusters have occasions: a group changes its leader while clients look closely: those of a
-// set of their own, a reader and a writer for each server, do nothing else. Without that the moments in which a leader may
-// answer wrongly pass unseen: clients with a request that got lost wait for its time-out.
+// Some cluster plans have occasions: leader changes observed by a dedicated set of clients, one reader and one writer per server. Ordinary
+// clients would miss the short window in which a leader may answer wrongly, because they are waiting for lost requests to time out.
 
 // occasionsOf is how many of 1000 plans have occasions.
 const occasionsOf = 400
 
-// formedMillis is about how long it takes until the cluster has formed and its streams have leaders, beside elections:
-// before that there is nothing to look at.
+// formedMillis is roughly the time, excluding elections, until the cluster has formed and its streams have leaders. Earlier occasions would
+// observe nothing.
 const formedMillis = 1_500
 
 // occasion is a time and a group to look at closely.
@@ -28,7 +27,7 @@ type occasion struct {
 	term   int64 // the election timeout
 }
 
-// occasions adds them to a plan of a cluster. They draw from a source of their own, so that other plans are unaffected.
+// occasions adds occasions to a cluster plan. It has its own random key, so that other plans are unaffected.
 func (p *Plan) occasions() {
 	r := keyed.Key(p.Seed).Rand("occasions")
 	if !r.Chance(occasionsOf) || p.Porcupine || p.Clients+2*p.Nodes > ClientsMax {
@@ -38,7 +37,7 @@ func (p *Plan) occasions() {
 	p.Clients += 2 * p.Nodes
 	leases := r.Chance(400)
 	if leases && !p.Cluster.ReadLease {
-		p.Cluster.ReadLease = true // it trusts that clocks differ by less than a tenth
+		p.Cluster.ReadLease = true // leases assume that clocks differ by less than a tenth
 		for i := range p.Cluster.DriftsPPM {
 			p.Cluster.DriftsPPM[i] /= 4
 		}
@@ -66,11 +65,11 @@ func (p *Plan) inOrder() {
 	slices.SortStableFunc(p.Ops, func(a, b Op) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 }
 
-// decays is how many of 1000 plans have blocks of messages decay on a server that is to lead then.
+// decays is the share of plans, per mille, in which message blocks are corrupted on a server that then becomes leader.
 const decays = 120
 
-// decay lets blocks of messages on one server be damaged, before anybody reads them there: the messages are not to be found
-// in memory. victims chooses the server.
+// decay corrupts message blocks on one server before they are read there, with the messages not cached in memory. victims chooses the
+// server.
 func (p *Plan) decay() bool {
 	r := keyed.Key(p.Seed).Rand("decay")
 	if !r.Chance(decays) || p.Porcupine {
@@ -89,7 +88,7 @@ func (p *Plan) decay() bool {
 	return true
 }
 
-// leadDecayed has the server whose blocks were damaged lead the streams, and then read.
+// leadDecayed moves stream leadership to the server with damaged blocks and then reads from it.
 func (p *Plan) leadDecayed() {
 	victim, at := 0, p.HealMillis-400
 	for i := range p.Faults {
@@ -106,8 +105,8 @@ func (p *Plan) leadDecayed() {
 // pauseMillisMax is less than clients wait for an answer.
 const pauseMillisMax = 3_500
 
-// strand cuts a leader off and lets it stand still until the others have another one. When it goes on it takes itself for
-// the leader for a while. back steps its wall clock back by the time that it has missed.
+// strand partitions and pauses a leader until the others have elected a new one. On resuming, it briefly believes that it still leads. back
+// steps its wall clock back by the time that it missed.
 func (p *Plan) strand(r *keyed.Rand, o *occasion, back bool) (end int64) {
 	leads := uint64(firstGroup + o.stream)
 	still := min(o.term*int64(r.Between(3, 6)), pauseMillisMax)
@@ -127,8 +126,8 @@ func (p *Plan) strand(r *keyed.Rand, o *occasion, back bool) (end int64) {
 	return o.at + still + after
 }
 
-// succeed ends a leader that has just answered writers, so that its successor does not know what was committed last, while
-// the disks of the others are slow.
+// succeed kills a leader that has just acknowledged writes while the other disks are slow, so that its successor does not know the latest
+// commit index.
 func (p *Plan) succeed(r *keyed.Rand, o *occasion) (end int64) {
 	end = o.at + 3*o.term
 	p.Faults = append(p.Faults,

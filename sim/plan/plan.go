@@ -1,9 +1,8 @@
-// Package plan is what a simulation does, as data.
+// Package plan describes a simulation run as data.
 //
-// A seed is turned into a Plan by Generate; a Plan is run without any further look at the generator. So a failing run
-// can be written down, made smaller by leaving things out, and replayed after the generator has changed. The package
-// promises that equal seeds and options give equal plans, and that a plan survives being written and read. It does not
-// run anything.
+// Generate turns a seed into a Plan, which runs independently of the generator. A failing run can therefore be saved, shrunk, and replayed
+// after the generator has changed. Equal seeds and options give equal plans, and plans round-trip through their encoding. The package does
+// not run anything.
 package plan
 
 import (
@@ -60,7 +59,7 @@ type Plan struct {
 	Rebirths []Rebirth `json:"rebirths,omitempty"`
 	Queues   []Queue   `json:"queues,omitempty"`
 	Solos    []Solo    `json:"solos,omitempty"`
-	// Medley is a stream of which everything is drawn; nil is none.
+	// Medley is a fully randomized stream; nil is none.
 	Medley *Medley `json:"medley,omitempty"`
 	// Pipeline publishes and consumes without waiting for answers, PubSub uses core subscriptions and queue groups, and Bounds tries
 	// sizes around the server's limits. Each may be nil.
@@ -75,7 +74,7 @@ type Plan struct {
 	Schedules *Schedules `json:"schedules,omitempty"`
 	// Move is a stream whose messages another one takes over; nil is none.
 	Move *Move `json:"move,omitempty"`
-	// Counters is a stream that counts; nil is none.
+	// Counters is a counter stream; nil is none.
 	Counters *Counters `json:"counters,omitempty"`
 	// Jobs is a work queue with dead letters, Backup a stream that is backed up and restored; nil is none.
 	Jobs   *Jobs   `json:"jobs,omitempty"`
@@ -83,12 +82,12 @@ type Plan struct {
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.
 	Clients      int   `json:"clients"`
 	AnswerMillis int64 `json:"answer_ms,omitempty"`
-	// Ops are what the clients do, in the order of their times.
+	// Ops are the client operations, ordered by time.
 	Ops []Op `json:"ops"`
-	// Faults are what goes wrong, in the order of their times.
+	// Faults are the injected faults, ordered by time.
 	Faults []Fault `json:"faults,omitempty"`
-	// HealMillis is when faults end; then the run must come to rest within bounds. Gone is the set of servers that end then
-	// and never come back.
+	// HealMillis is when faults end; the run must then converge in bounded time. Gone is the set of servers that stop permanently at that
+	// time.
 	HealMillis int64  `json:"heal_ms"`
 	Gone       uint64 `json:"gone,omitempty"`
 }
@@ -103,9 +102,9 @@ type Node struct {
 	CacheBytes      int `json:"cache_bytes"`
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
 	DraftBytes int `json:"draft_bytes,omitempty"`
-	// Reads is the number of messages read from the disk at a time; 0 is what servers do.
+	// Reads is the number of concurrent message reads from disk; 0 is the production default.
 	Reads int `json:"reads,omitempty"`
-	// ReserveBytes is the room held in readiness for a full disk, for the log and again for checkpoints.
+	// ReserveBytes is the space reserved against a full disk, once for the log and once for checkpoints.
 	ReserveBytes int `json:"reserve_bytes,omitempty"`
 	// Reconfigured makes every restart of a server draw new sizes; see Plan.NodeAt.
 	Reconfigured bool `json:"reconfigured,omitempty"`
@@ -136,9 +135,9 @@ type Cluster struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// DriftsPPM are how much faster than true time the monotonic clocks of the servers run, in millionths.
 	DriftsPPM []int64 `json:"drifts_ppm,omitempty"`
-	// ClocksMillis are how much later than true time the wall clocks of the servers show from the beginning.
+	// ClocksMillis are the initial offsets of the servers' wall clocks ahead of true time.
 	ClocksMillis []int64 `json:"clocks_ms,omitempty"`
-	// ReadLease has leaders answer reads under leases.
+	// ReadLease enables leader leases for reads.
 	ReadLease bool `json:"read_lease,omitempty"`
 	// LazyMillis lets servers acknowledge before they sync, which they do at this interval. Each start decides by itself; 0: none.
 	LazyMillis int64 `json:"lazy_ms,omitempty"`
@@ -233,7 +232,7 @@ const (
 	OpFetch = "fetch"
 	// OpConsumer asks for the state of consumer W.
 	OpConsumer = "consumer"
-	// OpScratch lives through the whole life of a stream of its own, twice under one name, with N messages each time.
+	// OpScratch creates, uses and deletes a private stream twice under one name, with N messages each time.
 	OpScratch = "scratch"
 	// OpUpdate gives the stream another description.
 	OpUpdate = "update"
@@ -268,7 +267,7 @@ type Op struct {
 	Key      int    `json:"s,omitempty"`
 	// ID is the message id; the same id may come again.
 	ID string `json:"id,omitempty"`
-	// Expect is what is expected, Delta how far it is from the newest sequence that any client has seen.
+	// Expect is the kind of expectation, Delta its distance from the newest sequence that any client has seen.
 	Expect string `json:"exp,omitempty"`
 	Delta  int    `json:"d,omitempty"`
 	N      int    `json:"n,omitempty"`
@@ -280,17 +279,18 @@ type Op struct {
 
 // The kinds of faults.
 const (
-	// FaultCrash ends the process; the disk survives by the strategy named in Disk, and the node starts again after
-	// DurMillis. On, when it is "save" or "append", lets it wait for the next checkpoint or append and fall into it. Again, when it is not 0, ends the process once more at that disk call of its recovery.
+	// FaultCrash kills the process and restarts it after DurMillis; Disk names the strategy for unsynced data. If On is "save" or "append",
+	// the crash is delayed to hit the next checkpoint or append. A nonzero Again crashes the process once more at that disk call of its
+	// recovery.
 	FaultCrash = "crash"
-	// FaultStop ends the server in order and starts it again after DurMillis.
+	// FaultStop shuts the server down gracefully and restarts it after DurMillis.
 	FaultStop = "stop"
 	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares
 	// the log: only blocks and checkpoints are concerned.
 	FaultError = "eio"
-	// FaultNoSpace leaves N bytes of free space for DurMillis; with On "groups" none for blocks and checkpoints, and the log
-	// has what it needs; with On "log" no write of the log goes well, also over what is there.
+	// FaultNoSpace leaves N bytes of free space for DurMillis. With On "groups", blocks and checkpoints get no space and the log is
+	// unaffected. With On "log", every log write fails, including overwrites.
 	FaultNoSpace = "nospace"
 	// FaultSlow makes the disk N times slower for DurMillis.
 	FaultSlow = "slow"
@@ -300,10 +300,9 @@ const (
 	FaultReset = "reset"
 	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards.
 	FaultPause = "pause"
-	// FaultRot damages a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. A node
-	// that then refuses to serve, and says so, is right. What was written to the log last is spared, unless On is "newest":
-	// then it is damaged, if the others can compensate for that. With On "running" the node goes on meanwhile, and is killed after
-	// DurMillis.
+	// FaultRot corrupts a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. The node may then refuse
+	// to serve, if it reports that. The last log append is spared, unless On is "newest" and the other servers can compensate. With On
+	// "running" the node keeps running and is killed after DurMillis.
 	FaultRot = "rot"
 	// FaultWipe ends the process and empties the disk; what starts after DurMillis is a new server of the same name.
 	FaultWipe = "wipe"
@@ -314,20 +313,19 @@ const (
 	// them as done; with On "groups" those of blocks and checkpoints only, with On "log" those of the log, and the process is
 	// killed at the end.
 	FaultStray = "stray"
-	// FaultLie lets the disk report syncs as done that it does not execute, and ends with a power loss by the strategy named
-	// in Disk. What is lost is no more than the others can compensate for; else the disk turns out to have told the truth.
+	// FaultLie makes the disk acknowledge syncs without executing them, and ends with a power loss by the strategy named in Disk. If the
+	// other servers could not compensate for the loss, the syncs take effect after all.
 	FaultLie = "lie"
-	// FaultMemory makes the catalog in the memory of a server another one than its log leads to; with On "stream" the state of the
-	// group N.
+	// FaultMemory corrupts a server's in-memory catalog so that it diverges from its log; with On "stream", the state of group N.
 	FaultMemory = "memory"
-	// FaultBlind damages the catalogs of servers, and nothing else there, for DurMillis: then the very bytes are put back. More
-	// of them than the others can compensate for may be concerned, and the damage is that of all or of none.
+	// FaultBlind damages only the catalog on the target servers and restores the original bytes after DurMillis. It may hit more servers
+	// than the cluster tolerates, and damages either all targets or none.
 	FaultBlind = "blind"
 	// FaultLeave ends a server permanently, FaultJoin starts a spare machine.
 	FaultLeave = "leave"
 	FaultJoin  = "join"
-	// FaultPartition cuts links between servers for DurMillis, in the Shape named in On. N, when it is not 0, lets it come
-	// and go every N milliseconds. Hold keeps sessions from breaking meanwhile: nothing passes and nobody is told.
+	// FaultPartition cuts links between servers for DurMillis, in the Shape named in On. A nonzero N makes it flap every N milliseconds.
+	// Hold keeps the sessions open: traffic stops without any notification.
 	FaultPartition = "partition"
 	// FaultGray multiplies the latency of links by N for DurMillis, FaultLoss loses N of 1000 datagrams.
 	FaultGray = "gray"
@@ -336,19 +334,20 @@ const (
 	FaultSessions = "sessions"
 )
 
-// The shapes of faults between servers. Nodes says which servers they are about.
+// The shapes of faults between servers. Nodes selects the targets.
 const (
-	// ShapeBoth is both directions between those and the others, ShapeOut only from them, ShapeIn only to them.
+	// ShapeBoth affects both directions between the targets and the rest, ShapeOut only traffic from the targets, ShapeIn only traffic to
+	// them.
 	ShapeBoth = ""
 	ShapeOut  = "out"
 	ShapeIn   = "in"
-	// ShapeBridge leaves those connected with everybody and splits the others in two.
+	// ShapeBridge leaves the targets fully connected and splits the rest in two.
 	ShapeBridge = "bridge"
-	// ShapeRing leaves every server with two neighbours, of three one in the middle.
+	// ShapeRing connects each server to two neighbours only; three servers form a line.
 	ShapeRing = "ring"
 )
 
-// Fault is one thing that goes wrong.
+// Fault is one injected fault.
 type Fault struct {
 	AtMillis  int64  `json:"at_ms"`
 	DurMillis int64  `json:"dur_ms,omitempty"`

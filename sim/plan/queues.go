@@ -99,8 +99,8 @@ func (p *Plan) queues() {
 	}
 }
 
-// consumers draws the consumers: one for each subject, or for some, of a work queue, or one for all of them; any of a stream
-// with interest retention.
+// consumers draws the consumers. A work queue gets one per subject, for some or all subjects, or a single one for all; an interest stream
+// gets arbitrary ones.
 func (q *Queue) consumers(r *keyed.Rand) {
 	keys := []int{-1}
 	switch {

@@ -2,8 +2,8 @@ package plan
 
 import "weir/sim/keyed"
 
-// returns is how many of 1000 plans of clusters have a server come and go while streams end and begin anew under their
-// names. What it has on its disk, and what is still on its way to it, is of streams that are gone then.
+// returns is the share of cluster plans, per mille, in which a server repeatedly leaves and returns while streams are deleted and
+// recreated. Its disk and the messages in flight to it then refer to deleted streams.
 const returns = 250
 
 // Bounds of how long the server comes and goes, in election timeouts, and of one absence.
@@ -12,8 +12,8 @@ const (
 	absenceTermsMin, absenceTermsMax = 1, 4
 )
 
-// comeAndGo adds that to a plan of a cluster: the server is cut off again and again, or ends and starts again, and a client
-// of another one has one stream after the other live twice. It has its own random key, so that other plans are unaffected.
+// comeAndGo adds this scenario to a cluster plan: the server is repeatedly partitioned or restarted while a client of another server
+// creates and deletes a series of streams, each twice. It has its own random key, so that other plans are unaffected.
 func (p *Plan) comeAndGo() {
 	r := keyed.Key(p.Seed).Rand("returns")
 	if !r.Chance(returns) || p.Porcupine || p.Clients >= ClientsMax {

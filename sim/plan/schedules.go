@@ -28,7 +28,7 @@ type Schedule struct {
 // schedulesMax bounds the schedules of a plan.
 const schedulesMax = 32
 
-// schedulePlants begins the names of planted faults that take schedules to show.
+// schedulePlants is the name prefix of planted faults that need schedules to show.
 const schedulePlants = "schedule-"
 
 // schedules draws whether there are schedules. It has its own random key, so that other plans are unaffected.

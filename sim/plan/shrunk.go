@@ -6,7 +6,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// shrunks is how many of 1000 plans of clusters have streams made smaller than three replicas while a server is gone permanently.
+// shrunks is the share of cluster plans, per mille, in which streams are scaled below three replicas while a server is permanently lost.
 const shrunks = 40
 
 // shrunk applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.

@@ -6,14 +6,14 @@ import (
 	"weir/sim/keyed"
 )
 
-// silences is how many of 1000 plans of clusters have the leader of the catalog fall silent while nobody asks the catalog for anything.
-// The others have to notice by themselves, however long the group has been at rest.
+// silences is the share of cluster plans, per mille, in which the catalog leader goes silent while the catalog is idle. The followers must
+// detect that on their own, however long the group has been quiescent.
 const silences = 40
 
-// silenceUnits is how long that takes, in the units that the time to a new leader is bounded by.
+// silenceUnits is the duration of the silence, in the units of the bound on electing a new leader.
 const silenceUnits = 12
 
-// ElectionMillis is the longest time that a replica waits before it campaigns, and that of the syncs that an election takes.
+// ElectionMillis returns the longest election timeout plus the time for an election's syncs.
 func (p *Plan) ElectionMillis() int64 {
 	return 2*p.Cluster.TickMillis*int64(p.Cluster.ElectionTicks) + 4*(p.Disk.SyncMinMicros+p.Disk.SyncMeanMicros)/1000
 }

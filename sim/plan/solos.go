@@ -10,8 +10,8 @@ import (
 type Solo struct {
 	// Name is its name and the first token of its subjects.
 	Name string `json:"name"`
-	// Account is the name of the account that it is in, and of that account's user; "" is the account of all other streams.
-	// AccountBytes is what the account may store.
+	// Account names the stream's account and that account's user; "" is the account of all other streams. AccountBytes is the account's
+	// storage limit.
 	Account      string `json:"account,omitempty"`
 	AccountBytes int    `json:"account_bytes,omitempty"`
 	// Memory says that the stream is kept in memory.
@@ -21,7 +21,7 @@ type Solo struct {
 	// AtMillis is when it is created, EveryMillis the time between two steps.
 	AtMillis    int64 `json:"at_ms"`
 	EveryMillis int64 `json:"every_ms"`
-	// Steps are what its client does, one after the other.
+	// Steps are its client's requests, in order.
 	Steps []SoloStep `json:"steps"`
 }
 
@@ -82,7 +82,7 @@ func (p *Plan) solos() {
 			}
 		}
 		if r.Chance(400) {
-			// The name is that of a stream in the other account, and they must not meet.
+			// Reuse the name of a stream in the other account to test isolation.
 			s.Name, s.Account = p.Streams[0].Name, fmt.Sprintf("TENANT%d", i)
 			s.AccountBytes = r.LogBetween(SoloMaxBytes, 6*SoloMaxBytes) * max(s.Replicas, 1)
 		}

@@ -2,18 +2,18 @@ package plan
 
 import "weir/sim/keyed"
 
-// spoils is how many of 1000 plans of clusters have a server whose memory fails: its catalog is not what its log leads to. The
-// others have to tell it, as they are the majority, and it has to mend itself while it runs, whoever leads.
+// spoils is the share of cluster plans, per mille, in which one server's in-memory catalog is corrupted. The majority must detect that, and
+// the server must repair itself without a restart, whichever server leads.
 const spoils = 100
 
-// scratchesAfter is how many streams come and go once all is well, so that the servers compare what they have.
+// scratchesAfter is how many streams are created and deleted after the faults end, to trigger a digest comparison.
 const (
 	scratchesAfter = 8
 	spoilGapMillis = 100
 )
 
-// spoil adds that to a plan of a cluster in which three servers at least have the catalog in the end. It has its own random key,
-// so that other plans are unaffected.
+// spoil adds this fault to a cluster plan that ends with at least three catalog replicas. It has its own random key, so that other plans
+// are unaffected.
 func (p *Plan) spoil() {
 	r := keyed.Key(p.Seed).Rand("spoil")
 	left := p.Founders()
@@ -25,7 +25,7 @@ func (p *Plan) spoil() {
 	}
 	f := Fault{AtMillis: p.HealMillis/4 + int64(r.Below(int(p.HealMillis))), Kind: FaultMemory, Nodes: 1 << r.Below(p.Nodes)}
 	if r.Chance(400) {
-		f.Nodes, f.Leads = 0, 1 // whoever leads the catalog
+		f.Nodes, f.Leads = 0, 1 // the catalog leader
 	}
 	p.Faults = append(p.Faults, f)
 	p.HealMillis = max(p.HealMillis, f.AtMillis+10)

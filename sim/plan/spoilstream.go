@@ -6,21 +6,22 @@ import (
 	"weir/sim/keyed"
 )
 
-// spoiledStreams is how many of 1000 plans of clusters have a server whose memory fails in the state of a stream. The two others
-// have to tell it, whoever leads, and another replica has to take its place.
+// spoiledStreams is the share of cluster plans, per mille, in which one server's in-memory stream state is corrupted. The other two must
+// detect that, whichever server leads, and the replica must be replaced.
 const spoiledStreams = 80
 
 // firstStreamGroup is the Raft group of the stream that is created first.
 const firstStreamGroup = 16
 
-// spoiledDigestEvery is how often such a cluster compares states; publishesAfter messages follow once all is well, so that it does.
+// spoiledDigestEvery is the digest interval of such a cluster. publishesAfter messages are published after the faults end, to trigger a
+// comparison.
 const (
 	spoiledDigestEvery = 8
 	publishesAfter     = 3 * spoiledDigestEvery
 )
 
-// spoilStream adds that to a plan whose streams have three replicas all the time, and in which nothing else takes one. The draws are
-// their own, so that other plans are unaffected.
+// spoilStream adds this fault to a plan whose streams always have three replicas and lose none to other faults. It has its own random key,
+// so that other plans are unaffected.
 func (p *Plan) spoilStream() {
 	r := keyed.Key(p.Seed).Rand("spoil stream")
 	takes := slices.ContainsFunc(p.Faults, func(f Fault) bool {

@@ -2,11 +2,11 @@ package plan
 
 import "weir/sim/keyed"
 
-// stills is how many of 1000 plans of clusters have nothing go wrong at all. Left to chance there would hardly be one, and some promises
-// can be judged in such plans only: every request is served, whoever leads.
+// stills is the share of cluster plans, per mille, without faults. Random draws would rarely produce one, yet only they can check that
+// every request is served, whichever server leads.
 const stills = 60
 
-// stillScratches is how many streams come and go in such a plan at least, each used through another server than it was created through.
+// stillScratches is the minimum number of scratch streams in such a plan. Each is created through one server and used through another.
 const stillScratches = 12
 
 // still applies this scenario to a share of the plans. It comes last; its draws are its own, so that other plans are unaffected.

@@ -134,8 +134,8 @@ func (b *Batches) sendAtomic(a *BatchAttempt, n int) {
 	})
 }
 
-// answered takes the answer to the last message of an atomic batch. What cannot have been stored, or may have been, is
-// published again: message ids keep it from being stored twice.
+// answered handles the answer to the last message of an atomic batch. After a transient failure or an unknown outcome the batch is retried;
+// message ids prevent duplicates.
 func (b *Batches) answered(a *BatchAttempt, m *Answer) {
 	var ack struct {
 		Error *answers.Error `json:"error"`
@@ -192,7 +192,7 @@ func (b *Batches) sendFast(a *BatchAttempt, n int) {
 	})
 }
 
-// flowed takes what the publisher of a fast batch is told.
+// flowed handles a reply to the publisher of a fast batch.
 func (b *Batches) flowed(a *BatchAttempt, m *Answer) {
 	var ack struct {
 		Type  string         `json:"type"`

@@ -98,7 +98,7 @@ type Request struct {
 type Answer struct {
 	// Status is the status in the header, 0 without one.
 	Status int
-	// Reply is where the answer wants to be answered, as deliveries do.
+	// Reply is the answer's own reply subject, as in deliveries.
 	Reply, Header, Payload []byte
 }
 
@@ -107,7 +107,7 @@ const second = int64(1_000_000_000)
 // retryNanos is how long to wait before something is tried again.
 const retryNanos = second / 2
 
-// ackOf reads an answer, and reports false when it is none of JetStream.
+// ackOf parses an answer and reports false if it is not a JetStream response.
 func ackOf(a *Answer) (result answers.Result, ok bool) {
 	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &result) == nil
 	return result, ok

@@ -10,17 +10,17 @@ import (
 
 //go:generate go tool stringer -type=AdditionSeen,LifeState -output=enum_string.go
 
-// AdditionSeen is what the publisher of an addition was told.
+// AdditionSeen is the answer that the publisher of an addition got.
 type AdditionSeen uint8
 
 // The answers to an addition.
 const (
-	AdditionUnknown AdditionSeen = iota // none that tells
+	AdditionUnknown AdditionSeen = iota // no definite answer
 	AdditionMade
 	AdditionRefused
 )
 
-// CountersFinal is the read-back of the stream that counts.
+// CountersFinal is the read-back of the counter stream.
 type CountersFinal struct {
 	Seen []AdditionSeen
 	// Totals are those of the first counter, which has all additions, and of the second, which has those of the batches.

@@ -9,18 +9,18 @@ import (
 	"weir/sim/plan"
 )
 
-// LifeSeen is what was seen of one message with a TTL. Times are those of the simulation, in nanoseconds.
+// LifeSeen holds the observations of one message with a TTL. Times are virtual nanoseconds.
 type LifeSeen struct {
 	// SentAt is when it was published, AckedAt when it was acknowledged; 0: never.
 	SentAt, AckedAt int64
 	// GoneAt is when the first answer came that did not show the message any more; 0: all did.
 	GoneAt int64
-	// Final is what is on its subject in the end, FinalAt when that was read.
+	// Final is the final state of its subject, FinalAt when that was read.
 	Final   LifeState
 	FinalAt int64
 }
 
-// LifeState is what there is on the subject of a message.
+// LifeState is the state of a message's subject.
 type LifeState uint8
 
 // The states of a subject that had one message.
@@ -129,7 +129,7 @@ func (v *Lives) look(i int, done func(LifeState)) {
 	})
 }
 
-// Read reads the stream with TTLs back once what has to end has ended, or is overdue.
+// Read reads the TTL stream back once every expiring message is gone or overdue.
 func (v *Lives) Read(done func()) {
 	if v == nil || v.client.Rotten() {
 		done()

@@ -14,7 +14,7 @@ import (
 	"weir/sim/world"
 )
 
-// medley is the client of a stream of which everything is drawn.
+// medley is the client of a fully randomized stream.
 type medley struct {
 	client Client
 	spec   *plan.Medley
@@ -22,7 +22,7 @@ type medley struct {
 	// seq is the newest sequence that the client was told, heard the time of the newest message that it got, in server time.
 	seq   uint64
 	heard int64
-	// consumers are those that are there for sure, with what was asked for last.
+	// consumers holds the consumers known to exist, with their last requested configuration.
 	consumers map[string]map[string]any
 	// open are the reply subjects of deliveries.
 	open []string
@@ -117,7 +117,7 @@ func (m *medley) choose(r *keyed.Rand, choice string, n int) int {
 	return r.Below(n)
 }
 
-// serverTime is a time in nanoseconds as requests have it.
+// serverTime converts nanoseconds to the time format of requests.
 func serverTime(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.RFC3339Nano) }
 
 // consumer draws one of the consumers.

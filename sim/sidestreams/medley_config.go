@@ -8,7 +8,7 @@ import (
 	"weir/sim/keyed"
 )
 
-// millis is a number of milliseconds as configurations have it.
+// millis converts milliseconds to the duration format of configurations.
 func millis(n int) int64 { return int64(n) * 1_000_000 }
 
 // configure draws the configuration of the stream.

@@ -12,8 +12,8 @@ import (
 	"weir/sim/world"
 )
 
-// Queue is what was seen of a stream with interest or work queue retention. Its messages are numbered from 1 in the order in
-// which they were published; the payload is the number.
+// Queue holds the observations of a stream with interest or work queue retention. Its messages are numbered from 1 in publish order; the
+// payload is the number.
 type Queue struct {
 	client Client
 	Spec   *plan.Queue
@@ -33,7 +33,7 @@ type Queue struct {
 	Read bool
 	Held []int
 
-	busy      int  // workers and publishers that go on
+	busy      int  // running workers and publishers
 	published bool // no message is to come
 }
 
@@ -81,7 +81,7 @@ func StartQueue(client Client, spec *plan.Queue) *Queue {
 // Done reports whether the publisher and all workers have finished.
 func (q *Queue) Done() bool { return q.busy == 0 }
 
-// insist asks until the answer is no refusal.
+// insist repeats a request until it is not refused.
 func (q *Queue) insist(subject string, config map[string]any, done func()) {
 	body, err := json.Marshal(config)
 	if err != nil {
@@ -232,8 +232,7 @@ func (q *Queue) pull(i int, done func()) {
 	})
 }
 
-// delivered records a delivery. The client loses the message, refuses it, or acknowledges it, now and then after a look
-// whether the stream has it.
+// delivered records a delivery. The client drops, naks or acks the message, sometimes after checking that the stream has it.
 func (q *Queue) delivered(i int, asked int64, m *Answer) {
 	meta, ok := answers.ParseDelivery(m.Reply)
 	number, err := strconv.Atoi(string(m.Payload))

@@ -11,7 +11,7 @@ import (
 	"weir/sim/world"
 )
 
-// ScheduleSeen is what was seen of one schedule. Times are those of the simulation, in nanoseconds.
+// ScheduleSeen holds the observations of one schedule. Times are virtual nanoseconds.
 type ScheduleSeen struct {
 	// AckedAt is when it was acknowledged; 0: never.
 	AckedAt int64
@@ -46,7 +46,7 @@ type Schedules struct {
 	spec   *plan.Schedules
 	seen   []*ScheduleSeen
 	busy   int
-	end    int64 // when the schedules ended that repeat
+	end    int64 // when the repeating schedules were ended
 }
 
 // StartSchedules creates the stream and publishes the schedules at their times. It returns nil without a plan.
@@ -108,7 +108,7 @@ func (s *Schedules) send(i int, ask Request) {
 	})
 }
 
-// due is when a schedule is to fire that does not repeat.
+// due returns when a one-shot schedule should fire.
 func (s *Schedules) due(i int) int64 {
 	return s.spec.Each[i].AtMillis*1_000_000 + int64(s.spec.Each[i].Seconds)*second
 }
@@ -128,7 +128,7 @@ func (s *Schedules) Read(done func()) {
 
 func (s *Schedules) later(f func()) { s.client.At(s.client.Now()+retryNanos, f) }
 
-// wait waits until the schedules from i on that do not repeat are gone, as each is once it has fired, or should be.
+// wait waits until each one-shot schedule from i on has fired, which removes it, or is overdue.
 func (s *Schedules) wait(i int, done func()) {
 	if i == len(s.seen) {
 		done()

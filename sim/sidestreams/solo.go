@@ -15,15 +15,15 @@ import (
 	"weir/spec/oracle"
 )
 
-// Solo is the only client of a stream. Every request is one that may be executed twice without harm, and is repeated until an
-// answer decides it: so the client always knows the state of the stream, and compares each answer with that of the oracle.
+// Solo is the only client of a stream. Every request is idempotent and repeated until it gets a definite answer, so the client always knows
+// the stream's state and can compare each answer with the oracle's.
 type Solo struct {
 	client Client
 	spec   *plan.Solo
 	plan   *plan.Plan
 
 	model     *oracle.Stream
-	config    map[string]any // as it was asked for last
+	config    map[string]any // as last requested
 	consumers []*soloConsumer
 	step      int
 	ids       int
@@ -75,7 +75,7 @@ func (s *Solo) insist(r Request, decided func(m *Answer) bool) {
 			}
 		}
 		if s.client.Rotten() || s.over {
-			s.done = true // what is damaged is not served
+			s.done = true // damaged data is not served
 			return
 		}
 		s.repeated = true
@@ -159,7 +159,7 @@ func (s *Solo) create() {
 	})
 }
 
-// configured returns the configuration of an answer, which has to have what was asked for; nil when it has not.
+// configured returns the configuration in an answer, or nil if it differs from the requested one.
 func (s *Solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
 	config := new(jsapi.StreamConfig)
 	if a.Error != nil || json.Unmarshal(a.Config, config) != nil {
@@ -173,7 +173,7 @@ func (s *Solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
 	return config
 }
 
-// differing is the first field that an answer does not have as it was asked for; "" when there is none.
+// differing returns the first field in which an answer differs from the request, or "".
 func differing(asked map[string]any, answered json.RawMessage) string {
 	var has map[string]json.RawMessage
 	if json.Unmarshal(answered, &has) != nil {
@@ -275,7 +275,7 @@ func (s *Solo) publish(r *keyed.Rand) {
 		ack, refused := s.store(subject, header, string(payload))
 		code := 0
 		if a.code() == int(jsapi.CodeAccountResourcesExceeded) && s.repeated {
-			s.over = true // it may be the first that there was no room beside
+			s.over = true // the first attempt may have taken the room
 			s.proceed()
 			return true
 		}

@@ -16,7 +16,7 @@ import (
 // soloConsumer is a pull consumer of a solo's stream.
 type soloConsumer struct {
 	name   string
-	config map[string]any // as it was asked for last
+	config map[string]any // as last requested
 	model  *oracle.Consumer
 	// fixed forbids further updates: an earlier one may still arrive.
 	fixed bool
@@ -114,7 +114,7 @@ func (s *Solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
 			c.model.UpdateConfig(config)
 			return
 		}
-		// The stream was in memory and began anew with its server: the request has created the consumer.
+		// The memory stream was reset by a restart, so the request has created the consumer.
 		c.model, c.open = s.model.AddConsumer(c.name, config), nil
 		s.consumers = append(s.consumers, c)
 	})
@@ -148,7 +148,7 @@ func (s *Solo) consumerInfo(c *soloConsumer, done func()) {
 	})
 }
 
-// compare compares what a consumer says of itself with the model.
+// compare compares a consumer's info with the model.
 func (s *Solo) compare(c *soloConsumer, a *soloAnswer) {
 	m := c.model
 	got := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", a.Delivered, a.AckFloor, a.AckPending, a.Redelivered, a.Pending, a.code())
@@ -213,7 +213,7 @@ func (s *Solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
 	h := keyed.Pick(r, c.open...)
 	s.insist(Request{Subject: h.reply, Body: []byte("+ACK")}, func(m *Answer) bool {
 		if !slices.Contains(s.consumers, c) {
-			s.proceed() // the server has forgotten it, and nobody takes the ack any more
+			s.proceed() // the server has forgotten the consumer, so the ack has no responders
 			return true
 		}
 		if m.Status != 0 {

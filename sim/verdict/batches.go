@@ -6,9 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// batches judges the stream to which batches were published. An atomic batch is there whole, in one piece, or not at all;
-// a fast one up to some message. What was acknowledged is there where the acknowledgement says, what was refused is not, and
-// no batch is there twice.
+// batches checks the batch stream. An atomic batch is stored contiguously in full or not at all; a fast batch is stored as a prefix.
+// Acknowledged batches are at the acknowledged sequences, refused ones are absent, and none is stored twice.
 func batches(p *plan.Plan, o *workload.Observations) []Finding {
 	if o.Batches == nil {
 		return nil

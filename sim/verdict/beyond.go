@@ -6,8 +6,7 @@ import (
 	"weir/sim/workload"
 )
 
-// beyond judges the streams of a run in which most servers have lost the newest of what they had acknowledged: all other messages are there,
-// each where its acknowledgement says.
+// beyond checks a run in which a majority lost its newest acknowledged writes: all other messages must be at their acknowledged sequences.
 func beyond(p *plan.Plan, o *workload.Observations) []Finding {
 	const millisecond = 1_000_000
 	from, to, _ := p.Forgiven()

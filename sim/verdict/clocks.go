@@ -5,16 +5,16 @@ import "weir/sim/plan"
 // million is the scale of drifts.
 const million = 1_000_000
 
-// clockSlack is by how much servers that go by each other's clocks may be off.
+// clockSlack is the error allowed for servers that follow each other's clocks.
 const clockSlack = 3_000_000_000
 
-// clocks is how far the clocks of a run lead its servers away from the true time. Times are those of the simulation, in nanoseconds.
+// clocks bounds the servers' deviation from true time in a run. Times are virtual nanoseconds.
 type clocks struct {
-	// jump says that a clock steps: then nothing is known of when a time is over.
+	// jump is set if a clock steps, in which case deadlines cannot be checked.
 	jump bool
 	// fast is how much faster than the true time servers may count, in millionths. None is slower: each reads its wall clock too.
 	fast int64
-	// slack is what is added to that, either way.
+	// slack is an additional tolerance in both directions.
 	slack int64
 }
 
@@ -29,11 +29,11 @@ func clocksOf(p *plan.Plan) clocks {
 	return c
 }
 
-// earliest is the true time before which no server takes a time for over.
+// earliest returns the true time before which no server considers a deadline passed.
 func (c clocks) earliest(due int64) int64 {
 	rate := million + c.fast
 	return due/rate*million + due%rate*million/rate - c.slack
 }
 
-// latest is the true time from which every server takes a time for over that follows from when something happened there.
+// latest returns the true time by which every server considers a deadline passed that was derived from a local event.
 func (c clocks) latest(due int64) int64 { return due + due/million*c.fast + c.slack }

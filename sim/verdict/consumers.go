@@ -14,7 +14,7 @@ import (
 
 var sprintf = fmt.Sprintf
 
-// observed is what was seen of one consumer.
+// observed holds the observations of one consumer.
 type observed struct {
 	plan    *plan.Plan
 	all     *workload.Observations
@@ -80,9 +80,9 @@ func (o *observed) contents() {
 	}
 }
 
-// order: every delivery has a number of its own; first deliveries are in stream order; the count of a message grows with
-// each delivery and never exceeds max_deliver. A delivery that reached nobody is taken back and made again, with the same
-// count and a new number; so a first delivery may come late for each number that no client ever saw.
+// order checks that consumer sequences are unique, that first deliveries are in stream order, and that a message's delivery count grows and
+// never exceeds max_deliver. A delivery that reached no client is released and repeated with the same count and a new sequence, so each
+// sequence that no client saw excuses one late first delivery.
 func (o *observed) order() {
 	first, late := uint64(0), uint64(0)
 	counts := map[uint64]uint64{}
@@ -111,8 +111,8 @@ func (o *observed) order() {
 	}
 }
 
-// answered: after a confirmed acknowledgement no request that was made later brings the message again, and the n-th
-// delivery of a message does not come before n-1 ack waits have passed since it was stored, unless it was refused.
+// answered checks that no request made after a confirmed ack gets the message again, and that without a nak the n-th delivery comes at
+// least n-1 ack waits after the message was stored.
 func (o *observed) answered() {
 	confirmed := map[uint64]int64{}
 	refused := map[uint64]bool{}

@@ -8,8 +8,8 @@ import (
 	"weir/sim/workload"
 )
 
-// counters judges a stream that counts: what was acknowledged is added once, what was refused is not, and an atomic batch adds to both
-// counters or to none.
+// counters checks a counter stream: acknowledged additions are applied once, refused ones never, and an atomic batch adds to both counters
+// or neither.
 func counters(p *plan.Plan, o *workload.Observations) []Finding {
 	if o.Counters == nil || o.Counters.Final == nil {
 		return nil

@@ -8,10 +8,10 @@ import (
 	"weir/sim/world"
 )
 
-// expirySlack is by how much a message that is too old may outlive its time while nothing fails.
+// expirySlack is how long an expired message may remain in the absence of faults.
 const expirySlack = 5_000_000_000
 
-// limits: a stream never says that it holds more bytes than it may, and in the end it holds nothing that is too old.
+// limits checks that a stream never reports more than max_bytes and holds no expired message at the end.
 func limits(p *plan.Plan, o *workload.Observations, stream int) []Finding {
 	var found []Finding
 	s, final := &p.Streams[stream], o.Finals[stream]
@@ -36,7 +36,7 @@ func limits(p *plan.Plan, o *workload.Observations, stream int) []Finding {
 	return found
 }
 
-// early finds a read that did not find a message whose time was not over, in a stream from which nothing else removes any.
+// early finds a read that missed an unexpired message, in a stream where only expiry removes messages.
 func early(p *plan.Plan, o *workload.Observations, stream int) *Finding {
 	s := &p.Streams[stream]
 	age, clock := s.MaxAgeMillis*1_000_000, clocksOf(p)

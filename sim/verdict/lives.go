@@ -6,8 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// lives judges messages with TTLs: none ends before its time, or is there long after; a marker takes its place, once. Where clocks
-// jump nothing is known of the time, and a marker may have ended too.
+// lives checks messages with TTLs: none expires early or remains long after its TTL, and exactly one marker replaces it. If clocks jump,
+// times are not checked and the marker may have expired too.
 func lives(p *plan.Plan, o *workload.Observations) []Finding {
 	if o.Lives == nil {
 		return nil
@@ -22,7 +22,7 @@ func lives(p *plan.Plan, o *workload.Observations) []Finding {
 	}
 	clock := clocksOf(p)
 	timed := !clock.jump
-	least, most := uint64(0), uint64(0) // what the last sequence may be: a message has one, its marker another
+	least, most := uint64(0), uint64(0) // bounds of the last sequence: a message and its marker take one each
 	for i, seen := range final.Seen {
 		life := int64(p.Lives.Messages[i].Seconds) * 1_000_000_000
 		least, most = least+uint64(seen.Final), most+uint64(seen.Final)

@@ -6,9 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// mirror judges what a mirror holds in the end. Its stream has come to rest before: everything that is still there, and that
-// the mirror copies, the mirror has too, with the same sequence, subject, contents and time; and whatever it has was
-// acknowledged to the publisher, or is still in the stream.
+// mirror checks a mirror's final contents, after its origin has stopped changing. Every selected message still in the origin must be in the
+// mirror with the same sequence, subject, contents and time. Every mirrored message must have been acknowledged or still be in the origin.
 func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 	m, final := &p.Mirrors[i], o.Mirrors[i]
 	stream := &p.Streams[m.Stream]
@@ -26,7 +25,7 @@ func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 			continue
 		}
 		if want.Subject = m.Subject(want.Subject); m.Gathers {
-			want.Time = 0 // the stream with the sources has its own
+			want.Time = 0 // a sourcing stream assigns its own timestamps
 		}
 		switch got, ok := held[want.Seq]; {
 		case !ok && final.Behind == "":
@@ -51,7 +50,7 @@ func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 	return found
 }
 
-// repeats judges a stream with sources: it has the messages of each in their order there, and none twice.
+// repeats checks that a stream with sources has each source's messages in origin order, without duplicates.
 func repeats(m *plan.Mirror, final *workload.MirrorFinal) []Finding {
 	last := map[string]uint64{}
 	for _, origin := range final.Gathered {
@@ -64,8 +63,8 @@ func repeats(m *plan.Mirror, final *workload.MirrorFinal) []Finding {
 	return nil
 }
 
-// reborn judges the mirror of a stream that was deleted and created again: it holds messages of one of the two from the first
-// on, and when they are of the first it says that it does not go on.
+// reborn checks the mirror of a recreated stream. It must hold a prefix of one incarnation, and report that it has stopped if that is the
+// first.
 func reborn(b *workload.Reborn) []Finding {
 	if !b.Read {
 		return nil

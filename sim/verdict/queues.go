@@ -8,9 +8,8 @@ import (
 	"weir/sim/sidestreams"
 )
 
-// queue judges a stream with interest or work queue retention. A message is there until each consumer that wants it has
-// acknowledged it, and is gone then; one that reached max_deliver stays. What nobody wants stays in a work queue, and does
-// not in a stream with interest retention.
+// queue checks a stream with interest or work queue retention. A message stays until every matching consumer has acknowledged it and is
+// then removed; one that reached max_deliver stays. A message that matches no consumer stays in a work queue but not in an interest stream.
 //
 // Without clocks that step, a consumer that is paused delivers nothing that is asked for meanwhile.
 func queue(q *sidestreams.Queue, clock clocks) []Finding {
@@ -126,8 +125,8 @@ func (j *queueJudge) peek(p sidestreams.QueuePeek) {
 	}
 }
 
-// final judges what became of a message, once no consumer has anything left to deliver and nothing waits for an ack: those
-// without a bound of deliveries have acknowledged everything.
+// final checks a message once no consumer has undelivered or unacknowledged messages. By then, consumers without max_deliver have
+// acknowledged everything.
 func (j *queueJudge) final(number int) {
 	if j.Sent[number-1].Seq == 0 {
 		return // it may have been stored late, or not at all

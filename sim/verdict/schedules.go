@@ -6,8 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// schedules judges scheduled messages: each due time is published once and not before; times that were missed are made up for by
-// one message. Clocks that jump say nothing about when a schedule fires first and last.
+// schedules checks scheduled messages: each due time fires once and never early, and missed times are coalesced into one message. If clocks
+// jump, the first and last firing times are not checked.
 func schedules(p *plan.Plan, o *workload.Observations) []Finding {
 	if o.Schedules == nil || o.Schedules.Final == nil {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"weir/sim/workload"
 )
 
-// descriptions: what is read of a stream's description is what an update wrote that was not refused, that was called
-// before the read ended, and after which no other update was called and confirmed before the read began.
+// descriptions checks that each description read comes from an update that was not refused, was called before the read ended, and was not
+// superseded by one called and confirmed before the read began.
 func descriptions(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
 	for i := range o.Descriptions {

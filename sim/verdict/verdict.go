@@ -1,8 +1,7 @@
 // Package verdict judges what the clients of a simulation saw.
 //
-// Streams are judged by linearizability/check; consumers and watches by the guarantees that are written beside each
-// check here. Every rule is sound: it accuses only on what no correct server could have shown. The package promises
-// that equal observations give equal verdicts, in a fixed order.
+// Streams are checked by linearizability/check; consumers and watches against the guarantees documented at each check here. Every rule is
+// sound: it reports only behaviour that no correct server could show. Equal observations give equal verdicts, in a fixed order.
 package verdict
 
 import (
@@ -13,7 +12,7 @@ import (
 	"weir/sim/workload"
 )
 
-// Finding is one thing that no correct server could have shown.
+// Finding is an observed violation.
 type Finding struct {
 	// Class is the rule that is broken.
 	Class string
@@ -31,7 +30,7 @@ const defaultWindowMillis = 120_000
 // restMillis is how long a run may go on after its faults have ended; ids may be forgotten within that time too.
 const restMillis = 200_000
 
-// Judge returns everything that is wrong.
+// Judge returns all violations.
 func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	if _, _, any := p.Forgiven(); any {
 		return beyond(p, o)
@@ -84,7 +83,7 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	return found
 }
 
-// unserved: when nothing goes wrong, no publish is told that its stream is not there.
+// unserved checks that in a run without faults no publish finds its stream missing.
 func unserved(p *plan.Plan, o *workload.Observations) []Finding {
 	if !p.Undisturbed() {
 		return nil
@@ -97,7 +96,7 @@ func unserved(p *plan.Plan, o *workload.Observations) []Finding {
 	return nil
 }
 
-// Consumers returns what is wrong with the consumers of the plan alone.
+// Consumers returns only the violations of the plan's consumers.
 func Consumers(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
 	for i := range p.Consumers {
@@ -119,7 +118,7 @@ func convert(violations []check.Violation) []Finding {
 	return found
 }
 
-// Rules are what the checker of histories must know of a stream of the plan.
+// Rules returns the history checker's parameters for a stream of the plan.
 func Rules(p *plan.Plan, stream int) *check.Rules {
 	s := &p.Streams[stream]
 	window := s.WindowMillis
@@ -159,7 +158,7 @@ func counted(p *plan.Plan, stream int, final *workload.Final) *Finding {
 		s.Name, final.Count, len(final.Messages))}
 }
 
-// writers maps the sequences of a stream to the IDs of the publishes that wrote them, as far as anybody knows.
+// writers maps the sequences of a stream to the IDs of the publishes that wrote them, where known.
 func writers(p *plan.Plan, o *workload.Observations, stream int) map[uint64]uint64 {
 	known := map[uint64]uint64{}
 	name := p.Streams[stream].Name
@@ -180,8 +179,7 @@ func writers(p *plan.Plan, o *workload.Observations, stream int) map[uint64]uint
 	return known
 }
 
-// removes reports whether messages of the stream may have gone other than by nothing at all: by a limit, a purge, a delete
-// or a rollup.
+// removes reports whether a limit, purge, delete or rollup may have removed messages from the stream.
 func removes(p *plan.Plan, o *workload.Observations, stream int) bool {
 	s := &p.Streams[stream]
 	if s.MaxMsgs != 0 || s.MaxMsgsPerSubject != 0 || s.MaxBytes != 0 || s.MaxAgeMillis != 0 {

@@ -6,8 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// views: the last messages of all keys in one answer are those of one moment. At that moment the newest of them was stored,
-// so that every other key had no message between its own and that one. Messages that clients remove are left out of it.
+// views checks that a multi-key read is a consistent snapshot: no key has a message between the one returned for it and the newest one in
+// the answer. Messages removed by clients are ignored.
 func views(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
 	for i := range o.Views {

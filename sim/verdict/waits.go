@@ -5,7 +5,7 @@ import (
 	"weir/sim/workload"
 )
 
-// waits is how long a message that nobody answers waits after its first n deliveries together.
+// waits returns the sum of the ack waits of the first n deliveries of an unanswered message.
 func (o *observed) waits(n uint64) (nanos int64) {
 	backoff := o.spec.BackoffMillis
 	if len(backoff) == 0 {
@@ -17,9 +17,8 @@ func (o *observed) waits(n uint64) (nanos int64) {
 	return nanos
 }
 
-// postponed: after a confirmed refusal with a delay, or a confirmed request for more time, no request that was made later
-// brings the message before that time has passed. Only a delivery whose successor is known counts: one that reached nobody
-// is taken back, and its message is due at once.
+// postponed checks that after a confirmed delayed nak or in-progress ack, no later request gets the message before the delay has passed.
+// Only deliveries with a known successor count: one that reached no client is released, which makes its message due at once.
 func (o *observed) postponed() {
 	clock := clocksOf(o.plan)
 	if clock.jump || len(o.spec.BackoffMillis) > 0 {

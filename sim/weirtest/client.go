@@ -27,16 +27,15 @@ func (c *Cluster) URL(servers ...int) string {
 // address is where clients reach a server.
 func (s *server) address() string { return fmt.Sprintf("127.0.0.1:%d", s.port) }
 
-// Connections notice soon that a server is gone, and do not wait long for the next one: tests are in a hurry.
+// Short timeouts keep tests fast: connections detect a lost server and reconnect quickly.
 const (
 	reconnectWait = 10 * time.Millisecond
 	pingInterval  = 2 * time.Second
 	pingsOut      = 1
 )
 
-// Options returns what a connection of nats.go needs to survive the faults of a test: it notices within seconds that a server is paused,
-// and tries to reconnect without end and without long pauses. In virtual time it also leads the connection past the real network. Each
-// connection needs a call of its own.
+// Options returns the nats.go options that a connection needs to survive faults: it detects a paused server within seconds and reconnects
+// indefinitely with short pauses. In virtual time they also bypass the real network. Call it once per connection.
 func (c *Cluster) Options() []nats.Option {
 	options := []nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.ReconnectJitter(0, 0), nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(pingsOut),
@@ -61,11 +60,11 @@ func (c *Cluster) Connect(options ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// listen opens a port for each server. In virtual time there is none: sockets know no virtual time.
+// listen opens a port for each server, except in virtual time, where real sockets cannot be used.
 func (c *Cluster) listen() error {
 	for i, s := range c.servers {
 		if c.virtual {
-			s.port = 1 + i // Where nobody listens, so that a connection without Options fails at once.
+			s.port = 1 + i // An unused port, so that a connection without Options fails at once.
 			continue
 		}
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -80,7 +79,7 @@ func (c *Cluster) listen() error {
 	return nil
 }
 
-// accept takes clients until the end. The port stays open while the server does not run, so that nobody else gets it.
+// accept accepts clients until the cluster ends. The port stays open while the server is down, so that no other process takes it.
 func (c *Cluster) accept(l net.Listener, server int) {
 	defer c.running.Done()
 	for {
@@ -89,7 +88,7 @@ func (c *Cluster) accept(l net.Listener, server int) {
 			return
 		}
 		if err == nil && c.admit(sock, server, 0) == nil {
-			_ = sock.Close() // the client sees that nobody is there
+			_ = sock.Close() // the client sees that the server is down
 		}
 	}
 }

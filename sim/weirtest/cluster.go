@@ -13,7 +13,7 @@ import (
 	"weir/spec/ident"
 )
 
-// T is what Start needs of a test. *testing.T, *testing.B and *rapid.T have it.
+// T is the part of a test that Start uses. *testing.T, *testing.B and *rapid.T implement it.
 type T interface {
 	Helper()
 	Logf(format string, args ...any)
@@ -30,14 +30,14 @@ type T interface {
 type Cluster struct {
 	t       T
 	options options
-	virtual bool // time is that of a bubble of testing/synctest
+	virtual bool // running in a testing/synctest bubble
 	started time.Time
 	key     keyed.Key
 
 	mu        sync.Mutex // guards what follows, and the fields of conn that say so
-	orders    []order    // what the test asks for
-	dialed    []*conn    // connections that no server has heard of
-	ready     []*conn    // connections with news for the servers
+	orders    []order    // pending calls from the test
+	dialed    []*conn    // connections not yet passed to a server
+	ready     []*conn    // connections with input for the servers
 	written   [][]*conn  // connections whose clients have read something, by server
 	greetings [][]byte   // what servers send to new clients; nil: the server does not run
 	timeline  timeline
@@ -46,12 +46,12 @@ type Cluster struct {
 	draws     uint64 // how many schedules were drawn
 
 	listeners    []net.Listener
-	wake         chan struct{} // something waits for the loop
+	wake         chan struct{} // signals work for the loop
 	ended        chan struct{}
 	running      sync.WaitGroup
 	restoreNames func()
 
-	// What follows belongs to the loop.
+	// The fields below are owned by the loop.
 	now       int64         // nanoseconds since the start
 	skipped   time.Duration // added to the real clock by Advance
 	queue     *sched.Queue
@@ -111,13 +111,13 @@ func Start(t T, opts ...Option) *Cluster {
 	return c
 }
 
-// end ends the servers, and tells what happened if the test failed.
+// end stops the servers and logs the timeline if the test failed.
 func (c *Cluster) end() {
 	c.mu.Lock()
 	c.over = true
 	c.mu.Unlock()
 	for _, l := range c.listeners {
-		_ = l.Close() // nobody is accepted any more
+		_ = l.Close() // stop accepting clients
 	}
 	c.do(func() {
 		for _, s := range c.servers {
@@ -147,10 +147,10 @@ type options struct {
 
 var defaults = options{servers: 1}
 
-// Servers sets the number of servers: 1 unless it is given, 3 or 5 for a cluster that survives the loss of one or two.
+// Servers sets the number of servers. The default is 1; a cluster of 3 or 5 survives the loss of one or two.
 func Servers(n int) Option { return func(o *options) { o.servers = n } }
 
-// Seed sets what delays, elections and drawn faults depend on: 0 unless it is given. In virtual time the same seed gives the same run.
+// Seed seeds delays, elections and random faults. The default is 0. In virtual time the same seed gives the same run.
 func Seed(seed uint64) Option { return func(o *options) { o.seed = seed } }
 
 // LazySync makes servers acknowledge messages before they are on disk, and sync at the interval, as nats-server does every two minutes

@@ -23,19 +23,19 @@ import (
 type conn struct {
 	c      *Cluster
 	sock   net.Conn
-	client uint64 // who dialed: connections that come at one instant are taken in this order
+	client uint64 // the dialer; orders connections that arrive at the same instant
 	server int
 
-	// What follows belongs to the loop.
+	// The fields below are owned by the loop.
 	id       ident.Conn
 	life     uint32
 	name     string // for the timeline
 	parser   *wire.Parser
-	refused  bool  // nothing that it says counts any more
+	refused  bool  // further input is ignored
 	toServer int64 // when the newest bytes arrive
 	toClient int64
 
-	// What follows is guarded by Cluster.mu; changed tells of it.
+	// The fields below are guarded by Cluster.mu; changed signals updates.
 	changed sync.Cond
 	in      []byte
 	gone    bool // the client has hung up
@@ -43,21 +43,21 @@ type conn struct {
 	paused  bool // nothing is read
 	stall   time.Duration
 	out     [][]byte
-	flushed int  // bytes written that the server has not heard of
+	flushed int  // bytes written but not yet reported to the server
 	over    bool // closed once out is written
 }
 
-// delivery is what a client gets after a turn of the loop: bytes, the end behind all bytes, or the end at once.
+// delivery is the output for a client after a turn of the loop: bytes, a graceful close, or an immediate close.
 type delivery struct {
 	to       *conn
 	bytes    []byte
 	end, cut bool
 }
 
-// inBytesMax bounds what waits to be read by a server: the client has to wait then. In virtual time it never does, as it may hold a lock.
+// inBytesMax is the amount of unread input at which a client is blocked. In virtual time it is never blocked, as it may hold a lock.
 const inBytesMax = 1 << 20
 
-// admit takes the socket of a client that wants to speak to a server, and returns how that greets clients: nil when it does not run.
+// admit registers a client's socket and returns the server's greeting, or nil if the server is down.
 func (c *Cluster) admit(sock net.Conn, server int, client uint64) (greeting []byte) {
 	l := &conn{c: c, sock: sock, client: client, server: server}
 	l.changed.L = &c.mu
@@ -139,7 +139,7 @@ func (l *conn) write() {
 	}
 }
 
-// latency draws the time that bytes take between a client and its server. In real time the machine's own has to do.
+// latency draws the delay between a client and its server. In real time none is added.
 func (c *Cluster) latency(l *conn, way string, at int64) int64 {
 	if !c.virtual {
 		return 0
@@ -173,7 +173,7 @@ func (c *Cluster) opened(l *conn) {
 	s.push(sched.Event{At: l.toServer, Kind: evOpened, Conn: uint64(l.id)})
 }
 
-// collect puts what a client has sent on its way.
+// collect schedules the delivery of a client's input.
 func (c *Cluster) collect(l *conn) {
 	c.mu.Lock()
 	data, gone := l.in, l.gone
@@ -247,9 +247,8 @@ func (s *server) introduce(l *conn, op *wire.Op) {
 	s.c.note("%s connected to %s", l.name, name(s.index))
 }
 
-// account adds what a client has sent to the digest of the run. In which order a client sends what several of its goroutines have for the
-// same instant, such as a ping and a pull request whose timers end together, is the choice of the Go runtime and does not count, nor does which
-// of them draws which inbox for its answer.
+// account adds a client's input to the digest of the run. It ignores what the Go scheduler decides: the order of operations that several
+// goroutines send at the same instant, such as a ping and a pull request, and which of them gets which inbox.
 func (c *Cluster) account(l *conn, ops []wire.Op) {
 	for i := range ops {
 		op, sum := &ops[i], uint64(0)
@@ -289,7 +288,7 @@ func (s *server) close(l *conn, e *sched.Event) {
 	s.step(event.Input{Kind: event.Closed, Conn: l.id, Reason: wire.Reason(e.N)})
 }
 
-// wires is a server as a node.Network.
+// wires adapts a server to node.Network.
 type wires server
 
 // Send implements node.Network.
@@ -332,7 +331,7 @@ func (w *wires) Send(out []event.ConnOut) {
 // Spare implements node.Network.
 func (w *wires) Spare(dst [][]byte) [][]byte { return dst }
 
-// pace has a connection read on, or not.
+// pace pauses or resumes reading from a connection.
 func (c *Cluster) pace(l *conn, o *event.ConnOut) {
 	if o.Reading == event.Unchanged && o.StallNanos == 0 {
 		return
@@ -346,7 +345,7 @@ func (c *Cluster) pace(l *conn, o *event.ConnOut) {
 	l.stall = time.Duration(o.StallNanos)
 }
 
-// toClient notes bytes, or without any the end, for the client at the end of the turn.
+// toClient queues bytes for delivery to the client at the end of the turn. No bytes means a close.
 func (c *Cluster) toClient(s *server, e *sched.Event) {
 	if l := s.conns[ident.Conn(e.Conn)]; l != nil && l.life == e.Gen {
 		c.delivered = append(c.delivered, delivery{to: l, bytes: e.Bytes, end: e.Bytes == nil})
@@ -356,7 +355,7 @@ func (c *Cluster) toClient(s *server, e *sched.Event) {
 // hangUp closes a connection at the end of the turn, whatever it has not read.
 func (c *Cluster) hangUp(l *conn) { c.delivered = append(c.delivered, delivery{to: l, cut: true}) }
 
-// handOver gives clients what the turn brought for them.
+// handOver passes the turn's output to the clients.
 func (c *Cluster) handOver() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

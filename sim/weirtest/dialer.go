@@ -32,8 +32,8 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 
 // clientEnd is a client's end of a connection in virtual time.
 //
-// It answers the handshake itself, in no time: nats.go holds a lock meanwhile when it reconnects, and while another goroutine waits for a
-// lock, no virtual time passes. The server hears of the client later, and then sends what it has to say.
+// It answers the handshake itself, instantly: nats.go holds a lock during a reconnect handshake, and virtual time does not advance while
+// another goroutine waits for a lock. The server sees the client later and sends its own output then.
 type clientEnd struct {
 	net.Conn
 	unread  []byte // answers of the handshake

@@ -19,7 +19,7 @@ type lane struct {
 	batches      uint64
 }
 
-// submitter is a server as a node.Worker.
+// submitter adapts a server to node.Worker.
 type submitter server
 
 // Submit implements node.Worker.
@@ -42,7 +42,7 @@ const (
 	workMean = 100_000
 )
 
-// beginWork lets an idle lane begin with what has gathered.
+// beginWork starts a batch of the queued operations if the lane is idle.
 func (s *server) beginWork(at int) {
 	l := &s.lanes[at]
 	if l.batch != nil || len(l.queue) == 0 {
@@ -73,7 +73,7 @@ func (s *server) endWork(at int) {
 // callsMean is how many calls of a batch a disk carries out, on average, before its power is cut.
 const callsMean = 4
 
-// cutWork carries out the beginning of the batch that is under way, as the power is cut: what a client never heard of may be on disk.
+// cutWork executes a prefix of the current batch at a power cut, so unacknowledged writes may reach the disk.
 func (s *server) cutWork(at int) {
 	if s.lanes[at].batch == nil {
 		return
@@ -81,7 +81,7 @@ func (s *server) cutWork(at int) {
 	calls := s.c.key.Exp(callsMean, "calls", uint64(s.index), uint64(s.life), uint64(at))
 	s.disk.StopAfter(s.disk.Ops() + 1 + uint64(calls))
 	defer func() {
-		_ = recover() // The process that could complain of a disk without power is gone with it.
+		_ = recover() // Ignore panics after the power cut: the process would be dead by then.
 		s.disk.StopAfter(0)
 	}()
 	s.node.Storage().Do(s.lanes[at].batch, nil)
@@ -98,7 +98,7 @@ func (s *server) syncLazily() {
 	s.push(sched.Event{At: s.c.now + again, Kind: evSync})
 }
 
-// fill has the disk refuse every write for lack of space, or ends that.
+// fill turns the disk-full fault on or off.
 func (s *server) fill(full bool) {
 	if full == s.full {
 		return

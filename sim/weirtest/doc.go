@@ -1,4 +1,4 @@
-// Package weirtest starts JetStream servers inside a test and breaks them, to show what the program under test makes of it.
+// Package weirtest starts JetStream servers inside a test and injects faults, to show how the program under test handles them.
 //
 // A test connects with nats.go as always, and cuts the power whenever it likes:
 //
@@ -10,9 +10,9 @@
 //		...
 //	}
 //
-// Servers run on disks in memory that lose what was not synced, and a cluster has a network of its own that can be cut. They are Weir's,
-// whose acknowledgement means that a majority has the message on disk; LazySync makes them acknowledge before, as nats-server does by
-// default. Nothing is left behind when the test ends.
+// Servers run on in-memory disks that lose unsynced data, and a cluster has its own network that can be partitioned. They are Weir servers,
+// so an acknowledgement means that a majority has the message on disk; LazySync makes them acknowledge earlier, as nats-server does by
+// default. Everything is cleaned up when the test ends.
 //
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //

@@ -31,11 +31,11 @@ var kindNames = [kinds]string{"power off", "pause", "partition", "partition one 
 // String returns the name in words.
 func (k Kind) String() string { return kindNames[k] }
 
-// Fault is something that goes wrong for a while.
+// Fault is a temporary failure.
 type Fault struct {
-	// Kind is what goes wrong.
+	// Kind is the kind of fault.
 	Kind Kind
-	// Servers are hit; none means all.
+	// Servers are the targets; empty means all.
 	Servers []int
 	// At is when the fault begins, counted from Play, and For is how long it lasts; 0 is until Heal.
 	At, For time.Duration
@@ -88,8 +88,7 @@ func (f *Fault) cuts(from, to int) bool {
 	return f.hits(from) != f.hits(to)
 }
 
-// Play lets the faults of a schedule happen while the test goes on, each at its time from now. Heal ends them and drops those that have not
-// begun.
+// Play runs a schedule in the background, with times counted from now. Heal ends its faults and drops those that have not begun.
 func (c *Cluster) Play(schedule Schedule) {
 	c.t.Helper()
 	for _, f := range schedule {
@@ -114,8 +113,8 @@ const (
 	slowMean = 50 * time.Millisecond
 )
 
-// RandomFaults draws faults for some time from the seed: about one every four seconds, most of them of a single server. All end within
-// that time. Each call draws others.
+// RandomFaults draws a schedule of the given length from the seed: about one fault every four seconds, mostly on a single server. All
+// faults end within that time. Each call returns a different schedule.
 func (c *Cluster) RandomFaults(during time.Duration) Schedule {
 	c.mu.Lock()
 	c.draws++

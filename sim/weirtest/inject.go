@@ -56,7 +56,7 @@ func (c *Cluster) Partition(servers ...int) {
 	c.inject(Fault{Kind: Partition, Servers: servers})
 }
 
-// PartitionOneWay is like Partition, but the servers still hear the others, who do not hear them.
+// PartitionOneWay is like Partition, but blocks only the traffic from the servers to the others.
 func (c *Cluster) PartitionOneWay(servers ...int) {
 	c.t.Helper()
 	c.inject(Fault{Kind: PartitionOneWay, Servers: servers})
@@ -68,8 +68,7 @@ func (c *Cluster) SlowDisk(by time.Duration, servers ...int) {
 	c.inject(Fault{Kind: SlowDisk, Servers: servers, By: by})
 }
 
-// DiskFull leaves no room on the disks of servers until Heal. What they are about to store may stay unanswered until then; what comes later
-// is refused.
+// DiskFull fills the disks of servers until Heal. Writes in progress may stay unanswered until then; later ones are refused.
 func (c *Cluster) DiskFull(servers ...int) {
 	c.t.Helper()
 	c.inject(Fault{Kind: DiskFull, Servers: servers})
@@ -151,7 +150,7 @@ func (c *Cluster) relieve(kind Kind, server int) {
 	c.faults = slices.DeleteFunc(c.faults, func(f *Fault) bool { return f.Kind == kind && len(f.Servers) == 0 })
 }
 
-// apply makes the cluster what the faults in force say.
+// apply updates the cluster to match the active faults.
 func (c *Cluster) apply() {
 	for i, s := range c.servers {
 		var in [kinds]bool
@@ -167,7 +166,7 @@ func (c *Cluster) apply() {
 		} else {
 			s.on()
 		}
-		s.fill(in[DiskFull] && s.node != nil) // a start finds room for what it has to write
+		s.fill(in[DiskFull] && s.node != nil) // leave room for the writes of a start
 		s.slow = int64(slow)
 		s.pause(in[Pause])
 	}
@@ -180,7 +179,7 @@ func (c *Cluster) apply() {
 	}
 }
 
-// link cuts or mends one way between two servers.
+// link cuts or restores one direction between two servers.
 func (c *Cluster) link(way direction) {
 	cut := slices.ContainsFunc(c.faults, func(f *Fault) bool { return f.cuts(way.from, way.to) })
 	switch i := slices.Index(c.cuts, way); {

@@ -10,13 +10,13 @@ import (
 	"weir/spec/ident"
 )
 
-// account is the account of everybody who connects.
+// account is the account of all clients.
 const account = "$G"
 
-// catalog is the group of all servers that knows the streams.
+// catalog is the Raft group of the catalog.
 const catalog = meta.Group
 
-// watch keeps up to date what the server leads.
+// watch updates the record of the groups that the server leads.
 func (s *server) watch() {
 	if s.node == nil {
 		return

@@ -25,13 +25,13 @@ const (
 	evFaultEnd
 )
 
-// order is something that a test wants done by the loop.
+// order is a call that a test queues for the loop.
 type order struct {
 	do   func()
 	done chan struct{}
 }
 
-// do has the loop call f between two events, and returns after that.
+// do runs f on the loop between two events and waits for it.
 func (c *Cluster) do(f func()) {
 	done := make(chan struct{})
 	c.mu.Lock()
@@ -41,7 +41,7 @@ func (c *Cluster) do(f func()) {
 	<-done
 }
 
-// poke tells the loop that something waits for it.
+// poke wakes the loop.
 func (c *Cluster) poke() {
 	select {
 	case c.wake <- struct{}{}:
@@ -51,8 +51,8 @@ func (c *Cluster) poke() {
 
 // run is the loop: the only goroutine that touches servers, disks and the network between them.
 //
-// In virtual time clients live at even nanoseconds and servers at odd ones. Time passes in a bubble when everybody is blocked: so neither
-// ever sees half of what the other does at one instant, however their goroutines are scheduled.
+// In virtual time clients run at even nanoseconds and servers at odd ones. A bubble's time advances only when all goroutines are blocked,
+// so neither side sees the other's partial work, however goroutines are scheduled.
 func (c *Cluster) run() {
 	defer c.running.Done()
 	timer := time.NewTimer(0)
@@ -115,14 +115,14 @@ func (c *Cluster) turn() []order {
 	return orders
 }
 
-// watch keeps up to date who leads what.
+// watch updates the record of leaders.
 func (c *Cluster) watch() {
 	for _, s := range c.servers {
 		s.watch()
 	}
 }
 
-// handle brings an event to where it belongs.
+// handle dispatches an event.
 func (c *Cluster) handle(e *sched.Event) {
 	s := c.servers[e.Node]
 	switch e.Kind {

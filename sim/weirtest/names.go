@@ -7,8 +7,8 @@ import (
 	"weir/sim/keyed"
 )
 
-// nats.go names inboxes and consumers by a generator of github.com/nats-io/nuid that starts at random. Its state is package nuid's, as it has
-// been since version 1.0.0.
+// nats.go names inboxes and consumers with the randomly seeded generator of github.com/nats-io/nuid. This mirrors its state, whose layout
+// is unchanged since version 1.0.0.
 //
 //go:linkname names github.com/nats-io/nuid.globalNUID
 var names *struct {
@@ -21,8 +21,8 @@ type generator struct {
 	next, advance int64
 }
 
-// seedNames lets the generator begin at a place that depends on the seed alone. restore lets it go on where it was: what nobody else has must
-// be its own again when the process speaks to other servers.
+// seedNames makes the generator deterministic for the seed. restore reinstates its previous state, because names must be unique again when
+// the process talks to other servers.
 func seedNames(key keyed.Key) (restore func()) {
 	seeded := generator{prefix: make([]byte, len(names.prefix)), next: int64(key.Below(1<<40, "names")), advance: 33}
 	for i := range seeded.prefix {

@@ -24,7 +24,7 @@ func (w *wires) SendPeers(out []event.PeerOut) {
 	}
 }
 
-// peers is a cluster as a mesh.Host.
+// peers adapts a cluster to mesh.Host.
 type peers Cluster
 
 // Now implements mesh.Host.
@@ -62,7 +62,7 @@ func (p *peers) Frames(server int, peer ident.Server, frames []byte) {
 	p.servers[server].step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 
-// network is how the servers reach each other: within a data center, without loss.
+// network models the links between servers: data center latency, no loss.
 func (c *Cluster) network() mesh.Config {
 	config := mesh.Config{Nodes: len(c.servers), Ordered: true}
 	if c.virtual {

@@ -52,7 +52,7 @@ func newServer(c *Cluster, index int) *server {
 	return &server{c: c, index: index, disk: memfs.New(memfs.Options{Seed: c.key.Draw("disk", uint64(index))})}
 }
 
-// push schedules an event of the present life.
+// push schedules an event of the current incarnation.
 func (s *server) push(e sched.Event) {
 	e.Node, e.Gen = uint32(s.index), s.life
 	s.c.queue.Push(e)
@@ -103,7 +103,7 @@ func (s *server) off() {
 	s.c.setGreeting(s.index, nil)
 }
 
-// step brings inputs to the node, behind what clients have read since the last one.
+// step passes the pending write completions and then the inputs to the node.
 func (s *server) step(in ...event.Input) {
 	s.inputs = s.c.takeWritten(s.index, s.inputs[:0])
 	s.inputs = append(s.inputs, in...)
@@ -117,7 +117,7 @@ func (s *server) log(line event.LogLine) {
 	}
 }
 
-// config is what production uses, with shorter elections.
+// config returns the production configuration with shorter elections.
 func (s *server) config() node.Config {
 	c, life := s.c, uint64(s.index)<<32|uint64(s.life)
 	everybody, err := auth.New(auth.Config{})
@@ -154,8 +154,7 @@ func (s *server) config() node.Config {
 	return config
 }
 
-// A leader that is gone is replaced within a second, in virtual time within two, as on servers in production. Ticks are what a cluster that
-// has nothing to do costs.
+// A lost leader is replaced within one second; in virtual time within two, as in production. Ticks are the cost of an idle cluster.
 const (
 	tickNanos        = int64(30e6)
 	tickNanosVirtual = int64(200e6)
@@ -171,7 +170,7 @@ func (c *Cluster) ticks() (nanos int64, election int) {
 	return tickNanos, electionTicks
 }
 
-// clock is a server as a node.Clock.
+// clock adapts a server to node.Clock.
 type clock server
 
 // Now implements node.Clock.
@@ -202,7 +201,7 @@ func (s *server) disconnect() {
 	}
 }
 
-// pause stops the process, or lets it go on: its timer comes first then, and after it all that happened meanwhile, in a burst.
+// pause suspends or resumes the process. On resuming, its timer fires first, then all held events arrive in a burst.
 func (s *server) pause(paused bool) {
 	if paused == s.paused || s.node == nil {
 		return

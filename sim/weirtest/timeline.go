@@ -9,7 +9,7 @@ import (
 // notesMax bounds the timeline; the oldest notes are dropped.
 const notesMax = 500
 
-// timeline is what happened to the servers.
+// timeline is the log of server events.
 type timeline struct {
 	notes   []note
 	dropped int

@@ -16,8 +16,8 @@ func inBubble() (in bool) {
 // virtualBefore says that there has been a cluster in a bubble.
 var virtualBefore atomic.Bool
 
-// dropTimers empties the pool of timers that nats.go keeps: one that was made in a bubble ends the process when it is used outside. Two
-// collections of garbage empty every sync.Pool.
+// dropTimers empties nats.go's timer pool, because using a bubble's timer outside the bubble is fatal. Two garbage collections empty every
+// sync.Pool.
 func (c *Cluster) dropTimers() {
 	if c.virtual {
 		virtualBefore.Store(true)

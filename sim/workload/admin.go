@@ -48,7 +48,7 @@ func (l *Workload) createStream(i int) {
 	}
 	s := &l.plan.Streams[i]
 	l.ask(request{subject: "$JS.API.STREAM.CREATE." + s.Name, body: l.streamConfig(i, "")}, func(m *message) {
-		if refused(m) && !l.world.Rotten() { // Damage is not mended by trying again.
+		if refused(m) && !l.world.Rotten() { // Retrying does not repair damage.
 			l.later(func() { l.createStream(i) })
 			return
 		}

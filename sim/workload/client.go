@@ -47,7 +47,7 @@ type call struct {
 	client  *client
 	token   uint64
 	subject string           // that was asked
-	delay   bool             // it waits for its time-out and for nothing else
+	delay   bool             // a pure delay: only the timeout ends it
 	done    func(m *message) // nil: no answer will come
 }
 
@@ -230,7 +230,7 @@ func (c *client) ping(done func()) {
 	l.world.After(l.world.Now()+answerMax, uint64(c.index), timerCall|k.token)
 }
 
-// request is what is asked of the server.
+// request describes a request to the server.
 type request struct {
 	subject      string
 	header, body []byte

@@ -15,8 +15,8 @@ import (
 	"weir/transport/wire"
 )
 
-// fetch pulls up to n messages for a consumer and answers each as the plan's draws say. wait is the expiry of the
-// request in milliseconds; 0 asks for what is there at once.
+// fetch pulls up to n messages for a consumer and answers each according to the plan's draws. wait is the request's expiry in milliseconds;
+// 0 means no_wait.
 func (c *client) fetch(consumer, n int, wait int64, done func()) {
 	l := c.load
 	spec := &l.plan.Consumers[consumer]

@@ -16,13 +16,13 @@ import (
 
 // MirrorFinal is the read-back of a mirror.
 type MirrorFinal struct {
-	// Last is its last sequence, Messages are what it holds, ascending.
+	// Last is its last sequence, Messages its contents in ascending order.
 	Last     uint64
 	Messages []history.Message
-	// Behind says that it did not get everything, and why: bytes of what it copies are damaged.
+	// Behind explains an incomplete mirror: data of its origin is damaged.
 	Behind string
-	// Gathered is where its messages are from, in their order, if they are from several streams. Messages are then those of the first,
-	// with their sequences there and without times.
+	// Gathered lists the origin of each message, in order, for a stream with several sources. Messages then holds those of the first
+	// source, with origin sequences and without times.
 	Gathered []copies.Gathered
 	origins  map[uint64]copies.Gathered // by the sequence in the stream that has the sources
 }

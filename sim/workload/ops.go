@@ -91,7 +91,7 @@ func (c *client) begin(r history.Record) int {
 	return l.History.Begin(r)
 }
 
-// end records how a call ended. For an unknown outcome it returns nil, and the client becomes another one.
+// end records the outcome of a call. If it is unknown, end returns nil and the client continues under a new number.
 func (c *client) end(i int, outcome history.Outcome) *history.Record {
 	l := c.load
 	r := &l.History.Records[i]
@@ -150,7 +150,7 @@ func expect(newest uint64, delta int) history.Expected {
 	return history.Expected{Set: true, Seq: uint64(max(0, int64(newest)+int64(delta)))}
 }
 
-// published reads a PubAck; it returns nil for an unknown outcome, and when nobody took the message: it may be sent again.
+// published parses a PubAck. It returns nil if the outcome is unknown or no stream took the message; the publish may then be retried.
 func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 	var ack struct {
 		Error     *answers.Error `json:"error"`
@@ -159,7 +159,7 @@ func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 		Duplicate bool           `json:"duplicate"`
 	}
 	if m != nil && m.status == answers.NoResponders {
-		// No stream has it, whatever it expected.
+		// No stream stored it, regardless of its expectation.
 		r := c.end(i, history.Rejected)
 		r.Code, r.ExpectLast, r.ExpectSubject = answers.NoResponders, history.Expected{}, history.Expected{}
 		return nil

@@ -14,9 +14,9 @@ import (
 	"weir/transport/wire"
 )
 
-// Some reads of a plan are made in another form than the plain one, which the run's key decides, so that plans need not know
-// of forms. What an answer with many messages says of each sequence or subject, absence included, is written down as a read
-// of its own: one state of the stream is right for each of them. What they say together is kept for the verdicts.
+// Some reads use an alternative request form, chosen by the run's key so that plans need not specify it. A multi-message answer is recorded
+// as one read per sequence or subject, including absent ones, each of which must match some state of the stream. The whole answer is also
+// kept for the verdicts.
 
 // View is an answer with the last message of each key of a stream.
 type View struct {
@@ -46,7 +46,7 @@ type found struct {
 	time           int64
 }
 
-// endOfBatch is the status behind the messages of an answer, notThere that of an answer without any.
+// endOfBatch is the status that ends a batch, notThere the status of an empty result.
 const (
 	endOfBatch = 204
 	notThere   = 404
@@ -149,7 +149,7 @@ func (c *client) view(op *plan.Op, body string, done func()) {
 // overwriteMax is the number of keys that are written while all keys are read.
 const overwriteMax = 4
 
-// overwrites are publishes to some keys, for the time that an answer with all of them is on its way.
+// overwrites returns publishes to some keys, to race with a read of all keys.
 func (c *client) overwrites(op *plan.Op) []func(done func()) {
 	stream := &c.load.plan.Streams[op.Stream]
 	var writes []func(done func())

@@ -16,14 +16,14 @@ import (
 type Reborn struct {
 	load *Workload
 	spec *plan.Rebirth
-	// Life is the last life that is known to have begun, Sent how many messages of it were acknowledged. GivenUp says that an
-	// answer did not come.
+	// Life is the latest incarnation known to exist, Sent the number of its acknowledged messages. GivenUp is set after an unanswered
+	// request.
 	Life, Sent int
 	GivenUp    bool
 	// Purged says that the mirror was purged after the second life had begun, if it had to be.
 	Purged bool
 
-	// Read says that the mirror was read back: the sequences that it holds, of which lives, and what it says is wrong.
+	// Read is set once the mirror was read back: its sequences, their incarnations, and the error that it reports.
 	Read  bool
 	Seqs  []uint64
 	Lives []int
@@ -35,7 +35,7 @@ func (b *Reborn) Name() string { return b.spec.Name }
 
 func (b *Reborn) mirror() string { return "M" + b.spec.Name }
 
-// ask sends a request and gives its answer to next, unless there is none that decides.
+// ask sends a request and passes the answer to next, unless the outcome is unknown.
 func (b *Reborn) ask(subject, body string, next func(*answers.Result)) {
 	c := b.load.admin()
 	c.whenReady(func() {
@@ -58,7 +58,7 @@ func (b *Reborn) begin() {
 	})
 }
 
-// create begins a life.
+// create creates an incarnation of the stream.
 func (b *Reborn) create(then func()) {
 	body := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"storage":"file","num_replicas":%d}`, b.Name(), b.Name(), max(b.spec.Replicas, 1))
 	b.ask("$JS.API.STREAM.CREATE."+b.Name(), body, func(*answers.Result) {
@@ -84,7 +84,8 @@ func (b *Reborn) rebirth() {
 	})
 }
 
-// purge purges the mirror once it asks for that. One that had nothing of the first life follows the second by itself.
+// purge purges the mirror once it reports that it needs that. A mirror with no messages of the first incarnation follows the second on its
+// own.
 func (b *Reborn) purge() {
 	if !b.spec.PurgeMirror {
 		return
@@ -113,7 +114,7 @@ func (l *Workload) readReborn(i int, done *bool) {
 	b := l.Rebirths[i]
 	again := func() { l.later(func() { l.readReborn(i, done) }) }
 	if b.Life < 2 || b.Sent <= b.spec.Count || b.spec.PurgeMirror && !b.Purged {
-		again() // its life goes on
+		again() // the scenario is still running
 		return
 	}
 	l.ask(request{subject: "$JS.API.STREAM.INFO." + b.mirror()}, func(m *message) {

@@ -8,9 +8,9 @@ import (
 	"weir/sim/plan"
 )
 
-// scratch is one life of a stream that only this client uses, and a second one under the same name. The client knows
-// what every answer has to be: nothing of the first incarnation may be seen in the second. After an answer that does not
-// come, a request may still take effect at any time; then the client gives the name up.
+// scratch runs two incarnations of a private stream under one name. The client can predict every answer, and nothing of the first
+// incarnation may be visible in the second. An unanswered request could take effect at any later time, so after one the client abandons the
+// name.
 type scratch struct {
 	client  *client
 	name    string
@@ -26,7 +26,7 @@ func (c *client) scratch(op *plan.Op) {
 	s.create()
 }
 
-// ask sends a request and gives its answer to next; the scratch ends when there is none that decides.
+// ask sends a request and passes the answer to next. The scratch ends if the outcome is unknown.
 func (s *scratch) ask(subject, body string, next func(*answers.Result)) {
 	s.askThrough(s.client, subject, body, next)
 }
@@ -82,7 +82,7 @@ func (s *scratch) config(subject string) string {
 	return fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"file","allow_direct":true,"num_replicas":%d}`, s.name, subject, replicas)
 }
 
-// move gives the stream another subject. Once that is confirmed it counts at every server.
+// move changes the stream's subject. Once confirmed, the change must be in effect on every server.
 func (s *scratch) move() {
 	s.subject = s.name + "-MOVED.x"
 	s.ask("$JS.API.STREAM.UPDATE."+s.name, s.config(s.subject), func(a *answers.Result) {
@@ -99,7 +99,7 @@ func (s *scratch) publish() {
 	}
 	through := s.client
 	if l := through.load; l.faultless {
-		// What was confirmed to one client counts for all.
+		// A change confirmed to one client must be visible to all.
 		through = l.clients[(through.index+1+s.sent)%l.plan.Clients]
 	}
 	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *answers.Result) {

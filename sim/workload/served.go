@@ -7,8 +7,8 @@ import (
 	"weir/sim/answers"
 )
 
-// When nothing goes wrong, nobody is told that a request cannot be served just now: whoever leads a stream, and whether it changes, is no
-// matter of clients. A stream that was confirmed to exist has listeners at every server.
+// Without faults no request may fail as temporarily unavailable: leadership and its changes must be invisible to clients. A stream whose
+// creation was confirmed has responders on every server.
 
 // unavailable marks an API error with code 503.
 var unavailable = []byte(`"error":{"code":503`)
@@ -31,7 +31,7 @@ func (l *Workload) served(k *call, m *message) {
 		return // there may be no server for another replica, or no other that can lead
 	}
 	if k.client.selfJudged {
-		return // they publish what nobody wants too, and judge the answer themselves
+		return // these clients also publish without interest, and check the answer themselves
 	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)
 }

@@ -1,9 +1,9 @@
 // Package workload is the clients of a simulation: they execute a plan's operations as bytes of the real protocol and
 // record what they see.
 //
-// A client is sequential: one operation at a time, on one connection, redialling when it is lost. An operation without
-// an answer has an unknown outcome, and the client goes on under a new number. The package promises that an outcome is
-// "rejected" only for answers that a server can give solely after deciding. It judges nothing.
+// A client is sequential: one operation at a time, on one connection, which it redials when lost. An unanswered operation has an unknown
+// outcome, and the client continues under a new number. An outcome is recorded as "rejected" only for definite refusals. Verdicts are left
+// to other packages.
 package workload
 
 import (
@@ -32,7 +32,7 @@ const (
 type Observations struct {
 	// History holds the operations on streams.
 	History history.History
-	// Deliveries and Acks are what pull consumers did, in the order of their times.
+	// Deliveries and Acks record the activity of pull consumers, ordered by time.
 	Deliveries []Delivery
 	Acks       []Ack
 	// Wrong are answers that no state of a stream explains. Views are the answers with the last messages of all keys.
@@ -45,7 +45,7 @@ type Observations struct {
 	Watches []*Watch
 	// Finals are the read-backs of the streams, by the index of the stream; nil when the stream was not available.
 	Finals []*Final
-	// Bytes are the most bytes that the state of a stream ever said, by the index of the stream.
+	// Bytes is the highest byte count that each stream reported, by stream index.
 	Bytes []uint64
 	// Mirrors are the read-backs of the mirrors, by index; nil when one was not available.
 	Mirrors []*MirrorFinal
@@ -57,11 +57,11 @@ type Observations struct {
 	Move *copies.Moving
 	// Schedules is the stream with schedules, nil without one.
 	Schedules *sidestreams.Schedules
-	// Counters is the stream that counts, nil without one.
+	// Counters is the counter stream; nil without one.
 	Counters *sidestreams.Counters
-	// Rebirths are what became of the plan's rebirths, by index.
+	// Rebirths holds the outcomes of the plan's rebirths, by index.
 	Rebirths []*Reborn
-	// Queues are what became of the plan's queues, by index.
+	// Queues holds the outcomes of the plan's queues, by index.
 	Queues []*sidestreams.Queue
 	// Consumers are the last states of the plan's consumers, by index; nil when not available. States are those that
 	// clients saw on the way.
@@ -88,7 +88,7 @@ type Delivery struct {
 	At, Asked int64
 	// Consumer is the index of the consumer.
 	Consumer int
-	// StreamSeq, ConsumerSeq, Count and Pending are what the reply subject says.
+	// StreamSeq, ConsumerSeq, Count and Pending are parsed from the reply subject.
 	StreamSeq, ConsumerSeq, Count, Pending uint64
 	// Time is the server's timestamp of the message.
 	Time int64
@@ -111,7 +111,7 @@ type Wrong struct {
 
 //go:generate go tool stringer -type=AckKind -output=enum_string.go
 
-// AckKind is what a client answered to a delivery.
+// AckKind is the kind of a client's answer to a delivery.
 type AckKind uint8
 
 // The closed set of answers.
@@ -125,13 +125,13 @@ const (
 
 // Ack is the answer to a delivery.
 type Ack struct {
-	// Kind is what was answered.
+	// Kind is the kind of answer.
 	Kind AckKind
 	// Consumer and Delivery are indexes: of the consumer, and of the delivery in Observations.Deliveries.
 	Consumer, Delivery int
 	// Call and Return bound the interval; Return is history.Never without a confirmation.
 	Call, Return int64
-	// WaitNanos is for how long the message must not come again once the answer is recorded; 0 says nothing.
+	// WaitNanos is the minimum redelivery delay once the answer is recorded; 0 is none.
 	WaitNanos int64
 }
 
@@ -152,7 +152,7 @@ type Watch struct {
 	// Seen are its deliveries in order.
 	Seen []Delivery
 
-	heard int64 // when anything came last
+	heard int64 // when anything was last received
 }
 
 // ConsumerState is an answer to CONSUMER.INFO.
@@ -184,10 +184,10 @@ type Workload struct {
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
 	newestSubject map[string]uint64
-	replicas      []int // per stream, how many it was asked to have last
+	replicas      []int // per stream, the last requested replica count
 	ready         bool  // streams and consumers exist
 	steady        bool  // faults are over: consumers acknowledge everything
-	faultless     bool  // nothing goes wrong in the whole run
+	faultless     bool  // the run has no faults
 }
 
 // patience is how long a client of the plan waits for an answer.

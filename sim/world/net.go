@@ -163,7 +163,7 @@ func (m *machine) open(e *sched.Event) {
 	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: "127.0.0.1:50000"})
 }
 
-// feed brings bytes to the node, through the parser that production uses.
+// feed passes bytes to the node through the production parser.
 func (m *machine) feed(e *sched.Event) {
 	w := m.w
 	l := w.links[ident.Conn(e.Conn)]

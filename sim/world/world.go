@@ -145,7 +145,7 @@ func (w *World) Key() keyed.Key { return w.key }
 // Machines is the number of machines, those included that have not joined yet.
 func (w *World) Machines() int { return len(w.machines) }
 
-// Up says how many nodes run.
+// Up returns the number of running nodes.
 func (w *World) Up() int {
 	n := 0
 	for _, m := range w.machines {

@@ -8,7 +8,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// Draft is a message of a batch on its way to the stream.
+// Draft is a batch message that has not been stored yet.
 type Draft struct{ Subject, Header, Payload string }
 
 // PublishBatch stores all messages of an atomic batch, or refuses it and changes nothing. It returns the last sequence. Every
@@ -75,7 +75,7 @@ func (s *Stream) checkMemberForm(m Message, fields map[string]string) *jsapi.Err
 	return nil
 }
 
-// checkMember judges a message of a batch behind the messages before.
+// checkMember validates a batch message given the messages that precede it.
 func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, before []Message) *jsapi.Error {
 	if err := s.checkMemberForm(*m, fields); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, be
 	return s.checkMemberRoom(*m, fields, before)
 }
 
-// checkMemberRoom refuses what would not find room behind the messages before.
+// checkMemberRoom refuses a message that would not fit after the preceding ones.
 func (s *Stream) checkMemberRoom(m Message, fields map[string]string, before []Message) *jsapi.Error {
 	if s.Config.Discard != jsapi.DiscardNew {
 		return nil

@@ -19,7 +19,7 @@ type Bucket struct {
 type Entry struct {
 	Key, Value string
 	Revision   uint64
-	// Op is what made the revision.
+	// Op is the operation that created the revision.
 	Op Op
 }
 

@@ -8,7 +8,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// Consumer is a consumer of a stream. The fields are open to comparison, not to change.
+// Consumer is a consumer of a stream. Callers may read its fields but not modify them.
 type Consumer struct {
 	Name   string
 	Config *jsapi.ConsumerConfig
@@ -28,8 +28,7 @@ type Consumer struct {
 	chosen []uint64
 	// exhausted are the messages that reached max_deliver and were not acknowledged since.
 	exhausted []uint64
-	// unsentFrom is the first message that was handed out without acks being asked for and was not sent yet; 0: none. Only
-	// streams with interest retention ask.
+	// unsentFrom is the first message handed out with ack policy none and not yet sent, or 0. Only interest retention uses it.
 	unsentFrom uint64
 	// paused says that nothing is delivered until a Tick reaches pause_until.
 	paused bool
@@ -46,7 +45,7 @@ type Pending struct {
 	Deliveries uint64
 	// Last is the time of the last delivery or sign of progress.
 	Last int64
-	// Due is when it is due again; Queued says that it is due, Delayed that Due is what a negative acknowledgement asked for.
+	// Due is the redelivery time. Queued is set once the message is due, Delayed if Due comes from a nak with a delay.
 	Due             int64
 	Queued, Delayed bool
 	// Failed is why a queued message is not delivered again but waits for its dead letter; "" for other messages.
@@ -200,7 +199,7 @@ func (c *Consumer) UpdateConfig(config *jsapi.ConsumerConfig) {
 	c.stream.removeUnwanted()
 }
 
-// vanished hears that a message left the stream: its delivery ends.
+// vanished ends the delivery of a message that was removed from the stream.
 func (c *Consumer) vanished(seq uint64) {
 	for _, list := range []*[]uint64{&c.chosen, &c.exhausted} {
 		*list = slices.DeleteFunc(*list, func(listed uint64) bool { return listed == seq })
@@ -208,7 +207,7 @@ func (c *Consumer) vanished(seq uint64) {
 	c.finish(seq)
 }
 
-// purgedTo hears that everything below first was removed in one go. The positions move up.
+// purgedTo advances the positions after all messages below first were purged.
 func (c *Consumer) purgedTo(first uint64) {
 	c.chosen = slices.DeleteFunc(c.chosen, func(seq uint64) bool { return seq < first })
 	for len(c.Pending) > 0 && c.Pending[0].Seq < first {

@@ -41,8 +41,8 @@ func total(payload string) (*big.Int, bool) {
 	return new(big.Int).SetString(value.Val, 10)
 }
 
-// count makes the payload of a message the new total of its subject, if the stream counts. before are the messages before it. What a
-// source has counted replaces what it had counted the last time.
+// count replaces the payload of a counter message with the new total of its subject. before holds the preceding messages. A source's
+// contribution replaces its previous one.
 func (s *Stream) count(m *Message, fields map[string]string, before []Message) *jsapi.Error {
 	if !s.Config.AllowMsgCounter {
 		return nil

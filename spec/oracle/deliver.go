@@ -23,7 +23,7 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 			return out, stop
 		}
 		if h.Seq >= c.cursor {
-			// Looking is passing: what the filters did not select up to here, later filters do not bring back.
+			// The cursor moves past unmatched messages for good: a later filter change does not bring them back.
 			c.cursor = h.Seq
 		}
 		if c.blocked(h.Seq) { // it becomes pending without a delivery
@@ -43,7 +43,7 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 	return out, effect.StopCount
 }
 
-// next is what would be handed out next; StopCount means that there is something.
+// next returns the next handoff. The Stop is StopCount if there is one.
 func (c *Consumer) next() (Handoff, effect.Stop) {
 	if c.paused {
 		return Handoff{}, effect.StopPaused
@@ -67,7 +67,7 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 	return h, effect.StopCount
 }
 
-// sizeOf is what a delivery counts against max_bytes: subject, ack reply, header and payload.
+// sizeOf returns the size that a delivery counts against max_bytes: subject, ack reply, header and payload.
 func (c *Consumer) sizeOf(h Handoff) uint64 {
 	m := c.stream.at(h.Seq)
 	reply := fmt.Sprintf("$JS.ACK.%s.%s.%d.%d.%d.%d.%d", c.stream.Config.Name, c.Name, h.Deliveries, h.Seq, h.ConsumerSeq,
@@ -95,8 +95,8 @@ func (c *Consumer) handOut(now int64, h Handoff) {
 	c.Pending = append(c.Pending, Pending{Seq: h.Seq, First: h.ConsumerSeq, Deliveries: 1, Last: now, Due: c.dueAt(now, 1)})
 }
 
-// Release takes back the latest delivery of a message, which reached nobody. The deliveries before it may be too many
-// nevertheless: max_deliver may have been lowered since.
+// Release undoes the latest delivery of a message, which reached no client. The earlier deliveries may still exhaust max_deliver if it was
+// lowered since.
 func (c *Consumer) Release(seq, deliveries uint64) {
 	p := c.find(seq)
 	if p == nil || p.Failed != "" || p.Deliveries != deliveries || deliveries == 0 {

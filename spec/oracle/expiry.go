@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// lifeOf reads a life time in whole seconds: 0 is none, -1 is for ever. It reports false for what is none.
+// lifeOf parses a TTL into whole seconds: 0 is no TTL, -1 never expires. It reports false for invalid text.
 func lifeOf(text string) (seconds int64, valid bool) {
 	if strings.EqualFold(text, "never") {
 		return -1, true
@@ -24,8 +24,7 @@ func lifeOf(text string) (seconds int64, valid bool) {
 	return int64(n), err == nil && text[0] != '+'
 }
 
-// give gives a message that is about to be stored its life time. One that would end before the markers of the stream do lives
-// as long as they.
+// give sets the TTL of a message about to be stored. A TTL shorter than the stream's marker TTL is raised to it.
 func (s *Stream) give(m *Message, fields map[string]string) {
 	if !s.Config.AllowMsgTTL {
 		return
@@ -44,7 +43,7 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 	m.Life = seconds
 }
 
-// ends is when a message ends by its own life time, never if it has none.
+// ends returns when the message's own TTL expires; never if it has none.
 func (m *Message) ends() int64 {
 	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-m.Time/int64(time.Second)-1 {
 		return math.MaxInt64
@@ -52,8 +51,8 @@ func (m *Message) ends() int64 {
 	return m.Time + m.Life*int64(time.Second)
 }
 
-// expire ends messages: first those that are too old, then those whose life times are over. These go by groups of 1024
-// sequences, the group with the earliest end first.
+// expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the
+// earliest expiry first.
 func (s *Stream) expire(now int64) {
 	if age := int64(s.Config.MaxAge); age > 0 {
 		s.end(now, func(m Message) bool { return m.Time+age <= now && m.Life >= 0 })
@@ -73,8 +72,8 @@ func (s *Stream) expire(now int64) {
 	}
 }
 
-// end ends messages. A stream with markers stores one in the place of the last message that a subject has, unless that was itself a
-// marker or the purge of a key.
+// end removes expired messages. With delete markers enabled, a marker replaces the last message of a subject, unless that was itself a
+// marker or a key purge.
 func (s *Stream) end(now int64, over func(m Message) bool) {
 	life := s.Config.SubjectDeleteMarkerTTL.Truncate(time.Second)
 	var marked []Message

@@ -23,7 +23,7 @@ type FastBatch struct {
 	idle int64
 }
 
-// PublishFast takes a message of a fast batch and returns what the publisher is told, in order.
+// PublishFast handles a message of a fast batch and returns the replies to the publisher, in order.
 func (s *Stream) PublishFast(now int64, place command.Fast, d Draft) []string {
 	t := &fastTalk{stream: s}
 	b := s.fastBatch(string(place.ID))
@@ -65,7 +65,7 @@ func (s *Stream) PublishFast(now int64, place command.Fast, d Draft) []string {
 	return t.message(now, d, place.Op == command.FastCommit)
 }
 
-// fastTalk is what the publisher of a fast batch is told about one message.
+// fastTalk collects the replies to one message of a fast batch.
 type fastTalk struct {
 	stream *Stream
 	batch  *FastBatch
@@ -90,7 +90,7 @@ func (t *fastTalk) end() []string {
 
 func (t *fastTalk) flow() { t.say("ack %d every %d", t.batch.Acked, t.batch.Flow) }
 
-// check acknowledges if enough messages have come since the last time, and then adapts how many that are.
+// check sends an ack if enough messages have arrived since the last one, and then adjusts the ack interval.
 func (t *fastTalk) check() bool {
 	b := t.batch
 	if b.Last-b.Acked < uint64(b.Flow) {
@@ -109,7 +109,7 @@ func (t *fastTalk) check() bool {
 	return true
 }
 
-// ping repeats the last acknowledgement, or tells of messages that never came.
+// ping repeats the last ack, or reports a gap.
 func (t *fastTalk) ping(place command.Fast) []string {
 	b := t.batch
 	if place.Seq > b.Last {

@@ -6,13 +6,13 @@ import (
 	"weir/model/jsapi"
 )
 
-// Copied is what a mirror has of the stream that it copies.
+// Copied is a mirror's progress in copying its origin.
 type Copied struct {
-	// Incarnation is that of the stream, 0 before the mirror has begun; up to Through the mirror has all of it.
+	// Incarnation identifies the origin, 0 before the mirror has started. Everything up to Through has been copied.
 	Incarnation, Through uint64
 }
 
-// Follow has a mirror copy another stream from now on, instead of the one before (0: none), behind a sequence.
+// Follow switches a mirror from the origin incarnation before (0: none) to a new one, starting after the given sequence.
 func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 	wrong := incarnation == 0 || incarnation == before || before != s.Copied.Incarnation
 	if s.Config.Mirror == nil || wrong || before != 0 && len(s.Messages) > 0 {
@@ -32,8 +32,8 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 	return nil
 }
 
-// Copy stores a message of the stream that the mirror copies, behind what it has copied up to from. Without a subject there
-// is none up to the sequence of m.
+// Copy stores an origin message in a mirror that has copied up to from. An empty subject means that the origin has no message up to the
+// sequence of m.
 func (s *Stream) Copy(incarnation, from uint64, m Message) *jsapi.Error {
 	if s.Config.Mirror == nil || incarnation != s.Copied.Incarnation || from != s.Copied.Through || m.Seq <= from {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
@@ -54,7 +54,7 @@ func (s *Stream) Copy(incarnation, from uint64, m Message) *jsapi.Error {
 	return nil
 }
 
-// checkCopy makes the checks of a message that another stream has accepted. A rollup that this stream does not allow is none.
+// checkCopy validates a message that another stream has accepted. A rollup that this stream does not allow is ignored.
 func (s *Stream) checkCopy(m Message, fields map[string]string) *jsapi.Error {
 	switch {
 	case s.Config.Sealed:

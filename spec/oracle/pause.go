@@ -2,7 +2,7 @@ package oracle
 
 import "weir/model/jsapi"
 
-// Pause has the consumer deliver nothing until a time, or resume when that has passed or is 0. Everything else goes on.
+// Pause suspends deliveries until the given time, or resumes them if it is 0 or in the past. Nothing else is suspended.
 func (c *Consumer) Pause(now, until int64) {
 	config := c.Config.Clone()
 	config.PauseUntil = nil

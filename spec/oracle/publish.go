@@ -214,7 +214,7 @@ func parseFields(header string) map[string]string {
 	return fields
 }
 
-// withoutStatus cuts the status from the first line; a block without fields that had one is no block.
+// withoutStatus strips the status from the first line. A block that had a status and no fields becomes empty.
 func withoutStatus(header string) string {
 	first, rest, ok := strings.Cut(header, "\r\n")
 	if !ok || first == "NATS/1.0" || !strings.HasPrefix(first, "NATS/1.0") {

@@ -6,8 +6,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// Reset has the consumer deliver again from a sequence on, or what it delivered and has not got acknowledged when seq is 0. It
-// returns the sequence. The sequence of its deliveries begins anew.
+// Reset restarts delivery at seq, or at the unacknowledged messages if seq is 0, and returns the start sequence. The consumer sequence
+// starts over.
 func (c *Consumer) Reset(seq uint64) (uint64, *jsapi.Error) {
 	if seq > 0 {
 		switch c.Config.DeliverPolicy {

@@ -176,7 +176,7 @@ func (s *Stream) NextDue() int64 {
 	return max(slices.MinFunc(all, func(a, b Message) int { return cmp.Compare(a.Due, b.Due) }).Due, 1)
 }
 
-// Firing is what a schedule publishes at a time.
+// Firing returns the message that a schedule publishes at the given time.
 func (s *Stream) Firing(now int64, of Message) Draft {
 	fields := parseFields(of.Header)
 	content := &of

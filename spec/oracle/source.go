@@ -6,8 +6,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// FollowSource has the stream copy one of its sources, which the index name tells, from now on, instead of an earlier stream of that
-// name (0: none), behind a sequence.
+// FollowSource switches the source with the given index name from the incarnation before (0: none) to a new one, starting after the given
+// sequence.
 func (s *Stream) FollowSource(source string, incarnation, before, after uint64) *jsapi.Error {
 	if !s.hasSource(source) || incarnation == 0 || incarnation == before || before != s.Sourced[source].Incarnation {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
@@ -25,18 +25,19 @@ func (s *Stream) hasSource(name string) bool {
 			return true
 		}
 	}
-	_, before := s.Sourced[name] // one that an update took away may have something under way
+	_, before := s.Sourced[name] // a source removed by an update may still have commands in flight
 	return before
 }
 
-// SourceMessage is a message of a source, which the index name tells, behind what is copied of it up to From.
+// SourceMessage is the next message of a source, identified by its index name, that has been copied up to From.
 type SourceMessage struct {
 	Draft
 	Source                 string
 	Incarnation, From, Seq uint64
 }
 
-// CopySource stores a message of a source; Seq is the sequence there. Without a subject there is none up to it. What publishers expect was judged there, but a message that is in the duplicate window here is left out.
+// CopySource stores a message of a source; Seq is its origin sequence. An empty subject means that the origin has no message up to Seq. The
+// origin has checked the publisher's expectations, but a duplicate in this stream's window is skipped.
 func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	source, incarnation, from, seq := d.Source, d.Incarnation, d.From, d.Seq
 	has := s.Sourced[source]

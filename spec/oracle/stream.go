@@ -19,20 +19,20 @@ type Message struct {
 	Subject string
 	// Header is the block as delivered, "" when there is none.
 	Header, Payload string
-	// Life is for how many seconds it lives, 0 without a life time of its own, -1 when it also outlives max_age.
+	// Life is the TTL in seconds: 0 for none, -1 if the message is also exempt from max_age.
 	Life int64
 	// Scheduled says that the message is a schedule, which is due next at Due, unix nanoseconds.
 	Scheduled bool
 	Due       int64
 }
 
-// Stream is a stream and its consumers. The fields are open to comparison, not to change.
+// Stream is a stream and its consumers. Callers may read its fields but not modify them.
 type Stream struct {
 	// Config is normalised.
 	Config *jsapi.StreamConfig
-	// Clock is the present time, for calls that do not say it.
+	// Clock is the current time, for methods without a time argument.
 	Clock int64
-	// Messages are what is stored, ascending by sequence.
+	// Messages holds the stored messages, ascending by sequence.
 	Messages []Message
 	// First and Last are first_seq and last_seq. Both are 0 in a stream that never held a message.
 	First, Last uint64
@@ -40,9 +40,9 @@ type Stream struct {
 	LastTime int64
 	// Republished are the messages published again, in order. The owner may empty it.
 	Republished []Republished
-	// Copied is what a mirror has.
+	// Copied is the progress of a mirror.
 	Copied Copied
-	// Sourced is what the stream has of its sources, by their index names.
+	// Sourced is the progress of each source, keyed by index name.
 	Sourced map[string]Copied
 	// Fast are the open fast batches.
 	Fast []*FastBatch
@@ -70,7 +70,7 @@ func New(config *jsapi.StreamConfig) *Stream {
 	return s
 }
 
-// Bytes is what the messages count against max_bytes.
+// Bytes returns the total size that counts against max_bytes.
 func (s *Stream) Bytes() uint64 {
 	sum := uint64(0)
 	for _, m := range s.Messages {
@@ -79,7 +79,7 @@ func (s *Stream) Bytes() uint64 {
 	return sum
 }
 
-// Size is what a message of the subject, header block and payload would count.
+// Size returns the accounted size of a message with the given subject, header block and payload.
 func (s *Stream) Size(subject, header, payload string) uint64 {
 	return s.size(Message{Subject: subject, Header: header, Payload: payload})
 }

@@ -15,8 +15,8 @@ type Republished struct {
 	To string
 }
 
-// transformed is what the first transform that selects a subject makes of it. Of the functions it knows $1 and $2 alone: the
-// others are compared with those of the reference server.
+// transformed applies the first transform that matches the subject. It supports only $1 and $2; the other functions are tested against the
+// reference server.
 func transformed(subject string, transforms ...jsapi.SubjectTransform) (string, bool) {
 	for _, t := range transforms {
 		if t.Destination == "" || strings.ContainsAny(subject, "*>") || !matches(subject, t.Source) {

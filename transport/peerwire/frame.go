@@ -19,7 +19,7 @@ import (
 	"weir/spec/ident"
 )
 
-// msgCostMin is what a frame with a message costs beside its contents.
+// msgCostMin is the fixed cost of a message frame, on top of its contents.
 const msgCostMin = 64
 
 // MsgCost is about how many bytes a frame with a message takes. Both servers count alike.

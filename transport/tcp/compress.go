@@ -24,7 +24,7 @@ const (
 // Compress switches both directions to S2 streams, or changes the level at which this side writes. The first call must come before Serve
 // or from Handler.Ops, at a point where the protocol guarantees that nothing is in flight.
 //
-// On a WebSocket the S2 stream contains the frames, not the other way round, because that is what nats-server does.
+// On a WebSocket the S2 stream contains the frames, not the other way round, as in nats-server.
 func (c *Conn) Compress(level wire.CompressionMode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

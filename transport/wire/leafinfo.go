@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// LeafInfo is what a server says on the link of a leaf node.
+// LeafInfo is the INFO that a server sends on a leaf node link.
 type LeafInfo struct {
 	Info
 	// InfoOnConnect says that another INFO answers CONNECT.
@@ -16,7 +16,7 @@ type LeafInfo struct {
 	WebURLs []string `json:"ws_connect_urls,omitempty"`
 	// Compression is the mode that the sender offers.
 	Compression CompressionMode `json:"compression,omitempty"`
-	// Import is what the leaf may subscribe to, Export what it may publish; nil: everything.
+	// Import limits the leaf's subscriptions and Export its publishes; nil allows everything.
 	Import *SubjectRules `json:"import,omitempty"`
 	Export *SubjectRules `json:"export,omitempty"`
 }
@@ -32,7 +32,7 @@ func AppendLeafInfo(dst []byte, info *LeafInfo) []byte {
 	return append(append(append(dst, "INFO "...), encode(info)...), " \r\n"...)
 }
 
-// LeafConnect is what a leaf node says about itself in CONNECT, besides its credentials.
+// LeafConnect holds the CONNECT fields of a leaf node, other than its credentials.
 type LeafConnect struct {
 	Version string `json:"version,omitempty"`
 	Nkey    string `json:"nkey,omitempty"`

@@ -1,4 +1,4 @@
-// Package accountserver reads the JWTs of accounts from a web server, one address for each: that is what "resolver: URL(...)" names.
+// Package accountserver implements "resolver: URL(...)": it fetches account JWTs from a web server, one URL per account.
 package accountserver
 
 import (

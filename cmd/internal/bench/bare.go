@@ -17,7 +17,7 @@ const bareRecord = payloadSize + len(subject) + 32
 // bareFill is how much of the preallocated file is written with zeros first.
 const bareFill = 16 << 20
 
-// loopAppend appends records to a file and syncs each: what a log costs at least on this disk.
+// loopAppend appends records to a file and syncs each: the minimum cost of an appending log on this disk.
 func loopAppend(dir string, span time.Duration) (float64, error) { return bareLoop(dir, span, 0) }
 
 // loopFilled does the same within a file whose blocks exist already: the least that a log can cost.

@@ -179,7 +179,7 @@ type figure struct {
 	cpu   float64 // microseconds per operation, 0 when unknown
 }
 
-// sample is what one measurement of a work yields: mostly one figure.
+// sample is the result of one measurement, usually a single figure.
 type sample []figure
 
 func (s sample) text() string {

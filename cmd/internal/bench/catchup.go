@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// messageBytes is what a message of the works counts for: its payload and its subject.
+// messageBytes is the accounted size of a benchmark message: payload plus subject.
 const messageBytes = payloadSize + len(subject)
 
 // driveCatchUp kills a follower, publishes many messages, starts the follower while publishing goes on, and waits until

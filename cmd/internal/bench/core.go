@@ -37,8 +37,8 @@ type flow struct {
 	got         atomic.Int64 // by all subscribers together
 }
 
-// flows measures messages between clients: so many publishers, each with a subject of its own and so many subscribers to it. A message
-// counts once all of its subscribers have it.
+// flows measures core NATS throughput with the given number of publishers, each with its own subject and subscribers. A message counts once
+// all of its subscribers have it.
 func (t *trial) flows(name string, publishers, subscribers int) (sample, error) {
 	all := make([]*flow, publishers)
 	for i := range all {
@@ -103,7 +103,7 @@ func (f *flow) run(until time.Time) (int, error) {
 	return n, nil
 }
 
-// publishCore publishes until the time is over. It waits while ahead says that its n messages are too many for those who read them.
+// publishCore publishes until the time is over. It pauses while ahead reports that its n messages are too far ahead of the subscribers.
 func publishCore(nc *nats.Conn, to string, until time.Time, ahead func(n int) bool) (int, error) {
 	n := 0
 	for ; n%lagCheckEach != 0 || time.Now().Before(until); n++ {

@@ -124,7 +124,7 @@ func drivePublishAsync(t *trial) (sample, error) {
 	})
 }
 
-// drivePublishSync1 is followed by what the disk does at the same time without a server, when it is Weir's turn.
+// drivePublishSync1 measures one synchronous publisher. On Weir's turn it then measures the disk without a server.
 func drivePublishSync1(t *trial) (sample, error) {
 	s, err := publishSync(t, publishSync1, 1)
 	if err != nil || t.server != t.servers[weirColumn] || t.Replicas > 1 {

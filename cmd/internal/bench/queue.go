@@ -67,7 +67,7 @@ func drivePublishBatch(t *trial) (sample, error) {
 	})
 }
 
-// driveWorkQueue measures the way of messages through a work queue: from their publication until they are acknowledged and gone.
+// driveWorkQueue measures messages through a work queue, from publish until they are acknowledged and removed.
 func driveWorkQueue(t *trial) (sample, error) {
 	js, stream, err := t.streamAs(jetstream.StreamConfig{Name: streamName, Subjects: []string{"bench.>"}, Retention: jetstream.WorkQueuePolicy})
 	if err != nil {
@@ -105,7 +105,7 @@ func driveWorkQueue(t *trial) (sample, error) {
 	})
 }
 
-// driveSourcing has a stream gather the messages of another one.
+// driveSourcing measures a stream that sources another one.
 func driveSourcing(t *trial) (sample, error) {
 	js, err := t.loaded(t.Stored)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 
 const (
 	fewStreams = 10
-	restBefore = 10 * time.Second // what has been made comes to rest
+	restBefore = 10 * time.Second // time for new streams to become idle
 	restSpan   = 10 * time.Second
 	currentMax = 3 * time.Minute // how long a server may take until it has all streams
 )
@@ -107,13 +107,13 @@ func (t *trial) makeStream(js jetstream.JetStream, n int) error {
 	return nil
 }
 
-// resting is what servers cost that nobody asks for anything.
+// resting is the resource usage of idle servers.
 type resting struct {
 	cpu    float64 // of one core, on the server that used the most
 	frames float64 // between servers, per second
 }
 
-// rest lets the servers come to rest and measures what they cost.
+// rest waits until the servers are idle and measures their resource usage.
 func (t *trial) rest() (r resting, err error) {
 	time.Sleep(restBefore)
 	before := make([]time.Duration, len(t.nodes))

@@ -93,7 +93,7 @@ func (t *trial) configure() error {
 	return nil
 }
 
-// freeAddresses returns n different addresses that nobody listens on, from a port on, or any for port 0.
+// freeAddresses returns n distinct unused addresses, starting at the given port, or arbitrary ones for port 0.
 func freeAddresses(port, n int) ([]string, error) {
 	var list []string
 	for len(list) < n {
@@ -154,7 +154,7 @@ func (t *trial) stream() error {
 // starting cluster may drop a request, which must not use up the time of the whole trial.
 func (t *trial) attempt() context.Context { return context.WithoutCancel(t.ctx) }
 
-// patiently tries something that a young cluster may not be ready for.
+// patiently retries an operation that a starting cluster may not be ready for.
 func (t *trial) patiently(do func() error) (err error) {
 	for limit := time.Now().Add(startMax); time.Now().Before(limit) && t.ctx.Err() == nil; time.Sleep(10 * pollEach) {
 		if err = do(); err == nil || t.Replicas == 1 {
@@ -214,7 +214,7 @@ func (t *trial) cpu() (sum time.Duration) {
 	return sum
 }
 
-// stop ends the servers: at once, or in order when their profiles are still to be written.
+// stop kills the servers, or shuts them down gracefully if they have profiles to write.
 func (t *trial) stop() error {
 	signal := syscall.SIGKILL
 	if t.server.profile != "" {

@@ -59,7 +59,7 @@ const (
 	restoreRow     = "restore"
 )
 
-// work is one thing that is measured.
+// work is one benchmark workload.
 type work struct {
 	name       string
 	about      string
@@ -68,7 +68,7 @@ type work struct {
 	once       bool              // one round is enough, and long
 	payloadMax int               // max_payload that it needs, if that is above the default
 	worst      bool              // also report the slowest round of Weir
-	targets    map[string]string // row -> what Weir is held to
+	targets    map[string]string // Weir's target, by row
 }
 
 var works = []work{

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// counter counts requests by what became of them.
+// counter counts requests by outcome.
 type counter struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -29,7 +29,7 @@ func (c *counter) note(what string, err error) {
 	c.mu.Unlock()
 }
 
-// crew is clients at work: each publishes, reads and writes a key, one request after the other.
+// crew is a set of running clients. Each publishes, and reads and writes a key, sequentially.
 type crew struct {
 	counter
 	stop context.CancelFunc
@@ -38,17 +38,17 @@ type crew struct {
 	acked sync.Map // uint64, the sequences of acknowledgements
 }
 
-// The names of what goes well.
+// The names of successful outcomes.
 const (
 	published = "messages published"
 	got       = "keys read"
 	put       = "keys written"
 )
 
-// moving ends the names of requests that had no answer, or an error of the client, while their client changed its server.
+// moving is the suffix for outcomes of requests that timed out or failed in the client while it was switching servers.
 const moving = ", while the client changed its server"
 
-// sail sets clients to work that know all servers. The stream S and the bucket B are there.
+// sail starts clients that know all servers. The stream S and the bucket B must exist.
 func sail(ctx context.Context, o *Options, servers []*server) (*crew, error) {
 	c := &crew{counter: counter{counts: map[string]int{}}}
 	ctx, c.stop = context.WithCancel(ctx)
@@ -110,8 +110,8 @@ func (w *worker) work(n int) {
 	}
 }
 
-// request counts the end of one request. An error of the server is counted as it is, and so is a request without an answer; it
-// is told apart whether the client had to connect to another server meanwhile.
+// request counts the outcome of one request. Server errors and missing answers are counted by name, separately if the client had to switch
+// servers meanwhile.
 func (w *worker) request(what string, f func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestMax)
 	defer cancel()
@@ -123,7 +123,7 @@ func (w *worker) request(what string, f func(context.Context) error) {
 	w.note(what, err)
 }
 
-// rest ends the work and returns the counts.
+// rest stops the clients and returns the counts.
 func (c *crew) rest() map[string]int {
 	c.stop()
 	c.done.Wait()

@@ -1,10 +1,10 @@
 //go:build unix
 
-// Package drill ends servers on purpose while clients are at work, and measures what the clients feel of it.
+// Package drill stops servers under client load and measures the effect on the clients.
 //
-// A run starts processes of their own on free ports, has them end in one of three ways (Restart, Kill, Stop), and counts
-// what became of every request. Nothing else is broken: what a planned end costs shows here, what a cluster survives in
-// package torture. Leaf and LeafSpeed do the same for the link between a hub and a leaf node.
+// A run starts server processes on free ports, ends them in one of three ways (Restart, Kill, Stop), and counts the outcome of every
+// request. No other faults are injected: this package measures the cost of a planned outage, while package torture tests what a cluster
+// survives. Leaf and LeafSpeed do the same for the link between a hub and a leaf node.
 package drill
 
 import (
@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// Options is what a drill is made of.
+// Options configures a drill.
 type Options struct {
 	// Binary is the server to run: it takes the flag -c.
 	Binary string
@@ -54,13 +54,13 @@ var Drills = map[string]func(context.Context, Options) (*Report, error){"restart
 
 // Report is the outcome of a drill.
 type Report struct {
-	// Counts are the requests by what became of them.
+	// Counts is the number of requests by outcome.
 	Counts map[string]int
-	// Times are what was measured in each round, in order: how long servers took to end, or leaders to be replaced.
+	// Times holds the measurements of the rounds, in order: how long servers took to exit, or leaders to be replaced.
 	Times []time.Duration
-	// Wrong is what must not be on any machine: requests refused, messages lost.
+	// Wrong lists violations that do not depend on the machine: refused requests and lost messages.
 	Wrong []string
-	// Late is what took longer than promised. On a machine that is busy with other things this says nothing about the server.
+	// Late lists exceeded time limits. On a busy machine they say nothing about the server.
 	Late []string
 }
 
@@ -95,8 +95,8 @@ func (r *Report) String() string {
 	return text
 }
 
-// check notes what is wrong with the outcomes of requests: each one but those with the names given. A request that had no
-// answer because its client was slower to change its server than servers wait for it is late.
+// check reports every outcome other than the given ones as wrong. A request that went unanswered because its client switched servers more
+// slowly than servers wait for counts as late instead.
 func (r *Report) check(fine ...string) {
 	for _, name := range slices.Sorted(maps.Keys(r.Counts)) {
 		what := fmt.Sprintf("%d times: %s", r.Counts[name], name)

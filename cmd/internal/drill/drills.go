@@ -133,7 +133,7 @@ func killLeader(ctx context.Context, servers []*server, count *counter) (took ti
 	var first sync.Once
 	var publishing sync.WaitGroup
 	const publishers = 8
-	for range publishers { // some come together: what waits for a leader is several
+	for range publishers { // concurrent, so that several requests wait for the new leader
 		publishing.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, requestMax)
 			defer cancel()

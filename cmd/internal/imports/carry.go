@@ -13,7 +13,7 @@ import (
 	"weir/model/jsapi/jsrpc"
 )
 
-// The sizes of chunks, and of what is under way from the source.
+// The chunk size, and the limit on data in flight from the source.
 const (
 	chunkBytes  = 512 << 10
 	windowBytes = 4 << 20
@@ -22,7 +22,7 @@ const (
 // progressEvery is the time between two lines about one stream.
 const progressEvery = 2 * time.Second
 
-// snapshot is the archive of a stream as it comes.
+// snapshot is an incoming stream archive.
 type snapshot struct {
 	sub   *nats.Subscription
 	state jsapi.StreamState

@@ -31,7 +31,7 @@ type Options struct {
 	Out io.Writer
 }
 
-// ErrIncomplete says that something was not copied, or arrived otherwise than it was sent; the output has named it.
+// ErrIncomplete means that something was not copied or differs from the source. The output has the details.
 var ErrIncomplete = errors.New("not everything was copied")
 
 // requestTimeout bounds the wait for an answer. The last one of a restore comes when the stream is whole.

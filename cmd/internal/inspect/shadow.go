@@ -13,8 +13,8 @@ import (
 // pageBytes is the unit in which changed bytes are kept.
 const pageBytes = 64 << 10
 
-// shadow is a vfs.FS on which everything can be changed and nothing changes: writes stay in memory. It lets the very code
-// that recovers a data directory look at one without touching it.
+// shadow is a copy-on-write vfs.FS that keeps writes in memory. It lets the real recovery code run on a data directory without modifying
+// it.
 type shadow struct {
 	real  vfs.FS
 	files map[string]*shadowFile // opened or made so far
@@ -120,10 +120,10 @@ func (s *shadow) SyncDir(string) error { return nil }
 // Free implements vfs.FS.
 func (s *shadow) Free() (int64, error) { return s.real.Free() }
 
-// Lock implements vfs.FS; who inspects takes the real lock.
+// Lock implements vfs.FS. The inspector takes the real lock itself.
 func (s *shadow) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// shadowFile is a file of a shadow: the real one below the pages that were changed.
+// shadowFile overlays modified pages on a real file.
 type shadowFile struct {
 	base     vfs.File // nil for a file that was made
 	baseSize int64    // how much of base still counts

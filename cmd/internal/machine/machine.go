@@ -21,8 +21,7 @@ const (
 	diskUnknown   = 1 << 40
 )
 
-// MemoryLimit is what memory streams may hold by default: three quarters of the machine's memory, or of what the control
-// group allows.
+// MemoryLimit returns the default limit for memory streams: three quarters of the machine's memory or of the cgroup limit.
 func MemoryLimit() int64 {
 	total := memoryUnknown * machineShares / machineShare
 	text, err := os.ReadFile("/proc/meminfo")
@@ -45,9 +44,9 @@ func MemoryLimit() int64 {
 	return int64(total / machineShares * machineShare)
 }
 
-// DiskLimit is what file streams may hold by default: three quarters of what is free where dir is, or will be, and of what dir
-// holds itself. Without the latter the limit would shrink with each start, and a server with half a disk of messages would take no
-// more after a restart.
+// DiskLimit returns the default limit for file streams: three quarters of the sum of the free space where dir is, or will be, and the size
+// of dir. Without the latter the limit would shrink with each start, and a server with half a disk of messages would accept no more after a
+// restart.
 func DiskLimit(dir string) int64 {
 	held := heldBytes(dir)
 	for ; ; dir = filepath.Dir(dir) {
@@ -60,7 +59,7 @@ func DiskLimit(dir string) int64 {
 	}
 }
 
-// heldBytes is what the files of a directory take on the disk. What can not be looked at counts for nothing.
+// heldBytes returns the disk usage of a directory. Inaccessible files are ignored.
 func heldBytes(dir string) (total int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {

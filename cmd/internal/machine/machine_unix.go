@@ -15,7 +15,7 @@ func CPUTime() (time.Duration, error) {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano()), err
 }
 
-// sizeOnDisk is what a file takes on the disk.
+// sizeOnDisk returns the disk space allocated to a file.
 func sizeOnDisk(info fs.FileInfo) int64 {
 	const blockBytes = 512 // the unit of Blocks, whatever the file system
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok {

@@ -172,7 +172,7 @@ var (
 	healthValue  = newFamily(core+"healthz_status_value", "1 when the server is healthy, otherwise 0", "server_id", "value")
 )
 
-// health is what a probe is told.
+// health collects the health check result.
 func (s *scrape) health(id string, out chan<- prometheus.Metric) {
 	status := text(s.document("/healthz", nil), "status")
 	sick, well := 1.0, 0.0

@@ -48,8 +48,8 @@ type scrape struct {
 // Describe implements prometheus.Collector.
 func (*scrape) Describe(chan<- *prometheus.Desc) {}
 
-// Collect implements prometheus.Collector. A panic on the way costs this answer only: nobody else would catch it on the goroutine that
-// collects.
+// Collect implements prometheus.Collector. It recovers panics, which nothing else on the collecting goroutine would catch, so that they
+// fail only this scrape.
 func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -71,7 +71,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	collectOwn(id, &snapshot, out)
 }
 
-// want is what the request asks for of JetStream.
+// want returns the JetStream details that the request asks for.
 func (s *scrape) want() monitor.Want {
 	want := monitor.Want{Usage: true}
 	want.Streams = s.detail != "accounts"
@@ -110,7 +110,7 @@ func truth(b bool) string {
 	return "false"
 }
 
-// answer is what the monitoring port says on a path.
+// answer returns the monitoring response for a path.
 func (s *scrape) answer(path string, query url.Values) monitor.Answer {
 	return monitor.Handle(path, query, s.source)
 }

@@ -14,15 +14,15 @@ import (
 	"weir/cmd/internal/testbed"
 )
 
-// What destroys data: it befalls one server alone in a run, because damage stays hidden until somebody reads, and a
-// cluster promises to survive what a minority of its servers lose.
+// Faults that destroy data hit only one server per run: damage stays latent until it is read, and a cluster tolerates data loss only on a
+// minority of its servers.
 
 // weak is that server.
 func (n *Nemesis) weak() *testbed.Server {
 	return n.cluster.Servers[n.seed%uint64(len(n.cluster.Servers))]
 }
 
-// wipe ends a server and empties its disk: what starts then is a new server of the same name.
+// wipe stops a server and empties its disk. It restarts as a new server with the same name.
 func (n *Nemesis) wipe(fault) (string, func() error, error) {
 	s := n.weak()
 	return s.Name, nil, n.destroy(s, func() error { return os.RemoveAll(s.DataDir()) })
@@ -43,7 +43,7 @@ func (n *Nemesis) rot(f fault) (string, func() error, error) {
 func (n *Nemesis) destroy(s *testbed.Server, harm func() error) error {
 	n.whole.Lock()
 	defer n.whole.Unlock()
-	// What is to survive has to be there: a server that lags behind could be the one whose copy counts.
+	// All replicas must be current first: a lagging server could hold the copy that recovery depends on.
 	if err := n.mended(); err != nil {
 		return fmt.Errorf("nothing is destroyed: %w", err)
 	}

@@ -12,7 +12,7 @@ import (
 	"weir/cmd/internal/testbed"
 )
 
-// The bounds of faults that ask instead of breaking.
+// Time limits of administrative faults.
 const (
 	// scaleMax is how long a change of replicas may take while other things break, mendMax how long it may take until
 	// what was destroyed on one server has been repaired, while nothing else breaks.
@@ -75,13 +75,13 @@ func (n *Nemesis) kill(servers []int) (string, func() error, error) {
 // stormMax is how long a storm of publishes goes on at most before servers are killed.
 const stormMax = 40 * time.Millisecond
 
-// killMany kills servers in the midst of a storm of publishes: what waits for a disk is most then.
+// killMany kills servers during a publish storm, when the most data is waiting for the disk.
 func (n *Nemesis) killMany(f fault, count int) (string, func() error, error) {
 	n.startStorm(f)
 	return n.kill(n.some(f, count))
 }
 
-// restartInStorm ends a process in order in the midst of a storm of publishes, and starts it again at once.
+// restartInStorm gracefully restarts a server during a publish storm.
 func (n *Nemesis) restartInStorm(f fault) (string, func() error, error) {
 	n.startStorm(f)
 	return n.restart(f)
@@ -93,14 +93,14 @@ func (n *Nemesis) startStorm(f fault) {
 	time.Sleep(time.Duration(f.at % uint64(stormMax)))
 }
 
-// reload has a server read its configuration again, which has not changed.
+// reload makes a server reload its unchanged configuration.
 func (n *Nemesis) reload(f fault) (string, func() error, error) {
 	s := n.cluster.Servers[n.some(f, 1)[0]]
 	s.Signal(syscall.SIGHUP)
 	return s.Name, nil, nil
 }
 
-// restart ends a process in order and starts it again at once.
+// restart gracefully restarts a server.
 func (n *Nemesis) restart(f fault) (string, func() error, error) {
 	s := n.cluster.Servers[n.some(f, 1)[0]]
 	if err := s.Stop(); err != nil {
@@ -144,7 +144,7 @@ func (n *Nemesis) isolateAndKill(f fault) (string, func() error, error) {
 	return testbed.ServerName(server), func() error { return errors.Join(whole(), back()) }, err
 }
 
-// shatter leaves every server alone.
+// shatter isolates every server from all others.
 func (n *Nemesis) shatter(fault) (string, func() error, error) {
 	set := func(on bool) error {
 		var all error
@@ -176,7 +176,7 @@ func (n *Nemesis) oneWay(f fault) (string, func() error, error) {
 		func() error { return n.cluster.Cut(pair[0], pair[1], false) }, n.cluster.Cut(pair[0], pair[1], true)
 }
 
-// deaf stops everything that a server hears from the others, or, when it is to be mute, everything that it says.
+// deaf blocks all traffic from the other servers to one server or, if mute, from it to them.
 func (n *Nemesis) deaf(server int, hears bool) (string, func() error, error) {
 	set := func(on bool) error {
 		var all error
@@ -220,7 +220,7 @@ func (n *Nemesis) pull(f fault) (string, func() error, error) {
 	return testbed.ServerName(server), func() error { return n.cluster.Unplug(server, false) }, n.cluster.Unplug(server, true)
 }
 
-// slowDown makes a server slow to be heard.
+// slowDown delays a server's outgoing traffic.
 func (n *Nemesis) slowDown(f fault) (string, func() error, error) {
 	server := n.some(f, 1)[0]
 	if err := n.cluster.Slow(server, true); err != nil {

@@ -58,10 +58,10 @@ type Observer interface {
 	Overdue(err error)
 }
 
-// fault is one fault of the schedule, before it meets the state of the cluster.
+// fault is a scheduled fault whose targets are not resolved yet.
 type fault struct {
 	kind string
-	// quiet passes before it, hold until it ends.
+	// quiet is the pause before it, hold its duration.
 	quiet, hold time.Duration
 	// at picks servers: the leader-seeking kinds use it only when there is no leader to be found.
 	at uint64
@@ -73,9 +73,9 @@ type kind struct {
 	weight int
 	// nodes is how many servers a cluster needs for it.
 	nodes int
-	// asks says that it breaks nothing but asks the cluster for something, so that it may happen while something is broken.
+	// asks marks an administrative request, which breaks nothing and may overlap other faults.
 	asks bool
-	// begin lets it happen, says to whom, and returns what ends it.
+	// begin injects the fault, names its targets, and returns a function that ends it.
 	begin func(n *Nemesis, f fault) (what string, end func() error, err error)
 }
 
@@ -130,7 +130,7 @@ func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observ
 	return n
 }
 
-// askEvery is how much rarer the cluster is asked for something than something breaks.
+// askEvery is how many times rarer administrative requests are than other faults.
 const askEvery = 3
 
 // Wants reports whether faults of the kind are enabled.
@@ -233,7 +233,7 @@ func (n *Nemesis) one(ctx context.Context, k kind, f fault) {
 	n.events = append(n.events, e)
 }
 
-// isolate cuts a server off from all others, but not from its clients, and returns what ends that.
+// isolate cuts a server off from its peers, but not from its clients, and returns a function that undoes it.
 func (n *Nemesis) isolate(server int) (func() error, error) {
 	return n.split([]int{server})
 }

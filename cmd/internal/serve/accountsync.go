@@ -14,8 +14,8 @@ import (
 	"weir/node/event"
 )
 
-// The servers of a cluster keep the same accounts: each of them takes what is pushed, and asks the others now and then for what it has
-// missed while it was away.
+// The servers of a cluster keep their accounts in sync: each stores pushed updates and periodically asks the others for those that it
+// missed while offline.
 
 const (
 	// syncEachDefault is how often a server asks, unless the resolver has an interval; until another one has answered it asks
@@ -29,7 +29,7 @@ const (
 // packSubject is where servers ask each other for all accounts.
 const packSubject = "$SYS.REQ.CLAIMS.PACK"
 
-// syncAccounts keeps the accounts of this server those of the cluster until it ends.
+// syncAccounts keeps this server's accounts in sync with the cluster until shutdown.
 func (p *process) syncAccounts(end <-chan struct{}) {
 	each := syncEachDefault
 	if nanos := p.Trust.IntervalNanos; nanos > 0 {
@@ -52,14 +52,14 @@ func (p *process) syncAccounts(end <-chan struct{}) {
 	}
 }
 
-// askForAccounts returns the accounts of other servers, each as its key, a bar and its JWT, unless they are those of this one.
+// askForAccounts returns the accounts of other servers as "key|JWT", unless they equal this server's.
 func (p *process) askForAccounts() (packed []string, answered bool) {
 	now := p.current.Load()
 	sum := accountsSum(now.trust)
 	request := event.Request{Account: now.SystemAccount, Subject: packSubject, Body: sum[:]}
 	p.host.Gather(request, syncWithin, func(answer []byte) bool {
 		answered = true
-		if len(answer) > 0 { // an empty one ends those of one server
+		if len(answer) > 0 { // an empty answer ends one server's list
 			packed = append(packed, string(answer))
 		}
 		return true
@@ -74,7 +74,7 @@ func accountsSum(t *auth.TrustConfig) [sha256.Size]byte {
 	return sha256.Sum256([]byte(strings.Join(texts, "\n")))
 }
 
-// mergeAccounts keeps the accounts that are new here, or newer, and has them count.
+// mergeAccounts stores and activates the accounts that are new or newer than the local version.
 func (p *process) mergeAccounts(packed []string) error {
 	if findsOnly(&p.Config) {
 		packed = slices.DeleteFunc(packed, func(entry string) bool {

@@ -12,11 +12,11 @@ import (
 	"weir/node/config"
 )
 
-// Version is the version of this program. What clients are told is the version of the reference server whose protocol
-// it speaks, because they decide by that number what they may use.
+// Version is the version of this program. Clients are told the version of the reference server whose protocol it speaks instead, because
+// they use that number to detect features.
 const Version = "0.1.0"
 
-// VersionLine is what the version flag prints.
+// VersionLine returns the output of the version flag.
 func VersionLine() string {
 	// Tools look for the version of the protocol at the end, as nats-server prints it.
 	return fmt.Sprintf("weir %s, compatible with nats-server: v%s", Version, jsapi.Version)
@@ -62,7 +62,7 @@ func announce(log *slog.Logger, s *settings, self identity) {
 	}
 }
 
-// announceJetStream writes what persistence runs with.
+// announceJetStream logs the JetStream settings.
 func announceJetStream(log *slog.Logger, s *settings) {
 	j := &s.JetStream
 	dir, temporary := storeDir(j)
@@ -84,7 +84,7 @@ func announceJetStream(log *slog.Logger, s *settings) {
 	log.Info("-------------------------------------------")
 }
 
-// warnOpen warns of what is open to everybody although the configuration protects something.
+// warnOpen warns about access that is left unprotected in an otherwise protected configuration.
 func warnOpen(log *slog.Logger, s *settings) {
 	if onlySystem(&s.Config) {
 		log.Warn(fmt.Sprintf("Only the system account %s has users: clients without credentials are let into the global account %s. "+
@@ -95,7 +95,7 @@ func warnOpen(log *slog.Logger, s *settings) {
 	}
 }
 
-// announceCluster writes where other servers connect.
+// announceCluster logs the address on which other servers connect.
 func (p *process) announceCluster() {
 	addr := p.host.ClusterAddr()
 	if addr == nil {
@@ -115,7 +115,7 @@ func (p *process) announceCluster() {
 	}
 }
 
-// announceTLS tells the operator which clients are let in.
+// announceTLS logs the TLS requirements for clients.
 func (p *process) announceTLS() {
 	t := p.TLS
 	if t == nil {
@@ -132,7 +132,7 @@ func (p *process) announceTLS() {
 	}
 }
 
-// sizeText writes bytes as operators know them.
+// sizeText formats a byte count for the log.
 func sizeText(n int64) string {
 	if n < 1<<10 {
 		return strconv.FormatInt(n, 10) + " B"

@@ -10,7 +10,7 @@ import (
 	"weir/node/config"
 )
 
-// calloutConfig is who decides about clients in place of the configuration; nil: nobody does.
+// calloutConfig returns the auth callout settings, or nil if there is no callout.
 func calloutConfig(c *config.Config) *auth.Callout {
 	o := c.Authorization.Callout
 	if o == nil {
@@ -26,7 +26,7 @@ func calloutConfig(c *config.Config) *auth.Callout {
 	return made
 }
 
-// calloutServer is how this server introduces itself to services that decide about clients.
+// calloutServer describes this server to auth callout services.
 func (p *process) calloutServer() *callout.Server {
 	curve, err := nkeys.CreateCurveKeys()
 	if err != nil {

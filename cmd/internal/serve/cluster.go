@@ -12,7 +12,7 @@ import (
 	"weir/node/monitor"
 )
 
-// unnamedCluster is the name of a cluster that has none. Only servers without streams may go without.
+// unnamedCluster is the default cluster name. Only servers without streams may omit the name.
 const unnamedCluster = "default"
 
 // clusterName is the name of the cluster.
@@ -23,7 +23,7 @@ func clusterName(c *config.Config) string {
 	return c.Cluster.Name
 }
 
-// clusterConfig is what the engine knows of the cluster; the host adds what follows from ports.
+// clusterConfig returns the engine's cluster settings. The host adds those that depend on ports.
 func clusterConfig(c *config.Config) engine.Cluster {
 	k := &c.Cluster
 	if k.Port == 0 {
@@ -52,7 +52,7 @@ func leadsHere(address string, port int) bool {
 	}
 	ips, err := net.LookupIP(name)
 	if err != nil {
-		return false // then it is dialed, and found out
+		return false // dialing it will reveal whether it is this server
 	}
 	own, err := net.InterfaceAddrs()
 	if err != nil {
@@ -71,7 +71,7 @@ func leadsHere(address string, port int) bool {
 	return false
 }
 
-// hostCluster is what the host needs to connect to others; nil without cluster.
+// hostCluster returns the host's settings for connecting to other servers, or nil without a cluster.
 func hostCluster(c *config.Config) (*cluster.Options, error) {
 	k := &c.Cluster
 	if k.Port == 0 {
@@ -100,7 +100,7 @@ func hostCluster(c *config.Config) (*cluster.Options, error) {
 	return made, err
 }
 
-// clusterOptions is what monitoring shows of the configuration of a cluster.
+// clusterOptions returns the cluster configuration as monitoring shows it.
 func clusterOptions(c *config.Config, addr net.Addr) monitor.ClusterOptions {
 	k := &c.Cluster
 	listens, ok := addr.(*net.TCPAddr)

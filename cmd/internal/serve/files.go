@@ -22,7 +22,7 @@ func writePid(file string) error {
 	return nil
 }
 
-// portsFile is what tells scripts where the server listens: lists of URLs by the kind of port.
+// portsFile tells scripts where the server listens: a list of URLs for each kind of port.
 type portsFile struct {
 	Nats       []string `json:"nats,omitempty"`
 	Monitoring []string `json:"monitoring,omitempty"`
@@ -32,7 +32,7 @@ type portsFile struct {
 	Profile    []string `json:"profile,omitempty"`
 }
 
-// listeners are where a server listens; nil where it does not. Where TLS has to be spoken, the URLs say so.
+// listeners holds a server's listen addresses; nil for a closed port. URLs indicate where TLS is required.
 type listeners struct {
 	client, monitoring, cluster, web, leafs, profile net.Addr
 	clientTLS, clusterTLS, webTLS, monitoringTLS     bool
@@ -72,7 +72,7 @@ func writePorts(dir string, l listeners) (string, error) {
 		return "", err
 	}
 	name := filepath.Join(dir, fmt.Sprintf("%s_%d.ports", executable(), os.Getpid()))
-	// Whoever waits for the file sees all of it or none.
+	// Readers must never see a partial file.
 	whole := name + ".new"
 	if err := os.WriteFile(whole, text, 0o666); err != nil {
 		return "", fmt.Errorf("could not write ports file: %w", err)
@@ -105,8 +105,7 @@ func urls(scheme string, addr net.Addr) []string {
 	return list
 }
 
-// listening writes where a port is open as the operator named it: the host of the configuration with the port that was
-// found for it.
+// listening formats a listen address from the configured host and the port actually bound.
 func listening(host string, addr net.Addr) string {
 	if tcp, ok := addr.(*net.TCPAddr); ok {
 		return net.JoinHostPort(host, strconv.Itoa(tcp.Port))
@@ -120,7 +119,7 @@ var signals = map[string]syscall.Signal{
 	"reload": syscall.SIGHUP, "reopen": signalReopen, "ldm": signalLameDuck,
 }
 
-// sendSignal carries out --signal: a word, and the process as its id or a file that holds it.
+// sendSignal implements --signal, whose argument is a signal name and a pid or pid file.
 func sendSignal(order string) error {
 	word, target, _ := strings.Cut(order, "=")
 	signal, known := signals[word]

@@ -12,8 +12,7 @@ import (
 	"weir/spec/ident"
 )
 
-// serverID reads the identity of a data directory; fresh is the one that a directory gets that is still to be made. What is
-// damaged is left to the storage, which refuses it.
+// serverID reads the identity of a data directory; a new directory gets fresh. A damaged identity is left for the storage to reject.
 func serverID(dir string, fresh ident.Server) (ident.Server, error) {
 	text, err := os.ReadFile(filepath.Join(dir, storage.IdentityFile))
 	switch {

@@ -18,7 +18,7 @@ import (
 	"weir/transport/tcp"
 )
 
-// settings is what the server runs with, and where it came from.
+// settings holds the server's configuration and its origin.
 type settings struct {
 	config.Config
 	file   string
@@ -34,8 +34,8 @@ type settings struct {
 	shared []exports.Account
 }
 
-// load reads the configuration file, if any, and lets the flags override it. Warnings do not keep a server from
-// starting. kept are those of the settings before.
+// load reads the configuration file, if any, and applies the flags on top. Warnings do not prevent a start. kept carries over settings.kept
+// from the previous load.
 func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error) {
 	s := settings{Config: config.Default(), file: f.File, loaded: time.Now(), kept: kept}
 	var warnings config.Problems

@@ -20,11 +20,10 @@ import (
 	"weir/node/event"
 )
 
-// Accounts that a server does not know are looked for when the first user of them connects: at a web server, or at the other servers of
-// the cluster.
+// An unknown account is looked up when its first user connects, at a web server or at the other servers of the cluster.
 
 const (
-	// lookupAgain is how long an account that was not found is not looked for again, and lookupsMissing how many of them are remembered.
+	// lookupAgain is how long a failed lookup is cached, and lookupsMissing the size of that cache.
 	lookupAgain    = time.Second
 	lookupsMissing = 1 << 14
 	// lookupWithin bounds the time in which another server has to answer.
@@ -34,18 +33,18 @@ const (
 // lookupSubject is where servers ask each other for one account.
 const lookupSubject = "$SYS.REQ.ACCOUNT.%s.CLAIMS.LOOKUP"
 
-// lookups are the accounts that are looked for.
+// lookups tracks account lookups.
 type lookups struct {
 	mu sync.Mutex
-	// asked is when an account was looked for the last time, by its key.
+	// asked is the time of the last lookup, by account key.
 	asked map[string]time.Time
 	// running are closed when the search for an account ends.
 	running map[string]chan struct{}
-	// found are accounts that do not count yet, each as its key, a bar and its JWT.
+	// found holds fetched accounts that are not active yet, as "key|JWT".
 	found []string
 }
 
-// begin reports whether the caller has to look for the account, and calls end then. Who comes while another one looks waits for him.
+// begin reports whether the caller must look the account up and then call end. If a lookup is already running, begin waits for it.
 func (l *lookups) begin(account string, due func(asked time.Time) bool) bool {
 	l.mu.Lock()
 	if running := l.running[account]; running != nil {
@@ -75,7 +74,7 @@ func (l *lookups) end(account string) {
 	delete(l.running, account)
 }
 
-// accountFinder is what looks for accounts; nil when all of them are there from the start.
+// accountFinder returns the account lookup function, or nil if all accounts are known at startup.
 func (p *process) accountFinder() func(account string) {
 	switch t := &p.Trust; {
 	case t.URL != "":
@@ -115,7 +114,7 @@ func (p *process) findWithExporters(account string, look func(*config.Trust, str
 	}
 }
 
-// findAccount looks for an account unless it is known, and has it count. Several that are found at once count by one reload.
+// findAccount looks up and activates an unknown account. Accounts found concurrently share one reload.
 func (p *process) findAccount(account string, look func(*config.Trust, string) (string, error)) {
 	now := p.current.Load()
 	if !p.lookups.begin(account, func(asked time.Time) bool { return lookupDue(now, account, asked) }) {
@@ -137,14 +136,14 @@ func (p *process) findAccount(account string, look func(*config.Trust, string) (
 	p.lookups.found = nil
 	p.lookups.mu.Unlock()
 	if len(found) == 0 {
-		return // another one had it count with his own
+		return // a concurrent lookup has already activated it
 	}
 	if err := p.merge(found); err != nil {
 		p.log.Error("Resolver: " + err.Error())
 	}
 }
 
-// keepSystemAccount keeps what the start has found at a web server, so that the next one does not need it.
+// keepSystemAccount stores the system account fetched at startup, so that the next start does not need the web server.
 func (p *process) keepSystemAccount() error {
 	if p.Trust.URL == "" || p.Trust.Dir == "" {
 		return nil
@@ -161,7 +160,7 @@ func (p *process) keepSystemAccount() error {
 	return nil
 }
 
-// lookupDue reports whether an account has to be looked for that was looked for then, or never.
+// lookupDue reports whether an account needs a lookup, given the time of the last one (zero: never).
 func lookupDue(now *settings, account string, asked time.Time) bool {
 	var known *auth.Account
 	for _, a := range now.trust.Accounts {

@@ -45,7 +45,7 @@ type monitoring struct {
 	cpu      usage
 }
 
-// startMonitoring listens when the configuration asks for it; otherwise the result answers nobody.
+// startMonitoring opens the monitoring port if one is configured; otherwise the result is inactive.
 func startMonitoring(p *process) (*monitoring, error) {
 	m := &monitoring{process: p, requests: map[string]uint64{}}
 	m.metrics = metrics.New(m)
@@ -141,7 +141,7 @@ func answer(w http.ResponseWriter, a monitor.Answer) {
 		w.Header().Set("Access-Control-Allow-Origin", "*")
 	}
 	w.WriteHeader(a.Status)
-	// A client that went away meanwhile misses nothing.
+	// Ignore write errors: the client has gone.
 	_, _ = w.Write(a.Body)
 }
 
@@ -240,7 +240,7 @@ func (m *monitoring) Snapshot(want monitor.Want) monitor.Snapshot {
 	return s
 }
 
-// streamsAtOnce is how many streams are described while nobody is served.
+// streamsAtOnce is how many streams are described at a time, since clients are not served meanwhile.
 const streamsAtOnce = 256
 
 // showStreams lists the streams of accounts, some at a time.
@@ -280,7 +280,7 @@ func (m *monitoring) Complete(s *monitor.Snapshot) {
 	}
 }
 
-// usage measures the processor time of this process between two looks.
+// usage measures the process's CPU time between two samples.
 type usage struct {
 	at   time.Time
 	used time.Duration
@@ -290,7 +290,7 @@ type usage struct {
 // usageEach is the shortest time over which a share is computed.
 const usageEach = time.Second
 
-// percent is the share of one processor that was used since the last look.
+// percent returns the share of one CPU used since the last sample.
 func (u *usage) percent() float64 {
 	now := time.Now()
 	if !u.at.IsZero() && now.Sub(u.at) < usageEach {

@@ -14,8 +14,8 @@ import (
 	"weir/node/host"
 )
 
-// reload reads the configuration file again, and changes what can be changed while the server runs. Nothing is changed
-// when anything else differs, or when the file is wrong.
+// reload rereads the configuration file and applies the reloadable settings. It changes nothing if the file is invalid or any other setting
+// differs.
 func (p *process) reload() error {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
@@ -52,7 +52,7 @@ func (p *process) reload() error {
 	return nil
 }
 
-// settle puts what was found out when the server started in the place of what asks for that.
+// settle replaces automatic settings with the values resolved at startup.
 func settle(next, started *settings) {
 	if next.JetStream.MaxMemoryBytes == config.Dynamic {
 		next.JetStream.MaxMemoryBytes = started.JetStream.MaxMemoryBytes
@@ -65,7 +65,7 @@ func settle(next, started *settings) {
 	}
 }
 
-// change is what the host is told.
+// change returns the reloaded settings for the host.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
 		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), Trace: traceOptions(&next.Log),
@@ -101,7 +101,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 	return c, err
 }
 
-// renameFiles writes the files that name the process to where they are wanted now.
+// renameFiles writes the pid and ports files to their newly configured locations.
 func (p *process) renameFiles(was, next *settings) {
 	complain := func(err error) {
 		if err != nil {

@@ -19,10 +19,10 @@ import (
 	"weir/node/exports"
 )
 
-// A full resolver keeps the JWTs of accounts in a directory, one file for each. Tools of operators push them by requests in the system
-// account, and they count at once.
+// A full resolver stores account JWTs in a directory, one file each. Operator tools push them with requests in the system account, and they
+// take effect immediately.
 
-// sharedByOperators is what accounts of operators share. An import that its exporter does not permit is left out, and named.
+// sharedByOperators computes what operator-signed accounts share. Imports that their exporter does not permit are dropped and reported.
 func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused []string) {
 	byKey := make(map[string]*auth.Account, len(t.Accounts))
 	for _, a := range t.Accounts {
@@ -137,8 +137,8 @@ func (p *process) answerReload(reply string) {
 	}
 }
 
-// lookUp returns the JWT of an account, or all of them, each after its key, with an empty text at the end: that alone when the body
-// says that who asks has the same.
+// lookUp returns the JWT of one account, or all JWTs, each prefixed with its key and with an empty string as terminator. If the body shows
+// that the requester has the same accounts, it returns only the terminator.
 func (p *process) lookUp(what string, tokens []string, body []byte) (texts []string) {
 	trust := p.current.Load().trust
 	if sum := accountsSum(trust); what == "PACK" && bytes.Equal(body, sum[:]) {
@@ -157,7 +157,7 @@ func (p *process) lookUp(what string, tokens []string, body []byte) (texts []str
 
 var errNotTrusted = errors.New("jwt update resulted in error - it is not signed by a trusted operator")
 
-// pushAccount stores the JWT of an account and has it count.
+// pushAccount stores and activates the JWT of an account.
 func (p *process) pushAccount(tokens []string, text string) (account string, err error) {
 	a, err := auth.DecodeAccount(text)
 	if err != nil {
@@ -226,7 +226,7 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 	return fmt.Sprintf("deleted %d accounts", len(list)), p.retrust()
 }
 
-// retrust has the accounts count that are stored now. reloading is held.
+// retrust activates the currently stored accounts. The caller holds reloading.
 func (p *process) retrust() error {
 	next := *p.current.Load()
 	trust, unusable, err := loadTrust(&next.Config, next.kept)
@@ -262,7 +262,7 @@ func (p *process) keep(account, text string) error {
 	return nil
 }
 
-// resolves reports whether accounts come while the server runs.
+// resolves reports whether accounts can be added at run time.
 func resolves(c *config.Config) bool { return c.Trust.Dir != "" || c.Trust.URL != "" }
 
 // findsOnly reports whether the server has only the accounts whose users connect to it.

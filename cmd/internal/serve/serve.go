@@ -79,10 +79,10 @@ func failed(err error) int {
 	return 1
 }
 
-// process is a server that runs.
+// process is a running server.
 type process struct {
 	*settings // at the start
-	// current is what counts after reloads.
+	// current holds the settings in effect after reloads.
 	current atomic.Pointer[settings]
 	// reloading is held while current is replaced.
 	reloading sync.Mutex
@@ -121,7 +121,7 @@ func run(s *settings, f *serveflags.Flags) int {
 func (p *process) fatal(err error) {
 	p.log.Log(nilContext, logfile.LevelFatal, err.Error())
 	if p.sink.ToFile() {
-		// Whoever started the process looks at its standard error first.
+		// Standard error is the first place where the user looks.
 		fmt.Fprintf(os.Stderr, "weir: %v\n", err)
 	}
 }
@@ -203,8 +203,8 @@ func (p *process) listeners(c *config.Config) listeners {
 	}
 }
 
-// recoverMax is how long a start waits for streams before it lets clients in without them; health says which. A part of
-// a cluster waits less: it may be the others that are missing, and clients may want to know that.
+// recoverMax is how long a start waits for streams before it admits clients without them; the health check names the missing ones. A
+// cluster member waits less: the cause may be absent peers, which clients may want to find out.
 const (
 	recoverMax        = 10 * time.Minute
 	recoverClusterMax = 2 * time.Second
@@ -213,7 +213,7 @@ const (
 // recoverPoll is how often a start looks whether all streams are served.
 const recoverPoll = time.Millisecond
 
-// errInterrupted is the end of a start that a signal ended.
+// errInterrupted is returned when a signal aborts the start.
 var errInterrupted = errors.New("interrupted while starting")
 
 // recover waits until all streams are served.
@@ -245,7 +245,7 @@ func (p *process) recover(caught <-chan os.Signal) error {
 	}
 }
 
-// options are what the host runs with.
+// options returns the host's options.
 func (p *process) options() (host.Options, error) {
 	c, err := nodeConfig(p.settings, p.self)
 	if err != nil {
@@ -284,7 +284,7 @@ func (p *process) options() (host.Options, error) {
 	return o, nil
 }
 
-// newIdentity draws what distinguishes this process from all others.
+// newIdentity generates a unique identity for this process.
 func newIdentity() (identity, error) {
 	pair, err := nkeys.CreateServer()
 	if err != nil {
@@ -312,7 +312,7 @@ var profiles = map[string]func(*profile.Profile){
 	"trace": profile.TraceProfile, "clock": profile.ClockProfile, "thread": profile.ThreadcreationProfile,
 }
 
-// startProfile returns what ends and writes the profile.
+// startProfile starts profiling and returns a function that stops it and writes the profile.
 func startProfile(f *serveflags.Flags) (func(), error) {
 	if _, err := strconv.Atoi(f.Profile); f.Profile == "" || err == nil { // a number is the port where profiles are served
 		return func() {}, nil

@@ -12,13 +12,13 @@ import (
 
 var nilContext = context.Background()
 
-// exitPace is the longest time between two clients that are sent away in lame duck mode.
+// exitPace is the longest pause between two disconnects in lame duck mode.
 const exitPace = time.Second
 
 // signalsMax is how many signals may wait to be acted upon.
 const signalsMax = 16
 
-// catch takes the signals that the server acts upon, before anybody can know that it is there.
+// catch installs the signal handlers. It runs before the server announces itself.
 func catch() chan os.Signal {
 	caught := make(chan os.Signal, signalsMax)
 	signal.Notify(caught, syscall.SIGINT, syscall.SIGTERM, signalReopen, signalLameDuck, syscall.SIGHUP)
@@ -85,8 +85,7 @@ func (p *process) reopen() {
 	p.log.Info("File log re-opened")
 }
 
-// lameDuck stops accepting clients, tells those that are there, and sends them away one by one. It closes done at the
-// end.
+// lameDuck stops accepting clients, notifies the connected ones, and disconnects them one by one. It then closes done.
 func (p *process) lameDuck(done chan<- struct{}) {
 	p.log.Info("Entering lame duck mode, stop accepting new clients")
 	p.host.LameDuck()
@@ -103,7 +102,7 @@ func (p *process) lameDuck(done chan<- struct{}) {
 	close(done)
 }
 
-// shutdown ends the server in order and returns the exit code.
+// shutdown stops the server gracefully and returns the exit code.
 func (p *process) shutdown() int {
 	p.log.Info("Initiating Shutdown...")
 	code := 0

@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// The signals that no other system has: to open the log file anew, and to send clients away.
+// Unix-only signals: reopen the log file, and enter lame duck mode.
 const (
 	signalReopen   = syscall.SIGUSR1
 	signalLameDuck = syscall.SIGUSR2

@@ -22,7 +22,7 @@ import (
 	"weir/spec/ident"
 )
 
-// identity is what a process is, apart from its configuration.
+// identity identifies a process, independently of its configuration.
 type identity struct {
 	id     string
 	key    nkeys.KeyPair // id is its public key
@@ -85,8 +85,7 @@ func clientLimits(c *config.Config) engine.Limits {
 	}
 }
 
-// advertisedClients is the address that clients are told instead of that on which the server listens; a port of 0 is the
-// same.
+// advertisedClients returns the address advertised to clients in place of the listen address. Port 0 means the listen port.
 func advertisedClients(c *config.Config) (name string, port int) {
 	name, text, err := net.SplitHostPort(c.ClientAdvertise)
 	if err != nil {
@@ -166,8 +165,7 @@ func accounts(s *settings) []engine.Account {
 	return all
 }
 
-// onlySystem reports whether users are configured for the system account alone, to look after the server. Then everybody else is in
-// the global account, as without users.
+// onlySystem reports whether only the system account has users. All other clients then join the global account, as if there were no users.
 func onlySystem(c *config.Config) bool {
 	return !c.Authorization.Given && c.Authorization.User == "" && c.Authorization.Token == "" && c.NoAuthUser == "" &&
 		len(c.Accounts) == 1 && c.Accounts[0].Name == c.SystemAccount && len(c.Accounts[0].Users) > 0
@@ -241,7 +239,7 @@ func permissions(p *config.Permissions) *auth.Permissions {
 	return made
 }
 
-// protection is what INFO says about it.
+// protection returns the TLS requirements announced in INFO.
 func protection(c *config.Config) event.TLSPolicy {
 	if c.TLS == nil {
 		return event.TLSPolicy{}

@@ -19,8 +19,8 @@ import (
 // operatorFileMax bounds a file with the JWT of an operator.
 const operatorFileMax = 1 << 20
 
-// loadTrust reads what operators say; nil without any. The first of them may name the system account. kept are JWTs of accounts that no
-// file holds, unusable are lines about stored accounts that are left out.
+// loadTrust loads the operator configuration; nil without operators. The first operator may name the system account. kept are account JWTs
+// that no file holds; unusable describes the stored accounts that were skipped.
 func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable []string, err error) {
 	if !c.Trust.Enabled() {
 		return nil, nil, nil
@@ -50,7 +50,7 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 	}
 	known := map[string]bool{}
 	for _, a := range left {
-		known[a.Key] = true // what is preloaded may be older, and allow what has been taken back
+		known[a.Key] = true // a preloaded JWT may be older and grant rights that were since revoked
 		unusable = append(unusable, a.Why)
 	}
 	if c.Trust.URL != "" && !named && !slices.ContainsFunc(append(stored, kept...), isOf(c.SystemAccount)) {
@@ -66,7 +66,7 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 			return nil, nil, err
 		}
 		if known[a.Claims.Subject] {
-			continue // what was pushed counts before what is preloaded
+			continue // a pushed JWT takes precedence over a preloaded one
 		}
 		known[a.Claims.Subject] = true
 		if !slices.Contains(t.Keys, a.Claims.Issuer) {
@@ -92,7 +92,7 @@ func defaultResolver(t *config.Trust) {
 	}
 }
 
-// isOf tells the JWT of an account from others.
+// isOf matches the JWT of the given account.
 func isOf(account string) func(text string) bool {
 	return func(text string) bool {
 		a, err := auth.DecodeAccount(text)
@@ -132,7 +132,7 @@ func operator(text string) (*jwt.OperatorClaims, error) {
 	return claims, checkVersion(claims)
 }
 
-// checkVersion reports that an operator wants a newer server.
+// checkVersion returns an error if an operator requires a newer server.
 func checkVersion(o *jwt.OperatorClaims) error {
 	var wanted, own [3]int
 	var err error
@@ -184,7 +184,7 @@ func accountLimits(l *jwt.JetStreamLimits) jsapi.AccountLimits {
 	}
 }
 
-// unlimited is a limit of which 0 means that there is none.
+// unlimited converts a limit for which 0 means unlimited.
 func unlimited(n int64) int64 {
 	if n == 0 {
 		return -1

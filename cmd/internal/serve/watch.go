@@ -11,25 +11,25 @@ import (
 	"weir/node/view"
 )
 
-// A cluster without a majority refuses changes of streams. The operator is told so, with the servers that are missing, when that has
-// lasted for a while: elections take less. Then it is told who leads again.
+// A cluster without a majority refuses stream changes. When that lasts longer than an election, it is logged with the missing servers. The
+// new leader is logged afterwards.
 
-// How often who leads the cluster is looked at, and how long there may be no leader before that is news.
+// How often the cluster leader is polled, and how long it may be missing before that is logged.
 const (
 	watchEach    = time.Second
 	leaderlessOK = 3 * time.Second
 )
 
-// watch remembers what the operator knows of the cluster.
+// watch remembers the cluster state that was last logged.
 type watch struct {
 	cluster  string
 	expected int // servers, by the configuration
 	leader   string
 	since    time.Time // since when there is no leader; zero while there is one
-	told     bool      // that there is none
+	told     bool      // the missing leader has been logged
 }
 
-// look compares the cluster with what the operator knows, and returns the news, "" without any.
+// look compares the cluster with the last logged state and returns a log message, or "" if there is nothing new.
 func (w *watch) look(now time.Time, m *view.Majority) (level slog.Level, news string) {
 	if m.Leader != "" {
 		changed := m.Leader != w.leader || w.told
@@ -56,7 +56,7 @@ func (w *watch) look(now time.Time, m *view.Majority) (level slog.Level, news st
 	return slog.LevelWarn, "JetStream cluster no metadata leader, changes of streams wait for a majority; " + why
 }
 
-// watchCluster tells the operator who leads the cluster until the server ends.
+// watchCluster logs changes of cluster leadership until shutdown.
 func (p *process) watchCluster(end <-chan struct{}) {
 	w := watch{cluster: clusterName(&p.Config), expected: clusterConfig(&p.Config).Expected}
 	each := time.NewTicker(watchEach)

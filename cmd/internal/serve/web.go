@@ -20,7 +20,7 @@ import (
 // webHost is where WebSockets are accepted.
 func webHost(c *config.Config) string { return cmp.Or(c.WebSocket.Host, config.DefaultHost) }
 
-// door is what clients that connect by WebSocket are told.
+// door returns the information announced to WebSocket clients.
 func door(c *config.Config) event.Endpoint {
 	w := &c.WebSocket
 	d := event.Endpoint{
@@ -31,7 +31,7 @@ func door(c *config.Config) event.Endpoint {
 	return d
 }
 
-// hostWeb is what the host needs to accept WebSockets; nil without any.
+// hostWeb returns the host's WebSocket settings, or nil if WebSockets are disabled.
 func hostWeb(s *settings) (*host.Web, error) {
 	w := &s.WebSocket
 	if w.Port == 0 {
@@ -70,7 +70,7 @@ func (p *process) announceWeb() {
 	}
 }
 
-// shownWeb is what monitoring shows of WebSockets.
+// shownWeb returns the WebSocket configuration as monitoring shows it.
 func shownWeb(s *settings, h *host.Host) monitor.WebSocket {
 	w := &s.WebSocket
 	if w.Port == 0 {

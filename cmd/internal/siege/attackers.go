@@ -29,8 +29,8 @@ import (
 // User is the name of the hostile clients, and their password.
 const User = "tenant"
 
-// What the hostile clients are: how many work at a time, and how long one waits for answers, reads nothing, or holds a connection
-// open without credentials.
+// The number of concurrent hostile clients, and how long one waits for answers, refuses to read, or holds an unauthenticated connection
+// open.
 const (
 	attackerCount = 12
 	attackerWait  = 10 * time.Second
@@ -42,8 +42,8 @@ const (
 // attackerLimits are those of the servers.
 var attackerLimits = hostile.Limits{ListMax: 20_000, PayloadBytes: 1 << 20, LineBytes: 4096}
 
-// Run has hostile clients attack servers until questions end, and then writes a Record of what they did. args are a seed and the addresses
-// of the servers. Each question is a line with a time in nanoseconds since 1970; the record names what went on since the last of them.
+// Run attacks servers with hostile clients until questions ends, then writes a Record. args are a seed and the server addresses. Each
+// question is a line with a time in Unix nanoseconds; the record names the operations in progress since the last one.
 func Run(ctx context.Context, args []string, questions io.Reader, record io.Writer) error {
 	if len(args) < 2 {
 		return errors.New("siege: a seed and addresses are missing")

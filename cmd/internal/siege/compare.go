@@ -50,7 +50,7 @@ func tenant() string {
 		"users: [ { user: %s, password: %s } ] }", tenantMemory, tenantFile, tenantConnections, User, User)
 }
 
-// phase is what one account experienced during a part of the run.
+// phase holds one account's measurements during a part of the run.
 type phase struct {
 	name      string
 	took      time.Duration
@@ -74,18 +74,18 @@ func (p *phase) percentile(perMille int) time.Duration {
 	return p.latencies[(len(p.latencies)-1)*perMille/1000]
 }
 
-// Report is what a run with hostile clients found.
+// Report is the result of a run with hostile clients.
 type Report struct {
 	Seed uint64
 	Dir  string
-	// Wrong is everything that must not be.
+	// Wrong lists all violations.
 	Wrong []string
 
 	quiet, hostile phase
 	attacks        uint64 // so far
 	bytes          uint64 // the most memory that a server had
 	done           Record
-	worst          time.Duration // that a publish took with hostile clients
+	worst          time.Duration // slowest publish under attack
 }
 
 // Options configures Compare.
@@ -111,7 +111,7 @@ type run struct {
 
 // say prints a progress line with the time since the start.
 func (r *run) say(format string, args ...any) {
-	// Ignore write errors: nobody is reading the output any more.
+	// Ignore write errors: the reader of the output has gone.
 	_, _ = fmt.Fprintf(r.options.Out, "%7.1fs %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -176,7 +176,7 @@ func (r *run) besiege(ctx context.Context, report *Report) (err error) {
 	return nil
 }
 
-// attack has hostile clients attack all servers for a while.
+// attack runs hostile clients against all servers for a while.
 func (r *run) attack(ctx context.Context, v *victim, report *Report, d time.Duration) error {
 	cmd := exec.Command(r.options.Attack[0], r.options.Attack[1:]...)
 	cmd.Env = append(os.Environ(), r.options.Cluster.Env...)

@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-// Process is a process with hostile clients, in the view of the one that started it.
+// Process is the parent's handle to a process with hostile clients.
 type Process struct {
 	cmd       *exec.Cmd
 	questions io.WriteCloser
 	record    io.ReadCloser
 }
 
-// Record is what the clients did.
+// Record summarizes the activity of the hostile clients.
 type Record struct {
 	// Totals are the operations by name.
 	Totals map[string]*Total
@@ -60,7 +60,7 @@ func Start(cmd *exec.Cmd, seed uint64, servers []string) (*Process, error) {
 	return a, nil
 }
 
-// Ask has the record name what has been going on since then.
+// Ask makes the record name the operations in progress since the given time.
 func (a *Process) Ask(since time.Time) {
 	_, _ = fmt.Fprintln(a.questions, since.UnixNano()) // if the process has ended, Close says so
 }

@@ -48,7 +48,7 @@ type victim struct {
 	acked    []uint64 // sequences
 	seen     map[uint64]bool
 	failures map[string]int
-	worst    time.Duration // that a publish took while hostile clients were at work
+	worst    time.Duration // slowest publish under attack
 }
 
 // newVictim makes the stream and its consumer, and sets the clients to work.
@@ -117,8 +117,8 @@ func (v *victim) publish(ctx context.Context, js jetstream.JetStream, subject st
 	}
 }
 
-// watch has hostile clients asked what they did when a publish was slow; nil: there are none any more. It returns how long the slowest
-// publish took since the last call.
+// watch sets the process that is asked for its operations after a slow publish; nil for none. It returns the slowest publish latency since
+// the last call.
 func (v *victim) watch(a *Process) (worst time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -133,7 +133,7 @@ func (v *victim) consume(m jetstream.Msg) {
 	if err != nil {
 		return // no message of a consumer
 	}
-	_ = m.Ack() // one that is lost has the message delivered again
+	_ = m.Ack() // a lost ack only causes a redelivery
 	v.mu.Lock()
 	v.seen[meta.Sequence.Stream] = true
 	v.now.delivered++
@@ -203,7 +203,7 @@ func (v *victim) close() {
 	}
 }
 
-// memoryWatch asks the servers how much memory they have, again and again.
+// memoryWatch polls the servers' memory usage.
 type memoryWatch struct {
 	stop chan struct{}
 	most chan uint64
@@ -236,7 +236,7 @@ func newMemoryWatch(r *run) *memoryWatch {
 	return w
 }
 
-// close ends the questions and returns the most memory that a server had.
+// close stops polling and returns the peak memory usage of any server.
 func (w *memoryWatch) close() uint64 { return w.once() }
 
 // serverBytes is the memory of a server, 0 if it does not answer.

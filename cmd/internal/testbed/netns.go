@@ -13,9 +13,8 @@ import (
 	"strings"
 )
 
-// namespaces is a network of one network namespace per server, joined by a bridge in the namespace of the clients. Links
-// between two servers are cut by routes into nowhere, which is one-way and tells nobody; a server is unplugged at the
-// bridge.
+// namespaces is a network with one network namespace per server, joined by a bridge in the clients' namespace. Links are cut silently and
+// per direction with blackhole routes; a server is unplugged at the bridge.
 type namespaces struct {
 	nodes  int
 	prefix string // of all names, short because interfaces have short names
@@ -56,7 +55,7 @@ func newNamespaces(o Options) (network, error) {
 	return n, nil
 }
 
-// sweep takes down what runs have left behind that were killed.
+// sweep removes the leftovers of killed runs.
 func sweep() {
 	names, err := filepath.Glob("/var/run/netns/weir-wt*")
 	if err != nil {
@@ -72,7 +71,7 @@ func sweep() {
 		if _, err := os.Stat(fmt.Sprintf("/proc/%d", pid)); err == nil {
 			continue
 		}
-		// What can not be taken away is in nobody's way.
+		// Leftovers that cannot be removed are harmless.
 		_ = ip("netns del " + name)
 		_ = ip("link del " + prefix + "br")
 	}

@@ -17,7 +17,7 @@ type network interface {
 	place(server int) place
 	// command is the command that runs argv as the server.
 	command(server int, argv []string) *exec.Cmd
-	// cut stops what one server sends to another, or lets it through again. Nobody is told.
+	// cut silently blocks, or unblocks, the traffic from one server to another.
 	cut(from, to int, on bool) error
 	// unplug cuts a server off from everybody, clients as well, or plugs it in again. It returns errors.ErrUnsupported where
 	// that cannot be done.

@@ -12,9 +12,8 @@ import (
 	"time"
 )
 
-// proxies is a network on loopback: between every two servers stands a proxy per direction of dialing, through which
-// both directions of a connection go. A cut direction stands still, and goes on where it stood when it heals, unless the
-// connection has been given up by then.
+// proxies is a loopback network with one proxy for each pair of servers and dialing direction. A proxy carries both directions of a
+// connection. A cut direction stalls and resumes without loss when it heals, unless the connection was closed meanwhile.
 type proxies struct {
 	nodes, base int
 	mu          sync.Mutex
@@ -144,7 +143,7 @@ func (p *proxies) move(to, from net.Conn, sender, receiver int) {
 			}
 		}
 		if err != nil {
-			// The end of a connection is told by packets too.
+			// A close travels in packets too, so a cut delays it.
 			p.pass(sender, receiver)
 			return
 		}
@@ -171,7 +170,7 @@ func (p *proxies) keep(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		_ = c.Close() // nobody waits for it
+		_ = c.Close() // the network is closed
 		return false
 	}
 	p.open[c] = true
@@ -197,7 +196,7 @@ func (p *proxies) close() error {
 		all = errors.Join(all, l.Close())
 	}
 	for c := range p.open {
-		_ = c.Close() // nobody waits for it
+		_ = c.Close() // the network is closed
 	}
 	clear(p.open)
 	return all

@@ -83,7 +83,7 @@ func (c *client) kvWrite(key int, how string, write func(context.Context, string
 	return c.wrote(pos, seq, err)
 }
 
-// wrote writes down how a write of the key-value interface ended.
+// wrote records the outcome of a key-value write.
 func (c *client) wrote(pos int, seq uint64, err error) bool {
 	if err == nil {
 		return c.published(pos, &jetstream.PubAck{Sequence: seq}, nil)
@@ -91,7 +91,7 @@ func (c *client) wrote(pos int, seq uint64, err error) bool {
 	return c.published(pos, nil, err)
 }
 
-// kvUpdate compares and sets, mostly with the revision that is there.
+// kvUpdate does a compare-and-set, usually with the current revision.
 func (c *client) kvUpdate(kv jetstream.KeyValue, key int) bool {
 	subject := bucket.subject(key)
 	r := history.Record{Client: c.number, Kind: history.Publish, Stream: bucket.name, Subject: subject}
@@ -107,8 +107,8 @@ func (c *client) kvUpdate(kv jetstream.KeyValue, key int) bool {
 	return c.wrote(pos, seq, err)
 }
 
-// kvDelete deletes a key as the key-value interface does, which hides the sequence of what it stores; here it is wanted,
-// and so is the writer of the empty message.
+// kvDelete deletes a key as the key-value API does, but also captures the sequence of the delete marker, which that API hides, and its
+// writer.
 func (c *client) kvDelete(key int) bool {
 	r := history.Record{Client: c.number, Kind: history.Publish, Stream: bucket.name, Subject: bucket.subject(key)}
 	r.Rollup = c.rng.IntN(3) == 0
@@ -127,7 +127,7 @@ func (c *client) kvDelete(key int) bool {
 	return c.published(pos, ack, err)
 }
 
-// kvGet reads a key. That it is not there can mean two things with different sequences, so it is no observation.
+// kvGet reads a key. "Not found" is not recorded: it can stand for two states with different sequences.
 func (c *client) kvGet(kv jetstream.KeyValue, key int) bool {
 	pos, _ := c.run.log.begin(history.Record{Client: c.number, Kind: history.GetLast, Stream: bucket.name, Subject: bucket.subject(key)})
 	ctx, cancel := c.limit()

@@ -17,7 +17,7 @@ import (
 	"weir/linearizability/history"
 )
 
-// Bounds of what clients wait for.
+// Client timeouts and limits.
 const (
 	// hastyMax is how long an impatient client waits for an answer.
 	hastyMax = 30 * time.Millisecond
@@ -25,7 +25,7 @@ const (
 	pinnedPatience = 15 * time.Second
 	// dialMax bounds a connection attempt.
 	dialMax = 2 * time.Second
-	// opsPerLife is the mean number of operations until a client begins anew, with another connection.
+	// opsPerLife is the mean number of operations after which a client reconnects.
 	opsPerLife = 300
 	// thinkMax is how long a client pauses at most between two operations.
 	thinkMax = 40 * time.Millisecond
@@ -40,7 +40,7 @@ type client struct {
 	name   string
 	number int
 	rng    *rand.Rand
-	home   int              // the server it likes best
+	home   int              // its preferred server
 	pinned bool             // it knows no other server
 	sent   []history.Record // publishes with an id, as they were sent
 	nc     *nats.Conn
@@ -65,12 +65,12 @@ func (c *client) connect() error {
 	}
 	patience := time.Second
 	if c.pinned {
-		patience = pinnedPatience // its questions wait for a server that is paused
+		patience = pinnedPatience // its requests wait for a paused server
 	}
 	nc, err := nats.Connect(strings.Join(servers, ","), nats.Name(c.name), nats.DontRandomize(), nats.MaxReconnects(-1),
 		nats.ReconnectWait(50*time.Millisecond), nats.ReconnectJitter(50*time.Millisecond, 0), nats.RetryOnFailedConnect(true),
 		nats.Timeout(dialMax), nats.PingInterval(patience), nats.MaxPingsOutstanding(2), nats.IgnoreDiscoveredServers(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // what matters is told to callers
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // relevant errors are returned to callers
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (c *client) limit() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), wait)
 }
 
-// refresh begins a new life now and then, and goes to another server after a bad answer.
+// refresh reconnects occasionally, and switches servers after a bad answer.
 func (c *client) refresh(failed bool) error {
 	switch {
 	case failed && !c.pinned && c.rng.IntN(2) == 0:
@@ -117,13 +117,13 @@ func (c *client) refresh(failed bool) error {
 // think pauses.
 func (c *client) think() { time.Sleep(time.Duration(c.rng.Int64N(int64(thinkMax)))) }
 
-// unknown makes the client another one: the old one waits for its answer for ever.
+// unknown gives the client a new number in the history; the old one's call stays open forever.
 func (c *client) unknown(pos int) {
 	c.run.log.end(pos, history.Unknown, nil)
 	c.number = c.run.log.number()
 }
 
-// published writes down how a publish ended and says whether that is known.
+// published records the outcome of a publish and reports whether it is known.
 func (c *client) published(pos int, ack *jetstream.PubAck, err error) bool {
 	if err == nil {
 		main := false
@@ -152,7 +152,7 @@ func (c *client) published(pos int, ack *jetstream.PubAck, err error) bool {
 	return true
 }
 
-// decides reports whether the error can only be given after deciding that the operation did not happen.
+// decides reports whether the error proves that the operation did not happen.
 func decides(e *jetstream.APIError) bool {
 	return e.Code < 500 || e.ErrorCode == 10077 || e.ErrorCode == 10057
 }

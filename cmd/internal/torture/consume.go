@@ -19,16 +19,14 @@ import (
 	"weir/sim/workload"
 )
 
-// consumers are the durable pull consumers of the run, as the judge of the simulator wants them. Their stream is the
-// first one of a plan.
+// consumers are the run's durable pull consumers, in the form that the simulator's checker takes. Their stream is the first one of a plan.
 var consumers = []plan.Consumer{
 	{Name: "ALL", Key: -1, AckWaitMillis: 4000, MaxDeliver: -1, MaxAckPending: 400, VanishPerMille: 20, NakPerMille: 30, TermPerMille: 10},
 	{Name: "ONE", Key: 3, AckWaitMillis: 2000, MaxDeliver: -1, MaxAckPending: 20, VanishPerMille: 100, NakPerMille: 100, TermPerMille: 20},
 }
 
-// fetchMax is the largest batch, fetchWait the longest wait of a pull. A client that is bound to one server gathers what
-// comes within hoardWait and keeps it for up to hoardMax: less than the ack wait, and about as long as a leader that is cut
-// off believes in itself.
+// fetchMax is the largest batch, fetchWait the longest wait of a pull. A client pinned to one server collects deliveries for hoardWait and
+// holds them for up to hoardMax: less than the ack wait, and about as long as a partitioned leader takes to step down.
 const (
 	fetchMax  = 100
 	fetchWait = 1500 * time.Millisecond
@@ -132,8 +130,8 @@ type holding struct {
 	a workload.Ack
 }
 
-// answerAll answers deliveries all at once, after a while. So a leader that is cut off together with the client is still
-// asked to confirm what it can not have a majority for.
+// answerAll answers the deliveries together after a delay, so that a leader partitioned along with the client is asked to confirm acks
+// without a majority.
 func (c *client) answerAll(held []holding, steady bool) bool {
 	if len(held) == 0 {
 		return true
@@ -194,7 +192,7 @@ func (c *client) answer(h holding, steady bool) bool {
 	return err == nil
 }
 
-// consumerState asks for the state of a consumer and writes it down.
+// consumerState fetches and records the state of a consumer.
 func (c *client) consumerState(index int) (*jetstream.ConsumerInfo, bool) {
 	call := c.run.log.now()
 	var info jetstream.ConsumerInfo

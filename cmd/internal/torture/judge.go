@@ -15,7 +15,7 @@ import (
 	"weir/sim/workload"
 )
 
-// Finding is one thing that is wrong.
+// Finding is one violation.
 type Finding struct {
 	// Class is the rule that is broken, Detail says where.
 	Class, Detail string
@@ -31,7 +31,7 @@ const (
 	smallStepsMax = 3_000_000
 )
 
-// judge fills the report with everything that is wrong.
+// judge adds all violations to the report.
 func (r *run) judge(l *load) {
 	began := time.Now()
 	r.say("judging %d operations, %d deliveries", len(r.log.history.Records), len(r.log.seen.Deliveries))
@@ -150,7 +150,7 @@ func (r *run) creations() {
 	}
 }
 
-// watch judges one watch: what it shows ascends, is what was written, and skips nothing that is there in the end.
+// watch checks that a watch's updates ascend, match the writes, and skip no message that is still stored at the end.
 func (r *run) watch(w *watch) {
 	known, fail := r.known(w.of.name), func(at int64, format string, args ...any) {
 		r.fail("watch", at, "%s of %s: %s", w.name, w.of.name, fmt.Sprintf(format, args...))

@@ -26,17 +26,15 @@ const noPeers = 10005
 // errAgain says that an outcome is not known.
 var errAgain = errors.New("the outcome is not known")
 
-// life is one life of a stream that one client alone knows.
+// life is one incarnation of a stream that only one client uses.
 type life struct {
 	name string
-	// number counts the lives, all of them; doubt says that something of this life may still take effect: then the name is
-	// not used again.
+	// number counts all incarnations. doubt is set if a request of this one may still take effect; the name is then not reused.
 	number int
 	doubt  bool
 }
 
-// lives creates a stream, fills it, looks at it, deletes it, and begins anew, often under the same name. Its only client
-// knows what every answer has to be.
+// lives repeatedly creates, fills, reads and deletes a stream, often under the same name. As its only client it can predict every answer.
 func (c *client) lives(ctx context.Context) {
 	names := 0
 	l := life{name: "L0", doubt: false}
@@ -56,7 +54,7 @@ func (c *client) lives(ctx context.Context) {
 	}
 }
 
-// live is one life. The error says what was wrong.
+// live runs one incarnation and returns any violation as an error.
 func (c *client) live(ctx context.Context, l *life) error {
 	config := jetstream.StreamConfig{
 		Name: l.name, Subjects: []string{l.name + ".>"}, Replicas: c.run.options.usual(), Duplicates: duplicateWindow,
@@ -84,7 +82,7 @@ func (c *client) live(ctx context.Context, l *life) error {
 			}
 			if err != nil {
 				l.doubt = true
-				_ = c.connect() // what is wrong with it shows at its next use
+				_ = c.connect() // a failure shows at the next use
 				continue
 			}
 			if ack.Sequence != uint64(i+1) {
@@ -117,7 +115,7 @@ type call struct {
 	answer  any // filled from JSON
 }
 
-// insist sends an API request until an answer decides. What the connection or the cluster could not tell is asked again.
+// insist repeats an API request until it gets a definite answer.
 func (c *client) insist(ctx context.Context, l *life, request call) error {
 	for {
 		limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
@@ -126,7 +124,7 @@ func (c *client) insist(ctx context.Context, l *life, request call) error {
 		var api *jetstream.APIError
 		refused := errors.As(err, &api)
 		if refused && api.ErrorCode == noPeers && testbed.Sleep(ctx, testbed.RetryEvery) {
-			continue // servers are away, and it was not done
+			continue // servers are down, and the request had no effect
 		}
 		if err == nil || ctx.Err() != nil || refused && decides(api) {
 			return err
@@ -135,7 +133,7 @@ func (c *client) insist(ctx context.Context, l *life, request call) error {
 		if !testbed.Sleep(ctx, testbed.RetryEvery) {
 			return nil
 		}
-		_ = c.connect() // what is wrong with it shows at its next use
+		_ = c.connect() // a failure shows at the next use
 	}
 }
 

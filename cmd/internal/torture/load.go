@@ -31,7 +31,7 @@ const duplicateWindow = time.Hour
 type load struct {
 	run   *run
 	admin *client
-	// work ends the load, finish ends what goes on until everything has been seen.
+	// work ends the load; finish ends the clients that keep running until they have seen everything.
 	work, finish             context.Context
 	stopWorking, stopLooking context.CancelFunc
 	working, looking         sync.WaitGroup
@@ -160,7 +160,7 @@ func (l *load) start() {
 		for n := range perDurable {
 			name := fmt.Sprintf("consumer-%s-%d", consumers[i].Name, n)
 			begin(&l.looking, name, i+n, func(c *client) {
-				c.pinned = n > 0 // who is cut off together with a leader goes on to answer it
+				c.pinned = n > 0 // a client partitioned along with a leader keeps sending it acks
 				c.consumer(l.work, l.finish, i)
 			})
 		}

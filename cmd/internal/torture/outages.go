@@ -32,7 +32,7 @@ func (o *outages) success(at int64) {
 	o.last = max(o.last, at)
 }
 
-// close takes the time from the last success until at as an outage. The lock is held.
+// close records the time from the last success until at as an outage. The caller holds the lock.
 func (o *outages) close(at int64) {
 	late := o.beat != 0 && time.Duration(at-o.beat) > pulseMax
 	if !o.quorum || o.excused || o.last == 0 || late {
@@ -56,7 +56,7 @@ func (o *outages) change(at int64, quorum bool, cause string) {
 	o.quorum, o.cause = quorum, cause
 }
 
-// excuse notes that from now on an outage is nobody's fault, or is again.
+// excuse sets whether outages are expected from now on.
 func (o *outages) excuse(at int64, on bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -64,8 +64,8 @@ func (o *outages) excuse(at int64, on bool) {
 	o.excused, o.since = on, at
 }
 
-// alive notes that this process runs, and that it did not for the time before that if that is long: then what is measured
-// from the last success on says nothing.
+// alive records that this process is running. A long gap since the previous call is a stall, which invalidates the current outage
+// measurement.
 func (o *outages) alive(at int64, gap time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

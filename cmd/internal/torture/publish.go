@@ -76,7 +76,7 @@ func expected(newest uint64, delta int64) history.Expected {
 	return history.Expected{Set: true, Seq: uint64(max(0, int64(newest)+delta))}
 }
 
-// message writes the call down and makes the message.
+// message records the call and builds the message.
 func (c *client) message(d *draft) (int, *nats.Msg) {
 	d.record.Client = c.number
 	pos, id := c.run.log.begin(d.record)
@@ -94,7 +94,7 @@ func (c *client) message(d *draft) (int, *nats.Msg) {
 	return pos, m
 }
 
-// resend is a publish with an id that was sent before, maybe long ago: however it ended then, the id is stored once.
+// resend repeats an earlier publish with an id, possibly an old one. Whatever its first outcome, the id must be stored only once.
 func (c *client) resend(t *target) draft {
 	if len(c.sent) == 0 || c.rng.IntN(resendPer) != 0 {
 		return c.draw(t)
@@ -171,7 +171,7 @@ func (c *client) burst(t *target, count int) bool {
 		}
 	}
 	if !good {
-		_ = c.connect() // what is wrong with it shows at its next use
+		_ = c.connect() // a failure shows at the next use
 	}
 	return good
 }
@@ -199,7 +199,7 @@ func (c *client) publisher(ctx context.Context, t *target) {
 	}
 }
 
-// stormer publishes a lot at once whenever somebody asks for it.
+// stormer publishes a large burst on request.
 func (c *client) stormer(ctx context.Context, t *target) {
 	for {
 		select {
@@ -213,5 +213,5 @@ func (c *client) stormer(ctx context.Context, t *target) {
 	}
 }
 
-// errNoAnswer says that a read had no answer that decides.
+// errNoAnswer means that a read got no definite answer.
 var errNoAnswer = errors.New("no answer")

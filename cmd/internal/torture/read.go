@@ -22,7 +22,7 @@ type found struct {
 	time       int64
 }
 
-// got writes down how a read ended and says whether there was an answer.
+// got records the outcome of a read and reports whether it was answered.
 func (c *client) got(pos int, m found, err error) bool {
 	switch {
 	case err == nil:

@@ -14,8 +14,8 @@ import (
 	"weir/sim/world"
 )
 
-// recorder is what all clients write into. Its clock is this machine's, shifted so that the checkers of the simulator
-// can compare it with the timestamps of the servers, which run on the same machine.
+// recorder collects the history of all clients. It uses this machine's clock, shifted so that the simulator's checkers can compare it with
+// the timestamps of the servers, which run on the same machine.
 type recorder struct {
 	base   time.Time
 	offset int64 // of base behind the epoch of the checkers
@@ -61,7 +61,7 @@ func (r *recorder) number() int {
 	return r.numbers
 }
 
-// begin writes down a call and returns its position and its ID.
+// begin records a call and returns its position and ID.
 func (r *recorder) begin(rec history.Record) (int, uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +70,7 @@ func (r *recorder) begin(rec history.Record) (int, uint64) {
 	return r.history.Begin(rec), rec.ID
 }
 
-// end writes down how a call ended at the given time; fill adds the result.
+// end records the outcome of a call at the given time; fill adds the result.
 func (r *recorder) end(pos int, outcome history.Outcome, fill func(*history.Record)) {
 	at := r.now()
 	r.mu.Lock()
@@ -109,7 +109,7 @@ func (r *recorder) last(stream, subject string) uint64 {
 	return r.newest[stream]
 }
 
-// delivered writes down a delivery and returns its index.
+// delivered records a delivery and returns its index.
 func (r *recorder) delivered(d workload.Delivery) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,7 +118,7 @@ func (r *recorder) delivered(d workload.Delivery) int {
 	return len(r.seen.Deliveries) - 1
 }
 
-// acking writes down an answer to a delivery that is about to be sent and returns its index.
+// acking records an ack that is about to be sent and returns its index.
 func (r *recorder) acking(a workload.Ack) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,7 +130,7 @@ func (r *recorder) acking(a workload.Ack) int {
 	return len(r.seen.Acks) - 1
 }
 
-// acked writes down whether an answer was confirmed.
+// acked records whether an ack was confirmed.
 func (r *recorder) acked(index int, confirmed bool) {
 	at := r.now()
 	r.mu.Lock()
@@ -186,7 +186,7 @@ func (r *recorder) summary() string {
 // filler pads values.
 var filler = strings.Repeat("abcdefghijklmnop", 512)
 
-// value is what the operation with the ID stores.
+// value returns the payload of the operation with the given ID.
 func value(id uint64, padding int) []byte {
 	return fmt.Appendf(nil, "#%d:%s", id, filler[:min(padding, len(filler))])
 }

@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// Report is what a run found.
+// Report is the result of a run.
 type Report struct {
-	// Seed, Nodes, Network and Dir are what was run, and where.
+	// Seed, Nodes, Network and Dir describe the run's setup.
 	Seed         uint64
 	Nodes        int
 	Network, Dir string
@@ -36,12 +36,12 @@ type Report struct {
 	During  string
 	// Stalled is how long the machine did not let this process run; outages do not count over such times.
 	Stalled time.Duration
-	// Failed are faults that asked for something and were told no.
+	// Failed lists the administrative faults whose request was refused.
 	Failed []string
 	// Searched streams were judged, NoVerdict counts the searches of Porcupine that were too long; the exact checker has
 	// judged those as well.
 	Searched, NoVerdict int
-	// Findings is everything that is wrong.
+	// Findings lists all violations.
 	Findings []Finding
 	// Files are where the history is, when something is wrong.
 	Files []string

@@ -21,8 +21,7 @@ const calmFor = 3 * time.Second
 // batchMax is how many messages one direct get of a read-back asks for.
 const batchMax = 500
 
-// settle waits until everything that must happen after healing has happened, ends the load and reads everything back.
-// What does not happen in time is written down as wrong.
+// settle waits for the cluster to recover after healing, ends the load and reads everything back. Timeouts are recorded as violations.
 func (r *run) settle(l *load) {
 	ctx := context.Background()
 	healed := r.log.now()
@@ -192,8 +191,8 @@ func (c *client) readBatch(ctx context.Context, stream string, from uint64) ([]h
 	}
 }
 
-// compare moves the leadership of the streams that are always there to every server in turn and reads them back from there: all replicas
-// hold the same.
+// compare checks that all replicas of the permanent streams are equal, by moving leadership to each server in turn and reading back from
+// it.
 func (r *run) compare(ctx context.Context, l *load) {
 	for _, name := range r.options.steadyStreams() {
 		want := r.finals[name]
@@ -208,7 +207,7 @@ func (r *run) compare(ctx context.Context, l *load) {
 	}
 }
 
-// replica is a replica that has to hold what is wanted.
+// replica is a replica with its expected contents.
 type replica struct {
 	stream string
 	server int

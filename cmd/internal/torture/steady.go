@@ -14,10 +14,9 @@ import (
 	"weir/linearizability/history"
 )
 
-// What clients at a steady pace do. Each is bound to one server, whatever happens to it, and never waits for an answer
-// before it asks again. So a server that has been deposed, and does not know or has only now learned of it, always has
-// clients that read what it holds, while clients of the others write what it lacks: a client that waits would not, because
-// what the deposed leader was sent is never answered.
+// Steady clients are pinned to one server and send at a fixed rate without waiting for answers. A deposed leader therefore always gets
+// reads while clients of the other servers write data that it lacks. A client that waits for answers would stall, because its requests to
+// the deposed leader are never answered.
 
 // Bounds of clients at a steady pace: the time between two operations, how many are open at most, and how long each
 // waits. Both are more than servers are paused for.
@@ -38,14 +37,14 @@ const (
 // chapter is the number of the chapter.
 func (r *run) chapter() int { return int(time.Since(r.started) / chapterFor) }
 
-// quiet is one of the streams that are there for stale reads: as many as servers, so that most servers lead one. A read
-// waits for everything that was proposed before it at the same server, so a deposed leader with open proposals betrays
-// nothing. Here it mostly has none: nobody but probes at other servers writes to the stream, and it has no consumers.
+// quiet is one of the streams that detect stale reads. There are as many as servers, so that most servers lead one. A read waits for all
+// earlier proposals on its server, so a deposed leader with open proposals never answers. These streams rarely have any: only probes on
+// other servers write to them, and they have no consumers.
 func quiet(i int) *target {
 	return &target{name: fmt.Sprintf("Q%d", i), prefix: fmt.Sprintf("q%d", i)}
 }
 
-// aloofFor is for how long a server that has led a stream is not yet written through.
+// aloofFor is how long writes to a stream avoid its former leader.
 const aloofFor = 3 * time.Second
 
 // leaders are the leaders of streams, as the newest answers have them, and their predecessors.
@@ -59,7 +58,7 @@ type leadership struct {
 	since       time.Time
 }
 
-// note takes what an answer says.
+// note records the leader named in an answer.
 func (l *leaders) note(stream, leader string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,7 +70,7 @@ func (l *leaders) note(stream, leader string) {
 	}
 }
 
-// apart says whether a server neither leads the stream nor has until lately, as far as anybody knows.
+// apart reports whether a server is not known as a current or recent leader of the stream.
 func (l *leaders) apart(stream, server string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,8 +132,8 @@ func (c *client) prober(ctx context.Context, t *target) {
 	})
 }
 
-// sentry asks one server for what is newest in one stream after the other, in every way there is: when a server answers
-// from what it knew, some question was asked late enough to show it.
+// sentry reads the latest state of each stream in turn from one server, by every read method, so that a stale answer is likely to be
+// caught.
 func (c *client) sentry(ctx context.Context, t *target) {
 	streams := []*target{t, &bucket}
 	for i := range c.run.options.Cluster.Nodes {

@@ -153,7 +153,7 @@ func (r *run) progress() chan struct{} {
 	return stop
 }
 
-// The watch over the machine itself: a clock that is looked at every so often, and what is more than late.
+// Stall detection: how often the clock is sampled, and the delay that counts as a stall.
 const (
 	pulseEvery = 50 * time.Millisecond
 	pulseMax   = 500 * time.Millisecond
@@ -182,6 +182,6 @@ func (r *run) say(format string, args ...any) {
 	if r.options.Out == nil {
 		return
 	}
-	// Who does not read any more misses nothing.
+	// Ignore write errors: the reader of the output has gone.
 	_, _ = fmt.Fprintf(r.options.Out, "%7.1fs %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
 }

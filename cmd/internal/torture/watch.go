@@ -13,14 +13,14 @@ import (
 	"weir/sim/workload"
 )
 
-// watch is one look at a whole stream in order: a watch of the bucket, or an ordered consumer of the main stream.
+// watch is one ordered read of a whole stream: a bucket watch, or an ordered consumer of the main stream.
 type watch struct {
 	mu    sync.Mutex
 	name  string
 	of    *target
 	from  uint64 // it begins at this sequence; 0 when it begins with the newest message of each subject
 	seen  []workload.Delivery
-	ended bool // nobody looks at it any more
+	ended bool // the watch was stopped
 }
 
 // newest is the sequence of the last update.
@@ -33,14 +33,14 @@ func (w *watch) newest() uint64 {
 	return w.seen[len(w.seen)-1].StreamSeq
 }
 
-// see writes down what was shown.
+// see records an update.
 func (w *watch) see(d *workload.Delivery) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen = append(w.seen, *d)
 }
 
-// end says that nobody looks any more.
+// end marks the watch as stopped.
 func (w *watch) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -76,7 +76,7 @@ func (c *client) watcher(ctx, until context.Context) {
 	}
 }
 
-// look writes down what a watch shows until its life, or everything, ends.
+// look records a watch's updates until its lifetime or the run ends.
 func (c *client) look(ctx, until context.Context, w *watch, from jetstream.KeyWatcher) {
 	// Its connection may be gone, and then there is nothing to stop.
 	defer func() { _ = from.Stop() }()
@@ -95,7 +95,7 @@ func (c *client) look(ctx, until context.Context, w *watch, from jetstream.KeyWa
 				return
 			}
 			if e == nil {
-				continue // everything that was there at the beginning has been shown
+				continue // end of the initial values
 			}
 			c.run.log.watched()
 			w.see(&workload.Delivery{
@@ -138,7 +138,7 @@ func (c *client) follower(ctx, until context.Context, t *target) {
 	}
 }
 
-// follow writes down what an ordered consumer brings until its life, or everything, ends.
+// follow records an ordered consumer's messages until its lifetime or the run ends.
 func (c *client) follow(ctx, until context.Context, w *watch, messages jetstream.MessagesContext) {
 	over := make(chan struct{})
 	defer close(over)
@@ -164,7 +164,7 @@ func (c *client) follow(ctx, until context.Context, w *watch, messages jetstream
 	for {
 		m, err := messages.Next()
 		if err != nil {
-			return // stopped, or not to be had any more
+			return // stopped or no longer available
 		}
 		meta, err := m.Metadata()
 		if err != nil {

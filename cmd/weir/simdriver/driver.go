@@ -26,7 +26,7 @@ import (
 
 // Options are the flags of the command.
 type Options struct {
-	// Nodes is the number of servers of the cluster; 0 is what suits: three for planted faults of clusters, else one.
+	// Nodes is the cluster size. The default, 0, means three for planted cluster faults and one otherwise.
 	Nodes int
 	// Seeds is how many seeds to run, From the first of them.
 	Seeds, From uint64
@@ -36,7 +36,7 @@ type Options struct {
 	Profile string
 	// Plant names a planted fault, "" is none; "all" and "known" survey them.
 	Plant string
-	// ordinary has runs with the fault be those of the same seeds without it.
+	// ordinary makes planted runs use the same plans as the same seeds without the plant.
 	ordinary bool
 	// Args is the command line, for a build that carries planted faults to repeat.
 	Args []string
@@ -116,7 +116,7 @@ func simulate(o *Options, stdout io.Writer) int {
 	}
 }
 
-// outcome is what became of one seed.
+// outcome is the result of one seed.
 type outcome struct {
 	seed   uint64
 	result *sim.Result
@@ -285,7 +285,7 @@ func command(o *Options, seed uint64) string {
 	return text
 }
 
-// keep makes the first failing plan smaller and writes it down with its pictures.
+// keep shrinks the first failing plan and saves it with its visualizations.
 func keep(o *Options, out *outcome, stdout io.Writer) {
 	dir, err := o.Dir, error(nil)
 	if dir == "" {

@@ -31,8 +31,8 @@ const (
 	byTests   = "test"  // tests of packages
 )
 
-// planted runs what is asked of planted faults. Most are patches of the source, so that they are not in the product: it takes a
-// build of their own, made from the source in whose directory the command is run.
+// planted runs the requested planted faults. Most are source patches, which keeps them out of the product, so they need a separate build
+// from the checkout in which the command runs.
 func planted(o *Options, stdout io.Writer) int {
 	p, found := plants.Find(o.Plant)
 	survey := o.Plant == everyPlant || o.Plant == knownPlant
@@ -198,7 +198,7 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 	return 0
 }
 
-// row is what a survey found out about a plant.
+// row is the survey result for one plant.
 type row struct {
 	seeds, caught uint64
 	first         uint64
@@ -271,7 +271,7 @@ func surveyPlant(o *Options, p *plants.Plant) row {
 // crashWorkloads is how many workloads the enumerator of power losses runs to find a planted fault.
 const crashWorkloads = 40
 
-// surveyCrashes has the enumerator of power losses find a plant of the storage, from the workload on that is known to.
+// surveyCrashes runs the crash enumerator against a storage plant, starting at the workload known to catch it.
 func surveyCrashes(p *plants.Plant) row {
 	from := uint64(max(p.Seed, 0))
 	report := crash.Run(crash.Options{Workloads: crashWorkloads, From: from, Planted: true})
@@ -282,7 +282,7 @@ func surveyCrashes(p *plants.Plant) row {
 	return r
 }
 
-// listPlants prints the names of all planted faults, and what a server does that has them.
+// listPlants prints the name and the effect of each planted fault.
 func listPlants(stdout io.Writer) {
 	for _, p := range plants.All() {
 		fmt.Fprintf(stdout, "%-32s %s (checker: %s)\n", p.Name, p.What, cmp.Or(p.Checker, "none yet"))

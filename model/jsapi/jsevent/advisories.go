@@ -89,7 +89,7 @@ type ClientInfo struct {
 	Cluster   string      `json:"cluster,omitempty"`
 	IssuerKey string      `json:"issuer_key,omitempty"`
 	NameTag   string      `json:"name_tag,omitempty"`
-	// Tags are what the issuer said of the client.
+	// Tags are the client's tags, as set by its issuer.
 	Tags       []string `json:"tags,omitempty"`
 	Kind       string   `json:"kind,omitempty"`
 	ClientType string   `json:"client_type,omitempty"`

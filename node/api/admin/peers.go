@@ -21,8 +21,8 @@ func (h *Handler) server(name, id string) (ident.Server, bool) {
 	return 0, false
 }
 
-// StreamPeerRemove answers STREAM.PEER.REMOVE and STREAM.PEER.EVACUATE. Both put another server in the place of the one
-// that is named; that one keeps its replica until the new one has caught up.
+// StreamPeerRemove answers STREAM.PEER.REMOVE and STREAM.PEER.EVACUATE. Both replace the named server, which keeps its replica until the
+// new one has caught up.
 func (h *Handler) StreamPeerRemove(body []byte) {
 	peer, ok := h.peer(body)
 	if !ok {
@@ -58,8 +58,8 @@ func (h *Handler) peer(body []byte) (string, bool) {
 	return request.Peer, true
 }
 
-// ConsumerPeerRemove answers CONSUMER.PEER.REMOVE and CONSUMER.PEER.EVACUATE. A consumer is where its stream is: there is
-// never another server of the stream's that it could go to.
+// ConsumerPeerRemove answers CONSUMER.PEER.REMOVE and CONSUMER.PEER.EVACUATE. A consumer lives on all servers of its stream, so there is
+// never one to move it to.
 func (h *Handler) ConsumerPeerRemove(body []byte) {
 	peer, ok := h.peer(body)
 	if !ok {
@@ -118,7 +118,7 @@ func (h *Handler) member(body []byte) (ident.Server, bool) {
 	return server, known
 }
 
-// ServerRemove answers SERVER.REMOVE: the server belongs to the cluster no longer.
+// ServerRemove answers SERVER.REMOVE: it removes the server from the cluster.
 func (h *Handler) ServerRemove(body []byte) {
 	server, ok := h.member(body)
 	if !ok {
@@ -134,8 +134,8 @@ func (h *Handler) ServerRemove(body []byte) {
 	})
 }
 
-// ServerEvacuate answers SERVER.EVACUATE: another server takes the place of the one that is named in every stream that has one to
-// spare. Like the reference server it does not wait until they have moved; unlike that it says so when some have nowhere to go.
+// ServerEvacuate answers SERVER.EVACUATE: it replaces the named server in every stream for which a replacement exists. Like the reference
+// server it does not wait for the moves; unlike it, it reports streams that cannot be moved.
 func (h *Handler) ServerEvacuate(body []byte) {
 	server, ok := h.member(body)
 	if !ok {

@@ -15,7 +15,7 @@ func (h *Handler) StreamStepDown(body []byte) {
 	h.Call.Lookup(func(entry *meta.Stream) { h.stepDown(entry.Group, body) })
 }
 
-// ConsumerStepDown answers CONSUMER.LEADER.STEPDOWN: a consumer is led by whoever leads its stream.
+// ConsumerStepDown answers CONSUMER.LEADER.STEPDOWN. A consumer's leader is its stream's leader.
 func (h *Handler) ConsumerStepDown(body []byte) {
 	body = slices.Clone(body)
 	h.Call.LookupConsumer(func(entry *meta.Stream) { h.stepDown(entry.Group, body) })
@@ -24,7 +24,7 @@ func (h *Handler) ConsumerStepDown(body []byte) {
 // MetaStepDown answers META.LEADER.STEPDOWN.
 func (h *Handler) MetaStepDown(body []byte) { h.stepDown(meta.Group, body) }
 
-// stepDown moves the leadership of the group. A group of one replica has nobody else to lead it, and stays.
+// stepDown transfers leadership of the group. A single-replica group keeps its leader.
 func (h *Handler) stepDown(group ident.Group, body []byte) {
 	var request jsrpc.StepDownRequest
 	if !h.Call.DecodeOptional(body, &request) {
@@ -78,7 +78,7 @@ func (h *Handler) successor(members *jsapi.ClusterInfo, wish *jsapi.Placement) (
 	return suited[h.Cluster.Random()%uint64(len(suited))], nil
 }
 
-// suited reports whether the server is one that the request wishes for.
+// suited reports whether the server matches the requested placement.
 func (h *Handler) suited(name string, wish *jsapi.Placement) bool {
 	server := h.Cluster.Catalog().ServerNamed(name)
 	if server == nil || wish.Cluster != "" && wish.Cluster != server.Cluster {

@@ -47,7 +47,7 @@ func (p *Publisher) QuorumLost(group ident.Group) {
 	}
 }
 
-// ServerRemoved announces that the server belongs to the cluster no longer. The leader of the catalog calls it.
+// ServerRemoved announces that the server was removed from the cluster. The catalog leader calls it.
 func (p *Publisher) ServerRemoved(name, id string) {
 	p.adviseSystem(jsevent.SubjectServerRemoved, func() any {
 		return jsevent.ServerRemovedEvent{
@@ -97,7 +97,7 @@ func (p *Publisher) adviseBoth(account string, as [2]string, e jsevent.GroupEven
 	})
 }
 
-// everybody are the members of a group with its leader, as advisories list them.
+// everybody returns the members of a group, including its leader, as advisories list them.
 func (p *Publisher) everybody(members *jsapi.ClusterInfo) []*jsapi.PeerInfo {
 	list := []*jsapi.PeerInfo{}
 	if members.Leader != "" {

@@ -28,7 +28,7 @@ const (
 type batch struct {
 	get     *Get
 	request *jsrpc.MsgGetRequest
-	// bytesLeft is what may still be sent; the message that uses it up is sent.
+	// bytesLeft is the remaining byte budget. The message that exhausts it is still sent.
 	bytesLeft int
 	// countLeft is how many messages may still be sent.
 	countLeft int
@@ -137,12 +137,12 @@ func (b *batch) run(s Stream) {
 
 func (b *batch) charge(nanos int64) { b.get.Node.Charge(b.get.Entry.Account, nanos) }
 
-// wanted reports whether anybody still takes the answers.
+// wanted reports whether the reply subject still has a subscriber.
 func (b *batch) wanted() bool {
 	return !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo)
 }
 
-// rest has the batch go on in a later step.
+// rest yields and continues the batch in a later step.
 func (b *batch) rest(spent int64) {
 	b.charge(spent)
 	b.get.later(func(s Stream) {
@@ -165,7 +165,7 @@ func (b *batch) read() {
 	b.reading = false
 }
 
-// fetched notes one message read. The last one of a window that had to wait goes on with the batch.
+// fetched records a completed read. The last asynchronous read of a window resumes the batch.
 func (b *batch) fetched() {
 	b.waiting--
 	if b.waiting > 0 || b.reading {

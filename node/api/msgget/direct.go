@@ -102,13 +102,13 @@ func (g *Get) directOne(s Stream, r *jsrpc.MsgGetRequest) {
 	})
 }
 
-// originFields are the fields that only an answer has. Clients believe the first one of a name, whatever its case.
+// originFields are the header fields that only the server may set in a response. Clients use the first field of a name, ignoring case.
 var originFields = [...]string{
 	header.Stream, header.Subject, header.Sequence, header.TimeStamp, header.NumPending, header.LastSequence, header.UpToSequence,
 }
 
-// AppendOrigin appends the stored header and the fields that say where a message is from. The block is left open. What the publisher
-// said in fields of the same names is left out: it could pass for another revision of a key.
+// AppendOrigin appends the stored header and the fields that identify the message's origin, leaving the block open. Publisher-supplied
+// fields of the same names are dropped: they could spoof another revision of a key.
 func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
 	dst = header.AppendOpen(dst, header.Without(stored, originFields[:]...))
 	dst = header.AppendField(dst, header.Stream, name)

@@ -49,7 +49,7 @@ type Get struct {
 
 //go:generate go tool stringer -type=Reading -output=enum_string.go
 
-// Reading is what became of a Fetch.
+// Reading is the outcome of a Fetch.
 type Reading uint8
 
 // The outcomes of a Fetch. A message that can not be read is not absent, and is never answered as if it were.
@@ -62,7 +62,7 @@ const (
 	ReadFailed
 )
 
-// Message is a stored message. The slices are not changed by anybody.
+// Message is a stored message. Its slices are immutable.
 type Message struct {
 	Header, Payload []byte
 }
@@ -88,8 +88,8 @@ type Stream interface {
 // attemptsMax bounds how often a get looks for its message again.
 const attemptsMax = 100
 
-// again reports whether to look for a message anew, because the one that was found vanished while it was read: another
-// may be the answer now, and absence would be wrong.
+// again reports whether to repeat a search whose result was removed while being read. Another message may match now, so "not found" would
+// be wrong.
 func (g *Get) again() bool {
 	g.attempts++
 	return g.attempts <= attemptsMax

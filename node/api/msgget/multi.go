@@ -16,9 +16,9 @@ const SearchBudget = 8192
 // foundNanos is about how long it takes to look at a subject, or to find the last message of one.
 const foundNanos = int64(300)
 
-// multi is a direct get of the last message of each of many subjects. What is sent is one state of the stream, which it had
-// after the request came: a message that was replaced before its bytes were read has the search made again. What was read
-// is kept, and what is new is in memory as a rule, so that the second search is the last one unless the disk is far behind.
+// multi is a direct get of the last message of each of many subjects. The response reflects a single state of the stream, no older than the
+// request: if a message is replaced before it is read, the search is repeated. Messages already read are kept and new ones are usually in
+// memory, so two searches suffice unless the disk is far behind.
 type multi struct {
 	*batch
 	read   map[uint64]Message
@@ -94,7 +94,7 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 	for bytes := 0; len(m.window) < min(len(seqs), m.countLeft) && bytes < m.bytesLeft; {
 		known, ok := s.Get(seqs[len(m.window)])
 		if !ok {
-			m.gone = true // the search knows an earlier state than this one only by a fault of ours
+			m.gone = true // only a bug can make the search return a stale sequence
 			break
 		}
 		m.window = append(m.window, slot{known: known})
@@ -125,7 +125,7 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 	m.arrived()
 }
 
-// arrived notes the end of a read. The last one has the answer sent, or another search made.
+// arrived records a completed read. After the last one it sends the response or repeats the search.
 func (m *multi) arrived() {
 	if m.waiting--; m.waiting > 0 {
 		return

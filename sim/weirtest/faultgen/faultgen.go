@@ -1,7 +1,7 @@
 // Package faultgen generates schedules of faults for property tests with pgregory.net/rapid.
 //
-// When a property fails, rapid looks for a smaller case in which it fails as well: fewer faults, that begin earlier, end sooner and hit only
-// server 0. What is left is what the failure needs. A property runs in virtual time:
+// When a property fails, rapid shrinks the case: fewer faults that begin earlier, end sooner and hit only server 0. Only the faults needed
+// for the failure remain. A property runs in virtual time:
 //
 //	rapid.Check(t, func(t *rapid.T) {
 //		faults := faultgen.Schedules(3, time.Minute).Draw(t, "faults")

@@ -1,7 +1,7 @@
-// Package shadow has the oracle carry out the log of a real stream, and compares the two after each entry.
+// Package shadow replays the log of a real stream on the oracle and compares the two after each entry.
 //
-// It finds what a state machine does wrong with commands that clients and servers really send, in the order and at the times that
-// faults have led to. A Shadow gives up, and says nothing any more, where the oracle knows too little: see Shadow.Lost.
+// It finds state machine bugs with the commands that clients and servers really send, in the order and timing that faults produce. A Shadow
+// stops checking when it meets something that the oracle does not model: see Shadow.Lost.
 package shadow
 
 import (
@@ -15,7 +15,7 @@ import (
 	"weir/spec/oracle"
 )
 
-// messagesMax is the number of messages from which on the oracle, which looks at all of them each time, is too slow.
+// messagesMax is the stream size at which the oracle's full scans become too slow.
 const messagesMax = 2000
 
 // Shadow is the oracle's stream beside a real one.
@@ -48,7 +48,7 @@ func New(m *stream.Machine) *Shadow {
 // Applied is the index of the last entry.
 func (s *Shadow) Applied() uint64 { return s.applied }
 
-// Lost is why the shadow does not follow its stream any more; "" while it does.
+// Lost returns why the shadow stopped following its stream, or "" if it has not.
 func (s *Shadow) Lost() string { return s.lost }
 
 // Apply carries out the next entry, which the stream has just applied with the given effects. The error says how the two differ.
@@ -83,7 +83,7 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 	return nil
 }
 
-// carryOut has the oracle do what a command asks. It returns why the oracle can not, "" when it has.
+// carryOut applies a command to the oracle. It returns the reason if the oracle cannot, or "".
 func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	o, now := s.stream, s.clock
 	switch c.Kind {

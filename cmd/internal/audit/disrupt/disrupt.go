@@ -1,5 +1,5 @@
-// Package disrupt kills, pauses and partitions NATS servers that somebody else started, as local processes or in containers, and restores
-// them afterwards.
+// Package disrupt kills, pauses and partitions externally started NATS servers, in local processes or containers, and restores them
+// afterwards.
 package disrupt
 
 import (
