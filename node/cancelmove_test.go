@@ -12,6 +12,7 @@ func TestCancelledMoveLeavesTheStreamWhereItWas(t *testing.T) {
 	c.create("S", 1)
 	c.request(0, "S", "hello")
 	from := c.leaderOf("S")
+	c.rigs[0].open(1, `"headers":true`)
 	c.rigs[0].pub(1, "$JS.API.STREAM.PEER.EVACUATE.S", "", fmt.Sprintf(`{"peer":%q}`, from))
 	var info jsrpc.StreamInfoResponse
 	c.ask(0, "$JS.API.STREAM.CANCEL_MOVE.S", "", &info)

@@ -67,7 +67,7 @@ func TestInspectPrintsWhatIsStoredAndChangesNothing(t *testing.T) {
 		before := contents(t, data)
 		out, code := command(t, "inspect", data, "--log")
 		for _, want := range []string{
-			"stream '$G > ORDERS' (group 10)", "publish subject \"orders.new\" header 0 bytes payload 1 bytes",
+			"stream '$G > ORDERS' (group 10)", `publish subject="orders.new" payload=1B`,
 			"state: 5 messages", "sequences [1,5]", "consumer c1: delivered 1 (stream 1), ack floor 1 (stream 1)",
 		} {
 			if code != 0 || !strings.Contains(out, want) || strings.Contains(out, "DAMAGE") {

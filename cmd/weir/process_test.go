@@ -202,7 +202,7 @@ func TestExitCodesAndTexts(t *testing.T) {
 		{"--routes nats://h:1", 1, "solicited routes require cluster capabilities, e.g. --cluster"},
 		{"-js -cluster nats://127.0.0.1:-1", 1, "jetstream cluster requires `server_name` to be set"},
 		{"cluster --nodes 0", 1, "between 1 and 9 servers"},
-		{"check", 1, "--server is missing"},
+		{"check", 2, "--server is missing"},
 		{"frobnicate", 1, "unknown command"},
 		{"sim --nodes 10", 2, "--nodes 10"},
 		{"bench --replicas 2", 1, "it is 1 or 3"},

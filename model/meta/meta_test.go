@@ -231,7 +231,7 @@ func FuzzRestoreSection(f *testing.F) {
 	head, _ := m.AppendSection(nil, headSection)
 	stream, _ := m.AppendSection(nil, uint64(FirstGroup))
 	f.Add(uint64(0), head)
-	f.Add(FirstGroup, stream)
+	f.Add(uint64(FirstGroup), stream)
 	f.Fuzz(func(t *testing.T, id uint64, data []byte) {
 		m := New()
 		if m.RestoreSection(id, data) != nil {

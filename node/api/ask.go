@@ -38,7 +38,7 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 	case AskInfo:
 		a.answerInfo(q, done)
 	case AskLimits:
-		a.suits(q.Group, q.Body, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
+		a.checkConsumerLimits(q.Group, q.Body, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
 	case AskEnded:
 		group, err := strconv.ParseUint(string(q.Body), 10, 64)
 		if err != nil {
@@ -94,15 +94,15 @@ func (a *API) answerInfo(q *Question, done func([]byte)) {
 }
 
 func reply(done func([]byte), answer asked) {
-	if passing(answer.Error) {
+	if transient(answer.Error) {
 		done(nil)
 		return
 	}
 	done(jsapi.AppendJSON(nil, answer))
 }
 
-// passing reports whether an error is transient: the question should be retried, here or on another server.
-func passing(err *jsapi.Error) bool {
+// transient reports whether an error is transient: the question should be retried, here or on another server.
+func transient(err *jsapi.Error) bool {
 	return jsapi.CodeClusterNotAvail.Is(err) || jsapi.CodeStreamOffline.Is(err) || jsapi.CodeClusterNotLeader.Is(err)
 }
 
@@ -111,7 +111,7 @@ func passing(err *jsapi.Error) bool {
 func (c *call) info(entry *meta.Stream, version uint64, wait int64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	if !c.api.clustered() || c.backend.Leads(entry.Group) {
 		c.api.streamInfo(entry.Group, version, func(info *jsapi.StreamInfo, err *jsapi.Error) {
-			if c.api.clustered() && passing(err) {
+			if c.api.clustered() && transient(err) {
 				c.askInfo(entry, version, wait, done) // the leadership moved meanwhile
 				return
 			}
@@ -182,8 +182,8 @@ func (a *API) takeOver(group ident.Group, version uint64, done func(*jsapi.Strea
 	})
 }
 
-// suits checks the consumer limits of an encoded configuration against the existing consumers and calls done with the result.
-func (a *API) suits(group ident.Group, body []byte, done func(*jsapi.Error)) {
+// checkConsumerLimits checks the consumer limits of an encoded configuration against the existing consumers and calls done with the result.
+func (a *API) checkConsumerLimits(group ident.Group, body []byte, done func(*jsapi.Error)) {
 	var config jsapi.StreamConfig
 	if json.Unmarshal(body, &config) != nil {
 		done(jsapi.CodeBadRequest.Err())

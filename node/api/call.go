@@ -207,7 +207,7 @@ func (c *call) lookup(then func(*meta.Stream)) {
 // current runs then with the state of the entry's group once it is current, or refuses.
 func (c *call) current(entry *meta.Stream, then func(Stream)) {
 	c.backend.Barrier(entry.Group, func(err *jsapi.Error) {
-		if passing(err) && c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
+		if transient(err) && c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
 			c.backend.Forward(c.kept) // this node has lost the stream meanwhile
 			return
 		}

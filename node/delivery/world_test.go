@@ -227,7 +227,11 @@ func (w *fakeWorld) applyEntry() {
 }
 
 func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
-	s := w.Consumer(0, c.Consumer)
+	id := c.Consumer
+	if args, ok := c.Args.(command.DeleteConsumerArgs); ok {
+		id = args.ID
+	}
+	s := w.Consumer(0, id)
 	if s == nil {
 		return
 	}

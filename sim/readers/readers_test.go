@@ -212,6 +212,9 @@ func (s *server) shown() string {
 	snapshot := s.node.Engine().Snapshot((*clock)(s).Now(), monitor.Want{Connections: true, Subscriptions: true})
 	// The engine also looks up who would get an answer, for clients with permissions, and its memory of subjects is another one.
 	snapshot.Subscriptions.Matches, snapshot.Subscriptions.Hits = 0, 0
+	for i := range snapshot.Tenants {
+		snapshot.Tenants[i].Interest.Matches, snapshot.Tenants[i].Interest.Hits = 0, 0
+	}
 	text, err := json.MarshalIndent(snapshot, "", " ")
 	if err != nil {
 		s.tb.Fatal(err)

@@ -29,8 +29,8 @@ func (c *counter) note(what string, err error) {
 	c.mu.Unlock()
 }
 
-// crew is a set of running clients. Each publishes, and reads and writes a key, sequentially.
-type crew struct {
+// load is a set of running clients. Each publishes, and reads and writes a key, sequentially.
+type load struct {
 	counter
 	stop context.CancelFunc
 	done sync.WaitGroup
@@ -48,9 +48,9 @@ const (
 // moving is the suffix for outcomes of requests that timed out or failed in the client while it was switching servers.
 const moving = ", while the client changed its server"
 
-// sail starts clients that know all servers. The stream S and the bucket B must exist.
-func sail(ctx context.Context, o *Options, servers []*server) (*crew, error) {
-	c := &crew{counter: counter{counts: map[string]int{}}}
+// startLoad starts clients that know all servers. The stream S and the bucket B must exist.
+func startLoad(ctx context.Context, o *Options, servers []*server) (*load, error) {
+	c := &load{counter: counter{counts: map[string]int{}}}
 	ctx, c.stop = context.WithCancel(ctx)
 	for i := range o.Clients {
 		nc, err := nats.Connect(urls(servers), nats.MaxReconnects(-1), nats.Name(fmt.Sprintf("client %d", i)))
@@ -82,7 +82,7 @@ func sail(ctx context.Context, o *Options, servers []*server) (*crew, error) {
 
 // worker is one client at work.
 type worker struct {
-	*crew
+	*load
 	nc     *nats.Conn
 	js     jetstream.JetStream
 	bucket jetstream.KeyValue
@@ -123,8 +123,8 @@ func (w *worker) request(what string, f func(context.Context) error) {
 	w.note(what, err)
 }
 
-// rest stops the clients and returns the counts.
-func (c *crew) rest() map[string]int {
+// finish stops the clients and returns the counts.
+func (c *load) finish() map[string]int {
 	c.stop()
 	c.done.Wait()
 	return c.counts
@@ -156,7 +156,7 @@ func prepare(ctx context.Context, servers []*server, replicas int) error {
 }
 
 // lost counts the acknowledged messages that the stream does not hold.
-func (c *crew) lost(ctx context.Context, servers []*server) (int, error) {
+func (c *load) lost(ctx context.Context, servers []*server) (int, error) {
 	nc, err := nats.Connect(urls(servers))
 	if err != nil {
 		return 0, err

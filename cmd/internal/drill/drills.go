@@ -28,8 +28,8 @@ func Restart(ctx context.Context, o Options) (*Report, error) {
 		if err := errors.Join(startAll(ctx, servers), prepare(ctx, servers, clusterSize)); err != nil {
 			return nil, err
 		}
-		crew, err := sail(ctx, &o, servers)
-		defer crew.rest()
+		crew, err := startLoad(ctx, &o, servers)
+		defer crew.finish()
 		if err != nil {
 			return nil, err
 		}
@@ -50,14 +50,14 @@ func Restart(ctx context.Context, o Options) (*Report, error) {
 			}
 			_, _ = fmt.Fprintf(o.Out, "round %d: %v\n", round+1, r.Times[len(r.Times)-clusterSize:])
 		}
-		r.Counts = crew.rest()
+		r.Counts = crew.finish()
 		r.check(published, got, put)
 		return r, r.ends(ctx, crew, servers)
 	})
 }
 
 // ends checks that servers ended in time and that nothing acknowledged is lost.
-func (r *Report) ends(ctx context.Context, c *crew, servers []*server) error {
+func (r *Report) ends(ctx context.Context, c *load, servers []*server) error {
 	if slowest := r.Percentile(100); slowest > EndMax {
 		r.Late = append(r.Late, fmt.Sprintf("a server took %v to end", slowest))
 	}
@@ -196,14 +196,14 @@ func Stop(ctx context.Context, o Options) (*Report, error) {
 		}
 		r := &Report{Counts: map[string]int{}}
 		for round := range o.Rounds {
-			crew, err := sail(ctx, &o, servers)
+			crew, err := startLoad(ctx, &o, servers)
 			if err != nil {
-				crew.rest()
+				crew.finish()
 				return r, err
 			}
 			flood, err := newFlood(ctx, servers)
 			if err != nil {
-				crew.rest()
+				crew.finish()
 				return r, err
 			}
 			time.Sleep(stopAfter)
@@ -216,7 +216,7 @@ func Stop(ctx context.Context, o Options) (*Report, error) {
 			if err := startAll(ctx, servers); err != nil {
 				return r, err
 			}
-			r.Counts[published] += crew.rest()[published]
+			r.Counts[published] += crew.finish()[published]
 			if err := r.ends(ctx, crew, servers); err != nil {
 				return r, err
 			}

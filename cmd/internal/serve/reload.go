@@ -74,7 +74,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c.Clients = event.Reload{
 		ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
 		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut,
-		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: door(&next.Config),
+		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
 	}
 	c.Accounts, c.Shared = accounts(next), next.shared
 	c.Clients.Storage = map[string]*jsapi.AccountLimits{}

@@ -50,7 +50,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Accounts:      accounts(s),
 		Limits:        clientLimits(&s.Config),
 		Protection:    protection(&s.Config),
-		WebSockets:    door(&s.Config),
+		WebSockets:    webSocketEndpoint(&s.Config),
 		LeafNodes:     leafconfig.Engine(&s.Config),
 		Linked:        leafconfig.Enabled(&s.Config),
 		Claims:        resolves(&s.Config),

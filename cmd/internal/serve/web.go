@@ -20,8 +20,8 @@ import (
 // webHost is where WebSockets are accepted.
 func webHost(c *config.Config) string { return cmp.Or(c.WebSocket.Host, config.DefaultHost) }
 
-// door returns the information announced to WebSocket clients.
-func door(c *config.Config) event.Endpoint {
+// webSocketEndpoint returns the information announced to WebSocket clients.
+func webSocketEndpoint(c *config.Config) event.Endpoint {
 	w := &c.WebSocket
 	d := event.Endpoint{
 		Host: webHost(c), Port: max(w.Port, 0), AuthTimeoutNanos: w.AuthTimeoutNanos, PingIntervalNanos: w.PingIntervalNanos,

@@ -44,8 +44,8 @@ func quiet(i int) *target {
 	return &target{name: fmt.Sprintf("Q%d", i), prefix: fmt.Sprintf("q%d", i)}
 }
 
-// aloofFor is how long writes to a stream avoid its former leader.
-const aloofFor = 3 * time.Second
+// readOnlyFor is how long writes to a stream avoid its former leader.
+const readOnlyFor = 3 * time.Second
 
 // leaders are the leaders of streams, as the newest answers have them, and their predecessors.
 type leaders struct {
@@ -75,7 +75,7 @@ func (l *leaders) apart(stream, server string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	is, known := l.of[stream]
-	return known && is.now != server && (is.before != server || time.Since(is.since) > aloofFor)
+	return known && is.now != server && (is.before != server || time.Since(is.since) > readOnlyFor)
 }
 
 // steadily carries out one operation after the other on one server. Each is a client of its own, since they overlap; n

@@ -130,7 +130,7 @@ func TestProbesKeepAwayFromLeaders(t *testing.T) {
 		t.Errorf("n3 leads after n2, and %v are apart", got)
 	}
 	is := l.of["Q0"]
-	is.since = is.since.Add(-2 * aloofFor)
+	is.since = is.since.Add(-2 * readOnlyFor)
 	l.of["Q0"] = is
 	if got := apart(); !slices.Equal(got, []int{0, 1}) {
 		t.Errorf("n3 has led for long, and %v are apart", got)
