@@ -38,11 +38,11 @@ func benchCommand() *cobra.Command {
 	f := &benchFlags{}
 	c := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure this server beside the reference server",
+		Short: "Benchmark Weir against nats-server",
 		Long: "Starts this server and the reference server (nats-server, built from its Go module) in turn on fresh\n" +
 			"directories, drives both with the same client code, and prints a table with ratios. A ratio above 1\n" +
 			"means that this server is the better one. The figures are medians of several alternating rounds.\n\n" +
-			"Works:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorks with --replicas 3, on three servers:\n  " +
+			"Workloads:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorkloads with --replicas 3, on three servers:\n  " +
 			strings.Join(bench.Works(bench.ReplicasOfClusters), "\n  "),
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return f.run() },
@@ -54,12 +54,12 @@ func benchCommand() *cobra.Command {
 	c.Flags().StringVar(&f.peer, "peer", "reference", "server to compare with: reference, none, or the path of a nats-server")
 	c.Flags().StringVar(&f.json, "json", "", "also write the rows to this file as a JSON array")
 	c.Flags().StringVar(&f.binary, "weir", "", "measure this binary of Weir (default: the one that runs)")
-	c.Flags().StringSliceVar(&f.Only, "only", nil, "names of the works to run, separated by commas (default: all)")
+	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds per work and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row")
-	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all works run, not how fast")
+	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
 	return c
 }

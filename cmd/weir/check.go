@@ -45,7 +45,7 @@ func checkCommand() *cobra.Command {
 	o := &checkFlags{Options: audit.Options{Out: os.Stderr}}
 	c := &cobra.Command{
 		Use:     "check --server URL",
-		Short:   "Judge a live NATS server or cluster: does it lose messages or answer with old ones?",
+		Short:   "Check a live NATS server or cluster for lost messages and stale reads",
 		Long:    checkHelp,
 		Example: checkExamples,
 		Args:    cobra.NoArgs,

@@ -17,10 +17,10 @@ func clusterCommand() *cobra.Command {
 	o := local.Options{Out: os.Stdout}
 	c := &cobra.Command{
 		Use:   "cluster [-- flags of each server]",
-		Short: "Run a cluster of several servers on this machine, to play with",
-		Long: "Starts servers as processes of their own, each with a configuration file and its data in a directory below --dir,\n" +
-			"shows their logs, and says how to connect. Ctrl-C ends all of them in order; one that is killed stays dead until\n" +
-			"somebody starts it again by the command that is shown then.",
+		Short: "Run a local cluster for development",
+		Long: "Starts one process per server, each with its configuration file and data in a subdirectory of --dir,\n" +
+			"shows their logs, and says how to connect. Ctrl-C shuts them down gracefully. A killed server is not restarted;\n" +
+			"the command that restarts it is printed.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			self, err := os.Executable()
 			if err != nil {
@@ -36,8 +36,8 @@ func clusterCommand() *cobra.Command {
 	f := c.Flags()
 	f.IntVar(&o.Nodes, "nodes", 3, "number of servers")
 	f.StringVar(&o.Dir, "dir", "./data/cluster", "directory for configurations and data")
-	f.IntVar(&o.Port, "port", 4222, "port for clients of the first server")
-	f.IntVar(&o.ClusterPort, "cluster-port", 6222, "port for other servers of the first server")
-	f.IntVar(&o.HTTPPort, "http-port", 8222, "port for monitoring of the first server")
+	f.IntVar(&o.Port, "port", 4222, "client port of the first server")
+	f.IntVar(&o.ClusterPort, "cluster-port", 6222, "cluster port of the first server")
+	f.IntVar(&o.HTTPPort, "http-port", 8222, "monitoring port of the first server")
 	return c
 }

@@ -22,11 +22,11 @@ func drillCommand() *cobra.Command {
 	o := drill.Options{Out: os.Stderr}
 	c := &cobra.Command{
 		Use:   "drill restart|kill|stop",
-		Short: "End servers under load and measure what clients feel",
-		Long: "Starts servers on free ports, ends them while clients are at work, and prints what became of every request.\n\n" +
-			"  restart  three servers end by SIGTERM one after the other: no request fails or stays without an answer\n" +
+		Short: "Stop servers under load and measure the effect on clients",
+		Long: "Starts servers on free ports, stops them under client load, and reports the outcome of every request.\n\n" +
+			"  restart  rolling restart of three servers with SIGTERM: no request fails or goes unanswered\n" +
 			"  kill     the leader of a stream is killed: publishes wait for the next one, and none is refused\n" +
-			"  stop     one server ends by SIGTERM under more load than its disk takes: in time, with all that it acknowledged\n\n" +
+			"  stop     SIGTERM to a server with an overloaded disk: it exits in time and keeps all acknowledged messages\n\n" +
 			"The exit code is 1 when anything is wrong, or took longer than promised.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
@@ -44,9 +44,9 @@ func drillCommand() *cobra.Command {
 			return printDrill(run(ctx, o))
 		},
 	}
-	c.Flags().StringVar(&o.Binary, "server", "", "binary of the server, also of nats-server (default: this one)")
-	c.Flags().IntVar(&o.Rounds, "rounds", 10, "how often servers end")
-	c.Flags().IntVar(&o.Clients, "clients", 32, "clients at work")
+	c.Flags().StringVar(&o.Binary, "server", "", "server binary, Weir or nats-server (default: this one)")
+	c.Flags().IntVar(&o.Rounds, "rounds", 10, "number of rounds")
+	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	c.AddCommand(leafDrillCommand())
 	return c

@@ -21,8 +21,8 @@ func importCommand() *cobra.Command {
 		Short: "Copy the streams of a running server, Weir or nats-server, into another one",
 		Long: "Copies streams, buckets and object stores with their consumers and pending acks, by backups, from one account of a\n" +
 			"running server into one of another. Each stream arrives whole or not at all, is read back and compared message for\n" +
-			"message. What can not be taken is named, and the exit code is 1 then. nats-server has to be of version 2.15 at least.\n" +
-			"Have publishers rest while it runs: what the source stores after a stream was copied stays there.",
+			"message. Anything that cannot be copied is listed, and the exit code is 1. nats-server must be 2.15 or later.\n" +
+			"Stop publishers first: messages that arrive after a stream has been copied are not imported.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
@@ -45,7 +45,7 @@ func importCommand() *cobra.Command {
 	flags.StringVar(&fromCreds, "from-creds", "", "file with the credentials for the server to copy from")
 	flags.StringVar(&toCreds, "to-creds", "", "file with the credentials for the server to copy into")
 	flags.StringSliceVar(&o.Streams, "stream", nil, "copy this stream only; may be repeated")
-	flags.IntVar(&o.Replicas, "replicas", 0, "replicas of the copies (default: as the source has)")
+	flags.IntVar(&o.Replicas, "replicas", 0, "replicas of the copies (default: same as the source)")
 	if err := c.MarkFlagRequired("from"); err != nil {
 		panic(err)
 	}

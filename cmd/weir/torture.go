@@ -28,16 +28,16 @@ func tortureCommand() *cobra.Command {
 		Long: "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +
 			"lets clients of nats.go publish, read, use a bucket, watch it and consume, while servers are killed, paused, cut\n" +
 			"off and asked to step down. Some clients stay with one server whatever happens to it, and go on to read, write and\n" +
-			"acknowledge there: a leader that has been deposed and does not know it is asked while its successor is written to.\n" +
+			"acknowledge there: this exposes a deposed leader that still answers while its successor accepts writes.\n" +
 			"Then everything heals, the streams are read back from every replica, and the history is judged: linearizable,\n" +
 			"nothing acknowledged lost, no message id stored twice, nothing delivered again after a confirmed acknowledgement.\n" +
 			"The seed draws the schedule of faults; processes, network and disk are real, so equal seeds do not make equal runs.\n" +
-			"A server that ends by itself ends the faults. Ends with exit code 1 when something is wrong; then history.jsonl, the\n" +
+			"Faults stop if a server exits unexpectedly. The exit code is 1 if a check fails; then history.jsonl, the\n" +
 			"logs of the servers and Porcupine's pictures are in the directory.\n\n" +
 			programHelp + "With --hostile there are no faults, but clients of another account that try to exhaust the servers. The run compares\n" +
-			"what the first account gets done with them and without: it must keep half of its throughput, and its 99th percentile\n" +
-			"may grow to five times as much. The hostile clients are a process of a lower priority: a real attacker has a machine\n" +
-			"of his own, so the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(nemesis.Kinds(), " "),
+			"the first account's performance with and without them: it must keep half of its throughput, and its p99 latency\n" +
+			"may grow at most fivefold. The hostile clients run at a lower priority, because a real attacker uses a separate\n" +
+			"machine: the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(nemesis.Kinds(), " "),
 		Args: programArgs,
 		RunE: func(c *cobra.Command, program []string) error {
 			self, err := os.Executable()
@@ -74,10 +74,10 @@ func tortureCommand() *cobra.Command {
 	}
 	c.AddCommand(attackCommand())
 	f := c.Flags()
-	f.BoolVar(&hostile, "hostile", false, "no faults, but hostile clients in another account: judge what clients notice of them")
+	f.BoolVar(&hostile, "hostile", false, "instead of faults, run hostile clients in another account and measure their effect")
 	f.IntVar(&o.Cluster.Nodes, "nodes", 3, "number of servers")
 	f.DurationVar(&o.Duration, "duration", 10*time.Minute, "how long faults happen")
-	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "draws the faults and what clients do (default: from the clock)")
+	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "seed for faults and client operations (default: from the clock)")
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for configurations, data, logs and the history, without those of an earlier run (default: a temporary one, removed when nothing is wrong)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")

@@ -3,7 +3,7 @@ package serveflags
 // Usage is the help of the server. The caller prints it.
 const Usage = `
 Usage: weir [serve] [options]
-       weir sim | bench | inspect | check | version   (each has its own --help)
+       weir COMMAND [options]   (weir help lists the commands and the manual)
 
 Server options:
     -a, --addr, --net <host>         Bind to host address (default: 0.0.0.0)
@@ -42,20 +42,20 @@ Authorization options (visible in the list of processes; a configuration file is
         --auth <token>               Authorization token required for connections
 
 TLS options:
-        --tls                        Enable TLS for clients, without verification of them
+        --tls                        Enable TLS without verifying client certificates
         --tlscert <file>             Certificate of the server
         --tlskey <file>              Private key of the certificate
         --tlsverify                  Enable TLS, verify the certificates of clients
-        --tlscacert <file>           Authorities by which certificates of clients are verified
+        --tlscacert <file>           CA certificates for verifying clients
 
 Cluster options:
         --cluster,
         --cluster_listen <url>       Where other servers connect: nats://[user:password@]host:port (default: off)
-        --routes <urls>              Servers to connect to, separated by commas; from them it learns of the others
+        --routes <urls>              Servers to connect to, separated by commas; the rest are discovered
         --cluster_name <name>        Name of the cluster
         --cluster_advertise <addr>   Address to tell other servers instead of the one that it listens on
         --no_advertise               Do not tell other servers where clients connect
-        --connect_retries <n>        How often to dial a server that others told of (default: always again)
+        --connect_retries <n>        Connection attempts for discovered servers (default: unlimited)
 
 Profiling options:
         --profile <port>             Serve profiles on the port, below /debug/pprof/
