@@ -1,21 +1,22 @@
-# Weir: what to run. `make run` serves, `make test` is what a change has to pass.
+# `make run` starts a server. Every change must pass `make test`.
 #
+#   make build                                           build bin/weir
 #   make run [PORT=4222] [DIR=./data] [ARGS="-m 8222"]   build and serve with JetStream in DIR
-#   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a cluster of several servers on this machine;
-#                                                        servers talk on PORT+2000, monitoring is on PORT+4000
+#   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a local cluster;
+#                                                        routes are on PORT+2000, monitoring is on PORT+4000
 #   make test [SEEDS=100]                                vet, staticcheck, all tests, simulated seeds
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
-#   make plants [SEEDS=100]                              put bugs in on purpose and print which the simulator catches
-#   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  break a real cluster under load and judge it
-#   make crash [WORKLOADS=1000]                         crash the storage at every disk call of generated workloads;
+#   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
+#   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
+#   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes a quarter of an hour
-#   make oracle [SEQUENCES=100000]                      random sequences on the state machine of streams and on its specification
-#   make sidebyside [SEQUENCES=10000]                   random requests to the reference server and to Weir, in virtual time
-#   make isolation [CASES=1000000]                      random accounts and permissions against a specification; 1 % on the reference server
-#   make coverage                                        statement coverage of model by these two, and with its own tests
+#   make oracle [SEQUENCES=100000]                       compare the stream state machine with its specification
+#   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
+#   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
+#   make coverage                                        statement coverage of model: differential tests, then with unit tests
 #   make release [PLATFORMS="linux/amd64"]               static binaries for Linux, macOS and Windows with checksums, in dist
-#   make bench [ARGS="--quick"]                          measure beside the reference server
+#   make bench [ARGS="--quick"]                          benchmark against nats-server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
 
 SHELL := /bin/bash
@@ -43,7 +44,7 @@ cluster: build
 	exec bin/weir cluster --nodes $(NODES) --dir "$(DIR)/cluster" --port $(PORT) --cluster-port $$(($(PORT)+2000)) \
 		--http-port $$(($(PORT)+4000)) $(if $(ARGS),-- $(ARGS))
 
-# The same source gives the same bytes, whoever builds it.
+# Builds are reproducible.
 release:
 	@set -euo pipefail; rm -rf dist; mkdir dist; \
 	for platform in $(PLATFORMS); do \
