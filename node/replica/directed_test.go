@@ -328,3 +328,25 @@ func TestTailIsBounded(t *testing.T) {
 		t.Errorf("%+v is left", w.load)
 	}
 }
+
+// A sole member does not tick, so no timeout would end a transfer to the member that was just removed.
+func TestTransferEndsWhenTheSuccessorIsRemoved(t *testing.T) {
+	w := directed(t)
+	a := w.host(1)
+	w.elect(1, 3)
+	w.work(1, 2, 3)
+	for _, id := range []uint64{3, 2} {
+		if err := a.replica.ChangeMembers(Change{Kind: Remove, Member: Member{ID: id}}, a); err != nil {
+			t.Fatal(err)
+		}
+		if id == 2 {
+			a.replica.transfer = leaderTransfer{successor: id, started: true} // its MsgTimeoutNow is lost
+		}
+		for range 3 {
+			w.work(1, 2, 3)
+		}
+	}
+	if r := a.replica; len(r.Members()) != 1 || !r.Serving() || r.Transferring() {
+		t.Errorf("members %v, serving %v, transferring %v", r.Members(), r.Serving(), r.Transferring())
+	}
+}

@@ -135,6 +135,9 @@ func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	assert.True(err == nil, "a committed membership change can be decoded", e.GetIndex())
 	r.node.ApplyConfChange(cc)
 	r.members.apply(change, e.GetIndex())
+	if change.Kind == Remove && change.Member.ID == r.transfer.successor {
+		r.transfer = leaderTransfer{} // no timeout would end it if this leaves a sole member, which does not tick
+	}
 	r.Reads.membersChanged()
 	r.Checkpoints.membersDirty = true
 
