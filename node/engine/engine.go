@@ -211,7 +211,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 const proposeRoundsMax = 16
 
 // proposePending proposes all pending commands. Memory streams apply their entries immediately, which can produce further commands; those left
-// after settleMax rounds wait for the next step.
+// after proposeRoundsMax rounds wait for the next step.
 func (e *Engine) proposePending() {
 	e.stepAgain = false
 	for range proposeRoundsMax {

@@ -39,7 +39,7 @@ type Queue struct {
 	world    World
 	most     int
 	inFlight map[event.Ticket]read
-	bytes    int    // of underWay
+	bytes    int    // of inFlight
 	wanted   []read // queued
 	missing  []read // reads whose message could not be located
 }

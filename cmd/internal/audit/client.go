@@ -44,7 +44,8 @@ func (c *client) work(ctx context.Context) {
 		if c.number%2 == 0 {
 			limit = impatience
 		}
-		request, cancel := context.WithTimeout(ctx, limit)
+		// The last request may finish: cancelling it would show as a missing answer.
+		request, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		switch key, choice := c.rng.IntN(c.load.Keys), c.rng.IntN(10); {
 		case choice < 4 && c.mayWrite():
 			c.publish(request, key)

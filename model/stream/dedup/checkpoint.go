@@ -84,7 +84,7 @@ func (l *Loader) Finish(w *Window) error {
 		chunk := l.chunks[w.next/chunkLen]
 		end := min(chunk.first+uint64(len(chunk.entries)), l.next)
 		if w.next < chunk.first || w.next >= end {
-			return fmt.Errorf("%w: message id %w is missing", section.ErrMalformed, w.next)
+			return fmt.Errorf("%w: message id %d is missing", section.ErrMalformed, w.next)
 		}
 		for _, entry := range chunk.entries[w.next-chunk.first : end-chunk.first] {
 			w.put(entry)
