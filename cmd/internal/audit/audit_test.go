@@ -35,11 +35,15 @@ func drive(t *testing.T, c *weirtest.Cluster, workloads []string, faults func(*w
 func noFaults(*weirtest.Cluster)   {}
 func powerCut(c *weirtest.Cluster) { c.PowerCut() }
 
+// powerCutOnSlowDisks cuts the power four times, each time during a sync that began after the disks became slow.
 func powerCutOnSlowDisks(c *weirtest.Cluster) {
-	c.SlowDisk(200 * time.Millisecond)
-	time.Sleep(time.Second)
-	c.PowerOff()
-	c.Heal()
+	for range 4 {
+		c.SlowDisk(500 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
+		c.PowerOff()
+		c.Heal()
+		time.Sleep(4 * time.Second)
+	}
 }
 
 // atLeader hits the current leader of the only stream, four times.
@@ -81,6 +85,9 @@ func TestLostMessagesAreFound(t *testing.T) {
 	}, weirtest.LazySync(time.Minute))
 }
 
+// plantSeeds bounds the search for a plant. It shows only if a fault hits a request at the right moment, and the clients race on purpose.
+const plantSeeds = 10
+
 func TestPlantsAreFound(t *testing.T) {
 	for _, p := range []struct {
 		plant, workload string
@@ -103,11 +110,17 @@ func TestPlantsAreFound(t *testing.T) {
 	} {
 		t.Run(p.plant, func(t *testing.T) {
 			plants.Put(t, p.plant)
-			weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
-				if got := drive(t, c, []string{p.workload}, p.faults).summary(); !strings.Contains(got, p.want+" (") {
-					t.Errorf("want %q, got: %s", p.want, got)
+			var got string
+			found := false
+			weirtest.Simulate(t, plantSeeds, func(t *testing.T, c *weirtest.Cluster) {
+				if !found {
+					got = drive(t, c, []string{p.workload}, p.faults).summary()
+					found = strings.Contains(got, p.want+" (")
 				}
 			}, weirtest.Servers(p.servers))
+			if !found {
+				t.Errorf("no %q in %d seeds; the last one gave: %s", p.want, plantSeeds, got)
+			}
 		})
 	}
 }
