@@ -2,8 +2,10 @@ package repair
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/node/event"
+	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -64,6 +66,11 @@ func (r *Repairer) judge(group ident.Group, index uint64) {
 	h, own := r.groups[group], r.world.Replica(group)
 	digest, known := h.digests.Of(index, r.config.Server)
 	verdict, right := h.digests.Judge(index, own.Members())
+	differs := func(m replica.Member) bool {
+		other, told := h.digests.Of(index, m.Server)
+		return known && told && other != digest
+	}
+	h.mismatch = verdict == tallyOpen && (h.mismatch || slices.ContainsFunc(own.Members(), differs))
 	switch {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:
 	case verdict == tallySplit:

@@ -55,7 +55,9 @@ func (r *Repairer) Scrub() {
 	} else {
 		s.group, s.after = next+1, 0
 	}
-	if next == catalog && r.config.DigestEvery != 0 {
+	// A pass can take hours, so a catalog mismatch that no majority has decided is compared again at every step.
+	h := r.groups[catalog]
+	if r.config.DigestEvery != 0 && (next == catalog || h != nil && h.mismatch && r.world.Replica(catalog) != nil) {
 		r.compare(catalog) // memory can be corrupted too
 	}
 	s.ticket = r.world.Order(event.Op{Kind: event.Scrub, Group: next, Snapshot: event.Snapshot{Scrub: order}})
