@@ -76,7 +76,17 @@ const interestNanos = int64(10e9)
 // Settle implements relay.World.
 func (w relayWorld) Settle(server ident.Server, id ident.Group) {
 	q := &api.Question{What: barrierQuery, Server: server, Version: uint64(id), WaitNanos: barrierNanos}
-	backend(w).Ask(q, func([]byte) { w.e.relay.Settled(server, id) })
+	deadline := w.e.now.Mono + barrierNanos
+	backend(w).Ask(q, func(answer []byte) {
+		// Giving up on a silent server only helps if another one leads. Sending to the same server again would mix up the messages
+		// that it is still returning with the new ones.
+		timedOut := answer == nil && w.e.now.Mono >= deadline && w.e.groups.Online(server)
+		if leader := w.Leader(id); timedOut && (leader == 0 || leader == server) {
+			w.Settle(server, id)
+			return
+		}
+		w.e.relay.Settled(server, id)
+	})
 }
 
 // Refuse implements relay.World.
