@@ -61,6 +61,19 @@ func publish(t *rapid.T, faults weirtest.Schedule, opts ...weirtest.Option) (ack
 	return acked, info.State.Msgs
 }
 
+// setFlag changes a flag until the test ends.
+func setFlag(t *testing.T, name, value string) {
+	t.Helper()
+	set := func(value string) {
+		if err := flag.Set(name, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := flag.Lookup(name).Value.String()
+	t.Cleanup(func() { set(before) })
+	set(value)
+}
+
 // quiet is a test whose failure is expected.
 type quiet struct {
 	*testing.T
@@ -76,6 +89,9 @@ func (q *quiet) Logf(string, ...any)   {}
 
 // TestSchedulesShrink has a property fail for schedules with a pause, and looks at what rapid leaves of them.
 func TestSchedulesShrink(t *testing.T) {
+	// A few random schedules may contain no pause, which would leave nothing to shrink.
+	setFlag(t, "rapid.seed", "1")
+	setFlag(t, "rapid.checks", "100")
 	var last weirtest.Schedule
 	rapid.Check(&quiet{T: t}, func(t *rapid.T) {
 		s := faultgen.Schedules(3, during).Draw(t, "faults")
