@@ -158,6 +158,8 @@ type API struct {
 	unconfirmed map[streamName]deletion
 	// scans holds the queue of each account that has a scan in progress.
 	scans map[string]*scanQueue
+	// batches holds the direct gets that answer with several messages.
+	batches msgget.Queue
 }
 
 // New returns an API on the backend.

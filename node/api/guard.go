@@ -41,7 +41,7 @@ func (c *call) wanted() bool { return c.audited || c.backend.HasInterest(c.accou
 func (c *call) inTurn(do func()) {
 	if c.backend.Turn(c.account) {
 		do()
-	} else if !c.backend.Later(c.account, 0, do) {
+	} else if !c.backend.Later(c.account, c.bytes, do) {
 		c.overloaded()
 	}
 }

@@ -39,7 +39,7 @@ func (l *listing) start() {
 
 func (l *listing) postpone() {
 	c := l.call
-	if !c.backend.Later(c.account, len(l.items), func() {
+	if !c.backend.Later(c.account, c.bytes+len(l.items), func() {
 		if c.wanted() {
 			l.encode()
 		}

@@ -121,7 +121,10 @@ func (c *call) directGet(r *Request) Outcome {
 
 // get prepares a read of the messages of a stream.
 func (c *call) get(entry *meta.Stream) *msgget.Get {
-	return &msgget.Get{Node: c.backend, Source: source{c}, Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes}
+	return &msgget.Get{
+		Node: c.backend, Source: source{c}, Queue: &c.api.batches,
+		Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes, RequestBytes: c.bytes,
+	}
 }
 
 // source implements msgget.Source.

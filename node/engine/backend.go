@@ -114,11 +114,12 @@ func (b backend) Propose(id ident.Group, c *command.Command, done func(*effect.E
 // Fetch implements api.Groups.
 func (b backend) Fetch(id ident.Group, seq uint64, done func(msgget.Message, msgget.Reading)) {
 	g := b.e.groups.Get(id)
-	if g == nil || g.Health.Stopped() || !b.e.groups.CanRead() {
+	if g == nil || g.Health.Stopped() || !b.e.groups.CanRead(g) {
 		done(msgget.Message{}, msgget.ReadFailed)
 		return
 	}
 	b.e.groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
+		b.e.workFor(g.Account)
 		switch {
 		case err != nil:
 			done(msgget.Message{}, msgget.ReadFailed)

@@ -111,7 +111,10 @@ func (w mirrorWorld) Propose(id ident.Group, c *command.Command, done func(*effe
 }
 
 // CanFetch implements mirror.World.
-func (w mirrorWorld) CanFetch() bool { return w.e.groups.CanRead() }
+func (w mirrorWorld) CanFetch(id ident.Group) bool {
+	g := w.e.groups.Get(id)
+	return g != nil && w.e.groups.CanRead(g)
+}
 
 // Fetch implements mirror.World.
 func (w mirrorWorld) Fetch(id ident.Group, seq uint64, done func(m *msgstore.Msg, err error)) {

@@ -25,7 +25,13 @@ func (b backend) Later(account string, bytes int, then func()) bool {
 }
 
 // Turn implements api.Groups.
-func (b backend) Turn(account string) bool { return b.e.turns.Ready(account, b.e.now.Mono) }
+func (b backend) Turn(account string) bool {
+	ready := b.e.turns.Ready(account, b.e.now.Mono)
+	if ready {
+		b.e.meter.admit(b.e.accountNamed[account])
+	}
+	return ready
+}
 
 // Charge implements api.Groups.
 func (b backend) Charge(account string, nanos int64) { b.e.turns.Charge(account, b.e.now.Mono, nanos) }

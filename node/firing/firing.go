@@ -36,8 +36,8 @@ type World interface {
 	Time(group ident.Group) int64
 	// StoresMessages reports whether commands that store messages can be proposed to a stream now.
 	StoresMessages(group ident.Group) bool
-	// CanFetch reports whether further reads of messages can be queued.
-	CanFetch() bool
+	// CanFetch reports whether further reads of a stream can be queued.
+	CanFetch(group ident.Group) bool
 	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.
 	// Its bytes are immutable.
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
@@ -96,7 +96,7 @@ func (r *Runner) Run(group ident.Group) {
 	current := &round{group: group, term: term, open: 1, again: now + retryNanos} // this call holds one count, since reads may complete immediately
 	r.rounds[group] = current
 	defer r.done(current)
-	if !r.world.StoresMessages(group) || !r.world.CanFetch() {
+	if !r.world.StoresMessages(group) || !r.world.CanFetch(group) {
 		current.failed = true
 		return
 	}

@@ -42,7 +42,7 @@ func (w *fakeWorld) Stream(ident.Group) *stream.Machine { return w.machine }
 func (w *fakeWorld) Term(ident.Group) uint64            { return w.term }
 func (w *fakeWorld) Time(ident.Group) int64             { return w.now * int64(time.Second) }
 func (w *fakeWorld) StoresMessages(ident.Group) bool    { return !w.full }
-func (w *fakeWorld) CanFetch() bool                     { return true }
+func (w *fakeWorld) CanFetch(ident.Group) bool          { return true }
 
 func (w *fakeWorld) Fetch(_ ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
 	w.reads = append(w.reads, func() {

@@ -3,7 +3,6 @@ package groups
 import (
 	"weir/disk/msgstore"
 	"weir/model/meta"
-	"weir/node/reads"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -60,8 +59,8 @@ func (gs *Groups) LeasesEnd() int64 {
 // Reads returns the numbers of queued and running disk reads.
 func (gs *Groups) Reads() (waiting, underWay int) { return gs.reads.Waiting(), gs.reads.InFlight() }
 
-// CanRead reports whether another message may be read from the disk.
-func (gs *Groups) CanRead() bool { return gs.reads.Waiting() < reads.WaitingMax }
+// CanRead reports whether another message of a stream may be read from the disk.
+func (gs *Groups) CanRead(g *Group) bool { return gs.reads.Admits(g.Account.Name()) }
 
 // View returns a snapshot of a stream's message locations, and the block writes that must precede reading them. current reports whether the
 // stream still uses the same index.

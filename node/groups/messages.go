@@ -57,5 +57,5 @@ func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err err
 		done(nil, nil)
 		return
 	}
-	gs.reads.Add(g.ID, seq, int(loc.Size), done)
+	gs.reads.Add(reads.Request{Account: g.Account.Name(), Group: g.ID, Seq: seq, Bytes: int(loc.Size)}, done)
 }

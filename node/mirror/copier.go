@@ -57,8 +57,8 @@ type World interface {
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
-	// CanFetch reports whether further reads of messages can be queued.
-	CanFetch() bool
+	// CanFetch reports whether further reads of a stream can be queued.
+	CanFetch(group ident.Group) bool
 	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.
 	// Its bytes are immutable.
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))

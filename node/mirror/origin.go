@@ -156,7 +156,7 @@ func (r *reading) add(m stream.Meta) bool {
 
 // read reads the messages of a response.
 func (c *Copier) read(r *reading) {
-	if !c.world.CanFetch() {
+	if !c.world.CanFetch(r.request.group) {
 		c.postpone(r.request)
 		return
 	}

@@ -151,7 +151,7 @@ func (f *fakeStream) propose(c *command.Command, done func(*effect.Effect)) {
 	f.done = append(f.done, done)
 }
 
-func (s *fakeServer) CanFetch() bool { return len(s.unread) < 4 }
+func (s *fakeServer) CanFetch(ident.Group) bool { return len(s.unread) < 4 }
 
 func (s *fakeServer) Fetch(group ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
 	read := func() {

@@ -93,7 +93,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		if len(d.CmdArgs) > 1 {
 			bytes = int(number(1)) << 20
 		}
-		s.queue.Add(7, seq, bytes, func(m *msgstore.Msg, err error) {
+		s.queue.Add(Request{Group: 7, Seq: seq, Bytes: bytes}, func(m *msgstore.Msg, err error) {
 			switch {
 			case err != nil:
 				s.say("whoever reads %d: %v", seq, err)
@@ -111,5 +111,24 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		s.queue.Done(&c)
 	default:
 		d.Fatalf(t, "unknown command")
+	}
+}
+
+// TestBacklogOfOneAccountDelaysNoOther fills the queue of one account. Another account is still admitted, and gets the next free place.
+func TestBacklogOfOneAccountDelaysNoOther(t *testing.T) {
+	const greedy, modest = "A", "B"
+	q := New(&stage{stored: map[uint64]bool{1: true}}, 2)
+	ignore := func(*msgstore.Msg, error) {}
+	for range WaitingMax + 2 {
+		q.Add(Request{Account: greedy, Group: 1, Seq: 1, Bytes: 1 << 20}, ignore)
+	}
+	ops, _ := q.Flush(nil)
+	if q.Admits(greedy) || !q.Admits(modest) {
+		t.Errorf("admitted: greedy %v, modest %v", q.Admits(greedy), q.Admits(modest))
+	}
+	q.Add(Request{Account: modest, Group: 2, Seq: 1, Bytes: 100}, ignore)
+	q.Done(&event.Completion{Ticket: ops[0].Ticket})
+	if ops, _ = q.Flush(nil); len(ops) != 1 || ops[0].Group != 2 {
+		t.Errorf("next reads: %+v", ops)
 	}
 }

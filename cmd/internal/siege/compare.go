@@ -160,14 +160,16 @@ func (r *run) besiege(ctx context.Context, report *Report) (err error) {
 	rounds := max(r.options.Duration/roundFor, 1)
 	quiet := max(r.options.Duration/rounds/10, quietMin)
 	report.quiet.name, report.hostile.name = "without", "with"
-	for range rounds {
+	for ; rounds > 0 && ctx.Err() == nil; rounds-- {
 		report.quiet.add(v.measure(ctx, quiet))
 		if err := r.attack(ctx, v, report, r.options.Duration/rounds); err != nil {
 			return err
 		}
 		testbed.Sleep(ctx, breathFor)
 	}
-	report.quiet.add(v.measure(ctx, quiet))
+	if ctx.Err() == nil {
+		report.quiet.add(v.measure(ctx, quiet))
+	}
 	slices.Sort(report.quiet.latencies)
 	slices.Sort(report.hostile.latencies)
 	lost := v.settle()

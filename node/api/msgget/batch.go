@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// windowMessages is how many messages of a batch are read at a time.
+	// windowMessages and windowBytes bound the messages of a batch that are read at a time. The last one may exceed the bytes.
 	windowMessages = 64
+	windowBytes    = 1 << 20
 	// batchStepNanos is about how long one step sends messages of a batch.
 	batchStepNanos = int64(500e3)
 	// messageNanos is about how long it takes to send a message.
@@ -120,7 +121,7 @@ func (b *batch) run(s Stream) {
 				return
 			}
 		}
-		if !b.complete && (!b.wanted() || !b.guarded(func() { b.fill(s) })) {
+		if !b.complete && (b.abandoned() || !b.guarded(func() { b.fill(s) })) {
 			return
 		}
 		if b.complete || len(b.window) == 0 {
@@ -137,16 +138,20 @@ func (b *batch) run(s Stream) {
 
 func (b *batch) charge(nanos int64) { b.get.Node.Charge(b.get.Entry.Account, nanos) }
 
-// wanted reports whether the reply subject still has a subscriber.
-func (b *batch) wanted() bool {
-	return !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo)
+// abandoned ends the batch if the reply subject has lost its subscribers, and reports whether it did.
+func (b *batch) abandoned() bool {
+	if !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo) {
+		return false
+	}
+	b.get.Queue.leave(b.get)
+	return true
 }
 
 // rest yields and continues the batch in a later step.
 func (b *batch) rest(spent int64) {
 	b.charge(spent)
 	b.get.later(func(s Stream) {
-		if b.wanted() {
+		if !b.abandoned() {
 			b.run(s)
 		}
 	})
@@ -171,16 +176,14 @@ func (b *batch) fetched() {
 	if b.waiting > 0 || b.reading {
 		return
 	}
-	if s, ok := b.get.stream(); ok {
-		b.run(s)
-	}
+	b.get.inTurn(b.run)
 }
 
 // fill finds the messages of the next window.
 func (b *batch) fill(s Stream) {
 	b.window, b.at = b.window[:0], 0
 	limit, bytes := min(windowMessages, b.countLeft), 0
-	for len(b.window) < limit && bytes < b.bytesLeft {
+	for len(b.window) < limit && bytes < min(b.bytesLeft, windowBytes) {
 		known, ok := b.find(s)
 		if !ok {
 			return
@@ -251,4 +254,5 @@ func (b *batch) end(s Stream) {
 		hdr = header.AppendUintField(hdr, header.UpToSequence, b.upTo)
 	}
 	b.get.Node.Reply(b.get.Entry.Account, b.get.ReplyTo, header.AppendEnd(hdr), nil)
+	b.get.Queue.leave(b.get)
 }

@@ -58,27 +58,19 @@ func (g *Get) direct(r *jsrpc.MsgGetRequest) {
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
 			err = missing
 		}
-		long := len(r.MultiLast) > 0 || r.Batch > 0 || subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor)
 		switch {
 		case err != nil:
 			g.status("500 " + err.Description)
-		case long && !g.Node.Turn(g.Entry.Account):
-			g.later(func(s Stream) { g.answer(s, r) })
+		case len(r.MultiLast) > 0:
+			g.Queue.enter(g, func(s Stream) { g.directMulti(s, r) })
+		case r.Batch > 0:
+			g.Queue.enter(g, func(s Stream) { g.directBatch(s, r) })
+		case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
+			g.inTurn(func(s Stream) { g.directOne(s, r) })
 		default:
-			g.answer(s, r)
+			g.directOne(s, r)
 		}
 	})
-}
-
-func (g *Get) answer(s Stream, r *jsrpc.MsgGetRequest) {
-	switch {
-	case len(r.MultiLast) > 0:
-		g.directMulti(s, r)
-	case r.Batch > 0:
-		g.directBatch(s, r)
-	default:
-		g.directOne(s, r)
-	}
 }
 
 // directOne answers with one message.
@@ -118,8 +110,11 @@ func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
 	return header.AppendField(dst, header.TimeStamp, string(jsapi.AppendTime(stamp[:0], jsapi.Time(known.Time))))
 }
 
-// status answers with a status line and nothing else.
-func (g *Get) status(line string) { g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil) }
+// status ends the request with a status line.
+func (g *Get) status(line string) {
+	g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil)
+	g.Queue.leave(g)
+}
 
 // StatusHeader returns the header block for a status line such as "404 Message Not Found".
 func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }

@@ -37,14 +37,19 @@ type Source interface {
 type Get struct {
 	Node   Node
 	Source Source
+	// Queue is shared by all requests of a server.
+	Queue *Queue
 	// Entry is the stream to read.
 	Entry *meta.Stream
 	// ReplyTo is the subject for the answers to a direct get.
 	ReplyTo string
 	// BytesMax is the default and the limit for the size of a batch.
 	BytesMax int
+	// RequestBytes is the size of the request, which stays in memory until it is answered.
+	RequestBytes int
 
-	attempts int // how often a message was removed while it was being read
+	attempts int  // how often a message was removed while it was being read
+	running  bool // the request has a place in Queue
 }
 
 //go:generate go tool stringer -type=Reading -output=enum_string.go
@@ -119,17 +124,32 @@ func (g *Get) guarded(read func()) (ok bool) {
 	return true
 }
 
+// inTurn continues a direct get at once if it is the account's turn, and otherwise later.
+func (g *Get) inTurn(then func(Stream)) {
+	if !g.Node.Turn(g.Entry.Account) {
+		g.later(then)
+	} else if s, ok := g.stream(); ok {
+		then(s)
+	}
+}
+
 // later continues a direct get in a later step, or ends it with a status if the account has too much waiting or the stream
 // is gone by then.
 func (g *Get) later(then func(Stream)) {
-	if !g.Node.Later(g.Entry.Account, 0, func() {
+	bytes := g.RequestBytes
+	if g.running {
+		bytes = 0 // already bounded by Queue
+	}
+	if !g.Node.Later(g.Entry.Account, bytes, func() {
 		if s, ok := g.stream(); ok {
 			then(s)
 		}
 	}) {
-		g.status("503 " + jsapi.CodeInsufficientResources.Err().Description)
+		g.overloaded()
 	}
 }
+
+func (g *Get) overloaded() { g.status("503 " + jsapi.CodeInsufficientResources.Err().Description) }
 
 // stream returns the state of the stream, or ends a direct get with a status.
 func (g *Get) stream() (Stream, bool) {

@@ -142,6 +142,6 @@ func (m *multi) arrived() {
 			m.window[i].msg = m.read[m.window[i].known.Seq]
 		}
 		m.at, m.complete = 0, true
-		m.run(s)
+		m.get.inTurn(m.run)
 	}
 }

@@ -80,7 +80,7 @@ func (p *pick) look(s Stream) {
 		p.read(known)
 	case done:
 		p.fail(jsapi.CodeNoMessageFound.Err())
-	case !p.get.Node.Later(p.get.Entry.Account, 0, func() { p.resume(p.look) }):
+	case !p.get.Node.Later(p.get.Entry.Account, p.get.RequestBytes, func() { p.resume(p.look) }):
 		p.fail(jsapi.CodeInsufficientResources.Err())
 	}
 }
