@@ -160,7 +160,10 @@ func (r *run) besiege(ctx context.Context, report *Report) (err error) {
 	rounds := max(r.options.Duration/roundFor, 1)
 	quiet := max(r.options.Duration/rounds/10, quietMin)
 	report.quiet.name, report.hostile.name = "without", "with"
-	for ; rounds > 0 && ctx.Err() == nil; rounds-- {
+	for range rounds {
+		if ctx.Err() != nil {
+			break
+		}
 		report.quiet.add(v.measure(ctx, quiet))
 		if err := r.attack(ctx, v, report, r.options.Duration/rounds); err != nil {
 			return err
