@@ -92,8 +92,8 @@ func (s *State) Purged(b *Batch, first uint64) {
 	s.check()
 }
 
-// RemovedAll is equivalent to Removed for each message in a set. The cost is proportional to the smaller of that set and the consumer's
-// state, plus one Log.Count.
+// RemovedAll is equivalent to Removed for each message in a set, except for BulkReportsMax. The cost is proportional to the smaller of
+// that set and the consumer's state, plus one Log.Count.
 func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	before := s.urgency()
 	if s.exhausted.seqs.Len() > 0 {
@@ -102,11 +102,20 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	s.skip.removeAll(removed)
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
 	for _, seq := range s.pending.intersect(removed) {
-		s.terminateRemoved(b, s.pending.find(seq), why)
+		if e := s.pending.find(seq); b.bulkReports < BulkReportsMax {
+			b.bulkReports++
+			s.terminateRemoved(b, e, why)
+		} else {
+			s.finish(e)
+		}
 	}
 	s.wake(b, before)
 	s.check()
 }
+
+// BulkReportsMax bounds the Terminated effects that RemovedAll emits for one entry, over all consumers. Each becomes an advisory in the
+// same step, and one lowered limit can remove millions of pending messages.
+const BulkReportsMax = 1000
 
 // terminateRemoved terminates a pending message that was removed from the stream.
 func (s *State) terminateRemoved(b *Batch, e *entry, why Removal) {

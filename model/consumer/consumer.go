@@ -46,6 +46,8 @@ type Batch struct {
 	Retains bool
 	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
+
+	bulkReports int // see BulkReportsMax
 }
 
 // Options are shared by all consumers of a stream.

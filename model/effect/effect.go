@@ -216,5 +216,13 @@ func (l *List) Add(kind Kind) *Effect {
 // Grow makes room for n more effects.
 func (l *List) Grow(n int) { l.Effects = slices.Grow(l.Effects, n) }
 
-// Reset empties the list and keeps its memory.
-func (l *List) Reset() { l.Effects = l.Effects[:0] }
+// keptMax is the largest capacity that Reset keeps although it was hardly used. Bulk removals leave such lists behind.
+const keptMax = 1 << 15
+
+// Reset empties the list and keeps its memory, unless that is unusually large.
+func (l *List) Reset() {
+	if cap(l.Effects) > max(keptMax, 64*len(l.Effects)) {
+		l.Effects = nil
+	}
+	l.Effects = l.Effects[:0]
+}

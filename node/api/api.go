@@ -20,6 +20,7 @@ import (
 	"weir/node/api/advisory"
 	"weir/node/api/msgget"
 	"weir/node/backup"
+	"weir/node/turns"
 	"weir/spec/ident"
 )
 
@@ -158,8 +159,8 @@ type API struct {
 	unconfirmed map[streamName]deletion
 	// scans holds the queue of each account that has a scan in progress.
 	scans map[string]*scanQueue
-	// batches holds the direct gets that answer with several messages.
-	batches msgget.Queue
+	// batches and lists limit the batched direct gets and the lists of streams in progress.
+	batches, lists turns.Gate
 }
 
 // New returns an API on the backend.

@@ -43,6 +43,8 @@ type call struct {
 	missing func() bool
 	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
 	kept *Request
+	// listing is set while the request has a place in API.lists.
+	listing bool
 	// answered guards against two answers.
 	answered bool
 }
@@ -123,6 +125,7 @@ func (c *call) sendBody(body []byte, audited bool) {
 		}
 		c.backend.Reply(c.account, c.reply, hdr, body)
 	}
+	c.endList()
 }
 
 // decode reads the body into v, or refuses.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/node/api/msgget"
+	"weir/node/turns"
 )
 
 var batchRequests = []string{`{"seq":1,"batch":2000}`, `{"multi_last":["a.*"]}`}
@@ -68,18 +69,18 @@ func TestBatchesInProgressAreBounded(t *testing.T) {
 		w.directGets(requests, body)
 		w.round()
 		reading := len(w.deferred)
-		if w.drain(); reading != msgget.RunningMax || w.statuses("204") != requests {
+		if w.drain(); reading != turns.RunningMax || w.statuses("204") != requests {
 			t.Errorf("%s: %d read at once, %d completed", body, reading, w.statuses("204"))
 		}
 	}
 }
 
 func TestLargeBatchRequestsDoNotPileUp(t *testing.T) {
-	const requests = 2 * msgget.RunningMax
+	const requests = 2 * turns.RunningMax
 	w := batchWorld(t, 1)
 	w.directGets(requests, batchRequests[1]+strings.Repeat(" ", 500_000))
 	w.drain()
-	if completed, refused := w.statuses("204"), w.statuses("503"); refused == 0 || completed <= msgget.RunningMax || completed+refused != requests {
+	if completed, refused := w.statuses("204"), w.statuses("503"); refused == 0 || completed <= turns.RunningMax || completed+refused != requests {
 		t.Errorf("%d completed, %d refused", completed, refused)
 	}
 }
@@ -100,7 +101,7 @@ func TestEveryEndOfABatchFreesItsPlace(t *testing.T) {
 	} {
 		w := batchWorld(t, 2*msgget.StepMessagesMax)
 		w.gone, w.unreadable = end.gone, map[uint64]bool{2: end.unreadable}
-		w.directGets(msgget.RunningMax+1, end.body)
+		w.directGets(turns.RunningMax+1, end.body)
 		w.drain()
 		w.gone, w.replies = false, nil
 		w.directGets(1, `{"seq":1,"batch":1}`)

@@ -42,6 +42,8 @@ func (l *listing) postpone() {
 	if !c.backend.Later(c.account, c.bytes+len(l.items), func() {
 		if c.wanted() {
 			l.encode()
+		} else {
+			c.endList()
 		}
 	}) {
 		c.overloaded()

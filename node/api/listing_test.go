@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi/jsrpc"
+	"weir/node/turns"
 )
 
 // TestLargeListsComeInTurnsAndShortPages pages through streams and consumers with large configurations.
@@ -41,5 +42,25 @@ func TestLargeListsComeInTurnsAndShortPages(t *testing.T) {
 		if len(seen) != count {
 			t.Errorf("%s: two pages have %d of %d items", request, len(seen), count)
 		}
+	}
+}
+
+// TestStreamListsInProgressAreBounded floods the API with lists, first for a client that has gone and then for one that waits.
+func TestStreamListsInProgressAreBounded(t *testing.T) {
+	const requests = 10 * turns.RunningMax
+	w := batchWorld(t, 0)
+	for _, w.gone = range []bool{true, false} {
+		w.busy, w.replies = false, nil
+		for range requests {
+			w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.LIST", Reply: "_INBOX.1"})
+		}
+		if w.round(); len(w.deferred) != turns.RunningMax {
+			t.Errorf("%d lists query the stream at once", len(w.deferred))
+		}
+		w.busy = true
+		w.drain()
+	}
+	if len(w.replies) != requests {
+		t.Errorf("%d of %d lists were answered", len(w.replies), requests)
 	}
 }

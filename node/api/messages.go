@@ -122,7 +122,7 @@ func (c *call) directGet(r *Request) Outcome {
 // get prepares a read of the messages of a stream.
 func (c *call) get(entry *meta.Stream) *msgget.Get {
 	return &msgget.Get{
-		Node: c.backend, Source: source{c}, Queue: &c.api.batches,
+		Node: c.backend, Source: source{c}, Batches: &c.api.batches,
 		Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes, RequestBytes: c.bytes,
 	}
 }

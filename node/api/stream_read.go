@@ -134,8 +134,21 @@ func (c *call) streamList(body []byte) {
 		response := jsrpc.StreamListResponse{Response: c.response(), Streams: []*jsapi.StreamInfo{}}
 		var lo, hi int
 		response.Page, lo, hi = page(len(streams), request.Offset, jsapi.ListPageMax)
-		c.inTurn(func() { c.gather(streams[lo:hi], &response) })
+		if !c.api.lists.Enter(c.account, c.bytes, func() {
+			c.listing = true
+			c.inTurn(func() { c.gather(streams[lo:hi], &response) })
+		}) {
+			c.overloaded()
+		}
 	})
+}
+
+// endList makes room for the next list of streams. It does nothing for other requests.
+func (c *call) endList() {
+	if c.listing {
+		c.listing = false
+		c.api.lists.Leave(c.account)
+	}
 }
 
 // gather asks the leader of each stream and answers when all have answered or time is over.

@@ -100,3 +100,26 @@ func TestWorkQueueFiltersMustNotOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestBulkRemovalReportsABoundedNumberOfTerminations(t *testing.T) {
+	const each = consumer.BulkReportsMax / 2
+	f := newFixture(jsapi.LimitsRetention)
+	f.store(slices.Repeat([]string{"s.a"}, each)...)
+	for i := range 3 {
+		f.upsert(strconv.Itoa(i))
+		f.Apply(&command.Command{Kind: command.Deliver, Consumer: uint64(i + 1), Token: 1, Count: each})
+	}
+	f.entry.Out.Reset()
+	gone := f.index.Below(each + 1)
+	f.index.RemoveAll(&gone)
+	f.RemovedAll(&gone, consumer.Deleted)
+	reports := slices.DeleteFunc(f.entry.Out.Effects, func(e effect.Effect) bool { return e.Kind != effect.Terminated })
+	if len(reports) != consumer.BulkReportsMax {
+		t.Errorf("%d terminations reported, want %d", len(reports), consumer.BulkReportsMax)
+	}
+	for _, m := range f.byID {
+		if n := m.state.NumAckPending(); n != 0 {
+			t.Errorf("consumer %s still waits for %d acknowledgements", m.state.Name(), n)
+		}
+	}
+}

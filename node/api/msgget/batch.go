@@ -143,7 +143,7 @@ func (b *batch) abandoned() bool {
 	if !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo) {
 		return false
 	}
-	b.get.Queue.leave(b.get)
+	b.get.leave()
 	return true
 }
 
@@ -254,5 +254,5 @@ func (b *batch) end(s Stream) {
 		hdr = header.AppendUintField(hdr, header.UpToSequence, b.upTo)
 	}
 	b.get.Node.Reply(b.get.Entry.Account, b.get.ReplyTo, header.AppendEnd(hdr), nil)
-	b.get.Queue.leave(b.get)
+	b.get.leave()
 }

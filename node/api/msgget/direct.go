@@ -62,9 +62,9 @@ func (g *Get) direct(r *jsrpc.MsgGetRequest) {
 		case err != nil:
 			g.status("500 " + err.Description)
 		case len(r.MultiLast) > 0:
-			g.Queue.enter(g, func(s Stream) { g.directMulti(s, r) })
+			g.enter(func(s Stream) { g.directMulti(s, r) })
 		case r.Batch > 0:
-			g.Queue.enter(g, func(s Stream) { g.directBatch(s, r) })
+			g.enter(func(s Stream) { g.directBatch(s, r) })
 		case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
 			g.inTurn(func(s Stream) { g.directOne(s, r) })
 		default:
@@ -113,7 +113,7 @@ func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
 // status ends the request with a status line.
 func (g *Get) status(line string) {
 	g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil)
-	g.Queue.leave(g)
+	g.leave()
 }
 
 // StatusHeader returns the header block for a status line such as "404 Message Not Found".

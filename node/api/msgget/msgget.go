@@ -11,6 +11,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/stream/query"
+	"weir/node/turns"
 	"weir/spec/ident"
 )
 
@@ -37,8 +38,8 @@ type Source interface {
 type Get struct {
 	Node   Node
 	Source Source
-	// Queue is shared by all requests of a server.
-	Queue *Queue
+	// Batches limits the batches in progress. All requests of a server share it.
+	Batches *turns.Gate
 	// Entry is the stream to read.
 	Entry *meta.Stream
 	// ReplyTo is the subject for the answers to a direct get.
@@ -49,7 +50,7 @@ type Get struct {
 	RequestBytes int
 
 	attempts int  // how often a message was removed while it was being read
-	running  bool // the request has a place in Queue
+	running  bool // the request has passed Batches
 }
 
 //go:generate go tool stringer -type=Reading -output=enum_string.go
@@ -124,6 +125,25 @@ func (g *Get) guarded(read func()) (ok bool) {
 	return true
 }
 
+// enter starts a batch once the account has room for another one and it is the account's turn.
+func (g *Get) enter(start func(Stream)) {
+	if !g.Batches.Enter(g.Entry.Account, g.RequestBytes, func() {
+		g.running = true
+		g.Node.Charge(g.Entry.Account, messageNanos) // or a backlog of empty batches would run in one step
+		g.inTurn(start)
+	}) {
+		g.overloaded()
+	}
+}
+
+// leave makes room for the next batch. It does nothing for other requests.
+func (g *Get) leave() {
+	if g.running {
+		g.running = false
+		g.Batches.Leave(g.Entry.Account)
+	}
+}
+
 // inTurn continues a direct get at once if it is the account's turn, and otherwise later.
 func (g *Get) inTurn(then func(Stream)) {
 	if !g.Node.Turn(g.Entry.Account) {
@@ -138,7 +158,7 @@ func (g *Get) inTurn(then func(Stream)) {
 func (g *Get) later(then func(Stream)) {
 	bytes := g.RequestBytes
 	if g.running {
-		bytes = 0 // already bounded by Queue
+		bytes = 0 // already bounded by Batches
 	}
 	if !g.Node.Later(g.Entry.Account, bytes, func() {
 		if s, ok := g.stream(); ok {
