@@ -11,7 +11,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/node/route"
+	"weir/node/seam"
 	"weir/spec/ident"
 )
 
@@ -124,7 +124,7 @@ func (s *Stage) SetLimits(limits Limits) { s.limits = limits }
 
 // Take adds a message to its batch, at the monotone time now. id is the value of its Nats-Batch-Id field; the message is
 // copied.
-func (s *Stage) Take(now int64, of Owner, id []byte, m *route.Message) Outcome {
+func (s *Stage) Take(now int64, of Owner, id []byte, m *seam.Message) Outcome {
 	if len(id) > idBytesMax {
 		return Outcome{Refused: jsapi.CodeAtomicPublishInvalidBatchID.Err()}
 	}
@@ -235,7 +235,7 @@ func (s *Stage) tooLarge() *jsapi.Error {
 	return jsapi.CodeAtomicPublishTooLargeBatch.With(strconv.FormatUint(s.messagesMax(), 10))
 }
 
-func (s *Stage) add(b *open, m *route.Message, hdr []byte) {
+func (s *Stage) add(b *open, m *seam.Message, hdr []byte) {
 	b.lastStart = len(b.members)
 	b.members = command.AppendMember(b.members, m.Subject, hdr, m.Payload)
 	s.use(b, 0, len(b.members)-b.lastStart)

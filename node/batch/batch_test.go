@@ -7,7 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
-	"weir/node/route"
+	"weir/node/seam"
 	"weir/spec/ident"
 )
 
@@ -17,7 +17,7 @@ func take(s *Stage, now int64, id string, seq int, commit string) Outcome {
 	if commit != "" {
 		hdr += "Nats-Batch-Commit: " + commit + "\r\n"
 	}
-	return s.Take(now, Owner{Stream: 1}, []byte(id), &route.Message{Subject: []byte("s"), Header: []byte(hdr + "\r\n"), Payload: fmt.Append(nil, seq)})
+	return s.Take(now, Owner{Stream: 1}, []byte(id), &seam.Message{Subject: []byte("s"), Header: []byte(hdr + "\r\n"), Payload: fmt.Append(nil, seq)})
 }
 
 func wantRefused(t *testing.T, got Outcome, code jsapi.Code, reason string) {

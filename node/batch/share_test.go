@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/node/route"
+	"weir/node/seam"
 	"weir/spec/ident"
 )
 
@@ -18,7 +18,7 @@ func TestAccountsLeaveRoomForBatchesOfOthers(t *testing.T) {
 		hdr := []byte("NATS/1.0\r\nNats-Batch-Sequence: 1\r\n\r\n")
 		fill := func(stream ident.Group, account string) (taken int) {
 			for ; ; taken++ {
-				m := &route.Message{Subject: []byte("s"), Header: hdr, Payload: make([]byte, size-len(hdr)-1)}
+				m := &seam.Message{Subject: []byte("s"), Header: hdr, Payload: make([]byte, size-len(hdr)-1)}
 				got := s.Take(0, Owner{stream, account}, []byte{byte(taken), byte(taken >> 8)}, m)
 				if got.Refused != nil {
 					if got.Refused.ErrCode != jsapi.CodeAtomicPublishTooManyInflight {

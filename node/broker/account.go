@@ -4,6 +4,7 @@ import (
 	"weir/node/exports"
 	"weir/node/msgtrace"
 	"weir/node/route"
+	"weir/node/seam"
 	"weir/node/session"
 	"weir/spec/assert"
 )
@@ -54,6 +55,12 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	return a
 }
 
+// Accounts returns the accounts, indexed by their numbers. The caller must not modify the slice.
+func (b *Broker) Accounts() []*Account { return b.accounts }
+
+// Account returns the named account, or nil.
+func (b *Broker) Account(name string) *Account { return b.named[name] }
+
 // Open connects the accounts' imports and exports and starts their internal services.
 func (b *Broker) Open() {
 	b.importServices()
@@ -81,7 +88,7 @@ func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
 	for _, pattern := range b.apiSubjects(a) {
-		sub := &route.Sub{Receiver: (*requests)(a), Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
+		sub := &route.Sub{Receiver: seam.RequestReceiver{To: b.world.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
 		sub.Unannounced = pattern != b.domainSubjects()
 		if pattern == b.domainSubjects() {

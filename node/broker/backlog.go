@@ -41,7 +41,9 @@ func (c *client) handle(ops []wire.Op) int {
 		before = table.Work()
 	}
 	for i := range ops {
-		c.session.Handle(&ops[i])
+		if rest := c.session.Handle(&ops[i]); rest != nil {
+			c.backlog.fanout = rest
+		}
 		if now := c.session.Table(); now != table { // after CONNECT the client may be in another account
 			table, before = now, now.Work()
 		}
@@ -81,7 +83,7 @@ func (b *Broker) drainBacklog() {
 	id := b.behind[0]
 	b.behind = slices.Delete(b.behind, 0, 1)
 	c := b.clients[id] // a client is kept until its backlog is done
-	b.workFor(c)
+	b.world.Admit(c.session.Identity().Account)
 	switch {
 	case c.backlog.fanout == nil:
 		b.nextInput(id, c)

@@ -1,9 +1,7 @@
 // Package broker implements core NATS. It manages connections and accounts, tracks local and remote subscriptions, and delivers published
 // messages. It works without JetStream.
 //
-// JetStream is on the other side of a seam. Both sides own their state, and what crosses is a closed set of messages: the methods of
-// JetStream one way, those of Account the other way (seam.go). Their arguments are valid during the call, and none refers to state of the
-// other side, so that the two can be run under locks of their own.
+// It exchanges messages with JetStream only through package seam.
 //
 // Each subscription receives the messages of one publisher in order, even when a fanout takes several steps. The broker does no I/O; see
 // package event.
@@ -16,6 +14,7 @@ import (
 	"weir/node/mailbox"
 	"weir/node/peers"
 	"weir/node/route"
+	"weir/node/seam"
 	"weir/node/session"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -38,26 +37,39 @@ type Config struct {
 	Linked bool
 	// Claims is set if the host answers requests about account JWTs.
 	Claims bool
-	// TakesTurns reports whether work must be charged to accounts. nil means no.
-	TakesTurns func() bool
 	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
 	// Random chooses members of queue groups, and destinations of mappings.
 	Random route.Random
 }
 
-// World is the part of the server that a broker uses.
-type World interface {
+// World connects a broker to the other rooms.
+type World struct {
+	Step
+	Scheduler
+	Cluster
 	Monitor
-	JetStream
-	// Now returns the time of the present step.
+	*seam.JetStream
+}
+
+// Step is the context of the current step.
+type Step interface {
+	// Now returns the time of the step.
 	Now() event.Time
-	// WorkFor charges the following work to an account; nil for none.
-	WorkFor(a *Account)
-	// Settled calls done once a server has dealt with everything that was sent to it, or is gone or too slow.
-	Settled(server ident.Server, done func())
-	// Log writes a line for the operator.
+	// Log adds a line to the server log.
 	Log(level event.Level, text string)
+}
+
+// Scheduler measures the time spent on each account.
+type Scheduler interface {
+	// Admit charges the following work to the named account, or to none if the name is unknown.
+	Admit(account string)
+}
+
+// Cluster queries other servers.
+type Cluster interface {
+	// Settled calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
+	Settled(server ident.Server, done func())
 }
 
 // Monitor records connections and answers system requests.
@@ -86,11 +98,10 @@ type Broker struct {
 	services *exports.Services
 
 	clients map[ident.Conn]*client
-	ready   []*session.Session // those with output of this step, each once
-	spare   [][]byte           // buffers for their output, and for that of sessions with other servers
-	claims  []event.Claims     // this step's requests for the host
-	behind  []ident.Conn       // clients with a backlog, each once, in the order of their turns
-	swept   []*Account         // accounts whose tables hold subscriptions that have ended
+	outbox  session.Outbox
+	claims  []event.Claims // this step's requests for the host
+	behind  []ident.Conn   // clients with a backlog, each once, in the order of their turns
+	swept   []*Account     // accounts whose tables hold subscriptions that have ended
 
 	together bool            // another server has connected at least once, so INFO lists URLs
 	mail     mailbox.Mailbox // of clients that are sent to other servers
@@ -141,30 +152,11 @@ func (b *Broker) Step(in *event.Input) {
 
 // Finish emits this step's output for connections and for the host.
 func (b *Broker) Finish(out *event.Outputs) {
-	b.spare = append(b.spare, out.Spare[:min(len(out.Spare), max(SpareMax-len(b.spare), 0))]...)
-	clear(out.Spare)
-	out.Spare = out.Spare[:0]
-	for i, s := range b.ready {
-		out.Conns = append(out.Conns, s.Take())
-		b.ready[i] = nil
-	}
-	b.ready = b.ready[:0]
+	b.outbox.Flush(out)
 	out.Claims = append(out.Claims, b.claims...)
 	clear(b.claims)
 	b.claims = b.claims[:0]
 }
 
-// SpareMax bounds the buffers that are kept for output to clients and to other servers.
-const SpareMax = 256
-
 // Buffer returns an empty output buffer, possibly nil.
-func (b *Broker) Buffer() []byte {
-	n := len(b.spare)
-	if n == 0 {
-		return nil
-	}
-	buffer := b.spare[n-1]
-	b.spare[n-1] = nil
-	b.spare = b.spare[:n-1]
-	return buffer[:0]
-}
+func (b *Broker) Buffer() []byte { return b.outbox.Buffer() }

@@ -6,6 +6,7 @@ import (
 
 	"weir/node/interest"
 	"weir/node/route"
+	"weir/node/seam"
 	"weir/spec/ident"
 )
 
@@ -80,7 +81,7 @@ func (a *Account) Capture(stream ident.Group, subjects []string) {
 	former := c.subs
 	c.subs = nil
 	for _, pattern := range subjects {
-		sub := &route.Sub{Receiver: (*captured)(a), Pattern: pattern, Handler: uint64(stream), Home: true}
+		sub := &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
 		a.takeHome(sub, c.led())
 		c.subs = append(c.subs, sub)
 	}
@@ -206,15 +207,4 @@ func (h *host) Homes(add func(account, pattern string, by interest.Home)) {
 			c.eachLed(1, add)
 		}
 	}
-}
-
-// captured is the route.Receiver for an account's streams.
-type captured Account
-
-// Deliver implements route.Receiver.
-func (c *captured) Deliver(sub *route.Sub, m *route.Message) bool {
-	if m.Stream == ident.Group(sub.Handler) {
-		return false // capturing its own consumers' deliveries would loop forever
-	}
-	return c.broker.world.Captured(ident.Group(sub.Handler), m)
 }

@@ -64,7 +64,7 @@ func (b *Broker) operate(in *event.Input) {
 	if c == nil {
 		return
 	}
-	b.workFor(c)
+	b.world.Admit(c.session.Identity().Account)
 	if c.backlog.waits() {
 		c.hold(*in)
 		return
@@ -76,13 +76,6 @@ func (b *Broker) operate(in *event.Input) {
 		b.fallBehind(in.Conn, c)
 	}
 	b.arm(in.Conn, c)
-}
-
-// workFor charges the following work to the client's account, if it has authenticated.
-func (b *Broker) workFor(c *client) {
-	if b.config.TakesTurns != nil && b.config.TakesTurns() {
-		b.world.WorkFor(b.named[c.session.Identity().Account])
-	}
 }
 
 // refuse handles a protocol violation.

@@ -63,27 +63,11 @@ func (h *host) Rename(s *session.Session, to []byte) ([]byte, bool) {
 	return mappings.Append(nil, to, h.config.Random.Uint64())
 }
 
-// Publish implements session.Host. Streams and the API are subscriptions like those of clients.
-func (h *host) Publish(s *session.Session, m *route.Message) bool {
-	to := m.Subject
-	if m.To != nil {
-		to = m.To // a consumer delivery shows another subject than it is routed to
-	}
-	taken, rest := s.Table().RouteInParts(to, m)
-	if rest != nil {
-		h.clients[s.ID()].backlog.fanout = rest
-	}
-	return taken > 0 || rest != nil
-}
-
 // Session implements session.Host.
 func (h *host) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }
 
-// Ready implements session.Host.
-func (h *host) Ready(s *session.Session) []byte {
-	h.ready = append(h.ready, s)
-	return (*Broker)(h).Buffer()
-}
+// Outbox implements session.Host.
+func (h *host) Outbox() *session.Outbox { return &h.outbox }
 
 // Stall implements interest.World.
 func (h *host) Stall(publisher ident.Conn) {

@@ -1,26 +1,15 @@
 package broker
 
 import (
-	"bytes"
-
 	"weir/model/jsapi"
 	"weir/node/route"
-	"weir/spec/ident"
+	"weir/node/seam"
 )
 
-// JetStream is the broker's view of the other side of the seam. Messages are valid only during the call.
-type JetStream interface {
-	// Captured delivers a message on a stream's subject; see Account.Capture. It returns false if the message cannot be stored now, so that
-	// the publisher gets no-responders.
-	// It records its part of m.Trace, and does not store a trace-only message.
-	Captured(stream ident.Group, m *route.Message) bool
-	// Requested delivers an API request, an ack or a flow control response. It returns false for no-responders.
-	Requested(a *Account, m *route.Message) bool
-	// Heard delivers a message for an Account.Listen subscription and reports whether it was accepted.
-	Heard(token uint64, m *route.Message) bool
-	// InterestChanged reports that a watched subject has gained its first subscription or lost its last.
-	InterestChanged(token uint64, interested bool)
-}
+var (
+	_ seam.Account = (*Account)(nil)
+	_ seam.Broker  = (*Broker)(nil)
+)
 
 // Send publishes a message of the server itself.
 func (a *Account) Send(to, hdr, payload []byte) {
@@ -75,7 +64,7 @@ func (a *Account) Congested(subject []byte) bool {
 
 // Listen routes messages that match pattern to JetStream.Heard. The token must be unique.
 func (a *Account) Listen(token uint64, pattern string) {
-	sub := &route.Sub{Receiver: (*heard)(a), Pattern: pattern, Handler: token}
+	sub := &route.Sub{Receiver: seam.ListenReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: token}
 	a.routes.Subscribe(sub)
 	a.broker.listeners[token] = listener{a.routes, sub}
 }
@@ -102,33 +91,6 @@ func (b *Broker) TellInterest() (more bool) {
 		}
 	}
 	return more
-}
-
-// heard is the route.Receiver for Listen.
-type heard Account
-
-// Deliver implements route.Receiver.
-func (h *heard) Deliver(sub *route.Sub, m *route.Message) bool {
-	return h.broker.world.Heard(sub.Handler, m)
-}
-
-// requests is the route.Receiver for $JS subjects.
-type requests Account
-
-// Deliver implements route.Receiver.
-func (r *requests) Deliver(_ *route.Sub, m *route.Message) bool {
-	return m.FromClient() && r.broker.world.Requested((*Account)(r), addressed(m))
-}
-
-// addressed returns the message with the subject that it was routed to. A leaf node may show another subject than the one that permissions
-// were checked for, and JetStream must not act on that.
-func addressed(m *route.Message) *route.Message {
-	if bytes.Equal(m.Subject, m.To) {
-		return m
-	}
-	own := *m
-	own.Subject = m.To
-	return &own
 }
 
 // domainRequests is the route.Receiver for API requests with this server's domain prefix.

@@ -7,6 +7,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
+	"weir/node/seam"
 	"weir/node/session"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -33,7 +34,7 @@ type settling struct {
 func newServer(w *town, at int, url string, authenticator *auth.Authenticator) *server {
 	s := &server{town: w, settling: map[uint64]settling{}, hello: peerwire.Hello{ID: townID(at), ClientURLs: []string{url}}}
 	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
-	s.broker = New(s, s.peers, Config{
+	s.broker = New(World{s, s, s, s, &seam.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N", ServerName: "n", Proto: 1, Headers: true, Cluster: "town"}, Auth: authenticator,
 			Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 64 << 20,
@@ -131,8 +132,8 @@ func (f *finder) Deliver(_ *route.Sub, m *route.Message) bool {
 	return true
 }
 
-func (s *server) Now() event.Time  { return s.town.now }
-func (s *server) WorkFor(*Account) {}
+func (s *server) Now() event.Time { return s.town.now }
+func (s *server) Admit(string)    {}
 func (s *server) Log(level event.Level, text string) {
 	s.logs = append(s.logs, event.LogLine{Level: level, Text: text})
 }
@@ -140,7 +141,7 @@ func (s *server) Opened()                                   {}
 func (s *server) Connected(*session.Session)                {}
 func (s *server) Closed(*session.Session) bool              { return false }
 func (s *server) Captured(ident.Group, *route.Message) bool { return false }
-func (s *server) Requested(*Account, *route.Message) bool   { return false }
+func (s *server) Requested(uint64, *route.Message) bool     { return false }
 func (s *server) Heard(uint64, *route.Message) bool         { return false }
 func (s *server) InterestChanged(uint64, bool)              {}
 func (s *server) ServerInfo() []byte                        { return []byte("{}") }

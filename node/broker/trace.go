@@ -13,8 +13,5 @@ func (a *Account) reportTrace(t *msgtrace.Trace) {
 	}
 }
 
-// Traces implements route.Tracer. JetStream.Captured records the event.
-func (*captured) Traces() {}
-
 // Traces implements route.Tracer.
 func (*domainRequests) Traces() {}

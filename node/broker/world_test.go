@@ -10,6 +10,7 @@ import (
 	"weir/node/event"
 	"weir/node/peers"
 	"weir/node/route"
+	"weir/node/seam"
 	"weir/node/session"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -54,13 +55,13 @@ func newStage(t testing.TB, accounts []string) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.broker = New(s, s.peers, Config{
+	s.broker = New(World{s, s, s, s, &seam.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N1", ServerName: "n1", Headers: true, JetStream: true, Domain: "hub", Cluster: "c"},
 			Auth: authenticator, Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 4000,
 			AuthTimeoutNanos: 2e9, PingIntervalNanos: 120e9, PingOutstandingMax: 2, SystemAccount: "SYS",
 		},
-		Connections: 10, Random: rand.NewPCG(1, 2), ClientURLs: []string{"10.0.0.1:4222"}, TakesTurns: func() bool { return true },
+		Connections: 10, Random: rand.NewPCG(1, 2), ClientURLs: []string{"10.0.0.1:4222"},
 	})
 	for _, account := range accounts {
 		name, streams := strings.CutSuffix(account, ":streams")
@@ -204,7 +205,7 @@ func (s *stage) take(p *peers.Peer, f *peerwire.Frame) error {
 // The rest implements World.
 
 func (s *stage) Now() event.Time                     { return s.now }
-func (s *stage) WorkFor(*Account)                    {}
+func (s *stage) Admit(string)                        {}
 func (s *stage) Settled(_ ident.Server, done func()) { done() }
 func (s *stage) Log(_ event.Level, text string)      { s.say("log: %s", text) }
 func (s *stage) Serve(*Account)                      {}
@@ -222,8 +223,8 @@ func (s *stage) Captured(stream ident.Group, m *route.Message) bool {
 	return !s.refuses
 }
 
-func (s *stage) Requested(a *Account, m *route.Message) bool {
-	s.say("JetStream of %s <- %s %q reply %s", a.Name(), m.Subject, m.Payload, m.Reply)
+func (s *stage) Requested(account uint64, m *route.Message) bool {
+	s.say("JetStream of %s <- %s %q reply %s", s.broker.accounts[account].Name(), m.Subject, m.Payload, m.Reply)
 	return !s.refuses
 }
 

@@ -27,7 +27,9 @@ type Account struct {
 // openAccounts creates the configured accounts. Without any, the global account gets the server's limits. The global and system accounts
 // always exist.
 func (e *Engine) openAccounts() {
-	e.shared = e.config.takesTurns()
+	if e.config.takesTurns() {
+		e.tenants.Share()
+	}
 	configured := slices.Clone(e.config.Accounts)
 	has := func(name string) bool {
 		return slices.ContainsFunc(configured, func(a Account) bool { return a.Name == name })
@@ -41,7 +43,6 @@ func (e *Engine) openAccounts() {
 		}
 	}
 	slices.SortFunc(configured, func(a, b Account) int { return cmp.Compare(a.Name, b.Name) })
-	e.accountNamed = make(map[string]*groups.Account, len(configured))
 	for _, c := range configured {
 		e.addAccount(c)
 	}
@@ -52,8 +53,7 @@ func (e *Engine) addAccount(c Account) *groups.Account {
 	limits := e.storageLimits(c.Name, c.JetStream)
 	a := &groups.Account{Account: e.broker.Add(c.Name, limits != nil)}
 	a.SetLimits(limits)
-	e.accounts = append(e.accounts, a)
-	e.accountNamed[c.Name] = a
+	e.tenants.Add(a)
 	return a
 }
 
@@ -71,16 +71,18 @@ func (e *Engine) storageLimits(name string, storage *jsapi.AccountLimits) *jsapi
 // host calls it before the Reloaded input.
 func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	e.config.Accounts = all
-	e.shared = e.shared || e.config.takesTurns()
+	if e.config.takesTurns() {
+		e.tenants.Share()
+	}
 	for _, c := range all {
-		switch a := e.accountNamed[c.Name]; {
+		switch a := e.tenants.Account(c.Name); {
 		case a == nil:
 			a = e.addAccount(c)
-			e.broker.Serve(a.Account)
+			e.broker.Serve(e.broker.Account(c.Name))
 			e.groups.Adopt(a)
 		case a.Limits() == nil && c.JetStream != nil:
 			if a.SetLimits(e.storageLimits(c.Name, c.JetStream)); a.Limits() != nil {
-				e.broker.GrantStreams(a.Account)
+				e.broker.GrantStreams(e.broker.Account(c.Name))
 				e.groups.Adopt(a)
 			}
 		case a.Limits() != nil && c.JetStream == nil:
@@ -95,7 +97,7 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 
 // limitStorage applies reloaded account limits. Data beyond a lowered limit is kept.
 func (e *Engine) limitStorage(of map[string]*jsapi.AccountLimits) {
-	for _, a := range e.accounts {
+	for _, a := range e.tenants.All() {
 		if l := of[a.Name()]; l != nil && a.Limits() != nil {
 			limits := *a.Limits()
 			limits.Account = *l
@@ -104,3 +106,17 @@ func (e *Engine) limitStorage(of map[string]*jsapi.AccountLimits) {
 	}
 	e.groups.LimitsChanged()
 }
+
+// takesTurns reports whether there may be more than one account besides the system account.
+func (c *Config) takesTurns() bool {
+	count := 0
+	for i := range c.Accounts {
+		if c.Accounts[i].Name != c.SystemAccount {
+			count++
+		}
+	}
+	return count > 1 || c.Claims
+}
+
+// Shared reports whether several accounts compete for the engine's time. Only then is Config.WorkFor called.
+func (e *Engine) Shared() bool { return e.tenants.Shared() }

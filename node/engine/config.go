@@ -228,6 +228,6 @@ func (e *Engine) clients() broker.Config {
 			Server:             c.Server,
 		},
 		Connections: c.Limits.Connections, Host: c.Host, Port: c.Port, ClientURLs: c.Cluster.ClientURLs, WebURLs: c.Cluster.WebURLs,
-		LeafURLs: c.Cluster.LeafURLs, Linked: c.Linked, Claims: c.Claims, TakesTurns: e.Shared, Shared: c.Shared, Random: &e.random,
+		LeafURLs: c.Cluster.LeafURLs, Linked: c.Linked, Claims: c.Claims, Shared: c.Shared, Random: &e.step.Random,
 	}
 }

@@ -1,8 +1,12 @@
 package engine
 
 import (
+	"weir/node/broker"
+	"weir/node/event"
 	"weir/node/groups"
+	"weir/node/monitor"
 	"weir/node/replica"
+	"weir/node/view"
 	"weir/spec/ident"
 )
 
@@ -29,9 +33,20 @@ func (e *Engine) Misled() (ident.Group, bool) {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {
 			return g.ID, true
 		}
-		if g.ID != groups.CatalogID && e.desk.Serves(g.ID) && !g.Serving() {
+		if g.ID != groups.CatalogID && e.supply.Desk.Serves(g.ID) && !g.Serving() {
 			return g.ID, true
 		}
 	}
 	return 0, false
 }
+
+// Snapshot collects the monitoring data selected by want.
+func (e *Engine) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
+	return e.view.Snapshot(now, want)
+}
+
+// View returns the monitoring view of the server.
+func (e *Engine) View() *view.View { return e.view }
+
+// Broker returns the broker, which serves the clients.
+func (e *Engine) Broker() *broker.Broker { return e.broker }

@@ -4,17 +4,11 @@ import (
 	"fmt"
 
 	"weir/node/event"
+	"weir/node/groups"
 	"weir/node/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
-
-// peering holds the engine's state about other servers.
-type peering struct {
-	peers *peers.Table
-	// origins maps forwarded requests to the servers that they came from.
-	origins map[origin]ident.Server
-}
 
 // Hello returns this server's current handshake.
 func (e *Engine) Hello() peerwire.Hello {
@@ -44,7 +38,7 @@ func (e *Engine) peerUp(in *event.Input) {
 	if old := e.peers.Get(in.Peer); old != nil {
 		e.peerDown(in.Peer)
 	}
-	p := e.peers.Begin(in.Peer, in.Hello, e.now.Mono)
+	p := e.peers.Begin(in.Peer, in.Hello, e.step.Mono)
 	e.broker.PeerUp(p)
 	e.groups.ServerUp(p.ID)
 }
@@ -57,22 +51,24 @@ func (e *Engine) peerDown(id ident.Server) {
 	}
 	e.peers.End(p)
 	e.broker.PeerDown(p)
-	e.relay.Gone(id)
-	e.inquiries.Lost(id)
-	e.mirrors.ServerLost(id)
+	e.forward.Relay.Gone(id)
+	e.forward.Inquiries.Lost(id)
+	e.copies.Mirrors.ServerLost(id)
 	e.groups.ServerDown(id)
 }
 
 // fromPeer handles frames from another server.
 func (e *Engine) fromPeer(in *event.Input) {
 	if p := e.peers.Get(in.Peer); p != nil {
-		e.peers.Receive(p, in.Frames, e.now.Mono)
+		e.peers.Receive(p, in.Frames, e.step.Mono)
 	}
 }
 
 // handleFrame dispatches one frame.
 func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
-	e.meter.frame(f)
+	if e.tenants.Shared() {
+		e.tenants.WorkFor(e.accountOf(f))
+	}
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,
 		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use:
@@ -83,25 +79,47 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		e.peers.Passed(p, f)
 		e.broker.Deliver(p, f)
 	case peerwire.Follow:
-		return e.mirrors.Request(p.ID, f)
+		return e.copies.Mirrors.Request(p.ID, f)
 	case peerwire.Copies:
 		e.peers.Passed(p, f)
-		e.mirrors.Response(p.ID, f)
+		e.copies.Mirrors.Response(p.ID, f)
 	case peerwire.Taken:
 		return e.peers.Taken(p, f)
 	case peerwire.Publish, peerwire.Request:
 		e.peers.Passed(p, f)
-		e.handleForwarded(p, f)
+		e.forward.HandleForwarded(p, f)
 	case peerwire.NotLeader:
-		return e.handleReturned(p, f)
+		return e.forward.HandleReturned(p, f)
 	case peerwire.Ask:
-		e.handleQuery(p.ID, f)
+		e.forward.HandleQuery(p.ID, f)
 	case peerwire.Answer:
-		e.handleQueryResponse(p.ID, f)
+		e.forward.HandleQueryResponse(p.ID, f)
 	case peerwire.Reply:
-		e.handleReply(f)
+		e.forward.HandleReply(f)
 	default:
 		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
 	}
 	return nil
+}
+
+// accountOf returns the account that caused a frame, or nil.
+func (e *Engine) accountOf(f *peerwire.Frame) *groups.Account {
+	a := e.tenants.Account(string(f.Account))
+	if g := e.groups.Get(f.Group); a == nil && g != nil {
+		return g.Account
+	}
+	return a
+}
+
+// leaderFound resumes everything that was waiting for the group's leader.
+func (e *Engine) leaderFound(id ident.Group) {
+	g := e.groups.Get(id)
+	if g == nil || e.groups.Leader(g.ID) == 0 {
+		return
+	}
+	e.forward.Inquiries.LeaderKnown(id)
+	if g.Entry != nil {
+		e.copies.OriginFound(g.Entry)
+	}
+	e.forward.Relay.LeaderChanged(id)
 }

@@ -8,33 +8,31 @@ const statisticsNanos = int64(10e9)
 // fire handles expired timers.
 func (e *Engine) fire() {
 	for {
-		t, ok := e.timers.Pop(e.now.Mono)
+		t, ok := e.step.Timers.Pop(e.step.Mono)
 		if !ok {
 			break
 		}
 		switch t.Kind {
 		case timers.Ask:
-			e.retryQueries()
+			e.forward.Retry()
 		case timers.Slice:
-			e.slice(t.At)
+			e.tenants.RunSlice(t.At)
 		case timers.Batches:
-			e.batches.abandonIdle()
+			e.ingest.AbandonIdle()
 		case timers.Archives:
-			e.archives.tickArchives()
+			e.archives.Tick()
 		case timers.Statistics:
 			e.view.TellStatistics()
-			e.timers.Set(e.now.Mono+statisticsNanos, timers.Statistics, 0)
+			e.step.Timers.Set(e.step.Mono+statisticsNanos, timers.Statistics, 0)
 		case timers.Unreadable:
-			e.readAgain()
+			e.supply.RetryReads()
 		default:
 			e.groups.Fire(t)
 		}
 	}
 	e.groups.WakeTransfers()
-	e.mirrors.Tick()
-	if e.desk != nil {
-		if at := e.desk.Deadline(); at != 0 && at <= e.now.Mono {
-			e.desk.Tick(e.now.Mono)
-		}
+	e.copies.Mirrors.Tick()
+	if at := e.supply.Desk.Deadline(); at != 0 && at <= e.step.Mono {
+		e.supply.Desk.Tick(e.step.Mono)
 	}
 }

@@ -2,15 +2,15 @@ package groups
 
 import (
 	"weir/model/jsapi"
-	"weir/node/broker"
 	"weir/node/portions"
 	"weir/node/quota"
+	"weir/node/seam"
 	"weir/node/syncs"
 )
 
 // Account combines the clients of an account with its JetStream limits and usage.
 type Account struct {
-	*broker.Account
+	seam.Account
 	limits *jsapi.Limits // nil without JetStream
 	// used[0] is the storage used by all streams, counting every replica. With tiered limits, used[n] covers the streams with n replicas,
 	// each counted once.

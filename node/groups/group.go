@@ -7,7 +7,6 @@ import (
 	"weir/node/event"
 	"weir/node/repair"
 	"weir/node/replica"
-	"weir/node/syncs"
 	"weir/spec/ident"
 )
 
@@ -28,8 +27,6 @@ type Group struct {
 	// Account is the stream's account; nil when it is not configured.
 	Account *Account
 	Health  *repair.Health // of its data on this server
-
-	persisted func(event.Ticket) // is called when writes of the group are durable
 
 	dirty    bool  // in proposals.dirty
 	lazy     bool  // a timer is set for lazy proposals
@@ -64,14 +61,6 @@ type Group struct {
 	createdTick uint64       // tick of the group's creation, while this server campaigns as preferred leader; else 0
 	orphaned    uint64       // 1 + the tick at which the leader's server disconnected; 0: it has a leader
 	awake       bool         // in ticker.awake: Raft ticks drive it
-}
-
-// writer returns the account that is charged for the group's syncs, or nil.
-func (g *Group) writer() *syncs.Account {
-	if g.Account == nil {
-		return nil
-	}
-	return &g.Account.syncs
 }
 
 // Durable reports whether the group's messages are on the disk.

@@ -29,26 +29,31 @@ import (
 	"weir/transport/peerwire"
 )
 
-// World is the interface to the rest of the server.
-type World interface {
+// World connects the groups to the other rooms.
+type World struct {
+	Server
+	Accounts
+	Observer
+}
+
+// Server is the server that the groups run on.
+type Server interface {
 	// Log writes a line to the server log.
 	Log(level event.Level, text string)
 	// Hello returns this server's current handshake.
 	Hello() peerwire.Hello
+	// AskMajority asks the stream's leader whether it is in contact with a majority. done gets false on timeout.
+	AskMajority(g *Group, done func(heard bool))
+}
+
+// Accounts looks up accounts and measures the time spent on each.
+type Accounts interface {
 	// Account returns the account of a name; nil when it is not configured.
 	Account(name string) *Account
 	// Shared reports whether several accounts compete for the server's time.
 	Shared() bool
 	// WorkFor charges the following work to an account; nil for none.
 	WorkFor(a *Account)
-	// Release unsubscribes a stream from its subjects; see broker.Account.Capture.
-	Release(g *Group)
-	// AskMajority asks the stream's leader whether it is in contact with a majority. done gets false on timeout.
-	AskMajority(g *Group, done func(heard bool))
-	// Schedule returns the stream time at which its next message schedule is due, or 0. Fire runs the schedules that are due.
-	Schedule(g *Group) int64
-	Fire(g *Group)
-	Observer
 }
 
 // Observer receives the events of groups.
@@ -78,6 +83,11 @@ type Observer interface {
 	Ending(g *Group)
 	// Ended is called after the local replica of a deleted stream is removed. waiting are the batches whose outcome is unknown.
 	Ended(g *Group, waiting []*replica.Batch)
+	// Release unsubscribes a stream from its subjects; see seam.Account.Capture.
+	Release(g *Group)
+	// Schedule returns the stream time at which its next message schedule is due, or 0. Fire runs the schedules that are due.
+	Schedule(g *Group) int64
+	Fire(g *Group)
 	// ServerRemoved is called on the catalog leader when a server is removed from the cluster.
 	ServerRemoved(s *meta.Server)
 }

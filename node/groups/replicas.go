@@ -3,32 +3,35 @@ package groups
 import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/disk/wal"
-	"weir/node/drafts"
-	"weir/node/event"
+	"weir/disk/msgstore"
 	"weir/node/peers"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
+	"weir/node/syncs"
 	"weir/transport/peerwire"
 )
 
-// Persist implements replica.Sink. All appends of one step share one ticket.
-func (gs *Groups) Persist(w wal.Write) event.Ticket {
-	g := gs.byID[w.Group]
-	if gs.world.Shared() {
-		gs.journal.Share(g.writer(), &w)
-	}
-	gs.journal.AddDraft(drafts.Plan(g.Replica, g.Index, w.Entries, gs.config.DraftBytes))
-	return gs.journal.Persist(w, g.persisted)
+// journaled adapts a Group to journal.Group.
+type journaled struct {
+	group    *Group
+	accounts Accounts
 }
 
-// persisted tells the replica of a group that its writes are durable.
-func (gs *Groups) persisted(g *Group, ticket event.Ticket) {
-	if gs.byID[g.ID] == g && g.Replica != nil {
-		g.Replica.Persisted(ticket, gs)
-		if g.Replica.Dirty() {
-			gs.proposals.markDirty(g)
-		}
+// Index implements journal.Group.
+func (j journaled) Index() *msgstore.Index { return j.group.Index }
+
+// Account implements journal.Group.
+func (j journaled) Account() (a *syncs.Account, shared bool) {
+	if j.group.Account != nil {
+		a = &j.group.Account.syncs
+	}
+	return a, j.accounts.Shared()
+}
+
+// Dirty implements journal.Owner.
+func (gs *Groups) Dirty(r *replica.Replica) {
+	if g := gs.byID[r.Group()]; g != nil {
+		gs.proposals.markDirty(g)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func TestRewriteOfAFormerReplicaIsIgnored(t *testing.T) {
 	s := withStream(t)
 	g := s.Named(globalAccount, "S")
-	ticket := s.Ticket()
+	ticket := s.journal.Ticket()
 	g.rewrite = ticket
 	s.lifecycle.dropReplica(g)
 	s.lifecycle.startHere(g)

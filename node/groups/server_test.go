@@ -36,17 +36,14 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	source := random.New(uint64(at), nil)
 	others := peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }})
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
-	s.Groups = New(s, config, Parts{Peers: others, Random: &source, Timers: &timers.Timers{}, Turns: &turns.Turns{}}, now)
-	s.account = &Account{Account: broker.New(noClients{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
+	s.Groups = New(World{s, s, s}, config, Parts{Peers: others, Random: &source, Timers: &timers.Timers{}, Turns: &turns.Turns{}}, now)
+	s.account = &Account{Account: broker.New(broker.World{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
 	s.account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
 	return s, s.Open(recovered)
 }
 
 // serverID is the identity of a server by its place.
 func serverID(at int) ident.Server { return ident.Server(100 + at) }
-
-// noClients is the world of a broker that has none.
-type noClients struct{ broker.World }
 
 // hear begins a session with another server.
 func (s *server) hear(hello peerwire.Hello) {
@@ -77,7 +74,9 @@ func (s *server) carryOut() (drops int) {
 			if ops[i].Kind == event.Drop {
 				drops++
 			}
-			if ops[i].Kind == event.Persist || ops[i].Kind == event.Drop {
+			if ops[i].Kind == event.Persist {
+				s.journal.Persisted(&event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist})
+			} else if ops[i].Kind == event.Drop {
 				s.Done(&event.Completion{Ticket: ops[i].Ticket, Kind: ops[i].Kind, Group: ops[i].Group})
 			}
 		}

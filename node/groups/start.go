@@ -9,7 +9,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/node/event"
 	"weir/node/replica"
-	"weir/node/replica/raftwire"
+	"weir/node/sections"
 )
 
 // startState is the initial state of a replica.
@@ -45,7 +45,7 @@ func (l *lifecycle) startGroup(g *Group, s *startState) error {
 	if s.found != nil {
 		config.Log = s.found.Log
 		config.Meta = nil
-		mark, members, err := restore(s.machine, &s.found.Checkpoint)
+		mark, members, err := sections.Restore(s.machine, &s.found.Checkpoint)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,6 @@ func (l *lifecycle) startGroup(g *Group, s *startState) error {
 		return err
 	}
 	g.Replica = r
-	g.persisted = func(ticket event.Ticket) { l.groups.persisted(g, ticket) }
 	l.groups.noteTime(g, false)
 	l.groups.byID[g.ID] = g
 	l.groups.order = append(l.groups.order, g)
@@ -70,7 +69,7 @@ func (l *lifecycle) startGroup(g *Group, s *startState) error {
 	if g.ID == CatalogID && s.mark.Index == 0 {
 		l.openStreams()
 	}
-	r.Start(l.groups)
+	r.Start(l.groups.journal.NewWriter(r, journaled{g, l.groups.world.Accounts}, l.groups, l.groups.config.DraftBytes), l.groups)
 	l.groups.ticker.awaken(g)
 	return nil
 }
@@ -84,34 +83,6 @@ func (g *Group) verifyIndex() error {
 		return fmt.Errorf("the checkpoint counts %d messages, its blocks hold %d: %w", counted, found, checkpoint.ErrCorrupt)
 	}
 	return nil
-}
-
-// restore loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.
-func restore(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark, []replica.Member, error) {
-	if state.Index == 0 {
-		return checkpoint.Mark{}, nil, nil
-	}
-	var members []replica.Member
-	for i := range state.Sections {
-		section := &state.Sections[i]
-		if section.ID >= event.IndexSections {
-			continue
-		}
-		var err error
-		if section.ID == event.MembersSection {
-			members, err = raftwire.ParseMembers(section.Data)
-		} else {
-			err = machine.RestoreSection(section.ID, section.Data)
-		}
-		if err != nil {
-			return checkpoint.Mark{}, nil, fmt.Errorf("section %d of the checkpoint at index %d: %w", section.ID, state.Index, err)
-		}
-	}
-	if err := machine.Restored(); err != nil {
-		return checkpoint.Mark{}, nil, fmt.Errorf("checkpoint at index %d: %w", state.Index, err)
-	}
-	machine.MarkClean()
-	return checkpoint.Mark{Index: state.Index, Term: state.Term}, members, nil
 }
 
 // errNoStorage is the reason for not serving a stream whose account has no JetStream.

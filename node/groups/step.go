@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"weir/node/event"
+	"weir/node/journal"
 	"weir/node/peers"
 	"weir/node/repair"
 	"weir/node/timers"
@@ -44,13 +45,9 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	return nil
 }
 
-// Done handles the completion of a storage operation.
+// Done handles the completion of a storage operation other than those of the Journal.
 func (gs *Groups) Done(c *event.Completion) {
 	switch c.Kind {
-	case event.Persist:
-		gs.journal.Persisted(c)
-	case event.Probe:
-		gs.journal.NoteShort(c.Short)
 	case event.Fetch:
 		gs.reads.Done(c)
 	case event.Save:
@@ -155,8 +152,8 @@ func (gs *Groups) EndStep() { gs.proposals.portions.EndStep() }
 // Order queues a storage operation to follow the step's checkpoints.
 func (gs *Groups) Order(op event.Op) { gs.orders = append(gs.orders, op) }
 
-// Ticket allocates a ticket for a storage operation.
-func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
+// Journal returns the write-ahead log of the groups. The engine passes it the completions of its operations.
+func (gs *Groups) Journal() *journal.Journal { return gs.journal }
 
 // ServerUp handles a new session with another server.
 func (gs *Groups) ServerUp(id ident.Server) {

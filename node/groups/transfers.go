@@ -8,6 +8,7 @@ import (
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/node/sections"
 	"weir/node/transfer"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -117,7 +118,7 @@ func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
 	if index != nil {
 		index.Restore(s.State.NextBlock, s.State.Blocks)
 	}
-	mark, members, err := restore(machine, &s.State.Checkpoint)
+	mark, members, err := sections.Restore(machine, &s.State.Checkpoint)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (r *Replica) startReadRound(now event.Time, sink Sink) {
 	r.Advance(sink)
 }
 
-// Advance processes everything that Raft has ready: it passes messages and writes to the sink, and applies committed entries.
+// Advance processes everything that Raft has ready: it sends messages, submits writes and applies committed entries.
 func (r *Replica) Advance(sink Sink) {
 	if r.advancing {
 		return // called from the sink: the outer call must finish its Ready first, and then continues
@@ -149,7 +149,7 @@ func (r *Replica) persist(m *pb.Message, sink Sink) {
 	for i, e := range m.Entries {
 		w.Entries[i] = raftlog.ToWAL(e)
 	}
-	r.writer.submit(w, pendingAppend{entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses}, sink)
+	r.writer.submit(w, pendingAppend{entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses})
 }
 
 // Persisted reports that all writes up to and including the one with the given ticket are durable.

@@ -70,7 +70,7 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 		}
 		s.self = r
 		sinks = append(sinks, s)
-		r.Start(s)
+		r.Start(s, s)
 	}
 	work := func() {
 		for busy := true; busy; {

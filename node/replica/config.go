@@ -46,10 +46,14 @@ type Sections interface {
 	Restored() error
 }
 
+// Journal is the write-ahead log of a replica.
+type Journal interface {
+	// Persist adds a write to the next append to the log. The journal passes the ticket to Persisted once the write is durable.
+	Persist(w wal.Write) event.Ticket
+}
+
 // Sink receives the output of a replica. Its methods may propose and read, but must not call Flush.
 type Sink interface {
-	// Persist adds a write to the next append to the log. The owner passes the ticket to Persisted once the write is durable.
-	Persist(w wal.Write) event.Ticket
 	// Applied delivers the effects of one applied entry. batch is nil unless this process proposed the entry. Both are valid during
 	// the call only.
 	Applied(r *Replica, batch *Batch, effects *effect.List)

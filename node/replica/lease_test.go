@@ -52,7 +52,7 @@ func newLeaseWorld(t *testing.T) (*leaseWorld, *leaseHost) {
 			t.Fatal(err)
 		}
 		w.replicas[m.ID] = r
-		r.Start(h)
+		r.Start(h, h)
 	}
 	w.carry(h)
 	return w, h

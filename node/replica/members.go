@@ -148,7 +148,7 @@ func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 		// Raft refuses if leadership is moving, or was lost while this entry was postponed. The next leader's first entry does as well.
 		_ = r.node.Propose(nil)
 	}
-	r.writer.submit(r.writer.write(), pendingAppend{commitsMembers: true}, sink)
+	r.writer.submit(r.writer.write(), pendingAppend{commitsMembers: true})
 	r.members.unsynced++
 	sink.Members(r)
 }

@@ -206,7 +206,7 @@ func (l *life) run(boot uint64, wall *int64) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.replica.Start(l)
+	l.replica.Start(l, l)
 	for range 20 + l.rng.IntN(60) {
 		switch l.rng.IntN(8) {
 		case 0, 1, 2:

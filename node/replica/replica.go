@@ -7,8 +7,8 @@
 //   - a leader neither proposes nor answers reads before it has applied an entry of its own term;
 //   - votes and acknowledgements of appends are sent only after they are durable.
 //
-// The package does no I/O. Writes and messages leave through a Sink, and come back through Persisted and Receive. Messages may be
-// lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages.
+// The package does no I/O. Writes go to a Journal, which calls Persisted. Messages leave through a Sink and arrive through Receive; they
+// may be lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages.
 //
 // Replica drives Raft and connects these parts. Each owns its state, and none refers back to the Replica:
 //
@@ -124,10 +124,11 @@ func (r *Replica) connectParts() {
 }
 
 // Start applies the entries that are known to be committed. A single voter then campaigns at once; others wait for their timeout.
-func (r *Replica) Start(sink Sink) {
+func (r *Replica) Start(journal Journal, sink Sink) {
+	r.writer.journal = journal
 	if r.staleLog {
 		// Restart the log at the checkpoint, as an append must not leave a gap.
-		r.writer.submit(r.writer.reset(r.applier.index()), pendingAppend{}, sink)
+		r.writer.submit(r.writer.reset(r.applier.index()), pendingAppend{})
 	}
 	r.Advance(sink)
 	r.started = true

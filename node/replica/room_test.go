@@ -62,7 +62,7 @@ func TestLargeMessagesBecomeEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Start(s)
+	r.Start(s, s)
 	for !r.Serving() {
 		r.Persisted(s.tickets, s)
 	}
@@ -103,7 +103,7 @@ func TestLargeMessagesReachNewMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Start(s)
+	r.Start(s, s)
 	for !r.Serving() {
 		r.Persisted(s.tickets, s)
 	}

@@ -246,7 +246,7 @@ func (h *host) start() {
 	h.replica, h.machine, h.known = r, machine, members
 	h.pending, h.fetch, h.content = nil, nil, savedState{}
 	h.ticked = true
-	r.Start(h)
+	r.Start(h, h)
 }
 
 // crash ends the process; of the writes under way a part is durable.

@@ -15,6 +15,7 @@ const InFlightMax = 2
 
 // logWriter builds the group's writes to the write-ahead log and tracks them until they are durable.
 type logWriter struct {
+	journal   Journal
 	group     ident.Group
 	hard      wal.HardState // goes out with the next write
 	meta      []byte        // see Config.Meta
@@ -66,9 +67,9 @@ func (l *logWriter) reset(index uint64) wal.Write {
 	return w
 }
 
-// submit passes w to the sink and keeps p until w is durable.
-func (l *logWriter) submit(w wal.Write, p pendingAppend, sink Sink) {
-	p.ticket = sink.Persist(w)
+// submit passes w to the journal and keeps p until w is durable.
+func (l *logWriter) submit(w wal.Write, p pendingAppend) {
+	p.ticket = l.journal.Persist(w)
 	l.pending = append(l.pending, p)
 }
 

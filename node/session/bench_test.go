@@ -15,21 +15,11 @@ type pipeline struct {
 	chunk     []byte
 	messages  int
 	ops       []wire.Op
-	spare     [][]byte
 }
 
 func newPipeline(tb testing.TB, subscribers int, m *wire.Msg) *pipeline {
 	p := &pipeline{broker: newBroker(), messages: 256}
 	config := testConfig()
-	p.broker.buffers = func() []byte {
-		if len(p.spare) == 0 {
-			return nil
-		}
-		last := len(p.spare) - 1
-		buffer := p.spare[last]
-		p.spare = p.spare[:last]
-		return buffer
-	}
 	hello := []byte(`CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}` + "\r\n")
 	p.publisher = p.broker.open(1, config)
 	p.broker.send(p.publisher, hello)
@@ -55,13 +45,13 @@ func (p *pipeline) round(tb testing.TB) int {
 		p.publisher.session.Handle(&ops[i])
 	}
 	sent := 0
-	for _, s := range p.broker.ready {
+	for _, s := range p.broker.outbox.ready {
 		out := s.Take()
 		sent += len(out.Bytes)
 		s.Flushed(len(out.Bytes))
-		p.spare = append(p.spare, out.Bytes)
+		p.broker.outbox.spare = append(p.broker.outbox.spare, out.Bytes)
 	}
-	p.broker.ready = p.broker.ready[:0]
+	p.broker.outbox.ready = p.broker.outbox.ready[:0]
 	return sent
 }
 

@@ -7,12 +7,17 @@ import (
 )
 
 // Handle executes one operation. It neither modifies nor retains op's slices. All responses, including errors, count as pending bytes.
-func (s *Session) Handle(op *wire.Op) {
+//
+// If a message has too many subscribers for one step, Handle returns the rest of its fanout. The caller must complete that before
+// it passes in the next operation.
+func (s *Session) Handle(op *wire.Op) (rest *route.Fanout) {
 	if s.reason != 0 {
-		return
+		return nil
 	}
 	s.operate(op)
 	s.checkPending()
+	rest, s.publisher.rest = s.publisher.rest, nil
+	return rest
 }
 
 func (s *Session) operate(op *wire.Op) {

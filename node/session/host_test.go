@@ -17,9 +17,7 @@ type broker struct {
 	now     event.Time
 	tables  map[string]*route.Table
 	clients map[ident.Conn]*client
-	ready   []*Session
-	// buffers returns the buffers that sessions write to; nil lets them grow their own.
-	buffers func() []byte
+	outbox  Outbox
 	// members counts the clients of accounts.
 	members map[string]int
 	// renames are mappings.
@@ -79,21 +77,7 @@ func (b *broker) Rename(_ *Session, to []byte) ([]byte, bool) {
 	return []byte(renamed), changed
 }
 
-func (b *broker) Publish(s *Session, m *route.Message) bool {
-	to := m.To
-	if to == nil {
-		to = m.Subject
-	}
-	return b.Table(s.Identity().Account).Route(to, m) > 0
-}
-
-func (b *broker) Ready(s *Session) []byte {
-	b.ready = append(b.ready, s)
-	if b.buffers != nil {
-		return b.buffers()
-	}
-	return nil
-}
+func (b *broker) Outbox() *Outbox { return &b.outbox }
 
 func (b *broker) Session(id ident.Conn) *Session {
 	if c := b.clients[id]; c != nil {
@@ -134,8 +118,8 @@ func (b *broker) send(c *client, data []byte) {
 
 // drain carries out what sessions ask for.
 func (b *broker) drain() {
-	slices.SortFunc(b.ready, func(x, y *Session) int { return int(x.ID()) - int(y.ID()) })
-	for _, s := range b.ready {
+	slices.SortFunc(b.outbox.ready, func(x, y *Session) int { return int(x.ID()) - int(y.ID()) })
+	for _, s := range b.outbox.ready {
 		c := b.clients[s.ID()]
 		if c == nil {
 			c = &client{} // Still being opened.
@@ -158,7 +142,7 @@ func (b *broker) drain() {
 			c.closed, c.reason = true, out.Reason
 		}
 	}
-	b.ready = b.ready[:0]
+	b.outbox.ready = b.outbox.ready[:0]
 }
 
 // advance moves the clock and ticks every session that is due.

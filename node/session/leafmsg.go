@@ -77,7 +77,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		return
 	}
 	m.Header = s.policy.markLimited(m.To, op.Header)
-	s.host.Publish(s, m)
+	s.publisher.route(m)
 }
 
 // shownAt returns where the "@" before the subject is in the reply of a message of a consumer, -1 without one: behind nine tokens.

@@ -24,9 +24,11 @@ type publisher struct {
 	session *Session
 	// message is reused, so that publishing does not allocate.
 	message route.Message
+	// rest is the unfinished fanout of the current operation, or nil.
+	rest *route.Fanout
 }
 
-// publish checks a message and hands it to the host.
+// publish checks a message and routes it.
 func (p *publisher) publish(op *wire.Op) {
 	s := p.session
 	if op.Header != nil && !s.headers {
@@ -79,11 +81,22 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	m := &p.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
 	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
-	taken := s.host.Publish(s, m)
+	taken := p.route(m)
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	if !taken && len(op.Reply) > 0 && s.connect.NoResponders && s.reason == 0 {
 		p.sendNoResponders(op)
 	}
+}
+
+// route routes a permitted message and reports whether it had a receiver. Streams and the API are subscriptions like those of clients.
+func (p *publisher) route(m *route.Message) bool {
+	to := m.Subject
+	if m.To != nil {
+		to = m.To // a consumer delivery shows another subject than it is routed to
+	}
+	taken, rest := p.session.table.RouteInParts(to, m)
+	p.rest = rest
+	return taken > 0 || rest != nil
 }
 
 // reserved reports whether only servers publish to the subject; the system account shares some with them.

@@ -29,10 +29,8 @@ type Host interface {
 	Sweep(account string)
 	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
 	Rename(s *Session, to []byte) (renamed []byte, changed bool)
-	// Publish routes a permitted message and reports whether it had a receiver. The message is valid only during the call.
-	Publish(s *Session, m *route.Message) bool
-	// Ready signals that Take has output; it is not called again before Take. It returns a buffer to reuse, or nil.
-	Ready(s *Session) []byte
+	// Outbox returns the outbox that all sessions share.
+	Outbox() *Outbox
 	// Session returns the session of a connection, or nil.
 	Session(id ident.Conn) *Session
 }
@@ -76,7 +74,7 @@ type Session struct {
 	refusal error
 	lagging lagging
 
-	// out holds the bytes for Take. ready is set once Host.Ready has been called.
+	// out holds the bytes for Take. ready is set while the session is in the Outbox.
 	out   []byte
 	ready bool
 	// flightBytes were taken and have not been reported as flushed.
@@ -278,13 +276,13 @@ func (s *Session) bind(identity auth.Identity) {
 	s.admitted = true
 }
 
-// begin must precede any output. It notifies the host and obtains a buffer, once per Take.
+// begin must precede any output. It registers with the outbox and obtains a buffer, once per Take.
 func (s *Session) begin() {
 	if s.ready {
 		return
 	}
 	s.ready = true
-	s.out = s.host.Ready(s)[:0]
+	s.out = s.host.Outbox().add(s)
 }
 
 func (s *Session) sendErr(text string) {

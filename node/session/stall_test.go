@@ -17,7 +17,7 @@ func stalled(b *broker, from *client, text string) int64 {
 		from.session.Handle(&ops[i])
 	}
 	nanos := from.session.Take().StallNanos
-	b.ready = nil
+	b.outbox.ready = nil
 	return nanos
 }
 

@@ -114,7 +114,7 @@ func (s *server) start() {
 		config.LeaseNanos = leaseNanos
 	}
 	s.replica = must(replica.New(config))
-	s.replica.Start(s)
+	s.replica.Start(s, s)
 }
 
 // must panics on an error, which handle reports as a violation.

@@ -12,23 +12,24 @@ import (
 type floor struct{ jetStream, shared, clients string }
 
 // floors is the plan in ARCHITECTURE.md, from top to bottom. A room imports only rooms on lower floors, and the two sides of the seam
-// import each other only as seamImports allows.
+// do not import each other.
 var floors = []floor{
 	{shared: "host"},
 	{shared: "engine config storage"},
+	{jetStream: "effects requests", shared: "status"},
+	{jetStream: "archives backend copies forward ingest supply"},
+	{jetStream: "tenants"},
 	{jetStream: "groups inquiry", shared: "view"},
-	{jetStream: "api placement", clients: "broker direct"},
+	{jetStream: "api batch journal placement", clients: "broker direct"},
 	{
-		jetStream: "backup batch births commits drafts delivery firing journal leaders membership mirror reads relay repair sections transfer",
+		jetStream: "backup births commits drafts delivery firing leaders membership mirror reads relay repair sections transfer",
+		shared:    "seam",
 		clients:   "exports interest mailbox session",
 	},
-	{jetStream: "replica", shared: "monitor peers", clients: "callout route"},
+	{jetStream: "replica", shared: "monitor peers step", clients: "callout route"},
 	{shared: "event turns"},
 	{shared: "auth await buffers clock msgtrace portions quota random shares syncs timers undone"},
 }
-
-// seamImports are the imports that cross the seam: for broker.Account and for route.Message, the two types that it consists of.
-var seamImports = [][2]string{{"groups", "broker"}, {"batch", "route"}}
 
 // locate returns the floor of a room, counted from the top, and its side: -1 for JetStream, 1 for clients, 0 for neither.
 func locate(room string) (level, side int, ok bool) {
@@ -62,8 +63,8 @@ func checkFloors(r *report, m *module, s *source) {
 		case !inNode || !known || other == room:
 		case otherLevel <= level:
 			r.add(s, spec.Pos(), "floor", room+" imports "+other+", which is not below it; declare what it needs in its World interface")
-		case side*otherSide < 0 && !slices.Contains(seamImports, [2]string{room, other}):
-			r.add(s, spec.Pos(), "floor", room+" imports "+other+" across the seam; use the messages in node/broker/seam.go")
+		case side*otherSide < 0:
+			r.add(s, spec.Pos(), "floor", room+" imports "+other+" across the seam; use the messages in node/seam")
 		}
 	}
 }
@@ -74,7 +75,8 @@ func TestRoomsImportOnlyDownwardsAndOnTheirSide(t *testing.T) {
 		findings      int
 	}{
 		{"groups", "replica", 0},
-		{"groups", "broker", 0},
+		{"groups", "seam", 0},
+		{"groups", "broker", 1},
 		{"api", "api/admin", 0},
 		{"replica/raftlog", "groups", 1},
 		{"mirror", "repair", 1},

@@ -29,14 +29,15 @@ type cluster struct {
 
 // member is one server, and the broker.World of its broker.
 type member struct {
-	broker.World // nil: a broker without JetStream calls only the methods below
-	broker       *broker.Broker
-	peers        *peers.Table
+	broker.Monitor // nil: these scenarios call only the methods below
+	broker         *broker.Broker
+	peers          *peers.Table
 }
 
 func (*member) Now() event.Time            { return event.Time{Mono: 1, Wall: 1e18} }
 func (*member) Log(event.Level, string)    {}
 func (*member) Serve(*broker.Account)      {}
+func (*member) Admit(string)               {}
 func (*member) Opened()                    {}
 func (*member) Connected(*session.Session) {}
 
@@ -63,7 +64,7 @@ func startWeir(t *testing.T, s *scenario, accounts []exports.Account, random *ra
 	for range s.servers {
 		m := &member{}
 		m.peers = peers.New(peers.Config{Log: m.Log, Buffer: func() []byte { return nil }, Take: m.receive})
-		m.broker = broker.New(m, m.peers, config)
+		m.broker = broker.New(broker.World{Step: m, Scheduler: m, Monitor: m}, m.peers, config)
 		for _, name := range names {
 			m.broker.Add(name, false)
 		}

@@ -1,4 +1,4 @@
-package engine
+package effects
 
 import (
 	"weir/model/effect"
@@ -7,12 +7,12 @@ import (
 	"weir/node/api/msgget"
 	"weir/node/groups"
 	"weir/node/replica"
-	"weir/node/route"
+	"weir/node/seam"
 )
 
 // republish publishes a stored message with headers that identify it in the stream. Only the proposing server does so, at most once;
 // subscribers can detect gaps from Nats-Last-Sequence.
-func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effect) {
+func (d *Dispatcher) republish(g *groups.Group, batch *replica.Batch, f *effect.Effect) {
 	config := g.Stream.Config().Republish
 	if batch == nil || config == nil {
 		return // another server proposed it, or an update in the same entry has ended it
@@ -23,7 +23,7 @@ func (e *Engine) republish(g *groups.Group, batch *replica.Batch, f *effect.Effe
 	if config.HeadersOnly {
 		hdr, payload = header.AppendUintField(hdr, header.MsgSize, uint64(len(payload))), nil
 	}
-	g.Account.Publish(f.Subject, route.Message{
+	g.Account.Publish(f.Subject, seam.Message{
 		Subject: f.Subject, Header: header.AppendEnd(hdr), Payload: payload, Stream: g.ID,
 	})
 }

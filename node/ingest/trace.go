@@ -1,17 +1,14 @@
-package engine
+package ingest
 
 import (
 	"weir/model/jsapi"
 	"weir/node/groups"
 	"weir/node/msgtrace"
-	"weir/node/route"
+	"weir/node/seam"
 )
 
-// ServerInfo implements broker.Monitor.
-func (c clients) ServerInfo() []byte { return c.e.view.ServerInfo() }
-
 // capturedTraced is Captured for a traced message.
-func (c clients) capturedTraced(g *groups.Group, m *route.Message) bool {
+func (in *Ingest) capturedTraced(g *groups.Group, m *seam.Message) bool {
 	s := msgtrace.Stream{Config: g.Entry.Config, Local: g.Stream != nil}
 	if s.Local && s.Config.Retention == jsapi.InterestRetention { // no other report depends on the consumers
 		for _, consumer := range g.Stream.Consumers() {
@@ -24,7 +21,7 @@ func (c clients) capturedTraced(g *groups.Group, m *route.Message) bool {
 	if !m.Trace.Only {
 		// The trace ends here: deliveries of the stored message must not start it again.
 		stored.Trace, stored.Header = nil, msgtrace.Disable(m.Header)
-		s.Unavailable = !c.e.publish(g, &stored)
+		s.Unavailable = !in.publish(g, &stored)
 	}
 	m.Trace.JetStream(s, stored.Subject, stored.Header, stored.Payload)
 	return !s.Unavailable

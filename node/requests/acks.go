@@ -1,36 +1,37 @@
-package engine
+package requests
 
 import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi/jsack"
 	"weir/node/delivery"
+	"weir/node/forward"
 	"weir/node/groups"
-	"weir/node/route"
+	"weir/node/seam"
 )
 
 // acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
-func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path requestPath) bool {
+func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path forward.Path) bool {
 	ack, ok := jsack.ParseReply(string(m.Subject))
 	if !ok {
 		return false
 	}
-	g := e.streamNamed(account.Name(), ack.Stream)
+	g := d.streamNamed(account.Name(), ack.Stream)
 	if g == nil {
 		return false
 	}
-	if e.forwardToLeader(g, account, m, path) {
+	if d.Forwarder.Request(g, account, m, path) {
 		return true
 	}
 	consumer := g.Stream.ConsumerByName(ack.Consumer)
 	if consumer == nil || !consumer.Config().AckedByReply() {
 		return false
 	}
-	if (e.config.Linked || account.Leafs() > 0) && e.isForeign(g, &ack) {
+	if (d.Linked || account.Leafs() > 0) && d.isForeign(g, &ack) {
 		return false
 	}
-	e.desk.Active(e.now.Mono, g.ID, consumer.ID())
-	if e.groups.Refuses(g) != nil {
+	d.Desk.Active(d.Step.Mono, g.ID, consumer.ID())
+	if d.Groups.Refuses(g) != nil {
 		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
 		return true
 	}
@@ -63,12 +64,12 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 	}
 	if done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending() {
 		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
-		e.groups.ProposeLazily(g, m.From, &c, done)
+		d.Groups.ProposeLazily(g, m.From, &c, done)
 	} else {
-		e.groups.Propose(g, &c, done)
+		d.Groups.Propose(g, &c, done)
 	}
 	if next {
-		e.desk.Pull(e.now.Mono, delivery.PullRequest{
+		d.Desk.Pull(d.Step.Mono, delivery.PullRequest{
 			Group: g.ID, Consumer: consumer.ID(), Reply: string(m.Reply), Body: body.Next,
 		})
 	}
@@ -77,7 +78,7 @@ func (e *Engine) acknowledge(account *groups.Account, m *route.Message, path req
 
 // isForeign reports whether an ack came over a leaf link for a stream and consumer of the same names in another system. The message's
 // timestamp tells them apart.
-func (e *Engine) isForeign(g *groups.Group, ack *jsack.Reply) bool {
+func (d *Dispatcher) isForeign(g *groups.Group, ack *jsack.Reply) bool {
 	stored, held := g.Stream.Get(ack.StreamSeq)
 	return held && stored.Time != ack.TimeNanos
 }
@@ -90,8 +91,8 @@ func confirmAck(a *groups.Account, reply []byte) {
 }
 
 // streamNamed returns the group of a stream that can be used, or nil.
-func (e *Engine) streamNamed(account, name string) *groups.Group {
-	g := e.groups.Named(account, name)
+func (d *Dispatcher) streamNamed(account, name string) *groups.Group {
+	g := d.Groups.Named(account, name)
 	if g == nil || g.Offline() {
 		return nil
 	}

@@ -1,0 +1,128 @@
+package backend
+
+import (
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/node/api"
+	"weir/spec/ident"
+)
+
+// Members implements api.Cluster.
+func (b *Backend) Members(id ident.Group) *jsapi.ClusterInfo {
+	return b.View.Members(id)
+}
+
+// Leads implements api.Cluster.
+func (b *Backend) Leads(id ident.Group) bool {
+	g := b.Groups.Get(id)
+	return g != nil && !g.Health.Stopped() && g.Leads()
+}
+
+// Takes implements api.Cluster.
+func (b *Backend) Takes(id ident.Group) bool {
+	g := b.Groups.Get(id)
+	return g != nil && !g.Health.Stopped() && b.Groups.Accepts(g)
+}
+
+// Leader implements api.Cluster.
+func (b *Backend) Leader(id ident.Group) ident.Server { return b.Groups.Leader(id) }
+
+// Servers implements api.Cluster.
+func (b *Backend) Servers() []ident.Server {
+	ids := []ident.Server{b.Server}
+	for _, p := range b.Peers.All() {
+		if !p.Silent && p.Hello.JetStream {
+			ids = append(ids, p.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// endedNanos is the timeout of Ended.
+const endedNanos = int64(5e9)
+
+// Ended implements api.Cluster.
+func (b *Backend) Ended(group ident.Group, index uint64, done func(bool)) {
+	b.Awaits.Add(b.Step.Mono+endedNanos, func() bool {
+		return b.Groups.Catalog().Applied() >= index && !b.Groups.Ending(group)
+	}, done)
+}
+
+// LeasesEnd implements api.Cluster.
+func (b *Backend) LeasesEnd(done func()) {
+	over := b.Groups.LeasesEnd()
+	if over == 0 {
+		done()
+		return
+	}
+	b.Awaits.Add(over, func() bool { return false }, func(bool) { done() })
+}
+
+// stepDownNanos is the timeout of a leadership transfer.
+const stepDownNanos = int64(3e9)
+
+// StepDown implements api.Cluster.
+func (b *Backend) StepDown(id ident.Group, to string, done func(*jsapi.Error)) {
+	g := b.Groups.Get(id)
+	if g == nil || g.Health.Stopped() || !g.Replica.IsLeader() {
+		done(jsapi.CodeClusterNotAvail.Err())
+		return
+	}
+	preferred := ident.Server(0)
+	if to != "" {
+		for _, s := range b.Groups.Catalog().Servers() {
+			if s.Name == to {
+				preferred = s.ID
+			}
+		}
+	}
+	someone, begun := b.Groups.StepDown(g, preferred)
+	if !someone {
+		done(jsapi.CodeClusterNoPeers.With("no replacement peer connected"))
+		return
+	}
+	if !begun {
+		done(jsapi.CodeRaftGeneral.With("the leadership can not be moved now"))
+		return
+	}
+	b.Awaits.Add(b.Step.Mono+stepDownNanos, func() bool {
+		leader := b.Groups.Leader(g.ID)
+		return leader != 0 && leader != b.Server
+	}, func(moved bool) {
+		if !moved {
+			done(jsapi.CodeRaftGeneral.With("no other replica took the leadership over in time"))
+			return
+		}
+		done(nil)
+	})
+}
+
+// routesBy reports whether this server routes by the given version of a stream's configuration or a later one. With a replica it routes by
+// the applied configuration, otherwise by the catalog (see capture in package groups).
+func (b *Backend) routesBy(r *api.Routed) bool {
+	if b.Groups.Catalog().Applied() < r.Index {
+		return false
+	}
+	g := b.Groups.Get(r.Group)
+	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
+}
+
+// Routed implements api.Cluster. On timeout done is not called; the caller has its own deadline.
+func (b *Backend) Routed(r api.Routed, done func()) {
+	b.Awaits.Add(b.Step.Mono+waitRoutedNanos, func() bool { return b.routesBy(&r) }, func(met bool) {
+		if met {
+			done()
+		}
+	})
+}
+
+// waitRoutedNanos is the timeout of Routed.
+const waitRoutedNanos = int64(2e9)
+
+// Ask implements api.Cluster.
+func (b *Backend) Ask(q *api.Question, done func([]byte)) { b.Forwarder.Ask(q, done) }
+
+// Forward implements api.Cluster.
+func (b *Backend) Forward(r *api.Request) { b.Requests.Redispatch(r) }

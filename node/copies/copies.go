@@ -1,0 +1,224 @@
+// Package copies connects the features that copy stored messages (mirrors, sources, schedules and dead letters) to the groups, clients
+// and peers of a server. Copies count against the same limits as published messages.
+package copies
+
+import (
+	"weir/disk/msgstore"
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/node/firing"
+	"weir/node/groups"
+	"weir/node/mirror"
+	"weir/node/peers"
+	"weir/node/seam"
+	"weir/node/step"
+	"weir/node/tenants"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Parts are the dependencies of a World.
+type Parts struct {
+	Step      *step.Context
+	Tenants   *tenants.Table
+	Groups    *groups.Groups
+	Peers     *peers.Table
+	Callbacks *seam.Callbacks
+	// Server and Boot identify the server and this run of its process. Domain is the JetStream domain, or "".
+	Server ident.Server
+	Boot   uint64
+	Domain string
+}
+
+// World implements mirror.World and firing.World, and holds the two rooms that run on it.
+type World struct {
+	Parts
+	Mirrors *mirror.Copier
+	Firing  *firing.Runner
+}
+
+// New returns a World in which nothing is being copied.
+func New(parts Parts) *World {
+	w := &World{Parts: parts}
+	w.Mirrors, w.Firing = mirror.New(w, mirror.Config{Server: parts.Server, Boot: parts.Boot}), firing.New(w)
+	return w
+}
+
+func (w *World) group(id ident.Group) *groups.Group { return w.Groups.Get(id) }
+
+// Now implements mirror.World.
+func (w *World) Now() int64 { return w.Step.Mono }
+
+// Stream implements mirror.World.
+func (w *World) Stream(id ident.Group) *stream.Machine {
+	if g := w.group(id); g != nil {
+		return g.Stream
+	}
+	return nil
+}
+
+// Term implements mirror.World.
+func (w *World) Term(id ident.Group) uint64 {
+	if g := w.group(id); g != nil && g.Stream != nil && g.Leads() {
+		return g.Replica.Term()
+	}
+	return 0
+}
+
+// Time implements firing.World.
+func (w *World) Time(id ident.Group) int64 { return w.Groups.Time(w.group(id)) }
+
+// Incarnation implements mirror.World.
+func (w *World) Incarnation(id uint64) uint64 {
+	if w.group(ident.Group(id)).Durable() {
+		return id
+	}
+	return 1<<63 | (id<<24^w.Boot)&^(1<<63)
+}
+
+// Origin implements mirror.World.
+func (w *World) Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server) {
+	entry := w.Groups.Catalog().Stream(w.group(mirror).Entry.Account, name)
+	if entry == nil {
+		return 0, 0
+	}
+	return entry.Group, w.Groups.Leader(entry.Group)
+}
+
+// Identity implements mirror.World.
+func (w *World) Identity(id ident.Group) string {
+	if entry := w.Groups.Catalog().ByGroup(id); entry != nil {
+		return jsapi.Identity(entry.Created)
+	}
+	return ""
+}
+
+// Copier implements mirror.World.
+func (w *World) Copier(id ident.Group) *jsapi.Copier {
+	if entry := w.Groups.Catalog().ByGroup(id); entry != nil {
+		return w.copier(entry)
+	}
+	return nil
+}
+
+func (w *World) copier(entry *meta.Stream) *jsapi.Copier {
+	return &jsapi.Copier{Account: entry.Account, Domain: w.Domain, Config: entry.Config}
+}
+
+// Copiers implements mirror.World.
+func (w *World) Copiers(id ident.Group) (list []*jsapi.Copier) {
+	if origin := w.Groups.Catalog().ByGroup(id); origin != nil {
+		for _, entry := range w.Groups.Catalog().Copiers(origin.Account, origin.Name) {
+			list = append(list, w.copier(entry))
+		}
+	}
+	return list
+}
+
+// Current implements mirror.World.
+func (w *World) Current(then func(ok bool)) { w.Groups.ReadCatalog(then) }
+
+// Takes implements mirror.World.
+func (w *World) Takes(id ident.Group) bool {
+	g := w.group(id)
+	return g != nil && g.Leads() && w.Groups.Refuses(g) == nil && !g.Replica.Proposals.Full()
+}
+
+// StoresMessages implements mirror.World.
+func (w *World) StoresMessages(id ident.Group) bool {
+	g := w.group(id)
+	return w.Groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && w.Groups.RefusesSize(g, nil, 1) == nil
+}
+
+// Propose implements mirror.World.
+func (w *World) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
+	g := w.group(id)
+	g.ProposeCopy(w.Groups, c, done)
+	w.Tenants.Generated(g)
+}
+
+// CanFetch implements mirror.World.
+func (w *World) CanFetch(id ident.Group) bool {
+	g := w.Groups.Get(id)
+	return g != nil && w.Groups.CanRead(g)
+}
+
+// Fetch implements mirror.World.
+func (w *World) Fetch(id ident.Group, seq uint64, done func(m *msgstore.Msg, err error)) {
+	w.Groups.Fetch(w.group(id), seq, done)
+}
+
+// Listen implements mirror.World.
+func (w *World) Listen(id ident.Group, subject string, take func(m *mirror.Delivery)) (stop func()) {
+	token := w.Callbacks.Subscribe(w.group(id).Account, subject, func(m *seam.Message) bool {
+		take(&mirror.Delivery{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload})
+		return true
+	})
+	return func() { w.Callbacks.Unsubscribe(token) }
+}
+
+// Publish implements mirror.World.
+func (w *World) Publish(id ident.Group, to, reply string, payload []byte) bool {
+	m := seam.Message{Subject: []byte(to), Reply: []byte(reply), Payload: payload, Own: true}
+	return w.group(id).Account.Publish(m.Subject, m) > 0
+}
+
+// Token implements mirror.World.
+func (w *World) Token() string { return jsapi.EventID(w.Step.Random.Uint64(), w.Step.Random.Uint64()) }
+
+// KeepsUp implements mirror.World.
+func (w *World) KeepsUp(server ident.Server) bool {
+	p := w.Peers.Get(server)
+	return p == nil || p.KeepsUp()
+}
+
+// Heard implements mirror.World.
+func (w *World) Heard(server ident.Server) int64 {
+	if p := w.Peers.Get(server); p != nil {
+		return p.HeardNanos
+	}
+	return 0
+}
+
+// Send implements mirror.World. Responses count against the peer's window; requests are small and bounded in number.
+func (w *World) Send(to ident.Server, f *peerwire.Frame) bool {
+	if f.Kind == peerwire.Copies {
+		p := w.Peers.Get(to)
+		switch {
+		case p == nil:
+			return true
+		case len(f.Payload) > 0 && p.Blocked():
+			return false
+		}
+		p.Count(f)
+	}
+	w.Peers.Send(to, f)
+	return true
+}
+
+// OriginFound resumes the mirrors and sources of a stream that was created or has a new leader.
+func (w *World) OriginFound(stream *meta.Stream) {
+	for _, entry := range w.Groups.Catalog().Copiers(stream.Account, stream.Name) {
+		w.Mirrors.OriginFound(entry.Group)
+	}
+}
+
+// ConfigChanged removes the sourcing consumers that a stream no longer needs after an update. now is nil if the stream is deleted.
+func (w *World) ConfigChanged(g *groups.Group, now *meta.Stream) {
+	if g == nil || now != nil && now.Config == g.Entry.Config {
+		return
+	}
+	copier := w.copier(g.Entry)
+	for _, source := range g.Entry.Config.Origins() {
+		origin, used := w.Groups.Catalog().Stream(g.Entry.Account, source.Name), copier.Consumer(source)
+		if origin == nil {
+			continue
+		}
+		if at := w.Groups.Get(origin.Group); at != nil && at.Stream != nil {
+			w.Mirrors.Abandoned(origin.Group, used)
+		}
+	}
+}

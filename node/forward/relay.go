@@ -1,0 +1,117 @@
+package forward
+
+import (
+	"encoding/json"
+
+	"weir/model/jsapi/jsevent"
+	"weir/node/api"
+	"weir/node/groups"
+	"weir/node/relay"
+	"weir/node/seam"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Self implements relay.World.
+func (fw *Forwarder) Self() ident.Server { return fw.Server }
+
+// Leader implements relay.World.
+func (fw *Forwarder) Leader(id ident.Group) ident.Server {
+	g := fw.Groups.Get(id)
+	if g == nil || g.Leads() && !fw.Groups.Accepts(g) {
+		return 0
+	}
+	return fw.Groups.Leader(g.ID)
+}
+
+// Take implements relay.World.
+func (fw *Forwarder) Take(id ident.Group, m *relay.Message) {
+	g, a := fw.Groups.Get(id), fw.Tenants.Account(m.Account)
+	routed := seam.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From}
+	taken := a != nil
+	fw.Tenants.WorkFor(a)
+	switch {
+	case !taken:
+	case m.Request:
+		taken = fw.Requests.Dispatch(a, &routed, Path{Taken: g.ID, Client: clientOf(m.Client)})
+	default:
+		taken = fw.Streams.StoreForwarded(g, &routed)
+	}
+	if !taken {
+		sendNoResponders(a, string(m.Reply))
+	}
+}
+
+// Pass implements relay.World.
+func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
+	f := peerwire.Frame{
+		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
+		Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
+	}
+	if m.Request {
+		f.Kind = peerwire.Request
+	}
+	fw.frame = f // a local variable would escape to the heap
+	passed := fw.Broker.Pass(to, &fw.frame, m.From)
+	fw.frame = peerwire.Frame{}
+	return passed
+}
+
+// barrierQuery is a barrier query. Frames are handled in order, so any response proves that all earlier messages were accepted or
+// returned.
+const barrierQuery = "settle"
+
+// barrierNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
+const barrierNanos = int64(500e6)
+
+// Settle implements relay.World.
+func (fw *Forwarder) Settle(server ident.Server, id ident.Group) {
+	q := &api.Question{What: barrierQuery, Server: server, Version: uint64(id), WaitNanos: barrierNanos}
+	deadline := fw.Step.Mono + barrierNanos
+	fw.Ask(q, func(answer []byte) {
+		// Giving up on a silent server only helps if another one leads. Sending to the same server again would mix up the messages
+		// that it is still returning with the new ones.
+		timedOut := answer == nil && fw.Step.Mono >= deadline && fw.Groups.Online(server)
+		if leader := fw.Leader(id); timedOut && (leader == 0 || leader == server) {
+			fw.Settle(server, id)
+			return
+		}
+		fw.Relay.Settled(server, id)
+	})
+}
+
+// Refuse implements relay.World.
+func (fw *Forwarder) Refuse(_ ident.Group, m *relay.Message) {
+	a := fw.Tenants.Account(m.Account)
+	if a == nil {
+		return
+	}
+	if m.Request && fw.JetStream {
+		r := api.Request{
+			Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: clientOf(m.Client),
+		}
+		if fw.API.Unavailable(&r) != api.NoResponders {
+			return
+		}
+	}
+	sendNoResponders(a, string(m.Reply))
+}
+
+// sendNoResponders sends a no-responders status to reply.
+func sendNoResponders(a *groups.Account, reply string) {
+	if a != nil {
+		a.SendNoResponders([]byte(reply))
+	}
+}
+
+// clientOf decodes the client information of a forwarded request. It returns nil if there is none.
+func clientOf(data []byte) func() *jsevent.ClientInfo {
+	if len(data) == 0 {
+		return nil
+	}
+	info := &jsevent.ClientInfo{}
+	if json.Unmarshal(data, info) != nil {
+		return nil
+	}
+	return func() *jsevent.ClientInfo { return info }
+}

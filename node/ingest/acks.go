@@ -1,0 +1,57 @@
+package ingest
+
+import (
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/node/groups"
+	"weir/node/replica"
+)
+
+// Answer passes the result of a command to its callback, or sends it as a PubAck.
+func (in *Ingest) Answer(g *groups.Group, batch *replica.Batch, result *effect.Effect) {
+	origin := batch.Origin(result.Cmd)
+	if origin.Done != nil {
+		origin.Done(result)
+		return
+	}
+	reply := batch.Reply(result.Cmd)
+	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
+		return
+	}
+	if result.Err != nil {
+		in.pubAckError(g, reply, result.Err)
+		return
+	}
+	ack := jsapi.PubAck{
+		Stream: g.Entry.Name, Domain: in.Domain, Seq: result.Seq, Duplicate: result.Duplicate,
+		Batch: result.BatchID, Count: result.Count, Val: result.Total,
+	}
+	in.scratch = jsapi.AppendPubAck(in.scratch[:0], ack)
+	g.Account.Send(reply, nil, in.scratch)
+}
+
+// pubAckError answers a publish that is refused before it reaches the log.
+func (in *Ingest) pubAckError(g *groups.Group, reply []byte, refused *jsapi.Error) {
+	if len(reply) == 0 || g.Entry.Config.NoAck {
+		return
+	}
+	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
+	g.Account.Send(reply, nil, in.scratch)
+}
+
+// AnswerFlow sends a flow control response to the publisher of a fast batch.
+func (in *Ingest) AnswerFlow(g *groups.Group, b *replica.Batch, f *effect.Effect) {
+	reply := b.Reply(f.Cmd)
+	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
+		return
+	}
+	switch f.Kind {
+	case effect.FlowAck:
+		in.scratch = jsapi.AppendFlowAck(in.scratch[:0], f.Position, f.Flow)
+	case effect.FlowGap:
+		in.scratch = jsapi.AppendFlowGap(in.scratch[:0], f.Expected, f.Position)
+	case effect.FlowError:
+		in.scratch = jsapi.AppendFlowError(in.scratch[:0], f.Position, f.Err)
+	}
+	g.Account.Send(reply, nil, in.scratch)
+}

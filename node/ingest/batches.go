@@ -1,0 +1,187 @@
+package ingest
+
+import (
+	"weir/model/command"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/jsapi/jsevent"
+	"weir/node/batch"
+	"weir/node/groups"
+	"weir/node/seam"
+	"weir/node/timers"
+	"weir/spec/ident"
+)
+
+// SetLimits applies reloaded batch limits.
+func (in *Ingest) SetLimits(limits batch.Limits) {
+	in.limits = limits
+	in.atomic.SetLimits(limits)
+}
+
+// DropAtomic discards the uncommitted atomic batches of a stream that is no longer led here.
+func (in *Ingest) DropAtomic(g *groups.Group) { in.atomic.Drop(g.ID) }
+
+// publishInBatch handles a message that belongs to a batch, and returns false for any other. size is its stored size.
+func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) bool {
+	if batch.IsFast(m.Reply) {
+		in.publishFast(g, m, size)
+		return true
+	}
+	config := g.Stream.Config()
+	if !config.AllowAtomic || config.Sealed || len(m.Header) == 0 ||
+		config.MaxMsgSize >= 0 && len(m.Header)+len(m.Payload) > int(config.MaxMsgSize) {
+		return false // the state machine rejects it, in log order
+	}
+	id := header.Get(m.Header, header.BatchID)
+	if len(id) == 0 {
+		return false
+	}
+	outcome := in.atomic.Take(in.Step.Mono, batch.Owner{Stream: g.ID, Account: in.sharer(g)}, id, m)
+	in.armBatches()
+	if outcome.Abandoned != "" {
+		in.adviseAbandoned(g, string(id), outcome.Abandoned)
+	}
+	switch {
+	case outcome.Refused != nil:
+		in.pubAckError(g, m.Reply, outcome.Refused)
+	case outcome.Members != nil:
+		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
+		whole, scanned, refused := costOfBatch(g, &c)
+		if refused == nil {
+			refused = in.Groups.RefusesSize(g, nil, whole) // so far each message was checked alone
+		}
+		if refused != nil {
+			in.pubAckError(g, m.Reply, refused)
+			return true
+		}
+		in.Groups.ProposeFor(g, &c, m.Reply, whole)
+		g.PaceScan(in.Groups, scanned)
+	case len(m.Reply) > 0 && !config.NoAck:
+		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
+	}
+	return true
+}
+
+// batchScansMax bounds the subjects that the messages of an atomic batch scan, not counting the first scan. A batch is applied in one step.
+const batchScansMax = 1 << 17
+
+var errBatchScans = jsapi.CodeStreamGeneralError.With("too many messages of the batch roll up or expect a wildcard subject; use smaller batches")
+
+// costOfBatch returns the size of the messages of a PublishBatch in the stream, and the number of subjects that they scan.
+func costOfBatch(g *groups.Group, c *command.Command) (size uint64, scanned int, refused *jsapi.Error) {
+	r := c.Members()
+	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
+		size += g.Stream.StoredSize(subject, hdr, payload)
+		n := g.Stream.ScanLength(subject, hdr)
+		if n > 0 && scanned > batchScansMax {
+			return 0, 0, errBatchScans
+		}
+		scanned += n
+	}
+	return size, scanned, nil
+}
+
+// publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.
+func (in *Ingest) publishFast(g *groups.Group, m *seam.Message, size uint64) {
+	config := g.Stream.Config()
+	place, refused := batch.ParseFast(m.Reply)
+	if refused != nil {
+		if !config.AllowBatched {
+			refused = jsapi.CodeBatchPublishDisabled.Err()
+		}
+		in.pubAckError(g, m.Reply, refused)
+		return
+	}
+	c := command.Command{Kind: command.PublishFast, Subject: m.Subject, Header: m.Header, Payload: m.Payload, Fast: place}
+	reply := m.Reply
+	if place.Seq == 1 {
+		limits := &in.limits
+		c.Fast.IdleNanos = limits.Idle()
+		if limits.PerStream > 0 && g.Stream.FastBatches() >= limits.PerStream ||
+			!batch.Fits(in.fastShare(g), in.fastTotal, 1, limits.FastTotal()) {
+			in.pubAckError(g, reply, jsapi.CodeBatchPublishTooManyInflight.Err())
+			return
+		}
+	}
+	if level := header.Get(m.Header, header.RequiredAPILevel); len(level) > 0 {
+		c.Header = header.Delete(m.Header, header.RequiredAPILevel)
+		if !batch.SupportsLevel(level) {
+			in.pubAckError(g, reply, jsapi.CodeRequiredApiLevel.Err())
+			c.Fast.Op, reply = command.FastEnd, nil // ends the batch, if it is open
+		}
+	}
+	in.Groups.ProposeFor(g, &c, reply, size)
+	g.PaceScan(in.Groups, g.Stream.ScanLength(m.Subject, m.Header))
+}
+
+// sharer returns the name of the group's account, or "" if the server has only one account.
+func (in *Ingest) sharer(g *groups.Group) string {
+	if in.Tenants.Shared() {
+		return g.Account.Name()
+	}
+	return ""
+}
+
+// fastShare returns the number of open fast batches of the group's account, or 0 if the server has only one account.
+func (in *Ingest) fastShare(g *groups.Group) int {
+	if in.Tenants.Shared() {
+		return in.fastOf[g.Account]
+	}
+	return 0
+}
+
+// RecountFast recounts a stream's open fast batches after an entry was applied or its replica was dropped.
+func (in *Ingest) RecountFast(g *groups.Group) {
+	open := 0
+	if g.Stream != nil && in.Groups.Get(g.ID) == g {
+		open = g.Stream.FastBatches()
+	}
+	in.countFast(g, open)
+}
+
+// Forget drops the batches of a stream that ends.
+func (in *Ingest) Forget(g *groups.Group) {
+	in.atomic.Drop(g.ID)
+	in.countFast(g, 0)
+}
+
+// countFast notes how many fast batches of a stream are open.
+func (in *Ingest) countFast(g *groups.Group, open int) {
+	if before := in.fast[g.ID]; before != open {
+		in.fastTotal += open - before
+		in.fastOf[g.Account] += open - before
+		if open == 0 {
+			delete(in.fast, g.ID)
+		} else {
+			in.fast[g.ID] = open
+		}
+	}
+}
+
+// armBatches sets the timer for the batch that has been idle for the longest time.
+func (in *Ingest) armBatches() {
+	if at := in.atomic.Deadline(); at != 0 && (in.armed == 0 || at < in.armed) {
+		in.armed = at
+		in.Step.Timers.Set(at, timers.Batches, 0)
+	}
+}
+
+// AbandonIdle discards the atomic batches that have timed out.
+func (in *Ingest) AbandonIdle() {
+	in.armed = 0
+	in.atomic.Expire(in.Step.Mono, func(stream ident.Group, id string) {
+		if g := in.Groups.Get(stream); g != nil && g.Entry != nil {
+			in.adviseAbandoned(g, id, batch.Timeout)
+		}
+	})
+	in.armBatches()
+}
+
+func (in *Ingest) adviseAbandoned(g *groups.Group, id, reason string) {
+	in.Tenants.PublishEvent(g.Account, jsevent.SubjectBatchAbandoned+g.Entry.Name, func(event jsevent.Event) any {
+		event.Type = jsevent.TypeBatchAbandoned
+		return jsevent.BatchAbandonedEvent{
+			Event: event, Stream: g.Entry.Name, Domain: in.Domain, Batch: id, Reason: reason,
+		}
+	})
+}

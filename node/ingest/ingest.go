@@ -1,0 +1,129 @@
+// Package ingest is the publisher's side of a stream. It proposes captured messages, alone or in batches, and sends their PubAcks once
+// they are applied.
+//
+// It rejects only what the server has no capacity for. Everything that depends on the contents of the stream is decided by the state
+// machine, in log order.
+package ingest
+
+import (
+	"slices"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/subject"
+	"weir/node/batch"
+	"weir/node/groups"
+	"weir/node/replica"
+	"weir/node/seam"
+	"weir/node/step"
+	"weir/node/tenants"
+	"weir/spec/ident"
+)
+
+// Forwarder passes messages to the leaders of streams.
+type Forwarder interface {
+	// Local reports whether a message for the group can be proposed here without overtaking earlier ones.
+	Local(g *groups.Group) bool
+	// Publish forwards a message. It returns false if the stream has neither a leader nor a quorum.
+	Publish(g *groups.Group, m *seam.Message) bool
+}
+
+// Parts are the dependencies of an Ingest.
+type Parts struct {
+	Step      *step.Context
+	Tenants   *tenants.Table
+	Groups    *groups.Groups
+	Forwarder Forwarder
+	// Domain is the JetStream domain, or "".
+	Domain string
+}
+
+// Ingest handles the publishes to all streams of a server. It is not safe for concurrent use.
+type Ingest struct {
+	Parts
+	scratch []byte // for encoding replies
+
+	limits batch.Limits
+	atomic *batch.Stage
+	armed  int64 // monotonic time of the timer for idle batches; 0 if there is none
+	// The numbers of open fast batches: by stream with a replica here, by account, and in total.
+	fast      map[ident.Group]int
+	fastOf    map[*groups.Account]int
+	fastTotal int
+}
+
+// New returns an Ingest without open batches.
+func New(parts Parts, limits batch.Limits) *Ingest {
+	return &Ingest{Parts: parts, limits: limits, atomic: batch.NewStage(limits), fast: map[ident.Group]int{}, fastOf: map[*groups.Account]int{}}
+}
+
+// Captured implements seam.Streams.
+func (in *Ingest) Captured(stream ident.Group, m *seam.Message) bool {
+	if m.Stream != 0 {
+		in.Tenants.Generated(in.Groups.Get(m.Stream))
+	}
+	g := in.Groups.Get(stream)
+	if g != nil && m.Trace != nil {
+		return in.capturedTraced(g, m)
+	}
+	return g != nil && in.publish(g, m)
+}
+
+// StoredBytesMax limits a stored message regardless of max_payload, so that it fits in one log entry with the rest of its batch.
+const StoredBytesMax = command.BatchSizeMax - 2*replica.BatchBytesMax
+
+// publish proposes a message to its stream or forwards it to the leader. It returns false if the stream has no leader and no quorum.
+func (in *Ingest) publish(g *groups.Group, m *seam.Message) bool {
+	if len(m.Subject)+len(m.Header)+len(m.Payload) > StoredBytesMax {
+		in.pubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())
+		return true
+	}
+	if in.Forwarder.Local(g) || g.Offline() {
+		return in.store(g, m)
+	}
+	return in.Forwarder.Publish(g, m)
+}
+
+// store proposes a message to its stream, which this server leads.
+func (in *Ingest) store(g *groups.Group, m *seam.Message) bool {
+	if g.Replica == nil && !g.Health.Stopped() {
+		return false
+	}
+	if refused := in.Groups.RefusesMessages(g); refused != nil {
+		in.pubAckError(g, m.Reply, refused)
+		return true
+	}
+	if g.Replica.Proposals.Full() {
+		in.pubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
+		return true
+	}
+	size := g.Stream.StoredSize(m.Subject, m.Header, m.Payload)
+	if refused := in.Groups.RefusesSize(g, m.Header, size); refused != nil {
+		in.pubAckError(g, m.Reply, refused)
+		return true
+	}
+	if in.publishInBatch(g, m, size) {
+		return true
+	}
+	in.Groups.Publish(g, &replica.Published{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From})
+	if in.Tenants.Shared() {
+		g.PaceScan(in.Groups, g.Stream.ScanLength(m.Subject, m.Header))
+	}
+	return true
+}
+
+// StoreForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
+// still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
+// itself in the relay.
+func (in *Ingest) StoreForwarded(g *groups.Group, m *seam.Message) bool {
+	has := func(pattern string) bool { return subject.Matches(m.Subject, pattern) }
+	if slices.ContainsFunc(g.Entry.Config.Subjects, has) {
+		return in.store(g, m)
+	}
+	m.Stream = g.ID // leaves this stream out
+	taken := g.Account.RouteHome(m) > 0
+	if g.Stream != nil && slices.ContainsFunc(g.Stream.Config().Subjects, has) {
+		return in.store(g, m) || taken
+	}
+	return taken
+}

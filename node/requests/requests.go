@@ -1,0 +1,108 @@
+// Package requests dispatches the messages on $JS subjects. It proposes consumer acks, passes flow control responses to delivery and
+// API requests to the API, and forwards all three if another server leads their group.
+package requests
+
+import (
+	"bytes"
+
+	"weir/node/api"
+	"weir/node/delivery"
+	"weir/node/forward"
+	"weir/node/groups"
+	"weir/node/seam"
+	"weir/node/step"
+	"weir/node/tenants"
+)
+
+// Forwarder passes requests to the leaders of groups.
+type Forwarder interface {
+	// Request forwards a request and returns true, unless it should be handled here.
+	Request(g *groups.Group, a *groups.Account, m *seam.Message, path forward.Path) bool
+}
+
+// Dispatcher implements seam.Requests. All exported fields must be set before use.
+type Dispatcher struct {
+	Step      *step.Context
+	Tenants   *tenants.Table
+	Groups    *groups.Groups
+	Desk      *delivery.Desk
+	Broker    seam.Broker
+	API       *api.API
+	Forwarder Forwarder
+	// Clustered is set if the server belongs to a cluster, and Linked if it may have leaf connections.
+	Clustered, Linked bool
+}
+
+// Requested implements seam.Requests.
+func (d *Dispatcher) Requested(account uint64, m *seam.Message) bool {
+	var path forward.Path
+	if bytes.HasPrefix(m.Subject, apiPrefix) {
+		path.Client = d.Broker.Describer(m.From)
+	}
+	return d.Dispatch(d.Tenants.All()[account], m, path)
+}
+
+var (
+	apiPrefix  = []byte("$JS.API.")
+	ackPrefix  = []byte("$JS.ACK.")
+	flowPrefix = []byte("$JS.FC.")
+)
+
+// Dispatch dispatches a message on a $JS subject: an ack, a flow control response or an API request.
+func (d *Dispatcher) Dispatch(a *groups.Account, m *seam.Message, path forward.Path) bool {
+	switch {
+	case bytes.HasPrefix(m.Subject, ackPrefix):
+		return d.acknowledge(a, m, path)
+	case bytes.HasPrefix(m.Subject, flowPrefix):
+		return d.flowControl(a, m, path)
+	default:
+		return d.request(a, m, path)
+	}
+}
+
+// request answers an API request or forwards it to the responsible leader. It returns false if the requester should get no-responders.
+func (d *Dispatcher) request(a *groups.Account, m *seam.Message, path forward.Path) bool {
+	request := api.Request{
+		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
+	}
+	if g := d.targetGroup(&request); g != nil && d.Forwarder.Request(g, a, m, path) {
+		return true
+	}
+	return d.API.Handle(&request) != api.NoResponders
+}
+
+// targetGroup returns the group whose leader must answer a request, or nil if any server can.
+func (d *Dispatcher) targetGroup(r *api.Request) *groups.Group {
+	if !d.Clustered {
+		return nil
+	}
+	id, ok := d.API.Target(r.Account, r.Subject)
+	if !ok {
+		return nil
+	}
+	return d.Groups.Get(id)
+}
+
+// streamOfFlow extracts the stream name from $JS.FC.<stream>.<consumer>.<token>.
+func streamOfFlow(subject []byte) string {
+	name, _, _ := bytes.Cut(subject[len(flowPrefix):], []byte("."))
+	return string(name)
+}
+
+// flowControl handles a client's flow control response.
+func (d *Dispatcher) flowControl(a *groups.Account, m *seam.Message, path forward.Path) bool {
+	g := d.Groups.Named(a.Name(), streamOfFlow(m.Subject))
+	if g == nil {
+		return false
+	}
+	return d.Forwarder.Request(g, a, m, path) || d.Desk.FlowControl(d.Step.Mono, g.ID, m.Subject, m.Header)
+}
+
+// Redispatch dispatches an API request as if it had just arrived.
+func (d *Dispatcher) Redispatch(r *api.Request) {
+	a := d.Tenants.Account(r.Account)
+	m := seam.Message{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body}
+	if !d.request(a, &m, forward.Path{Client: r.Client}) {
+		a.SendNoResponders(m.Reply)
+	}
+}
