@@ -71,3 +71,23 @@ func TestReadsSkipGaps(t *testing.T) {
 		}
 	}
 }
+
+// TestFirstSearchSeesMessagesBehindItsScan stores two matches during a search: the earlier on a subject that the scan has passed, the later
+// on one that it has yet to reach.
+func TestFirstSearchSeesMessagesBehindItsScan(t *testing.T) {
+	x := newIndex(2 * searchTurn)
+	for range 16 * searchTurn { // so that the scan of subjects ends before the walk over messages
+		x.Add(x.Last()+1, []byte("other"), index.Attrs{})
+	}
+	r, search, first := NewReader(x), FirstOf("k.*.b", 1), x.Last()+1
+	if r.Search(search, 1) {
+		t.Fatal("the search ended in one step")
+	}
+	x.Add(first, []byte("k.0.b"), index.Attrs{})
+	x.Add(first+1, []byte("k.z.b"), index.Attrs{})
+	for !r.Search(search, 1) {
+	}
+	if search.Result() != first {
+		t.Errorf("found %d, want %d", search.Result(), first)
+	}
+}

@@ -176,7 +176,7 @@ func (s *Search) scanSubjects(x *index.Index, count int) {
 		return
 	}
 	s.complete = true
-	if !s.newest && s.best == 0 { // a subject that was already scanned may have received a message since
+	if !s.newest && (s.best == 0 || s.best > s.begun) { // a subject that was already scanned may have received an earlier match since
 		s.seen = s.begun
 		s.catchUp(x)
 		s.seen = x.Last()
