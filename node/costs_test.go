@@ -137,6 +137,11 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 		{"consumer with many filters of the last messages", 400, keys, func(r *rig, n int) {
 			api(r, "CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"name":"c","deliver_policy":"last_per_subject","filter_subjects":`+list(n, "s.*.%d")+`}}`)
 		}},
+		{"consumers of a work queue with many filters", 400, stream(`,"retention":"workqueue"`), func(r *rig, n int) {
+			for _, name := range []string{"a", "b"} {
+				api(r, "CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"ack_policy":"explicit","filter_subjects":`+list(n, "s."+name+"%d")+`}}`)
+			}
+		}},
 		{"last messages of many subjects", 400, keys, func(r *rig, n int) {
 			api(r, "DIRECT.GET.S", `{"multi_last":`+list(n, "s.*.%d")+`}`)
 		}},

@@ -26,7 +26,7 @@ func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, pedanti
 		return err
 	}
 	for _, check := range []func(*StreamConfig, *Limits) *Error{
-		c.checkNames, c.checkAcks, c.checkPush, c.checkPull, c.checkStreamLimits, c.checkFilters, c.checkStart,
+		c.checkNames, c.checkListBounds, c.checkAcks, c.checkPush, c.checkPull, c.checkStreamLimits, c.checkFilters, c.checkStart,
 		c.checkMisc, c.checkPriority, c.checkNameLength, c.checkExtensions,
 	} {
 		if err := check(stream, limits); err != nil {

@@ -9,6 +9,8 @@ const (
 	TransformsMax = 1024
 	// CopySubjectBytesMax bounds each subject in a transform, in republish, and in the filter and external prefixes of a mirror or source.
 	CopySubjectBytesMax = 1024
+	// prefixChecksMax bounds the bytes of comparing the deliver prefix of each external source with each subject of the stream.
+	prefixChecksMax = 1 << 20
 )
 
 // checkCopyBounds enforces these bounds. It runs before the checks whose cost depends on them.
@@ -23,6 +25,10 @@ func (c *StreamConfig) checkCopyBounds(*Limits, bool) *Error {
 	if r := c.Republish; r != nil {
 		subjects = append(subjects, r.Source, r.Destination)
 	}
+	ownBytes, compared := 0, 0
+	for _, own := range c.Subjects {
+		ownBytes += len(own)
+	}
 	for _, s := range c.Copied() {
 		switch {
 		case s == nil:
@@ -34,11 +40,17 @@ func (c *StreamConfig) checkCopyBounds(*Limits, bool) *Error {
 			return invalidStream("filter subject %q of an external stream is not valid", s.FilterSubject)
 		case s.External != nil:
 			subjects = append(subjects, s.External.APIPrefix, s.External.DeliverPrefix, s.Name)
+			if prefix := s.External.DeliverPrefix; prefix != "" {
+				compared += ownBytes + len(c.Subjects)*len(prefix)
+			}
 		}
 		subjects = append(subjects, s.FilterSubject)
 		for _, t := range s.SubjectTransforms {
 			subjects = append(subjects, t.Source, t.Destination)
 		}
+	}
+	if compared > prefixChecksMax {
+		return invalidStream("too many subjects to compare with the deliver prefixes of the external sources")
 	}
 	for _, text := range subjects {
 		if len(text) > CopySubjectBytesMax || subject.TokenCount(text) > subject.TokensMax {

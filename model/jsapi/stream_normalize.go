@@ -35,7 +35,7 @@ func (c *StreamConfig) Normalize(limits *Limits, pedantic bool) *Error {
 // NormalizeWith is like Normalize, and calls others at the point where nats-server checks a stream against its origins.
 func (c *StreamConfig) NormalizeWith(limits *Limits, pedantic bool, others func(*StreamConfig) *Error) *Error {
 	checks := []func(*Limits, bool) *Error{
-		c.checkNames, c.checkCopyBounds, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
+		c.checkNames, c.checkListBounds, c.checkCopyBounds, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
 		c.checkSchedulesAndPersist, c.checkMirror, c.checkSources, func(*Limits, bool) *Error { return others(c) },
 		c.normalizeSubjects, c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkReplicasPlaceable,
 	}

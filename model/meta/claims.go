@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"math"
-
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -60,8 +58,14 @@ func (c *claims) drop(pattern string, group ident.Group) {
 	}
 }
 
-// comparedMax bounds the steps of an overlap check, to about 100 ms. With many wildcards the check is quadratic.
-const comparedMax = 1 << 20
+// Bounds on the steps of an overlap check, which is quadratic with many wildcards.
+const (
+	// comparedMax applies before a configuration is proposed.
+	comparedMax = 1 << 18
+	// appliedComparedMax applies to log entries, whose proposers did not see each other's subjects. Lowering it would change the outcome of
+	// entries in existing logs.
+	appliedComparedMax = 1 << 20
+)
 
 // comparison searches two trees for overlapping patterns. It walks both together, so with few wildcards its cost is proportional to the
 // smaller one.
@@ -133,10 +137,11 @@ func (m *Machine) claimsOf(account string) *claims {
 	return c
 }
 
-// taken reports whether one of the patterns overlaps the subjects of a group other than self.
+// taken reports whether one of the patterns overlaps the subjects of a group other than self, or ruling that out is too expensive.
+// The result does not depend on map order: without an overlap, the search takes the same number of steps in any order.
 func (c *claims) taken(patterns []string, self ident.Group) bool {
-	search := comparison{self: self, left: math.MaxInt}
-	return search.overlap(&wanted(patterns).root, &c.root)
+	search := comparison{self: self, left: appliedComparedMax}
+	return search.overlap(&wanted(patterns).root, &c.root) || search.left <= 0
 }
 
 func wanted(patterns []string) *claims {
@@ -155,8 +160,8 @@ func (m *Machine) checkOverlap(account string, group ident.Group, config *jsapi.
 	return nil
 }
 
-// CheckSubjects rejects subjects whose overlap check is too expensive. It must be called before proposing a configuration: Apply has no
-// budget, because the number of steps depends on map order and all replicas must agree.
+// CheckSubjects rejects subjects whose overlap check is too expensive. Call it before proposing a configuration: Apply cannot tell that
+// case from an overlap.
 func (m *Machine) CheckSubjects(account string, config *jsapi.StreamConfig) *jsapi.Error {
 	search := comparison{left: comparedMax}
 	if own := m.Stream(account, config.Name); own != nil {

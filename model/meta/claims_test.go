@@ -90,3 +90,19 @@ func TestComparingManySubjectsIsCheap(t *testing.T) {
 		t.Errorf("subjects that are compared at once: %v", err)
 	}
 }
+
+// TestAppliedComparisonIsBounded compares two lists that do not overlap but need a step for each pair. Two creates that are proposed
+// together get that far.
+func TestAppliedComparisonIsBounded(t *testing.T) {
+	for n, refused := range map[int]bool{100: false, 1100: true} { // order-free: independent cases
+		var c claims
+		var patterns []string
+		for i := range n {
+			c.add(fmt.Sprintf("a%d.*.x", i), 2)
+			patterns = append(patterns, fmt.Sprintf("*.b%d.y", i))
+		}
+		if got := c.taken(patterns, 3); got != refused {
+			t.Errorf("%d patterns on each side: refused %v", n, got)
+		}
+	}
+}

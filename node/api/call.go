@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"encoding/json"
 	"strconv"
 
 	"weir/model/command"
@@ -130,11 +129,14 @@ func (c *call) sendBody(body []byte, audited bool) {
 
 // decode reads the body into v, or refuses.
 func (c *call) decode(body []byte, v any) bool {
-	if err := jsapi.Decode(body, v, c.api.config.Strict); err != nil {
-		c.refuse(err)
-		return false
+	err := jsapi.CheckRequestSize(body)
+	if err == nil {
+		err = jsapi.Decode(body, v, c.api.config.Strict)
 	}
-	return true
+	if err != nil {
+		c.refuse(err)
+	}
+	return err == nil
 }
 
 // decodeOptional reads the body into v if it looks like JSON; anything else counts as no body.
@@ -166,11 +168,9 @@ func (c *call) requireEmpty(body []byte) bool {
 
 // emptyBody reports whether a body is empty or an empty JSON object.
 func emptyBody(body []byte) bool {
-	if len(body) == 0 || string(body) == "{}" {
-		return true
-	}
-	var members map[string]json.RawMessage
-	return json.Unmarshal(body, &members) == nil && members != nil && len(members) == 0
+	const blanks = " \t\r\n"
+	rest, isObject := bytes.CutPrefix(bytes.TrimLeft(body, blanks), []byte("{"))
+	return len(body) == 0 || isObject && string(bytes.Trim(rest, blanks)) == "}"
 }
 
 // withStream runs then with the stream of the request once its state is current, or refuses. A stream that is not in the

@@ -143,6 +143,9 @@ func targets(to, body []byte) (list []string) {
 	if !isAPI {
 		return nil
 	}
+	if jsapi.CheckRequestSize(body) != nil {
+		return []string{">"} // too expensive to decode, and a server of another domain might accept it
+	}
 	var request struct {
 		Deliver string `json:"deliver_subject"` // of a snapshot
 		Config  struct {

@@ -228,10 +228,11 @@ func (s *Set) checkWorkQueue(name string, config *jsapi.ConsumerConfig) *jsapi.E
 	if isNew && config.DeliverPolicy != jsapi.DeliverAll {
 		return jsapi.CodeConsumerWQConsumerNotDeliverAll.Err()
 	}
-	var wanted []subject.Tokens
-	for _, filter := range filters {
-		wanted = append(wanted, subject.Tokenize(filter))
+	if !isNew && slices.Equal(filters, s.findName(name).state.Filters()) {
+		return nil
 	}
+	wanted, budget := subject.NewPatterns(filters), overlapStepsMin+overlapStepsEach*len(s.byID)
+	conflicts := func(filter string) bool { return wanted.Overlaps(filter, false) || wanted.Steps > budget }
 	for _, m := range s.byID {
 		other := m.state.Config()
 		if m.name == name || exempt(other) {
@@ -240,17 +241,19 @@ func (s *Set) checkWorkQueue(name string, config *jsapi.ConsumerConfig) *jsapi.E
 		if isNew && config.FilterSubject == "" && len(config.FilterSubjects) == 0 {
 			return jsapi.CodeConsumerWQMultipleUnfiltered.Err()
 		}
-		if overlap(wanted, other.Filters()) {
+		// A consumer without filters selects every subject.
+		if theirs := m.state.Filters(); len(filters) == 0 || len(theirs) == 0 || slices.ContainsFunc(theirs, conflicts) {
+			if wanted.Steps > budget {
+				return jsapi.CodeConsumerCreate.With("too many filters to compare with those of the work queue's other consumers")
+			}
 			return jsapi.CodeConsumerWQConsumerNotUnique.Err()
 		}
 	}
 	return nil
 }
 
-// overlap reports whether a subject can match both lists of filters. An empty list matches every subject.
-func overlap(a []subject.Tokens, b []string) bool {
-	if len(a) == 0 || len(b) == 0 {
-		return true
-	}
-	return slices.ContainsFunc(a, func(x subject.Tokens) bool { return slices.ContainsFunc(b, x.Overlaps) })
-}
+// The budget for comparing filters in a work queue, in subject.Patterns.Steps: a base, and an allowance for each consumer.
+const (
+	overlapStepsMin  = 1 << 19
+	overlapStepsEach = 16
+)

@@ -1,0 +1,64 @@
+package jsapi
+
+import (
+	"bytes"
+	"fmt"
+
+	"weir/model/subject"
+)
+
+// Bounds on the lists in configurations. nats-server has none. A configuration is decoded and indexed in one step on every server, which
+// takes 10 to 20 ms at these sizes.
+const (
+	// SubjectsMax bounds the subjects of a stream, FiltersMax the filters of a consumer.
+	SubjectsMax = 4096
+	FiltersMax  = 8192
+	// PatternTokensMax and PatternBytesMax bound the total size of either list.
+	PatternTokensMax = 32 << 10
+	PatternBytesMax  = 256 << 10
+	// ShortListMax bounds placement tags, backoff steps and priority groups.
+	ShortListMax = 1024
+	// RequestValuesMax bounds the strings and objects in the JSON of a request.
+	RequestValuesMax = 32 << 10
+)
+
+// CheckRequestSize rejects a request body with more than RequestValuesMax strings and objects. It counts delimiters, also those inside
+// strings, which is far cheaper than decoding.
+func CheckRequestSize(body []byte) *Error {
+	if bytes.Count(body, []byte(`"`))/2+bytes.Count(body, []byte("{")) > RequestValuesMax {
+		return CodeInvalidJSON.With(fmt.Sprintf("a request can have at most %d strings and objects", RequestValuesMax))
+	}
+	return nil
+}
+
+// checkListBounds runs before the checks whose cost depends on the lists.
+func (c *StreamConfig) checkListBounds(*Limits, bool) *Error {
+	if c.Placement != nil && len(c.Placement.Tags) > ShortListMax {
+		return invalidStream("a placement can have at most %d tags", ShortListMax)
+	}
+	if !patternsFit(c.Subjects, SubjectsMax) {
+		return invalidStream("a stream can have at most %d subjects, with %d tokens and %d bytes in all; use wildcards",
+			SubjectsMax, PatternTokensMax, PatternBytesMax)
+	}
+	return nil
+}
+
+// checkListBounds runs before the checks whose cost depends on the lists.
+func (c *ConsumerConfig) checkListBounds(*StreamConfig, *Limits) *Error {
+	if max(len(c.BackOff), len(c.PriorityGroups)) > ShortListMax {
+		return invalidConsumer("a consumer can have at most %d backoff steps and as many priority groups", ShortListMax)
+	}
+	if !patternsFit(c.FilterSubjects, FiltersMax) {
+		return invalidConsumer("a consumer can have at most %d filters, with %d tokens and %d bytes in all; use wildcards",
+			FiltersMax, PatternTokensMax, PatternBytesMax)
+	}
+	return nil
+}
+
+func patternsFit(patterns []string, countMax int) bool {
+	tokens, size := 0, 0
+	for _, pattern := range patterns {
+		tokens, size = tokens+subject.TokenCount(pattern), size+len(pattern)
+	}
+	return len(patterns) <= countMax && tokens <= PatternTokensMax && size <= PatternBytesMax
+}

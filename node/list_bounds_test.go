@@ -1,0 +1,60 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+
+	"weir/model/jsapi"
+	"weir/node/event"
+)
+
+// TestListsOfConfigurationsAreBounded sends each list at its bound, and with one element more.
+func TestListsOfConfigurationsAreBounded(t *testing.T) {
+	const stream, consumer = "STREAM.UPDATE.S", "CONSUMER.CREATE.S.c"
+	const subjects, config = `{"name":"S","subjects":@}`, `{"stream_name":"S","config":{`
+	for _, c := range []struct {
+		name, to, body, element string
+		most                    int
+	}{
+		{"subjects", stream, subjects, "s%d", jsapi.SubjectsMax},
+		{"tokens", stream, subjects, "%d" + strings.Repeat(".a", 127), jsapi.PatternTokensMax / 128},
+		{"bytes", stream, subjects, "%01024d", jsapi.PatternBytesMax / 1024},
+		{"tags", stream, `{"name":"S","placement":{"tags":@}}`, "%d", jsapi.ShortListMax},
+		{"filters", consumer, config + `"filter_subjects":@}}`, "s.%d", jsapi.FiltersMax},
+		{"groups", consumer, config + `"ack_policy":"explicit","priority_policy":"overflow","priority_groups":@}}`, "%d", jsapi.ShortListMax},
+	} {
+		r := newRig(t, nil)
+		r.open(1, `"headers":true`)
+		r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s.>"]}`)
+		r.send(1, "SUB in 1\r\n")
+		for _, size := range []struct {
+			n    int
+			want string
+		}{{c.most + 1, "can have at most"}, {c.most, `"created"`}} {
+			r.pub(1, "$JS.API."+c.to, "in", strings.Replace(c.body, "@", list(size.n, c.element), 1))
+			if got, _ := r.awaitAnswer(); !strings.Contains(got, size.want) {
+				t.Errorf("%s, %d elements: %.200q", c.name, size.n, got)
+			}
+		}
+	}
+}
+
+// awaitAnswer steps the server until client 1 has output, and counts the steps.
+func (r *rig) awaitAnswer() (answer string, steps int) {
+	for ; r.out[1].Len() == 0 && steps < 1000; steps++ {
+		r.now.Mono += 10e6
+		r.node.Step(event.Input{Kind: event.Woke})
+		r.settle()
+	}
+	return r.read(1), steps
+}
+
+func TestRequestWithTooManyValuesIsNotDecoded(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jsapi.RequestValuesMax)+`{}]}`)
+	if got, _ := r.awaitAnswer(); !strings.Contains(got, "strings and objects") {
+		t.Errorf("got %.200q", got)
+	}
+}
