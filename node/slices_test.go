@@ -63,3 +63,18 @@ func TestLargeMessagesAreReadInSlices(t *testing.T) {
 		r.settle()
 	}
 }
+
+func TestFilteredPurgeSearchesInSlices(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s.>"],"storage":"memory"}`)
+	for i := range 60_000 {
+		r.pub(1, "s."+itoa(i)+"."+itoa(i%1000), "", "")
+	}
+	r.send(1, "SUB in 1\r\n")
+	r.pub(1, "$JS.API.STREAM.PURGE.S", "in", `{"filter":"s.*.7"}`)
+	r.pub(1, "s.0.7", "", "") // behind the search
+	if got, steps := r.awaitAnswer(); !strings.Contains(got, `"purged":61`) || steps == 0 {
+		t.Errorf("after %d steps: %q", steps, got)
+	}
+}

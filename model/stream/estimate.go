@@ -52,11 +52,3 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 	}
 	return 0
 }
-
-// PrepareFilters starts to index the messages that a consumer's filters select, so that creating the consumer is quick on this replica.
-// Each call of step visits about budget subjects and reports whether the work is complete. The caller must call release once.
-func (m *Machine) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
-	views := &m.consumers.Views
-	v := views.Prepare(filters)
-	return v.Fill, func() { views.Release(v) }
-}

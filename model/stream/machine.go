@@ -87,6 +87,7 @@ type Machine struct {
 	sources   origin.Sources
 
 	estimator estimator
+	prepared  preparation
 
 	dirty *section.Dirty
 	// loader is set between the first RestoreSection and Restored.
@@ -154,6 +155,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 		return
 	}
 	m.applyBatch(entry, out)
+	m.releasePrepared()
 }
 
 func (m *Machine) applyBatch(entry []byte, out *effect.List) {

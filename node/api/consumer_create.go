@@ -58,11 +58,12 @@ func (c *call) consumerCreate([]byte) {
 			c.refuse(err)
 			return
 		}
+		put := func(ended func()) { c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), ended) }
 		if s.State().NumSubjects > fewSubjects && scansSubjects(config) {
-			c.scan(&consumerPreparation{call: c, entry: entry, stream: s})
+			c.scan(&preparation{call: c, stream: s, filters: config.Filters(), propose: put})
 			return
 		}
-		c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), func() {})
+		put(func() {})
 	})
 }
 

@@ -27,21 +27,35 @@ func (c *call) streamPurge(body []byte) {
 		c.withStream(func(*meta.Stream, Stream) { c.respond(jsrpc.PurgeResponse{Response: c.response(), Success: true}) })
 		return
 	}
-	c.lookup(func(entry *meta.Stream) { c.inTurn(func() { c.purge(entry, &request) }) })
+	c.lookup(func(entry *meta.Stream) {
+		purge := func(ended func()) { c.purge(entry, &request, ended) }
+		searches := subject.HasWildcard(request.Filter) && jsapi.ValidPattern(request.Filter)
+		if s, ok := c.backend.Stream(entry.Group); ok && searches && s.State().NumSubjects > fillBudget {
+			c.scan(&preparation{call: c, stream: s, filters: []string{request.Filter}, propose: purge})
+			return
+		}
+		c.inTurn(func() { purge(func() {}) })
+	})
 }
 
 // purgeNanos is the estimated cost of a filtered purge of moderate size. Charging it keeps a burst of purges from being applied in one
 // step.
 const purgeNanos = int64(1e6)
 
-func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest) {
+// purge proposes a purge. It calls ended once that is applied, has failed, or is left to another server.
+func (c *call) purge(entry *meta.Stream, request *jsrpc.PurgeRequest, ended func()) {
 	if request.Filter != "" {
 		c.backend.Charge(c.account, purgeNanos)
 	}
 	purge := command.PurgeArgs{
 		Filter: request.Filter, Below: request.Sequence, Keep: request.Keep,
 	}.Command()
-	c.propose(entry.Group, &purge, func(r *effect.Effect) {
+	if c.forwarded(entry.Group) {
+		ended()
+		return
+	}
+	c.backend.Propose(entry.Group, &purge, func(r *effect.Effect) {
+		ended()
 		if r.Err != nil {
 			c.refuse(c.orGone(entry, r.Err))
 			return

@@ -20,7 +20,7 @@ const (
 	subjectNanos = 200
 	// fillBudget is the slice of a scan that encodes nothing. It takes about as long.
 	fillBudget = 3 * scanBudget
-	// fewSubjects is the number of subjects up to which a consumer needs no preparation.
+	// fewSubjects is the number of subjects up to which a command needs no preparation.
 	fewSubjects = 1024
 	// scansMax and scanBytesMax bound the requests in the queue of an account, and their size.
 	scansMax     = 4096
@@ -170,32 +170,34 @@ func scansSubjects(config *jsapi.ConsumerConfig) bool {
 	return slices.ContainsFunc(filters, subject.HasWildcard[string]) || len(filters) == 0 && config.DeliverPolicy == jsapi.DeliverLastPerSubject
 }
 
-// consumerPreparation indexes the messages that a new consumer selects, and then proposes the consumer.
-type consumerPreparation struct {
-	call   *call
-	entry  *meta.Stream
-	stream Stream
+// preparation indexes the messages that the filters of a consumer or a purge select, and then proposes the command.
+type preparation struct {
+	call    *call
+	stream  Stream
+	filters []string
+	// propose must call ended once the index is no longer needed.
+	propose func(ended func())
 
 	fill    func(budget int) bool
 	release func()
 }
 
-func (p *consumerPreparation) abandon() {
+func (p *preparation) abandon() {
 	if p.release != nil {
 		p.release()
 	}
 }
 
-func (p *consumerPreparation) step() (done bool) {
+func (p *preparation) step() (done bool) {
 	c := p.call
 	if p.fill == nil {
-		p.fill, p.release = p.stream.PrepareFilters(c.create.Config.Filters())
+		p.fill, p.release = p.stream.PrepareFilters(p.filters)
 	}
 	if !p.fill(fillBudget) {
 		return false
 	}
 	// The charge keeps a burst of such requests from being applied in one step.
 	c.backend.Charge(c.account, fewSubjects*subjectNanos)
-	c.putConsumer(p.entry, c.limits.ConsumersMax(p.stream.Config()), p.release)
+	p.propose(p.release)
 	return true
 }

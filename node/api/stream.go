@@ -22,7 +22,7 @@ type Stream interface {
 	Deleted(limit int) []uint64
 	// BeginCensus starts to count the messages of the subjects that match a filter.
 	BeginCensus(filter string, offset, limit int) *index.Census
-	// PrepareFilters starts to index the messages that the filters of a future consumer select.
+	// PrepareFilters starts to index the messages that the filters of a future command select.
 	PrepareFilters(filters []string) (step func(budget int) bool, release func())
 	// SourceSeqs returns the last sequence copied from each source, keyed by index name.
 	SourceSeqs() map[string]uint64

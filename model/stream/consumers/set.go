@@ -74,7 +74,7 @@ func (s *Set) SetRetention(r Retention) { s.retention = r }
 // Configure sets the stream's configuration. The index must have it already.
 func (s *Set) Configure(config *jsapi.StreamConfig) {
 	s.config = config
-	s.Views.recheck()
+	s.Views.recheck(0)
 }
 
 // Len returns the number of consumers.

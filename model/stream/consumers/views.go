@@ -146,6 +146,14 @@ func (vs *Views) Prepare(filters []string) *View {
 	return v
 }
 
+// Indexed returns the read-only set of the messages that a filter selects, or nil if no complete view has it.
+func (vs *Views) Indexed(filter string) *seqset.Set {
+	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.unscanned == nil {
+		return v.Seqs()
+	}
+	return nil
+}
+
 // Release drops a reference to a view.
 func (vs *Views) Release(v *View) {
 	assert.True(v.users > 0, "released view has users", uint64(v.users))
@@ -161,7 +169,7 @@ func (vs *Views) Release(v *View) {
 // Observe must be called for each new subject before the views are used for it.
 func (vs *Views) Observe(text []byte) {
 	if vs.index.Scope.Observe(text) {
-		vs.recheck()
+		vs.recheck(vs.index.Subjects.Last(text))
 	}
 }
 
@@ -237,13 +245,17 @@ func (vs *Views) kindOf(filters []string) viewKind {
 	return ownSet
 }
 
-// recheck rebuilds the views that no longer select the whole stream.
-func (vs *Views) recheck() {
+// recheck rebuilds the views that no longer select the whole stream. They have selected every message so far, so no search is needed.
+// newest is a message of which the views have not been notified yet, or 0.
+func (vs *Views) recheck(newest uint64) {
 	for _, v := range slices.Clone(vs.whole) {
 		if vs.kindOf(v.filters) != wholeStream {
 			vs.drop(v)
 			vs.build(v)
-			v.Fill(math.MaxInt)
+			if v.kind == ownSet {
+				v.own, v.unscanned = vs.index.Live().Clone(), nil
+				v.own.Remove(newest)
+			}
 		}
 	}
 }

@@ -63,7 +63,6 @@ func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 }
 
 // Configure adopts the storage type and subjects of a configuration. The storage type must not change while there are messages.
-// A change of subjects takes time proportional to the number of stored subjects.
 func (x *Index) Configure(config *jsapi.StreamConfig) {
 	x.fileSizes = config.Storage == jsapi.FileStorage
 	x.Scope.configure(config.Subjects, &x.Subjects)

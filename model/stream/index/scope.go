@@ -20,12 +20,25 @@ func (s *Scope) configure(configured []string, stored *Subjects) {
 	if s.patterns != nil && slices.Equal(configured, s.configured) {
 		return
 	}
+	old := *s
 	*s = Scope{configured: configured, patterns: subject.NewSublist[int]()}
 	for i, pattern := range configured {
 		s.patterns.Insert(pattern, i)
 	}
-	stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
+	if stored.Len() <= scopeScanMax {
+		stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
+		return
+	}
+	// Assuming strays is always correct; it only disables shortcuts.
+	kept := slices.Sorted(slices.Values(configured))
+	s.strays = old.strays || slices.ContainsFunc(old.configured, func(pattern string) bool {
+		_, found := slices.BinarySearch(kept, pattern)
+		return !found
+	})
 }
+
+// scopeScanMax is the number of stored subjects up to which a new configuration is compared with each of them.
+const scopeScanMax = 16 << 10
 
 // Contains reports whether a subject matches the configured subjects.
 func (s *Scope) Contains(text []byte) bool { return s.patterns.HasMatch(text) }

@@ -79,7 +79,11 @@ func (r *Remover) PurgeBelow(bound uint64) uint64 {
 // both are 0.
 func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
 	var matching seqset.Set
-	r.index.Subjects.MatchAny([]string{filter}, matching.Unite)
+	if indexed := r.consumers.Views.Indexed(filter); indexed != nil {
+		matching = indexed.Clone()
+	} else {
+		r.index.Subjects.MatchAny([]string{filter}, matching.Unite)
+	}
 	if keep >= matching.Len() {
 		return 0
 	}
