@@ -124,7 +124,9 @@ func (c *call) info(entry *meta.Stream, version uint64, wait int64, done func(*j
 
 func (c *call) askInfo(entry *meta.Stream, version uint64, wait int64, done func(*jsapi.StreamInfo, *jsapi.Error)) {
 	config := entry.Config
-	q := &Question{What: AskInfo, Group: entry.Group, Version: version, Body: binary.AppendUvarint(nil, entry.Version), WaitNanos: wait}
+	q := &Question{
+		What: AskInfo, Account: entry.Account, Group: entry.Group, Version: version, Body: binary.AppendUvarint(nil, entry.Version), WaitNanos: wait,
+	}
 	c.backend.Ask(q, func(answer []byte) {
 		var got asked
 		c.backend.Charge(c.account, int64(len(answer))*readNanos)
@@ -212,7 +214,7 @@ func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done 
 		done(nil)
 		return
 	}
-	q := &Question{What: AskLimits, Group: entry.Group, Body: config.AppendJSON(nil), WaitNanos: createWaitNanos}
+	q := &Question{What: AskLimits, Account: entry.Account, Group: entry.Group, Body: config.AppendJSON(nil), WaitNanos: createWaitNanos}
 	c.backend.Ask(q, func(answer []byte) {
 		var got asked
 		if answer == nil || json.Unmarshal(answer, &got) != nil {
@@ -251,7 +253,8 @@ func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []ident.
 	}
 	for _, server := range servers {
 		q := &Question{
-			What: AskEnded, Server: server, Version: index, Body: strconv.AppendUint(nil, uint64(entry.Group), 10), WaitNanos: createWaitNanos,
+			What: AskEnded, Account: entry.Account, Server: server, Version: index,
+			Body: strconv.AppendUint(nil, uint64(entry.Group), 10), WaitNanos: createWaitNanos,
 		}
 		a.backend.Ask(q, func(answer []byte) {
 			open--

@@ -42,7 +42,7 @@ type Question struct {
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
 	Group  ident.Group
 	Server ident.Server
-	// Account is the account that the question is about, for AskUsage.
+	// Account is the account that the question is about and counts against. It is empty for the server's own questions.
 	Account string
 	// Version is the minimum configuration version that the answer to AskInfo must reflect.
 	Version uint64

@@ -125,7 +125,7 @@ const carryWaitNanos = int64(10e9)
 // carry sends a batch of commands to the stream's leader to be applied.
 func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
 	c, group := r.call, r.group
-	q := &Question{What: AskRestore, Group: group, Body: batch, WaitNanos: carryWaitNanos}
+	q := &Question{What: AskRestore, Account: c.account, Group: group, Body: batch, WaitNanos: carryWaitNanos}
 	answered := func(answer []byte) {
 		var got asked
 		if answer == nil || json.Unmarshal(answer, &got) != nil {

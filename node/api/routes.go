@@ -29,7 +29,8 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 		}
 	}
 	for _, server := range servers {
-		a.backend.Ask(&Question{What: AskRouted, Server: server, Version: entry.Version, Body: body, WaitNanos: routedWaitNanos}, answered)
+		q := &Question{What: AskRouted, Account: entry.Account, Server: server, Version: entry.Version, Body: body, WaitNanos: routedWaitNanos}
+		a.backend.Ask(q, answered)
 	}
 	answered(nil)
 }

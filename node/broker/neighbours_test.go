@@ -228,6 +228,13 @@ func TestInterestOfANeighbourIsBounded(t *testing.T) {
 	f := peerwire.Frame{
 		Kind: peerwire.Interest, Account: []byte("A"), Subject: []byte("x"), Interest: peerwire.InterestState{Count: 1},
 	}
+	for i := range interest.Reserve { // other accounts have used up the total
+		own := f
+		own.Subject = fmt.Appendf(nil, "own.%d", i)
+		if err := e.broker.Learn(p, &own); err != nil || p.Interest.Count != interest.Max+i+1 {
+			t.Fatalf("interest %d of the account's reserve is ignored: %v", i, err)
+		}
+	}
 	for range 2 {
 		if err := e.broker.Learn(p, &f); err != nil || e.broker.named["A"].HasInterest([]byte("x")) {
 			t.Errorf("one interest too many: %v", err)

@@ -14,7 +14,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Max bounds the questions that wait for an answer.
+// Max bounds the outstanding queries of one account. The server's own queries have a bound of the same size, so that clients cannot make
+// them fail.
 const Max = 1 << 16
 
 // World is the part of the server that this package uses.
@@ -33,9 +34,10 @@ type World interface {
 
 // Desk tracks the outstanding queries of one server. It is not safe for concurrent use.
 type Desk struct {
-	world World
-	self  ident.Server
-	asked map[uint64]*question // by token
+	world  World
+	self   ident.Server
+	asked  map[uint64]*question // by token
+	counts map[string]int       // of asked, by account
 	// leaderless are the tokens of the questions about groups whose leader is not known.
 	leaderless map[ident.Group][]uint64
 	last       uint64 // token
@@ -52,7 +54,7 @@ type question struct {
 
 // New returns an empty Desk for the server self.
 func New(world World, self ident.Server) *Desk {
-	return &Desk{world: world, self: self, asked: map[uint64]*question{}, leaderless: map[ident.Group][]uint64{}}
+	return &Desk{world: world, self: self, asked: map[uint64]*question{}, counts: map[string]int{}, leaderless: map[ident.Group][]uint64{}}
 }
 
 // Waiting returns how many questions wait for an answer. As long as there are any, Tick has to be called.
@@ -60,10 +62,11 @@ func (d *Desk) Waiting() int { return len(d.asked) }
 
 // Ask asks a question and calls done with the answer, or with nil.
 func (d *Desk) Ask(now int64, q *api.Question, done func(answer []byte)) {
-	if len(d.asked) >= Max {
+	if d.counts[q.Account] >= Max {
 		done(nil)
 		return
 	}
+	d.counts[q.Account]++
 	d.last++
 	asked := &question{Question: q, token: d.last, done: done, deadline: now + q.WaitNanos}
 	d.asked[asked.token] = asked
@@ -109,6 +112,9 @@ func (d *Desk) Answered(from ident.Server, token uint64, answer []byte) {
 
 func (d *Desk) finish(q *question, answer []byte) {
 	delete(d.asked, q.token)
+	if d.counts[q.Account]--; d.counts[q.Account] == 0 {
+		delete(d.counts, q.Account)
+	}
 	q.done(answer)
 }
 

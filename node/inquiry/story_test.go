@@ -116,3 +116,19 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		d.Fatalf(t, "unknown command")
 	}
 }
+
+func TestQueriesAreBoundedPerAccount(t *testing.T) {
+	d, failed := New(&stage{}, 1), 0
+	ask := func(account string) { d.Ask(0, &api.Question{Group: 7, Account: account}, func([]byte) { failed++ }) }
+	for range Max + 1 {
+		ask("GREEDY")
+	}
+	ask("OTHER")
+	ask("")
+	if failed != 1 || d.Waiting() != Max+2 {
+		t.Errorf("%d queries failed, %d wait", failed, d.Waiting())
+	}
+	if d.Tick(1); len(d.counts) != 0 {
+		t.Errorf("counts after the timeout: %v", d.counts)
+	}
+}

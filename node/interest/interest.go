@@ -17,8 +17,12 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Max bounds the different interests of one other server, over all accounts.
-const Max = 1 << 20
+const (
+	// Max bounds the different interests of one other server, over all accounts.
+	Max = 1 << 20
+	// Reserve is how many of them each account may have even if others have exhausted Max.
+	Reserve = Max / 8
+)
 
 // World is the part of the server that an Exchange uses.
 type World interface {
@@ -155,8 +159,8 @@ func (x *Exchange) Forget(p *peers.Peer) {
 	assert.True(count == 0, "interests of a server are those of all accounts", uint64(p.ID))
 }
 
-// Learn records another server's interest. Interest beyond Max is ignored: closing the session would not reduce it, and streams depend on
-// the session.
+// Learn records another server's interest. Interest beyond Max and Reserve is ignored: closing the session would not reduce it, and
+// streams depend on the session.
 func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	if !subject.Valid(f.Subject) {
 		return fmt.Errorf("%w: interest in an invalid subject of %d bytes", peerwire.ErrMalformed, len(f.Subject))
@@ -169,18 +173,18 @@ func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	if subject.TokenCount(f.Subject) > subject.TokensMax {
 		return nil // servers before the bound on tokens may announce more
 	}
-	known := &p.Interest
-	if f.Interest.Count > 0 && known.Count >= Max {
-		if !known.Overflowed {
-			known.Overflowed = true
-			x.world.Log(event.Error, fmt.Sprintf("Server %s has more than %d different subscriptions, some get no messages from here",
-				p.ID.Short(), known.Count))
-		}
-		return nil
-	}
 	interest := route.Interest{
 		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
 		First: f.Interest.Marks&firstInterest != 0, Origin: string(f.Origin),
+	}
+	known := &p.Interest
+	if f.Interest.Count > 0 && known.Count >= Max && (a == nil || !a.routes.InterestFits(p.ID, &interest, Reserve)) {
+		if !known.Overflowed {
+			known.Overflowed = true
+			x.world.Log(event.Error, fmt.Sprintf("Server %s has more than %d different subscriptions, some of account %q get no messages from here",
+				p.ID.Short(), known.Count, f.Account))
+		}
+		return nil
 	}
 	if a == nil {
 		known.Count += x.early.set(p.ID, string(f.Account), &interest)

@@ -20,6 +20,17 @@ const (
 	WaitNanos       = int64(4e9)
 )
 
+// reserveDivisor gives the part of these limits that each account may use even if others have exhausted them.
+const reserveDivisor = 8
+
+// usage counts queued messages and their bytes.
+type usage struct{ waiting, bytes int }
+
+// admits reports whether m fits within 1/divisor of the limits.
+func (u usage) admits(m *Message, divisor int) bool {
+	return u.waiting < WaitingMax/divisor && u.bytes+m.bytes() <= WaitingBytesMax/divisor
+}
+
 // ReturningMax bounds the (server, group) pairs whose messages are being returned.
 const ReturningMax = 1 << 16
 
@@ -64,9 +75,10 @@ type Relay struct {
 	world World
 	lines map[ident.Group]*queue
 	// busy are the groups whose messages have to wait behind others.
-	busy    map[ident.Group]bool
-	waiting int
-	bytes   int
+	busy map[ident.Group]bool
+	// usage is the sum over accounts.
+	usage
+	accounts map[string]usage
 	// returning are the senders whose messages this server returns until they ask it to settle.
 	returning map[sender]bool
 }
@@ -91,7 +103,9 @@ type queue struct {
 
 // New makes the relay of a server.
 func New(w World) *Relay {
-	return &Relay{world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, returning: map[sender]bool{}}
+	return &Relay{
+		world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, returning: map[sender]bool{},
+	}
 }
 
 // Waiting is how many messages wait.
@@ -242,15 +256,14 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 
 // keep queues a message if there is room.
 func (r *Relay) keep(group ident.Group, m *Message, back bool) {
-	if r.waiting >= WaitingMax || r.bytes+m.bytes() > WaitingBytesMax {
+	if !r.admits(m, 1) && !r.accounts[m.Account].admits(m, reserveDivisor) {
 		r.world.Refuse(group, m)
 		return
 	}
 	kept := *m
 	kept.Subject, kept.Reply, kept.Client = slices.Clone(m.Subject), slices.Clone(m.Reply), slices.Clone(m.Client)
 	kept.Header, kept.Payload = slices.Clone(m.Header), slices.Clone(m.Payload)
-	r.waiting++
-	r.bytes += kept.bytes()
+	r.count(&kept, 1)
 	l := r.queue(group)
 	if back {
 		l.returned = append(l.returned, kept)
@@ -260,6 +273,15 @@ func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	r.busy[group] = true
 	if !back {
 		r.forward(group, l)
+	}
+}
+
+// count adds m to the usage (sign 1) or subtracts it (-1).
+func (r *Relay) count(m *Message, sign int) {
+	own, bytes := r.accounts[m.Account], sign*m.bytes()
+	r.usage = usage{r.waiting + sign, r.bytes + bytes}
+	if r.accounts[m.Account] = (usage{own.waiting + sign, own.bytes + bytes}); own.waiting+sign == 0 {
+		delete(r.accounts, m.Account)
 	}
 }
 
@@ -284,8 +306,7 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	}
 	l.forwarding = true // executing a message may produce more
 	for len(l.held) > 0 && r.deliver(group, &l.held[0]) {
-		r.waiting--
-		r.bytes -= l.held[0].bytes()
+		r.count(&l.held[0], -1)
 		l.held[0] = Message{}
 		l.held = l.held[1:]
 	}
@@ -314,8 +335,7 @@ func expire(now int64, all, late []Message) (left, _ []Message) {
 // belong to the same stream.
 func (r *Relay) drop(group ident.Group, messages []Message) {
 	for i := range messages {
-		r.waiting--
-		r.bytes -= messages[i].bytes()
+		r.count(&messages[i], -1)
 		r.world.Refuse(group, &messages[i])
 	}
 }

@@ -236,3 +236,20 @@ func TestLateReturnDoesNotReorderPublishes(t *testing.T) {
 		t.Errorf("taken %q, refused %q", e.taken, e.refused)
 	}
 }
+
+func TestAccountKeepsItsReserveInAFullRelay(t *testing.T) {
+	e := &echo{}
+	e.relay = New(e)
+	for _, account := range []string{"GREEDY", "OTHER"} {
+		for range WaitingMax + 1 {
+			e.relay.Send(1, group, &Message{Account: account})
+		}
+	}
+	if got := e.relay.Waiting(); got != WaitingMax+WaitingMax/reserveDivisor {
+		t.Errorf("%d messages wait", got)
+	}
+	e.leader = 1
+	if e.relay.LeaderChanged(group); len(e.relay.accounts) != 0 {
+		t.Errorf("usage of an empty relay: %v", e.relay.accounts)
+	}
+}

@@ -162,6 +162,12 @@ func (t *Table) SetInterest(peer ident.Server, i *Interest) int {
 	}
 }
 
+// InterestFits reports whether another server already has the interest, or has fewer than limit.
+func (t *Table) InterestFits(peer ident.Server, i *Interest, limit int) bool {
+	p := t.peer(peer)
+	return len(p.subs) < limit || p.byKey[originKey{interestKey{i.Pattern, i.Queue}, i.Origin}] != nil
+}
+
 // DropPeer forgets the interest of another server, and returns how many different interests it had. It reports whether Sweep has to
 // remove some of them.
 func (t *Table) DropPeer(peer ident.Server) (dropped int, more bool) {
