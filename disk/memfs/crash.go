@@ -56,10 +56,16 @@ func (s Strategy) String() string { return strategyNames[s] }
 // un-synced. The strategy decides which sectors survive; directory entries survive not at all under LoseAll, all under KeepAll, and each by its
 // own coin otherwise. The disk itself does not change; faults and hooks are not taken over. The result is a pure
 // function of the disk, the strategy and the key.
-func (f *FS) Crash(strategy Strategy, key uint64) *FS { return f.CrashUnder("", strategy, key) }
+func (f *FS) Crash(strategy Strategy, key uint64) *FS { return f.crash("", strategy, key, true) }
 
-// CrashUnder is like Crash, but the result has only the files whose names start with prefix. It saves copying the rest of the disk.
+// CrashUnder is a cheap Crash for inspection: the result has only the files whose names start with prefix, and is valid only until f is
+// modified.
 func (f *FS) CrashUnder(prefix string, strategy Strategy, key uint64) *FS {
+	return f.crash(prefix, strategy, key, false)
+}
+
+// crash returns an image that shares file contents with f and copies them on write. If the image is lasting, f does so too.
+func (f *FS) crash(prefix string, strategy Strategy, key uint64, lasting bool) *FS {
 	changed := map[*node]map[string]*node{}
 	entries := func(d *node) map[string]*node {
 		m := changed[d]
@@ -78,11 +84,12 @@ func (f *FS) CrashUnder(prefix string, strategy Strategy, key uint64) *FS {
 	image := New(f.opts)
 	image.rebuild(f.root, prefix, entries, func(name string, c *content) *content {
 		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes})
+		c.shared = c.shared || lasting
+		after := &content{data: survived, synced: survived, truth: slices.Clone(c.truth), shared: true}
 		if strategy == KeepAll {
-			return &content{data: survived, synced: slices.Clone(c.synced), writes: slices.Clone(c.writes), claimed: c.claimed,
-				truth: slices.Clone(c.truth)}
+			after.synced, after.writes, after.claimed = c.synced, slices.Clone(c.writes), c.claimed
 		}
-		return &content{data: slices.Clone(survived), synced: survived, truth: slices.Clone(c.truth)}
+		return after
 	})
 	return image
 }
@@ -134,14 +141,14 @@ type survival struct {
 	sector   int
 }
 
-// survive returns the content of a file after a crash.
+// survive returns the content of a file after a crash. The result may alias c.synced.
 func survive(c *content, s survival) []byte {
+	if len(c.writes) == 0 || s.strategy == LoseAll {
+		return c.synced
+	}
 	b := slices.Clone(c.synced)
 	pieces := split(c.writes, s.sector)
 	n := uint64(len(pieces))
-	if n == 0 {
-		return b
-	}
 	point := Hash(s.key, "point", n) % (n + 1)
 	if s.strategy == OlderVersion {
 		return older(b, pieces, s.key)
@@ -150,7 +157,6 @@ func survive(c *content, s survival) []byte {
 		at := uint64(i)
 		keep := false
 		switch s.strategy {
-		case LoseAll:
 		case KeepAll:
 			keep = true
 		case Prefix:

@@ -42,6 +42,7 @@ func (f *FS) UnsyncedUnder(under string) []string {
 // lost or went astray are where they belong. Of a file with such writes everything is durable then.
 func (f *FS) Undeceive() {
 	f.each(func(_ string, c *content) {
+		c.modify()
 		for i := range c.claimed {
 			c.synced = c.writes[i].apply(c.synced)
 		}

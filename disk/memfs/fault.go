@@ -197,6 +197,7 @@ func (f *FS) Damage(name string, kind Rot, off int64) error {
 	if off < 0 || off >= int64(len(c.data)) {
 		return fmt.Errorf("damage %s: offset %d is past the end %d", name, off, len(c.data))
 	}
+	c.modify()
 	for _, b := range [][]byte{c.data, c.synced} {
 		lo := off / sector * sector
 		hi := min(lo+sector, int64(len(b)))

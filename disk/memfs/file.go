@@ -3,6 +3,7 @@ package memfs
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"weir/disk/vfs"
 	"weir/spec/assert"
@@ -17,6 +18,25 @@ type content struct {
 
 	claimed int    // how many of writes a lying Sync has said to be durable
 	truth   []byte // what readers would see had no write been lost or gone astray; nil: what they see
+
+	shared   bool // data and synced may alias each other or a file of another disk
+	borrowed bool // the bytes of the last write alias data
+}
+
+// unshare must be called before synced is modified.
+func (c *content) unshare() {
+	if c.shared {
+		c.data, c.synced, c.shared = slices.Clone(c.data), slices.Clone(c.synced), false
+	}
+}
+
+// modify must be called before data is modified. Most writes are synced before the next one, and so are never copied.
+func (c *content) modify() {
+	c.unshare()
+	if n := len(c.writes); c.borrowed && n > 0 {
+		c.writes[n-1].bytes = slices.Clone(c.writes[n-1].bytes)
+	}
+	c.borrowed = false
 }
 
 // write is one un-synced change: whole sectors with their content after the write, or a new size.
@@ -37,7 +57,7 @@ func resize(b []byte, size int64) []byte {
 		clear(b[old:])
 		return b
 	}
-	grown := make([]byte, size, size+size/4)
+	grown := make([]byte, size, max(size, 2*int64(len(b))))
 	copy(grown, b)
 	return grown
 }
@@ -129,6 +149,7 @@ func (h *handle) deceive(p []byte, off int64, astray bool) {
 func (h *handle) put(p []byte, off int64) {
 	sector := int64(h.fs.opts.SectorBytes)
 	before := int64(len(h.c.data))
+	h.c.modify()
 	h.c.data = put(h.c.data, off, p)
 	h.fs.used += int64(len(h.c.data)) - before
 	lo := off / sector * sector
@@ -136,7 +157,8 @@ func (h *handle) put(p []byte, off int64) {
 		lo = min(lo, before/sector*sector) // the gap is written as zeros
 	}
 	hi := min((off+int64(len(p))+sector-1)/sector*sector, int64(len(h.c.data)))
-	h.c.writes = append(h.c.writes, write{off: lo, bytes: append([]byte(nil), h.c.data[lo:hi]...)})
+	h.c.writes = append(h.c.writes, write{off: lo, bytes: h.c.data[lo:hi]})
+	h.c.borrowed = true
 	for s := off / sector; s*sector < off+int64(len(p)) && len(h.c.bad) > 0; s++ {
 		delete(h.c.bad, s)
 	}
@@ -162,6 +184,7 @@ func (h *handle) Truncate(size int64) error {
 	}
 	assert.True(size >= 0, "size is not negative")
 	h.fs.used += size - int64(len(h.c.data))
+	h.c.modify()
 	h.c.data = resize(h.c.data, size)
 	if h.c.truth != nil {
 		h.c.truth = resize(h.c.truth, size)
@@ -195,6 +218,7 @@ func (h *handle) Sync() error {
 		return err
 	}
 	for i := range h.c.writes {
+		h.c.unshare()
 		h.c.synced = h.c.writes[i].apply(h.c.synced)
 	}
 	h.c.writes = h.c.writes[:0]

@@ -418,3 +418,27 @@ func TestUndeceivedDiskIsWhatItSaid(t *testing.T) {
 		}
 	}
 }
+
+// A disk and its crash image share memory until one of them changes.
+func TestImageAndDiskChangeIndependently(t *testing.T) {
+	for name, change := range map[string]func(*FS, vfs.File) error{
+		"write":    func(_ *FS, h vfs.File) error { _, err := h.WriteAt(bytes.Repeat([]byte{'c'}, 1024), 0); return err },
+		"truncate": func(_ *FS, h vfs.File) error { return errors.Join(h.Truncate(0), h.Truncate(1024)) },
+		"sync":     func(_ *FS, h vfs.File) error { return h.Sync() },
+		"damage":   func(f *FS, _ vfs.File) error { return f.Damage("f", RotZeros, 0) },
+	} {
+		for changed := range 2 {
+			f := New(Options{SectorBytes: 512})
+			_, err := file(t, f, "f", 2).WriteAt([]byte{'b'}, 0)
+			must(t, err)
+			disks := [2]*FS{f, f.Crash(KeepAll, 0)}
+			h, err := disks[changed].Open("f")
+			must(t, err)
+			must(t, change(disks[changed], h))
+			other := disks[1-changed]
+			if got := sectors(other, "f") + sectors(other.Crash(KeepAll, 0), "f") + sectors(other.Crash(LoseAll, 0), "f"); got != "babaaa" {
+				t.Errorf("%s on disk %d: the other one has %q", name, changed, got)
+			}
+		}
+	}
+}
