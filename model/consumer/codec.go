@@ -27,11 +27,14 @@ var ErrMalformed = errors.New("malformed consumer state")
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
 // in phases with a timer, deadline - time + 1 (0 for never). Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
+	if s.configJSON == "" {
+		s.configJSON = string(s.config.AppendJSON(nil))
+	}
 	dst = append(dst, codecVersion)
 	dst = binary.AppendUvarint(dst, s.id)
 	dst = binary.AppendVarint(dst, s.created)
 	dst = fields.AppendText(dst, s.name)
-	dst = fields.AppendText(dst, string(s.config.AppendJSON(nil)))
+	dst = fields.AppendText(dst, s.configJSON)
 	dst = binary.AppendUvarint(dst, s.cursor)
 	dst = appendPosition(dst, s.delivered)
 	dst = appendPosition(dst, s.floor)

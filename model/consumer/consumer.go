@@ -97,6 +97,8 @@ type State struct {
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64
+
+	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }
 
 // Params describe a new consumer.

@@ -12,6 +12,7 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
 	old, redirected := s.rules, s.config.Push() && s.config.DeliverSubject != config.DeliverSubject
 	s.config, s.rules = config, deriveRules(config)
+	s.configJSON = ""
 	refiltered := !slices.Equal(old.filters, s.rules.filters)
 	if refiltered {
 		s.refilter()

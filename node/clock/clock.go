@@ -9,7 +9,6 @@
 package clock
 
 import (
-	"cmp"
 	"slices"
 
 	"weir/spec/ident"
@@ -50,8 +49,13 @@ type sample struct{ offset, round int64 }
 
 // offset returns the offset of the recent sample with the shortest round trip.
 func (p *peer) offset() int64 {
-	known := p.samples[:min(p.count, samplesMax)]
-	return slices.MinFunc(known, func(a, b sample) int { return cmp.Compare(a.round, b.round) }).offset
+	best := p.samples[0]
+	for _, s := range p.samples[:min(p.count, samplesMax)] {
+		if s.round < best.round {
+			best = s
+		}
+	}
+	return best.offset
 }
 
 // New returns the clock of a server that has just started.
@@ -106,7 +110,7 @@ func (c *Clock) decide() {
 		c.trusted = c.own
 		return
 	}
-	offsets := make([]int64, 0, len(c.peers)+3)
+	offsets := make([]int64, 0, 16) // a constant capacity stays on the stack
 	offsets = append(offsets, c.own)
 	for i := range c.peers {
 		offsets = append(offsets, c.peers[i].offset())

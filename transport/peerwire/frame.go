@@ -182,6 +182,10 @@ type reader struct {
 }
 
 func (r *reader) uvarint() uint64 {
+	if data := r.data; len(data) > 0 && data[0] < 0x80 { // most fields of a frame are empty
+		r.data = data[1:]
+		return uint64(data[0])
+	}
 	v, n := binary.Uvarint(r.data)
 	if n <= 0 {
 		r.failed, r.data = true, nil

@@ -38,7 +38,13 @@ func (b *Beat) Message() *pb.Message {
 	if b.Response {
 		kind = pb.MsgHeartbeatResp
 	}
-	m := &pb.Message{Type: kind.Enum(), From: new(b.From), To: new(b.To), Term: new(b.Term), Commit: new(b.Commit)}
+	box := &struct {
+		message                pb.Message
+		kind                   pb.MessageType
+		from, to, term, commit uint64
+	}{kind: kind, from: b.From, to: b.To, term: b.Term, commit: b.Commit} // one allocation for the message and its fields
+	m := &box.message
+	m.Type, m.From, m.To, m.Term, m.Commit = &box.kind, &box.from, &box.to, &box.term, &box.commit
 	if len(b.Context) > 0 {
 		m.Context = append([]byte(nil), b.Context...)
 	}

@@ -102,9 +102,17 @@ func ParseMessage(data []byte) (*pb.Message, error) {
 	if !isRemote(kind) || flags&^(flagReject|flagSnapshot) != 0 || (flags&flagSnapshot != 0) != (kind == pb.MsgSnap) {
 		return nil, fmt.Errorf("%w: type %d, flags %d", ErrMessage, kind, flags)
 	}
-	m := &pb.Message{Type: kind.Enum(), Reject: new(flags&flagReject != 0)}
-	for _, field := range [...]**uint64{&m.To, &m.From, &m.Term, &m.LogTerm, &m.Index, &m.Commit, &m.RejectHint} {
-		*field = new(r.Uvarint())
+	box := &struct {
+		message pb.Message
+		kind    pb.MessageType
+		reject  bool
+		numbers [7]uint64
+	}{kind: kind, reject: flags&flagReject != 0} // one allocation for the message and its fields
+	m := &box.message
+	m.Type, m.Reject = &box.kind, &box.reject
+	for i, field := range [...]**uint64{&m.To, &m.From, &m.Term, &m.LogTerm, &m.Index, &m.Commit, &m.RejectHint} {
+		box.numbers[i] = r.Uvarint()
+		*field = &box.numbers[i]
 	}
 	m.Context = r.copied()
 	n := r.Uvarint()
