@@ -12,8 +12,19 @@ import (
 	"weir/cmd/weir/simdriver"
 )
 
-// simGCPercent makes garbage collection less frequent: runs are short and produce much garbage.
-const simGCPercent = 400
+// Runs keep little and produce much garbage, so the heap may grow far between collections. The ballast counts as live but is never
+// touched; it keeps the runtime from returning memory to the system after each run and faulting it in again.
+const (
+	simGCPercent    = 400
+	simBallastBytes = 24 << 20
+)
+
+// tuneForSimulation configures the runtime, and returns the ballast for the caller to keep alive.
+func tuneForSimulation() []byte {
+	debug.SetGCPercent(simGCPercent)
+	runtime.MemProfileRate = 0 // the profile is unused, and its stack table would grow with the seeds
+	return make([]byte, simBallastBytes)
+}
 
 func simCommand() *cobra.Command {
 	o := &simdriver.Options{}
@@ -34,8 +45,7 @@ func simCommand() *cobra.Command {
 				return fmt.Errorf("--swarm is on or off, not %q", swarm)
 			}
 			o.Swarm, o.Args = swarm == "on", os.Args[1:]
-			debug.SetGCPercent(simGCPercent)
-			runtime.MemProfileRate = 0 // the profile is unused, and its stack table would grow with the seeds
+			defer runtime.KeepAlive(tuneForSimulation())
 			if o.Campaign != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = 0
 			}
@@ -82,8 +92,7 @@ func addSearchFlags(c *cobra.Command, o *simdriver.Options) {
 		Short:  "Run the plans of a campaign from the standard input",
 		Hidden: true,
 		RunE: func(*cobra.Command, []string) error {
-			debug.SetGCPercent(simGCPercent)
-			runtime.MemProfileRate = 0
+			defer runtime.KeepAlive(tuneForSimulation())
 			return campaign.Serve(os.Stdin, os.Stdout)
 		},
 	})

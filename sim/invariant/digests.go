@@ -21,6 +21,7 @@ type digests struct {
 	consumers map[applied]uint64
 	// restored holds checksums of the states that a copy was restored from.
 	restored map[uint64]bool
+	scratch  []byte // holds the sections during restore
 }
 
 type applied struct {

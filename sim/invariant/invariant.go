@@ -91,7 +91,8 @@ func New(p *plan.Plan, tr *trace.Trace, world World) *Checker {
 	n := p.Machines()
 	return &Checker{
 		world: world, plan: p, trace: tr, servers: map[ident.Server]int{}, disks: map[ident.Server]uint64{},
-		ledgers: newLedgers(), raft: newRaftState(n), digests: digests{map[applied]uint64{}, map[applied]uint64{}, map[uint64]bool{}},
+		ledgers: newLedgers(), raft: newRaftState(n),
+		digests: digests{seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}},
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
 	}
 }

@@ -159,9 +159,10 @@ func (m *Monitor) Submitted(op *event.Op) {
 			if old := l.at(e.Index - 1); old != nil {
 				before = old.term
 			}
-			m.checkLogMatching(entryKey{write.Group, e.Index, e.Term}, entryFacts{sumOf(e), before})
+			sum := sumOf(e)
+			m.checkLogMatching(entryKey{write.Group, e.Index, e.Term}, entryFacts{sum, before})
 			m.checkEntry(write.Group, e)
-			next := ledgerEntry{term: e.Term, sum: sumOf(e), kind: e.Type, data: e.Data}
+			next := ledgerEntry{term: e.Term, sum: sum, kind: e.Type, data: e.Data}
 			if k < len(old) && old[k].term == next.term && old[k].sum == next.sum {
 				next.synced = old[k].synced // It is moved to the end of the log; until that is durable the old place counts.
 			}

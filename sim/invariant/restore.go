@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"hash/crc32"
+	"slices"
 
 	"weir/model/stream"
 	"weir/node/replica"
@@ -61,9 +62,12 @@ const (
 // restore restores a copy of a machine from its sections, unless another replica has produced the same bytes before.
 func (d *digests) restore(s *stream.Machine) error {
 	ids := s.Sections(nil)
+	d.scratch = d.scratch[:0]
 	sections, sum := make([][]byte, len(ids)), s.Digest()
 	for i, id := range ids {
-		sections[i], _ = s.AppendSection(nil, id)
+		start := len(d.scratch)
+		d.scratch, _ = s.AppendSection(d.scratch, id)
+		sections[i] = slices.Clip(d.scratch[start:])
 		sum = (sum ^ id ^ uint64(crc32.ChecksumIEEE(sections[i]))) * fnvPrime
 	}
 	if d.restored[sum] {

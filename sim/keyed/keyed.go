@@ -27,7 +27,7 @@ func (k Key) Below(n uint64, domain string, ids ...uint64) uint64 {
 
 // Chance is true with the probability of perMille thousandths.
 func (k Key) Chance(perMille uint64, domain string, ids ...uint64) bool {
-	return k.Below(1000, domain, ids...) < perMille
+	return perMille > 0 && k.Below(1000, domain, ids...) < perMille
 }
 
 // Exp returns a number with an exponential distribution of the given mean, at most about 44 times the mean. Its

@@ -21,6 +21,22 @@ func (m *Mesh) delay(from, to int, sum uint64) int64 {
 	return (c.LatencyMinNanos + exp) * m.link(from, to).factor()
 }
 
+// arenaBytes is the size of the allocations that small frames share.
+const arenaBytes = 8 << 10
+
+// clone copies frames to memory that is never reused, so that a delivery can be identified by its address.
+func (m *Mesh) clone(frames []byte) []byte {
+	if len(frames) > arenaBytes/8 {
+		return append([]byte(nil), frames...)
+	}
+	if len(frames) > len(m.arena) {
+		m.arena = make([]byte, arenaBytes)
+	}
+	n := copy(m.arena, frames)
+	frames, m.arena = m.arena[:n:n], m.arena[n:]
+	return frames
+}
+
 // sum is the checksum of a frame.
 func sum(frame []byte) uint64 { return uint64(binary.LittleEndian.Uint32(frame[4:])) }
 
@@ -59,7 +75,7 @@ func (m *Mesh) ordered(s *session, from, to int, frames []byte) {
 	case m.link(from, to).cuts > 0:
 		m.hold(from, to, heldFrames{parcel: parcel{s.id, s.side(from).hello.ID, frames}})
 	default:
-		m.pushOrdered(s, from, to, append([]byte(nil), frames...))
+		m.pushOrdered(s, from, to, m.clone(frames))
 	}
 }
 
@@ -106,10 +122,10 @@ func (m *Mesh) datagram(s *session, from, to int, frame []byte) {
 	if !m.calm && m.key.Chance(c.LatePerMille, "late", id[:]...) {
 		at += m.key.Exp(c.LateMeanNanos, "late by", id[:]...)
 	}
-	m.push(from, to, at, parcel{s.id, sender, append([]byte(nil), frame...)})
+	m.push(from, to, at, parcel{s.id, sender, m.clone(frame)})
 	if !m.calm && m.key.Chance(c.DupPerMille, "dup", id[:]...) {
 		again := at + m.key.Exp(c.LatencyMeanNanos*4, "dup by", id[:]...)
-		m.push(from, to, again, parcel{s.id, sender, append([]byte(nil), frame...)})
+		m.push(from, to, again, parcel{s.id, sender, m.clone(frame)})
 	}
 }
 
@@ -141,7 +157,12 @@ func (m *Mesh) deliver(e *sched.Event) {
 		}
 	}
 	m.host.Frames(node, now.other(node).hello.ID, e.Bytes)
-	for i := range e.Bytes {
-		e.Bytes[i] = 0xa5 // Overwrite the bytes to expose a receiver that retains them.
+	Poison(e.Bytes)
+}
+
+// Poison overwrites b to expose code that retains it.
+func Poison(b []byte) {
+	for n := copy(b, "\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5"); n < len(b); {
+		n += copy(b[n:], b[:n])
 	}
 }

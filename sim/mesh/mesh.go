@@ -146,6 +146,7 @@ type Mesh struct {
 	dialing  []bool   // by lower*Nodes+higher: a Connect is under way
 	dials    uint64
 	calm     bool
+	arena    []byte // unused memory for clone
 }
 
 // New returns a mesh whose servers do not run yet.

@@ -23,8 +23,13 @@ type Event struct {
 	Conn, N uint64
 	// Bytes are data on their way.
 	Bytes []byte
+}
 
+// ticket is an event's place in the order. It is small and free of pointers, so the heap moves it cheaply.
+type ticket struct {
+	at       int64
 	tie, seq uint64
+	slot     int // in Queue.events
 }
 
 //go:generate go tool stringer -type=Mode -output=enum_string.go
@@ -51,10 +56,12 @@ const epochEvents = 2000
 
 // Queue holds events by their time. The zero value is a FIFO queue.
 type Queue struct {
-	heap heap.Heap[Event]
-	seq  uint64
-	mode Mode
-	key  keyed.Key
+	heap   heap.Heap[ticket]
+	events []Event
+	free   []int // unused slots of events
+	seq    uint64
+	mode   Mode
+	key    keyed.Key
 }
 
 // New returns an empty queue.
@@ -64,24 +71,30 @@ func New(mode Mode, key keyed.Key) *Queue { return &Queue{mode: mode, key: key} 
 func (q *Queue) Len() int { return q.heap.Len() }
 
 // Next is the time of the earliest event; the queue is not empty.
-func (q *Queue) Next() int64 { return q.heap.Top().At }
+func (q *Queue) Next() int64 { return q.heap.Top().at }
 
 // Push adds an event.
 func (q *Queue) Push(e Event) {
 	assert.True(q.heap.Len() < LenMax, "events under way < max", uint64(q.heap.Len()), LenMax)
 	q.seq++
-	e.seq = q.seq
+	t := ticket{at: e.At, seq: q.seq, slot: len(q.events)}
 	switch q.mode {
 	case FIFO:
-		e.tie = 0
+		t.tie = 0
 	case Random:
-		e.tie = q.key.Draw("tie", uint64(e.At), uint64(e.Kind)<<32|uint64(e.Node), e.Conn, e.N)
+		t.tie = q.key.Draw("tie", uint64(e.At), uint64(e.Kind)<<32|uint64(e.Node), e.Conn, e.N)
 	case Priorities:
-		e.tie = q.key.Draw("priority", uint64(e.Kind)<<32|uint64(e.Node), e.Conn, q.seq/epochEvents)
+		t.tie = q.key.Draw("priority", uint64(e.Kind)<<32|uint64(e.Node), e.Conn, q.seq/epochEvents)
 	default:
 		assert.Unreachable("tie mode", uint64(q.mode))
 	}
-	q.heap.Push(e)
+	if n := len(q.free); n > 0 {
+		t.slot, q.free = q.free[n-1], q.free[:n-1]
+		q.events[t.slot] = e
+	} else {
+		q.events = append(q.events, e)
+	}
+	q.heap.Push(t)
 }
 
 // Pop removes and returns the earliest event; false when there is none.
@@ -89,16 +102,18 @@ func (q *Queue) Pop() (Event, bool) {
 	if q.heap.Len() == 0 {
 		return Event{}, false
 	}
-	return q.heap.Pop(), true
+	slot := q.heap.Pop().slot
+	q.free = append(q.free, slot)
+	return q.events[slot], true
 }
 
 // Before orders by time, then by the tie mode, then by when the event was pushed.
-func (e Event) Before(o Event) bool {
-	if e.At != o.At {
-		return e.At < o.At
+func (t ticket) Before(o ticket) bool {
+	if t.at != o.at {
+		return t.at < o.at
 	}
-	if e.tie != o.tie {
-		return e.tie < o.tie
+	if t.tie != o.tie {
+		return t.tie < o.tie
 	}
-	return e.seq < o.seq
+	return t.seq < o.seq
 }

@@ -20,6 +20,10 @@ const (
 type worker struct {
 	queue []event.Op
 	batch []event.Op // in progress
+	// spare, done and inputs are buffers that are reused between batches.
+	spare  []event.Op
+	done   []event.Completion
+	inputs []event.Input
 	// idling is set while the log preallocates space.
 	idling bool
 	ends   uint64 // number of completed batches
@@ -59,7 +63,7 @@ func (m *machine) diskStart(at int) {
 	if k.busy() || len(k.queue) == 0 {
 		return
 	}
-	k.batch, k.queue = k.queue, nil
+	k.batch, k.queue, k.spare = k.queue, k.spare, nil
 	m.w.trace.Add(trace.DiskStart, m.lane(at), uint64(len(k.batch)), nil)
 	if m.w.trace.Keep {
 		m.w.trace.Note(describe(k.batch))
@@ -109,8 +113,9 @@ func (m *machine) diskEnd(at int) {
 	if k.idling {
 		more = m.idleLog()
 	} else {
-		done = m.Node.Storage().Do(k.batch, nil)
+		done = m.Node.Storage().Do(k.batch, k.done[:0])
 		m.account(k.batch, done)
+		k.spare, k.done = k.batch[:0], done
 	}
 	k.batch, k.idling, k.slow = nil, false, false
 	k.ends++
@@ -123,11 +128,11 @@ func (m *machine) diskEnd(at int) {
 	if len(done) == 0 {
 		return
 	}
-	inputs := make([]event.Input, len(done))
+	k.inputs = k.inputs[:0]
 	for i := range done {
-		inputs[i] = event.Input{Kind: event.Done, Done: done[i]}
+		k.inputs = append(k.inputs, event.Input{Kind: event.Done, Done: done[i]})
 	}
-	m.step(inputs...)
+	m.step(k.inputs...)
 }
 
 // account reports finished operations to the checks.

@@ -2,6 +2,7 @@ package world
 
 import (
 	"weir/node/event"
+	"weir/sim/mesh"
 	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
@@ -38,13 +39,6 @@ func (l *Link) Open() bool { return l.clientOpen }
 
 // Alive reports whether both ends are open. It is for checks; a real client cannot know this.
 func (l *Link) Alive() bool { return l.clientOpen && l.nodeOpen }
-
-// poison overwrites a released buffer, which exposes code that still uses it.
-func poison(b []byte) {
-	for i := range b {
-		b[i] = 0xa5
-	}
-}
 
 // latency draws the delay of bytes between a client and the node.
 func (w *World) latency(l *Link, direction uint64) int64 {
@@ -187,7 +181,7 @@ func (m *machine) feed(e *sched.Event) {
 			m.step(event.Input{Kind: event.Refused, Conn: l.ID, Failure: failure})
 		}
 	}
-	poison(e.Bytes)
+	mesh.Poison(e.Bytes)
 	if m.readers.Busy() {
 		m.pushLife(sched.Event{At: w.now + int64(w.key.Below(readersNanos, "readers", e.Conn, l.sends)), Kind: evReaders})
 	}
@@ -224,7 +218,7 @@ func (w *World) toClient(e *sched.Event) {
 		return
 	}
 	w.clients.Receive(l, e.Bytes)
-	poison(e.Bytes)
+	mesh.Poison(e.Bytes)
 }
 
 // network adapts a machine to node.Network.
@@ -281,7 +275,7 @@ const spareMax = 64
 
 func (m *machine) recycle(b []byte) {
 	if cap(b) > 0 && len(m.spare) < spareMax {
-		poison(b)
+		mesh.Poison(b)
 		m.spare = append(m.spare, b[:0])
 	}
 }

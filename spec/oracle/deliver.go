@@ -48,21 +48,21 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 	if c.paused {
 		return Handoff{}, effect.StopPaused
 	}
-	left := c.undelivered()
-	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1, Pending: uint64(len(left))}
+	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1, Pending: c.NumPending()}
 	for _, p := range c.Pending {
 		if p.Queued && p.Failed == "" && !c.blocked(p.Seq) {
 			h.Seq, h.Deliveries = p.Seq, p.Deliveries+1
 			return h, effect.StopCount
 		}
 	}
-	if len(left) == 0 {
+	if h.Pending == 0 {
 		return h, effect.StopEmpty
 	}
 	if c.Config.AckPolicy != jsapi.AckNone && c.Config.MaxAckPending > 0 && len(c.Pending) >= c.Config.MaxAckPending {
 		return h, effect.StopPending
 	}
-	h.Seq, h.Deliveries = left[0].Seq, 1
+	first := slices.IndexFunc(c.stream.Messages, func(m Message) bool { return c.awaits(&m) })
+	h.Seq, h.Deliveries = c.stream.Messages[first].Seq, 1
 	h.Pending--
 	return h, effect.StopCount
 }

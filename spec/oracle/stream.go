@@ -164,16 +164,18 @@ func split(subject string) []string { return strings.Split(subject, ".") }
 
 // matches compares token by token.
 func matches(subject, pattern string) bool {
-	tokens, wanted := split(subject), split(pattern)
-	for i, want := range wanted {
-		if want == ">" && i == len(wanted)-1 {
-			return len(tokens) > i
-		}
-		if i >= len(tokens) || want != "*" && want != tokens[i] {
+	for pattern != ">" {
+		token, tokens, moreTokens := strings.Cut(subject, ".")
+		want, wanted, moreWanted := strings.Cut(pattern, ".")
+		if want != "*" && want != token {
 			return false
 		}
+		if !moreTokens || !moreWanted {
+			return moreTokens == moreWanted
+		}
+		subject, pattern = tokens, wanted
 	}
-	return len(tokens) == len(wanted)
+	return true
 }
 
 // matchesAny says whether one of the filters selects the subject; no filters select all.

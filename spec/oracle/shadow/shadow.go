@@ -63,10 +63,10 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 	}
 	s.clock = max(s.clock, batch.Time())
 	s.stream.Clock = s.clock
-	last := ""
+	var last command.Command
 	s.expected.reset(s.stream)
 	for c := (command.Command{}); batch.Next(&c); {
-		last = c.Describe(int32(batch.Ordinal()))
+		last = c
 		s.expected.ordinal = int32(batch.Ordinal())
 		if s.lost = s.carryOut(&c); s.lost != "" {
 			return nil
@@ -78,7 +78,7 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 	}
 	s.stream.Republished = nil
 	if diff := cmp.Or(s.compare(m), s.compareEffects(m, effects)); diff != "" {
-		return fmt.Errorf("after entry %d, which ends with %s: %s", s.applied, last, diff)
+		return fmt.Errorf("after entry %d, which ends with %s: %s", s.applied, last.Describe(s.expected.ordinal), diff)
 	}
 	return nil
 }
