@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"slices"
-	"strconv"
 
 	"weir/model/command"
 	"weir/model/effect"
@@ -40,12 +39,12 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 	case AskLimits:
 		a.checkConsumerLimits(q.Group, q.Body, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
 	case AskEnded:
-		group, err := strconv.ParseUint(string(q.Body), 10, 64)
-		if err != nil {
+		group, index, ok := parseChange(q.Body)
+		if !ok {
 			done(nil)
 			return
 		}
-		a.backend.Ended(ident.Group(group), q.Version, func(known bool) {
+		a.backend.Ended(group, index, func(known bool) {
 			if !known {
 				done(nil)
 				return
@@ -253,8 +252,7 @@ func (a *API) Ended(entry *meta.Stream, index uint64, done func(missing []ident.
 	}
 	for _, server := range servers {
 		q := &Question{
-			What: AskEnded, Account: entry.Account, Server: server, Version: index,
-			Body: strconv.AppendUint(nil, uint64(entry.Group), 10), WaitNanos: createWaitNanos,
+			What: AskEnded, Account: entry.Account, Server: server, Body: encodeChange(entry.Group, index), WaitNanos: createWaitNanos,
 		}
 		a.backend.Ask(q, func(answer []byte) {
 			open--

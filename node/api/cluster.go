@@ -44,10 +44,9 @@ type Question struct {
 	Server ident.Server
 	// Account is the account that the question is about and counts against. It is empty for the server's own questions.
 	Account string
-	// Version is the minimum configuration version that the answer to AskInfo must reflect.
+	// Version is the minimum configuration version that the answer must reflect.
 	Version uint64
-	// Body is a configuration, for AskLimits, a group, for AskEnded, or the version of the configuration that the
-	// asking server has (a uvarint), for AskInfo.
+	// Body holds the arguments of the question.
 	Body []byte
 	// WaitNanos is how long to wait for an answer.
 	WaitNanos int64
@@ -55,19 +54,17 @@ type Question struct {
 
 // The questions.
 const (
-	// AskInfo asks for a jsapi.StreamInfo.
+	// AskInfo asks for a jsapi.StreamInfo. Body is the configuration version that the asking server has, as a uvarint.
 	AskInfo = "info"
-	// AskLimits asks whether the existing consumers satisfy the consumer limits of a configuration.
+	// AskLimits asks whether the existing consumers satisfy the consumer limits of the configuration in Body.
 	AskLimits = "limits"
-	// AskEnded asks whether a server knows, even after a restart, that the group in Body (a number) has ended at the index
-	// of the catalog in Version.
+	// AskEnded asks whether a server knows, even after a restart, that a group was deleted; see encodeChange.
 	AskEnded = "ended"
 	// AskUsage asks for the usage of the streams of an account that the server leads.
 	AskUsage = "usage"
 	// AskMajority asks the leader of a group whether a majority of it answers now.
 	AskMajority = "majority"
-	// AskRouted asks a server to answer once it routes by the configuration of a stream in Version; Body has the group and the
-	// index of the catalog (uvarints).
+	// AskRouted asks a server to answer once it routes by the configuration of a stream in Version; see encodeChange.
 	AskRouted = "routed"
 	// AskRestore asks the leader of a stream under restore to propose the commands in Body.
 	AskRestore = "restore"

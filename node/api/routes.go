@@ -20,7 +20,7 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 		done()
 		return
 	}
-	body := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(entry.Group)), a.backend.Catalog().Applied())
+	body := encodeChange(entry.Group, a.backend.Catalog().Applied())
 	servers := a.backend.Servers()
 	open := len(servers) + 1
 	answered := func([]byte) {
@@ -37,13 +37,12 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 
 // answerRouted answers AskRouted.
 func (a *API) answerRouted(q *Question, done func(answer []byte)) {
-	group, n := binary.Uvarint(q.Body)
-	index, m := binary.Uvarint(q.Body[max(n, 0):])
-	if n <= 0 || m <= 0 {
+	group, index, ok := parseChange(q.Body)
+	if !ok {
 		done(nil)
 		return
 	}
-	a.backend.Routed(Routed{Group: ident.Group(group), Version: q.Version, Index: index}, func() { done([]byte("{}")) })
+	a.backend.Routed(Routed{Group: group, Version: q.Version, Index: index}, func() { done([]byte("{}")) })
 }
 
 // Routed is a configuration of a stream by which a server is to route.
@@ -53,4 +52,15 @@ type Routed struct {
 	Version uint64
 	// Index is the index of the catalog that has it.
 	Index uint64
+}
+
+// encodeChange encodes a group and the catalog index of a change to it: the body of AskRouted and AskEnded.
+func encodeChange(group ident.Group, index uint64) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(nil, uint64(group)), index)
+}
+
+func parseChange(body []byte) (group ident.Group, index uint64, ok bool) {
+	id, n := binary.Uvarint(body)
+	index, m := binary.Uvarint(body[max(n, 0):])
+	return ident.Group(id), index, n > 0 && m > 0
 }

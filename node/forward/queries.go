@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"weir/node/api"
@@ -23,7 +24,8 @@ func (fw *Forwarder) Ask(q *api.Question, done func([]byte)) {
 func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 	token := f.Token
 	if string(f.Topic) == barrierQuery {
-		fw.Relay.Settles(from, ident.Group(f.Version))
+		group, _ := binary.Uvarint(f.Payload) // 0, which is no group, if empty or malformed
+		fw.Relay.Settles(from, ident.Group(group))
 		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
 		return
 	}

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"encoding/binary"
 	"encoding/json"
 
 	"weir/model/jsapi/jsevent"
@@ -57,8 +58,8 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *relay.Message) boo
 	return passed
 }
 
-// barrierQuery is a barrier query. Frames are handled in order, so any response proves that all earlier messages were accepted or
-// returned.
+// barrierQuery is the topic of a barrier. Frames are handled in order, so any response proves that all earlier messages were accepted or
+// returned. Its body is the group whose messages may be accepted again, as a uvarint, or empty.
 const barrierQuery = "settle"
 
 // barrierNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
@@ -66,7 +67,7 @@ const barrierNanos = int64(500e6)
 
 // Settle implements relay.World.
 func (fw *Forwarder) Settle(server ident.Server, id ident.Group) {
-	q := &api.Question{What: barrierQuery, Server: server, Version: uint64(id), WaitNanos: barrierNanos}
+	q := &api.Question{What: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: barrierNanos}
 	deadline := fw.Step.Mono + barrierNanos
 	fw.Ask(q, func(answer []byte) {
 		// Giving up on a silent server only helps if another one leads. Sending to the same server again would mix up the messages

@@ -64,7 +64,7 @@ func (q *request) frame() *peerwire.Frame {
 	}
 	return &peerwire.Frame{
 		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
-		Payload: body, Subject: []byte(strings.Join(q.filters, " ")),
+		Payload: body, Filters: []byte(strings.Join(q.filters, " ")),
 	}
 }
 
@@ -72,7 +72,7 @@ func (q *request) frame() *peerwire.Frame {
 func (c *Copier) Request(from ident.Server, f *peerwire.Frame) error {
 	r := fields.NewReader(f.Payload)
 	q := request{
-		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Subject)), behind: f.Mirror.NoWait,
+		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Filters)), behind: f.Mirror.NoWait,
 		mirror: ident.Group(r.Uvarint()), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
 	}
 	q.source = string(r.Rest())

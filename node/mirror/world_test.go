@@ -193,7 +193,7 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	s.log = append(s.log, text)
 	if !s.server(to).down && !s.down {
 		frame := *f
-		frame.Subject, frame.Payload, frame.Reason = slices.Clone(f.Subject), slices.Clone(f.Payload), slices.Clone(f.Reason)
+		frame.Filters, frame.Payload, frame.Reason = slices.Clone(f.Filters), slices.Clone(f.Payload), slices.Clone(f.Reason)
 		s.server(to).in = append(s.server(to).in, sentFrame{s.id, frame})
 	}
 	return true

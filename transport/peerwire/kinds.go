@@ -52,8 +52,8 @@ const (
 	Propose Kind = 19
 	// Taken returns flow control credit: TakenBytes.
 	Taken Kind = 20
-	// Follow requests messages from the leader of a stream, for a mirror or source: Token, Group, Mirror, Subject (the filters,
-	// separated by spaces), Payload (encoded by node/mirror).
+	// Follow requests messages from the leader of a stream, for a mirror or source: Token, Group, Mirror, Filters,
+	// Payload (encoded by node/mirror).
 	Follow Kind = 21
 	// Copies answers a Follow: Token, Group, OK (if not, retry later or elsewhere), Reason, Mirror, Payload (a batch of Copy commands).
 	Copies Kind = 22
@@ -122,8 +122,10 @@ type Frame struct {
 
 	// Topic names what is requested.
 	Topic []byte
-	// Version is the version of the state that a query refers to.
+	// Version is the version of the stream configuration that the answer to a query must reflect.
 	Version uint64
+	// Filters are the subject filters of a mirror or source, separated by spaces.
+	Filters []byte
 	// Reason explains a failure.
 	Reason []byte
 	// Index is a Raft log index, and Digest the hash of the state at that index.
@@ -210,7 +212,7 @@ func (f *Frame) slots() slots {
 	case Taken:
 		s.count = &f.TakenBytes
 	case Follow:
-		s.flag, s.offset = &f.Mirror.NoWait, &f.Mirror.Seq
+		s.flag, s.offset, s.subject = &f.Mirror.NoWait, &f.Mirror.Seq, &f.Filters
 	case Copies:
 		s.count, s.offset = &f.Mirror.Lag, &f.Mirror.Seq
 	case Piece:

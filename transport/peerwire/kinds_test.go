@@ -28,7 +28,7 @@ func TestFieldsKeepTheirPositionsOnTheWire(t *testing.T) {
 		{Frame{Kind: Digest, Index: 2, Digest: 3}, "00230 00000000"},
 		{Frame{Kind: Join, Invitation: Invitation{Offered: true, Founders: 3, Members: x}}, "13000 0000001x0"},
 		{Frame{Kind: Taken, TakenBytes: 9}, "09000 00000000"},
-		{Frame{Kind: Follow, Mirror: MirrorPosition{NoWait: true, Seq: 2}}, "10200 00000000"},
+		{Frame{Kind: Follow, Mirror: MirrorPosition{NoWait: true, Seq: 2}, Filters: x}, "10200 01x000000"},
 		{Frame{Kind: Copies, OK: true, Mirror: MirrorPosition{Lag: 5, Seq: 2}, Reason: x}, "15200 00001x000"},
 		{Frame{Kind: Piece, Last: true, Payload: x}, "10000 00000000x"},
 		{Frame{Kind: Known, Server: 3, Address: x}, "00030 01x000000"},
