@@ -15,7 +15,7 @@ type floor struct{ jetStream, shared, clients string }
 // do not import each other.
 var floors = []floor{
 	{shared: "host"},
-	{shared: "engine config storage"},
+	{shared: "engine config roomtest storage"},
 	{jetStream: "effects requests", shared: "status"},
 	{jetStream: "archives backend copies forward ingest supply"},
 	{jetStream: "tenants"},

@@ -1,0 +1,54 @@
+package archives
+
+import (
+	"errors"
+	"testing"
+
+	"weir/model/jsapi"
+	"weir/node/backup"
+	"weir/node/event"
+	"weir/node/roomtest"
+	"weir/node/seam"
+)
+
+func start() (*roomtest.Server, *Archives) {
+	s := roomtest.New(jsapi.StreamConfig{})
+	return s, New(Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Callbacks: s.Callbacks})
+}
+
+func TestBackupWritesAndHoldsItsBlocksFirst(t *testing.T) {
+	s, a := start()
+	s.Store("x")
+	var began error
+	a.Backup(&backup.Backup{Account: "A", Group: s.Stream.ID, Began: func(err error) { began = err }})
+	var out event.Outputs
+	if a.Flush(&out); len(out.Storage) != 2 || out.Storage[0].Kind != event.Keep || out.Storage[1].Kind != event.Hold {
+		t.Fatalf("got %+v, want Keep and Hold", out.Storage)
+	}
+	failure := errors.New("I/O error")
+	if a.Done(&event.Completion{Ticket: out.Storage[1].Ticket, Err: failure}); began != failure {
+		t.Errorf("the backup began with %v", began)
+	}
+}
+
+func TestRestoreAcceptsOnlyClientsAndEndsWithTheLeadership(t *testing.T) {
+	s, a := start()
+	var ended error
+	if _, err := a.Restore(&backup.Restore{Account: "A", End: func(why error, _ int64, _ string) { ended = why }}); err != nil {
+		t.Fatal(err)
+	}
+	if s.Callbacks.Heard(s.Clients.Token, &seam.Message{Payload: []byte("x")}) || ended != nil {
+		t.Errorf("a message of the server was taken for a chunk: %v", ended)
+	}
+	if a.CatalogLost(); ended == nil {
+		t.Error("the restore continues")
+	}
+}
+
+func TestRestoreRespectsTheStorageLimit(t *testing.T) {
+	s, a := start()
+	s.LimitStorage(100)
+	if fits, exceeds := a.HasRoom(s.Stream.ID, 50), a.HasRoom(s.Stream.ID, 101); fits != nil || exceeds == nil {
+		t.Errorf("50 bytes: %v; 101 bytes: %v", fits, exceeds)
+	}
+}

@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"weir/disk/msgstore"
+	"weir/node/event"
+)
+
+// client is a World with one subscribed client. Disk operations complete when the test calls done.
+type client struct {
+	now      int64
+	received []Message
+	done     func(*event.Completion)
+}
+
+func (c *client) Shared() bool                                    { return true }
+func (c *client) Now() event.Time                                 { return event.Time{Mono: c.now} }
+func (c *client) Random() uint64                                  { return 0 }
+func (c *client) Publish(_ string, m *Message)                    { c.received = append(c.received, *m) }
+func (c *client) HasInterest(_, _ string) bool                    { return true }
+func (c *client) Watch(_, _ string, _ uint64) bool                { return true }
+func (c *client) Unwatch(uint64)                                  {}
+func (c *client) Listen(_, _ string, _ uint64)                    {}
+func (c *client) Unlisten(uint64)                                 {}
+func (c *client) Order(_ *event.Op, done func(*event.Completion)) { c.done = done }
+func (c *client) WakeAt(int64)                                    {}
+func (c *client) Log(event.Level, string)                         {}
+
+func TestBackupKeepsToTheWindowAndTimesOut(t *testing.T) {
+	c := &client{}
+	d := NewDesk(c)
+	var ended error
+	d.Send(&Backup{
+		View: msgstore.NewIndex(msgstore.IndexOptions{Volatile: true}).View(), ChunkBytes: chunkBytesMin, WindowBytes: 2 * chunkBytesMin,
+		Began: func(error) {}, Ended: func(err error) { ended = err }, Current: func() bool { return true },
+	})
+	d.Received(d.last, &Message{}) // an ack in advance must not widen the window
+	if c.done(&event.Completion{Data: make([]byte, 10*chunkBytesMin)}); len(c.received) != 2 {
+		t.Fatalf("sent %d chunks into a window of 2", len(c.received))
+	}
+	if d.Received(d.last, &Message{}); len(c.received) != 3 {
+		t.Fatalf("sent %d chunks after one ack, want 3", len(c.received))
+	}
+	c.now += ackNanos
+	d.Tick()
+	if last := c.received[len(c.received)-1]; ended == nil || !bytes.Contains(last.Header, []byte("408 No Flow Response")) {
+		t.Errorf("ended with %v and header %q", ended, last.Header)
+	}
+}
+
+func TestBrokenRestoreFailsOnceAndIsForgotten(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		chunks []Message
+	}{
+		{"silence", nil},
+		{"no reply subject", []Message{{Payload: []byte("x")}}},
+		{"empty archive", []Message{{Reply: "r"}}},
+		{"no flow control", slices.Repeat([]Message{{Reply: "r", Payload: []byte("x")}}, waitingChunksMax+1)},
+	} {
+		c := &client{}
+		d := NewDesk(c)
+		var ends []error
+		if _, err := d.Receive(&Restore{Group: 7, End: func(why error, _ int64, _ string) { ends = append(ends, why) }}); err != nil {
+			t.Fatal(err)
+		}
+		for _, chunk := range test.chunks {
+			d.Received(d.last, &chunk)
+		}
+		c.now += stallNanos
+		if d.Tick(); len(ends) != 1 || ends[0] == nil || d.Restores(7) {
+			t.Errorf("%s: ended with %v; still restoring: %v", test.name, ends, d.Restores(7))
+		}
+	}
+}
+
+func TestOneAccountCannotTakeAllSessions(t *testing.T) {
+	d := NewDesk(&client{})
+	for range SessionsMax {
+		_, _ = d.Receive(&Restore{Account: "greedy"}) // the later ones are refused
+	}
+	if _, err := d.Receive(&Restore{Account: "other"}); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,94 @@
+package direct
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"weir/node/auth"
+	"weir/node/event"
+	"weir/node/route"
+	"weir/node/seam"
+	"weir/node/session"
+	"weir/spec/ident"
+	"weir/transport/wire"
+)
+
+// host is one account without mappings. The embedded interface is nil.
+type host struct {
+	session.Host
+	table   *route.Table
+	traffic session.Traffic
+	outbox  session.Outbox
+	last    ident.Conn
+}
+
+func (h *host) Now() event.Time                 { return event.Time{Mono: 1} }
+func (h *host) Table(string) *route.Table       { return h.table }
+func (h *host) Members(string, bool, int) int   { return 0 }
+func (h *host) Traffic(string) *session.Traffic { return &h.traffic }
+func (h *host) Outbox() *session.Outbox         { return &h.outbox }
+
+var limits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 4096}
+
+func parse(t *testing.T, text string) []wire.Op {
+	t.Helper()
+	ops, _, err := wire.NewParser(limits).Feed([]byte(text), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ops
+}
+
+// connect opens a session that has sent the given protocol text.
+func (h *host) connect(t *testing.T, text string) *session.Session {
+	t.Helper()
+	anybody, err := auth.New(auth.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.last++
+	s := session.New(session.Params{ID: h.last}, &session.Config{
+		Info: wire.Info{Headers: true}, Auth: anybody, Limits: limits, PendingBytesMax: 1 << 20, PingIntervalNanos: 1e9,
+	}, h)
+	for _, op := range parse(t, `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}`+"\r\n"+text) {
+		s.Handle(&op)
+	}
+	h.outbox.Flush(&event.Outputs{})
+	return s
+}
+
+func start() (*host, *Router) {
+	random := rand.NewPCG(1, 2)
+	return &host{table: route.NewTable(random)}, New(random, func() []byte { return nil })
+}
+
+const publish = "PUB a 1\r\nx\r\n"
+
+func TestRoutingStopsAtTheFirstOperationForTheEngine(t *testing.T) {
+	for _, op := range []string{"PING\r\n", "PUB stream 0\r\n\r\n", "PUB nobody reply 0\r\n\r\n"} {
+		h, r := start()
+		h.connect(t, "SUB a 1\r\n")
+		h.table.Subscribe(&route.Sub{Receiver: seam.StreamReceiver{}, Pattern: "stream", Home: true})
+		if n := r.Route(h.connect(t, ""), parse(t, publish+op+publish)); n != 1 {
+			t.Fatalf("%q: routed %d operations, want 1", op, n)
+		}
+		if got := string(r.Parcels()[0].Bytes); got != "MSG a 1 1\r\nx\r\n" {
+			t.Errorf("%q: the subscriber gets %q", op, got)
+		}
+	}
+}
+
+func TestQueueGroupGetsOneCopyAndWorkIsBounded(t *testing.T) {
+	h, r := start()
+	for _, sub := range []string{"SUB a 1\r\n", "SUB a q 1\r\n", "SUB a q 1\r\n"} {
+		h.connect(t, sub)
+	}
+	n := r.Route(h.connect(t, ""), slices.Repeat(parse(t, publish), DeliveriesMax))
+	receivers := len(r.Parcels())
+	r.Finish(h.Now(), 0)
+	r.Settle()
+	if n != DeliveriesMax/2 || receivers != 3 || h.traffic.OutMsgs != DeliveriesMax {
+		t.Errorf("routed %d messages to %d clients, traffic %+v", n, receivers, h.traffic)
+	}
+}

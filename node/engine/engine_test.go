@@ -1,0 +1,59 @@
+package engine
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"weir/node/event"
+	"weir/transport/peerwire"
+)
+
+// start returns a clustered engine without JetStream that has a session with server 2.
+func start(t *testing.T) *Engine {
+	t.Helper()
+	e, err := New(Config{ServerID: "N", ServerName: "n", Server: 1, Cluster: Cluster{Name: "c"}}, nil, now, &event.Outputs{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.Step(now, &event.Input{Kind: event.PeerUp, Peer: 2, Hello: &peerwire.Hello{ID: 2}}, nil)
+	return e
+}
+
+var now = event.Time{Mono: 1, Wall: 1e18}
+
+// A dependency that wire omits would only be noticed when a rare path dereferences it.
+func TestRoomsAreFullyWired(t *testing.T) {
+	e := start(t)
+	for _, room := range []any{&e.ingest.Parts, &e.forward.Parts, &e.supply.Parts, &e.copies.Parts, &e.archives.Parts, e.forward.Requests} {
+		for field, v := range reflect.ValueOf(room).Elem().Fields() {
+			if (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
+				t.Errorf("%T.%s is nil", room, field.Name)
+			}
+		}
+	}
+}
+
+func TestEveryFrameKindIsDispatchedEvenWithoutJetStream(t *testing.T) {
+	for kind := peerwire.Raft; kind < peerwire.Piece; kind++ {
+		e := start(t)
+		err := e.handleFrame(e.peers.Get(2), &peerwire.Frame{Kind: kind, Account: []byte(globalAccount)})
+		if err != nil && strings.Contains(err.Error(), "does not belong here") {
+			t.Errorf("%v: %v", kind, err)
+		}
+		e.Finish(now, &event.Outputs{})
+	}
+}
+
+func TestAddedAccountsHaveOneNumberOnBothSidesOfTheSeam(t *testing.T) {
+	e := start(t)
+	e.SetAccounts([]Account{{Name: "B"}, {Name: "A"}}, nil)
+	for _, a := range e.broker.Accounts() {
+		if got := e.tenants.All()[a.Number()].Name(); got != a.Name() {
+			t.Errorf("account %d is %s for clients and %s for JetStream", a.Number(), a.Name(), got)
+		}
+	}
+	if !e.Shared() {
+		t.Error("two accounts do not take turns")
+	}
+}

@@ -1,0 +1,139 @@
+package ingest
+
+import (
+	"strings"
+	"testing"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/node/batch"
+	"weir/node/groups"
+	"weir/node/replica"
+	"weir/node/roomtest"
+	"weir/node/seam"
+)
+
+// leader is a Forwarder for a stream that is led here unless remote is set.
+type leader struct {
+	remote    bool
+	forwarded int
+}
+
+func (l *leader) Local(*groups.Group) bool { return !l.remote }
+
+func (l *leader) Publish(*groups.Group, *seam.Message) bool {
+	l.forwarded++
+	return true
+}
+
+func start(config jsapi.StreamConfig) (*roomtest.Server, *Ingest) {
+	s := roomtest.New(config)
+	in := New(Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Forwarder: &leader{}, Domain: "hub"}, batch.Limits{})
+	s.OnEffect = func(g *groups.Group, b *replica.Batch, f *effect.Effect) {
+		if f.Kind == effect.Result {
+			in.Answer(g, b, f)
+		}
+	}
+	return s, in
+}
+
+func withHeader(fields string) *seam.Message {
+	m := roomtest.Message("s", "r", "x")
+	m.Header = []byte("NATS/1.0\r\n" + fields + "\r\n\r\n")
+	return m
+}
+
+func TestPubAcksFollowTheSyncInOrder(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	for _, fields := range []string{"Nats-Msg-Id: a", "Nats-Msg-Id: a", "Nats-Expected-Last-Sequence: 0", "Nats-Expected-Last-Sequence: 1"} {
+		in.Captured(s.Stream.ID, withHeader(fields))
+	}
+	s.Clients.Expect(t)
+	s.Sync()
+	s.Clients.Expect(t, `"domain":"hub"`, `"duplicate"`, "wrong last sequence: 1", `"seq":2`)
+}
+
+func TestNoAckSuppressesAcksAndErrors(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{NoAck: true})
+	in.Captured(s.Stream.ID, roomtest.Message("s", "r", "stored"))
+	s.Sync()
+	s.FailLog()
+	in.Captured(s.Stream.ID, roomtest.Message("s", "r", "rejected"))
+	s.Clients.Expect(t)
+}
+
+func TestFailedLogAcknowledgesNothing(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	in.Captured(s.Stream.ID, roomtest.Message("s", "before", ""))
+	s.FailLog()
+	in.Captured(s.Stream.ID, roomtest.Message("s", "after", ""))
+	s.Clients.Expect(t, `after {"error"`)
+}
+
+func TestStorageLimitCountsMessagesInFlight(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	s.LimitStorage(1500)
+	in.Captured(s.Stream.ID, roomtest.Message("s", "first", strings.Repeat("x", 1000)))
+	in.Captured(s.Stream.ID, roomtest.Message("s", "second", strings.Repeat("x", 1000)))
+	s.Sync()
+	s.Clients.Expect(t, `second {"error"`, `first {"stream"`)
+}
+
+func TestMessageForAnotherLeaderIsOnlyForwarded(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	remote := &leader{remote: true}
+	in.Forwarder = remote
+	in.Captured(s.Stream.ID, roomtest.Message("s", "r", ""))
+	s.Sync()
+	s.Clients.Expect(t)
+	if remote.forwarded != 1 {
+		t.Errorf("forwarded %d messages, want 1", remote.forwarded)
+	}
+}
+
+func TestForwardedMessageOnAFormerSubjectIsRoutedAgain(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	in.StoreForwarded(s.Stream, roomtest.Message("former", "r", "x"))
+	in.StoreForwarded(s.Stream, roomtest.Message("s", "r", "y"))
+	s.Sync()
+	s.Clients.Expect(t, "former x", `"seq":1`)
+}
+
+func TestAtomicBatch(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		between func(*roomtest.Server, *Ingest)
+		want    []string
+		stored  uint64
+	}{
+		{"committed", func(*roomtest.Server, *Ingest) {}, []string{`"count":2`}, 2},
+		{"leadership lost", func(s *roomtest.Server, in *Ingest) { in.DropAtomic(s.Stream) }, []string{"incomplete"}, 0},
+		{"over the limit as a whole", func(s *roomtest.Server, _ *Ingest) { s.LimitStorage(150) }, []string{"limits exceeded"}, 0},
+		{"idle", func(s *roomtest.Server, in *Ingest) {
+			s.Advance(in.limits.Idle())
+			in.AbandonIdle()
+		}, []string{"BATCH_ABANDONED", "incomplete"}, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, in := start(jsapi.StreamConfig{AllowAtomic: true})
+			in.Captured(s.Stream.ID, withHeader("Nats-Batch-Id: b\r\nNats-Batch-Sequence: 1"))
+			s.Sync()
+			s.Clients.Expect(t, "r ")
+			c.between(s, in)
+			in.Captured(s.Stream.ID, withHeader("Nats-Batch-Id: b\r\nNats-Batch-Sequence: 2\r\nNats-Batch-Commit: 1"))
+			s.Sync()
+			s.Clients.Expect(t, c.want...)
+			if got := s.Stream.Stream.State().Msgs; got != c.stored {
+				t.Errorf("stored %d messages, want %d", got, c.stored)
+			}
+		})
+	}
+}
+
+func TestPublishDoesNotAllocate(t *testing.T) {
+	s, in := start(jsapi.StreamConfig{})
+	m := roomtest.Message("s", "r", "x")
+	if n := testing.AllocsPerRun(1000, func() { in.Captured(s.Stream.ID, m) }); n != 0 {
+		t.Errorf("%v allocations per message", n)
+	}
+}

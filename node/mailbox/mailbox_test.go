@@ -1,0 +1,49 @@
+package mailbox
+
+import (
+	"testing"
+
+	"weir/node/route"
+	"weir/spec/ident"
+)
+
+// forwarded is a route.Mesh that counts the messages for other servers.
+type forwarded int
+
+func (*forwarded) Announce(*route.Interest) {}
+
+func (f *forwarded) Forward(ident.Server, *route.Outgoing) bool {
+	*f++
+	return true
+}
+
+func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
+	var m Mailbox
+	var sent forwarded
+	table := route.NewTable(nil)
+	table.Join(&sent)
+	m.Keep(table, "_INBOX.a.*")
+	reply := []byte("_INBOX.a.1")
+	for range MessagesMax + 1 {
+		table.Route(reply, &route.Message{Subject: reply})
+	}
+	clear(reply) // the mailbox must have copied it
+	for _, step := range []struct {
+		pattern string
+		want    forwarded
+	}{{"_INBOX.other.*", 0}, {"_INBOX.a.*", MessagesMax}, {"_INBOX.>", MessagesMax}} {
+		table.SetInterest(2, &route.Interest{Pattern: step.pattern, Count: 1})
+		m.InterestChanged()
+		if m.Forward(); sent != step.want || m.Arrived() != (step.want > 0) {
+			t.Errorf("after interest in %s: sent %d, want %d; arrived: %v", step.pattern, sent, step.want, m.Arrived())
+		}
+	}
+}
+
+func TestOnlyInboxesAreKept(t *testing.T) {
+	var m Mailbox
+	table := route.NewTable(nil)
+	if m.Keep(table, "orders.>"); table.Len() != 0 || !m.Arrived() {
+		t.Error("an ordinary subscription was kept")
+	}
+}
