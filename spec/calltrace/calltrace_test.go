@@ -1,0 +1,132 @@
+package calltrace
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// rooms returns the rooms on the stack of c, outermost first.
+func (c *call) rooms() []string {
+	if c == nil {
+		return nil
+	}
+	return slices.Compact(append(c.caller.rooms(), c.room))
+}
+
+// reentries lists the calls that may change state while some room is on the stack twice.
+func reentries(calls []*call) (found []string) {
+	for _, c := range calls {
+		rooms := c.rooms()
+		if distinct := slices.Compact(slices.Sorted(slices.Values(rooms))); len(distinct) < len(rooms) && !c.readOnly {
+			found = append(found, fmt.Sprint(c.name, " in ", rooms))
+		}
+	}
+	return found
+}
+
+// traceLine matches a room, the indentation, and a list of methods.
+var traceLine = regexp.MustCompile(`(?m)^    (([a-z]+) +)(\w+\.\w+(?:, \w+\.\w+)*)`)
+
+// parseTrace returns the calls of all traces in a section of the document.
+func parseTrace(section string) (calls []*call) {
+	for _, m := range traceLine.FindAllStringSubmatch(section, -1) {
+		for name := range strings.SplitSeq(m[3], ", ") {
+			calls = append(calls, &call{depth: len(m[1]), room: m[2], name: name})
+		}
+	}
+	return link(calls)
+}
+
+// matches reports whether c is the documented call: it has the same name, the same rooms on its stack, and the documented callers.
+func (c *call) matches(documented *call) bool {
+	if c.name != documented.name || !slices.Equal(c.rooms(), documented.rooms()) {
+		return false
+	}
+	for ; c != nil && documented != nil; c = c.caller {
+		if c.name == documented.name {
+			documented = documented.caller
+		}
+	}
+	return documented == nil
+}
+
+// firstMissing returns the first documented call that was not recorded after its predecessors, or nil.
+func firstMissing(documented, recorded []*call) *call {
+	for _, d := range documented {
+		i := slices.IndexFunc(recorded, func(c *call) bool { return c.matches(d) })
+		if i < 0 {
+			return d
+		}
+		recorded = recorded[i+1:]
+	}
+	return nil
+}
+
+func TestPublishAndDeliveryEnterEachRoomOnce(t *testing.T) {
+	document, err := os.ReadFile("../../ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(heading string, recorded []*call) {
+		t.Run(heading, func(t *testing.T) {
+			for _, c := range recorded {
+				if testing.Verbose() && !c.readOnly {
+					fmt.Fprintf(t.Output(), "%-*s%s\n", 10+2*c.depth, c.room, c.name)
+				}
+			}
+			for _, found := range reentries(recorded) {
+				t.Errorf("a room is entered again: %s", found)
+			}
+			_, section, _ := strings.Cut(string(document), "\n## "+heading+"\n")
+			section, _, _ = strings.Cut(section, "\n## ")
+			documented := parseTrace(section)
+			if len(documented) == 0 {
+				t.Fatal("ARCHITECTURE.md has no trace under this heading")
+			}
+			if d := firstMissing(documented, recorded); d != nil {
+				t.Errorf("ARCHITECTURE.md shows %s in %v, which is not called there; run with -v to see the calls", d.name, d.rooms())
+			}
+		})
+	}
+	publish, delivery := record(t)
+	check("One publish", publish)
+	check("One pull delivery", delivery)
+}
+
+func TestReentryIsDetected(t *testing.T) {
+	const stack = "0 a A.Step false\n1 b B.Step false\n"
+	for _, c := range []struct {
+		name, calls string
+		want        int
+	}{
+		{"after a return", "1 a A.Put false", 0},
+		{"accessor", "2 a A.Get true", 0},
+		{"callback", "2 a A.Put false", 1},
+		{"adapter that only passes the call on", "2 a A.Pass true\n3 c C.Put false", 1},
+	} {
+		if got := reentries(parseCalls(t, stack+c.calls)); len(got) != c.want {
+			t.Errorf("%s: got %v, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWrongTraceIsDetected(t *testing.T) {
+	recorded := parseCalls(t, "0 a A.Step false\n1 b B.Step false\n2 c C.Put false\n1 b B.Flush false")
+	for _, c := range []struct {
+		name, trace string
+		ok          bool
+	}{
+		{"correct", "    b   B.Step\n    c     C.Put\n    b   B.Flush", true},
+		{"skipped room", "    c   C.Put", false},
+		{"wrong order", "    b   B.Flush, B.Step", false},
+		{"renamed", "    b   B.Handle", false},
+	} {
+		if missing := firstMissing(parseTrace("    a A.Step\n"+c.trace), recorded); (missing == nil) != c.ok {
+			t.Errorf("%s: missing call is %v", c.name, missing)
+		}
+	}
+}
