@@ -172,18 +172,18 @@ func TestFaultsOfASchedule(t *testing.T) {
 	}, weirtest.Servers(3))
 }
 
-// TestReadmeShowsATestThatPasses compares the README with the test in readme_test.go.
-func TestReadmeShowsATestThatPasses(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
+// TestManualShowsATestThatPasses compares the manual with the test in orders_test.go.
+func TestManualShowsATestThatPasses(t *testing.T) {
+	manual, err := os.ReadFile("../../cmd/internal/manual/pages/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	test, err := os.ReadFile("readme_test.go")
+	test, err := os.ReadFile("orders_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := strings.Replace(string(test), "package weirtest_test", "package orders", 1)
-	if !strings.Contains(string(readme), "```go\n"+want+"```\n") {
-		t.Error("README.md does not show readme_test.go as it is")
+	if !strings.Contains(string(manual), "```go\n"+want+"```\n") {
+		t.Error("the manual does not show orders_test.go as it is")
 	}
 }
