@@ -16,9 +16,10 @@ type progressDocument struct {
 	// Redelivered counts the deliveries of a message after the first. 0 means that its only delivery was released; nats-server reads that
 	// as delivered once.
 	Redelivered map[uint64]uint64 `json:"redelivered,omitempty"`
-	// Selected and Next are those of consumer.Progress. The reference server has no such members and ignores them.
-	Selected []uint64 `json:"weir_selected,omitempty"`
-	Next     uint64   `json:"weir_next,omitempty"`
+	// Selected, Next and Terminated are those of consumer.Progress. The reference server has no such members and ignores them.
+	Selected   []uint64 `json:"weir_selected,omitempty"`
+	Next       uint64   `json:"weir_next,omitempty"`
+	Terminated []uint64 `json:"weir_terminated,omitempty"`
 }
 
 type pair struct {
@@ -35,6 +36,7 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 	d := &progressDocument{
 		Delivered: pair{p.Delivered.Consumer, p.Delivered.Stream}, AckFloor: pair{p.AckFloor.Consumer, p.AckFloor.Stream},
 		Pending: map[uint64]*pendingDocument{}, Redelivered: map[uint64]uint64{}, Selected: p.Selected, Next: p.Next,
+		Terminated: p.Terminated,
 	}
 	for _, o := range p.Pending {
 		d.Pending[o.Seq] = &pendingDocument{Sequence: o.ConsumerSeq, Timestamp: o.Time}
@@ -53,7 +55,7 @@ func (d *progressDocument) progress() consumer.Progress {
 	p := consumer.Progress{
 		Delivered: consumer.Position{Consumer: d.Delivered.Consumer, Stream: d.Delivered.Stream},
 		AckFloor:  consumer.Position{Consumer: d.AckFloor.Consumer, Stream: d.AckFloor.Stream},
-		Selected:  d.Selected, Next: d.Next,
+		Selected:  d.Selected, Next: d.Next, Terminated: d.Terminated,
 	}
 	for seq, pending := range d.Pending { // order-free: sorted below
 		if pending != nil {

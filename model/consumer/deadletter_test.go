@@ -39,3 +39,28 @@ func TestDeadLetterFieldsCannotBeForged(t *testing.T) {
 		}
 	}
 }
+
+// TestProgressKeepsTerminatedMessages restores one message that waits for its dead letter, and one whose dead letter was refused.
+func TestProgressKeepsTerminatedMessages(t *testing.T) {
+	var log fakeLog
+	refused, waiting := log.store("job", 1, 10), log.store("job", 1, 10)
+	config := &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, Metadata: map[string]string{jsapi.MetadataDeadLetter: "dead"}}
+	params := Params{ID: 1, Name: "C", Config: config}
+	s, b := New(params, &log, 1), &Batch{Time: 1, Index: 1, Out: new(effect.List), Retains: true}
+	s.Deliver(b, Request{Count: 2})
+	s.Term(b, Delivery{StreamSeq: refused, ConsumerSeq: 1, Deliveries: 1}, "")
+	s.Term(b, Delivery{StreamSeq: waiting, ConsumerSeq: 2, Deliveries: 1}, "")
+	s.GiveUp(b, Failure{Seq: refused}, false)
+	progress, err := ParseProgress(new(s.Export()).AppendBinary(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored := New(params, &log, 2)
+	restored.Resume(&progress)
+	if f, _ := restored.NextFailure(0); f.Seq != waiting || !f.Terminated {
+		t.Errorf("the first failure is %+v", f)
+	}
+	if !restored.Owes(refused) {
+		t.Error("the message without a dead letter is released")
+	}
+}

@@ -3,6 +3,7 @@ package consumer
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"weir/model/fields"
 	"weir/model/jsapi"
@@ -16,6 +17,8 @@ type Progress struct {
 	Pending []Outstanding
 	// Exhausted are the unacknowledged messages that reached max_deliver, in ascending order.
 	Exhausted []Outstanding
+	// Terminated are the sequences in Pending that a client terminated and that wait for their dead letter, in ascending order.
+	Terminated []uint64
 	// Selected are the undelivered messages that last_per_subject selected, in ascending order. Next is the cursor, or 0 if that follows
 	// the last delivery.
 	Selected []uint64
@@ -49,6 +52,9 @@ func (s *State) Export() Progress {
 			o.Time -= wait
 		}
 		p.Pending = append(p.Pending, o)
+		if e.phase == terminated {
+			p.Terminated = append(p.Terminated, e.seq)
+		}
 	}
 	s.exhausted.seqs.Ranges(func(first, last uint64) bool {
 		for seq := first; seq <= last; seq++ {
@@ -86,12 +92,17 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		// The clock of the other server may have been ahead.
 		e := entry{seq: o.Seq, cseq: o.ConsumerSeq, last: min(o.Time, s.created), deliveries: uint32(min(o.Deliveries, DeliveriesMax))}
 		e.deadline = s.rules.deadline(e.last, o.Deliveries)
+		if _, found := slices.BinarySearch(p.Terminated, e.seq); found && s.rules.deadLetters {
+			e.phase, e.deadline = terminated, never
+		}
 		s.pending.restore(e)
 		refiltered = refiltered || !s.log.Matches(s.rules.filters, e.seq)
 		before = e
 	}
 	for _, o := range p.Exhausted {
-		if s.rules.exhausted(o.Deliveries) && o.Seq <= s.delivered.Stream && s.pending.find(o.Seq) == nil && s.log.Matches(s.rules.filters, o.Seq) {
+		// A terminated message whose dead letter was refused is exhausted at any delivery count.
+		failed := s.rules.exhausted(o.Deliveries) || s.rules.deadLetters
+		if failed && o.Seq <= s.delivered.Stream && s.pending.find(o.Seq) == nil && s.log.Matches(s.rules.filters, o.Seq) {
 			s.exhausted.add(o.Seq)
 		}
 	}
@@ -134,7 +145,8 @@ func (s *State) resumable(o *Outstanding, before *entry) bool {
 }
 
 // AppendBinary appends the encoding used in the log: the two positions; Pending and Exhausted, each as a count and per message the sequence
-// delta, consumer sequence, time and delivery count; Next; and Selected as a count and deltas. Numbers are varints.
+// delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; and Terminated likewise, unless it is empty.
+// Numbers are varints.
 func (p *Progress) AppendBinary(dst []byte) []byte {
 	dst = appendPosition(appendPosition(dst, p.Delivered), p.AckFloor)
 	for _, list := range [...][]Outstanding{p.Pending, p.Exhausted} {
@@ -149,13 +161,30 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 			before = o.Seq
 		}
 	}
-	dst = binary.AppendUvarint(binary.AppendUvarint(dst, p.Next), uint64(len(p.Selected)))
+	dst = appendSequences(binary.AppendUvarint(dst, p.Next), p.Selected)
+	if len(p.Terminated) > 0 {
+		dst = appendSequences(dst, p.Terminated)
+	}
+	return dst
+}
+
+func appendSequences(dst []byte, seqs []uint64) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(seqs)))
 	before := uint64(0)
-	for _, seq := range p.Selected {
+	for _, seq := range seqs {
 		dst = binary.AppendUvarint(dst, seq-before)
 		before = seq
 	}
 	return dst
+}
+
+func readSequences(r *fields.Reader) (seqs []uint64) {
+	seq := uint64(0)
+	for range r.Count() {
+		seq += r.Uvarint()
+		seqs = append(seqs, seq)
+	}
+	return seqs
 }
 
 // ParseProgress decodes the output of AppendBinary. It fails with ErrMalformed.
@@ -171,10 +200,9 @@ func ParseProgress(data []byte) (Progress, error) {
 		}
 	}
 	p.Next = r.Uvarint()
-	before := uint64(0)
-	for range r.Count() {
-		before += r.Uvarint()
-		p.Selected = append(p.Selected, before)
+	p.Selected = readSequences(&r)
+	if r.Len() > 0 {
+		p.Terminated = readSequences(&r)
 	}
 	if !r.Done() {
 		return Progress{}, fmt.Errorf("%w: progress of %d bytes", ErrMalformed, len(data))
