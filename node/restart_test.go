@@ -133,3 +133,17 @@ func TestShutdownSavesWhatIsSlowToReplay(t *testing.T) {
 		t.Errorf("%d checkpoints, want that of LARGE alone", saves)
 	}
 }
+
+func TestAcknowledgedMessageOfAnAsyncStreamSurvivesAPowerLoss(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "in.x", `{"name":"S","persist_mode":"async","allow_direct":true}`)
+	r.pub(1, "S", "in.x", "durable")
+	r.disk = r.disk.Crash(memfs.LoseAll, 0)
+	r.restart()
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in.> 1\r\n")
+	if got := r.get(1, "S", "1"); !strings.Contains(got, "durable") {
+		t.Errorf("got %q", got)
+	}
+}
