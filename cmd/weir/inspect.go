@@ -21,10 +21,11 @@ func inspectCommand() *cobra.Command {
 		Short: "Print log, store and checkpoints of a stopped server",
 		Long: "Prints what a stopped server has stored in DIR (its store directory, or the jetstream directory in it): the\n" +
 			"segments of the log, and for each group its Raft state, log, checkpoint and message blocks, and the state that\n" +
-			"a start would rebuild from them. Every message is read and checked; damage is marked DAMAGE. Nothing is changed.",
+			"a start would rebuild from them. Every message is read and checked; damage is marked DAMAGE. Nothing is changed.\n" +
+			"The key of an encrypted directory is read from the environment variable " + inspect.KeyVariable + ".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			o.Dir = args[0]
+			o.Dir, o.Key = args[0], os.Getenv(inspect.KeyVariable)
 			if group != "" {
 				id, err := strconv.ParseUint(group, 16, 64)
 				if err != nil || id == 0 {

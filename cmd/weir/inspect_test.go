@@ -85,3 +85,22 @@ func TestInspectPrintsWhatIsStoredAndChangesNothing(t *testing.T) {
 		t.Errorf("of an empty directory: exit code %d, %s", code, out)
 	}
 }
+
+func TestInspectNeedsTheKeyOfAnEncryptedDirectory(t *testing.T) {
+	dir := t.TempDir()
+	conf, data := filepath.Join(dir, "weir.conf"), filepath.Join(dir, "data")
+	if err := os.WriteFile(conf, []byte("jetstream { key: swordfish, cipher: aes }"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := startServer(t, dir, "-c", conf)
+	if _, err := s.connect().Request("$JS.API.STREAM.CREATE.ORDERS", []byte(`{"name":"ORDERS"}`), patience); err != nil {
+		t.Fatal(err)
+	}
+	s.end(syscall.SIGKILL)
+	for key, want := range map[string]string{"": "is encrypted", "herring": "is encrypted", "swordfish": "stream '$G > ORDERS'"} {
+		t.Setenv("JS_KEY", key)
+		if out, _ := command(t, "inspect", data); !strings.Contains(out, want) || strings.Contains(out, "DAMAGE") {
+			t.Errorf("key %q: no %q in\n%s", key, want, out)
+		}
+	}
+}

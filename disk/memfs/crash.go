@@ -56,16 +56,18 @@ func (s Strategy) String() string { return strategyNames[s] }
 // un-synced. The strategy decides which sectors survive; directory entries survive not at all under LoseAll, all under KeepAll, and each by its
 // own coin otherwise. The disk itself does not change; faults and hooks are not taken over. The result is a pure
 // function of the disk, the strategy and the key.
-func (f *FS) Crash(strategy Strategy, key uint64) *FS { return f.crash("", strategy, key, true) }
+func (f *FS) Crash(strategy Strategy, key uint64) *FS {
+	return f.crash([]string{""}, strategy, key, true)
+}
 
-// CrashUnder is a cheap Crash for inspection: the result has only the files whose names start with prefix, and is valid only until f is
-// modified.
-func (f *FS) CrashUnder(prefix string, strategy Strategy, key uint64) *FS {
-	return f.crash(prefix, strategy, key, false)
+// CrashUnder is a cheap Crash for inspection: the result has only the files whose names start with one of the prefixes, and is valid
+// only until f is modified.
+func (f *FS) CrashUnder(prefixes []string, strategy Strategy, key uint64) *FS {
+	return f.crash(prefixes, strategy, key, false)
 }
 
 // crash returns an image that shares file contents with f and copies them on write. If the image is lasting, f does so too.
-func (f *FS) crash(prefix string, strategy Strategy, key uint64, lasting bool) *FS {
+func (f *FS) crash(prefixes []string, strategy Strategy, key uint64, lasting bool) *FS {
 	changed := map[*node]map[string]*node{}
 	entries := func(d *node) map[string]*node {
 		m := changed[d]
@@ -82,8 +84,8 @@ func (f *FS) crash(prefix string, strategy Strategy, key uint64, lasting bool) *
 		}
 	}
 	image := New(f.opts)
-	image.rebuild(f.root, prefix, entries, func(name string, c *content) *content {
-		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes})
+	image.rebuild(f.root, prefixes, entries, func(name string, c *content) *content {
+		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes, uint64(max(f.opts.AtomicBytes, 1))})
 		c.shared = c.shared || lasting
 		after := &content{data: survived, synced: survived, truth: slices.Clone(c.truth), shared: true}
 		if strategy == KeepAll {
@@ -104,8 +106,8 @@ func keepsName(op *nameOp, strategy Strategy, key uint64) bool {
 	return Hash(key, op.fromName+"\x00"+op.toName, uint64(op.kind))&1 == 1
 }
 
-// rebuild fills an empty disk with the tree below root, as far as names start with prefix or lead to it.
-func (f *FS) rebuild(root *node, prefix string, entries func(*node) map[string]*node, survivor func(string, *content) *content) {
+// rebuild fills an empty disk with the tree below root, as far as names start with a prefix or lead to it.
+func (f *FS) rebuild(root *node, prefixes []string, entries func(*node) map[string]*node, survivor func(string, *content) *content) {
 	type step struct {
 		name     string
 		from, to *node
@@ -117,7 +119,7 @@ func (f *FS) rebuild(root *node, prefix string, entries func(*node) map[string]*
 		children := entries(s.from)
 		for _, base := range slices.Sorted(maps.Keys(children)) {
 			child, name := children[base], path.Join(s.name, base)
-			if !strings.HasPrefix(name, prefix) && !strings.HasPrefix(prefix, name+"/") {
+			if !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) || strings.HasPrefix(p, name+"/") }) {
 				continue
 			}
 			var n *node
@@ -139,6 +141,7 @@ type survival struct {
 	strategy Strategy
 	key      uint64
 	sector   int
+	atomic   uint64
 }
 
 // survive returns the content of a file after a crash. The result may alias c.synced.
@@ -173,7 +176,7 @@ func survive(c *content, s survival) []byte {
 			keep = true
 			if at == n-1 && pieces[i].bytes != nil {
 				cut := Hash(s.key, "cut") % uint64(len(pieces[i].bytes)+1)
-				pieces[i].bytes = pieces[i].bytes[:cut]
+				pieces[i].bytes = pieces[i].bytes[:cut-cut%s.atomic]
 			}
 		default:
 			assert.Unreachable("survival strategy", uint64(s.strategy))

@@ -27,6 +27,8 @@ var ErrStopped = errors.New("the machine is off")
 type Options struct {
 	// SectorBytes is the unit that a power loss keeps or loses whole: 512 or 4096. Zero means 512.
 	SectorBytes int
+	// AtomicBytes is the unit at which TornLast tears a sector. Zero means a single byte.
+	AtomicBytes int
 	// CapacityBytes bounds the sum of the file sizes; a write past it fails with vfs.ErrNoSpace. Zero means no bound.
 	CapacityBytes int64
 	// Seed keys the places of injected damage that the caller leaves open.

@@ -79,7 +79,7 @@ type FS interface {
 	Lock(name string) (io.Closer, error)
 }
 
-// File is an open file. ReadAt may be called concurrently with itself; the other methods need exclusion.
+// File is an open file. It is used by one caller at a time.
 type File interface {
 	// ReadAt fills p from the offset, as io.ReaderAt does: fewer bytes only with an error, io.EOF at the end.
 	io.ReaderAt
@@ -184,4 +184,29 @@ func ReadFull(f File, p []byte, off int64) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
+}
+
+// ReplacementSuffix ends the name of the temporary file of Replace. A crash may leave one behind.
+const ReplacementSuffix = ".new"
+
+// Replace atomically and durably creates or replaces a file. write fills the new, empty file.
+func Replace(fsys FS, name string, write func(File) error) error {
+	temporary := name + ReplacementSuffix
+	if err := fsys.Remove(temporary); err != nil && !errors.Is(err, ErrNotExist) {
+		return err
+	}
+	f, err := fsys.Create(temporary)
+	if err != nil {
+		return err
+	}
+	if err = write(f); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, fsys.Remove(temporary))
+	}
+	if err := fsys.Rename(temporary, name); err != nil {
+		return err
+	}
+	return fsys.SyncDir(path.Dir(name))
 }

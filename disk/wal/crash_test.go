@@ -301,8 +301,8 @@ func TestTornMarkLeavesTheOneBefore(t *testing.T) {
 		must(t, l.SaveMark())
 		for slot := range int64(markSlots) {
 			image := fs.Crash(memfs.LoseAll, 0)
-			must(t, image.Damage("wal/"+markName, memfs.RotNoise, slot*markSlotBytes))
-			f, err := image.Open("wal/" + markName)
+			must(t, image.Damage("wal/"+MarkName, memfs.RotNoise, slot*markSlotBytes))
+			f, err := image.Open("wal/" + MarkName)
 			must(t, err)
 			if m, _, err := readMark(f, false); err != nil || m.number+1 < l.mark.last.number {
 				t.Fatalf("mark %d with slot %d torn reads as %d, %v", l.mark.last.number, slot, m.number, err)
@@ -338,7 +338,7 @@ func TestSegmentMayBeCutAnywhere(t *testing.T) {
 		if _, err := checkDamage(fs, state, Options{SegmentBytes: 8192}); err != nil {
 			t.Fatalf("%s cut to %d bytes: %v", name, size, err)
 		}
-		must(t, fs.Remove("wal/"+markName))
+		must(t, fs.Remove("wal/"+MarkName))
 		if _, _, err := Open(fs, "wal", Options{SegmentBytes: 8192}); err != nil {
 			t.Fatalf("%s cut to %d bytes, without the mark: %v", name, size, err)
 		}

@@ -9,8 +9,10 @@ import (
 	"weir/disk/vfs"
 )
 
+// MarkName is the name of the file that records how far the log is synced.
+const MarkName = "mark"
+
 const (
-	markName      = "mark"
 	markSlotBytes = 4096
 	markSlots     = 2
 	markSegment   = 1<<64 - 1 // the segment id that slots of versionOld are bound to: no segment has it

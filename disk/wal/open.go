@@ -70,7 +70,7 @@ func (l *Log) start(r *recovery) error {
 }
 
 func (l *Log) openMark(r *recovery) (err error) {
-	name := l.path(markName)
+	name := l.path(MarkName)
 	if r.marked {
 		// A killed process may have left the newest slot un-synced, and the next one is written over the older one.
 		if l.mark.f, err = l.fs.Open(name); err == nil {

@@ -119,7 +119,7 @@ func (r *recovery) list() error {
 		if id, ok := parseSegmentName(name); ok {
 			r.ids = append(r.ids, id)
 		}
-		if name == markName {
+		if name == MarkName {
 			r.marked = true
 		}
 	}
@@ -127,7 +127,7 @@ func (r *recovery) list() error {
 	if !r.marked {
 		return nil
 	}
-	f, err := r.fs.Open(r.dir + "/" + markName)
+	f, err := r.fs.Open(r.dir + "/" + MarkName)
 	if err != nil {
 		return fmt.Errorf("open the mark of the log: %w", err)
 	}

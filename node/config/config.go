@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"weir/disk/cryptfs"
 	"weir/node/exports"
 	"weir/node/msgtrace"
 )
@@ -163,6 +164,10 @@ type JetStream struct {
 	ReadLease bool
 	// UniqueTag is the prefix of a server tag that must differ between the replicas of a stream.
 	UniqueTag string
+	// Key enables encryption at rest. PreviousKey is the key that it replaces.
+	Key, PreviousKey string
+	// Cipher encrypts the data if there is a Key.
+	Cipher cryptfs.Cipher
 	// Limits is the limits block.
 	Limits JetStreamLimits
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"math"
 	"strings"
+
+	"weir/disk/cryptfs"
 )
 
 // enabled reads a boolean, "enabled" or "disabled". It returns false if the value is neither a boolean nor a string.
@@ -52,9 +54,26 @@ func (j *JetStream) take(v value) {
 				v.problem("a leaf node cannot join the JetStream cluster of its hub; give it a domain and set no_extend, or remove extension_hint")
 			}
 		}},
-		unsupported("cipher key ek encryption_key prev_key prev_ek prev_encryption_key tpm"),
+		{"key ek encryption_key", func(v value) { v.secret(&j.Key) }},
+		{"prev_key prev_ek prev_encryption_key", func(v value) { v.text(&j.PreviousKey) }},
+		{"cipher", func(v value) { j.takeCipher(v) }},
+		unsupported("tpm"),
 		noEffect("meta_compact meta_compact_size meta_compact_sync max_concurrent_io"),
 	})
+	if j.PreviousKey != "" && j.Key == "" {
+		v.problem("prev_key needs a key to replace it with; encryption of a data directory cannot be turned off")
+	}
+}
+
+func (j *JetStream) takeCipher(v value) {
+	switch name, _ := v.raw.(string); strings.ToLower(name) {
+	case "chacha", "chachapoly":
+		j.Cipher = cryptfs.ChaCha
+	case "aes":
+		j.Cipher = cryptfs.AES
+	default:
+		v.problem("Unknown cipher type: %q; use chacha or aes", name)
+	}
 }
 
 func (j *JetStream) takeDomain(v value) {

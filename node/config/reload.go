@@ -196,6 +196,7 @@ func fixed(was, next *Config) []option {
 func restOfJetStream(c *Config) JetStream {
 	j := c.JetStream
 	j.MaxMemoryBytes, j.MaxFileBytes, j.Limits = 0, 0, JetStreamLimits{}
+	j.PreviousKey = "" // only used at startup
 	return j
 }
 

@@ -65,7 +65,7 @@ func (s *Storage) writeDraft(d *msgstore.Draft) error {
 		s.hasDraftsDir = true
 	}
 	name := path.Join(dir, d.FileName())
-	file, err := s.fs.Create(name)
+	file, err := s.logFS.Create(name)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (s *Storage) identify() error {
 	if listErr != nil {
 		return fmt.Errorf("list the data directory: %w", listErr)
 	}
-	for _, other := range []string{"format", "wal", "groups"} {
+	for _, other := range []string{formatFile, logDir, "groups"} {
 		if slices.Contains(names, other) {
 			return fmt.Errorf("the data directory has %q, but its identity is missing or damaged; restore it from a copy, "+
 				"or begin with an empty directory, as a new server: %w", other, record.ErrCorrupt)

@@ -8,6 +8,7 @@
 //
 //	identity            who this directory is (Server)
 //	format              the version of the layout
+//	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server
 //	reserve             room for a checkpoint on a full disk
 //	log-reserve         room for the log on a full disk
@@ -25,12 +26,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
@@ -42,9 +41,6 @@ import (
 	"weir/spec/ident"
 )
 
-// Version is the version of the layout of the data directory.
-const Version = 1
-
 // Options say how a data directory is used.
 type Options struct {
 	// Log are the options of the write-ahead log.
@@ -52,8 +48,10 @@ type Options struct {
 	// NewServer is the identity that a directory gets when it is made: a random number that no other server has. 0 is for
 	// a server that is never part of a cluster.
 	NewServer ident.Server
-	// Seed derives the files' checksum keys. It must be secret and new at each start.
+	// Seed derives the files' checksum keys, and new encryption keys and salts. It must be secret and new at each start.
 	Seed record.Seed
+	// Encryption configures encryption at rest.
+	Encryption Encryption
 	// Patient makes Open fail with an error that wraps vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts
 	// as damaged.
 	Patient bool
@@ -65,6 +63,7 @@ type Options struct {
 // Storage is an open data directory.
 type Storage struct {
 	fs      vfs.FS
+	logFS   vfs.FS // the same files, for the operations on the log, which run concurrently with the others
 	dir     string
 	options Options
 	lock    io.Closer
@@ -98,18 +97,17 @@ type groupFiles struct {
 	half        bool     // a snapshot is installed in part
 }
 
+const logDir = "wal"
+
 // blocksDir is the directory of message blocks in that of a group.
 const blocksDir = "msgs"
 
 // GroupDir is the directory of a group below the data directory.
 func GroupDir(id ident.Group) string { return "groups/" + strconv.FormatUint(uint64(id), 16) }
 
-// ErrVersion says that the data directory has a layout that this server does not know.
-var ErrVersion = errors.New("unknown version of the data directory")
-
 // Open locks the data directory, makes it when it does not exist, and recovers what it holds, ascending by group.
 func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, error) {
-	s := &Storage{fs: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
+	s := &Storage{fs: fsys, logFS: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, nil, err
 	}
@@ -124,12 +122,12 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	if err := s.identify(); err != nil {
 		return nil, nil, errors.Join(err, lock.Close())
 	}
-	if err := s.checkFormat(); err != nil {
+	if err := s.openFormat(); err != nil {
 		return nil, nil, errors.Join(err, lock.Close())
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
 	s.secrets = record.NewSource(options.Seed.Derive("checkpoints"))
-	log, found, err := wal.Open(fsys, path.Join(dir, "wal"), options.Log)
+	log, found, err := wal.Open(s.logFS, path.Join(dir, logDir), options.Log)
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open the log: %w", err), lock.Close())
 	}
@@ -144,24 +142,6 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	s.logReserve.open()
 	return s, groups, nil
 }
-
-// checkFormat reads the version of the layout, or writes it into a new directory.
-func (s *Storage) checkFormat() error {
-	name := path.Join(s.dir, "format")
-	data, err := vfs.ReadFile(s.fs, name)
-	if err == nil && string(data) == formatText {
-		return nil
-	}
-	if err == nil && !strings.HasPrefix(formatText, string(data)) { // a prefix is a first start that was cut off
-		return fmt.Errorf("%w: %q, this server writes %q", ErrVersion, data, formatText)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read %s: %w", name, err)
-	}
-	return s.writeDurably(name, []byte(formatText))
-}
-
-const formatText = "weir data 1\n"
 
 // Do carries out operations in order and appends a completion for each that has a ticket. Consecutive operations on the
 // log are one append.

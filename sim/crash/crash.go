@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 
+	"weir/disk/cryptfs"
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
@@ -32,6 +33,8 @@ type Options struct {
 	Damages int
 	// NoCrashes leaves out the crashes and tries damage only.
 	NoCrashes bool
+	// Encrypted runs all workloads with encryption at rest, instead of one in encryptedShare.
+	Encrypted bool
 }
 
 // Report is the outcome of a run.
@@ -63,6 +66,9 @@ func (f Failure) String() string {
 // One workload in lazyShare runs in lazy mode.
 const lazyShare = 4
 
+// One workload in encryptedShare is encrypted.
+const encryptedShare = 7
+
 // segmentBytes is the size of log segments, small so that workloads fill several.
 const segmentBytes = 8192
 
@@ -76,6 +82,9 @@ func Run(o Options) Report {
 	var r Report
 	for i := range uint64(max(0, o.Workloads)) {
 		e := enumerator{number: o.From + i, options: options, report: &r, failuresMax: o.FailuresMax, seen: map[uint64]bool{}}
+		if o.Encrypted || !o.Planted && e.number%encryptedShare == encryptedShare-1 {
+			e.options.Encryption = storage.Encryption{Key: "first", Cipher: cryptfs.Cipher(e.number % 2), Iterations: 1}
+		}
 		if o.Planted {
 			e.planted(o.Damages)
 		} else {
@@ -117,11 +126,7 @@ func (e *enumerator) planted(damages int) {
 // workload runs a workload, if asked for with crashes at every call, then tries damage.
 func (e *enumerator) workload(damages int, crashes bool) {
 	seed := memfs.Hash(e.number, "crash")
-	sector := 512
-	if seed%4 == 0 {
-		sector = 4096
-	}
-	fs := memfs.New(memfs.Options{Seed: seed, SectorBytes: sector})
+	fs := e.newDisk(seed)
 	l := &ledger{seed: seed}
 	busy := false
 	fs.OnOp(func(op memfs.Op) {
@@ -132,8 +137,10 @@ func (e *enumerator) workload(damages int, crashes bool) {
 		e.crashes(fs, op, l)
 		busy = false
 	})
+	encryption := e.options.Encryption
 	forges := e.number%forgersShare == 0
 	if forges {
+		e.options.Encryption = storage.Encryption{} // the forger reads the log; changeKey encrypts the directory afterwards
 		e.options.Log.FirstSegment = 1<<33 + seed%(1<<20)
 	}
 	e.options.Log.Lazy = e.number%lazyShare == 1
@@ -149,6 +156,9 @@ func (e *enumerator) workload(damages int, crashes bool) {
 		}
 		err = errors.Join(err, n.storage.Close())
 	}
+	if err == nil && encryption.Key != "" {
+		err = e.changeKey(fs, l, encryption)
+	}
 	if err != nil {
 		e.fail("the end", "no crash", err)
 		return
@@ -160,6 +170,29 @@ func (e *enumerator) workload(damages int, crashes bool) {
 		}
 		e.damage(fs, l, memfs.Hash(seed, "damage", i))
 	}
+}
+
+func (e *enumerator) newDisk(seed uint64) *memfs.FS {
+	options := memfs.Options{Seed: seed, SectorBytes: 512}
+	if seed%4 == 0 {
+		options.SectorBytes = 4096
+	}
+	if e.options.Encryption.Key != "" {
+		options.AtomicBytes = cryptfs.CellBytes
+	}
+	return memfs.New(options)
+}
+
+// changeKey restarts the node with a new key, which rotates the old one or encrypts a plaintext directory.
+func (e *enumerator) changeKey(fs *memfs.FS, l *ledger, old storage.Encryption) error {
+	e.options.Encryption = storage.Encryption{Key: "second", PreviousKey: old.Key, Cipher: cryptfs.AES, Iterations: old.Iterations}
+	clear(e.seen) // the same disks recover differently now
+	n, damaged, err := start(fs, l.seed, memfs.Hash(l.seed, "new key"), e.options)
+	if err != nil {
+		return err
+	}
+	e.options.Encryption.PreviousKey = ""
+	return errors.Join(l.verify(n, damaged, false), n.storage.Close())
 }
 
 // crashes tries every way of surviving a power loss before the call.

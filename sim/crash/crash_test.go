@@ -33,14 +33,15 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 // batch is how many workloads a part of the long run has: with -v each part reports when it is through.
 const batch = 20
 
-// TestCrashesAndDamageBreakNoPromise runs a few workloads; CRASH_WORKLOADS=1000 and CRASH_FROM ask for others.
+// TestCrashesAndDamageBreakNoPromise runs a few workloads; CRASH_WORKLOADS=1000 and CRASH_FROM ask for others, and
+// CRASH_ENCRYPTED=1 encrypts all of them.
 func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 	from, workloads := number(t, "CRASH_FROM", 0), number(t, "CRASH_WORKLOADS", 4)
 	for first := from; first < from+workloads; first += batch {
 		last := min(first+batch, from+workloads) - 1
 		t.Run(fmt.Sprintf("%d-%d", first, last), func(t *testing.T) {
 			t.Parallel()
-			r := Run(Options{Workloads: int(last - first + 1), From: first, FailuresMax: 3})
+			r := Run(Options{Workloads: int(last - first + 1), From: first, FailuresMax: 3, Encrypted: os.Getenv("CRASH_ENCRYPTED") != ""})
 			t.Logf("%d workloads, %d calls, %d images, %d recovered disks", r.Workloads, r.Calls, r.Images, r.States)
 			for _, f := range r.Failures {
 				t.Error(f)
@@ -73,6 +74,14 @@ func TestWorkloadWithDrafts(t *testing.T) {
 		t.Fatal("the workload has no drafts")
 	}
 	for _, f := range Run(Options{Workloads: 1, From: workload}).Failures {
+		t.Error(f)
+	}
+}
+
+// TestEncryptedWorkloads runs a workload whose directory is encrypted afterwards, and an encrypted one with drafts whose key is rotated.
+func TestEncryptedWorkloads(t *testing.T) {
+	t.Parallel()
+	for _, f := range Run(Options{Workloads: 2, From: 3, Encrypted: true}).Failures {
 		t.Error(f)
 	}
 }

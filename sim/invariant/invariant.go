@@ -10,7 +10,10 @@ import (
 	"fmt"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
+	"weir/disk/wal"
 	"weir/node"
+	"weir/node/storage"
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/wellness"
@@ -47,6 +50,8 @@ type Machine struct {
 	// Disk is the current disk, and Wipes the number of times it has been replaced.
 	Disk  *memfs.FS
 	Wipes uint64
+	// Encryption is the configured encryption at rest.
+	Encryption storage.Encryption
 	// Paused is set while the process is suspended, Gone once it will never run again, and Rotten once stored data has been damaged.
 	Paused, Gone, Rotten bool
 	// Standalone is set once the configuration no longer has a cluster.
@@ -55,6 +60,23 @@ type Machine struct {
 
 // Life identifies the current incarnation among those of all machines.
 func (m *Machine) Life() uint64 { return uint64(m.Index)<<32 | uint64(m.Gen) }
+
+// Decrypted returns a read-only view of the machine's disk, or of an image of it, with the contents that the server sees.
+func (m *Machine) Decrypted(disk vfs.FS) (vfs.FS, error) {
+	if m.Encryption.Key == "" {
+		return disk, nil
+	}
+	return storage.View(disk, Dir, m.Encryption)
+}
+
+// ScanLog reads the log on the machine's disk, or on an image of it.
+func (m *Machine) ScanLog(disk vfs.FS) (wal.Recovered, error) {
+	files, err := m.Decrypted(disk)
+	if err != nil {
+		return wal.Recovered{}, err
+	}
+	return wal.Scan(files, Dir+"/wal", nil)
+}
 
 // Violation is a broken invariant.
 type Violation struct {

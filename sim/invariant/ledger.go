@@ -174,7 +174,7 @@ func (m *Monitor) Submitted(op *event.Op) {
 // recovered rebuilds the machine's ledgers from its log after a start, since a crash keeps an unknown part of the writes in
 // flight.
 func (m *Monitor) recovered() {
-	found, err := wal.Scan(m.Disk, Dir+"/wal", nil)
+	found, err := m.ScanLog(m.Disk)
 	if err != nil {
 		return // The disk is failing; keep the ledgers unchanged.
 	}

@@ -28,7 +28,7 @@ func (m *Monitor) MayForget(image *memfs.FS) bool {
 	if !bytes.Equal(identityOn(image), identityOn(m.Disk.Crash(memfs.KeepAll, 0))) {
 		return false
 	}
-	found, err := wal.Scan(image, Dir+"/wal", nil)
+	found, err := m.ScanLog(image)
 	if err != nil {
 		return false
 	}

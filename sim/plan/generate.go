@@ -268,6 +268,7 @@ func (p *Plan) knobs(r *keyed.Rand) {
 		SyncMeanMicros: int64(r.LogBetween(100, 50_000)),
 		WorkMeanMicros: int64(r.LogBetween(50, 50_000)),
 		SectorBytes:    keyed.Pick(r, 512, 512, 4096),
+		Encrypted:      p.Plant == "" && keyed.Key(p.Seed).Rand("encryption").Chance(100),
 	}
 }
 

@@ -160,6 +160,8 @@ type Net struct {
 
 // Disk holds the knobs of the disk.
 type Disk struct {
+	// Encrypted enables encryption at rest on all servers.
+	Encrypted bool `json:"encrypted,omitempty"`
 	// SyncMinMicros and SyncMeanMicros shape how long a batch of the log takes, WorkMeanMicros one of the other worker.
 	SyncMinMicros  int64 `json:"sync_min_us"`
 	SyncMeanMicros int64 `json:"sync_mean_us"`

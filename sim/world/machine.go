@@ -89,7 +89,7 @@ func (m *machine) newDisk() {
 	if m.Index > 0 || m.Wipes > 0 {
 		seed = m.w.key.Draw("disk of", uint64(m.Index), m.Wipes)
 	}
-	m.Disk = memfs.New(memfs.Options{SectorBytes: m.w.plan.Disk.SectorBytes, Seed: seed})
+	m.Disk = m.w.emptyDisk(seed)
 	m.ID, m.lastLogWrite = m.serverID(), memfs.Op{}
 	m.watchDisk()
 }
@@ -118,6 +118,7 @@ func (m *machine) boot(again uint64) {
 	m.Gen++
 	m.covered, m.saved = nil, map[ident.Group]savedUpdate{}
 	m.boots++
+	m.chooseKey()
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
 	m.workers = [2]worker{}
@@ -229,7 +230,7 @@ func (m *machine) config() node.Config {
 				SegmentBytes: int64(sizes.SegmentBytes),
 				FirstSegment: 1 + w.key.Draw("first segment", uint64(m.Index))>>16, // as in a log that is old
 			},
-			Patient: m.patient(), Seed: m.secretSeed(),
+			Patient: m.patient(), Seed: m.secretSeed(), Encryption: m.Encryption,
 			ReserveBytes: int64(sizes.ReserveBytes), LogReserveBytes: int64(sizes.ReserveBytes),
 		},
 		Dir: Dir,

@@ -5,11 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"weir/disk/checkpoint"
-	"weir/disk/memfs"
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/storage"
 	"weir/spec/ident"
 )
 
@@ -31,8 +28,7 @@ func (m *machine) checkCompaction(write *wal.Write) {
 	if write.Compact <= m.covered[write.Group] || m.Rotten || m.monitor.Forgot || len(m.active) > 0 {
 		return // a fault may have destroyed the checkpoint
 	}
-	dir := Dir + "/" + storage.GroupDir(write.Group) + "/checkpoint"
-	state, err := checkpoint.Load(m.Disk.CrashUnder(dir, memfs.LoseAll, 0), dir, write.Group)
+	state, err := m.durableCheckpoint(write.Group)
 	if err != nil || state.Index < write.Compact {
 		if m.Disk.Deceived(Dir + "/groups") {
 			return // the disk has silently lost a write, which the server cannot know yet

@@ -23,7 +23,7 @@ func (m *machine) restore() {
 	if expendable && m.monitor.MayForget(backup) {
 		source = backup
 	}
-	disk := memfs.New(memfs.Options{SectorBytes: m.w.plan.Disk.SectorBytes, Seed: m.w.key.Draw("restored disk", m.Life())})
+	disk := m.w.emptyDisk(m.w.key.Draw("restored disk", m.Life()))
 	if source.Deceived(Dir) || copyFiles(disk, source) != nil {
 		return // another fault keeps the directory from being copied
 	}

@@ -6,7 +6,6 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/memfs"
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -25,7 +24,7 @@ func (m *machine) checkLog() {
 		return
 	}
 	m.segmentFreed = false
-	found, err := wal.Scan(m.Disk.CrashUnder(Dir+"/wal", memfs.KeepAll, 0), Dir+"/wal", nil)
+	found, err := m.ScanLog(m.imageOf(Dir+"/wal", memfs.KeepAll))
 	if (err != nil || len(found.Damaged) > 0) && m.honestDisk() {
 		m.w.Invariants.Violate("log-unrecoverable", "node %d has freed a segment, and recovery would now find %+v (%v)", m.Index, found.Damaged, err)
 	}

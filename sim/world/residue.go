@@ -3,7 +3,6 @@ package world
 import (
 	"fmt"
 
-	"weir/disk/wal"
 	"weir/model/jsapi"
 	"weir/node/monitor"
 )
@@ -37,7 +36,7 @@ func (w *World) Residue() string {
 			}
 		}
 	}
-	found, err := wal.Scan(m.Disk, Dir+"/wal", nil)
+	found, err := m.ScanLog(m.Disk)
 	if err != nil {
 		return fmt.Sprintf("the log cannot be read: %v", err)
 	}

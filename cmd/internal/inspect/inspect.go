@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"weir/disk/checkpoint"
+	"weir/disk/cryptfs"
 	"weir/disk/msgstore"
 	"weir/disk/osfs"
 	"weir/disk/vfs"
@@ -26,10 +27,15 @@ import (
 	"weir/spec/ident"
 )
 
+// KeyVariable is the environment variable for Options.Key. A flag would show the key in the list of processes.
+const KeyVariable = "JS_KEY"
+
 // Options says what to print.
 type Options struct {
 	// Dir is a data directory, or the store directory that holds it as "jetstream".
 	Dir string
+	// Key is the encryption key of the directory, if it has one.
+	Key string
 	// Group limits the output to one group; 0 prints all.
 	Group ident.Group
 	// Log prints every entry of the log, Messages every message of the blocks.
@@ -60,9 +66,16 @@ func Run(o Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("a server uses %s, stop it first: %w", dir, err)
 	}
-	l := &look{Options: o, fs: newShadow(real), catalog: meta.New(), damaged: map[ident.Group]error{}}
+	view, err := storage.View(real, ".", storage.Encryption{Key: o.Key})
+	if errors.Is(err, storage.ErrKeyMissing) || errors.Is(err, cryptfs.ErrWrongKey) {
+		err = fmt.Errorf("%s is encrypted, and the environment variable %s does not hold its key", dir, KeyVariable)
+	}
+	if err != nil {
+		return errors.Join(err, lock.Close())
+	}
+	l := &look{Options: o, fs: newShadow(view), catalog: meta.New(), damaged: map[ident.Group]error{}}
 	defer func() { err = errors.Join(err, l.fs.close(), lock.Close()) }()
-	format, err := vfs.ReadFile(l.fs, "format")
+	format, err := vfs.ReadFile(real, "format")
 	if err != nil {
 		return err
 	}

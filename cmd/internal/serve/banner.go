@@ -80,6 +80,9 @@ func announceJetStream(log *slog.Logger, s *settings) {
 	log.Info("  Max Storage:     " + sizeText(j.MaxFileBytes))
 	log.Info(fmt.Sprintf("  Store Directory: %q", dir))
 	log.Info("  Durability:      " + durability)
+	if j.Key != "" {
+		log.Info("  Encryption:      " + j.Cipher.String())
+	}
 	log.Info(fmt.Sprintf("  API Level:       %d", jsapi.APILevel))
 	log.Info("-------------------------------------------")
 }

@@ -66,6 +66,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		dir, _ := storeDir(&s.JetStream)
 		c.Engine.JetStream = jetStream(&s.JetStream, dir)
 		c.Storage.ReserveBytes, c.Storage.LogReserveBytes = storage.ReserveBytesDefault, storage.LogReserveBytesDefault
+		c.Storage.Encryption = storage.Encryption{Key: s.JetStream.Key, PreviousKey: s.JetStream.PreviousKey, Cipher: s.JetStream.Cipher}
 	}
 	return c, nil
 }

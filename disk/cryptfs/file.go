@@ -1,0 +1,121 @@
+package cryptfs
+
+import (
+	"io"
+
+	"weir/disk/vfs"
+)
+
+// chunkBytes bounds the contents that one call of the underlying file reads or writes.
+const chunkBytes = 256 * pageBytes
+
+// file is an open encrypted file. It buffers nothing, so Sync and Close are those of the underlying file.
+type file struct {
+	vfs.File
+	fs *FS
+
+	sealer cellKey
+	seals  uint32  // nonces used with sealer
+	opener cellKey // of the last cell that was read
+
+	// Scratch space for one cell: its plaintext and its additional data.
+	content [contentBytes]byte
+	index   [8]byte
+}
+
+// Size implements vfs.File.
+func (f *file) Size() (int64, error) {
+	stored, err := f.File.Size()
+	return contentSize(stored), err
+}
+
+// ReadAt implements vfs.File.
+func (f *file) ReadAt(p []byte, off int64) (n int, err error) {
+	size, err := f.Size()
+	for end := min(off+int64(len(p)), size); off < end && err == nil; {
+		index, last := cellAt(off), cellAt(min(off+chunkBytes, end)-1)
+		cells := f.fs.scratch((last - index + 1) * CellBytes)
+		var got int
+		got, err = f.File.ReadAt(cells, index*CellBytes)
+		for cells = cells[:got]; len(cells) >= CellBytes; cells, index = cells[CellBytes:], index+1 {
+			f.unseal(cells, index)
+			start, stop := cellStart(index), min(cellStart(index+1), end)
+			n += copy(p[n:], f.content[off-start:stop-start])
+			off = stop
+		}
+	}
+	if err == nil && n < len(p) {
+		err = io.EOF
+	}
+	return n, err
+}
+
+// WriteAt implements vfs.File.
+func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
+	size, err := f.Size()
+	if err == nil && len(p) > 0 {
+		err = f.grow(size, off)
+	}
+	for n < len(p) && err == nil {
+		chunk := p[n:min(len(p), n+int(chunkBytes-off%pageBytes))]
+		if err = f.writeChunk(chunk, off, max(size, off)); err == nil {
+			n, off = n+len(chunk), off+int64(len(chunk))
+		}
+	}
+	return n, err
+}
+
+// writeChunk writes p, which is not empty, at an offset that is at most size, the current size of the contents.
+func (f *file) writeChunk(p []byte, off, size int64) error {
+	end := off + int64(len(p))
+	first, last := cellAt(off), cellAt(end-1)
+	storedEnd := (last + 1) * CellBytes
+	if end > size {
+		storedEnd = storedSize(end)
+	}
+	cells := f.fs.scratch(storedEnd - first*CellBytes)
+	rest := cells
+	for index := first; index <= last; index, rest = index+1, rest[CellBytes:] {
+		start, stop := cellStart(index), cellStart(index+1)
+		kept := int64(0)
+		if off > start || end < min(stop, size) {
+			if err := vfs.ReadFull(f.File, rest[:CellBytes], index*CellBytes); err != nil {
+				return err
+			}
+			f.unseal(rest, index)
+			kept = min(stop, size) - start
+		}
+		clear(f.content[kept:])
+		p = p[copy(f.content[max(off-start, 0):stop-start], p):]
+		f.seal(rest, index)
+	}
+	clear(rest) // the padding
+	_, err := f.File.WriteAt(cells, first*CellBytes)
+	return err
+}
+
+// grow extends the contents from size to end with zeros. A hole would not do: the last cell may still hold truncated bytes.
+func (f *file) grow(size, end int64) error {
+	if size >= end {
+		return nil
+	}
+	zeros := make([]byte, min(end-size, chunkBytes))
+	for ; size < end; size += chunkBytes {
+		if err := f.writeChunk(zeros[:min(end-size, chunkBytes)], size, size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Truncate implements vfs.File.
+func (f *file) Truncate(to int64) error {
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	if to > size {
+		return f.grow(size, to)
+	}
+	return f.File.Truncate(storedSize(to))
+}
