@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/node/engine"
 )
 
 // TestStreamDoesNotListenToItsOwnConsumers has a stream capture the deliver subject of its push consumer. Each message that
@@ -42,5 +44,22 @@ func TestPushConsumerIsForWhoSubscribesToItsSubject(t *testing.T) {
 	info := infoOf(t, ask("$JS.API.STREAM.INFO.D", ""))
 	if info.State.Msgs != 1 {
 		t.Fatalf("the stream D, which captures d.x, holds %+v", info.State)
+	}
+}
+
+// TestDeliveriesReachAStreamOnAnotherServer has a stream capture the deliveries of a consumer whose stream is led elsewhere. They show the
+// original subject, by which the receiving server must not route them: the first stream would store them again, for ever.
+func TestDeliveriesReachAStreamOnAnotherServer(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Cluster.Tags = []string{config.ServerName} })
+	c.request(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","placement":{"tags":["n1"]},"max_msgs":50,"discard":"new"}`)
+	c.request(0, "$JS.API.STREAM.CREATE.D", `{"name":"D","placement":{"tags":["n2"]}}`)
+	c.request(0, "$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"name":"c","deliver_subject":"D","ack_policy":"none"}}`)
+	c.request(0, "S", "x")
+	c.run(5)
+	for _, name := range []string{"S", "D"} {
+		got := c.request(0, "$JS.API.STREAM.MSG.GET."+name, `{"last_by_subj":">"}`)
+		if !strings.Contains(got, `"subject":"S","seq":1,`) {
+			t.Errorf("last message of %s: %s", name, got)
+		}
 	}
 }

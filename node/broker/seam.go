@@ -42,7 +42,7 @@ func (a *Account) SendNoResponders(reply []byte) {
 const noResponders = "NATS/1.0 503\r\n\r\n"
 
 // RouteHome delivers a forwarded client message to the local streams and API, and returns the number of receivers.
-func (a *Account) RouteHome(m *route.Message) int { return a.routes.RouteHome(m.Subject, m) }
+func (a *Account) RouteHome(m *route.Message) int { return a.routes.RouteHome(m.To, m) }
 
 // HasInterest reports whether anybody subscribes to a subject, here or at another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }

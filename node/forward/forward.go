@@ -5,6 +5,7 @@
 package forward
 
 import (
+	"bytes"
 	"fmt"
 
 	"weir/model/jsapi"
@@ -118,6 +119,9 @@ func (fw *Forwarder) Request(g *groups.Group, a *groups.Account, m *seam.Message
 // send forwards a client's message to the group's leader, or queues it until there is one.
 func (fw *Forwarder) send(g *groups.Group, a *groups.Account, m *seam.Message, out relay.Message) {
 	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
+	if !out.Request && !bytes.Equal(m.To, m.Subject) {
+		out.Subject, out.MsgSubject = m.To, m.Subject
+	}
 	fw.Relay.Send(fw.Step.Mono, g.ID, &out)
 	fw.armRelay()
 }
@@ -143,7 +147,7 @@ func (fw *Forwarder) mayBeLed(g *groups.Group) bool {
 // HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
 func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	g, a := fw.Groups.Get(f.Group), fw.Tenants.Account(string(f.Account))
-	m := seam.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload}
+	m := seam.Message{To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload}
 	switch {
 	case !fw.Relay.Accepts(p.ID, f.Group, g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g)):
 		fw.returnForwarded(p, f)
@@ -155,6 +159,14 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Streams.StoreForwarded(g, &m):
 		sendNoResponders(a, string(f.Reply))
 	}
+}
+
+// shownSubject returns the subject that the receivers of a forwarded message see.
+func shownSubject(routed, shown []byte) []byte {
+	if len(shown) > 0 {
+		return shown
+	}
+	return routed
 }
 
 // returnForwarded returns a forwarded message to its sender.
@@ -169,7 +181,7 @@ func (fw *Forwarder) returnForwarded(p *peers.Peer, f *peerwire.Frame) {
 func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	m := relay.Message{
 		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
-		Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
+		MsgSubject: f.MsgSubject, Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
 	}
 	switch {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it

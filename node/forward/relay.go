@@ -28,7 +28,9 @@ func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 // Take implements relay.World.
 func (fw *Forwarder) Take(id ident.Group, m *relay.Message) {
 	g, a := fw.Groups.Get(id), fw.Tenants.Account(m.Account)
-	routed := seam.Message{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From}
+	routed := seam.Message{
+		To: m.Subject, Subject: shownSubject(m.Subject, m.MsgSubject), Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From,
+	}
 	taken := a != nil
 	fw.Tenants.WorkFor(a)
 	switch {
@@ -47,7 +49,7 @@ func (fw *Forwarder) Take(id ident.Group, m *relay.Message) {
 func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
 	f := peerwire.Frame{
 		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
-		Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
+		MsgSubject: m.MsgSubject, Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
 	}
 	if m.Request {
 		f.Kind = peerwire.Request

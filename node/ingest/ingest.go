@@ -116,7 +116,7 @@ func (in *Ingest) store(g *groups.Group, m *seam.Message) bool {
 // still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
 // itself in the relay.
 func (in *Ingest) StoreForwarded(g *groups.Group, m *seam.Message) bool {
-	has := func(pattern string) bool { return subject.Matches(m.Subject, pattern) }
+	has := func(pattern string) bool { return subject.Matches(m.To, pattern) }
 	if slices.ContainsFunc(g.Entry.Config.Subjects, has) {
 		return in.store(g, m)
 	}

@@ -42,6 +42,8 @@ type Message struct {
 	Account string
 	// Subject, Reply, Header and Payload are the message.
 	Subject, Reply, Header, Payload []byte
+	// MsgSubject is the subject to store, if it differs from the one routed to, as for a consumer's delivery.
+	MsgSubject []byte
 	// Client describes the client in JSON, for audits; it may be empty.
 	Client []byte
 	// From is the connection that it came on; 0 when that is not known.
@@ -51,7 +53,7 @@ type Message struct {
 }
 
 func (m *Message) bytes() int {
-	return len(m.Account) + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Client)
+	return len(m.Account) + len(m.Subject) + len(m.MsgSubject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Client)
 }
 
 // World is the part of the server that a relay uses.
@@ -262,7 +264,7 @@ func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	}
 	kept := *m
 	kept.Subject, kept.Reply, kept.Client = slices.Clone(m.Subject), slices.Clone(m.Reply), slices.Clone(m.Client)
-	kept.Header, kept.Payload = slices.Clone(m.Header), slices.Clone(m.Payload)
+	kept.MsgSubject, kept.Header, kept.Payload = slices.Clone(m.MsgSubject), slices.Clone(m.Header), slices.Clone(m.Payload)
 	r.count(&kept, 1)
 	l := r.queue(group)
 	if back {

@@ -24,9 +24,9 @@ const (
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
 	// MsgFlags, Origin.
 	Msg Kind = 6
-	// Publish forwards a message to the leader of a stream: Group, Token, Hops, Account, Subject, Reply, Header, Payload.
+	// Publish forwards a message to the leader of a stream: Group, Token, Hops, Account, Subject, MsgSubject, Reply, Header, Payload.
 	Publish Kind = 7
-	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish, and Client.
+	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject, and Client.
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9
@@ -199,8 +199,10 @@ func (f *Frame) slots() slots {
 	case Msg:
 		s.extra = &f.Origin
 		s.flag, s.offset, s.text = &f.Plain, &f.MsgFlags, &f.MsgSubject
+	case Publish:
+		s.text = &f.MsgSubject
 	case NotLeader:
-		s.count = &f.ReturnedKind
+		s.count, s.text = &f.ReturnedKind, &f.MsgSubject
 	case Ask:
 		s.offset, s.text = &f.Version, &f.Topic
 	case SnapGet, SnapPart:
