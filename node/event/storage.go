@@ -34,7 +34,7 @@ const (
 	// writes is durable with the next Save.
 	Erase
 	// Drop removes the files of a group that has ended in the log: Ticket, Group. They are renamed to a quarantine and
-	// reaped later.
+	// reaped at the next start, or at once with Reap.
 	Drop
 	// Pin protects the files of a group's latest durable checkpoint from removal: Ticket, Group. The completion has Pinned. The files
 	// survive Save and Rewrite; Unpin, Install and Drop release the pin. Pins occupy disk space, so the caller limits their number
@@ -116,6 +116,8 @@ type Op struct {
 	// Resume acknowledges the failure of an earlier Persist. Without it, every Persist after a failed one fails too, so that the log has no
 	// gaps.
 	Resume bool
+	// Reap makes a Drop delete the files at once. It requires a committed catalog entry that ends the replica.
+	Reap bool
 	// Blocks are the ranges that a Keep writes. The bytes are frozen: the engine does not change them any more.
 	Blocks []msgstore.BlockWrite
 	// Loc locates the message that a Fetch reads.

@@ -19,7 +19,7 @@ func (l *lifecycle) dropReplica(g *Group) {
 	l.groups.usage.noteUse(g)
 	l.groups.world.GivenUp(g)
 	g.saving, g.moved, g.firstUnsaved, g.rewrite = false, false, 0, 0
-	l.endLog(g.ID)
+	l.deleteData(g.ID)
 }
 
 // endStream removes a stream whose deletion is committed.
@@ -38,7 +38,7 @@ func (l *lifecycle) endStream(g *Group) {
 		return
 	}
 	waiting := l.endReplica(g)
-	l.endLog(g.ID)
+	l.deleteData(g.ID)
 	l.groups.world.Ended(g, waiting)
 }
 
@@ -54,7 +54,13 @@ func (l *lifecycle) endReplica(g *Group) []*replica.Batch {
 	return waiting
 }
 
-// endLog drops a group from the log and removes its files.
+// deleteData is endLog for a replica that a committed catalog entry has ended. Its disk space is freed at once.
+func (l *lifecycle) deleteData(id ident.Group) {
+	l.endLog(id)
+	l.drops[len(l.drops)-1].Reap = true
+}
+
+// endLog drops a group from the log and moves its files to the quarantine.
 func (l *lifecycle) endLog(id ident.Group) {
 	assert.True(id != CatalogID || l.groups.placement.Damaged(), "the catalog never ends, unless others have it")
 	if id != CatalogID && l.groups.catalogGroup.Replica != nil {

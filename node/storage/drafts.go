@@ -83,6 +83,23 @@ func (s *Storage) writeDraft(d *msgstore.Draft) error {
 	return nil
 }
 
+// dropDrafts removes the drafts of the groups whose end ops have made durable. If that fails, the next start removes them.
+func (s *Storage) dropDrafts(ops []event.Op) {
+	for i := range ops {
+		for j := range ops[i].Writes {
+			if w := &ops[i].Writes[j]; w.Drop {
+				dir := path.Join(s.dir, draftsDir)
+				names, _ := s.fs.List(dir)
+				for _, name := range names {
+					if strings.HasPrefix(name, fmt.Sprintf("%x-", w.Group)) {
+						_ = s.fs.Remove(path.Join(dir, name))
+					}
+				}
+			}
+		}
+	}
+}
+
 // recoverDrafts restores the payloads of a group's entries, and adds the names of their drafts to needed.
 func (s *Storage) recoverDrafts(files *groupFiles, g *event.Group, needed map[string]bool) error {
 	drafts, err := ResolveReferences(s.fs, s.dir, &g.Log, g.Checkpoint.Index)

@@ -35,6 +35,9 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err == nil && s.options.Log.Lazy && holdsCatalog(ops[:n]) {
 				err = s.log.Sync()
 			}
+			if err == nil && s.hasDraftsDir {
+				s.dropDrafts(ops[:n])
+			}
 			s.stalled = err
 		}
 		for i := range ops[:n] {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -129,8 +130,8 @@ func loadBlocks(files *msgstore.Files, g *event.Group) error {
 	return err
 }
 
-// drop moves the files of a group that has ended into the quarantine. A later start reaps them.
-func (s *Storage) drop(id ident.Group) error {
+// drop moves the files of a group that has ended into the quarantine. They are deleted now if reap is set, otherwise by a later start.
+func (s *Storage) drop(id ident.Group, reap bool) error {
 	g := s.groups[id]
 	if g == nil {
 		g = s.files(id)
@@ -145,21 +146,33 @@ func (s *Storage) drop(id ident.Group) error {
 	if _, err := s.fs.List(g.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	dir, err := s.quarantine(id, g.dir)
+	if !reap || err != nil && !errors.Is(err, vfs.ErrNoSpace) { // on a full disk the files are deleted where they are
+		return err
+	}
+	if _, err := s.reapTree(dir, math.MaxInt); err != nil {
+		return fmt.Errorf("delete %s: %w", dir, err)
+	}
+	return s.fs.SyncDir(path.Dir(dir))
+}
+
+// quarantine durably moves the directory of a group into the quarantine. It returns where the directory is, also after an error.
+func (s *Storage) quarantine(id ident.Group, dir string) (string, error) {
 	quarantine := path.Join(s.dir, quarantineDir)
 	if err := vfs.MakeDir(s.fs, quarantine); err != nil {
-		return err
+		return dir, err
 	}
 	name, err := s.freeName(quarantine, strconv.FormatUint(uint64(id), 16))
 	if err != nil {
-		return err
+		return dir, err
 	}
-	if err := s.fs.Rename(g.dir, name); err != nil {
-		return fmt.Errorf("move group %d to the quarantine: %w", id, err)
+	if err := s.fs.Rename(dir, name); err != nil {
+		return dir, fmt.Errorf("move group %d to the quarantine: %w", id, err)
 	}
-	if err := s.fs.SyncDir(path.Join(s.dir, "groups")); err != nil {
-		return err
+	if err := s.fs.SyncDir(path.Dir(dir)); err != nil {
+		return name, err
 	}
-	return s.fs.SyncDir(quarantine)
+	return name, s.fs.SyncDir(quarantine)
 }
 
 const quarantineDir = "dropped"
@@ -177,8 +190,7 @@ func (s *Storage) freeName(dir, prefix string) (string, error) {
 	return dir + "/" + name, nil
 }
 
-// reap removes what the quarantine holds: groups whose end was committed in an earlier run. This is the only place that
-// removes files of a group beside blocks that no checkpoint refers to.
+// reap removes what the quarantine holds: groups whose end was committed in an earlier run.
 func (s *Storage) reap() error {
 	quarantine := path.Join(s.dir, quarantineDir)
 	names, err := s.fs.List(quarantine)

@@ -185,7 +185,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 			c.Rewritten, c.Err = s.files(op.Group).blocks.Rewrite(&op.Block)
 		}
 	case event.Drop:
-		c.Err = s.drop(op.Group)
+		c.Err = s.drop(op.Group, op.Reap)
 	case event.Unpin:
 		s.unpin(op.Snapshot.Pin)
 		return done

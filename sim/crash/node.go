@@ -206,7 +206,7 @@ func (n *node) drop(g *group) error {
 		return err
 	}
 	n.groups = slices.DeleteFunc(n.groups, func(other *group) bool { return other == g })
-	for _, c := range n.do(event.Op{Kind: event.Drop, Group: g.id}) {
+	for _, c := range n.do(event.Op{Kind: event.Drop, Group: g.id, Reap: g.id%2 == 0}) {
 		if c.Err != nil {
 			return c.Err
 		}
