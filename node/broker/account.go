@@ -7,6 +7,7 @@ import (
 	"weir/node/seam"
 	"weir/node/session"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Account holds the subscriptions and client statistics of one account. Accounts share only what they export. The methods for JetStream are
@@ -48,6 +49,7 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.Join(name, a.routes)
+		a.routes.Relay = func(stream ident.Group, m *route.Message) bool { return b.world.Relay(name, stream, m) }
 	}
 	if b.config.Linked {
 		a.routes.Outline()

@@ -70,6 +70,8 @@ type Scheduler interface {
 type Cluster interface {
 	// Settled calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
 	Settled(server ident.Server, done func())
+	// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it knows no such stream.
+	Relay(account string, stream ident.Group, m *seam.Message) bool
 }
 
 // Monitor records connections and answers system requests.

@@ -78,15 +78,24 @@ func (a *Account) Capture(stream ident.Group, subjects []string) {
 		a.broker.forgetUnused(stream, c)
 		return // most updates keep the subjects, of which there can be thousands
 	}
-	former := c.subs
+	// Subjects that stay keep their subscriptions, so that other servers see no change in them.
+	former, unused := c.subs, make(map[string]*route.Sub, len(c.subs))
+	for _, sub := range former {
+		unused[sub.Pattern] = sub
+	}
 	c.subs = nil
 	for _, pattern := range subjects {
-		sub := &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
-		a.takeHome(sub, c.led())
+		sub := unused[pattern]
+		if delete(unused, pattern); sub == nil {
+			sub = &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
+			a.takeHome(sub, c.led())
+		}
 		c.subs = append(c.subs, sub)
 	}
-	for _, sub := range former { // last, so that other servers see no gap where the subjects are the same
-		a.leaveHome(sub, c.led())
+	for _, sub := range former { // last, so that there is no gap where old and new subjects overlap
+		if unused[sub.Pattern] != nil {
+			a.leaveHome(sub, c.led())
+		}
 	}
 	a.broker.forgetUnused(stream, c)
 }
@@ -113,7 +122,11 @@ func (a *Account) leaveHome(sub *route.Sub, led int) {
 // eachHome calls change for the pattern of a JetStream subscription, and for the patterns in other accounts that reach it through
 // stream imports.
 func (a *Account) eachHome(sub *route.Sub, by interest.Home, change func(account, pattern string, by interest.Home)) {
-	change(a.name, sub.Pattern, by)
+	own := by
+	if _, isStream := sub.Receiver.(seam.StreamReceiver); isStream {
+		own.Streams = int64(by.Count) * int64(sub.Handler)
+	}
+	change(a.name, sub.Pattern, own)
 	for account, pattern := range a.routes.Imported(sub) {
 		change(account, pattern, by)
 	}

@@ -145,3 +145,5 @@ func (s *server) Requested(uint64, *route.Message) bool     { return false }
 func (s *server) Heard(uint64, *route.Message) bool         { return false }
 func (s *server) InterestChanged(uint64, bool)              {}
 func (s *server) ServerInfo() []byte                        { return []byte("{}") }
+
+func (s *server) Relay(string, ident.Group, *route.Message) bool { return false }

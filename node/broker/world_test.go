@@ -238,3 +238,5 @@ func (s *stage) InterestChanged(token uint64, interested bool) {
 }
 
 func (s *stage) ServerInfo() []byte { return []byte("{}") }
+
+func (s *stage) Relay(string, ident.Group, *route.Message) bool { return false }

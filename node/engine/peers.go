@@ -113,6 +113,10 @@ func (e *Engine) accountOf(f *peerwire.Frame) *groups.Account {
 
 // leaderFound resumes everything that was waiting for the group's leader.
 func (e *Engine) leaderFound(id ident.Group) {
+	if !e.config.JetStream.Enabled {
+		e.forward.Relay.LeaderChanged(id)
+		return
+	}
 	g := e.groups.Get(id)
 	if g == nil || e.groups.Leader(g.ID) == 0 {
 		return

@@ -96,6 +96,11 @@ func (s server) AskMajority(g *groups.Group, done func(heard bool)) { s.e.forwar
 // Settled implements broker.Cluster.
 func (s server) Settled(other ident.Server, done func()) { s.e.forward.Settled(other, done) }
 
+// Relay implements broker.Cluster.
+func (s server) Relay(account string, stream ident.Group, m *seam.Message) bool {
+	return s.e.forward.PublishRemote(s.e.tenants.Account(account), stream, m)
+}
+
 // tlsTimeoutNanos is the TLS handshake timeout that monitoring reports by default.
 const tlsTimeoutNanos = int64(2e9)
 

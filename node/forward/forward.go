@@ -97,8 +97,18 @@ func (fw *Forwarder) Publish(g *groups.Group, m *seam.Message) bool {
 	if fw.Groups.Leader(g.ID) == 0 && !fw.mayBeLed(g) {
 		return false
 	}
-	fw.send(g, g.Account, m, relay.Message{})
+	fw.send(g.ID, g.Account, m, relay.Message{})
 	return true
+}
+
+// PublishRemote is Publish on a server without JetStream, which knows a stream only from the announcements of its leaders. It returns false
+// if there has been none.
+func (fw *Forwarder) PublishRemote(a *groups.Account, stream ident.Group, m *seam.Message) bool {
+	_, known := fw.Groups.AnnouncedLeader(stream)
+	if known {
+		fw.send(stream, a, m, relay.Message{})
+	}
+	return known
 }
 
 var auditSubject = []byte(jsevent.SubjectAPIAudit)
@@ -112,17 +122,17 @@ func (fw *Forwarder) Request(g *groups.Group, a *groups.Account, m *seam.Message
 	if path.Client != nil && a.HasInterest(auditSubject) {
 		out.Client = jsapi.AppendJSON(nil, path.Client())
 	}
-	fw.send(g, a, m, out)
+	fw.send(g.ID, a, m, out)
 	return true
 }
 
 // send forwards a client's message to the group's leader, or queues it until there is one.
-func (fw *Forwarder) send(g *groups.Group, a *groups.Account, m *seam.Message, out relay.Message) {
+func (fw *Forwarder) send(group ident.Group, a *groups.Account, m *seam.Message, out relay.Message) {
 	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
 	if !out.Request && !bytes.Equal(m.To, m.Subject) {
 		out.Subject, out.MsgSubject = m.To, m.Subject
 	}
-	fw.Relay.Send(fw.Step.Mono, g.ID, &out)
+	fw.Relay.Send(fw.Step.Mono, group, &out)
 	fw.armRelay()
 }
 
@@ -188,7 +198,7 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 		sendNoResponders(fw.Tenants.Account(m.Account), string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.ReturnedKind)
-	case fw.Groups.Get(f.Group) == nil:
+	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
 		fw.Refuse(f.Group, &m)
 	default:
 		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)

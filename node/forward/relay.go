@@ -18,6 +18,10 @@ func (fw *Forwarder) Self() ident.Server { return fw.Server }
 
 // Leader implements relay.World.
 func (fw *Forwarder) Leader(id ident.Group) ident.Server {
+	if !fw.JetStream {
+		leader, _ := fw.Groups.AnnouncedLeader(id)
+		return leader
+	}
 	g := fw.Groups.Get(id)
 	if g == nil || g.Leads() && !fw.Groups.Accepts(g) {
 		return 0

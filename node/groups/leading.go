@@ -45,6 +45,11 @@ func (gs *Groups) Leader(id ident.Group) ident.Server {
 	return gs.leaders.Of(id)
 }
 
+// AnnouncedLeader is Leader for a server without a catalog. known reports whether any leader of the group has ever been announced.
+func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, known bool) {
+	return gs.leaders.Of(id), gs.leaders.Knows(id)
+}
+
 // announceLed tells a server which groups this one leads.
 func (t *ticker) announceLed(to ident.Server) {
 	t.groups.body = t.groups.body[:0]

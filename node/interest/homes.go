@@ -15,9 +15,15 @@ import (
 // queue group, so exactly one gets each message and handles it as if it had been published there. The stream's leader has priority, which
 // keeps a publisher's messages in order and behind its subscriptions; without a leader another server answers with an error. No state is
 // kept unless such a server is connected.
+//
+// A stream's own subjects also name its group, so that publishes can take the relay, which keeps their order across leader changes.
 
 // Home counts subscriptions of JetStream to one pattern, and those of them whose stream is led here. Invariant: Led <= Count.
-type Home struct{ Count, Led int }
+type Home struct {
+	Count, Led int
+	// Streams is the sum of the groups of those subscriptions that are a stream's own. If Count is 1, it names that stream.
+	Streams int64
+}
 
 // homes holds the subjects announced to servers without JetStream.
 type homes struct {
@@ -33,7 +39,11 @@ func (k homeKey) compare(o homeKey) int {
 }
 
 func (h Home) shown(k homeKey) route.Interest {
-	return route.Interest{Pattern: k.pattern, Queue: route.HomeGroup, Count: uint64(min(h.Count, 1)), First: h.Led > 0}
+	i := route.Interest{Pattern: k.pattern, Queue: route.HomeGroup, Count: uint64(min(h.Count, 1)), First: h.Led > 0}
+	if h.Count == 1 {
+		i.Stream = ident.Group(h.Streams)
+	}
+	return i
 }
 
 // TellHomes announces JetStream's subjects to a newly connected server without JetStream.
@@ -67,7 +77,7 @@ func (x *Exchange) ChangeHome(account, pattern string, by Home) {
 	}
 	k := homeKey{account, pattern}
 	before := h.taken[k]
-	after := Home{before.Count + by.Count, before.Led + by.Led}
+	after := Home{before.Count + by.Count, before.Led + by.Led, before.Streams + by.Streams}
 	assert.True(after.Led >= 0 && after.Led <= after.Count, "0 <= led here <= taken", uint64(after.Led), uint64(after.Count))
 	h.taken[k] = after
 	if after.Count == 0 {

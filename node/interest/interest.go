@@ -96,7 +96,7 @@ func (a *account) Announce(i *route.Interest) {
 func (a *account) announce(to ident.Server, i *route.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
-		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue),
+		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue), Group: i.Stream,
 		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)}, Origin: []byte(i.Origin),
 	})
 }
@@ -175,7 +175,7 @@ func (x *Exchange) Learn(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	interest := route.Interest{
 		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
-		First: f.Interest.Marks&firstInterest != 0, Origin: string(f.Origin),
+		First: f.Interest.Marks&firstInterest != 0, Origin: string(f.Origin), Stream: f.Group,
 	}
 	known := &p.Interest
 	if f.Interest.Count > 0 && known.Count >= Max && (a == nil || !a.routes.InterestFits(p.ID, &interest, Reserve)) {

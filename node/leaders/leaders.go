@@ -91,6 +91,9 @@ func (t *Table) Resigned(group ident.Group) {
 // Forget forgets a group that has ended.
 func (t *Table) Forget(group ident.Group) { delete(t.known, group) }
 
+// Knows reports whether a leader of the group has been noted, even if it no longer leads.
+func (t *Table) Knows(group ident.Group) bool { return t.known[group] != nil }
+
 // Last returns the most recent leader of a group that is not known to have resigned, or 0. It may be unreachable.
 func (t *Table) Last(group ident.Group) ident.Server {
 	if l := t.known[group]; l != nil && !l.ended {

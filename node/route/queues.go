@@ -21,6 +21,9 @@ func (t *Table) routeToQueue(result *Result, g *Group, m *Message) bool {
 		}
 	case g.Name == HomeGroup:
 		if !m.SkipHome {
+			if t.relayHome(g.Remotes, m) {
+				return true
+			}
 			t.mesh.selected = append(t.mesh.selected, t.choose(g.Remotes))
 		}
 	case !m.Names(g.Name):
@@ -32,6 +35,14 @@ func (t *Table) routeToQueue(result *Result, g *Group, m *Message) bool {
 		return t.routeToLinks(g.Links, m, false)
 	}
 	return false
+}
+
+// relayHome passes m to Relay if all servers agree that one stream is its only Home receiver. Choosing a server for each message would let
+// messages overtake each other when the leader changes. The relay does not continue traces.
+func (t *Table) relayHome(remotes []*Sub, m *Message) bool {
+	stream := remotes[0].remote.stream
+	differs := func(s *Sub) bool { return s.remote.stream != stream }
+	return stream != 0 && t.Relay != nil && m.Trace == nil && !slices.ContainsFunc(remotes, differs) && t.Relay(stream, m)
 }
 
 // routeToLinks is routeToQueue for the members behind links, each of which is equally likely. forwarded is set for a message from

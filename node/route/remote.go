@@ -30,6 +30,8 @@ type Interest struct {
 	Slow bool
 	// First gives these members priority over the group's members on other servers.
 	First bool
+	// Stream is the stream that captures the pattern, if that is the only member of HomeGroup; otherwise 0.
+	Stream ident.Group
 }
 
 //go:generate go tool stringer -type=Lag -output=enum_string.go
@@ -78,8 +80,9 @@ type remote struct {
 	queue []byte
 	// count is how many subscriptions it stands for, never 0.
 	count uint64
-	// behind, slow and first are those of Interest.
+	// behind, slow, first and stream are those of Interest.
 	behind, slow, first bool
+	stream              ident.Group
 }
 
 // interestKey tells interests of one server apart.
@@ -144,7 +147,7 @@ func (t *Table) SetInterest(peer ident.Server, i *Interest) int {
 		return 0
 	case s == nil:
 		s = &Sub{Pattern: i.Pattern, Queue: i.Queue, Origin: i.Origin, Slot: len(p.subs), Holder: p.holder}
-		s.remote = &remote{peer: peer, queue: []byte(i.Queue), count: i.Count, behind: i.Behind, slow: i.Slow, first: i.First}
+		s.remote = &remote{peer: peer, queue: []byte(i.Queue), count: i.Count, behind: i.Behind, slow: i.Slow, first: i.First, stream: i.Stream}
 		p.byKey[key] = s
 		p.subs = append(p.subs, s)
 		t.insert(s)
@@ -155,6 +158,7 @@ func (t *Table) SetInterest(peer ident.Server, i *Interest) int {
 	default:
 		before := s.weight()
 		s.remote.count, s.remote.behind, s.remote.slow, s.remote.first = i.Count, i.Behind, i.Slow, i.First
+		s.remote.stream = i.Stream
 		if after := s.weight(); after != before {
 			t.outline.change(s, after-before)
 		}

@@ -123,6 +123,9 @@ type Random interface {
 type Table struct {
 	// Tracing configures message tracing in the account. The owner sets it.
 	Tracing msgtrace.Account
+	// Relay, which the owner may set, sends a message to the leader of a stream that other servers have announced in HomeGroup. If it
+	// returns false, the message goes to one of those servers instead.
+	Relay func(stream ident.Group, m *Message) bool
 
 	random  Random
 	subs    *subject.Sublist[*Sub]

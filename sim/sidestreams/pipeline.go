@@ -51,7 +51,6 @@ type pipelined struct {
 	connection uint64
 	seq        uint64 // from its acknowledgement or a delivery; 0 while unknown
 	refused    bool
-	viaBare    bool // published at a server without JetStream, which keeps the order only while the leader stays
 }
 
 // consumed is a stream sequence or a consumer sequence of one consumer.
@@ -128,7 +127,7 @@ func (l *Pipeline) burst(r *keyed.Rand, n int) {
 
 func (l *Pipeline) publish() {
 	i := len(l.sent)
-	l.sent = append(l.sent, pipelined{connection: l.client.Connection(), viaBare: l.client.Server()+1 == l.plan.Cluster.Bare})
+	l.sent = append(l.sent, pipelined{connection: l.client.Connection()})
 	l.client.Once(Request{Subject: pipelineStream + ".x", Body: fmt.Appendf(nil, "%*d", 1+i*37%paddingMax, i)}, func(a *Answer) {
 		if result, ok := ackOf(a); ok && result.Error == nil {
 			l.stored(i, result.Seq)
@@ -252,7 +251,7 @@ func (l *Pipeline) checkOrder() {
 			continue
 		case m.refused:
 			l.client.Wrong("pipeline-refused-stored", "message %d was refused and has sequence %d", i, m.seq)
-		case m.connection == before.connection && m.seq <= before.seq && (!m.viaBare || l.oneLeader()):
+		case m.connection == before.connection && m.seq <= before.seq:
 			l.client.Wrong("pipeline-order", "message %d has sequence %d, an earlier one of its connection has %d", i, m.seq, before.seq)
 		}
 		before = m

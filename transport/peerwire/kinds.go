@@ -19,7 +19,8 @@ const (
 	Ping Kind = 3
 	// Pong answers a Ping: Token, Clock.
 	Pong Kind = 4
-	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest, Origin.
+	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest, Origin, and the Group of a stream that
+	// captures it.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
 	// MsgFlags, Origin.
