@@ -67,3 +67,46 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 		t.Errorf("%d messages were applied in %d steps", messages, steps)
 	}
 }
+
+// TestFollowerIndexesAFilterInSlices creates a filtered consumer on a stream with many subjects while a follower serves another account.
+func TestFollowerIndexesAFilterInSlices(t *testing.T) {
+	unlimited := jsapi.Unlimited()
+	users, err := auth.New(auth.Config{NoAuthUser: "a", Users: []auth.User{{Name: "a", Account: "A"}, {Name: "b", Account: "B"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := newClusterOf(t, 2, func(config *engine.Config) {
+		config.Auth, config.Accounts = users, []engine.Account{{Name: "A", JetStream: &unlimited}, {Name: "B"}}
+	})
+	for i := range c.rigs {
+		c.request(i, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"num_replicas":2}`)
+	}
+	leader, follower := c.rigs[0], c.rigs[1]
+	if follower.replica(16).IsLeader() {
+		leader, follower = follower, leader
+	}
+	for i := range 160 {
+		var batch strings.Builder
+		for j := range 400 {
+			batch.WriteString("PUB s." + itoa(i) + "-" + itoa(j) + ".x 0\r\n\r\n")
+		}
+		leader.send(900, batch.String())
+		c.run(1)
+	}
+	follower.open(1, `"user":"b"`)
+	leader.pub(900, "$JS.API.CONSUMER.CREATE.S.c", "", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.*.x"}}`)
+	waited := 0
+	for range 200 {
+		for _, r := range c.rigs {
+			r.now.Mono += 2e6
+		}
+		leader.node.Step(event.Input{Kind: event.Woke})
+		follower.send(1, "PUB other 0\r\n\r\n")
+		if c.settle(); follower.replica(16).Behind() {
+			waited++
+		}
+	}
+	if waited < 2 || follower.replica(16).Machine().Digest() != leader.replica(16).Machine().Digest() {
+		t.Errorf("the entry waited for %d rounds; applied: %v and %v", waited, leader.replica(16).Applied(), follower.replica(16).Applied())
+	}
+}

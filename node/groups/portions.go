@@ -8,9 +8,18 @@ import (
 // applyPortions limits how much of a group's log one step applies while its account competes with others.
 func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 	if g.Account != nil {
-		config.Shares, config.BatchBytes, config.Postpones = gs.world.Shared, portions.Bytes, func(bytes int) bool {
-			return !gs.stopping && !gs.transfers.Holds(g.ID) && !gs.turns.Alone(g.Account.Name(), gs.now.Mono) &&
-				gs.proposals.portions.Postpones(&g.Account.portion, g.ID, bytes)
+		config.Shares, config.BatchBytes, config.Postpones = gs.world.Shared, portions.Bytes, func(entry []byte) bool {
+			if gs.stopping || gs.transfers.Holds(g.ID) || gs.turns.Alone(g.Account.Name(), gs.now.Mono) {
+				return false
+			}
+			if gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry)) {
+				return true
+			}
+			ready := g.Stream.PrepareEntry(entry)
+			if !ready {
+				gs.proposals.portions.Exhaust(&g.Account.portion, g.ID)
+			}
+			return !ready
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (r *Replica) postpones(e *pb.Entry) bool {
 	if r.config.Postpones == nil || !r.config.throttled() || !r.started || r.applier.urgent || r.config.Volatile || r.leader && !r.serving {
 		return false
 	}
-	return r.config.Postpones(len(e.GetData()))
+	return r.config.Postpones(e.GetData())
 }
 
 // applyNext applies one entry and delivers its effects.

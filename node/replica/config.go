@@ -106,9 +106,9 @@ type Config struct {
 	Leases func() bool
 	// Asked lets the simulator observe reads. It is called when a read starts, and its result when the read succeeds.
 	Asked func(r *Replica) (answered func())
-	// Postpones is called before a committed entry of the given size is applied. If it returns true, the entry waits until the owner
+	// Postpones is called before a committed entry with this data is applied. If it returns true, the entry waits until the owner
 	// calls Advance again.
-	Postpones func(bytes int) bool
+	Postpones func(data []byte) bool
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
 	BatchBytes int
 	// Shares reports whether accounts compete for the server at the moment. If not, Postpones and BatchBytes are ignored.

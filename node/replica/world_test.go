@@ -236,7 +236,7 @@ func (h *host) start() {
 		Group: 9, ID: h.id, Members: members, Machine: machine, Log: log, Snapshot: h.disk.ckpt.mark, Meta: []byte("birth"),
 		Boot: h.disk.boot<<8 | h.id, Load: &w.load, LogTailBytes: 2_000, ApartBytes: 60,
 		NeedCheckpoint: func(*Replica) { h.wanted = true },
-		Postpones: func(int) bool {
+		Postpones: func([]byte) bool {
 			h.postponed = w.busy.IntN(4) == 0
 			return h.postponed
 		},
