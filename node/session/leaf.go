@@ -51,6 +51,8 @@ type leaf struct {
 	remote remoteServer
 	// greeted is set after the other server's first INFO, linked once the handshake is complete.
 	greeted, linked bool
+	// overflowed is set once interest was dropped because of max_pending.
+	overflowed bool
 	// compression is the setting with which the connection began, mode the current outcome.
 	compression wire.Compression
 	mode        wire.CompressionMode
@@ -192,6 +194,10 @@ func (l *leaf) announce(pattern, queue string, count uint64) {
 		queue = l.homeGroup
 	}
 	if !l.fits("a subscription", len(pattern)+len(queue), leafSendLineBytes) {
+		return
+	}
+	// Closing the session here would change the table that is calling. The next checkPending does it.
+	if l.overflowed = l.overflowed || s.PendingBytes() > s.config.PendingBytesMax; l.overflowed {
 		return
 	}
 	s.begin()

@@ -214,9 +214,29 @@ func TestLeafCannotDirectResponsesToAckSubjects(t *testing.T) {
 	}
 	p := policy{conn: 1, table: newBroker().Table(auth.GlobalAccount), permissions: permissions}
 	p.table.Subscribe(&route.Sub{Receiver: &end{}, Pattern: "$JS.>", Home: true})
-	for to, allowed := range map[string]bool{"$JS.M.inbox": true, "$JS.hub.API.DIRECT.GET.S.a": false, "$JS.API.DIRECT.GET.S.a": false} {
+	for to, allowed := range map[string]bool{
+		"$JS.M.inbox": true, "$JS.hub.API.DIRECT.GET.S.a": false, "$JS.API.DIRECT.GET.S.a": false, "$JS.ACK.S.OWN.1.1.1.1.0": false,
+	} {
 		if refused := p.checkIndirect([]byte(to), []byte("$JS.ACK.S.C.1.1.1.1.0"), nil, nil); (refused == "") != allowed {
 			t.Errorf("%s: refusal %q, want allowed = %t", to, refused, allowed)
 		}
+	}
+}
+
+// TestInterestCountsAgainstPendingBytes has subscriptions come and go while a leaf node reads nothing.
+func TestInterestCountsAgainstPendingBytes(t *testing.T) {
+	hub, spoke := newEnd(t, "HUB", nil), newEnd(t, "SPOKE", &event.Uplink{Account: auth.GlobalAccount})
+	settle(t, hub, spoke)
+	s := hub.session
+	s.config.PendingBytesMax = 10_000
+	for range 10_000 {
+		sub := &route.Sub{Receiver: hub, Pattern: "churn"}
+		s.table.Subscribe(sub)
+		s.table.Unsubscribe(sub)
+	}
+	pending := s.PendingBytes()
+	s.Flushed(len(s.Take().Bytes))
+	if pending > s.config.PendingBytesMax+100 || s.Closed() != wire.SlowConsumerPendingBytes {
+		t.Errorf("%d bytes were pending; reason for closing: %v", pending, s.Closed())
 	}
 }

@@ -62,7 +62,7 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if p.permissions == nil {
 		return ""
 	}
-	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) {
+	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) && !bytes.HasPrefix(to, ackPrefix) {
 		reply = nil // a delivery from a consumer behind a leaf connection
 	}
 	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {

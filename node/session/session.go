@@ -300,7 +300,7 @@ func (s *Session) acknowledge() {
 
 // checkPending closes a slow consumer.
 func (s *Session) checkPending() {
-	if s.PendingBytes() > s.config.PendingBytesMax && s.reason == 0 {
+	if (s.PendingBytes() > s.config.PendingBytesMax || s.leaf != nil && s.leaf.overflowed) && s.reason == 0 {
 		s.begin()
 		s.out = s.out[:0]
 		s.orders.Abort = true
