@@ -48,6 +48,9 @@ var (
 	bodyTerm     = []byte("+TERM")
 )
 
+// termBytesMax is where the body of a Term is cut off. Its reason enters the log, whose entries are smaller than the largest max_payload.
+const termBytesMax = 1 << 20
+
 // ParseBody parses the body of an acknowledgement. It never fails: as in nats-server, an unrecognized body is Unknown.
 func ParseBody(body []byte) Body {
 	switch {
@@ -60,7 +63,7 @@ func ParseBody(body []byte) Body {
 	case bytes.Equal(body, bodyProgress):
 		return Body{Kind: Progress}
 	case bytes.HasPrefix(body, bodyTerm):
-		return Body{Kind: Term, Reason: bytes.TrimSpace(body[len(bodyTerm):])}
+		return Body{Kind: Term, Reason: bytes.TrimSpace(body[len(bodyTerm):min(len(body), termBytesMax)])}
 	}
 	return Body{}
 }
