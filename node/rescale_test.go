@@ -120,16 +120,7 @@ func TestOnlyReplicasWithAVoteAreCurrent(t *testing.T) {
 	}
 	for tick := range 200 {
 		got := c.request(0, "$JS.API.STREAM.INFO.S", "")
-		voters := 0
-		for _, r := range c.rigs {
-			if own := r.replica(16); own != nil && own.IsLeader() {
-				for _, m := range own.Members() {
-					if !m.Learner {
-						voters++
-					}
-				}
-			}
-		}
+		voters := c.voters(16)
 		current := strings.Count(got, `"current":true`)
 		if current > max(voters-1, 0) {
 			t.Fatalf("tick %d: %d replicas beside the leader are current, %d vote: %s", tick, current, voters-1, got)
