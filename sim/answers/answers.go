@@ -36,6 +36,7 @@ type Result struct {
 	Seq       uint64      `json:"seq"`
 	Success   bool        `json:"success"`
 	DidCreate bool        `json:"did_create"`
+	Total     int         `json:"total"`
 	State     StreamState `json:"state"`
 }
 

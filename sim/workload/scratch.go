@@ -113,7 +113,32 @@ func (s *scratch) publish() {
 func (s *scratch) info() {
 	s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answers.Result) {
 		if s.check(a.Error == nil && a.State.Messages == uint64(s.sent) && a.State.Last == uint64(s.sent), "info", a) {
-			s.remove()
+			s.listAll()
+		}
+	})
+}
+
+// listAll adds a consumer, and expects it and the stream in the listings.
+func (s *scratch) listAll() {
+	config := fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"c%d","ack_policy":"explicit"}}`, s.name, s.life)
+	s.ask(fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.c%d", s.name, s.life), config, func(a *answers.Result) {
+		if s.check(a.Error == nil, "consumer create", a) {
+			s.list("CONSUMER."+s.listing()+"."+s.name, "", 1, func() { s.listStreams(1, s.remove) })
+		}
+	})
+}
+
+// listing returns the form of listings that the current incarnation uses.
+func (s *scratch) listing() string { return [...]string{"LIST", "NAMES"}[s.life%2] }
+
+func (s *scratch) listStreams(total int, next func()) {
+	s.list("STREAM."+s.listing(), fmt.Sprintf(`{"subject":%q}`, s.subject), total, next)
+}
+
+func (s *scratch) list(call, body string, total int, next func()) {
+	s.ask("$JS.API."+call, body, func(a *answers.Result) {
+		if s.check(a.Error == nil && a.Total == total, fmt.Sprintf("%s (total %d, want %d)", call, a.Total, total), a) {
+			next()
 		}
 	})
 }
@@ -129,9 +154,9 @@ func (s *scratch) remove() {
 				return
 			}
 			if s.life == 1 {
-				s.create()
+				s.listStreams(0, s.create)
 			} else {
-				s.client.finished()
+				s.listStreams(0, s.client.finished)
 			}
 		})
 	})
