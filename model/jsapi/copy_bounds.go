@@ -43,6 +43,9 @@ func (c *StreamConfig) checkCopyBounds(*Limits, bool) *Error {
 			if prefix := s.External.DeliverPrefix; prefix != "" {
 				compared += ownBytes + len(c.Subjects)*len(prefix)
 			}
+			if s.Consumer != nil {
+				subjects = append(subjects, s.Consumer.Name, s.Consumer.DeliverSubject)
+			}
 		}
 		subjects = append(subjects, s.FilterSubject)
 		for _, t := range s.SubjectTransforms {

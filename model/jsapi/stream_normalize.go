@@ -18,8 +18,6 @@ func invalidStream(format string, args ...any) *Error {
 
 func pedanticError(text string) *Error { return CodePedantic.With(text) }
 
-func unsupported(feature string) string { return feature + " not supported by this server" }
-
 // ValidName reports whether a stream or consumer may have the name. It must be UTF-8 to survive encoding as JSON.
 func ValidName(name string) bool {
 	return name != "" && utf8.ValidString(name) && !strings.ContainsAny(name, " \t\r\n\f.*>\\/")

@@ -82,8 +82,6 @@ func (s *StreamSource) checkExternal(subjects []string) *Error {
 	switch {
 	case e == nil:
 		return nil
-	case s.Consumer != nil:
-		return invalidStream("%s", unsupported("durable consumers of streams in other accounts or domains are"))
 	case e.DeliverPrefix != "" && !subject.ValidLiteral(strings.TrimSuffix(e.DeliverPrefix, ".")):
 		return CodeStreamInvalidExternalDeliverySubj.With(e.DeliverPrefix)
 	case !subject.ValidLiteral(strings.TrimSuffix(e.APIPrefix, ".")):

@@ -37,6 +37,9 @@ func (c *call) consumerCreate([]byte) {
 		if state := s.ConsumerByName(consumerName(config)); state != nil {
 			old = state.Config()
 			config.PauseUntil = old.PauseUntil
+			if resumes(config, old) {
+				config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = old.DeliverPolicy, old.OptStartSeq, old.OptStartTime
+			}
 		}
 		limits, err := c.limits.For(s.Config().Replicas)
 		if err == nil {
@@ -69,6 +72,11 @@ func (c *call) consumerCreate([]byte) {
 
 // copies reports whether the consumer serves a mirror or source, which must be able to detect that its origin was recreated.
 func copies(config *jsapi.ConsumerConfig) bool { return config.Direct || config.Sourcing }
+
+// resumes reports whether a mirror or source reconnects to its durable consumer. That restarts at its ack floor, whatever start is requested.
+func resumes(config, old *jsapi.ConsumerConfig) bool {
+	return config.Sourcing && old.Sourcing && config.Durable != ""
+}
 
 // adaptCopying adapts the consumer of a mirror or source to the origin's retention. On an interest or work queue stream it must be durable
 // and use acks; on other streams it gets a unique name each time.
@@ -161,6 +169,12 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 	if c.forwarded(entry.Group) {
 		ended()
 		return
+	}
+	if s, ok := c.backend.Stream(entry.Group); ok {
+		if old := s.ConsumerByName(c.consumer); old != nil && resumes(config, old.Config()) {
+			// If the reset fails, the copy sees a gap in the consumer sequence and asks again.
+			c.backend.Propose(entry.Group, &command.Command{Kind: command.Reset, Consumer: old.ID()}, func(*effect.Effect) {})
+		}
 	}
 	c.backend.Propose(entry.Group, &put, func(r *effect.Effect) {
 		ended()

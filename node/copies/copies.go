@@ -161,8 +161,8 @@ func (w *World) Listen(id ident.Group, subject string, take func(m *mirror.Deliv
 }
 
 // Publish implements mirror.World.
-func (w *World) Publish(id ident.Group, to, reply string, payload []byte) bool {
-	m := seam.Message{Subject: []byte(to), Reply: []byte(reply), Payload: payload, Own: true}
+func (w *World) Publish(id ident.Group, d *mirror.Delivery) bool {
+	m := seam.Message{Subject: d.Subject, Reply: d.Reply, Header: d.Header, Payload: d.Payload, Own: true}
 	return w.group(id).Account.Publish(m.Subject, m) > 0
 }
 
@@ -210,6 +210,9 @@ func (w *World) OriginFound(stream *meta.Stream) {
 func (w *World) ConfigChanged(g *groups.Group, now *meta.Stream) {
 	if g == nil || now != nil && now.Config == g.Entry.Config {
 		return
+	}
+	if now == nil {
+		w.Mirrors.Deleted(g.ID)
 	}
 	copier := w.copier(g.Entry)
 	for _, source := range g.Entry.Config.Origins() {

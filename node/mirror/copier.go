@@ -66,7 +66,7 @@ type World interface {
 	// propagated to other servers, accounts and domains.
 	Listen(group ident.Group, subject string, take func(m *Delivery)) (stop func())
 	// Publish publishes in the stream's account and reports whether there was a subscriber.
-	Publish(group ident.Group, to, reply string, payload []byte) bool
+	Publish(group ident.Group, m *Delivery) bool
 	// Token returns a unique subject token.
 	Token() string
 	// KeepsUp reports whether another server should be sent more messages. It is true for one without a session.
@@ -145,6 +145,7 @@ func (c *Copier) Configure(group ident.Group) {
 		if before[f.source] == f {
 			c.end(f)
 		}
+		c.releaseConsumer(f)
 	}
 	if c.followers[group] = all; len(all) == 0 {
 		delete(c.followers, group)

@@ -1,51 +1,70 @@
 package mirror
 
 import (
-	"encoding/json"
-	"hash/fnv"
+	"bytes"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"weir/model/command"
 	"weir/model/header"
-	"weir/model/jsapi"
 	"weir/model/jsapi/jsack"
+	"weir/model/subject"
 )
 
 // An external origin, in another account or domain, is read through the JetStream API as a client would. A push consumer delivers its
 // messages, which are buffered here until the follower requests them. The follower treats it like any other origin.
+//
+// On an interest or work queue stream the consumer is durable, and flow control responses acknowledge its messages (ADR-60). A response is
+// sent only after the copy has committed those messages. external_consumer.go creates and deletes the consumer.
 
 // Limits for external origins.
 const (
-	// keptMax and keptBytesMax bound the buffer. Flow control is not available across all accounts, so on overflow the consumer is dropped
-	// and recreated once the buffer has been copied.
+	// keptMax and keptBytesMax bound the buffer. Flow control is not available across all accounts, so on overflow the follower disconnects
+	// until the buffer has been copied.
 	keptMax      = 8192
 	keptBytesMax = 8 << 20
-	// heartbeatNanos is the consumer's idle heartbeat interval; silenceNanos is the timeout.
-	heartbeatNanos = int64(2e9)
+	// heartbeatNanos is the consumer's idle heartbeat interval, the only one that ack policy flow_control allows. silenceNanos is the timeout.
+	heartbeatNanos = int64(1e9)
 	silenceNanos   = int64(7e9)
+	// flowSubjectBytesMax bounds the reply subject of a flow control request.
+	flowSubjectBytesMax = 1024
 )
 
-// external is the push consumer through which a follower reads an external origin.
+// external is the state of a follower that reads an external origin.
 type external struct {
 	f *follower
 	// waiting is the open request of the follower; nil without one.
 	waiting *request
-	// stops end the subscriptions; empty without a consumer.
-	stops []func()
-	// ready says that the consumer has been made.
-	ready bool
-	// The buffer covers the stream sequences (base, through]. delivered is the consumer sequence.
-	base, through, delivered uint64
-	kept                     []keptMessage
-	keptBytes                int
-	lag                      uint64
-	heard                    int64
+	// unsubscribe ends the subscription to the API response or, once ready is set, to the deliveries. It is nil while disconnected.
+	unsubscribe func()
+	ready       bool
+	// heard is the time of the API request or of the last delivery.
+	heard int64
+
+	// incarnation identifies the origin; 0 until it has responded. recreated is set while the copy's position belongs to an earlier one.
+	incarnation uint64
+	recreated   bool
+	// legacy is set for a server older than ADR-60.
+	legacy bool
+	// consumer is the name of the consumer if it takes acknowledgements, otherwise "". userOwned is set if the user created it.
+	consumer  string
+	userOwned bool
+
+	// The buffer covers the stream sequences (base, through]. Everything up to base is committed in the copy.
+	base, through uint64
+	kept          []keptMessage
+	keptBytes     int
+	lag           uint64
+
+	// last is the last delivery since connecting. flowReply is the subject of an unanswered flow control request, which came after flowAt.
+	last, flowAt position
+	flowReply    string
 }
 
-// Delivery is a message of another account or domain.
+// position holds the sequences of a delivery.
+type position struct{ consumer, stream uint64 }
+
+// Delivery is a message to or from another account or domain.
 type Delivery struct{ Subject, Reply, Header, Payload []byte }
 
 // keptMessage is a message of the stream, as a command.
@@ -54,191 +73,134 @@ type keptMessage struct {
 	command  []byte
 }
 
-// externalIncarnation derives an incarnation from the name of an external origin. A recreated stream cannot be detected.
-func externalIncarnation(s *jsapi.StreamSource) uint64 {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(s.External.APIPrefix + " " + s.Name)) // never fails
-	return h.Sum64() | 1<<62
-}
-
-// ask serves a follower's request from its external consumer, recreating the consumer if it is at another position.
+// ask serves a follower's request from its external consumer, and reconnects if that is at another position.
 func (c *Copier) ask(f *follower, q *request) {
-	a := f.external
-	if a == nil {
-		a = &external{f: f}
-		f.external = a
+	if f.external == nil {
+		f.external = &external{f: f}
 	}
+	a := f.external
 	a.waiting = q
-	begun := q.incarnation == externalIncarnation(f.config)
+	begun := q.incarnation != 0 && q.incarnation == a.incarnation
 	elsewhere := begun && (q.after < a.base || q.after > a.through)
-	if begun && !elsewhere {
+	if a.recreated = a.recreated && !begun; begun && !elsewhere {
 		a.drop(q.after)
 	}
-	silent := len(a.stops) > 0 && c.world.Now()-a.heard > silenceNanos
-	if elsewhere || silent || len(a.stops) == 0 && len(a.kept) == 0 {
-		c.consume(a, q, begun)
+	c.setAlarm(f, silenceNanos)
+	c.answerFlow(a)
+	if f.token != q.token {
+		return // publishing has led to a response
+	}
+	connected := a.unsubscribe != nil
+	if elsewhere || connected && c.world.Now()-a.heard >= silenceNanos || !connected && len(a.kept) == 0 {
+		c.connect(a, q)
 	}
 	c.serveBuffered(a)
-	if f.token == q.token {
-		c.setAlarm(f, silenceNanos)
-	}
 }
 
-// consume creates a consumer that starts after the follower's last message.
-func (c *Copier) consume(a *external, q *request, begun bool) {
-	a.stop()
-	external, token := a.f.config.External, c.world.Token()
-	deliver := "$JS.M." + token
-	if external.DeliverPrefix != "" {
-		deliver = strings.TrimSuffix(external.DeliverPrefix, ".") + "." + token
+// disconnect unsubscribes and keeps the buffer. An ephemeral consumer then expires.
+func (a *external) disconnect() {
+	if a.unsubscribe != nil {
+		a.unsubscribe()
 	}
-	config := jsapi.ConsumerConfig{
-		Name: "JS_COPY_" + token, DeliverSubject: deliver, AckPolicy: jsapi.AckNone, MaxDeliver: 1, Direct: true, Sourcing: true,
-		IdleHeartbeat: time.Duration(heartbeatNanos), InactiveThreshold: time.Duration(silenceNanos), DeliverPolicy: jsapi.DeliverAll,
-	}
-	switch {
-	case begun && q.after > 0:
-		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, q.after+1
-	case q.start > 0:
-		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, q.start
-	case q.startTime != 0:
-		at := jsapi.Time(q.startTime)
-		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, &at
-	}
-	prefix := strings.TrimSuffix(external.APIPrefix, ".")
-	to := prefix + ".CONSUMER.CREATE." + a.f.config.Name + "." + config.Name
-	if len(q.filters) == 1 {
-		config.FilterSubject = q.filters[0]
-		to += "." + config.FilterSubject
-	} else {
-		config.FilterSubjects = q.filters
-	}
-	a.heard, a.base, a.through, a.delivered, a.ready = c.world.Now(), q.after, q.after, 0, false
-	answer := "$JS.M." + c.world.Token()
-	a.stops = append(a.stops,
-		c.world.Listen(a.f.group, deliver, func(m *Delivery) { c.delivered(a, m) }),
-		c.world.Listen(a.f.group, answer, func(m *Delivery) { c.created(a, m) }))
-	body := jsapi.AppendJSON(nil, map[string]any{"stream_name": a.f.config.Name, "config": &config})
-	if !c.world.Publish(a.f.group, to, answer, body) {
-		c.failExternal(a, "nobody answers on "+prefix)
-	}
+	a.unsubscribe, a.ready = nil, false
 }
 
-// stop unsubscribes from the consumer, which then expires.
-func (a *external) stop() {
-	for _, stop := range a.stops {
-		stop()
-	}
-	clear(a.kept)
-	a.stops, a.kept, a.keptBytes = nil, a.kept[:0], 0
-}
-
-// failExternal reports an error to the follower, which retries later.
-func (c *Copier) failExternal(a *external, reason string) {
-	a.stop()
-	if q := a.waiting; q != nil {
+// reconnect disconnects, and connects again once the buffer has been copied.
+func (c *Copier) reconnect(a *external) {
+	if a.disconnect(); a.waiting != nil {
 		a.waiting = nil
-		c.respond(q, &response{failed: reason})
+		c.retry(a.f)
 	}
 }
 
-// created handles the response to the consumer create request.
-func (c *Copier) created(a *external, m *Delivery) {
-	var answer struct {
-		Error   *jsapi.Error `json:"error"`
-		Pending uint64       `json:"num_pending"`
-		Name    string       `json:"name"`
-		Config  struct {
-			AckPolicy string `json:"ack_policy"`
-		} `json:"config"`
-	}
-	if code, _ := header.Status(m.Header); len(code) > 0 {
-		c.failExternal(a, "nobody answers on "+a.f.config.External.APIPrefix)
-		return
-	}
-	if err := json.Unmarshal(m.Payload, &answer); err != nil {
-		c.failExternal(a, "the answer can not be read")
-		return
-	}
-	if answer.Error != nil {
-		c.failExternal(a, answer.Error.Description)
-		return
-	}
-	if ack := answer.Config.AckPolicy; ack != "" && ack != "none" {
-		// Without acks this consumer would stall after a few messages and linger.
-		prefix := strings.TrimSuffix(a.f.config.External.APIPrefix, ".")
-		if jsapi.ValidName(answer.Name) && len(answer.Name) <= jsapi.NameBytesMax { // any subscriber can have sent the answer
-			c.world.Publish(a.f.group, prefix+".CONSUMER.DELETE."+a.f.config.Name+"."+answer.Name, "", nil)
-		}
-		c.failExternal(a, "a stream elsewhere that keeps its messages for consumers can not be copied")
-		return
-	}
-	a.ready, a.heard, a.lag = true, c.world.Now(), answer.Pending
-	c.serveBuffered(a)
-}
-
-// delivered handles a message or heartbeat from the consumer.
+// delivered handles a message, heartbeat or flow control request from the consumer.
 func (c *Copier) delivered(a *external, m *Delivery) {
-	a.heard = c.world.Now()
-	if code, _ := header.Status(m.Header); len(code) > 0 {
-		if last := header.Get(m.Header, "Nats-Last-Consumer"); len(last) > 0 && string(last) != strconv.FormatUint(a.delivered, 10) {
-			a.dropConsumer() // messages were lost on the way
-		}
-		return
-	}
+	a.heard, a.f.heard = c.world.Now(), max(c.world.Now(), 1)
+	// The reply subject decides, because a stored message can have a status header, too.
 	at, ok := jsack.ParseReply(string(m.Reply))
 	switch {
-	case !ok || at.StreamSeq == 0 || at.ConsumerSeq <= a.delivered:
+	case !ok || at.StreamSeq == 0:
+		c.handleStatus(a, m)
 		return
-	case at.ConsumerSeq != a.delivered+1:
-		a.dropConsumer()
+	case at.ConsumerSeq != a.last.consumer+1:
+		c.reconnect(a) // deliveries were lost, or the consumer was reset
 		return
 	}
-	a.ready, a.delivered = true, at.ConsumerSeq
-	a.through, a.lag = at.StreamSeq, at.Pending
+	a.last, a.lag = position{at.ConsumerSeq, at.StreamSeq}, at.Pending
+	if at.StreamSeq <= a.through {
+		return // a durable consumer restarts at its ack floor
+	}
+	a.through = at.StreamSeq
 	message := command.Append(nil, &command.Command{
 		Kind:    command.Copy,
-		Origin:  command.Origin{Incarnation: externalIncarnation(a.f.config), Seq: at.StreamSeq, Time: at.TimeNanos},
+		Origin:  command.Origin{Incarnation: a.incarnation, Seq: at.StreamSeq, Time: at.TimeNanos},
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 	})
 	a.kept = append(a.kept, keptMessage{at.StreamSeq, at.Pending, message})
 	if a.keptBytes += len(message); len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax {
-		a.dropConsumer()
+		a.disconnect()
 	}
 	c.serveBuffered(a)
 }
 
-// dropConsumer drops the consumer but keeps the buffer. The consumer is recreated once the buffer has been copied.
-func (a *external) dropConsumer() {
-	for _, stop := range a.stops {
-		stop()
+// handleStatus handles a heartbeat or a flow control request.
+func (c *Copier) handleStatus(a *external, m *Delivery) {
+	if last := header.Get(m.Header, header.LastConsumer); len(last) > 0 && string(last) != strconv.FormatUint(a.last.consumer, 10) {
+		c.reconnect(a) // the last deliveries were lost
+		return
 	}
-	a.stops = nil
+	reply := m.Reply
+	if len(reply) == 0 {
+		reply = header.Get(m.Header, header.ConsumerStalled)
+	}
+	if !a.isFlowSubject(reply) || string(reply) == a.flowReply {
+		return
+	}
+	if a.flowReply, a.flowAt = string(reply), a.last; a.waiting != nil {
+		c.setAlarm(a.f, 1) // answer in another step: the consumer may be on this server, and is still sending
+	}
+}
+
+// isFlowSubject reports whether a subject is for the flow control of this consumer. The origin must not make the server publish elsewhere.
+func (a *external) isFlowSubject(to []byte) bool {
+	return a.consumer != "" && len(to) <= flowSubjectBytesMax && bytes.HasPrefix(to, []byte("$JS.FC.")) && subject.ValidLiteral(to) &&
+		bytes.HasSuffix(to[:bytes.LastIndexByte(to, '.')], []byte("."+a.f.config.Name+"."+a.consumer))
+}
+
+// answerFlow answers the flow control request once the messages before it are committed, and so acknowledges them.
+func (c *Copier) answerFlow(a *external) {
+	if a.flowReply == "" || a.flowAt.stream > a.base {
+		return
+	}
+	m := Delivery{Subject: []byte(a.flowReply)}
+	m.Header = header.Set(m.Header, header.LastConsumer, strconv.FormatUint(a.flowAt.consumer, 10))
+	m.Header = header.Set(m.Header, header.LastStream, strconv.FormatUint(a.flowAt.stream, 10))
+	a.flowReply = ""
+	c.world.Publish(a.f.group, &m) // if it is lost, the next heartbeat repeats the request
 }
 
 // serveBuffered answers the follower's request from the buffer.
 func (c *Copier) serveBuffered(a *external) {
 	q := a.waiting
-	if q == nil {
+	if q == nil || a.incarnation == 0 {
 		return
 	}
-	incarnation := externalIncarnation(a.f.config)
-	if q.incarnation != incarnation {
+	if q.incarnation != a.incarnation {
 		// The first message reveals where the stream starts.
 		if len(a.kept) > 0 {
 			a.waiting = nil
-			c.respond(q, &response{incarnation: incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1})
+			c.respond(q, &response{incarnation: a.incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1})
 		}
 		return
 	}
 	if len(a.kept) == 0 {
 		if q.behind && a.ready && a.lag == 0 {
 			a.waiting = nil
-			c.respond(q, &response{incarnation: incarnation, through: max(q.after, a.through)})
+			c.respond(q, &response{incarnation: a.incarnation, through: max(q.after, a.through)})
 		}
 		return
 	}
-	out := response{incarnation: incarnation, batch: command.AppendHeader(nil, 0, 0)}
+	out := response{incarnation: a.incarnation, batch: command.AppendHeader(nil, 0, 0)}
 	for _, k := range a.kept[:min(len(a.kept), CountMax)] {
 		if len(out.batch) > BytesMax {
 			break

@@ -78,7 +78,7 @@ func (c *Copier) end(f *follower) {
 	f.ended = true
 	if f.external != nil {
 		f.external.waiting = nil
-		f.external.stop()
+		f.external.disconnect()
 	}
 }
 
@@ -201,15 +201,21 @@ func (c *Copier) receive(from ident.Server, r *response) {
 	c.proposeMessages(f, r)
 }
 
-// begin records that the mirror copies a stream from now on. A mirror that has messages of another stream of the same name
-// stops: the messages of two streams must not mix.
+// stopAtRecreation stops a mirror that holds messages of an earlier origin of the same name, and reports whether it did. The messages of
+// two streams must not mix.
+func (c *Copier) stopAtRecreation(f *follower) bool {
+	if f.source != "" || c.world.Stream(f.group).State().Msgs == 0 {
+		return false
+	}
+	f.err = f.failure("stream '" + f.config.Name + "' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
+	f.stopped = true
+	return true
+}
+
+// begin records that the follower copies another incarnation of its origin from now on.
 func (c *Copier) begin(f *follower, r *response) {
-	mirror := c.world.Stream(f.group)
-	before := f.copied(mirror).Incarnation
-	if f.source == "" && before != 0 && mirror.State().Msgs > 0 {
-		f.err = f.failure("stream '" + mirror.Config().Mirror.Name +
-			"' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
-		f.stopped = true
+	before := f.copied(c.world.Stream(f.group)).Incarnation
+	if before != 0 && c.stopAtRecreation(f) {
 		return
 	}
 	f.scanned = 0
@@ -332,6 +338,8 @@ func (c *Copier) describe(group ident.Group, source string, config *jsapi.Stream
 	switch {
 	case heard == 0:
 		return info
+	case f.external != nil:
+		// Every delivery and heartbeat counts, but not the open request.
 	case f.token != 0 && f.to == c.config.Server:
 		heard = c.world.Now()
 	case f.token != 0:

@@ -187,6 +187,9 @@ type origin struct {
 		API     string `json:"api"`
 		Deliver string `json:"deliver"`
 	} `json:"external"`
+	Consumer struct {
+		Name string `json:"name"`
+	} `json:"consumer"`
 }
 
 func (p *publishing) targets(list []string) []string {
@@ -194,7 +197,9 @@ func (p *publishing) targets(list []string) []string {
 		list = append(list, subject.DestinationPattern(to))
 	}
 	for _, o := range append(p.Sources, p.Mirror) {
-		if api := strings.TrimSuffix(o.External.API, "."); api != "" {
+		if api := strings.TrimSuffix(o.External.API, "."); api != "" && o.Consumer.Name != "" {
+			list = append(list, api+".CONSUMER.RESET."+o.Name+"."+o.Consumer.Name)
+		} else if api != "" {
 			list = append(list, api+".CONSUMER.CREATE."+o.Name+".>")
 		}
 		// The deliveries may stay in this account, because the named domain can be the local one.

@@ -18,6 +18,7 @@ type foreign struct {
 	subjects []string // of the messages with sequences first, first+1 and so on
 	first    uint64
 	refuses  string // the error of the API; "silent" answers nothing
+	strict   bool   // an older server, which rejects the field "sourcing"
 	random   *rand.Rand
 	loses    int // one message in so many is lost, 0: none
 
@@ -46,9 +47,9 @@ func (s *fakeServer) Token() string {
 	return fmt.Sprint("T", s.external.tokens)
 }
 
-func (s *fakeServer) Publish(_ ident.Group, to, reply string, payload []byte) bool {
-	f := &s.external
-	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O.") {
+func (s *fakeServer) Publish(_ ident.Group, m *Delivery) bool {
+	f, to, reply, payload := &s.external, string(m.Subject), string(m.Reply), m.Payload
+	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O") {
 		return false
 	}
 	var request struct{ Config jsapi.ConsumerConfig }
@@ -57,7 +58,9 @@ func (s *fakeServer) Publish(_ ident.Group, to, reply string, payload []byte) bo
 	}
 	f.answers = append(f.answers, func() {
 		answer := `{"num_pending":1}`
-		if f.refuses != "" {
+		if f.strict && request.Config.Sourcing {
+			answer = `{"error":{"code":400,"err_code":10025,"description":"unknown field"}}`
+		} else if f.refuses != "" {
 			answer = `{"error":{"code":404,"err_code":10059,"description":"` + f.refuses + `"}}`
 		} else {
 			f.consumer.deliver, f.consumer.next, f.consumer.delivered = request.Config.DeliverSubject, max(f.first, request.Config.OptStartSeq), 0
@@ -114,7 +117,7 @@ func TestAMirrorOfAnotherDomainHasEachMessageOnce(t *testing.T) {
 	for seed := range uint64(60) {
 		w := newWorld()
 		random := rand.New(rand.NewPCG(seed, 9))
-		w.external = foreign{first: 1 + seed%7, random: random, loses: int(seed % 4 * 5)}
+		w.external = foreign{first: 1 + seed%7, strict: seed%3 == 0, random: random, loses: int(seed % 4 * 5)}
 		filter := []string{"", "a"}[seed%2]
 		w.create(foreignMirror(filter), 2)
 		for range 6 {
@@ -171,6 +174,18 @@ func TestAMirrorSaysWhyAnotherDomainGivesNothing(t *testing.T) {
 		w.tick(10e9)
 		if info := w.server(1).copier.Info(w.byName("M").group); info.Error != nil || w.byName("M").stored[5].Seq != 5 {
 			t.Errorf("%s: the mirror does not go on: %+v", reason, info.Error)
+		}
+	}
+}
+
+func TestFlowControlGoesOnlyToTheConsumer(t *testing.T) {
+	a := external{f: &follower{config: foreignMirror("").Mirror}, consumer: "C"}
+	for to, want := range map[string]bool{
+		"$JS.FC.O.C.x": true, "$JS.FC.hub.hash.O.C.x": true,
+		"": false, "$JS.FC.O.D.x": false, "$JS.FC.O.C.*": false, "$JS.FC.O.C.x y": false, "$JS.API.CONSUMER.DELETE.O.C.x": false,
+	} {
+		if a.isFlowSubject([]byte(to)) != want {
+			t.Errorf("%q: want %t", to, want)
 		}
 	}
 }

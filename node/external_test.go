@@ -1,0 +1,108 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/node/engine"
+	"weir/node/event"
+)
+
+// externalO reaches the stream O through the server's own domain.
+const externalO = `{"name":"O","external":{"api":"$JS.D.API"}}`
+
+type externalRig struct{ *rig }
+
+func newExternalRig(t *testing.T, retention string) externalRig {
+	r := externalRig{newRig(t, func(c *engine.Config) { c.JetStream.Domain = "D" })}
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB answer 1\r\n")
+	r.api("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"retention":"`+retention+`"}`)
+	return r
+}
+
+// publishAndExpect publishes n messages to O, lets 16 seconds pass, and checks the number of messages in O and in its copy T.
+func (r externalRig) publishAndExpect(n int, inOrigin, inCopy float64) {
+	r.t.Helper()
+	for range n {
+		r.pub(1, "o", "", "x")
+	}
+	for range 64 {
+		r.now.Mono += 25e7
+		r.node.Step(event.Input{})
+		r.settle()
+	}
+	r.read(1) // discards PING
+	r.send(1, "PONG\r\n")
+	for name, want := range map[string]float64{"O": inOrigin, "T": inCopy} {
+		if info := r.api("STREAM.INFO."+name, ""); info["state"].(map[string]any)["messages"] != want {
+			r.t.Fatalf("want %v messages in %s: %v", want, name, info)
+		}
+	}
+}
+
+func (r externalRig) expectConsumers(want int) {
+	r.t.Helper()
+	if names := r.api("CONSUMER.NAMES.O", "")["consumers"].([]any); len(names) != want {
+		r.t.Fatalf("the origin has the consumers %v, want %d", names, want)
+	}
+}
+
+func TestExternalOriginsOfEachRetention(t *testing.T) {
+	for retention, left := range map[string]float64{"limits": 2500, "workqueue": 0, "interest": 0} {
+		r := newExternalRig(t, retention)
+		r.api("STREAM.CREATE.T", `{"name":"T","sources":[`+externalO+`]}`)
+		r.publishAndExpect(2500, left, 2500) // more than max_ack_pending
+		if r.api("STREAM.DELETE.T", ""); left == 0 {
+			r.expectConsumers(0)
+		}
+	}
+}
+
+func TestExternalWorkQueueKeepsUncopiedMessages(t *testing.T) {
+	const config = `{"name":"T","discard":"new","max_msgs":%d,"sources":[%s]}`
+	r := newExternalRig(t, "workqueue")
+	r.api("STREAM.CREATE.T", fmt.Sprintf(config, 3, externalO))
+	r.publishAndExpect(3, 0, 3)
+	r.publishAndExpect(2, 2, 3)
+	r.api("STREAM.UPDATE.T", fmt.Sprintf(config, 9, externalO))
+	r.publishAndExpect(0, 0, 5)
+
+	// A second source of the same name changes the name of the consumer.
+	r.api("STREAM.UPDATE.T", fmt.Sprintf(config, 9, externalO+`,{"name":"O","external":{"api":"$JS.E.API"}}`))
+	r.publishAndExpect(1, 0, 6)
+	r.expectConsumers(1)
+	r.api("STREAM.UPDATE.T", fmt.Sprintf(config, 9, ""))
+	r.expectConsumers(0)
+}
+
+func TestExternalOriginThroughTheUsersConsumer(t *testing.T) {
+	r := newExternalRig(t, "workqueue")
+	r.api("CONSUMER.CREATE.O.C", `{"stream_name":"O","config":{"durable_name":"C","deliver_subject":"d","ack_policy":"flow_control"}}`)
+	r.api("STREAM.CREATE.T", `{"name":"T","mirror":{"name":"O","external":{"api":"$JS.D.API"},"consumer":{"name":"C","deliver_subject":"d"}}}`)
+	r.publishAndExpect(5, 0, 5)
+	r.api("STREAM.DELETE.T", "")
+	r.expectConsumers(1)
+}
+
+func TestExternalOriginIsRecreated(t *testing.T) {
+	recreate := func(copies string) externalRig {
+		r := newExternalRig(t, "workqueue")
+		r.api("STREAM.CREATE.T", `{"name":"T",`+copies+`}`)
+		r.publishAndExpect(5, 0, 5)
+		r.api("STREAM.DELETE.O", "")
+		r.now.Wall += 16e9
+		r.api("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"retention":"workqueue"}`)
+		return r
+	}
+	recreate(`"sources":[`+externalO+`]`).publishAndExpect(2, 0, 7)
+
+	r := recreate(`"mirror":` + externalO)
+	r.publishAndExpect(2, 2, 5)
+	if info := fmt.Sprint(r.api("STREAM.INFO.T", "")["mirror"]); !strings.Contains(info, "recreated") {
+		t.Errorf("the mirror reports %s", info)
+	}
+	r.api("STREAM.PURGE.T", "")
+	r.publishAndExpect(0, 0, 2)
+}

@@ -1,0 +1,235 @@
+package mirror
+
+import (
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+const (
+	// sourcingAPILevel is the first JetStream API level with ADR-60.
+	sourcingAPILevel = "4"
+	// identityBytes is the length of a stream identity. These bytes are the incarnation of an external origin.
+	identityBytes = 8
+)
+
+// anonymousIncarnation returns the incarnation of an external origin that does not report its identity. Its recreation goes unnoticed.
+func anonymousIncarnation(s *jsapi.StreamSource) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(s.External.APIPrefix + " " + s.Name)) // never fails
+	return h.Sum64() | 1<<62
+}
+
+// consumerAPI returns the subject of a consumer request to an external origin.
+func consumerAPI(s *jsapi.StreamSource, verb string, more ...string) []byte {
+	tokens := []string{strings.TrimSuffix(s.External.APIPrefix, "."), "CONSUMER", verb, s.Name}
+	return []byte(strings.Join(append(tokens, more...), "."))
+}
+
+// attempt is a request to create or reset the consumer.
+type attempt struct {
+	consumer, deliver string
+	// incarnation is the one that the copy continues, or 0. identity is its text, if it has one.
+	incarnation uint64
+	identity    string
+}
+
+// connect asks the origin for the messages after the follower's position.
+func (c *Copier) connect(a *external, q *request) {
+	f := a.f
+	a.disconnect()
+	var try attempt
+	if a.base = 0; !a.recreated {
+		a.base, try.incarnation = q.after, q.incarnation
+	}
+	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.world.Now()
+	copier := c.copierOf(f.group)
+	if copier == nil {
+		c.reconnect(a)
+		return
+	}
+	var m Delivery
+	if own := f.config.Consumer; own != nil {
+		try.consumer, try.deliver, m.Subject = own.Name, own.DeliverSubject, consumerAPI(f.config, "RESET", own.Name)
+	} else {
+		config := a.consumerConfig(copier, q, c.world.Token())
+		try.consumer, try.deliver, m = config.Name, config.DeliverSubject, createRequest(f.config, config)
+	}
+	if try.incarnation != 0 && try.incarnation != anonymousIncarnation(f.config) {
+		try.identity = string(binary.BigEndian.AppendUint64(nil, try.incarnation))
+	}
+	if try.identity != "" || f.config.Consumer != nil { // a reset reports the identity only if the request has the header
+		m.Header = header.Set(m.Header, header.StreamIdentity, try.identity)
+	}
+	m.Reply = []byte("$JS.M." + c.world.Token())
+	a.unsubscribe = c.world.Listen(f.group, string(m.Reply), func(m *Delivery) { c.connected(a, &try, m) })
+	if !c.world.Publish(f.group, &m) {
+		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
+	}
+}
+
+// copierOf describes a stream by its applied configuration, which its followers use. It returns nil if the catalog lacks the stream.
+func (c *Copier) copierOf(group ident.Group) *jsapi.Copier {
+	known := c.world.Copier(group)
+	if known == nil {
+		return nil
+	}
+	return &jsapi.Copier{Account: known.Account, Domain: known.Domain, Config: c.world.Stream(group).Config()}
+}
+
+// consumerConfig returns an ephemeral consumer with a stable name. The origin makes it durable if its retention needs that, and otherwise
+// makes the name unique.
+func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string) *jsapi.ConsumerConfig {
+	config := copier.ConsumerConfig(a.f.config)
+	config.Durable, config.AckPolicy, config.MaxDeliver, config.Direct = "", jsapi.AckNone, 1, true
+	config.IdleHeartbeat, config.InactiveThreshold = time.Duration(heartbeatNanos), time.Duration(silenceNanos)
+	config.DeliverSubject = cmp.Or(strings.TrimSuffix(a.f.config.External.DeliverPrefix, "."), "$JS.M") + "." + token
+	if a.legacy {
+		config.Name, config.Sourcing = config.Name+"_"+token, false
+	}
+	switch {
+	case a.base > 0:
+		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base+1
+	case q.start > 0:
+		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, q.start
+	case q.startTime != 0:
+		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.startTime))
+	}
+	return config
+}
+
+// createRequest returns the request for a consumer. Its subject is the one that nats-server uses, since exports are written for that.
+func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) Delivery {
+	m := Delivery{Subject: consumerAPI(origin, "CREATE"), Payload: jsapi.AppendJSON(nil, map[string]any{"stream_name": origin.Name, "config": config})}
+	if config.FilterSubject != "" {
+		m.Subject = consumerAPI(origin, "CREATE", config.Name, config.FilterSubject)
+	}
+	if config.Sourcing {
+		m.Header = header.Set(nil, header.RequiredAPILevel, sourcingAPILevel)
+	}
+	return m
+}
+
+// consumerResponse is the response to a create or reset request.
+type consumerResponse struct {
+	Error   *jsapi.Error `json:"error"`
+	Pending uint64       `json:"num_pending"`
+	Config  struct {
+		AckPolicy string `json:"ack_policy"`
+		Sourcing  bool   `json:"sourcing"`
+	} `json:"config"`
+}
+
+// connected handles the response to an attempt. It subscribes only now, so that it receives nothing from before a reset.
+func (c *Copier) connected(a *external, try *attempt, m *Delivery) {
+	var r consumerResponse
+	f, malformed := a.f, json.Unmarshal(m.Payload, &r)
+	identity, acked := parseIdentity(m.Header), r.Config.AckPolicy == "flow_control"
+	switch status, _ := header.Status(m.Header); {
+	case len(status) > 0:
+		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
+	case malformed != nil:
+		c.failExternal(a, "malformed response from "+f.config.External.APIPrefix)
+	case try.identity != "" && (jsapi.CodeConsumerStreamIdentityMismatch.Is(r.Error) || identity != "" && identity != try.identity):
+		c.originRecreated(a)
+	case !a.legacy && (jsapi.CodeRequiredApiLevel.Is(r.Error) || jsapi.CodeInvalidJSON.Is(r.Error)):
+		a.legacy = true
+		c.reconnect(a)
+	case r.Error != nil:
+		c.failExternal(a, r.Error.Description)
+	case f.config.Consumer != nil && !acked:
+		c.failExternal(a, reasonAckPolicy)
+	default:
+		a.disconnect()
+		if a.incarnation = cmp.Or(try.incarnation, anonymousIncarnation(f.config)); try.incarnation == 0 && identity != "" {
+			a.incarnation = binary.BigEndian.Uint64([]byte(identity))
+		}
+		if a.consumer != "" && a.consumer != try.consumer {
+			c.deleteConsumer(f, a.consumer) // its successor exists, so the origin keeps the messages
+		}
+		if a.consumer = ""; acked {
+			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
+		}
+		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields
+		a.ready, a.heard, a.lag = true, c.world.Now(), r.Pending
+		f.identity, f.err, f.heard = identity, nil, max(a.heard, 1)
+		a.unsubscribe = c.world.Listen(f.group, try.deliver, func(m *Delivery) { c.delivered(a, m) })
+		c.serveBuffered(a)
+	}
+}
+
+// parseIdentity returns the stream identity in a header, or "" if it is missing or malformed.
+func parseIdentity(hdr []byte) string {
+	identity := header.Get(hdr, header.StreamIdentity)
+	if len(identity) != identityBytes || slices.ContainsFunc(identity, func(b byte) bool { return b <= ' ' || b > '~' }) {
+		return ""
+	}
+	return string(identity)
+}
+
+// originRecreated starts over with a new stream of the same name, unless a mirror still holds messages of the old one.
+func (c *Copier) originRecreated(a *external) {
+	if c.stopAtRecreation(a.f) {
+		c.closeRequest(a.f)
+		a.waiting, a.f.alarm = nil, 0
+		a.disconnect()
+		return
+	}
+	a.recreated, a.incarnation = true, 0
+	c.reconnect(a)
+}
+
+// failExternal reports an error to the follower, which retries later.
+func (c *Copier) failExternal(a *external, reason string) {
+	a.disconnect()
+	a.legacy = false // the origin may come back upgraded
+	if q := a.waiting; q != nil {
+		a.waiting = nil
+		c.respond(q, &response{failed: reason})
+	}
+}
+
+// Deleted removes the durable consumers that a stream has at external origins. Call it before Lost. Like nats-server it tries once; an
+// origin that is unreachable keeps the consumer.
+func (c *Copier) Deleted(group ident.Group) {
+	for _, f := range c.followers[group] {
+		if a := f.external; a != nil && a.consumer != "" {
+			c.deleteConsumer(f, a.consumer)
+		}
+	}
+}
+
+// releaseConsumer gives up a follower's durable consumer if the updated configuration does not use it. The consumer's name depends on the
+// other sources, so this can also happen to a follower that stays.
+func (c *Copier) releaseConsumer(f *follower) {
+	a := f.external
+	if a == nil || a.consumer == "" {
+		return
+	}
+	copier := c.copierOf(f.group)
+	usesIt := func(s *jsapi.StreamSource) bool {
+		return s.Name == f.config.Name && s.External != nil && s.External.APIPrefix == f.config.External.APIPrefix && copier.Consumer(s).Name == a.consumer
+	}
+	switch {
+	case copier == nil || slices.ContainsFunc(copier.Config.Copied(), usesIt):
+	case f.ended:
+		c.deleteConsumer(f, a.consumer)
+	default:
+		c.reconnect(a)
+	}
+}
+
+// deleteConsumer deletes a consumer at an external origin, unless the user has created it.
+func (c *Copier) deleteConsumer(f *follower, name string) {
+	if !f.external.userOwned {
+		c.world.Publish(f.group, &Delivery{Subject: consumerAPI(f.config, "DELETE", name)})
+	}
+}
