@@ -137,6 +137,9 @@ type Log struct {
 	Time, TimeUTC bool
 	// File is the path of the log; "" means standard error.
 	File string
+	// Syslog logs to the local syslog daemon, RemoteSyslog to the one at a URL. File takes precedence.
+	Syslog       bool
+	RemoteSyslog string
 	// SizeLimitBytes is the size at which the file is rotated; 0 disables rotation.
 	SizeLimitBytes int64
 	// FilesMax is the number of files that rotation keeps; 0 keeps all.

@@ -49,7 +49,7 @@ func (c *Config) options() []field {
 		field{"default_sentinel", func(v value) { v.text(&c.Trust.Sentinel) }},
 		field{"resolver_tls", func(v value) { c.Trust.TLS = takeRemoteTLS(v) }},
 		unsupported("default_js_domain feature_flags proxies proxy_protocol"),
-		unsupported("syslog remote_syslog write_timeout"),
+		unsupported("write_timeout"),
 	)
 }
 
@@ -95,6 +95,8 @@ func (c *Config) logOptions() []field {
 		{"logtime", func(v value) { v.boolean(&c.Log.Time) }},
 		{"logtime_utc", func(v value) { v.boolean(&c.Log.TimeUTC) }},
 		{"log_file logfile", func(v value) { v.text(&c.Log.File) }},
+		{"syslog", func(v value) { v.boolean(&c.Log.Syslog) }},
+		{"remote_syslog", func(v value) { v.text(&c.Log.RemoteSyslog) }},
 		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.Log.SizeLimitBytes, 0, sizeMax) }},
 		{"log_max_num logfile_max_num", func(v value) { v.integer(&c.Log.FilesMax, 0, math.MaxInt32) }},
 		{"max_traced_msg_len", func(v value) { v.integer(&c.Log.MaxTracedBytes, -1, math.MaxInt32) }},

@@ -61,6 +61,8 @@ func logReload(was, next *Config) []option {
 		{name: "Logtime", was: was.Log.Time, next: next.Log.Time, line: reloaded("logtime = %v", next.Log.Time)},
 		{name: "LogtimeUTC", was: was.Log.TimeUTC, next: next.Log.TimeUTC, line: reloaded("logtime_utc = %v", next.Log.TimeUTC)},
 		{name: "LogFile", was: was.Log.File, next: next.Log.File, line: reloaded("log_file = %v", next.Log.File)},
+		{name: "Syslog", was: was.Log.Syslog, next: next.Log.Syslog, line: reloaded("syslog = %v", next.Log.Syslog)},
+		{name: "RemoteSyslog", was: was.Log.RemoteSyslog, next: next.Log.RemoteSyslog, line: reloaded("remote_syslog = %v", next.Log.RemoteSyslog)},
 		{name: "LogSizeLimit", was: was.Log.SizeLimitBytes, next: next.Log.SizeLimitBytes, line: reloaded("log_size_limit = %d", next.Log.SizeLimitBytes)},
 		{name: "LogMaxFiles", was: was.Log.FilesMax, next: next.Log.FilesMax, line: reloaded("log_max_num = %d", next.Log.FilesMax)},
 		{name: "MaxTracedMsgLen", was: was.Log.MaxTracedBytes, next: next.Log.MaxTracedBytes, line: reloaded("max_traced_msg_len = %d", next.Log.MaxTracedBytes)},

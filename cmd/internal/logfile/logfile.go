@@ -1,4 +1,4 @@
-// Package logfile writes the log of a server, to standard error or to files that rotate, in the form that operators of NATS know.
+// Package logfile writes the log of a server, to standard error, rotating files or syslog, in the format of nats-server.
 package logfile
 
 import (
@@ -51,9 +51,16 @@ type sink struct {
 	filesMax  int
 	out       io.Writer
 	opened    *os.File
+	syslog    systemLog // replaces out unless it is nil
 	written   int64
 	line      []byte
 	complaint error // the last failure to write or rotate, shown when the file is reopened
+}
+
+// systemLog is a connection to a syslog daemon.
+type systemLog interface {
+	log(level slog.Level, line []byte) error
+	io.Closer
 }
 
 // New opens the log that the configuration names.
@@ -66,7 +73,13 @@ func New(c *config.Config) (*Logger, error) {
 }
 
 // Reload takes what the configuration says of the log. After an error nothing has changed.
-func (s *sink) Reload(c *config.Config) error {
+func (s *sink) Reload(c *config.Config) (err error) {
+	var daemon systemLog
+	if c.Log.File == "" && (c.Log.Syslog || c.Log.RemoteSyslog != "") {
+		if daemon, err = dialSyslog(c.Log.RemoteSyslog); err != nil {
+			return fmt.Errorf("error connecting to syslog: %w", err)
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.file != c.Log.File {
@@ -85,6 +98,10 @@ func (s *sink) Reload(c *config.Config) error {
 			s.complaint = old.Close()
 		}
 	}
+	if s.syslog != nil {
+		s.complaint = s.syslog.Close()
+	}
+	s.syslog = daemon
 	s.withTime, s.utc, s.limit, s.filesMax = c.Log.Time, c.Log.TimeUTC, c.Log.SizeLimitBytes, c.Log.FilesMax
 	s.debug.Store(c.Log.Debug)
 	s.trace.Store(c.Log.Trace)
@@ -131,6 +148,23 @@ func (s *sink) ToFile() bool {
 	return s.file != ""
 }
 
+// ToStderr reports whether the lines go to standard error.
+func (s *sink) ToStderr() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.file == "" && s.syslog == nil
+}
+
+// Close flushes the lines that wait for a syslog daemon. Later ones go to standard error.
+func (s *sink) Close() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.syslog != nil {
+		err, s.syslog = s.syslog.Close(), nil
+	}
+	return err
+}
+
 // Enabled implements slog.Handler. Debug lines are not shown when only tracing is on.
 func (s *sink) Enabled(_ context.Context, level slog.Level) bool {
 	switch {
@@ -150,7 +184,7 @@ func (l *Logger) Handle(_ context.Context, record slog.Record) error {
 		fmt.Fprintf(&attrs, " %s%s=%v", l.group, a.Key, a.Value)
 		return true
 	})
-	return l.write(record.Time, label(record.Level), record.Message+attrs.String())
+	return l.write(record.Time, record.Level, record.Message+attrs.String())
 }
 
 // WithAttrs implements slog.Handler.
@@ -185,9 +219,13 @@ func label(level slog.Level) string {
 	return "[FTL] "
 }
 
-func (s *sink) write(at time.Time, label, text string) error {
+func (s *sink) write(at time.Time, level slog.Level, text string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.syslog != nil {
+		s.line = appendLine(s.line[:0], text)
+		return s.syslog.log(level, s.line)
+	}
 	if s.utc {
 		at = at.UTC()
 	}
@@ -195,7 +233,7 @@ func (s *sink) write(at time.Time, label, text string) error {
 	if s.withTime {
 		s.line = at.AppendFormat(s.line, "2006/01/02 15:04:05.000000 ")
 	}
-	s.line = appendLine(append(s.line, label...), text)
+	s.line = appendLine(append(s.line, label(level)...), text)
 	n, err := s.out.Write(s.line)
 	s.written += int64(n)
 	if err == nil && s.opened != nil && s.limit > 0 && s.written > s.limit {

@@ -104,6 +104,7 @@ func run(s *settings, f *serveflags.Flags) int {
 	if err != nil {
 		return failed(err)
 	}
+	defer func() { _ = sink.Close() }() // there is no log left for the error
 	caught := catch()
 	defer signal.Stop(caught)
 	p := &process{settings: s, flags: f, sink: sink, log: slog.New(sink), started: time.Now()}
@@ -120,7 +121,7 @@ func run(s *settings, f *serveflags.Flags) int {
 
 func (p *process) fatal(err error) {
 	p.log.Log(nilContext, logfile.LevelFatal, err.Error())
-	if p.sink.ToFile() {
+	if !p.sink.ToStderr() {
 		// Standard error is the first place where the user looks.
 		fmt.Fprintf(os.Stderr, "weir: %v\n", err)
 	}

@@ -92,12 +92,7 @@ func (f *Flags) register(set *flag.FlagSet) {
 	f.registerSwitches(set)
 	f.registerCluster(set)
 	f.registerTLS(set)
-	for name := range strings.FieldsSeq("r remote_syslog") {
-		set.Func(name, "", func(string) error { return f.refuse(name) })
-	}
-	for name := range strings.FieldsSeq("s syslog help_tls") {
-		set.BoolFunc(name, "", func(string) error { return f.refuse(name) })
-	}
+	set.BoolFunc("help_tls", "", func(string) error { return f.refuse("help_tls") })
 }
 
 var errUnsupported = errors.New("not supported by this version of weir")
@@ -136,6 +131,7 @@ func (f *Flags) registerTexts(set *flag.FlagSet) {
 	f.texts(set, "P pid", func(c *config.Config) *string { return &c.PidFile })
 	f.texts(set, "ports_file_dir", func(c *config.Config) *string { return &c.PortsFileDir })
 	f.texts(set, "l log", func(c *config.Config) *string { return &c.Log.File })
+	f.texts(set, "r remote_syslog", func(c *config.Config) *string { return &c.Log.RemoteSyslog })
 	f.texts(set, "user", func(c *config.Config) *string { return &c.Authorization.User })
 	f.secrets(set, "pass", func(c *config.Config) *string { return &c.Authorization.Password })
 	f.secrets(set, "auth", func(c *config.Config) *string { return &c.Authorization.Token })
@@ -235,6 +231,7 @@ func (f *Flags) registerSwitches(set *flag.FlagSet) {
 	f.switches(set, "VV", func(c *config.Config, on bool) { c.Log.Trace, c.Log.TraceVerbose = on, on })
 	f.switches(set, "DV", func(c *config.Config, on bool) { c.Log.Debug, c.Log.Trace = on, on })
 	f.switches(set, "DVV", func(c *config.Config, on bool) { c.Log.Debug, c.Log.Trace, c.Log.TraceVerbose = on, on, on })
+	f.switches(set, "s syslog", func(c *config.Config, on bool) { c.Log.Syslog = on })
 	f.switches(set, "T logtime", func(c *config.Config, on bool) { c.Log.Time = on })
 	f.switches(set, "logtime_utc", func(c *config.Config, on bool) { c.Log.TimeUTC = on })
 }

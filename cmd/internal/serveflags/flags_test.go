@@ -73,7 +73,7 @@ func TestWrongFlagsAreUsageErrors(t *testing.T) {
 		}
 	}
 	for args, want := range map[string]string{
-		"-js -syslog": "flag -syslog is", "-s": "flag -s is",
+		"-js -help_tls": "flag -help_tls is",
 	} {
 		_, err := Parse(strings.Fields(args))
 		if err == nil || errors.As(err, &UsageError{}) || !strings.HasPrefix(err.Error(), want+" not supported") {

@@ -22,6 +22,8 @@ Server options:
 
 Logging options:
     -l, --log <file>                 File to redirect log output (default: standard error)
+    -s, --syslog                     Log to the local syslog daemon
+    -r, --remote_syslog <url>        Log to a syslog daemon at udp://host:port, tcp://host:port or unix:///path
     -T, --logtime                    Timestamp log entries (default: true)
         --logtime_utc                Timestamps in UTC instead of local timezone (default: false)
     -D, --debug                      Enable debugging output
