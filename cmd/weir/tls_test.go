@@ -248,3 +248,17 @@ func TestMonitoringOverHTTPS(t *testing.T) {
 		t.Errorf("%s: status %s, TLS %v", s.http, response.Status, response.TLS != nil)
 	}
 }
+
+func TestServerNameSelectsTheCertificate(t *testing.T) {
+	a, names, list := newAuthority(t, t.TempDir()), []string{"a.example", "b.example"}, ""
+	for _, name := range names {
+		a.sign(name, &x509.Certificate{DNSNames: []string{name}})
+		list += fmt.Sprintf("{ cert_file: %q, key_file: %q }\n", a.file(name, "pem"), a.file(name, "key"))
+	}
+	s := startLeafServer(t, true, "tls { timeout: 20, certs: [ %s ] }", list)
+	for _, name := range names {
+		settings := a.settings()
+		settings.ServerName = name
+		must(nats.Connect(s.url, nats.Secure(settings), nats.Timeout(patience)))(t).Close()
+	}
+}

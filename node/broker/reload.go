@@ -29,7 +29,7 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 		r.Users.Inherit(s.Auth)
 		s.Auth = r.Users
 	}
-	b.config.Connections, s.SubscriptionsMax = r.Connections, r.Subscriptions
+	b.config.Connections, s.SubscriptionsMax, s.SubTokensMax = r.Connections, r.Subscriptions, r.SubTokens
 	b.tellURLs()
 	return payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
 }

@@ -69,6 +69,8 @@ type Config struct {
 	MaxConnections int
 	// MaxSubscriptions limits the subscriptions of one client; 0 means no limit.
 	MaxSubscriptions int
+	// MaxSubTokens limits the tokens in the subject of a subscription; 0 means no limit.
+	MaxSubTokens int
 	// MaxClosedClients is how many closed connections monitoring remembers.
 	MaxClosedClients int
 	// PingIntervalNanos is the time between pings to an idle client, which is closed after PingMax unanswered ones.

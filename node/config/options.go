@@ -117,7 +117,7 @@ func (c *Config) limitOptions() []field {
 		{"max_pending", func(v value) { v.integer64(&c.MaxPendingBytes, 0, sizeMax) }},
 		{"max_connections max_conn", func(v value) { v.integer(&c.MaxConnections, math.MinInt32, math.MaxInt32) }},
 		{"max_subscriptions max_subs", func(v value) { v.integer(&c.MaxSubscriptions, -1, math.MaxInt32) }},
-		unsupported("max_subscription_tokens max_sub_tokens"),
+		{"max_subscription_tokens max_sub_tokens", func(v value) { v.integer(&c.MaxSubTokens, 1, math.MaxUint8) }},
 		{"max_closed_clients", func(v value) { v.integer(&c.MaxClosedClients, 0, DefaultMaxClosedClients) }},
 		{"ping_interval", func(v value) { v.duration(&c.PingIntervalNanos) }},
 		{"ping_max", func(v value) { v.integer(&c.PingMax, 0, math.MaxInt32) }},

@@ -75,6 +75,7 @@ func logReload(was, next *Config) []option {
 func limitReload(was, next *Config) []option {
 	return []option{
 		{name: "MaxConn", was: was.MaxConnections, next: next.MaxConnections, line: reloaded("max_connections = %v", next.MaxConnections)},
+		{name: "MaxSubTokens", was: was.MaxSubTokens, next: next.MaxSubTokens, line: reloaded("max_sub_tokens = %d", next.MaxSubTokens)},
 		{name: "MaxSubs", was: was.MaxSubscriptions, next: next.MaxSubscriptions, line: reloaded("max_subscriptions = %d", next.MaxSubscriptions)},
 		{name: "MaxControlLine", was: was.MaxControlLineBytes, next: next.MaxControlLineBytes, line: reloaded("max_control_line = %d", next.MaxControlLineBytes)},
 		{name: "MaxPayload", was: was.MaxPayloadBytes, next: next.MaxPayloadBytes, line: reloaded("max_payload = %d", next.MaxPayloadBytes)},

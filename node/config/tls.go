@@ -10,6 +10,8 @@ import (
 type TLS struct {
 	// CertFile and KeyFile hold this server's certificate. CAFile holds the trusted authorities; "" uses the system's.
 	CertFile, KeyFile, CAFile string
+	// MoreCerts holds the entries of certs after the first. The other side selects one by server name or authority.
+	MoreCerts []KeyPair `json:",omitempty"`
 	// Insecure skips the verification of dialed servers.
 	Insecure bool
 	// MinVersion is "1.2" or "1.3".
@@ -33,13 +35,23 @@ type TLS struct {
 	RateLimit int64
 }
 
+// KeyPair names the files of a certificate and its key.
+type KeyPair struct{ CertFile, KeyFile string }
+
 // FallbackNanosDefault is the fallback delay of handshake_first: "auto".
 const FallbackNanosDefault = int64(50 * time.Millisecond)
 
 // common returns the options of every tls block.
 func (t *TLS) common() []field {
+	exclusive := func(v value) value {
+		if t.CertFile != "" {
+			v.problem("cannot combine 'cert_file' option with 'certs' option")
+		}
+		return v
+	}
 	return []field{
-		{"cert_file", func(v value) { v.text(&t.CertFile) }},
+		{"cert_file", func(v value) { exclusive(v).text(&t.CertFile) }},
+		{"certs certificates", func(v value) { t.takeCerts(exclusive(v)) }},
 		{"key_file", func(v value) { v.text(&t.KeyFile) }},
 		{"ca_file", func(v value) { v.text(&t.CAFile) }},
 		{"timeout", func(v value) {
@@ -52,8 +64,25 @@ func (t *TLS) common() []field {
 				v.problem("min_version is %q, not \"1.2\" or \"1.3\"", t.MinVersion)
 			}
 		}},
-		unsupported("verify_cert_and_check_known_urls pinned_certs certs certificates ocsp_peer"),
+		unsupported("verify_cert_and_check_known_urls pinned_certs ocsp_peer"),
 		unsupported("cert_store cert_match cert_match_by cert_match_skip_invalid ca_certs_match"),
+	}
+}
+
+// takeCerts reads a list of certificates. The first is the default.
+func (t *TLS) takeCerts(v value) {
+	list, _ := v.items("a list of certificates")
+	for i, item := range list {
+		var p KeyPair
+		item.block([]field{{"cert_file", func(v value) { v.text(&p.CertFile) }}, {"key_file", func(v value) { v.text(&p.KeyFile) }}})
+		switch {
+		case p.CertFile == "" || p.KeyFile == "":
+			item.problem("an entry of %q needs both 'cert_file' and 'key_file'", v.key)
+		case i == 0:
+			t.CertFile, t.KeyFile = p.CertFile, p.KeyFile
+		default:
+			t.MoreCerts = append(t.MoreCerts, p)
+		}
 	}
 }
 

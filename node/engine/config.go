@@ -140,6 +140,8 @@ type Limits struct {
 	Connections int
 	// Subscriptions bounds the subscriptions of one connection; 0: no bound.
 	Subscriptions int
+	// SubTokens limits the tokens in the subject of a client's subscription; 0 means no limit.
+	SubTokens int
 	// PingIntervalNanos is the time between two pings of an idle connection, PingsOut how many may be unanswered.
 	PingIntervalNanos int64
 	PingsOut          int
@@ -219,6 +221,7 @@ func (e *Engine) clients() broker.Config {
 			Limits:             wire.Limits{ControlLineBytes: c.Limits.ControlLineBytes, PayloadBytes: c.Limits.PayloadBytes},
 			PendingBytesMax:    c.Limits.PendingBytes,
 			SubscriptionsMax:   c.Limits.Subscriptions,
+			SubTokensMax:       c.Limits.SubTokens,
 			AuthTimeoutNanos:   c.Limits.AuthTimeoutNanos,
 			PingIntervalNanos:  c.Limits.PingIntervalNanos,
 			PingOutstandingMax: c.Limits.PingsOut,

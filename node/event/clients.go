@@ -77,6 +77,8 @@ type Reload struct {
 	Metadata map[string]string
 	// Subscriptions limits the subscriptions of one client; 0 means no limit. Existing subscriptions stay.
 	Subscriptions int
+	// SubTokens limits the tokens in the subject of a client's subscription; 0 means no limit.
+	SubTokens int
 	// TLSPolicy holds the TLS fields of INFO.
 	TLSPolicy TLSPolicy
 	// WebSockets describes the WebSocket listener. Its address cannot change.

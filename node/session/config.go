@@ -21,6 +21,8 @@ type Config struct {
 	PendingBytesMax int
 	// SubscriptionsMax bounds the subscriptions of a connection; 0 means no limit.
 	SubscriptionsMax int
+	// SubTokensMax limits the tokens in the subject of a client's subscription; 0 means no limit.
+	SubTokensMax int
 	// AuthTimeoutNanos is how long a client may take to send credentials.
 	AuthTimeoutNanos int64
 	// PingIntervalNanos is the time between pings of a silent client.

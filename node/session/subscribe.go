@@ -25,6 +25,10 @@ func (s *Session) subscribe(op *wire.Op) {
 		s.sendErr(text)
 		return
 	}
+	if limit := s.config.SubTokensMax; limit > 0 && subject.TokenCount(op.Subject) > limit {
+		s.sendErr("Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject)) + ", too many tokens")
+		return
+	}
 	s.subscribePermitted(op)
 }
 

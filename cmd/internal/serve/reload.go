@@ -73,7 +73,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 	limits := clientLimits(&next.Config)
 	c.Clients = event.Reload{
 		ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
-		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut,
+		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, SubTokens: limits.SubTokens,
 		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
 	}
 	c.Accounts, c.Shared = accounts(next), next.shared

@@ -79,6 +79,7 @@ func clientLimits(c *config.Config) engine.Limits {
 		PendingBytes:      int(min(c.MaxPendingBytes, math.MaxInt)),
 		Connections:       max(c.MaxConnections, 0),
 		Subscriptions:     max(c.MaxSubscriptions, 0),
+		SubTokens:         c.MaxSubTokens,
 		PingIntervalNanos: c.PingIntervalNanos,
 		PingsOut:          c.PingMax,
 		NoHeaders:         c.NoHeaderSupport,

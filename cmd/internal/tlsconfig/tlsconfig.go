@@ -40,11 +40,11 @@ func Guard(t *config.TLS) (*tcp.Guard, error) {
 
 // serverTLS reads the files of a tls block for the side that accepts.
 func serverTLS(t *config.TLS) (*tls.Config, error) {
-	pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	pairs, err := certificates(t)
 	if err != nil {
-		return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
+		return nil, err
 	}
-	made := &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12}
+	made := &tls.Config{Certificates: pairs, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12}
 	if t.MinVersion == "1.3" {
 		made.MinVersion = tls.VersionTLS13
 	}
@@ -53,6 +53,18 @@ func serverTLS(t *config.TLS) (*tls.Config, error) {
 	}
 	made.ClientCAs, err = certificatePool(t.CAFile)
 	return made, err
+}
+
+// certificates loads the server's own certificates, the default first.
+func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
+	for _, files := range append([]config.KeyPair{{CertFile: t.CertFile, KeyFile: t.KeyFile}}, t.MoreCerts...) {
+		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
+		}
+		pairs = append(pairs, pair)
+	}
+	return pairs, nil
 }
 
 // certificatePool reads the authorities of certificates from a file.
@@ -128,11 +140,9 @@ func Client(t *config.TLS) (*tls.Config, error) {
 		return nil, err
 	}
 	if t.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
-		if err != nil {
+		if made.Certificates, err = certificates(t); err != nil {
 			return nil, err
 		}
-		made.Certificates = []tls.Certificate{pair}
 	}
 	if t.CAFile != "" {
 		pool, err := certificatePool(t.CAFile)
