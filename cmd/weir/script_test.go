@@ -132,7 +132,7 @@ func (s *script) read(name string) string {
 }
 
 var (
-	examplePort = regexp.MustCompile(`\b(622\d|7422|8080|8443|9090)\b`)
+	examplePort = regexp.MustCompile(`\b(622\d|742\d|808\d|8443|909\d)\b`)
 	portsTried  atomic.Int64
 )
 

@@ -92,7 +92,7 @@ func (b *Broker) serveAPI(a *Account) {
 	for _, pattern := range b.apiSubjects(a) {
 		sub := &route.Sub{Receiver: seam.RequestReceiver{To: b.world.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
-		sub.Unannounced = pattern != b.domainSubjects()
+		sub.Unannounced = pattern != b.domainSubjects() && (pattern != "$JS.API.>" || !b.config.Sessions.LeafNodes.SharedAPI[a.name])
 		if pattern == b.domainSubjects() {
 			sub.Receiver = (*domainRequests)(a)
 		}
@@ -109,8 +109,8 @@ func (b *Broker) apiSubjects(a *Account) []string {
 	switch {
 	case !b.config.Sessions.Info.JetStream:
 		return nil
-	case !a.jetStream && b.importsAPI(a):
-		return nil // another account answers
+	case !a.jetStream && (b.importsAPI(a) || b.config.Sessions.LeafNodes.SharedAPI[a.name]):
+		return nil // another account or system answers
 	case !a.jetStream:
 		return []string{"$JS.API.>"}
 	}

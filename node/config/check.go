@@ -38,6 +38,7 @@ func (c *Config) Check() error {
 	}
 	c.checkTLS(add)
 	c.checkAccounts(add)
+	c.checkDefaultDomains(add)
 	c.checkTrust(add)
 	c.checkCallout(add)
 	c.checkCluster(add)

@@ -165,6 +165,9 @@ type JetStream struct {
 	Strict bool
 	// Domain is the JetStream domain, if any.
 	Domain string
+	// DefaultDomains maps accounts to the domain that serves their requests without one. The domain "" lets such requests cross leaf
+	// connections unchanged.
+	DefaultDomains map[string]string `json:",omitempty"`
 	// ReadLease lets leaders serve reads under a lease, without confirming each with a quorum. Package replica documents the assumptions.
 	ReadLease bool
 	// UniqueTag is the prefix of a server tag that must differ between the replicas of a stream.

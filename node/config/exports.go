@@ -44,7 +44,7 @@ func (d *decoder) checkShared(c *Config) {
 // Shared returns the exports, imports and mappings of all accounts.
 func (c *Config) Shared() []exports.Account {
 	all := make([]exports.Account, 0, len(c.Accounts)+1)
-	if len(c.Mappings) > 0 {
+	if len(c.Mappings) > 0 || c.JetStream.DefaultDomains[GlobalAccount] != "" {
 		all = append(all, exports.Account{Name: GlobalAccount, Mappings: c.Mappings})
 	}
 	for i := range c.Accounts {

@@ -42,7 +42,7 @@ func (j *JetStream) take(v value) {
 		{"sync_always", func(v value) { v.boolean(&j.SyncAlways) }},
 		{"max_memory_store max_mem_store max_mem", func(v value) { v.size(&j.MaxMemoryBytes) }},
 		{"max_file_store max_file", func(v value) { v.size(&j.MaxFileBytes) }},
-		{"domain", func(v value) { j.takeDomain(v) }},
+		{"domain", func(v value) { j.Domain = v.domain() }},
 		{"read_lease", func(v value) { v.boolean(&j.ReadLease) }},
 		{"unique_tag", func(v value) { v.text(&j.UniqueTag) }},
 		{"limits", func(v value) { j.Limits.take(v) }},
@@ -73,13 +73,6 @@ func (j *JetStream) takeCipher(v value) {
 		j.Cipher = cryptfs.AES
 	default:
 		v.problem("Unknown cipher type: %q; use chacha or aes", name)
-	}
-}
-
-func (j *JetStream) takeDomain(v value) {
-	v.text(&j.Domain)
-	if strings.ContainsAny(j.Domain, " \t.*>") {
-		v.problem("invalid domain name: %q may not contain ., * or >", j.Domain)
 	}
 }
 

@@ -48,8 +48,8 @@ func (c *Config) options() []field {
 		field{"resolver_pinned_accounts", func(v value) { c.Trust.Pinned = v.texts() }},
 		field{"default_sentinel", func(v value) { v.text(&c.Trust.Sentinel) }},
 		field{"resolver_tls", func(v value) { c.Trust.TLS = takeRemoteTLS(v) }},
-		unsupported("default_js_domain feature_flags proxies proxy_protocol"),
-		unsupported("write_timeout"),
+		field{"default_js_domain", c.JetStream.takeDefaultDomains},
+		unsupported("feature_flags proxies proxy_protocol write_timeout"),
 	)
 }
 

@@ -6,7 +6,7 @@ import (
 
 // LeafNodes configures the leaf connections of a server.
 type LeafNodes struct {
-	// Door describes the leaf node port.
+	// Endpoint describes the leaf node port.
 	Endpoint
 	// Compression applies to accepted connections.
 	Compression wire.Compression
@@ -16,6 +16,8 @@ type LeafNodes struct {
 	Isolate bool
 	// Limits bounds the accepted leaf connections by account name. Accounts without an entry have no limit.
 	Limits map[string]int64
+	// SharedAPI holds the accounts whose JetStream subjects cross leaf connections without a domain.
+	SharedAPI map[string]bool
 }
 
 // Uplink describes a leaf connection that this server has dialed.

@@ -33,10 +33,11 @@ const (
 	initialInterestBatch = 256
 )
 
-// Subjects that never cross a link. Other systems address JetStream by its domain.
+// Subjects that do not cross a link. Other systems address JetStream by its domain.
 var (
 	jetStreamSubjects   = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
-	localSubjects       = slices.Concat(jetStreamSubjects, []string{"$SYS.>"})
+	systemSubjects      = []string{"$SYS.>"}
+	localSubjects       = slices.Concat(jetStreamSubjects, systemSubjects)
 	localSystemSubjects = slices.Concat(jetStreamSubjects, []string{"$SYS.REQ.USER.>", "$JSC.>", "$NRG.>"})
 )
 

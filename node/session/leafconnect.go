@@ -267,6 +267,8 @@ func (l *leaf) establish() {
 	}
 	if l.local = localSubjects; s.policy.system {
 		l.local = localSystemSubjects
+	} else if s.config.LeafNodes.SharedAPI[s.identity.Account] {
+		l.local = systemSubjects
 	}
 	if own.JetStream && own.Domain != "" {
 		l.denyOut = append(slices.Clip(l.denyOut), "$JS."+own.Domain+".API.>")

@@ -39,6 +39,10 @@ func Engine(c *config.Config) event.LeafNodes {
 			e.Limits[a.Name] = a.Limits.MaxLeafNodes
 		}
 	}
+	e.SharedAPI = map[string]bool{}
+	for account, domain := range c.JetStream.DefaultDomains {
+		e.SharedAPI[account] = domain == ""
+	}
 	return e
 }
 

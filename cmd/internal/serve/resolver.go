@@ -15,6 +15,7 @@ import (
 	"weir/cmd/internal/accountfiles"
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/exports"
 )
@@ -58,7 +59,24 @@ func (s *settings) share() (refused []string) {
 	} else {
 		s.shared, refused = sharedByOperators(s.trust)
 	}
+	for i := range s.shared {
+		s.addDefaultDomain(&s.shared[i])
+	}
 	return refused
+}
+
+// addDefaultDomain adds the mappings of default_js_domain, unless the account has JetStream here or maps those subjects itself.
+func (s *settings) addDefaultDomain(a *exports.Account) {
+	mappings := s.JetStream.DefaultDomainMappings(a.Name)
+	storesHere := func(o engine.Account) bool { return o.Name == a.Name && o.JetStream != nil }
+	if len(mappings) == 0 || s.JetStream.Enabled && slices.ContainsFunc(accounts(s), storesHere) {
+		return
+	}
+	for _, m := range mappings {
+		if !slices.ContainsFunc(a.Mappings, func(o exports.Mapping) bool { return o.Subject == m.Subject }) {
+			a.Mappings = append(slices.Clip(a.Mappings), m)
+		}
+	}
 }
 
 // claimsStatus is the outcome of a request about accounts.
