@@ -25,6 +25,7 @@ var scriptCommands = map[string]func(*script, []string) (string, error){
 	"start": (*script).start, "edit": (*script).edit, "operator": (*script).operator, "connect": (*script).connect,
 	"close": (*script).close, "sub": (*script).sub, "serve": (*script).serve, "pub": (*script).pub, "next": (*script).next,
 	"request": (*script).request, "spread": (*script).spread, "trace": (*script).trace, "buckets": (*script).buckets,
+	"remove": (*script).remove,
 }
 
 // scriptClient is a connection whose subscriptions share one queue.
@@ -258,7 +259,7 @@ func (s *script) operator(args []string) (string, error) {
 	for _, name := range []string{"SYS", "SHOP", "BILLING"} {
 		ids[name] = newIdentity(t, nkeys.CreateAccount)
 		claims[name] = jwt.NewAccountClaims(ids[name].public)
-		claims[name].Name = name
+		claims[name].Name, s.keys = name, append(s.keys, "{"+name+"}", ids[name].public)
 		user := newIdentity(t, nkeys.CreateUser)
 		creds, err := jwt.FormatUserConfig(ids[name].signs(t, jwt.NewUserClaims(user.public)), []byte(user.seed))
 		succeed(t, err)

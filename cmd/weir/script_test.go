@@ -105,6 +105,8 @@ type script struct {
 	clients map[string]*scriptClient
 	// accounts holds the JWTs that the operator command has made, by account name.
 	accounts map[string]string
+	// keys replaces {NAME} in a line with the public key of that account.
+	keys []string
 	// timeout bounds the wait for a message in the current command.
 	timeout time.Duration
 }
@@ -153,7 +155,7 @@ func (s *script) localize(text string) string {
 }
 
 func (s *script) run(number int, line string) {
-	text, want, _ := strings.Cut(line, " -> ")
+	text, want, _ := strings.Cut(strings.NewReplacer(s.keys...).Replace(line), " -> ")
 	text, polled := strings.CutPrefix(text, "until ")
 	if s.timeout = patience; polled {
 		s.timeout = 500 * time.Millisecond
@@ -212,3 +214,6 @@ func (s *script) edit(args []string) (string, error) {
 	s.write(args[0], strings.Replace(s.read(args[0]), args[1], args[2], 1))
 	return "", nil
 }
+
+// remove implements "remove FILE".
+func (s *script) remove(args []string) (string, error) { return "", os.Remove(s.path(args[0])) }

@@ -1,12 +1,14 @@
 package host
 
 import (
+	"slices"
 	"time"
 
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/exports"
 	"weir/node/host/cluster"
+	"weir/node/host/remotes"
 	"weir/transport/tcp"
 )
 
@@ -25,9 +27,11 @@ type Change struct {
 	WebGuard *tcp.Guard
 	// LeafNodes replaces the settings for leaf nodes, except for the address; nil keeps them.
 	LeafNodes *LeafNodes
+	// Unlink lists deleted accounts, whose remotes are not dialed.
+	Unlink []string
 	// WriteDeadline bounds writes to new clients.
 	WriteDeadline time.Duration
-	// Cluster is nil for a standalone server. Only routes and certificates can change.
+	// Cluster replaces the routes and their certificates; nil keeps them.
 	Cluster *cluster.Options
 	// Trace configures the protocol trace, which the level of the log enables.
 	Trace TraceOptions
@@ -57,8 +61,9 @@ func (h *Host) Reload(change Change) {
 	}
 	if change.LeafNodes != nil {
 		h.leafs.Store(change.LeafNodes)
-		h.remotes.Update(change.LeafNodes.Remotes) // new links wait for the lock, and so find the new accounts
 	}
+	deleted := func(r remotes.Remote) bool { return slices.Contains(change.Unlink, r.Config.Account) }
+	h.remotes.Update(slices.DeleteFunc(slices.Clone(h.leafs.Load().Remotes), deleted)) // new links wait for the lock, and so find the new accounts
 	t := newTracer(h.options.Log, change.Trace)
 	if t != nil {
 		for id, c := range h.conns {

@@ -39,6 +39,12 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
+	if change.LeafNodes, err = leafconfig.Host(&next.Config, next.leafs, next.trust); err != nil {
+		return err
+	}
+	if change.Cluster, err = hostCluster(&next.Config); err != nil {
+		return err
+	}
 	if err := p.sink.Reload(&next.Config); err != nil {
 		return err
 	}
@@ -65,7 +71,8 @@ func settle(next, started *settings) {
 	}
 }
 
-// change returns the reloaded settings for the host.
+// change returns the reloaded settings for the host, except those of routes and remotes. It reads no files, so that a missing one cannot
+// hold up a pushed account.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
 		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), Trace: traceOptions(&next.Log),
@@ -90,13 +97,10 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		c.JetStream = new(jetStream(&next.JetStream, dir))
 	}
 	c.Clients.LeafNodes = leafconfig.Engine(&next.Config)
+	if !users {
+		return c, nil
+	}
 	var err error
-	if c.LeafNodes, err = leafconfig.Host(&next.Config, next.leafs, next.trust); err != nil {
-		return c, err
-	}
-	if c.Cluster, err = hostCluster(&next.Config); err != nil || !users {
-		return c, err
-	}
 	c.Clients.Users, err = auth.New(authConfig(next))
 	return c, err
 }

@@ -260,6 +260,11 @@ func (p *process) retrust() error {
 	if err != nil {
 		return err
 	}
+	for _, r := range next.LeafNodes.Remotes {
+		if !trust.Has(r.Account) {
+			change.Unlink = append(change.Unlink, r.Account)
+		}
+	}
 	if len(refused) > 0 {
 		p.log.Warn("Resolver: left out: " + strings.Join(refused, "; "))
 	}
