@@ -73,6 +73,8 @@ type leaf struct {
 	loopSubject string
 	// homeGroup is the name of route.HomeGroup on the wire; empty unless this server is part of a spoke cluster.
 	homeGroup string
+	// groupSuffix is a token derived from the origin of a leaf node; see localGroup. It is empty for a hub.
+	groupSuffix string
 
 	// outgoing holds one reusable entry for each message that is being routed; routing can nest.
 	outgoing []*outgoing
@@ -228,6 +230,15 @@ func (l *leaf) subscribe(op *wire.Op) {
 	case p == nil || isLoopSubject(op) || p.MaySubscribeAny(string(op.Subject)):
 		s.subscribePermitted(op)
 	}
+}
+
+// localGroup returns the name that a queue group of the other server has on this side. Groups of spoke clusters are kept apart by origin,
+// so a leaf node that joins the group of another one gets copies, and takes no messages away from its streams.
+func (l *leaf) localGroup(queue string) string {
+	if strings.HasPrefix(queue, route.SpokeGroupPrefix) {
+		return queue + l.groupSuffix
+	}
+	return queue
 }
 
 // fits reports whether size is within a limit of the other server, and warns if not. A negative limit is none. The other server would

@@ -240,3 +240,43 @@ func TestInterestCountsAgainstPendingBytes(t *testing.T) {
 		t.Errorf("%d bytes were pending; reason for closing: %v", pending, s.Closed())
 	}
 }
+
+func TestLeafCannotDivertTheStreamsOfASpoke(t *testing.T) {
+	const streams, messages = route.SpokeGroupPrefix + "x", 10
+	b, config := newBroker(), testConfig()
+	spoke := dialLeaf(b, config, 1, `CONNECT {"cluster":"spoke"}`+"\r\n")
+	b.send(spoke, []byte("LS+ a "+streams+" 1\r\n"))
+	thief := dialLeaf(b, config, 2, `CONNECT {"cluster":"thief"}`+"\r\n")
+	for _, queue := range []string{streams, spoke.session.Subs()[0].Queue} {
+		b.send(thief, []byte("LS+ a "+queue+" 1000\r\n"))
+	}
+	b.send(b.open(3, config), []byte("CONNECT {}\r\n"+strings.Repeat("PUB a 0\r\n\r\n", messages)))
+	if n := strings.Count(string(spoke.received), "| "+streams+" 0"); n != messages {
+		t.Errorf("the spoke gets %d of %d messages: %q", n, messages, spoke.received)
+	}
+}
+
+// lastReply is a receiver that keeps the reply subject.
+type lastReply string
+
+func (r *lastReply) Deliver(_ *route.Sub, m *route.Message) bool {
+	*r = lastReply(m.Reply)
+	return true
+}
+
+func TestLeafCannotAcknowledgeThroughAService(t *testing.T) {
+	const ack = "$JS.ACK.S.C.1.1.1.1.0"
+	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"a"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for home, want := range map[bool]lastReply{true: "", false: ack} {
+		b, got := newBroker(), lastReply("no message")
+		leaf := dialLeaf(b, testConfig(), 1, "CONNECT {}\r\n")
+		leaf.session.policy.setPermissions(permissions, nil)
+		leaf.session.table.Subscribe(&route.Sub{Receiver: &got, Pattern: "a", Home: home})
+		if b.send(leaf, []byte("LMSG a "+ack+" 0\r\n\r\n")); got != want {
+			t.Errorf("home = %t: the reply subject is %q, want %q", home, got, want)
+		}
+	}
+}

@@ -265,6 +265,10 @@ func (l *leaf) establish() {
 		name := sha256.Sum256([]byte(own.Cluster + " " + s.identity.Account))
 		l.homeGroup = fmt.Sprintf("%s%x", route.SpokeGroupPrefix, name[:8])
 	}
+	if !l.link.Up {
+		origin := sha256.Sum256([]byte("origin " + l.link.Origin))
+		l.groupSuffix = fmt.Sprintf(".%x", origin[:8])
+	}
 	if l.local = localSubjects; s.policy.system {
 		l.local = localSystemSubjects
 	} else if s.config.LeafNodes.SharedAPI[s.identity.Account] {

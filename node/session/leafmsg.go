@@ -76,6 +76,9 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		s.publisher.reject(t, refused)
 		return
 	}
+	if bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply) && s.table.Captured(m.To) {
+		m.Reply = nil // the response of a stream or an imported service could acknowledge a message in the leaf node's name
+	}
 	m.Header = s.policy.markLimited(m.To, op.Header)
 	s.publisher.route(m)
 }
@@ -133,14 +136,14 @@ func (l *leaf) Deliver(sub *route.Sub, m *route.Message) bool {
 		return false
 	}
 	if o := l.outgoingFor(m); sub.Queue != "" {
-		limit := leafSendLineBytes
-		if !strings.HasPrefix(sub.Queue, route.SpokeGroupPrefix) {
-			limit -= spokeGroupBytes
+		queue, limit := sub.Queue, leafSendLineBytes-spokeGroupBytes
+		if strings.HasPrefix(queue, route.SpokeGroupPrefix) {
+			queue, limit = strings.TrimSuffix(queue, l.groupSuffix), leafSendLineBytes
 		}
-		if !l.fits("queue groups of a message", len(o.to)+len(o.reply)+len(o.queues)+len(sub.Queue), limit) {
+		if !l.fits("queue groups of a message", len(o.to)+len(o.reply)+len(o.queues)+len(queue), limit) {
 			return false
 		}
-		o.queues = append(append(o.queues, ' '), sub.Queue...)
+		o.queues = append(append(o.queues, ' '), queue...)
 	}
 	if sub.Delivered++; m.Routed {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)

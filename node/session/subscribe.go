@@ -58,7 +58,7 @@ func (s *Session) addSub(op *wire.Op) {
 	}
 	sub.Holder = s.holder
 	if s.leaf != nil {
-		sub.Receiver = s.leaf
+		sub.Receiver, sub.Queue = s.leaf, s.leaf.localGroup(sub.Queue)
 		sub.Link, sub.Members, sub.Origin = true, uint32(op.Max), s.leaf.link.Origin
 		sub.Home, sub.Upstream = s.leaf.link.Up, s.leaf.link.Up
 	}
