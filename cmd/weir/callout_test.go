@@ -123,7 +123,12 @@ func TestServiceDecidesWhoClientsAre(t *testing.T) {
 			service := s.connect(nats.UserInfo("auth", "pw"))
 			g.serve(service)
 			s.enters(`"account":"APP"`, nats.UserInfo("APP", "open"))
+			rejections := must(service.SubscribeSync("$SYS.ACCOUNT.CLIENT.AUTH.ERR"))(t)
+			noError(t, service.Flush())
 			s.enters("", nats.UserInfo("NOPE", "open"))
+			for !strings.Contains(string(must(rejections.NextMsg(patience))(t).Data), "there is no account") {
+				// The event of the first client may come late.
+			}
 			s.enters("", nats.UserInfo("APP", "shut"))
 			s.enters("", nats.UserInfo("auth", "wrong"))
 			s.enters("")

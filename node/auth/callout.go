@@ -50,13 +50,21 @@ var errUnanswered = errors.New("authorization callout: no answer")
 // Question returns the callout request that Decide produced, or nil.
 func (j *Judgement) Question() *Question { return j.question }
 
+// CalloutAccount returns the account of the service that the decision was delegated to, or "".
+func (j *Judgement) CalloutAccount() string {
+	if j.question != nil {
+		return j.question.Account
+	}
+	return j.calloutAccount
+}
+
 // Answer records the service's response: a user, or the reason for rejection.
 func (j *Judgement) Answer(user *jwt.UserClaims, err error) {
 	q := j.question
 	if q == nil {
 		return
 	}
-	j.question = nil
+	j.question, j.calloutAccount = nil, q.Account
 	if err == nil {
 		j.identity, err = j.by.place(q, user)
 	}

@@ -21,6 +21,8 @@ type Judgement struct {
 
 	// question is the pending callout request, or nil.
 	question *Question
+	// calloutAccount is the account of the service that has answered, or "".
+	calloutAccount string
 
 	decided  bool
 	identity Identity

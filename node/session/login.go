@@ -12,7 +12,8 @@ type Login struct {
 	// cookies holds the credentials from a WebSocket request, or nil.
 	cookies *auth.Cookies
 	// judgement is the edge's decision until it is used, or nil.
-	judgement *auth.Judgement
+	judgement      *auth.Judgement
+	calloutAccount string
 }
 
 // Login returns the authentication state of the session.
@@ -20,6 +21,9 @@ func (s *Session) Login() *Login { return &s.login }
 
 // Judge supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
 func (l *Login) Judge(j *auth.Judgement) { l.judgement = j }
+
+// CalloutAccount returns the account of the callout service that was asked about the client, or "".
+func (l *Login) CalloutAccount() string { return l.calloutAccount }
 
 // authenticate determines the client's identity. It uses the edge's judgement if that was made for the same credentials and users.
 func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
@@ -30,7 +34,7 @@ func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 		j.Decide()
 	}
 	identity, ok, proof.Refusal = j.Conclude()
-	s.refusal = proof.Refusal
+	s.refusal, l.calloutAccount = proof.Refusal, j.CalloutAccount()
 	return identity, ok, proof.Revoked()
 }
 

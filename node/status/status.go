@@ -78,8 +78,14 @@ func (s *Source) Queues() []monitor.Queue {
 func (s *Source) Token() string { return jsapi.EventID(s.Step.Random.Uint64(), s.Step.Random.Uint64()) }
 
 // System implements view.Clients.
-func (s *Source) System() (uint64, *route.Table) {
-	a := s.Broker.Account(s.SystemAccount)
+func (s *Source) System() (uint64, *route.Table) { return s.Routes(s.SystemAccount) }
+
+// Routes implements view.World.
+func (s *Source) Routes(account string) (uint64, *route.Table) {
+	a := s.Broker.Account(account)
+	if a == nil {
+		return 0, nil
+	}
 	return a.Number(), a.Routes()
 }
 

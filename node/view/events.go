@@ -8,6 +8,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
+	"weir/node/auth"
 	"weir/node/monitor"
 	"weir/node/route"
 	"weir/node/session"
@@ -61,14 +62,7 @@ func (v *View) Connected(s *session.Session) {
 
 // disconnected tells of a client that is gone, or that was not let in.
 func (v *View) disconnected(s *session.Session) {
-	made := func() any {
-		client, stats, now := describeTagged(s), s.Stats(), v.now()
-		client.Stop = &now
-		return &clientEvent{
-			Event: v.newEvent(typeDisconnect), Server: v.signature(), Client: client, Reason: s.Closed().String(),
-			Sent: &volume{stats.InMsgs, stats.InBytes}, Received: &volume{stats.OutMsgs, stats.OutBytes},
-		}
-	}
+	made := func() any { return v.disconnectEvent(s) }
 	switch {
 	case s.Connected():
 		v.tell("$SYS.ACCOUNT."+s.Identity().Account+".DISCONNECT", made)
@@ -76,7 +70,32 @@ func (v *View) disconnected(s *session.Session) {
 	case s.Closed() == wire.AuthenticationFailure:
 		v.tell("$SYS.SERVER."+v.world.Self().Server.ID+".CLIENT.AUTH.ERR", made)
 		v.tell("$SYS.ACCOUNT.$G.DISCONNECT", made) // this is where "nats events" sees failed logins
+		v.tellAccountOfRejection(s)
 	}
+}
+
+func (v *View) disconnectEvent(s *session.Session) *clientEvent {
+	client, stats, now := describeTagged(s), s.Stats(), v.now()
+	client.Stop = &now
+	return &clientEvent{
+		Event: v.newEvent(typeDisconnect), Server: v.signature(), Client: client, Reason: s.Closed().String(),
+		Sent: &volume{stats.InMsgs, stats.InBytes}, Received: &volume{stats.OutMsgs, stats.OutBytes},
+	}
+}
+
+// tellAccountOfRejection publishes a failed login in the account of the callout service, or without one in the global account.
+func (v *View) tellAccountOfRejection(s *session.Session) {
+	callout, to := s.Login().CalloutAccount(), []byte("$SYS.ACCOUNT.CLIENT.AUTH.ERR")
+	account := cmp.Or(callout, auth.GlobalAccount)
+	at, routes := v.world.Routes(account)
+	if routes == nil || !routes.HasInterest(to) {
+		return
+	}
+	e := v.disconnectEvent(s)
+	if e.Client.Account = account; callout != "" && s.Refusal() != nil {
+		e.Client.User, e.Reason = s.Connect().User, s.Refusal().Error() // the service has seen both
+	}
+	v.publish(at, to, e)
 }
 
 // connectionsEvent reports the connections and the traffic of an account at this server.

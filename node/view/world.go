@@ -36,6 +36,8 @@ type World interface {
 type Clients interface {
 	// System returns the place of the system account in Accounts, and its subscriptions.
 	System() (uint64, *route.Table)
+	// Routes does the same for any account. The table is nil for an unknown one.
+	Routes(account string) (uint64, *route.Table)
 	// Accounts returns all accounts; their places do not change.
 	Accounts() []Account
 	// EachSession calls visit with every open connection, in no order.

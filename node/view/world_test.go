@@ -125,15 +125,16 @@ func (w *world) Publish(account uint64, to, payload []byte) {
 	w.accounts[account].Routes.Route(to, &route.Message{Subject: to, Payload: payload})
 }
 
-func (w *world) Log(_ event.Level, text string)      { w.inbox = append(w.inbox, "log: "+text) }
-func (w *world) Queues() []monitor.Queue             { return nil }
-func (w *world) System() (uint64, *route.Table)      { return 0, w.accounts[0].Routes }
-func (w *world) Accounts() []Account                 { return w.accounts }
-func (w *world) EachSession(func(*session.Session))  {}
-func (w *world) Session(ident.Conn) *session.Session { return nil }
-func (w *world) JetStream() *JetStream               { return &JetStream{} }
-func (w *world) Catalog() *meta.Machine              { return w.catalog }
-func (w *world) Group(id ident.Group) *Group         { return w.groups[id] }
+func (w *world) Log(_ event.Level, text string)       { w.inbox = append(w.inbox, "log: "+text) }
+func (w *world) Queues() []monitor.Queue              { return nil }
+func (w *world) System() (uint64, *route.Table)       { return 0, w.accounts[0].Routes }
+func (w *world) Routes(string) (uint64, *route.Table) { return w.System() }
+func (w *world) Accounts() []Account                  { return w.accounts }
+func (w *world) EachSession(func(*session.Session))   {}
+func (w *world) Session(ident.Conn) *session.Session  { return nil }
+func (w *world) JetStream() *JetStream                { return &JetStream{} }
+func (w *world) Catalog() *meta.Machine               { return w.catalog }
+func (w *world) Group(id ident.Group) *Group          { return w.groups[id] }
 
 func (w *world) Complete(ident.Group, *jsapi.StreamInfo)                   {}
 func (w *world) CompleteConsumer(ident.Group, uint64, *jsapi.ConsumerInfo) {}
