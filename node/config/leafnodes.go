@@ -73,6 +73,9 @@ type LeafRemote struct {
 	Hub bool
 	// Isolate withholds the interest of other leaf connections from this one; RequestIsolation asks the remote to do so.
 	Isolate, RequestIsolation bool
+	// Migrate moves the leadership of the account's streams to other servers once the connection has been down for MigrateDelayNanos.
+	Migrate           bool  `json:",omitempty"`
+	MigrateDelayNanos int64 `json:",omitempty"`
 	// Disabled keeps the remote from being dialed.
 	Disabled bool
 	// DialTimeoutNanos bounds the TCP connect, InfoTimeoutNanos the wait for the first INFO; 0 selects a default.
@@ -255,9 +258,7 @@ func takeRemote(item value) (r LeafRemote) {
 		{"disabled", func(v value) { v.boolean(&r.Disabled) }},
 		{"dial_timeout", func(v value) { v.seconds(&r.DialTimeoutNanos) }},
 		{"first_info_timeout", func(v value) { v.seconds(&r.InfoTimeoutNanos) }},
-		{"jetstream_cluster_migrate js_cluster_migrate", func(v value) {
-			v.advise("%q has no effect: a leader without a leaf connection answers through another server", v.key)
-		}},
+		{"jetstream_cluster_migrate js_cluster_migrate", r.takeMigrate},
 	})
 	if len(r.URLs) == 0 {
 		item.problem("a remote needs the url of a hub")
@@ -266,6 +267,15 @@ func takeRemote(item value) (r LeafRemote) {
 		item.problem("a remote can not have both credentials and an nkey")
 	}
 	return r
+}
+
+// takeMigrate reads a boolean, or a block with the delay.
+func (r *LeafRemote) takeMigrate(v value) {
+	if _, r.Migrate = v.raw.(map[string]any); !r.Migrate {
+		v.boolean(&r.Migrate)
+		return
+	}
+	v.block([]field{{"leader_migrate_delay", func(v value) { v.duration(&r.MigrateDelayNanos) }}})
 }
 
 func takeSubjects(v value) []string {

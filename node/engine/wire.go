@@ -40,7 +40,7 @@ func (e *Engine) wire(now event.Time) {
 	e.peers = peers.New(peers.Config{Log: step.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame})
 	e.broker = broker.New(broker.World{Step: step, Scheduler: e.tenants, Cluster: server{e}, Monitor: source, JetStream: jetStream}, e.peers, e.clients())
 	e.groups = groups.New(groups.World{Server: server{e}, Accounts: e.tenants, Observer: observer}, c.groups(),
-		groups.Parts{Peers: e.peers, Random: &step.Random, Timers: &step.Timers, Turns: &e.tenants.Turns}, now)
+		groups.Parts{Peers: e.peers, Random: &step.Random, Timers: &step.Timers, Turns: &e.tenants.Turns, Uplinks: broker.Uplinks{Broker: e.broker}}, now)
 	e.journal = e.groups.Journal()
 
 	callbacks := seam.NewCallbacks(e.broker)

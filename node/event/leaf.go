@@ -16,6 +16,8 @@ type LeafNodes struct {
 	Isolate bool
 	// Limits bounds the accepted leaf connections by account name. Accounts without an entry have no limit.
 	Limits map[string]int64
+	// MigrateAfterNanos holds the delay of jetstream_cluster_migrate for each account that has the option.
+	MigrateAfterNanos map[string]int64
 	// SharedAPI holds the accounts whose JetStream subjects cross leaf connections without a domain.
 	SharedAPI map[string]bool
 }

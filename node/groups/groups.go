@@ -98,6 +98,8 @@ type Parts struct {
 	Random *random.Source
 	Timers *timers.Timers
 	Turns  *turns.Turns
+	// Uplinks may be nil.
+	Uplinks placement.Uplinks
 }
 
 // Groups are the Raft groups of one server. It is not safe for concurrent use.
@@ -156,7 +158,7 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs.reads = reads.New(readsWorld{gs}, config.ReadsMax)
 	gs.transfers = transfer.New(transferWorld{gs})
 	gs.repairs = repair.New(repairWorld{gs}, config.repairs())
-	gs.placement = placement.New(placementWorld{gs}, config.placement(), gs.peers)
+	gs.placement = placement.New(placementWorld{gs}, config.placement(), gs.peers, parts.Uplinks)
 	return gs
 }
 

@@ -31,7 +31,7 @@ func (c *Controller) balance() {
 		}
 		preferred := entry.Replicas[0]
 		server := preferred.Server
-		if server == c.config.Server || led[c.config.Server]-led[server] < balanceGap {
+		if server == c.config.Server || led[c.config.Server]-led[server] < balanceGap || c.compareUplinks(entry.Account, server) < 0 {
 			continue
 		}
 		own := c.world.Replica(group)

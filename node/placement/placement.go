@@ -89,6 +89,10 @@ type Controller struct {
 	peers  *peers.Table
 	ticks  uint64
 
+	uplinks Uplinks
+	// unlinked holds the streams led here that have a better linked replica, and since when in monotonic time.
+	unlinked map[ident.Group]int64
+
 	founding
 	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
 
@@ -98,10 +102,10 @@ type Controller struct {
 	missingFrom int // where the next search for streams that lack replicas begins
 }
 
-// New returns the Controller of a server that has no replica of the catalog yet.
-func New(world World, config Config, others *peers.Table) *Controller {
+// New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
+func New(world World, config Config, others *peers.Table, uplinks Uplinks) *Controller {
 	return &Controller{
-		world: world, config: config, peers: others,
+		world: world, config: config, peers: others, uplinks: uplinks,
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, settled: map[ident.Group]settlement{},
 	}
 }
@@ -113,6 +117,7 @@ func (c *Controller) Tick() {
 		return
 	}
 	c.balance()
+	c.migrate()
 	c.placeMissing()
 	c.FoundOrJoin()
 	c.admitServers()

@@ -42,6 +42,7 @@ type fakeServer struct {
 	joined     bool // it has a replica of the catalog
 	unclaimed  int
 	down       bool
+	hubs       int
 	silent     bool // its catalog hears of no majority
 }
 
@@ -53,7 +54,7 @@ func newWorld(names []string) *fakeWorld {
 			Log: s.Log, Buffer: func() []byte { return nil },
 			Take: func(p *peers.Peer, f *peerwire.Frame) error { return s.controller.Introduced(p, f) },
 		})
-		s.controller = New(s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers)
+		s.controller = New(s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers, w)
 		s.controller.Await(uint64(s.id), false)
 		w.servers = append(w.servers, s)
 	}
@@ -288,3 +289,7 @@ func (w *fakeWorld) show() string {
 	}
 	return out
 }
+
+func (*fakeWorld) MigrateAfterNanos() map[string]int64 { return map[string]int64{"A": 5e9} }
+
+func (w *fakeWorld) Hubs(_ string, server ident.Server) int { return w.servers[server-1].hubs }

@@ -265,6 +265,22 @@ func (o *outline) isPrimary(l *Link) bool {
 	return l.Up
 }
 
+// Hubs returns the number of hubs that a server of the cluster, this one or another, is linked to.
+func (t *Table) Hubs(server ident.Server) (n int) {
+	for i, l := range t.outline.links {
+		sameHub := func(o *Link) bool { return o.Up && o.Origin == l.Origin }
+		if l.Self == server && slices.IndexFunc(t.outline.links, sameHub) == i {
+			n++
+		}
+	}
+	for u := range t.outline.uplinks { // order-free: a count
+		if u.server == server {
+			n++
+		}
+	}
+	return n
+}
+
 // SetMembers changes the number of queue members that a link's subscription stands for, without a gap in interest.
 func (t *Table) SetMembers(s *Sub, members uint32) {
 	lag, before := s.lag, s.weight()

@@ -39,7 +39,12 @@ func Engine(c *config.Config) event.LeafNodes {
 			e.Limits[a.Name] = a.Limits.MaxLeafNodes
 		}
 	}
-	e.SharedAPI = map[string]bool{}
+	e.SharedAPI, e.MigrateAfterNanos = map[string]bool{}, map[string]int64{}
+	for _, r := range l.Remotes {
+		if r.Migrate {
+			e.MigrateAfterNanos[localAccount(c, &r)] = r.MigrateDelayNanos
+		}
+	}
 	for account, domain := range c.JetStream.DefaultDomains {
 		e.SharedAPI[account] = domain == ""
 	}
