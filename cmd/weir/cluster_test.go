@@ -228,3 +228,17 @@ func TestClusterNeedsPorts(t *testing.T) {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
 }
+
+func TestRoutezListsSubscriptions(t *testing.T) {
+	const config = `cluster { name: c, ` + anyPort + `, routes: [ %s ] }`
+	a := startLeafServer(t, true, config, "")
+	b := startLeafServer(t, true, config, fmt.Sprintf(`"nats://127.0.0.1:%d"`, a.port("cluster")))
+	nc := b.client("")
+	must(nc.QueueSubscribeSync("jobs.*", "workers"))(t)
+	barrier(t, a.client(""), nc)
+	for query, want := range map[string]string{"1": `"jobs.*"`, "detail": `"workers"`} {
+		if got := get(t, a.http+"/routez?subs="+query); !strings.Contains(got, want) {
+			t.Errorf("subs=%s lacks %s: %s", query, want, got)
+		}
+	}
+}

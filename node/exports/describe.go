@@ -42,6 +42,9 @@ func Describe(all []Account, name string) (d monitor.Sharing) {
 		shown := monitor.Import{Share: i.Share, Import: jwt.Import{
 			Subject: jwt.Subject(i.Subject), Account: i.Account, Type: exportTypes[i.Kind], LocalSubject: jwt.RenamingSubject(i.Local()),
 		}}
+		if i.Kind == Service {
+			shown.To = i.Local()
+		}
 		if exporter := find(all, i.Account); exporter != nil {
 			shown.Latency = describeLatency(exporter.ExportFor(&i, name))
 		}

@@ -84,6 +84,7 @@ func (r *request) accountz() (*accountz, error) {
 			if server.Sharing != nil {
 				doc.Detail.Sharing = server.Sharing(asked)
 			}
+			doc.Detail.Imports = append(doc.Detail.Imports, systemImports(asked, server.SystemAccount, snapshot.JetStream != nil)...)
 			if c := doc.Detail.Claims; c != nil {
 				doc.Detail.NameTag, doc.Detail.Expired = cmp.Or(c.Name, asked), c.Expires != 0 && c.Expires <= snapshot.NowNanos/1e9
 			}

@@ -42,7 +42,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
 			"gateway": noGateways, "leaf": noLeafNodes, "mqtt": noMQTT, "ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies, "trusted_operators_claim": noClaims, "trusted_operators_jwt": noClaims,
-			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption, "feature_flags": noOption,
+			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption,
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves", "jetstream.limits.max_ha_assets": noOption,
 			"jetstream.meta.rescue": "the catalog is not rescued by hand", "pinned_account_fails": noRoutePool,
 			"ip": "it is deprecated: host says the same", "gomemlimit": "the operator set it in the environment, and sees it there",
@@ -53,7 +53,6 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		}},
 		{want: server.Routez{}, got: routez{}, known: map[string]string{
 			"import": noRoutePool, "export": noRoutePool, "routes.import": noRoutePool, "routes.export": noRoutePool, "routes.account": noRoutePool,
-			"routes.subscriptions_list": "what other servers subscribe to is in their subsz", "routes.subscriptions_list_detail": "as before",
 		}},
 		{want: server.Subsz{}, got: subsz{}},
 		{want: server.Gatewayz{}, got: gatewayz{}, known: map[string]string{

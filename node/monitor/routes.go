@@ -2,9 +2,12 @@ package monitor
 
 import (
 	"encoding/json"
+	"strconv"
+	"strings"
 	"time"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 // Route is a connection with another server. Times are unix nanoseconds.
@@ -27,11 +30,16 @@ type Route struct {
 
 // Peer is the engine's view of a route.
 type Peer struct {
+	// ID identifies the other server.
+	ID ident.Server
 	// RTTNanos is the last round-trip time; 0 before the first.
 	RTTNanos int64
 	// Subscriptions counts the interests that the other server has announced.
 	Subscriptions int
 }
+
+// RemoteInterest is a subject that another server has announced.
+type RemoteInterest struct{ Account, Subject, Queue string }
 
 // ClusterOptions describes the cluster block. It is zero for a standalone server.
 type ClusterOptions struct {
@@ -57,29 +65,33 @@ type routez struct {
 }
 
 type route struct {
-	ID            uint64     `json:"rid"`
-	RemoteID      string     `json:"remote_id"`
-	RemoteName    string     `json:"remote_name"`
-	Solicited     bool       `json:"did_solicit"`
-	Configured    bool       `json:"is_configured"`
-	IP            string     `json:"ip"`
-	Port          int        `json:"port"`
-	Start         jsapi.Time `json:"start"`
-	Last          jsapi.Time `json:"last_activity"`
-	RTT           string     `json:"rtt,omitempty"`
-	Uptime        string     `json:"uptime"`
-	Idle          string     `json:"idle"`
-	Pending       int        `json:"pending_size"`
-	InMsgs        int64      `json:"in_msgs"`
-	OutMsgs       int64      `json:"out_msgs"`
-	InBytes       int64      `json:"in_bytes"`
-	OutBytes      int64      `json:"out_bytes"`
-	Subscriptions int        `json:"subscriptions"`
-	Compression   string     `json:"compression"`
+	ID            uint64      `json:"rid"`
+	RemoteID      string      `json:"remote_id"`
+	RemoteName    string      `json:"remote_name"`
+	Solicited     bool        `json:"did_solicit"`
+	Configured    bool        `json:"is_configured"`
+	IP            string      `json:"ip"`
+	Port          int         `json:"port"`
+	Start         jsapi.Time  `json:"start"`
+	Last          jsapi.Time  `json:"last_activity"`
+	RTT           string      `json:"rtt,omitempty"`
+	Uptime        string      `json:"uptime"`
+	Idle          string      `json:"idle"`
+	Pending       int         `json:"pending_size"`
+	InMsgs        int64       `json:"in_msgs"`
+	OutMsgs       int64       `json:"out_msgs"`
+	InBytes       int64       `json:"in_bytes"`
+	OutBytes      int64       `json:"out_bytes"`
+	Subscriptions int         `json:"subscriptions"`
+	List          []string    `json:"subscriptions_list,omitempty"`
+	Details       []subDetail `json:"subscriptions_list_detail,omitempty"`
+	Compression   string      `json:"compression"`
 }
 
 func (r *request) routez() *routez {
-	s, snapshot := r.source.Server(), r.source.Snapshot(Want{})
+	detail := strings.EqualFold(r.query.Get("subs"), "detail")
+	list, _ := strconv.ParseBool(r.query.Get("subs"))
+	s, snapshot := r.source.Server(), r.source.Snapshot(Want{Remote: list || detail})
 	now := snapshot.NowNanos
 	doc := &routez{ServerID: s.ID, ServerName: s.Name, Now: jsapi.Time(now), Count: len(s.Routes), Routes: make([]route, len(s.Routes))}
 	for i := range s.Routes {
@@ -91,12 +103,24 @@ func (r *request) routez() *routez {
 		}
 		if snapshot.Cluster != nil {
 			peer := snapshot.Cluster.Peers[c.RemoteName]
+			doc.Routes[i].show(snapshot.Remote[peer.ID], detail)
 			if doc.Routes[i].Subscriptions = peer.Subscriptions; peer.RTTNanos > 0 {
 				doc.Routes[i].RTT = time.Duration(peer.RTTNanos).Round(time.Microsecond).String()
 			}
 		}
 	}
 	return doc
+}
+
+func (r *route) show(interests []RemoteInterest, detail bool) {
+	for _, i := range interests {
+		if detail {
+			sid := strings.TrimSpace(i.Account + " " + i.Subject + " " + i.Queue)
+			r.Details = append(r.Details, subDetail{Account: i.Account, Subject: i.Subject, Queue: i.Queue, SID: sid, CID: ident.Conn(r.ID)})
+		} else {
+			r.List = append(r.List, i.Subject)
+		}
+	}
 }
 
 // varzCluster is the part of /varz about the cluster.

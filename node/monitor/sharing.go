@@ -25,12 +25,35 @@ type Export struct {
 // Import describes an import.
 type Import struct {
 	jwt.Import
+	// To repeats the local subject of a service, for older tools.
+	To string `json:"to,omitempty"`
 	// Invalid is always false: imports that are not authorized are logged and dropped.
 	Invalid bool `json:"invalid"`
 	Share   bool `json:"share"`
 	// Tracking is always false: it describes a single response.
 	Tracking bool                `json:"tracking"`
 	Latency  *jwt.ServiceLatency `json:"latency,omitempty"`
+}
+
+// systemImports describes the services that the server itself provides in an account. Tools know them from nats-server as imports from the
+// system account.
+func systemImports(account, system string, jetStream bool) (list []Import) {
+	if account == system {
+		return nil
+	}
+	add := func(local, remote string, share bool) {
+		list = append(list, Import{Share: share, To: local, Import: jwt.Import{
+			Type: jwt.Service, Account: system, Subject: jwt.Subject(remote), LocalSubject: jwt.RenamingSubject(local),
+		}})
+	}
+	if jetStream {
+		add("$JS.API.>", "$JS.API.>", true)
+	}
+	add("$SYS.REQ.ACCOUNT.PING.CONNZ", "$SYS.REQ.ACCOUNT."+account+".CONNZ", false)
+	add("$SYS.REQ.ACCOUNT.PING.STATZ", "$SYS.REQ.ACCOUNT."+account+".STATZ", false)
+	add("$SYS.REQ.SERVER.PING.CONNZ", "$SYS.REQ.ACCOUNT."+account+".CONNZ", false)
+	add("$SYS.REQ.USER.INFO", "$SYS.REQ.USER."+account+".INFO", true)
+	return list
 }
 
 // accountClaims is the part of an account's details that comes from its JWT.

@@ -19,6 +19,8 @@ type Want struct {
 	Connections, Closed bool
 	// Links asks for the connections to leaf nodes and hubs.
 	Links bool
+	// Remote asks for the interest of other servers.
+	Remote bool
 	// Subscriptions asks for the subscriptions of each connection.
 	Subscriptions bool
 	// Select, if not nil, restricts Snapshot.Connections to one sorted page of open and closed connections, with at most SubscriptionsMax
@@ -137,6 +139,8 @@ type Snapshot struct {
 	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
 	// the log.
 	Commits, Syncs Histogram
+	// Remote holds the interest of other servers, at most SubscriptionsMax in total.
+	Remote map[ident.Server][]RemoteInterest
 }
 
 // Tenant holds the connection and traffic counters of one account.

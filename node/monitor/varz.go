@@ -123,6 +123,7 @@ type varzStatus struct {
 	ConfigDigest   string            `json:"config_digest"`
 	Tags           []string          `json:"tags,omitempty"`
 	Metadata       map[string]string `json:"metadata,omitempty"`
+	Features       FeatureFlags      `json:"feature_flags"`
 	SystemAccount  string            `json:"system_account,omitempty"`
 	SlowStats      kinds             `json:"slow_consumer_stats"`
 	StaleStats     kinds             `json:"stale_connection_stats"`
@@ -238,4 +239,10 @@ func (r *request) varz() *varz {
 		v.options.JetStream = varzJetStream{Config: j.config(), Stats: &stats, Meta: n.meta(), Limits: &limits}
 	}
 	return v
+}
+
+// FeatureFlags are the flags of nats-server that clients can observe. Both are always off: subjects have their first format.
+type FeatureFlags struct {
+	AckV2   bool `json:"js_ack_fc_v2"`
+	ReplyV2 bool `json:"js_api_reply_v2"`
 }

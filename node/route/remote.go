@@ -436,3 +436,12 @@ func (r *Result) peerOf(id ident.Server) *Peer {
 	}
 	return &r.Peers[at]
 }
+
+// Remotes yields the subscriptions that stand for the interest of other servers. It walks the whole table.
+func (t *Table) Remotes(yield func(ident.Server, *Sub) bool) {
+	for _, s := range t.subs.All() {
+		if s.remote != nil && !yield(s.remote.peer, s) {
+			return
+		}
+	}
+}

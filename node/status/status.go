@@ -183,7 +183,7 @@ func (s *Source) Cluster() *view.Cluster {
 	}
 	peers := map[string]monitor.Peer{}
 	for _, p := range s.Peers.All() {
-		peers[p.Hello.Name] = monitor.Peer{RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
+		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
 	}
 	return &view.Cluster{Removed: s.Groups.Removed(), Undecided: undecided, Known: monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,

@@ -9,6 +9,7 @@ import (
 	"weir/node/monitor"
 	"weir/node/route"
 	"weir/node/session"
+	"weir/spec/ident"
 )
 
 // The engine is blocked while connections are listed, and there may be tens of thousands. Only those on the requested page are described in
@@ -213,4 +214,18 @@ func showSubs(subs []*route.Sub) []monitor.Subscription {
 		})
 	}
 	return list
+}
+
+// remoteInterest lists the subjects that other servers have announced, up to monitor.SubscriptionsMax.
+func remoteInterest(accounts []Account) map[ident.Server][]monitor.RemoteInterest {
+	found, left := map[ident.Server][]monitor.RemoteInterest{}, monitor.SubscriptionsMax
+	for _, a := range accounts {
+		for server, sub := range a.Routes.Remotes {
+			found[server] = append(found[server], monitor.RemoteInterest{Account: a.Name, Subject: sub.Pattern, Queue: sub.Queue})
+			if left--; left == 0 {
+				return found
+			}
+		}
+	}
+	return found
 }

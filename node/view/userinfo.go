@@ -3,6 +3,7 @@ package view
 import (
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/node/monitor"
 	"weir/node/route"
 )
 
@@ -11,18 +12,19 @@ const userInfoSubject = "$SYS.REQ.USER.INFO"
 
 // serverInfo is how a server describes itself in answers on $SYS.
 type serverInfo struct {
-	Name      string            `json:"name"`
-	Host      string            `json:"host"`
-	ID        string            `json:"id"`
-	Cluster   string            `json:"cluster,omitempty"`
-	Domain    string            `json:"domain,omitempty"`
-	Version   string            `json:"ver"`
-	Tags      []string          `json:"tags,omitempty"`
-	Metadata  map[string]string `json:"metadata,omitempty"`
-	JetStream bool              `json:"jetstream"`
-	Flags     uint64            `json:"flags"`
-	Seq       uint64            `json:"seq"`
-	Time      jsapi.Time        `json:"time"`
+	Name      string               `json:"name"`
+	Host      string               `json:"host"`
+	ID        string               `json:"id"`
+	Cluster   string               `json:"cluster,omitempty"`
+	Domain    string               `json:"domain,omitempty"`
+	Version   string               `json:"ver"`
+	Tags      []string             `json:"tags,omitempty"`
+	Metadata  map[string]string    `json:"metadata,omitempty"`
+	Features  monitor.FeatureFlags `json:"feature_flags"`
+	JetStream bool                 `json:"jetstream"`
+	Flags     uint64               `json:"flags"`
+	Seq       uint64               `json:"seq"`
+	Time      jsapi.Time           `json:"time"`
 }
 
 // flagJetStream is the bit of serverInfo.Flags for a server with JetStream.

@@ -68,6 +68,9 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 	if c := v.world.Cluster(); c != nil {
 		s.Cluster = v.cluster(c)
 	}
+	if want.Remote {
+		s.Remote = remoteInterest(accounts)
+	}
 	if want.Raft {
 		s.Raft = v.raftGroups(want.Account)
 	}
