@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -25,16 +26,19 @@ var scriptCommands = map[string]func(*script, []string) (string, error){
 	"start": (*script).start, "edit": (*script).edit, "operator": (*script).operator, "connect": (*script).connect,
 	"close": (*script).close, "sub": (*script).sub, "serve": (*script).serve, "pub": (*script).pub, "next": (*script).next,
 	"request": (*script).request, "spread": (*script).spread, "trace": (*script).trace, "buckets": (*script).buckets,
-	"remove": (*script).remove,
+	"remove": (*script).remove, "check": (*script).check, "map": (*script).mapInJWT, "lookups": (*script).lookups, "ack": (*script).ack,
 }
 
 // scriptClient is a connection whose subscriptions share one queue.
 type scriptClient struct {
 	*nats.Conn
 	received chan *nats.Msg
+	// last is the last message of "next" or "request".
+	last *nats.Msg
 }
 
-// connect implements "connect CLIENT SERVER|URL [USER:PASSWORD | FILE.creds | TOKEN] [ORIGIN]".
+// connect implements "connect CLIENT SERVER|URL [USER:PASSWORD | FILE.creds|nk|bearer|pem | TOKEN] [ORIGIN]". A bearer JWT is sent as
+// the cookie "session".
 func (s *script) connect(args []string) (string, error) {
 	url, options := s.urls[args[1]], []nats.Option{nats.Name(args[0]), nats.Timeout(patience), nats.NoReconnect()}
 	if url == "" {
@@ -45,12 +49,18 @@ func (s *script) connect(args []string) (string, error) {
 	}
 	for _, arg := range args[2:] {
 		switch user, password, pair := strings.Cut(arg, ":"); {
-		case user == "https":
-			options = append(options, nats.WebSocketConnectionHeaders(http.Header{"Origin": {arg}}))
+		case user == "https" || user == "http":
+			options = append(options, nats.WebSocketConnectionHeaders(http.Header{"Origin": {s.localize(arg)}}))
 		case pair:
 			options = append(options, nats.UserInfo(user, password))
 		case strings.HasSuffix(arg, ".creds"):
 			options = append(options, nats.UserCredentials(s.path(arg)))
+		case strings.HasSuffix(arg, ".nk"):
+			options = append(options, must(nats.NkeyOptionFromSeed(s.path(arg)))(s.t))
+		case strings.HasSuffix(arg, ".bearer"):
+			options = append(options, nats.WebSocketConnectionHeaders(http.Header{"Cookie": {"session=" + s.read(arg)}}))
+		case strings.HasSuffix(arg, ".pem"):
+			options = append(options, nats.ClientCert(s.path(arg), s.path(strings.TrimSuffix(arg, "pem")+"key")))
 		default:
 			options = append(options, nats.Token(arg))
 		}
@@ -60,7 +70,7 @@ func (s *script) connect(args []string) (string, error) {
 		return "refused", nil // the error races with the end of the connection
 	}
 	s.t.Cleanup(nc.Close)
-	s.clients[args[0]] = &scriptClient{nc, make(chan *nats.Msg, 4096)}
+	s.clients[args[0]] = &scriptClient{Conn: nc, received: make(chan *nats.Msg, 4096)}
 	return "", nil
 }
 
@@ -118,6 +128,7 @@ func (s *script) pub(args []string) (string, error) {
 func (s *script) next(args []string) (string, error) {
 	select {
 	case m := <-s.clients[args[0]].received:
+		s.clients[args[0]].last = m
 		return strings.TrimSpace(m.Subject + " " + jsonMembers(m.Data, args[1:])), nil
 	case <-time.After(s.timeout):
 		return "", nats.ErrTimeout
@@ -134,7 +145,7 @@ func (s *script) request(args []string) (string, error) {
 		}
 	}
 	m, err := c.Request(strings.Replace(args[1], "SERVER_ID", c.ConnectedServerId(), 1), []byte(body), s.timeout)
-	switch {
+	switch c.last = m; {
 	case err == nats.ErrNoResponders:
 		return "no responders", nil
 	case err != nil:
@@ -251,20 +262,28 @@ func (s *script) buckets(args []string) (string, error) {
 	return string(entry.Value()) + " " + object, err
 }
 
-// operator implements "operator [SECONDS]". It creates the accounts SYS, SHOP and BILLING with a .creds file each, operator.jwt and the
-// preload files, and serves the accounts on port 9090. SHOP imports a service of BILLING with a token, which expires after SECONDS.
+// operator implements "operator [SECONDS]". It creates the accounts SYS, SHOP and BILLING with .creds, .nk and .bearer files,
+// operator.jwt and the preload files, and serves the accounts on port 9090, and with mutual TLS on 9091.
+// SHOP imports a service of BILLING with a token, which expires after SECONDS.
 func (s *script) operator(args []string) (string, error) {
 	t := s.t
 	operator, ids, claims := newIdentity(t, nkeys.CreateOperator), map[string]identity{}, map[string]*jwt.AccountClaims{}
+	var keys []string
 	for _, name := range []string{"SYS", "SHOP", "BILLING"} {
 		ids[name] = newIdentity(t, nkeys.CreateAccount)
 		claims[name] = jwt.NewAccountClaims(ids[name].public)
-		claims[name].Name, s.keys = name, append(s.keys, "{"+name+"}", ids[name].public)
+		claims[name].Name = name
 		user := newIdentity(t, nkeys.CreateUser)
 		creds, err := jwt.FormatUserConfig(ids[name].signs(t, jwt.NewUserClaims(user.public)), []byte(user.seed))
 		succeed(t, err)
 		s.write(name+".creds", string(creds))
+		bearer := jwt.NewUserClaims(user.public)
+		bearer.BearerToken = true
+		s.write(name+".bearer", ids[name].signs(t, bearer))
+		s.write(name+".nk", user.seed)
+		keys = append(keys, name+"_KEY", ids[name].public, name+"_USER_KEY", user.public, name+"_USER_SEED", user.seed)
 	}
+	s.keys, s.signer = strings.NewReplacer(keys...), operator
 	token := jwt.NewActivationClaims(ids["SHOP"].public)
 	token.ImportSubject, token.ImportType = "invoice", jwt.Service
 	if len(args) > 0 {
@@ -296,6 +315,36 @@ func (s *script) operator(args []string) (string, error) {
 	succeed(t, err)
 	web := &http.Server{Handler: site}
 	go func() { _ = web.Serve(listener) }() // it ends with an error when it is closed
+	mutual := s.ca.settings(s.ca.server("accounts"))
+	mutual.ClientAuth, mutual.ClientCAs = tls.RequireAndVerifyClientCert, mutual.RootCAs
+	secure := must(tls.Listen("tcp", s.localize("127.0.0.1:9091"), mutual))(t)
+	go func() { _ = web.Serve(secure) }()
 	t.Cleanup(func() { succeed(t, web.Close()) })
 	return "", nil
+}
+
+// mapInJWT implements "map ACCOUNT FROM [TO WEIGHT]...". It replaces the mappings in the JWT that "request" pushes.
+func (s *script) mapInJWT(args []string) (string, error) {
+	claims := must(jwt.DecodeAccountClaims(s.accounts[args[0]]))(s.t)
+	claims.Mappings = jwt.Mapping{}
+	for pair := range slices.Chunk(args[2:], 2) {
+		from, weight := jwt.Subject(args[1]), must(strconv.ParseUint(pair[1], 10, 8))(s.t)
+		claims.Mappings[from] = append(claims.Mappings[from], jwt.WeightedMapping{Subject: jwt.Subject(pair[0]), Weight: uint8(weight)})
+	}
+	s.accounts[args[0]] = s.signer.signs(s.t, claims)
+	return "", nil
+}
+
+// lookups implements "lookups CLIENT ACCOUNT": the client answers the resolvers' lookups of the account.
+func (s *script) lookups(args []string) (string, error) {
+	c, text := s.clients[args[0]], s.accounts[args[1]]
+	to := s.keys.Replace("$SYS.REQ.ACCOUNT." + args[1] + "_KEY.CLAIMS.LOOKUP")
+	must(c.Subscribe(to, func(m *nats.Msg) { _ = m.Respond([]byte(text)) }))(s.t) // a failure shows as a refused connection
+	return "", c.FlushTimeout(patience)
+}
+
+// ack implements "ack CLIENT". It acknowledges the client's last message.
+func (s *script) ack(args []string) (string, error) {
+	c := s.clients[args[0]]
+	return "", c.Publish(c.last.Reply, nil)
 }

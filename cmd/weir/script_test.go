@@ -17,6 +17,8 @@ import (
 
 	reference "github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/tools/txtar"
+
+	"weir/cmd/internal/serve"
 )
 
 // A script in testdata/scripts starts servers from configuration files and talks to them. It runs once with Weir and once with
@@ -53,11 +55,14 @@ func TestEveryExampleHasAScript(t *testing.T) {
 			used += string(archive.Comment)
 		}
 	}
-	examples := readExamples(t)
+	examples, page := readExamples(t), must(os.ReadFile(examplesDir+"/../pages/examples.md"))(t)
 	for _, f := range examples {
 		used += string(f.Data)
 	}
 	for _, f := range examples {
+		if !strings.Contains(string(page), "`"+strings.TrimSuffix(f.Name, ".conf")+"`") {
+			t.Errorf("examples.md does not list %s", f.Name)
+		}
 		if !strings.Contains(used, "start "+strings.TrimSuffix(f.Name, ".conf")+"\n") && !strings.Contains(used, "include ./"+f.Name) {
 			t.Errorf("no script starts %s", f.Name)
 		}
@@ -105,15 +110,17 @@ type script struct {
 	clients map[string]*scriptClient
 	// accounts holds the JWTs that the operator command has made, by account name.
 	accounts map[string]string
-	// keys replaces {NAME} in a line with the public key of that account.
-	keys []string
+	// keys replaces placeholders such as SHOP_KEY and SHOP_USER_KEY with public keys.
+	keys *strings.Replacer
+	// signer is the operator.
+	signer identity
 	// timeout bounds the wait for a message in the current command.
 	timeout time.Duration
 }
 
 func newScript(t *testing.T, weir bool, archive *txtar.Archive) *script {
 	s := &script{t: t, weir: weir, dir: t.TempDir(), ports: map[string]string{}, urls: map[string]string{}, clients: map[string]*scriptClient{}}
-	s.ca = newAuthority(t, s.dir)
+	s.ca, s.keys = newAuthority(t, s.dir), strings.NewReplacer()
 	s.ca.server("server")
 	for _, f := range append(readExamples(t), archive.Files...) {
 		s.write(f.Name, s.localize(string(f.Data)))
@@ -134,7 +141,7 @@ func (s *script) read(name string) string {
 }
 
 var (
-	examplePort = regexp.MustCompile(`\b(622\d|742\d|808\d|8443|909\d)\b`)
+	examplePort = regexp.MustCompile(`\b(622\d|742\d|808\d|844\d|909\d)\b`)
 	portsTried  atomic.Int64
 )
 
@@ -155,7 +162,7 @@ func (s *script) localize(text string) string {
 }
 
 func (s *script) run(number int, line string) {
-	text, want, _ := strings.Cut(strings.NewReplacer(s.keys...).Replace(line), " -> ")
+	text, want, _ := strings.Cut(s.keys.Replace(line), " -> ")
 	text, polled := strings.CutPrefix(text, "until ")
 	if s.timeout = patience; polled {
 		s.timeout = 500 * time.Millisecond
@@ -182,6 +189,7 @@ var enablesJetStream = regexp.MustCompile(`(?m)^(jetstream|  "jetstream")`)
 // start implements "start NAME": it starts a server from NAME.conf on a free client port.
 func (s *script) start(args []string) (string, error) {
 	name, file := args[0], s.path(args[0]+".conf")
+	s.write(name+".conf", s.keys.Replace(s.read(name+".conf")))
 	if s.weir {
 		p := startServer(s.t, s.t.TempDir(), "-c", file, fmt.Sprint("-js=", enablesJetStream.MatchString(s.read(name+".conf"))))
 		s.t.Cleanup(func() {
@@ -209,9 +217,22 @@ func (s *script) start(args []string) (string, error) {
 	return "", nil
 }
 
+// check implements "check NAME": it answers whether NAME.conf is valid.
+func (s *script) check(args []string) (string, error) {
+	file := s.path(args[0] + ".conf")
+	if s.weir {
+		return fmt.Sprint(serve.Run([]string{"-t", "-c", file}) == 0), nil
+	}
+	options, err := reference.ProcessConfigFile(file)
+	if err == nil {
+		_, err = reference.NewServer(options)
+	}
+	return fmt.Sprint(err == nil), nil
+}
+
 // edit implements "edit FILE OLD NEW".
 func (s *script) edit(args []string) (string, error) {
-	s.write(args[0], strings.Replace(s.read(args[0]), args[1], args[2], 1))
+	s.write(args[0], strings.Replace(s.read(args[0]), s.localize(args[1]), s.localize(args[2]), 1))
 	return "", nil
 }
 

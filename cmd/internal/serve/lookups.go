@@ -79,7 +79,7 @@ func (p *process) accountFinder() func(account string) {
 	switch t := &p.Trust; {
 	case t.URL != "":
 		return func(account string) { p.findWithExporters(account, fetchFrom) }
-	case t.Dir != "" && (t.Cache || p.hasNeighbours()):
+	case t.Dir != "": // even on a single server, a client of the system account may answer
 		return func(account string) { p.findWithExporters(account, p.askServers) }
 	}
 	return nil
