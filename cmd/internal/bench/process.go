@@ -39,23 +39,6 @@ func cpuTime(pid int) time.Duration {
 	return time.Duration(ticks) * time.Second / ticksPerSecond
 }
 
-// resident returns the resident memory of a process in bytes, 0 where /proc is missing.
-func resident(pid int) int64 {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
-	if err != nil {
-		return 0
-	}
-	fields := strings.Fields(string(text))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, err := strconv.ParseInt(fields[1], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return pages * int64(os.Getpagesize())
-}
-
 // onMemory reports whether a directory lies on a file system that never reaches a disk.
 func onMemory(dir string) bool {
 	var s syscall.Statfs_t

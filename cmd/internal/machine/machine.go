@@ -73,9 +73,9 @@ func heldBytes(dir string) (total int64) {
 	return total
 }
 
-// ResidentBytes is the memory that the process holds, 0 where the system does not say.
-func ResidentBytes() int64 {
-	text, err := os.ReadFile("/proc/self/statm")
+// ResidentBytes returns the resident memory of a process, or 0 on a system without /proc.
+func ResidentBytes(pid int) int64 {
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
 	if err != nil {
 		return 0
 	}
