@@ -60,9 +60,9 @@ func forge(random *rand.Rand) []byte {
 	return archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
 }
 
-// TestForgedArchivesHurtNobody restores archives that no server has written, and uses what comes of them. A stream of another account
+// TestForgedArchivesAreHarmless restores archives that no server has written, and uses what comes of them. A stream of another account
 // goes on.
-func TestForgedArchivesHurtNobody(t *testing.T) {
+func TestForgedArchivesAreHarmless(t *testing.T) {
 	for seed := range 2 * *hostileSeeds {
 		random := rand.New(rand.NewPCG(seed, 1))
 		a := newAttack(t)

@@ -272,9 +272,9 @@ func (r *rig) gathered(stream string) string {
 	return fmt.Sprint(state["messages"], " ", from["error"])
 }
 
-// TestRestoredStreamGoesOnWithItsSources restores a stream that has gathered messages. They are not gathered again; those that the
+// TestRestoredStreamResumesItsSources restores a stream that has gathered messages. They are not gathered again; those that the
 // source got meanwhile are.
-func TestRestoredStreamGoesOnWithItsSources(t *testing.T) {
+func TestRestoredStreamResumesItsSources(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB answer 1\r\nSUB chunks 2\r\n")

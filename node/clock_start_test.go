@@ -7,9 +7,9 @@ import (
 	"weir/node/engine"
 )
 
-// TestClockThatNobodyConfirmsExpiresNothing sets the clock of the server that has the only replica of a stream an hour ahead, while
+// TestUnconfirmedClockExpiresNothing sets the clock of the server that has the only replica of a stream an hour ahead, while
 // it hears no other server, or only one. Messages with half an hour to live stay.
-func TestClockThatNobodyConfirmsExpiresNothing(t *testing.T) {
+func TestUnconfirmedClockExpiresNothing(t *testing.T) {
 	for _, story := range []struct {
 		name string
 		// alone has the server without the others for a while, restart has it start with the wrong clock, one has a single

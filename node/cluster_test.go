@@ -316,9 +316,9 @@ func (c *cluster) members(i int) map[ident.Group]int {
 	return members
 }
 
-// TestLeaderOfAnOldCatalogBringsNobodyIn: the leader of a stream knows a placement that the others have given up since. It
+// TestStaleCatalogLeaderAdmitsNoServer: the leader of a stream knows a placement that the others have given up since. It
 // must not make members of servers that may have been told to end their replicas.
-func TestLeaderOfAnOldCatalogBringsNobodyIn(t *testing.T) {
+func TestStaleCatalogLeaderAdmitsNoServer(t *testing.T) {
 	c := newCluster(t, 3)
 	body := func(name string, replicas int) string {
 		return fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d,"storage":"file","retention":"limits","discard":"old"}`, name, name, replicas)

@@ -17,9 +17,9 @@ func catalogOf(r *rig) (own *replica.Replica, state *meta.Machine) {
 	return own, own.Machine().(*meta.Machine)
 }
 
-// TestCatalogThatContradictsTheOthersIsMended spoils the catalog in the memory of one server in turn, whoever leads: the
+// TestDivergedCatalogIsRepaired spoils the catalog in the memory of one server in turn, whoever leads: the
 // servers find out which one is wrong, and that takes the state of the others, as the member that it was, while it runs.
-func TestCatalogThatContradictsTheOthersIsMended(t *testing.T) {
+func TestDivergedCatalogIsRepaired(t *testing.T) {
 	for victim := range 3 {
 		for _, how := range []string{"in use", "at rest", "damaged on the disk as well"} {
 			t.Run(fmt.Sprintf("server %d, %s", victim, how), func(t *testing.T) { contradict(t, victim, how) })

@@ -30,9 +30,9 @@ func TestStreamDoesNotListenToItsOwnConsumers(t *testing.T) {
 	}
 }
 
-// TestPushConsumerIsForWhoSubscribesToItsSubject has somebody look at all messages, to whom nothing must be delivered, and
+// TestPushConsumerNeedsASubscriberOfItsSubject has somebody look at all messages, to whom nothing must be delivered, and
 // another stream capture the subject itself, which does get the messages.
-func TestPushConsumerIsForWhoSubscribesToItsSubject(t *testing.T) {
+func TestPushConsumerNeedsASubscriberOfItsSubject(t *testing.T) {
 	r, ask := newMirrored(t)
 	r.send(1, "SUB d.> 7\r\n")
 	ask("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`)

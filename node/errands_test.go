@@ -70,8 +70,8 @@ func TestArchivesDeliverNowhereElse(t *testing.T) {
 	}
 }
 
-// TestNobodyEndsSchedulesOfOthers ends a schedule on a subject to which the client may not publish.
-func TestNobodyEndsSchedulesOfOthers(t *testing.T) {
+// TestUsersCannotEndSchedulesOfOthers ends a schedule on a subject to which the client may not publish.
+func TestUsersCannotEndSchedulesOfOthers(t *testing.T) {
 	r := limitedRig(t, "way.>")
 	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["way.>","other.>"],"allow_msg_schedules":true,"allow_rollup_hdrs":true}`)
 	publish := func(conn ident.Conn, to, fields string) {
@@ -93,8 +93,8 @@ func TestNobodyEndsSchedulesOfOthers(t *testing.T) {
 	}
 }
 
-// TestOriginsAbroadAreAskedForThoseWhoMayAsk creates streams that copy one of another account or domain.
-func TestOriginsAbroadAreAskedForThoseWhoMayAsk(t *testing.T) {
+// TestExternalSourcesNeedPermission creates streams that copy one of another account or domain.
+func TestExternalSourcesNeedPermission(t *testing.T) {
 	for i, allowed := range []string{"other", "abroad.CONSUMER.CREATE.O.>"} {
 		r := limitedRig(t, "$JS.API.STREAM.CREATE.*", allowed)
 		r.send(1, "SUB abroad.> 3\r\n")

@@ -39,7 +39,7 @@ func panicInOneStream(t *testing.T, servers int) {
 	c.request(0, "BAD", "x")
 	publish("before")
 	c.request(0, "$JS.API.STREAM.PURGE.BAD", "")
-	const reason = "can not be applied, because of a defect (command 1, purge: assertion failed: a planted fault is found"
+	const reason = "cannot be applied, because of a defect (command 1, purge: assertion failed: a planted fault is found"
 	check := func(when string) {
 		t.Helper()
 		c.run(100)

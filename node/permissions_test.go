@@ -71,8 +71,8 @@ func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 	return publishes || inbox && way != "publish"
 }
 
-// TestNobodyCausesWhatHeMayNotPublish draws permissions, and tries every way to every subject. An administrator listens to see.
-func TestNobodyCausesWhatHeMayNotPublish(t *testing.T) {
+// TestIndirectPublishesNeedPermission draws permissions, and tries every way to every subject. An administrator listens to see.
+func TestIndirectPublishesNeedPermission(t *testing.T) {
 	appeared, kept := 0, 0
 	for seed := range uint64(25) {
 		random := rand.New(rand.NewPCG(seed, 0))

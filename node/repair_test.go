@@ -21,9 +21,9 @@ func blocksOf(r *rig) []string {
 	return blocks
 }
 
-// TestDamagedBlocksAreMendedFromOthers damages every block on one server in turn: the search for damage finds it, the
+// TestDamagedBlocksAreRepairedFromPeers damages every block on one server in turn: the search for damage finds it, the
 // server fetches what it lacks, and serves all of it afterwards. The replica stays the member that it was.
-func TestDamagedBlocksAreMendedFromOthers(t *testing.T) {
+func TestDamagedBlocksAreRepairedFromPeers(t *testing.T) {
 	for victim := range 3 {
 		t.Run(fmt.Sprint("server ", victim), func(t *testing.T) { damageAndMend(t, victim) })
 	}
@@ -85,9 +85,9 @@ func damageAndMend(t *testing.T, victim int) {
 	}
 }
 
-// TestDamagedCatalogIsMendedFromOthers damages the checkpoint of the catalog on one server in turn, whoever leads: the search
+// TestDamagedCatalogIsRepairedFromPeers damages the checkpoint of the catalog on one server in turn, whoever leads: the search
 // for damage finds it, the server fetches it from the leader while it runs, and starts from what it has then.
-func TestDamagedCatalogIsMendedFromOthers(t *testing.T) {
+func TestDamagedCatalogIsRepairedFromPeers(t *testing.T) {
 	for victim := range 3 {
 		t.Run(fmt.Sprint("server ", victim), func(t *testing.T) { damageCatalog(t, victim) })
 	}

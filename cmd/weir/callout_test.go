@@ -89,7 +89,7 @@ func (s *server) enters(want string, options ...nats.Option) {
 	}
 }
 
-func TestServiceDecidesWhoClientsAre(t *testing.T) {
+func TestCalloutServiceAssignsIdentities(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("encrypted=%t", encrypted), func(t *testing.T) {
 			g := &guard{t: t, account: newIdentity(t, nkeys.CreateAccount)}

@@ -37,7 +37,7 @@ func simCommand() *cobra.Command {
 			"the exit code 0; or each failing seed is named with the one command that replays it, and the exit code is 1.\n\n" +
 			"With --plant NAME the server carries a deliberate fault: the run ends with \"caught by seed S\" and exit code\n" +
 			"0 as soon as a seed fails, or with \"not caught\" and exit code 1. Faults that are patches of the source are built\n" +
-			"first, which takes Go and a checkout; --plant all tries every one of them on all seeds and prints a table.\n\n" +
+			"first, which needs Go and a checkout; --plant all tries every one of them on all seeds and prints a table.\n\n" +
 			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help searching.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

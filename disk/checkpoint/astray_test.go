@@ -9,7 +9,7 @@ import (
 )
 
 // TestWritesThatTheDeviceLostAreFoundOut has the device say yes to writes that it loses or puts elsewhere, while the store
-// goes on: nothing that it reads back is taken for what was written, and a file of the next generation holds the state.
+// continues: nothing that it reads back is taken for what was written, and a file of the next generation holds the state.
 func TestWritesThatTheDeviceLostAreFoundOut(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(300) {
@@ -32,7 +32,7 @@ func TestWritesThatTheDeviceLostAreFoundOut(t *testing.T) {
 			got, err := load(fs, "c")
 			switch {
 			case err == nil && describe(got) == now.String():
-			case err == nil && i == at: // the last update is lost, and nothing is behind it
+			case err == nil && i == at: // the last update is lost, and nothing is after it
 				outcomes["lost"]++
 			case !errors.Is(err, ErrCorrupt):
 				t.Fatalf("seed %d: update %d reads as\n%s\nwant\n%s\n%v", seed, i, describe(got), now, err)

@@ -12,7 +12,7 @@
 //	+--------+---------+---------+--------+--------+---------+--------+
 //	         \________ one Write ________/\________ the next ________/
 //
-// The frames are those of package record, behind its preamble, and bound to a secret of the file, to the group and to the
+// The frames are those of package record, after its preamble, and bound to a secret of the file, to the group and to the
 // generation, so that neither another group's checkpoint nor anything that a client has sent passes for one; little-endian numbers:
 //
 //	header   version (2 bytes), generation (8)
@@ -21,15 +21,15 @@
 //	commit   number (8), start of its update (8), frames of it (8), index (8), term (8), meta
 //
 // A commit counts only when its update starts where the commit before it ends and its number is the next: frames that a
-// torn Write left behind can not pass for a later one. When more than half of a file is superseded, the live sections
+// torn Write left behind cannot pass for a later one. When more than half of a file is superseded, the live sections
 // go into a file of the next generation, which is written and synced under a temporary name, renamed, and made durable
 // before the old one is removed.
 //
 // # Crash and damage
 //
-// Bad bytes behind the last commit that counts are the torn end, unless a good commit of a later update stands behind
-// them. When the last commit itself is damaged, that reads as torn: Load returns the state before it. The caller tells the
-// two apart by the log, whose compaction mark must not be above the index of the checkpoint.
+// Invalid bytes after the last valid commit are a torn write, unless a valid commit of a later update follows them. A damaged last commit
+// looks torn, so Load returns the previous state. The caller detects that case from the log, whose compaction mark must not exceed the
+// index of the checkpoint.
 package checkpoint
 
 import (
@@ -89,10 +89,10 @@ const (
 	commitBytes     = 5 * 8
 )
 
-// ErrCorrupt says that a checkpoint which was durable is damaged. It is record.ErrCorrupt.
+// ErrCorrupt means that a checkpoint which was durable is damaged. It is record.ErrCorrupt.
 var ErrCorrupt = record.ErrCorrupt
 
-// ErrVersion says that the checkpoint was written in a format that this program does not know.
+// ErrVersion means that the checkpoint was written in a format that this program does not know.
 var ErrVersion = errors.New("unknown version of a checkpoint")
 
 const (
@@ -159,7 +159,7 @@ type file struct {
 	generation uint64
 	key        *record.Key
 	last       commit // the newest commit that counts
-	end        int64  // behind it
+	end        int64  // after it
 	sections   map[uint64]place
 	live       int64 // bytes of the frames of the sections
 }

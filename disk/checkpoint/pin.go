@@ -11,7 +11,7 @@ import (
 	"weir/disk/vfs"
 )
 
-// Pin is the newest state of a store at one moment, readable section by section while the store goes on.
+// Pin is a snapshot of a store's state that stays readable while the store is written.
 type Pin struct {
 	// Index and Term are the newest log entry that the state includes.
 	Index, Term uint64
@@ -35,7 +35,7 @@ func (s *Store) Pin() (*Pin, error) {
 	if s.failed != nil || s.generation == 0 {
 		return nil, s.failed
 	}
-	if err := s.settle(); err != nil { // so that the state is durable also when a killed process left it behind
+	if err := s.syncAndPrune(); err != nil { // so that the state is durable also when a killed process left it behind
 		return nil, err
 	}
 	f, err := s.fs.Open(s.path(fileName(s.generation)))
@@ -69,7 +69,7 @@ func (p *Pin) Read(i int) ([]byte, error) {
 	return at.section(frame, p.IDs[i], p.key)
 }
 
-// Release ends the pin and removes the file if the store has gone on to another.
+// Release ends the pin, and removes its file if a newer generation has replaced it.
 func (p *Pin) Release() error {
 	s := p.store
 	if i := slices.Index(s.pinned, p.generation); i >= 0 {

@@ -8,7 +8,7 @@ import (
 	"weir/spec/assert"
 )
 
-// Replacement is a whole state that takes the place of what a store has.
+// Replacement is a complete state that replaces the contents of a store.
 type Replacement struct {
 	// Index and Term are the newest log entry that the state includes. They may be below those of what is replaced.
 	Index, Term uint64
@@ -18,8 +18,7 @@ type Replacement struct {
 	Sections iter.Seq2[Section, error]
 }
 
-// ErrSwitched says that a Replace failed behind the switch: readers see the new state, and which of the two a power loss
-// leaves is unknown.
+// ErrSwitched means that Replace failed after the rename: readers see the new state, but a power loss may leave either.
 var ErrSwitched = errors.New("the switch to the new checkpoint is not durable")
 
 // NextGeneration is a number above every generation that the directory holds, whether it can be read or not.
@@ -31,8 +30,8 @@ func (s *Store) NextGeneration() (uint64, error) {
 	return max(s.generation, generations[len(generations)-1]) + 1, nil
 }
 
-// Replace makes a whole state durable, also in the place of one that is damaged, and also after Write has failed. After an
-// error the old state is in place, unless the error wraps ErrSwitched.
+// Replace durably replaces the whole state, even if it is damaged or Write has failed. After an error the old state remains, unless the
+// error wraps ErrSwitched.
 func (s *Store) Replace(r *Replacement) error {
 	generations, err := list(s.fs, s.dir)
 	if err != nil {
@@ -53,7 +52,7 @@ func (s *Store) Replace(r *Replacement) error {
 	c, err := w.replacement(r)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("write checkpoint %d: %w", next, err), f.Close())
-		// What a full disk can not take is not left on it; if this fails as well, the next file takes its place.
+		// Free the space of the partial file. If that fails too, the next attempt overwrites it.
 		_ = s.fs.Remove(s.path(temporaryName))
 		return err
 	}
@@ -61,7 +60,7 @@ func (s *Store) Replace(r *Replacement) error {
 		return err
 	}
 	s.old, s.failed, s.loaded = generations, nil, true
-	if err := s.settle(); err != nil {
+	if err := s.syncAndPrune(); err != nil {
 		s.failed = err
 		return fmt.Errorf("%w: %w", ErrSwitched, err)
 	}
@@ -92,5 +91,5 @@ func (s *Store) Meta() []byte { return s.last.meta }
 // Index is the index of the newest state that was loaded or written; 0 without one.
 func (s *Store) Index() uint64 { return s.last.index }
 
-// Known reports whether the newest state was loaded or written, so that Meta and Index are those of it.
+// Known reports whether a state has been loaded or written, so that Meta and Index are valid.
 func (s *Store) Known() bool { return s.loaded }

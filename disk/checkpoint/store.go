@@ -22,7 +22,7 @@ const (
 
 func fileName(generation uint64) string { return fmt.Sprintf("%016x%s", generation, fileSuffix) }
 
-// parseFileName returns the generation in a file name, or false where the file is no checkpoint.
+// parseFileName returns the generation in a file name, or false if the file is no checkpoint.
 func parseFileName(name string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, fileSuffix)
 	if !ok || len(digits) != 16 {
@@ -44,7 +44,7 @@ type Store struct {
 	settled bool     // the entries of the directory are durable, and older generations are gone
 	old     []uint64 // generations to remove
 	pinned  []uint64 // generations that are read, one entry for each pin
-	failed  error    // of a write or sync: nothing is durable any more through this store
+	failed  error    // first failed write or sync; permanent
 	buf     []byte
 }
 
@@ -98,9 +98,9 @@ func list(fs vfs.FS, dir string) ([]uint64, error) {
 	return generations, nil
 }
 
-// Write makes the state that the update leads to durable. After an error the newest checkpoint is the one before or,
-// where the error came late, this one. An error that wraps vfs.ErrNoSpace leaves the store usable: the caller writes an
-// update that covers this one and its successors later. Any other error is returned by every later Write.
+// Write durably applies an update. After an error the checkpoint is either the previous one or the new one. An error that wraps
+// vfs.ErrNoSpace leaves the store usable, and the next update must include this one's changes. Any other error is returned by every later
+// Write.
 func (s *Store) Write(u Update) error {
 	if s.failed != nil {
 		return s.failed
@@ -119,7 +119,7 @@ func (s *Store) Write(u Update) error {
 }
 
 func (s *Store) write(u *Update) error {
-	if err := s.settle(); err != nil {
+	if err := s.syncAndPrune(); err != nil {
 		return err
 	}
 	if s.generation == 0 || s.key.Old() || s.end-s.live > max(s.live, garbageBytesMin) {
@@ -167,9 +167,9 @@ func (s *Store) Sync() error {
 	return nil
 }
 
-// settle makes durable what a killed process may have left un-synced, in the file that was loaded and in the directory,
-// and removes older generations. An update that Load has seen must not be lost once a later one follows it.
-func (s *Store) settle() error {
+// syncAndPrune syncs the loaded file and the directory, which a killed process may have left unsynced, and removes older generations. An update
+// that Load returned must be durable before another follows it.
+func (s *Store) syncAndPrune() error {
 	if s.settled {
 		return nil
 	}
@@ -226,7 +226,7 @@ func (s *Store) rewrite(u *Update) error {
 	c := commit{number: 1}
 	if err := w.whole(kept, u, &c); err != nil {
 		err = errors.Join(fmt.Errorf("write checkpoint %d: %w", next, err), f.Close())
-		// What a full disk can not take is not left on it; if this fails as well, the next file takes its place.
+		// Free the space of the partial file. If that fails too, the next attempt overwrites it.
 		_ = s.fs.Remove(s.path(temporaryName))
 		return err
 	}
@@ -236,7 +236,7 @@ func (s *Store) rewrite(u *Update) error {
 	if err := s.adopt(w, c); err != nil {
 		return err
 	}
-	return s.settle()
+	return s.syncAndPrune()
 }
 
 // adopt makes a whole file that was written and synced under the temporary name the newest generation. The entry is

@@ -10,15 +10,15 @@ import (
 	"weir/spec/assert"
 )
 
-// Strategy chooses which un-synced sectors and directory entries survive a crash.
+// Strategy chooses which unsynced sectors and directory entries survive a crash.
 type Strategy uint8
 
 // The strategies. Sectors are those written since the last Sync of their file, in the order of the writes.
 const (
 	// LoseAll keeps nothing that was not synced.
 	LoseAll Strategy = iota
-	// KeepAll keeps everything: a killed process on a living system. What was written to files and not synced is visible
-	// and still not synced: a power loss later may take it.
+	// KeepAll keeps everything, as when only the process is killed. Unsynced writes stay visible and unsynced, so a later power loss may
+	// lose them.
 	KeepAll
 	// Prefix keeps the first sectors up to a keyed point.
 	Prefix
@@ -53,7 +53,7 @@ func Strategies() []Strategy {
 func (s Strategy) String() string { return strategyNames[s] }
 
 // Crash returns the disk that a power loss at this moment leaves, with no lock held and, but under KeepAll, nothing
-// un-synced. The strategy decides which sectors survive; directory entries survive not at all under LoseAll, all under KeepAll, and each by its
+// unsynced. The strategy decides which sectors survive; directory entries survive not at all under LoseAll, all under KeepAll, and each by its
 // own coin otherwise. The disk itself does not change; faults and hooks are not taken over. The result is a pure
 // function of the disk, the strategy and the key.
 func (f *FS) Crash(strategy Strategy, key uint64) *FS {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// deceived notes a write that the disk says it did, and loses or puts elsewhere.
+// deceived records a write that was reported as successful but lost or misdirected.
 func (c *content) deceived(p []byte, off int64) {
 	if c.truth == nil {
 		c.truth = slices.Clone(c.data)
@@ -14,8 +14,7 @@ func (c *content) deceived(p []byte, off int64) {
 	c.truth = put(c.truth, off, p)
 }
 
-// Deceived reports whether the disk has said of something that it did it, and has not: what Lie does, and in files under the
-// name Lose and Astray.
+// Deceived reports whether the disk has falsely reported success: through Lie, or through Lose or Astray in a file under the given name.
 func (f *FS) Deceived(under string) bool {
 	found := false
 	f.each(func(name string, c *content) {
@@ -38,8 +37,8 @@ func (f *FS) UnsyncedUnder(under string) []string {
 	return found
 }
 
-// Undeceive makes true what the disk has said: what Sync and SyncDir said they made durable is durable, and writes that were
-// lost or went astray are where they belong. Of a file with such writes everything is durable then.
+// Undeceive undoes Lie, Lose and Astray: data reported as synced becomes durable, and lost or misdirected writes reach their offsets. Files
+// with such writes become fully durable.
 func (f *FS) Undeceive() {
 	f.each(func(_ string, c *content) {
 		c.modify()

@@ -90,7 +90,7 @@ type Fault struct {
 	Lose, Astray bool
 }
 
-// errLie tells Sync that it is to lie, errLose and errAstray tell a write what becomes of it.
+// These errors signal the faults Lie, Lose and Astray to Sync and WriteAt.
 var (
 	errLie    = errors.New("sync lies")
 	errLose   = errors.New("write is lost")

@@ -13,7 +13,7 @@ import (
 type content struct {
 	data   []byte  // what readers see
 	synced []byte  // what survives every crash
-	writes []write // un-synced changes in order
+	writes []write // unsynced changes in order
 	bad    map[int64]bool
 
 	claimed int    // how many of writes a lying Sync has said to be durable
@@ -39,7 +39,7 @@ func (c *content) modify() {
 	c.borrowed = false
 }
 
-// write is one un-synced change: whole sectors with their content after the write, or a new size.
+// write is one unsynced change: whole sectors with their content after the write, or a new size.
 type write struct {
 	off      int64  // a multiple of the sector size
 	bytes    []byte // content from off on; the last sector may be partial at the end of the file; nil for a truncation
@@ -201,7 +201,7 @@ func (h *handle) Size() (int64, error) {
 	return int64(len(h.c.data)), nil
 }
 
-// Sync implements vfs.File. A failing Sync forgets the un-synced sectors: readers go on seeing them, a crash loses
+// Sync implements vfs.File. A failing Sync forgets the unsynced sectors: readers go on seeing them, a crash loses
 // them, and a later Sync does not bring them back, as on Linux.
 func (h *handle) Sync() error {
 	err := h.enter(Op{Kind: OpSync})

@@ -1,6 +1,6 @@
 // Package memfs is a deterministic vfs.FS in memory that loses, tears, reorders, fails and corrupts on demand.
 //
-// It keeps, for every file, what readers see, what the last successful Sync made durable, and every un-synced write in
+// It keeps, for every file, what readers see, what the last successful Sync made durable, and every unsynced write in
 // order; for every directory the entries that readers see and those that SyncDir made durable. Crash builds from that
 // the image that survives a power loss under a chosen strategy. Faults are rules over operation numbers and names.
 // Everything is a pure function of the calls made and of the keys given: no clock, no random source, no map order. It
@@ -312,7 +312,7 @@ func (op *nameOp) apply(entries func(*node) map[string]*node) {
 	}
 }
 
-// Free implements vfs.FS. A disk without a bound says a large number.
+// Free implements vfs.FS. An unlimited disk returns a large number.
 func (f *FS) Free() (int64, error) {
 	if err := f.enter(Op{Kind: OpFree, Name: "."}); err != nil {
 		return 0, err

@@ -9,7 +9,7 @@ import (
 	"weir/disk/vfs"
 )
 
-// Length is the bytes of the block's file that count: header, messages and, of a sealed block, footer.
+// Length returns the valid length of the block's file: header, messages and, if sealed, the footer.
 func (s *BlockState) Length() int64 {
 	if !s.Sealed {
 		return int64(s.Size)
@@ -18,8 +18,8 @@ func (s *BlockState) Length() int64 {
 	return int64(s.Size + f.footerBytes(s.Count, s.Sparse))
 }
 
-// SealedAs reports whether a section of a checkpoint, without data where the checkpoint has none, says of the block that it
-// was sealed with the same table: then its bytes are durable.
+// SealedAs reports whether a checkpoint section records the block as sealed with the same table, which implies that it is durable. The
+// section has no data if the checkpoint lacks it.
 func (s *BlockState) SealedAs(section StateSection) bool {
 	if section.Data == nil || !s.Sealed {
 		return false
@@ -29,17 +29,16 @@ func (s *BlockState) SealedAs(section StateSection) bool {
 		o.Size == s.Size && o.Sparse == s.Sparse && o.seqs == s.seqs
 }
 
-// Suits reports whether the file of a block is the one that a checkpoint, perhaps of another replica, describes: the
-// same messages at the same places. Then its bytes are durable. Within one group the sequence of a message decides what
-// it is, so that equal tables mean equal messages unless one is damaged; whole asks to verify each message that the
-// checkpoint says is there. read is how many bytes were read. A file that is missing, damaged or another one does not
-// suit; an error is a failure of the device.
+// Suits reports whether a block's file has the same messages at the same offsets as s, which may come from another replica. If so, it syncs
+// the file. Within a group a sequence identifies a message, so equal tables imply equal messages, barring damage; whole also verifies each
+// live message. read is the number of bytes read. A missing, damaged or different file returns false; an error means that the device
+// failed.
 func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err error) {
 	if f.promoted(s.ID) != nil {
 		return false, 0, nil // the file may still go back to the log
 	}
 	if f.failed != nil && slices.Contains(f.dirty, s.ID) {
-		return false, 0, nil // what the device took of it is unknown
+		return false, 0, nil // it is unknown how much reached the device
 	}
 	if err := f.flush(); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
 		return false, 0, nil
@@ -59,14 +58,14 @@ func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err er
 		return false, read, nil
 	}
 	if err == nil {
-		if err = file.Sync(); err != nil { // a killed process may have left it un-synced
+		if err = file.Sync(); err != nil { // a killed process may have left it unsynced
 			err = fmt.Errorf("sync block %d: %w", s.ID, err)
 		}
 	}
 	return err == nil, read, err
 }
 
-// compare holds the file of a block against its state. The error wraps ErrCorrupt when they differ.
+// compare compares a block's file with its state. The error wraps ErrCorrupt if they differ.
 func (f *Files) compare(s *BlockState, file vfs.File, whole bool) (read int64, err error) {
 	form, err := f.form(s.ID)
 	if err == nil && form.old != s.old() {
@@ -79,7 +78,7 @@ func (f *Files) compare(s *BlockState, file vfs.File, whole bool) (read int64, e
 	if !whole {
 		from = s.Size
 	}
-	data := f.lookMemory(int(s.Length()) - from)
+	data := f.readBuffer(int(s.Length()) - from)
 	if err := readFull(file, data, int64(from)); err != nil {
 		return 0, err
 	}
@@ -118,16 +117,16 @@ func (f *Files) compare(s *BlockState, file vfs.File, whole bool) (read int64, e
 	return read, err
 }
 
-// lookMemory is memory for reading a block, the same for one after the other.
-func (f *Files) lookMemory(bytes int) []byte {
+// readBuffer returns a reusable buffer for reading a block.
+func (f *Files) readBuffer(bytes int) []byte {
 	if cap(f.looked) < bytes {
 		f.looked = make([]byte, bytes)
 	}
 	return f.looked[:bytes]
 }
 
-// EndLooking gives up memory that the next call of Suits could use.
-func (f *Files) EndLooking() { f.looked = nil }
+// FreeReadBuffer frees the buffer of Suits.
+func (f *Files) FreeReadBuffer() { f.looked = nil }
 
 // Discard removes the file of a block, if there is one, and forgets what was written to it.
 func (f *Files) Discard(id BlockID) error {
@@ -157,8 +156,8 @@ func (f *Files) List() ([]BlockID, error) {
 	return ids, nil
 }
 
-// Adopt moves all blocks of other files here, in the place of those that have their ids, durably. A failure leaves some
-// here and some there; Adopt can be called again. The other files must be synced.
+// Adopt durably moves all blocks of other to f, replacing blocks with the same ids. other must be synced. After a failure only some have
+// moved, and Adopt can be called again.
 func (f *Files) Adopt(other *Files) error {
 	ids, err := other.List()
 	if err != nil {
@@ -184,8 +183,8 @@ func (f *Files) Adopt(other *Files) error {
 	return err
 }
 
-// Anew returns the same files without what failed: nothing that was written to them and not synced counts any more.
-func (f *Files) Anew() *Files {
-	_ = f.Close() // nothing of them counts
+// Reopen closes f and returns fresh Files for the same directory, clearing any failure. Unsynced writes must be considered lost.
+func (f *Files) Reopen() *Files {
+	_ = f.Close() // unsynced writes are discarded anyway
 	return NewFiles(f.fs, f.dir, f.group)
 }

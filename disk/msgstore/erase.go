@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// copying is the newest copy of blocks: as long as the old blocks are there, their messages lie in two places.
+// copying describes the latest rewrite. Its messages exist twice until the old blocks are removed.
 type copying struct {
 	from []RewriteSource
 	to   table
@@ -46,7 +46,7 @@ func (c *copying) other(loc Loc) (Loc, bool) {
 // both places are overwritten, whichever of them is given. It is durable after the next Sync.
 func (f *Files) Erase(loc Loc) error {
 	if other, ok := f.copied.other(loc); ok {
-		// The old block may be gone already, or be damaged: the place that was given counts.
+		// The other block may be removed or damaged; only the given location must be erased.
 		if size, err := f.sizeAt(other); err == nil {
 			other.Size = size
 			if err := f.erase(other); err != nil && !errors.Is(err, ErrCorrupt) {

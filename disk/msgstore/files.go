@@ -30,14 +30,14 @@ type Files struct {
 	newDir  bool              // the directory has entries that are not durable
 	exists  bool              // the directory exists
 	newDirs bool              // the directory and its parents may not be durable
-	failed  error             // of a write or sync; nothing is durable any more through these files
+	failed  error             // first failed write or sync; permanent
 	// unwritten are ranges that a full disk refused, in order. They are written before anything else.
 	unwritten []BlockWrite
 	// copies are blocks made by Rewrite that no list given to RemoveExcept has named yet.
 	copies []BlockID
 	copied copying
-	looked []byte // memory for what Suits reads
-	// pinned counts for each block who needs it beside the checkpoint; spared are those that would have been removed.
+	looked []byte // read buffer of Suits
+	// pinned counts the pins of each block. spared holds the blocks that are kept only because of a pin.
 	pinned map[BlockID]int
 	spared map[BlockID]bool
 
@@ -85,7 +85,7 @@ func (f *Files) Write(writes []BlockWrite) error {
 	return f.flush()
 }
 
-// flush writes what is still to be written.
+// flush writes the pending ranges.
 func (f *Files) flush() error {
 	for len(f.unwritten) > 0 && f.failed == nil {
 		run := f.unwritten[:bulkRun(f.unwritten)]
@@ -185,7 +185,7 @@ func (f *Files) file(id BlockID) (vfs.File, error) {
 	return file, nil
 }
 
-// keepOpen adds a file to the open ones, closing one that has nothing to be synced when there are many.
+// keepOpen caches an open file. If too many are open, it closes one without unsynced writes.
 func (f *Files) keepOpen(id BlockID, file vfs.File) {
 	f.open = append(f.open, openFile{id, file})
 	for i := 0; i < len(f.open)-1 && len(f.open) > FilesOpenMax; {
@@ -193,7 +193,7 @@ func (f *Files) keepOpen(id BlockID, file vfs.File) {
 			i++
 			continue
 		}
-		// Nothing of the file is un-synced, so that closing has nothing to lose.
+		// The file is fully synced, so a failed close loses nothing.
 		_ = f.open[i].file.Close()
 		f.open = slices.Delete(f.open, i, i+1)
 	}
@@ -289,7 +289,7 @@ func (f *Files) held(loc Loc) ([]byte, bool) {
 	return nil, false
 }
 
-// readFull fills p from the offset. A file that ends before p is full, or does not give its bytes, is damaged.
+// readFull fills p from the offset. A short or unreadable file is reported as damaged.
 func readFull(file vfs.File, p []byte, off int64) error {
 	err := vfs.ReadFull(file, p, off)
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, vfs.ErrIO) {
@@ -298,7 +298,7 @@ func readFull(file vfs.File, p []byte, off int64) error {
 	return err
 }
 
-// Rewrite carries out an order: the new block is written, and durable after the next Sync.
+// Rewrite executes a rewrite. The new block is durable after the next Sync.
 func (f *Files) Rewrite(r *Rewrite) (Rewritten, error) {
 	if err := f.flush(); err != nil {
 		return Rewritten{}, err
@@ -327,14 +327,14 @@ func (f *Files) Rewrite(r *Rewrite) (Rewritten, error) {
 	}
 	done.copied.pack()
 	done.Size = len(out)
-	// The index has seen the outcome of the order before: every list from now on names that copy if it is in use.
+	// The index has seen the result of the previous rewrite, so later lists include that block if it is in use.
 	f.copies = append(f.copies[:0], r.To)
 	f.copied.note(r, &done)
 	out = done.form.appendFooter(out, r.To, done.Size, &done.copied)
 	return done, f.Write([]BlockWrite{{Block: r.To, Bytes: out}})
 }
 
-// missing tells a block that is not there from other failures.
+// missing distinguishes a missing block from other errors.
 func missing(id BlockID, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("block %d is missing: %w", id, ErrCorrupt)
@@ -342,8 +342,8 @@ func missing(id BlockID, err error) error {
 	return err
 }
 
-// RemoveExcept removes the blocks that are not listed, but for pinned ones, and for the outcome of a Rewrite as long as no
-// list has named it: the list may be older than the outcome. Only blocks that no durable checkpoint refers to may go.
+// RemoveExcept removes all blocks that are not in keep, which must include those of every durable checkpoint. It spares pinned blocks, and
+// the result of a Rewrite until a list has included it, because keep may predate the rewrite.
 func (f *Files) RemoveExcept(keep []BlockID) error {
 	names, err := f.fs.List(f.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -8,7 +8,7 @@ import (
 	"weir/spec/ident"
 )
 
-// form is how a block is written: in which version, and with which seals.
+// form holds the format version and the seal of a block.
 type form struct {
 	old    bool // versionOld
 	secret record.Secret
@@ -87,7 +87,7 @@ func parseBlockHeader(data []byte, group ident.Group, id BlockID) (*form, error)
 	return formOf(record.Secret(data[24:]), group, id), nil
 }
 
-// form returns the form of a block: that with which Load could read it, or what its header says.
+// form returns the form of a block, as determined by Load or else from its header.
 func (f *Files) form(id BlockID) (*form, error) {
 	if known := f.forms[id]; known != nil {
 		return known, nil

@@ -1,9 +1,9 @@
 // Package msgstore keeps the bytes of a stream's messages in append-only block files, found by sequence.
 //
-// It comes in two halves that share the format. Index is pure: it lays messages out in blocks, remembers where they
-// are, and holds recent blocks in memory. Files carries out on a file system what Index hands out. The blocks are
-// written behind the log without being synced one by one; a checkpoint syncs them and records the index's state, and
-// what came later is laid out again from the log. So nothing here decides what exists: the state machine does.
+// It has two halves that share the format. Index does no I/O: it lays messages out in blocks, tracks their locations, and caches recent
+// blocks. Files executes the writes that Index produces. Blocks are written after the log and are not synced individually. A checkpoint
+// syncs them and records the state of the index; later messages are rebuilt from the log. The state machine, not this package, decides
+// which messages exist.
 //
 // Every message carries a checksum and a seal. A message that does not match them is damaged (ErrCorrupt), which is never
 // the same as absent.
@@ -29,12 +29,11 @@
 //	0: none; or, with the highest bit of the count set, for each message its offset, then for each its sequence relative to
 //	the first (4 bytes each).
 //
-// The seal is a number of 64 bits that follows from the secret of the block, its id, its group, the offset, and whether a message or
-// a footer begins there. Clients never see one. So whatever they publish, no part of it is read as a message or a footer, wherever
-// damage, a mistake of the disk or one in a restore has it lie; and blocks of one stream are not read as another's. What a seal
-// does not cover the checksum does: nothing but chance changes a block after it was synced, and nothing is read of one before.
-// The state of the index repeats the secret, should the header be damaged. In blocks of version 1, which are read and no longer
-// begun, neither group nor secret nor seals are there.
+// The seal is a 64-bit number derived from the block's secret, id and group, the offset, and whether a message or a footer starts there.
+// Clients never see one, so no part of a payload can pass as a message or footer, even after damage or a misdirected write, and a block of
+// one stream cannot pass as another's. The checksum covers the contents; it only has to detect accidental changes after the sync. The state
+// of the index repeats the secret in case the header is damaged. Blocks of version 1 have no group, secret or seals; they are still read,
+// but no new ones are created.
 package msgstore
 
 import (
@@ -51,11 +50,10 @@ import (
 // BlockID identifies a block of one stream. It is never used for two blocks whose bytes a checkpoint refers to.
 type BlockID uint64
 
-// ErrCorrupt says that bytes at a place where a message or footer was written are not what was written. It wraps
-// record.ErrCorrupt.
+// ErrCorrupt means that a stored message or footer is damaged. It wraps record.ErrCorrupt.
 var ErrCorrupt = fmt.Errorf("damaged message block: %w", record.ErrCorrupt)
 
-// ErrVersion says that a block was written in a format that this program does not know.
+// ErrVersion means that a block was written in a format that this program does not know.
 var ErrVersion = errors.New("unknown version of a message block")
 
 const (
@@ -90,7 +88,7 @@ type Loc struct {
 	Block BlockID
 	// Offset and Size are in bytes.
 	Offset, Size uint32
-	// Seq is the sequence that has to be there.
+	// Seq is the expected sequence of the message.
 	Seq uint64
 }
 
@@ -135,7 +133,7 @@ func appendHead(dst []byte, l layout, m *Msg) []byte {
 	return dst
 }
 
-// begin appends what is before a payload of so many bytes, without the checksum.
+// begin appends the fields that precede a payload of the given length, without the checksum.
 func (l *layout) begin(dst []byte, m *Msg, payload int, flags byte) []byte {
 	assert.True(len(m.Subject) <= SubjectBytesMax, "subject fits", uint64(len(m.Subject)))
 	assert.True(len(m.Header) <= HeaderBytesMax, "header fits", uint64(len(m.Header)))

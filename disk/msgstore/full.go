@@ -2,8 +2,8 @@ package msgstore
 
 import "slices"
 
-// Abandon forgets what a full disk refused of blocks that are not listed, as RemoveExcept does with their files, and
-// returns how many bytes are still to be written.
+// Abandon discards the writes that a full disk refused for blocks that are not in keep, like RemoveExcept. It returns the number of bytes
+// still pending.
 func (f *Files) Abandon(keep []BlockID) (bytes int64) {
 	f.unwritten = slices.DeleteFunc(f.unwritten, func(w BlockWrite) bool {
 		return !slices.Contains(keep, w.Block) && !slices.Contains(f.copies, w.Block)

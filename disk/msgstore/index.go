@@ -25,9 +25,9 @@ const tailBytesMin = 4 << 10
 type IndexOptions struct {
 	// BlockBytes is the size from which a block is sealed; 0 means BlockBytesDefault.
 	BlockBytes int
-	// Volatile blocks live in memory only: nothing is handed out to be written, and nothing is evicted.
+	// Volatile keeps blocks in memory only: they are never written or evicted.
 	Volatile bool
-	// Group is the group whose stream it is: blocks are bound to it.
+	// Group is the stream's group, to which the blocks are bound.
 	Group ident.Group
 	// Secrets gives each block a secret; nil stands for a source without a seed, for tests.
 	Secrets *record.Source
@@ -37,13 +37,13 @@ type IndexOptions struct {
 	LargeBytes int
 }
 
-// BlockWrite is a range of a block that is to be written. Its bytes are never changed any more.
+// BlockWrite is a pending write to a block. Its bytes are immutable.
 type BlockWrite struct {
 	// Block is the block.
 	Block BlockID
 	// Offset is where the bytes go.
 	Offset int64
-	// Bytes are the bytes. They begin and end with whole messages, but for a payload that follows them.
+	// Bytes holds whole messages, except that the payload of the last one may be in Payload.
 	Bytes []byte
 	// Payload is the large payload of the last message in Bytes; empty without one.
 	Payload []byte
@@ -83,7 +83,7 @@ func NewIndex(options IndexOptions) *Index {
 	return &Index{options: options, next: 1, headSet: true}
 }
 
-// Append lays out a message, whose sequence is higher than that of every one that is there. The bytes are copied.
+// Append adds a message, whose sequence must exceed that of every live message. The bytes are copied.
 func (x *Index) Append(m Msg) { x.append(&m, false) }
 
 // AppendShared is Append for a message with an immutable payload. A large payload is not copied, unless it was recovered: it would then pin
@@ -98,7 +98,7 @@ func (x *Index) append(m *Msg, shared bool) {
 	}
 	b := x.tail()
 	if b != nil && b.live == 0 && b.count() > 0 && m.Seq <= b.last() {
-		x.seal(b) // the stream begins anew with lower sequences
+		x.seal(b) // the stream restarts with lower sequences
 		b = nil
 	}
 	if b != nil && b.count() > 0 {
@@ -127,7 +127,7 @@ func (x *Index) append(m *Msg, shared bool) {
 	x.noteAppended(b, before)
 }
 
-// noteAppended accounts for the message at the end of the block's memory, which took before bytes without it.
+// noteAppended accounts for the message just added to the block, whose memory was before bytes until then.
 func (x *Index) noteAppended(b *block, before int) {
 	at := b.size
 	b.places = append(b.places, uint32(at))
@@ -215,7 +215,7 @@ func (x *Index) find(seq uint64) *block {
 	return x.blocks[at]
 }
 
-// TakeWrites appends what has to be written to the disk behind the log since the last call. The bytes are frozen.
+// TakeWrites appends the block writes since the last call. Their bytes are immutable.
 func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 	if x.options.Volatile {
 		return dst
@@ -286,9 +286,8 @@ func (x *Index) Cached(seq uint64) (Msg, bool) {
 // MemoryBytes is the memory that the bytes of blocks take.
 func (x *Index) MemoryBytes() int { return x.memory }
 
-// Evict drops bytes of blocks that have been handed out to be written from memory, oldest first, until at most budget
-// bytes of blocks are in memory or nothing more can go. With a budget of 0 the room that is kept for further messages goes
-// as well. It returns how many bytes it freed.
+// Evict drops blocks from memory, oldest first, until at most budget bytes remain. It only drops bytes that TakeWrites has returned. A
+// budget of 0 also frees the capacity reserved for new messages. It returns the number of bytes freed.
 func (x *Index) Evict(budget int) int {
 	before := x.memory
 	if x.options.Volatile {
@@ -314,8 +313,7 @@ func (x *Index) Evict(budget int) int {
 // Forget drops one message.
 func (x *Index) Forget(seq uint64) { x.ForgetRange(seq, seq) }
 
-// ForgetRange drops the messages with sequences in [first, last]; those that are not there do not matter. It costs what
-// it drops and the blocks that it empties.
+// ForgetRange drops the messages in [first, last], ignoring missing ones. Its cost is proportional to the messages and blocks dropped.
 func (x *Index) ForgetRange(first, last uint64) {
 	at, found := slices.BinarySearchFunc(x.blocks, first, compareFirst)
 	if !found && at > 0 {
@@ -354,7 +352,7 @@ func (x *Index) forgetIn(b *block, first, last uint64) {
 	x.compact(b)
 }
 
-// compact moves the living messages of a block together that is kept in memory only, once more than half of it is dead.
+// compact compacts a volatile block once more than half of it is dead.
 func (x *Index) compact(b *block) {
 	if !x.options.Volatile || !b.sealed || b.live == 0 || 2*b.liveBytes > b.size {
 		return

@@ -1,6 +1,6 @@
 package msgstore
 
-// Live is the number of messages that are there. It costs the blocks.
+// Live returns the number of live messages in O(blocks).
 func (x *Index) Live() uint64 {
 	live := 0
 	for _, b := range x.blocks {

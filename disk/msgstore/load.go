@@ -16,9 +16,8 @@ type BlockInfo struct {
 	form  *form
 }
 
-// Load finds the blocks that a checkpoint refers to: the places of the messages come from the footers of sealed blocks,
-// and from the bytes of the one that is not sealed, or whose footer is damaged. The error wraps ErrCorrupt when a block
-// is damaged or missing. A message whose bytes are damaged is found nevertheless where its frame can be stepped over: it
+// Load locates the messages of a checkpoint's blocks. It reads the footers of sealed blocks, and scans a block that is unsealed or has a
+// damaged footer. The error wraps ErrCorrupt if a block is damaged or missing. A damaged message that can be skipped is still indexed, and
 // fails when it is read.
 func (f *Files) Load(states []BlockState) ([]BlockInfo, error) {
 	infos := make([]BlockInfo, 0, len(states))
@@ -40,8 +39,8 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 	if err != nil {
 		return BlockInfo{}, missing(s.ID, err)
 	}
-	// The secret is that of the state, which is right when the header is damaged, or that of the header: a block that was here when
-	// the state of another replica was installed has another one.
+	// Try both secrets. The state's is right if the header is damaged; the header's is right if the block was reused when another replica's
+	// state was installed.
 	info := BlockInfo{State: *s, form: formOf(s.secret, f.group, s.ID)}
 	if s.Sealed {
 		if info.found, err = info.form.readFooter(file, s); errors.Is(err, ErrCorrupt) {
@@ -121,7 +120,7 @@ func (f *form) scanBlock(data []byte, s *BlockState) (table, error) {
 	return table{first: s.First, places: places}, nil
 }
 
-// Locs appends the places of the messages that are there according to the checkpoint, ascending by sequence.
+// Locs appends the locations of the checkpoint's live messages in ascending order of sequence.
 func (b *BlockInfo) Locs(dst []Loc) []Loc {
 	t := table{first: b.found.first, seqs: b.found.seqs, places: append([]uint32(nil), b.found.places...)}
 	t.bury(b.State.runs)

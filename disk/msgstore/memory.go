@@ -27,7 +27,7 @@ type part struct {
 
 func (p *part) end() int { return p.at + len(p.bytes) }
 
-// end is the offset behind the newest byte.
+// end is the offset after the newest byte.
 func (m *memory) end() int { return m.tail + len(m.data) }
 
 // bytes is how much memory it takes.
@@ -51,7 +51,7 @@ func (m *memory) add(bytes []byte) {
 	m.tail += len(bytes)
 }
 
-// at returns the bytes from an offset on that lie together, and those of the part behind them.
+// at returns the contiguous bytes starting at an offset, and the following part.
 func (m *memory) at(offset int) (bytes, next []byte) {
 	if offset >= m.tail {
 		return m.data[offset-m.tail:], nil

@@ -7,7 +7,7 @@ import (
 	"weir/spec/assert"
 )
 
-// Pin keeps blocks beside those that the checkpoint refers to, until Unpin.
+// Pin protects blocks from RemoveExcept until Unpin.
 func (f *Files) Pin(ids []BlockID) {
 	if f.pinned == nil {
 		f.pinned, f.spared = map[BlockID]int{}, map[BlockID]bool{}
@@ -17,7 +17,7 @@ func (f *Files) Pin(ids []BlockID) {
 	}
 }
 
-// Unpin takes back a Pin, and removes what RemoveExcept would have removed without it.
+// Unpin undoes a Pin and removes the blocks that were kept only for it.
 func (f *Files) Unpin(ids []BlockID) error {
 	var errs []error
 	for _, id := range ids {

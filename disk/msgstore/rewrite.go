@@ -16,7 +16,7 @@ const (
 	RewriteSizesMax = 4
 )
 
-// Rewrite orders the living messages of some neighbouring blocks to be copied into a new block.
+// Rewrite is a request to copy the live messages of adjacent blocks into a new block.
 type Rewrite struct {
 	// From are the blocks, in ascending order of their sequences, To is the new one.
 	From   []RewriteSource
@@ -30,13 +30,13 @@ type RewriteSource struct {
 	Block BlockID
 	// Size is the bytes of its header and messages.
 	Size int
-	// living says where the living messages are.
+	// living says where the live messages are.
 	living table
 }
 
 // Rewritten is the outcome of a Rewrite.
 type Rewritten struct {
-	// From and To are those of the order.
+	// From and To are those of the Rewrite.
 	From []BlockID
 	To   BlockID
 	// Size is the bytes of header and messages of the new block.
@@ -45,12 +45,11 @@ type Rewritten struct {
 	form   *form
 }
 
-// poor reports whether less than half of a block lives.
+// poor reports whether less than half of a block is live.
 func (b *block) poor() bool { return b.sealed && b.live > 0 && 2*b.liveBytes < b.size }
 
-// TakeRewrite returns an order to copy the block that wastes most, if a block is less than half alive, together with
-// neighbours that are poor or small; or small neighbours of which there are two. The caller has it carried out and calls
-// Rewritten with the outcome; there is one order at a time.
+// TakeRewrite selects blocks to compact: the most wasteful block that is less than half live, with its sparse or small neighbours, or else
+// adjacent small blocks. The caller executes the rewrite and passes the result to Rewritten. Only one may be in progress.
 func (x *Index) TakeRewrite() (Rewrite, bool) {
 	if x.options.Volatile {
 		return Rewrite{}, false
@@ -107,7 +106,7 @@ func (x *Index) TakeRewrite() (Rewrite, bool) {
 	return order, true
 }
 
-// livingOnly returns a copy of the table without the dead.
+// livingOnly returns a copy of the table without dead entries.
 func (t *table) livingOnly() table {
 	c := table{first: t.first}
 	for i, place := range t.places {
@@ -118,7 +117,7 @@ func (t *table) livingOnly() table {
 	return c
 }
 
-// Rewritten notes that an order was carried out. Messages that were forgotten meanwhile stay forgotten.
+// Rewritten records the result of a rewrite. Messages that were dropped meanwhile stay dropped.
 func (x *Index) Rewritten(r Rewritten) {
 	copied := &block{table: r.copied, id: r.To, form: r.form, size: r.Size, memory: memory{base: r.Size, tail: r.Size}, written: r.Size, sealed: true, dirty: true}
 	for i := range copied.places {
@@ -144,7 +143,7 @@ func (x *Index) Rewritten(r Rewritten) {
 	x.blocks = slices.Insert(x.blocks, at, copied)
 }
 
-// replaced takes a block that a copy replaces out of the books.
+// replaced removes a rewritten block from the accounting.
 func (x *Index) replaced(b *block, r *Rewritten) bool {
 	if !slices.Contains(r.From, b.id) {
 		return false
@@ -154,7 +153,7 @@ func (x *Index) replaced(b *block, r *Rewritten) bool {
 	return true
 }
 
-// copyBlock appends the living messages in the bytes of a block to the bytes of the new one.
+// copyBlock appends the live messages in the bytes of a block to the bytes of the new one.
 func (done *Rewritten) copyBlock(out, data []byte, from *RewriteSource, form *form) ([]byte, error) {
 	for i, place := range from.living.places {
 		if int(place) >= len(data) {

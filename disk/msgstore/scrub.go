@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Scrub orders the bytes of a block to be verified. The zero Scrub is about no block.
+// Scrub is a request to verify a block. The zero value refers to no block.
 type Scrub struct {
 	// Block is the block.
 	Block BlockID
 	// Size is the bytes of its header and messages.
 	Size int
-	// living says where the living messages are.
+	// living says where the live messages are.
 	living table
 }
 
-// TakeScrub returns an order to verify what was handed out to be written of the next block behind the given one, in
-// ascending order of ids; false when there is none. 0 asks for the first.
+// TakeScrub returns a request to verify the written part of the block with the next id after the given one (0 for the first), or false if
+// there is none.
 func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 	if x.options.Volatile {
 		return Scrub{}, false
@@ -30,15 +30,15 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 	if next == nil {
 		return Scrub{}, false
 	}
-	// Writes hand out whole messages, and are carried out before what is ordered after them.
+	// Writes contain whole messages and are executed before later requests.
 	order := Scrub{Block: next.id, Size: min(next.size, next.written), living: next.livingOnly()}
 	n, _ := slices.BinarySearch(order.living.places, uint32(order.Size))
 	order.living.places, order.living.seqs = order.living.places[:n], order.living.seqs[:n]
 	return order, true
 }
 
-// Scrub verifies the messages of a block that were there when the order was made. The error wraps ErrCorrupt when one is
-// damaged, and names the first and how many there are.
+// Scrub verifies the messages that were live when the request was made. If any are damaged, the error wraps ErrCorrupt and gives the first
+// one and their number.
 func (f *Files) Scrub(s *Scrub) error {
 	if err := f.flush(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (f *Files) Scrub(s *Scrub) error {
 func (f *form) checkPlace(data []byte, t *table, i int, id BlockID) error {
 	place, seq := int(t.places[i]&^dead), t.seqAt(i)
 	if place >= len(data) {
-		return fmt.Errorf("message %d lies behind the end of block %d: %w", seq, id, ErrCorrupt)
+		return fmt.Errorf("message %d lies beyond the end of block %d: %w", seq, id, ErrCorrupt)
 	}
 	if err := f.checkMessage(data[place:], id, place); err != nil {
 		return err

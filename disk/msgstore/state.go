@@ -22,7 +22,7 @@ type StateSection struct {
 // headSection is the id of the section that holds the next block id. Blocks have the ids from 1.
 const headSection = 0
 
-// errState says that a section does not decode. Checkpoints are checksummed, so it is damage that was not noticed, or
+// errState means that a section does not decode. Checkpoints are checksummed, so it is damage that was not noticed, or
 // another version.
 var errState = errors.New("malformed state of a message index")
 
@@ -44,7 +44,7 @@ type BlockState struct {
 	seqs   uint32
 	// secret is that of the block, should its header be damaged; zero for one of versionOld.
 	secret record.Secret
-	// runs are alternating lengths of runs of entries whose messages are there and of entries whose are not.
+	// runs are the alternating run lengths of live and dead entries.
 	runs []int
 }
 
@@ -98,7 +98,7 @@ func (x *Index) StateFailed(gone []uint64) {
 	}
 }
 
-// Gone is the number of blocks without a living message that no state taken so far leaves out.
+// Gone returns the number of empty blocks whose removal TakeState has not reported yet.
 func (x *Index) Gone() int { return len(x.gone) }
 
 // Blocks appends the ids of all blocks.
@@ -243,7 +243,7 @@ func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 	}
 }
 
-// bury marks the entries whose messages are not there as dead.
+// bury marks the entries of removed messages as dead.
 func (t *table) bury(runs []int) {
 	at, there := 0, true
 	for _, run := range runs {

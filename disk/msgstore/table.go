@@ -80,7 +80,7 @@ func (t *table) from(seq uint64) int {
 	return i
 }
 
-// living returns the entry of a message that is there.
+// living returns the entry of a live message.
 func (t *table) living(seq uint64) (int, bool) {
 	if seq < t.first {
 		return 0, false
@@ -110,7 +110,7 @@ func (t *table) put(seq uint64, place int) {
 	t.places = append(t.places, uint32(place))
 }
 
-// pack gives up the explicit sequences of a table made by put where they take more room than the holes between them.
+// pack makes a table built by put dense, if holes take less space than explicit sequences.
 func (t *table) pack() {
 	n := t.count()
 	if n == 0 {
@@ -134,7 +134,7 @@ func (t *table) pack() {
 	t.places, t.seqs = places, nil
 }
 
-// thin gives up the holes of a table where they take more room than explicit sequences.
+// thin makes a table sparse, if explicit sequences take less space than holes.
 func (t *table) thin() {
 	messages := 0
 	for _, place := range t.places {

@@ -67,7 +67,7 @@ func (s *store) save() error {
 	return s.files.RemoveExcept(s.index.Blocks(nil))
 }
 
-// saveFails does what a checkpoint does that can not be written.
+// saveFails does what a checkpoint does that cannot be written.
 func (s *store) saveFails() {
 	var gone []uint64
 	for _, section := range s.index.TakeState() {

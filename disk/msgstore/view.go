@@ -6,12 +6,11 @@ import (
 	"weir/spec/assert"
 )
 
-// View is the messages of a stream as they were at one moment, whatever happens to the stream since. Its blocks have to be
-// pinned (Files.Pin) as long as messages of a stream on disk are read by it.
+// View is an immutable snapshot of a stream's messages. For a file stream, its blocks must be pinned (Files.Pin) while it is read.
 type View struct {
 	volatile bool
 	blocks   []viewBlock
-	at       int // the block and the entry at which Take goes on
+	at       int // the block and the entry at which Take continues
 	entry    int
 }
 
@@ -23,7 +22,7 @@ type viewBlock struct {
 	data []byte // of a stream that is kept in memory only
 }
 
-// View returns the present messages. It costs the blocks, not the messages: the tables are shared until they change.
+// View returns a snapshot in O(blocks). The tables are copied on write.
 func (x *Index) View() *View {
 	v := &View{volatile: x.options.Volatile, blocks: make([]viewBlock, 0, len(x.blocks))}
 	for _, b := range x.blocks {
@@ -52,8 +51,7 @@ func (v *View) Blocks() []BlockID {
 	return ids
 }
 
-// Taken is the next messages of a View: their places, or for a stream in memory the messages themselves, whose bytes are
-// not changed by anybody.
+// Taken is a batch of a View: locations, or for a memory stream the immutable messages themselves.
 type Taken struct {
 	// Locs are the places of messages on disk.
 	Locs []Loc
@@ -61,10 +59,10 @@ type Taken struct {
 	Messages []Msg
 }
 
-// takeEntriesMax bounds the entries that one Take looks at, living or not.
+// takeEntriesMax bounds the entries that one Take looks at, live or not.
 const takeEntriesMax = 1 << 15
 
-// Take returns the next messages, ascending, of about so many bytes, and reports whether there may be more.
+// Take returns the next messages in ascending order, up to about the given size, and reports whether there may be more.
 func (v *View) Take(bytes int) (t Taken, more bool) {
 	for looked := 0; v.at < len(v.blocks) && bytes > 0 && looked < takeEntriesMax; looked++ {
 		b := &v.blocks[v.at]
@@ -101,7 +99,7 @@ const readAheadBytes = 1 << 20
 func (f *Files) ReadAll(locs []Loc, visit func(Msg)) error {
 	for len(locs) > 0 {
 		n, end := 1, locs[0].Offset+locs[0].Size
-		// What a full disk refused is in memory, and is read one by one.
+		// Writes that a full disk refused are still in memory, so read the messages individually.
 		for n < len(locs) && len(f.unwritten) == 0 && locs[n].Block == locs[0].Block &&
 			locs[n].Offset+locs[n].Size-locs[0].Offset <= readAheadBytes {
 			end = locs[n].Offset + locs[n].Size

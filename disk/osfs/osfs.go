@@ -197,7 +197,7 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 	held, err := lock(file)
 	if held || err != nil {
 		holder := make([]byte, 20)
-		n, _ := file.ReadAt(holder, 0) // the holder is a courtesy, its absence no error
+		n, _ := file.ReadAt(holder, 0) // the holder only improves the error message
 		_ = file.Close()
 		if held {
 			return nil, fmt.Errorf("%s: %w%s", p, vfs.ErrLocked, describe(holder[:n]))
@@ -259,7 +259,7 @@ func (o *osFile) Sync() error {
 
 func (o *osFile) Close() error { return errors.Join(o.closeDirect(), mapError(o.f.Close())) }
 
-// mapError gives the errors of the operating system the identities that package vfs names.
+// mapError maps operating system errors to those of package vfs.
 func mapError(err error) error {
 	switch {
 	case err == nil:

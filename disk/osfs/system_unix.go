@@ -16,7 +16,7 @@ var (
 	deviceErrors = []syscall.Errno{unix.EIO}
 )
 
-// cannotSync reports whether an error says that a directory can not be synced by us, or at all, not that a sync has failed.
+// cannotSync reports whether an error means that syncing the directory is unsupported or not permitted, as opposed to failed.
 func cannotSync(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, unix.EROFS) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTSUP)
 }

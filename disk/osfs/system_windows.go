@@ -14,7 +14,7 @@ var (
 	deviceErrors = []syscall.Errno{windows.ERROR_CRC, windows.ERROR_IO_DEVICE}
 )
 
-// cannotSync reports whether an error says that a directory can not be synced by us, or at all, not that a sync has failed.
+// cannotSync reports whether an error means that syncing the directory is unsupported or not permitted, as opposed to failed.
 func cannotSync(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, windows.ERROR_INVALID_FUNCTION) || errors.Is(err, windows.ERROR_NOT_SUPPORTED) ||
 		errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_INVALID_HANDLE)
@@ -45,7 +45,7 @@ func open(path string, access, disposition, attributes uint32) (windows.Handle, 
 	return windows.CreateFile(name, access, share, nil, disposition, attributes, 0)
 }
 
-// rename returns once the new name is on the disk, since a directory can not be relied on to be synced.
+// rename returns once the new name is on the disk, since a directory cannot be relied on to be synced.
 func rename(from, to string) error {
 	old, err := windows.UTF16PtrFromString(from)
 	if err != nil {
@@ -61,7 +61,7 @@ func rename(from, to string) error {
 	return nil
 }
 
-// syncDir flushes a directory where the file system can do that. Where it can not, the journal of NTFS has the names: a sync of a
+// syncDir flushes a directory where the file system can do that. Where it cannot, the journal of NTFS has the names: a sync of a
 // file writes it as far as the file's own creation.
 func syncDir(path string) error {
 	h, err := open(path, windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
@@ -87,7 +87,7 @@ func FreeBytes(path string) (int64, error) {
 	return int64(min(free, 1<<62)), nil
 }
 
-// lockedByte is the one that stands for the whole file. It is far behind its end, so that everybody can read who holds the lock.
+// lockedByte is the offset that is locked. It is far beyond the end of the file, so that other processes can still read the holder's id.
 const lockedByte = 1 << 30
 
 // lock takes the exclusive lock of a file, or reports that another process holds it.

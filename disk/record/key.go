@@ -10,7 +10,7 @@ import (
 	"weir/spec/assert"
 )
 
-// Secret is the random number that the frames of one use of a file are bound to. It stands in the file itself.
+// Secret is the random number that binds frames to one use of a file. It is stored in the file.
 type Secret [16]byte
 
 // Seed is the source of secrets: random bytes that no client knows. In simulation they come from the seed of the run.
@@ -39,17 +39,17 @@ func (s *Source) Next() Secret {
 
 const (
 	preambleMagic = "WEIRrec2"
-	// PreambleBytes is the size of the preamble, behind which the frames of a file begin.
+	// PreambleBytes is the size of the preamble, after which the frames of a file begin.
 	PreambleBytes = 32
 )
 
-// AppendPreamble appends what a file of frames begins with: a magic number (8 bytes), the secret (16) and zeros (8).
+// AppendPreamble appends the start of a file: a magic number (8 bytes), the secret (16) and zeros (8).
 func AppendPreamble(dst []byte, s Secret) []byte {
 	dst = append(append(dst, preambleMagic...), s[:]...)
 	return append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
 }
 
-// ParsePreamble returns the secret of a file, or false where it does not begin with a preamble. Only the first frame, which
+// ParsePreamble returns the secret of a file, or false if it does not begin with a preamble. Only the first frame, which
 // names the use of the file, shows that the secret is the right one.
 func ParsePreamble(data []byte) (Secret, bool) {
 	if len(data) < PreambleBytes || string(data[:len(preambleMagic)]) != preambleMagic {
@@ -67,8 +67,8 @@ func (s Secret) bind(kind string, use []uint64) [sha256.Size]byte {
 	return sha256.Sum256(text)
 }
 
-// Seal gives every place of a file a number that only those know who know the secret. Formats with checksums of their own put it
-// beside what begins there, so that nothing else passes for it. It is small where a Key is large, and does not replace a checksum.
+// Seal derives an unpredictable number for each position of a file from its secret. Formats with their own checksums store it in each
+// record, so that other data cannot pass as one. It is much smaller than a Key and does not replace a checksum.
 type Seal struct{ start, step factor }
 
 // NewSeal derives the seal of a file, as NewKey does a key.

@@ -7,16 +7,15 @@
 //	| sum     | sum     |        |      |         |     |
 //	+---------+---------+--------+------+=========+-----+
 //
-// Numbers are little-endian. Frames start at multiples of 8 bytes, behind the preamble of the file (AppendPreamble). The header
+// Numbers are little-endian. Frames start at multiples of 8 bytes, after the preamble of the file (AppendPreamble). The header
 // sum covers the offset of the frame in its file and the 16 bytes that follow it. The two sums let a reader step over a frame
 // whose payload alone is damaged, and search a region for frames cheaply.
 //
 // # Forgery
 //
-// Payloads hold what clients send, as it is. A client may know this code, the layout of the file and what it sent before, and
-// may have a whole frame of its own making lie where a reader looks for one: behind the end of a log, in a file that is used
-// again, or inside a frame of which a power loss left only some sectors. It does not pass, because both sums depend on a Key,
-// which follows from a random secret of the file and from what the file is used for:
+// Payloads hold unmodified client data. A client that knows this code and the file's layout can place a forged frame where a reader looks
+// for one: after the end of a log, in a recycled file, or inside a frame torn by a power loss. The forgery is rejected because both sums
+// depend on a Key, which is derived from the file's random secret and its purpose:
 //
 //   - The header sum of any given header is, over the keys, uniformly distributed (combine). No client ever sees a sum, so
 //     a made-up header, one that another use of the file left behind, or one at another offset passes with a chance of 2^-64.
@@ -26,14 +25,13 @@
 // A checksum without a key, such as a CRC, gives the second property against chance only: a client can choose two messages so that
 // one continues the other without the sum changing.
 //
-// Someone who reads a file, in a backup of the data directory, learns its secret. That is of use only as long as the server writes to
-// this very file: each use of a file draws a new secret, also when the file is recycled, and secrets do not follow from each other.
-// What one server sends to another as a snapshot holds none of the log and of checkpoints; message blocks have their own (Seal).
+// A backup of the data directory reveals the secrets of its files. Each is useful only while the server writes to that file: every use of a
+// file, including a recycled one, draws a new and independent secret. Snapshots sent to other servers contain no secrets of the log or of
+// checkpoints; message blocks have their own (Seal).
 //
 // Files written before there were secrets hold frames of version 1 (see old.go), which are read and no longer written.
 //
-// The package does no I/O. Whether a bad frame is the torn end of a log or damage in its middle it decides by one number
-// of the caller: how far the file is known to have been synced.
+// The package does no I/O. To distinguish a torn write from damage, the caller passes the offset up to which the file was synced.
 package record
 
 import (
@@ -53,15 +51,15 @@ const (
 	PayloadBytesMax = 1 << 30
 )
 
-// ErrTorn says that there is no whole frame at a place that was never known to be synced: the end of what was written.
+// ErrTorn means that there is no whole frame at a place that was never known to be synced: the end of what was written.
 var ErrTorn = errors.New("torn record")
 
-// ErrCorrupt says that there is no whole frame at a place that was synced: data was lost after it was durable.
+// ErrCorrupt means that there is no whole frame at a place that was synced: data was lost after it was durable.
 var ErrCorrupt = errors.New("corrupt record")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Checksum returns the CRC-32C of the bytes, starting from a seed of the caller. It tells damage from chance, not from malice.
+// Checksum returns the CRC-32C of the bytes, starting from seed. It detects accidental damage, not forgery.
 func Checksum(seed uint32, bytes []byte) uint32 { return crc32.Update(seed, castagnoli, bytes) }
 
 // Place is where a frame starts.
@@ -80,7 +78,7 @@ type Frame struct {
 	Type Type
 	// Payload is a slice into the buffer that was read.
 	Payload []byte
-	// End is the offset in the file behind the frame and its padding, where the next frame may start.
+	// End is the offset in the file after the frame and its padding, where the next frame may start.
 	End int64
 }
 
@@ -181,7 +179,7 @@ func (k *Key) parse(data []byte, offset int64) (header, bool) {
 	return header{Type(typ), int(length), sum}, true
 }
 
-// Find returns the offset in the file of the first good header at or behind data[0], which lies at the offset, or false.
+// Find returns the offset in the file of the first good header at or after data[0], which lies at the offset, or false.
 // The payload of the frame found may still be bad.
 func (k *Key) Find(data []byte, offset int64) (int64, bool) {
 	for i := 0; i < len(data); i += Align {

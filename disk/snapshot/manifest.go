@@ -27,10 +27,10 @@ type Manifest struct {
 	Blocks uint64
 }
 
-// ErrCorrupt says that bytes are not those of the snapshot that the manifest describes. It is record.ErrCorrupt.
+// ErrCorrupt means that bytes are not those of the snapshot that the manifest describes. It is record.ErrCorrupt.
 var ErrCorrupt = record.ErrCorrupt
 
-// ErrVersion says that a manifest was written in a format that this program does not know.
+// ErrVersion means that a manifest was written in a format that this program does not know.
 var ErrVersion = errors.New("unknown version of a snapshot")
 
 const (

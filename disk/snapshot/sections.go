@@ -52,7 +52,7 @@ type Reader struct {
 	last   uint64 // id of the section before
 }
 
-// Next reads the section at data[0] and returns the bytes behind it; ok is false when data ends before the section does.
+// Next reads the section at data[0] and returns the bytes after it; ok is false when data ends before the section does.
 // The section's data alias data. Ids ascend. The error wraps ErrCorrupt.
 func (r *Reader) Next(data []byte) (s checkpoint.Section, rest []byte, ok bool, err error) {
 	if len(data) < headBytes {
@@ -60,7 +60,7 @@ func (r *Reader) Next(data []byte) (s checkpoint.Section, rest []byte, ok bool, 
 	}
 	id, n := binary.LittleEndian.Uint64(data), binary.LittleEndian.Uint32(data[8:])
 	if r.count > 0 && id <= r.last || n > checkpoint.SectionBytesMax {
-		return s, data, false, fmt.Errorf("section %d of %d bytes behind section %d: %w", id, n, r.last, ErrCorrupt)
+		return s, data, false, fmt.Errorf("section %d of %d bytes after section %d: %w", id, n, r.last, ErrCorrupt)
 	}
 	if uint64(len(data)) < SectionBytes(int(n)) {
 		return s, data, false, nil

@@ -23,23 +23,23 @@ import (
 	"path"
 )
 
-// ErrNotExist says that a file or directory is not there. It is io/fs.ErrNotExist.
+// ErrNotExist means that a file or directory is not there. It is io/fs.ErrNotExist.
 var ErrNotExist = fs.ErrNotExist
 
-// ErrExist says that a file that was to be created is there already. It is io/fs.ErrExist.
+// ErrExist means that a file that was to be created is there already. It is io/fs.ErrExist.
 var ErrExist = fs.ErrExist
 
-// ErrNoSpace says that the device or a quota is full. The call may have written a part of its bytes.
+// ErrNoSpace means that the device or a quota is full. The call may have written a part of its bytes.
 var ErrNoSpace = errors.New("no space left on device")
 
-// ErrIO says that the device failed the call. After a failed Sync the un-synced bytes of the file may be gone even
+// ErrIO means that the device failed the call. After a failed Sync the unsynced bytes of the file may be gone even
 // though reads still show them.
 var ErrIO = errors.New("input/output error")
 
-// ErrLocked says that another holder has the lock.
+// ErrLocked means that another holder has the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// ErrName says that a name is not a valid relative path.
+// ErrName means that a name is not a valid relative path.
 var ErrName = errors.New("invalid file name")
 
 // FS is a tree of files. An FS need not be safe for concurrent use unless the implementation says so.
@@ -94,7 +94,7 @@ type File interface {
 	// Size returns the current size in bytes.
 	Size() (int64, error)
 
-	// Sync makes the bytes and the size of the file durable (fdatasync). After an error the state of the un-synced
+	// Sync makes the bytes and the size of the file durable (fdatasync). After an error the state of the unsynced
 	// bytes is unknown and stays so: the caller must not acknowledge anything through this file again.
 	Sync() error
 
@@ -109,7 +109,7 @@ type Uncached interface {
 	WriteUncached()
 }
 
-// WriteUncached tells a file what Uncached says, if it cares.
+// WriteUncached passes the hint to f if it implements Uncached.
 func WriteUncached(f File) {
 	if u, ok := f.(Uncached); ok {
 		u.WriteUncached()

@@ -96,7 +96,7 @@ func (c *crashRun) recover(fs *memfs.FS, key uint64, depth int) error {
 	return inner
 }
 
-// leftovers returns an error for a frame of a torn append behind the end of an open log: an append that happens to end
+// leftovers returns an error for a frame of a torn append after the end of an open log: an append that happens to end
 // right before such a frame would bring it back to life.
 func leftovers(fs *memfs.FS, l *Log) error {
 	data, err := vfs.ReadFile(fs, "wal/"+segmentName(l.id))
@@ -382,8 +382,8 @@ func TestFailedSyncPoisonsTheLog(t *testing.T) {
 }
 
 // TestHalfAppendsLeaveNothingBehind lets appends of many frames fail half-way, so that whole frames of theirs lie behind the
-// end. The segment goes on with something shorter, and nothing that was refused ever follows it, also where that ends with
-// a page, so that no padding is written behind it.
+// end. The segment continues something shorter, and nothing that was refused ever follows it, also where that ends with
+// a page, so that no padding is written after it.
 func TestHalfAppendsLeaveNothingBehind(t *testing.T) {
 	for size := 0; size < pageBytes; size += 8 {
 		fs := memfs.New(memfs.Options{})

@@ -31,14 +31,15 @@ const (
 type segmentHeader struct {
 	id      uint64
 	prev    uint64 // id of the segment before, 0 for the first
-	prevEnd int64  // offset behind the last frame of the segment before; all of it was synced
+	prevEnd int64  // end of the previous segment's last frame; synced up to there
 	oldest  uint64 // no segment with a lower id was needed when this one was started
 	groups  uint64 // entries of the table
 	frames  uint32 // frames of the table
 
 	created    uint64 // how many groups the log has ever had
 	incomplete bool   // damage may hide groups that the table does not list (8 bits)
-	// prevSecret is the secret of the segment before, should its first sector be damaged; zero for one of versionOld, and for none.
+	// prevSecret repeats the previous segment's secret in case its first sector is damaged. It is zero if that segment is of versionOld or
+	// does not exist.
 	prevSecret record.Secret
 }
 
@@ -105,7 +106,7 @@ func decodeSegmentHeader(p []byte) (segmentHeader, error) {
 	return h, nil
 }
 
-// errPayload says that a payload with a good checksum does not decode: a fault of the writer, or a checksum beaten.
+// errPayload means that a payload has a valid checksum but does not decode: a bug in the writer, or a checksum collision.
 var errPayload = errors.New("malformed payload")
 
 // Flags of group records and of table entries.
@@ -127,7 +128,7 @@ type recordNumber struct {
 	first bool
 }
 
-// numbersPerGroup is how many numbers lie between those of two groups.
+// numbersPerGroup is the distance between the first record numbers of two groups.
 const numbersPerGroup = 1 << 40
 
 // appendGroup appends the payload of a frameGroup:

@@ -21,7 +21,7 @@ type group struct {
 	spans        []span // which segments hold needed entries, in ascending order of both
 }
 
-// span says that a segment holds the entries [first, last] of a group, as far as not overwritten later.
+// span records that a segment holds the entries [first, last] of a group, unless they were overwritten later.
 type span struct {
 	segment     uint64
 	first, last uint64
@@ -49,8 +49,7 @@ func (r *refs) add(id uint64, n int) {
 	assert.Unreachable("span in a segment that is not live", id)
 }
 
-// apply brings the state of the group to what it is after the write, which lies in the given segment. It reports
-// whether the write fits: entries that leave a gap do not.
+// apply updates the group for a write in the given segment. It returns false if the entries would leave a gap.
 func (g *group) apply(w *Write, segment uint64, r *refs) bool {
 	if w.Reset {
 		g.unpin(r)
@@ -105,7 +104,7 @@ func (g *group) extend(s span, r *refs) {
 	g.spans = append(g.spans, s)
 }
 
-// release gives up the spans that the compaction mark covers.
+// release releases the spans that the compaction mark covers.
 func (g *group) release(r *refs) {
 	n := 0
 	for n < len(g.spans) && g.spans[n].last <= g.compact {
@@ -117,7 +116,7 @@ func (g *group) release(r *refs) {
 	}
 }
 
-// unpin gives up all spans.
+// unpin releases all spans.
 func (g *group) unpin(r *refs) {
 	for _, s := range g.spans {
 		r.add(s.segment, -1)

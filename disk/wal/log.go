@@ -32,9 +32,9 @@ type Log struct {
 	key        *record.Key
 	off        int64 // end of the last frame written
 	synced     int64 // everything before was synced
-	filled     int64 // end of the blocks that the file has: writes before it change no metadata of the file system
+	filled     int64 // end of the allocated blocks: writes below it change no file system metadata
 	fresh      bool  // the header is in buf and not yet written
-	torn       int64 // behind off, an append that failed for lack of space may have left frames up to here; 0: none
+	torn       int64 // end of the frames that an append may have left after off on a full disk; 0: none
 	header     segmentHeader
 	incomplete bool          // damage may hide groups; kept in every header
 	recent     recent        // what the newest appends of the segment wrote
@@ -64,10 +64,10 @@ type Stats struct {
 	Offset  int64
 }
 
-// Append writes what the groups give, each group at most once, in one write, and syncs once. After nil everything is durable. In
-// lazy mode it syncs only if a write holds more than data (see binds); otherwise everything will be durable after Sync. ErrTooLarge and ErrDamaged leave the log as it was. An error
-// that wraps vfs.ErrNoSpace means that nothing was appended and that a later Append may succeed. After any other error the
-// log is poisoned: what was given may or may not survive, and every later call returns the same error.
+// Append writes at most one Write per group with one system call, and syncs once. If it returns nil, all are durable. In lazy mode it syncs
+// only for the writes that needsSync selects; the others are durable after Sync. ErrTooLarge and ErrDamaged leave the log unchanged. An
+// error that wraps vfs.ErrNoSpace means that nothing was appended and that a later Append may succeed. Any other error poisons the log: the
+// writes may or may not survive, and every later call returns the same error.
 func (l *Log) Append(writes []Write) error {
 	if l.err != nil || len(writes) == 0 {
 		return l.err
@@ -82,7 +82,7 @@ func (l *Log) Append(writes []Write) error {
 	if bound > AppendBytesMax {
 		return fmt.Errorf("append of %d bytes: %w", bound, ErrTooLarge)
 	}
-	if err := l.mend(); err != nil {
+	if err := l.zeroTornTail(); err != nil {
 		return l.failed(err)
 	}
 	if !l.fresh && l.off+bound > l.opts.SegmentBytes {
@@ -90,7 +90,7 @@ func (l *Log) Append(writes []Write) error {
 			return l.failed(err)
 		}
 	}
-	binding := !l.opts.Lazy || slices.ContainsFunc(writes, l.binds)
+	binding := !l.opts.Lazy || slices.ContainsFunc(writes, l.needsSync)
 	at := l.encode(writes)
 	if err := l.write(true); err != nil {
 		l.unstage(writes)
@@ -103,9 +103,9 @@ func (l *Log) Append(writes []Write) error {
 	return l.Sync()
 }
 
-// binds reports whether a write must be durable before anything follows from it, also in lazy mode. Lazy mode may forget messages,
-// but not what elections rest on, or two leaders could arise in one term: term, vote, members, and which replica this is.
-func (l *Log) binds(w Write) bool {
+// needsSync reports whether a write must be synced even in lazy mode. That mode may lose messages, but losing the term, vote, membership or
+// replica id could elect two leaders in one term.
+func (l *Log) needsSync(w Write) bool {
 	if w.Reset || w.Drop || w.Meta != nil {
 		return true
 	}
@@ -118,7 +118,7 @@ func (l *Log) binds(w Write) bool {
 	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Type != 0 }) // a change of members
 }
 
-// check returns an error for a write that the state of its group refuses.
+// check validates a write against the state of its group.
 func (l *Log) check(w *Write) error {
 	assert.True(!w.Reset || w.HasHardState && w.Meta != nil, "a reset brings hard state and meta", uint64(w.Group))
 	assert.True(!w.Drop || len(w.Entries) == 0 && !w.HasHardState && w.Meta == nil, "a drop brings nothing else", uint64(w.Group))
@@ -129,7 +129,7 @@ func (l *Log) check(w *Write) error {
 	return nil
 }
 
-// failed poisons the log unless the error is a lack of space, which may pass.
+// failed poisons the log, unless the error is a full disk, which is transient.
 func (l *Log) failed(err error) error {
 	if !errors.Is(err, vfs.ErrNoSpace) {
 		l.err = err
@@ -164,7 +164,7 @@ func (l *Log) encode(writes []Write) int64 {
 	return at
 }
 
-// framesBytes is about how many bytes the frames of an append take, with its last page.
+// framesBytes estimates the size of an append's frames, including its last page.
 func framesBytes(writes []Write) int {
 	const writeBytes, entryBytes = 128, 24
 	bytes := pageBytes + len(writes)*writeBytes
@@ -177,8 +177,7 @@ func framesBytes(writes []Write) int {
 	return bytes
 }
 
-// write writes buf, padded to whole pages, and with ahead more zeros behind it when it reached a part of the segment that
-// was not prepared. Afterwards buf holds the bytes of the last page only.
+// write writes buf, padded to whole pages. If ahead is set, it also preallocates; see fillAhead. Afterwards buf holds only the last page.
 func (l *Log) write(ahead bool) error {
 	n := len(l.buf)
 	for len(l.buf)%pageBytes != 0 {
@@ -217,10 +216,9 @@ const (
 	aheadShare    = 8
 )
 
-// fillAhead keeps the end of the file ahead of the end of the log, which is now at end. After a write that makes the file
-// longer the sync has to write the inode too, and takes up to twice as long: so it is made longer for many appends at once,
-// by zeros that go along with the append that reaches the end. They are no promise: a disk without room for them costs
-// time only.
+// fillAhead preallocates the file beyond end, the new end of the log, by writing zeros. Syncing a write that extends the file also writes
+// the inode and takes up to twice as long, so the file is extended for many appends at once. A disk without space for the zeros is not an
+// error.
 func (l *Log) fillAhead(end int64) error {
 	if end <= l.filled {
 		return nil
@@ -242,9 +240,9 @@ func (l *Log) fillAhead(end int64) error {
 	return err
 }
 
-// mend overwrites what an append that failed half-way has left behind the end of the log, and syncs: its frames must never
-// follow a later append. The segment then goes on, so that a full disk does not cost a segment for each attempt.
-func (l *Log) mend() error {
+// zeroTornTail overwrites the remains of a partial append with zeros and syncs, so that its frames cannot follow a later append. The segment stays
+// in use; otherwise each attempt on a full disk would cost a segment.
+func (l *Log) zeroTornTail() error {
 	if l.torn == 0 {
 		return nil
 	}
@@ -256,7 +254,7 @@ func (l *Log) mend() error {
 		err = l.f.Sync()
 	}
 	if err != nil {
-		return fmt.Errorf("mend the end of segment %d at %d: %w", l.id, l.off, err)
+		return fmt.Errorf("zero the end of segment %d at %d: %w", l.id, l.off, err)
 	}
 	l.torn = 0
 	return nil
@@ -328,13 +326,12 @@ func (l *Log) Sync() error {
 			return err
 		}
 	}
-	return l.settle()
+	return l.releaseSegments()
 }
 
-// settle gives up the oldest segments that nothing needs. Their files wait in the spare until the owner calls
-// PrepareNext; those that hold records of damaged groups are set aside. Everything is synced when it is called, so the
-// compaction marks that free a segment are durable.
-func (l *Log) settle() error {
+// releaseSegments releases the oldest segments that are no longer needed. PrepareNext reuses or removes their files; those with records of damaged
+// groups are set aside. The log must be synced, so that the compaction marks that free a segment are durable.
+func (l *Log) releaseSegments() error {
 	for len(l.live.segments) > segmentsKept && l.live.segments[0].refs == 0 {
 		oldest := l.live.segments[0]
 		if oldest.keep {
@@ -354,8 +351,8 @@ func (l *Log) settle() error {
 	return nil
 }
 
-// Pinning names a group that keeps the oldest segment while more segments are live than the options allow: the owner
-// should write a checkpoint of it and compact. It returns false when there is nothing to do.
+// Pinning returns a group that pins the oldest segment, if there are more live segments than the options allow. The owner should checkpoint
+// and compact it.
 func (l *Log) Pinning() (ident.Group, bool) {
 	if len(l.live.segments) <= l.opts.LiveSegmentsMax {
 		return 0, false

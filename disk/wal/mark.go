@@ -20,7 +20,7 @@ const (
 	markBytes     = markBytesOld + 16
 )
 
-// markKey is the key of the mark file. It needs no secret: nothing of a client ever stands in that file.
+// markKey is the key of the mark file. It needs no secret, because the file holds no client data.
 var markKey = record.NewKey(record.Secret{}, "weir log mark")
 
 // mark is a synced position: everything before the offset of the segment, and every older live segment, was synced.
@@ -77,8 +77,8 @@ func (m *markFile) save(next mark) error {
 	return nil
 }
 
-// readMark returns the newest good slot, or the zero mark with a note where there is none in an existing file. A slot that
-// the device does not read is an error when patient, else a damaged slot.
+// readMark returns the newest valid slot, or the zero mark and a note if there is none. An unreadable slot is an error if patient is set,
+// and otherwise counts as damaged.
 func readMark(f vfs.File, patient bool) (newest mark, note string, err error) {
 	data := make([]byte, markSlots*markSlotBytes)
 	bad := 0

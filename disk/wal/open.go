@@ -10,10 +10,9 @@ import (
 	"weir/spec/ident"
 )
 
-// Open reads the log in a directory, which it makes if it is not there, and readies it for Append. Damage is reported
-// in Recovered, also that nothing at all is left of a log that was synced; the error wraps ErrVersion where the format is
-// unknown. After an error nothing is open. Open does not change bytes that were durable. When it
-// returns, what it recovered is durable.
+// Open recovers the log in a directory, creating it if necessary, and prepares it for Append. Damage, including the loss of the whole log,
+// is reported in Recovered. The error wraps ErrVersion for an unknown format; after any error no file is open. Open never modifies durable
+// bytes, and syncs the state that it recovers.
 func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 	opts = opts.normalize()
 	if err := vfs.MakeDir(fs, dir); err != nil {
@@ -72,7 +71,7 @@ func (l *Log) start(r *recovery) error {
 func (l *Log) openMark(r *recovery) (err error) {
 	name := l.path(MarkName)
 	if r.marked {
-		// A killed process may have left the newest slot un-synced, and the next one is written over the older one.
+		// A killed process may have left the newest slot unsynced, and the next one is written over the older one.
 		if l.mark.f, err = l.fs.Open(name); err == nil {
 			err = l.mark.f.Sync()
 		}
@@ -84,7 +83,7 @@ func (l *Log) openMark(r *recovery) (err error) {
 	return err
 }
 
-// openTail goes on behind the last frame of the newest segment when that is sound, and starts a new segment otherwise.
+// openTail continues the newest segment if it is intact, and otherwise starts a new one.
 func (l *Log) openTail(r *recovery) error {
 	if len(r.chain) == 0 {
 		return l.startSegment()
@@ -98,7 +97,7 @@ func (l *Log) openTail(r *recovery) error {
 	l.f, l.id, l.header, l.secret, l.key = f, s.file.id, s.file.header, s.file.secret, s.file.key
 	l.off, l.recent = s.info.End, s.recent
 	if len(s.info.Damage) > 0 || !s.sound || r.news || l.key.Old() {
-		// The file is left as it is, and the next table tells of the damage. A segment of versionOld takes no more frames.
+		// Leave the file unchanged; the next table records the damage. Segments of versionOld are never appended to.
 		if err := l.f.Sync(); err != nil {
 			return fmt.Errorf("sync segment %d: %w", l.id, err)
 		}
@@ -117,7 +116,7 @@ func (l *Log) openTail(r *recovery) error {
 }
 
 // clean zeroes the frames that a torn append left behind the end, so that they can never follow a later append, and
-// syncs everything before, which a killed process may have left un-synced.
+// syncs everything before, which a killed process may have left unsynced.
 func (l *Log) clean(s *scan) error {
 	if err := zero(l.f, l.off, min(s.tailEnd, int64(len(s.data)))); err != nil {
 		return err

@@ -2,8 +2,8 @@ package wal
 
 import "weir/spec/ident"
 
-// windowBytes is how far back an append frame speaks for the groups: a damaged page behind which appends follow is
-// explained by the first of them, however many small appends the page held.
+// windowBytes is how far back an append frame lists the groups that were written. The first append after a damaged page can thus identify
+// all groups in it, however many small appends it held.
 const windowBytes = 2 * pageBytes
 
 // recent lists what the newest appends of the current segment wrote.
@@ -38,7 +38,7 @@ func (r *recent) prune(off int64) {
 	}
 }
 
-// info fills what an append frame says about the writes before it: the newest record of each group in the window.
+// info returns the contents of an append frame: the newest record of each group in the window.
 func (l *Log) info(at int64) appendInfo {
 	l.recent.prune(at)
 	info := appendInfo{synced: l.synced, since: at, created: l.created, groups: l.listed[:0]}

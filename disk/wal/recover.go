@@ -15,8 +15,8 @@ import (
 	"weir/spec/ident"
 )
 
-// Scan reads the log in a directory without writing anything, for a person or a test. It finds what Open would find.
-// visit, unless nil, is called for every good group record in order; its slices are valid during the call only.
+// Scan is a read-only Open, for inspection and tests. visit, if not nil, is called for every valid group record in order; its slices are
+// valid only during the call.
 func Scan(fs vfs.FS, dir string, visit func(place record.Place, w Write)) (Recovered, error) {
 	r := recovery{fs: fs, dir: dir, visit: visit}
 	err := r.run()
@@ -37,17 +37,17 @@ type recovery struct {
 	groups map[ident.Group]*found
 	gone   map[ident.Group]uint64 // dropped groups, with the number of their newest record
 	live   refs
-	// pending is the place of damage that nothing behind it has explained yet.
+	// pending is the position of damage that has not been attributed to groups yet.
 	pending *record.Place
 	created uint64 // how many groups the log has had so far
 	scratch []Entry
 	tail    *scan // of the last segment
-	news    bool  // damage that no table tells of yet
+	news    bool  // there is damage that no table records yet
 
 	out Recovered
 }
 
-// found is the state of a group so far.
+// found is the state of a group during recovery.
 type found struct {
 	group
 	entries []Entry      // from above the compaction mark, or from above a gap, to last
@@ -59,15 +59,15 @@ type found struct {
 	why     error        // the damage that concerns the group
 }
 
-// segmentFile is a segment as far as its first page tells.
+// segmentFile describes a segment from its first page.
 type segmentFile struct {
 	id     uint64
 	header segmentHeader
 	sound  bool // the header frame is good; the table may still be bad
 	secret record.Secret
 	key    *record.Key
-	// spoiled says that the first sector was written in this use and is damaged, as it is neither empty nor what an earlier use left. A
-	// file that ends in it is none: the disk was full, and nothing there was synced.
+	// spoiled means that the first sector is damaged: it is neither empty nor left from an earlier use of the file. A file that ends inside
+	// that sector is not spoiled, since the disk was full and nothing was synced.
 	spoiled bool
 }
 
@@ -187,7 +187,7 @@ func (r *recovery) before(file *segmentFile, oldest uint64, files map[uint64]*se
 		if prev := files[file.header.prev]; prev != nil {
 			return prev
 		}
-		below = file.header.prev // given up, unless the groups tell otherwise
+		below = file.header.prev // released, unless the groups tell otherwise
 	}
 	i, _ := slices.BinarySearch(r.ids, below)
 	if i == 0 || r.ids[i-1] < oldest {
@@ -235,14 +235,14 @@ func parseHeader(data []byte, key *record.Key) (segmentHeader, error) {
 	return decodeSegmentHeader(frame.Payload)
 }
 
-// leftBehind reports whether the first bytes of a segment are zeros, or the header of an earlier use of the file: then the
-// present use has written none.
+// leftBehind reports whether a segment starts with zeros or with the header of an earlier use of the file, meaning that its own header was
+// never written.
 func leftBehind(data []byte, secret record.Secret) bool {
 	if len(bytes.Trim(data, "\x00")) == 0 {
 		return true
 	}
 	for _, start := range [...]int{record.PreambleBytes + record.HeaderBytes, 16} { // where headers of the two versions have their payload
-		at := start + 2 // behind the version
+		at := start + 2 // after the version
 		if len(data) < at+8 {
 			return false
 		}
@@ -254,7 +254,7 @@ func leftBehind(data []byte, secret record.Secret) bool {
 	return false
 }
 
-// findSecrets gives segments whose first sector is damaged or torn the secret that the next segment, or the mark, has of them.
+// findSecrets recovers the secrets of segments whose first sector is damaged or torn from the next segment or the mark.
 func (r *recovery) findSecrets(files map[uint64]*segmentFile) {
 	tell := func(id uint64, secret record.Secret) {
 		if file := files[id]; file != nil && !file.sound {
@@ -286,8 +286,8 @@ func (r *recovery) holdsSynced(file *segmentFile) (bool, error) {
 	return s.durable > 0 || file.spoiled, nil
 }
 
-// readChain reads the live segments in order. When the last one turns out to be torn from its very header, it leaves
-// the chain, and again is true: everything is to be read anew.
+// readChain reads the live segments in order. If the header of the last one is torn, it drops that segment from the chain and returns
+// again, and the caller must start over.
 func (r *recovery) readChain() (again bool, err error) {
 	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
 	r.pending, r.live.segments, r.out.Segments, r.created = nil, nil, nil, 0
@@ -328,7 +328,7 @@ func (r *recovery) readChain() (again bool, err error) {
 	return false, nil
 }
 
-// conclude judges every group.
+// conclude classifies each group as intact or damaged.
 func (r *recovery) conclude() {
 	if n := len(r.chain); n > 0 && r.mark.segment > r.chain[n-1].id {
 		r.note("segment %d was synced to %d and is missing", r.mark.segment, r.mark.offset)
@@ -382,7 +382,7 @@ func (f *found) verdict() error {
 	return nil
 }
 
-// suspectAll marks the groups that have no good record behind the damage. also, unless nil, is a second place.
+// suspectAll marks the groups that have no good record after the damage. also, unless nil, is a second place.
 func (r *recovery) suspectAll(damage record.Place, also *record.Place) {
 	if also != nil && before(*also, damage) {
 		damage = *also
@@ -396,7 +396,7 @@ func (r *recovery) suspectAll(damage record.Place, also *record.Place) {
 	r.pending = nil
 }
 
-// hide notes that the damage may have taken the only traces of a group.
+// hide records that the damage may have destroyed all records of some group.
 func (r *recovery) hide() { r.news, r.out.Incomplete = true, true }
 
 func (f *found) blame(damage record.Place) {

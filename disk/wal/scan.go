@@ -21,16 +21,16 @@ type scan struct {
 	off         int64 // where the next frame should start
 	limit       int64 // where the segment ends at the latest
 	durable     int64 // everything before was synced
-	unreadable  int64 // behind the last sector that the device does not give, or 0
+	unreadable  int64 // end of the last unreadable sector, or 0
 	looked      bool
-	tailEnd     int64 // behind the last good header that look found
+	tailEnd     int64 // after the last good header that look found
 	sound       bool  // header and table are good
 	appendAt    int64 // offset of the newest good append frame, or 0
 	recent      recent
 	info        SegmentInfo
 }
 
-// load reads the file of a segment. Sectors that the device does not give are read as zeros and remembered.
+// load reads the file of a segment. Unreadable sectors are recorded and read as zeros.
 func (r *recovery) load(file *segmentFile) (*scan, error) {
 	f, err := r.fs.Open(r.dir + "/" + segmentName(file.id))
 	if err != nil {
@@ -133,18 +133,18 @@ func (s *scan) run() (torn bool) {
 	return false
 }
 
-// evidence reports whether something behind the current offset says that it was synced.
+// evidence reports whether later data proves that the current offset was synced.
 func (s *scan) evidence() bool {
 	if s.file.key.Old() && s.r.mark.segment == s.file.id && s.r.mark.offset == s.off {
-		// A log that was closed in order ends here. Frames behind the end were made by an earlier use of the file, or by a client:
-		// in versionOld they look like those of the log.
+		// The log was closed cleanly here. Later frames come from an earlier use of the file or from client payloads, which versionOld
+		// cannot distinguish from its own.
 		return false
 	}
 	s.look(s.off)
 	return s.off < s.durable
 }
 
-// skip moves behind a bad frame to the next good header, or returns false where there is none.
+// skip moves after a bad frame to the next good header, or returns false if there is none.
 func (s *scan) skip(bad record.Frame) bool {
 	from := s.off + record.Align
 	if bad.End > 0 && bad.End <= s.limit {
@@ -172,7 +172,7 @@ func (s *scan) damage(off int64) {
 // damageNotesMax bounds the notes about one segment.
 const damageNotesMax = 16
 
-// readTable reads header and table and moves behind them, or returns false and does not move.
+// readTable reads header and table and moves after them, or returns false and does not move.
 func (s *scan) readTable() ([]group, bool) {
 	if !s.file.sound {
 		return nil, false
@@ -199,7 +199,7 @@ func (s *scan) readTable() ([]group, bool) {
 	return table, true
 }
 
-// take handles a good frame, or returns false where it makes no sense.
+// take processes a frame with a valid checksum. It returns false if the frame is malformed or out of place.
 func (s *scan) take(frame record.Frame) bool {
 	switch frame.Type {
 	case frameHeader, frameTable:
@@ -231,7 +231,7 @@ func (s *scan) take(frame record.Frame) bool {
 	return false
 }
 
-// explain attributes pending damage by the append frame behind it, at the current offset.
+// explain attributes pending damage to groups, using the append frame at the current offset.
 func (s *scan) explain(info *appendInfo) {
 	r := s.r
 	if info.since == s.off && r.pending.Segment == s.file.id && !s.first {
@@ -290,8 +290,7 @@ func (r *recovery) record(w *Write, number recordNumber, at record.Place) {
 			f.records = number.n - 1
 		}
 	}
-	// A group that begins anew although nothing has ended it does not go on from its newest record: that is damage, as what it
-	// had must not go without a Drop.
+	// A group that restarts its numbering without a Drop is damaged too: its earlier data must not vanish silently.
 	if number.n != f.records+1 {
 		damage := at
 		if r.pending != nil {
@@ -355,7 +354,7 @@ func (f *found) own() {
 	f.owned = len(f.entries)
 }
 
-// reconcile holds the groups against the table of a segment, which is the truth at its start.
+// reconcile compares the groups with a segment's table, which is authoritative for the start of the segment.
 func (s *scan) reconcile(table []group) {
 	r := s.r
 	listed := make(map[ident.Group]bool, len(table))
@@ -394,8 +393,8 @@ func (s *scan) reconcile(table []group) {
 	r.out.Incomplete = s.file.header.incomplete
 }
 
-// tableLost notes that nothing repeats the state of groups that are idle since, unless the segment was the first ever
-// or older segments are read.
+// tableLost handles a damaged table, which may have held the only state of idle groups. That is harmless in the very first segment, or if
+// older segments were read.
 func (s *scan) tableLost() {
 	r := s.r
 	if s.first && (!s.file.sound || s.file.header.prev != 0) {

@@ -20,7 +20,7 @@ const (
 // segmentName returns the file name of a segment in the directory of the log.
 func segmentName(id uint64) string { return fmt.Sprintf("%016x%s", id, segmentSuffix) }
 
-// parseSegmentName returns the id in a file name, or false where the file is no segment.
+// parseSegmentName returns the id in a file name, or false if the file is no segment.
 func parseSegmentName(name string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	if !ok || len(digits) != 16 {
@@ -147,7 +147,7 @@ func (l *Log) takeSpare() error {
 	return nil
 }
 
-// useFile tells the file of a segment how it is written. In lazy mode writes do not wait for the disk.
+// useFile passes the write pattern of a segment to its file. In lazy mode writes do not wait for the disk.
 func (l *Log) useFile(f vfs.File) {
 	if !l.opts.Lazy {
 		vfs.WriteUncached(f)
@@ -186,7 +186,7 @@ func (l *Log) PrepareNext(bytes int) (more bool, err error) {
 	return false, nil
 }
 
-// fill writes n bytes of zeros behind what is filled and syncs them.
+// fill writes n bytes of zeros after what is filled and syncs them.
 func (l *Log) fill(n int64) error {
 	s := &l.spare
 	for n > 0 {

@@ -20,7 +20,7 @@
 //
 // The header names the segment before it and where that one ends; the table repeats, for every live group, its hard
 // state, its opaque bytes, its compaction mark, its last index and how many records it has written. So a segment can be
-// given up as soon as no group needs its entries, without copying anything. A file that is given up is renamed to a new
+// released as soon as no group needs its entries, without copying anything. A file that is released is renamed to a new
 // id and overwritten: its old frames are bound to the old secret and no longer frames. Nor are frames that clients have put into
 // their messages, wherever in the file these lie (see package record). The next header and the mark repeat the secret of a segment,
 // should its first sector be damaged. Segments of version 1 have no secrets; they are read, and none of them takes another frame.
@@ -32,21 +32,20 @@
 // # Crash and damage
 //
 // A bad frame at offset b of the newest segment is the torn end of the log unless something says that b was synced:
-// an append frame behind it with a synced offset above b, a mark slot above b, or an unreadable sector at or behind b.
+// an append frame after it with a synced offset above b, a mark slot above b, or an unreadable sector at or after b.
 // In an older segment everything before the end stated by the next header was synced. What nothing contradicts is cut:
-// the log goes on at b, after the frames that the torn append may have left behind b have been zeroed and synced. So no
+// the log continues at b, after the frames that the torn append may have left behind b have been zeroed and synced. So no
 // hole ever stands before a later append. The states that can be told apart are:
 //
-//   - append n damaged, append n+1 or a later segment or a mark behind it: damage, reported;
+//   - append n damaged, append n+1 or a later segment or a mark after it: damage, reported;
 //   - the last append damaged after it was synced, before the next append and before SaveMark: reads as torn. SaveMark
 //     narrows this window; Open, Close and the start of a segment call it, and the owner calls it when idle.
 //
-// Damage is attributed by record numbers, which no two groups with one id share: a group whose next record or table entry
-// continues its count lost nothing. A group that begins anew while another one with its id has not ended is damaged, too. The
-// append frame behind the damage gives the numbers of the groups written shortly before it. Groups for which nothing
-// behind the damage speaks are reported as well when the damage reaches further back. What is reported once is written into the table of
-// a new segment, and reported until the group is dropped or reset. The segments that hold records of a damaged group are
-// set aside under another name when no other group needs them. Recovery of the other groups is not affected.
+// Damage is attributed by record numbers, which are unique even if a group id is reused. A group whose next record or table entry continues
+// its count lost nothing; one that restarts its count without a Drop is damaged. The append frame after the damage lists the groups written
+// shortly before it. If the damage reaches further back, all groups without a later record are reported too. Reported damage is recorded in
+// the table of a new segment and persists until the group is dropped or reset. Segments with records of a damaged group are renamed and
+// kept once no other group needs them. The other groups recover normally.
 package wal
 
 import (
@@ -115,29 +114,28 @@ type Options struct {
 	// Lazy leaves syncing of data to the caller: Append returns after the write, and only Sync makes it durable. Terms, votes,
 	// members and what begins or ends a group are synced at once all the same.
 	Lazy bool
-	// FirstSegment is the id of the first segment of a new log; 0 means 1. Tests begin where logs are that are old.
+	// FirstSegment is the id of the first segment of a new log; 0 means 1. Tests use it to simulate an old log.
 	FirstSegment uint64
-	// Patient ends Open with an error that wraps vfs.ErrIO when the device does not read something: it may do so later.
-	// Without it, what is not readable is damaged.
+	// Patient makes Open fail with vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts as damaged.
 	Patient bool
 	// Seed is the source of the segments' secrets: random bytes that no client knows, unique to each start.
 	Seed record.Seed
 }
 
-// ErrCorrupt says that data which was durable is damaged. It is record.ErrCorrupt.
+// ErrCorrupt means that data which was durable is damaged. It is record.ErrCorrupt.
 var ErrCorrupt = record.ErrCorrupt
 
-// ErrVersion says that the log was written in a format that this program does not know.
+// ErrVersion means that the log was written in a format that this program does not know.
 var ErrVersion = errors.New("unknown version of the write-ahead log")
 
-// ErrTooLarge says that an append exceeds AppendBytesMax. The log is unchanged.
+// ErrTooLarge means that an append exceeds AppendBytesMax. The log is unchanged.
 var ErrTooLarge = errors.New("append is too large")
 
-// ErrDamaged says that a write goes to a group whose log is damaged and is neither a reset nor a drop. The log is
+// ErrDamaged means that a write goes to a group whose log is damaged and is neither a reset nor a drop. The log is
 // unchanged.
 var ErrDamaged = errors.New("the log of the group is damaged")
 
-// ErrClosed says that the log was closed.
+// ErrClosed means that the log was closed.
 var ErrClosed = errors.New("the write-ahead log is closed")
 
 // Recovered is the state that Open found.
@@ -150,7 +148,7 @@ type Recovered struct {
 	Incomplete bool
 	// Segments describe the files read, in order.
 	Segments []SegmentInfo
-	// Notes are remarks for a person, in the order of discovery.
+	// Notes are diagnostics for the operator, in the order of discovery.
 	Notes []string
 }
 
@@ -174,10 +172,10 @@ type Damage struct {
 	Err error
 }
 
-// SegmentInfo describes a segment for a person.
+// SegmentInfo describes a segment for inspection.
 type SegmentInfo struct {
 	ID uint64
-	// End is the offset behind the last frame.
+	// End is the offset after the last frame.
 	End int64
 	// FileBytes is the size of the file.
 	FileBytes int64

@@ -31,8 +31,8 @@ type Message struct {
 //     publish that was seen nowhere, when all sequences of the stream have a known writer;
 //   - everything else stays as it is.
 //
-// complete says that the read-back holds everything that was ever stored, but for what removals named in the history
-// can have taken: no limit of the stream removed messages by itself. The stream's first message had the sequence 1.
+// complete means that no stream limit removed messages, so the read-back lacks only those that operations in the history removed. The
+// stream's first message had the sequence 1.
 func Resolve(records []Record, final *Final, complete bool) []Record {
 	seen := make(map[uint64]uint64, len(records))
 	removals := false

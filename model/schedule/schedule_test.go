@@ -128,7 +128,7 @@ func block(fields ...string) []byte {
 	return []byte("NATS/1.0\r\n" + strings.Join(fields, "\r\n") + "\r\n\r\n")
 }
 
-func TestMistakesInHeadersAreTold(t *testing.T) {
+func TestHeaderErrorsAreReported(t *testing.T) {
 	for _, c := range []struct {
 		fields    []string
 		scheduled bool

@@ -177,7 +177,7 @@ func TestPullRequestsGoToTheirConsumerOnly(t *testing.T) {
 	}
 }
 
-func TestAdvisoriesGoOutWhenSomebodyListens(t *testing.T) {
+func TestAdvisoriesNeedASubscriber(t *testing.T) {
 	w := newWorld()
 	subjects := []string{jsevent.SubjectAPIAudit, jsevent.SubjectStreamCreated + "S", jsevent.SubjectStreamUpdated + "S",
 		jsevent.SubjectStreamDeleted + "S", jsevent.SubjectConsumerCreated + "S.C", jsevent.SubjectConsumerDeleted + "S.C"}

@@ -41,8 +41,8 @@ func TestLongBatchesAreSentInSteps(t *testing.T) {
 	}
 }
 
-// TestNoAnswerIsMadeForNobody has requests wait for their turn while the client goes.
-func TestNoAnswerIsMadeForNobody(t *testing.T) {
+// TestNoResponseIsBuiltWithoutAReceiver has requests wait for their turn while the client goes.
+func TestNoResponseIsBuiltWithoutAReceiver(t *testing.T) {
 	w := filledWorld(t, 3)
 	w.busy = true
 	for _, gone := range []bool{false, true} {
@@ -63,9 +63,9 @@ func TestLargeRequestThatNobodyAnswersWaits(t *testing.T) {
 	}
 }
 
-// TestLongSearchesGoOnInLaterSteps asks for a message of a pattern that selects nothing but the first of thousands of subjects, and nothing at
+// TestLongSearchesContinueInLaterSteps asks for a message of a pattern that selects nothing but the first of thousands of subjects, and nothing at
 // all. Others are served while that is found out.
-func TestLongSearchesGoOnInLaterSteps(t *testing.T) {
+func TestLongSearchesContinueInLaterSteps(t *testing.T) {
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", `{"name":"S","subjects":["a.>"],"allow_direct":true}`)
 	w.publish("a.0.first", nil, []byte("x"))

@@ -123,7 +123,7 @@ func TestSuccessorIsTheOneThatTheRequestWishesFor(t *testing.T) {
 	}
 }
 
-func TestAnswersAreTheSameWhoeverLeadsTheStream(t *testing.T) {
+func TestAnswersDoNotDependOnTheLeader(t *testing.T) {
 	requests := [][2]string{
 		{"STREAM.CREATE.S", `{"name":"S","num_replicas":3,"metadata":{"a":"b"}}`},
 		{"STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"description":"d","consumer_limits":{"max_ack_pending":7}}`},

@@ -77,7 +77,7 @@ func TestRememberedPasswordDoesNotOpenToAnother(t *testing.T) {
 	}
 }
 
-func TestRequiredUnlessAnonymousClientsAreSomebody(t *testing.T) {
+func TestAuthIsRequiredWithoutAnAnonymousIdentity(t *testing.T) {
 	users := []User{{Name: "a", Password: "pa"}}
 	for want, configs := range map[bool][]Config{
 		true:  {{Users: users}, {Token: "t"}},

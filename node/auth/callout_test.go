@@ -10,8 +10,8 @@ import (
 	"weir/transport/wire"
 )
 
-// TestCalloutIsAskedAboutEverybodyElse names who is decided about by the configuration, although a service is there.
-func TestCalloutIsAskedAboutEverybodyElse(t *testing.T) {
+// TestCalloutAuthenticatesAllOtherUsers names who is decided about by the configuration, although a service is there.
+func TestCalloutAuthenticatesAllOtherUsers(t *testing.T) {
 	config := Config{
 		Users:   []User{{Name: "service", Password: "s", Account: "AUTH"}, {Name: "a", Password: "a", Account: "A"}, {Name: "b", Password: "b", Account: "B"}},
 		Callout: &Callout{Account: "AUTH", Users: []string{"service"}, Delegated: []string{"B"}},

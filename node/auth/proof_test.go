@@ -6,9 +6,9 @@ import (
 	"weir/transport/wire"
 )
 
-// TestWaysDifferInWhoMayConnect has users who may connect in one way only, and overrides for WebSockets. Credentials are
+// TestAccessDependsOnConnectionType has users who may connect in one way only, and overrides for WebSockets. Credentials are
 // "user password"; those of a token have no user.
-func TestWaysDifferInWhoMayConnect(t *testing.T) {
+func TestAccessDependsOnConnectionType(t *testing.T) {
 	users := []User{{Name: "any", Password: "x"}, {Name: "web", Password: "x", ConnTypes: []string{"MQTT", "WEBSOCKET"}}, {Name: "tcp", Password: "x", ConnTypes: []string{"STANDARD"}}}
 	type want struct{ standard, web string } // who is let in as whom; "-" refused, "" nobody
 	for name, c := range map[string]struct {

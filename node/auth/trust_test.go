@@ -156,8 +156,8 @@ func (r *realm) connects() (Identity, error) {
 	return identity, r.proof.Refusal
 }
 
-// TestWhatWasSignedDecides changes one thing at a time.
-func TestWhatWasSignedDecides(t *testing.T) {
+// TestSignedClaimsDecide changes one thing at a time.
+func TestSignedClaimsDecide(t *testing.T) {
 	at := func(d time.Duration) int64 { return noon.Add(d).Unix() }
 	hours := func(r *realm, start, end string) { r.claims.Times = []jwt.TimeRange{{Start: start, End: end}} }
 	for name, c := range map[string]struct {

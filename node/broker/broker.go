@@ -80,7 +80,7 @@ type Monitor interface {
 	ServerInfo() []byte
 	// Serve subscribes to the system requests of a new account.
 	Serve(a *Account)
-	// Opened counts a new connection, Connected is told when its CONNECT is accepted.
+	// Opened is called for a new connection, and Connected when its CONNECT is accepted.
 	Opened()
 	Connected(s *session.Session)
 	// Closed remembers a connection that has ended, and reports whether the client was too slow.

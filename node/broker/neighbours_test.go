@@ -45,7 +45,7 @@ func TestRequestsAreAnsweredAcrossServers(t *testing.T) {
 	service.expect(t, "")
 }
 
-func TestNobodyRespondsOnlyWhenNoServerHasInterest(t *testing.T) {
+func TestNoRespondersOnlyWhenNoServerHasInterest(t *testing.T) {
 	w := newTown(t, 2)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
@@ -92,7 +92,7 @@ func TestClientsLearnWhereElseToConnect(t *testing.T) {
 	}
 }
 
-func TestEveryServerAnswersWhoeverLooksForServers(t *testing.T) {
+func TestEveryServerAnswersDiscovery(t *testing.T) {
 	w := newTown(t, 3)
 	w.linkAll()
 	s := w.open(1, "s")
@@ -129,7 +129,7 @@ func TestResponderElsewhereMayAnswerOnce(t *testing.T) {
 	}
 }
 
-func TestPublisherWaitsForANeighbourAndThenLosesMessages(t *testing.T) {
+func TestSlowPeerStallsThePublisherAndThenLosesMessages(t *testing.T) {
 	w := newTown(t, 2)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
@@ -220,7 +220,7 @@ func TestPublisherWaitsForAClientElsewhereThatIsAboutToBeClosed(t *testing.T) {
 	}
 }
 
-func TestInterestOfANeighbourIsBounded(t *testing.T) {
+func TestPeerInterestIsBounded(t *testing.T) {
 	w := newTown(t, 1)
 	e := w.servers[0]
 	p := e.peers.Begin(7, &peerwire.Hello{}, 0)
@@ -256,7 +256,7 @@ type wanted struct {
 	pattern, queue, sid string
 }
 
-func TestTownDeliversAsANaiveSearch(t *testing.T) {
+func TestClusterDeliversLikeANaiveSearch(t *testing.T) {
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 4))
 		w := newTown(t, 3)
@@ -373,7 +373,7 @@ func (w *town) pass(m *route.Message, f *peerwire.Frame) {
 	second.broker.Deliver(nil, f)
 }
 
-func TestMessagesToNeighboursDoNotAllocate(t *testing.T) {
+func TestMessagesToPeersDoNotAllocate(t *testing.T) {
 	w, m := neighbours(t)
 	var f peerwire.Frame
 	for range 1000 {

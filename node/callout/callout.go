@@ -81,12 +81,12 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	if sealed {
 		var err error
 		if answer, err = r.server.Curve.Open(answer, r.question.Key); err != nil {
-			return nil, fmt.Errorf("the answer can not be decrypted: %w", err)
+			return nil, fmt.Errorf("the answer cannot be decrypted: %w", err)
 		}
 	}
 	response, err := jwt.DecodeAuthorizationResponseClaims(string(answer))
 	if err != nil {
-		return nil, fmt.Errorf("the answer can not be read: %w", err)
+		return nil, fmt.Errorf("the answer cannot be read: %w", err)
 	}
 	results := jwt.CreateValidationResults()
 	response.Validate(results)
@@ -104,7 +104,7 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	}
 	user, err := jwt.DecodeUserClaims(response.Jwt)
 	if err != nil {
-		return nil, fmt.Errorf("the user can not be read: %w", err)
+		return nil, fmt.Errorf("the user cannot be read: %w", err)
 	}
 	results = jwt.CreateValidationResults()
 	user.Validate(results)

@@ -16,9 +16,9 @@ func (c *clock) Now() int64                                         { return c.n
 func (c *clock) Current(*replica.Replica) bool                      { return false }
 func (c *clock) Send(*replica.Replica, replica.Member, *pb.Message) {}
 
-// TestWhatIsSetAgainAndAgainHasOneTimer has messages come and go as under load, where a timer for each of them would fill the
+// TestRearmedDeadlineHasOneTimer has messages come and go as under load, where a timer for each of them would fill the
 // memory and have the engine step for nothing.
-func TestWhatIsSetAgainAndAgainHasOneTimer(t *testing.T) {
+func TestRearmedDeadlineHasOneTimer(t *testing.T) {
 	const often = int64(1000)
 	w, deadlines := &clock{}, &timers.Timers{}
 	q := New(w, deadlines)

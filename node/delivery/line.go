@@ -142,7 +142,7 @@ func (l *line) pump() {
 	l.pull.pump(state)
 }
 
-// propose proposes a Deliver of so many messages and bytes.
+// propose proposes a Deliver with the given limits on messages and bytes.
 func (l *line) propose(exclusive *request, count, maxBytes int) {
 	l.lastToken++
 	token := l.lastToken

@@ -26,8 +26,8 @@ func TestPausedConsumerKeepsRequestsWaiting(t *testing.T) {
 	}
 }
 
-// TestPausedConsumerAnswersWhoDoesNotWait has a request with no_wait end at once.
-func TestPausedConsumerAnswersWhoDoesNotWait(t *testing.T) {
+// TestPausedConsumerAnswersNoWaitPulls has a request with no_wait end at once.
+func TestPausedConsumerAnswersNoWaitPulls(t *testing.T) {
 	w := newWorld()
 	until := jsapi.Time(w.now + int64(time.Minute))
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, PauseUntil: &until})

@@ -4,9 +4,9 @@
 // handle such messages concurrently, one per publisher. Subscriptions do not change meanwhile. Each client's output is collected in a
 // parcel, which the owner hands over once everything is routed. Parcels for one client are handed over sequentially.
 //
-// A router promises that others see no difference to a publish by the engine: whatever is more than a message between clients is left to it,
-// from that operation on. That is everything that a stream captures, the API, subjects in which other servers or accounts are interested,
-// permissions to answer, and what the publisher has to be told of. So each subscription gets the messages of one publisher in their order.
+// Clients cannot tell a router from the engine. It stops at the first operation that needs more: a subject that a stream, the API,
+// another server or another account receives, response permissions, or a reply to the publisher. The engine handles that operation
+// and all later ones, so each subscription receives the messages of one publisher in order.
 package direct
 
 import (
@@ -19,9 +19,9 @@ import (
 
 // The bounds of what a router handles at once: the engine waits meanwhile.
 const (
-	// DeliveriesMax is how many messages clients get, but for those of the last one that is published.
+	// DeliveriesMax bounds the deliveries. The last message may exceed it.
 	DeliveriesMax = 4096
-	// BytesMax is how many bytes that may be, likewise.
+	// BytesMax bounds their size in the same way.
 	BytesMax = 4 << 20
 )
 
@@ -42,7 +42,7 @@ type Router struct {
 	last   *route.Result
 	places []int
 
-	unsettled []*session.Session // have sent what their accounts do not know of
+	unsettled []*session.Session // publishers whose traffic Settle has yet to count
 }
 
 // New returns a router. Random decides between members of queue groups; buffer returns a buffer for bytes that are sent to a client, nil is
@@ -51,8 +51,8 @@ func New(random route.Random, buffer func() []byte) *Router {
 	return &Router{random: random, buffer: buffer, at: map[ident.Conn]int{}}
 }
 
-// Route routes the first operations of a client, as many as it can, and returns how many. Then Parcels are to be handed over, and Finish is
-// to be called.
+// Route routes as many leading operations of a client as it can, and returns their number. The caller must then deliver the Parcels and
+// call Finish.
 func (r *Router) Route(from *session.Session, ops []wire.Op) int {
 	r.from, r.deliveries, r.bytes = from, 0, 0
 	for i := range ops {
@@ -80,7 +80,7 @@ func (r *Router) Finish(now event.Time, stalls int) {
 	r.from, r.last, r.dispatch, r.parcels = nil, nil, session.Dispatch{}, r.parcels[:0]
 }
 
-// Settle has the accounts know of everything that was sent. It is called before the engine works, and before anybody looks at its counts.
+// Settle adds the routed traffic to the accounts' statistics. It must be called before the engine runs or the statistics are read.
 func (r *Router) Settle() {
 	for _, s := range r.unsettled {
 		s.Direct().Settle()

@@ -9,8 +9,8 @@ import (
 	"weir/node/route"
 )
 
-// TestLatenciesAreTold asks a service that is slow, then one that does not answer, one that is not there, and one that can not answer.
-func TestLatenciesAreTold(t *testing.T) {
+// TestLatenciesAreReported asks a service that is slow, then one that does not answer, one that is not there, and one that can not answer.
+func TestLatenciesAreReported(t *testing.T) {
 	s := newStage(t, Export{Kind: Service, Subject: "help.*", ThresholdNanos: 100, Latency: &Latency{Subject: "lat", Percent: 100}})
 	var told []latencyEvent
 	s.listen(s.serves, "lat", func(m *route.Message) {

@@ -113,7 +113,7 @@ func TestAnswersAreWaitedForWithinBounds(t *testing.T) {
 	}
 }
 
-func TestNobodyToAskIsNoResponder(t *testing.T) {
+func TestMissingServiceGivesNoResponders(t *testing.T) {
 	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
 	if s.asks.HasInterest([]byte("ask.me")) || publish(s.asks, "ask.me", "inbox.1", "") != 0 || len(s.services.pending) != 0 {
 		t.Error("a request without a service is taken")

@@ -22,7 +22,7 @@ type fakeWorld struct {
 	term     uint64
 	now      int64 // seconds
 	full     bool
-	broken   bool // messages can not be read
+	broken   bool // messages cannot be read
 	reads    []func()
 	proposed []command.Command
 	done     []func(*effect.Effect)

@@ -197,7 +197,7 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it
 		sendNoResponders(fw.Tenants.Account(m.Account), string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
-		return fmt.Errorf("%w: a frame of kind %d is given back", peerwire.ErrMalformed, f.ReturnedKind)
+		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
 	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
 		fw.Refuse(f.Group, &m)
 	default:

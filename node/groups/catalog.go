@@ -83,7 +83,7 @@ func (l *lifecycle) startCatalog(birth *placement.Birth, found *event.Group) err
 	l.groups.placement.Begin(birth)
 	start := startState{machine: l.groups.catalog, found: found, initial: initial, id: birth.Replica, members: birth.Members}
 	if err := l.startGroup(l.groups.catalogGroup, &start); err != nil {
-		return fmt.Errorf("the catalog of streams can not be loaded: %w", err)
+		return fmt.Errorf("the catalog of streams cannot be loaded: %w", err)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// damagedGroup is a group whose log or checkpoint can not be read.
+// damagedGroup is a group whose log or checkpoint cannot be read.
 func damagedGroup(id ident.Group) event.Group {
 	return event.Group{ID: id, NextBlock: 1, Damage: fmt.Errorf("group %d: %w", id, wal.ErrCorrupt)}
 }

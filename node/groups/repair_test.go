@@ -85,9 +85,9 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 	}
 }
 
-// TestCatalogGoesOnWhenASnapshotIsInstalledInPart is about a replica that learns: its log has what it promised, and its
+// TestCatalogSurvivesAPartialSnapshotInstall is about a replica that learns: its log has what it promised, and its
 // state is in memory.
-func TestCatalogGoesOnWhenASnapshotIsInstalledInPart(t *testing.T) {
+func TestCatalogSurvivesAPartialSnapshotInstall(t *testing.T) {
 	s, err := start(t, 1, Config{Cluster: "town", Expected: 3}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestCatalogGoesOnWhenASnapshotIsInstalledInPart(t *testing.T) {
 	}
 	s.carryOut()
 	own := s.catalogGroup.Replica
-	half := fmt.Errorf("%w: group 1: %w", event.ErrHalfInstalled, wal.ErrCorrupt) // what was written can not be read
+	half := fmt.Errorf("%w: group 1: %w", event.ErrHalfInstalled, wal.ErrCorrupt) // what was written cannot be read
 	if again := (transferWorld{s.Groups}).HalfInstalled(CatalogID, half); !again || s.catalogGroup.Health.State() != repair.Repairing {
 		t.Errorf("the snapshot is installed again: %v; the catalog is %v", again, s.catalogGroup.Health.State())
 	}

@@ -8,8 +8,8 @@ import (
 	"weir/node/event"
 )
 
-// TestWorkerStopsAfterAnAppendOfSomebodyElse stops a worker while whoever submitted an append carries it out.
-func TestWorkerStopsAfterAnAppendOfSomebodyElse(t *testing.T) {
+// TestWorkerStopsAfterAnInlineAppend stops a worker while whoever submitted an append carries it out.
+func TestWorkerStopsAfterAnInlineAppend(t *testing.T) {
 	var w worker
 	w.init(nil)
 	w.mu.Lock()

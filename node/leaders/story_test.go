@@ -89,7 +89,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-func TestWhatIsNoListOfGroupsIsRefused(t *testing.T) {
+func TestMalformedGroupListIsRejected(t *testing.T) {
 	table := New(&stage{}, 1)
 	whole := Append(nil, 1<<40, 1<<40)
 	for n := 1; n < len(whole); n++ {

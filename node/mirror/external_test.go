@@ -147,7 +147,7 @@ func TestAMirrorOfAnotherDomainHasEachMessageOnce(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsOfAnotherDomainIsBounded(t *testing.T) {
+func TestBacklogFromAnotherDomainIsBounded(t *testing.T) {
 	w := newWorld()
 	w.external = foreign{first: 1, subjects: slices.Repeat([]string{"a"}, 3*keptMax)}
 	w.full = true

@@ -192,9 +192,9 @@ func (c *Copier) wasRead(r *reading) {
 	for i := range r.msgs {
 		read, known := &r.msgs[i], &r.known[i]
 		if read.err != nil {
-			// A message that can not be read is not gone: the response ends before it.
+			// A message that cannot be read is not gone: the response ends before it.
 			if out.through = known.Seq - 1; i == 0 {
-				out.failed = "a message of the stream can not be read"
+				out.failed = "a message of the stream cannot be read"
 			}
 			break
 		}

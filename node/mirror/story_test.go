@@ -27,7 +27,7 @@ import (
 //	purge STREAM
 //	cold on|off           whether messages are read in a later step
 //	read                  ends the reads under way, the last one first
-//	damaged SEQ           the message with the sequence can not be read
+//	damaged SEQ           the message with the sequence cannot be read
 //	full on|off           whether streams refuse to store messages
 //	slow on|off           whether servers do not keep up
 //	down|up SERVER        whether frames from and to the server are lost

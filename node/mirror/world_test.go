@@ -34,7 +34,7 @@ type fakeWorld struct {
 	groups   ident.Group
 	log      []string // frames that travelled
 	cold     bool     // messages are read in a later step
-	damaged  uint64   // the sequence of a message that can not be read
+	damaged  uint64   // the sequence of a message that cannot be read
 	full     bool     // no stream stores messages
 	slow     bool     // no server keeps up
 	unread   []func()

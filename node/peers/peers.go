@@ -218,7 +218,7 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 			err = t.config.Take(p, &t.frame)
 		}
 		if err != nil {
-			t.config.Log(event.Error, fmt.Sprintf("The session with server %q ends: %v", p.Hello.Name, err))
+			t.config.Log(event.Error, fmt.Sprintf("Closing the session with server %q: %v", p.Hello.Name, err))
 			p.untrusted = true
 			t.Frames(p.ID) // so that Flush emits the close
 		}

@@ -16,7 +16,7 @@ import (
 //
 //	servers NAME...          begins a story; none has a session yet
 //	expect NAME N            the configuration of the server names so many
-//	damaged NAME             the disk of the server has a catalog that can not be read
+//	damaged NAME             the disk of the server has a catalog that cannot be read
 //	streams NAME N           it has streams and no catalog
 //	foreign NAME             it has the catalog of another cluster
 //	meet                     the servers begin sessions

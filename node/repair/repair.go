@@ -122,7 +122,7 @@ func (r *Repairer) Tick() {
 // ReadFailed handles a failed read. what names the data for the log.
 func (r *Repairer) ReadFailed(group ident.Group, what string, err error) {
 	if h := r.groups[group]; h != nil && h.note(readFailed, err) {
-		r.world.Log(event.Error, fmt.Sprintf("%s of %s can not be read: %v", what, r.world.Name(group), err))
+		r.world.Log(event.Error, fmt.Sprintf("%s of %s cannot be read: %v", what, r.world.Name(group), err))
 	}
 	r.Failed(group, err)
 }

@@ -22,7 +22,7 @@ import (
 //	apply GROUP INDEX            all replicas apply the entries up to the index
 //	spoil GROUP SERVER N         the state in memory there is wrong from now on, in its own way for each N
 //	damage GROUP SERVER          an operation finds damaged files
-//	unreadable|readable GROUP SERVER   a message can not be read, or can
+//	unreadable|readable GROUP SERVER   a message cannot be read, or can
 //	rot GROUP SERVER BLOCK       a block is damaged and nobody knows; 0 is the checkpoint
 //	alone GROUP SERVER           the other replicas have left the group
 //	suspect GROUP SERVER         another server says that the group is damaged there

@@ -75,7 +75,7 @@ type Fault struct {
 
 // Error implements error.
 func (f *Fault) Error() string {
-	return fmt.Sprintf("entry %d of its log can not be applied, because of a defect (%s: %v)", f.Index, f.Command, f.Cause)
+	return fmt.Sprintf("entry %d of its log cannot be applied, because of a defect (%s: %v)", f.Index, f.Command, f.Cause)
 }
 
 // Behind reports whether committed entries have been postponed.

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// TestWhatASnapshotMayHaveIsNotUndone has a leader that proposed something lose its office before it hears that another replica
+// TestProposalThatMayBeInASnapshotIsNotUndone has a leader that proposed something lose its office before it hears that another replica
 // has it. The next leader commits it, and brings it to the former one in a snapshot: whoever waits for it must not be told that it
 // is nowhere when an entry of the new term comes.
-func TestWhatASnapshotMayHaveIsNotUndone(t *testing.T) {
+func TestProposalThatMayBeInASnapshotIsNotUndone(t *testing.T) {
 	w := directed(t)
 	former, next := w.host(1), w.host(2)
 	w.elect(1, 2)

@@ -168,8 +168,8 @@ func TestTickJudgesNoLease(t *testing.T) {
 	}
 }
 
-// TestLeaseTellsNothingOfAMajority asks a leader with a lease whether a majority is there.
-func TestLeaseTellsNothingOfAMajority(t *testing.T) {
+// TestLeaseDoesNotProveAQuorum asks a leader with a lease whether a majority is there.
+func TestLeaseDoesNotProveAQuorum(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	r := w.lead(h, 1)
 	w.read(h, r, 1000)

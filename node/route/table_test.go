@@ -458,9 +458,9 @@ func TestAnswersEndHoweverTheyAreRouted(t *testing.T) {
 	}
 }
 
-// TestManyWatchesOfOneSubjectAreToldInParts has many push consumers with one deliver subject: a subscription costs the same as with
+// TestManyWatchesOfOneSubjectAreNotifiedInBatches has many push consumers with one deliver subject: a subscription costs the same as with
 // one of them, and each call of Changed looks at a bounded number. Interest that comes and goes meanwhile keeps nobody from being told.
-func TestManyWatchesOfOneSubjectAreToldInParts(t *testing.T) {
+func TestManyWatchesOfOneSubjectAreNotifiedInBatches(t *testing.T) {
 	table, in := newTable(1), &inbox{}
 	const watches = 3*ChangedMax + 5
 	reported := map[*Watch]bool{}

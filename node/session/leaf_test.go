@@ -174,7 +174,7 @@ func TestALoopOfLinksIsClosed(t *testing.T) {
 	}
 }
 
-func TestALeafNodeHasToSayWhoItIs(t *testing.T) {
+func TestLeafNodeMustIdentifyItself(t *testing.T) {
 	hub := newEnd(t, "HUB", nil)
 	if out := hub.session.Take(); !out.Gate || !strings.Contains(string(out.Bytes), `"info_on_connect":true`) {
 		t.Errorf("a leaf node is greeted by %+v %s", out, out.Bytes)

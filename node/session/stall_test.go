@@ -53,7 +53,7 @@ func TestPublisherToCongestedClientIsSlowedDown(t *testing.T) {
 	}
 }
 
-func TestClosingForSlownessSlowsNobodyDown(t *testing.T) {
+func TestClosedSlowConsumerStallsNoPublisher(t *testing.T) {
 	b := newBroker()
 	config := testConfig()
 	config.PendingBytesMax = 1000

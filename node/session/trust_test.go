@@ -111,9 +111,9 @@ func TestSessionsKeepToWhatWasSigned(t *testing.T) {
 	}
 }
 
-// TestWebSocketsAreToldWhereTheyAre opens a connection that becomes a WebSocket, with credentials in a cookie, and one that is
+// TestWebSocketClientsGetWebSocketAddresses opens a connection that becomes a WebSocket, with credentials in a cookie, and one that is
 // closed before it is one.
-func TestWebSocketsAreToldWhereTheyAre(t *testing.T) {
+func TestWebSocketClientsGetWebSocketAddresses(t *testing.T) {
 	b := newBroker()
 	config := testConfig()
 	var err error

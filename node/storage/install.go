@@ -39,7 +39,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
 	// Drop the old state's pending writes; they would go into the new blocks.
-	g.half, g.blocks, st.local = true, g.blocks.Anew(), nil
+	g.half, g.blocks, st.local = true, g.blocks.Reopen(), nil
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}

@@ -87,7 +87,7 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	state, err := files.checkpoints.Load()
 	if err == nil && state.Index < log.Compact {
 		// The log gave up entries only once a checkpoint covered them, so a newer checkpoint has been lost.
-		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins behind index %d: %w",
+		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins after index %d: %w",
 			state.Index, log.Compact, checkpoint.ErrCorrupt)
 	}
 	if err == nil && (state.Index > log.Compact || installNumber(state.Meta) != 0) {

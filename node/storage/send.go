@@ -75,7 +75,7 @@ func (s *Storage) readPart(op *event.Op) ([]byte, error) {
 	return data, p.files.ReadRange(msgstore.BlockID(order.Part), int64(order.Offset), data)
 }
 
-// readSections reads at most so many bytes of part 0.
+// readSections reads part 0, up to the given number of bytes.
 func (p *pin) readSections(offset uint64, most int) ([]byte, error) {
 	var data []byte
 	i, _ := slices.BinarySearch(p.ends, offset+1) // the section that holds the byte at the offset

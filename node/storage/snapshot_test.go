@@ -123,8 +123,8 @@ func TestOnlyMissingBlocksAreBrought(t *testing.T) {
 	to.check(done.Installed)
 }
 
-// TestTransferGoesOnAfterARestart kills the receiver after every piece.
-func TestTransferGoesOnAfterARestart(t *testing.T) {
+// TestTransferResumesAfterARestart kills the receiver after every piece.
+func TestTransferResumesAfterARestart(t *testing.T) {
 	from, to := sender(t), newCopy(t, 2)
 	p := from.pin()
 	all := uint64(0)
@@ -229,7 +229,7 @@ func TestPinnedSnapshotOutlivesTheSender(t *testing.T) {
 	}
 }
 
-// TestDamagedCheckpointIsReplaced installs a snapshot in the place of a checkpoint that can not be read.
+// TestDamagedCheckpointIsReplaced installs a snapshot in the place of a checkpoint that cannot be read.
 func TestDamagedCheckpointIsReplaced(t *testing.T) {
 	from, to := sender(t), newCopy(t, 2)
 	to.store(400)

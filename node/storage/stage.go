@@ -93,7 +93,7 @@ func (st *staging) look(g *groupFiles) (more bool, err error) {
 			return false, fmt.Errorf("staged block %d: %w", state.ID, err)
 		}
 	}
-	local.EndLooking()
+	local.FreeReadBuffer()
 	if st.swept {
 		return false, nil
 	}
@@ -231,6 +231,6 @@ func (st *staging) lost(i int, err error) error {
 	if discardErr := st.blocks.Discard(st.states[i].ID); discardErr != nil {
 		err = errors.Join(err, discardErr)
 	}
-	st.blocks = st.blocks.Anew()
+	st.blocks = st.blocks.Reopen()
 	return err
 }

@@ -112,7 +112,7 @@ func (s *Storage) beginStaging(id ident.Group, g *groupFiles, m snapshot.Manifes
 }
 
 // stagingNumber chooses the directory for a snapshot. One that the newest checkpoint names is not used again, nor is any
-// as long as that checkpoint can not be read, unless its number is too high for it.
+// as long as that checkpoint cannot be read, unless its number is too high for it.
 func (s *Storage) stagingNumber(g *groupFiles) (uint64, error) {
 	numbers, err := s.incoming(g)
 	if err != nil {

@@ -286,7 +286,7 @@ func (s *Storage) files(id ident.Group) *groupFiles {
 	}
 	s.open = append(slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g }), g)
 	if len(s.open) > GroupsOpenMax {
-		// What fails here fails again, and is reported, when the group is saved.
+		// An error here recurs, and is reported, when the group is saved.
 		_ = s.open[0].blocks.Release()
 		_ = s.open[0].checkpoints.Close()
 		_ = s.open[0].leave()

@@ -83,8 +83,8 @@ func TestAccountsShareSyncs(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsForWhoIsSeldomThere has the modest account write ten times in a second only.
-func TestNobodyWaitsForWhoIsSeldomThere(t *testing.T) {
+// TestSyncDoesNotWaitForARareWriter has the modest account write ten times in a second only.
+func TestSyncDoesNotWaitForARareWriter(t *testing.T) {
 	alone, beside := &writer{bytes: 50_000, pause: millisecond / 4}, &writer{bytes: 50_000, pause: millisecond / 4}
 	play(t, true, alone)
 	play(t, true, beside, &writer{bytes: 100, pause: 99 * millisecond})

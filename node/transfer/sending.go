@@ -188,7 +188,7 @@ func (t *Transfers) pinned(c *event.Completion) {
 	over := !slices.Contains(t.sendings, s) // given up meanwhile, by either server
 	if c.Err != nil {
 		if !errors.Is(c.Err, event.ErrNoCheckpoint) && !errors.Is(c.Err, event.ErrPinned) {
-			t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s can not be sent: %v", t.world.Name(s.group), c.Err))
+			t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be sent: %v", t.world.Name(s.group), c.Err))
 			t.world.ReadFailed(s.group, c.Err)
 		}
 		if !over {

@@ -22,7 +22,7 @@ import (
 //	follow SERVER LEADER                the replica takes another server for the leader
 //	offer SERVER                        Raft offers a snapshot to the replica on the server
 //	repair SERVER                       the server fetches its data anew
-//	rot SERVER PART                     the part can not be read there
+//	rot SERVER PART                     the part cannot be read there
 //	index SERVER INDEX                  the replica has entries up to the index
 //	unsaved|saved SERVER                whether a checkpoint has to be made first
 //	unasked SERVER                      the leader sends pieces that nobody has asked for

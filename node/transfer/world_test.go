@@ -49,7 +49,7 @@ type fakeReplica struct {
 	leader         ident.Server
 	index          uint64
 	parts, staged  map[uint64]uint64
-	rotten         map[uint64]bool // parts that can not be read
+	rotten         map[uint64]bool // parts that cannot be read
 	unsaved, wrote bool            // a checkpoint is needed; files are being written
 }
 

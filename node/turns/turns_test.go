@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestOneAccountKeepsNobodyWaiting has one account ask for much more than there is time, while another asks for little now and then.
-func TestOneAccountKeepsNobodyWaiting(t *testing.T) {
+// TestOneAccountDoesNotDelayOthers has one account ask for much more than there is time, while another asks for little now and then.
+func TestOneAccountDoesNotDelayOthers(t *testing.T) {
 	const long, short, steps = int64(10e6), int64(1e5), 10_000
 	var turns Turns
 	do := func(account string, now int64, f func()) bool {

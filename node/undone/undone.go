@@ -55,7 +55,7 @@ func (l *Log) compare(index, term uint64) error {
 	if own, err := l.Terms.Term(index); err == nil && own == term || err != nil && term <= l.AppliedTerm {
 		return nil
 	}
-	return fmt.Errorf("%w: entry %d of term %d takes the place of another one", Err, index, term)
+	return fmt.Errorf("%w: entry %d of term %d replaces a different entry", Err, index, term)
 }
 
 // Foreign reports whether a follower acknowledges an entry that the leader does not have, which must not count as a copy. answer, if not

@@ -51,7 +51,7 @@ func (v *View) newEvent(kind string) jsevent.Event {
 	return jsevent.Event{Type: kind, ID: v.world.Token(), Time: v.now()}
 }
 
-// Connected tells of a client whose CONNECT was accepted.
+// Connected announces a client whose CONNECT was accepted.
 func (v *View) Connected(s *session.Session) {
 	account := s.Identity().Account
 	v.tell("$SYS.ACCOUNT."+account+".CONNECT", func() any {
@@ -60,7 +60,7 @@ func (v *View) Connected(s *session.Session) {
 	v.tellConnections(account)
 }
 
-// disconnected tells of a client that is gone, or that was not let in.
+// disconnected announces a client that has disconnected or was rejected.
 func (v *View) disconnected(s *session.Session) {
 	made := func() any { return v.disconnectEvent(s) }
 	switch {
@@ -193,7 +193,7 @@ func (c *commands) Deliver(sub *route.Sub, m *route.Message) bool {
 	}{Server: v.signature()}
 	switch err := json.Unmarshal(m.Payload, &request); {
 	case err != nil:
-		answer.Error = &jsapi.Error{Code: 400, Description: fmt.Sprintf("the request can not be read: %v", err)}
+		answer.Error = &jsapi.Error{Code: 400, Description: fmt.Sprintf("the request cannot be read: %v", err)}
 	default:
 		s := v.world.Session(request.Client)
 		switch {

@@ -20,8 +20,8 @@ const accountPrefix = "$SYS.REQ.ACCOUNT."
 // questions is the view as the receiver of questions about the server, on $SYS.REQ.
 type questions View
 
-// Serve subscribes to what clients of an account, given by its place in World.Accounts, may ask: who they are, and those of the
-// system account everything about everybody, others how their own account does.
+// Serve subscribes to the system requests of an account, given by its index in World.Accounts. Clients may query their own identity and
+// account; those of the system account may query everything.
 func (v *View) Serve(number uint64, a *Account) {
 	self := v.world.Self()
 	a.Routes.Subscribe(&route.Sub{Receiver: (*userInfos)(v), Pattern: userInfoSubject, Handler: number, Home: true})

@@ -37,7 +37,7 @@ func (m *Monitor) messages(frames []byte, each func(group ident.Group, data []by
 			continue
 		}
 		if err := peerwire.Parse(frame, &f); err != nil {
-			m.checker.Violate("malformed-frame", "node %d sends a frame that can not be read: %v", m.Index, err)
+			m.checker.Violate("malformed-frame", "node %d sends a frame that cannot be read: %v", m.Index, err)
 			return
 		}
 		if kind == peerwire.Propose {
@@ -60,7 +60,7 @@ func (m *Monitor) promise(group ident.Group, data []byte) {
 	}
 	msg, err := raftwire.ParseMessage(data)
 	if err != nil {
-		m.checker.Violate("malformed-frame", "node %d sends a message of group %d that can not be read: %v", m.Index, group, err)
+		m.checker.Violate("malformed-frame", "node %d sends a message of group %d that cannot be read: %v", m.Index, group, err)
 		return
 	}
 	if msg.GetReject() {

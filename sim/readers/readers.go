@@ -74,7 +74,7 @@ func (r *Readers) Uint64() uint64 {
 // any returns the index of one of the readers that are busy.
 func (r *Readers) any() int { return int(r.Uint64() % uint64(len(r.busy))) }
 
-// Busy reports whether something is to be handed over: the owner has to call Settle soon.
+// Busy reports whether deliveries are pending, in which case the owner must call Settle soon.
 func (r *Readers) Busy() bool { return len(r.busy) > 0 }
 
 // Route routes the leading operations that concern only local clients and returns their number. The rest go to the engine.
@@ -101,7 +101,7 @@ func (r *Readers) Route(conn ident.Conn, ops []wire.Op) int {
 	return done
 }
 
-// hand has a reader hand over what one client gets, or finish if there is nothing left.
+// hand makes a reader deliver one client's parcel, or finish if none is left.
 func (r *Readers) hand(i int) {
 	b := r.busy[i]
 	if len(b.left) == 0 {
@@ -119,7 +119,7 @@ func (r *Readers) hand(i int) {
 	r.Send([]event.ConnOut{{Conn: p.To.ID(), Bytes: p.Bytes}})
 }
 
-// finish has a reader hand over everything.
+// finish makes a reader deliver all its parcels.
 func (r *Readers) finish(i int) {
 	for b := r.busy[i]; i < len(r.busy) && r.busy[i] == b; {
 		r.hand(i)

@@ -46,7 +46,7 @@ func (r *machineRun) backUp() archive.Batch {
 	reader.Feed(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
 	batch, err := reader.Read()
 	if err != nil || reader.Complete() != nil {
-		r.fail("the archive can not be read: %v, %v", err, reader.Complete())
+		r.fail("the archive cannot be read: %v, %v", err, reader.Complete())
 	}
 	return batch
 }

@@ -82,7 +82,7 @@ func FuzzParseGreeting(f *testing.F) {
 			return
 		}
 		if _, err := AppendGreeting(nil, g); err != nil && len(data) < GreetingBytesMax/8 {
-			t.Fatalf("what was read can not be sent: %v", err)
+			t.Fatalf("what was read cannot be sent: %v", err)
 		}
 	})
 }

@@ -46,7 +46,7 @@ type Joiner struct{ data []byte }
 // that could not be sent as one.
 func (j *Joiner) Join(piece *Frame) (whole []byte, err error) {
 	if len(piece.Payload) == 0 || len(j.data)+len(piece.Payload) > WholeBytesMax {
-		return nil, fmt.Errorf("%w: a piece of %d bytes behind %d", ErrMalformed, len(piece.Payload), len(j.data))
+		return nil, fmt.Errorf("%w: a piece of %d bytes after %d", ErrMalformed, len(piece.Payload), len(j.data))
 	}
 	if j.data == nil {
 		j.data = make([]byte, HeadBytes, HeadBytes+2*len(piece.Payload))

@@ -38,7 +38,7 @@ const (
 )
 
 // ErrPeerSlow ends a session whose other side does not read fast enough.
-var ErrPeerSlow = errors.New("the other server does not keep up with what is sent to it")
+var ErrPeerSlow = errors.New("the other server reads too slowly")
 
 // ErrPeerSilent ends a session whose heartbeats have stopped.
 var ErrPeerSilent = errors.New("the other server has said nothing")

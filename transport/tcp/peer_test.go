@@ -204,9 +204,9 @@ func TestSilenceEndsTheSession(t *testing.T) {
 	}
 }
 
-// TestPausedReaderBlamesNobodyForSilence lets the time for a sign of life pass while one waits to be read, as it does when the process is
+// TestPausedReaderDoesNotTimeOut lets the time for a sign of life pass while one waits to be read, as it does when the process is
 // paused.
-func TestPausedReaderBlamesNobodyForSilence(t *testing.T) {
+func TestPausedReaderDoesNotTimeOut(t *testing.T) {
 	a, b := peers(t, nil, nil)
 	if err := errors.Join(a.Start(nil), b.Start(nil)); err != nil {
 		t.Fatal(err)

@@ -300,9 +300,9 @@ func TestFramesThatAreNoneEndTheConnection(t *testing.T) {
 	}
 }
 
-// TestWhatIsQueuedBeforeTheUpgradeIsFramed closes a connection before it is a WebSocket. The client gets what was queued, and
+// TestOutputQueuedBeforeTheUpgradeIsFramed closes a connection before it is a WebSocket. The client gets what was queued, and
 // why, as soon as it is one.
-func TestWhatIsQueuedBeforeTheUpgradeIsFramed(t *testing.T) {
+func TestOutputQueuedBeforeTheUpgradeIsFramed(t *testing.T) {
 	for _, compression := range []bool{false, true} {
 		conn, client, w := socket(t, &WebSockets{Compression: compression})
 		text := "-ERR 'maximum connections exceeded'\r\n" + strings.Repeat("x", 2*joinedBytesMax)

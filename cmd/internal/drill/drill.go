@@ -67,7 +67,7 @@ type Report struct {
 // OK reports that nothing was wrong, nor late.
 func (r *Report) OK() bool { return len(r.Wrong) == 0 && len(r.Late) == 0 }
 
-// Percentile is the time that so many percent of the rounds do not exceed.
+// Percentile returns the given percentile of the rounds' durations.
 func (r *Report) Percentile(percent int) time.Duration {
 	if len(r.Times) == 0 {
 		return 0

@@ -102,7 +102,7 @@ func Kill(ctx context.Context, o Options) (*Report, error) {
 	})
 }
 
-// killLeader kills the leader of the stream, publishes at another server until that is acknowledged, and mends the cluster.
+// killLeader kills the stream's leader, publishes through another server until that is acknowledged, and restores the cluster.
 func killLeader(ctx context.Context, servers []*server, count *counter) (took time.Duration, err error) {
 	leader, err := leaderOf(ctx, servers)
 	if err != nil {

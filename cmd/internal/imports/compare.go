@@ -61,14 +61,14 @@ func (c *content) add(data []byte) error {
 func (o *Options) compare(ctx context.Context, name string, sent *content) error {
 	s, err := begin(ctx, o.To, name)
 	if err != nil {
-		return fmt.Errorf("it can not be read back: %w", err)
+		return fmt.Errorf("it cannot be read back: %w", err)
 	}
 	defer func() { _ = s.sub.Unsubscribe() }()
 	got := newContent()
 	for {
 		chunk, err := s.next(ctx)
 		if err != nil {
-			return fmt.Errorf("it can not be read back: %w", err)
+			return fmt.Errorf("it cannot be read back: %w", err)
 		}
 		if chunk == nil {
 			break

@@ -3,8 +3,8 @@
 // Package local runs a cluster on one machine, for a person to play with: each server is a process of its own with a
 // configuration file and a directory of its own, so that it can be killed, looked at and started again by hand.
 //
-// It starts the servers once and watches them: their log lines appear with the name of the server before them, their end
-// is told, and nothing is restarted. An interrupt ends them all in order.
+// It starts the servers once, prefixes their log lines with their names, and reports when one exits. Nothing is restarted. An interrupt
+// shuts them all down gracefully.
 package local
 
 import (
@@ -136,7 +136,7 @@ func (r *runner) copy(name string, from io.Reader) {
 func (r *runner) say(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Who does not read any more misses nothing.
+	// Ignore write errors: the output is no longer being read.
 	_, _ = fmt.Fprintf(r.options.Out, format, args...)
 }
 

@@ -68,7 +68,7 @@ func TestMetricsHaveTheNamesOfTheExporter(t *testing.T) {
 	}
 }
 
-func TestMetricsTellWhatOnlyTheServerKnows(t *testing.T) {
+func TestMetricsIncludeServerInternals(t *testing.T) {
 	_, body := scrapeOf(t, member{}, "")
 	for _, line := range []string{
 		`weir_replica_lag_entries{account="A",replica="b",server_id="NID",stream_name="S?"} 7`,

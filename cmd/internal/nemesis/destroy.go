@@ -53,7 +53,7 @@ func (n *Nemesis) destroy(s *testbed.Server, harm func() error) error {
 	}
 	n.observer.Changed(n.cluster.HasQuorum(), "after harm")
 	if err := n.mended(); err != nil {
-		n.observer.Overdue(fmt.Errorf("what was destroyed on %s is not whole again after %v: %w", s.Name, mendMax, err))
+		n.observer.Overdue(fmt.Errorf("the data destroyed on %s was not repaired after %v: %w", s.Name, mendMax, err))
 		return err
 	}
 	return nil

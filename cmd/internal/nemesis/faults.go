@@ -14,8 +14,8 @@ import (
 
 // Time limits of administrative faults.
 const (
-	// scaleMax is how long a change of replicas may take while other things break, mendMax how long it may take until
-	// what was destroyed on one server has been repaired, while nothing else breaks.
+	// scaleMax is the timeout of a change of replicas during other faults. mendMax is the timeout for repairing one server's destroyed data
+	// without other faults.
 	scaleMax = 60 * time.Second
 	mendMax  = 60 * time.Second
 	// flapEvery is the time between two changes of a link that flaps.
@@ -72,7 +72,7 @@ func (n *Nemesis) kill(servers []int) (string, func() error, error) {
 	}, nil
 }
 
-// stormMax is how long a storm of publishes goes on at most before servers are killed.
+// stormMax bounds the burst of publishes before servers are killed.
 const stormMax = 40 * time.Millisecond
 
 // killMany kills servers during a publish storm, when the most data is waiting for the disk.

@@ -12,9 +12,9 @@ import (
 	"weir/transport/wire"
 )
 
-// TestWhoIsLetInWithoutCredentials has users in the system account alone, and then something that makes them not the only ones. What is
+// TestAccessWithoutCredentials has users in the system account alone, and then something that makes them not the only ones. What is
 // open is warned of.
-func TestWhoIsLetInWithoutCredentials(t *testing.T) {
+func TestAccessWithoutCredentials(t *testing.T) {
 	const system = `accounts { SYS { users: [ {user: s, password: s} ] } }, system_account: SYS` + "\n"
 	for text, want := range map[string]struct {
 		open   bool

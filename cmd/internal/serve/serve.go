@@ -174,7 +174,7 @@ func (p *process) start(caught <-chan os.Signal) (err error) {
 		if err := p.recover(caught); err != nil {
 			return errors.Join(err, p.host.Shutdown(), p.monitor.close())
 		}
-		// What was read to recover is garbage now; it would take the collector long to notice on an idle server.
+		// Free the recovery buffers now; on an idle server the next collection may be far off.
 		debug.FreeOSMemory()
 		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
 	}

@@ -14,7 +14,7 @@ const (
 
 var errNoSignals = errors.New("there is no such signal on Windows; use `nats server config reload`, or the console of the server")
 
-// kill ends a process. Other signals can not be sent to it.
+// kill ends a process. Other signals cannot be sent to it.
 func kill(pid int, signal syscall.Signal) error {
 	if signal != syscall.SIGKILL {
 		return errNoSignals

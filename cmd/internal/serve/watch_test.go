@@ -7,7 +7,7 @@ import (
 	"weir/node/view"
 )
 
-func TestOperatorIsToldOfLostMajoritiesOnce(t *testing.T) {
+func TestLostQuorumIsLoggedOnce(t *testing.T) {
 	w := watch{cluster: "C", expected: 3}
 	start := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {

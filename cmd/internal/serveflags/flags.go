@@ -113,7 +113,7 @@ func (f *Flags) texts(set *flag.FlagSet, names string, field func(*config.Config
 	}
 }
 
-// secrets is texts for secrets: an empty one, as when a variable of the shell is not set, would let in everybody.
+// secrets is like texts but rejects empty values: an unset shell variable would otherwise disable authentication.
 func (f *Flags) secrets(set *flag.FlagSet, name string, field func(*config.Config) *string) {
 	set.Func(name, "", func(text string) error {
 		if text == "" {

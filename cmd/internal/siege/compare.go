@@ -66,7 +66,7 @@ func (p *phase) add(o phase) {
 // rate is acknowledged publishes in a second.
 func (p *phase) rate() float64 { return float64(len(p.latencies)) / p.took.Seconds() }
 
-// percentile is the latency that so many of a thousand publishes do not exceed.
+// percentile returns the latency at the given quantile, in thousandths.
 func (p *phase) percentile(perMille int) time.Duration {
 	if len(p.latencies) == 0 {
 		return p.took

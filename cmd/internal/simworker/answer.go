@@ -24,7 +24,7 @@ func answer(data []byte) ([]byte, error) {
 		case !known:
 			return nil, fmt.Errorf("there is no planted fault %q", p.Plant)
 		case plant.Patched() && !plants.Built:
-			return nil, fmt.Errorf("this simulator was built without planted faults, %q takes one", p.Plant)
+			return nil, fmt.Errorf("this simulator was built without planted faults, but %q needs one", p.Plant)
 		}
 		plants.Activate(&plant)
 		defer plants.Activate(nil)

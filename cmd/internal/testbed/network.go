@@ -19,8 +19,7 @@ type network interface {
 	command(server int, argv []string) *exec.Cmd
 	// cut silently blocks, or unblocks, the traffic from one server to another.
 	cut(from, to int, on bool) error
-	// unplug cuts a server off from everybody, clients as well, or plugs it in again. It returns errors.ErrUnsupported where
-	// that cannot be done.
+	// unplug disconnects a server from all servers and clients, or reconnects it. It returns errors.ErrUnsupported if that is not possible.
 	unplug(server int, on bool) error
 	// slow makes everything that a server sends to others slow, or fast again; errors.ErrUnsupported where that cannot be done.
 	slow(server int, on bool) error

@@ -138,7 +138,7 @@ func (c *client) publish(t *target) bool {
 	return false
 }
 
-// burst publishes so many messages at once and waits for all answers.
+// burst publishes the given number of messages at once and waits for all responses.
 func (c *client) burst(t *target, count int) bool {
 	type sent struct {
 		pos    int

@@ -99,7 +99,7 @@ func (r *recorder) note(stream, subject string, seq uint64, whole bool) {
 	}
 }
 
-// last is the newest sequence that anybody has seen in the stream, or on one of its subjects.
+// last is the highest sequence that any client has seen in the stream, or on one of its subjects.
 func (r *recorder) last(stream, subject string) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"weir/sim/workload"
 )
 
-// calmFor is how long the load goes on after everything has healed.
+// calmFor is how long the load continues after all faults have ended.
 const calmFor = 3 * time.Second
 
 // batchMax is how many messages one direct get of a read-back asks for.
@@ -271,7 +271,7 @@ func differ(a, b *workload.Final) string {
 	return ""
 }
 
-// known maps the sequences of a stream to the operations that wrote them, as far as anybody knows.
+// known maps the sequences of a stream to the operations known to have written them.
 func (r *run) known(stream string) map[uint64]*history.Record {
 	writers, byID := map[uint64]*history.Record{}, map[uint64]*history.Record{}
 	for i := range r.log.history.Records {

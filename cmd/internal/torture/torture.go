@@ -71,7 +71,7 @@ type run struct {
 	leaders leaders
 	storm   chan struct{} // asks for a storm of publishes
 
-	// What was found after the load: read-backs by stream, states of consumers, and what did not happen in time.
+	// Results collected after the load: read-backs by stream, consumer states, and timeouts.
 	finals  map[string]*workload.Final
 	states  []*workload.ConsumerState
 	crashes []string

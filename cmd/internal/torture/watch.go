@@ -50,8 +50,7 @@ func (w *watch) end() {
 // watchLife is how long a watch lasts on average until the client begins another one.
 const watchLife = 40 * time.Second
 
-// watcher watches the bucket, one watch after the other. The last one goes on until until is done, which is after the
-// load has ended.
+// watcher runs one watch of the bucket after another. The last one ends with the context until, after the load.
 func (c *client) watcher(ctx, until context.Context) {
 	for until.Err() == nil {
 		if c.connect() != nil {
@@ -105,8 +104,8 @@ func (c *client) look(ctx, until context.Context, w *watch, from jetstream.KeyWa
 	}
 }
 
-// follower reads the main stream in order by ordered consumers, each from where the one before ended, or from the
-// beginning. The last one goes on until until is done.
+// follower reads the main stream with successive ordered consumers, each resuming the previous one or starting over. The last one ends with
+// the context until.
 func (c *client) follower(ctx, until context.Context, t *target) {
 	next := uint64(1)
 	for until.Err() == nil {

@@ -45,7 +45,7 @@ func runCampaign(o *Options, stdout io.Writer) int {
 func equip(o *campaign.Options) error {
 	root, err := checkout()
 	if err != nil || o.Plans.Plant != "" {
-		fmt.Fprintln(o.Out, "guided by states only: code coverage takes Go and a checkout of Weir, and no --plant")
+		fmt.Fprintln(o.Out, "guided by states only: code coverage needs Go and a checkout of Weir, and no --plant")
 		self, err := os.Executable()
 		o.Worker = []string{self, "sim", WorkerCommand}
 		return err

@@ -26,7 +26,7 @@ func publish(o *Options, r *recording.Recording, stdout io.Writer) error {
 	fmt.Fprintln(stdout, "building the simulator for the browser")
 	code, starter, err := buildSimulator()
 	if err != nil {
-		return fmt.Errorf("the simulator for the browser takes Go and a checkout of Weir to run in: %w", err)
+		return fmt.Errorf("building the simulator for the browser needs Go and a checkout of Weir: %w", err)
 	}
 	files := explorer.Site(r)
 	files[explorer.SimulatorFile], files[explorer.StarterFile] = code, starter

@@ -119,7 +119,7 @@ func (g *Get) status(line string) {
 // StatusHeader returns the header block for a status line such as "404 Message Not Found".
 func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }
 
-// statusUnreadable is the status for a stored message that can not be read.
+// statusUnreadable is the status for a stored message that cannot be read.
 const statusUnreadable = "500 Message Can Not Be Read"
 
 // appendStatus appends the first line of a block for a status such as "404 Message Not Found", or "503" for no responders.

@@ -58,13 +58,13 @@ type Get struct {
 // Reading is the outcome of a Fetch.
 type Reading uint8
 
-// The outcomes of a Fetch. A message that can not be read is not absent, and is never answered as if it were.
+// The outcomes of a Fetch. A message that cannot be read is not absent, and is never answered as if it were.
 const (
 	// ReadOK: the message is given.
 	ReadOK Reading = iota
 	// ReadGone: it was removed meanwhile.
 	ReadGone
-	// ReadFailed: it is stored and can not be read.
+	// ReadFailed: it is stored and cannot be read.
 	ReadFailed
 )
 

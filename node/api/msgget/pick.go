@@ -8,7 +8,7 @@ import (
 	"weir/model/subject"
 )
 
-var errUnreadable = jsapi.CodeStreamGeneralError.With("message can not be read")
+var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
 
 // One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
 // caller has passed a barrier of the stream. The search for a pattern may continue in later steps.

@@ -36,7 +36,7 @@ func TestMessageWaitsForCompanyHalfAsLongAsTheLastRoundTook(t *testing.T) {
 	}
 }
 
-func TestMessageAfterAPauseWaitsForNobody(t *testing.T) {
+func TestMessageAfterAPauseIsNotDelayed(t *testing.T) {
 	if r := replicating(1, 16, 16); !r.MayReplicate(r.Backlog, recentNanos) {
 		t.Error("a message waits for publishers that have gone")
 	}

@@ -142,7 +142,7 @@ func validate(m *pb.Message) error {
 	case pb.MsgApp:
 		for i, e := range entries {
 			if e.GetIndex() != m.GetIndex()+1+uint64(i) || e.GetTerm() > m.GetTerm() {
-				return fmt.Errorf("%w: entry %d of term %d behind %d", ErrMessage, e.GetIndex(), e.GetTerm(), m.GetIndex()+uint64(i))
+				return fmt.Errorf("%w: entry %d of term %d follows %d", ErrMessage, e.GetIndex(), e.GetTerm(), m.GetIndex()+uint64(i))
 			}
 		}
 	case pb.MsgReadIndex, pb.MsgReadIndexResp:
