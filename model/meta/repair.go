@@ -33,14 +33,20 @@ func (m *Machine) Repairable(view *View, from int) (repairable bool, next int) {
 	searches := 0
 	for i := from; i < len(m.order) && len(m.planner.roster) > 0; i++ {
 		s := m.order[i]
-		if len(s.Replicas) >= s.Config.Replicas {
+		live := 0 // a stream's last replica stays on a removed server, and does not count
+		for _, r := range s.Replicas {
+			if !m.planner.servers[r.Server].Removed {
+				live++
+			}
+		}
+		if live >= s.Config.Replicas {
 			continue
 		}
 		if searches == searchesMax {
 			return false, i
 		}
 		searches++
-		if len(m.planner.repairPlan(s, view)) > len(s.Replicas) {
+		if len(m.planner.repairPlan(s, view)) > live {
 			return true, i
 		}
 	}
