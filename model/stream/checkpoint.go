@@ -85,7 +85,7 @@ func (m *Machine) appendHead(dst []byte) []byte {
 	dst = m.mirror.Append(dst)
 	dst = m.interest.AppendHead(dst)
 	dst = m.expiry.AppendHead(dst)
-	return binary.LittleEndian.AppendUint64(dst, m.Digest())
+	return binary.LittleEndian.AppendUint64(dst, m.checkpointDigest())
 }
 
 // loader holds the decoded sections that cannot be used until all have arrived.
@@ -184,7 +184,7 @@ func (m *Machine) Restored() error {
 	}
 	m.loader = nil
 	m.dirty.Reset()
-	if got := m.Digest(); got != l.digest {
+	if got := m.checkpointDigest(); got != l.digest {
 		return fmt.Errorf("%w: digest %#x, the head has %#x", ErrMalformed, got, l.digest)
 	}
 	return nil

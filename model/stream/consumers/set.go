@@ -133,6 +133,17 @@ func (s *Set) Digest() uint64 {
 	return h
 }
 
+// DigestAttributes folds the state that Digest omits into the hash h: names, creation times, and which consumers were refiltered.
+func (s *Set) DigestAttributes(h uint64) uint64 {
+	for _, m := range s.byID {
+		h = digest.Mix(h, digest.Mix(digest.Text(m.name), uint64(m.state.Created())))
+	}
+	for _, m := range s.refiltered {
+		h = digest.Mix(h, m.id)
+	}
+	return h
+}
+
 // modify marks a consumer's checkpoint section as dirty and returns its state.
 func (s *Set) modify(m *member) *consumer.State {
 	s.dirty.Add(section.Consumer | m.id)

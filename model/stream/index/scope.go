@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/seqset"
+	"weir/model/stream/digest"
 	"weir/model/subject"
 )
 
@@ -67,4 +68,12 @@ func (s *Scope) SelectsAll(filter string) bool {
 		}
 	}
 	return len(s.configured) > 0
+}
+
+// Digest folds the scope into the hash h.
+func (s *Scope) Digest(h uint64) uint64 {
+	if s.strays {
+		return digest.Mix(h, 1)
+	}
+	return h
 }
