@@ -52,11 +52,6 @@ func AppendStatusStart(dst []byte, code int, description string) []byte {
 	return append(dst, lineEnd...)
 }
 
-// AppendBlock appends a whole block that carries a status and no fields.
-func AppendBlock(dst []byte, code int, description string) []byte {
-	return AppendEnd(AppendStatusStart(dst, code, description))
-}
-
 // Append returns a copy of hdr with one more field at its end. A nil hdr becomes a new block.
 func Append(hdr []byte, name, value string) []byte {
 	grown := make([]byte, 0, len(hdr)+emptyBytes+len(name)+len(value)+4)

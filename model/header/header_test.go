@@ -63,7 +63,7 @@ func TestDeletingTheLastFieldLeavesNoBlock(t *testing.T) {
 	if got := DeletePrefix(hdr, ""); got != nil {
 		t.Errorf("DeletePrefix: %q", got)
 	}
-	if got := StripStatus(AppendBlock(nil, 503, "")); got != nil {
+	if got := StripStatus(AppendEnd(AppendStatusStart(nil, 503, ""))); got != nil {
 		t.Errorf("StripStatus: %q", got)
 	}
 	if got := Delete(hdr, "B"); &got[0] != &hdr[0] {
@@ -84,7 +84,7 @@ func TestStatusBlocks(t *testing.T) {
 	if got := StripStatus(hdr); string(got) != strings.Replace(want, " 408 Request Timeout", "", 1) {
 		t.Fatalf("stripped %q", got)
 	}
-	if got := AppendBlock(nil, 503, ""); string(got) != "NATS/1.0 503\r\n\r\n" {
+	if got := AppendEnd(AppendStatusStart(nil, 503, "")); string(got) != "NATS/1.0 503\r\n\r\n" {
 		t.Fatalf("block %q", got)
 	}
 	if code, text := Status([]byte(sample)); code != nil || text != nil {

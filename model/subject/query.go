@@ -7,11 +7,6 @@ import (
 	"weir/spec/assert"
 )
 
-// Ascend visits all subjects >= from in ascending order until visit returns false. A nil from begins at the first.
-func (t *Tree[V]) Ascend(from []byte, visit func(subject []byte, v *V) bool) {
-	t.QueryFrom([]byte{anyTail}, from, visit)
-}
-
 // Query visits the subjects that match a pattern in ascending order until visit returns false. At worst it examines every subject with the
 // pattern's literal prefix; literal tokens after a wildcard let it skip ranges.
 func (t *Tree[V]) Query(pattern []byte, visit func(subject []byte, v *V) bool) {

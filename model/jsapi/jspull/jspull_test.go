@@ -1,7 +1,6 @@
 package jspull
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -55,18 +54,6 @@ func TestPullLimits(t *testing.T) {
 	} {
 		if got := c.r.Check(c.config); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.r, got, c.want)
-		}
-	}
-}
-
-func TestExpiresAtSaturates(t *testing.T) {
-	for _, c := range []struct {
-		expires time.Duration
-		want    int64
-	}{{0, 0}, {5, 105}, {-5, 99}, {math.MaxInt64, math.MaxInt64}} {
-		r := Request{Expires: c.expires}
-		if got := r.ExpiresAt(100); got != c.want {
-			t.Errorf("expires %d: got %d, want %d", c.expires, got, c.want)
 		}
 	}
 }

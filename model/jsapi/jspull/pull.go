@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -109,17 +108,4 @@ func (r *Request) Check(config *jsapi.ConsumerConfig) (status string) {
 		return statusGroupInvalid
 	}
 	return ""
-}
-
-// ExpiresAt returns when a request that arrived at now times out, in Unix nanoseconds, or 0 if it never does. A negative Expires times out
-// immediately.
-func (r *Request) ExpiresAt(now int64) int64 {
-	if r.Expires == 0 {
-		return 0
-	}
-	expires := int64(max(r.Expires, -time.Nanosecond))
-	if expires > math.MaxInt64-now {
-		return math.MaxInt64
-	}
-	return now + expires
 }
