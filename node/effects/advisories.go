@@ -28,7 +28,7 @@ func (d *Dispatcher) advise(g *groups.Group, f *effect.Effect) {
 		d.Tenants.PublishEvent(g.Account, jsevent.SubjectConsumerMaxDeliver+tail, func(event jsevent.Event) any {
 			event.Type = jsevent.TypeMaxDeliver
 			return jsevent.MaxDeliverEvent{
-				Event: event, Stream: g.Entry.Name, Consumer: name, StreamSeq: f.Seq, Deliveries: f.Deliveries,
+				Event: event, Stream: g.Entry.Name, Consumer: name, StreamSeq: f.Seq, Deliveries: f.Deliveries, Domain: d.Domain,
 			}
 		})
 	case effect.Naked:
@@ -54,7 +54,7 @@ func (d *Dispatcher) advise(g *groups.Group, f *effect.Effect) {
 			event.Type = jsevent.TypeConsumerAck
 			return jsevent.ConsumerAckEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-				Delay: f.Elapsed, Deliveries: f.Deliveries,
+				Delay: f.Elapsed, Deliveries: f.Deliveries, Domain: d.Domain,
 			}
 		})
 	}
@@ -63,6 +63,6 @@ func (d *Dispatcher) advise(g *groups.Group, f *effect.Effect) {
 func (d *Dispatcher) deliveryEvent(event jsevent.Event, g *groups.Group, f *effect.Effect, consumer string) jsevent.DeliveryEvent {
 	return jsevent.DeliveryEvent{
 		Event: event, Stream: g.Entry.Name, Consumer: consumer, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-		Deliveries: f.Deliveries, Reason: f.Reason,
+		Deliveries: f.Deliveries, Reason: f.Reason, Domain: d.Domain,
 	}
 }
