@@ -126,11 +126,11 @@ func (c *StreamConfig) checkSources(*Limits, bool) *Error {
 		if source == nil || !ValidName(source.Name) {
 			return CodeSourceInvalidStreamName.Err()
 		}
-		if name := source.IndexName(); names[name] && source.External == nil {
+		name := source.IndexName()
+		if names[name] {
 			return CodeSourceDuplicateDetected.Err()
-		} else {
-			names[name] = true
 		}
+		names[name] = true
 		if source.FilterSubject != "" && len(source.SubjectTransforms) != 0 {
 			return CodeSourceMultipleFiltersNotAllowed.Err()
 		}
