@@ -92,6 +92,27 @@ func TestDeadLettersStopAtTheAccountLimit(t *testing.T) {
 	}
 }
 
+// TestFullWorkQueueDrainsPastFailedMessages terminates a job while the account has no room for its dead letter.
+func TestFullWorkQueueDrainsPastFailedMessages(t *testing.T) {
+	const limit, jobs = 1 << 20, 4
+	a := newAttackWith(t, limit)
+	a.ask("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"],"storage":"memory","retention":"workqueue"}`)
+	a.ask("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"job",`+
+		`"max_ack_pending":1,"metadata":{"weir.dead_letter_subject":"dead","weir.order_per_subject":"true"}}}`)
+	for range jobs {
+		a.pub(a.from, "job", "_INBOX.hostile.x", strings.Repeat("x", limit/jobs-len("job")-16))
+	}
+	for i, step := range [][2]string{{"+TERM", `{"job":4}`}, {"+ACK", `{"dead":1,"job":2}`}} {
+		a.pub(a.from, "$JS.API.CONSUMER.MSG.NEXT.S.c", "_INBOX.hostile.x", "1")
+		a.sleep(1e9)
+		a.pub(a.from, fmt.Sprintf("$JS.ACK.S.c.1.%d.%[1]d.1.0", i+1), "_INBOX.hostile.x", step[0])
+		a.sleep(2e9)
+		if got := a.ask("STREAM.INFO.S", `{"subjects_filter":">"}`); !strings.Contains(got, step[1]) {
+			t.Fatalf("after %s the stream does not hold %s: %s", step[0], step[1], got)
+		}
+	}
+}
+
 // TestCostlyConfigurationsAreRefused covers the parts of a request that are paid for with every message or every start.
 func TestCostlyConfigurationsAreRefused(t *testing.T) {
 	a := newAttack(t)

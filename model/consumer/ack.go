@@ -36,7 +36,9 @@ func (s *State) Term(b *Batch, d Delivery, reason string) {
 	case e == nil || !s.rules.deadLetters:
 		reply = s.settle(b, d, false)
 	case !e.phase.failed(): // it ends when its dead letter is stored
-		s.pending.park(e, terminated)
+		before := s.urgency()
+		s.pending.fail(e, terminated)
+		s.wake(b, before)
 	}
 	if s.rules.ack != jsapi.AckNone {
 		e := b.Out.Add(effect.Terminated)

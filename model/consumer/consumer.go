@@ -25,6 +25,8 @@ const (
 	SpanMax = math.MaxInt32
 	// HoldMax bounds the messages that one Deliver holds because their subjects are busy.
 	HoldMax = 4096
+	// FailedMax bounds the messages that wait for their dead letters without counting against max_ack_pending.
+	FailedMax = 1 << 16
 	// TickMax bounds the deadlines that one Tick acts on; the others follow in the next.
 	TickMax = 4096
 )
@@ -156,12 +158,16 @@ func (s *State) NumPending() uint64 { return s.numPending }
 // NumAckPending returns the number of delivered, unacknowledged messages.
 func (s *State) NumAckPending() int { return s.pending.live }
 
-// NumRedelivered returns the number of unacknowledged messages that were delivered more than once.
+// NumRedelivered returns the number of unacknowledged messages that were delivered more than once. As in nats-server, that
+// includes those that reached max_deliver and are still in the stream.
 func (s *State) NumRedelivered() int {
-	if s.rules.maxDeliver == 1 {
+	switch s.rules.maxDeliver {
+	case 0:
+		return s.pending.redelivered
+	case 1:
 		return 0
 	}
-	return s.pending.redelivered
+	return s.pending.redelivered + int(s.exhausted.seqs.Len())
 }
 
 // NumQueued is the number of messages that are due for another delivery.
@@ -175,7 +181,7 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 
 // AtMaxAckPending reports whether new messages wait for acknowledgements.
 func (s *State) AtMaxAckPending() bool {
-	return s.rules.maxAckPending > 0 && s.pending.live >= s.rules.maxAckPending
+	return s.rules.maxAckPending > 0 && s.inFlight() >= s.rules.maxAckPending
 }
 
 // Deliverable reports whether a Deliver would hand out a message, or hold one whose subject is busy.

@@ -8,6 +8,20 @@ import (
 // A consumer with a dead-letter subject gives a message up only in the log entry that stores its copy. State machines have no
 // payloads, so a message that failed for the last time stays pending, and is never delivered again, until the leader has read it and
 // proposed the copy. A leader that fails meanwhile leaves that to the next one.
+//
+// The copy may have to wait for storage that only further deliveries can free. A failed message therefore blocks neither its subject
+// nor a place under max_ack_pending.
+
+// inFlight returns the number of messages that count against max_ack_pending.
+func (s *State) inFlight() int { return s.pending.live - int(min(s.pending.failed.Len(), FailedMax)) }
+
+// fail moves an entry to a phase in which it waits for its dead letter.
+func (p *pendingSet) fail(e *entry, in phase) {
+	p.park(e, in)
+	if p.chains != nil {
+		p.unchain(e.seq)
+	}
+}
 
 // Failure describes a message that waits for its dead letter.
 type Failure struct {

@@ -36,7 +36,7 @@ func (s *State) requeue(b *Batch, e *entry) {
 		s.giveUp(b, e, false)
 	case e.phase.failed(): // it still waits for its dead letter
 	case last:
-		s.pending.park(e, exceeded)
+		s.pending.fail(e, exceeded)
 	case !s.log.Matches(s.rules.filters, e.seq):
 		s.finish(e)
 	case s.pending.blocked(e.seq):

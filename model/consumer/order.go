@@ -38,7 +38,10 @@ func (c *subjectChains) add(seq uint64) {
 
 // remove unlinks a message. It returns the message that becomes the oldest of the subject by that, or 0.
 func (c *subjectChains) remove(seq uint64) (oldest uint64) {
-	l := c.links[seq]
+	l, linked := c.links[seq]
+	if !linked { // it was unlinked when it failed
+		return 0
+	}
 	delete(c.links, seq)
 	if before, ok := c.links[l.prev]; ok {
 		before.next = l.next
@@ -77,8 +80,17 @@ func (s *State) rebuildChains() {
 		return
 	}
 	p.chains = &subjectChains{log: s.log, links: make(map[uint64]link), newest: make(map[string]uint64)}
+	lastFailed := make(map[string]uint64)
 	for _, e := range p.entries[p.head:] {
-		if e.phase != gone {
+		switch meta, _ := s.log.Meta(e.seq); {
+		case e.phase == gone:
+		case e.phase.failed():
+			lastFailed[meta.Subject] = e.seq
+		default:
+			// In checkpoints of earlier versions a message can be held for a failed one, whose end must still release it.
+			if failed := lastFailed[meta.Subject]; failed != 0 && e.phase == held && !p.chains.busy(e.seq) {
+				p.chains.add(failed)
+			}
 			p.chains.add(e.seq)
 		}
 	}

@@ -102,8 +102,9 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 	for _, o := range p.Exhausted {
 		// A terminated message whose dead letter was refused is exhausted at any delivery count.
 		failed := s.rules.exhausted(o.Deliveries) || s.rules.deadLetters
-		if failed && o.Seq <= s.delivered.Stream && s.pending.find(o.Seq) == nil && s.log.Matches(s.rules.filters, o.Seq) {
+		if _, exists := s.log.Meta(o.Seq); exists && failed && !s.Owes(o.Seq) {
 			s.exhausted.add(o.Seq)
+			refiltered = refiltered || !s.log.Matches(s.rules.filters, o.Seq)
 		}
 	}
 	s.rebuildChains()

@@ -244,7 +244,7 @@ func (t *twin) delete(seq uint64) string {
 		return "invalid operation on sealed stream"
 	case t.config.DenyDelete:
 		return "message delete not permitted"
-	case t.file() && seq == 0:
+	case t.file() && (seq == 0 || seq <= t.last && (len(t.msgs) == 0 || seq < t.msgs[0].seq)):
 		return "no message found"
 	case t.file() && seq > t.last:
 		return "stream store EOF"

@@ -214,11 +214,7 @@ func (r *streamRun) purgeForm(filter string, seq, keep uint64) {
 func (r *streamRun) delete() {
 	seq := max(r.drawSeq("delete"), 1)
 	failed := call(r.t, "STREAM.MSG.DELETE."+r.name, map[string]any{"seq": seq, "no_erase": true}, nil)
-	outside := seq > r.oracle.Last || seq < r.oracle.First
 	want := text(r.oracle.Delete(seq), "ok")
-	if outside && failed != nil && differs("the answer about a missing sequence does not depend on the kind of storage") {
-		return
-	}
 	r.compare(fmt.Sprint("delete ", seq), text(failed, "ok"), want)
 }
 

@@ -143,11 +143,11 @@ func (c *Consumer) lastOfEach() []uint64 {
 }
 
 // undelivered are the messages still to be handed out for the first time, ascending.
-func (c *Consumer) undelivered() []Message {
-	var left []Message
+func (c *Consumer) undelivered() []uint64 {
+	var left []uint64
 	for _, m := range c.stream.Messages {
 		if c.awaits(&m) {
-			left = append(left, m)
+			left = append(left, m.Seq)
 		}
 	}
 	return left
@@ -168,9 +168,12 @@ func (c *Consumer) awaits(m *Message) bool {
 	return m.Seq >= c.cursor && matchesAny(m.Subject, c.Config.Filters()) || slices.Contains(c.chosen, m.Seq)
 }
 
-// NumRedelivered is the number of pending messages that were handed out more than once.
+// NumRedelivered is the number of pending messages that were handed out more than once, and of those that reached max_deliver.
 func (c *Consumer) NumRedelivered() int {
 	n := 0
+	if c.Config.MaxDeliver > 1 {
+		n = len(c.exhausted)
+	}
 	for _, p := range c.Pending {
 		if p.Deliveries > 1 && c.Config.MaxDeliver != 1 {
 			n++

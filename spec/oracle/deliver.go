@@ -58,7 +58,7 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 	if h.Pending == 0 {
 		return h, effect.StopEmpty
 	}
-	if c.Config.AckPolicy != jsapi.AckNone && c.Config.MaxAckPending > 0 && len(c.Pending) >= c.Config.MaxAckPending {
+	if c.Config.AckPolicy != jsapi.AckNone && c.Config.MaxAckPending > 0 && c.inFlight() >= c.Config.MaxAckPending {
 		return h, effect.StopPending
 	}
 	first := slices.IndexFunc(c.stream.Messages, func(m Message) bool { return c.awaits(&m) })

@@ -16,11 +16,21 @@ const (
 
 func (c *Consumer) deadLetterSubject() string { return c.Config.Metadata["weir.dead_letter_subject"] }
 
-// blocked reports whether the consumer orders per subject and an older message of the same subject is pending.
+// blocked reports whether the consumer orders per subject and an older message of the same subject may still be delivered.
 func (c *Consumer) blocked(seq uint64) bool {
 	return c.Config.Metadata["weir.order_per_subject"] == "true" && slices.ContainsFunc(c.Pending, func(p Pending) bool {
-		return p.Seq < seq && c.stream.at(p.Seq).Subject == c.stream.at(seq).Subject
+		return p.Seq < seq && p.Failed == "" && c.stream.at(p.Seq).Subject == c.stream.at(seq).Subject
 	})
+}
+
+// inFlight counts the pending messages, except those that only wait for their dead letters.
+func (c *Consumer) inFlight() (n int) {
+	for _, p := range c.Pending {
+		if p.Failed == "" {
+			n++
+		}
+	}
+	return n
 }
 
 // Term ends the delivery of a message like Ack, unless the message is to get a dead letter first.

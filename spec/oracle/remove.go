@@ -49,7 +49,7 @@ func (s *Stream) Delete(seq uint64) *jsapi.Error {
 		return jsapi.CodeStreamSealed.Err()
 	case s.Config.DenyDelete:
 		return jsapi.CodeStreamMsgDeleteFailed.With("message delete not permitted")
-	case s.Config.Storage == jsapi.FileStorage && seq == 0:
+	case s.Config.Storage == jsapi.FileStorage && (seq == 0 || seq < s.First):
 		return jsapi.CodeStreamMsgDeleteFailed.With("no message found")
 	case s.Config.Storage == jsapi.FileStorage && seq > s.Last:
 		return jsapi.CodeStreamMsgDeleteFailed.With("stream store EOF")

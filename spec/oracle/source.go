@@ -73,9 +73,9 @@ func (c *Consumer) AckCopied(seq uint64) {
 		c.Floor.Consumer, done = max(c.Floor.Consumer, c.Pending[0].First), append(done, c.Pending[0].Seq)
 	}
 	c.Floor.Stream = max(c.Floor.Stream, min(seq, c.Delivered.Stream))
-	for _, m := range c.undelivered() {
-		if m.Seq <= seq {
-			c.Delivered, done = Position{c.Delivered.Consumer + 1, m.Seq}, append(done, m.Seq)
+	for _, next := range c.undelivered() {
+		if next <= seq {
+			c.Delivered, done = Position{c.Delivered.Consumer + 1, next}, append(done, next)
 		}
 	}
 	c.chosen = slices.DeleteFunc(c.chosen, func(chosen uint64) bool { return chosen <= seq })

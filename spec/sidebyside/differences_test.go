@@ -1,7 +1,6 @@
 package sidebyside
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -173,18 +172,16 @@ var stateDifferences = []difference{
 	},
 	{
 		what: "a message that reached max_deliver is done with",
-		why: "In the info of the reference server it counts as redelivered until it is acknowledged after all, and holds the ack floor back " +
-			"for ever.",
+		why:  "In the info of the reference server it holds the ack floor back until a later message is acknowledged.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"storage":"memory"}
 			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2}}
 			pub s.a x
 			next S.c {"batch":2,"expires":5000000000}
 			wait 10s
 			api CONSUMER.INFO.S.c`,
-		reference: `"num_redelivered":1`, weir: `"num_redelivered":0`,
+		reference: `"ack_floor":{"consumer_seq":0`, weir: `"ack_floor":{"consumer_seq":2`,
 		forgive: func(said object) {
 			if config, ok := said["config"].(object); ok && config["max_deliver"] != nil && config["max_deliver"] != -1.0 {
-				delete(said, "num_redelivered")
 				delete(said, "ack_floor")
 			}
 		},
@@ -246,6 +243,11 @@ var stateDifferences = []difference{
 			pub $JS.ACK.S.c.1.1.1.1.0 +ACK
 			api STREAM.INFO.S`,
 		reference: `"messages":1`, weir: `"messages":0`, // random sequences have such consumers only in streams that keep all
+		forgive: func(said object) {
+			if config, ok := said["config"].(object); ok && config["ack_policy"] == "all" && config["max_deliver"] != -1.0 {
+				delete(said, "num_redelivered")
+			}
+		},
 	},
 	{
 		what: "an unacknowledged message keeps a consumer for one ack_wait",
@@ -304,12 +306,16 @@ var stateDifferences = []difference{
 	},
 	{
 		what:      "a mirror says at once that its origin is not there",
-		why:       "The reference server looks for it a little later, and says so then.",
+		why:       "The reference server looks for it a little later. Only then does its info show the error, and the filters.",
 		script:    `api STREAM.CREATE.M {"name":"M","mirror":{"name":"S"}}`,
 		reference: "", weir: `"description":"stream not found"`,
 		forgive: func(said object) {
 			if said["lag"] != nil {
 				delete(said, "error")
+			}
+			if mirror, ok := said["mirror"].(object); ok && said["did_create"] != nil {
+				delete(mirror, "filter_subject")
+				delete(mirror, "subject_transforms")
 			}
 		},
 	},
@@ -373,19 +379,22 @@ var stateDifferences = []difference{
 		reference: `"ack_time":-`, weir: `"ack_time":1`, // random sequences do not compare it after such a delay
 	},
 	{
-		what: "a message that is not there is not found",
-		why: "Whether the reference server answers 10043 or 10057, and in which words, depends on the kind of storage, and on where the " +
-			"message was.",
-		script: `api STREAM.CREATE.S {"name":"S","first_seq":5}
-			api STREAM.MSG.DELETE.S {"seq":1}`,
-		reference: `"err_code":10057,"description":"no message found"`, weir: `"err_code":10043,"description":"sequence 1 not found"`,
+		what: "a negative sample_freq is refused with a reason",
+		why:  "The reference server has the same error code, but prints a nil error.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"name":"c","sample_freq":"-1"}}`,
+		reference: `nil`, weir: `must not be negative`,
 		forgive: func(said object) {
-			if failure, ok := said["error"].(object); ok && said["type"] == "io.nats.jetstream.api.v1.stream_msg_delete_response" {
-				if text := fmt.Sprint(failure["description"]); text == "stream store EOF" || strings.HasSuffix(text, " found") {
-					said["error"] = "no message"
-				}
+			if text, _ := said["description"].(string); said["err_code"] == 10095.0 && !strings.Contains(text, "parsing") {
+				delete(said, "description")
 			}
 		},
+	},
+	{
+		what:      "a stream may not capture the deliveries of its external source",
+		why:       "The reference server compares the deliver prefix with the subjects of local sources, but not with the stream's own.",
+		script:    `api STREAM.CREATE.S {"name":"S","subjects":["d.>"],"sources":[{"name":"O","external":{"api":"other","deliver":"d"}}]}`,
+		reference: `did_create`, weir: `"err_code":10022`, // random prefixes lie outside of all streams
 	},
 	{
 		what: "a message ends in time although there is no room for its delete marker",

@@ -129,10 +129,10 @@ func (r *Remover) Delete(c command.DeleteMsgArgs, config *jsapi.StreamConfig) {
 		r.entry.Reject(jsapi.CodeStreamSealed.Err())
 	case config.DenyDelete:
 		r.entry.Reject(jsapi.CodeStreamMsgDeleteFailed.With("message delete not permitted"))
-	case file && seq == 0:
-		r.entry.Reject(jsapi.CodeStreamMsgDeleteFailed.With("no message found"))
 	case file && seq > r.index.Last():
 		r.entry.Reject(jsapi.CodeStreamMsgDeleteFailed.With("stream store EOF"))
+	case file && seq < max(r.index.First(), 1):
+		r.entry.Reject(jsapi.CodeStreamMsgDeleteFailed.With("no message found"))
 	case !r.index.Live().Contains(seq):
 		r.entry.Reject(jsapi.CodeSequenceNotFound.With(strconv.FormatUint(seq, 10)))
 	default:
