@@ -11,7 +11,7 @@
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes a quarter of an hour
-#   make oracle [SEQUENCES=100000]                       compare the stream state machine with its specification
+#   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
 #   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
@@ -77,10 +77,10 @@ crash:
 	CRASH_WORKLOADS=$(WORKLOADS) CRASH_FROM=0 $(GO) test ./sim/crash -run Crashes -timeout 2h -v
 
 oracle:
-	ORACLE_SEQUENCES=$(or $(SEQUENCES),100000) $(GO) test ./spec/oracle -run MachineAgrees -timeout 24h -v
+	ORACLE_SEQUENCES=$(or $(SEQUENCES),100000) $(GO) test ./spec/oracle -run Agree -timeout 24h -v
 
 sidebyside:
-	SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Sequences -timeout 24h -v
+	SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Alike -timeout 24h -v
 
 isolation: CASES ?= 1000000
 isolation:

@@ -22,6 +22,9 @@ func (r *machineRun) sameID() {
 		r.do(command.Command{Kind: command.Publish, Subject: []byte(subject), Header: []byte(header)}, "publish again",
 			text(err, "seq %d duplicate %v", ack.Seq, ack.Duplicate))
 		r.flush()
+		if err == nil {
+			r.compare("the id is known", fmt.Sprint(r.machine.IsDuplicate([]byte("again"))), fmt.Sprint(r.config.DuplicateWindow > 0))
+		}
 		r.now += int64(oneOf(r.t, "later", time.Second, 3*time.Second, 6*time.Second))
 	}
 }

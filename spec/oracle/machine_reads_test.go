@@ -97,9 +97,10 @@ func (r *machineRun) archive() {
 	restored := stream.New(stream.Options{
 		Account: "A", Name: "S", Config: m.Config().ForRestore("test"), ConfigVersion: 1, Created: 1, Incarnation: 8,
 	})
+	attempts := oneOf(r.t, "attempts", 1, 2) // the commands of a restore are idempotent
 	apply := func(c command.Command) {
 		var out effect.List
-		restored.Apply(restored.Applied()+1, command.Append(command.AppendHeader(nil, r.now, 7), &c), &out)
+		restored.Apply(restored.Applied()+1, append(command.AppendHeader(nil, r.now, 7), slices.Repeat(command.Append(nil, &c), attempts)...), &out)
 		if got := describe(out.Effects, 0, c.Kind); got != "" {
 			r.fail("%s while a stream is restored: %s", c.Describe(0), got)
 		}

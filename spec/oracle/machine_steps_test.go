@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/command"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/spec/oracle"
 )
@@ -90,7 +91,7 @@ func (r *machineRun) step() {
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
 		"reset": r.reset, "read": r.read, "archive": r.archive,
 		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
-		"ack copied": r.ackCopied,
+		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged,
 	}
 	if r.config.Mirror != nil {
 		steps["publish"], steps["batch"], steps["fast"], steps["schedule"] = r.copy, r.copy, r.copy, r.copy
@@ -101,7 +102,7 @@ func (r *machineRun) step() {
 	names := []string{"publish", "publish", "publish", "publish", "publish", "deliver", "deliver", "deliver", "ack", "ack",
 		"ack", "flush", "flush", "tick", "consumer", "consumer", "pause", "delete", "purge", "update", "delete consumer", "checkpoint", "restart", "bulk",
 		"batch", "batch", "fast", "fast", "fast", "schedule", "schedule", "fire", "fire", "reset", "read", "read", "archive",
-		"same id", "ack together", "deliver all"}
+		"same id", "ack together", "deliver all", "search", "damage"}
 	steps[rapid.SampledFrom(append(names, r.often...)).Draw(r.t, "step")]()
 	if len(r.batch) >= 4 {
 		r.flush()
@@ -152,7 +153,7 @@ func (r *machineRun) drawHeader() string {
 		header += oneOf(r.t, "field",
 			"Nats-Msg-Id: "+oneOf(r.t, "id", "i1", "i2", "i3", "i4"),
 			"Nats-Msg-Id: "+oneOf(r.t, "id", "i5", "i6"),
-			"Plain: value",
+			oneOf(r.t, "plain", "Plain: value", "Plain: value", "Weir-Dead-Letter-Reason: forged"),
 			"Nats-TTL: "+oneOf(r.t, "ttl", "1s", "2", "4s", "1h", "never", "Never", "0", "00", "x", "1ms", "-1", "9223372036854775807", "9999999h"),
 			"Nats-TTL: "+oneOf(r.t, "short ttl", "1", "3"),
 			"KV-Operation: "+oneOf(r.t, "operation", "PURGE", "DEL"),
@@ -176,6 +177,7 @@ func (r *machineRun) publish() {
 }
 
 func (r *machineRun) publishMessage(subject, header, payload string) {
+	r.machine.ScanLength([]byte(subject), []byte(header)) // a leader's estimate fills caches, which must not change any answer
 	ack, err := r.oracle.Publish(r.now, subject, header, payload)
 	r.do(command.Command{Kind: command.Publish, Subject: []byte(subject), Header: []byte(header), Payload: []byte(payload)},
 		fmt.Sprintf("publish %s %q %d", subject, header, len(payload)), text(err, "seq %d duplicate %v", ack.Seq, ack.Duplicate))
@@ -296,7 +298,7 @@ func (r *machineRun) update() {
 	next.MaxMsgs, next.MaxBytes, next.MaxMsgSize, next.MaxAge = fresh.MaxMsgs, fresh.MaxBytes, fresh.MaxMsgSize, fresh.MaxAge
 	next.MaxMsgsPerSubject, next.Discard, next.DiscardNewPerSubject = fresh.MaxMsgsPerSubject, fresh.Discard, fresh.DiscardNewPerSubject
 	next.AllowRollup, next.DenyPurge, next.DenyDelete = fresh.AllowRollup, fresh.DenyPurge, fresh.DenyDelete
-	next.DuplicateWindow = fresh.DuplicateWindow
+	next.DuplicateWindow, next.MaxConsumers = fresh.DuplicateWindow, oneOf(r.t, "max_consumers", -1, -1, 2)
 	next.SubjectTransform, next.Republish = fresh.SubjectTransform, fresh.Republish
 	if next.Retention != jsapi.WorkQueueRetention && fresh.Retention != jsapi.WorkQueueRetention {
 		next.Retention = fresh.Retention
@@ -308,6 +310,8 @@ func (r *machineRun) update() {
 	next.AllowMsgSchedules = next.AllowMsgSchedules || fresh.AllowMsgSchedules
 	if next.Mirror == nil {
 		next.SubjectDeleteMarkerTTL = fresh.SubjectDeleteMarkerTTL
+		// Stored and already proposed messages may lie outside the new subjects.
+		next.Subjects = oneOf(r.t, "subjects", []string{"S.>"}, []string{"S.>"}, []string{"S.*"}, []string{"S.>", "U"})
 	}
 	if next.Mirror != nil {
 		next.DuplicateWindow = 0
@@ -327,6 +331,9 @@ func (r *machineRun) update() {
 	r.oracle.Update(next)
 	config := next.AppendJSON(nil)
 	r.do(command.PutStreamArgs{Config: config, Version: r.version}.Command(), "update "+brief(next), "")
+	if oneOf(r.t, "stale update", false, true) {
+		r.do(command.PutStreamArgs{Config: r.first.AppendJSON(nil), Version: r.version - 1}.Command(), "stale update", "")
+	}
 }
 
 func (r *machineRun) tick() {
@@ -386,7 +393,11 @@ func (r *machineRun) putConsumer() {
 	name := oneOf(r.t, "name", "c1", "c2", "c3")
 	config := r.drawConsumerConfig(name)
 	action := oneOf(r.t, "action", command.Upsert, command.Upsert, command.CreateOnly, command.UpdateOnly)
-	existing := r.oracle.Consumer(name)
+	r.putConsumerConfig(action, config)
+}
+
+func (r *machineRun) putConsumerConfig(action command.Action, config *jsapi.ConsumerConfig) {
+	name, existing := config.Name, r.oracle.Consumer(config.Name)
 	if existing != nil {
 		old := existing.Config
 		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = old.DeliverPolicy, old.OptStartSeq, old.OptStartTime
@@ -403,6 +414,8 @@ func (r *machineRun) putConsumer() {
 	switch {
 	case existing == nil && action == command.UpdateOnly:
 		want = text(jsapi.CodeConsumerDoesNotExist.Err(), "")
+	case existing == nil && r.config.MaxConsumers > 0 && len(r.oracle.Consumers) >= r.config.MaxConsumers:
+		want = text(jsapi.CodeMaximumConsumersLimit.Err(), "")
 	case existing == nil && refused != nil:
 		want = text(refused, "")
 	case existing == nil:
@@ -428,9 +441,14 @@ func (r *machineRun) deleteConsumer() {
 	if !r.oracle.DeleteConsumer(name) {
 		want = text(jsapi.CodeConsumerNotFound.Err(), "")
 	}
+	id := r.ids[name]
 	delete(r.ids, name)
 	r.handoffs = slices.DeleteFunc(r.handoffs, func(d delivered) bool { return d.name == name })
 	r.do(command.DeleteConsumerArgs{Name: name}.Command(), "delete consumer "+name, want)
+	if oneOf(r.t, "late delivery", false, true) {
+		r.do(command.Command{Kind: command.Deliver, Consumer: id, Count: 1}, "deliver "+name,
+			fmt.Sprintf("0 delivered, stop %d %s", effect.StopGone, text(jsapi.CodeConsumerNotFound.Err(), "")))
+	}
 }
 
 // pause pauses a consumer, or has it resume.
@@ -483,6 +501,12 @@ func (r *machineRun) ack() {
 	if oneOf(r.t, "made up", false, false, false, false, false, false, false, true) {
 		d.seq, d.cseq = r.drawSeq("seq"), r.drawSeq("cseq")
 	}
+	r.answer(d, oneOf(r.t, "kind", "ack", "ack", "ack", "nak", "nak", "term", "progress", "release"),
+		oneOf(r.t, "delay", 0, 0, time.Second, 20*time.Second))
+}
+
+// answer sends one kind of acknowledgement. delay applies to a NAK.
+func (r *machineRun) answer(d delivered, kind string, delay time.Duration) {
 	c := r.oracle.Consumer(d.name)
 	cmd := command.Command{Consumer: r.ids[d.name], StreamSeq: d.seq, ConsumerSeq: d.cseq, Deliveries: d.deliveries}
 	if c.Config.AckPolicy == jsapi.AckFlowControl {
@@ -491,7 +515,7 @@ func (r *machineRun) ack() {
 		return
 	}
 	want := ""
-	switch kind := oneOf(r.t, "kind", "ack", "ack", "ack", "nak", "nak", "term", "progress", "release"); kind {
+	switch kind {
 	case "term":
 		cmd.Kind, cmd.Reason = command.Term, []byte("why")
 		want = fmt.Sprintf("answered %v", c.Term(d.seq))
@@ -499,7 +523,7 @@ func (r *machineRun) ack() {
 		cmd.Kind = command.Ack
 		want = fmt.Sprintf("answered %v", c.Ack(d.seq))
 	case "nak":
-		cmd.Kind, cmd.Delay = command.Nak, int64(oneOf(r.t, "delay", 0, 0, time.Second, 20*time.Second))
+		cmd.Kind, cmd.Delay = command.Nak, int64(delay)
 		c.Nak(r.now, d.seq, d.cseq, cmd.Delay)
 	case "progress":
 		cmd.Kind = command.Progress

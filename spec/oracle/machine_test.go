@@ -45,7 +45,7 @@ type machineRun struct {
 	now     int64
 	index   uint64
 
-	bodies   map[uint64]string
+	bodies   map[uint64]oracle.Draft
 	sections map[uint64][]byte
 	log      [][]byte
 	ids      map[string]uint64
@@ -79,7 +79,7 @@ var limits = jsapi.Limits{Clustered: true, Account: jsapi.Unlimited()}
 
 func newMachineRun(t *rapid.T, config *jsapi.StreamConfig) *machineRun {
 	r := &machineRun{
-		t: t, now: 1_700_000_000_000_000_000, bodies: map[uint64]string{}, sections: map[uint64][]byte{},
+		t: t, now: 1_700_000_000_000_000_000, bodies: map[uint64]oracle.Draft{}, sections: map[uint64][]byte{},
 		ids: map[string]uint64{}, nextID: 1, version: 1,
 	}
 	r.config = config
@@ -107,26 +107,38 @@ func (r *machineRun) do(c command.Command, what, want string) {
 	r.trace = append(r.trace, fmt.Sprintf("%d: %s -> %s", r.now%1_000_000_000_000, what, want))
 }
 
+// apply applies commands as one entry and carries out its storage effects.
+func (r *machineRun) apply(commands ...command.Command) *effect.List {
+	entry := command.AppendHeader(nil, r.now, r.index)
+	for i := range commands {
+		entry = command.Append(entry, &commands[i])
+	}
+	for !r.machine.PrepareEntry(entry) {
+	}
+	out := new(effect.List)
+	r.index++
+	r.machine.Apply(r.index, entry, out)
+	r.log = append(r.log, entry)
+	r.store(out.Effects)
+	return out
+}
+
 // flush applies the batch and compares answers, bodies and state.
 func (r *machineRun) flush() {
 	if len(r.batch) == 0 {
 		return
 	}
-	entry := command.AppendHeader(nil, r.now, r.index)
-	for i := range r.batch {
-		entry = command.Append(entry, &r.batch[i])
-	}
 	before := map[uint64]bool{}
 	for _, s := range r.machine.Consumers() {
 		before[s.ID()] = r.machine.Deliverable(s.ID()).Any()
 	}
-	var out effect.List
-	r.index++
-	r.machine.Apply(r.index, entry, &out)
-	r.log = append(r.log, entry)
-	r.store(out.Effects)
+	out := r.apply(r.batch...)
+	byCommand := map[int32][]effect.Effect{}
+	for _, e := range out.Effects {
+		byCommand[e.Cmd] = append(byCommand[e.Cmd], e)
+	}
 	for i, e := range r.expect {
-		r.compare(e.what, describe(out.Effects, int32(i), r.batch[i].Kind), e.want)
+		r.compare(e.what, describe(byCommand[int32(i)], int32(i), r.batch[i].Kind), e.want)
 	}
 	r.batch, r.expect = nil, nil
 	r.compareExceeded(out.Effects)
@@ -151,8 +163,8 @@ func (r *machineRun) fail(format string, args ...any) {
 }
 
 func (r *machineRun) compare(what, got, want string) {
-	r.t.Helper()
 	if got != want {
+		r.t.Helper()
 		r.fail("%s\nmachine: %s\noracle:  %s", what, got, want)
 	}
 }
@@ -209,7 +221,7 @@ func (r *machineRun) store(effects []effect.Effect) {
 			if _, there := r.bodies[e.Seq]; there {
 				r.fail("message %d is stored twice", e.Seq)
 			}
-			r.bodies[e.Seq] = fmt.Sprintf("%s %q %q", e.Subject, e.Header, e.Payload)
+			r.bodies[e.Seq] = oracle.Draft{Subject: string(e.Subject), Header: string(e.Header), Payload: string(e.Payload)}
 		case effect.Forget:
 			for seq := range r.bodies { // order-free: each is judged on its own
 				if seq >= e.Seq && seq <= e.LastSeq {
@@ -261,7 +273,7 @@ func (r *machineRun) nameOf(id uint64) string {
 func (r *machineRun) compareState() {
 	m, o := r.machine, r.oracle
 	s := m.State()
-	counts, _ := m.SubjectCounts(">", 0, 1000)
+	counts, _ := m.SubjectCounts(">", 0, 100_000)
 	perSubject := map[string]uint64{}
 	for _, c := range counts {
 		perSubject[c.Subject] = c.Msgs
@@ -275,20 +287,23 @@ func (r *machineRun) compareState() {
 		first = o.Messages[0].Time
 	}
 	r.compare("state",
-		fmt.Sprint(s.Msgs, s.Bytes, s.FirstSeq, s.LastSeq, int64(s.FirstTime), int64(s.LastTime), s.NumSubjects, s.NumDeleted, perSubject, m.Deleted(1000)),
-		fmt.Sprint(len(o.Messages), o.Bytes(), o.First, o.Last, first, o.LastTime, len(o.PerSubject("")), len(deleted), o.PerSubject(""), deleted))
+		fmt.Sprint(s.Msgs, s.Bytes, s.FirstSeq, s.LastSeq, int64(s.FirstTime), int64(s.LastTime), s.NumSubjects, s.NumDeleted, m.Deleted(100_000)),
+		fmt.Sprint(len(o.Messages), o.Bytes(), o.First, o.Last, first, o.LastTime, len(perSubject), len(deleted), deleted))
+	if want := o.PerSubject(""); !maps.Equal(perSubject, want) {
+		r.fail("subjects %v, oracle has %v", perSubject, want)
+	}
 	if has := m.Copied(); has.Incarnation != o.Copied.Incarnation || has.Through != o.Copied.Through {
 		r.fail("copied %+v, oracle has %+v", has, o.Copied)
 	}
 	for name, has := range o.Sourced { // order-free: each is compared by itself
-		r.compare("copied of "+name, fmt.Sprint(m.Sourced(name)), fmt.Sprint(has))
+		r.compare("copied of "+name, fmt.Sprint(m.Sourced(name), m.SourceSeqs()[name]), fmt.Sprint(has, has.Through))
 	}
 	if m.ScheduleDeadline() != o.NextDue() {
 		r.fail("the next schedule is due at %d, in the oracle at %d", m.ScheduleDeadline(), o.NextDue())
 	}
-	bodies := map[uint64]string{}
+	bodies := map[uint64]oracle.Draft{}
 	for _, msg := range o.Messages {
-		bodies[msg.Seq] = fmt.Sprintf("%s %q %q", msg.Subject, msg.Header, msg.Payload)
+		bodies[msg.Seq] = oracle.Draft{Subject: msg.Subject, Header: msg.Header, Payload: msg.Payload}
 	}
 	if !maps.Equal(bodies, r.bodies) {
 		r.fail("bodies\nstored: %v\noracle: %v", r.bodies, bodies)
@@ -318,15 +333,7 @@ func (r *machineRun) compareState() {
 
 // checkpoint saves the sections that changed.
 func (r *machineRun) checkpoint() {
-	for _, id := range r.machine.DirtySections(nil) {
-		data, exists := r.machine.AppendSection(nil, id)
-		if exists {
-			r.sections[id] = data
-		} else {
-			delete(r.sections, id)
-		}
-	}
-	r.machine.MarkClean()
+	saveSections(r.machine, r.sections, r.index%2 == 0)
 	r.log = nil
 	ids := slices.Sorted(maps.Keys(r.sections))
 	if whole := r.machine.Sections(nil); !slices.Equal(whole, ids) {
@@ -344,8 +351,13 @@ func (r *machineRun) checkpoint() {
 // the duplicate window (kind 5), whose bounds are in the head.
 func reencodes(id uint64) bool { return id>>56 == 2 || id>>56 == 5 }
 
-// restart recovers from the checkpoint and the log, and goes on with what came of that.
 func (r *machineRun) restart() {
+	r.recover()
+	r.compareState()
+}
+
+// recover replaces the machine with one that is loaded from the checkpoint and the log.
+func (r *machineRun) recover() {
 	m := r.birth()
 	ids := slices.Sorted(maps.Keys(r.sections))
 	for _, i := range rapid.Permutation(ids).Draw(r.t, "order") {
@@ -363,7 +375,6 @@ func (r *machineRun) restart() {
 	r.compare("digest after restart", fmt.Sprint(m.Digest(), m.Applied()), fmt.Sprint(r.machine.Digest(), r.machine.Applied()))
 	r.machine = m
 	r.trace = append(r.trace, "restart")
-	r.compareState()
 }
 
 // TestMachineAgreesWithOracle runs random sequences on both. ORACLE_SEQUENCES=100000 asks for that many of 50 steps, with one line for
@@ -382,11 +393,8 @@ func TestMachineAgreesWithOracle(t *testing.T) {
 	}
 	for first := from; first < from+count; first += batch {
 		t.Run(fmt.Sprintf("%d-%d", first, first+batch-1), func(t *testing.T) {
-			for name, value := range map[string]int{"rapid.seed": 1_000_003*first + 1, "rapid.checks": min(batch, from+count-first)} { // order-free: flags
-				if err := flag.Set(name, strconv.Itoa(value)); err != nil {
-					t.Fatal(err)
-				}
-			}
+			setFlag(t, "rapid.seed", 1_000_003*first+1)
+			setFlag(t, "rapid.checks", min(batch, from+count-first))
 			rapid.Check(t, func(t *rapid.T) { starts[first/batch%len(starts)](t).run(50) })
 		})
 	}

@@ -42,8 +42,10 @@ func (r *machineRun) backUp() archive.Batch {
 			Seq: m.Seq, Time: m.Time, Subject: []byte(m.Subject), Header: []byte(m.Header), Payload: []byte(m.Payload),
 		})
 	}
+	plain = archive.AppendEnd(plain)
+	r.compareDamagedArchive(plain)
 	var reader archive.Reader
-	reader.Feed(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
+	reader.Feed(archive.AppendFrames(archive.AppendFrameStart(nil), plain))
 	batch, err := reader.Read()
 	if err != nil || reader.Complete() != nil {
 		r.fail("the archive cannot be read: %v, %v", err, reader.Complete())

@@ -1,7 +1,6 @@
 package oracle_test
 
 import (
-	"flag"
 	"runtime"
 	"testing"
 
@@ -35,18 +34,8 @@ func (v *verdict) FailNow() {
 // TestPlantedFaultsAreFound proves that the comparison of machine and oracle is able to fail.
 func TestPlantedFaultsAreFound(t *testing.T) {
 	// Eight times the usual number of runs: a fault that this many do not find is as good as hidden.
-	for name, value := range map[string]string{"rapid.shrinktime": "0s", "rapid.checks": "16000"} { // order-free: flags
-		set := flag.Lookup(name).Value
-		before := set.String()
-		if err := set.Set(value); err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			if err := set.Set(before); err != nil {
-				t.Error(err)
-			}
-		}()
-	}
+	setFlag(t, "rapid.shrinktime", "0s")
+	setFlag(t, "rapid.checks", 16000)
 	// Some faults show only in streams that count or have schedules.
 	special := map[string]func(*rapid.T) *machineRun{
 		"counter-keeps-failed-batch": startCounters, "schedule-fires-again": startSchedules, "schedule-fires-missed-times": startSchedules,

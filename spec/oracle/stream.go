@@ -3,10 +3,12 @@
 // It is written from the description of the protocol, with slices and full scans, and shares no logic with the state
 // machines it judges: no index, no cache, no shortcut. It promises answers, not speed. Time is an argument, unix
 // nanoseconds, and never decreases from call to call. What it does not know: requests that wait, heartbeats, flow
-// control, storage, and every feature that streams refuse so far.
+// control, and storage. Package catalog specifies the catalog of streams.
 package oracle
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"weir/model/jsapi"
@@ -152,10 +154,8 @@ func (s *Stream) SeqAtTime(time int64) uint64 {
 }
 
 func (s *Stream) at(seq uint64) *Message {
-	for i := range s.Messages {
-		if s.Messages[i].Seq == seq {
-			return &s.Messages[i]
-		}
+	if i, ok := slices.BinarySearchFunc(s.Messages, seq, func(m Message, seq uint64) int { return cmp.Compare(m.Seq, seq) }); ok {
+		return &s.Messages[i]
 	}
 	return nil
 }

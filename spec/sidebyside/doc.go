@@ -4,7 +4,7 @@
 // field. The reference server runs in a bubble of testing/synctest, so that hours pass in milliseconds and a step ends exactly when
 // nothing is under way any more. Sequences of requests are random; one that fails is reduced to a short one.
 //
-//	SIDE_BY_SIDE=10000 go test ./spec/sidebyside -run Sequences -v            # the long version
+//	SIDE_BY_SIDE=10000 go test ./spec/sidebyside -run Alike -v                # the long version
 //	SIDE_BY_SIDE=1 SIDE_BY_SIDE_FROM=N go test ./spec/sidebyside -run Sequences   # sequence N alone
 //
 // Where Weir differs on purpose is written down in differences_test.go, each with its reason and a test of its own.

@@ -44,14 +44,19 @@ type reference struct {
 	done    chan struct{}
 }
 
-func startReference(t *testing.T) *reference {
+func startReference(t *testing.T, restricted bool) *reference {
 	t.Helper()
 	done := make(chan struct{})
 	go keepCoarseTime(done)
-	s, err := server.NewServer(&server.Options{
+	options := &server.Options{
 		ServerName: "srv", DontListen: true, NoLog: true, NoSigs: true, PingInterval: pingInterval,
 		JetStream: true, StoreDir: t.TempDir(), JetStreamMaxMemory: storageMax, JetStreamMaxStore: storageMax,
-	})
+	}
+	if restricted {
+		options.JetStreamDomain, options.NoJetStreamStrict = "hub", true
+		options.JetStreamLimits = server.JSLimitOpts{Duplicates: time.Minute, MaxAckPending: 800, MaxRequestBatch: 5}
+	}
+	s, err := server.NewServer(options)
 	if err != nil {
 		t.Fatalf("reference server: %v", err)
 	}

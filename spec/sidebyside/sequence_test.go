@@ -26,12 +26,19 @@ const (
 type pair struct {
 	reference *reference
 	weir      *weir
+	apiPrefix string
 	// sequences counts the sequences, which have names of their own.
 	sequences int
 }
 
-func startPair(t *testing.T) *pair {
-	p := &pair{reference: startReference(t), weir: startWeir(t)}
+func startPair(t *testing.T) *pair { return startPairWith(t, false) }
+
+// startPairWith starts both servers. If restricted is set they have a domain and low limits, and ignore unknown members of requests.
+func startPairWith(t *testing.T, restricted bool) *pair {
+	p := &pair{reference: startReference(t, restricted), weir: startWeir(t, restricted), apiPrefix: "$JS.API."}
+	if restricted {
+		p.apiPrefix = "$JS.hub.API."
+	}
 	for _, client := range []int{caller, receiver, observer} {
 		p.reference.open(client)
 		p.weir.open(client)
@@ -144,7 +151,7 @@ func (s *sequence) request(subject, header, body string) {
 }
 
 func (s *sequence) api(tail, body string) {
-	s.request("$JS.API."+tail, "", body)
+	s.request(s.apiPrefix+tail, "", body)
 }
 
 func publication(subject, reply, header, body string) string {

@@ -34,12 +34,19 @@ type weirClient struct {
 
 var clientLimits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}
 
-func startWeir(t *testing.T) *weir {
+func startWeir(t *testing.T, restricted bool) *weir {
 	t.Helper()
 	w := &weir{t: t, started: time.Now(), clients: map[ident.Conn]*weirClient{}}
 	authenticator, err := auth.New(auth.Config{})
 	if err != nil {
 		t.Fatal(err)
+	}
+	js := engine.JetStream{Enabled: true, StoreDir: "data", Strict: true, Limits: jsapi.Limits{
+		Account: jsapi.Unlimited(), ServerMaxMemory: storageMax, ServerMaxStore: storageMax,
+	}}
+	if restricted {
+		js.Domain, js.Strict = "hub", false
+		js.Limits.DuplicateWindow, js.Limits.ServerMaxAckPending, js.Limits.MaxRequestBatch = time.Minute, 800, 5
 	}
 	w.node, err = node.New(
 		node.Env{Clock: (*weirClock)(w), Network: (*weirNetwork)(w), Worker: (*weirWorker)(w), Disk: memfs.New(memfs.Options{})},
@@ -49,9 +56,7 @@ func startWeir(t *testing.T) *weir {
 				ControlLineBytes: clientLimits.ControlLineBytes, PayloadBytes: clientLimits.PayloadBytes, PendingBytes: 64 << 20,
 				Connections: 100, PingIntervalNanos: int64(pingInterval), PingsOut: 2, AuthTimeoutNanos: 2e9,
 			},
-			JetStream: engine.JetStream{Enabled: true, StoreDir: "data", Strict: true, Limits: jsapi.Limits{
-				Account: jsapi.Unlimited(), ServerMaxMemory: storageMax, ServerMaxStore: storageMax,
-			}},
+			JetStream: js,
 		}})
 	if err != nil {
 		t.Fatalf("start weir: %v", err)

@@ -1,0 +1,238 @@
+package catalog
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
+)
+
+// Sorted returns the streams by account and name, the order in which they are repaired.
+func (c *Catalog) Sorted() []*meta.Stream {
+	return slices.SortedFunc(slices.Values(c.Streams), func(a, b *meta.Stream) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// allowed reports whether the cluster and the tags of a server match a stream's placement.
+func (c *Catalog) allowed(id ident.Server, config *jsapi.StreamConfig, view *meta.View) bool {
+	server, wanted := c.Server(id), cmp.Or(config.Placement, &jsapi.Placement{})
+	has := func(tag string) bool {
+		return slices.ContainsFunc(server.Tags, func(own string) bool { return strings.EqualFold(own, tag) })
+	}
+	for _, tag := range wanted.Tags {
+		if tag[0] == '!' && has(tag[1:]) || tag[0] != '!' && !has(tag) {
+			return false
+		}
+	}
+	return !server.Removed && !has("!jetstream") && cmp.Or(wanted.Cluster, view.Cluster, server.Cluster) == server.Cluster
+}
+
+// qualifies reports whether a server may get a new replica of a stream that has others on the servers beside.
+func (c *Catalog) qualifies(id ident.Server, config *jsapi.StreamConfig, beside []ident.Server, view *meta.View) bool {
+	if slices.Contains(beside, id) || !c.allowed(id, config, view) || !c.hasRoom(id, config.Storage, config.MaxBytes) {
+		return false
+	}
+	zone := func(tags []string) string {
+		return cmp.Or(filter(tags, func(tag string) bool { return strings.HasPrefix(strings.TrimPrefix(tag, "!"), view.UniqueTag) })...)
+	}
+	if view.UniqueTag == "" || config.Placement != nil && zone(config.Placement.Tags) != "" {
+		return true
+	}
+	own := zone(c.Server(id).Tags)
+	return own != "" && !slices.ContainsFunc(beside, func(o ident.Server) bool { return zone(c.Server(o).Tags) == own })
+}
+
+// fill adds the best server to keep, again and again, until the stream has enough or none qualifies. It never adds one of barred.
+func (c *Catalog) fill(config *jsapi.StreamConfig, keep, barred []ident.Server, view *meta.View) (added []ident.Server) {
+	for len(keep)+len(added) < config.Replicas {
+		var open []ident.Server
+		for _, server := range c.Servers {
+			if !slices.Contains(barred, server.ID) && c.qualifies(server.ID, config, slices.Concat(keep, added), view) {
+				open = append(open, server.ID)
+			}
+		}
+		if len(open) == 0 {
+			break
+		}
+		added = append(added, ranked(open, func(id ident.Server) []int64 {
+			reserved, _ := c.usage(id, config.Storage)
+			return []int64{-int64(len(online(view, id))), int64(c.Load(id).Replicas), reserved, int64(c.Load(id).Preferred), int64(id)}
+		})[0])
+	}
+	return added
+}
+
+// choose returns keep followed by new servers, or nil unless they are enough and a majority of them is kept or online.
+func (c *Catalog) choose(config *jsapi.StreamConfig, keep, barred []ident.Server, view *meta.View) []ident.Server {
+	added := c.fill(config, keep, barred, view)
+	if len(keep)+len(added) < config.Replicas || 2*(len(keep)+len(online(view, added...))) <= config.Replicas {
+		return nil
+	}
+	return slices.Concat(keep, added)
+}
+
+// ranked returns the values in ascending order of their keys; equal ones keep their order.
+func ranked[V any](values []V, key func(V) []int64) []V {
+	return slices.SortedStableFunc(slices.Values(values), func(a, b V) int { return slices.Compare(key(a), key(b)) })
+}
+
+// place puts a stream on the servers. A server that still has a replica keeps it.
+func (c *Catalog) place(s *meta.Stream, servers []ident.Server) {
+	if slices.Equal(servers, serversOf(s.Replicas)) {
+		return
+	}
+	existing := slices.Concat(s.Former, s.Replicas)
+	s.Replicas = nil
+	for _, id := range servers {
+		if i := slices.Index(serversOf(existing), id); i >= 0 {
+			s.Replicas = append(s.Replicas, existing[i])
+		} else {
+			s.Replicas = append(s.Replicas, meta.Replica{ID: c.newReplicaID(), Server: id})
+		}
+	}
+	s.Former, s.Undo = without(existing, s.Replicas...), nil
+	s.Placement++
+}
+
+func (c *Catalog) newReplicaID() uint64 {
+	c.replicas++
+	return c.replicas + 1 // 1 is the ID on a standalone server
+}
+
+func (c *Catalog) placeNew(s *meta.Stream, view *meta.View) bool {
+	servers := c.choose(s.Config, nil, nil, view)
+	if servers == nil {
+		return false
+	}
+	leader := ranked(servers, func(id ident.Server) []int64 { return []int64{int64(c.Load(id).Preferred)} })[0]
+	servers[slices.Index(servers, leader)] = servers[0]
+	servers[0] = leader
+	c.place(s, servers)
+	s.Settled = s.Placement
+	return true
+}
+
+// replan moves or scales s, the updated copy of old.
+func (c *Catalog) replan(s, old *meta.Stream, view *meta.View) jsapi.Code {
+	moved := s.Config.Placement != nil && !reflect.DeepEqual(s.Config.Placement, old.Config.Placement)
+	scaled, on, holders := s.Config.Replicas != old.Config.Replicas, serversOf(s.Replicas), serversOf(s.Replicas, s.Former)
+	to := on
+	switch {
+	case len(online(view, holders...)) == 0:
+		return jsapi.CodeStreamOffline
+	case moved && scaled:
+		return jsapi.CodeStreamMoveAndScale
+	case s.Moving && (moved || scaled):
+		return jsapi.CodeStreamMoveInProgress
+	case moved && s.Placement != s.Settled:
+		return jsapi.CodeStreamReconfigureInProgress
+	case moved:
+		to = c.choose(s.Config, filter(on, func(id ident.Server) bool { return c.allowed(id, s.Config, view) }), holders, view)
+	case scaled && s.Config.Replicas <= len(on):
+		to = without(on, serversOf(c.byImportance(s, view)[s.Config.Replicas:])...)
+	case scaled:
+		if to = c.choose(s.Config, on, holders, view); to == nil {
+			to = c.choose(s.Config, on, nil, view)
+		}
+	}
+	if to == nil {
+		return jsapi.CodeClusterNoPeers
+	}
+	if c.place(s, to); moved && !slices.Equal(on, to) {
+		s.Moving, s.Undo = true, &meta.Undo{Servers: on, Placement: old.Config.Placement}
+	}
+	return 0
+}
+
+// byImportance returns the replicas of a stream; those that scaling down removes first come last.
+func (c *Catalog) byImportance(s *meta.Stream, view *meta.View) []meta.Replica {
+	return ranked(s.Replicas, func(r meta.Replica) []int64 {
+		if r.Server == view.Leader {
+			return nil
+		}
+		if s.Placement == s.Settled {
+			r.ID = 0 // all have caught up, so their age does not matter
+		}
+		load := c.Load(r.Server)
+		return []int64{-int64(len(online(view, r.Server))), int64(r.ID), int64(load.Replicas), load.Store, load.Memory}
+	})
+}
+
+// Settle records that a stream's group has reached a version of its placement.
+func (c *Catalog) Settle(s *meta.Stream, placement uint64, view *meta.View) {
+	if placement != s.Placement || placement == s.Settled {
+		return
+	}
+	if s.Settled, s.Former, s.Moving, s.Undo = placement, nil, false, nil; len(view.Online) > 0 {
+		c.repair(s, view)
+	}
+}
+
+// MoveReplica moves a stream off a server.
+func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, view *meta.View) jsapi.Code {
+	on, holders := serversOf(s.Replicas), serversOf(s.Replicas, s.Former)
+	if !slices.Contains(holders, from) {
+		return jsapi.CodeClusterPeerNotMember
+	}
+	to := c.choose(s.Config, without(on, from), holders, view)
+	if to == nil || !slices.Contains(on, from) {
+		return jsapi.CodePeerRemap
+	}
+	if c.place(s, to); s.Placement == s.Settled+1 {
+		s.Undo = &meta.Undo{Servers: on, Placement: s.Config.Placement}
+	}
+	return 0
+}
+
+// CancelMove returns a stream to where it was last settled.
+func (c *Catalog) CancelMove(s *meta.Stream) jsapi.Code {
+	switch {
+	case s.Placement == s.Settled:
+		return jsapi.CodeStreamReconfigureNotInProgress
+	case s.Undo == nil || len(s.Undo.Servers) > s.Config.Replicas || len(filter(s.Undo.Servers, c.isMember)) < len(s.Undo.Servers):
+		return jsapi.CodeStreamGeneralError
+	}
+	s.Config = s.Config.Clone()
+	s.Config.Placement, s.Version = s.Undo.Placement, s.Version+1
+	c.place(s, s.Undo.Servers)
+	return 0
+}
+
+// Replace gives a replica a new ID, unless it is the only one.
+func (c *Catalog) Replace(s *meta.Stream, replica uint64) jsapi.Code {
+	for i, r := range s.Replicas {
+		if r.ID == replica && len(s.Replicas) > 1 {
+			s.Replicas[i].ID = c.newReplicaID()
+			s.Placement++
+			return 0
+		}
+	}
+	return jsapi.CodeClusterPeerNotMember
+}
+
+// Repairable reports whether some stream lacks a replica that an online server could take.
+func (c *Catalog) Repairable(view *meta.View) bool {
+	return slices.ContainsFunc(c.Streams, func(s *meta.Stream) bool { return len(c.substitutes(s, view)) > 0 })
+}
+
+func (c *Catalog) substitutes(s *meta.Stream, view *meta.View) []ident.Server {
+	return online(view, c.fill(s.Config, filter(serversOf(s.Replicas), c.isMember), serversOf(s.Former), view)...)
+}
+
+// repair replaces the replicas that are missing or on removed servers, but never leaves a stream without any.
+func (c *Catalog) repair(s *meta.Stream, view *meta.View) {
+	if to := slices.Concat(filter(serversOf(s.Replicas), c.isMember), c.substitutes(s, view)); len(to) > 0 {
+		c.place(s, to)
+	}
+}
+
+func (c *Catalog) repairAll(view *meta.View) {
+	for _, s := range c.Sorted() {
+		c.repair(s, view)
+	}
+}
