@@ -18,6 +18,8 @@ type Medley struct {
 	// Config is the random key of its configuration, Steps those of its client's actions.
 	Config uint64   `json:"config"`
 	Steps  []uint64 `json:"steps"`
+	// Rare adds cron schedules, sealing, paced push consumers and other seldom used features.
+	Rare bool `json:"rare,omitempty"`
 }
 
 // medleyStepsMax bounds the steps of a medley.
@@ -38,6 +40,7 @@ func (p *Plan) medley() {
 	for range r.LogBetween(60, 600) / p.SafeReplicas() {
 		m.Steps = append(m.Steps, r.Uint64()>>32)
 	}
+	m.Rare = r.Chance(250)
 	p.Medley = m
 }
 

@@ -67,6 +67,8 @@ func (m *medley) api(subject string, body any, done func(answer json.RawMessage)
 func (m *medley) perform(r *keyed.Rand) {
 	name := m.spec.Name
 	switch what := m.choose(r, "action", 100); {
+	case m.spec.Rare && r.Chance(200):
+		m.performRare(r)
 	case what < 42:
 		m.publish(r)
 	case what < 46:

@@ -41,6 +41,9 @@ func (m *medley) limit(r *keyed.Rand) {
 	if c["allow_msg_ttl"] == true && c["allow_rollup_hdrs"] == true && r.Chance(400) {
 		c["subject_delete_marker_ttl"] = millis(keyed.Pick(r, 1000, 4000))
 	}
+	if m.spec.Rare {
+		m.configureRare(r)
+	}
 }
 
 func (m *medley) update(r *keyed.Rand) {
@@ -71,6 +74,9 @@ func (m *medley) putConsumer(r *keyed.Rand) {
 	}
 	if (config["max_deliver"] == 3 || config["max_deliver"] == -1) && r.Chance(400) {
 		config["backoff"] = []int64{millis(r.LogBetween(20, 200)), millis(r.LogBetween(50, 1500))}
+	}
+	if m.spec.Rare {
+		config["max_waiting"], config["max_batch"], config["max_expires"] = 2, 6, millis(1500)
 	}
 	if r.Chance(150) {
 		config["inactive_threshold"] = millis(r.LogBetween(100, 5000))
