@@ -167,6 +167,13 @@ func (s *sequence) normal(d delivery) any {
 
 // soften changes JSON objects of both servers so that what can not be compared does not show.
 func (s *sequence) soften(said object) {
+	if sources, ok := said["sources"].(list); ok && said["state"] != nil { // the reference server lists them in the order of a map
+		key := func(source any) string {
+			of := source.(object)
+			return text(list{of["name"], of["filter_subject"], of["subject_transforms"]})
+		}
+		slices.SortFunc(sources, func(a, b any) int { return strings.Compare(key(a), key(b)) })
+	}
 	if s.pinsExpire && said["pinned_ts"] != nil {
 		said["pinned_ts"] = "TIME" // it follows from redeliveries, each of which is a millisecond late in the reference server
 	}

@@ -222,6 +222,16 @@ var orderDifferences = []difference{
 		reference: `"data":"b3du"`, weir: `"data":"bmV3"`, // random schedules do not sample the targets of others
 	},
 	{
+		what: "of several mistakes in sources, one that needs no other stream is reported first",
+		why:  "The reference server compares each source with its origin before it validates the next, and checks external prefixes last.",
+		script: `api STREAM.CREATE.S {"name":"S","max_msg_size":100}
+			api STREAM.CREATE.T {"name":"T","max_msg_size":50,"sources":[{"name":"S"},{"name":"a.b"}]}`,
+		reference: `"err_code":10046`, weir: `"err_code":10141`,
+		explains: func(_ *sequence, want, got []delivery) bool {
+			return shows(want, `"err_code":10046`) && shows(got, `"err_code":1014`)
+		},
+	},
+	{
 		what: "an update is validated like a creation",
 		why:  "The reference server accepts delete markers in a new stream of counters, but refuses the same configuration in an update.",
 		script: `api STREAM.CREATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}

@@ -14,7 +14,7 @@ import (
 func TestRareSequencesAreAnsweredAlike(t *testing.T) {
 	from, count := number(t, "SIDE_BY_SIDE_FROM", 0), number(t, "SIDE_BY_SIDE", 100)
 	for first := from; first < from+count; first += batch {
-		synctest.Test(t, func(t *testing.T) {
+		run := func(t *testing.T) {
 			p := startPairWith(t, first/batch%2 == 1)
 			defer p.reference.close()
 			for seed := first; seed < min(first+batch, from+count); seed++ {
@@ -27,7 +27,8 @@ func TestRareSequencesAreAnsweredAlike(t *testing.T) {
 					t.Errorf("sequence %d: the servers differ for %s\n%.600s", seed, s.difference, s.steps[max(len(s.steps)-3, 0):])
 				}
 			}
-		})
+		}
+		t.Run(fmt.Sprint(first), func(t *testing.T) { synctest.Test(t, run) })
 	}
 }
 
