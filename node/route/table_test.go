@@ -104,7 +104,11 @@ func TestTableAnswersAsANaiveSearch(t *testing.T) {
 			switch op := random.IntN(10); {
 			case op < 3:
 				queue := []string{"", "", "q", fmt.Sprint("r", random.IntN(groups))}[random.IntN(4)]
-				all = append(all, in.sub(table, "s", randomSubject(random, true), queue))
+				pattern := randomSubject(random, true)
+				matching := strings.NewReplacer("*", "c", ">", "c").Replace(pattern)
+				compare(t, seed, step, table, all, matching) // caches a result that the subscription must invalidate
+				all = append(all, in.sub(table, "s", pattern, queue))
+				compare(t, seed, step, table, all, matching)
 			case op < 5 && len(all) > 0:
 				at := random.IntN(len(all))
 				table.Unsubscribe(all[at])

@@ -405,6 +405,10 @@ func (r *machineRun) putConsumerConfig(action command.Action, config *jsapi.Cons
 		if config.Push() != old.Push() {
 			config.DeliverSubject = old.DeliverSubject
 		}
+		if old.Push() && oneOf(r.t, "redirect", true, false) { // a drawn configuration is rarely valid for an existing push consumer
+			*config = *old
+			config.DeliverSubject += ".next"
+		}
 	}
 	if err := config.Normalize(r.config, &limits, false); err != nil {
 		return
