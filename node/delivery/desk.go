@@ -33,6 +33,10 @@ const (
 	InFlightMax = 2
 	// OutgoingMax bounds the messages of one consumer that wait to be sent: beyond it nothing more is proposed.
 	OutgoingMax = 256
+	// queuedMax bounds the statuses that wait behind the messages of other requests. Further ones are sent ahead of these.
+	queuedMax = 4096
+	// heartbeatNanosMin is the shortest interval between the heartbeats of a pull request.
+	heartbeatNanosMin = 1_000_000
 	// FetchesMax bounds the reads under way for one consumer.
 	FetchesMax = 16
 	// RetryNanos is how long a refused proposal waits for the next attempt.
@@ -96,6 +100,8 @@ type World interface {
 	HasInterest(group ident.Group, subject []byte) bool
 	// Congested reports whether all subscribers of the subject have too much pending output to take more.
 	Congested(group ident.Group, subject []byte) bool
+	// Rest returns for how many nanoseconds the stream's account should leave the server to other accounts; usually 0.
+	Rest(group ident.Group) int64
 	// Send publishes m to the subject and returns how many subscriptions took it. Nothing of m is kept.
 	Send(group ident.Group, subject []byte, m *Message) int
 	// Watch asks for calls of Interest when the interest in a literal subject changes: of plain subscriptions, or of one
@@ -293,6 +299,7 @@ func (d *Desk) Flush(now int64) {
 		}
 	}
 	d.ready = d.ready[:0]
+	d.timers.compact(d.lines)
 }
 
 // Deadline is the time at which the Desk wants a Tick; 0 when it does not.

@@ -95,7 +95,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 		r.expiresAt = after(p.now, int64(parsed.Expires))
 	}
 	if parsed.IdleHeartbeat > 0 {
-		r.heartbeatNanos = int64(parsed.IdleHeartbeat)
+		r.heartbeatNanos = max(int64(parsed.IdleHeartbeat), heartbeatNanosMin)
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}
 	p.waiting.push(r)
@@ -214,7 +214,7 @@ func (p *puller) sharedCount(promised int) int {
 		if r.bounded {
 			return i - promised
 		}
-		total = min(total+r.left, most)
+		total = min(total+min(r.left, most), most)
 	}
 	return total - promised
 }
@@ -270,7 +270,7 @@ func (p *puller) remove(r *request) {
 // end terminates a dequeued request. The status is sent after its outstanding messages.
 func (p *puller) end(r *request, s status) {
 	r.ended = true
-	if p.line.out.len() == 0 {
+	if queued := p.line.out.len(); queued == 0 || queued >= queuedMax && r.unsent == 0 {
 		p.sendStatus(r, s)
 		p.recycle(r)
 		return
@@ -351,7 +351,8 @@ func (p *puller) heartbeat() {
 		if r.heartbeatAt == 0 || p.now < r.heartbeatAt {
 			continue
 		}
-		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+		// Heartbeats need no input from the client, so pausing its connection would not slow them down.
+		r.heartbeatAt = after(p.now, max(r.heartbeatNanos, p.world.Rest(p.line.key.group)))
 		if p.world.HasInterest(p.line.key.group, r.inbox) {
 			p.line.out.sendHeartbeat(r.inbox, nil)
 		}

@@ -43,6 +43,19 @@ func (t *timers) pop(now int64) (timer, bool) {
 	return t.heap.Pop(), true
 }
 
+// compact drops superseded deadlines once they outnumber the others. One that is far ahead would otherwise stay for as long.
+func (t *timers) compact(lines map[key]*line) {
+	if t.heap.Len() <= 2*len(lines)+64 {
+		return
+	}
+	*t = timers{}
+	for _, l := range lines { // order-free: timers are totally ordered
+		if l.armed != 0 {
+			t.push(timer{l.armed, l.key})
+		}
+	}
+}
+
 // arm makes sure that the line is ticked at the given time, or a little later when very many requests wait.
 func (l *line) arm(at int64) {
 	if at == 0 || l.armed != 0 && l.armed <= at {

@@ -78,6 +78,7 @@ type fakeWorld struct {
 	refuses   bool
 	congested bool // nobody keeps up
 	drops     bool
+	rest      int64
 	cold      bool
 	reads     []read
 	gone      map[uint64]bool // messages that were removed after they were handed out
@@ -139,6 +140,8 @@ func (w *fakeWorld) Feeds(ident.Group, uint64) bool { return false }
 func (w *fakeWorld) HasInterest(_ ident.Group, subject []byte) bool {
 	return w.listeners[string(subject)] != 0
 }
+
+func (w *fakeWorld) Rest(ident.Group) int64 { return w.rest }
 
 func (w *fakeWorld) Congested(_ ident.Group, to []byte) bool {
 	return w.congested && w.listeners[string(to)] != 0

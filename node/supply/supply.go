@@ -151,6 +151,14 @@ func (s *Supply) Congested(id ident.Group, subject []byte) bool {
 	return g != nil && g.Account.Congested(subject)
 }
 
+// Rest implements delivery.World.
+func (s *Supply) Rest(id ident.Group) int64 {
+	if g := s.Groups.Get(id); g != nil {
+		return s.Tenants.Turns.Rest(g.Account.Name(), s.Step.Mono)
+	}
+	return 0
+}
+
 // Send implements delivery.World.
 func (s *Supply) Send(id ident.Group, subject []byte, m *delivery.Message) int {
 	g := s.Groups.Get(id)
