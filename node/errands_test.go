@@ -100,8 +100,28 @@ func TestExternalSourcesNeedPermission(t *testing.T) {
 		r.send(1, "SUB abroad.> 3\r\n")
 		r.pub(2, "$JS.API.STREAM.CREATE.M", "", `{"name":"M","mirror":{"name":"O","external":{"api":"abroad"}}}`)
 		r.pub(2, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s"],"sources":[{"name":"O","external":{"api":"abroad"}}]}`)
-		if asked := strings.Count(r.read(1), "MSG abroad.CONSUMER.CREATE.O."); asked != 2*i {
+		if asked := strings.Count(r.read(1), "MSG abroad.CONSUMER.CREATE.O "); asked != 2*i {
 			t.Errorf("who may publish to %s has the server ask %d times", allowed, asked)
+		}
+	}
+}
+
+// TestSourcingConsumersNeedPermission has a client that may only reset one external consumer try for more.
+func TestSourcingConsumersNeedPermission(t *testing.T) {
+	const origin = `"name":"O","external":{"api":"abroad"}`
+	const consumer = `"consumer":{"name":"c","deliver_subject":"_INBOX.c"}`
+	for fields, allowed := range map[string]bool{
+		`"mirror":{` + origin + `,` + consumer + `}`:                                   true,
+		`"mirror":{` + origin + `,"consumer":{"name":"c","deliver_subject":"secret"}}`: false,
+		`"mirror":{` + origin + `,` + consumer + `,"consumer":null}`:                   false,
+		`"mirror":{` + consumer + `},"mirror":null,"mirror":{` + origin + `}`:          false,
+		`"sources":[{` + consumer + `}],"sources":[null],"sources":[{` + origin + `}]`: false,
+	} {
+		r := limitedRig(t, "$JS.API.STREAM.CREATE.*", "abroad.CONSUMER.RESET.O.c")
+		r.send(1, "SUB abroad.> 3\r\n")
+		r.pub(2, "$JS.API.STREAM.CREATE.M", "", `{"name":"M",`+fields+`}`)
+		if asked := r.read(1); (asked != "") != allowed {
+			t.Errorf("%s: the server publishes %.50q", fields, asked)
 		}
 	}
 }

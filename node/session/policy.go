@@ -80,9 +80,21 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
 		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
 	}
-	for _, target := range targets(to, payload) {
+	return p.checkUses(usesOf(to, payload))
+}
+
+// uses lists the subjects that the body of an API request makes the server publish and subscribe to.
+type uses struct{ publish, subscribe []string }
+
+func (p *policy) checkUses(u uses) string {
+	for _, target := range u.publish {
 		if !p.mayBeSent([]byte(target)) {
 			return violation([]byte(target))
+		}
+	}
+	for _, source := range u.subscribe {
+		if !p.permissions.MaySubscribe([]byte(source), nil) {
+			return "Permissions Violation for Subscription to " + strconv.Quote(source)
 		}
 	}
 	return ""
@@ -127,10 +139,10 @@ func (p *policy) isAPIRequest(to []byte) bool {
 	return bytes.HasPrefix(to, []byte("$JS.API."))
 }
 
-// targets returns the subjects that the body of an API request makes the server publish to.
-func targets(to, body []byte) (list []string) {
+// usesOf decodes a message if it is an API request.
+func usesOf(to, body []byte) (u uses) {
 	if len(body) == 0 || !bytes.HasPrefix(to, []byte("$JS.")) {
-		return nil
+		return u
 	}
 	local, _ := jsapi.AppendLocal(nil, to)
 	if len(local) == 0 {
@@ -141,10 +153,10 @@ func targets(to, body []byte) (list []string) {
 		isAPI = isAPI && !bytes.HasPrefix(call, []byte(read))
 	}
 	if !isAPI {
-		return nil
+		return u
 	}
 	if jsapi.CheckRequestSize(body) != nil {
-		return []string{">"} // too expensive to decode, and a server of another domain might accept it
+		return uses{publish: []string{">"}} // too expensive to decode, and a server of another domain might accept it
 	}
 	var request struct {
 		Deliver string `json:"deliver_subject"` // of a snapshot
@@ -165,10 +177,12 @@ func targets(to, body []byte) (list []string) {
 	}
 	for _, target := range [...]string{request.Deliver, request.Config.Deliver, request.Config.Metadata[jsapi.MetadataDeadLetter]} {
 		if target != "" {
-			list = append(list, target)
+			u.publish = append(u.publish, target)
 		}
 	}
-	return request.Config.targets(request.publishing.targets(list))
+	u.add(&request.publishing)
+	u.add(&request.Config.publishing)
+	return u
 }
 
 // publishing holds the fields of a stream configuration that make the server publish.
@@ -176,38 +190,43 @@ type publishing struct {
 	Republish struct {
 		Destination string `json:"dest"`
 	} `json:"republish"`
-	Mirror  origin   `json:"mirror"`
-	Sources []origin `json:"sources"`
+	Mirror  *origin   `json:"mirror"`
+	Sources []*origin `json:"sources"`
 }
 
-// origin is a mirror or source. External is set for another account or domain.
+// origin is a mirror or source. External is set for another account or domain. Origins and their consumers are pointers, as in the API,
+// so that a later null discards them here too.
 type origin struct {
 	Name     string `json:"name"`
 	External struct {
 		API     string `json:"api"`
 		Deliver string `json:"deliver"`
 	} `json:"external"`
-	Consumer struct {
-		Name string `json:"name"`
+	Consumer *struct {
+		Name    string `json:"name"`
+		Deliver string `json:"deliver_subject"`
 	} `json:"consumer"`
 }
 
-func (p *publishing) targets(list []string) []string {
+func (u *uses) add(p *publishing) {
 	if to := p.Republish.Destination; to != "" {
-		list = append(list, subject.DestinationPattern(to))
+		u.publish = append(u.publish, subject.DestinationPattern(to))
 	}
 	for _, o := range append(p.Sources, p.Mirror) {
-		if api := strings.TrimSuffix(o.External.API, "."); api != "" && o.Consumer.Name != "" {
-			list = append(list, api+".CONSUMER.RESET."+o.Name+"."+o.Consumer.Name)
+		if o == nil {
+			continue
+		}
+		if api := strings.TrimSuffix(o.External.API, "."); api != "" && o.Consumer != nil {
+			u.subscribe = append(u.subscribe, o.Consumer.Deliver)
+			u.publish = append(u.publish, api+".CONSUMER.RESET."+o.Name+"."+o.Consumer.Name)
 		} else if api != "" {
-			list = append(list, api+".CONSUMER.CREATE."+o.Name+".>")
+			u.publish = append(u.publish, api+".CONSUMER.CREATE."+o.Name+".>")
 		}
 		// The deliveries may stay in this account, because the named domain can be the local one.
 		if deliver := strings.TrimSuffix(o.External.Deliver, "."); deliver != "" {
-			list = append(list, deliver+".*")
+			u.publish = append(u.publish, deliver+".*")
 		}
 	}
-	return list
 }
 
 // mayPublish reports whether permissions and reserved prefixes allow the subject.
