@@ -169,6 +169,20 @@ func backupRig(t *testing.T, storage string) *rig {
 	return r
 }
 
+// TestBackupWithOddSubjectsRestores stores subjects that a client can publish to, though it could not subscribe to them.
+func TestBackupWithOddSubjectsRestores(t *testing.T) {
+	for _, odd := range []string{"s.>.x", "s.*", "s.a\fb", "s.a\rb", "s.a..b", "s.a.", "s" + strings.Repeat(".x", 300)} {
+		r := backupRig(t, "file")
+		r.pub(1, odd, "", "x")
+		r.read(1)
+		data, _ := r.backup("S", nil)
+		r.api("STREAM.DELETE.S", "")
+		if answer := r.restore(fmt.Sprintf(backedUp, "file"), data); answer["error"] != nil {
+			t.Errorf("%.20q: %v", odd, answer["error"])
+		}
+	}
+}
+
 // TestBackupIsOfOneMoment has messages replaced, deleted and purged while the first chunk of a backup is on its way.
 func TestBackupIsOfOneMoment(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {

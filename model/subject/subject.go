@@ -46,6 +46,19 @@ func Valid[T Text](s T) bool {
 // ValidLiteral reports whether s is Valid and has no wildcard token.
 func ValidLiteral[T Text](s T) bool { return Valid(s) && !HasWildcard(s) }
 
+// Storable reports whether a stream can hold a message with this subject: it fits a protocol line and has no empty token. Unlike in a
+// pattern, wildcards may be anywhere.
+func Storable[T Text](s T) bool {
+	last := byte(separator)
+	for i := range len(s) {
+		if isBlank(s[i]) && s[i] != '\f' || s[i] == separator && last == separator {
+			return false
+		}
+		last = s[i]
+	}
+	return last != separator
+}
+
 // HasWildcard reports whether a token of s is "*" or ">".
 func HasWildcard[T Text](s T) bool {
 	for lo := 0; lo <= len(s); {

@@ -23,6 +23,8 @@ const (
 	waitingChunksMax = 8192
 	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
 	consumerBytesMax = 64 << 20
+	// subjectTokensMax bounds the tokens of a restored subject, at what fits a control line of 32 KiB.
+	subjectTokensMax = 16 << 10
 	// commandOverhead is about how many bytes more a message takes in a command than in an archive.
 	commandOverhead = 16
 )
@@ -128,6 +130,7 @@ func (r *receiving) proceed() {
 		r.proposeQueued()
 	}
 	switch {
+	case !r.there() || r.failed != nil: // the proposal was refused at once
 	case r.unpacking || len(r.batch) > 0:
 	case r.more:
 		r.unpack()
@@ -275,7 +278,7 @@ func (r *receiving) take(b *archive.Batch) error {
 
 // check rejects messages that could not have been published, since consumers would receive them verbatim.
 func check(m *archive.Message) error {
-	if !subject.Valid(m.Subject) || subject.TokenCount(m.Subject) > subject.TokensMax {
+	if !subject.Storable(m.Subject) || subject.TokenCount(m.Subject) > subjectTokensMax {
 		return fmt.Errorf("%w: message %d has no valid subject", archive.ErrMalformed, m.Seq)
 	}
 	return nil
