@@ -113,7 +113,6 @@ type Host struct {
 // New opens the data directory and the listeners. Clients are not accepted before Run.
 func New(options Options) (*Host, error) {
 	options.Node.Storage.Log.Lazy = options.SyncInterval > 0
-	_, _ = rand.Read(options.Node.Storage.Seed[:]) // never fails
 	options.Node.Engine.SecureRandom = newSecureRandom()
 	h := &Host{
 		options:   options,
@@ -169,6 +168,8 @@ func (h *Host) openNode(env node.Env) (err error) {
 	defer h.mu.Unlock()
 	for attempt := range node.PatienceMax + 1 {
 		config := h.options.Node
+		// A failed attempt may have written encrypted files, and the same seed would repeat their nonces.
+		_, _ = rand.Read(config.Storage.Seed[:]) // never fails
 		config.Storage.Patient = attempt < node.PatienceMax
 		h.node, err = node.New(env, config)
 		if err == nil || !config.Storage.Patient || !errors.Is(err, vfs.ErrIO) {
