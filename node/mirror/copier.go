@@ -126,12 +126,17 @@ func (c *Copier) Configure(group ident.Group) {
 		before[f.source] = f
 	}
 	var all, begin []*follower
+	seen := make(map[string]bool)
 	config := c.world.Stream(group).Config()
 	for _, origin := range config.Copied() {
 		source := ""
 		if config.Mirror == nil {
 			source = origin.IndexName()
 		}
+		if seen[source] {
+			continue // earlier versions accepted duplicate external sources
+		}
+		seen[source] = true
 		f := before[source]
 		delete(before, source)
 		if f == nil {

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"slices"
+	"strings"
 
 	"weir/model/command"
 	"weir/model/consumer"
@@ -94,7 +95,8 @@ func (q *request) sourceOf(copier *jsapi.Copier) *jsapi.StreamSource {
 		return copier.Config.Mirror
 	}
 	for _, source := range copier.Config.Sources {
-		if source.IndexName() == q.source {
+		// IndexName allocates, so rule out most sources without it.
+		if strings.HasPrefix(q.source, source.Name) && strings.Contains(q.source, source.FilterSubject) && source.IndexName() == q.source {
 			return source
 		}
 	}
