@@ -38,7 +38,7 @@ func (c *Clients) Expect(t T, want ...string) {
 
 // Message returns a message of a client.
 func Message(subject, reply, payload string) *seam.Message {
-	return &seam.Message{From: 1, Subject: []byte(subject), Reply: []byte(reply), Payload: []byte(payload)}
+	return &seam.Message{From: 1, To: []byte(subject), Subject: []byte(subject), Reply: []byte(reply), Payload: []byte(payload)}
 }
 
 // Publish implements seam.Account.
