@@ -82,7 +82,7 @@ func tortureCommand() *cobra.Command {
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
-	f.IntVar(&o.Cluster.Port, "port", 52000, "first port, without network namespaces")
+	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range
 	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas (default: all)")
 	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
 	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
