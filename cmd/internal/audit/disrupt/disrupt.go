@@ -17,6 +17,8 @@ import (
 type Options struct {
 	// Kill, Pause and Partition enable the built-in faults.
 	Kill, Pause, Partition bool
+	// PowerCut enables a power failure of all servers, which must be local processes.
+	PowerCut bool
 	// Containers maps the names of servers to their containers. If it is empty, the servers are local processes.
 	Containers map[string]string
 	// Engine is the program that manages the containers: docker, or one with the same commands.
@@ -60,7 +62,10 @@ func Prepare(o Options, servers []Server) ([]Fault, error) {
 			return func() error { return shell(o.HealCommand, s) }, shell(o.Command, s)
 		}})
 	}
-	if !o.Kill && !o.Pause && !o.Partition {
+	if o.PowerCut && len(o.Containers) > 0 {
+		return nil, errors.New("--power-cut works for processes on this machine, not with --container")
+	}
+	if !o.Kill && !o.Pause && !o.Partition && !o.PowerCut {
 		return faults, nil
 	}
 	locate := newProcesses
@@ -79,6 +84,9 @@ func Prepare(o Options, servers []Server) ([]Fault, error) {
 	}
 	if o.Partition {
 		faults = append(faults, Fault{"partition", p.partition})
+	}
+	if o.PowerCut {
+		faults = append(faults, Fault{"cut the power of the cluster of", func(Server) (Heal, error) { return powerCut(servers) }})
 	}
 	if o.Pause && o.Partition && len(o.Containers) == 0 { // No client could ask a container that is cut off.
 		faults = append(faults, Fault{"pause and partition", func(s Server) (Heal, error) { return pauseCutOff(p, s) }})

@@ -105,3 +105,21 @@ fi`), 0o700))
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+func TestPowerCutKeepsWhatIsSynced(t *testing.T) {
+	const synced, appended = 10_000, 1 << 20
+	f := must(os.Create(filepath.Join(t.TempDir(), "log")))
+	defer f.Close()
+	if !delaysAllocation(f.Name()) {
+		t.Skip("needs ext4 or XFS")
+	}
+	must(f.Write(make([]byte, synced)))
+	must(0, f.Sync())
+	must(f.WriteAt([]byte{1}, 0))
+	must(f.Write(make([]byte, appended)))
+	must(0, dropUnwrittenTail(f))
+	// The kernel may write the rest at any time, so there is no upper bound.
+	if size := must(f.Stat()).Size(); size < synced {
+		t.Errorf("%d bytes are left of %d that were synced", size, synced)
+	}
+}

@@ -40,6 +40,11 @@ func (processes) kill(s Server) (Heal, error) {
 	if err != nil {
 		return nil, err
 	}
+	return p.kill(s)
+}
+
+// kill kills the process of a server. The result starts it again.
+func (p *process) kill(s Server) (Heal, error) {
 	command, err := p.command()
 	if err != nil {
 		return nil, fmt.Errorf("it could not be started again: %w", err)
