@@ -12,13 +12,32 @@ type local struct {
 	edges  []edge
 
 	// What the rest of the search needs to know about the state.
-	durable, applied          []entry
-	term, durableCommit       uint64
-	changedAt, undone         uint64
-	voters                    uint8 // one bit for each server
-	leader, serving, unsynced bool
-	settled, promoted         bool
-	violation                 string
+	view
+	durableCommit, changedAt uint64
+	serving, unsynced        bool
+	settled, promoted        bool
+	violation                string
+}
+
+// view is the part of a server's state that checkState and checkDurable may read.
+type view struct {
+	durable, applied []entry
+	term, undone     uint64
+	voters           uint8 // one bit for each server
+	leader           bool
+}
+
+// permits reports whether an event can happen at a server in this state.
+func (l *local) permits(e Event) bool {
+	switch e {
+	case Propose, Change:
+		return l.serving
+	case Heartbeat, Pause:
+		return l.leader
+	case Timeout:
+		return !l.leader
+	}
+	return e == Read || e == Crash
 }
 
 // edge is the memoized result of an input.
@@ -94,9 +113,9 @@ func (a *automaton) number(s *server, parent uint32, via input) uint32 {
 	}
 	r := s.replica
 	l := &local{
-		parent: parent, via: via, durable: s.durable(), applied: s.machine.entries, term: r.Term(),
-		durableCommit: max(s.log.HardState.Commit, s.saved.mark.Index), changedAt: s.changedAt, undone: s.undone, promoted: s.promoted,
-		leader: r.IsLeader(), serving: r.Serving(), unsynced: len(s.pending) > 0, settled: r.MembersSettled(), violation: s.violation,
+		parent: parent, via: via, view: view{durable: s.durable(), applied: s.machine.entries, term: r.Term(), undone: s.undone, leader: r.IsLeader()},
+		durableCommit: max(s.log.HardState.Commit, s.saved.mark.Index), changedAt: s.changedAt, promoted: s.promoted,
+		serving: r.Serving(), unsynced: len(s.pending) > 0, settled: r.MembersSettled(), violation: s.violation,
 	}
 	for _, m := range r.Members() {
 		if !m.Learner {

@@ -8,6 +8,9 @@
 //     then on. A state of the cluster is thus a few small numbers (automaton.go).
 //   - A state is skipped if it was reached before with at least as much of the scope left to spend (visited.go).
 //
+// A symbolic scope is searched in sets of states, kept as decision diagrams (symbolic.go). That reaches far more states but records no
+// paths, so after a violation the breadth-first search looks for the plan.
+//
 // States are compared by 64-bit hashes. With 10^8 states, the chance that a collision hides one is below 1 in 3,000.
 package exhaust
 
@@ -19,13 +22,15 @@ import (
 
 // Result is the outcome of a search. It depends on nothing but the scope and the code under test.
 type Result struct {
-	// States counts distinct states of the cluster, Transitions the steps taken between them.
+	// States counts distinct states of the cluster, Transitions the steps taken between them. A symbolic search counts a state once
+	// for each budget that can be left there, and reports neither Transitions nor Depth.
 	States, Transitions int
 	// Executions counts the distinct steps of single servers, each of which ran on the real code.
 	Executions int
 	// Depth is the number of steps to the farthest state.
 	Depth int
-	// Violation is the rule that was broken, or "". Plan is a shortest sequence of steps that breaks it.
+	// Violation is the rule that was broken, or "". Plan is a shortest sequence of steps that breaks it; it is empty if only the
+	// symbolic search gets that far.
 	Violation string
 	Plan      []string
 }
@@ -48,6 +53,24 @@ func Search(scope Scope, statesMax int, progress func(Result)) (Result, error) {
 		// Even the first election breaks a rule. Search that election instead, for its shortest plan.
 		start, m.violation = unelected(), ""
 	}
+	if !scope.Symbolic {
+		return m.searchStates(start, statesMax, progress)
+	}
+	result, err := m.searchSets(start, statesMax*arcsPerState, progress)
+	if result.Violation != "" {
+		m.violation = ""
+		if shortest, _ := m.searchStates(start, statesMax, progress); shortest.Violation != "" {
+			result.Violation, result.Plan = shortest.Violation, shortest.Plan
+		}
+	}
+	return result, err
+}
+
+// arcsPerState is how many arcs of a diagram take about as much memory as one state.
+const arcsPerState = 8
+
+// searchStates searches breadth-first, one state at a time.
+func (m *model) searchStates(start cluster, statesMax int, progress func(Result)) (Result, error) {
 	var (
 		result        Result
 		seen          visited

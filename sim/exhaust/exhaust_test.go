@@ -22,6 +22,30 @@ func TestSmallScopesPassWithEqualCounts(t *testing.T) {
 	}
 }
 
+// The symbolic search must count exactly the states that a plain enumeration finds.
+func TestSymbolicSearchReachesEveryState(t *testing.T) {
+	for _, text := range []string{"propose,crash,drop,duplicate", "propose,timeout,symmetric", "timeout,crash,lossy", "propose,heartbeat,lossy"} {
+		scope := must(ParseScope(text + ",symbolic"))
+		m, seen := newModel(scope), map[cluster]bool{}
+		var visit func(cluster)
+		visit = func(c cluster) {
+			if c.applied = 0; seen[c] {
+				return
+			}
+			seen[c] = true
+			for _, s := range m.enabled(&c, nil) {
+				next := c
+				m.take(&next, s)
+				visit(next)
+			}
+		}
+		visit(m.elect())
+		if got := must(Search(scope, statesMax, nil)); got.States != len(seen) || got.Executions != m.executions || got.Violation != "" {
+			t.Errorf("%s: %+v, want %d states and %d executions", text, got, len(seen), m.executions)
+		}
+	}
+}
+
 // TestMemoizedStepsEqualRealOnes guards the fingerprint. It takes random walks on live servers, which do not share the history of the
 // server that a state was first seen on, and compares each step with the table.
 func TestMemoizedStepsEqualRealOnes(t *testing.T) {
@@ -72,7 +96,7 @@ func TestLimits(t *testing.T) {
 			t.Errorf("%s with 10 states: %v", text, err)
 		}
 	}
-	for _, text := range []string{"", "flood", "crash=8", "crash=-1"} {
+	for _, text := range []string{"", "flood", "crash=8", "crash=-1", "read,symbolic"} {
 		if _, err := ParseScope(text); err == nil {
 			t.Errorf("the scope %q is accepted", text)
 		}
@@ -88,6 +112,11 @@ func TestPlantsAreFound(t *testing.T) {
 			plants.Put(t, p.Name)
 			if r, err := Search(must(ParseScope(p.Scope)), statesMax, nil); r.Violation == "" || len(r.Plan) == 0 {
 				t.Errorf("not found in %s: %+v, %v", p.Scope, r, err)
+			}
+			if scope, err := ParseScope(p.Scope + ",symbolic"); err == nil {
+				if r, err := Search(scope, statesMax, nil); len(r.Plan) == 0 {
+					t.Errorf("not found by the symbolic search: %+v, %v", r, err)
+				}
 			}
 		})
 	}

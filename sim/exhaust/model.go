@@ -57,6 +57,14 @@ func (m *model) push(q, packet uint32) uint32 {
 	return id
 }
 
+// disturb returns a queue after a Drop or a Duplicate of its first packet.
+func (m *model) disturb(q uint32, e Event) uint32 {
+	if e == Drop {
+		return m.queues[q].rest
+	}
+	return m.push(q, m.queues[q].head)
+}
+
 // unelected returns a group that has just been created, with the budget for one election.
 func unelected() cluster { return cluster{servers: [servers]uint32{0, 1, 2}, left: Timeout.cost()} }
 
@@ -88,7 +96,7 @@ func (m *model) ready(c *cluster, steps []step) []step {
 // enabled returns all steps that are possible in a state. It reuses the empty slice steps.
 func (m *model) enabled(c *cluster, steps []step) []step {
 	offer := func(possible bool, s step) {
-		if possible && c.left.covers(s.kind.cost()) {
+		if possible && c.left.covers(m.scope.cost(s.kind)) && !m.scope.omits(s.kind, s.lane) {
 			steps = append(steps, s)
 		}
 	}
@@ -102,16 +110,14 @@ func (m *model) enabled(c *cluster, steps []step) []step {
 		offer(due.kind == deliver, step{kind: Duplicate, lane: due.lane})
 		offer(due.kind != release && m.scope.InOrder, step{kind: Delay, lane: due.lane})
 	}
+	offer(true, step{kind: Rollback})
 	for lane := range uint8(servers) {
 		l := m.locals[c.servers[lane]]
-		offer(l.serving, step{kind: Propose, lane: lane})
-		offer(true, step{kind: Read, lane: lane})
-		offer(l.leader, step{kind: Heartbeat, lane: lane})
-		offer(!l.leader, step{kind: Timeout, lane: lane})
-		offer(true, step{kind: Crash, lane: lane})
-		offer(l.leader, step{kind: Pause, lane: lane})
+		for _, e := range [...]Event{Propose, Read, Heartbeat, Timeout, Crash, Pause} {
+			offer(l.permits(e), step{kind: e, lane: lane})
+		}
 		for change := range uint8(len(changes)) {
-			offer(l.serving, step{Change, lane, change})
+			offer(l.permits(Change), step{Change, lane, change})
 		}
 	}
 	return steps
@@ -120,20 +126,22 @@ func (m *model) enabled(c *cluster, steps []step) []step {
 // take carries out a step.
 func (m *model) take(c *cluster, s step) {
 	if s.kind < events {
-		c.left -= s.kind.cost()
+		c.left -= m.scope.cost(s.kind)
 	}
 	switch s.kind {
-	case deliver, Drop, Duplicate:
-		link := &c.links[s.lane-servers]
-		q := m.queues[*link]
-		if *link = q.rest; s.kind == Duplicate {
-			*link = m.push(q.rest, q.head)
-		}
-		if s.kind != Drop {
-			m.feed(c, uint8(m.packets[q.head].to-1), input{deliver, q.head})
-		}
+	case deliver:
+		q := m.queues[c.links[s.lane-servers]]
+		c.links[s.lane-servers] = q.rest
+		m.feed(c, uint8(m.packets[q.head].to-1), input{deliver, q.head})
+	case Drop, Duplicate:
+		c.links[s.lane-servers] = m.disturb(c.links[s.lane-servers], s.kind)
 	case Delay:
 		c.held |= 1 << s.lane
+	case Rollback:
+		clear(c.links[:])
+		m.feed(c, 0, input{kind: Rollback})
+		m.feed(c, 1, input{kind: Rollback})
+		m.feed(c, 2, input{kind: Crash})
 	case release:
 		c.held = 0
 	case Timeout:

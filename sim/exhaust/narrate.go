@@ -29,11 +29,11 @@ func (m *model) narrate(c cluster, path []step) []string {
 var serverSteps = map[Event]string{
 	Propose: "proposes a command", Read: "starts a read", Heartbeat: "sends heartbeats", Timeout: "times out and campaigns",
 	Crash: "loses its power and restarts", Pause: "is paused while its wall clock stands still", Delay: "has a stalled disk",
-	sync: "syncs a write",
+	sync: "syncs a write", Rollback: "and server 2 lose their newest entries in a power failure of the cluster",
 }
 
 var linkSteps = map[Event]string{
-	deliver: "receives", Drop: "never receives", Duplicate: "receives, and will receive again,", Delay: "has to wait for",
+	deliver: "receives", Drop: "never receives", Duplicate: "will receive a second copy of", Delay: "has to wait for",
 }
 
 // describe describes a step that is about to be taken.

@@ -33,7 +33,11 @@ func (m *model) checkStep(c *cluster, server uint8, before *local) {
 	if l.violation != "" {
 		m.fail("%s", l.violation)
 	}
-	if len(l.applied) > int(c.applied) {
+	commits := len(l.applied) > int(c.applied)
+	if m.scope.Counts[Rollback] > 0 {
+		commits = l.leader && len(l.applied) > len(before.applied)
+	}
+	if commits {
 		c.applied = uint16(len(l.applied))
 		// A step that applies a membership change may commit under the old voters and under the new ones.
 		holds := func(other *local) bool { return hasPrefix(other.durable, l.applied) }
@@ -51,9 +55,12 @@ func (m *model) checkStep(c *cluster, server uint8, before *local) {
 
 // checkState checks the safety properties of Raft (thesis, figure 3.2), and that no command is carried out after it was reported as undone.
 func (m *model) checkState(c *cluster) {
+	if m.scope.Counts[Rollback] > 0 {
+		return
+	}
 	for i, stateA := range c.servers {
 		for j, stateB := range c.servers {
-			switch a, b := m.locals[stateA], m.locals[stateB]; {
+			switch a, b := &m.locals[stateA].view, &m.locals[stateB].view; {
 			case a.undone != 0 && slices.ContainsFunc(b.applied, func(e entry) bool { return e.commands&a.undone != 0 }):
 				m.fail("server %d applies a command that server %d reported as not carried out", j+1, i+1)
 			case a.leader && a.term > b.term && !hasPrefix(a.durable, b.applied):
@@ -66,6 +73,16 @@ func (m *model) checkState(c *cluster) {
 			case !logsMatch(a.durable, b.durable):
 				m.fail("the logs of servers %d and %d agree in the term of an entry, but differ up to it", i+1, j+1)
 			}
+		}
+	}
+}
+
+// checkDurable checks that a majority has every applied entry on disk. It holds in every state only if the voters never change.
+func (m *model) checkDurable(c *cluster) {
+	for i, state := range c.servers {
+		v := &m.locals[state].view
+		if !m.majority(c, v.voters, func(other *local) bool { return hasPrefix(other.durable, v.applied) }) {
+			m.fail("server %d has applied entry %d, which no majority of the voters has on disk", i+1, len(v.applied))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package exhaust
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -26,17 +27,21 @@ const (
 	Crash
 	// Drop loses a message.
 	Drop
-	// Duplicate delivers a message, and a copy of it behind all that are on its link.
+	// Duplicate appends a copy of the first message on a link to that link.
 	Duplicate
 	// Pause stops a leader for longer than a read lease while its wall clock stands still. It turns leases on.
 	Pause
 	// Delay holds back a link or a disk until everything else has come to rest. See Scope.InOrder.
 	Delay
+	// Rollback is a power failure with lazy syncs: all servers restart, servers 1 and 2 without the entries after the first.
+	// Committed entries are lost then. So in a scope with it, servers may stop, and of the rules between servers only one is left: a
+	// leader applies nothing that is not on the disks of a majority.
+	Rollback
 
 	events
 )
 
-var eventNames = [events]string{"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay"}
+var eventNames = [events]string{"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay", "rollback"}
 
 // String returns the name that ParseScope takes.
 func (e Event) String() string { return eventNames[e] }
@@ -53,6 +58,12 @@ type Scope struct {
 	// InOrder takes deliveries and syncs in a fixed order, except where a Delay intervenes; events still happen between any two of them.
 	// Otherwise they are taken in every order that keeps each link and each disk first in, first out.
 	InOrder bool
+	// Symbolic searches sets of states, which reaches much larger scopes. It excludes InOrder, Read, Change and Rollback.
+	Symbolic bool
+	// Lossy allows any number of Drops.
+	Lossy bool
+	// Symmetric allows no Timeout at server 3. Servers 2 and 3 start alike, so with one Timeout this omits only mirror images of other runs.
+	Symmetric bool
 }
 
 // Scopes are the standard scopes. Two proposals meet each kind of fault in every order of messages and syncs, then one fault of each kind
@@ -60,8 +71,10 @@ type Scope struct {
 var Scopes = []string{
 	"propose=2,crash,drop,duplicate",
 	"propose=2,timeout",
+	"propose=2,timeout,crash,lossy,symmetric,symbolic",
 	"propose=2,timeout,crash,drop,duplicate,delay,in-order",
 	"timeout=2,crash",
+	"propose,rollback,timeout",
 	"propose,read=2,pause",
 	"propose,read,timeout,delay=2,in-order",
 	"change=2,crash",
@@ -79,8 +92,14 @@ func ParseScope(text string) (Scope, error) {
 			s.Spare = true
 		case item == "in-order":
 			s.InOrder = true
+		case item == "symbolic":
+			s.Symbolic = true
+		case item == "lossy":
+			s.Lossy = true
+		case item == "symmetric":
+			s.Symmetric = true
 		case e < 0:
-			return s, fmt.Errorf("unknown item %q in the scope; there are %s, spare and in-order", item, strings.Join(eventNames[:], ", "))
+			return s, fmt.Errorf("unknown item %q in the scope; there are %s, spare, lossy, symmetric, in-order and symbolic", item, strings.Join(eventNames[:], ", "))
 		case !counted:
 			s.Counts[e] = 1
 		case err != nil || n > countMax:
@@ -88,6 +107,9 @@ func ParseScope(text string) (Scope, error) {
 		default:
 			s.Counts[e] = uint8(n)
 		}
+	}
+	if s.Symbolic && (s.InOrder || s.Counts[Read]+s.Counts[Change]+s.Counts[Rollback] > 0) {
+		return s, errors.New("a symbolic scope cannot have read, change, rollback or in-order")
 	}
 	return s, nil
 }
@@ -100,6 +122,19 @@ func (s *Scope) budget() (b budget) {
 		b += budget(n) * Event(e).cost()
 	}
 	return b
+}
+
+// cost returns what an event takes from the budget.
+func (s *Scope) cost(e Event) budget {
+	if e == Drop && s.Lossy {
+		return 0
+	}
+	return e.cost()
+}
+
+// omits reports whether an event at a server is left out by symmetry.
+func (s *Scope) omits(e Event, server uint8) bool {
+	return s.Symmetric && e == Timeout && server == servers-1
 }
 
 func (e Event) cost() budget { return 1 << (4 * e) }

@@ -64,6 +64,7 @@ type saved struct {
 type server struct {
 	id      uint64
 	leases  bool
+	mayStop bool
 	now     event.Time
 	replica *replica.Replica
 	machine *ledger
@@ -89,6 +90,7 @@ type server struct {
 
 func newServer(id uint64, scope *Scope) *server {
 	s := &server{id: id, leases: scope.Counts[Pause] > 0, now: event.Time{Mono: 1, Wall: 1}, log: wal.Group{ID: group}}
+	s.mayStop = scope.Counts[Rollback] > 0
 	for member := uint64(1); member < servers || member == servers && !scope.Spare; member++ {
 		s.saved.members = append(s.saved.members, replica.Member{ID: member, Server: ident.Server(member)})
 	}
@@ -163,6 +165,9 @@ func (s *server) handle(in input, packets []packet) {
 		r.Campaign(s)
 	case Crash:
 		s.start()
+	case Rollback:
+		s.log.Entries, s.log.HardState.Commit = s.log.Entries[:min(1, len(s.log.Entries))], min(1, s.log.HardState.Commit)
+		s.start()
 	case Pause:
 		if s.now.Mono += 2 * leaseNanos; r.Reads.Leased(s.now) {
 			s.fail("relies on a lease that has expired")
@@ -178,7 +183,7 @@ func (s *server) handle(in input, packets []packet) {
 	if len(s.pending) == 0 {
 		s.synced = 0 // Otherwise equal states would differ by the number of writes that led to them.
 	}
-	if err := r.Broken(); err != nil {
+	if err := r.Broken(); err != nil && !s.mayStop {
 		s.fail("stops: %v", err)
 	}
 	if r.IsLeader() && r.Commit() > commit && !s.appended(r.Commit(), r.Term()) {

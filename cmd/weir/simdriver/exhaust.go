@@ -33,7 +33,7 @@ func searchScopes(o *Options, stdout io.Writer) int {
 			fmt.Fprintf(stdout, "weir sim: %s: %v\n", scope, err)
 			return 2
 		}
-		fmt.Fprintf(stdout, "%s: %d states, %d transitions, %d runs of the real code, depth %d\n", scope, r.States, r.Transitions, r.Executions, r.Depth)
+		fmt.Fprintf(stdout, "%s: %s\n", scope, counts(r))
 		if r.Violation == "" {
 			continue
 		}
@@ -53,6 +53,14 @@ func searchScopes(o *Options, stdout io.Writer) int {
 	return conclude(len(o.scopes()), 0, stdout)
 }
 
+func counts(r exhaust.Result) string {
+	text := fmt.Sprintf("%d states, %d runs of the real code", r.States, r.Executions)
+	if r.Transitions > 0 {
+		text += fmt.Sprintf(", %d transitions, depth %d", r.Transitions, r.Depth)
+	}
+	return text
+}
+
 func searchScope(o *Options, text string, stdout io.Writer) (exhaust.Result, error) {
 	scope, err := exhaust.ParseScope(text)
 	if err != nil {
@@ -63,12 +71,12 @@ func searchScope(o *Options, text string, stdout io.Writer) (exhaust.Result, err
 	progress := func(r exhaust.Result) {
 		if time.Since(said) >= progressEvery {
 			said = time.Now()
-			fmt.Fprintf(stdout, "  depth %d, %d states so far\n", r.Depth, r.States)
+			fmt.Fprintf(stdout, "  so far %s\n", counts(r))
 		}
 	}
 	first, err := exhaust.Search(scope, o.StatesMax, progress)
 	if errors.Is(err, exhaust.ErrTooLarge) {
-		return first, fmt.Errorf("%w; all plans of up to %d steps pass. Raise --states, or add in-order to the scope", err, first.Depth)
+		return first, fmt.Errorf("%w; no violation in %s. Raise --states, or see weir help searching", err, counts(first))
 	}
 	if o.Twice {
 		if second, _ := exhaust.Search(scope, o.StatesMax, progress); !reflect.DeepEqual(first, second) {
