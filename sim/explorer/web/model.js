@@ -34,6 +34,8 @@ class Run {
   constructor(raw) {
     Object.assign(this, { plan: raw.plan, hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings,
       lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts });
+    // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
+    if (this.findings.length && !this.findings.some(f => f.at)) this.findings[0].at = this.end;
     const e = raw.events, m = raw.messages;
     this.at = sums(e.at || []);
     this.code = Uint8Array.from(e.code || []);

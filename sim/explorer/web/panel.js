@@ -15,6 +15,8 @@ const ENTRIES = 12; // that are shown of each log
 
 // showReplicas lists each server with the end of its log; the same index stands in the same column everywhere.
 function showReplicas(box, view) {
+  if (box.shown?.view === view && box.shown.time === view.time && box.shown.group === view.group) return; // only the window has moved
+  box.shown = { view, time: view.time, group: view.group };
   const { run } = view, event = run.eventAt(view.time), rows = [];
   let end = 0;
   for (let lane = 0; lane < run.servers; lane++) {
