@@ -132,3 +132,19 @@ func TestPlantedSecondPinIsFound(t *testing.T) {
 		t.Errorf("not found: only the pinned client was served")
 	}
 }
+
+// A request that is dismissed while its delivery is being committed gets nothing after its final status.
+func TestDismissedRequestGetsNoMessage(t *testing.T) {
+	w := newWorld()
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour})
+	w.listen("a", 1)
+	w.publish(fakeMessage{subject: "s"})
+	w.commit()
+	w.desk.Pull(w.now, PullRequest{testGroup, 1, "a", []byte(`{"batch":2,"max_bytes":1000}`)})
+	if w.desk.Flush(w.now); len(w.entry) == 0 {
+		t.Fatal("no delivery is proposed")
+	}
+	w.desk.Shutdown(w.now)
+	w.commit()
+	expect(t, w.took(), "a 409")
+}

@@ -10,13 +10,20 @@ import (
 // switchFile is the package that exists in planted builds alone and says which plants are active.
 const switchFile = "spec/planted/planted.go"
 
+// Variable is the environment variable that lists the plants that are active when a planted build starts.
+const Variable = "WEIR_PLANTS"
+
 const switchText = `// Package planted says which planted faults are active.
 package planted
 
-import "slices"
+import (
+	"os"
+	"slices"
+	"strings"
+)
 
 // Active names the active faults. It changes only between simulations.
-var Active []string
+var Active = strings.Fields(os.Getenv("` + Variable + `"))
 
 // Is reports whether the fault with the name is active.
 func Is(name string) bool { return slices.Contains(Active, name) }

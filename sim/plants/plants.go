@@ -11,6 +11,7 @@
 //	plans: ordinary                                (runs are those of the same seeds without a fault; optional)
 //	scope: propose,timeout                         (a scope in which "weir sim --exhaust" finds it; optional)
 //	missing: partial writes                        (what the simulator lacks to catch it; only for survivors)
+//	test: disk/wal TestTornEnd                     (an ordinary test that fails with it; only for survivors)
 //	with: OTHER                                    (the edits of another plant are active as well; optional)
 //
 //	=== node/replica/advance.go
@@ -50,6 +51,8 @@ type Plant struct {
 	Checker string
 	// Missing says what the simulator lacks to catch it; "" if the simulator is expected to.
 	Missing string
+	// TestPackage and Test name an ordinary test that fails with it; "" if none is recorded.
+	TestPackage, Test string
 	// Nodes is the number of servers that it takes to show, at least 1.
 	Nodes int
 	// Seed is known to catch it; -1 if none is.
@@ -128,6 +131,8 @@ func (p *Plant) setting(line string) error {
 		p.Checker = value
 	case "missing":
 		p.Missing = value
+	case "test":
+		p.TestPackage, p.Test, _ = strings.Cut(value, " ")
 	case "nodes":
 		p.Nodes, err = strconv.Atoi(value)
 	case "seed":

@@ -38,6 +38,8 @@ type Options struct {
 	Plant string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
 	ordinary bool
+	// soundWorkloads are the crash workloads that have passed a control run without a plant.
+	soundWorkloads []uint64
 	// Args is the command line, for a build that carries planted faults to repeat.
 	Args []string
 	// Swarm says whether half of the seeds draw their kinds of faults and operations.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"weir/sim/crash"
@@ -55,7 +56,7 @@ func planted(o *Options, stdout io.Writer) int {
 	plants.Activate(&p)
 	defer plants.Activate(nil)
 	if p.Checker == byCrashes {
-		r := surveyCrashes(&p)
+		r := surveyCrashes(o, &p)
 		fmt.Fprintln(stdout, r.text(&p))
 		if r.caught == 0 {
 			return 1
@@ -165,10 +166,10 @@ func writeOverlay(dir, root string, files map[string]string) (string, error) {
 // surveyPlants runs every plant and prints a table: the plant, the checker that fired first, the first seed, and how many of the
 // seeds caught it. With "known" a plant ends with the first seed that catches it.
 func surveyPlants(o *Options, stdout io.Writer) int {
-	caught, survived, gaps := 0, 0, 0
+	var all, ordinary tally
 	fmt.Fprintf(stdout, "%-32s %-28s %10s  %s\n", "plant", "checker", "first seed", "caught by")
 	for _, p := range plants.All() {
-		if o.Plant == knownPlant && (p.Checker == byTests || p.Seed < 0) {
+		if o.Plant == knownPlant && (p.Checker == byTests || p.Seed < 0) && p.Missing == "" {
 			continue
 		}
 		if p.Checker == byTests && p.Missing == "" {
@@ -178,24 +179,60 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 		plants.Activate(&p)
 		row := surveyPlant(o, &p)
 		plants.Activate(nil)
+		if row.caught == 0 && !row.unrelated && p.Test != "" {
+			row.tested, row.testErr = true, failsOnlyWith(&p)
+		}
 		fmt.Fprintln(stdout, row.text(&p))
-		switch {
-		case row.caught > 0:
-			caught++
-		case p.Missing != "":
-			gaps++
-		default:
-			survived++
+		if all.add(&row); p.Ordinary {
+			ordinary.add(&row)
 		}
 	}
-	if gaps > 0 {
-		fmt.Fprintf(stdout, "%d survived because of known gaps of the simulator\n", gaps)
+	fmt.Fprintf(stdout, "plants that run on ordinary plans: %v\nall plants tried: %v\n", ordinary, all)
+	return conclude(all.simulated+all.tested, all.survived, stdout) // a plant passes when it is caught
+}
+
+// tally counts plants by what caught them.
+type tally struct{ simulated, tested, survived int }
+
+func (t *tally) add(r *row) {
+	switch {
+	case r.caught > 0:
+		t.simulated++
+	case r.tested && r.testErr == nil:
+		t.tested++
+	default:
+		t.survived++
 	}
-	fmt.Fprintf(stdout, "%d passed, %d failed\n", caught, survived) // a plant passes when it is caught
-	if survived > 0 {
-		return 1
+}
+
+// String lists the counts.
+func (t tally) String() string {
+	return fmt.Sprintf("%d caught by the simulator, %d only by a package test, %d survived", t.simulated, t.tested, t.survived)
+}
+
+// failsOnlyWith returns nil if the test that a plant names fails with the plant and passes without it.
+func failsOnlyWith(p *plants.Plant) error {
+	root, overlay, err := plantedSource()
+	if err != nil {
+		return err
 	}
-	return 0
+	binary := filepath.Join(filepath.Dir(overlay), "package.test")
+	run := func(active string, command ...string) ([]byte, error) {
+		c := exec.Command(command[0], command[1:]...)
+		c.Dir, c.Env = filepath.Join(root, p.TestPackage), append(os.Environ(), plants.Variable+"="+active)
+		return c.CombinedOutput()
+	}
+	if text, err := run("", "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary); err != nil {
+		return fmt.Errorf("does not build: %w\n%s", err, text)
+	}
+	test := []string{binary, "-test.run=^" + p.Test + "$"}
+	if text, err := run("", test...); err != nil {
+		return fmt.Errorf("fails without the plant: %w\n%s", err, text)
+	}
+	if _, err := run(p.Name+" "+strings.Join(p.With, " "), test...); err == nil {
+		return errors.New("passes with the plant")
+	}
+	return nil
 }
 
 // row is the survey result for one plant.
@@ -205,14 +242,19 @@ type row struct {
 	checker       string
 	plan          *plan.Plan // of the first seed
 	unrelated     bool       // the first seed fails without the plant as well
+	tested        bool       // the plant's package test was run
+	testErr       error      // why that test did not catch it
 }
 
 func (r *row) text(p *plants.Plant) string {
 	if r.unrelated {
 		return fmt.Sprintf("%-32s %-28s %10d  no verdict: this seed also fails without the plant", p.Name, r.checker, r.first)
 	}
-	if r.caught == 0 && p.Missing != "" {
-		return fmt.Sprintf("%-32s %-28s %10s  none of %d; missing: %s", p.Name, cmp.Or(p.Checker, "-"), "-", r.seeds, p.Missing)
+	if r.testErr != nil {
+		return fmt.Sprintf("%-32s %-28s %10s  %s of %s %v", p.Name, "-", "-", p.Test, p.TestPackage, r.testErr)
+	}
+	if r.tested {
+		return fmt.Sprintf("%-32s %-28s %10s  %s of %s; the simulator lacks %s", p.Name, byTests, "-", p.Test, p.TestPackage, p.Missing)
 	}
 	if r.caught == 0 {
 		return fmt.Sprintf("%-32s %-28s %10s  none of %d: a server that %s", p.Name, "-", "-", r.seeds, p.What)
@@ -235,7 +277,7 @@ func (r *row) add(seed uint64, checker string) {
 // recorded seed and then searches, because any change to the server or to the workload moves the catch to other seeds.
 func surveyPlant(o *Options, p *plants.Plant) row {
 	if p.Checker == byCrashes {
-		return surveyCrashes(p)
+		return surveyCrashes(o, p)
 	}
 	var r row
 	options := *o
@@ -259,25 +301,40 @@ func surveyPlant(o *Options, p *plants.Plant) row {
 	if r.caught == 0 && p.Seed >= 0 {
 		try(0, knownSearch, false)
 	}
-	if r.caught > 0 && p.Patched() && o.Plant == everyPlant {
-		plants.Activate(nil)
-		if control := runSeed(&options, r.first); control.failed() {
-			r.caught, r.unrelated = 0, true
-		}
+	if r.caught > 0 && classWithout(p, r.plan) != "" {
+		r.caught, r.unrelated = 0, true
 	}
 	return r
+}
+
+// classWithout is the control run: it runs a plan without the active plant p, and returns the class of its failure, or "".
+func classWithout(p *plants.Plant, failing *plan.Plan) string {
+	plants.Activate(nil)
+	defer plants.Activate(p)
+	control := failing.Clone()
+	control.Plant = ""
+	return classOf(control)
 }
 
 // crashWorkloads is how many workloads the enumerator of power losses runs to find a planted fault.
 const crashWorkloads = 40
 
 // surveyCrashes runs the crash enumerator against a storage plant, starting at the workload known to catch it.
-func surveyCrashes(p *plants.Plant) row {
+func surveyCrashes(o *Options, p *plants.Plant) row {
 	from := uint64(max(p.Seed, 0))
 	report := crash.Run(crash.Options{Workloads: crashWorkloads, From: from, Planted: true})
 	r := row{seeds: uint64(report.Workloads)}
 	if len(report.Failures) > 0 {
 		r.caught, r.first, r.checker = 1, report.Failures[0].Workload, byCrashes
+	}
+	if r.caught > 0 && !slices.Contains(o.soundWorkloads, r.first) {
+		plants.Activate(nil)
+		defer plants.Activate(p)
+		if control := crash.Run(crash.Options{Workloads: 1, From: r.first, Planted: true}); len(control.Failures) > 0 {
+			r.caught, r.unrelated = 0, true
+		} else {
+			o.soundWorkloads = append(o.soundWorkloads, r.first)
+		}
 	}
 	return r
 }

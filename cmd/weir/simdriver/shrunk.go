@@ -62,9 +62,7 @@ func shrinkPlant(o *Options, p *plants.Plant, stdout io.Writer) (*plan.Plan, err
 			return nil, err
 		}
 	}
-	plants.Activate(nil)
-	small.Plant = ""
-	if class := classOf(small); class != "" {
+	if class := classWithout(p, small); class != "" {
 		return nil, fmt.Errorf("the shrunk plan also fails without the plant: %s", class)
 	}
 	return small, nil
