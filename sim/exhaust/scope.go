@@ -71,6 +71,7 @@ type Scope struct {
 var Scopes = []string{
 	"propose=2,crash,drop,duplicate",
 	"propose=2,timeout",
+	"propose,timeout,crash,duplicate,lossy,symmetric,symbolic",
 	"propose=2,timeout,crash,lossy,symmetric,symbolic",
 	"propose=2,timeout,crash,drop,duplicate,delay,in-order",
 	"timeout=2,crash",
