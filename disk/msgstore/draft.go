@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 
+	"weir/disk/record"
 	"weir/spec/ident"
 )
 
@@ -18,6 +20,8 @@ import (
 type Draft struct {
 	DraftID
 	Messages []DraftMsg
+	// Size is the size of the file.
+	Size int64
 	// Path is set by the writer of the log once the file and its name are durable. It stays empty if the draft is not written.
 	Path string
 
@@ -50,8 +54,11 @@ type DraftMsg struct {
 	EntryOffset int
 	// FileOffset is the position of the payload in the draft. Index.Draft sets it.
 	FileOffset int
+	// PayloadSum is the CRC-32C of the payload. Draft.Parts sets it.
+	PayloadSum uint32
 
-	head []byte // everything of the message that precedes the payload
+	head   []byte // everything of the message that precedes the payload
+	summed bool   // PayloadSum and the checksum in head are set
 }
 
 func (d *DraftMsg) is(entry uint64, m *Msg) bool {
@@ -59,17 +66,37 @@ func (d *DraftMsg) is(entry uint64, m *Msg) bool {
 		bytes.Equal(d.Subject, m.Subject) && bytes.Equal(d.Header, m.Header) && bytes.Equal(d.Payload, m.Payload)
 }
 
-// Parts returns the content of the draft's file. Payloads are not copied.
-func (d *Draft) Parts() [][]byte {
-	parts := append(make([][]byte, 0, 2*len(d.Messages)+2), d.header)
-	for i := range d.Messages {
-		parts = append(parts, d.Messages[i].head, d.Messages[i].Payload)
+// Parts yields the content of the draft's file. Payloads are not copied. Checksums are computed on the way, so that this overlaps with
+// writing and each payload is fetched from memory once.
+func (d *Draft) Parts() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if !yield(d.header) {
+			return
+		}
+		for i := range d.Messages {
+			if m := &d.Messages[i]; !yield(m.finishedHead(d.Block)) || !yield(m.Payload) {
+				return
+			}
+		}
+		yield(d.footer)
 	}
-	return append(parts, d.footer)
+}
+
+// finishedHead returns the head of the message with its checksum.
+func (d *DraftMsg) finishedHead(block BlockID) []byte {
+	if !d.summed {
+		d.PayloadSum, d.summed = record.Checksum(0, d.Payload), true
+		sum := record.Checksum(seedOf(block, d.FileOffset-len(d.head)), d.head[4:])
+		binary.LittleEndian.PutUint32(d.head, record.ExtendChecksum(sum, d.PayloadSum, len(d.Payload)))
+	}
+	return d.head
 }
 
 // draftSkipsMax bounds how many drafts are declined after a wrong prediction.
 const draftSkipsMax = 64
+
+// draftSharedBytesMin is the size from which the index keeps a drafted payload instead of copying it.
+const draftSharedBytesMin = 1 << 10
 
 // drafts holds the drafts of an index.
 type drafts struct {
@@ -119,12 +146,14 @@ func (x *Index) Draft(messages []DraftMsg) *Draft {
 	for i := range messages {
 		m := &messages[i]
 		t.places[i] = uint32(size)
-		m.head = appendHead(heads, layout{id: d.Block, form: d.form, offset: size}, &m.Msg)
+		l := layout{id: d.Block, form: d.form, offset: size}
+		m.head = l.begin(heads, &m.Msg, len(m.Payload), 0)
 		heads = m.head[len(m.head):]
 		m.FileOffset = size + len(m.head)
 		size = m.FileOffset + len(m.Payload)
 	}
 	d.footer = d.form.appendFooter(nil, d.Block, size, &t)
+	d.Size = int64(size + len(d.footer))
 	x.drafts.pending = append(x.drafts.pending, d)
 	return d
 }
@@ -160,9 +189,12 @@ func (x *Index) appendDrafted(m *Msg, shared bool) bool {
 		b = x.begin(d.Block, d.form, m.Seq, true)
 	}
 	before := b.bytes()
-	b.data = append(b.data, next.head...)
-	if shared {
-		b.share(m.Payload)
+	if cap(b.data)-len(b.data) < len(next.head) {
+		b.data = slices.Grow(b.data, tailBytesMin) // room for the following heads, too
+	}
+	b.data = append(b.data, next.finishedHead(d.Block)...)
+	if shared || len(m.Payload) >= draftSharedBytesMin {
+		b.share(next.Payload)
 	} else {
 		b.data = append(b.data, m.Payload...)
 	}

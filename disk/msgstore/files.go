@@ -103,13 +103,13 @@ func (f *Files) flush() error {
 	return f.failed
 }
 
-// bulkBytesMin is the amount of large payloads from which a write bypasses the page cache.
+// bulkBytesMin is the size from which a write of new messages bypasses the page cache.
 const bulkBytesMin = 512 << 10
 
 // bulkRun returns how many of the first writes are adjacent and worth one bulk write, or else 1.
 func bulkRun(writes []BlockWrite) int {
 	n, end := 0, writes[0].Offset
-	for n < len(writes) && writes[n].Block == writes[0].Block && writes[n].Offset == end && len(writes[n].Payload) > 0 {
+	for n < len(writes) && writes[n].Block == writes[0].Block && writes[n].Offset == end && writes[n].cached {
 		end += int64(writes[n].Len())
 		n++
 	}
@@ -126,12 +126,13 @@ func (f *Files) write(run []BlockWrite) error {
 	if err != nil {
 		return err
 	}
-	if len(run) > 1 || len(w.Payload) >= bulkBytesMin {
+	if len(run) > 1 || w.cached && w.Len() >= bulkBytesMin {
 		parts := make([][]byte, 0, 2*len(run))
 		for i := range run {
 			parts = append(parts, run[i].Bytes, run[i].Payload)
 		}
-		err = vfs.WriteBulk(file, parts, w.Offset)
+		last := &run[len(run)-1]
+		err = vfs.WriteBulk(file, slices.Values(parts), w.Offset, last.Offset+int64(last.Len())-w.Offset)
 	} else if _, err = file.WriteAt(w.Bytes, w.Offset); err == nil && len(w.Payload) > 0 {
 		_, err = file.WriteAt(w.Payload, w.Offset+int64(len(w.Bytes)))
 	}

@@ -49,6 +49,8 @@ type BlockWrite struct {
 	Payload []byte
 	// Draft, if set, replaces the range: it passes on the block's draft, which has been confirmed or refuted.
 	Draft *Draft
+
+	cached bool // the index has the bytes in memory, so the file is unlikely to be read soon
 }
 
 // Len is the size of the range.

@@ -77,7 +77,7 @@ func (m *memory) writes(dst []BlockWrite, id BlockID, offset int) []BlockWrite {
 	for i := first; i < len(m.parts); i++ {
 		p := &m.parts[i]
 		skip := max(0, offset-p.at)
-		w := BlockWrite{Block: id, Offset: int64(p.at + skip), Bytes: p.bytes[skip:]}
+		w := BlockWrite{Block: id, Offset: int64(p.at + skip), Bytes: p.bytes[skip:], cached: true}
 		if i+1 < len(m.parts) {
 			i++
 			w.Payload = m.parts[i].bytes
@@ -85,7 +85,7 @@ func (m *memory) writes(dst []BlockWrite, id BlockID, offset int) []BlockWrite {
 		dst = append(dst, w)
 	}
 	if skip := max(0, offset-m.tail); skip < len(m.data) {
-		dst = append(dst, BlockWrite{Block: id, Offset: int64(m.tail + skip), Bytes: m.data[skip:len(m.data):len(m.data)]})
+		dst = append(dst, BlockWrite{Block: id, Offset: int64(m.tail + skip), Bytes: m.data[skip:len(m.data):len(m.data)], cached: true})
 	}
 	return dst
 }

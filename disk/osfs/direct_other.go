@@ -8,4 +8,6 @@ import "os"
 
 func openDirect(string) *os.File { return nil }
 
-func newStagingBuffer() []byte { return nil }
+func newStagingBuffer() []byte { return make([]byte, stagingBytes) }
+
+func preallocate(*os.File, int64, int64) {}

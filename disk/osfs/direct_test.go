@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"weir/disk/vfs"
@@ -28,7 +29,7 @@ func TestBulkWritesAtAnyAlignment(t *testing.T) {
 			_, _ = random.Read(data)
 			want = append(want, make([]byte, max(0, off+size-len(want)))...)
 			copy(want[off:], data)
-			writeErr := vfs.WriteBulk(file, [][]byte{nil, data[:size/3], nil, data[size/3:], nil}, int64(off))
+			writeErr := vfs.WriteBulk(file, slices.Values([][]byte{nil, data[:size/3], nil, data[size/3:], nil}), int64(off), int64(size))
 			got, err := vfs.ReadFile(fsys, "f")
 			if err = errors.Join(writeErr, err); err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("the file differs after writing %d bytes at %d: %v", size, off, err)

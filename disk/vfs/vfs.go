@@ -20,7 +20,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"path"
+	"slices"
 )
 
 // ErrNotExist means that a file or directory is not there. It is io/fs.ErrNotExist.
@@ -118,16 +120,16 @@ func WriteUncached(f File) {
 
 // BulkWriter is a File with a faster way to write large amounts of data that are not read soon.
 type BulkWriter interface {
-	// WriteBulk has the effect of WriteAt with the concatenation of parts.
-	WriteBulk(parts [][]byte, off int64) error
+	// WriteBulk has the effect of WriteAt with the concatenation of parts, which has the given size.
+	WriteBulk(parts iter.Seq[[]byte], off, size int64) error
 }
 
 // WriteBulk writes the concatenation of parts at the offset, using BulkWriter if f implements it.
-func WriteBulk(f File, parts [][]byte, off int64) error {
+func WriteBulk(f File, parts iter.Seq[[]byte], off, size int64) error {
 	if b, ok := f.(BulkWriter); ok {
-		return b.WriteBulk(parts, off)
+		return b.WriteBulk(parts, off, size)
 	}
-	_, err := f.WriteAt(bytes.Join(parts, nil), off)
+	_, err := f.WriteAt(bytes.Join(slices.Collect(parts), nil), off)
 	return err
 }
 

@@ -69,7 +69,7 @@ func (s *Storage) writeDraft(d *msgstore.Draft) error {
 	if err != nil {
 		return err
 	}
-	if err = vfs.WriteBulk(file, d.Parts(), 0); err == nil {
+	if err = vfs.WriteBulk(file, d.Parts(), 0, d.Size); err == nil {
 		err = file.Sync()
 	}
 	if err = errors.Join(err, file.Close()); err == nil {

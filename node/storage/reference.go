@@ -54,7 +54,7 @@ func holdsPayloads(data []byte, messages []msgstore.DraftMsg) bool {
 }
 
 func appendReference(dst []byte, id msgstore.DraftID, data []byte, messages []msgstore.DraftMsg) []byte {
-	for _, n := range [...]uint64{uint64(id.Block), id.LastEntry, id.Nonce, uint64(record.Checksum(0, data))} {
+	for _, n := range [...]uint64{uint64(id.Block), id.LastEntry, id.Nonce, uint64(entrySum(data, messages))} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	done := 0
@@ -66,6 +66,17 @@ func appendReference(dst []byte, id msgstore.DraftID, data []byte, messages []ms
 		done = m.EntryOffset + len(m.Payload)
 	}
 	return append(fields.AppendBytes(dst, data[done:]), 0, 0) // the rest, and an empty range
+}
+
+// entrySum returns the CRC-32C of data without reading the payloads of messages again.
+func entrySum(data []byte, messages []msgstore.DraftMsg) (sum uint32) {
+	done := 0
+	for i := range messages {
+		m := &messages[i]
+		sum = record.ExtendChecksum(record.Checksum(sum, data[done:m.EntryOffset]), m.PayloadSum, len(m.Payload))
+		done = m.EntryOffset + len(m.Payload)
+	}
+	return record.Checksum(sum, data[done:])
 }
 
 // FoundDraft is a draft that the log refers to.
