@@ -10,6 +10,8 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/node/engine"
+	"weir/node/event"
 	"weir/node/storage"
 )
 
@@ -100,5 +102,28 @@ func TestKeyFileIsRepairedFromTheOtherOne(t *testing.T) {
 	}
 	if _, _, err := storage.Open(disk, "data", r.storage); !errors.Is(err, record.ErrCorrupt) {
 		t.Errorf("without key files: got %v, want ErrCorrupt", err)
+	}
+}
+
+// TestReadErrorDoesNotStopEncryptedWrites fails the read of the cell that an append to a block or a checkpoint continues.
+func TestReadErrorDoesNotStopEncryptedWrites(t *testing.T) {
+	for _, dir := range []string{"msgs", "checkpoint"} {
+		r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 1000 })
+		r.restartWithKey("key", "")
+		r.pub(1, "$JS.API.STREAM.CREATE.S", "in.x", `{"name":"S"}`)
+		failures := 0
+		r.logged = func(line event.LogLine) { failures += strings.Count(line.Text, vfs.ErrReadForWrite.Error()) }
+		publish := func() {
+			r.pub(1, "S", "in.x", draftedPayload('a'))
+			r.sleep(30e9)
+		}
+		publish()
+		r.disk.Inject(memfs.Fault{On: memfs.OpRead, Under: "data/groups/10/" + dir, Err: vfs.ErrIO})
+		publish()
+		r.disk.Heal()
+		during := failures
+		if publish(); during == 0 || failures > during {
+			t.Errorf("%s: %d checkpoints failed during the fault, and %d after it", dir, during, failures-during)
+		}
 	}
 }

@@ -98,8 +98,8 @@ func list(fs vfs.FS, dir string) ([]uint64, error) {
 	return generations, nil
 }
 
-// Write durably applies an update. After an error the checkpoint is either the previous one or the new one. An error that wraps
-// vfs.ErrNoSpace leaves the store usable, and the next update must include this one's changes. Any other error is returned by every later
+// Write durably applies an update. After an error the checkpoint is either the previous one or the new one. An error that is
+// vfs.Retriable leaves the store usable, and the next update must include this one's changes. Any other error is returned by every later
 // Write.
 func (s *Store) Write(u Update) error {
 	if s.failed != nil {
@@ -112,7 +112,7 @@ func (s *Store) Write(u Update) error {
 	}
 	assert.True(u.Index >= s.last.index, "checkpoints move forward", u.Index, s.last.index)
 	err := s.write(&u)
-	if err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+	if err != nil && !vfs.Retriable(err) {
 		s.failed = err
 	}
 	return err

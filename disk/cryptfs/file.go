@@ -1,6 +1,7 @@
 package cryptfs
 
 import (
+	"fmt"
 	"io"
 
 	"weir/disk/vfs"
@@ -80,7 +81,7 @@ func (f *file) writeChunk(p []byte, off, size int64) error {
 		kept := int64(0)
 		if off > start || end < min(stop, size) {
 			if err := vfs.ReadFull(f.File, rest[:CellBytes], index*CellBytes); err != nil {
-				return err
+				return fmt.Errorf("%w: %w", vfs.ErrReadForWrite, err)
 			}
 			f.unseal(rest, index)
 			kept = min(stop, size) - start

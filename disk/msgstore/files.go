@@ -68,7 +68,7 @@ func ParseFileName(name string) (BlockID, bool) {
 	return BlockID(id), err == nil
 }
 
-// Write writes ranges of blocks. They are durable after Sync. If the error wraps vfs.ErrNoSpace, the bytes are retained and written before
+// Write writes ranges of blocks. They are durable after Sync. If the error is vfs.Retriable, the bytes are retained and written before
 // any later ones, so the caller need not resubmit them. After any other error the files fail permanently.
 func (f *Files) Write(writes []BlockWrite) error {
 	for i := range writes {
@@ -89,7 +89,7 @@ func (f *Files) Write(writes []BlockWrite) error {
 func (f *Files) flush() error {
 	for len(f.unwritten) > 0 && f.failed == nil {
 		run := f.unwritten[:bulkRun(f.unwritten)]
-		if err := f.write(run); errors.Is(err, vfs.ErrNoSpace) {
+		if err := f.write(run); vfs.Retriable(err) {
 			return err
 		} else if err != nil {
 			f.failed = err

@@ -38,6 +38,13 @@ var ErrNoSpace = errors.New("no space left on device")
 // though reads still show them.
 var ErrIO = errors.New("input/output error")
 
+// ErrReadForWrite is returned by a write that could not read the bytes that share a unit of storage with it. As with ErrNoSpace, a
+// part may have been written, and nothing was lost.
+var ErrReadForWrite = errors.New("cannot read the adjacent bytes")
+
+// Retriable reports whether a file remains usable after a write has failed with err.
+func Retriable(err error) bool { return errors.Is(err, ErrNoSpace) || errors.Is(err, ErrReadForWrite) }
+
 // ErrLocked means that another holder has the lock.
 var ErrLocked = errors.New("locked by another process")
 

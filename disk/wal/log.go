@@ -129,9 +129,9 @@ func (l *Log) check(w *Write) error {
 	return nil
 }
 
-// failed poisons the log, unless the error is a full disk, which is transient.
+// failed poisons the log, unless the error is transient, like a full disk.
 func (l *Log) failed(err error) error {
-	if !errors.Is(err, vfs.ErrNoSpace) {
+	if !vfs.Retriable(err) {
 		l.err = err
 	}
 	return err
@@ -252,6 +252,9 @@ func (l *Log) zeroTornTail() error {
 	}
 	if err == nil {
 		err = l.f.Sync()
+	}
+	if errors.Is(err, vfs.ErrReadForWrite) {
+		err = errors.Join(vfs.ErrNoSpace, err) // the log has not recovered from that yet, so the owner keeps retrying
 	}
 	if err != nil {
 		return fmt.Errorf("zero the end of segment %d at %d: %w", l.id, l.off, err)
