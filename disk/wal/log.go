@@ -226,7 +226,7 @@ func (l *Log) fillAhead(end int64) error {
 	l.filled = end
 	share := (l.opts.SegmentBytes/aheadShare + pageBytes - 1) / pageBytes * pageBytes
 	n := min(share, aheadBytesMax, l.opts.SegmentBytes-end)
-	if n <= 0 {
+	if n <= 0 || int64(len(l.buf)) > aheadBytesMax { // another append of this size would grow the file in any case
 		return nil
 	}
 	_, err := l.f.WriteAt(zeros[:n], end)
