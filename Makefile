@@ -6,6 +6,7 @@
 #                                                        routes are on PORT+2000, monitoring is on PORT+4000
 #   make test [SEEDS=100]                                vet, staticcheck, all tests, simulated seeds
 #   make check                                           vet, staticcheck and the architecture test alone
+#   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
@@ -32,7 +33,7 @@ DURATION ?= 10m
 ARGS ?=
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-.PHONY: run cluster build release test check sim plants torture crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release test check race sim plants torture crash oracle sidebyside coverage isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -62,6 +63,9 @@ check:
 
 test:
 	SEEDS=$(SEEDS) .ci/test
+
+race:
+	$(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
 
 sim: build
 	bin/weir sim --nodes $(NODES) --seeds $(SEEDS) --from $(FROM) $(ARGS)
