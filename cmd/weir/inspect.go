@@ -40,6 +40,6 @@ func inspectCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&group, "group", "", "print this group only (hexadecimal, as in the output)")
 	c.Flags().BoolVar(&o.Log, "log", false, "print every entry of the log with its commands")
-	c.Flags().BoolVar(&o.Messages, "messages", false, "print every message of the blocks")
+	c.Flags().BoolVar(&o.Messages, "messages", false, "print every message of the blocks; the newest may only be in the log, see --log")
 	return c
 }
