@@ -61,6 +61,8 @@ type Group struct {
 	createdTick uint64       // tick of the group's creation, while this server campaigns as preferred leader; else 0
 	orphaned    uint64       // 1 + the tick at which the leader's server disconnected; 0: it has a leader
 	awake       bool         // in ticker.awake: Raft ticks drive it
+	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
+	LastSave struct{ Wall, Nanos int64 }
 }
 
 // Durable reports whether the group's messages are on the disk.

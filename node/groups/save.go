@@ -35,6 +35,7 @@ type saving struct {
 	group   *Group
 	replica *replica.Replica
 	save    event.Checkpoint
+	began   int64 // monotonic
 }
 
 // SavesMax bounds the checkpoints in flight, because disk reads queue behind them.
@@ -59,7 +60,7 @@ func (sv *saver) flushSaves(out *event.Outputs) {
 			save.Blocks = g.Index.Blocks(nil)
 		}
 		ticket := sv.groups.journal.Ticket()
-		sv.saves[ticket] = saving{g, g.Replica, save}
+		sv.saves[ticket] = saving{g, g.Replica, save, sv.groups.now.Mono}
 		out.Storage = append(out.Storage, event.Op{Kind: event.Save, Ticket: ticket, Group: g.ID, Save: save})
 	}
 	rest := copy(sv.due, sv.due[n:])
@@ -149,7 +150,7 @@ func (sv *saver) saved(c *event.Completion) {
 		sv.noteActive(g)                      // to try again after a while
 		return
 	}
-	g.saveFailed = nil
+	g.saveFailed, g.LastSave.Wall, g.LastSave.Nanos = nil, sv.groups.wall, sv.groups.now.Mono-s.began
 	g.Replica.Checkpoints.Saved()
 	sv.groups.transfers.Saved(g.ID)
 	sv.wantRewrite(g)

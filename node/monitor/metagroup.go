@@ -65,7 +65,7 @@ type metaSnapshot struct {
 	PendingEntries uint64     `json:"pending_entries"`
 	PendingSize    uint64     `json:"pending_size"`
 	LastTime       jsapi.Time `json:"last_time"`
-	LastDuration   int64      `json:"last_duration,omitempty"`
+	LastDuration   int64      `json:"last_duration"`
 }
 
 // meta describes the group of the catalog; nil outside of clusters.

@@ -143,7 +143,7 @@ func (s *Source) Group(id ident.Group) *view.Group {
 	shown := &view.Group{
 		Entry: g.Entry, Replica: g.Replica, Stream: g.Stream, Leads: g.Leads(), Durable: g.Durable(),
 		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.SaveFailed(),
-		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(),
+		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastSave,
 	}
 	if g.Health.Stopped() {
 		shown.Damaged = g.Health.Cause()

@@ -186,6 +186,7 @@ func (v *View) cluster(c *Cluster) *monitor.Cluster {
 		m.Behind = "no replica is running"
 		return &shown
 	}
+	m.SavedNanos, m.SaveNanos = g.LastSave.Wall, g.LastSave.Nanos
 	m.Replicas = v.clusterInfo(meta.Group).Replicas
 	for _, member := range g.Replica.Members() {
 		if !member.Learner {

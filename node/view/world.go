@@ -128,6 +128,8 @@ type Group struct {
 	Damaged, ReadFailed, SaveFailed, Contradicted error
 	// Repairing is set while damaged data is fetched from other servers.
 	Repairing bool
+	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
+	LastSave struct{ Wall, Nanos int64 }
 }
 
 // Cluster is the state of the cluster as a whole.
