@@ -119,7 +119,7 @@ func TestSubscriptionsMatchAlike(t *testing.T) {
 	sublist, all, step := subject.NewSublist[int](), []subscription{}, 0
 	forInputs(t, func(s *sequence) {
 		sub := subscription{pick(s, "a.*", "a.*", s.drawPattern()), step}
-		adds := step/300%2 == 0
+		adds := step%620 < 300
 		if step++; len(all) > 0 && s.random.IntN(100) == 0 == adds {
 			sub = pick(s, all...)
 		}
