@@ -2,6 +2,7 @@ package oracle_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,6 +28,38 @@ func (r *machineRun) sameID() {
 		}
 		r.now += int64(oneOf(r.t, "later", time.Second, 3*time.Second, 6*time.Second))
 	}
+}
+
+// TestKeysAgreeWithOracle is TestMachineAgreesWithOracle for streams with many reused message ids and new watchers.
+func TestKeysAgreeWithOracle(t *testing.T) {
+	setFlag(t, "rapid.checks", share(10))
+	rapid.Check(t, short(startKeys))
+}
+
+func startKeys(t *rapid.T) *machineRun {
+	r := newMachineRun(t, &jsapi.StreamConfig{Name: "S", Subjects: []string{"S.>"}, DuplicateWindow: 5 * time.Second})
+	r.often = slices.Repeat([]string{"reuse ids", "watch"}, 8)
+	return r
+}
+
+// reuseIDs lets more ids expire than one publish evicts, and then uses the newest of them again.
+func (r *machineRun) reuseIDs() {
+	const count = 20
+	r.flood(count, 3, true)
+	r.now += int64(r.config.DuplicateWindow)
+	r.oracle.Clock = r.now
+	for range 4 {
+		r.publishMessage("S.a", fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", count-oneOf(r.t, "age", 1, 2)), "")
+	}
+}
+
+// watch creates a consumer of the last message of each subject, after a recent message was deleted.
+func (r *machineRun) watch() {
+	for range 4 {
+		r.publishMessage(r.drawSubject(), "", "")
+	}
+	r.delete()
+	r.addConsumer(oneOf(r.t, "name", "c1", "c2", "c3"), r.drawFilter(), jsapi.DeliverLastPerSubject)
 }
 
 // ackTogether has all consumers that got a message acknowledge it in one entry of the log.

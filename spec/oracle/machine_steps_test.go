@@ -91,7 +91,7 @@ func (r *machineRun) step() {
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
 		"reset": r.reset, "read": r.read, "archive": r.archive,
 		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
-		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged,
+		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged, "reuse ids": r.reuseIDs, "watch": r.watch,
 	}
 	if r.config.Mirror != nil {
 		steps["publish"], steps["batch"], steps["fast"], steps["schedule"] = r.copy, r.copy, r.copy, r.copy

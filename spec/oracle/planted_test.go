@@ -36,10 +36,11 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 	// Eight times the usual number of runs: a fault that this many do not find is as good as hidden.
 	setFlag(t, "rapid.shrinktime", "0s")
 	setFlag(t, "rapid.checks", 16000)
-	// Some faults show only in streams that count or have schedules.
+	// Some faults show only in certain kinds of sequences.
 	special := map[string]func(*rapid.T) *machineRun{
 		"counter-keeps-failed-batch": startCounters, "schedule-fires-again": startSchedules, "schedule-fires-missed-times": startSchedules,
 		"dead-letter-dropped": startExtensions, "order-lost-at-restart": startExtensions, "nak-skips-backoff": startExtensions,
+		"dedup-forgets-newer": startKeys, "last-per-subject-skips": startKeys,
 	}
 	for _, plant := range []string{
 		"counter-keeps-failed-batch", "schedule-fires-again", "schedule-fires-missed-times",
