@@ -75,7 +75,7 @@ var Scopes = []string{
 	"propose=2,timeout,crash,lossy,symmetric,symbolic",
 	"propose=2,timeout,crash,drop,duplicate,delay,in-order",
 	"timeout=2,crash",
-	"propose,rollback,timeout",
+	"propose=2,rollback,timeout",
 	"propose,read=2,pause",
 	"propose,read,timeout,delay=2,in-order",
 	"change=2,crash",
