@@ -220,6 +220,8 @@ func failsOnlyWith(p *plants.Plant) error {
 	run := func(active string, command ...string) ([]byte, error) {
 		c := exec.Command(command[0], command[1:]...)
 		c.Dir, c.Env = filepath.Join(root, p.TestPackage), append(os.Environ(), plants.Variable+"="+active)
+		// Property tests must give the same verdict every time, and leave no files in the checkout.
+		c.Env = append(c.Env, "RAPID_SEED=1", "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms")
 		return c.CombinedOutput()
 	}
 	if text, err := run("", "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary); err != nil {
