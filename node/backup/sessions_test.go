@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/disk/msgstore"
+	"weir/model/jsapi"
 	"weir/node/event"
 )
 
@@ -13,6 +14,7 @@ import (
 type client struct {
 	now      int64
 	received []Message
+	ordered  *event.Op
 	done     func(*event.Completion)
 }
 
@@ -25,7 +27,7 @@ func (c *client) Watch(_, _ string, _ uint64) bool                { return true 
 func (c *client) Unwatch(uint64)                                  {}
 func (c *client) Listen(_, _ string, _ uint64)                    {}
 func (c *client) Unlisten(uint64)                                 {}
-func (c *client) Order(_ *event.Op, done func(*event.Completion)) { c.done = done }
+func (c *client) Order(o *event.Op, done func(*event.Completion)) { c.ordered, c.done = o, done }
 func (c *client) WakeAt(int64)                                    {}
 func (c *client) Log(event.Level, string)                         {}
 
@@ -84,5 +86,22 @@ func TestOneAccountCannotTakeAllSessions(t *testing.T) {
 	}
 	if _, err := d.Receive(&Restore{Account: "other"}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRestoreStopsAtAnImmediateRefusal(t *testing.T) {
+	c := &client{}
+	d := NewDesk(c)
+	ends := 0
+	if _, err := d.Receive(&Restore{
+		Apply: func(_ []byte, done func(*jsapi.Error)) { done(jsapi.CodeStreamOffline.Err()) },
+		End:   func(error, int64, string) { ends++ },
+	}); err != nil {
+		t.Fatal(err)
+	}
+	d.Received(d.last, &Message{Reply: "r", Payload: []byte("x")})
+	c.ordered.Unpack.Batch.State = &jsapi.StreamState{FirstSeq: 1}
+	if c.done(&event.Completion{}); ends != 1 || len(c.received) != 0 {
+		t.Errorf("ended %d times and acknowledged %d chunks, want 1 and 0", ends, len(c.received))
 	}
 }
