@@ -365,3 +365,30 @@ func TestRestoredQueueGathersNothingAgain(t *testing.T) {
 		t.Fatalf("after another message %s", got)
 	}
 }
+
+// expectRestorable backs up the stream S, deletes it and restores it.
+func (r *rig) expectRestorable(config string) {
+	r.t.Helper()
+	data, _ := r.backup("S", nil)
+	r.api("STREAM.DELETE.S", "")
+	if answer := r.restore(config, data); answer["error"] != nil {
+		r.t.Error(answer["error"])
+	}
+}
+
+// TestBackupWithDeepScheduleTargetRestores uses a header, which has room for a longer subject than a control line.
+func TestBackupWithDeepScheduleTargetRestores(t *testing.T) {
+	const config = `{"name":"S","subjects":["s.>"],"retention":"limits","storage":"file","allow_msg_schedules":true}`
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB answer 1\r\nSUB chunks 2\r\n")
+	r.api("STREAM.CREATE.S", config)
+	hdr := "NATS/1.0\r\nNats-Schedule: @at 1990-01-01T00:00:00Z\r\nNats-Schedule-Target: s" + strings.Repeat(".x", 30_000) + "\r\n\r\n"
+	r.send(1, fmt.Sprintf("HPUB s.schedule %d %[1]d\r\n%s\r\n", len(hdr), hdr))
+	r.sleep(2e9)
+	r.read(1)
+	if state := r.api("STREAM.INFO.S", "")["state"].(map[string]any); state["last_seq"] != 2.0 {
+		t.Fatalf("the schedule has not fired: %v", state)
+	}
+	r.expectRestorable(config)
+}

@@ -23,8 +23,6 @@ const (
 	waitingChunksMax = 8192
 	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
 	consumerBytesMax = 64 << 20
-	// subjectTokensMax bounds the tokens of a restored subject, at what fits a control line of 32 KiB.
-	subjectTokensMax = 16 << 10
 	// commandOverhead is about how many bytes more a message takes in a command than in an archive.
 	commandOverhead = 16
 )
@@ -276,9 +274,9 @@ func (r *receiving) take(b *archive.Batch) error {
 	return nil
 }
 
-// check rejects messages that could not have been published, since consumers would receive them verbatim.
+// check rejects messages that could not have been published, since consumers would receive them verbatim. The stream bounds their size.
 func check(m *archive.Message) error {
-	if !subject.Storable(m.Subject) || subject.TokenCount(m.Subject) > subjectTokensMax {
+	if !subject.Storable(m.Subject) {
 		return fmt.Errorf("%w: message %d has no valid subject", archive.ErrMalformed, m.Seq)
 	}
 	return nil
