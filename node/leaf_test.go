@@ -57,3 +57,21 @@ func TestLeafNodesWithoutPermissionsAskTheAPI(t *testing.T) {
 		t.Errorf("the leaf node gets %q", got)
 	}
 }
+
+func TestDeliveryWithMalformedSubjectDoesNotSpoilBackups(t *testing.T) {
+	r := newRig(t, func(c *engine.Config) { c.Linked = true })
+	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
+	r.node.Step(event.Input{Kind: event.Opened, Conn: 7, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
+	r.send(7, "CONNECT {\"headers\":true}\r\n")
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB answer 1\r\nSUB chunks 2\r\n")
+	const config = `{"name":"S","subjects":["s.>"],"retention":"limits","storage":"file"}`
+	r.api("STREAM.CREATE.S", config)
+	for _, shown := range []string{"s.a", ".", "s..a", "s."} {
+		r.send(7, "LMSG s.x $JS.ACK.O.C.1.1.1.1.0@"+shown+" 0\r\n\r\n")
+	}
+	if state := r.api("STREAM.INFO.S", "")["state"].(map[string]any); state["messages"] != 1.0 {
+		t.Errorf("want only the valid message: %v", state)
+	}
+	r.expectRestorable(config)
+}

@@ -130,6 +130,11 @@ func (c *Copier) delivered(a *external, m *Delivery) {
 	if at.StreamSeq <= a.through {
 		return // a durable consumer restarts at its ack floor
 	}
+	if !subject.Storable(m.Subject) {
+		// Skipping the message would lose it silently, and a backup that holds it could not be restored.
+		c.failExternal(a, "message "+strconv.FormatUint(at.StreamSeq, 10)+" of the origin has a malformed subject; delete it there to continue")
+		return
+	}
 	a.through = at.StreamSeq
 	message := command.Append(nil, &command.Command{
 		Kind:    command.Copy,

@@ -189,3 +189,18 @@ func TestFlowControlGoesOnlyToTheConsumer(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedSubjectOfAnExternalOriginIsReported(t *testing.T) {
+	w := newWorld()
+	w.external = foreign{first: 1, subjects: []string{"a", "a", "a..b", "a"}}
+	w.create(foreignMirror(""), 1)
+	w.tick(10e9)
+	m := w.byName("M")
+	if err := w.server(1).copier.Info(m.group).Error; len(m.stored) != 2 || err == nil || !strings.Contains(err.Description, "message 3") {
+		t.Fatalf("the mirror holds %d messages and reports %v", len(m.stored), err)
+	}
+	w.external.first, w.external.subjects = 4, []string{"a"}
+	if w.tick(30e9); len(m.stored) != 3 {
+		t.Errorf("after the message was removed the mirror holds %d messages, want 3", len(m.stored))
+	}
+}
