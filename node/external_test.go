@@ -106,3 +106,41 @@ func TestExternalOriginIsRecreated(t *testing.T) {
 	r.api("STREAM.PURGE.T", "")
 	r.publishAndExpect(0, 0, 2)
 }
+
+func TestRefusedUpdateDoesNotResetASourcingConsumer(t *testing.T) {
+	const request = `{"stream_name":"O","action":%q,"config":{"durable_name":"C","deliver_subject":"d","ack_policy":"flow_control",` +
+		`"sourcing":true,"description":%[1]q}}`
+	r := newExternalRig(t, "workqueue")
+	r.api("CONSUMER.CREATE.O.C", fmt.Sprintf(request, ""))
+	r.open(2, `"headers":true`)
+	r.send(2, "SUB d 1\r\n")
+	r.pub(1, "o", "", "payload")
+	if got := r.read(2); !strings.Contains(got, "payload") {
+		t.Fatalf("delivered %q", got)
+	}
+	for _, action := range []string{"create", "update"} {
+		accepted := r.api("CONSUMER.CREATE.O.C", fmt.Sprintf(request, action))["error"] == nil
+		if reset := strings.Contains(r.read(2), "payload"); accepted != (action == "update") || reset != accepted {
+			t.Errorf("%s: accepted %t, reset %t", action, accepted, reset)
+		}
+	}
+}
+
+// TestCopyAndExternalOriginAreDeletedTogether covers the request to delete the consumer, which reaches the API while the catalog is ahead
+// of the groups.
+func TestCopyAndExternalOriginAreDeletedTogether(t *testing.T) {
+	const (
+		deleteCopy   = "PUB $JS.API.STREAM.DELETE.T x 0\r\n\r\n"
+		deleteOrigin = "PUB $JS.API.STREAM.DELETE.O x 0\r\n\r\n"
+		createOrigin = "PUB $JS.API.STREAM.CREATE.O x 12\r\n{\"name\":\"O\"}\r\n"
+	)
+	for _, requests := range []string{deleteCopy + deleteOrigin, deleteOrigin + deleteCopy, deleteCopy + deleteOrigin + createOrigin} {
+		r := newExternalRig(t, "workqueue")
+		r.api("STREAM.CREATE.T", `{"name":"T","sources":[`+externalO+`]}`)
+		r.publishAndExpect(1, 0, 1)
+		r.send(1, "SUB x 2\r\n"+requests)
+		if got := r.read(1); strings.Count(got, `"success":true`) != 2 {
+			t.Errorf("%q: got %q", requests, got)
+		}
+	}
+}

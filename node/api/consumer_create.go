@@ -170,33 +170,42 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 		ended()
 		return
 	}
+	var reset *command.Command
 	if s, ok := c.backend.Stream(entry.Group); ok {
 		if old := s.ConsumerByName(c.consumer); old != nil && resumes(config, old.Config()) {
-			// If the reset fails, the copy sees a gap in the consumer sequence and asks again.
-			c.backend.Propose(entry.Group, &command.Command{Kind: command.Reset, Consumer: old.ID()}, func(*effect.Effect) {})
+			reset = &command.Command{Kind: command.Reset, Consumer: old.ID()}
 		}
 	}
 	c.backend.Propose(entry.Group, &put, func(r *effect.Effect) {
 		ended()
-		if r.Err != nil {
+		switch {
+		case r.Err != nil:
 			c.refuse(c.orGone(entry, r.Err))
-			return
+		case reset != nil:
+			// If the reset fails, the copy sees a gap in the consumer sequence and asks again.
+			c.backend.Propose(entry.Group, reset, func(*effect.Effect) { c.respondCreated(entry) })
+		default:
+			c.respondCreated(entry)
 		}
-		s, ok := c.backend.Stream(entry.Group)
-		if !ok {
-			c.refuse(c.orGone(entry, jsapi.CodeConsumerOffline.Err()))
-			return
-		}
-		state := s.ConsumerByName(c.consumer)
-		if state == nil {
-			c.refuse(jsapi.CodeConsumerNotFound.Err())
-			return
-		}
-		info := c.describeConsumer(entry, state)
-		info.Config = info.Config.ForResponse()
-		if copies(config) {
-			c.identity = jsapi.Identity(entry.Created)
-		}
-		c.respond(jsrpc.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 	})
+}
+
+// respondCreated answers a create or update with the current state of the consumer.
+func (c *call) respondCreated(entry *meta.Stream) {
+	s, ok := c.backend.Stream(entry.Group)
+	if !ok {
+		c.refuse(c.orGone(entry, jsapi.CodeConsumerOffline.Err()))
+		return
+	}
+	state := s.ConsumerByName(c.consumer)
+	if state == nil {
+		c.refuse(jsapi.CodeConsumerNotFound.Err())
+		return
+	}
+	info := c.describeConsumer(entry, state)
+	info.Config = info.Config.ForResponse()
+	if copies(&c.create.Config) {
+		c.identity = jsapi.Identity(entry.Created)
+	}
+	c.respond(jsrpc.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 }
