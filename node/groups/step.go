@@ -169,6 +169,7 @@ func (gs *Groups) ServerUp(id ident.Server) {
 func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
 	gs.leaders.Lost(id)
+	gs.transfers.Lost(id)
 	for _, g := range gs.order {
 		gs.ticker.replaceLeader(g, id)
 	}

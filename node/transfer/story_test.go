@@ -33,6 +33,7 @@ import (
 //	disk SERVER on|off
 //	busy SERVER                         clients publish
 //	down|up SERVER
+//	reconnect SERVER SERVER             their session is replaced at once, and the frames on it are lost
 //	forget SERVER                       the replica on the server ends
 //	tick DURATION
 func TestStories(t *testing.T) {
@@ -122,6 +123,11 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.transfers.Busy()
 	case "down", "up":
 		s.down = d.Cmd == "down"
+	case "reconnect":
+		other := w.servers[number(t, d, word(d, 1))-1]
+		s.transfers.Lost(other.id)
+		other.transfers.Lost(s.id)
+		s.in, other.in = nil, nil
 	case "forget":
 		delete(s.replicas, group)
 		s.transfers.Forget(group)

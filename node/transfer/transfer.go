@@ -177,5 +177,20 @@ func (t *Transfers) Tick() {
 	}
 }
 
+// Lost aborts the transfers with a server whose session has ended, because their frames may be lost. Tick alone would miss a session that
+// is replaced between two ticks.
+func (t *Transfers) Lost(server ident.Server) {
+	for _, s := range slices.Clone(t.sendings) {
+		if s.to == server {
+			t.endSending(s, false)
+		}
+	}
+	for _, r := range slices.Clone(t.receivings) {
+		if r.from == server && !r.installing {
+			t.endReceiving(r, nil)
+		}
+	}
+}
+
 // Deadline is the time at which the owner calls Wake; 0: it need not.
 func (t *Transfers) Deadline() int64 { return t.piecesAt }
