@@ -140,5 +140,8 @@ func (m *Mesh) Whole(a, b int) (session uint64, since int64) {
 	if to.cuts+from.cuts+len(to.factors)+len(from.factors)+len(to.loss)+len(from.loss) > 0 {
 		return 0, 0
 	}
+	if m.config.Ordered && m.host.Now() < max(to.drained, from.drained) {
+		return 0, 0 // the fault has ended, but Raft messages still queue behind the frames that it delayed
+	}
 	return id, max(to.whole, from.whole)
 }

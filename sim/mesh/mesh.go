@@ -83,6 +83,7 @@ type link struct {
 	holds   int   // those of them that let no session break
 	whole   int64 // since when it has not been cut, if it is not
 	factors []int64
+	drained int64 // arrival of the last ordered frame that a factor delayed; it holds up all later ones
 	loss    []uint64
 	held    []heldFrames // frames held until the link heals
 }
