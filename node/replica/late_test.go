@@ -3,6 +3,8 @@ package replica
 import (
 	"slices"
 	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // TestProposalThatMayBeInASnapshotIsNotUndone has a leader that proposed something lose its office before it hears that another replica
@@ -46,5 +48,33 @@ func TestProposalThatMayBeInASnapshotIsNotUndone(t *testing.T) {
 	}
 	if w.undone[waits] {
 		t.Fatal("a command that the snapshot has is said to be undone")
+	}
+}
+
+// TestTransferOutlastsALateTimeoutNow lets the successor catch up just before Raft aborts the transfer. Its election may still depose the
+// leader, which must not accept commands until that could have happened.
+func TestTransferOutlastsALateTimeoutNow(t *testing.T) {
+	w := directed(t)
+	a := w.host(1)
+	w.elect(1, 3)
+	w.work(1, 2, 3)
+	w.only(1, 3)
+	a.propose()
+	w.work(1, 3)
+	r := a.replica
+	r.Transfer(2, a)
+	almostATimeout := func() {
+		for range r.config.ElectionTicks - 1 {
+			a.tick()
+			w.work(1, 3)
+		}
+	}
+	almostATimeout()
+	r.Receive(0, &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(r.ID()), Term: new(r.Term()), Index: new(r.LastIndex())}, a)
+	if almostATimeout(); !r.Transferring() {
+		t.Error("the leader accepts commands while its successor may be campaigning")
+	}
+	if almostATimeout(); r.Transferring() || !r.Serving() {
+		t.Errorf("after the successor stayed silent: transferring %v, serving %v", r.Transferring(), r.Serving())
 	}
 }

@@ -89,6 +89,9 @@ type leaderTransfer struct {
 	successor uint64 // 0 if there is no transfer
 	started   bool   // Raft has been told
 	ticks     int
+	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
+	// commands that were accepted in between would be undone.
+	grace int
 }
 
 // tick ends a transfer that Raft has aborted, or that could not start within an election timeout.
@@ -97,6 +100,9 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 		return
 	}
 	t.ticks++
+	if t.grace--; t.grace > 0 {
+		return
+	}
 	if t.started && node.BasicStatus().LeadTransferee == raft.None || !t.started && t.ticks > electionTicks {
 		*t = leaderTransfer{}
 	}
@@ -105,7 +111,7 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 // Transferring reports whether a leadership transfer is in progress. Commands that are added now are undone if it succeeds.
 func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 
-// Transfer starts a leadership transfer, which takes at most two election timeouts. It returns false unless this replica is the
+// Transfer starts a leadership transfer, which takes at most three election timeouts. It returns false unless this replica is the
 // leader and the target is another voter.
 func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	m, ok := r.Member(to)

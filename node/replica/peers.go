@@ -163,6 +163,9 @@ func (r *Replica) send(m *pb.Message, sink Sink) {
 	if !known {
 		return
 	}
+	if m.GetType() == pb.MsgTimeoutNow {
+		r.transfer.grace = r.config.ElectionTicks
+	}
 	undone.Sign(m, r.log)
 	sink.Send(r, to, m)
 }
