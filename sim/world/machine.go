@@ -67,6 +67,7 @@ type machine struct {
 	covered      coverage
 	saved        map[ident.Group]savedUpdate
 	segmentFreed bool // since the last checkLog
+	logChecks    int  // calls of checkLog after a segment was freed
 	// inherited lists the files that the previous process left unsynced. No checkpoint refers to their unsynced part until it has been
 	// written again.
 	inherited []string

@@ -18,12 +18,22 @@ func (m *machine) honestDisk() bool {
 	return !m.Rotten && !m.failed && len(m.w.damagedCatalogs) == 0 && !m.Disk.Deceived(Dir)
 }
 
+// Every check of the log reads all of it. With tiny segments and many streams, each append frees a segment and a run would take minutes, so
+// after the first logChecksAll of a machine only one in logChecksEvery is made.
+const (
+	logChecksAll   = 500
+	logChecksEvery = 50
+)
+
 // checkLog checks that the log is still complete, if a segment has been removed or recycled since the last call.
 func (m *machine) checkLog() {
 	if !m.segmentFreed {
 		return
 	}
 	m.segmentFreed = false
+	if m.logChecks++; m.logChecks > logChecksAll && m.logChecks%logChecksEvery != 0 {
+		return
+	}
 	found, err := m.ScanLog(m.imageOf(Dir+"/wal", memfs.KeepAll))
 	if (err != nil || len(found.Damaged) > 0) && m.honestDisk() {
 		m.w.Invariants.Violate("log-unrecoverable", "node %d has freed a segment, and recovery would now find %+v (%v)", m.Index, found.Damaged, err)
