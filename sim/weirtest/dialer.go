@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 )
 
@@ -36,7 +37,8 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 // another goroutine waits for a lock. The server sees the client later and sends its own output then.
 type clientEnd struct {
 	net.Conn
-	unread  []byte // answers of the handshake
+	mu      sync.Mutex // guards unread; never held while waiting
+	unread  []byte     // answers of the handshake
 	greeted bool
 	closed  atomic.Bool
 }
@@ -45,11 +47,13 @@ var ping, pong = []byte("PING\r\n"), []byte("PONG\r\n")
 
 // Read implements net.Conn.
 func (e *clientEnd) Read(data []byte) (int, error) {
-	if len(e.unread) == 0 {
-		return e.Conn.Read(data)
-	}
+	e.mu.Lock()
 	n := copy(data, e.unread)
 	e.unread = e.unread[n:]
+	e.mu.Unlock()
+	if n == 0 {
+		return e.Conn.Read(data)
+	}
 	return n, nil
 }
 
@@ -57,7 +61,9 @@ func (e *clientEnd) Read(data []byte) (int, error) {
 func (e *clientEnd) Write(data []byte) (int, error) {
 	sent := data
 	if !e.greeted && bytes.HasSuffix(data, ping) {
+		e.mu.Lock()
 		e.greeted, e.unread = true, append(e.unread, pong...)
+		e.mu.Unlock()
 		sent = bytes.TrimSuffix(data, ping)
 	}
 	if len(sent) == 0 {
