@@ -48,7 +48,8 @@ func onlyPublishes(p *Plan) {
 	p.Cluster.AloneMillis, p.Cluster.LazyMillis = 0, 0
 	p.Consumers, p.Mirrors, p.Rebirths, p.Queues, p.Solos, p.Medley, p.Batches = nil, nil, nil, nil, nil, nil, nil
 	p.Pipeline, p.Bounds, p.Cluster.EndsAlone = nil, nil, 0
-	p.Lives, p.Schedules, p.Move, p.Counters, p.Jobs, p.Backup = nil, nil, nil, nil, nil, nil
+	p.Lives, p.Schedules, p.Move, p.Counters = nil, nil, nil, nil
+	removeApps(p)
 	p.Ops = slices.DeleteFunc(p.Ops, func(o Op) bool { return o.Kind != OpPub && o.Kind != OpGet && o.Kind != OpInfo || o.Rollup })
 	for i := range p.Streams {
 		s := &p.Streams[i]

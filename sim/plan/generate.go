@@ -124,7 +124,7 @@ func generate(seed uint64, options Options) *Plan {
 	p.counters()
 	p.moves()
 	addScripts(p)
-	p.Jobs, p.Backup = drawJobs(p), drawBackup(p)
+	addApps(p)
 	if p.Nodes > 1 {
 		p.lazy()
 		p.grown()

@@ -32,7 +32,8 @@ func (p *Plan) Grown() {
 		p.Ops = append(p.Ops, Op{AtMillis: alone + 4*unit + int64(r.Below(int(4*unit))), Client: r.Below(p.Clients), Kind: OpScale, Stream: i, N: 3})
 	}
 	p.Mirrors, p.Rebirths, p.Queues, p.Solos, p.Medley, p.Batches, p.Lives, p.Schedules, p.Move = nil, nil, nil, nil, nil, nil, nil, nil, nil
-	p.Counters, p.Pipeline, p.Bounds, p.Jobs, p.Backup = nil, nil, nil, nil, nil
+	p.Counters, p.Pipeline, p.Bounds = nil, nil, nil
+	removeApps(p)
 	if r.Chance(600) {
 		p.Cluster.EndsAlone = r.Between(1, p.Nodes)
 	}

@@ -41,8 +41,8 @@ const (
 
 // drawJobs returns the Jobs of a plan, or nil. Planted faults whose names begin with "jobs-" need them.
 func drawJobs(p *Plan) *Jobs {
-	r := keyed.Key(p.Seed).Rand("jobs")
-	if !strings.HasPrefix(p.Plant, "jobs-") && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {
+	r, ok := drawApp(p, "jobs", 200)
+	if !ok {
 		return nil
 	}
 	count := r.Between(5, 30)

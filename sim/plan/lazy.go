@@ -40,6 +40,7 @@ func (p *Plan) Lazy() {
 
 // replicate gives every stream three replicas, since data held by a single server would be lost with it.
 func (p *Plan) replicate() {
+	p.Async = nil // it can have only one
 	for i := range p.Streams {
 		p.Streams[i].Replicas = 3
 	}

@@ -79,6 +79,10 @@ type Plan struct {
 	// Jobs is a work queue with dead letters, Backup a stream that is backed up and restored; nil is none.
 	Jobs   *Jobs   `json:"jobs,omitempty"`
 	Backup *Backup `json:"backup,omitempty"`
+	// Sourcing is a stream that another one copies, Objects an object store, and Async a stream with persist_mode async. Each may be nil.
+	Sourcing *Sourcing `json:"sourcing,omitempty"`
+	Objects  *Script   `json:"objects,omitempty"`
+	Async    *Script   `json:"async,omitempty"`
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.
 	Clients      int   `json:"clients"`
 	AnswerMillis int64 `json:"answer_ms,omitempty"`
@@ -479,5 +483,6 @@ func (p *Plan) Validate() error {
 	return errors.Join(
 		validateQueues(p), validateBatches(p), validateLives(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSolos(p), validateMedley(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
+		p.Sourcing.validate(),
 	)
 }

@@ -8,6 +8,9 @@ import (
 	"weir/sim/keyed"
 )
 
+// object is a JSON object.
+type object = map[string]any
+
 // millis converts milliseconds to the duration format of configurations.
 func millis(n int) int64 { return int64(n) * 1_000_000 }
 

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"weir/sim/apps"
 	"weir/sim/copies"
 	"weir/sim/keyed"
 	"weir/sim/sidestreams"
@@ -26,7 +27,7 @@ func (l *Workload) startSideStreams() {
 	})
 	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
 	l.Counters = sidestreams.StartCounters(admin, l.plan.Counters)
-	l.awaited = append(l.awaited, sidestreams.StartJobs(admin, l.plan.Jobs), sidestreams.StartBackup(admin, l.plan.Backup))
+	l.awaited = append(l.awaited, apps.StartJobs(admin, l.plan.Jobs), apps.StartBackup(admin, l.plan.Backup))
 	sidestreams.StartMedley(admin, l.plan.Medley)
 	if l.plan.Pipeline != nil {
 		l.awaited = append(l.awaited, sidestreams.StartPipeline(l.connect(), l.plan))
@@ -37,11 +38,23 @@ func (l *Workload) startSideStreams() {
 	if l.plan.PubSub != nil {
 		sidestreams.StartPubSub([]sidestreams.Client{l.connect(), l.connect(), l.connect()}, l.plan)
 	}
+	if s := l.plan.Sourcing; s != nil {
+		l.awaited = append(l.awaited, apps.StartSourcing(l.connectAs(s.Account()), l.connect(), l.plan))
+	}
+	if l.plan.Objects != nil {
+		l.awaited = append(l.awaited, apps.StartObjects(l.connect(), l.plan))
+	}
+	if l.plan.Async != nil {
+		l.awaited = append(l.awaited, apps.StartAsync(l.connect(), l.plan.Async, l.world.Crashes))
+	}
 }
 
 // connect adds a client for a side stream that needs a connection of its own.
-func (l *Workload) connect() sideClient {
-	c := &client{load: l, index: len(l.clients), selfJudged: true}
+func (l *Workload) connect() sideClient { return l.connectAs("") }
+
+// connectAs is like connect for the user of an account; "" is the global account.
+func (l *Workload) connectAs(user string) sideClient {
+	c := &client{load: l, index: len(l.clients), user: user, selfJudged: true}
 	l.clients = append(l.clients, c)
 	c.dial()
 	return sideClient{c}

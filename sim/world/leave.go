@@ -55,5 +55,8 @@ func (m *machine) stop() {
 			w.trace.Add(trace.Log, uint64(event.Error), 0, []byte("close: "+err.Error()))
 		}
 	}
+	if m.failed || len(m.active) > 0 {
+		w.crashes++ // the last writes may have failed
+	}
 	m.end(memfs.KeepAll)
 }

@@ -14,9 +14,11 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/exports"
 	"weir/node/replica"
 	"weir/node/storage"
 	"weir/sim/invariant"
+	"weir/sim/plan"
 	"weir/sim/readers"
 	"weir/sim/sched"
 	"weir/sim/trace"
@@ -240,6 +242,7 @@ func (m *machine) config() node.Config {
 		all := limits.Account
 		c.Engine.Accounts = append(tenants, engine.Account{Name: "$G", JetStream: &all})
 	}
+	w.shareOrigin(&c.Engine)
 	if len(w.machines) > 1 && !m.Standalone && w.now >= w.plan.Cluster.AloneMillis*1_000_000 {
 		m.clustered(&c)
 	}
@@ -265,7 +268,7 @@ func (w *World) users() auth.Config {
 	return auth.Config{Users: users, NoAuthUser: "app"}
 }
 
-// tenants are the accounts with limits of the plan.
+// tenants are the accounts of the plan other than the global one.
 func (w *World) tenants() []engine.Account {
 	var accounts []engine.Account
 	for i := range w.plan.Solos {
@@ -275,7 +278,31 @@ func (w *World) tenants() []engine.Account {
 			accounts = append(accounts, engine.Account{Name: s.Account, JetStream: &limits})
 		}
 	}
+	if name := w.plan.Sourcing.Account(); name != "" {
+		accounts = append(accounts, engine.Account{Name: name, JetStream: new(jsapi.Unlimited())})
+	}
 	return accounts
+}
+
+// shareOrigin makes the origin of the plan's Sourcing reachable under plan.OriginAPI.
+func (w *World) shareOrigin(c *engine.Config) {
+	switch s := w.plan.Sourcing; {
+	case s == nil:
+	case s.Via == plan.ViaDomain:
+		c.JetStream.Domain = plan.Origin
+	case s.Via == plan.ViaAccount:
+		const api, flow, deliveries = "$JS.API.CONSUMER.>", "$JS.FC.>", plan.OriginDeliveries + ".>"
+		c.Shared = []exports.Account{
+			{Name: plan.Origin, Exports: []exports.Export{
+				{Kind: exports.Service, Subject: api}, {Kind: exports.Service, Subject: flow}, {Kind: exports.Stream, Subject: deliveries},
+			}},
+			{Name: "$G", Imports: []exports.Import{
+				{Kind: exports.Service, Account: plan.Origin, Subject: api, To: plan.OriginAPI + ".CONSUMER.>"},
+				{Kind: exports.Service, Account: plan.Origin, Subject: flow},
+				{Kind: exports.Stream, Account: plan.Origin, Subject: deliveries},
+			}},
+		}
+	}
 }
 
 // clustered adds the cluster settings to a configuration.
@@ -316,6 +343,7 @@ func (m *machine) kill(strategy memfs.Strategy) {
 			m.executeUntil(at, m.cutOf(at))
 		}
 	}
+	m.w.crashes++
 	m.end(strategy)
 }
 

@@ -89,6 +89,7 @@ type World struct {
 	servers  map[ident.Server]int // machine index of every identity seen so far
 	struck   map[int][]*machine   // targets, by fault number
 	cuts     map[int]*cutState    // faults between servers that are in progress, by number
+	crashes  int
 	healed   bool
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
@@ -168,6 +169,9 @@ func (w *World) Refused() error {
 
 // Rotten reports whether the disk of a single server has been corrupted, in which case the server may refuse to serve.
 func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rotten }
+
+// Crashes returns how many server processes have crashed so far, or were stopped while their disk was failing.
+func (w *World) Crashes() int { return w.crashes }
 
 // Heal cancels the crashes that wait for disk work and ends random network faults.
 func (w *World) Heal() {

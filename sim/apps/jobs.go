@@ -1,4 +1,4 @@
-package sidestreams
+package apps
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 
 	"weir/sim/answers"
 	"weir/sim/plan"
+	"weir/sim/sidestreams"
 )
 
 // Jobs drives a work queue with unreliable workers. It checks that every job is acknowledged or has exactly one dead letter, that jobs
@@ -42,7 +43,7 @@ func StartJobs(client Client, spec *plan.Jobs) *Jobs {
 	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
 	consumer := object{
 		"durable_name": "w", "ack_policy": "explicit", "filter_subject": spec.Name + ".job.*",
-		"max_deliver": jobDeliveriesMax, "backoff": []int64{millis(300), millis(600)},
+		"max_deliver": jobDeliveriesMax, "backoff": []int64{300 * millisecond, 600 * millisecond},
 		"metadata": object{
 			"weir.dead_letter_subject": spec.Name + ".dead", "weir.nak_backoff": "true", "weir.order_per_subject": fmt.Sprint(spec.Ordered),
 		},
@@ -69,14 +70,14 @@ func (j *Jobs) publish(n int) {
 		return
 	}
 	subject := fmt.Sprint(j.spec.Name, ".job.", j.client.Key().Below(uint64(j.spec.Keys), "job", uint64(n)))
-	j.client.Once(Request{Subject: subject, Body: []byte(subject)}, func(a *Answer) {
-		if result, ok := ackOf(a); ok && result.Error == nil {
+	j.client.Once(request{Subject: subject, Body: []byte(subject)}, func(a *answer) {
+		if result, ok := succeeded(a); ok {
 			j.published = append(j.published, result.Seq)
 		}
 		if j.spec.Policy == "pinned_client" && j.client.Key().Chance(100, "unpin", uint64(n)) {
 			j.client.Publish(apiRequest("CONSUMER.UNPIN."+j.consumer(), object{"group": "g"}))
 		}
-		j.client.At(j.client.Now()+j.spec.EveryMillis*1_000_000, func() { j.publish(n + 1) })
+		j.after(j.spec.EveryMillis, func() { j.publish(n + 1) })
 	})
 }
 
@@ -85,7 +86,7 @@ func (j *Jobs) work(worker int) {
 	if j.drained {
 		return
 	}
-	pull := Pull{Consumer: j.consumer(), Inbox: "_J.j", Batch: 3, ExpiresNanos: second, Each: func(m *Answer) { j.delivered(worker, m) }}
+	pull := sidestreams.Pull{Consumer: j.consumer(), Inbox: "_J.j", Batch: 3, ExpiresNanos: second, Each: func(m *answer) { j.delivered(worker, m) }}
 	switch j.spec.Policy {
 	case "overflow":
 		pull.Members = fmt.Sprintf(`,"group":"g","min_pending":%d`, worker)
@@ -94,7 +95,7 @@ func (j *Jobs) work(worker int) {
 	case "pinned_client":
 		pull.Members = fmt.Sprintf(`,"group":"g","id":%q`, j.pins[worker])
 	}
-	j.client.Pull(pull, func(last *Answer) {
+	j.client.Pull(pull, func(last *answer) {
 		if last != nil && last.Status == 423 {
 			j.pins[worker] = ""
 		}
@@ -102,7 +103,7 @@ func (j *Jobs) work(worker int) {
 	})
 }
 
-func (j *Jobs) delivered(worker int, m *Answer) {
+func (j *Jobs) delivered(worker int, m *answer) {
 	meta, ok := answers.ParseDelivery(m.Reply)
 	j.expect(ok && meta.Count <= jobDeliveriesMax, "max-deliver", "%s: delivery %s", j.spec.Name, m.Reply)
 	j.deliveries = append(j.deliveries, jobDelivery{meta, string(m.Payload)})

@@ -1,12 +1,12 @@
-package sidestreams
+package apps
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"weir/model/archive"
 	"weir/sim/plan"
+	"weir/sim/sidestreams"
 )
 
 // Backup backs up a stream and restores it under another name. It checks that the copy, whenever it appears, equals the original.
@@ -55,19 +55,19 @@ func (b *Backup) publish(n int) {
 		payload[i] = byte(b.client.Key().Below(256, "backup", uint64(n), uint64(i)))
 	}
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", backupFirstSeq-1+n)
-	b.call(Request{Subject: fmt.Sprint(name, ".", n%3), Header: header, Body: payload}, wrongLastSequence, func(*reply) { b.publish(n + 1) })
+	b.call(request{Subject: fmt.Sprint(name, ".", n%3), Header: header, Body: payload}, wrongLastSequence, func(*reply) { b.publish(n + 1) })
 }
 
 // pull takes messages without acknowledging them, until max_ack_pending is reached.
 func (b *Backup) pull() {
 	consumer := b.spec.Name + ".c"
-	b.client.Pull(Pull{Consumer: consumer, Inbox: "_B.p", Batch: backupPending, ExpiresNanos: second, Each: func(*Answer) {}}, func(*Answer) {
+	b.client.Pull(sidestreams.Pull{Consumer: consumer, Inbox: "_B.p", Batch: backupPending, ExpiresNanos: second, Each: func(*answer) {}}, func(*answer) {
 		b.call(apiRequest("CONSUMER.INFO."+consumer, nil), 0, func(r *reply) {
 			if r.AckPending < backupPending {
 				b.retry(b.pull)
 				return
 			}
-			b.client.At(b.spec.AtMillis*1_000_000, b.snapshot)
+			b.client.At(b.spec.AtMillis*millisecond, b.snapshot)
 		})
 	})
 }
@@ -81,7 +81,7 @@ func (b *Backup) snapshot() {
 		b.attempts++
 		inbox := fmt.Sprint("_B.s", b.attempts)
 		var data []byte
-		b.client.Subscribe(inbox, inbox, func(m *Answer) {
+		b.client.Subscribe(inbox, inbox, func(m *answer) {
 			data = append(data, m.Payload...)
 			if len(m.Reply) > 0 {
 				b.client.Respond(m, "")
@@ -91,8 +91,8 @@ func (b *Backup) snapshot() {
 				b.restore()
 			}
 		})
-		request := object{"deliver_subject": inbox, "chunk_size": backupChunk, "window_size": backupChunk}
-		b.client.Once(apiRequest("STREAM.SNAPSHOT."+b.spec.Name, request), func(*Answer) {
+		options := object{"deliver_subject": inbox, "chunk_size": backupChunk, "window_size": backupChunk}
+		b.client.Once(apiRequest("STREAM.SNAPSHOT."+b.spec.Name, options), func(*answer) {
 			b.client.At(b.client.Now()+2*second, func() { b.retry(b.snapshot) })
 		})
 	})
@@ -115,9 +115,9 @@ func (b *Backup) restore() {
 			b.compare()
 			return
 		}
-		b.client.Once(apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.config(b.copyName())}), func(a *Answer) {
-			var begun reply
-			if refused(a) || json.Unmarshal(a.Payload, &begun) != nil {
+		b.client.Once(apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.config(b.copyName())}), func(a *answer) {
+			begun, ok := succeeded(a)
+			if !ok {
 				b.retry(b.restore)
 				return
 			}
@@ -129,12 +129,12 @@ func (b *Backup) restore() {
 // send sends the rest of the archive in chunks, and then the empty message that ends it.
 func (b *Backup) send(to string, rest []byte) {
 	n := min(len(rest), backupChunk)
-	b.client.Once(Request{Subject: to, Body: rest[:n]}, func(a *Answer) {
-		switch {
-		case n == 0 && !refused(a):
+	b.client.Once(request{Subject: to, Body: rest[:n]}, func(a *answer) {
+		switch _, ok := succeeded(a); {
+		case n == 0 && ok:
 			b.compare() // the restore was acknowledged, so the copy must exist
 		case n > 0 && a != nil && a.Status == 0 && len(a.Payload) == 0:
-			b.client.At(b.client.Now()+b.spec.EveryMillis*1_000_000, func() { b.send(to, rest[n:]) })
+			b.after(b.spec.EveryMillis, func() { b.send(to, rest[n:]) })
 		default:
 			b.retry(b.restore)
 		}

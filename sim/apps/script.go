@@ -1,13 +1,31 @@
-package sidestreams
+// Package apps holds small applications that run through the faults of a simulation and check their own results: a job queue, a backup,
+// an object store, a stream that copies another one, and a publisher to a stream with persist_mode async.
+package apps
 
 import (
 	"encoding/json"
 
 	"weir/sim/answers"
+	"weir/sim/sidestreams"
+)
+
+// Applications use the same client as side streams.
+type (
+	// Client is a connection to the simulated servers.
+	Client  = sidestreams.Client
+	request = sidestreams.Request
+	answer  = sidestreams.Answer
+)
+
+// Durations in virtual nanoseconds.
+const (
+	millisecond = int64(1_000_000)
+	second      = 1000 * millisecond
 )
 
 // The error codes that scripts expect.
 const (
+	consumerNotFound  = 10014
 	messageNotFound   = 10037
 	sequenceNotFound  = 10043
 	streamNotFound    = 10059
@@ -24,7 +42,12 @@ type object = map[string]any
 
 // reply holds the members of API replies that scripts read.
 type reply struct {
-	answers.Result
+	Error *answers.Error `json:"error"`
+	Seq   uint64         `json:"seq"`
+	State struct {
+		answers.StreamState
+		Consumers uint64 `json:"consumer_count"`
+	} `json:"state"`
 	DeliverSubject string `json:"deliver_subject"`
 	AckPending     uint64 `json:"num_ack_pending"`
 	Pending        uint64 `json:"num_pending"`
@@ -38,8 +61,8 @@ type reply struct {
 }
 
 // apiRequest returns a request to the JetStream API. A nil body is sent as an empty one.
-func apiRequest(subject string, body object) Request {
-	r := Request{Subject: "$JS.API." + subject}
+func apiRequest(subject string, body object) request {
+	r := request{Subject: "$JS.API." + subject}
 	if body != nil {
 		r.Body = encodeObject(body)
 	}
@@ -49,14 +72,23 @@ func apiRequest(subject string, body object) Request {
 func encodeObject(body object) []byte {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("sidestreams: a request cannot be encoded: " + err.Error())
+		panic("apps: a request cannot be encoded: " + err.Error())
 	}
 	return data
 }
 
+// succeeded parses a JetStream response. It reports false for an error, a status or a missing answer.
+func succeeded(a *answer) (r reply, ok bool) {
+	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &r) == nil && r.Error == nil
+	return r, ok
+}
+
+// after runs f after a number of milliseconds.
+func (s *script) after(millis int64, f func()) { s.client.At(s.client.Now()+millis*millisecond, f) }
+
 // call repeats a request until it succeeds or fails with the expected error code, which is 0 for none.
-func (s *script) call(r Request, expected int, done func(*reply)) {
-	s.client.Ask(r, func(a *Answer) {
+func (s *script) call(r request, expected int, done func(*reply)) {
+	s.client.Ask(r, func(a *answer) {
 		var got reply
 		if a.Status != 0 || json.Unmarshal(a.Payload, &got) != nil || got.Error != nil && got.Error.ErrCode != expected {
 			s.retry(func() { s.call(r, expected, done) })
@@ -71,6 +103,9 @@ func (s *script) retry(f func()) {
 		s.client.Later(f)
 	}
 }
+
+// poll is like retry with a longer delay, for conditions that take seconds.
+func (s *script) poll(f func()) { s.client.At(s.client.Now()+second/2, func() { s.retry(f) }) }
 
 // whenSteady runs f once the faults have ended.
 func (s *script) whenSteady(f func()) {

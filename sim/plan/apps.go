@@ -1,0 +1,110 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/sim/keyed"
+)
+
+// Sourcing is a stream, the origin, that another stream copies while it is written.
+type Sourcing struct {
+	// Via is how the copy reaches the origin: ViaAccount, ViaDomain, or "" for directly.
+	Via string `json:"via,omitempty"`
+	// Retention is the retention policy of the origin.
+	Retention string `json:"retention"`
+	// Mirror makes the copy a mirror. Split gives it two sources, each with a filter and a transform. Otherwise it has one source.
+	Mirror bool `json:"mirror,omitempty"`
+	Split  bool `json:"split,omitempty"`
+	// Durable makes it read through a durable consumer that the client has created. It excludes Split.
+	Durable bool `json:"durable,omitempty"`
+	// Count messages are published, EveryMillis apart.
+	Count       int   `json:"count"`
+	EveryMillis int64 `json:"every_ms"`
+	// StepMillis are the times at which the leaders of the origin and of the copy, in turn, are asked to step down.
+	StepMillis []int64 `json:"step_ms,omitempty"`
+}
+
+// The external ways to an origin.
+const (
+	ViaAccount = "account"
+	ViaDomain  = "domain"
+)
+
+const (
+	// Origin is the name of the origin, and of its account or domain.
+	Origin = "ORIGIN"
+	// OriginAPI is the API prefix of an external origin.
+	OriginAPI = "$JS." + Origin + ".API"
+	// OriginDeliveries is its deliver prefix.
+	OriginDeliveries = "deliveries"
+)
+
+// Account returns the account of the origin, or "" if that is the global account or s is nil.
+func (s *Sourcing) Account() string {
+	if s == nil || s.Via != ViaAccount {
+		return ""
+	}
+	return Origin
+}
+
+func (s *Sourcing) validate() error {
+	if s == nil {
+		return nil
+	}
+	known := slices.Contains([]string{"", ViaAccount, ViaDomain}, s.Via) && slices.Contains(retentions, s.Retention)
+	if !known || s.Split && (s.Mirror || s.Durable) || s.Count < 1 || s.Count > jobsMax || !inRun(s.EveryMillis) {
+		return fmt.Errorf("%w: sourcing %+v", ErrInvalid, *s)
+	}
+	return nil
+}
+
+var retentions = []string{"limits", "interest", "workqueue"}
+
+// addApps adds each application of package apps to a share of the plans.
+func addApps(p *Plan) {
+	p.Jobs, p.Backup = drawJobs(p), drawBackup(p)
+	if r, ok := drawApp(p, "sourcing", 120); ok {
+		p.Sourcing = drawSourcing(p, r)
+	}
+	if r, ok := drawApp(p, "objects", 60); ok {
+		p.Objects = spreadScript(p, r, r.Between(4, 12))
+	}
+	if r, ok := drawApp(p, "async", 80); ok && !p.lasting() { // such a stream has one replica
+		p.Async = spreadScript(p, r, r.Between(8, 30))
+	}
+}
+
+func removeApps(p *Plan) { p.Jobs, p.Backup, p.Sourcing, p.Objects, p.Async = nil, nil, nil, nil, nil }
+
+// drawApp reports whether a plan runs the named application, and returns a random source that only this application uses.
+// A plan with a planted fault runs it if the name of the fault begins with that of the application.
+func drawApp(p *Plan, name string, perMille int) (*keyed.Rand, bool) {
+	r := keyed.Key(p.Seed).Rand(name)
+	return r, strings.HasPrefix(p.Plant, name+"-") || p.Plant == "" && !p.Porcupine && r.Chance(perMille)
+}
+
+// spreadScript returns a script whose steps are spread over the time of the faults.
+func spreadScript(p *Plan, r *keyed.Rand, steps int) *Script {
+	s := &Script{EveryMillis: int64(r.Below(int(p.HealMillis)/steps + 1))}
+	for range steps {
+		s.Steps = append(s.Steps, r.Uint64()>>32)
+	}
+	return s
+}
+
+func drawSourcing(p *Plan, r *keyed.Rand) *Sourcing {
+	s := &Sourcing{
+		Via: keyed.Pick(r, "", ViaAccount, ViaAccount, ViaDomain), Retention: keyed.Pick(r, retentions...),
+		Mirror: r.Chance(350), Durable: r.Chance(400), Count: r.Between(4, 30),
+	}
+	s.Split = !s.Mirror && !s.Durable && r.Chance(600)
+	s.EveryMillis = int64(r.Below(int(p.HealMillis)/s.Count + 1))
+	if p.Nodes > 1 {
+		for range r.Below(5) {
+			s.StepMillis = append(s.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+		}
+	}
+	return s
+}
