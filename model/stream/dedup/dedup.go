@@ -61,7 +61,7 @@ type Window struct {
 
 	duration int64
 	// chunks[i] holds the ordinals from (firstChunk+i)*chunkLen.
-	chunks     []*[chunkLen]record
+	chunks     [][]record
 	firstChunk uint64
 	// The queue holds the ordinals [first, next).
 	first, next uint64
@@ -136,10 +136,12 @@ func (w *Window) put(entry record) {
 		w.chunks, w.firstChunk = w.chunks[:0], ordinal/chunkLen
 	}
 	if ordinal/chunkLen-w.firstChunk == uint64(len(w.chunks)) {
-		w.chunks = append(w.chunks, new([chunkLen]record))
+		// Most windows stay small, so the first chunk of a stream grows as needed.
+		w.chunks = append(w.chunks, make([]record, ordinal%chunkLen, min(ordinal+1, chunkLen)))
 	}
 	w.next++
-	*w.at(ordinal) = entry
+	last := &w.chunks[len(w.chunks)-1]
+	*last = append(*last, entry)
 	w.index[entry.key] = ordinal
 	w.indexMax = max(w.indexMax, len(w.index))
 	w.sum += entry.hash(ordinal)

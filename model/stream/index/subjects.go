@@ -23,11 +23,12 @@ type subjectRow struct {
 // Subjects assigns an ID to each subject that has messages, and holds the sequences of these messages. A new subject gets the
 // lowest free ID, so future IDs depend only on the current state and not on its history.
 //
-// Callers must not modify the sets that they are given.
+// Callers must not modify the sets that they are given, or keep them while messages are added.
 type Subjects struct {
 	index subject.Tree[uint32]
-	// The row of an ID is chunks[id/subjectChunk][id%subjectChunk].
-	chunks []*[subjectChunk]subjectRow
+	// The row of an ID is chunks[id/subjectChunk][id%subjectChunk]. The first chunk grows as needed, because most streams have
+	// few subjects.
+	chunks [][]subjectRow
 	// free holds the unused IDs below next.
 	free seqset.Set
 	// next is the lowest ID that has never been used.
@@ -131,8 +132,14 @@ func (t *Subjects) create(text []byte) uint32 {
 
 // place inserts a subject under a given free ID.
 func (t *Subjects) place(id uint32, text string) {
+	if len(t.chunks) == 0 {
+		t.chunks = append(t.chunks, nil)
+	}
+	if missing := int(min(id+1, subjectChunk)) - len(t.chunks[0]); missing > 0 {
+		t.chunks[0] = append(t.chunks[0], make([]subjectRow, missing)...)
+	}
 	for int(id/subjectChunk) >= len(t.chunks) {
-		t.chunks = append(t.chunks, new([subjectChunk]subjectRow))
+		t.chunks = append(t.chunks, make([]subjectRow, subjectChunk))
 	}
 	row := t.row(id)
 	assert.True(row.text == "", "id of a new subject is free", uint64(id))
@@ -154,7 +161,8 @@ func (t *Subjects) remove(id uint32) {
 
 // taken reports whether an ID is in use.
 func (t *Subjects) taken(id uint32) bool {
-	return int(id/subjectChunk) < len(t.chunks) && t.row(id).text != ""
+	chunk := int(id / subjectChunk)
+	return chunk < len(t.chunks) && int(id%subjectChunk) < len(t.chunks[chunk]) && t.row(id).text != ""
 }
 
 // used reports whether any ID of a chunk is in use.
