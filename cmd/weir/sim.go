@@ -9,21 +9,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/campaign"
+	"weir/cmd/internal/machine"
 	"weir/cmd/weir/simdriver"
 )
 
 // Runs keep little and produce much garbage, so the heap may grow far between collections. The ballast counts as live but is never
 // touched; it keeps the runtime from returning memory to the system after each run and faulting it in again.
 const (
-	simGCPercent    = 400
-	simBallastBytes = 24 << 20
+	simGCPercent     = 400
+	simBallastBytes  = 24 << 20
+	simHugePageBytes = 256 << 20
 )
 
 // tuneForSimulation configures the runtime, and returns the ballast for the caller to keep alive.
 func tuneForSimulation() []byte {
 	debug.SetGCPercent(simGCPercent)
 	runtime.MemProfileRate = 0 // the profile is unused, and its stack table would grow with the seeds
-	return make([]byte, simBallastBytes)
+	ballast := make([]byte, simBallastBytes)
+	machine.UseHugePages(simHugePageBytes)
+	return ballast
 }
 
 func simCommand() *cobra.Command {

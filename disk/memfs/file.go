@@ -64,11 +64,12 @@ func resize(b []byte, size int64) []byte {
 
 // put copies bytes over b at the offset and grows b where needed.
 func put(b []byte, off int64, bytes []byte) []byte {
-	if end := off + int64(len(bytes)); end > int64(len(b)) {
+	if end := off + int64(len(bytes)); off > int64(len(b)) || end > int64(cap(b)) && end < 2*int64(len(b)) {
 		b = resize(b, end)
 	}
-	copy(b[off:], bytes)
-	return b
+	// Unlike resize, append does not clear the bytes that it is about to overwrite.
+	n := copy(b[off:], bytes)
+	return append(b, bytes[n:]...)
 }
 
 type handle struct {

@@ -52,13 +52,13 @@ func (gs *Groups) clockCompared() bool {
 
 // checkClock logs when the local clock starts or stops disagreeing with the majority.
 func (gs *Groups) checkClock() {
-	wrong := gs.ClockTrouble()
-	if (wrong != "") == gs.ticker.clockWrong {
+	wrong := gs.clock.Ahead() != 0
+	if wrong == gs.ticker.clockWrong {
 		return
 	}
-	gs.ticker.clockWrong = wrong != ""
-	if gs.ticker.clockWrong {
-		gs.world.Log(event.Error, "Clock differs from the other servers: "+wrong)
+	gs.ticker.clockWrong = wrong
+	if wrong {
+		gs.world.Log(event.Error, "Clock differs from the other servers: "+gs.ClockTrouble())
 		return
 	}
 	gs.world.Log(event.Info, "Clock agrees with the other servers again")

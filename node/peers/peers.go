@@ -42,6 +42,7 @@ type Peer struct {
 	pieces        peerwire.Joiner // reassembles a large frame
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
 	untrusted bool
+	ended     bool // the session is over
 	flow      flow
 }
 
@@ -114,6 +115,7 @@ func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer 
 // End ends the session with a server. Frames that have not left are lost.
 func (t *Table) End(p *Peer) {
 	delete(t.byID, p.ID)
+	p.ended = true
 	t.all = slices.DeleteFunc(slices.Clone(t.all), func(o *Peer) bool { return o == p })
 	p.frames, p.filled = nil, nil
 	if len(t.heard) >= meta.ServersMax {
@@ -194,7 +196,7 @@ func (t *Table) Flush(out *event.Outputs) {
 			p.beats = p.beats[:0]
 		}
 		p.ready = false
-		if (len(p.frames) > 0 || p.untrusted) && t.byID[p.ID] == p {
+		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
 			for _, frames := range p.filled {
 				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})
 			}
@@ -211,7 +213,7 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 		return
 	}
 	p.HeardNanos, p.Silent = mono, false
-	for len(frames) > 0 && !p.untrusted && t.byID[p.ID] == p {
+	for len(frames) > 0 && !p.untrusted && !p.ended {
 		whole, rest, err := t.next(p, frames)
 		frames = rest
 		if err == nil && whole {

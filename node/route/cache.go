@@ -25,7 +25,7 @@ const (
 // names, such as the inboxes of one client; a reply to a new inbox therefore needs no sublist walk. The cache is direct-mapped and reuses
 // the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
 type cache struct {
-	slots []slot
+	slots []*slot // allocated on first use
 	// seen holds for each slot the hash of the subject that was looked up last. A subject gets the slot when it comes twice
 	// in a row: those that occur once, as the subjects of answers do, cost neither a slot nor its memory traffic.
 	seen     []uint64
@@ -54,13 +54,17 @@ func (c *cache) find(to []byte) (*slot, bool) {
 		c.seen[h%cacheSlots] = h
 		return nil, false
 	}
-	at := &c.slots[h%cacheSlots]
+	at := c.slots[h%cacheSlots]
+	if at == nil {
+		at = new(slot)
+		c.slots[h%cacheSlots] = at
+	}
 	return at, at.holds(c.version, to)
 }
 
 func (c *cache) open() {
 	if c.slots == nil {
-		c.slots, c.seen, c.families = make([]slot, cacheSlots), make([]uint64, cacheSlots), make([]slot, familySlots)
+		c.slots, c.seen, c.families = make([]*slot, cacheSlots), make([]uint64, cacheSlots), make([]slot, familySlots)
 		c.version = 1
 	}
 }
@@ -113,7 +117,7 @@ func (c *cache) invalidate(pattern string) {
 	}
 	if len(pattern) <= cachedSubjectBytesMax {
 		to := room[:copy(room[:], pattern)]
-		if at := &c.slots[hash(to)%cacheSlots]; at.holds(c.version, to) {
+		if at := c.slots[hash(to)%cacheSlots]; at != nil && at.holds(c.version, to) {
 			at.version = 0
 		}
 	}

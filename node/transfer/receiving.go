@@ -188,7 +188,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 func (r *receiving) memory() []byte {
 	n := len(r.spare)
 	if n == 0 {
-		return make([]byte, 0, pieceBytes)
+		return nil
 	}
 	data := r.spare[n-1]
 	r.spare = r.spare[:n-1]

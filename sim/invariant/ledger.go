@@ -191,7 +191,7 @@ func (m *Monitor) recovered() {
 		if m.Forgot {
 			l.base, l.hard = 0, wal.HardState{}
 		}
-		if l.meta != "" && replicaOf([]byte(l.meta)) != replicaOf(g.Meta) {
+		if l.meta != "" && l.meta != string(g.Meta) && replicaOf([]byte(l.meta)) != replicaOf(g.Meta) {
 			l.hard = wal.HardState{} // the write that replaced the replica was in flight at the crash; the new id has not voted
 		}
 		if l.hard.Term > g.HardState.Term || l.hard.Term == g.HardState.Term && l.hard.Vote != 0 && l.hard.Vote != g.HardState.Vote {

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 )
 
 // Version is the version of the schema. A change of meaning raises it.
@@ -196,7 +197,7 @@ type Stream struct {
 }
 
 // Subject is the i-th subject that operations on the stream use.
-func (s *Stream) Subject(i int) string { return fmt.Sprintf("%s.k%d", s.Prefix, i) }
+func (s *Stream) Subject(i int) string { return s.Prefix + ".k" + strconv.Itoa(i) }
 
 // Consumer is a durable pull consumer of the run.
 type Consumer struct {

@@ -54,13 +54,7 @@ type reader struct {
 }
 
 // New returns the readers of a server that has just started.
-func New(s Server) *Readers {
-	r := &Readers{Server: s}
-	for range busyMax {
-		r.idle = append(r.idle, direct.New(r, func() []byte { return nil }))
-	}
-	return r
-}
+func New(s Server) *Readers { return &Readers{Server: s} }
 
 // Uint64 implements route.Random.
 func (r *Readers) Uint64() uint64 {
@@ -86,8 +80,11 @@ func (r *Readers) Route(conn ident.Conn, ops []wire.Op) int {
 	if from == nil {
 		return 0
 	}
-	if len(r.idle) == 0 {
+	if len(r.busy) == busyMax {
 		r.finish(r.any())
+	}
+	if len(r.idle) == 0 {
+		r.idle = append(r.idle, direct.New(r, func() []byte { return nil }))
 	}
 	last := len(r.idle) - 1
 	b := &reader{router: r.idle[last], conn: conn}

@@ -157,17 +157,18 @@ func (s *Stream) purgedToFirst() {
 
 // take takes out messages and returns their sequences.
 func (s *Stream) take(gone func(m Message) bool) []uint64 {
-	var kept []Message
-	var taken []uint64
-	for _, m := range s.Messages {
+	first := slices.IndexFunc(s.Messages, gone)
+	if first < 0 {
+		return nil
+	}
+	kept := append(make([]Message, 0, len(s.Messages)), s.Messages[:first]...)
+	taken := []uint64{s.Messages[first].Seq}
+	for _, m := range s.Messages[first+1:] {
 		if gone(m) {
 			taken = append(taken, m.Seq)
 			continue
 		}
 		kept = append(kept, m)
-	}
-	if len(taken) == 0 {
-		return nil
 	}
 	s.Messages = kept
 	s.First = s.Last + 1

@@ -82,9 +82,13 @@ func appendBody(dst []byte, f *Frame) []byte {
 	for _, n := range [...]uint64{*s.count, *s.offset, *s.token, uint64(f.Group)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	for _, b := range [...][]byte{f.Account, *s.subject, f.Reply, f.Queue, *s.text, f.Header, *s.extra} {
-		dst = binary.AppendUvarint(dst, uint64(len(b)))
-		dst = append(dst, b...)
+	for _, b := range [...]*[]byte{&f.Account, s.subject, &f.Reply, &f.Queue, s.text, &f.Header, s.extra} {
+		if len(*b) == 0 { // the common case
+			dst = append(dst, 0)
+			continue
+		}
+		dst = binary.AppendUvarint(dst, uint64(len(*b)))
+		dst = append(dst, *b...)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(f.Queues)))
 	for _, q := range f.Queues {
@@ -159,6 +163,10 @@ func Parse(frame []byte, f *Frame) error {
 	r := reader{data: frame[HeadBytes+2:]}
 	*s.count, *s.offset, *s.token, f.Group = r.uvarint(), r.uvarint(), r.uvarint(), ident.Group(r.uvarint())
 	for _, b := range [...]*[]byte{&f.Account, s.subject, &f.Reply, &f.Queue, s.text, &f.Header, s.extra} {
+		if len(r.data) > 0 && r.data[0] == 0 { // the common case
+			*b, r.data = r.data[:0:0], r.data[1:]
+			continue
+		}
 		*b = r.bytes()
 	}
 	queues := r.uvarint()
