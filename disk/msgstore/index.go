@@ -289,7 +289,7 @@ func (x *Index) Cached(seq uint64) (Msg, bool) {
 func (x *Index) MemoryBytes() int { return x.memory }
 
 // Evict drops blocks from memory, oldest first, until at most budget bytes remain. It only drops bytes that TakeWrites has returned. A
-// budget of 0 also frees the capacity reserved for new messages. It returns the number of bytes freed.
+// budget of 0 also shrinks the buffer of the last block if it is less than half full. It returns the number of bytes freed.
 func (x *Index) Evict(budget int) int {
 	before := x.memory
 	if x.options.Volatile {
@@ -304,7 +304,8 @@ func (x *Index) Evict(budget int) int {
 			b.forget()
 		}
 	}
-	if b := x.tail(); b != nil && budget == 0 && cap(b.data) > len(b.data) {
+	// A tighter fit would copy the tail twice per message while other streams fill the cache.
+	if b := x.tail(); b != nil && budget == 0 && cap(b.data) > 2*len(b.data) {
 		x.memory -= cap(b.data)
 		b.data = append(make([]byte, 0, len(b.data)), b.data...)
 		x.memory += cap(b.data)

@@ -67,6 +67,19 @@ func TestTablesOfSparseStreamsAreSmall(t *testing.T) {
 	}
 }
 
+func TestAppendToAFullCacheDoesNotCopyTheTail(t *testing.T) {
+	x := NewIndex(IndexOptions{})
+	m := Msg{Subject: []byte("s"), Payload: make([]byte, 128)}
+	allocs := testing.AllocsPerRun(1000, func() {
+		m.Seq++
+		x.Append(m)
+		x.Evict(0)
+	})
+	if allocs > 0 {
+		t.Errorf("%v allocations per message, want none", allocs)
+	}
+}
+
 func TestMemoryOfColdMessagesIsSmall(t *testing.T) {
 	x := NewIndex(IndexOptions{})
 	m := Msg{Subject: []byte("s"), Payload: make([]byte, 128)}
