@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/inspect"
@@ -25,7 +26,7 @@ func inspectCommand() *cobra.Command {
 			"The key of an encrypted directory is read from the environment variable " + inspect.KeyVariable + ".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			o.Dir, o.Key = args[0], os.Getenv(inspect.KeyVariable)
+			o.Dir, o.Key = args[0], keyFromEnvironment()
 			if group != "" {
 				id, err := strconv.ParseUint(group, 16, 64)
 				if err != nil || id == 0 {
@@ -42,4 +43,15 @@ func inspectCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.Log, "log", false, "print every entry of the log with its commands")
 	c.Flags().BoolVar(&o.Messages, "messages", false, "print every message of the blocks; the newest may only be in the log, see --log")
 	return c
+}
+
+// keyFromEnvironment returns the key that a server gets from "key: $JS_KEY", which removes quotes, for example. A value that the server
+// would reject is taken literally.
+func keyFromEnvironment() string {
+	if tree, err := conf.Parse("key: $" + inspect.KeyVariable); err == nil {
+		if key, ok := tree["key"].(string); ok {
+			return key
+		}
+	}
+	return os.Getenv(inspect.KeyVariable)
 }

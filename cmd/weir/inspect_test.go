@@ -97,7 +97,9 @@ func TestInspectNeedsTheKeyOfAnEncryptedDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.end(syscall.SIGKILL)
-	for key, want := range map[string]string{"": "is encrypted", "herring": "is encrypted", "swordfish": "stream '$G > ORDERS'"} {
+	for key, want := range map[string]string{
+		"": "is encrypted", "herring": "is encrypted", "swordfish": "stream '$G > ORDERS'", `"swordfish"`: "stream '$G > ORDERS'",
+	} {
 		t.Setenv("JS_KEY", key)
 		if out, _ := command(t, "inspect", data); !strings.Contains(out, want) || strings.Contains(out, "DAMAGE") {
 			t.Errorf("key %q: no %q in\n%s", key, want, out)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -326,5 +327,9 @@ func startProfile(f *serveflags.Flags) (func(), error) {
 	if err := os.MkdirAll(f.ProfileDir, 0o755); err != nil {
 		return nil, err
 	}
-	return profile.Start(mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet).Stop, nil
+	running := profile.Start(mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet)
+	return func() {
+		runtime.GC() // memory profiles lag behind by up to two collections
+		running.Stop()
+	}, nil
 }
