@@ -112,7 +112,7 @@ func (s *Sourcing) awaitInterest() {
 			s.poll(s.awaitInterest)
 			return
 		}
-		s.publish()
+		s.publish(1)
 	})
 }
 
@@ -121,14 +121,27 @@ func numbered(subject string, n uint64) request {
 	return request{Subject: subject, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", n-1), Body: fmt.Append(nil, n)}
 }
 
-func (s *Sourcing) publish() {
-	if s.published == uint64(s.spec.Count) || s.published > 1 && s.client.Steady() {
-		s.whenSteady(func() { s.awaitCopy(s.client.Now() + catchUpMax) })
+// publish sends the first message that is not known to be stored. It does not wait for the answer, because a timeout would stop the flow
+// of messages for most of the faults.
+func (s *Sourcing) publish(attempt int) {
+	n, client := s.published+1, s.origin.client
+	message := numbered(originSubject(n), n)
+	if attempt == s.spec.Count || n > 1 && client.Steady() {
+		s.origin.call(message, wrongLastSequence, func(*reply) {
+			s.published = n
+			s.whenSteady(func() { s.awaitCopy(client.Now() + catchUpMax) })
+		})
 		return
 	}
-	s.origin.client.WhenReady(func() { s.origin.client.Subscribe("republished", "republished.*", s.checkRepublished) })
-	s.published++
-	s.origin.call(numbered(originSubject(s.published), s.published), wrongLastSequence, func(*reply) { s.after(s.spec.EveryMillis, s.publish) })
+	client.WhenReady(func() {
+		client.Subscribe("republished", "republished.*", s.checkRepublished)
+		client.Once(message, func(a *answer) {
+			if r, ok := succeeded(a); ok || r.Error != nil && r.Error.ErrCode == wrongLastSequence {
+				s.published = max(s.published, n)
+			}
+		})
+		s.after(s.spec.EveryMillis, func() { s.publish(attempt + 1) })
+	})
 }
 
 func (s *Sourcing) checkRepublished(m *answer) {

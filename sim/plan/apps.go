@@ -19,7 +19,7 @@ type Sourcing struct {
 	Split  bool `json:"split,omitempty"`
 	// Durable makes it read through a durable consumer that the client has created. It excludes Split.
 	Durable bool `json:"durable,omitempty"`
-	// Count messages are published, EveryMillis apart.
+	// Count publishes are attempted, EveryMillis apart.
 	Count       int   `json:"count"`
 	EveryMillis int64 `json:"every_ms"`
 	// StepMillis are the times at which the leaders of the origin and of the copy, in turn, are asked to step down.
@@ -67,6 +67,7 @@ func addApps(p *Plan) {
 	p.Jobs, p.Backup = drawJobs(p), drawBackup(p)
 	if r, ok := drawApp(p, "sourcing", 120); ok {
 		p.Sourcing = drawSourcing(p, r)
+		dropDeliveries(p, r)
 	}
 	if r, ok := drawApp(p, "objects", 60); ok {
 		p.Objects = spreadScript(p, r, r.Between(4, 12))
@@ -87,7 +88,7 @@ func drawApp(p *Plan, name string, perMille int) (*keyed.Rand, bool) {
 
 // spreadScript returns a script whose steps are spread over the time of the faults.
 func spreadScript(p *Plan, r *keyed.Rand, steps int) *Script {
-	s := &Script{EveryMillis: int64(r.Below(int(p.HealMillis)/steps + 1))}
+	s := &Script{EveryMillis: p.HealMillis / int64(steps*r.Between(1, 2))}
 	for range steps {
 		s.Steps = append(s.Steps, r.Uint64()>>32)
 	}
@@ -97,14 +98,30 @@ func spreadScript(p *Plan, r *keyed.Rand, steps int) *Script {
 func drawSourcing(p *Plan, r *keyed.Rand) *Sourcing {
 	s := &Sourcing{
 		Via: keyed.Pick(r, "", ViaAccount, ViaAccount, ViaDomain), Retention: keyed.Pick(r, retentions...),
-		Mirror: r.Chance(350), Durable: r.Chance(400), Count: r.Between(4, 30),
+		Mirror: r.Chance(350), Durable: r.Chance(400), Count: r.Between(15, 50),
 	}
 	s.Split = !s.Mirror && !s.Durable && r.Chance(600)
-	s.EveryMillis = int64(r.Below(int(p.HealMillis)/s.Count + 1))
+	s.EveryMillis = p.HealMillis / int64(s.Count)
 	if p.Nodes > 1 {
 		for range r.Below(5) {
 			s.StepMillis = append(s.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
 		}
 	}
 	return s
+}
+
+// dropDeliveries makes an external origin lose deliveries without losing its leader, which random faults rarely do: frames to one
+// server are held for a moment, and then its sessions are reset.
+func dropDeliveries(p *Plan, r *keyed.Rand) {
+	if p.Nodes < 2 || p.Sourcing.Via == "" || len(p.Faults) < 2 { // plans that isolate one fault stay as they are
+		return
+	}
+	hold := min(p.Sourcing.EveryMillis+p.Cluster.TickMillis, p.HealMillis/8)
+	for node := range p.Nodes {
+		at := p.HealMillis/2 + int64(r.Below(int(p.HealMillis/3)))
+		p.Faults = append(p.Faults,
+			Fault{AtMillis: at, DurMillis: hold + 1, Kind: FaultPartition, On: ShapeIn, Hold: true, Nodes: 1 << node},
+			Fault{AtMillis: at + hold, Kind: FaultSessions, Nodes: 1 << node})
+	}
+	p.inOrder()
 }
