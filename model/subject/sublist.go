@@ -1,6 +1,7 @@
 package subject
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 
@@ -85,24 +86,40 @@ func (s *Sublist[V]) Remove(pattern string, value V) bool {
 // and on the order of insertion. A subject with an empty token matches nothing. Match allocates only when dst or the
 // scratch space has to grow.
 func (s *Sublist[V]) Match(subject []byte, dst []V) []V {
-	dst, _ = s.MatchFamily(subject, dst)
+	dst, _ = s.MatchScope(subject, dst)
 	return dst
 }
 
-// MatchFamily is like Match. It also reports whether the result holds for every subject that differs only in its last token, as is typical
-// of inboxes.
-func (s *Sublist[V]) MatchFamily(subject []byte, dst []V) (values []V, family bool) {
+// Scope describes the other subjects that have the same matches as a given one.
+type Scope struct {
+	// Family is set if the last token makes no difference, as is typical of inboxes.
+	Family bool
+	// Stem, if not 0, is the length of a prefix after which no token makes a difference, as is typical of acks. See Extends.
+	Stem int
+}
+
+// Extends reports whether the subject consists of stem, which ends with a dot, and one or more tokens, none of them empty.
+func Extends(subject, stem []byte) bool {
+	return bytes.HasPrefix(subject, stem) && subject[len(subject)-1] != '.' && !bytes.Contains(subject[len(stem)-1:], []byte(".."))
+}
+
+// MatchScope is like Match, and also returns the scope of the result.
+func (s *Sublist[V]) MatchScope(subject []byte, dst []V) (values []V, scope Scope) {
 	return s.MatchWith(&s.scratch, subject, dst)
 }
 
-// MatchWith is MatchFamily with scratch space of the caller. It only reads the sublist.
-func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (values []V, family bool) {
+// MatchWith is MatchScope with scratch space of the caller. It only reads the sublist.
+func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (values []V, scope Scope) {
 	if len(subject) == 0 || hasEmptyToken(subject, 0) {
-		return dst, false
+		return dst, Scope{}
 	}
-	family = true
+	scope.Family = true
 	frontier, next := append(scratch.frontier[:0], s.root), scratch.next[:0]
-	for lo := 0; lo <= len(subject) && len(frontier) > 0; {
+	for lo := 0; lo <= len(subject); {
+		if len(frontier) == 0 {
+			scope.Stem = lo
+			break
+		}
 		hi := TokenEnd(subject, lo)
 		token := subject[lo:hi]
 		last := hi == len(subject)
@@ -113,7 +130,7 @@ func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (va
 			var literal *level[V]
 			if at.only != nil || at.literals != nil {
 				literal = at.literal(token)
-				family = family && !last
+				scope.Family = scope.Family && !last
 			}
 			for _, child := range [2]*level[V]{at.star, literal} {
 				if child == nil {
@@ -130,7 +147,7 @@ func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (va
 		lo = hi + 1
 	}
 	scratch.frontier, scratch.next = frontier[:0], next[:0]
-	return dst, family
+	return dst, scope
 }
 
 // HasMatch reports whether any pattern matches the subject.

@@ -12,7 +12,7 @@ import (
 
 // acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
 func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path forward.Path) bool {
-	ack, ok := jsack.ParseReply(string(m.Subject))
+	ack, ok := d.acks.Parse(m.Subject)
 	if !ok {
 		return false
 	}

@@ -5,6 +5,7 @@ package requests
 import (
 	"bytes"
 
+	"weir/model/jsapi/jsack"
 	"weir/node/api"
 	"weir/node/delivery"
 	"weir/node/forward"
@@ -31,6 +32,8 @@ type Dispatcher struct {
 	Forwarder Forwarder
 	// Clustered is set if the server belongs to a cluster, and Linked if it may have leaf connections.
 	Clustered, Linked bool
+
+	acks jsack.Parser
 }
 
 // Requested implements seam.Requests.

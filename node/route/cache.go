@@ -30,6 +30,8 @@ type cache struct {
 	// in a row: those that occur once, as the subjects of answers do, cost neither a slot nor its memory traffic.
 	seen     []uint64
 	families []slot
+	// stem holds the result for all subjects below one prefix. It serves runs of acks, each of which is in a family of its own.
+	stem slot
 	// version counts changes of patterns with wildcards. A slot with another version is stale. Versions start at 1.
 	version uint64
 }
@@ -81,6 +83,16 @@ func (c *cache) findFamily(to []byte) (*slot, bool) {
 	return at, at.holds(c.version, to[:n])
 }
 
+// holdsStem reports whether c.stem has the result of the subject.
+func (c *cache) holdsStem(to []byte) bool {
+	return c.stem.version != 0 && c.stem.version == c.version && subject.Extends(to, c.stem.subject)
+}
+
+// isUsefulStem reports whether a stem of n bytes can be cached and covers more than the subject's family.
+func isUsefulStem(to []byte, n int) bool {
+	return n > 0 && len(to) <= cachedSubjectBytesMax && bytes.IndexByte(to[n:], '.') >= 0
+}
+
 // claimFamily makes the slot that of the subject's family. The caller sets the result.
 func (c *cache) claimFamily(at *slot, to []byte) { c.claim(at, to[:bytes.LastIndexByte(to, '.')+1]) }
 
@@ -98,7 +110,7 @@ func (c *cache) claim(at *slot, to []byte) {
 // expire drops all results.
 func (c *cache) expire() { c.version++ }
 
-// invalidate drops the results affected by a pattern: one subject and its family for a literal, everything for a wildcard.
+// invalidate drops the results affected by a pattern: one subject, its family and its stem for a literal, everything for a wildcard.
 func (c *cache) invalidate(pattern string) {
 	if c.slots == nil {
 		return
@@ -106,6 +118,9 @@ func (c *cache) invalidate(pattern string) {
 	if subject.HasWildcard(pattern) {
 		c.version++
 		return
+	}
+	if n := len(c.stem.subject); n < len(pattern) && pattern[:n] == string(c.stem.subject) {
+		c.stem.version = 0
 	}
 	// A long literal has no slot, but its family's prefix may be short enough for one.
 	var room [cachedSubjectBytesMax + 1]byte

@@ -80,8 +80,8 @@ func (f *finding) remember(t *Table, changes uint64, to []byte) {
 
 // find sets the result of a subject, and reports whether it is that of its family too.
 func (f *Finder) find(t *Table, at *finding, to []byte) (family bool) {
-	f.matched, family = t.subs.MatchWith(&f.scratch, to, f.matched[:0])
-	found := f.matched
+	found, scope := t.subs.MatchWith(&f.scratch, to, f.matched[:0])
+	f.matched = found
 	if at.direct = len(found) <= DirectMax; at.direct {
 		at.result.set(found)
 		at.direct = at.result.direct()
@@ -90,7 +90,7 @@ func (f *Finder) find(t *Table, at *finding, to []byte) (family bool) {
 		at.result.set(nil)
 	}
 	clear(found)
-	return family
+	return scope.Family
 }
 
 // direct reports whether all are subscriptions of clients of this server.

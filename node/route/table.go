@@ -221,6 +221,10 @@ func (t *Table) remove(s *Sub) {
 // Match returns what matches the subject.
 func (t *Table) Match(to []byte) *Result {
 	t.stats.Matches++
+	if t.cache.holdsStem(to) {
+		t.stats.Hits++
+		return &t.cache.stem.result
+	}
 	family, hit := t.cache.findFamily(to)
 	if hit {
 		t.stats.Hits++
@@ -231,15 +235,18 @@ func (t *Table) Match(to []byte) *Result {
 		t.stats.Hits++
 		return &slot.result
 	}
-	var isFamily bool
-	t.matched, isFamily = t.subs.MatchFamily(to, t.matched[:0])
+	var scope subject.Scope
+	t.matched, scope = t.subs.MatchScope(to, t.matched[:0])
 	t.work += uint64(len(t.matched))
 	switch {
 	case len(t.matched) > cachedResultMax:
 		result := t.spare()
 		result.set(t.matched)
 		return result
-	case t.depth == 0 && isFamily && family != nil:
+	case t.depth == 0 && slot == nil && isUsefulStem(to, scope.Stem): // a subject that repeats gets a place of its own
+		slot = &t.cache.stem
+		t.cache.claim(slot, to[:scope.Stem])
+	case t.depth == 0 && scope.Family && family != nil:
 		t.cache.claimFamily(family, to)
 		slot = family
 	case t.depth == 0 && slot != nil:

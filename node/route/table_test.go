@@ -106,7 +106,8 @@ func TestTableAnswersAsANaiveSearch(t *testing.T) {
 				queue := []string{"", "", "q", fmt.Sprint("r", random.IntN(groups))}[random.IntN(4)]
 				pattern := randomSubject(random, true)
 				matching := strings.NewReplacer("*", "c", ">", "c").Replace(pattern)
-				compare(t, seed, step, table, all, matching) // caches a result that the subscription must invalidate
+				compare(t, seed, step, table, all, matching+fmt.Sprint(".", step, ".x")) // caches a stem
+				compare(t, seed, step, table, all, matching)                             // caches a result that the subscription must invalidate
 				all = append(all, in.sub(table, "s", pattern, queue))
 				compare(t, seed, step, table, all, matching)
 			case op < 5 && len(all) > 0:

@@ -1,0 +1,36 @@
+package jsack
+
+import (
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestParserAgreesWithParseReply(t *testing.T) {
+	number := rapid.SampledFrom([]string{"1", "0", "42", "007", "9999999999999999999", "18446744073709551615"})
+	odd := rapid.SampledFrom([]string{"", "-1", "+1", "1x", "/", ":", "18446744073709551616", "1.2", "1.2.3"})
+	rapid.Check(t, func(t *rapid.T) {
+		var p Parser
+		for range 30 {
+			tokens := rapid.SliceOfN(number, 5, 5).Draw(t, "numbers")
+			if i := rapid.IntRange(0, 15).Draw(t, "spoiled"); i < len(tokens) {
+				tokens[i] = odd.Draw(t, "token")
+			}
+			start := rapid.SampledFrom([]string{"$JS.ACK.S.C.", "$JS.ACK.S.C1.", "$JS.ACK.S.", "$JS.ACK.S.C.T.D.", "."}).Draw(t, "start")
+			subject := start + strings.Join(tokens, ".")
+			want, wantOK := ParseReply(subject)
+			if got, ok := p.Parse([]byte(subject)); ok != wantOK || got != want {
+				t.Fatalf("%s: got %+v, %v; want %+v, %v", subject, got, ok, want, wantOK)
+			}
+		}
+	})
+}
+
+func TestRunOfAcksDoesNotAllocate(t *testing.T) {
+	var p Parser
+	subject := []byte("$JS.ACK.ORDERS.worker.1.2.3.1700000000000000000.5")
+	if n := testing.AllocsPerRun(10, func() { p.Parse(subject) }); n != 0 {
+		t.Errorf("%v allocations per ack", n)
+	}
+}
