@@ -71,10 +71,10 @@ func (t *ticker) announce(g *Group) {
 	}
 }
 
-// askLeader contacts the last announced leader once per election timeout if the replica has not heard from one. A restarted replica thus
-// learns which entries it is believed to have before it campaigns.
+// askLeader contacts the last announced leader if the replica has not heard from one: at the announcement, and then once per election
+// timeout. A restarted replica thus learns which entries it is believed to have before it campaigns.
 func (t *ticker) askLeader(g *Group) {
-	if (t.ticks+uint64(g.ID))%uint64(t.groups.config.ElectionTicks) != 0 || t.groups.placement.Removed() {
+	if g == nil || g.Replica == nil || t.groups.placement.Removed() {
 		return
 	}
 	if last := t.groups.leaders.Last(g.ID); last != 0 && last != t.groups.config.Server {

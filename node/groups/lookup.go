@@ -25,8 +25,14 @@ func (gs *Groups) Catalog() *meta.Machine { return gs.catalog }
 // LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
 func (gs *Groups) LeaderSince(group ident.Group) int64 { return gs.leaders.Since(group) }
 
-// EachNewLeader calls do for each group whose leader has become known since the last call.
-func (gs *Groups) EachNewLeader(do func(group ident.Group)) { gs.leaders.EachNew(do) }
+// EachNewLeader calls do for each group whose leader has become known since the last call. A local replica that has not heard from
+// that leader contacts it.
+func (gs *Groups) EachNewLeader(do func(group ident.Group)) {
+	gs.leaders.EachNew(func(id ident.Group) {
+		gs.ticker.askLeader(gs.byID[id])
+		do(id)
+	})
+}
 
 // Recovering returns the number of groups that may still have to start; 0 once recovery is complete.
 func (gs *Groups) Recovering() int {

@@ -70,7 +70,9 @@ func (t *ticker) tick() {
 			continue
 		}
 		g.Replica.Tick(t.groups)
-		t.askLeader(g)
+		if (t.ticks+uint64(g.ID))%uint64(t.groups.config.ElectionTicks) == 0 {
+			t.askLeader(g)
+		}
 		t.campaign(g)
 		if g.Replica == nil {
 			continue
