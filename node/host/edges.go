@@ -147,7 +147,11 @@ func (c *clients) operate(id ident.Conn, ops []wire.Op, j *auth.Judgement) int {
 		c.mu.Unlock() // the server is shutting down
 		return len(ops)
 	}
-	(*Host)(c).stepLocked(InlineBytesMax, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: j})
+	inlineBytes := InlineBytesMax
+	if len(ops) == 1 {
+		inlineBytes = InlineSharedBytesMax
+	}
+	(*Host)(c).stepLocked(inlineBytes, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: j})
 	return len(ops)
 }
 

@@ -12,6 +12,10 @@ import (
 // saves two thread switches, and a busy one returns to its socket before much input has piled up.
 const InlineBytesMax = 2048
 
+// InlineSharedBytesMax is the same for a reader that brought a single operation. Its client is probably waiting for the response, and
+// the append holds the messages of others that group commit has gathered.
+const InlineSharedBytesMax = 16 << 10
+
 // InlinePeerBytesMax is the same for replicated appends. The next ones batch up in the socket, and nothing else waits for that reader.
 // It is below the size of one full read, so that a reader with a backlog keeps reading and many reads share a sync.
 const InlinePeerBytesMax = 128 << 10

@@ -33,7 +33,7 @@ func (d *Disk) NoteBegun(newest event.Ticket) { d.begun = max(d.begun, newest) }
 func (d *Disk) SyncNanos() int64 { return d.syncNanos }
 
 // publishersMax bounds the publishers that are tracked for one batch. A batch with that many is not held back.
-const publishersMax = 64
+const publishersMax = 128
 
 // Publishers is the set of local clients that have a message in a batch.
 type Publishers []ident.Conn
@@ -71,6 +71,7 @@ type Pacer struct {
 	missing    int        // len(awaited) at the last call of sampleReturns
 	returnedAt int64      // when the last of them returned, or else when they were acknowledged
 	gapNanos   int64      // moving average of the time between two returning publishers
+	wasteUntil int64      // when the waits that timed out are paid off, see wasteDivisor
 
 	// With several voters:
 	proposedAt int64  // time of the newest proposal

@@ -12,11 +12,21 @@ import (
 //	start now: publishers that return during this sync wait for the rest of it and for the next one
 //	wait:      publishers that are here wait for the others, and all share one sync
 //
-// If n publishers return one gap apart, waiting wins when n gaps take less time than a sync. Otherwise the processors are the
-// bottleneck, and it is better to overlap their work with the sync.
+// If n publishers return one gap apart and n gaps take less time than a sync, the disk is the bottleneck and waiting clearly wins.
+// Otherwise the processors are. Waiting still wins while publishers return in quick succession, because each append costs processor
+// time and thread switches too. But one slow publisher could set the pace for all, so waits that time out have a budget.
+
+// Waits that time out may take one part in wasteDivisor of all time, and wasteBurstNanos at a stretch.
+const (
+	wasteDivisor    = 16
+	wasteBurstNanos = int64(8e6)
+)
 
 // MaySync reports whether the single voter of a group should propose its backlog now.
 func (p *Pacer) MaySync(b Backlog, now int64) bool {
+	if p.deadline != 0 && now >= p.deadline {
+		p.chargeTimeout(now)
+	}
 	p.sampleReturns(now)
 	p.deadline = 0
 	switch {
@@ -28,21 +38,33 @@ func (p *Pacer) MaySync(b Backlog, now int64) bool {
 	case !b.Messages || b.Volatile:
 		return true
 	}
-	if at := p.waitUntil(b.Publishers); at > now {
+	if at := p.waitUntil(b.Publishers, now); at > now {
 		p.deadline = at
 		return false
 	}
 	return true
 }
 
-// waitUntil returns how long to wait for the next publisher, or 0. The wait costs the publishers that are present no more than it
-// can save the missing ones, and no more than one sync.
-func (p *Pacer) waitUntil(publishers int) int64 {
+// waitUntil returns how long to wait for the next publisher, at most one sync, or 0.
+func (p *Pacer) waitUntil(publishers int, now int64) int64 {
 	present, missing, sync := int64(max(publishers, 1)), int64(len(p.awaited)), p.disk.syncNanos
-	if missing == 0 || present == publishersMax || missing == publishersMax || (present+missing)*p.gapNanos >= sync {
+	switch {
+	case missing == 0 || present == publishersMax || missing == publishersMax:
 		return 0
+	case (present+missing)*p.gapNanos < sync:
+		// The wait costs the publishers that are present no more than it can save the missing ones.
+		return p.returnedAt + min(missing*sync/present, sync)
+	case 2*p.gapNanos < sync && p.wasteUntil-now < wasteBurstNanos*wasteDivisor:
+		return p.returnedAt + sync
 	}
-	return p.returnedAt + min(missing*sync/present, sync)
+	return 0
+}
+
+// chargeTimeout charges the time since the last publisher returned to the budget. The debt is capped, so that a pause of the
+// process is soon forgotten.
+func (p *Pacer) chargeTimeout(now int64) {
+	debt := max(p.wasteUntil-now, 0) + (now-p.returnedAt)*wasteDivisor
+	p.wasteUntil = now + min(debt, 2*wasteBurstNanos*wasteDivisor)
 }
 
 // Published records that a client has published.

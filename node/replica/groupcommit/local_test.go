@@ -71,12 +71,44 @@ func TestLonePublisherWaitsForNobodyElse(t *testing.T) {
 	}
 }
 
-func TestAppendDoesNotWaitWhereThatCostsMoreThanASync(t *testing.T) {
+// Fifteen publishers return in quick succession, and the sixteenth never does.
+func TestSlowPublisherDoesNotSetThePace(t *testing.T) {
+	r := soleVoter(0)
+	var all Publishers
+	for id := range ident.Conn(16) {
+		all.Add(id + 1)
+	}
+	var now, wasted int64
+	for now < 10e9 {
+		r.Backlog, r.disk.syncedAt = Backlog{}, now
+		r.Synced()
+		r.Acknowledged(all, nil)
+		for _, id := range all[:15] {
+			now += 100e3
+			comeBack(r, id, id)
+			r.MaySync(r.Backlog, now)
+		}
+		for !r.MaySync(r.Backlog, now) {
+			wasted += r.Deadline() - now
+			now = r.Deadline()
+		}
+		now += r.disk.syncNanos
+	}
+	if wasted == 0 || wasted > now/wasteDivisor+2*wasteBurstNanos {
+		t.Errorf("waited %d of %d ms in vain", wasted/1e6, now/1e6)
+	}
+}
+
+func TestAppendWaitsOnlyForPublishersInQuickSuccession(t *testing.T) {
 	r := soleVoter(8)
 	r.gapNanos = 70e3
 	comeBack(r, 9, 16)
+	if r.MaySync(r.Backlog, 1) {
+		t.Error("sixteen publishers that return 70 us apart do not share a sync of 1 ms")
+	}
+	r.gapNanos = 500e3
 	if !r.MaySync(r.Backlog, 1) {
-		t.Error("sixteen who need 70 us each wait for each other instead of a sync of 1 ms")
+		t.Error("sixteen publishers that return 500 us apart wait for each other instead of a sync of 1 ms")
 	}
 	r = soleVoter(4)
 	r.disk.syncNanos = 20e3 // nothing is synced in lazy mode
