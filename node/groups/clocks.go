@@ -1,11 +1,6 @@
 package groups
 
-import (
-	"fmt"
-	"time"
-
-	"weir/node/event"
-)
+import "weir/node/event"
 
 // Each group has its own time, never earlier than its latest entry. Entries from an earlier run, or from a leader with a fast clock, may be
 // ahead of the local clock; that must not affect other groups.
@@ -65,15 +60,4 @@ func (gs *Groups) checkClock() {
 }
 
 // ClockTrouble explains why the local clock is being ignored, or returns "" if it is used.
-func (gs *Groups) ClockTrouble() string {
-	ahead := gs.clock.Ahead()
-	switch {
-	case ahead > 0:
-		return fmt.Sprintf("the clock of this server is %v ahead of the majority; streams use the majority's time; correct this clock",
-			time.Duration(ahead).Round(time.Millisecond))
-	case ahead < 0:
-		return fmt.Sprintf("the clock of this server is %v behind the majority; streams use the majority's time; correct this clock",
-			time.Duration(-ahead).Round(time.Millisecond))
-	}
-	return ""
-}
+func (gs *Groups) ClockTrouble() string { return gs.clock.Trouble() }
