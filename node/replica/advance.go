@@ -50,7 +50,7 @@ func (r *Replica) GatherUntil() int64 {
 	if until := r.Proposals.pausedUntil; until != 0 {
 		return until
 	}
-	if open := r.Proposals.open; open == nil || !open.messages || !r.serving || r.writer.saturated() {
+	if open := r.Proposals.open; open == nil || open.messages == 0 || !r.serving || r.writer.saturated() {
 		return 0
 	}
 	return r.Proposals.pacer.Deadline()

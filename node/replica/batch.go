@@ -30,7 +30,7 @@ type Batch struct {
 	origins   []Origin
 	replies   []byte // concatenated reply subjects
 
-	messages   bool // it holds a published message or a command from ProposeFrom
+	messages   int  // number of commands that publish messages or come from ProposeFrom
 	single     bool // it holds one large command and takes no others
 	published  int  // number of Publish commands
 	publishers groupcommit.Publishers

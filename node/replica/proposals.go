@@ -113,7 +113,7 @@ func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)
 // ack. It takes part in group commit like a message.
 func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(result *effect.Effect)) {
 	b := p.add(c, nil, done)
-	b.messages = true
+	b.messages++
 	b.publishers.Add(from)
 	p.pacer.Published(from)
 }
@@ -184,7 +184,7 @@ func (p *Proposals) countBytes(delta int) {
 }
 
 func (p *Proposals) countMessages(b *Batch, size uint64) {
-	b.messages = true
+	b.messages++
 	b.storing += size
 	p.storing += size
 }
@@ -263,7 +263,7 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 		Uncommitted: p.proposed > 0, Appending: appending, Volatile: p.config.Volatile,
 	}
 	if b := p.open; b != nil {
-		backlog.Messages, backlog.Commands, backlog.Publishers = b.messages, b.Len(), len(b.publishers)
+		backlog.Messages, backlog.Commands, backlog.Publishers = b.messages > 0, b.messages, len(b.publishers)
 	}
 	if p.members.soleVoter {
 		return p.pacer.MaySync(backlog, mono)
@@ -282,7 +282,7 @@ func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
 	before, commands := p.proposed, 0
 	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
 		b := p.closed[p.proposed]
-		bytes, commands = bytes+len(b.data), commands+b.Len()
+		bytes, commands = bytes+len(b.data), commands+b.messages
 		command.SetTime(b.data, p.time)
 		p.message.Entries[0].Data = b.data
 		if b.single && p.members.sole && p.members.pending == 0 { // a joining member would be sent the entry at once

@@ -51,7 +51,7 @@ type Backlog struct {
 	Large bool
 	// Messages is set if the open batch holds a published message.
 	Messages bool
-	// Commands and Publishers count the commands of the open batch and the local clients that sent them.
+	// Commands and Publishers count the messages and confirmed acks of the open batch, and the local clients that sent them.
 	Commands, Publishers int
 	// Uncommitted is set if an earlier batch is proposed and not yet applied.
 	Uncommitted bool
@@ -63,19 +63,21 @@ type Backlog struct {
 
 // Pacer holds the group commit state of one leader.
 type Pacer struct {
-	disk     *Disk
-	deadline int64
+	disk       *Disk
+	deadline   int64
+	wasteUntil int64 // when the waits that timed out are paid off; see wasteDivisor
 
 	// With a single voter:
 	awaited    Publishers // acknowledged by the last append, and have not published since
 	missing    int        // len(awaited) at the last call of sampleReturns
 	returnedAt int64      // when the last of them returned, or else when they were acknowledged
 	gapNanos   int64      // moving average of the time between two returning publishers
-	wasteUntil int64      // when the waits that timed out are paid off, see wasteDivisor
 
 	// With several voters:
 	proposedAt int64  // time of the newest proposal
 	counts     [2]int // number of commands in the two newest proposals
+	overlap    int    // commands that arrived before the newest proposal was committed
+	mergingAt  int64  // when awaitsAll began to wait, or 0
 }
 
 // NewPacer returns the pacer of a group that writes to disk.
@@ -84,8 +86,8 @@ func NewPacer(disk *Disk) Pacer { return Pacer{disk: disk} }
 // Deadline returns when a batch that was held back must be proposed even if nothing else happens, or 0.
 func (p *Pacer) Deadline() int64 { return p.deadline }
 
-// Proposed records that the leader has proposed the given number of commands.
+// Proposed records that the leader has proposed the given number of commands, counted as in Backlog.
 func (p *Pacer) Proposed(commands int, now int64) {
-	p.proposedAt, p.deadline = now, 0
+	p.proposedAt, p.deadline, p.overlap, p.mergingAt = now, 0, 0, 0
 	p.counts[0], p.counts[1] = commands, p.counts[0]
 }

@@ -16,16 +16,10 @@ import (
 // Otherwise the processors are. Waiting still wins while publishers return in quick succession, because each append costs processor
 // time and thread switches too. But one slow publisher could set the pace for all, so waits that time out have a budget.
 
-// Waits that time out may take one part in wasteDivisor of all time, and wasteBurstNanos at a stretch.
-const (
-	wasteDivisor    = 16
-	wasteBurstNanos = int64(8e6)
-)
-
 // MaySync reports whether the single voter of a group should propose its backlog now.
 func (p *Pacer) MaySync(b Backlog, now int64) bool {
 	if p.deadline != 0 && now >= p.deadline {
-		p.chargeTimeout(now)
+		p.chargeTimeout(p.returnedAt, now)
 	}
 	p.sampleReturns(now)
 	p.deadline = 0
@@ -54,17 +48,10 @@ func (p *Pacer) waitUntil(publishers int, now int64) int64 {
 	case (present+missing)*p.gapNanos < sync:
 		// The wait costs the publishers that are present no more than it can save the missing ones.
 		return p.returnedAt + min(missing*sync/present, sync)
-	case 2*p.gapNanos < sync && p.wasteUntil-now < wasteBurstNanos*wasteDivisor:
+	case 2*p.gapNanos < sync && p.mayWaste(now):
 		return p.returnedAt + sync
 	}
 	return 0
-}
-
-// chargeTimeout charges the time since the last publisher returned to the budget. The debt is capped, so that a pause of the
-// process is soon forgotten.
-func (p *Pacer) chargeTimeout(now int64) {
-	debt := max(p.wasteUntil-now, 0) + (now-p.returnedAt)*wasteDivisor
-	p.wasteUntil = now + min(debt, 2*wasteBurstNanos*wasteDivisor)
 }
 
 // Published records that a client has published.

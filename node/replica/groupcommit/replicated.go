@@ -10,6 +10,8 @@ const (
 	publisherWaitNanos = int64(1e6)
 	// recentNanos is how long after a proposal its publishers are still expected to return.
 	recentNanos = int64(20e6)
+	// mergedMin is the smallest number of publishers that wait for each other. Fewer often coincide by chance.
+	mergedMin = 4
 )
 
 // MayReplicate reports whether the leader of several voters should propose its backlog now.
@@ -20,8 +22,10 @@ func (p *Pacer) MayReplicate(b Backlog, now int64) bool {
 	case !b.Messages:
 		return !b.Uncommitted || b.Appending == 0
 	case b.Uncommitted:
-		p.deadline = p.proposedAt + commitWaitNanos
-	case b.Commands >= p.expected():
+		p.deadline, p.overlap = p.proposedAt+commitWaitNanos, b.Commands
+	case p.awaitsAll(b, now):
+		return false
+	case p.mergingAt != 0 || b.Commands >= p.expected():
 		return true
 	case p.deadline == 0 || p.deadline == p.proposedAt+commitWaitNanos:
 		// The time since the last proposal estimates a publisher's round trip. Wait for half of one.
@@ -31,6 +35,23 @@ func (p *Pacer) MayReplicate(b Backlog, now int64) bool {
 		}
 	}
 	return now >= p.deadline
+}
+
+// awaitsAll reports whether to wait until the acknowledged publishers have joined those that published during the last commit.
+// Otherwise synchronous publishers settle into two halves that take turns, at twice the cost. Publishers are counted by their
+// commands, because those on other servers have no identity here.
+func (p *Pacer) awaitsAll(b Backlog, now int64) bool {
+	all := p.counts[0] + p.overlap
+	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.proposedAt >= recentNanos || !p.mayWaste(now) {
+		return false
+	}
+	if p.mergingAt == 0 {
+		p.mergingAt, p.deadline = now, now+min(2*(now-p.proposedAt), commitWaitNanos)
+	}
+	if now >= p.deadline {
+		p.chargeTimeout(p.mergingAt, now)
+	}
+	return now < p.deadline
 }
 
 // expected returns the number of commands at which a batch stops waiting for more.

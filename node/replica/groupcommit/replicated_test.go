@@ -2,13 +2,46 @@ package groupcommit
 
 import "testing"
 
-// replicating returns a leader of several voters, given the number of commands in its open batch and in its last two proposals.
+// replicating returns a leader of several voters, given the number of commands in its open batch and in its last two proposals. It has
+// no budget left for waits that may time out.
 func replicating(open, last, previous int) *leader {
-	return &leader{Pacer{counts: [2]int{last, previous}}, Backlog{Messages: true, Commands: open}}
+	return &leader{Pacer{counts: [2]int{last, previous}, wasteUntil: 1e12}, Backlog{Messages: true, Commands: open}}
+}
+
+// halves returns a leader with its full budget. Eight messages arrived while it replicated eight others.
+func halves() *leader {
+	r := replicating(8, 8, 8)
+	r.wasteUntil, r.Uncommitted = 0, true
+	r.MayReplicate(r.Backlog, 1)
+	r.Uncommitted = false
+	return r
+}
+
+func TestPublishersThatTakeTurnsAreMerged(t *testing.T) {
+	r := halves()
+	for ; r.Commands < 16; r.Commands++ {
+		if r.MayReplicate(r.Backlog, 400_000+int64(r.Commands)) {
+			t.Fatalf("%d of 16 publishers do not wait for the others", r.Commands)
+		}
+	}
+	if !r.MayReplicate(r.Backlog, 500_000) || r.wasteUntil != 0 {
+		t.Error("the batch waits or is charged though it is complete")
+	}
+}
+
+func TestMergeThatTimesOutIsCharged(t *testing.T) {
+	r := halves()
+	if r.MayReplicate(r.Backlog, 400_000) || r.Deadline() != 1_200_000 {
+		t.Fatalf("it waits until %d", r.Deadline())
+	}
+	if !r.MayReplicate(r.Backlog, 1_200_000) || r.wasteUntil != 1_200_000+800_000*wasteDivisor {
+		t.Errorf("it waits forever, or is charged until %d", r.wasteUntil)
+	}
 }
 
 func TestLonePublisherWaitsForNobody(t *testing.T) {
-	if r := replicating(1, 1, 1); !r.MayReplicate(r.Backlog, 300_000) {
+	r := replicating(1, 1, 1)
+	if r.wasteUntil = 0; !r.MayReplicate(r.Backlog, 300_000) {
 		t.Error("the only message of a publisher that is alone waits")
 	}
 }
