@@ -1,14 +1,12 @@
 package groups
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/quota"
-	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -115,9 +113,7 @@ func (u *usage) broadcastUsage() {
 	for _, g := range u.news {
 		g.use.inNews = false
 		if u.groups.byID[g.ID] == g && g.Leads() {
-			u.groups.body = binary.AppendUvarint(u.groups.body, uint64(g.ID))
-			u.groups.body = binary.AppendUvarint(u.groups.body, g.Stream.Applied())
-			u.groups.body = binary.AppendUvarint(u.groups.body, g.Stream.Bytes())
+			u.groups.body = quota.Report{Group: g.ID, Index: g.Stream.Applied(), Bytes: g.Stream.Bytes()}.Append(u.groups.body)
 		}
 	}
 	clear(u.news)
@@ -140,19 +136,13 @@ func (gs *Groups) LimitsChanged() {
 
 // receiveUsage records the stream sizes that another server reports.
 func (u *usage) receiveUsage(payload []byte) error {
-	for len(payload) > 0 {
-		var values [3]uint64 // group, index, bytes
-		for i := range values {
-			v, n := binary.Uvarint(payload)
-			if n <= 0 {
-				return fmt.Errorf("%w: storage that streams use", peerwire.ErrMalformed)
-			}
-			values[i], payload = v, payload[n:]
-		}
-		if g := u.groups.byID[ident.Group(values[0])]; g != nil && g.use.toldIndex <= values[1] {
-			g.use.toldIndex, g.use.told = values[1], values[2]
+	if !quota.ReadReports(payload, func(r quota.Report) {
+		if g := u.groups.byID[r.Group]; g != nil && g.use.toldIndex <= r.Index {
+			g.use.toldIndex, g.use.told = r.Index, r.Bytes
 			u.noteUse(g)
 		}
+	}) {
+		return fmt.Errorf("%w: storage that streams use", peerwire.ErrMalformed)
 	}
 	return nil
 }
