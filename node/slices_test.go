@@ -1,80 +1,125 @@
 package node_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"weir/model/effect"
+	"weir/model/stream"
+	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/monitor"
-	"weir/node/route"
-	"weir/transport/wire"
+	"weir/node/replica"
+	"weir/spec/ident"
 )
 
-// TestNoStepEndsAllOfManySubscriptions ends a client with many subscriptions. It gets nothing more, others are served between the slices
-// in which its subscriptions are removed, and in the end nothing of them is left.
-func TestNoStepEndsAllOfManySubscriptions(t *testing.T) {
-	r := newRig(t, nil)
-	count := func() int { return r.node.Engine().Snapshot(r.now, monitor.Want{}).Subscriptions.Count }
-	r.open(1, `"name":"many"`)
-	r.open(2, `"name":"other","headers":true,"no_responders":true`)
-	r.send(2, "SUB in 1\r\n")
-	own := count()
-	const many = 5*route.RemovedMax + 1
-	for i := range many {
-		r.send(1, "SUB a "+itoa(i)+"\r\n")
-	}
-	r.read(1)
-	r.node.Step(event.Input{Kind: event.Closed, Conn: 1, Reason: wire.ClientClosed})
-	steps, before := 0, own+many
-	for ; count() > own; steps++ {
-		if removed := before - count(); removed > route.RemovedMax {
-			t.Fatalf("one step removed %d subscriptions", removed)
+// The stream of these tests has two messages on each subject. A step may do a small fraction of the work of visiting them all.
+const (
+	slicedMessages = 24_000
+	slicedBudget   = 128
+	stepWorkMax    = 2_500 // two pages or sections of the index, which are not divided
+)
+
+// slicedRig is a server with one large stream.
+type slicedRig struct {
+	*rig
+	machine *stream.Machine
+	effects uint64
+	saves   int
+}
+
+func newSlicedRig(t *testing.T, config string) *slicedRig {
+	r := &slicedRig{}
+	r.rig = newRig(t, func(c *engine.Config) {
+		c.JetStream.Slices.Budget = slicedBudget
+		c.Observe = func(_ ident.Group, _ uint64, _ func() uint64, effects []effect.Effect) {
+			r.effects += uint64(len(effects))
 		}
-		before = count()
-		if r.pub(2, "a", "in", ""); !strings.Contains(r.read(2), "503") {
-			t.Fatalf("after %d steps a client that is gone takes a request", steps)
+	})
+	r.open(1, `"headers":true,"pedantic":false`)
+	r.send(1, "SUB in 1\r\n")
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "", config)
+	var fill strings.Builder
+	for i := range slicedMessages {
+		if fmt.Fprintf(&fill, "PUB s.%d.%d 0\r\n\r\n", i/2, i/2%2); i%400 == 399 {
+			r.send(1, fill.String())
+			fill.Reset()
 		}
-		r.now.Mono += 1e6
-		r.node.Step(event.Input{Kind: event.Woke})
 	}
-	if steps < many/route.RemovedMax || r.read(1) != "" {
-		t.Errorf("%d subscriptions were removed in %d steps", many, steps)
+	r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) { r.machine, _ = rep.Machine().(*stream.Machine) })
+	return r
+}
+
+// run sends protocol text and runs the server until it has checkpointed the idle stream. After each step it checks the work done, and that
+// the stream has either all its messages or the expected rest.
+func (r *slicedRig) run(text string, rest uint64) {
+	ops, _, err := r.parsers[1].Feed([]byte(text), nil)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	inputs := []event.Input{{Kind: event.Ops, Conn: 1, Ops: ops}}
+	for step := range 4000 {
+		before := r.machine.Visits() + r.effects
+		r.node.StepAll(inputs)
+		if work := r.machine.Visits() + r.effects - before; work > stepWorkMax {
+			r.t.Fatalf("step %d has %d visits to subjects and effects, want at most %d", step, work, stepWorkMax)
+		}
+		if msgs := r.machine.State().Msgs; msgs != rest && (msgs < slicedMessages || r.out[1].Len() > 0) {
+			r.t.Fatalf("step %d leaves %d messages, want %d; the client has %q", step, msgs, rest, r.read(1))
+		}
+		inputs = []event.Input{{Kind: event.Woke}}
+		for _, c := range r.node.Storage().Do(r.ops, nil) {
+			if inputs = append(inputs, event.Input{Kind: event.Done, Done: c}); c.Kind == event.Save {
+				r.saves++
+			}
+		}
+		r.ops = nil
+		r.now.Mono += int64(step) * 4000 // slowly at first, so that the request does not time out
 	}
 }
 
-// TestLargeMessagesAreReadInSlices asks for a large message many times at once. One step answers a few requests, and later ones the rest.
-func TestLargeMessagesAreReadInSlices(t *testing.T) {
-	r := newRig(t, nil)
-	r.open(1, `"headers":true,"no_responders":true`)
-	r.send(1, "SUB in 1\r\n")
-	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","subjects":["s"]}`)
-	r.pub(1, "s", "in", strings.Repeat("x", 100_000))
-	r.read(1)
-	const requests, subject = 40, "$JS.API.STREAM.MSG.GET.S"
-	answers, steps := 0, 0
-	r.send(1, strings.Repeat("PUB "+subject+" in 9\r\n{\"seq\":1}\r\n", requests))
-	for ; answers < requests; steps++ {
-		now := strings.Count(r.read(1), "io.nats.jetstream.api.v1.stream_msg_get_response")
-		if answers += now; now > 2 || steps > 10*requests {
-			t.Fatalf("step %d gave %d answers, %d in all", steps, now, answers)
-		}
-		r.now.Mono += 10e6
-		r.node.Step(event.Input{Kind: event.Woke})
-		r.settle()
+// TestLongWorkIsCutIntoSlices counts the work of each step of a command that concerns a whole stream, of the cleanup after it, and of the
+// following checkpoint.
+func TestLongWorkIsCutIntoSlices(t *testing.T) {
+	const base = `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true`
+	api := func(to, body string) string {
+		return fmt.Sprintf("PUB $JS.API.%s in %d\r\n%s\r\n", to, len(body), body)
 	}
-}
-
-func TestFilteredPurgeSearchesInSlices(t *testing.T) {
-	r := newRig(t, nil)
-	r.open(1, `"headers":true`)
-	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s.>"],"storage":"memory"}`)
-	for i := range 60_000 {
-		r.pub(1, "s."+itoa(i)+"."+itoa(i%1000), "", "")
+	publish := func(to, fields string) string {
+		header := "NATS/1.0\r\n" + fields + "\r\n\r\n"
+		return fmt.Sprintf("HPUB %s in %d %[2]d\r\n%s\r\n", to, len(header), header)
 	}
-	r.send(1, "SUB in 1\r\n")
-	r.pub(1, "$JS.API.STREAM.PURGE.S", "in", `{"filter":"s.*.7"}`)
-	r.pub(1, "s.0.7", "", "") // behind the search
-	if got, steps := r.awaitAnswer(); !strings.Contains(got, `"purged":61`) || steps == 0 {
-		t.Errorf("after %d steps: %q", steps, got)
+	const half, neighbour = slicedMessages / 2, "PUB s.x.0 0\r\n\r\n"
+	for _, c := range []struct {
+		name, config, request string
+		rest                  uint64
+	}{
+		{"purge by filter", "", api("STREAM.PURGE.S", `{"filter":"s.*.0"}`), half},
+		{"purge in memory", `,"storage":"memory"`, api("STREAM.PURGE.S", `{"filter":"s.*.0"}`), half},
+		{"purge by sequence", "", api("STREAM.PURGE.S", `{"seq":10001}`), slicedMessages - 10_000},
+		{"purge that keeps some, after a publish", "", neighbour + api("STREAM.PURGE.S", `{"keep":5000}`), 5000},
+		{"lower max_msgs", "", api("STREAM.UPDATE.S", base+`,"max_msgs":9000}`), 9000},
+		{"lower max_bytes", "", api("STREAM.UPDATE.S", base+`,"max_bytes":39000}`), 1000},
+		{"lower max_msgs_per_subject", "", api("STREAM.UPDATE.S", base+`,"max_msgs_per_subject":1}`), half},
+		{"rollup of all", "", publish("s.x", "Nats-Rollup: all"), 1},
+		{"rollup of a wildcard, after a publish", "", neighbour + publish("s.*.0", "Nats-Rollup: sub"), half + 1},
+		{"consumer with a filter", "", api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"filter_subject":"s.*.1"}}`), slicedMessages},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newSlicedRig(t, base+c.config+"}")
+			r.run(c.request, c.rest)
+			if got := r.read(1); !strings.Contains(got, "MSG in") || strings.Contains(got, `"error"`) || r.machine.HasWork() {
+				t.Fatalf("the answer is %q; work is left: %t", got, r.machine.HasWork())
+			}
+			if c.config != "" {
+				return
+			}
+			want := r.machine.State()
+			r.restart()
+			r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) { r.machine, _ = rep.Machine().(*stream.Machine) })
+			if got := r.machine.State(); r.saves == 0 || got.Bytes != want.Bytes || got.NumSubjects != want.NumSubjects {
+				t.Errorf("after %d checkpoints and a restart: %+v, want %+v", r.saves, got, want)
+			}
+		})
 	}
 }

@@ -67,6 +67,9 @@ type Index struct {
 	taken   []BlockID // ids in the TakeState whose outcome is open
 	headSet bool      // next differs from what the last TakeState gave
 	memory  int       // bytes of data of all blocks
+
+	forgetting []forgetting // oldest first
+	stagings   int          // calls of StageState since the last TakeState
 }
 
 // NewIndex returns the index of a stream without messages.
@@ -95,6 +98,9 @@ func (x *Index) AppendShared(m Msg, recovered bool) {
 }
 
 func (x *Index) append(m *Msg, shared bool) {
+	if x.Untidy() && x.restartsAt(m.Seq) {
+		x.tidyAll()
+	}
 	if len(x.drafts.pending) > 0 && x.appendDrafted(m, shared) {
 		return
 	}
@@ -260,7 +266,7 @@ func (b *block) unwritten() bool { return b.written < b.end() || b.footer != nil
 // Lookup returns the place of a message; false when it is not there.
 func (x *Index) Lookup(seq uint64) (Loc, bool) {
 	b := x.find(seq)
-	if b == nil {
+	if b == nil || x.forgotten(seq) {
 		return Loc{}, false
 	}
 	i, ok := b.living(seq)
@@ -273,7 +279,7 @@ func (x *Index) Lookup(seq uint64) (Loc, bool) {
 // Cached returns a message whose bytes are in memory. The slices alias the block's memory, which is not modified while it is referenced.
 func (x *Index) Cached(seq uint64) (Msg, bool) {
 	b := x.find(seq)
-	if b == nil {
+	if b == nil || x.forgotten(seq) {
 		return Msg{}, false
 	}
 	i, ok := b.living(seq)
@@ -361,8 +367,7 @@ func (x *Index) compact(b *block) {
 		return
 	}
 	data := appendBlockHeader(make([]byte, 0, blockHeaderBytes+b.liveBytes), x.options.Group, b.id, b.form)
-	var kept table
-	kept.first = b.first
+	kept := table{first: b.first, places: make([]uint32, 0, b.live), seqs: make([]uint32, 0, b.live)}
 	for i := range b.places {
 		if place := b.places[i]; place != 0 && place&dead == 0 {
 			kept.put(b.seqAt(i), len(data))

@@ -60,11 +60,38 @@ const (
 // old reports whether the block is one of versionOld.
 func (s *BlockState) old() bool { return s.secret == record.Secret{} }
 
+const (
+	// stagingsMax bounds the calls of StageState for one checkpoint, so that a run of removals cannot starve it.
+	stagingsMax = 1 << 12
+	// entriesPerMark is how many entries of a table are encoded in the time that Tidy takes for one message.
+	entriesPerMark = 16
+)
+
+// StageState does one slice of the work of TakeState ahead, and reports whether none is left. The budget is as for Tidy.
+func (x *Index) StageState(budget int) (done bool) {
+	if x.stagings++; x.stagings > stagingsMax {
+		return true
+	}
+	if x.Tidy(budget); x.Untidy() {
+		return false
+	}
+	for _, b := range x.blocks {
+		if b.dirty && b.sealed && b.staged == nil {
+			b.staged, b.dirty = b.appendState(nil), false
+			if budget -= b.count() / entriesPerMark; budget <= 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // TakeState returns the sections that changed since the last TakeState, ascending by id. If saving them fails the
 // caller calls StateFailed.
 func (x *Index) TakeState() []StateSection {
 	var sections []StateSection
-	x.taken = x.taken[:0]
+	x.tidyAll()
+	x.taken, x.stagings = x.taken[:0], 0
 	if x.headSet {
 		x.headSet = false
 		sections = append(sections, StateSection{ID: headSection, Data: binary.AppendUvarint(nil, uint64(x.next))})
@@ -75,9 +102,11 @@ func (x *Index) TakeState() []StateSection {
 	x.gone = x.gone[:0]
 	for _, b := range x.blocks {
 		if b.dirty {
-			b.dirty = false
-			sections = append(sections, StateSection{ID: uint64(b.id), Data: b.appendState(nil)})
-			x.taken = append(x.taken, b.id)
+			b.staged, b.dirty = b.appendState(nil), false
+		}
+		if b.staged != nil {
+			sections = append(sections, StateSection{ID: uint64(b.id), Data: b.staged})
+			x.taken, b.staged = append(x.taken, b.id), nil
 		}
 	}
 	slices.SortFunc(sections, func(a, b StateSection) int { return cmp.Compare(a.ID, b.ID) })

@@ -38,7 +38,8 @@ type block struct {
 	memory           // header and messages, as far as they are in memory
 	footer    []byte // of a sealed block, until it is handed out to be written
 	written   int    // bytes handed out to be written
-	dirty     bool   // the state differs from what the last TakeState gave
+	dirty     bool   // the state differs from what was last staged or taken
+	staged    []byte // state that StageState has encoded for the next TakeState
 	shared    bool   // places belong to a View as well: they are copied before one is marked
 }
 

@@ -24,6 +24,7 @@ type viewBlock struct {
 
 // View returns a snapshot in O(blocks). The tables are copied on write.
 func (x *Index) View() *View {
+	x.tidyAll()
 	v := &View{volatile: x.options.Volatile, blocks: make([]viewBlock, 0, len(x.blocks))}
 	for _, b := range x.blocks {
 		if b.live == 0 {

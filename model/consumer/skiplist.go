@@ -55,13 +55,23 @@ func (l *skipList) remove(seq uint64) bool {
 	if !found {
 		return false
 	}
+	l.mark(i)
+	l.shrink()
+	return true
+}
+
+// mark removes the live element at position i.
+func (l *skipList) mark(i int) {
+	l.hash ^= mix(l.seqs[i])
 	l.seqs[i] |= removedBit
 	l.live--
-	l.hash ^= mix(seq)
+}
+
+// shrink compacts the list if most of its elements are removed.
+func (l *skipList) shrink() {
 	if gone := len(l.seqs) - l.head - l.live; gone > l.live+64 {
 		l.compact()
 	}
-	return true
 }
 
 // find returns the position of seq and whether it is present.
@@ -82,22 +92,30 @@ func (l *skipList) find(seq uint64) (int, bool) {
 	return i, found && l.seqs[i]&removedBit == 0
 }
 
-// removeAll subtracts a set, iterating over the smaller of the two.
+// removeAll subtracts a set. It iterates over the smaller of the two, or merges them if their sizes are similar.
 func (l *skipList) removeAll(removed *seqset.Set) {
-	if removed.Len() < uint64(l.live) {
-		removed.Ranges(func(first, last uint64) bool {
-			for seq := first; seq <= last; seq++ {
+	const similar = 16
+	if uint64(l.live) <= removed.Len()/similar {
+		for _, seq := range l.all(nil) {
+			if removed.Contains(seq) {
 				l.remove(seq)
 			}
-			return true
-		})
+		}
 		return
 	}
-	for _, seq := range l.all(nil) {
-		if removed.Contains(seq) {
-			l.remove(seq)
+	i, searches := l.head, removed.Len() < uint64(l.live)/similar
+	removed.Ranges(func(first, last uint64) bool {
+		if searches {
+			i, _ = l.find(first)
 		}
-	}
+		for ; i < len(l.seqs) && l.seqs[i]&^removedBit <= last; i++ {
+			if seq := l.seqs[i]; seq >= first && seq&removedBit == 0 {
+				l.mark(i)
+			}
+		}
+		return i < len(l.seqs)
+	})
+	l.shrink()
 }
 
 // compact releases the memory of removed elements, in time proportional to the list.
@@ -120,7 +138,7 @@ func (l *skipList) dropBelow(first uint64) uint64 {
 		if !ok || seq >= first {
 			return dropped
 		}
-		l.remove(seq)
+		l.mark(l.head)
 		dropped++
 	}
 }

@@ -6,9 +6,9 @@ package effect
 
 import (
 	"fmt"
-	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/seqset"
 	"weir/spec/ident"
 )
 
@@ -64,6 +64,8 @@ const (
 	FlowError Kind = 22
 	// Republish publishes a newly stored message on another subject: Subject, Header, Payload, StoredSubject, Seq, PrevSeq, Time.
 	Republish Kind = 23
+	// ForgetSet deletes many scattered messages: Seqs.
+	ForgetSet Kind = 24
 	// GroupCreated starts the Raft group of a new stream: Group.
 	GroupCreated Kind = 32
 	// GroupUpdated makes a stream adopt the catalog's new configuration: Group.
@@ -86,7 +88,7 @@ var kindNames = map[Kind]string{
 	MaxDeliveries: "MaxDeliveries", Terminated: "Terminated", Naked: "Naked", Acked: "Acked", StreamUpdated: "StreamUpdated",
 	PauseChanged: "PauseChanged", FlowAck: "FlowAck", FlowGap: "FlowGap", FlowError: "FlowError", Republish: "Republish",
 	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
-	GroupSettled: "GroupSettled", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved",
+	GroupSettled: "GroupSettled", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
 }
 
 // String implements fmt.Stringer.
@@ -155,6 +157,8 @@ type Effect struct {
 	Subject, Header, Payload []byte
 	// LastSeq is the inclusive end of a range that starts at Seq.
 	LastSeq uint64
+	// Seqs is a set of stream sequences. It is never modified, and may be retained.
+	Seqs *seqset.Set
 	// Count is the number of messages that the command affected.
 	Count uint64
 	// BatchID identifies an atomic or fast batch.
@@ -213,10 +217,7 @@ func (l *List) Add(kind Kind) *Effect {
 	return &l.Effects[len(l.Effects)-1]
 }
 
-// Grow makes room for n more effects.
-func (l *List) Grow(n int) { l.Effects = slices.Grow(l.Effects, n) }
-
-// keptMax is the largest capacity that Reset keeps although it was hardly used. Bulk removals leave such lists behind.
+// keptMax is the largest capacity that Reset keeps although it was hardly used.
 const keptMax = 1 << 15
 
 // Reset empties the list and keeps its memory, unless that is unusually large.

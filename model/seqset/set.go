@@ -153,6 +153,13 @@ func (s *Set) CountRange(first, last uint64) uint64 {
 	if first == 0 {
 		return s.Rank(last)
 	}
+	if s.chunked() && keyOf(first-1) == keyOf(last) { // avoid summing the other chunks
+		i, ok := s.big.find(keyOf(last))
+		if !ok {
+			return 0
+		}
+		return uint64(s.big.chunks[i].rank(offsetOf(last)) - s.big.chunks[i].rank(offsetOf(first-1)))
+	}
 	return s.Rank(last) - s.Rank(first-1)
 }
 

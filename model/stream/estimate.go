@@ -19,17 +19,23 @@ type estimator struct {
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
 func (m *Machine) StoredSize(to, hdr, payload []byte) uint64 {
 	e := &m.estimator
-	if t := m.writer.transforms.published; t != nil {
-		if mapped, applies := t.Append(e.subject[:0], to, 0); applies {
-			e.subject, to = mapped, mapped
-		}
-	}
+	to = m.storedSubject(to)
 	if !m.config.AllowMsgCounter {
 		return m.Size(len(to), len(hdr), len(payload))
 	}
 	e.incrDigits = max(e.incrDigits, min(len(header.Get(hdr, header.Incr)), counter.DigitsMax))
 	last, _ := m.index.Counters.Get(m.index.Subjects.Last(to))
 	return m.Size(len(to), len(hdr)+len(last.Sources), max(len(`{"val":""}`)+max(len(last.Total), e.incrDigits), len(payload)))
+}
+
+// storedSubject predicts the result of the stream's subject transform. It is valid until the next call.
+func (m *Machine) storedSubject(to []byte) []byte {
+	if t := m.writer.transforms.published; t != nil {
+		if mapped, applies := t.Append(m.estimator.subject[:0], to, 0); applies {
+			m.estimator.subject, to = mapped, mapped
+		}
+	}
+	return to
 }
 
 // shortScan is the number of subjects that a message may visit and still count as cheap.

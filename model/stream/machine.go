@@ -21,6 +21,7 @@
 package stream
 
 import (
+	"cmp"
 	"fmt"
 
 	"weir/model/command"
@@ -57,6 +58,8 @@ type Options struct {
 	Created int64
 	// Incarnation distinguishes the stream from others that have had its name.
 	Incarnation uint64
+	// Slice is the budget of one call of Work; 0 means SliceDefault. Replicas may differ in it.
+	Slice int
 }
 
 // Machine is the replicated state of one stream. It is not safe for concurrent use.
@@ -105,6 +108,7 @@ func New(o Options) *Machine {
 		account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created, dirty: section.NewDirty(),
 	}
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
+	m.index.Slice = cmp.Or(o.Slice, SliceDefault)
 	m.Reader = query.NewReader(m.index)
 	m.window = dedup.New(m.dirty)
 	m.consumers = consumers.New(o.Name, m.index, &m.entry, m.dirty)
@@ -151,10 +155,9 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(m.loader == nil, "no section waits for Restored", index)
 	m.applied = index
 	m.dirty.Add(section.Head)
-	if len(entry) == 0 {
-		return
+	if len(entry) > 0 {
+		m.applyBatch(entry, out)
 	}
-	m.applyBatch(entry, out)
 	m.releasePrepared()
 }
 

@@ -89,6 +89,10 @@ func (w *world) apply(commands ...command.Command) {
 			w.results = append(w.results, e)
 		case effect.Store:
 			w.kept[e.Seq] = true
+		case effect.ForgetSet:
+			for seq, ok := e.Seqs.First(); ok; seq, ok = e.Seqs.Next(seq + 1) {
+				delete(w.kept, seq)
+			}
 		case effect.Forget:
 			for seq := e.Seq; seq <= e.LastSeq; seq++ {
 				delete(w.kept, seq)

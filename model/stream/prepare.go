@@ -4,68 +4,149 @@ import (
 	"slices"
 
 	"weir/model/command"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/stream/consumers"
+	"weir/model/stream/index"
+	"weir/model/stream/retention"
 	"weir/model/subject"
 )
 
-// Creating a consumer or purging with a wildcard filter searches the stream's subjects, of which there can be millions. A replica can do
-// that search ahead, in slices. This is optional and does not affect the replicated state.
+// Some commands search or remove millions of messages. A replica can do most of that work in slices, before and after it applies the
+// command. This is optional and does not affect the replicated state, and the machine can be read between any two slices.
 
-// PrepareFilters starts to index the messages that the filters of a future command select. Each call of step visits about budget subjects
+// SliceDefault is the default of Options.Slice.
+const SliceDefault = index.SliceDefault
+
+// PrepareFilters starts to index the messages that the filters of a future command select. Each call of step visits at most about budget subjects
 // and reports whether the work is complete. The caller must call release once.
 func (m *Machine) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
 	views := &m.consumers.Views
 	v := views.Prepare(filters)
-	return v.Fill, func() { views.Release(v) }
+	return func(budget int) bool { return v.Fill(min(budget, max(m.index.Slice, sliceMin))) }, func() { views.Release(v) }
 }
 
-// preparation holds the views for the next log entry.
+// preparation is the work that precedes the next log entry.
 type preparation struct {
-	views  []*consumers.View
-	filled int // number of complete views
+	begun bool
+	tasks []retention.Task // unfinished, in order
+	view  *consumers.View  // or nil
 }
 
-// prepareBudget is the number of subjects that one call of PrepareEntry visits, which takes about a millisecond.
-const prepareBudget = 8192
+// Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
+// be the first command of its entry, because only that one is prepared.
+func (m *Machine) Costly(kind command.Kind, to, hdr []byte) bool {
+	if len(hdr) == 0 && kind != command.Purge && kind != command.PutStream && kind != command.PutConsumer || !m.large() {
+		return false
+	}
+	return len(hdr) == 0 || m.largeRollup(to, hdr) != "" || m.ScanLength(to, hdr) > 0
+}
 
-// PrepareEntry does one slice of the searches that the next log entry needs, and reports whether none is left. Apply releases the results.
+// large reports whether visiting all messages takes more than a slice.
+func (m *Machine) large() bool { return m.index.Len() > uint64(m.index.Slice) }
+
+// largeRollup returns the filter of the messages that a message rolls up, or "" if they are certainly few.
+func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
+	if !m.config.AllowRollup && m.config.Mirror == nil {
+		return ""
+	}
+	switch rollup := header.Get(hdr, header.Rollup); {
+	case len(rollup) == 0:
+		return ""
+	case header.EqualFold(rollup, header.RollupAll):
+		return ">"
+	}
+	to = m.storedSubject(to)
+	id := m.index.Subjects.Find(to)
+	if subject.HasWildcard(to) || id != index.NoSubject && m.index.Subjects.Seqs(id).Len() > uint64(m.index.Slice) {
+		return string(to)
+	}
+	return ""
+}
+
+// PrepareEntry reports whether the next log entry can be applied quickly. If not, calls of Work make it so. Apply releases the results.
 func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
-	p := &m.prepared
-	if len(p.views) == 0 && m.index.Subjects.Len() > prepareBudget {
-		r, err := command.Read(entry)
-		for err == nil && r.Next(&m.cmd) {
-			if filters := searchedFilters(&m.cmd); slices.ContainsFunc(filters, subject.HasWildcard[string]) {
-				p.views = append(p.views, m.consumers.Views.Prepare(filters))
-			}
+	if p := &m.prepared; !p.begun && m.large() {
+		p.begun = true
+		if r, err := command.Read(entry); err == nil && r.Next(&m.cmd) {
+			m.prepareCommand(&m.cmd)
+			p.run(int(m.index.Few())) // enough for most commands, which then need not wait for another step
 		}
 		m.cmd = command.Command{}
 	}
-	if p.filled < len(p.views) && p.views[p.filled].Fill(prepareBudget) {
-		p.filled++
-	}
-	return p.filled == len(p.views)
+	return len(m.prepared.tasks) == 0
 }
 
-// searchedFilters returns the filters whose messages a command has to find. It leaves malformed commands to Apply.
-func searchedFilters(c *command.Command) (filters []string) {
+// prepareCommand lists the tasks for a command. It leaves malformed commands to Apply.
+func (m *Machine) prepareCommand(c *command.Command) {
+	p := &m.prepared
 	switch args := c.Args.(type) {
 	case command.PurgeArgs:
-		filters = []string{args.Filter}
+		if args.Filter == ">" {
+			args.Filter = ""
+		}
+		m.preparePurge(args)
 	case command.PutConsumerArgs:
 		if config, err := jsapi.ParseConsumerConfig(args.Config); err == nil {
-			filters = config.Filters()
+			m.prepareView(config.Filters())
+		}
+	case command.PutStreamArgs:
+		if config, err := jsapi.ParseStreamConfig(args.Config); err == nil && args.Version > m.configVersion {
+			p.tasks = m.remover.PrepareLimits(m.config, config.WhileRestoring())
+		}
+	default:
+		if expected := header.Get(c.Header, header.ExpectedLastSubjectSeqSubject); subject.HasWildcard(expected) {
+			pattern := string(expected)
+			p.tasks = append(p.tasks, func(budget int) bool { return m.writer.checker.ExpectsCheaply(pattern, budget) })
+		}
+		if filter := m.largeRollup(c.Subject, c.Header); filter != "" {
+			m.preparePurge(command.PurgeArgs{Filter: filter})
 		}
 	}
-	if slices.ContainsFunc(filters, func(filter string) bool { return !jsapi.ValidPattern(filter) }) {
-		return nil
-	}
-	return filters
 }
 
+func (m *Machine) preparePurge(args command.PurgeArgs) {
+	m.prepareView([]string{args.Filter})
+	m.prepared.tasks = append(m.prepared.tasks, m.remover.PreparePurge(args))
+}
+
+func (m *Machine) prepareView(filters []string) {
+	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
+	if p := &m.prepared; slices.ContainsFunc(filters, subject.HasWildcard[string]) && !slices.ContainsFunc(filters, invalid) {
+		p.view = m.consumers.Views.Prepare(filters)
+		p.tasks = append(p.tasks, p.view.Fill)
+	}
+}
+
+// run continues the tasks until one has spent the budget.
+func (p *preparation) run(budget int) {
+	for len(p.tasks) > 0 && p.tasks[0](max(budget, sliceMin)) {
+		p.tasks = p.tasks[1:]
+	}
+}
+
+// sliceMin is the smallest budget with which a scan of subjects advances.
+const sliceMin = 2
+
+// HasWork reports whether Work should be called.
+func (m *Machine) HasWork() bool { return len(m.prepared.tasks) > 0 || m.index.Untidy() }
+
+// Work does one slice of preparing the next entry, or else of releasing the memory of removed messages.
+func (m *Machine) Work() {
+	if len(m.prepared.tasks) > 0 {
+		m.prepared.run(m.index.Slice)
+	} else {
+		m.index.Tidy(m.index.Slice)
+	}
+}
+
+// Visits measures the work done so far; see index.Subjects.Visits.
+func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() }
+
 func (m *Machine) releasePrepared() {
-	for _, v := range m.prepared.views {
+	if v := m.prepared.view; v != nil {
 		m.consumers.Views.Release(v)
 	}
+	m.remover.ReleasePrepared()
 	m.prepared = preparation{}
 }

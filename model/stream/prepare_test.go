@@ -11,7 +11,7 @@ import (
 // TestPreparationDoesNotChangeTheOutcome applies the same entries to replicas that prepare them not at all, in part and in full.
 func TestPreparationDoesNotChangeTheOutcome(t *testing.T) {
 	fill := command.AppendHeader(nil, 1, 0)
-	for i := range 3 * prepareBudget {
+	for i := range 3 * SliceDefault {
 		fill = command.AppendPublish(fill, fmt.Appendf(nil, "s.%d.%d", i, i%8), nil, nil)
 	}
 	var want string
@@ -20,9 +20,10 @@ func TestPreparationDoesNotChangeTheOutcome(t *testing.T) {
 		m.Apply(m.Applied()+1, fill, &effect.List{})
 		got := ""
 		for _, c := range []command.Command{putConsumer("c", "*.*.1"), command.PurgeArgs{Filter: "s.*.1", Keep: 2}.Command()} {
-			entry := command.Append(command.AppendPublish(command.AppendHeader(nil, 1, 0), []byte("s.0.1"), nil, nil), &c)
+			entry := command.AppendPublish(command.Append(command.AppendHeader(nil, 1, 0), &c), []byte("s.0.1"), nil, nil)
 			steps := 0
 			for steps < stepsMax && !m.PrepareEntry(entry) {
+				m.Work()
 				steps++
 			}
 			if stepsMax == 100 && (steps < 2 || steps == stepsMax) {

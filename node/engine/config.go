@@ -15,6 +15,7 @@ import (
 	"weir/node/reads"
 	"weir/node/replica"
 	"weir/node/session"
+	"weir/node/slicer"
 	"weir/node/view"
 	"weir/spec/ident"
 	"weir/transport/wire"
@@ -181,6 +182,8 @@ type JetStream struct {
 	BlockBytes int
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
 	DraftBytes int
+	// Slices sets the size and pace of the slices of long work.
+	Slices slicer.Config
 	// SyncIntervalNanos is shown by monitoring; 0: every acknowledgement waits for the disk.
 	SyncIntervalNanos int64
 }
@@ -201,8 +204,8 @@ func (c *Config) groups() groups.Config {
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
 		ReadsMax:        cmp.Or(c.JetStream.Reads, reads.Max),
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
-		DraftBytes: c.JetStream.DraftBytes,
-		Hidden:     c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
+		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices,
+		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
 	}
 }
 

@@ -44,6 +44,9 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 			}
 			g.Index.ForgetRange(f.Seq, f.LastSeq)
 			gs.saver.touch(g)
+		case effect.ForgetSet:
+			changed = true
+			g.Index.ForgetSet(f.Seqs)
 		case effect.StreamUpdated:
 			changed = true
 			gs.lifecycle.capture(g)
@@ -52,6 +55,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 			gs.world.Effect(g, batch, f)
 		}
 	}
+	gs.proposals.slicer.Note(g.ID, g.Stream, g.Index)
 	gs.world.Applied(g, stored, changed)
 	if stored || changed {
 		gs.usage.reportUse(g)

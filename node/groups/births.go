@@ -19,7 +19,7 @@ func (l *lifecycle) emptyStateOf(g *Group) (replica.Machine, *msgstore.Index) {
 func (l *lifecycle) streamOptions(entry *meta.Stream, config *jsapi.StreamConfig, version uint64) stream.Options {
 	return stream.Options{
 		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version,
-		Created: entry.Created, Incarnation: uint64(entry.Group),
+		Created: entry.Created, Incarnation: uint64(entry.Group), Slice: l.groups.config.Slices.Budget,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"weir/node/placement"
 	"weir/node/repair"
 	"weir/node/replica"
+	"weir/node/slicer"
 	"weir/spec/ident"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 	CheckpointBytes, BlockBytes int
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
 	DraftBytes int
+	// Slices sets the size and pace of the slices of long work.
+	Slices slicer.Config
 	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
 	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then

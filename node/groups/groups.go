@@ -152,6 +152,7 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs.journal = journal.New(logWorld{gs}, gs.timers)
 	gs.saver = saver{groups: gs, saves: map[event.Ticket]saving{}}
 	gs.ticker.groups, gs.usage.groups, gs.proposals.groups = gs, gs, gs
+	gs.proposals.slicer.Config = config.Slices
 	gs.lifecycle = lifecycle{groups: gs, recovered: map[ident.Group]*event.Group{}, opened: !config.Enabled}
 	gs.commits = commits.New(commitWorld{logWorld{gs}}, gs.timers)
 	gs.leaders = leaders.New(leadersWorld{gs}, config.Server)

@@ -1,32 +1,37 @@
 package groups
 
 import (
+	"weir/model/command"
 	"weir/node/portions"
 	"weir/node/replica"
 )
 
-// applyPortions limits how much of a group's log one step applies while its account competes with others.
+// applyPortions limits how much of a group's log one step applies while its account competes with others, or when an entry is costly.
 func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 	if g.Account != nil {
 		config.Shares, config.BatchBytes, config.Postpones = gs.world.Shared, portions.Bytes, func(entry []byte) bool {
 			if gs.stopping || gs.transfers.Holds(g.ID) || gs.turns.Alone(g.Account.Name(), gs.now.Mono) {
 				return false
 			}
-			if gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry)) {
-				return true
-			}
-			ready := g.Stream.PrepareEntry(entry)
-			if !ready {
-				gs.proposals.portions.Exhaust(&g.Account.portion, g.ID)
-			}
-			return !ready
+			return gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry))
+		}
+		config.StartsEntry = func(kind command.Kind, to, hdr []byte) bool { return g.Stream.Costly(kind, to, hdr) }
+		config.Prepares = func(entry []byte) bool {
+			return gs.proposals.slicer.Prepares(g.ID, g.Stream, entry) && !gs.stopping && !gs.transfers.Holds(g.ID)
 		}
 	}
 }
 
-// applyPostponed continues applying the entries that earlier steps deferred.
+// applyPostponed does one slice of long work, and continues applying the entries that earlier steps deferred.
 func (p *proposals) applyPostponed() {
-	for _, id := range p.portions.Take() {
+	behind := p.portions.Take()
+	if g := p.groups.byID[p.slicer.Next()]; g != nil && g.Replica != nil {
+		p.groups.world.WorkFor(g.Account)
+		p.slicer.Work(g.Replica, g.Stream, g.Index)
+		p.groups.saver.touch(g)
+		behind = append(behind, g.ID)
+	}
+	for _, id := range behind {
 		if g := p.groups.byID[id]; g != nil && g.Replica != nil {
 			p.groups.world.WorkFor(g.Account)
 			g.Replica.Advance(p.groups)

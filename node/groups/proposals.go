@@ -3,6 +3,7 @@ package groups
 import (
 	"weir/node/event"
 	"weir/node/portions"
+	"weir/node/slicer"
 	"weir/node/timers"
 )
 
@@ -12,6 +13,7 @@ type proposals struct {
 	dirty      []*Group // groups with commands to propose
 	dirtySpare []*Group // reused as the next dirty
 	portions   portions.Portions
+	slicer     slicer.Slicer
 }
 
 // proposeAll proposes the commands collected in this step and reports whether there were any.

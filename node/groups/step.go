@@ -107,7 +107,7 @@ func (gs *Groups) Deadline() int64 {
 	if gs.leaders.HasNews() || gs.proposals.portions.Behind() {
 		return gs.now.Mono
 	}
-	return timers.Earliest(gs.transfers.Deadline(), gs.journal.Deadline())
+	return timers.Earliest(gs.transfers.Deadline(), gs.journal.Deadline(), gs.proposals.slicer.Deadline(gs.now.Mono))
 }
 
 // armScrub sets the timer for the next scrub.

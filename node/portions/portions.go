@@ -35,12 +35,6 @@ func (p *Portions) Postpones(a *Account, group ident.Group, bytes int) bool {
 	return false
 }
 
-// Exhaust uses up the account's budget for this step, and postpones the entry that Postpones has just admitted.
-func (p *Portions) Exhaust(a *Account, group ident.Group) {
-	a.bytes = Bytes + 1
-	p.behind = append(p.behind, group)
-}
-
 // Behind reports whether a group has an entry that waits for the next step.
 func (p *Portions) Behind() bool { return len(p.behind) > 0 }
 

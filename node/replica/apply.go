@@ -14,7 +14,7 @@ import (
 )
 
 // applier owns the state machine and the committed entries that it has yet to apply. Entries stay in the queue only if
-// Config.Postpones asks for that.
+// Config.Postpones or Config.Prepares asks for that.
 type applier struct {
 	machine   Machine
 	term      uint64      // of the machine's last entry, which the log may no longer have
@@ -23,7 +23,7 @@ type applier struct {
 
 	queue  []*pb.Message // MsgStorageApply, oldest first
 	next   int           // position of the next entry in queue[0]
-	urgent bool          // Config.Postpones is ignored
+	urgent bool          // nothing is postponed
 }
 
 func (a *applier) index() uint64 { return a.machine.Applied() }
@@ -95,7 +95,7 @@ func (r *Replica) apply(sink Sink) {
 		m := a.queue[0]
 		for ; a.next < len(m.Entries); a.next++ {
 			e := m.Entries[a.next]
-			if r.postpones(e) {
+			if r.prepares(e) || r.postpones(e) {
 				return
 			}
 			if r.applyNext(e, sink); r.broken != nil {
@@ -106,6 +106,29 @@ func (r *Replica) apply(sink Sink) {
 		r.compactLog()
 		r.respond(m.Responses, sink)
 	}
+}
+
+// prepares reports whether e must wait until the machine is prepared for it.
+func (r *Replica) prepares(e *pb.Entry) (waits bool) {
+	if r.config.Prepares == nil || !r.started || r.applier.urgent || e.GetType() != pb.EntryNormal || e.GetIndex() <= r.applier.index() {
+		return false
+	}
+	r.Guard(func() { waits = r.config.Prepares(e.GetData()) })
+	return waits || r.broken != nil
+}
+
+// Guard runs work on the state machine between two entries. A panic stops the replica, as it does while an entry is applied.
+func (r *Replica) Guard(work func()) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			fault := &Fault{Index: r.applier.index() + 1, Command: "work before the entry", Cause: cause}
+			if r.config.Panicked != nil {
+				r.config.Panicked(fault)
+			}
+			r.Fail(fault)
+		}
+	}()
+	work()
 }
 
 // postpones reports whether e must wait for a later step. Entries that delay startup or a new leader never do.

@@ -23,6 +23,7 @@ type Checkpoints struct {
 	members *membership
 	applier *applier
 
+	staging      staging  // the next checkpoint
 	saved        snapshot // the newest durable checkpoint
 	taken        snapshot // the checkpoint that is being saved
 	takenBytes   int      // unsavedBytes when it was taken
@@ -43,23 +44,15 @@ func (c *Checkpoints) UnsavedBytes() int { return c.unsavedBytes }
 // LastEntryBytes returns how much the last applied entry added to UnsavedBytes.
 func (c *Checkpoints) LastEntryBytes() int { return c.lastBytes }
 
+// Stage encodes about that many bytes of the next checkpoint ahead, and reports whether Take should follow. It is optional.
+func (c *Checkpoints) Stage(bytes int) (done bool) { return c.staging.step(c.applier.machine, bytes) }
+
 // Take returns the sections that changed since the last Take, as of the applied index. The caller saves them, and calls Saved or
 // Failed before it calls Take again.
 func (c *Checkpoints) Take() checkpoint.Update {
 	machine, mark := c.applier.machine, c.applier.mark()
 	u := checkpoint.Update{Index: mark.Index, Term: mark.Term}
-	var data []byte
-	for _, id := range machine.DirtySections(nil) {
-		start := len(data)
-		var ok bool
-		if data, ok = machine.AppendSection(data, id); !ok {
-			assert.True(len(data) == start, "a deleted section has no bytes", id)
-			u.Delete = append(u.Delete, id)
-			continue
-		}
-		u.Put = append(u.Put, checkpoint.Section{ID: id, Data: data[start:len(data):len(data)]})
-	}
-	machine.MarkClean()
+	c.staging.finish(machine, &u)
 	if c.membersDirty {
 		u.Put = append(u.Put, checkpoint.Section{ID: event.MembersSection, Data: raftwire.AppendMembers(nil, c.members.list)})
 	}
@@ -97,6 +90,7 @@ func (c *Checkpoints) Failed(u checkpoint.Update) {
 // clearUnsaved records that a checkpoint covers all applied entries.
 func (c *Checkpoints) clearUnsaved() {
 	c.dropTail()
+	c.staging = staging{}
 	c.tailDropped, c.unsavedBytes, c.takenBytes = false, 0, 0
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
+	"weir/model/command"
 	"weir/model/effect"
 	"weir/node/buffers"
 	"weir/node/event"
@@ -109,6 +110,10 @@ type Config struct {
 	// Postpones is called before a committed entry with this data is applied. If it returns true, the entry waits until the owner
 	// calls Advance again.
 	Postpones func(data []byte) bool
+	// Prepares is like Postpones for an entry that needs long preparation. It is in effect regardless of Shares.
+	Prepares func(data []byte) bool
+	// StartsEntry reports whether a command must be the first of its entry. It is not called for a Publish without a header.
+	StartsEntry func(kind command.Kind, subject, header []byte) bool
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
 	BatchBytes int
 	// Shares reports whether accounts compete for the server at the moment. If not, Postpones and BatchBytes are ignored.

@@ -88,6 +88,9 @@ type Published struct {
 
 // Publish adds a message to the open batch. The slices are copied.
 func (p *Proposals) Publish(m *Published) {
+	if len(m.Header) > 0 {
+		p.closeBefore(command.Publish, m.Subject, m.Header)
+	}
 	b := p.batchFor(len(m.Subject) + len(m.Header) + len(m.Payload))
 	before := b.bytes()
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
@@ -119,6 +122,7 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 }
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
+	p.closeBefore(c.Kind, c.Subject, c.Header)
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
 	before := b.bytes()
 	b.data = command.Append(b.data, c)
@@ -250,6 +254,13 @@ func (p *Proposals) close() {
 		p.lastBytes = len(p.open.data)
 		p.closed = append(p.closed, p.open)
 		p.open = nil
+	}
+}
+
+// closeBefore closes the open batch if the next command must start an entry.
+func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
+	if p.open != nil && p.config.StartsEntry != nil && p.config.StartsEntry(kind, subject, header) {
+		p.close()
 	}
 }
 

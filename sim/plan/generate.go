@@ -249,29 +249,6 @@ func draw(r *keyed.Rand, order []string, weights map[string]int) string {
 	panic("plan: a draw below the sum of weights hits none")
 }
 
-func (p *Plan) knobs(r *keyed.Rand) {
-	p.Tie = keyed.Pick(r, "fifo", "random", "priorities")
-	p.Node.drawSizes(r)
-	if p.Plant == "" { // plants of drafts are left to the crash enumerator
-		p.Node.DraftBytes = keyed.Pick(keyed.Key(p.Seed).Rand("drafts"), 0, 0, 0, 0, 1, 100)
-	}
-	if r.Chance(300) {
-		p.Node.DriftPPM = int64(r.Between(-200_000, 200_000))
-	}
-	p.Net = Net{
-		LatencyMinMicros:  int64(r.LogBetween(20, 500)),
-		LatencyMeanMicros: int64(r.LogBetween(50, 20_000)),
-		CutPerMille:       uint64(keyed.Pick(r, 0, 100, 500)),
-	}
-	p.Disk = Disk{
-		SyncMinMicros:  int64(r.LogBetween(50, 2_000)),
-		SyncMeanMicros: int64(r.LogBetween(100, 50_000)),
-		WorkMeanMicros: int64(r.LogBetween(50, 50_000)),
-		SectorBytes:    keyed.Pick(r, 512, 512, 4096),
-		Encrypted:      p.Plant == "" && keyed.Key(p.Seed).Rand("encryption").Chance(100),
-	}
-}
-
 func (p *Plan) streams(r *keyed.Rand) {
 	p.Streams = append(p.Streams, Stream{Name: "ORDERS", Prefix: "orders", Keys: r.LogBetween(1, 16)})
 	if r.Chance(600) {

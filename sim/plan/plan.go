@@ -107,6 +107,8 @@ type Node struct {
 	CacheBytes      int `json:"cache_bytes"`
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
 	DraftBytes int `json:"draft_bytes,omitempty"`
+	// Slice is the budget of a slice of long work on the first server; others have multiples. 0 is the production default.
+	Slice int `json:"slice,omitempty"`
 	// Reads is the number of concurrent message reads from disk; 0 is the production default.
 	Reads int `json:"reads,omitempty"`
 	// ReserveBytes is the space reserved against a full disk, once for the log and once for checkpoints.

@@ -45,3 +45,6 @@ func (c *clock) Wake(at int64) {
 	m.wakeAt = when
 	m.pushLife(sched.Event{At: when, Kind: evWake, N: m.wakes})
 }
+
+// slicePauseNanos is how long a slice of long work takes, so that other events happen between two of them.
+const slicePauseNanos = 200_000

@@ -16,6 +16,7 @@ import (
 	"weir/node/event"
 	"weir/node/exports"
 	"weir/node/replica"
+	"weir/node/slicer"
 	"weir/node/storage"
 	"weir/sim/invariant"
 	"weir/sim/plan"
@@ -218,6 +219,7 @@ func (m *machine) config() node.Config {
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
 				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
 				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
+				Slices: slicer.Config{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
 			},
 			Seed:    w.key.Draw("node", m.Life()),
 			Boot:    uint64(m.Gen),

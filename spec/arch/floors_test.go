@@ -22,7 +22,7 @@ var floors = []floor{
 	{jetStream: "groups inquiry", shared: "view"},
 	{jetStream: "api batch journal placement", clients: "broker direct"},
 	{
-		jetStream: "backup births commits drafts delivery firing leaders membership mirror reads relay repair sections transfer",
+		jetStream: "backup births commits drafts delivery firing leaders membership mirror reads relay repair sections slicer transfer",
 		shared:    "seam",
 		clients:   "exports interest mailbox session",
 	},

@@ -97,6 +97,7 @@ func newMachineRun(t *rapid.T, config *jsapi.StreamConfig) *machineRun {
 func (r *machineRun) birth() *stream.Machine {
 	return stream.New(stream.Options{
 		Account: "A", Name: "S", Config: r.first, ConfigVersion: 1, Created: 1, Incarnation: 7,
+		Slice: rapid.SampledFrom([]int{0, 1, 4}).Draw(r.t, "slice"),
 	})
 }
 
@@ -114,6 +115,10 @@ func (r *machineRun) apply(commands ...command.Command) *effect.List {
 		entry = command.Append(entry, &commands[i])
 	}
 	for !r.machine.PrepareEntry(entry) {
+		r.machine.Work()
+	}
+	if r.index%4 == 0 { // most entries meet the leftovers of earlier removals
+		r.machine.Work()
 	}
 	out := new(effect.List)
 	r.index++
@@ -222,6 +227,10 @@ func (r *machineRun) store(effects []effect.Effect) {
 				r.fail("message %d is stored twice", e.Seq)
 			}
 			r.bodies[e.Seq] = oracle.Draft{Subject: string(e.Subject), Header: string(e.Header), Payload: string(e.Payload)}
+		case effect.ForgetSet:
+			for seq, ok := e.Seqs.First(); ok; seq, ok = e.Seqs.Next(seq + 1) {
+				delete(r.bodies, seq)
+			}
 		case effect.Forget:
 			for seq := range r.bodies { // order-free: each is judged on its own
 				if seq >= e.Seq && seq <= e.LastSeq {

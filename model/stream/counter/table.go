@@ -15,18 +15,23 @@ const chunkLen = 64
 // Table holds the value of every message of a counter stream. In other streams it is empty.
 type Table struct {
 	values map[uint64]Value
-	sum    uint64
-	dirty  *section.Dirty
+	// garbage holds the sequences that RemoveAll has removed and that are still in values.
+	garbage seqset.Set
+	sum     uint64
+	dirty   *section.Dirty
 }
 
 // NewTable returns an empty table.
 func NewTable(dirty *section.Dirty) Table { return Table{dirty: dirty} }
 
 // Len returns the number of values.
-func (t *Table) Len() int { return len(t.values) }
+func (t *Table) Len() int { return len(t.values) - int(t.garbage.Len()) }
 
 // Get returns the value of the message at seq.
 func (t *Table) Get(seq uint64) (Value, bool) {
+	if t.garbage.Len() > 0 && t.garbage.Contains(seq) {
+		return Value{}, false
+	}
 	v, ok := t.values[seq]
 	return v, ok
 }
@@ -43,11 +48,39 @@ func (t *Table) Insert(seq uint64, v Value) {
 
 // Remove drops the value of a message, if it has one.
 func (t *Table) Remove(seq uint64) {
-	if v, ok := t.values[seq]; ok {
+	if v, ok := t.Get(seq); ok {
 		delete(t.values, seq)
 		t.sum -= hash(seq, v)
 		t.dirty.Add(section.Counters | seq/chunkLen)
 	}
+}
+
+// Share returns the part of Digest that belongs to a message.
+func (t *Table) Share(seq uint64) uint64 {
+	if v, ok := t.Get(seq); ok {
+		return hash(seq, v)
+	}
+	return 0
+}
+
+// RemoveAll drops the values of existing messages, given the sum of their shares. Tidy releases the memory.
+func (t *Table) RemoveAll(gone *seqset.Set, shares uint64) {
+	if t.Len() > 0 {
+		t.garbage.Unite(gone)
+		t.sum -= shares
+		t.dirty.AddAll(section.AppendIDs(nil, section.Counters, gone, chunkLen))
+	}
+}
+
+// Untidy reports whether Tidy has work.
+func (t *Table) Untidy() bool { return t.garbage.Len() > 0 }
+
+// Tidy releases removed values until the budget is spent.
+func (t *Table) Tidy(budget *int) {
+	t.garbage.Drain(budget, func(seq uint64) int {
+		delete(t.values, seq)
+		return 2
+	})
 }
 
 // Digest returns a hash of the values.
@@ -59,7 +92,7 @@ func hash(seq uint64, v Value) uint64 {
 
 // Sections appends the IDs of the table's checkpoint sections in ascending order. live holds the stream's messages.
 func (t *Table) Sections(dst []uint64, live *seqset.Set) []uint64 {
-	if len(t.values) == 0 {
+	if t.Len() == 0 {
 		return dst
 	}
 	return section.AppendIDs(dst, section.Counters, live, chunkLen)
@@ -70,14 +103,14 @@ func (t *Table) Sections(dst []uint64, live *seqset.Set) []uint64 {
 func (t *Table) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
 	first, count := chunk*chunkLen, uint64(0)
 	for seq := first; seq < first+chunkLen; seq++ {
-		if _, ok := t.values[seq]; ok {
+		if _, ok := t.Get(seq); ok {
 			count++
 		}
 	}
 	dst = binary.AppendUvarint(dst, count)
 	before := first
 	for seq := first; seq < first+chunkLen; seq++ {
-		if v, ok := t.values[seq]; ok {
+		if v, ok := t.Get(seq); ok {
 			dst = binary.AppendUvarint(dst, seq-before)
 			dst = fields.AppendText(fields.AppendText(dst, v.Total), v.Sources)
 			before = seq

@@ -113,6 +113,14 @@ func (x *Index) preserve(row *subjectRow) {
 	}
 }
 
+// StepCensuses does one slice of the censuses in progress and reports whether none is left. Clear and RemoveAll would complete them at once.
+func (x *Index) StepCensuses(budget int) (done bool) {
+	if len(x.censuses) > 0 {
+		x.censuses[0].Step(budget)
+	}
+	return len(x.censuses) == 0
+}
+
 // completeCensuses must be called before many subjects change at once.
 func (x *Index) completeCensuses() {
 	for len(x.censuses) > 0 {

@@ -154,22 +154,14 @@ func (x *Index) appendSubjects(dst []byte, chunk uint64) ([]byte, bool) {
 	if chunk >= uint64(len(table.chunks)) || !table.used(chunk) {
 		return dst, false
 	}
-	rows := table.chunks[chunk]
-	count := 0
-	for i := range rows {
-		if rows[i].text != "" {
-			count++
+	first, end := chunk*subjectChunk, min((chunk+1)*subjectChunk, uint64(table.next))
+	dst = binary.AppendUvarint(dst, end-first-table.free.CountRange(first, end-1))
+	before := first
+	for id := first; id < end; id++ {
+		if text := table.Text(uint32(id)); text != "" && !table.ended(uint32(id)) {
+			dst = fields.AppendText(binary.AppendUvarint(dst, id-before), text)
+			before = id
 		}
-	}
-	dst = binary.AppendUvarint(dst, uint64(count))
-	before := 0
-	for i := range rows {
-		if rows[i].text == "" {
-			continue
-		}
-		dst = binary.AppendUvarint(dst, uint64(i-before))
-		dst = fields.AppendText(dst, rows[i].text)
-		before = i
 	}
 	return dst, true
 }

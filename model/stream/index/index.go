@@ -38,6 +38,8 @@ type Index struct {
 	// Schedules and Counters annotate messages. The caller adds entries; they are removed together with their messages.
 	Schedules timetable.Table
 	Counters  counter.Table
+	// Slice is the budget of one slice of long work; see SliceDefault. It has no effect on the state.
+	Slice int
 
 	fileSizes   bool // account bytes as for file storage, not memory storage
 	first, last uint64
@@ -50,11 +52,13 @@ type Index struct {
 	sum         uint64
 	dirty       *section.Dirty
 	censuses    []*Census // in progress; not replicated
+	plan        *removal  // see PlanRemoval; not replicated
 }
 
 // New returns an empty index that starts at the configured first sequence.
 func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 	x := &Index{Subjects: newSubjects(), Schedules: timetable.New(dirty), Counters: counter.NewTable(dirty), pages: newPageTable(), dirty: dirty}
+	x.Slice = SliceDefault
 	if config.FirstSeq > 0 {
 		x.first, x.last = config.FirstSeq, config.FirstSeq-1
 	}
@@ -200,10 +204,14 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	r := row{time: a.Time, subject: id, size: a.Size}
 	p := x.pages.put(seq, r, a.TTL)
 	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(r.time, a.TTL))
+	subject := x.Subjects.current(id)
 	if len(x.censuses) > 0 {
-		x.preserve(x.Subjects.row(id))
+		x.preserve(subject)
 	}
-	x.Subjects.row(id).seqs.Add(seq)
+	if x.plan != nil {
+		x.plan.invalidate(seq, id)
+	}
+	subject.seqs.Add(seq)
 	added := x.live.Add(seq)
 	assert.True(added, "new sequence is new", seq)
 	if x.live.Len() == 1 {

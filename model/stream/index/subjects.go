@@ -14,7 +14,7 @@ const subjectChunk = 1024
 // NoSubject is the ID that Find returns for an unknown subject.
 const NoSubject = ^uint32(0)
 
-// subjectRow is a subject and its messages. Both are empty if the ID is free.
+// subjectRow is a subject and its messages. Both are empty if the ID is free, unless the row is stale.
 type subjectRow struct {
 	text string
 	seqs seqset.Set
@@ -35,6 +35,12 @@ type Subjects struct {
 	next uint32
 	// recent caches the last lookup, as publishers often repeat a subject.
 	recent uint32
+	// stale holds the IDs whose rows lag behind a bulk removal. If such an ID is free, its row and its entry in index are garbage.
+	// Otherwise its row may still list sequences of removed.
+	stale, removed seqset.Set
+	// unindexed holds the stale IDs whose entries reindex has dropped.
+	unindexed seqset.Set
+	visits    uint64
 }
 
 func newSubjects() Subjects {
@@ -42,8 +48,23 @@ func newSubjects() Subjects {
 }
 
 func (t *Subjects) row(id uint32) *subjectRow {
+	t.visits++
 	return &t.chunks[id/subjectChunk][id%subjectChunk]
 }
+
+// Visits counts the accesses to subjects since the index was last cleared. It measures work independently of the machine's speed.
+func (t *Subjects) Visits() uint64 { return t.visits }
+
+// current is like row, but brings a stale row up to date.
+func (t *Subjects) current(id uint32) *subjectRow {
+	if t.stale.Len() > 0 && t.stale.Remove(uint64(id)) {
+		t.refresh(id)
+	}
+	return t.row(id)
+}
+
+// ended reports whether the subject in a non-empty row has been removed.
+func (t *Subjects) ended(id uint32) bool { return t.stale.Len() > 0 && t.free.Contains(uint64(id)) }
 
 // Len returns the number of subjects.
 func (t *Subjects) Len() int { return int(uint64(t.next) - t.free.Len()) }
@@ -54,7 +75,7 @@ func (t *Subjects) Find(text []byte) uint32 {
 		return t.recent
 	}
 	id := t.index.Get(text)
-	if id == nil {
+	if id == nil || t.ended(*id) {
 		return NoSubject
 	}
 	t.recent = *id
@@ -65,7 +86,7 @@ func (t *Subjects) Find(text []byte) uint32 {
 func (t *Subjects) Text(id uint32) string { return t.row(id).text }
 
 // Seqs returns the messages of the subject with an ID.
-func (t *Subjects) Seqs(id uint32) *seqset.Set { return &t.row(id).seqs }
+func (t *Subjects) Seqs(id uint32) *seqset.Set { return &t.current(id).seqs }
 
 // Last returns the last message with exactly this subject, or 0 if there is none.
 func (t *Subjects) Last(text []byte) (last uint64) {
@@ -80,13 +101,19 @@ type Visitor = func(text string, seqs *seqset.Set) bool
 
 // All visits every subject in the order of IDs.
 func (t *Subjects) All(visit Visitor) {
-	for _, chunk := range t.chunks {
-		for i := range chunk {
-			if row := &chunk[i]; row.text != "" && !visit(row.text, &row.seqs) {
-				return
-			}
-		}
+	ids := t.IDs()
+	for id, ok := ids.First(); ok && visit(t.Text(uint32(id)), t.Seqs(uint32(id))); {
+		id, ok = ids.Next(id + 1)
 	}
+}
+
+// IDs returns a new set of the IDs in use.
+func (t *Subjects) IDs() (ids seqset.Set) {
+	if t.next > 0 {
+		ids.AddRange(0, uint64(t.next-1))
+		ids.Subtract(&t.free)
+	}
+	return ids
 }
 
 // Match visits the subjects that match a pattern in byte order. An invalid pattern is treated as a literal.
@@ -97,29 +124,35 @@ func (t *Subjects) Match(pattern string, visit Visitor) {
 		}
 		return
 	}
-	t.index.Query([]byte(pattern), func(_ []byte, id *uint32) bool { return visit(t.Text(*id), t.Seqs(*id)) })
+	t.index.Query([]byte(pattern), func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
 }
 
 // Step continues a scan until the budget is spent, and reports whether the scan is complete.
 func (t *Subjects) Step(scan *subject.Scan, budget *int, visit Visitor) bool {
-	return t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return visit(t.Text(*id), t.Seqs(*id)) })
+	return t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
 }
 
 // MatchAny visits the messages of each subject that matches any of the patterns, possibly more than once. Its cost is bounded by the
 // number of subjects, however many patterns there are.
 func (t *Subjects) MatchAny(patterns []string, visit func(seqs *seqset.Set)) {
 	unbounded := math.MaxInt
-	t.index.Step(subject.NewScan(patterns), &unbounded, func(_ []byte, id *uint32) bool {
-		visit(t.Seqs(*id))
+	t.Step(subject.NewScan(patterns), &unbounded, func(_ string, seqs *seqset.Set) bool {
+		visit(seqs)
 		return true
 	})
 }
 
 // create assigns an ID to a new subject. The caller must add a sequence to it.
 func (t *Subjects) create(text []byte) uint32 {
+	if t.stale.Len() > 0 {
+		if old := t.index.Get(text); old != nil {
+			t.current(*old) // releases the removed subject of the same name
+		}
+	}
 	id := t.next
 	if low, ok := t.free.First(); ok {
 		id = uint32(low)
+		t.current(id) // releases the previous owner of the ID, if it is still there
 		t.free.Remove(low)
 	} else {
 		t.next++
@@ -147,15 +180,65 @@ func (t *Subjects) place(id uint32, text string) {
 	t.index.Put([]byte(text), id)
 }
 
-// remove frees the ID of a subject that has no messages left.
-func (t *Subjects) remove(id uint32) {
+// remove frees the ID of a subject that has no messages left. If lazily is set, its row becomes stale.
+func (t *Subjects) remove(id uint32, lazily bool) {
 	row := t.row(id)
 	assert.True(row.seqs.Len() == 0, "removed subject has no messages", uint64(id))
-	t.index.Delete([]byte(row.text))
-	*row = subjectRow{}
+	if lazily {
+		t.stale.Add(uint64(id))
+	} else {
+		t.index.Delete([]byte(row.text))
+		*row = subjectRow{}
+	}
 	t.free.Add(uint64(id))
 	if t.recent == id {
 		t.recent = NoSubject
+	}
+}
+
+// removeAll frees the IDs of the subjects that a removal empties, and marks all affected rows as stale.
+func (t *Subjects) removeAll(r *removal) {
+	if t.stale.Len() == 0 {
+		t.removed.Clear()
+	}
+	t.removed.Unite(&r.gone)
+	t.stale.Unite(&r.shrunk)
+	t.stale.Unite(&r.emptied)
+	t.free.Unite(&r.emptied)
+	t.recent = NoSubject
+}
+
+// reindex replaces the tree with one that has no garbage.
+func (t *Subjects) reindex() {
+	ids := t.IDs()
+	t.index, t.unindexed = subject.Tree[uint32]{}, t.stale.Clone()
+	t.unindexed.Subtract(&ids)
+	for id, ok := ids.First(); ok; id, ok = ids.Next(id + 1) {
+		t.index.Put([]byte(t.Text(uint32(id))), uint32(id))
+	}
+}
+
+// refresh updates a stale row.
+func (t *Subjects) refresh(id uint32) (cost int) {
+	row := t.row(id)
+	cost = SetCost(&row.seqs)
+	if !t.free.Contains(uint64(id)) {
+		row.seqs.Subtract(&t.removed)
+		assert.True(row.seqs.Len() > 0, "a subject that outlives a removal has messages", uint64(id))
+		return cost
+	}
+	// After reindex, an entry with this text belongs to a newer subject.
+	if !t.unindexed.Remove(uint64(id)) {
+		t.index.Delete([]byte(row.text))
+	}
+	*row = subjectRow{}
+	return cost
+}
+
+// tidy refreshes stale rows until the budget is spent.
+func (t *Subjects) tidy(budget *int) {
+	if t.stale.Drain(budget, func(id uint64) int { return t.refresh(uint32(id)) }) {
+		t.removed.Clear()
 	}
 }
 

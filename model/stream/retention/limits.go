@@ -26,39 +26,71 @@ func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
 // shortened. With discard_new_per_subject it only rejects new messages; unlike nats-server, it then deletes nothing that was
 // acknowledged.
 func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
-	limit := config.MaxMsgsPerSubject
-	// Visiting every subject is expensive, and unnecessary if a limit that is at least as strict was enforced before.
-	enforced := old.MaxMsgsPerSubject > 0 && old.MaxMsgsPerSubject <= limit && !old.DiscardNewPerSubject
-	if limit > 0 && !config.DiscardNewPerSubject && !enforced {
-		r.removeAll(r.excessPerSubject(uint64(limit)), consumer.Limited)
+	if limit := newSubjectLimit(old, config); limit > 0 {
+		s := r.surplus
+		if s == nil || s.limit != limit || s.state != r.index.Digest(0) {
+			s = newSurplus(r.index, limit)
+		}
+		s.step(math.MaxInt)
+		r.removeAll(&s.seqs, consumer.Limited)
 	}
 	r.enforceTotals(config)
 }
 
-// excessPerSubject returns all messages except the newest limit of each subject.
-func (r *Remover) excessPerSubject(limit uint64) *seqset.Set {
-	excess := new(seqset.Set)
-	r.index.Subjects.All(func(_ string, seqs *seqset.Set) bool {
-		if seqs.Len() > limit+removeEachMax {
+// newSubjectLimit returns the per-subject limit that a change of the configuration has to enforce, or 0.
+func newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
+	limit := config.MaxMsgsPerSubject
+	// Visiting every subject is expensive, and unnecessary if a limit that is at least as strict was enforced before.
+	enforced := old.MaxMsgsPerSubject > 0 && old.MaxMsgsPerSubject <= limit && !old.DiscardNewPerSubject
+	if limit > 0 && !config.DiscardNewPerSubject && !enforced {
+		return uint64(limit)
+	}
+	return 0
+}
+
+// surplus is a search for all messages except the newest limit of each subject.
+type surplus struct {
+	index *index.Index
+	state uint64 // digest of the index, which must not change during the search
+	limit uint64
+	left  seqset.Set // IDs of the subjects that have yet to be visited
+	seqs  seqset.Set // the result
+}
+
+func newSurplus(x *index.Index, limit uint64) *surplus {
+	return &surplus{index: x, state: x.Digest(0), limit: limit, left: x.Subjects.IDs()}
+}
+
+// step does one slice of the search and reports whether it is complete.
+func (s *surplus) step(budget int) (done bool) {
+	return s.left.Drain(&budget, func(id uint64) (cost int) {
+		seqs := s.index.Subjects.Seqs(uint32(id))
+		if seqs.Len() > s.limit+removeEachMax {
 			oldest := seqs.Clone()
-			oldest.RemoveRange(seqs.Select(seqs.Len()-limit+1), index.SeqMax)
-			excess.Unite(&oldest)
-			return true
+			oldest.RemoveRange(seqs.Select(seqs.Len()-s.limit+1), index.SeqMax)
+			s.seqs.Unite(&oldest)
+			return 2 * index.SetCost(seqs)
 		}
 		seq, _ := seqs.First()
-		for left := seqs.Len(); left > limit; left-- {
-			excess.Add(seq)
+		for left := seqs.Len(); left > s.limit; left-- {
+			s.seqs.Add(seq)
 			seq, _ = seqs.Next(seq + 1)
 		}
-		return true
+		return 1
 	})
-	return excess
 }
 
 // enforceTotals removes the oldest messages beyond max_msgs and max_bytes.
 func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
+	if r.findExcess(config) {
+		r.removeAll(&r.excess, consumer.Limited)
+	}
+}
+
+// findExcess reports whether enforceTotals has messages to remove. If so, it puts them into r.excess.
+func (r *Remover) findExcess(config *jsapi.StreamConfig) bool {
 	if config.Discard != jsapi.DiscardOld {
-		return
+		return false
 	}
 	msgs, bytes := uint64(math.MaxUint64), uint64(math.MaxUint64)
 	if config.MaxMsgs > 0 {
@@ -69,6 +101,7 @@ func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
 	}
 	if r.index.Len() > msgs || r.index.Bytes() > bytes {
 		r.index.Excess(msgs, bytes, &r.excess)
-		r.removeAll(&r.excess, consumer.Limited)
+		return true
 	}
+	return false
 }

@@ -78,6 +78,13 @@ func (r *Remover) PurgeBelow(bound uint64) uint64 {
 // PurgeFilter removes messages that match a filter and returns their number: those below bound, or all but the newest keep, or all if
 // both are 0.
 func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
+	matching := r.selectFiltered(filter, bound, keep)
+	r.removeAll(matching, consumer.Purged)
+	return matching.Len()
+}
+
+// selectFiltered returns the messages that PurgeFilter removes.
+func (r *Remover) selectFiltered(filter string, bound, keep uint64) *seqset.Set {
 	var matching seqset.Set
 	if indexed := r.consumers.Views.Indexed(filter); indexed != nil {
 		matching = indexed.Clone()
@@ -85,7 +92,7 @@ func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
 		r.index.Subjects.MatchAny([]string{filter}, matching.Unite)
 	}
 	if keep >= matching.Len() {
-		return 0
+		return new(seqset.Set)
 	}
 	switch {
 	case bound > 0:
@@ -93,8 +100,7 @@ func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
 	case keep > 0:
 		matching.RemoveRange(matching.Select(matching.Len()-keep+1), index.SeqMax)
 	}
-	r.removeAll(&matching, consumer.Purged)
-	return matching.Len()
+	return &matching
 }
 
 // RollupSubject removes the messages on a subject that precede seq. A subject with wildcards acts as a filter.

@@ -22,6 +22,7 @@ type Remover struct {
 	consumers *consumers.Set
 	entry     *consumer.Batch
 	excess    seqset.Set // scratch space
+	surplus   *surplus   // from PrepareLimits, or nil
 }
 
 // NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
@@ -47,15 +48,26 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		return
 	}
 	r.index.RemoveAll(gone)
+	r.forgetAll(gone)
+	r.consumers.RemovedAll(gone, why)
+	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// forgetRangesMax is the number of ranges up to which a large removal is reported to storage range by range.
+const forgetRangesMax = 4
+
+// forgetAll tells storage that a set of messages is gone.
+func (r *Remover) forgetAll(gone *seqset.Set) {
 	ranges := 0
-	gone.Ranges(func(_, _ uint64) bool { ranges++; return true })
-	r.entry.Out.Grow(ranges + ranges/8) // effects are large, and growing the list step by step would cost more than the removal
+	gone.Ranges(func(_, _ uint64) bool { ranges++; return ranges <= forgetRangesMax })
+	if ranges > forgetRangesMax && gone.Len() > r.index.Few() {
+		r.entry.Emit(effect.ForgetSet).Seqs = new(gone.Clone())
+		return
+	}
 	gone.Ranges(func(first, last uint64) bool {
 		r.forget(first, last)
 		return true
 	})
-	r.consumers.RemovedAll(gone, why)
-	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
 
 // forget tells storage that the messages [first, last] are gone. It extends the previous effect if the ranges are adjacent.

@@ -34,66 +34,119 @@ func (e Entry) hash() uint64 { return digest.Mix(digest.Mix(e.Seq, digest.Salt),
 // Table holds the schedules of a stream. Subjects are identified by their IDs in the message index.
 type Table struct {
 	seqOf map[uint32]uint64 // by subject
-	dueOf map[uint64]int64  // by sequence
+	slots map[uint64]slot   // by sequence
 	seqs  seqset.Set
-	// queue orders the schedules. Entries that disagree with dueOf are stale and are dropped lazily.
+	// garbage holds the sequences that RemoveAll has removed and that are still in the maps.
+	garbage seqset.Set
+	// queue orders the schedules. Entries that disagree with DueOf are stale and are dropped lazily.
 	queue heap.Heap[Entry]
 	sum   uint64
 	dirty *section.Dirty
 }
 
+type slot struct {
+	due     int64
+	subject uint32
+}
+
 // New returns an empty table.
 func New(dirty *section.Dirty) Table {
-	return Table{seqOf: make(map[uint32]uint64), dueOf: make(map[uint64]int64), dirty: dirty}
+	return Table{seqOf: make(map[uint32]uint64), slots: make(map[uint64]slot), dirty: dirty}
 }
 
 // Len returns the number of schedules.
-func (t *Table) Len() int { return len(t.seqOf) }
+func (t *Table) Len() int { return int(t.seqs.Len()) }
 
 // SeqOf returns the sequence of a subject's schedule, or 0 if it has none.
-func (t *Table) SeqOf(subject uint32) uint64 { return t.seqOf[subject] }
+func (t *Table) SeqOf(subject uint32) uint64 {
+	if seq := t.seqOf[subject]; !t.garbage.Contains(seq) {
+		return seq
+	}
+	return 0
+}
 
 // DueOf returns the due time of the schedule at seq, and whether that message is a schedule.
 func (t *Table) DueOf(seq uint64) (int64, bool) {
-	due, ok := t.dueOf[seq]
-	return due, ok
+	if t.garbage.Contains(seq) {
+		return 0, false
+	}
+	s, ok := t.slots[seq]
+	return s.due, ok
 }
 
 // Set makes e the schedule of a subject, replacing any previous one.
 func (t *Table) Set(subject uint32, e Entry) {
 	t.Remove(subject)
-	t.seqOf[subject], t.dueOf[e.Seq] = e.Seq, e.Due
+	t.seqOf[subject], t.slots[e.Seq] = e.Seq, slot{e.Due, subject}
 	t.seqs.Add(e.Seq)
 	t.queue.Push(e)
 	t.sum += e.hash()
 	t.dirty.Add(section.Schedules | e.Seq/chunkLen)
-	if t.queue.Len() > 2*t.Len()+64 {
+	if t.queue.Len() > 2*len(t.slots)+64 {
 		// Most entries are stale. Rebuilding is amortized over the calls that made them so.
 		t.queue = heap.Heap[Entry]{}
-		for seq, due := range t.dueOf { // order-free: a heap has one order
-			t.queue.Push(Entry{seq, due})
+		for seq, s := range t.slots { // order-free: a heap has one order
+			t.queue.Push(Entry{seq, s.due})
 		}
 	}
 }
 
 // Remove drops the schedule of a subject, if it has one.
 func (t *Table) Remove(subject uint32) {
-	seq, ok := t.seqOf[subject]
-	if !ok {
+	seq := t.SeqOf(subject)
+	if seq == 0 {
 		return
 	}
-	t.sum -= Entry{seq, t.dueOf[seq]}.hash()
+	t.sum -= t.Share(seq)
 	delete(t.seqOf, subject)
-	delete(t.dueOf, seq)
+	delete(t.slots, seq)
 	t.seqs.Remove(seq)
 	t.dirty.Add(section.Schedules | seq/chunkLen)
 }
 
-// Next returns the schedule that is due first.
+// Share returns the part of Digest that belongs to a message.
+func (t *Table) Share(seq uint64) uint64 {
+	if due, ok := t.DueOf(seq); ok {
+		return Entry{seq, due}.hash()
+	}
+	return 0
+}
+
+// RemoveAll drops the schedules among the messages in gone, given the sum of their shares. Tidy releases the memory.
+func (t *Table) RemoveAll(gone *seqset.Set, shares uint64) {
+	removed := t.seqs.Clone()
+	t.seqs.Subtract(gone)
+	removed.Subtract(&t.seqs)
+	t.garbage.Unite(&removed)
+	t.sum -= shares
+	t.dirty.AddAll(section.AppendIDs(nil, section.Schedules, &removed, chunkLen))
+}
+
+// Untidy reports whether Tidy has work.
+func (t *Table) Untidy() bool { return t.garbage.Len() > 0 }
+
+// Tidy releases removed schedules until the budget is spent.
+func (t *Table) Tidy(budget *int) {
+	t.garbage.Drain(budget, func(seq uint64) int {
+		if subject := t.slots[seq].subject; t.seqOf[subject] == seq {
+			delete(t.seqOf, subject)
+		}
+		delete(t.slots, seq)
+		if t.queue.Len() > 0 && !t.current(t.queue.Top()) {
+			t.queue.Pop()
+		}
+		return 8
+	})
+}
+
+// staleMax bounds the stale entries that one call of Next drops.
+const staleMax = 2048
+
+// Next returns the schedule that is due first. After a bulk removal it may return a removed one that is due earlier; repeated calls get
+// past these.
 func (t *Table) Next() (Entry, bool) {
-	for t.queue.Len() > 0 {
-		top := t.queue.Top()
-		if due, ok := t.dueOf[top.Seq]; ok && due == top.Due {
+	for dropped := 0; t.queue.Len() > 0; dropped++ {
+		if top := t.queue.Top(); t.current(top) || dropped == staleMax {
 			return top, true
 		}
 		t.queue.Pop()
@@ -101,10 +154,17 @@ func (t *Table) Next() (Entry, bool) {
 	return Entry{}, false
 }
 
+// current reports whether an entry of the queue is not stale.
+func (t *Table) current(e Entry) bool {
+	due, ok := t.DueOf(e.Seq)
+	return ok && due == e.Due
+}
+
 // Due returns the schedules that are due at now, ordered by sequence. If there are more than limit, it returns the most overdue.
+// After a bulk removal it may return fewer; see Next.
 func (t *Table) Due(now int64, limit int) []Entry {
 	var due []Entry
-	for next, ok := t.Next(); ok && next.Due <= now && len(due) < limit; next, ok = t.Next() {
+	for next, ok := t.Next(); ok && next.Due <= now && len(due) < limit && t.current(next); next, ok = t.Next() {
 		t.queue.Pop()
 		if len(due) == 0 || due[len(due)-1] != next { // setting the same due time again queues it twice
 			due = append(due, next)
@@ -133,7 +193,7 @@ func (t *Table) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
 	dst = binary.AppendUvarint(dst, count)
 	before := first
 	for seq, ok := t.seqs.Next(first); ok && seq < end; seq, ok = t.seqs.Next(seq + 1) {
-		dst = binary.AppendVarint(binary.AppendUvarint(dst, seq-before), t.dueOf[seq])
+		dst = binary.AppendVarint(binary.AppendUvarint(dst, seq-before), t.slots[seq].due)
 		before = seq
 	}
 	return dst, count > 0

@@ -1,0 +1,61 @@
+package retention
+
+import (
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/seqset"
+)
+
+// The methods in this file predict what the next command removes, so that the index can plan the removal in slices. A wrong prediction
+// only costs time.
+
+// Task is long work. Each call does a slice of about budget visits to messages or subjects, and reports whether the work is complete.
+type Task = func(budget int) (done bool)
+
+// PreparePurge returns the work that can precede a purge or the equivalent rollup. A filter with wildcards should have a complete view by
+// the time the task runs.
+func (r *Remover) PreparePurge(c command.PurgeArgs) Task {
+	if c.Filter != "" {
+		return r.plan(func() *seqset.Set { return r.selectFiltered(c.Filter, c.Below, c.Keep) })
+	}
+	bound := c.Below
+	if c.Keep > 0 {
+		bound = r.boundOfKept(c.Keep)
+	}
+	if bound == 0 || bound > r.index.Last() { // the index will be cleared, which needs no plan
+		return r.index.StepCensuses
+	}
+	return r.plan(func() *seqset.Set { return new(r.index.Below(bound)) })
+}
+
+// PrepareLimits returns the work that can precede EnforceNewLimits, in order.
+func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) {
+	gone := new(seqset.Set)
+	if limit := newSubjectLimit(old, config); limit > 0 {
+		r.surplus = newSurplus(r.index, limit)
+		tasks, gone = append(tasks, r.surplus.step), &r.surplus.seqs
+	}
+	return append(tasks, r.plan(func() *seqset.Set {
+		if gone.Len() <= uint64(r.index.Slice) && r.findExcess(config) {
+			return &r.excess
+		}
+		return gone
+	}))
+}
+
+// plan returns a task that plans a removal. It calls predict in its first slice.
+func (r *Remover) plan(predict func() *seqset.Set) Task {
+	return func(budget int) bool {
+		if predict != nil {
+			r.index.PlanRemoval(predict())
+			predict = nil
+		}
+		return r.index.StepPlan(budget)
+	}
+}
+
+// ReleasePrepared discards the results of all tasks.
+func (r *Remover) ReleasePrepared() {
+	r.surplus = nil
+	r.index.DropPlan()
+}

@@ -1,0 +1,88 @@
+// Package slicer schedules the long work of streams: preparing a costly entry, releasing the memory of removed messages, and encoding a
+// checkpoint. One step does a slice for one stream and a slice of one checkpoint, however many are waiting.
+//
+// None of this work changes what a reader of the stream sees, so it can be interrupted or abandoned at any time.
+package slicer
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/disk/msgstore"
+	"weir/model/stream"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// Config sets the size and pace of slices. Production uses the zero value.
+type Config struct {
+	// Budget is the size of a slice; 0 means stream.SliceDefault.
+	Budget int
+	// PauseNanos is the longest wait between two slices. The simulator, whose steps take no time, sets it.
+	PauseNanos int64
+}
+
+// bytesPerVisit is how many bytes of a checkpoint are encoded for one unit of the budget.
+const bytesPerVisit = 32
+
+// Slicer holds the waiting work of one server. The zero value is ready to use.
+type Slicer struct {
+	Config
+	queue   []ident.Group // without duplicates, in the order of their turns
+	staging bool          // this step has left a checkpoint unfinished
+}
+
+func (s *Slicer) budget() int { return cmp.Or(s.Budget, stream.SliceDefault) }
+
+// Note queues a stream if its state machine or its message index has work.
+func (s *Slicer) Note(group ident.Group, m *stream.Machine, x *msgstore.Index) {
+	if m.HasWork() || x.Untidy() {
+		s.add(group)
+	}
+}
+
+// Prepares reports whether a stream's next entry must wait for preparation, and queues the stream if so.
+func (s *Slicer) Prepares(group ident.Group, m *stream.Machine, entry []byte) bool {
+	ready := m.PrepareEntry(entry)
+	if !ready {
+		s.add(group)
+	}
+	return !ready
+}
+
+func (s *Slicer) add(group ident.Group) {
+	if !slices.Contains(s.queue, group) {
+		s.queue = append(s.queue, group)
+	}
+}
+
+// Next must be called once per step, before Stage. It dequeues the stream whose turn it is, or returns 0.
+func (s *Slicer) Next() (group ident.Group) {
+	if s.staging = false; len(s.queue) > 0 {
+		group, s.queue = s.queue[0], s.queue[1:]
+	}
+	return group
+}
+
+// Work does one slice for the stream that Next returned, and queues it again if work remains.
+func (s *Slicer) Work(r *replica.Replica, m *stream.Machine, x *msgstore.Index) {
+	if r.Broken() == nil {
+		r.Guard(m.Work)
+		x.Tidy(s.budget())
+		s.Note(r.Group(), m, x)
+	}
+}
+
+// Stage encodes one slice of a stream's checkpoint, and reports whether the checkpoint should be taken now.
+func (s *Slicer) Stage(r *replica.Replica, x *msgstore.Index) (done bool) {
+	s.staging = !x.StageState(s.budget()) || !r.Checkpoints.Stage(bytesPerVisit*s.budget())
+	return !s.staging
+}
+
+// Deadline returns the monotonic time of the next slice, or 0 if there is no work.
+func (s *Slicer) Deadline(now int64) int64 {
+	if len(s.queue) == 0 && !s.staging {
+		return 0
+	}
+	return now + s.PauseNanos
+}
