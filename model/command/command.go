@@ -81,8 +81,11 @@ const (
 	// it ends the schedule.
 	Fire Kind = 22
 	// DeadLetter gives up a message that has failed at a consumer and stores its copy: Consumer, StreamSeq, and the message's Header
-	// and Payload.
+	// and Payload. It also applies to a message whose last delivery has timed out, without a Tick.
 	DeadLetter Kind = 23
+	// TickToFailure is like Tick, but the timers of a consumer with a dead-letter subject stop at the timeout of a last delivery, which is
+	// left to a DeadLetter: no fields.
+	TickToFailure Kind = 24
 
 	// FollowSource points a stream at an incarnation of one of its sources: FollowSourceArgs.
 	FollowSource Kind = 25
@@ -255,7 +258,7 @@ func appendBody(b []byte, c *Command) []byte {
 		return fields.AppendBytes(b, c.Reason)
 	case DeadLetter:
 		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
-	case Tick, FormCatalog:
+	case Tick, TickToFailure, FormCatalog:
 		return b
 	case Reset, AckCopied:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)

@@ -9,7 +9,7 @@ import (
 )
 
 func drawCommand(t *rapid.T) Command {
-	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, Purge,
+	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Settle, PlaceStream,
 		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)

@@ -11,7 +11,7 @@ var kindNames = map[Kind]string{
 	AckCopied: "acknowledge copied messages", PublishBatch: "publish batch", PublishFast: "publish in fast batch",
 	CreateStream: "create stream", UpdateStream: "update stream", DeleteStream: "delete stream",
 	RegisterServer: "register server", RemoveServer: "remove server", Settle: "settle placement", PlaceStream: "place stream",
-	FormCatalog: "form catalog", EndRestore: "end restore", RestoreConsumer: "restore consumer",
+	FormCatalog: "form catalog", EndRestore: "end restore", RestoreConsumer: "restore consumer", TickToFailure: "tick to failure",
 }
 
 // String implements fmt.Stringer.

@@ -46,6 +46,8 @@ type Batch struct {
 	Out *effect.List
 	// Retains is set if the stream has interest or work-queue retention.
 	Retains bool
+	// ToFailure makes Tick stop at the first timeout that needs a dead letter.
+	ToFailure bool
 	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
 

@@ -1,16 +1,19 @@
 package consumer
 
 import (
+	"slices"
+
 	"weir/model/effect"
 	"weir/model/header"
 )
 
-// A consumer with a dead-letter subject gives a message up only in the log entry that stores its copy. State machines have no
-// payloads, so a message that failed for the last time stays pending, and is never delivered again, until the leader has read it and
-// proposed the copy. A leader that fails meanwhile leaves that to the next one.
+// A consumer with a dead-letter subject gives a message up only in the log entry that stores its copy. State machines have no payloads,
+// so the leader reads the message before it records the last failure. The copy follows a Term or Nak in the same entry. After a
+// timeout, the copy itself is the record of the failure.
 //
-// The copy may have to wait for storage that only further deliveries can free. A failed message therefore blocks neither its subject
-// nor a place under max_ack_pending.
+// If the leader cannot supply the copy, it records the failure alone. The message then stays pending, and is never delivered again, until
+// the copy follows. That may need storage which only further deliveries can free, so a failed message blocks neither its subject nor a
+// place under max_ack_pending.
 
 // inFlight returns the number of messages that count against max_ack_pending.
 func (s *State) inFlight() int { return s.pending.live - int(min(s.pending.failed.Len(), FailedMax)) }
@@ -33,18 +36,73 @@ type Failure struct {
 	Terminated bool
 }
 
-// NextFailure returns the first message at or after seq that waits for its dead letter.
-func (s *State) NextFailure(seq uint64) (Failure, bool) {
-	if s.pending.failed.Len() == 0 {
+// Failures tells which messages of a consumer need dead letters. It is a read-only view of the State.
+type Failures struct {
+	rules   *rules
+	pending *pendingSet
+	state   *State
+}
+
+// Failures returns the view of the consumer's failed messages.
+func (s *State) Failures() Failures { return Failures{&s.rules, &s.pending, s} }
+
+// Enabled reports whether the consumer has a dead-letter subject.
+func (f Failures) Enabled() bool { return f.rules.deadLetters }
+
+// Next returns the first message at or after seq that waits for its dead letter.
+func (f Failures) Next(seq uint64) (Failure, bool) {
+	if f.pending.failed.Len() == 0 {
 		return Failure{}, false
 	}
-	seq, ok := s.pending.failed.Next(seq)
+	seq, ok := f.pending.failed.Next(seq)
 	if !ok {
 		return Failure{}, false
 	}
-	e := s.pending.find(seq)
-	meta, _ := s.log.Meta(seq)
-	return Failure{Seq: seq, Subject: meta.Subject, Consumer: s.name, Deliveries: uint64(e.deliveries), Terminated: e.phase == terminated}, true
+	return f.Of(seq, 0)
+}
+
+// Of returns the failure of a message that waits for its dead letter, or whose last delivery has timed out by now.
+func (f Failures) Of(seq uint64, now int64) (Failure, bool) {
+	e := f.pending.find(seq)
+	if e == nil || !e.phase.failed() && !f.rules.timedOutFinally(e, now) {
+		return Failure{}, false
+	}
+	meta, _ := f.state.log.Meta(seq)
+	return Failure{Seq: seq, Subject: meta.Subject, Consumer: f.state.name, Deliveries: uint64(e.deliveries), Terminated: e.phase == terminated}, true
+}
+
+func (r *rules) timedOutFinally(e *entry, now int64) bool {
+	return r.deadLetters && e.phase < queued && e.deadline <= now && r.exhausted(uint64(e.deliveries))
+}
+
+// FinalTimeouts returns up to limit messages that need a dead letter because their last delivery has timed out by now, in ascending
+// order. The result is empty as long as TickToFailure has earlier timers to run. It examines at most TickMax timers.
+func (f Failures) FinalTimeouts(now int64, limit int) (seqs []uint64) {
+	if e := f.pending.nextDue(); e == nil || !f.rules.timedOutFinally(e, now) {
+		return nil
+	}
+	budget := TickMax
+	f.pending.deadlines.walk(0, now, func(h hint) bool {
+		if e := f.pending.find(h.seq); e != nil && f.rules.timedOutFinally(e, now) {
+			seqs = append(seqs, h.seq)
+		}
+		budget--
+		return budget > 0 && len(seqs) < limit
+	})
+	slices.Sort(seqs)
+	return slices.Compact(seqs) // the heap may hold outdated hints too
+}
+
+// Final reports whether a message would need a dead letter after a Term, or else after a Nak without a delay.
+func (f Failures) Final(d Delivery, term bool) bool {
+	if !f.rules.deadLetters {
+		return false
+	}
+	e := f.pending.find(d.StreamSeq)
+	if e == nil || e.phase.failed() {
+		return false
+	}
+	return term || f.rules.exhausted(uint64(e.deliveries)) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer
 }
 
 // DeadLetterHeader returns the header of the dead letter of a message whose own header is original. Fields that instruct the
@@ -69,7 +127,7 @@ func (f Failure) DeadLetterHeader(original []byte) []byte {
 	return header.AppendEnd(hdr)
 }
 
-// GiveUp ends a message that NextFailure returned. If its dead letter is stored, the message counts as acknowledged. Otherwise
+// GiveUp ends a message that Failures.Of returned. If its dead letter is stored, the message counts as acknowledged. Otherwise
 // the consumer still owes it, like any message that reached max_deliver, so that the stream keeps it.
 func (s *State) GiveUp(b *Batch, f Failure, stored bool) {
 	before := s.urgency()

@@ -16,7 +16,7 @@ func TestRepeatedTermKeepsAMessageWithoutDeadLetter(t *testing.T) {
 	d := Delivery{StreamSeq: seq, ConsumerSeq: 1, Deliveries: 1}
 	s.Deliver(b, Request{Count: 1})
 	s.Term(b, d, "")
-	failure, _ := s.NextFailure(seq)
+	failure, _ := s.Failures().Next(seq)
 	s.GiveUp(b, failure, false)
 	if s.Term(b, d, ""); !s.Owes(seq) || len(b.Settled) > 0 {
 		t.Error("the second Term releases the only copy of the message")
@@ -57,7 +57,7 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 	}
 	restored := New(params, &log, 2)
 	restored.Resume(&progress)
-	if f, _ := restored.NextFailure(0); f.Seq != waiting || !f.Terminated {
+	if f, _ := restored.Failures().Next(0); f.Seq != waiting || !f.Terminated {
 		t.Errorf("the first failure is %+v", f)
 	}
 	if !restored.Owes(refused) {

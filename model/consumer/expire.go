@@ -19,7 +19,7 @@ func (s *State) Tick(b *Batch) {
 	s.resume(b)
 	for range TickMax {
 		e := s.pending.nextDue()
-		if e == nil || e.deadline > b.Time {
+		if e == nil || e.deadline > b.Time || b.ToFailure && s.rules.timedOutFinally(e, b.Time) {
 			break
 		}
 		s.requeue(b, e)

@@ -13,15 +13,18 @@ type FailedMessage struct {
 	Consumer uint64
 }
 
-// FailedMessages returns up to limit messages that wait for their dead letters, ordered by consumer and sequence.
-func (m *Machine) FailedMessages(limit int) (failed []FailedMessage) {
+// HasDeadLetters reports whether any consumer has a dead-letter subject.
+func (m *Machine) HasDeadLetters() bool { return m.consumers.HasDeadLetters() }
+
+// FailedMessages returns up to limit messages that wait for their dead letters, or whose last delivery has timed out by now. They are
+// ordered by consumer.
+func (m *Machine) FailedMessages(now int64, limit int) (failed []FailedMessage) {
 	if m.config.Restoring() {
 		return nil
 	}
-	m.consumers.Failures(func(id, seq uint64) bool {
+	m.consumers.Failures(now, limit, func(id, seq uint64) {
 		meta, _ := m.Get(seq)
 		failed = append(failed, FailedMessage{meta, id})
-		return len(failed) < limit
 	})
 	return failed
 }
@@ -34,8 +37,8 @@ func (w *writer) deadLetter(c *command.Command) {
 		w.entry.Reject(jsapi.CodeConsumerNotFound.Err())
 		return
 	}
-	failure, ok := state.NextFailure(c.StreamSeq)
-	if !ok || failure.Seq != c.StreamSeq { // proposed twice, or acknowledged or removed meanwhile
+	failure, ok := state.Failures().Of(c.StreamSeq, w.entry.Time)
+	if !ok { // proposed twice, or acknowledged or removed meanwhile
 		w.entry.Result()
 		return
 	}

@@ -188,7 +188,8 @@ func (m *Machine) applyCommand() {
 	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Ack, command.Nak, command.Progress,
 		command.Term, command.Release, command.Reset, command.AckCopied, command.RestoreConsumer:
 		m.consumers.Apply(c)
-	case command.Tick:
+	case command.Tick, command.TickToFailure:
+		m.entry.ToFailure = c.Kind == command.TickToFailure
 		m.tick()
 	case command.Purge:
 		m.remover.Purge(c.Args.(command.PurgeArgs), m.config)

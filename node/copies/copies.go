@@ -140,6 +140,12 @@ func (w *World) Propose(id ident.Group, c *command.Command, done func(*effect.Ef
 	w.Tenants.Generated(g)
 }
 
+// Attach implements firing.World.
+func (w *World) Attach(id ident.Group, c *command.Command, done func(*effect.Effect)) {
+	w.group(id).Replica.Proposals.AttachNext()
+	w.Propose(id, c, done)
+}
+
 // CanFetch implements mirror.World.
 func (w *World) CanFetch(id ident.Group) bool {
 	g := w.Groups.Get(id)

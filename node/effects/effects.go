@@ -5,6 +5,7 @@
 package effects
 
 import (
+	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/meta"
 	"weir/node/api"
@@ -133,4 +134,7 @@ func (d *Dispatcher) Committed(nanos int64) { d.View.Committed(nanos) }
 func (d *Dispatcher) Schedule(g *groups.Group) int64 { return d.Copies.Firing.Deadline(g.ID) }
 
 // Fire implements groups.Observer.
-func (d *Dispatcher) Fire(g *groups.Group) { d.Copies.Firing.Run(g.ID) }
+func (d *Dispatcher) Fire(g *groups.Group) command.Kind {
+	d.Copies.Firing.Run(g.ID)
+	return d.Copies.Firing.TickKind(g.ID)
+}

@@ -44,12 +44,18 @@ type World interface {
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// Attach is like Propose, but adds the command to the entry of the one that was just proposed.
+	Attach(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// Takes reports whether this server leads a stream and commands can be proposed to it now.
+	Takes(group ident.Group) bool
 }
 
 // Runner fires the schedules of streams. It is not safe for concurrent use.
 type Runner struct {
 	world  World
 	rounds map[ident.Group]*round // by group
+	// failing holds the messages whose last failure is being read or proposed. CanFetch and StoresMessages bound it.
+	failing map[failure]bool
 }
 
 // round is a set of schedules of one stream that are being fired. The next round begins when all of them are done.
@@ -66,14 +72,16 @@ type round struct {
 }
 
 // New returns a Runner.
-func New(world World) *Runner { return &Runner{world: world, rounds: make(map[ident.Group]*round)} }
+func New(world World) *Runner {
+	return &Runner{world: world, rounds: make(map[ident.Group]*round), failing: make(map[failure]bool)}
+}
 
 // Deadline is when Run is to be called for a stream that is led here, unix nanoseconds; 0: it has no schedule. It can change
 // whenever an entry was applied.
 func (r *Runner) Deadline(group ident.Group) int64 {
 	machine := r.world.Stream(group)
 	at := machine.ScheduleDeadline()
-	if len(machine.FailedMessages(1)) > 0 {
+	if machine.HasDeadLetters() && len(machine.FailedMessages(r.world.Time(group), 1)) > 0 {
 		at = 1 // dead letters are due at once
 	}
 	if last := r.rounds[group]; at != 0 && last != nil {
@@ -107,32 +115,12 @@ func (r *Runner) Run(group ident.Group) {
 		}
 		r.fire(current, due)
 	}
-	for i, failed := range machine.FailedMessages(CountMax) {
+	for i, failed := range machine.FailedMessages(now, CountMax) {
 		if bytes += failed.Size; i > 0 && bytes > BytesMax {
 			break
 		}
 		r.deadLetter(current, failed)
 	}
-}
-
-// deadLetter reads a message that has failed at a consumer and proposes its dead letter.
-func (r *Runner) deadLetter(in *round, failed stream.FailedMessage) {
-	in.open++
-	r.world.Fetch(in.group, failed.Seq, func(m *msgstore.Msg, err error) {
-		switch {
-		case m == nil || err != nil:
-			r.fail(in)
-		case r.world.Term(in.group) != in.term:
-			r.done(in) // the next leader takes over
-		case !r.world.StoresMessages(in.group):
-			r.fail(in) // earlier copies of this round have used up the space
-		default:
-			letter := command.Command{
-				Kind: command.DeadLetter, Consumer: failed.Consumer, StreamSeq: failed.Seq, Header: m.Header, Payload: m.Payload,
-			}
-			r.world.Propose(in.group, &letter, func(*effect.Effect) { r.done(in) })
-		}
-	})
 }
 
 // fire reads a schedule and publishes its copy.

@@ -60,6 +60,12 @@ func (w *fakeWorld) Propose(_ ident.Group, c *command.Command, done func(*effect
 	w.proposed, w.done = append(w.proposed, *c), append(w.done, done)
 }
 
+func (w *fakeWorld) Attach(g ident.Group, c *command.Command, done func(*effect.Effect)) {
+	w.Propose(g, c, done)
+}
+
+func (w *fakeWorld) Takes(ident.Group) bool { return w.term != 0 }
+
 // read carries out the reads that wait, and those that follow from them.
 func (w *fakeWorld) read() {
 	for len(w.reads) > 0 {

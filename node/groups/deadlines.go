@@ -50,8 +50,9 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 		p.groups.timers.Set(g.armed, timers.GroupDeadline, uint64(g.ID))
 		return
 	}
+	kind := command.Tick
 	if g.Stream != nil {
-		p.groups.world.Fire(g)
+		kind = p.groups.world.Fire(g)
 	}
 	deadline := g.Replica.Machine().Deadline()
 	if g.ticking || deadline == 0 || deadline > p.groups.Time(g) {
@@ -59,5 +60,5 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 		return
 	}
 	g.ticking, g.lastTick = true, p.groups.now.Mono
-	p.groups.Propose(g, &command.Command{Kind: command.Tick}, nil)
+	p.groups.Propose(g, &command.Command{Kind: kind}, nil)
 }

@@ -9,6 +9,7 @@
 package groups
 
 import (
+	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/meta"
 	"weir/node/clock"
@@ -85,9 +86,10 @@ type Observer interface {
 	Ended(g *Group, waiting []*replica.Batch)
 	// Release unsubscribes a stream from its subjects; see seam.Account.Capture.
 	Release(g *Group)
-	// Schedule returns the stream time at which its next message schedule is due, or 0. Fire runs the schedules that are due.
+	// Schedule returns the stream time at which its next message schedule is due, or 0.
 	Schedule(g *Group) int64
-	Fire(g *Group)
+	// Fire proposes the schedules and dead letters that are due, and returns the command that runs the other timers.
+	Fire(g *Group) command.Kind
 	// ServerRemoved is called on the catalog leader when a server is removed from the cluster.
 	ServerRemoved(s *meta.Server)
 }

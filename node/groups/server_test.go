@@ -3,6 +3,7 @@ package groups
 import (
 	"testing"
 
+	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -117,7 +118,7 @@ func (s *server) Shared() bool                   { return false }
 func (s *server) WorkFor(*Account)               {}
 func (s *server) Release(*Group)                 {}
 func (s *server) Schedule(*Group) int64          { return 0 }
-func (s *server) Fire(*Group)                    {}
+func (s *server) Fire(*Group) command.Kind       { return command.Tick }
 func (s *server) Committed(int64)                {}
 func (s *server) Applied(*Group, bool, bool)     {}
 func (s *server) Undone(*Group, *replica.Batch)  {}

@@ -58,6 +58,7 @@ type Proposals struct {
 	pacer   groupcommit.Pacer
 
 	open      *Batch
+	attach    bool     // see AttachNext
 	closed    []*Batch // oldest first
 	proposed  int      // length of the prefix of closed that Raft has accepted
 	withheld  []*Batch // proposed batches whose entries lack their data, oldest first
@@ -129,6 +130,12 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 	b.addOrigin(reply, done)
 	p.countBytes(b.bytes() - before)
 	return b
+}
+
+// AttachNext puts the next command into the entry of the command that was just added, whatever its size.
+func (p *Proposals) AttachNext() {
+	assert.True(p.open != nil, "a command is attached to an open batch")
+	p.attach = true
 }
 
 // Reserve notes that the command added last stores size bytes of messages; see Storing.
@@ -212,6 +219,10 @@ func (p *Proposals) resolvedToken() uint64 {
 
 // batchFor returns an open batch that can take a command of the given size.
 func (p *Proposals) batchFor(bytes int) *Batch {
+	if p.attach {
+		p.attach = false
+		return p.open
+	}
 	single := bytes >= cmp.Or(p.config.ApartBytes, ApartBytesDefault)
 	if b := p.open; b != nil {
 		costlyGrowth := len(b.data)+bytes+commandBytes > cap(b.data) && bytes >= mediumBytesMin && len(b.data) >= overlapBytesMin
@@ -259,7 +270,7 @@ func (p *Proposals) close() {
 
 // closeBefore closes the open batch if the next command must start an entry.
 func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
-	if p.open != nil && p.config.StartsEntry != nil && p.config.StartsEntry(kind, subject, header) {
+	if p.open != nil && !p.attach && p.config.StartsEntry != nil && p.config.StartsEntry(kind, subject, header) {
 		p.close()
 	}
 }

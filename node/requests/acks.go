@@ -1,6 +1,8 @@
 package requests
 
 import (
+	"bytes"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi/jsack"
@@ -55,12 +57,10 @@ func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path 
 	next := body.Kind == jsack.Next
 	var done func(*effect.Effect)
 	if len(m.Reply) > 0 && !next {
-		reply := append([]byte(nil), m.Reply...)
-		done = func(result *effect.Effect) {
-			if result != nil && result.Err == nil && result.Confirm {
-				confirmAck(account, reply)
-			}
-		}
+		done = confirmation(account, bytes.Clone(m.Reply))
+	}
+	if (c.Kind == command.Term || c.Kind == command.Nak) && consumer.Failures().Enabled() && d.Firing.ProposeFailure(g.ID, consumer, c, done) {
+		return true
 	}
 	if done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending() {
 		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
@@ -81,6 +81,15 @@ func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path 
 func (d *Dispatcher) isForeign(g *groups.Group, ack *jsack.Reply) bool {
 	stored, held := g.Stream.Get(ack.StreamSeq)
 	return held && stored.Time != ack.TimeNanos
+}
+
+// confirmation returns a callback that confirms an acknowledgement once it is recorded.
+func confirmation(a *groups.Account, reply []byte) func(*effect.Effect) {
+	return func(result *effect.Effect) {
+		if result != nil && result.Err == nil && result.Confirm {
+			confirmAck(a, reply)
+		}
+	}
 }
 
 // confirmAck confirms an acknowledgement with an empty message.

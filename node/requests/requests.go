@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi/jsack"
 	"weir/node/api"
 	"weir/node/delivery"
+	"weir/node/firing"
 	"weir/node/forward"
 	"weir/node/groups"
 	"weir/node/seam"
@@ -27,6 +28,7 @@ type Dispatcher struct {
 	Tenants   *tenants.Table
 	Groups    *groups.Groups
 	Desk      *delivery.Desk
+	Firing    *firing.Runner
 	Broker    seam.Broker
 	API       *api.API
 	Forwarder Forwarder

@@ -119,10 +119,13 @@ func (c *Consumer) dueAt(now int64, deliveries uint64) int64 {
 }
 
 // tick ends the ack waits and delays that have passed.
-func (c *Consumer) tick(now int64) {
+func (c *Consumer) tick(now int64, toFailure bool) {
 	c.resume(now)
 	for _, p := range slices.Clone(c.Pending) {
-		if !p.Queued && p.Due <= now {
+		stops := func(o Pending) bool {
+			return c.timedOutFinally(&o, now) && (o.Due < p.Due || o.Due == p.Due && o.Seq <= p.Seq)
+		}
+		if !p.Queued && p.Due <= now && !(toFailure && slices.ContainsFunc(c.Pending, stops)) {
 			c.again(p.Seq)
 		}
 	}

@@ -16,6 +16,11 @@ const (
 
 func (c *Consumer) deadLetterSubject() string { return c.Config.Metadata["weir.dead_letter_subject"] }
 
+// timedOutFinally reports whether a message needs a dead letter because its last delivery has timed out.
+func (c *Consumer) timedOutFinally(p *Pending, now int64) bool {
+	return c.deadLetterSubject() != "" && !p.Queued && p.Due <= now && c.spent(p)
+}
+
 // blocked reports whether the consumer orders per subject and an older message of the same subject may still be delivered.
 func (c *Consumer) blocked(seq uint64) bool {
 	return c.Config.Metadata["weir.order_per_subject"] == "true" && slices.ContainsFunc(c.Pending, func(p Pending) bool {
@@ -64,6 +69,9 @@ func (c *Consumer) giveUp(p Pending, stored bool) {
 // DeadLetter gives up a message that has failed and stores its copy, if the stream takes it. It reports whether it did store it.
 func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
 	s, p := c.stream, c.find(seq)
+	if p != nil && c.timedOutFinally(p, now) {
+		c.again(seq)
+	}
 	if p == nil || p.Failed == "" {
 		return false
 	}

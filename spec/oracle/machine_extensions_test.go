@@ -46,7 +46,7 @@ func (r *machineRun) drawExtensions(c *jsapi.ConsumerConfig) {
 func (r *machineRun) deadLetters() {
 	r.flush()
 	var commands []command.Command
-	for _, f := range r.machine.FailedMessages(oneOf(r.t, "limit", 100, 1)) {
+	for _, f := range r.machine.FailedMessages(r.now, oneOf(r.t, "limit", 100, 1)) {
 		m := r.oracle.Get(f.Seq)
 		commands = append(commands, command.Command{
 			Kind: command.DeadLetter, Consumer: f.Consumer, StreamSeq: f.Seq, Header: []byte(m.Header), Payload: []byte(m.Payload),
@@ -67,7 +67,7 @@ func (r *machineRun) deadLetters() {
 // compareFailed compares which messages wait for their dead letters.
 func (r *machineRun) compareFailed() {
 	var got, want [][2]uint64
-	for _, f := range r.machine.FailedMessages(1000) {
+	for _, f := range r.machine.FailedMessages(0, 1000) {
 		got = append(got, [2]uint64{f.Consumer, f.Seq})
 	}
 	for _, c := range r.oracle.Consumers {

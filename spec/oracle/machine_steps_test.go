@@ -340,8 +340,14 @@ func (r *machineRun) tick() {
 	r.flush()
 	r.now += int64(oneOf(r.t, "wait", 6*time.Second, 0, time.Second))
 	r.oracle.Clock = r.now
-	r.oracle.Tick(r.now)
-	r.do(command.Command{Kind: command.Tick}, "tick", "")
+	if r.extended && oneOf(r.t, "to failure", true, false) {
+		r.oracle.TickToFailure(r.now)
+		r.do(command.Command{Kind: command.TickToFailure}, "tick to failure", "")
+		oneOf(r.t, "then", r.deadLetters, r.flush)()
+	} else {
+		r.oracle.Tick(r.now)
+		r.do(command.Command{Kind: command.Tick}, "tick", "")
+	}
 	r.flush()
 }
 

@@ -212,7 +212,7 @@ func describe(effects []effect.Effect, ordinal int32, kind command.Kind) string 
 			fmt.Fprintf(&b, "%d delivered, stop %d ", e.Count, e.Stop)
 		}
 	}
-	if wanted := 1; results != wanted && kind != command.Tick {
+	if wanted := 1; results != wanted && kind != command.Tick && kind != command.TickToFailure {
 		fmt.Fprintf(&b, "%d results", results)
 	}
 	return strings.TrimSpace(b.String())

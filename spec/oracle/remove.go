@@ -30,7 +30,12 @@ func (s *Stream) enforceLimits() {
 }
 
 // Tick acts on all deadlines that have passed: messages older than max_age go, ack waits and delays end.
-func (s *Stream) Tick(now int64) {
+func (s *Stream) Tick(now int64) { s.tick(now, false) }
+
+// TickToFailure is like Tick, but each consumer stops at the first timeout that needs a dead letter.
+func (s *Stream) TickToFailure(now int64) { s.tick(now, true) }
+
+func (s *Stream) tick(now int64, toFailure bool) {
 	s.expire(now)
 	for _, b := range s.Fast {
 		if b.Until <= now {
@@ -38,7 +43,7 @@ func (s *Stream) Tick(now int64) {
 		}
 	}
 	for _, c := range s.Consumers {
-		c.tick(now)
+		c.tick(now, toFailure)
 	}
 }
 

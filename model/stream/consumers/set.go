@@ -207,13 +207,27 @@ func (s *Set) counted() int {
 	return n
 }
 
-// Failures visits the messages that wait for their dead letters, until visit returns false.
-func (s *Set) Failures(visit func(consumerID, seq uint64) bool) {
+// HasDeadLetters reports whether any consumer has a dead-letter subject.
+func (s *Set) HasDeadLetters() bool {
+	return slices.ContainsFunc(s.byID, func(m *member) bool { return m.state.Failures().Enabled() })
+}
+
+// Failures visits up to limit messages that need dead letters at the time now.
+func (s *Set) Failures(now int64, limit int, visit func(consumerID, seq uint64)) {
 	for _, m := range s.byID {
-		for f, ok := m.state.NextFailure(0); ok; f, ok = m.state.NextFailure(f.Seq + 1) {
-			if !visit(m.id, f.Seq) {
-				return
-			}
+		if !m.state.Failures().Enabled() {
+			continue
+		}
+		for f, ok := m.state.Failures().Next(0); ok && limit > 0; f, ok = m.state.Failures().Next(f.Seq + 1) {
+			visit(m.id, f.Seq)
+			limit--
+		}
+		if limit == 0 {
+			return
+		}
+		for _, seq := range m.state.Failures().FinalTimeouts(now, limit) {
+			visit(m.id, seq)
+			limit--
 		}
 	}
 }

@@ -102,6 +102,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
 	case command.Tick:
 		o.Tick(now)
+	case command.TickToFailure:
+		o.TickToFailure(now)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
 		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
