@@ -88,7 +88,7 @@ func (d *Desk) deliverEnded(group ident.Group, e *effect.Effect) {
 	if l.push != nil {
 		l.push.stopped(e)
 	}
-	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost {
+	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !l.pull.mismeasured() {
 		l.pull.remove(r)
 		if e.Count == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
 			l.pull.pin = pin{} // it was pinned for this message

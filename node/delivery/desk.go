@@ -270,6 +270,7 @@ func (d *Desk) close(l *line, why status) {
 		d.world.Watch(l.key.group, l.key.id, "", "")
 	}
 	l.closed = true
+	delete(d.tickets, l.pull.measured.ticket)
 	for _, it := range l.out.items[l.out.head:] {
 		if it.phase == itemReading {
 			delete(d.tickets, it.ticket)

@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"weir/model/command"
-	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsack"
 	"weir/spec/assert"
@@ -220,6 +219,11 @@ func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 		return
 	}
 	delete(d.tickets, ticket)
+	if l.pull.measured.ticket == ticket {
+		l.pull.finishMeasurement(stored)
+		l.mark()
+		return
+	}
 	l.out.reading--
 	for i := l.out.head; i < len(l.out.items); i++ {
 		it := &l.out.items[i]
@@ -247,6 +251,12 @@ func (o *outbox) deliver(it *item, stored Stored) {
 	}
 	o.message = Message{Subject: stored.Subject, Reply: o.reply, Header: stored.Header, Payload: stored.Payload}
 	size := len(stored.Subject) + len(o.reply) + len(stored.Header) + len(stored.Payload)
+	// Without acks a message cannot be released, and exceeding max_bytes is better than losing it.
+	if r := it.request; o.line.config.HeadersOnly && r != nil && r.bounded && size > r.bytesLeft && o.line.config.AckPolicy != jsapi.AckNone {
+		o.giveBack(it)
+		o.line.pull.refuseOversized(r)
+		return
+	}
 	o.sentStream, o.line.delivered = it.streamSeq, o.now
 	o.unchecked += size
 	if it.request == nil {
@@ -334,9 +344,4 @@ func (o *outbox) miss(it *item) {
 		o.line.pull.waiting.wanted++ // it is still queued
 	}
 	o.line.rearm()
-}
-
-// appendHeadersOnly appends a header block with the size of the payload that it stands for.
-func appendHeadersOnly(dst, block []byte, payloadBytes int) []byte {
-	return header.AppendEnd(header.AppendUintField(header.AppendOpen(dst, block), header.MsgSize, uint64(payloadBytes)))
 }

@@ -54,6 +54,8 @@ type puller struct {
 	pin pin
 	// backlog is the state of the consumer before the next message of a priority group.
 	backlog backlog
+	// measured is the next message of a headers_only consumer, for requests with max_bytes.
+	measured measurement
 }
 
 // admit queues a request, or returns the status that refuses it.
@@ -194,11 +196,10 @@ func (p *puller) pump(state *consumer.State) {
 	}
 }
 
-// proposeAlone proposes a Deliver for one request. The consumer state measures whole messages, so with headers_only a request with
-// max_bytes gets one message at a time and ends when the limit is reached.
+// proposeAlone proposes a Deliver for one request.
 func (p *puller) proposeAlone(r *request, count int) {
 	if r.bounded && p.line.config.HeadersOnly {
-		p.line.propose(r, 1, 0)
+		p.proposeHeaders(r)
 		return
 	}
 	p.line.propose(r, count, r.bytesLeft)

@@ -358,16 +358,6 @@ var stateDifferences = []difference{
 		reference: "", weir: `Unacknowledged message was deleted`, // random sequences do not compare these reports
 	},
 	{
-		what: "a request for headers is measured when they are read",
-		why: "Where only headers are delivered, max_bytes counts headers. Weir does not keep their sizes in memory, so the last message of " +
-			"a request may go beyond the bound.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","headers_only":true}}
-			pub s.a x
-			next S.c {"no_wait":true,"max_bytes":10}`,
-		reference: `409 Message Size Exceeds MaxBytes`, weir: `Nats-Msg-Size: 1`, // random sequences do not bound such requests
-	},
-	{
 		what: "the time until an acknowledgement counts from the delivery",
 		why:  "The reference server forgets when it delivered a message that is refused with a delay, and reports times below zero.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}

@@ -131,7 +131,7 @@ func (s *sequence) putConsumer() {
 	if s.aging {
 		delete(config, "max_ack_pending")
 	}
-	s.bounded, s.headersOnly = s.bounded || config["max_ack_pending"] != nil, s.headersOnly || config["headers_only"] != nil
+	s.bounded = s.bounded || config["max_ack_pending"] != nil
 	policies := []string{"all", "all", "new", "last", "by_start_time", "by_start_sequence"}
 	if s.retention == "interest" {
 		policies = policies[:5]
@@ -226,7 +226,7 @@ func (s *sequence) pull() {
 	} else {
 		request["expires"] = pick(s, 11*second, 43*second)
 	}
-	if !s.headersOnly && pick(s, false, false, false, true) {
+	if pick(s, false, false, false, true) {
 		request["max_bytes"] = pick(s, 100, 200, 400)
 	}
 	s.do(receiver, publication("$JS.API.CONSUMER.MSG.NEXT."+s.stream()+"."+s.drawConsumer(), s.name+"_in."+pick(s, "p1", "p2"), "", encode(request)))

@@ -109,8 +109,6 @@ type sequence struct {
 	sampled bool
 	// deleted has the names of the consumers that the reference server reported as deleted.
 	deleted []string
-	// headersOnly says that a consumer delivered headers only.
-	headersOnly bool
 	// handed are the deliveries of consumers, to be acknowledged.
 	handed []delivery
 	leniency
