@@ -174,6 +174,14 @@ func (c *cluster) request(i int, subject, body string) string {
 	return c.exchange(i, func(r *rig, id ident.Conn) { r.pub(id, subject, "_INBOX.q.1", body) })
 }
 
+// expect sends a request and checks that the answer contains want.
+func (c *cluster) expect(i int, subject, body, want string) {
+	c.t.Helper()
+	if got := c.request(i, subject, body); !strings.Contains(got, want) {
+		c.t.Fatalf("%s %s: got %q, want %q", subject, body, got, want)
+	}
+}
+
 // exchange has a client of a server send something with the reply subject _INBOX.q.1, and returns what comes back.
 func (c *cluster) exchange(i int, send func(r *rig, id ident.Conn)) string {
 	c.t.Helper()

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/node/engine"
 )
 
 // counted is a cluster of three with the stream S of three replicas, to which numbers are published one after the other.
@@ -131,4 +133,18 @@ func TestOnlyReplicasWithAVoteAreCurrent(t *testing.T) {
 		c.run(1)
 	}
 	t.Fatal("the replicas never become current")
+}
+
+func TestMaxHAAssetsBoundsReplicatedStreams(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.JetStream.Limits.MaxHAAssets = 1 })
+	for _, step := range [][3]string{
+		{"CREATE.A", `{"name":"A","num_replicas":3}`, `"created"`},
+		{"CREATE.B", `{"name":"B","num_replicas":2}`, "no suitable peers"},
+		{"CREATE.B", `{"name":"B"}`, `"created"`},
+		{"UPDATE.B", `{"name":"B","num_replicas":3}`, "no suitable peers"},
+		{"DELETE.A", "", `"success":true`},
+		{"UPDATE.B", `{"name":"B","num_replicas":3}`, `"created"`},
+	} {
+		c.expect(0, "$JS.API.STREAM."+step[0], step[1], step[2])
+	}
 }

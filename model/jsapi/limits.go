@@ -12,6 +12,8 @@ type Limits struct {
 	MaxRequestBatch int `json:"max_request_batch,omitempty"`
 	// MaxConsumers is the default number of consumers per stream; 0 means ConsumersDefaultMax, negative none.
 	MaxConsumers int `json:"default_max_consumers,omitempty"`
+	// MaxHAAssets caps the replicated streams on each server; 0: no cap.
+	MaxHAAssets int `json:"max_ha_assets,omitempty"`
 	// ServerMaxMemory and ServerMaxStore are the bytes that streams of all accounts may reserve; 0: no limit.
 	ServerMaxMemory int64 `json:"server_max_memory,omitempty"`
 	ServerMaxStore  int64 `json:"server_max_store,omitempty"`

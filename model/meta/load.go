@@ -57,6 +57,7 @@ func (t *tally) value() int64 {
 // load is the exact form of Load.
 type load struct {
 	replicas, preferred int
+	replicated          int // replicas of streams that ask for several
 	memory, store       tally
 }
 
@@ -142,6 +143,9 @@ func (pl *planner) count(s *Stream, sign int) {
 			pl.loads[r.Server] = l
 		}
 		l.replicas += sign
+		if s.Config.Replicas > 1 {
+			l.replicated += sign
+		}
 		if i == 0 {
 			l.preferred += sign
 		}

@@ -91,6 +91,9 @@ func (pl *planner) replan(next, old *Stream, p *proposal) *jsapi.Error {
 		recordMove(next, old)
 		return refused
 	case scaled && p.Config.Replicas > len(old.Replicas):
+		if search := pl.newSearch(p, nil, nil); old.Config.Replicas == 1 && search.atMaxHAAssets(old.Replicas[0].Server) {
+			return jsapi.CodeClusterNoPeers.With(search.why.text()) // the existing replica would begin to count
+		}
 		return pl.grow(next, p)
 	case scaled:
 		pl.shrink(next, p)

@@ -20,6 +20,7 @@ type search struct {
 	config    *jsapi.StreamConfig
 	view      *View
 	clustered bool // whether placement rules and server capacity apply
+	haMax     int  // max_ha_assets, or 0
 	online    map[ident.Server]struct{}
 	keep      []Replica    // replicas that stay
 	skip      []Replica    // replicas on servers that must not be chosen
@@ -37,8 +38,8 @@ type candidate struct {
 
 // refusal collects the reasons why servers did not qualify.
 type refusal struct {
-	offline, excluded, storage, unique bool
-	missing, forbidden                 map[string]struct{} // tags
+	offline, excluded, storage, unique, assets bool
+	missing, forbidden                         map[string]struct{} // tags
 }
 
 // text returns the error description, worded as in nats-server.
@@ -49,7 +50,7 @@ func (r *refusal) text() string {
 		text  string
 	}{
 		{r.offline, "peer offline"}, {r.excluded, "exclude tag set"}, {r.storage, "insufficient storage"},
-		{r.unique, "server tag not unique"},
+		{r.unique, "server tag not unique"}, {r.assets, "miscellaneous issue"},
 	} {
 		if reason.given {
 			text += ", " + reason.text
@@ -68,6 +69,7 @@ func tagList(title string, tags map[string]struct{}) string {
 // newSearch prepares a search. keep are the replicas that stay, skip those whose servers can not be chosen.
 func (pl *planner) newSearch(p *proposal, keep, skip []Replica) *search {
 	s := &search{planner: pl, config: p.Config, view: &p.View, clustered: p.Limits.Clustered, keep: keep, skip: skip}
+	s.haMax = p.Limits.MaxHAAssets
 	if len(p.View.Online) > 0 {
 		s.online = make(map[ident.Server]struct{}, len(p.View.Online))
 		for _, id := range p.View.Online {
@@ -126,6 +128,9 @@ func (s *search) candidates() []candidate {
 			s.why.storage = true
 			continue
 		}
+		if s.atMaxHAAssets(server.ID) {
+			continue
+		}
 		l := s.planner.load(server.ID)
 		reserved := l.Store
 		if s.config.Storage == jsapi.MemoryStorage {
@@ -138,6 +143,14 @@ func (s *search) candidates() []candidate {
 			cmp.Compare(a.order, b.order), cmp.Compare(a.load.Preferred, b.load.Preferred), cmp.Compare(a.server.ID, b.server.ID))
 	})
 	return s.distinctTags(found)
+}
+
+// atMaxHAAssets reports whether the stream is replicated and a server may take no more such streams, and records the reason if so.
+func (s *search) atMaxHAAssets(server ident.Server) bool {
+	l := s.planner.loads[server]
+	full := s.haMax > 0 && s.config.Replicas > 1 && l != nil && l.replicated >= s.haMax
+	s.why.assets = s.why.assets || full
+	return full
 }
 
 func rank(a, b bool) int {

@@ -184,6 +184,8 @@ type JetStream struct {
 type JetStreamLimits struct {
 	// MaxAckPending limits max_ack_pending of consumers.
 	MaxAckPending int64
+	// MaxHAAssets bounds the replicated streams on each server.
+	MaxHAAssets int64
 	// MaxRequestBatch bounds the batch of a pull request.
 	MaxRequestBatch int64
 	// MaxConsumers is the consumer limit of streams that set none; -1 means no limit.

@@ -100,7 +100,7 @@ func (l *JetStreamLimits) take(v value) {
 		{"default_max_consumers", func(v value) { v.integer64(&l.MaxConsumers, -1, math.MaxInt32) }},
 		{"duplicate_window", func(v value) { v.duration(&l.DuplicateWindowNanos) }},
 		{"batch", func(v value) { l.takeBatch(v) }},
-		unsupported("max_ha_assets"),
+		{"max_ha_assets", func(v value) { v.integer64(&l.MaxHAAssets, -1, math.MaxInt32) }},
 	})
 }
 

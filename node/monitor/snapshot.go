@@ -282,6 +282,7 @@ type JetStream struct {
 type JetStreamLimits struct {
 	MaxRequestBatch           int   `json:"max_request_batch,omitempty"`
 	MaxAckPending             int   `json:"max_ack_pending,omitempty"`
+	MaxHAAssets               int   `json:"max_ha_assets,omitempty"`
 	MaxDuplicateWindow        int64 `json:"max_duplicate_window,omitempty"`
 	MaxBatchInflightPerStream int   `json:"max_batch_inflight_per_stream,omitempty"`
 	MaxBatchInflightTotal     int   `json:"max_batch_inflight_total,omitempty"`

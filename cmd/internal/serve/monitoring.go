@@ -274,7 +274,7 @@ func (m *monitoring) Complete(s *monitor.Snapshot) {
 	j.MaxMemory, j.MaxStorage, j.UniqueTag = c.MaxMemoryBytes, c.MaxFileBytes, c.UniqueTag
 	limits := c.Limits
 	j.Limits = monitor.JetStreamLimits{
-		MaxRequestBatch: int(limits.MaxRequestBatch), MaxAckPending: int(limits.MaxAckPending),
+		MaxRequestBatch: int(limits.MaxRequestBatch), MaxAckPending: int(limits.MaxAckPending), MaxHAAssets: int(limits.MaxHAAssets),
 		MaxDuplicateWindow: limits.DuplicateWindowNanos, DefaultMaxConsumers: int(limits.MaxConsumers),
 		MaxBatchInflightPerStream: int(limits.BatchesPerStream), MaxBatchInflightTotal: int(limits.Batches),
 		MaxBatchSize: int(limits.BatchMessages), MaxBatchTimeout: limits.BatchTimeoutNanos,

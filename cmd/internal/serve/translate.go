@@ -127,6 +127,7 @@ func jetStream(j *config.JetStream, dir string) engine.JetStream {
 		Limits: jsapi.Limits{
 			DuplicateWindow:     time.Duration(j.Limits.DuplicateWindowNanos),
 			ServerMaxAckPending: int(max(j.Limits.MaxAckPending, 0)),
+			MaxHAAssets:         int(max(j.Limits.MaxHAAssets, 0)),
 			MaxRequestBatch:     int(max(j.Limits.MaxRequestBatch, 0)),
 			MaxConsumers:        int(j.Limits.MaxConsumers),
 			ServerMaxMemory:     max(j.MaxMemoryBytes, jsapi.NoCapacity),
