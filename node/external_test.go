@@ -144,3 +144,19 @@ func TestCopyAndExternalOriginAreDeletedTogether(t *testing.T) {
 		}
 	}
 }
+
+func TestExternalMirrorAnswersDirectGetsIfAskedTo(t *testing.T) {
+	for _, direct := range []bool{true, false} {
+		r := newExternalRig(t, "limits")
+		r.api("STREAM.CREATE.T", fmt.Sprintf(`{"name":"T","mirror":%s,"mirror_direct":%v}`, externalO, direct))
+		r.publishAndExpect(1, 1, 1)
+		r.api("STREAM.DELETE.O", "")
+		r.restart()
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB answer 1\r\n")
+		r.pub(1, "$JS.API.DIRECT.GET.O.o", "answer", "")
+		if got := r.read(1); strings.Contains(got, "Nats-Stream: T") != direct {
+			t.Errorf("mirror_direct %v: %q", direct, got)
+		}
+	}
+}

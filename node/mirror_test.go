@@ -3,11 +3,13 @@ package node_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
+	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -240,4 +242,33 @@ func TestMirrorFollowsThroughLossOfEitherLeader(t *testing.T) {
 			t.Fatalf("message %d: %q", seq, got)
 		}
 	}
+}
+
+func TestMirrorAnswersDirectGetsOnlyWithoutItsOrigin(t *testing.T) {
+	c := newCluster(t, 3)
+	const origin = `{"name":"O","subjects":["k"],"allow_direct":true}`
+	get := func(want string) {
+		t.Helper()
+		for i := range c.rigs {
+			c.expect(i, "$JS.API.DIRECT.GET.O.k", "", want)
+			c.expect(i, "$JS.API.DIRECT.GET.O", `{"seq":1}`, want)
+		}
+	}
+	c.expect(0, "$JS.API.STREAM.CREATE.O", origin, `"created"`)
+	c.expect(0, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, `"mirror_direct":true`)
+	c.expect(0, "k", "old", `"seq":1`)
+	c.run(20)
+	get("Nats-Stream: O")
+	c.expect(0, "$JS.API.STREAM.DELETE.O", "", `"success":true`)
+	get("Nats-Stream: M")
+	c.expect(0, "$JS.API.STREAM.MSG.GET.O", `{"seq":1}`, "stream not found")
+
+	// The server of the mirror does not learn that the origin exists again.
+	c.unaware = slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup+1) != nil })
+	c.run(60)
+	c.request((c.unaware+1)%3, "$JS.API.STREAM.CREATE.O", origin)
+	c.expect(c.unaware, "$JS.API.DIRECT.GET.O.k", "", "NATS/1.0 503")
+	c.unaware = -1
+	c.run(60)
+	get("NATS/1.0 404")
 }

@@ -103,7 +103,8 @@ func (m *Machine) track(s *Stream) {
 	for _, pattern := range s.Config.Subjects {
 		m.claimsOf(s.Account).add(pattern, s.Group)
 	}
-	m.copiers.add(s)
+	m.copiers.add(s, s.Config.Origins())
+	m.directMirrors.add(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))
 }
 
@@ -117,7 +118,8 @@ func (m *Machine) untrack(s *Stream) {
 	for _, pattern := range s.Config.Subjects {
 		m.claimsOf(s.Account).drop(pattern, s.Group)
 	}
-	m.copiers.remove(s)
+	m.copiers.remove(s, s.Config.Origins())
+	m.directMirrors.remove(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))
 }
 

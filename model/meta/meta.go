@@ -50,6 +50,8 @@ type Machine struct {
 	quotas  quotas
 	claims  map[string]*claims
 	copiers copiers
+	// directMirrors has the mirrors with mirror_direct.
+	directMirrors copiers
 	// restoring counts the streams that are being restored.
 	restoring int
 }
@@ -65,6 +67,8 @@ func New() *Machine {
 		quotas:    quotas{usages: make(map[string]*usage)},
 		claims:    make(map[string]*claims),
 		copiers:   make(copiers),
+
+		directMirrors: make(copiers),
 	}
 }
 

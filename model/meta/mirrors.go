@@ -26,6 +26,26 @@ func (m *Machine) Copiers(account, name string) []*Stream {
 	return streams
 }
 
+// DirectReader returns the stream that answers direct gets for a name, or nil. That is the stream of this name if it exists, because only
+// it has every acknowledged message. Otherwise it is the oldest mirror of that name with mirror_direct.
+func (m *Machine) DirectReader(account, name string) *Stream {
+	if s := m.Stream(account, name); s != nil {
+		return s
+	}
+	if groups := m.directMirrors[key{account, name}]; len(groups) > 0 {
+		return m.byGroup[groups[0]]
+	}
+	return nil
+}
+
+// directOrigins returns the origin, local or external, for which s may answer direct gets.
+func (s *Stream) directOrigins() []*jsapi.StreamSource {
+	if c := s.Config; c.Mirror != nil && c.MirrorDirect && !c.Restoring() {
+		return []*jsapi.StreamSource{c.Mirror}
+	}
+	return nil
+}
+
 // CheckOrigin applies jsapi.StreamConfig.CheckOrigin for each existing stream that config copies, and rejects cycles.
 func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, pedantic bool) *jsapi.Error {
 	for _, copied := range config.Origins() {
@@ -70,9 +90,9 @@ func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
 // copiers maps a stream, which need not exist, to the groups of the streams that copy it, in ascending order.
 type copiers map[key][]ident.Group
 
-// add records the origins of s; remove undoes that.
-func (c copiers) add(s *Stream) {
-	for _, copied := range s.Config.Origins() {
+// add records that s copies the origins; remove undoes that.
+func (c copiers) add(s *Stream, origins []*jsapi.StreamSource) {
+	for _, copied := range origins {
 		id := key{s.Account, copied.Name}
 		if at, found := slices.BinarySearch(c[id], s.Group); !found { // a stream may have several sources of one name
 			c[id] = slices.Insert(c[id], at, s.Group)
@@ -80,8 +100,8 @@ func (c copiers) add(s *Stream) {
 	}
 }
 
-func (c copiers) remove(s *Stream) {
-	for _, copied := range s.Config.Origins() {
+func (c copiers) remove(s *Stream, origins []*jsapi.StreamSource) {
+	for _, copied := range origins {
 		id := key{s.Account, copied.Name}
 		if at, found := slices.BinarySearch(c[id], s.Group); found {
 			c[id] = slices.Delete(c[id], at, at+1)

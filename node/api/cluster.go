@@ -92,7 +92,8 @@ func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	case e.catalog:
 		return meta.Group, true
 	}
-	if entry := a.backend.Catalog().Stream(account, args.stream); entry != nil {
+	entry := a.backend.Catalog().DirectReader(account, args.stream)
+	if entry != nil && (entry.Name == args.stream || e.words == directGetWords) {
 		return entry.Group, true
 	}
 	return meta.Group, true

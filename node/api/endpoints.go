@@ -12,6 +12,8 @@ import (
 // prefix starts every API subject.
 const prefix = "$JS.API."
 
+const directGetWords = "DIRECT.GET."
+
 // endpoint is one row of the API table: a subject, its response type and its handler.
 type endpoint struct {
 	// words are the tokens between the prefix and the arguments, each with a final dot unless there are no arguments.
@@ -87,8 +89,8 @@ var systemEndpoint = endpoint{kind: jsrpc.TypeSystem, failed: bare, run: func(*c
 func endpoints() []endpoint {
 	return []endpoint{
 		{words: "CONSUMER.MSG.NEXT.", form: consumerArgs, direct: (*call).next},
-		{words: "DIRECT.GET.", form: streamArg, direct: (*call).directGet},
-		{words: "DIRECT.GET.", form: streamTailArgs, direct: (*call).directGet},
+		{words: directGetWords, form: streamArg, direct: (*call).directGet},
+		{words: directGetWords, form: streamTailArgs, direct: (*call).directGet},
 
 		{words: "INFO", catalog: true, kind: jsrpc.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
 		{words: "STREAM.INFO.", form: streamArg, kind: jsrpc.TypeStreamInfo, failed: failedStreamInfo, run: (*call).streamInfo},

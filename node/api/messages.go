@@ -119,9 +119,33 @@ func (c *call) getOne(r *jsrpc.MsgGetRequest) {
 
 // directGet answers DIRECT.GET. Only streams that allow it respond.
 func (c *call) directGet(r *Request) Outcome {
-	switch entry := c.backend.Catalog().Stream(c.account, c.stream); {
+	switch entry := c.backend.Catalog().DirectReader(c.account, c.stream); {
+	case entry != nil && entry.Name != c.stream:
+		c.getFromMirror(entry, r.copied())
 	case entry == nil || !entry.Config.AllowDirect:
 		return NoResponders
+	default:
+		c.getDirectly(entry, r)
+	}
+	return Handled
+}
+
+// getFromMirror answers a direct get for the origin of a mirror, after making sure that this system has no stream of that name.
+func (c *call) getFromMirror(mirror *meta.Stream, r *Request) {
+	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
+		switch s, ok := c.backend.Stream(mirror.Group); {
+		case err == nil && c.backend.Catalog().DirectReader(c.account, c.stream) != mirror:
+			c.backend.Forward(r)
+		case err != nil || !ok || s.State().LastSeq == 0: // a mirror that has copied nothing cannot tell what is missing
+			c.status("503")
+		default:
+			c.getDirectly(mirror, r)
+		}
+	})
+}
+
+func (c *call) getDirectly(entry *meta.Stream, r *Request) {
+	switch {
 	case r.Reply == "":
 	case !levelServed(r.Header):
 		c.status(jspull.StatusRequiredAPILevel)
@@ -130,7 +154,6 @@ func (c *call) directGet(r *Request) Outcome {
 	default:
 		c.get(entry).Direct(r.Body)
 	}
-	return Handled
 }
 
 // get prepares a read of the messages of a stream.
