@@ -246,6 +246,12 @@ func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
 // unregister removes a server from the cluster and moves its replicas to other servers where possible.
 func (m *Machine) unregister(c command.RemoveServerArgs, out *effect.List) *jsapi.Error {
 	p := parseProposal(c.Proposal)
+	if p.Rescue {
+		return m.rescue(&p.View, out)
+	}
+	if m.Lost(c.Server) {
+		return nil // with nats-server, removing the lost servers is the second step of a rescue
+	}
 	server := m.planner.servers[c.Server]
 	if server == nil || server.Removed {
 		return jsapi.CodeClusterServerNotMember.Err()

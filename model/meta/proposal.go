@@ -33,6 +33,7 @@ type proposal struct {
 
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
+	Rescue  bool   `json:"rescue,omitempty"`  // RemoveServer: all servers that are offline are lost
 }
 
 // registration is the JSON argument of RegisterServer.

@@ -29,6 +29,8 @@ type Server struct {
 	Registered uint64 `json:"registered,omitempty"`
 	// Removed is set once it has permanently left the cluster.
 	Removed bool `json:"removed,omitempty"`
+	// Lost is set if a rescue went ahead without it. Its logs may contradict those of the cluster, so no server may talk to it again.
+	Lost bool `json:"lost,omitempty"`
 }
 
 // Same reports whether two entries are equal, ignoring the fields that the catalog assigns.

@@ -65,3 +65,11 @@ func (a adminCall) Succeed() {
 func (a adminCall) Initiated() {
 	a.c.respond(purgeAccountResponse{Response: a.c.response(), Initiated: true})
 }
+
+func (a adminCall) Rescued(group ident.Group, r *jsrpc.RescueResponse) {
+	r.Response, r.Server, r.ServerID = a.c.response(), a.c.api.config.ServerName, a.c.api.config.ServerID
+	if group == meta.Group {
+		a.c.api.Advisories.MetaRescued(r)
+	}
+	a.c.respond(r)
+}

@@ -131,8 +131,8 @@ const (
 
 // Config is the fixed part of an API.
 type Config struct {
-	// ServerName and Domain appear in responses.
-	ServerName, Domain string
+	// ServerName, ServerID and Domain appear in responses.
+	ServerName, ServerID, Domain string
 	// Cluster is the name of the cluster, "" for a standalone server.
 	Cluster string
 	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ, "" for no such rule.

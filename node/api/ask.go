@@ -61,6 +61,8 @@ func (a *API) Answer(q *Question, done func(answer []byte)) {
 		})
 	case AskRestore:
 		a.answerRestore(q, func(err *jsapi.Error) { reply(done, asked{Error: err}) })
+	case AskRescue:
+		a.backend.AnswerRescue(q.Body, done)
 	case AskRouted:
 		a.answerRouted(q, done)
 	case AskUsage:

@@ -2,6 +2,7 @@ package api
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
@@ -31,13 +32,16 @@ type Cluster interface {
 	Routed(r Routed, done func())
 	// LeasesEnd calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
 	LeasesEnd(done func())
+	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. AnswerRescue answers AskRescue.
+	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsrpc.RescueResponse))
+	AnswerRescue(body []byte, done func(answer []byte))
 	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
 	Forward(r *Request)
 }
 
 // Question is a request from one server's API to another's.
 type Question struct {
-	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore.
+	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore, AskRescue.
 	What string
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
 	Group  ident.Group
@@ -68,6 +72,8 @@ const (
 	AskRouted = "routed"
 	// AskRestore asks the leader of a stream under restore to propose the commands in Body.
 	AskRestore = "restore"
+	// AskRescue asks a server to take part in a rescue; see package rescue.
+	AskRescue = "rescue"
 )
 
 // Timeouts for answers from other servers. Clients wait five seconds.
@@ -80,13 +86,13 @@ const (
 // clustered reports whether other servers take part.
 func (a *API) clustered() bool { return a.config.Cluster != "" }
 
-// Target returns the group whose leader answers the request, or false if the subject has no handler. The client's server uses it to route
+// Target returns the group whose leader answers the request, or false if it needs no leader. The client's server uses it to route
 // the request.
 func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	e, args, ok := find(subject)
 	switch {
 	case account == a.config.SystemAccount && account != "":
-		return meta.Group, true
+		return meta.Group, !ok || e.kind != jsrpc.TypeMetaRescue // a rescue is for a catalog without a leader
 	case !ok || e.system:
 		return 0, false
 	case e.catalog:

@@ -71,7 +71,7 @@ func TestRefusalsOfAClusterAreThoseOfTheReferenceServer(t *testing.T) {
 		{"SYS", "ACCOUNT.STREAM.MOVE.A.zz", `{"server":"zz"}`, "stream_update_response", `404 10059 stream not found`},
 		{"SYS", "ACCOUNT.STREAM.CANCEL_MOVE.A.R", ``, "stream_cancel_move_response", `400 10129 stream reconfiguration not in progress`},
 		{"SYS", "META.RESCUE", `{"quorum_needed":1}`, "meta_rescue_response",
-			`400 10224 JetStream system rescue not applied: lowering the quorum is not supported by this server, as it can lose acknowledged changes`},
+			`400 10224 JetStream system rescue not applied: raft: leader is known`},
 		{"SYS", "INFO", ``, "account_info_response", `503 10039 JetStream not enabled for account`},
 		{"SYS", "STREAM.INFO.S", ``, "system_response", `503 10039 JetStream not enabled for account`},
 		{"A", "STREAM.CREATE.X", `{"name":"X","num_replicas":5}`, "stream_create_response", `400 10005 no suitable peers for placement`},

@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
@@ -172,6 +173,12 @@ func (n *node) Routed(_ Routed, done func()) { done() }
 
 func (n *node) LeasesEnd(done func()) { done() }
 
+func (n *node) Rescue(_ ident.Group, _ *meta.View, _ int, done func(*jsrpc.RescueResponse)) {
+	done(&jsrpc.RescueResponse{Response: jsrpc.Response{Error: jsapi.CodeClusterRescue.With("raft: leader is known")}})
+}
+
+func (n *node) AnswerRescue(_ []byte, done func([]byte)) { done(nil) }
+
 func (n *node) Ended(_ ident.Group, index uint64, done func(bool)) {
 	done(n.Catalog().Applied() >= index)
 }
@@ -180,7 +187,7 @@ func (n *node) Ended(_ ident.Group, index uint64, done func(bool)) {
 func (f *fleet) dispatch(r *Request) Outcome {
 	group, ok := f.nodes[0].api.Target(r.Account, r.Subject)
 	if !ok {
-		return Ignored
+		return f.nodes[0].api.Handle(r)
 	}
 	leader := f.leads(group)
 	if leader == 0 {

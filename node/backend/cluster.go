@@ -4,7 +4,10 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
+	"weir/model/meta"
 	"weir/node/api"
+	"weir/node/backend/rescue"
 	"weir/spec/ident"
 )
 
@@ -126,3 +129,15 @@ func (b *Backend) Ask(q *api.Question, done func([]byte)) { b.Forwarder.Ask(q, d
 
 // Forward implements api.Cluster.
 func (b *Backend) Forward(r *api.Request) { b.Requests.Redispatch(r) }
+
+// Rescue implements api.Cluster.
+func (b *Backend) Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsrpc.RescueResponse)) {
+	b.rescuer().Coordinate(group, view, quorum, done)
+}
+
+// AnswerRescue implements api.Cluster.
+func (b *Backend) AnswerRescue(body []byte, done func([]byte)) { b.rescuer().Answer(body, done) }
+
+func (b *Backend) rescuer() *rescue.Rescuer {
+	return &rescue.Rescuer{Step: b.Step, Groups: b.Groups, Awaits: b.Awaits, Cluster: b}
+}

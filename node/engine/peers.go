@@ -38,9 +38,24 @@ func (e *Engine) peerUp(in *event.Input) {
 	if old := e.peers.Get(in.Peer); old != nil {
 		e.peerDown(in.Peer)
 	}
+	if e.banned(in.Peer) {
+		return
+	}
 	p := e.peers.Begin(in.Peer, in.Hello, e.step.Mono)
 	e.broker.PeerUp(p)
 	e.groups.ServerUp(p.ID)
+}
+
+// banned reports whether a rescue has given up a server, and if so ends any session with it.
+func (e *Engine) banned(id ident.Server) bool {
+	catalog := e.groups.Catalog()
+	if catalog == nil || !catalog.Lost(id) {
+		return false
+	}
+	e.step.Log(event.Error, fmt.Sprintf("Ignoring server %q, which a rescue gave up: stop it, and move its data directory away to let it join again",
+		catalog.Server(id).Name))
+	e.peerDown(id)
+	return true
 }
 
 // peerDown ends a session. Queries to the peer fail, and the groups that it led start elections.
@@ -59,7 +74,7 @@ func (e *Engine) peerDown(id ident.Server) {
 
 // fromPeer handles frames from another server.
 func (e *Engine) fromPeer(in *event.Input) {
-	if p := e.peers.Get(in.Peer); p != nil {
+	if p := e.peers.Get(in.Peer); p != nil && !e.banned(p.ID) {
 		e.peers.Receive(p, in.Frames, e.step.Mono)
 	}
 }

@@ -52,7 +52,7 @@ func (e *Engine) wire(now event.Time) {
 	}, delivery.Config{Boot: c.Boot})
 	e.archives = archives.New(archives.Parts{Step: step, Tenants: e.tenants, Groups: e.groups, Callbacks: callbacks})
 	e.api = api.New(api.Config{
-		ServerName: c.ServerName, Domain: domain, SystemAccount: c.SystemAccount, Strict: c.JetStream.Strict,
+		ServerName: c.ServerName, ServerID: c.ServerID, Domain: domain, SystemAccount: c.SystemAccount, Strict: c.JetStream.Strict,
 		PendingBytes: c.Limits.PendingBytes, Cluster: c.Cluster.Name, UniqueTag: c.JetStream.UniqueTag, Panicked: e.noteReadPanic,
 	}, api.Backend{State: back, Groups: back, Broker: back, Cluster: back, Archives: e.archives})
 	e.forward = forward.New(forward.Parts{

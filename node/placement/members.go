@@ -116,7 +116,7 @@ func (c *Controller) step(group ident.Group) {
 func (c *Controller) membership(group ident.Group, want []replica.Member) membership.Group {
 	own := c.world.Replica(group)
 	m := membership.Group{
-		Self: own.ID(), Have: own.Members(), Want: want, Commit: own.Commit(), Progress: own.Progress, Online: c.online,
+		Self: own.ID(), Have: own.EffectiveMembers(), Want: want, Commit: own.Commit(), Progress: own.Progress, Online: c.online,
 	}
 	if group == catalog {
 		m.Founding = &membership.Founding{Formed: c.world.Catalog().Formed(), Founders: c.founders()}

@@ -62,6 +62,8 @@ type World interface {
 type Replica interface {
 	ID() uint64
 	Members() []replica.Member
+	// EffectiveMembers is like Members, but members whose votes a rescue ignores are learners.
+	EffectiveMembers() []replica.Member
 	// MembersSettled reports whether no change of the members is under way.
 	MembersSettled() bool
 	Commit() uint64

@@ -293,3 +293,5 @@ func (w *fakeWorld) show() string {
 func (*fakeWorld) MigrateAfterNanos() map[string]int64 { return map[string]int64{"A": 5e9} }
 
 func (w *fakeWorld) Hubs(_ string, server ident.Server) int { return w.servers[server-1].hubs }
+
+func (r fakeReplica) EffectiveMembers() []replica.Member { return r.Members() }

@@ -133,8 +133,10 @@ func (r *Replica) knowsMembers(id uint64) bool {
 func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	cc, change, err := parseChange(e.GetData())
 	assert.True(err == nil, "a committed membership change can be decoded", e.GetIndex())
+	r.Rescue.changeLostVoters(Promote) // the change was validated against the logged membership
 	r.node.ApplyConfChange(cc)
 	r.members.apply(change, e.GetIndex())
+	r.Rescue.changeLostVoters(AddLearner)
 	if change.Kind == Remove && change.Member.ID == r.transfer.successor {
 		r.transfer = leaderTransfer{} // no timeout would end it if this leaves a sole member, which does not tick
 	}

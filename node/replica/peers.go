@@ -70,7 +70,7 @@ func (r *Replica) Unreachable(id uint64) {
 // Receive handles a message from the given server and takes ownership of it. It returns true, and does nothing, for a MsgSnap whose
 // snapshot must be fetched first; the caller then passes the message to Install.
 func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch bool) {
-	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID {
+	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID || r.Rescue.drops(server, m) {
 		return false
 	}
 	switch m.GetType() {

@@ -99,7 +99,7 @@ func (r *Replica) endsQuiescence(m *pb.Message) bool {
 // to date quiesces too, and any other follower wakes the leader.
 func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) {
 	m := b.Message()
-	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID {
+	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID || r.Rescue.drops(server, m) {
 		return
 	}
 	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit)) {

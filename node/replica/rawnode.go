@@ -44,6 +44,7 @@ func (r *Replica) startRaft() error {
 		return fmt.Errorf("start replica %d of group %d: %w", r.config.ID, r.config.Group, err)
 	}
 	r.node = node
+	r.Rescue = Rescue{node: node, log: r.log, members: &r.members}
 	if r.config.Pin != nil {
 		r.electionTimeout = hidden[int](node, "raft", "randomizedElectionTimeout")
 	}

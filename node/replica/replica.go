@@ -15,6 +15,7 @@
 //	Proposals    commands, from acceptance to their outcome; package groupcommit decides when they are proposed
 //	Reads        linearizable reads, and the leader's lease
 //	Checkpoints  what has been saved of the state machine, and what has not
+//	Rescue       leading without a majority that is lost for good
 //	membership   the members, and the progress of a membership change
 //	logWriter    writes to the write-ahead log that are not yet durable; package raftlog holds the durable entries
 //	applier      the state machine, and committed entries that it has yet to apply
@@ -43,6 +44,7 @@ type Replica struct {
 	Proposals   Proposals
 	Reads       Reads
 	Checkpoints Checkpoints
+	Rescue      Rescue
 
 	config Config
 	node   *raft.RawNode

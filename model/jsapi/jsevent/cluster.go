@@ -10,6 +10,7 @@ const (
 	SubjectConsumerQuorumLost    = "$JS.EVENT.ADVISORY.CONSUMER.QUORUM_LOST."
 	SubjectDomainLeaderElected   = "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED"
 	SubjectServerRemoved         = "$JS.EVENT.ADVISORY.SERVER.REMOVED"
+	SubjectMetaRescue            = "$JS.EVENT.ADVISORY.SERVER.META_RESCUE"
 )
 
 // Types of advisories about groups.
@@ -20,6 +21,7 @@ const (
 	TypeConsumerQuorumLost    = "io.nats.jetstream.advisory.v1.consumer_quorum_lost"
 	TypeDomainLeaderElected   = "io.nats.jetstream.advisory.v1.domain_leader_elected"
 	TypeServerRemoved         = "io.nats.jetstream.advisory.v1.server_removed"
+	TypeMetaRescue            = "io.nats.jetstream.advisory.v1.meta_rescue"
 )
 
 // GroupEvent reports that the group of a stream, or of a consumer, elected a leader or lost its quorum. Account is set in
@@ -50,4 +52,15 @@ type ServerRemovedEvent struct {
 	ServerID string `json:"server_id"`
 	Cluster  string `json:"cluster"`
 	Domain   string `json:"domain,omitempty"`
+}
+
+// MetaRescueEvent reports that the catalog continues without a majority of its former members.
+type MetaRescueEvent struct {
+	Event
+	Server     string `json:"server"`
+	ServerID   string `json:"server_id"`
+	PrevQuorum int    `json:"prev_quorum"`
+	NewQuorum  int    `json:"new_quorum"`
+	Cluster    string `json:"cluster"`
+	Domain     string `json:"domain,omitempty"`
 }

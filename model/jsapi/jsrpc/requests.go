@@ -108,6 +108,26 @@ type ServerRequest struct {
 	Peer   string `json:"peer_id,omitempty"`
 }
 
+// RescueRequest is the body of META.RESCUE.
+type RescueRequest struct {
+	// QuorumNeeded is the least number of voters that must take part.
+	QuorumNeeded int `json:"quorum_needed"`
+	// Account and Stream select a stream in place of the catalog. nats-server does not have them.
+	Account string `json:"account,omitempty"`
+	Stream  string `json:"stream,omitempty"`
+}
+
+// RescueResponse answers META.RESCUE.
+type RescueResponse struct {
+	Response
+	Server     string `json:"server"`
+	ServerID   string `json:"server_id"`
+	PrevQuorum int    `json:"prev_quorum,omitempty"`
+	NewQuorum  int    `json:"new_quorum,omitempty"`
+	// Lost names the servers that were given up. nats-server does not have it.
+	Lost []string `json:"lost,omitempty"`
+}
+
 // MoveRequest is the body of ACCOUNT.STREAM.MOVE. Server is the server to leave; the other fields select the destination.
 type MoveRequest struct {
 	Server  string   `json:"server,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
@@ -16,6 +17,7 @@ type Cluster interface {
 	Catalog() *meta.Machine
 	Members(group ident.Group) *jsapi.ClusterInfo
 	StepDown(group ident.Group, to string, done func(*jsapi.Error))
+	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsrpc.RescueResponse))
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 }
 
@@ -39,6 +41,8 @@ type Call interface {
 	Succeed()
 	Initiated()
 	Updated(group ident.Group)
+	// Rescued answers with the result of a successful rescue.
+	Rescued(group ident.Group, r *jsrpc.RescueResponse)
 }
 
 // Handler handles one request. Its methods do not keep the body.

@@ -11,9 +11,16 @@ import (
 	"weir/spec/ident"
 )
 
-// server finds the server of that name or short id; "" is neither.
+// server finds the server of that name or short id; "" is neither. Current members come before servers that a rescue gave up.
 func (h *Handler) server(name, id string) (ident.Server, bool) {
-	for _, s := range h.Cluster.Catalog().Servers() {
+	catalog := h.Cluster.Catalog()
+	servers := slices.Clone(catalog.Servers())
+	for _, removed := range catalog.Removed() {
+		if catalog.Lost(removed) {
+			servers = append(servers, catalog.Server(removed))
+		}
+	}
+	for _, s := range servers {
 		if name != "" && s.Name == name || id != "" && s.ID.Short() == id {
 			return s.ID, true
 		}
@@ -89,9 +96,27 @@ func (h *Handler) cancelMove(entry *meta.Stream) {
 	})
 }
 
-// MetaRescue refuses META.RESCUE, which would let a minority of the servers change the catalog.
-func (h *Handler) MetaRescue([]byte) {
-	h.Call.Refuse(jsapi.CodeClusterRescue.With("lowering the quorum is not supported by this server, as it can lose acknowledged changes"))
+// MetaRescue answers META.RESCUE, which continues the catalog or a stream without a majority that is lost.
+func (h *Handler) MetaRescue(body []byte) {
+	var request jsrpc.RescueRequest
+	if !h.Call.DecodeRequired(body, &request) {
+		return
+	}
+	group := meta.Group
+	if h.Account, h.Stream = request.Account, request.Stream; h.Account != "" || h.Stream != "" {
+		entry := h.accountStream()
+		if entry == nil {
+			return
+		}
+		group = entry.Group
+	}
+	h.Cluster.Rescue(group, h.Call.View(nil), request.QuorumNeeded, func(r *jsrpc.RescueResponse) {
+		if r.Error != nil {
+			h.Call.Refuse(r.Error)
+			return
+		}
+		h.Call.Rescued(group, r)
+	})
 }
 
 // CancelMove answers STREAM.CANCEL_MOVE: the stream returns to the servers that it is leaving.

@@ -3,6 +3,7 @@ package advisory
 import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
@@ -52,6 +53,16 @@ func (p *Publisher) ServerRemoved(name, id string) {
 	p.adviseSystem(jsevent.SubjectServerRemoved, func() any {
 		return jsevent.ServerRemovedEvent{
 			Event: p.Event(jsevent.TypeServerRemoved), Server: name, ServerID: id, Cluster: p.Cluster, Domain: p.Domain,
+		}
+	})
+}
+
+// MetaRescued announces a rescue of the catalog.
+func (p *Publisher) MetaRescued(r *jsrpc.RescueResponse) {
+	p.adviseSystem(jsevent.SubjectMetaRescue, func() any {
+		return jsevent.MetaRescueEvent{
+			Event: p.Event(jsevent.TypeMetaRescue), Server: r.Server, ServerID: r.ServerID,
+			PrevQuorum: r.PrevQuorum, NewQuorum: r.NewQuorum, Cluster: p.Cluster, Domain: p.Domain,
 		}
 	})
 }

@@ -1,0 +1,49 @@
+package meta
+
+import (
+	"maps"
+	"slices"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+// rescueSkip is the number of replica IDs that a rescue skips. Entries that only the lost servers had may have assigned them, and the
+// groups of streams may remember them.
+const rescueSkip = 1 << 20
+
+// Rescue returns the command that removes all servers but those in v.Online, and marks them as lost.
+func (v *View) Rescue() command.Command {
+	return command.RemoveServerArgs{Proposal: jsapi.AppendJSON(nil, proposal{View: *v, Rescue: true})}.Command()
+}
+
+// Lost reports whether a rescue has given up a server.
+func (m *Machine) Lost(id ident.Server) bool {
+	s := m.planner.servers[id]
+	return s != nil && s.Lost
+}
+
+func (m *Machine) rescue(view *View, out *effect.List) *jsapi.Error {
+	survives := func(s *Server) bool { return slices.Contains(view.Online, s.ID) }
+	if !slices.ContainsFunc(m.planner.roster, survives) {
+		return jsapi.CodeClusterRescue.With("no member of the cluster would remain")
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.planner.servers)) {
+		server := *m.planner.servers[id]
+		if survives(&server) {
+			continue
+		}
+		if !server.Removed {
+			out.Add(effect.ServerRemoved).Server = id
+		}
+		server.Removed, server.Lost = true, true
+		m.putServer(&server)
+	}
+	m.planner.nextReplica += rescueSkip
+	for _, s := range slices.Clone(m.order) {
+		m.repair(s, view, out)
+	}
+	return nil
+}
