@@ -175,6 +175,9 @@ func (w *World) Publish(id ident.Group, d *mirror.Delivery) bool {
 // Token implements mirror.World.
 func (w *World) Token() string { return jsapi.EventID(w.Step.Random.Uint64(), w.Step.Random.Uint64()) }
 
+// Synced implements mirror.World.
+func (w *World) Synced(id ident.Group) bool { return w.Term(id) == 0 || w.group(id).Replica.Synced() }
+
 // KeepsUp implements mirror.World.
 func (w *World) KeepsUp(server ident.Server) bool {
 	p := w.Peers.Get(server)

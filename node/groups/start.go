@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"weir/disk/checkpoint"
+	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/sections"
@@ -30,6 +31,7 @@ func (l *lifecycle) startGroup(g *Group, s *startState) error {
 	config := replica.Config{
 		Group: g.ID, ID: s.id, Members: s.members, Machine: s.machine, Meta: s.initial, Boot: l.groups.config.Boot, Load: l.groups.journal.Load(),
 		Volatile:      g.Entry != nil && l.volatile(g.Entry),
+		Async:         g.Entry != nil && g.Entry.Config.PersistMode == jsapi.AsyncPersist,
 		ElectionTicks: l.groups.config.ElectionTicks, LogTailBytes: l.groups.config.LogTailBytes,
 		LeaseNanos: l.groups.ticker.leaseNanos(), Leases: l.groups.ticker.leasesAgreed, Asked: l.groups.config.Reads,
 		NeedCheckpoint: func(*replica.Replica) { l.groups.saver.wantSave(g) },

@@ -139,7 +139,7 @@ func (w *worker) drive(inlineBytes int) {
 	switch {
 	case len(w.queue) == 0 || w.busy || w.stopped:
 		w.mu.Unlock()
-	case inlineBytes > 0 && w.bytes <= inlineBytes:
+	case inlineBytes > 0 && w.bytes <= inlineBytes && !w.queue[len(w.queue)-1].Background:
 		batch := w.begin()
 		w.mu.Unlock()
 		left := w.execute(batch)

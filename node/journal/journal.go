@@ -41,6 +41,7 @@ type Journal struct {
 	writes     []wal.Write          // of the step
 	writeBytes int                  // of writes
 	drafts     []*msgstore.Draft    // for writes
+	background bool                 // see event.Op.Background
 	writers    []func(event.Ticket) // callbacks of writes
 	ticket     event.Ticket         // of writes
 	lastTicket event.Ticket         // of any storage operation
@@ -144,12 +145,13 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 		if j.full != nil {
 			j.awaitSpace(p)
 		} else {
-			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.drafts})
+			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.drafts, Background: j.background})
 			if j.turn || len(j.appends) == 0 {
 				j.load.NoteBegun(p.ticket)
 			}
 			j.appends = append(j.appends, p)
 		}
+		j.background = false
 		j.drafts = nil // an append that is retried keeps its payloads in the log
 	}
 	j.turn = false

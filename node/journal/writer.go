@@ -48,6 +48,10 @@ func (w *Writer) Persist(write wal.Write) event.Ticket {
 	if account, shared := w.group.Account(); shared {
 		w.journal.Share(account, &write)
 	}
+	if w.replica.Proposals.Async() {
+		w.journal.background = true // and no draft, which must be durable before its entries are applied
+		return w.journal.Persist(write, w.done)
+	}
 	w.journal.AddDraft(drafts.Plan(w.replica, w.group.Index(), write.Entries, w.draftBytes))
 	return w.journal.Persist(write, w.done)
 }

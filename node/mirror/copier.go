@@ -69,6 +69,8 @@ type World interface {
 	Publish(group ident.Group, m *Delivery) bool
 	// Token returns a unique subject token.
 	Token() string
+	// Synced reports false while a stream with persist_mode async shows messages that a crash could take back. They must not be copied.
+	Synced(group ident.Group) bool
 	// KeepsUp reports whether another server should be sent more messages. It is true for one without a session.
 	KeepsUp(server ident.Server) bool
 	// Heard returns the monotonic time of the last frame from a server, or 0 without a session.

@@ -43,7 +43,7 @@ func (c *Copier) Flush() (more bool) {
 		q := c.due[0]
 		c.due[0] = nil
 		c.due = c.due[1:]
-		if q.from != c.config.Server && !c.world.KeepsUp(q.from) {
+		if q.from != c.config.Server && !c.world.KeepsUp(q.from) || !c.world.Synced(q.group) {
 			c.postpone(q)
 			continue
 		}

@@ -382,3 +382,5 @@ func (w *fakeWorld) show() string {
 	}
 	return out.String()
 }
+
+func (s *fakeServer) Synced(ident.Group) bool { return true }

@@ -150,6 +150,7 @@ func (r *Replica) persist(m *pb.Message, sink Sink) {
 		w.Entries[i] = raftlog.ToWAL(e)
 	}
 	r.writer.submit(w, pendingAppend{entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses})
+	r.releaseWrites(sink)
 }
 
 // Persisted reports that all writes up to and including the one with the given ticket are durable.
@@ -167,7 +168,9 @@ func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
 		}
 		r.respond(f.responses, sink)
 	}
+	r.writer.released.noteDurable(r.writer.pending[:done])
 	r.writer.pending = slices.Delete(r.writer.pending, 0, done)
+	r.releaseWrites(sink)
 	r.Advance(sink)
 }
 

@@ -33,6 +33,7 @@ type Batch struct {
 	messages   int  // number of commands that publish messages or come from ProposeFrom
 	single     bool // it holds one large command and takes no others
 	published  int  // number of Publish commands
+	stores     int  // number of commands from Publish and ProposeFor
 	publishers groupcommit.Publishers
 	storing    uint64 // sum of Published.Size
 	pause      int64  // see Proposals.MarkSlow

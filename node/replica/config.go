@@ -92,6 +92,8 @@ type Config struct {
 	Meta []byte
 	// Volatile keeps the log in memory only, so that the group ends with the process. Such a group has one member.
 	Volatile bool
+	// Async acknowledges published messages before they are durable, as long as the group has one member; see async.go.
+	Async bool
 	// Boot distinguishes this run of the process from earlier ones. Batch tokens and read rounds derive from it.
 	Boot uint64
 	// Load is shared by all replicas of the server.

@@ -196,6 +196,7 @@ func (p *Proposals) countBytes(delta int) {
 
 func (p *Proposals) countMessages(b *Batch, size uint64) {
 	b.messages++
+	b.stores++
 	b.storing += size
 	p.storing += size
 }
@@ -286,6 +287,7 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 	}
 	if b := p.open; b != nil {
 		backlog.Messages, backlog.Commands, backlog.Publishers = b.messages > 0, b.messages, len(b.publishers)
+		backlog.Volatile = backlog.Volatile || p.Async() && b.stores == b.Len() // there is no sync to share
 	}
 	if p.members.soleVoter {
 		return p.pacer.MaySync(backlog, mono)

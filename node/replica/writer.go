@@ -21,6 +21,7 @@ type logWriter struct {
 	meta      []byte        // see Config.Meta
 	metaDirty bool          // meta has not been written
 	pending   []pendingAppend
+	released  released
 }
 
 // pendingAppend is a write that is not yet durable.
@@ -30,6 +31,7 @@ type pendingAppend struct {
 	snapshot       *pb.Snapshot  // if set, the log restarts after it
 	commitsMembers bool          // it records the commit of a membership change
 	responses      []*pb.Message // to be delivered once it is durable
+	releasedBytes  int           // size of its entries, if it was released; see async.go
 }
 
 func newLogWriter(c *Config, hard wal.HardState) logWriter {
@@ -73,20 +75,20 @@ func (l *logWriter) submit(w wal.Write, p pendingAppend) {
 	l.pending = append(l.pending, p)
 }
 
-// deferResponses attaches responses to the newest pending write. It returns false if there is none.
+// deferResponses attaches responses to the newest write that Raft waits for. It returns false if there is none.
 func (l *logWriter) deferResponses(responses []*pb.Message) bool {
 	n := len(l.pending)
-	if n > 0 {
+	if n > l.released.writes {
 		l.pending[n-1].responses = append(l.pending[n-1].responses, responses...)
 	}
-	return n > 0
+	return n > l.released.writes
 }
 
-func (l *logWriter) saturated() bool { return len(l.pending) >= InFlightMax }
+func (l *logWriter) saturated() bool { return len(l.pending)-l.released.writes >= InFlightMax }
 
-// newest returns the ticket of the newest pending write, or 0.
+// newest returns the ticket of the newest write that Raft waits for, or 0.
 func (l *logWriter) newest() event.Ticket {
-	if n := len(l.pending); n > 0 {
+	if n := len(l.pending); n > l.released.writes {
 		return l.pending[n-1].ticket
 	}
 	return 0
