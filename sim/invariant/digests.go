@@ -32,7 +32,7 @@ type applied struct {
 // Applied checks an entry that a replica has just applied. digest computes the digest of the resulting state.
 func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect) {
 	ch, at := m.checker, applied{group, index}
-	if ch.hidden(at.group) {
+	if ch.hidden(at.group) || m.appliedEarly(at) {
 		return
 	}
 	m.appliedEntry(at)

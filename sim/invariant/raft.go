@@ -163,6 +163,9 @@ func (ch *Checker) elected(m *Monitor, r *replica.Replica) {
 	if key.term >= ch.raft.newest[group].term {
 		ch.raft.newest[group] = key
 	}
+	if persistsAsync(r) {
+		ch.raft.commits[group] = max(min(ch.raft.commits[group], r.LastIndex()), ch.ledgers.newest[group])
+	}
 	ch.leasesEnded(m, r)
 	newest := ch.ledgers.newest[group]
 	committed, known := ch.ledgers.committed[applied{group, newest}]
@@ -197,6 +200,9 @@ func (ch *Checker) oneChange(m *Monitor, r *replica.Replica) {
 func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.Member) {
 	at := applied{r.Group(), r.Commit()}
 	ch.raft.commits[at.group] = max(ch.raft.commits[at.group], at.index)
+	if persistsAsync(r) {
+		at.index = m.ledger(at.group).lastBinding(at.index)
+	}
 	e := m.ledger(at.group).at(at.index)
 	if e == nil {
 		return

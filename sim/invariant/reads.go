@@ -23,6 +23,9 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)
 			ch.deferred = cmp.Or(ch.deferred, &Violation{"read-unconfirmed", detail})
 		}
+		if persistsAsync(r) {
+			committed = min(committed, ch.raft.commits[group]) // the first election after a crash may have lowered it
+		}
 		if applied := r.Machine().Applied(); applied < committed {
 			ch.Violate("stale-read", "group %d: node %d answers a read of %d.%03ds from index %d, a leader had committed %d before",
 				group, m.Index, at/1_000_000_000, at/1_000_000%1000, applied, committed)
