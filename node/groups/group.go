@@ -4,6 +4,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/meta"
 	"weir/model/stream"
+	"weir/node/clock"
 	"weir/node/event"
 	"weir/node/repair"
 	"weir/node/replica"
@@ -52,7 +53,7 @@ type Group struct {
 	use       groupUse // the storage that it uses
 	serving   bool     // this server leads the group and has announced it
 	following uint64   // the configuration version that is proposed to the stream
-	newest    newestTime
+	newest    clock.Floor
 
 	kept        *event.Group // recovered state, retained while the account has no JetStream
 	stoppedID   uint64       // Raft id of the stopped replica, valid while Health.Stopped

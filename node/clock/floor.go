@@ -1,0 +1,16 @@
+package clock
+
+// Floor keeps the time of one group from falling behind its latest entry. Entries from an earlier run, or from a leader with a fast clock,
+// may be ahead of the local clock; that must not affect other groups. The zero value has no effect.
+type Floor struct{ wall, mono int64 }
+
+// Set records the timestamp of an entry that is ahead of the group's time, and the monotonic time at which it was applied.
+func (f *Floor) Set(wall, mono int64) { f.wall, f.mono = wall, mono }
+
+// Time returns the group's time. While the local clock is behind, it advances from the entry at the rate of the monotonic clock.
+func (f *Floor) Time(wall, mono int64) int64 {
+	if f.wall == 0 {
+		return wall
+	}
+	return max(wall, f.wall+mono-f.mono)
+}
