@@ -50,6 +50,26 @@ func TestFrameIsBoundToItsPlaceAndUse(t *testing.T) {
 	}
 }
 
+// TestNoTwoPlacesShareAFrame is a birthday search for a frame that is valid in two uses of a file, or at two offsets. If the place were folded
+// into 32 bits, each search would be expected to find eight, and recovery would occasionally take a stale frame for a new one.
+func TestNoTwoPlacesShareAFrame(t *testing.T) {
+	const places = 1 << 18
+	for name, frameAt := range map[string]func(int64) []byte{
+		"uses":    func(i int64) []byte { return NewKey(Secret{1}, "test", uint64(i)).Append(nil, 1, nil, 0) },
+		"offsets": func(i int64) []byte { return key.Append(nil, 1, nil, i*Align) },
+	} {
+		seen := make(map[[HeaderBytes]byte]int64, places)
+		for i := range int64(places) {
+			frame := [HeaderBytes]byte(frameAt(i))
+			if earlier, ok := seen[frame]; ok {
+				t.Errorf("%s %d and %d have the same frame", name, earlier, i)
+				break
+			}
+			seen[frame] = i
+		}
+	}
+}
+
 func TestEveryBitFlipIsDetected(t *testing.T) {
 	data := key.Append(nil, 3, []byte("a payload of 24 bytes ok"), 8)
 	for bit := range len(data) * 8 {
