@@ -2,9 +2,12 @@ package host
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +26,13 @@ const authTimeout = int64(2e9)
 // guarded runs a host without streams, and users with the password "p": plain, and hashed.
 func guarded(t *testing.T) (*Host, auth.Config) {
 	t.Helper()
-	hash, err := bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost)
+	return guardedAtCost(t, bcrypt.MinCost)
+}
+
+// guardedAtCost is guarded with the given bcrypt cost.
+func guardedAtCost(t *testing.T, cost int) (*Host, auth.Config) {
+	t.Helper()
+	hash, err := bcrypt.GenerateFromPassword([]byte("p"), cost)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,6 +151,35 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	for range busy {
 		h.authSlots.end()
 	}
+}
+
+// TestClientsAreServedDuringAPasswordCheck waits for a round trip that begins and ends within one bcrypt computation. There can be none if
+// passwords are checked under the engine's lock.
+func TestClientsAreServedDuringAPasswordCheck(t *testing.T) {
+	h, _ := guardedAtCost(t, bcrypt.DefaultCost)
+	other := visit(t, h, "plain", "p")
+	other.hears("PONG")
+	stacks := make([]byte, 1<<20)
+	hashing := func() bool {
+		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("bcrypt.CompareHashAndPassword"))
+	}
+	for range 50 {
+		// One stranger at a time, so that two sightings of bcrypt belong to the same check.
+		stranger, closed := visit(t, h, "hashed", "wrong"), make(chan error, 1)
+		go func() {
+			_, err := io.Copy(io.Discard, stranger.in)
+			closed <- err
+		}()
+		for len(closed) == 0 {
+			before := hashing()
+			other.say("PING\r\n")
+			other.hears("PONG")
+			if before && hashing() {
+				return
+			}
+		}
+	}
+	t.Fatal("no PING was answered while a password was being checked")
 }
 
 func TestAddressesTakeTurnsToBeJudged(t *testing.T) {

@@ -37,6 +37,7 @@ type worker struct {
 	spare     []event.Op // memory for the next queue
 	bytes     int        // of the appends in queue
 	held      int        // bytes of blocks that are not written yet
+	heldMax   int        // HeldBytesMax, except in tests
 	busy      bool       // a batch is running
 	ordered   bool       // the chore is due
 	stopped   bool
@@ -57,7 +58,7 @@ type worker struct {
 const KeptMax = 256
 
 func (w *worker) init(h *Host) {
-	w.host = h
+	w.host, w.heldMax = h, HeldBytesMax
 	w.wakeup = make(chan struct{}, 1)
 	w.room = sync.NewCond(&w.mu)
 	w.idleTimer, w.idleArmed = time.NewTimer(IdleAfter), true
@@ -104,7 +105,7 @@ const HeldBytesMax = 64 << 20
 // waitForRoom waits until few blocks are left to be written.
 func (w *worker) waitForRoom() {
 	w.mu.Lock()
-	for w.held > HeldBytesMax && !w.stopped {
+	for w.held > w.heldMax && !w.stopped {
 		w.room.Wait()
 	}
 	w.mu.Unlock()
