@@ -7,6 +7,8 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/quota"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
 
@@ -40,5 +42,23 @@ func TestOversizedRequestsAreRefused(t *testing.T) {
 	r.pub(1, "$JS.API.STREAM.INFO.S", "in.x", "")
 	if got := r.read(1); !strings.Contains(got, `"subjects":["s.\u003e"]`) || !strings.Contains(got, `"consumer_count":1`) {
 		t.Errorf("afterwards the stream is %.500s", got)
+	}
+}
+
+// TestPublishLargerThanAFrameIsRefused publishes a message that max_payload allows but that fits no frame between servers.
+func TestPublishLargerThanAFrameIsRefused(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Limits.PayloadBytes = 2 * peerwire.FrameBytesMax })
+	c.create("S", 3)
+	leader := int(c.leaderOf("S")[1] - '1')
+	got := c.exchange(leader, func(r *rig, id ident.Conn) {
+		// Bypass the parser, which would copy the payload.
+		op := wire.Op{Kind: wire.KindPub, Subject: []byte("S"), Reply: []byte("_INBOX.q.1"), Payload: make([]byte, peerwire.FrameBytesMax+1)}
+		r.node.Step(event.Input{Kind: event.Ops, Conn: id, Ops: []wire.Op{op}})
+	})
+	if !strings.Contains(got, `"err_code":10054`) {
+		t.Errorf("want error 10054, got %q", got)
+	}
+	if got := c.request(leader, "S", "x"); !strings.Contains(got, `"seq":1}`) {
+		t.Errorf("the next publish got %q", got)
 	}
 }
