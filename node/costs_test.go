@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -116,12 +117,7 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 			api(r, "CONSUMER.MSG.NEXT.S.c", "")
 		}
 	}
-	for _, c := range []struct {
-		name    string
-		size    int // n; large where small sets of sequences are gone through, and large ones are bitmaps
-		prepare func(r *rig, n int)
-		ask     func(r *rig, n int)
-	}{
+	for _, c := range slices.Concat(verbCosts(), storedCosts(), []costCase{
 		{"create of a stream with many subjects", 400, nil, func(r *rig, n int) {
 			api(r, "STREAM.CREATE.S", `{"name":"S","subjects":`+list(n, "a.%d")+`}`)
 		}},
@@ -176,7 +172,7 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 				r.pub(1, "s.a", "in.x", "x")
 			}
 		}},
-	} {
+	}) {
 		work := func(t *testing.T, n int, ask bool) {
 			r := newRig(t, func(config *engine.Config) { config.JetStream.Limits.MaxConsumers = -1 })
 			r.open(1, `"headers":true`)

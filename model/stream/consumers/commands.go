@@ -146,6 +146,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	// During the update the consumer queries both its old and its new filters.
 	m.next = s.Views.Acquire(config.Filters())
 	s.modify(m).Update(s.entry, config)
+	s.indexDeadLetters(m)
 	before := m.view
 	before.leave(m)
 	m.view, m.next, m.filters = m.next, nil, nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"weir/model/consumer"
-	"weir/model/deadline"
 	"weir/model/jsapi"
 	"weir/model/stream/digest"
 	"weir/model/stream/index"
@@ -30,6 +29,7 @@ type member struct {
 	configHash uint64
 	// refiltered is set once the filters have changed. Messages that they no longer select may then be pending.
 	refiltered bool
+	timer      timer
 }
 
 func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
@@ -58,6 +58,9 @@ type Set struct {
 	byID, byName []*member
 	// refiltered holds the members with that flag, sorted by ID.
 	refiltered []*member
+	// deadLettering holds the members that have a dead-letter subject, sorted by ID.
+	deadLettering []*member
+	deadlines     deadlines
 	// lastID is the last consumer ID assigned. IDs are never reused.
 	lastID uint64
 }
@@ -106,14 +109,7 @@ func (s *Set) ByName(name string) *consumer.State {
 }
 
 // Deadline returns when Tick should be called next, or 0 if no consumer has a timer.
-func (s *Set) Deadline() (earliest int64) {
-	for _, m := range s.byID {
-		if at, ok := m.state.Deadline(); ok {
-			earliest = deadline.Earliest(earliest, at)
-		}
-	}
-	return earliest
-}
+func (s *Set) Deadline() int64 { return s.deadlines.earliest() }
 
 // Tick runs the consumers' timers that are due.
 func (s *Set) Tick(now int64) {
@@ -144,9 +140,10 @@ func (s *Set) DigestAttributes(h uint64) uint64 {
 	return h
 }
 
-// modify marks a consumer's checkpoint section as dirty and returns its state.
+// modify marks a consumer's checkpoint section as dirty and returns its state. Every change of a consumer must go through it.
 func (s *Set) modify(m *member) *consumer.State {
 	s.dirty.Add(section.Consumer | m.id)
+	s.deadlines.invalidate(m)
 	return m.state
 }
 
@@ -177,6 +174,8 @@ func (s *Set) insert(m *member) {
 	at, found = s.searchName(m.name)
 	assert.True(!found, "name of a new consumer is new", m.id)
 	s.byName = slices.Insert(s.byName, at, m)
+	s.deadlines.invalidate(m)
+	s.indexDeadLetters(m)
 	if m.refiltered {
 		s.markRefiltered(m)
 	}
@@ -184,16 +183,41 @@ func (s *Set) insert(m *member) {
 
 func (s *Set) markRefiltered(m *member) {
 	m.refiltered = true
-	if at, found := slices.BinarySearchFunc(s.refiltered, m, (*member).compare); !found {
-		s.refiltered = slices.Insert(s.refiltered, at, m)
+	s.refiltered = with(s.refiltered, m)
+}
+
+// indexDeadLetters updates deadLettering for a new or reconfigured member.
+func (s *Set) indexDeadLetters(m *member) {
+	if m.state.Failures().Enabled() {
+		s.deadLettering = with(s.deadLettering, m)
+	} else {
+		s.deadLettering = without(s.deadLettering, m)
 	}
 }
 
 func (s *Set) remove(m *member) {
-	same := func(other *member) bool { return other == m }
-	s.byID = slices.DeleteFunc(s.byID, same)
-	s.byName = slices.DeleteFunc(s.byName, same)
-	s.refiltered = slices.DeleteFunc(s.refiltered, same)
+	at, _ := s.searchName(m.name)
+	s.byName = slices.Delete(s.byName, at, at+1)
+	s.byID = without(s.byID, m)
+	s.refiltered = without(s.refiltered, m)
+	s.deadLettering = without(s.deadLettering, m)
+	s.deadlines.remove(m)
+}
+
+// with adds m to a list that is sorted by ID, unless it is present.
+func with(list []*member, m *member) []*member {
+	if at, found := slices.BinarySearchFunc(list, m, (*member).compare); !found {
+		return slices.Insert(list, at, m)
+	}
+	return list
+}
+
+// without removes m from a list that is sorted by ID, if it is present.
+func without(list []*member, m *member) []*member {
+	if at, found := slices.BinarySearchFunc(list, m, (*member).compare); found {
+		return slices.Delete(list, at, at+1)
+	}
+	return list
 }
 
 // counted returns the number of consumers that count against max_consumers.
@@ -208,16 +232,11 @@ func (s *Set) counted() int {
 }
 
 // HasDeadLetters reports whether any consumer has a dead-letter subject.
-func (s *Set) HasDeadLetters() bool {
-	return slices.ContainsFunc(s.byID, func(m *member) bool { return m.state.Failures().Enabled() })
-}
+func (s *Set) HasDeadLetters() bool { return len(s.deadLettering) > 0 }
 
 // Failures visits up to limit messages that need dead letters at the time now.
 func (s *Set) Failures(now int64, limit int, visit func(consumerID, seq uint64)) {
-	for _, m := range s.byID {
-		if !m.state.Failures().Enabled() {
-			continue
-		}
+	for _, m := range s.deadLettering {
 		for f, ok := m.state.Failures().Next(0); ok && limit > 0; f, ok = m.state.Failures().Next(f.Seq + 1) {
 			visit(m.id, f.Seq)
 			limit--

@@ -1,12 +1,15 @@
 package consumers
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream/index"
@@ -121,5 +124,43 @@ func TestBulkRemovalReportsABoundedNumberOfTerminations(t *testing.T) {
 		if n := m.state.NumAckPending(); n != 0 {
 			t.Errorf("consumer %s still waits for %d acknowledgements", m.state.Name(), n)
 		}
+	}
+}
+
+func TestDeadlineIsTheEarliestOfAllConsumers(t *testing.T) {
+	f, rng := newFixture(jsapi.LimitsRetention), rand.New(rand.NewPCG(1, 1))
+	armedMax := 0
+	for step := range 5000 {
+		f.entry.Time++
+		f.entry.Out.Reset()
+		name := strconv.Itoa(rng.IntN(20))
+		switch m, kind := f.findName(name), rng.IntN(8); {
+		case m == nil || kind == 0:
+			config := jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, AckWait: time.Duration(1 + rng.IntN(200))}
+			f.run(command.PutConsumerArgs{Name: name, Config: config.AppendJSON(nil)})
+		case kind == 1:
+			f.run(command.DeleteConsumerArgs{Name: name})
+		case kind == 2:
+			f.Tick(f.entry.Time)
+		case kind == 3:
+			f.store("s.a")
+		default:
+			f.Apply(&command.Command{Kind: command.Deliver, Consumer: m.id, Token: 1, Count: 1})
+		}
+		if rng.IntN(3) > 0 {
+			continue // let changes accumulate
+		}
+		var want int64
+		for _, state := range f.All() {
+			at, _ := state.Deadline()
+			want = deadline.Earliest(want, at)
+		}
+		if got := f.Deadline(); got != want {
+			t.Fatalf("step %d: deadline %d, want %d", step, got, want)
+		}
+		armedMax = max(armedMax, len(f.deadlines.armed))
+	}
+	if armedMax < 8 {
+		t.Errorf("at most %d consumers had timers at once", armedMax)
 	}
 }
