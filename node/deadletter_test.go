@@ -81,3 +81,24 @@ func TestDeadLetterIsInTheEntryOfTheLastFailure(t *testing.T) {
 		}
 	}
 }
+
+// The transport reuses the buffer of an ack while the message is read from the disk.
+func TestTermReasonOutlivesItsBuffer(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"]}`)
+	r.api("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+		`"filter_subject":"job","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+	r.pub(1, "job", "in", strings.Repeat("x", 900_000))
+	r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.C", "in", "1")
+	reply := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(r.read(1))
+	r.wait(15e9)
+	r.restart()
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.> 1\r\n")
+	r.pub(1, reply, "in", "+TERM poison")
+	if got := r.read(1); !strings.Contains(got, `"reason":"poison"`) {
+		t.Errorf("advisory: %q", got)
+	}
+}

@@ -123,11 +123,13 @@ func (r *rig) open(id ident.Conn, connect string) {
 // send has a client send protocol text and everything that follows from it happen.
 func (r *rig) send(id ident.Conn, text string) {
 	r.t.Helper()
-	ops, used, err := r.parsers[id].Feed([]byte(text), nil)
+	buffer := []byte(text)
+	ops, used, err := r.parsers[id].Feed(buffer, nil)
 	if err != nil || used != len(text) {
 		r.t.Fatalf("parse %q: %d bytes, %v", text, used, err)
 	}
 	r.node.Step(event.Input{Kind: event.Ops, Conn: id, Ops: ops})
+	clear(buffer) // the transport reuses it
 	r.settle()
 }
 

@@ -1,6 +1,8 @@
 package firing
 
 import (
+	"bytes"
+
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
@@ -34,6 +36,7 @@ func (r *Runner) ProposeFailure(group ident.Group, of *consumer.State, ack comma
 		return false
 	}
 	r.failing[f] = true
+	ack.Reason = bytes.Clone(ack.Reason) // the read may outlast the caller's buffer
 	term := r.world.Term(group)
 	r.world.Fetch(group, f.seq, func(m *msgstore.Msg, err error) {
 		if r.world.Term(group) != term || !r.world.Takes(group) {
