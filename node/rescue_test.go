@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,4 +93,48 @@ func TestRescueContinuesFromTheMostRecentSurvivor(t *testing.T) {
 	app = c.asker("app", 1)
 	app("$JS.API.STREAM.NAMES", "", `["S","T"]`)
 	app("S", "x", `"seq":2`)
+}
+
+// A stream can have adopted updates that the surviving catalog has never seen.
+func TestUpdateTakesEffectAfterARescueLostEarlierOnes(t *testing.T) {
+	c := newClusterOf(t, 3, systemUsers(t))
+	c.asker("app", 0)("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"max_msgs":1}`, `"created"`)
+	leader := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup).Serving() })
+	last := (leader + 1) % 3
+	c.unaware = last
+	c.run(60)
+	c.as("app", leader, "$JS.API.STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"max_msgs":2}`)
+	c.asker("app", leader)("S", "x", `"seq":1`)
+	c.asker("app", leader)("S", "x", `"seq":2`)
+	c.kill(leader)
+	c.kill((leader + 2) % 3)
+	c.unaware = -1
+	c.run(60)
+
+	sys, app := c.asker("sys", last), c.asker("app", last)
+	sys(rescueSubject, `{"quorum_needed":1}`, `"new_quorum":1`)
+	sys(rescueSubject, `{"quorum_needed":1,"account":"APP","stream":"S"}`, `"new_quorum":1`)
+	app("$JS.API.STREAM.INFO.S", "", `"messages":2`) // the older limit does not come back
+	app("$JS.API.STREAM.UPDATE.S", `{"name":"S","num_replicas":3,"max_msgs":3}`, `"created"`)
+	app("S", "x", `"seq":3`)
+	app("$JS.API.STREAM.INFO.S", "", `"messages":3`)
+}
+
+func TestRescueDoesNotRestartALostStreamEmpty(t *testing.T) {
+	c := newClusterOf(t, 3, systemUsers(t))
+	c.asker("app", 0)("$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
+	c.asker("app", 0)("S", "x", `"seq":1`)
+	holder := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup) != nil })
+	c.kill(holder)
+	c.kill((holder + 1) % 3)
+	c.run(60)
+
+	sys, app := c.asker("sys", (holder+2)%3), c.asker("app", (holder+2)%3)
+	sys(rescueSubject, `{"quorum_needed":1}`, `"new_quorum":1`)
+	sys(rescueSubject, `{"quorum_needed":1,"account":"APP","stream":"S"}`, `"error"`)
+	app("$JS.API.STREAM.NAMES", "", `["S"]`)
+	c.run(60)
+	app("$JS.API.STREAM.INFO.S", "", `"error"`)
+	app("$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	app("$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
 }

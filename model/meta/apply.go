@@ -64,7 +64,7 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	}
 	stream := *old
 	stream.Config, stream.JSON = p.Config, p.Config.AppendJSON(nil)
-	stream.Version++
+	stream.Version = m.nextVersion(old)
 	if refused := m.planner.replan(&stream, old, p); refused != nil {
 		return 0, refused
 	}

@@ -14,6 +14,21 @@ import (
 // groups of streams may remember them.
 const rescueSkip = 1 << 20
 
+// versionSkip is the number of configuration versions that are skipped for each lost server.
+const versionSkip = 1 << 40
+
+// nextVersion returns the version for a stream's next configuration. The stream may have adopted versions that a rescue has lost, and would
+// ignore an update that reuses one. The rescue itself leaves versions alone, because restoring older limits could delete messages.
+func (m *Machine) nextVersion(s *Stream) uint64 {
+	floor := uint64(0)
+	for _, server := range m.planner.servers { // order-free: a sum
+		if server.Lost {
+			floor += versionSkip
+		}
+	}
+	return max(s.Version, floor) + 1
+}
+
 // Rescue returns the command that removes all servers but those in v.Online, and marks them as lost.
 func (v *View) Rescue() command.Command {
 	return command.RemoveServerArgs{Proposal: jsapi.AppendJSON(nil, proposal{View: *v, Rescue: true})}.Command()

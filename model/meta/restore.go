@@ -29,7 +29,7 @@ func (m *Machine) endRestore(c command.EndRestoreArgs, out *effect.List) (group 
 	stream := *old
 	stream.Config = old.Config.Restored()
 	stream.JSON = stream.Config.AppendJSON(nil)
-	stream.Version++
+	stream.Version = m.nextVersion(old)
 	m.replace(old, &stream)
 	out.Add(effect.GroupUpdated).Group = stream.Group
 	return stream.Group, nil

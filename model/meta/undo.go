@@ -42,7 +42,7 @@ func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
 	next, config := *old, *old.Config
 	config.Placement = old.Undo.Placement
 	next.Config, next.JSON = &config, config.AppendJSON(nil)
-	next.Version++
+	next.Version = m.nextVersion(old)
 	m.planner.setServers(&next, old.Undo.Servers)
 	m.replace(old, &next)
 	out.Add(effect.GroupUpdated).Group = next.Group
