@@ -160,3 +160,13 @@ func TestExternalMirrorAnswersDirectGetsIfAskedTo(t *testing.T) {
 		}
 	}
 }
+
+func TestExternalMirrorWithTheNameOfItsOriginAnswersDirectGets(t *testing.T) {
+	r := newExternalRig(t, "limits")
+	r.api("STREAM.CREATE.T", `{"name":"T","mirror":{"name":"T","external":{"api":"$JS.E.API"}},"mirror_direct":true}`)
+	r.api("STREAM.PURGE.T", `{"seq":5}`) // as if it had copied four messages
+	r.pub(1, "$JS.API.DIRECT.GET.T.o", "answer", "")
+	if got := r.read(1); !strings.Contains(got, "404 Message Not Found") {
+		t.Errorf("got %q", got)
+	}
+}

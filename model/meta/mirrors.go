@@ -38,6 +38,11 @@ func (m *Machine) DirectReader(account, name string) *Stream {
 	return nil
 }
 
+// MirrorsDirectly reports whether s is a mirror with mirror_direct of an origin with that name. An external origin can have the name of s.
+func (s *Stream) MirrorsDirectly(name string) bool {
+	return len(s.directOrigins()) > 0 && s.Config.Mirror.Name == name
+}
+
 // directOrigins returns the origin, local or external, for which s may answer direct gets.
 func (s *Stream) directOrigins() []*jsapi.StreamSource {
 	if c := s.Config; c.Mirror != nil && c.MirrorDirect && !c.Restoring() {

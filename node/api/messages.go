@@ -120,17 +120,17 @@ func (c *call) getOne(r *jsrpc.MsgGetRequest) {
 // directGet answers DIRECT.GET. Only streams that allow it respond.
 func (c *call) directGet(r *Request) Outcome {
 	switch entry := c.backend.Catalog().DirectReader(c.account, c.stream); {
-	case entry != nil && entry.Name != c.stream:
-		c.getFromMirror(entry, r.copied())
-	case entry == nil || !entry.Config.AllowDirect:
-		return NoResponders
-	default:
+	case entry != nil && entry.Name == c.stream && entry.Config.AllowDirect:
 		c.getDirectly(entry, r)
+	case entry != nil && entry.MirrorsDirectly(c.stream):
+		c.getFromMirror(entry, r.copied())
+	default:
+		return NoResponders
 	}
 	return Handled
 }
 
-// getFromMirror answers a direct get for the origin of a mirror, after making sure that this system has no stream of that name.
+// getFromMirror answers a direct get for the origin of a mirror, after making sure that this system has no other stream of that name.
 func (c *call) getFromMirror(mirror *meta.Stream, r *Request) {
 	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
 		switch s, ok := c.backend.Stream(mirror.Group); {
