@@ -96,8 +96,7 @@ func (m *Machine) prepareCommand(c *command.Command) {
 		}
 	default:
 		if expected := header.Get(c.Header, header.ExpectedLastSubjectSeqSubject); subject.HasWildcard(expected) {
-			pattern := string(expected)
-			p.tasks = append(p.tasks, func(budget int) bool { return m.writer.checker.ExpectsCheaply(pattern, budget) })
+			p.tasks = append(p.tasks, m.writer.checker.PrepareExpected(string(expected)))
 		}
 		if filter := m.largeRollup(c.Subject, c.Header); filter != "" {
 			m.preparePurge(command.PurgeArgs{Filter: filter})

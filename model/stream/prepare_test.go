@@ -6,6 +6,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/header"
 )
 
 // TestPreparationDoesNotChangeTheOutcome applies the same entries to replicas that prepare them not at all, in part and in full.
@@ -40,5 +41,32 @@ func TestPreparationDoesNotChangeTheOutcome(t *testing.T) {
 		} else if got != want {
 			t.Errorf("after up to %d steps: %q, want %q", stepsMax, got, want)
 		}
+	}
+}
+
+// Publishes that arrive while an entry waits start searches of their own, which displace others from the cache.
+func TestPreparationAdvancesWhileOtherPatternsAreSearched(t *testing.T) {
+	fill := command.AppendHeader(nil, 1, 0)
+	for i := range 3 * SliceDefault {
+		fill = command.AppendPublish(fill, fmt.Appendf(nil, "s.%d.x", i), nil, nil)
+	}
+	m, _ := benchMachine(1, unlimited())
+	m.Apply(m.Applied()+1, fill, &effect.List{})
+	expecting := func(i int) []byte {
+		return header.Append(nil, header.ExpectedLastSubjectSeqSubject, fmt.Sprintf("s.*.%d", i))
+	}
+	to := []byte("s.0.x")
+	entry := command.AppendPublish(command.AppendHeader(nil, 1, 0), to, expecting(0), nil)
+	for steps := 0; !m.PrepareEntry(entry); steps++ {
+		if steps == 20 {
+			t.Fatal("the entry is never ready")
+		}
+		for i := range 100 {
+			m.ScanLength(to, expecting(1+i))
+		}
+		m.Work()
+	}
+	if m.ScanLength(to, expecting(0)) != 0 {
+		t.Error("the prepared search is not available to Apply")
 	}
 }

@@ -290,3 +290,8 @@ func (c *Checker) TTL(p *Message) index.TTL {
 func (c *Checker) ExpectsCheaply(pattern string, budget int) bool {
 	return c.searches.Warm(c.index, pattern, budget)
 }
+
+// PrepareExpected returns a task that searches for the last sequence of a pattern in slices, so that the next check of it is cheap.
+func (c *Checker) PrepareExpected(pattern string) func(budget int) (done bool) {
+	return c.searches.Prepare(c.index, pattern)
+}

@@ -208,6 +208,18 @@ func (c *Cache) Warm(x *index.Index, pattern string, budget int) bool {
 	return NewestOf(pattern).lookUp(x) || c.searchFor(pattern).step(x, budget)
 }
 
+// Prepare returns a function that is like Warm, but keeps its progress even if other patterns evict the search between two calls.
+func (c *Cache) Prepare(x *index.Index, pattern string) func(budget int) (done bool) {
+	s := c.searchFor(pattern)
+	return func(budget int) bool {
+		if !s.step(x, budget) {
+			return false
+		}
+		*c.searchFor(pattern) = *s
+		return true
+	}
+}
+
 func (c *Cache) searchFor(pattern string) *Search {
 	for _, s := range c.searches {
 		if s.pattern == pattern {
