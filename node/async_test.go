@@ -1,11 +1,13 @@
 package node_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
 	"weir/node/engine"
 	"weir/node/event"
 )
@@ -111,4 +113,45 @@ func TestMirrorCopiesOnlySyncedMessages(t *testing.T) {
 	r.roundsMax = 0
 	r.settle()
 	r.expect("$JS.API.STREAM.INFO.M", "", `"messages":1`)
+}
+
+func TestAsyncPersistDiscardsBlocksAheadOfTheLog(t *testing.T) {
+	r := newAsyncRig(t, func(c *engine.Config) { c.JetStream.BlockBytes = 4096 })
+	r.expect("A", "kept", `"seq":1`)
+	r.stallDisk()
+	for seq := 2; seq < 6; seq++ {
+		r.expect("A", strings.Repeat("x", 500_000), `"seq":`+itoa(seq))
+	}
+	blocks := slices.DeleteFunc(r.ops, func(op event.Op) bool { return op.Kind == event.Persist })
+	if len(blocks) == 0 {
+		t.Fatal("no block is written")
+	}
+	r.node.Storage().Do(blocks, nil)
+	r.ops, r.written, r.roundsMax = nil, nil, 0
+	r.restart()
+	r.connect()
+	r.expect("A", strings.Repeat("y", 500_000), `"seq":2`)
+	r.wait(15e9) // an idle stream is checkpointed
+	r.cutPower()
+	r.expect("$JS.API.STREAM.MSG.GET.A", `{"seq":2}`, `"data":"eXl5`)
+	r.expect("$JS.API.STREAM.MSG.GET.A", `{"seq":3}`, "no message found")
+}
+
+func TestAsyncPersistSurvivesALogErrorAfterThePubAck(t *testing.T) {
+	for _, err := range []error{vfs.ErrNoSpace, errors.New("I/O error")} {
+		r := newAsyncRig(t, nil)
+		r.stallDisk()
+		r.expect("A", "x", `"seq":1`)
+		failed := event.Completion{Kind: event.Persist, Ticket: r.ops[0].Ticket, Err: err}
+		r.ops, r.roundsMax = nil, 0
+		r.node.Step(event.Input{Kind: event.Done, Done: failed})
+		r.expect("A", "x", `"error"`)
+		r.wait(15e9)
+		r.cutPower()
+		if err == vfs.ErrNoSpace { // the write was repeated
+			r.expect("A", "x", `"seq":2`)
+		} else {
+			r.expect("A", "x", `"seq":1`)
+		}
+	}
 }
