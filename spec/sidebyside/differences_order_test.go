@@ -197,6 +197,15 @@ var orderDifferences = []difference{
 		reference: `Nats-Pending-Messages: 0`, weir: `Nats-Pending-Messages: 1`, // random requests name a size
 	},
 	{
+		what: "a request without a batch size is refused with one message missing",
+		why:  "As at its expiry: the request is for one message in both servers, and that message was not delivered.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c"}}
+			pub S x
+			next S.c {"no_wait":true,"max_bytes":10}`,
+		reference: `Nats-Pending-Messages: 0`, weir: `Nats-Pending-Messages: 1`,
+	},
+	{
 		what: "a consumer with several filters that starts at a time skips nothing",
 		why:  "The reference server skips to the first match of one filter, over messages of a filter that also has earlier matches.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"storage":"memory"}
