@@ -30,8 +30,15 @@ type Snapshot struct {
 	Max    int
 	// Data are the bytes of a StagePart. They are not changed until the completion.
 	Data []byte
+	// Loader, if not nil, is given the result of a successful Install. The engine does not touch it until the completion.
+	Loader Loader
 	// Scrub holds the arguments of a Scrub.
 	Scrub msgstore.Scrub
+}
+
+// Loader builds the in-memory state of a group from its files. Storage runs it, because that takes too long for a step of the engine.
+type Loader interface {
+	Load(found *Group)
 }
 
 // Pinned is the outcome of a Pin.

@@ -5,16 +5,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
-	"weir/node/replica"
 )
-
-// emptyStateOf returns a fresh state machine and message index to restore a snapshot into.
-func (l *lifecycle) emptyStateOf(g *Group) (replica.Machine, *msgstore.Index) {
-	if g == l.groups.catalogGroup {
-		return meta.New(), nil
-	}
-	return stream.New(l.streamOptions(g.Entry, g.Entry.Config, g.Entry.Version)), l.newIndex(g.Entry)
-}
 
 func (l *lifecycle) streamOptions(entry *meta.Stream, config *jsapi.StreamConfig, version uint64) stream.Options {
 	return stream.Options{

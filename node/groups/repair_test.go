@@ -68,7 +68,9 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 				other.Apply(other.Applied()+1, nil, &effect.List{})
 			}
 			installed := &event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
-			if err := (transferWorld{s.Groups}).Installed(CatalogID, &transfer.Snapshot{Repair: true, State: installed}); err != nil {
+			loader := transferWorld{s.Groups}.Loader(CatalogID)
+			loader.Load(installed)
+			if err := (transferWorld{s.Groups}).Installed(CatalogID, &transfer.Snapshot{Repair: true, State: installed, Loaded: loader}); err != nil {
 				t.Fatal(err)
 			}
 			drops := s.carryOut()

@@ -111,20 +111,26 @@ func (w transferWorld) HalfInstalled(id ident.Group, err error) (again bool) {
 	return true
 }
 
+// Loader implements transfer.World.
+func (w transferWorld) Loader(id ident.Group) event.Loader {
+	if id == CatalogID {
+		return &sections.Loader{Machine: meta.New()}
+	}
+	l, entry := &w.gs.lifecycle, w.gs.byID[id].Entry
+	return &sections.Loader{Machine: stream.New(l.streamOptions(entry, entry.Config, entry.Version)), Index: l.newIndex(entry)}
+}
+
 // Installed implements transfer.World.
 func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
 	gs, g := w.gs, w.gs.byID[id]
-	machine, index := gs.lifecycle.emptyStateOf(g)
-	if index != nil {
-		index.Restore(s.State.NextBlock, s.State.Blocks)
-	}
-	mark, members, err := sections.Restore(machine, &s.State.Checkpoint)
-	if err != nil {
-		return err
+	loaded := s.Loaded.(*sections.Loader)
+	machine, index := loaded.Machine, loaded.Index
+	if loaded.Err != nil {
+		return loaded.Err
 	}
 	gs.saver.forget(g)
 	g.moved, g.firstUnsaved = false, 0
-	done := replica.Installation{Machine: machine, Mark: mark, Members: members, Server: s.From, Message: s.Offer}
+	done := replica.Installation{Machine: machine, Mark: loaded.Mark, Members: loaded.Members, Server: s.From, Message: s.Offer}
 	if g == gs.catalogGroup {
 		old := gs.catalog
 		gs.catalog, gs.lifecycle.replacing = machine.(*meta.Machine), true

@@ -4,10 +4,29 @@ import (
 	"fmt"
 
 	"weir/disk/checkpoint"
+	"weir/disk/msgstore"
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
 )
+
+// Loader restores an installed snapshot into a fresh state machine and, for a stream, a fresh message index.
+type Loader struct {
+	Machine replica.Machine
+	Index   *msgstore.Index
+	// Load sets these fields to the results of Restore.
+	Mark    checkpoint.Mark
+	Members []replica.Member
+	Err     error
+}
+
+// Load implements event.Loader.
+func (l *Loader) Load(found *event.Group) {
+	if l.Index != nil {
+		l.Index.Restore(found.NextBlock, found.Blocks)
+	}
+	l.Mark, l.Members, l.Err = Restore(l.Machine, &found.Checkpoint)
+}
 
 // Restore loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.
 func Restore(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark, []replica.Member, error) {

@@ -217,7 +217,9 @@ func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 	case event.Unstage:
 		c.Err = s.unstage(s.files(op.Group))
 	case event.Install:
-		c.Installed, c.Err = s.install(op)
+		if c.Installed, c.Err = s.install(op); c.Err == nil && op.Snapshot.Loader != nil {
+			op.Snapshot.Loader.Load(c.Installed)
+		}
 	default:
 		c.Err = s.scrub(op)
 	}

@@ -23,6 +23,7 @@ type receiving struct {
 	offer    *pb.Message
 	pin      uint64
 	manifest snapshot.Manifest
+	loader   event.Loader // of the Install in flight
 	// missing are the parts to fetch; next is the one that is asked for next, from offset on.
 	missing []event.MissingPart
 	next    int
@@ -310,8 +311,8 @@ func (t *Transfers) install(r *receiving) {
 		t.stage(r) // check again afterwards: the write may remove blocks that were to be reused
 		return
 	}
-	r.installing = true
-	t.order(r, event.Op{Kind: event.Install, Snapshot: event.Snapshot{Manifest: r.manifest}})
+	r.installing, r.loader = true, t.world.Loader(r.group)
+	t.order(r, event.Op{Kind: event.Install, Snapshot: event.Snapshot{Manifest: r.manifest, Loader: r.loader}})
 }
 
 // brings reports whether the snapshot has what the replica needs.
@@ -329,10 +330,11 @@ func (r *receiving) brings(own Replica) bool {
 
 // installed switches the replica to the installed state.
 func (t *Transfers) installed(r *receiving, c *event.Completion) {
-	r.installing = false
+	s := &Snapshot{From: r.from, Offer: r.offer, Repair: r.repair, State: c.Installed, Loaded: r.loader}
+	r.installing, r.loader = false, nil
 	err := c.Err
 	if err == nil {
-		if err = t.world.Installed(r.group, &Snapshot{From: r.from, Offer: r.offer, Repair: r.repair, State: c.Installed}); err == nil {
+		if err = t.world.Installed(r.group, s); err == nil {
 			t.remove(r)
 			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
 			return

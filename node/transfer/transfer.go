@@ -41,6 +41,8 @@ type World interface {
 	Save(group ident.Group) bool
 	// Writing reports whether the group's files are being written and so cannot be replaced.
 	Writing(group ident.Group) bool
+	// Loader returns an empty in-memory state for a group.
+	Loader(group ident.Group) event.Loader
 	// Installed switches the replica to an installed snapshot. It fails if the snapshot's state is invalid, which means that the leader's
 	// is.
 	Installed(group ident.Group, s *Snapshot) error
@@ -80,6 +82,8 @@ type Snapshot struct {
 	Repair bool
 	// State is the group's new on-disk state.
 	State *event.Group
+	// Loaded is the result of World.Loader, into which State has been loaded.
+	Loaded event.Loader
 }
 
 // Refusal is the reason for which a receiver rejects a snapshot.

@@ -118,6 +118,8 @@ func (s *fakeServer) Save(group ident.Group) bool {
 
 func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
 
+func (s *fakeServer) Loader(ident.Group) event.Loader { return nil }
+
 func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) error {
 	if err := s.failure("restore"); err != nil {
 		return err
