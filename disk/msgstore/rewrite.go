@@ -107,11 +107,11 @@ func (x *Index) TakeRewrite() (Rewrite, bool) {
 }
 
 // livingOnly returns a copy of the table without dead entries.
-func (t *table) livingOnly() table {
-	c := table{first: t.first}
-	for i, place := range t.places {
+func (b *block) livingOnly() table {
+	c := table{first: b.first, places: make([]uint32, 0, b.live), seqs: make([]uint32, 0, b.live)}
+	for i, place := range b.places {
 		if place != 0 && place&dead == 0 {
-			c.put(t.seqAt(i), int(place))
+			c.put(b.seqAt(i), int(place))
 		}
 	}
 	return c

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"weir/model/fields"
 	"weir/model/jsapi"
@@ -41,7 +42,11 @@ func (s *State) AppendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.numPending)
 	dst = binary.AppendUvarint(dst, uint64(s.skip.live))
 	before := uint64(0)
-	for _, seq := range s.skip.all(nil) {
+	dst = slices.Grow(dst, s.skip.live)
+	for _, seq := range s.skip.seqs[s.skip.head:] {
+		if seq&removedBit != 0 {
+			continue
+		}
 		dst = binary.AppendUvarint(dst, seq-before)
 		before = seq
 	}

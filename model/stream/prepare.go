@@ -89,6 +89,10 @@ func (m *Machine) prepareCommand(c *command.Command) {
 	case command.PutConsumerArgs:
 		if config, err := jsapi.ParseConsumerConfig(args.Config); err == nil {
 			m.prepareView(config.Filters())
+			selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && m.config.MaxMsgsPerSubject != 1
+			if selects && p.view != nil && m.consumers.ByName(args.Name) == nil {
+				p.tasks = append(p.tasks, p.view.StepLasts)
+			}
 		}
 	case command.PutStreamArgs:
 		if config, err := jsapi.ParseStreamConfig(args.Config); err == nil && args.Version > m.configVersion {
@@ -105,13 +109,15 @@ func (m *Machine) prepareCommand(c *command.Command) {
 }
 
 func (m *Machine) preparePurge(args command.PurgeArgs) {
-	m.prepareView([]string{args.Filter})
+	if subject.HasWildcard(args.Filter) {
+		m.prepareView([]string{args.Filter})
+	}
 	m.prepared.tasks = append(m.prepared.tasks, m.remover.PreparePurge(args))
 }
 
 func (m *Machine) prepareView(filters []string) {
 	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
-	if p := &m.prepared; slices.ContainsFunc(filters, subject.HasWildcard[string]) && !slices.ContainsFunc(filters, invalid) {
+	if p := &m.prepared; !slices.ContainsFunc(filters, invalid) {
 		p.view = m.consumers.Views.Prepare(filters)
 		p.tasks = append(p.tasks, p.view.Fill)
 	}
@@ -144,6 +150,7 @@ func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() }
 
 func (m *Machine) releasePrepared() {
 	if v := m.prepared.view; v != nil {
+		v.DropLasts()
 		m.consumers.Views.Release(v)
 	}
 	m.remover.ReleasePrepared()

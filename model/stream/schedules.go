@@ -26,7 +26,7 @@ type DueSchedule struct {
 	Due int64
 }
 
-// ScheduleDeadline returns when the next schedule is due in Unix nanoseconds, or 0 if none is.
+// ScheduleDeadline returns when the next schedule is due in Unix nanoseconds, or 0 if none is. It may be too early after a bulk removal.
 func (m *Machine) ScheduleDeadline() int64 {
 	if !firesSchedules(m.config) {
 		return 0

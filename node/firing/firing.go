@@ -90,6 +90,9 @@ func (r *Runner) Deadline(group ident.Group) int64 {
 	return at
 }
 
+// skipNanos is the pause between two rounds that only skip purged schedules.
+const skipNanos = int64(1e6)
+
 // Run fires the schedules of a stream that are due, if it can store messages.
 func (r *Runner) Run(group ident.Group) {
 	now := r.world.Time(group)
@@ -109,7 +112,12 @@ func (r *Runner) Run(group ident.Group) {
 		return
 	}
 	machine, bytes := r.world.Stream(group), 0
-	for i, due := range machine.DueSchedules(now, CountMax) {
+	schedules := machine.DueSchedules(now, CountMax)
+	if at := machine.ScheduleDeadline(); len(schedules) == 0 && at != 0 && at <= now {
+		// The deadline is that of a purged schedule. Each round skips a bounded number of these, so the next belongs in a later step.
+		current.failed, current.again = true, now+skipNanos
+	}
+	for i, due := range schedules {
 		if bytes += due.Size; i > 0 && bytes > BytesMax {
 			break
 		}

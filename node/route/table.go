@@ -339,7 +339,7 @@ func (r *Result) group(name string) *Group {
 		clear(g.Remotes)
 		*g = Group{Name: name, Members: g.Members[:0], Links: g.Links[:0], Remotes: g.Remotes[:0]}
 	} else {
-		r.Groups = append(r.Groups, Group{Name: name})
+		r.Groups = append(slices.Grow(r.Groups, at), Group{Name: name}) // groups are large, so double the capacity
 	}
 	switch {
 	case at+1 == namedMin:

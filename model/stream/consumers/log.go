@@ -1,10 +1,10 @@
 package consumers
 
 import (
+	"math"
 	"slices"
 
 	"weir/model/consumer"
-	"weir/model/seqset"
 	"weir/spec/assert"
 )
 
@@ -45,22 +45,11 @@ func (m *member) Count(filters []string, from uint64) uint64 {
 
 // LastSeqs implements consumer.Log. Its cost is proportional to the number of subjects at most.
 func (m *member) LastSeqs(filters []string) []uint64 {
-	// Visiting a subject and sorting its result takes as long as reading this many rows.
-	const rowsPerSubject = 16
-	x, view := m.set.index, m.viewFor(filters)
-	if view.kind != oneSubject && view.Seqs().Len() <= rowsPerSubject*uint64(x.Subjects.Len()) {
-		return x.LastPerSubject(view.Seqs())
-	}
-	if len(filters) == 0 {
-		filters = []string{">"}
-	}
-	var seqs []uint64
-	m.set.index.Subjects.MatchAny(filters, func(matching *seqset.Set) {
-		last, _ := matching.Last()
-		seqs = append(seqs, last)
-	})
-	slices.Sort(seqs)
-	return slices.Compact(seqs)
+	view := m.viewFor(filters)
+	lasts := view.findLasts()
+	view.DropLasts()
+	lasts.Step(math.MaxInt)
+	return lasts.Seqs()
 }
 
 // OnePerSubject implements consumer.Log. The limit alone does not suffice, as messages stored before it was set may remain.

@@ -22,6 +22,9 @@ type View struct {
 	own seqset.Set
 	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
 	unscanned *subject.Scan
+	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
+	lasts      *index.Lasts
+	lastsState uint64
 	// users is the reference count. members are the consumers among the users, sorted by ID.
 	users   int
 	members []*member
@@ -72,6 +75,19 @@ func (v *View) Fill(budget int) (done bool) {
 		v.unscanned = nil
 	}
 	return v.unscanned == nil
+}
+
+// StepLasts does one slice of selecting the last message of each subject of a complete view, for a consumer that is about to be created.
+func (v *View) StepLasts(budget int) (done bool) { return v.findLasts().Step(budget) }
+
+// DropLasts discards the work of StepLasts.
+func (v *View) DropLasts() { v.lasts = nil }
+
+func (v *View) findLasts() *index.Lasts {
+	if state := v.index.Digest(0); v.lasts == nil || v.lastsState != state {
+		v.lasts, v.lastsState = v.index.NewLasts(v.filters, v.Seqs()), state
+	}
+	return v.lasts
 }
 
 // Retain adds a reference to the view. It must be paired with Views.Release.

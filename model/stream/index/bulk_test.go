@@ -103,3 +103,23 @@ func TestPlanningAndTidyingAreInvisible(t *testing.T) {
 		}
 	}
 }
+
+// TestLastsInSteps compares both ways of searching with the subjects' own sets.
+func TestLastsInSteps(t *testing.T) {
+	for _, subjects := range []int{1, 10, 300} {
+		w := twins{New(testConfig, section.NewDirty()), New(testConfig, section.NewDirty()), rand.New(rand.NewPCG(1, 0)), subjects, false}
+		w.add(500)
+		var want []uint64
+		w.each.Subjects.All(func(text string, _ *seqset.Set) bool {
+			want = append(want, w.each.Subjects.Last([]byte(text)))
+			return true
+		})
+		lasts, steps := w.bulk.NewLasts(nil, w.bulk.Live()), 1
+		for !lasts.Step(2) {
+			steps++
+		}
+		if slices.Sort(want); !slices.Equal(lasts.Seqs(), want) || steps < min(subjects, 5) {
+			t.Errorf("%d subjects: got %v in %d steps, want %v", subjects, lasts.Seqs(), steps, want)
+		}
+	}
+}

@@ -6,8 +6,6 @@
 package index
 
 import (
-	"slices"
-
 	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/counter"
@@ -149,28 +147,6 @@ func (x *Index) SeqAtTime(unixNanos int64) uint64 {
 		return seq
 	}
 	return x.last + 1
-}
-
-// LastPerSubject returns, in ascending order, the last message of each subject among seqs. It reads the rows in the order of memory,
-// which takes a few nanoseconds for each message.
-func (x *Index) LastPerSubject(seqs *seqset.Set) []uint64 {
-	var runs [][2]uint64
-	seqs.Ranges(func(first, last uint64) bool {
-		runs = append(runs, [2]uint64{first, last})
-		return true
-	})
-	seen := make([]uint64, x.Subjects.next/64+1)
-	lasts := make([]uint64, 0, min(seqs.Len(), uint64(x.Subjects.Len())))
-	for _, run := range slices.Backward(runs) {
-		for seq := run[1]; seq >= run[0] && len(lasts) < cap(lasts); seq-- {
-			if id := x.SubjectID(seq); seen[id/64]&(1<<(id%64)) == 0 {
-				seen[id/64] |= 1 << (id % 64)
-				lasts = append(lasts, seq)
-			}
-		}
-	}
-	slices.Reverse(lasts)
-	return lasts
 }
 
 // Accounted returns how many bytes a message counts towards max_bytes.

@@ -37,3 +37,20 @@ func TestTableAgreesWithAMap(t *testing.T) {
 		}
 	}
 }
+
+// TestRemovedSchedulesAreSkippedInBoundedSteps removes all schedules but the last at once.
+func TestRemovedSchedulesAreSkippedInBoundedSteps(t *testing.T) {
+	const last = 2*staleMax + 2
+	table := New(section.NewDirty())
+	for seq := uint64(1); seq <= last; seq++ {
+		table.Set(uint32(seq), Entry{Seq: seq, Due: 1})
+	}
+	gone := table.seqs.Clone()
+	gone.Remove(last)
+	table.RemoveAll(&gone, table.Digest()-table.Share(last))
+	for call, want := range [][]Entry{nil, nil, {{Seq: last, Due: 1}}} {
+		if got := table.Due(1, 10); !slices.Equal(got, want) {
+			t.Fatalf("call %d returns %v, want %v", call, got, want)
+		}
+	}
+}
