@@ -101,6 +101,7 @@ func TestLongWorkIsCutIntoSlices(t *testing.T) {
 		{"lower max_msgs", "", api("STREAM.UPDATE.S", base+`,"max_msgs":9000}`), 9000},
 		{"lower max_bytes", "", api("STREAM.UPDATE.S", base+`,"max_bytes":39000}`), 1000},
 		{"lower max_msgs_per_subject", "", api("STREAM.UPDATE.S", base+`,"max_msgs_per_subject":1}`), half},
+		{"lower two limits", "", api("STREAM.UPDATE.S", base+`,"max_msgs_per_subject":1,"max_bytes":39000}`), 1000},
 		{"rollup of all", "", publish("s.x", "Nats-Rollup: all"), 1},
 		{"rollup of a wildcard, after a publish", "", neighbour + publish("s.*.0", "Nats-Rollup: sub"), half + 1},
 		{"consumer with a filter", "", api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"filter_subject":"s.*.1"}}`), slicedMessages},

@@ -120,12 +120,15 @@ func (b *block) livingOnly() table {
 // Rewritten records the result of a rewrite. Messages that were dropped meanwhile stay dropped.
 func (x *Index) Rewritten(r Rewritten) {
 	copied := &block{table: r.copied, id: r.To, form: r.form, size: r.Size, memory: memory{base: r.Size, tail: r.Size}, written: r.Size, sealed: true, dirty: true}
+	var b *block
 	for i := range copied.places {
 		if copied.places[i] == 0 {
 			continue
 		}
 		seq := copied.seqAt(i)
-		b := x.find(seq)
+		if b == nil || seq > b.last() {
+			b = x.find(seq)
+		}
 		if b == nil || !slices.Contains(r.From, b.id) {
 			copied.places[i] |= dead // its block was emptied meanwhile
 		} else if _, ok := b.living(seq); !ok {

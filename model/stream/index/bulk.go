@@ -159,8 +159,10 @@ func SetCost(seqs *seqset.Set) int { return 4 + int(seqs.Len()/8) }
 // RemoveAll has the same outcome as calling Remove for each message in gone. It may leave work for Tidy.
 func (x *Index) RemoveAll(gone *seqset.Set) {
 	subjects, small := uint64(x.Subjects.Len()), gone.Len() <= uint64(x.Slice)
+	// A small removal is faster in bulk only if the subjects are few, or if each has few messages.
+	few, short := subjects*removeEachCost < gone.Len(), gone.Len() > x.Few() && x.Len() <= 2*subjects
 	// A census follows single removals, but it has to be completed before one in bulk.
-	if small && gone.Len() <= subjects*removeEachCost || len(x.censuses) > 0 && gone.Len() < subjects/4 {
+	if small && !few && !short || len(x.censuses) > 0 && gone.Len() < subjects/4 {
 		for seq, ok := gone.First(); ok; seq, ok = gone.Next(seq + 1) {
 			x.remove(seq, gone.Len() > x.Few())
 		}
@@ -171,7 +173,7 @@ func (x *Index) RemoveAll(gone *seqset.Set) {
 	r := x.takePlan(gone)
 	x.examine(r, math.MaxInt)
 	x.commit(r)
-	if small && wasTidy {
+	if small && few && wasTidy {
 		x.Tidy(x.Slice)
 	}
 }

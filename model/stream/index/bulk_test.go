@@ -108,13 +108,16 @@ func TestPlanningAndTidyingAreInvisible(t *testing.T) {
 func TestLastsInSteps(t *testing.T) {
 	for _, subjects := range []int{1, 10, 300} {
 		w := twins{New(testConfig, section.NewDirty()), New(testConfig, section.NewDirty()), rand.New(rand.NewPCG(1, 0)), subjects, false}
+		for seq := uint64(1); seq < 3*pageRows; seq++ { // full pages
+			w.each.Add(seq, fmt.Appendf(nil, "s.%d", int(seq)*subjects/(3*pageRows)), Attrs{})
+		}
 		w.add(500)
 		var want []uint64
 		w.each.Subjects.All(func(text string, _ *seqset.Set) bool {
 			want = append(want, w.each.Subjects.Last([]byte(text)))
 			return true
 		})
-		lasts, steps := w.bulk.NewLasts(nil, w.bulk.Live()), 1
+		lasts, steps := w.each.NewLasts(nil, w.each.Live()), 1
 		for !lasts.Step(2) {
 			steps++
 		}

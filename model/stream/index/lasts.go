@@ -16,6 +16,7 @@ type Lasts struct {
 	seen []uint64
 	seqs []uint64
 	free int
+	run  int // number of sequences from at downwards that are known to be candidates
 }
 
 // rowsPerSubject is how many rows are read in the time that it takes to visit a subject.
@@ -50,7 +51,7 @@ func (l *Lasts) Step(budget int) (done bool) {
 		}
 	}
 	for rows := 0; rows/rowsPerSubject <= budget; rows++ {
-		seq, ok := l.candidates.Prev(l.at)
+		seq, ok := l.next()
 		if !ok || l.free == 0 {
 			return true
 		}
@@ -65,6 +66,18 @@ func (l *Lasts) Step(budget int) (done bool) {
 		l.seqs[l.free] = seq
 	}
 	return false
+}
+
+// next returns the highest candidate at or below l.at. It avoids a lookup for each message of a full page.
+func (l *Lasts) next() (seq uint64, ok bool) {
+	if l.at%pageRows == pageRows-1 && l.candidates.CountRange(l.at-(pageRows-1), l.at) == pageRows {
+		l.run = pageRows
+	}
+	if l.run > 0 {
+		l.run--
+		return l.at, true
+	}
+	return l.candidates.Prev(l.at)
 }
 
 // Seqs returns the result of a complete search in ascending order. The caller takes ownership.

@@ -5,7 +5,6 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
-	"weir/model/seqset"
 	"weir/model/stream/index"
 )
 
@@ -28,11 +27,11 @@ func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
 func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
 	if limit := newSubjectLimit(old, config); limit > 0 {
 		s := r.surplus
-		if s == nil || s.limit != limit || s.state != r.index.Digest(0) {
-			s = newSurplus(r.index, limit)
+		if s == nil || s.limit != limit || s.totals != totalLimits(config) || s.state != r.index.Digest(0) {
+			s = newSurplus(r.index, limit, totalLimits(config))
 		}
 		s.step(math.MaxInt)
-		r.removeAll(&s.seqs, consumer.Limited)
+		r.removeSurplus(s)
 	}
 	r.enforceTotals(config)
 }
@@ -48,38 +47,6 @@ func newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
 	return 0
 }
 
-// surplus is a search for all messages except the newest limit of each subject.
-type surplus struct {
-	index *index.Index
-	state uint64 // digest of the index, which must not change during the search
-	limit uint64
-	left  seqset.Set // IDs of the subjects that have yet to be visited
-	seqs  seqset.Set // the result
-}
-
-func newSurplus(x *index.Index, limit uint64) *surplus {
-	return &surplus{index: x, state: x.Digest(0), limit: limit, left: x.Subjects.IDs()}
-}
-
-// step does one slice of the search and reports whether it is complete.
-func (s *surplus) step(budget int) (done bool) {
-	return s.left.Drain(&budget, func(id uint64) (cost int) {
-		seqs := s.index.Subjects.Seqs(uint32(id))
-		if seqs.Len() > s.limit+removeEachMax {
-			oldest := seqs.Clone()
-			oldest.RemoveRange(seqs.Select(seqs.Len()-s.limit+1), index.SeqMax)
-			s.seqs.Unite(&oldest)
-			return 2 * index.SetCost(seqs)
-		}
-		seq, _ := seqs.First()
-		for left := seqs.Len(); left > s.limit; left-- {
-			s.seqs.Add(seq)
-			seq, _ = seqs.Next(seq + 1)
-		}
-		return 1
-	})
-}
-
 // enforceTotals removes the oldest messages beyond max_msgs and max_bytes.
 func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
 	if r.findExcess(config) {
@@ -89,19 +56,30 @@ func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
 
 // findExcess reports whether enforceTotals has messages to remove. If so, it puts them into r.excess.
 func (r *Remover) findExcess(config *jsapi.StreamConfig) bool {
-	if config.Discard != jsapi.DiscardOld {
+	most := totalLimits(config)
+	if !most.exceededBy(r.index) {
 		return false
 	}
+	r.index.Excess(most.msgs, most.bytes, &r.excess)
+	return true
+}
+
+// totals are a number of messages and their size.
+type totals struct{ msgs, bytes uint64 }
+
+func (t totals) exceededBy(x *index.Index) bool { return x.Len() > t.msgs || x.Bytes() > t.bytes }
+
+// totalLimits returns the limits beyond which the oldest messages are removed.
+func totalLimits(config *jsapi.StreamConfig) totals {
 	msgs, bytes := uint64(math.MaxUint64), uint64(math.MaxUint64)
+	if config.Discard != jsapi.DiscardOld {
+		return totals{msgs, bytes}
+	}
 	if config.MaxMsgs > 0 {
 		msgs = uint64(config.MaxMsgs)
 	}
 	if config.MaxBytes > 0 {
 		bytes = uint64(config.MaxBytes)
 	}
-	if r.index.Len() > msgs || r.index.Bytes() > bytes {
-		r.index.Excess(msgs, bytes, &r.excess)
-		return true
-	}
-	return false
+	return totals{msgs, bytes}
 }

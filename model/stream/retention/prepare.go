@@ -30,16 +30,18 @@ func (r *Remover) PreparePurge(c command.PurgeArgs) Task {
 
 // PrepareLimits returns the work that can precede EnforceNewLimits, in order.
 func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) {
-	gone := new(seqset.Set)
 	if limit := newSubjectLimit(old, config); limit > 0 {
-		r.surplus = newSurplus(r.index, limit)
-		tasks, gone = append(tasks, r.surplus.step), &r.surplus.seqs
+		r.surplus = newSurplus(r.index, limit, totalLimits(config))
+		tasks = append(tasks, r.surplus.step)
 	}
 	return append(tasks, r.plan(func() *seqset.Set {
-		if gone.Len() <= uint64(r.index.Slice) && r.findExcess(config) {
+		switch {
+		case r.surplus != nil && r.surplus.seqs.Len() > 0:
+			return r.surplus.all()
+		case r.findExcess(config):
 			return &r.excess
 		}
-		return gone
+		return new(seqset.Set)
 	}))
 }
 
