@@ -17,6 +17,9 @@ func (m *Mesh) latency(from, to int) int64 {
 // delay draws the delay of a frame. It is keyed by the frame's own checksum, so that leaving out others changes nothing.
 func (m *Mesh) delay(from, to int, sum uint64) int64 {
 	c := &m.config
+	if c.IgnoreContent {
+		sum = 0
+	}
 	exp := m.key.Exp(c.LatencyMeanNanos, "mesh", uint64(from), uint64(to), sum, uint64(m.host.Now())>>20)
 	return (c.LatencyMinNanos + exp) * m.link(from, to).factor()
 }

@@ -65,6 +65,8 @@ type Config struct {
 	ResetPerMille uint64
 	// Ordered keeps datagrams in order with everything else, as one connection does.
 	Ordered bool
+	// IgnoreContent makes the delay of a frame depend only on its link and the time.
+	IgnoreContent bool
 }
 
 // Times in nanoseconds.

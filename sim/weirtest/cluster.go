@@ -64,7 +64,7 @@ type Cluster struct {
 	played    []*Fault   // of schedules, by number; nil: dropped
 	cuts      []direction
 	refused   error  // why a server does not start
-	digest    uint64 // of what clients have sent, and when
+	digest    uint64 // of what clients have sent, how much they have received, and when
 }
 
 // direction is one way between two servers.
@@ -86,7 +86,10 @@ func Start(t T, opts ...Option) *Cluster {
 	if n := c.options.servers; n < 1 || n > ServersMax {
 		t.Fatalf("weirtest: %d servers; 1 to %d are possible", n, ServersMax)
 	}
-	c.dropTimers()
+	if c.virtual {
+		virtualBefore.Store(true)
+	}
+	dropTimers()
 	c.restoreNames = func() {}
 	c.started, c.key = time.Now(), keyed.Key(c.options.seed)
 	c.queue = sched.New(sched.FIFO, c.key)
@@ -126,7 +129,9 @@ func (c *Cluster) end() {
 	})
 	close(c.ended)
 	c.running.Wait()
-	c.dropTimers()
+	if !c.options.inSeries {
+		dropTimers()
+	}
 	c.restoreNames()
 	if c.t.Failed() {
 		c.t.Logf("weirtest: seed %d, seconds since the start:\n%s", c.options.seed, c.Timeline())
@@ -140,9 +145,10 @@ const ServersMax = 5
 type Option func(*options)
 
 type options struct {
-	servers int
-	seed    uint64
-	lazy    time.Duration
+	servers  int
+	seed     uint64
+	lazy     time.Duration
+	inSeries bool
 }
 
 var defaults = options{servers: 1}

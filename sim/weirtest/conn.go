@@ -217,7 +217,7 @@ func (s *server) feed(l *conn, data []byte) {
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
 		if s.c.virtual {
-			sortSubscriptions(ops)
+			canonicalize(ops)
 			s.c.account(l, ops)
 		}
 		if len(ops) > 0 {
@@ -256,24 +256,6 @@ func (c *Cluster) account(l *conn, ops []wire.Op) {
 			sum = memfs.Hash(sum, string(part), uint64(c.now), l.client, uint64(l.server), uint64(op.Kind))
 		}
 		c.digest += sum
-	}
-}
-
-// sortSubscriptions puts neighboring subscriptions in the order of their numbers: after a reconnect nats.go sends them in a random one.
-func sortSubscriptions(ops []wire.Op) {
-	about := func(op *wire.Op) bool { return op.Kind == wire.KindSub || op.Kind == wire.KindUnsub }
-	for len(ops) > 0 {
-		n := 0
-		for n < len(ops) && about(&ops[n]) {
-			n++
-		}
-		slices.SortStableFunc(ops[:n], func(a, b wire.Op) int {
-			if d := len(a.Sid) - len(b.Sid); d != 0 {
-				return d
-			}
-			return bytes.Compare(a.Sid, b.Sid)
-		})
-		ops = ops[min(n+1, len(ops)):]
 	}
 }
 
@@ -349,6 +331,7 @@ func (c *Cluster) pace(l *conn, o *event.ConnOut) {
 func (c *Cluster) toClient(s *server, e *sched.Event) {
 	if l := s.conns[ident.Conn(e.Conn)]; l != nil && l.life == e.Gen {
 		c.delivered = append(c.delivered, delivery{to: l, bytes: e.Bytes, end: e.Bytes == nil})
+		c.digest += memfs.Hash(l.client, "received", uint64(c.now), uint64(len(e.Bytes)))
 	}
 }
 

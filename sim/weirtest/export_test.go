@@ -1,7 +1,9 @@
 package weirtest
 
-// Digest is a hash of everything that clients have sent so far, with its times.
+// Digest is a hash of everything that clients have sent so far and the sizes of what they have received, with the times.
 func (c *Cluster) Digest() (digest uint64) {
 	c.do(func() { digest = c.digest })
 	return digest
 }
+
+var InSeries, DropTimers = inSeries, dropTimers

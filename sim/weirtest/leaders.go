@@ -18,9 +18,10 @@ const catalog = meta.Group
 
 // watch updates the record of the groups that the server leads.
 func (s *server) watch() {
-	if s.node == nil {
+	if s.node == nil || !s.stepped {
 		return
 	}
+	s.stepped = false
 	e, groups, changed := s.node.Engine(), 0, false
 	e.EachReplica(func(group ident.Group, _ *replica.Replica) {
 		led, known := s.leads[group]

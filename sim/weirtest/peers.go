@@ -62,9 +62,10 @@ func (p *peers) Frames(server int, peer ident.Server, frames []byte) {
 	p.servers[server].step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 
-// network models the links between servers: data center latency, no loss.
+// network models the links between servers: data center latency, no loss. Delays ignore the content of frames, because the
+// Go scheduler decides which of two concurrent requests gets which inbox.
 func (c *Cluster) network() mesh.Config {
-	config := mesh.Config{Nodes: len(c.servers), Ordered: true}
+	config := mesh.Config{Nodes: len(c.servers), Ordered: true, IgnoreContent: true}
 	if c.virtual {
 		config.LatencyMinNanos, config.LatencyMeanNanos = latencyMin, latencyMean
 	}

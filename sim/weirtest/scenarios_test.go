@@ -51,6 +51,7 @@ var scenarios = []struct {
 // they observed, with the times of both.
 func TestScenarios(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	defer weirtest.DropTimers()
 	for _, scenario := range scenarios {
 		t.Run(scenario.name, func(t *testing.T) {
 			hashes, virtual, began := map[uint64]int{}, time.Duration(0), time.Now()
@@ -58,7 +59,7 @@ func TestScenarios(t *testing.T) {
 				runtime.GOMAXPROCS(1 + run / *repeat)
 				synctest.Test(t, func(t *testing.T) {
 					start := time.Now()
-					s := newScene(t, weirtest.Start(t, weirtest.Servers(scenario.servers), weirtest.Seed(7)), scenario.servers)
+					s := newScene(t, weirtest.Start(t, weirtest.Servers(scenario.servers), weirtest.Seed(7), weirtest.InSeries), scenario.servers)
 					scenario.play(s)
 					hashes[s.Digest()^s.observed.Sum64()]++
 					virtual += time.Since(start)

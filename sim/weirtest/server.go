@@ -45,6 +45,7 @@ type server struct {
 	greeting []byte               // what it sends to new clients
 	leads    map[ident.Group]bool // for each group that it has a replica of
 	led      []string             // the streams that it leads
+	stepped  bool                 // since leads was updated
 	inputs   []event.Input
 }
 
@@ -109,6 +110,7 @@ func (s *server) step(in ...event.Input) {
 	s.inputs = append(s.inputs, in...)
 	s.node.StepAll(s.inputs)
 	clear(s.inputs)
+	s.stepped = true
 }
 
 func (s *server) log(line event.LogLine) {

@@ -19,7 +19,11 @@ func (c *Cluster) settle() {
 // until waits until what says that there is nothing to wait for.
 func (c *Cluster) until(what func() string) {
 	c.t.Helper()
-	for end := time.Now().Add(settleMax); ; time.Sleep(time.Millisecond) {
+	interval := time.Millisecond
+	if c.virtual {
+		interval = 20 * time.Millisecond // waiting is free, but asking is not
+	}
+	for end := time.Now().Add(settleMax); ; time.Sleep(interval) {
 		missing, refused := "", error(nil)
 		c.do(func() {
 			if refused = c.refused; refused == nil {

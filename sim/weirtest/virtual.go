@@ -18,12 +18,13 @@ var virtualBefore atomic.Bool
 
 // dropTimers empties nats.go's timer pool, because using a bubble's timer outside the bubble is fatal. Two garbage collections empty every
 // sync.Pool.
-func (c *Cluster) dropTimers() {
-	if c.virtual {
-		virtualBefore.Store(true)
-	}
+func dropTimers() {
 	if virtualBefore.Load() {
 		runtime.GC()
 		runtime.GC()
 	}
 }
+
+// inSeries is an Option for clusters that directly follow each other. It saves the collections at the end of each, which cost as much as a
+// short test. The caller must call dropTimers after the last one.
+func inSeries(o *options) { o.inSeries = true }
