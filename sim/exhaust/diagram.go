@@ -27,10 +27,14 @@ type diagram struct {
 
 type knownUnion struct{ a, b, both set }
 
-const unionSlots = 1 << 19
+// The cache of unions starts with unionSlotsMin slots, a power of two, and doubles to keep unionSlotsPerSet.
+const (
+	unionSlotsMin    = 1 << 16
+	unionSlotsPerSet = 4
+)
 
 func newDiagram() diagram {
-	return diagram{arcs: make([][]arc, unit+1), byHash: map[uint64]set{}, unions: make([]knownUnion, unionSlots)}
+	return diagram{arcs: make([][]arc, unit+1), byHash: map[uint64]set{}, unions: make([]knownUnion, unionSlotsMin)}
 }
 
 // intern returns the set with the given arcs, whose values ascend. It does not retain the slice.
@@ -46,6 +50,9 @@ func (d *diagram) intern(arcs []arc) set {
 	if !known {
 		s = set(len(d.arcs))
 		d.arcs, d.byHash[h], d.size = append(d.arcs, slices.Clone(arcs)), s, d.size+len(arcs)
+	}
+	if len(d.unions) < unionSlotsPerSet*len(d.arcs) {
+		d.unions = slices.Repeat(d.unions, 2) // one of the two copies of each entry is in its new slot
 	}
 	return s
 }
@@ -68,7 +75,7 @@ func (d *diagram) union(a, b set) set {
 	if a, b = min(a, b), max(a, b); a == empty || a == b {
 		return b
 	}
-	known := &d.unions[mix(0, uint64(a)<<32|uint64(b))%unionSlots]
+	known := &d.unions[mix(0, uint64(a)<<32|uint64(b))&uint64(len(d.unions)-1)]
 	if known.a == a && known.b == b {
 		return known.both
 	}
@@ -86,7 +93,15 @@ func (d *diagram) union(a, b set) set {
 		d.stack = append(d.stack, next)
 	}
 	d.stack = append(append(d.stack, x...), y...)
-	s := d.intern(d.stack[base:])
+	var s set
+	switch both := d.stack[base:]; { // one set often contains the other, and comparing is cheaper than hashing
+	case slices.Equal(both, d.arcs[a]):
+		s = a
+	case slices.Equal(both, d.arcs[b]):
+		s = b
+	default:
+		s = d.intern(both)
+	}
 	d.stack, *known = d.stack[:base], knownUnion{a, b, s}
 	return s
 }

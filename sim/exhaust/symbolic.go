@@ -26,6 +26,8 @@ type moves struct {
 	fed    []fedMove
 	// slot is one more than the station's position in the saturation that is in progress for its server, or 0.
 	slot uint32
+	// unsynced is copied from the state of the server, which saves a cache miss.
+	unsynced bool
 }
 
 type fedMove struct {
@@ -50,6 +52,14 @@ type symbolic struct {
 	stationIDs map[station]uint32
 	memos      []memo // by set
 	arcsMax    int
+	worklists  [servers]worklist // closures nest, but only for different servers
+}
+
+// worklist is the memory of a closure, kept for reuse.
+type worklist struct {
+	arcs    []arc
+	queued  []bool // by position in arcs
+	pending heap.Heap[pendingArc]
 }
 
 func (y *symbolic) memo(s set) *memo { return grown(&y.memos, int(s)) }
@@ -58,7 +68,7 @@ func (y *symbolic) number(s station, depth uint32) uint32 {
 	id, known := y.stationIDs[s]
 	if !known {
 		id = uint32(len(y.stations))
-		y.stations, y.stationIDs[s] = append(y.stations, &moves{station: s, depth: depth}), id
+		y.stations, y.stationIDs[s] = append(y.stations, &moves{station: s, depth: depth, unsynced: y.locals[s.state].unsynced}), id
 	}
 	return id
 }
@@ -122,12 +132,9 @@ func (y *symbolic) saturate(s set) set {
 
 // closure returns the smallest saturated set that contains the seeds, after prepare has replaced the rest of each by a saturated set.
 func (y *symbolic) closure(seeds []arc, prepare func(set) set) set {
-	var (
-		arcs    []arc
-		queued  []bool
-		pending heap.Heap[pendingArc]
-		depth   uint32 // of the station whose steps are being taken
-	)
+	w := &y.worklists[y.stations[seeds[0].value].server]
+	arcs, queued, pending := w.arcs[:0], w.queued[:0], &w.pending
+	var depth uint32 // of the station whose steps are being taken
 	add := func(id uint32, rest set) {
 		s := y.stations[id]
 		if s.slot == 0 {
@@ -154,7 +161,7 @@ func (y *symbolic) closure(seeds []arc, prepare func(set) set) set {
 				add(sender, a.rest)
 			}
 		}
-		if queued[i] = false; y.locals[s.state].unsynced {
+		if queued[i] = false; s.unsynced {
 			add(y.feed(a.value, input{kind: sync}), a.rest)
 		}
 		for _, to := range levels[slices.Index(levels[:], s.server)+1:] {
@@ -170,6 +177,7 @@ func (y *symbolic) closure(seeds []arc, prepare func(set) set) set {
 	for _, a := range arcs {
 		y.stations[a.value].slot = 0
 	}
+	w.arcs, w.queued = arcs, queued
 	return y.collect(arcs)
 }
 

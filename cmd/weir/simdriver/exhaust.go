@@ -16,7 +16,7 @@ import (
 const everyScope = "all"
 
 // searchGCPercent keeps the heap small. A search holds a few large tables without pointers, which cost the collector little.
-const searchGCPercent = 50
+const searchGCPercent = 25
 
 func (o *Options) scopes() []string {
 	if o.Exhaust == everyScope {
