@@ -1,6 +1,10 @@
 package exhaust
 
-import "slices"
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+)
 
 // set is a set of tuples, as a node of a multi-valued decision diagram. Equal sets have equal numbers.
 type set uint32
@@ -18,11 +22,12 @@ type arc struct {
 
 // diagram stores sets.
 type diagram struct {
-	arcs   [][]arc        // of each set, by ascending value
-	byHash map[uint64]set // of the arcs
-	unions []knownUnion   // a direct-mapped cache
-	stack  []arc          // the arcs of sets under construction
-	size   int            // arcs in all sets
+	packed  [][]byte       // the arcs of each set, by ascending value; see pack
+	byHash  map[uint64]set // of the arcs
+	unions  []knownUnion   // a direct-mapped cache
+	stack   []arc          // the arcs of sets under construction
+	size    int            // bytes of all sets
+	scratch []byte
 }
 
 type knownUnion struct{ a, b, both set }
@@ -34,7 +39,61 @@ const (
 )
 
 func newDiagram() diagram {
-	return diagram{arcs: make([][]arc, unit+1), byHash: map[uint64]set{}, unions: make([]knownUnion, unionSlotsMin)}
+	return diagram{packed: make([][]byte, unit+1), byHash: map[uint64]set{}, unions: make([]knownUnion, unionSlotsMin)}
+}
+
+// setOverheadBytes is about the memory that a set takes in tables and caches.
+const setOverheadBytes = 300
+
+// pack appends each arc as a uvarint of the distance to the previous value, shifted left by one. The low bit is set if the rest differs
+// from the previous one, and follows in four bytes. This takes about a third of the memory of the arcs, which limits a search.
+func pack(dst []byte, arcs []arc) []byte {
+	var last arc
+	for _, a := range arcs {
+		if head := uint64(a.value-last.value) << 1; a.rest == last.rest {
+			dst = binary.AppendUvarint(dst, head)
+		} else {
+			dst = binary.LittleEndian.AppendUint32(binary.AppendUvarint(dst, head|1), uint32(a.rest))
+		}
+		last = a
+	}
+	return dst
+}
+
+// arcs returns the arcs of a set, by ascending value.
+func (d *diagram) arcs(s set) iter.Seq[arc] {
+	return func(yield func(arc) bool) {
+		var a arc
+		for data := d.packed[s]; len(data) > 0; {
+			head, n := uint64(data[0]), 1
+			if head >= 0x80 {
+				head, n = binary.Uvarint(data)
+			}
+			a.value += uint32(head >> 1)
+			if data = data[n:]; head&1 != 0 {
+				a.rest, data = set(binary.LittleEndian.Uint32(data)), data[4:]
+			}
+			if !yield(a) {
+				return
+			}
+		}
+	}
+}
+
+// lowest returns the lowest first value of a set's tuples.
+func (d *diagram) lowest(s set) uint32 {
+	head, _ := binary.Uvarint(d.packed[s])
+	return uint32(head >> 1)
+}
+
+// unpack pushes the arcs of a set on the stack and returns them.
+func (d *diagram) unpack(s set) []arc {
+	stack, base := d.stack, len(d.stack)
+	for a := range d.arcs(s) {
+		stack = append(stack, a)
+	}
+	d.stack = stack
+	return stack[base:]
 }
 
 // intern returns the set with the given arcs, whose values ascend. It does not retain the slice.
@@ -48,10 +107,11 @@ func (d *diagram) intern(arcs []arc) set {
 	}
 	s, known := d.byHash[h]
 	if !known {
-		s = set(len(d.arcs))
-		d.arcs, d.byHash[h], d.size = append(d.arcs, slices.Clone(arcs)), s, d.size+len(arcs)
+		s, d.scratch = set(len(d.packed)), pack(d.scratch[:0], arcs)
+		d.packed, d.byHash[h] = append(d.packed, slices.Clone(d.scratch)), s
+		d.size += len(d.scratch) + setOverheadBytes
 	}
-	if len(d.unions) < unionSlotsPerSet*len(d.arcs) {
+	if len(d.unions) < unionSlotsPerSet*len(d.packed) {
 		d.unions = slices.Repeat(d.unions, 2) // one of the two copies of each entry is in its new slot
 	}
 	return s
@@ -79,7 +139,9 @@ func (d *diagram) union(a, b set) set {
 	if known.a == a && known.b == b {
 		return known.both
 	}
-	x, y, base := d.arcs[a], d.arcs[b], len(d.stack)
+	base := len(d.stack)
+	arcsA, arcsB := d.unpack(a), d.unpack(b)
+	x, y, start := arcsA, arcsB, len(d.stack)
 	for len(x) > 0 && len(y) > 0 {
 		var next arc
 		switch {
@@ -87,6 +149,8 @@ func (d *diagram) union(a, b set) set {
 			next, x = x[0], x[1:]
 		case x[0].value > y[0].value:
 			next, y = y[0], y[1:]
+		case x[0].rest == y[0].rest:
+			next, x, y = x[0], x[1:], y[1:]
 		default:
 			next, x, y = arc{x[0].value, d.union(x[0].rest, y[0].rest)}, x[1:], y[1:]
 		}
@@ -94,10 +158,10 @@ func (d *diagram) union(a, b set) set {
 	}
 	d.stack = append(append(d.stack, x...), y...)
 	var s set
-	switch both := d.stack[base:]; { // one set often contains the other, and comparing is cheaper than hashing
-	case slices.Equal(both, d.arcs[a]):
+	switch both := d.stack[start:]; { // one set often contains the other, and comparing is cheaper than hashing
+	case slices.Equal(both, arcsA):
 		s = a
-	case slices.Equal(both, d.arcs[b]):
+	case slices.Equal(both, arcsB):
 		s = b
 	default:
 		s = d.intern(both)
@@ -108,7 +172,7 @@ func (d *diagram) union(a, b set) set {
 
 // image returns a set of another diagram, or of d, with each value of each tuple replaced by those that f returns for it.
 func (d *diagram) image(from *diagram, of set, f func(value uint32) []uint32) set {
-	results, done := make([]set, len(from.arcs)), make([]bool, len(from.arcs))
+	results, done := make([]set, len(from.packed)), make([]bool, len(from.packed))
 	results[unit], done[unit] = unit, true
 	var images [][]uint32 // memoizes f
 	var walk func(set) set
@@ -117,7 +181,7 @@ func (d *diagram) image(from *diagram, of set, f func(value uint32) []uint32) se
 			return results[s]
 		}
 		base := len(d.stack)
-		for _, a := range from.arcs[s] {
+		for a := range from.arcs(s) {
 			image := grown(&images, int(a.value))
 			if *image == nil {
 				*image = append([]uint32{}, f(a.value)...)
@@ -136,12 +200,12 @@ func (d *diagram) image(from *diagram, of set, f func(value uint32) []uint32) se
 
 // count returns the number of tuples in a set.
 func (d *diagram) count(of set) int {
-	counts := make([]int, len(d.arcs))
+	counts := make([]int, len(d.packed))
 	counts[unit] = 1
 	var walk func(set) int
 	walk = func(s set) int {
 		if counts[s] == 0 {
-			for _, a := range d.arcs[s] {
+			for a := range d.arcs(s) {
 				counts[s] += walk(a.rest)
 			}
 		}

@@ -56,7 +56,7 @@ func Search(scope Scope, statesMax int, progress func(Result)) (Result, error) {
 	if !scope.Symbolic {
 		return m.searchStates(start, statesMax, progress)
 	}
-	result, err := m.searchSets(start, statesMax*arcsPerState, progress)
+	result, err := m.searchSets(start, statesMax*bytesPerState, progress)
 	if result.Violation != "" {
 		m.violation = ""
 		if shortest, _ := m.searchStates(start, statesMax, progress); shortest.Violation != "" {
@@ -66,8 +66,8 @@ func Search(scope Scope, statesMax int, progress func(Result)) (Result, error) {
 	return result, err
 }
 
-// arcsPerState is how many arcs of a diagram take about as much memory as one state.
-const arcsPerState = 8
+// bytesPerState is about the memory that searchStates needs for one state.
+const bytesPerState = 100
 
 // searchStates searches breadth-first, one state at a time.
 func (m *model) searchStates(start cluster, statesMax int, progress func(Result)) (Result, error) {

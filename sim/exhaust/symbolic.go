@@ -51,7 +51,7 @@ type symbolic struct {
 	stations   []*moves // from 1 on
 	stationIDs map[station]uint32
 	memos      []memo // by set
-	arcsMax    int
+	bytesMax   int
 	worklists  [servers]worklist // closures nest, but only for different servers
 }
 
@@ -107,7 +107,7 @@ func (y *symbolic) pop(from *moves, to uint8) (packet, rest uint32) {
 }
 
 // stopped reports whether the search has failed. Sets are incomplete from then on.
-func (y *symbolic) stopped() bool { return y.violation != "" || y.size > y.arcsMax }
+func (y *symbolic) stopped() bool { return y.violation != "" || y.size > y.bytesMax }
 
 // pendingArc is an arc whose steps have yet to be taken. Shallow stations come first, so that most are complete when their turn comes.
 type pendingArc struct{ depth, slot uint32 }
@@ -124,15 +124,15 @@ func (y *symbolic) saturate(s set) set {
 	}
 	result := y.memo(s).saturated
 	if result == empty {
-		result = y.closure(y.arcs[s], y.saturate)
+		result = y.closure(s, func(a arc) arc { return arc{a.value, y.saturate(a.rest)} })
 		y.memo(s).saturated = result
 	}
 	return result
 }
 
-// closure returns the smallest saturated set that contains the seeds, after prepare has replaced the rest of each by a saturated set.
-func (y *symbolic) closure(seeds []arc, prepare func(set) set) set {
-	w := &y.worklists[y.stations[seeds[0].value].server]
+// closure returns the smallest saturated set that contains the seeds, after prepare has replaced each arc by one with a saturated rest.
+func (y *symbolic) closure(seeds set, prepare func(arc) arc) set {
+	w := &y.worklists[y.stations[y.lowest(seeds)].server]
 	arcs, queued, pending := w.arcs[:0], w.queued[:0], &w.pending
 	var depth uint32 // of the station whose steps are being taken
 	add := func(id uint32, rest set) {
@@ -148,8 +148,9 @@ func (y *symbolic) closure(seeds []arc, prepare func(set) set) set {
 		}
 		arcs[i].rest = rest
 	}
-	for _, a := range seeds {
-		add(a.value, prepare(a.rest))
+	for a := range y.arcs(seeds) {
+		a = prepare(a)
+		add(a.value, a.rest)
 	}
 	for pending.Len() > 0 && !y.stopped() {
 		i := pending.Pop().slot
@@ -189,14 +190,10 @@ func (y *symbolic) receive(s set, packet uint32) set {
 		}
 	}
 	var result set
-	if seeds := y.arcs[s]; uint64(y.stations[seeds[0].value].server) == y.packets[packet].to-1 {
-		seeds = slices.Clone(seeds)
-		for i := range seeds {
-			seeds[i].value = y.feed(seeds[i].value, input{deliver, packet})
-		}
-		result = y.closure(seeds, func(rest set) set { return rest })
+	if uint64(y.stations[y.lowest(s)].server) == y.packets[packet].to-1 {
+		result = y.closure(s, func(a arc) arc { return arc{y.feed(a.value, input{deliver, packet}), a.rest} })
 	} else {
-		result = y.closure(seeds, func(rest set) set { return y.receive(rest, packet) })
+		result = y.closure(s, func(a arc) arc { return arc{a.value, y.receive(a.rest, packet)} })
 	}
 	y.memo(s).received = append(y.memo(s).received, arc{packet, result})
 	return result
@@ -220,7 +217,7 @@ func (y *symbolic) offers(s set, to uint8) []arc {
 		}
 		remaining[i] = append(remaining[i], a)
 	}
-	for _, a := range y.arcs[s] {
+	for a := range y.arcs(s) {
 		if from := y.stations[a.value]; from.out[to] != 0 {
 			packet, sender := y.pop(from, to)
 			add(packet, arc{sender, a.rest})
@@ -285,7 +282,7 @@ func (y *symbolic) check(s set) {
 			y.checkState(&c)
 			y.checkDurable(&c)
 		}
-		for _, a := range y.arcs[s] {
+		for a := range y.arcs(s) {
 			c.servers[y.stations[a.value].server] = y.stations[a.value].state
 			walk(a.rest)
 		}
@@ -294,9 +291,9 @@ func (y *symbolic) check(s set) {
 }
 
 // searchSets is Search for a symbolic scope. It computes the states of each remaining budget in turn, the larger budgets first.
-func (m *model) searchSets(start cluster, arcsMax int, progress func(Result)) (Result, error) {
+func (m *model) searchSets(start cluster, bytesMax int, progress func(Result)) (Result, error) {
 	y := &symbolic{
-		model: m, diagram: newDiagram(), stations: []*moves{nil}, stationIDs: map[station]uint32{}, arcsMax: arcsMax,
+		model: m, diagram: newDiagram(), stations: []*moves{nil}, stationIDs: map[station]uint32{}, bytesMax: bytesMax,
 	}
 	first := unit
 	for _, server := range slices.Backward(levels[:]) {
