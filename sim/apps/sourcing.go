@@ -25,6 +25,7 @@ type Sourcing struct {
 	spec        *plan.Sourcing
 	replicas    int
 	published   uint64
+	mirrored    uint64 // the newest message that readThroughMirror has seen
 	republished map[string]bool
 }
 
@@ -89,11 +90,27 @@ func (s *Sourcing) createCopy() {
 	}
 	config := object{"name": copyStream, "num_replicas": s.replicas}
 	if s.spec.Mirror {
-		config["mirror"] = sources[0]
+		config["mirror"], config["mirror_direct"] = sources[0], s.servesOrigin()
 	} else {
 		config["sources"] = sources
 	}
 	s.call(apiRequest("STREAM.CREATE."+copyStream, config), 0, func(*reply) { s.awaitInterest() })
+}
+
+// servesOrigin reports whether the copy answers direct gets that name the origin (mirror_direct).
+func (s *Sourcing) servesOrigin() bool { return s.spec.Mirror && s.spec.Via == plan.ViaAccount }
+
+// readThroughMirror reads the last message under the name of the origin. The mirror may lag, but must not go back.
+func (s *Sourcing) readThroughMirror() {
+	floor := s.mirrored
+	s.client.Once(apiRequest("DIRECT.GET."+plan.Origin, object{"last_by_subj": plan.Origin + ".*"}), func(a *answer) {
+		if a == nil || a.Status != 0 && a.Status != 404 {
+			return
+		}
+		n, _ := strconv.ParseUint(string(a.Payload), 10, 64) // 0 if there is no message
+		s.expect(n >= floor, "sourcing", "the mirror returned message %d after message %d", n, floor)
+		s.mirrored = max(s.mirrored, n)
+	})
 }
 
 func originSubject(n uint64) string { return fmt.Sprint(plan.Origin, ".", n%2) }
@@ -132,6 +149,9 @@ func (s *Sourcing) publish(attempt int) {
 			s.whenSteady(func() { s.awaitCopy(client.Now() + catchUpMax) })
 		})
 		return
+	}
+	if s.servesOrigin() {
+		s.readThroughMirror()
 	}
 	client.WhenReady(func() {
 		client.Subscribe("republished", "republished.*", s.checkRepublished)
