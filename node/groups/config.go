@@ -80,3 +80,6 @@ func (c *Config) placement() placement.Config {
 		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, JetStream: c.Enabled, UniqueTag: c.UniqueTag,
 	}
 }
+
+// electionNanos returns the election timeout.
+func (c *Config) electionNanos() int64 { return int64(c.ElectionTicks) * c.TickNanos }

@@ -151,7 +151,7 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 		now: now, wall: now.Wall, start: now, clock: clock.New(now.Mono, now.Wall),
 		byID: map[ident.Group]*Group{}, byName: map[streamKey]*Group{},
 	}
-	gs.journal = journal.New(logWorld{gs}, gs.timers)
+	gs.journal = journal.New(logWorld{gs}, gs.timers, config.electionNanos())
 	gs.saver = saver{groups: gs, saves: map[event.Ticket]saving{}}
 	gs.ticker.groups, gs.usage.groups, gs.proposals.groups = gs, gs, gs
 	gs.proposals.slicer.Config = config.Slices
@@ -159,7 +159,7 @@ func New(world World, config Config, parts Parts, now event.Time) *Groups {
 	gs.commits = commits.New(commitWorld{logWorld{gs}}, gs.timers)
 	gs.leaders = leaders.New(leadersWorld{gs}, config.Server)
 	gs.reads = reads.New(readsWorld{gs}, config.ReadsMax)
-	gs.transfers = transfer.New(transferWorld{gs})
+	gs.transfers = transfer.New(transferWorld{gs}, config.electionNanos())
 	gs.repairs = repair.New(repairWorld{gs}, config.repairs())
 	gs.placement = placement.New(placementWorld{gs}, config.placement(), gs.peers, parts.Uplinks)
 	return gs

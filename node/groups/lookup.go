@@ -59,7 +59,7 @@ func (gs *Groups) LeasesEnd() int64 {
 	if gs.ticker.leaseNanos() == 0 {
 		return 0
 	}
-	return gs.now.Mono + int64(gs.config.ElectionTicks)*gs.config.TickNanos
+	return gs.now.Mono + gs.config.electionNanos()
 }
 
 // Reads returns the numbers of queued and running disk reads.

@@ -118,7 +118,7 @@ func (t *ticker) tryQuiesce(g *Group) bool {
 
 // pingPeers pings the other servers and detects unresponsive ones.
 func (t *ticker) pingPeers() {
-	patience := int64(t.groups.config.ElectionTicks) * t.groups.config.TickNanos
+	patience := t.groups.config.electionNanos()
 	for _, p := range t.groups.peers.All() {
 		t.groups.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(t.groups.now.Mono)})
 		if p.FallsSilent(t.groups.now.Mono, patience) {

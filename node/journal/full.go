@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// retryNanos is the interval between space probes, and the initial delay between appends to a full disk, which doubles up to
-	// retryNanosMax.
-	retryNanos    = int64(1e9)
-	retryNanosMax = 8 * retryNanos
+	// probeNanos is the interval between space probes.
+	probeNanos = int64(1e9)
+	// retryElectionsMax bounds the delay between appends to a full disk, which starts at one election timeout and doubles.
+	retryElectionsMax = 8
 	// StalledBytesMax bounds the appends buffered while the disk is full. A leader proposes nothing then; a follower drops further entries,
 	// which its leader resends.
 	StalledBytesMax = 16 << 20
@@ -73,7 +73,7 @@ func (j *Journal) noteFull(err error) {
 	if j.fullNanos == 0 {
 		j.world.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
 	}
-	j.fullNanos = min(max(2*j.fullNanos, retryNanos), retryNanosMax)
+	j.fullNanos = min(max(2*j.fullNanos, j.electionNanos), retryElectionsMax*j.electionNanos)
 	j.timers.Set(j.world.Now()+j.fullNanos, timers.AppendRetry, 0)
 	j.world.Full()
 }
@@ -90,7 +90,7 @@ func (j *Journal) noteSpace() {
 func (j *Journal) NoteShort(short bool) {
 	if short && !j.probing {
 		j.probing = true
-		j.timers.Set(j.world.Now()+retryNanos, timers.SpaceProbe, 0)
+		j.timers.Set(j.world.Now()+probeNanos, timers.SpaceProbe, 0)
 	}
 	if short == j.short {
 		return
@@ -113,7 +113,7 @@ func (j *Journal) Retry() {
 		return
 	}
 	if len(j.appends) > 0 {
-		j.timers.Set(j.world.Now()+retryNanos, timers.AppendRetry, 0)
+		j.timers.Set(j.world.Now()+j.electionNanos, timers.AppendRetry, 0)
 		return
 	}
 	// Ticket order restores the original order of failed and buffered appends.

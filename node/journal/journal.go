@@ -34,9 +34,10 @@ type World interface {
 
 // Journal is the log of one server.
 type Journal struct {
-	world  World
-	timers *timers.Timers
-	load   replica.Load
+	world         World
+	timers        *timers.Timers
+	electionNanos int64
+	load          replica.Load
 
 	writes     []wal.Write          // of the step
 	writeBytes int                  // of writes
@@ -73,9 +74,9 @@ type persisting struct {
 	stalled  bool  // Journal.stalledBytes counts it
 }
 
-// New returns the log of a server that has just started.
-func New(world World, deadlines *timers.Timers) *Journal {
-	return &Journal{world: world, timers: deadlines, ending: map[ident.Group]event.Ticket{}}
+// New returns the log of a server that has just started. electionNanos is the election timeout of its groups.
+func New(world World, deadlines *timers.Timers, electionNanos int64) *Journal {
+	return &Journal{world: world, timers: deadlines, electionNanos: electionNanos, ending: map[ident.Group]event.Ticket{}}
 }
 
 // StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.

@@ -47,7 +47,7 @@ func (s *stage) number(d *datadriven.TestData) uint64 {
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &stage{}
-		s.journal = New(s, &s.timers)
+		s.journal = New(s, &s.timers, 1e9)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.log = nil
 			s.run(t, d)

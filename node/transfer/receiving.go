@@ -50,11 +50,13 @@ const (
 // ReceivingsMax bounds the snapshots that are fetched at a time.
 const ReceivingsMax = 4
 
-// diskBackoffNanos is the backoff after the local disk failed to store a snapshot, since each attempt transfers everything again.
-const diskBackoffNanos = int64(4e9)
-
-// refusedNanos is the backoff after a sender refused.
-const refusedNanos = int64(1e9)
+// Backoffs count election timeouts, because a group may be unable to commit until this replica has its snapshot.
+const (
+	// diskBackoff applies after the local disk failed to store a snapshot, since each attempt transfers everything again.
+	diskBackoff = 4
+	// refusedBackoff applies after a sender refused.
+	refusedBackoff = 1
+)
 
 // staging is an operation of the storage for a snapshot, and the piece that it writes.
 type staging struct {
@@ -154,7 +156,7 @@ func (t *Transfers) askManifest(r *receiving) {
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 	if !r.installing && !f.OK {
 		t.world.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Reason))
-		t.spared[r.group] = pause{t.world.Now() + refusedNanos, r.from}
+		t.spared[r.group] = pause{t.world.Now() + refusedBackoff*t.electionNanos, r.from}
 		t.endReceiving(r, nil)
 	}
 }
@@ -279,7 +281,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		t.endReceiving(r, textDamaged)
 		return
 	}
-	t.Suspend(r.group, diskBackoffNanos) // the local disk is at fault
+	t.Suspend(r.group, diskBackoff*t.electionNanos) // the local disk is at fault
 	t.endReceiving(r, nil)
 }
 

@@ -113,7 +113,8 @@ const IdleNanos = int64(20e9)
 
 // Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
 type Transfers struct {
-	world World
+	world         World
+	electionNanos int64
 
 	sendings  []*sending
 	reads     map[event.Ticket]read
@@ -126,11 +127,11 @@ type Transfers struct {
 	spared     map[ident.Group]pause
 }
 
-// New returns an idle Transfers.
-func New(world World) *Transfers {
+// New returns an idle Transfers. electionNanos is the election timeout of the groups.
+func New(world World, electionNanos int64) *Transfers {
 	return &Transfers{
 		world: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
-		spared: map[ident.Group]pause{},
+		spared: map[ident.Group]pause{}, electionNanos: electionNanos,
 	}
 }
 

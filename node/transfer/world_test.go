@@ -57,7 +57,7 @@ func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
 		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
-		s.transfers = New(s)
+		s.transfers = New(s, 1e9)
 		w.servers = append(w.servers, s)
 	}
 	return w
