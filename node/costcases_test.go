@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 
 	"weir/node/event"
 	"weir/spec/ident"
@@ -87,6 +88,8 @@ func storedCosts() []costCase {
 	streams := requestEach(api+"STREAM.CREATE.S#", `{"name":"S#"}`)
 	messages := inOrder(stream, requestEach("s.#", "x"))
 	consumers := requestEach(api+"CONSUMER.CREATE.S.c#", `{"stream_name":"S","config":{"durable_name":"c#","ack_policy":"explicit"}}`)
+	pinned := requestEach(api+"CONSUMER.DURABLE.CREATE.S.c#",
+		`{"stream_name":"S","config":{"durable_name":"c#","ack_policy":"explicit","priority_policy":"pinned_client","priority_groups":["g"]}}`)
 	filtered := requestEach(api+"CONSUMER.CREATE.S.c#", `{"stream_name":"S","config":{"durable_name":"c#","filter_subject":"s.#"}}`)
 	consumer := inOrder(messages, requestOnce(api+"CONSUMER.CREATE.S.c",
 		`{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3600000000000}}`))
@@ -100,6 +103,8 @@ func storedCosts() []costCase {
 		{"creates of consumers", 200, messages, consumers},
 		{"publishes that no consumer selects", 200, inOrder(stream, filtered), requestEach("s.other", "x")},
 		{"pauses of consumers", 200, inOrder(stream, consumers), requestEach(api+"CONSUMER.PAUSE.S.c#", `{"pause_until":"2100-01-01T00:00:00Z"}`)},
+		{"names of consumers", 200, inOrder(stream, consumers), requestOnce(api+"CONSUMER.NAMES.S", "")},
+		{"unpins of consumers", 100, inOrder(stream, pinned), requestEach(api+"CONSUMER.UNPIN.S.c#", `{"group":"g"}`)},
 		{"deletes of consumers", 200, inOrder(stream, consumers), requestEach(api+"CONSUMER.DELETE.S.c#", "")},
 		{"delete of a stream with consumers", 200, inOrder(messages, consumers), requestOnce(api+"STREAM.DELETE.S", "")},
 		{"infos of a consumer", 400, inOrder(consumer, pull), requestEach(api+"CONSUMER.INFO.S.c", "")},
@@ -119,4 +124,75 @@ func storedCosts() []costCase {
 		}})
 	}
 	return cases
+}
+
+// archiveCosts covers backup and restore of a stream with n messages and n consumers.
+func archiveCosts() []costCase {
+	const config = `{"name":"S","subjects":["s.>"]}`
+	fill := inOrder(requestOnce("$JS.API.STREAM.CREATE.S", config), requestEach("s.#", "x"),
+		requestEach("$JS.API.CONSUMER.CREATE.S.c#", `{"stream_name":"S","config":{"durable_name":"c#","ack_policy":"explicit"}}`))
+	var archive []byte
+	backup := func(r *rig, _ int) {
+		r.send(1, "SUB answer 2\r\nSUB chunks 3\r\n")
+		archive, _ = r.backup("S", nil)
+	}
+	restore := func(r *rig, _ int) { r.restore(config, archive) }
+	last := requestOnce("$JS.API.CONSUMER.INFO.S.c#", "")
+	return []costCase{
+		{"backup", 100, fill, inOrder(backup, last)},
+		{"restore", 100, inOrder(fill, backup, requestOnce("$JS.API.STREAM.DELETE.S", "")), inOrder(restore, last)},
+	}
+}
+
+// adminCost is a request to a cluster with n replicated streams. If its subject is numbered, it is sent for each of them, and an @ in
+// its body stands for the stream's leader.
+type adminCost struct{ user, subject, body string }
+
+var adminCosts = []adminCost{
+	{"app", "STREAM.LEADER.STEPDOWN.S#", ""},
+	{"app", "CONSUMER.LEADER.STEPDOWN.S#.c", ""},
+	{"app", "STREAM.PEER.REMOVE.S#", `{"peer":"@"}`},
+	{"app", "STREAM.PEER.EVACUATE.S#", `{"peer":"@"}`},
+	{"sys", "ACCOUNT.STREAM.MOVE.APP.S#", `{"server":"@"}`},
+	{"app", "STREAM.CANCEL_MOVE.S#", ""},
+	{"sys", "ACCOUNT.STREAM.CANCEL_MOVE.APP.S#", ""},
+	{"sys", "ACCOUNT.PURGE.APP", ""},
+	{"sys", "META.LEADER.STEPDOWN", ""},
+	{"sys", "META.RESCUE", `{"quorum_needed":1}`},
+	{"sys", "SERVER.EVACUATE", `{"peer":"n4"}`},
+	{"sys", "SERVER.REMOVE", `{"peer":"n4"}`},
+}
+
+func (a adminCost) work(t *testing.T, n int, ask bool) {
+	c := newClusterOf(t, 4, systemUsers(t))
+	request := func(user, subject, body string, i int) string {
+		got := c.as(user, 0, numbered("$JS.API."+subject, i), numbered(body, i))
+		if got == "" || strings.Contains(got, `"error"`) {
+			t.Fatalf("%s: %q", numbered(subject, i), got)
+		}
+		return got
+	}
+	leaders := make([]string, n)
+	for i := range n {
+		_, rest, _ := strings.Cut(request("app", "STREAM.CREATE.S#", `{"name":"S#","num_replicas":3}`, i), `"leader":"`)
+		leaders[i], _, _ = strings.Cut(rest, `"`)
+		request("app", "CONSUMER.CREATE.S#.c", `{"stream_name":"S#","config":{"durable_name":"c"}}`, i)
+	}
+	for i := 1; i < len(c.rigs) && a.subject == "META.RESCUE"; i++ {
+		c.kill(i)
+	}
+	c.run(60)
+	defer c.run(60) // also without the request, so that the cost of an idle cluster cancels out
+	if !ask {
+		return
+	}
+	if !strings.Contains(a.subject, "#") {
+		leaders = leaders[:1]
+	}
+	for i, leader := range leaders {
+		if strings.Contains(a.subject, "CANCEL_MOVE") {
+			request("sys", "ACCOUNT.STREAM.MOVE.APP.S#", `{"server":"`+leader+`"}`, i)
+		}
+		request(a.user, a.subject, strings.ReplaceAll(a.body, "@", leader), i)
+	}
 }

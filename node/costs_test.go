@@ -117,7 +117,7 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 			api(r, "CONSUMER.MSG.NEXT.S.c", "")
 		}
 	}
-	for _, c := range slices.Concat(verbCosts(), storedCosts(), []costCase{
+	for _, c := range slices.Concat(verbCosts(), storedCosts(), archiveCosts(), []costCase{
 		{"create of a stream with many subjects", 400, nil, func(r *rig, n int) {
 			api(r, "STREAM.CREATE.S", `{"name":"S","subjects":`+list(n, "a.%d")+`}`)
 		}},
@@ -198,24 +198,32 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 				t.Fatalf("answer of size %d: %.300q", n, got)
 			}
 		}
-		if part, ok := strings.CutPrefix(os.Getenv(costVariable), c.name+"/"); ok {
-			size, ask, _ := strings.Cut(part, "/")
-			n, _ := strconv.Atoi(size)
-			work(t, n, ask == "ask")
-			return
-		}
-		if os.Getenv(costVariable) != "" {
-			continue
-		}
-		t.Run(c.name, func(t *testing.T) {
-			cost := func(n int) uint64 {
-				part := fmt.Sprintf("%s/%d/", c.name, n)
-				return executedBlocks(t, part+"ask") - executedBlocks(t, part+"prepare")
-			}
-			once, twice := cost(c.size), cost(2*c.size)
-			if t.Logf("%d blocks, %d for twice as much", once, twice); float64(twice) > 2.5*float64(once) {
-				t.Errorf("costs grow by %.1f", float64(twice)/float64(once))
-			}
-		})
+		checkGrowth(t, c.name, c.size, work)
 	}
+	for _, c := range adminCosts {
+		checkGrowth(t, c.subject, 16, c.work)
+	}
+}
+
+// checkGrowth compares the costs of work for size and for twice that. In a child process it does the selected part of the work.
+func checkGrowth(t *testing.T, name string, size int, work func(t *testing.T, n int, ask bool)) {
+	if part, ok := strings.CutPrefix(os.Getenv(costVariable), name+"/"); ok {
+		size, ask, _ := strings.Cut(part, "/")
+		n, _ := strconv.Atoi(size)
+		work(t, n, ask == "ask")
+		return
+	}
+	if os.Getenv(costVariable) != "" {
+		return
+	}
+	t.Run(name, func(t *testing.T) {
+		cost := func(n int) uint64 {
+			part := fmt.Sprintf("%s/%d/", name, n)
+			return executedBlocks(t, part+"ask") - executedBlocks(t, part+"prepare")
+		}
+		once, twice := cost(size), cost(2*size)
+		if t.Logf("%d blocks, %d for twice as much", once, twice); float64(twice) > 2.5*float64(once) {
+			t.Errorf("costs grow by %.1f", float64(twice)/float64(once))
+		}
+	})
 }
