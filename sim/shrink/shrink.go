@@ -26,6 +26,7 @@ type shrinker struct {
 func Shrink(p *plan.Plan, class string, budget int, judge func(*plan.Plan) string) (*plan.Plan, int) {
 	s := &shrinker{best: p.Clone(), class: class, judge: judge, budget: budget - budget/20}
 	s.best.Profile += "-shrunk"
+	s.isolate()
 	s.cutAll(coarse)
 	s.nodes()
 	for _, tighten := range tighteners {
@@ -72,6 +73,20 @@ func (s *shrinker) try(candidate *plan.Plan) bool {
 	}
 	s.best = candidate
 	return true
+}
+
+// isolate tries the main workload without the side workloads, and then the opposite. Most failures need only one workload, and all later
+// runs are cheaper without the others.
+func (s *shrinker) isolate() {
+	candidate := s.best.Clone()
+	for _, side := range sideFields(candidate) {
+		side.SetZero()
+	}
+	if !s.try(candidate) {
+		candidate = s.best.Clone()
+		candidate.Ops = nil
+		s.try(candidate)
+	}
 }
 
 // Numbers of pieces into which a list is cut at most. Finer cuts of a long list cost many runs and gain little each.

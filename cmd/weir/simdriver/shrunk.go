@@ -24,7 +24,7 @@ func classOf(p *plan.Plan) string { return sim.Run(p, sim.Options{}).Class() }
 func shrinkPlants(o *Options, stdout io.Writer) int {
 	var faults, ops []int
 	failed := 0
-	fmt.Fprintf(stdout, "%-32s %-24s %6s %10s %5s\n", "plant", "checker", "faults", "operations", "runs")
+	fmt.Fprintf(stdout, "%-32s %-26s %4s %6s %10s %5s\n", "plant", "checker", "seed", "faults", "operations", "runs")
 	for _, p := range plants.All() {
 		if p.Checker == byTests || p.Checker == byCrashes || o.Plant == knownPlant && p.Seed < 0 {
 			continue
@@ -54,7 +54,7 @@ func shrinkPlant(o *Options, p *plants.Plant, stdout io.Writer) (*plan.Plan, err
 	}
 	small, runs := shrink.Shrink(found.plan, found.checker, ShrinkRuns, classOf)
 	faults, ops := shrink.Size(small)
-	fmt.Fprintf(stdout, "%-32s %-24s %6d %10d %5d\n", p.Name, found.checker, faults, ops, runs)
+	fmt.Fprintf(stdout, "%-32s %-26s %4d %6d %10d %5d\n", p.Name, found.checker, found.first, faults, ops, runs)
 	if base := filepath.Join(o.Dir, p.Name); o.Dir != "" {
 		recorded, _ := recording.Run(small, sim.Options{})
 		err := cmp.Or(os.MkdirAll(o.Dir, 0o755), os.WriteFile(base+".json", small.Encode(), 0o644), os.WriteFile(base+".html", explorer.HTML(recorded), 0o644))
