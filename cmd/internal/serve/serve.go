@@ -327,7 +327,8 @@ func startProfile(f *serveflags.Flags) (func(), error) {
 	if err := os.MkdirAll(f.ProfileDir, 0o755); err != nil {
 		return nil, err
 	}
-	running := profile.Start(mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet)
+	// Only MemProfile sets a sampling rate, which heap and allocs need too. The mode that comes last wins.
+	running := profile.Start(profile.MemProfile, mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet)
 	return func() {
 		runtime.GC() // memory profiles lag behind by up to two collections
 		running.Stop()
