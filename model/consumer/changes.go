@@ -101,14 +101,14 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	}
 	s.skip.removeAll(removed)
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	for _, seq := range s.pending.intersect(removed) {
-		if e := s.pending.find(seq); b.bulkReports < BulkReportsMax {
+	s.pending.intersect(removed, func(e *entry) {
+		if b.bulkReports < BulkReportsMax {
 			b.bulkReports++
 			s.terminateRemoved(b, e, why)
 		} else {
 			s.finish(e)
 		}
-	}
+	})
 	s.wake(b, before)
 	s.check()
 }

@@ -56,7 +56,8 @@ func (s *State) AppendState(dst []byte) []byte {
 }
 
 func (p *pendingSet) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(p.live))
+	const typicalEntryBytes = 12
+	dst = binary.AppendUvarint(slices.Grow(dst, p.live*typicalEntryBytes), uint64(p.live))
 	var before entry
 	for i := p.head; i < len(p.entries); i++ {
 		e := &p.entries[i]

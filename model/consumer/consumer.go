@@ -27,6 +27,10 @@ const (
 	HoldMax = 4096
 	// FailedMax bounds the messages that wait for their dead letters without counting against max_ack_pending.
 	FailedMax = 1 << 16
+	// AckPendingMax is the number of unacknowledged messages at which the leader stops proposing new deliveries, whatever max_ack_pending
+	// says, because checkpoints, updates and purges visit all of them in one step. Deliver does not enforce it: existing logs may exceed it,
+	// and so may the proposals in flight.
+	AckPendingMax = 200_000
 	// TickMax bounds the deadlines that one Tick acts on; the others follow in the next.
 	TickMax = 4096
 )
@@ -181,12 +185,16 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 	return e != nil && !e.phase.failed() && uint64(e.deliveries) == deliveries
 }
 
-// AtMaxAckPending reports whether new messages wait for acknowledgements.
+// AtMaxAckPending reports whether new messages wait for acknowledgements, because of max_ack_pending or AckPendingMax.
 func (s *State) AtMaxAckPending() bool {
+	return s.atConfiguredLimit() || s.inFlight() >= AckPendingMax
+}
+
+func (s *State) atConfiguredLimit() bool {
 	return s.rules.maxAckPending > 0 && s.inFlight() >= s.rules.maxAckPending
 }
 
-// Deliverable reports whether a Deliver would hand out a message, or hold one whose subject is busy.
+// Deliverable reports whether the leader should propose a Deliver: it would hand out a message, or hold one whose subject is busy.
 func (s *State) Deliverable() bool {
 	return !s.paused && (s.pending.queued > 0 || s.numPending > 0 && !s.AtMaxAckPending())
 }

@@ -66,7 +66,7 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 			return effect.StopEmpty
 		}
 		// This comes after the redeliveries, which add nothing to the pending set.
-		if s.AtMaxAckPending() {
+		if s.atConfiguredLimit() {
 			return effect.StopPending
 		}
 		seq, found := s.nextNew(d)

@@ -26,6 +26,9 @@ func (h *heap) clear() {
 	}
 }
 
+// truncate empties the heap and keeps its memory.
+func (h *heap) truncate() { h.hints = h.hints[:0] }
+
 // add appends a hint without ordering it; order must follow.
 func (h *heap) add(e hint) { h.hints = append(h.hints, e) }
 

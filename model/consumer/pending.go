@@ -166,9 +166,24 @@ func (p *pendingSet) update(e *entry, to entry) {
 
 // park moves an entry to a phase without a deadline.
 func (p *pendingSet) park(e *entry, in phase) {
+	if e.phase == in {
+		return
+	}
 	to := *e
 	to.phase, to.deadline = in, never
 	p.update(e, to)
+}
+
+// retime recomputes the deadlines of the entries whose ack wait is running.
+func (p *pendingSet) retime(r *rules) {
+	for i := p.head; i < len(p.entries); i++ {
+		if e := &p.entries[i]; e.phase == waiting {
+			p.hash ^= e.digest()
+			e.deadline = r.deadline(e.last, uint64(e.deliveries))
+			p.hash ^= e.digest()
+		}
+	}
+	p.rebuildDeadlines()
 }
 
 func (p *pendingSet) count(e *entry, by int) {
@@ -204,7 +219,7 @@ func (p *pendingSet) schedule(e *entry) {
 }
 
 func (p *pendingSet) rebuildRedeliveries() {
-	p.redeliveries.clear()
+	p.redeliveries.truncate()
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase == queued {
 			p.redeliveries.add(hint{seq: e.seq})
@@ -214,7 +229,7 @@ func (p *pendingSet) rebuildRedeliveries() {
 }
 
 func (p *pendingSet) rebuildDeadlines() {
-	p.deadlines.clear()
+	p.deadlines.truncate()
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase < queued && e.deadline != never {
 			p.deadlines.add(hint{at: e.deadline, seq: e.seq})
@@ -267,26 +282,33 @@ func (p *pendingSet) clear() {
 	p.reset()
 }
 
-// intersect returns the pending sequences that are in a set, in ascending order. It iterates over the smaller of the two.
-func (p *pendingSet) intersect(set *seqset.Set) (seqs []uint64) {
+// intersect visits the entries whose sequences are in a set, in ascending order. visit may remove its entry. The cost is proportional to
+// the smaller of the two sets.
+func (p *pendingSet) intersect(set *seqset.Set, visit func(*entry)) {
+	const entriesPerSearch = 4
 	if p.live == 0 {
-		return nil
+		return
 	}
 	first, last := p.entries[p.head].seq, p.entries[len(p.entries)-1].seq
-	if set.CountRange(first, last) > uint64(p.live) {
+	if set.CountRange(first, last) > uint64(p.live)/entriesPerSearch {
 		for i := p.head; i < len(p.entries); i++ {
 			if e := &p.entries[i]; e.phase != gone && set.Contains(e.seq) {
-				seqs = append(seqs, e.seq)
+				visit(e)
 			}
 		}
-		return seqs
+		return
 	}
 	for seq, ok := set.Next(first); ok && seq <= last; seq, ok = set.Next(seq + 1) {
-		if p.find(seq) != nil {
-			seqs = append(seqs, seq)
+		if e := p.find(seq); e != nil {
+			visit(e)
 		}
 	}
-	return seqs
+}
+
+// worthRebuilding reports whether rebuilding a heap is much cheaper than popping that many stale hints, as after a bulk removal.
+func (p *pendingSet) worthRebuilding(stale int) bool {
+	const staleMin, entriesPerPop = 4096, 16
+	return stale > staleMin+(len(p.entries)-p.head)/entriesPerPop
 }
 
 // nextQueued returns the queued entry with the lowest sequence, or nil.
@@ -295,7 +317,11 @@ func (p *pendingSet) nextQueued() *entry {
 		if e := p.find(p.redeliveries.top().seq); e != nil && e.phase == queued {
 			return e
 		}
-		p.redeliveries.pop()
+		if p.worthRebuilding(p.redeliveries.len() - p.queued) {
+			p.rebuildRedeliveries()
+		} else {
+			p.redeliveries.pop()
+		}
 	}
 	assert.True(p.queued == 0, "each queued entry has a hint", uint64(p.queued))
 	return nil
@@ -308,7 +334,11 @@ func (p *pendingSet) nextDue() *entry {
 		if e := p.find(top.seq); e != nil && e.phase < queued && e.deadline == top.at {
 			return e
 		}
-		p.deadlines.pop()
+		if p.worthRebuilding(p.deadlines.len() - (p.live - p.queued)) {
+			p.rebuildDeadlines()
+		} else {
+			p.deadlines.pop()
+		}
 	}
 	return nil
 }

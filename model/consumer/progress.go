@@ -38,6 +38,7 @@ type Outstanding struct {
 // Export returns the consumer's Progress in O(pending).
 func (s *State) Export() Progress {
 	p := Progress{Delivered: s.delivered, AckFloor: s.floor}
+	p.Pending = slices.Grow(p.Pending, s.pending.live)
 	if s.unsent != 0 {
 		// Messages that may not have been sent are delivered again after a restore.
 		p.Delivered.Stream, p.AckFloor.Stream = s.unsent-1, s.unsent-1

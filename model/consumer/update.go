@@ -56,13 +56,11 @@ func (s *State) requeueAll(b *Batch) {
 // reapplyRules applies changed rules to every pending message.
 func (s *State) reapplyRules(b *Batch, waitChanged bool) {
 	for i := s.pending.head; i < len(s.pending.entries); i++ {
-		switch e := &s.pending.entries[i]; {
-		case e.phase >= queued && e.phase != gone:
+		if e := &s.pending.entries[i]; e.phase >= queued && e.phase != gone {
 			s.requeue(b, e)
-		case e.phase == waiting && waitChanged:
-			to := *e
-			to.deadline = s.rules.deadline(e.last, uint64(e.deliveries))
-			s.pending.update(e, to)
 		}
+	}
+	if waitChanged {
+		s.pending.retime(&s.rules)
 	}
 }

@@ -254,7 +254,7 @@ func (m *Machine) tick() {
 }
 
 // Deadline returns when the leader should propose a Tick, in Unix nanoseconds. It is in the past while work remains, and 0 if there is
-// no timer. Its cost is proportional to the number of consumers.
+// no timer.
 func (m *Machine) Deadline() (earliest int64) {
 	if m.interest.Sweeps() > 0 {
 		return 1

@@ -1,6 +1,9 @@
 package consumers
 
-import "container/heap"
+import (
+	"container/heap"
+	"slices"
+)
 
 // deadlines indexes the consumers by their next timer. The leader asks for the earliest one after every log entry, which must not cost
 // time for consumers that the entry did not touch. The index is derived state and is updated lazily.
@@ -35,6 +38,14 @@ func (d *deadlines) earliest() int64 {
 	return d.armed[0].timer.at
 }
 
+// due returns the members whose deadlines have passed, sorted by ID.
+func (d *deadlines) due(now int64) []*member {
+	d.refresh()
+	due := d.armed.appendDue(nil, 0, now)
+	slices.SortFunc(due, (*member).compare)
+	return due
+}
+
 // remove drops a deleted consumer.
 func (d *deadlines) remove(m *member) {
 	d.refresh()
@@ -67,6 +78,15 @@ func (d *deadlines) set(m *member, at int64) {
 
 // timerHeap is a min-heap of members by deadline.
 type timerHeap []*member
+
+// appendDue appends the members in the subtree at i whose deadlines have passed.
+func (h *timerHeap) appendDue(dst []*member, i int, now int64) []*member {
+	if i >= len(*h) || (*h)[i].timer.at > now {
+		return dst
+	}
+	dst = h.appendDue(append(dst, (*h)[i]), 2*i+1, now)
+	return h.appendDue(dst, 2*i+2, now)
+}
 
 // Len implements heap.Interface.
 func (h *timerHeap) Len() int { return len(*h) }

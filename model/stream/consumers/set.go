@@ -113,10 +113,8 @@ func (s *Set) Deadline() int64 { return s.deadlines.earliest() }
 
 // Tick runs the consumers' timers that are due.
 func (s *Set) Tick(now int64) {
-	for _, m := range s.byID {
-		if at, ok := m.state.Deadline(); ok && at <= now {
-			s.modify(m).Tick(s.entry)
-		}
+	for _, m := range s.deadlines.due(now) {
+		s.modify(m).Tick(s.entry)
 	}
 }
 

@@ -1,0 +1,44 @@
+package consumer
+
+import (
+	"slices"
+	"testing"
+
+	"weir/model/effect"
+)
+
+// saturated returns a consumer without max_ack_pending that has delivered as much as a leader would propose.
+func saturated(t *testing.T) (*State, *Batch) {
+	config := explicit()
+	config.MaxAckPending = -1
+	s, b := New(Params{ID: 1, Config: config}, denseLog{n: 2 * AckPendingMax}, 0), &Batch{Index: 1, Out: new(effect.List)}
+	for s.Deliverable() {
+		s.Deliver(b, Request{Count: 1000})
+		b.Out.Effects = b.Out.Effects[:0]
+	}
+	if s.NumAckPending() != AckPendingMax {
+		t.Fatalf("%d messages are pending, want %d", s.NumAckPending(), AckPendingMax)
+	}
+	return s, b
+}
+
+func TestAckPendingMaxLimitsOnlyTheLeader(t *testing.T) {
+	s, b := saturated(t)
+	s.Ack(b, Delivery{StreamSeq: 1})
+	if !s.Deliverable() || !slices.ContainsFunc(b.Out.Effects, func(e effect.Effect) bool { return e.Kind == effect.Wake }) {
+		t.Error("an acknowledgement does not resume delivery")
+	}
+	if s.Deliver(b, Request{Count: 10}); s.NumAckPending() != AckPendingMax+9 {
+		t.Errorf("a Deliver in the log leaves %d messages pending, want %d", s.NumAckPending(), AckPendingMax+9)
+	}
+}
+
+func TestManyStaleHintsAreDroppedTogether(t *testing.T) {
+	s, _ := saturated(t)
+	for seq := uint64(1); seq <= AckPendingMax; seq += 2 {
+		s.finish(s.pending.find(seq))
+	}
+	if e := s.pending.nextDue(); e.seq != 2 || s.pending.deadlines.len() != s.pending.live {
+		t.Errorf("message %d is due first; %d hints remain for %d messages", e.seq, s.pending.deadlines.len(), s.pending.live)
+	}
+}
