@@ -81,7 +81,7 @@ func (r *slicedRig) run(text string, rest uint64) {
 // TestLongWorkIsCutIntoSlices counts the work of each step of a command that concerns a whole stream, of the cleanup after it, and of the
 // following checkpoint.
 func TestLongWorkIsCutIntoSlices(t *testing.T) {
-	const base = `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true`
+	const base = `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,"allow_atomic":true`
 	api := func(to, body string) string {
 		return fmt.Sprintf("PUB $JS.API.%s in %d\r\n%s\r\n", to, len(body), body)
 	}
@@ -90,6 +90,9 @@ func TestLongWorkIsCutIntoSlices(t *testing.T) {
 		return fmt.Sprintf("HPUB %s in %d %[2]d\r\n%s\r\n", to, len(header), header)
 	}
 	const half, neighbour = slicedMessages / 2, "PUB s.x.0 0\r\n\r\n"
+	const member = "Nats-Batch-Id: b\r\nNats-Batch-Sequence: "
+	batch := strings.Replace(publish("s.y", member+"1"), " in ", " ", 1) + // only the commit is answered
+		publish("s.*.0", member+"2\r\nNats-Batch-Commit: 1\r\nNats-Rollup: sub")
 	for _, c := range []struct {
 		name, config, request string
 		rest                  uint64
@@ -104,6 +107,7 @@ func TestLongWorkIsCutIntoSlices(t *testing.T) {
 		{"lower two limits", "", api("STREAM.UPDATE.S", base+`,"max_msgs_per_subject":1,"max_bytes":39000}`), 1000},
 		{"rollup of all", "", publish("s.x", "Nats-Rollup: all"), 1},
 		{"rollup of a wildcard, after a publish", "", neighbour + publish("s.*.0", "Nats-Rollup: sub"), half + 1},
+		{"rollup in an atomic batch, after a publish", "", neighbour + batch, half + 2},
 		{"consumer with a filter", "", api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"filter_subject":"s.*.1"}}`), slicedMessages},
 	} {
 		t.Run(c.name, func(t *testing.T) {

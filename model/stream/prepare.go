@@ -99,12 +99,30 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			p.tasks = m.remover.PrepareLimits(m.config, config.WhileRestoring())
 		}
 	default:
-		if expected := header.Get(c.Header, header.ExpectedLastSubjectSeqSubject); subject.HasWildcard(expected) {
-			p.tasks = append(p.tasks, m.writer.checker.PrepareExpected(string(expected)))
+		if c.Kind == command.PublishBatch {
+			m.prepareBatch(c.Members())
+		} else {
+			m.prepareMessage(c.Subject, c.Header)
 		}
-		if filter := m.largeRollup(c.Subject, c.Header); filter != "" {
-			m.preparePurge(command.PurgeArgs{Filter: filter})
+	}
+}
+
+// prepareBatch lists the tasks for an atomic batch. The index plans one removal ahead, so only the first costly message is prepared.
+func (m *Machine) prepareBatch(members command.Members) {
+	for to, hdr, _, ok := members.Next(); ok; to, hdr, _, ok = members.Next() {
+		if m.Costly(command.Publish, to, hdr) {
+			m.prepareMessage(to, hdr)
+			return
 		}
+	}
+}
+
+func (m *Machine) prepareMessage(to, hdr []byte) {
+	if expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject); subject.HasWildcard(expected) {
+		m.prepared.tasks = append(m.prepared.tasks, m.writer.checker.PrepareExpected(string(expected)))
+	}
+	if filter := m.largeRollup(to, hdr); filter != "" {
+		m.preparePurge(command.PurgeArgs{Filter: filter})
 	}
 }
 

@@ -52,7 +52,7 @@ func (sv *saver) flushSaves(out *event.Outputs) {
 			g.Replica.Checkpoints.UnsavedBytes() == 0 && !g.moved {
 			continue
 		}
-		if g.Index != nil && !sv.groups.stopping && !sv.groups.proposals.slicer.Stage(g.Replica, g.Index) {
+		if !sv.groups.stopping && !sv.groups.proposals.slicer.Stage(g.Replica, g.Index) {
 			g.saveDue, n = true, n-1 // it stays first in line
 			break
 		}

@@ -124,6 +124,14 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
 	p.closeBefore(c.Kind, c.Subject, c.Header)
+	if c.Kind == command.PublishBatch {
+		members := c.Members()
+		for subject, header, _, ok := members.Next(); ok && p.open != nil; subject, header, _, ok = members.Next() {
+			if len(header) > 0 {
+				p.closeBefore(command.Publish, subject, header)
+			}
+		}
+	}
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
 	before := b.bytes()
 	b.data = command.Append(b.data, c)

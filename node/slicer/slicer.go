@@ -25,6 +25,9 @@ type Config struct {
 // bytesPerVisit is how many bytes of a checkpoint are encoded for one unit of the budget.
 const bytesPerVisit = 32
 
+// catalogSliceBytes is the size of a slice of the catalog's checkpoint, which holds about 200 streams.
+const catalogSliceBytes = 128 << 10
+
 // Slicer holds the waiting work of one server. The zero value is ready to use.
 type Slicer struct {
 	Config
@@ -73,8 +76,12 @@ func (s *Slicer) Work(r *replica.Replica, m *stream.Machine, x *msgstore.Index) 
 	}
 }
 
-// Stage encodes one slice of a stream's checkpoint, and reports whether the checkpoint should be taken now.
+// Stage encodes one slice of a checkpoint, and reports whether the checkpoint should be taken now. x is nil for the catalog.
 func (s *Slicer) Stage(r *replica.Replica, x *msgstore.Index) (done bool) {
+	if x == nil {
+		s.staging = !r.Checkpoints.Stage(catalogSliceBytes)
+		return !s.staging
+	}
 	s.staging = !x.StageState(s.budget()) || !r.Checkpoints.Stage(bytesPerVisit*s.budget())
 	return !s.staging
 }
