@@ -60,9 +60,11 @@ func (x *Index) mark(f *forgetting, budget int) int {
 }
 
 // forgotten reports whether a message is in a set that waits for Tidy.
-func (x *Index) forgotten(seq uint64) bool {
-	for i := range x.forgetting {
-		if x.forgetting[i].seqs.Contains(seq) {
+func (x *Index) forgotten(seq uint64) bool { return anyContains(x.forgetting, seq) }
+
+func anyContains(sets []forgetting, seq uint64) bool {
+	for i := range sets {
+		if sets[i].seqs.Contains(seq) {
 			return true
 		}
 	}

@@ -54,3 +54,25 @@ func TestForgottenSetsAreGoneAtOnce(t *testing.T) {
 		must(t, s.check())
 	}
 }
+
+func TestViewSkipsForgottenSetsWithoutTidying(t *testing.T) {
+	rng, x := rand.New(rand.NewPCG(1, 0)), NewIndex(IndexOptions{Volatile: true})
+	for seq := range uint64(5) {
+		x.Append(message(rng, seq+1))
+	}
+	x.ForgetSet(seqList{1, 3})
+	view := x.View()
+	if !x.Untidy() {
+		t.Error("View has done the work of Tidy")
+	}
+	x.tidyAll()
+	x.ForgetSet(seqList{4})
+	taken, _ := view.Take(1 << 30)
+	var got []uint64
+	for _, m := range taken.Messages {
+		got = append(got, m.Seq)
+	}
+	if want := []uint64{2, 4, 5}; !slices.Equal(got, want) {
+		t.Errorf("the view has %v, want %v", got, want)
+	}
+}

@@ -11,6 +11,9 @@ import (
 // BlockBytesDefault is the size from which a block is sealed.
 const BlockBytesDefault = 8 << 20
 
+// volatileBlockBytes replaces BlockBytesDefault for a stream in memory, where a block is compacted in one step.
+const volatileBlockBytes = 2 << 20
+
 // gapMax is the longest run of missing sequences inside a block; a longer one starts a new block.
 const gapMax = 4096
 
@@ -23,7 +26,7 @@ const tailBytesMin = 4 << 10
 
 // IndexOptions says how an index lays out its blocks.
 type IndexOptions struct {
-	// BlockBytes is the size from which a block is sealed; 0 means BlockBytesDefault.
+	// BlockBytes is the size from which a block is sealed; 0 means BlockBytesDefault, or less if Volatile is set.
 	BlockBytes int
 	// Volatile keeps blocks in memory only: they are never written or evicted.
 	Volatile bool
@@ -76,6 +79,9 @@ type Index struct {
 func NewIndex(options IndexOptions) *Index {
 	if options.BlockBytes == 0 {
 		options.BlockBytes = BlockBytesDefault
+		if options.Volatile {
+			options.BlockBytes = volatileBlockBytes
+		}
 	}
 	if options.LargeBytes == 0 {
 		options.LargeBytes = LargeBytesDefault

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"bytes"
+	"slices"
 
 	"weir/spec/assert"
 )
@@ -10,7 +11,8 @@ import (
 type View struct {
 	volatile bool
 	blocks   []viewBlock
-	at       int // the block and the entry at which Take continues
+	dropped  []forgetting // messages that the tables do not mark as dead yet
+	at       int          // the block and the entry at which Take continues
 	entry    int
 }
 
@@ -24,8 +26,7 @@ type viewBlock struct {
 
 // View returns a snapshot in O(blocks). The tables are copied on write.
 func (x *Index) View() *View {
-	x.tidyAll()
-	v := &View{volatile: x.options.Volatile, blocks: make([]viewBlock, 0, len(x.blocks))}
+	v := &View{volatile: x.options.Volatile, blocks: make([]viewBlock, 0, len(x.blocks)), dropped: slices.Clone(x.forgetting)}
 	for _, b := range x.blocks {
 		if b.live == 0 {
 			continue
@@ -61,7 +62,7 @@ type Taken struct {
 }
 
 // takeEntriesMax bounds the entries that one Take looks at, live or not.
-const takeEntriesMax = 1 << 15
+const takeEntriesMax = 1 << 12
 
 // Take returns the next messages in ascending order, up to about the given size, and reports whether there may be more.
 func (v *View) Take(bytes int) (t Taken, more bool) {
@@ -75,7 +76,7 @@ func (v *View) Take(bytes int) (t Taken, more bool) {
 		i := v.entry
 		v.entry++
 		place := b.places[i]
-		if place == 0 || place&dead != 0 {
+		if place == 0 || place&dead != 0 || anyContains(v.dropped, b.seqAt(i)) {
 			continue
 		}
 		size := b.sizeAt(i, b.size)
