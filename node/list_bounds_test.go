@@ -17,7 +17,7 @@ func TestListsOfConfigurationsAreBounded(t *testing.T) {
 		most                    int
 	}{
 		{"subjects", stream, subjects, "s%d", jsapi.SubjectsMax},
-		{"tokens", stream, subjects, "%d" + strings.Repeat(".a", 127), jsapi.PatternTokensMax / 128},
+		{"tokens", stream, subjects, "%d" + strings.Repeat(".a", 127), jsapi.SubjectTokensMax / 128},
 		{"bytes", stream, subjects, "%01024d", jsapi.PatternBytesMax / 1024},
 		{"tags", stream, `{"name":"S","placement":{"tags":@}}`, "%d", jsapi.ShortListMax},
 		{"filters", consumer, config + `"filter_subjects":@}}`, "s.%d", jsapi.FiltersMax},

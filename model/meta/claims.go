@@ -14,8 +14,8 @@ type claims struct {
 }
 
 type claim struct {
-	below map[string]*claim // by token, wildcards included
-	owner ident.Group       // group of the stream whose pattern ends here, 0: none
+	below branches    // by token, wildcards included
+	owner ident.Group // group of the stream whose pattern ends here, 0: none
 }
 
 // add records that a group captures a pattern.
@@ -23,13 +23,10 @@ func (c *claims) add(pattern string, group ident.Group) {
 	at := &c.root
 	for lo := 0; lo <= len(pattern); {
 		hi := subject.TokenEnd(pattern, lo)
-		next := at.below[pattern[lo:hi]]
+		next := at.below.get(pattern[lo:hi])
 		if next == nil {
 			next = new(claim)
-			if at.below == nil {
-				at.below = make(map[string]*claim)
-			}
-			at.below[pattern[lo:hi]] = next
+			at.below.add(pattern[lo:hi], next)
 		}
 		at, lo = next, hi+1
 	}
@@ -43,7 +40,7 @@ func (c *claims) drop(pattern string, group ident.Group) {
 	tokens := []string{""}
 	for lo := 0; lo <= len(pattern); {
 		hi := subject.TokenEnd(pattern, lo)
-		next := path[len(path)-1].below[pattern[lo:hi]]
+		next := path[len(path)-1].below.get(pattern[lo:hi])
 		if next == nil {
 			return
 		}
@@ -53,8 +50,8 @@ func (c *claims) drop(pattern string, group ident.Group) {
 	if last := path[len(path)-1]; last.owner == group {
 		last.owner = 0
 	}
-	for i := len(path) - 1; i > 0 && path[i].owner == 0 && len(path[i].below) == 0; i-- {
-		delete(path[i-1].below, tokens[i])
+	for i := len(path) - 1; i > 0 && path[i].owner == 0 && path[i].below.len() == 0; i-- {
+		path[i-1].below.delete(tokens[i])
 	}
 }
 
@@ -84,47 +81,38 @@ func (c *comparison) overlap(wanted, claimed *claim) bool {
 	}
 	switch {
 	case wanted.owner != 0 && c.foreign(claimed),
-		len(wanted.below) > 0 && c.foreign(claimed.below[">"]),
-		wanted.below[">"] != nil && c.anyBelow(claimed):
+		wanted.below.len() > 0 && c.foreign(claimed.below.get(">")),
+		wanted.below.get(">") != nil && c.anyBelow(claimed):
 		return true
 	}
 	// A "*" on either side pairs with every token on the other.
-	if every := wanted.below["*"]; every != nil {
-		for token, below := range claimed.below { // order-free: one find is as good as another
-			if token != ">" && c.overlap(every, below) {
-				return true
-			}
-		}
+	if every := wanted.below.get("*"); every != nil && claimed.below.any(func(token string, below *claim) bool {
+		return token != ">" && c.overlap(every, below)
+	}) {
+		return true
 	}
-	if every := claimed.below["*"]; every != nil {
-		for token, below := range wanted.below { // order-free: as above
-			if token != ">" && token != "*" && c.overlap(below, every) {
-				return true
-			}
-		}
+	if every := claimed.below.get("*"); every != nil && wanted.below.any(func(token string, below *claim) bool {
+		return token != ">" && token != "*" && c.overlap(below, every)
+	}) {
+		return true
 	}
-	// Literal tokens only pair with themselves, so iterating over the smaller map suffices.
-	fewer, more := wanted.below, claimed.below
-	if len(fewer) > len(more) {
+	// Literal tokens only pair with themselves, so iterating over the smaller side suffices.
+	fewer, more := &wanted.below, &claimed.below
+	if fewer.len() > more.len() {
 		fewer, more = more, fewer
 	}
-	c.left -= len(fewer)
-	for token := range fewer { // order-free: as above
-		if token != ">" && token != "*" && more[token] != nil && c.overlap(wanted.below[token], claimed.below[token]) {
-			return true
-		}
-	}
-	return false
+	c.left -= fewer.len()
+	return fewer.any(func(token string, _ *claim) bool {
+		return token != ">" && token != "*" && more.get(token) != nil && c.overlap(wanted.below.get(token), claimed.below.get(token))
+	})
 }
 
 // anyBelow reports whether another group owns a pattern below at.
 func (c *comparison) anyBelow(at *claim) bool {
-	for _, below := range at.below { // order-free: one find is as good as another
-		if c.left--; c.left <= 0 || c.foreign(below) || c.anyBelow(below) {
-			return true
-		}
-	}
-	return false
+	return at.below.any(func(_ string, below *claim) bool {
+		c.left--
+		return c.left <= 0 || c.foreign(below) || c.anyBelow(below)
+	})
 }
 
 // claimsOf returns the claims of the account.

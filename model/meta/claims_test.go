@@ -51,8 +51,8 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 		for p, group := range plain { // order-free: all of them go
 			c.drop(p, group)
 		}
-		if len(c.root.below) != 0 {
-			t.Fatalf("%d branches are left of nothing", len(c.root.below))
+		if c.root.below.len() != 0 {
+			t.Fatalf("%d branches are left of nothing", c.root.below.len())
 		}
 	})
 }

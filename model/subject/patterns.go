@@ -14,10 +14,12 @@ type Patterns struct {
 
 // patternNode is a node of the trie; ends counts the patterns that end here.
 type patternNode struct {
-	literals  map[string]*patternNode
-	ordered   []*patternNode // literals in the order of their insertion
-	any, tail *patternNode
-	ends      int
+	token string
+	// The literal children form a list in the order of their insertion. literals indexes all but the first, so that a chain needs no maps.
+	first, last, sibling *patternNode
+	literals             map[string]*patternNode
+	any, tail            *patternNode
+	ends                 int
 }
 
 // NewPatterns returns the set of the patterns. Those that are not Valid are left out.
@@ -51,20 +53,36 @@ func (n *patternNode) grow(token string) *patternNode {
 	if next != nil {
 		return next
 	}
-	next = &patternNode{}
+	next = &patternNode{token: token}
 	switch token {
 	case "*":
 		n.any = next
 	case ">":
 		n.tail = next
 	default:
-		if n.literals == nil {
-			n.literals = make(map[string]*patternNode)
-		}
-		n.literals[token] = next
-		n.ordered = append(n.ordered, next)
+		n.addLiteral(next)
 	}
 	return next
+}
+
+func (n *patternNode) addLiteral(child *patternNode) {
+	if n.first == nil {
+		n.first, n.last = child, child
+		return
+	}
+	if n.literals == nil {
+		n.literals = make(map[string]*patternNode)
+	}
+	n.literals[child.token] = child
+	n.last.sibling, n.last = child, child
+}
+
+// literal returns the child for a literal token, or nil.
+func (n *patternNode) literal(token []byte) *patternNode {
+	if n.first == nil || n.first.token == string(token) {
+		return n.first
+	}
+	return n.literals[string(token)]
 }
 
 func (n *patternNode) child(token string) *patternNode {
@@ -74,7 +92,7 @@ func (n *patternNode) child(token string) *patternNode {
 	case ">":
 		return n.tail
 	default:
-		return n.literals[token]
+		return n.literal([]byte(token))
 	}
 }
 
@@ -92,7 +110,7 @@ func (p *Patterns) matches(n *patternNode, literal []byte, lo int) bool {
 		return true
 	}
 	hi := TokenEnd(literal, lo)
-	if next := n.literals[string(literal[lo:hi])]; next != nil && p.matches(next, literal, hi+1) {
+	if next := n.literal(literal[lo:hi]); next != nil && p.matches(next, literal, hi+1) {
 		return true
 	}
 	return n.any != nil && p.matches(n.any, literal, hi+1)
@@ -123,7 +141,7 @@ func (p *Patterns) covers(n *patternNode, pattern string, lo int, member bool) b
 	if token == "*" {
 		return false
 	}
-	next := n.literals[token]
+	next := n.literal([]byte(token))
 	return next != nil && p.covers(next, pattern, hi+1, member)
 }
 
@@ -142,16 +160,16 @@ func (p *Patterns) overlaps(n *patternNode, pattern string, lo int, member bool)
 	token := pattern[lo:hi]
 	if token == ">" {
 		// ">" overlaps every pattern that continues below this node, other than the member itself.
-		return len(n.literals) > 0 || n.any != nil || n.tail != nil && (n.tail.ends > 1 || !member)
+		return n.first != nil || n.any != nil || n.tail != nil && (n.tail.ends > 1 || !member)
 	}
 	if n.tail != nil || n.any != nil && p.overlaps(n.any, pattern, hi+1, member && token == "*") {
 		return true
 	}
 	if token != "*" {
-		next := n.literals[token]
+		next := n.literal([]byte(token))
 		return next != nil && p.overlaps(next, pattern, hi+1, member)
 	}
-	for _, next := range n.ordered {
+	for next := n.first; next != nil; next = next.sibling {
 		if p.overlaps(next, pattern, hi+1, false) {
 			return true
 		}

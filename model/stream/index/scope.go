@@ -11,21 +11,19 @@ import (
 // Scope tracks whether all messages match the stream's configured subjects. While they do, a filter that covers these subjects
 // selects the whole stream and need not be evaluated.
 type Scope struct {
-	configured []string
-	patterns   *subject.Sublist[int]
+	configured  []string
+	patterns    *subject.Sublist[int] // built on first use, which keeps that work out of the step that creates the stream
+	initialized bool
 	// strays is set if messages may exist outside the configured subjects, for example after an update or a subject transform.
 	strays bool
 }
 
 func (s *Scope) configure(configured []string, stored *Subjects) {
-	if s.patterns != nil && slices.Equal(configured, s.configured) {
+	if s.initialized && slices.Equal(configured, s.configured) {
 		return
 	}
 	old := *s
-	*s = Scope{configured: configured, patterns: subject.NewSublist[int]()}
-	for i, pattern := range configured {
-		s.patterns.Insert(pattern, i)
-	}
+	*s = Scope{configured: configured, initialized: true}
 	if stored.Len() <= scopeScanMax {
 		stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
 		return
@@ -42,7 +40,15 @@ func (s *Scope) configure(configured []string, stored *Subjects) {
 const scopeScanMax = 16 << 10
 
 // Contains reports whether a subject matches the configured subjects.
-func (s *Scope) Contains(text []byte) bool { return s.patterns.HasMatch(text) }
+func (s *Scope) Contains(text []byte) bool {
+	if s.patterns == nil {
+		s.patterns = subject.NewSublist[int]()
+		for i, pattern := range s.configured {
+			s.patterns.Insert(pattern, i)
+		}
+	}
+	return s.patterns.HasMatch(text)
+}
 
 // Observe must be called for each new subject. It reports whether this is the first one outside the configured subjects, which
 // invalidates earlier results of SelectsAll.
