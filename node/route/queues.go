@@ -2,6 +2,7 @@ package route
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -76,4 +77,23 @@ func (t *Table) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
 		}
 	}
 	return false
+}
+
+// reserveMin is the number of queue groups at which a result stops growing gradually.
+const reserveMin = 2048
+
+// reserve makes room for n more groups of one member each. Growing to that size would cost several times as much as the deliveries.
+func (r *Result) reserve(n int) {
+	used := len(r.Groups)
+	if used+n <= cap(r.Groups) {
+		return
+	}
+	r.Groups = slices.Grow(r.Groups, n)
+	spare, members := r.Groups[used:used+n], make([]*Sub, n)
+	for i := range spare {
+		spare[i].Members = members[i : i : i+1]
+	}
+	named := make(map[string]int, used+n)
+	maps.Copy(named, r.named)
+	r.named = named
 }

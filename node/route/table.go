@@ -282,7 +282,10 @@ func (r *Result) set(matched []*Sub) {
 	clear(r.named)
 	r.upstream = false
 	r.Plain, r.Groups, r.Peers, r.Remotes = r.Plain[:0], r.Groups[:0], r.Peers[:0], r.Remotes[:0]
-	for _, s := range matched {
+	for i, s := range matched {
+		if len(r.Groups) == reserveMin {
+			r.reserve(len(matched) - i)
+		}
 		switch {
 		case s.Holder != nil && s.Holder.ended:
 		case s.remote != nil:
