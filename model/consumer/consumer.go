@@ -187,11 +187,7 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 
 // AtMaxAckPending reports whether new messages wait for acknowledgements, because of max_ack_pending or AckPendingMax.
 func (s *State) AtMaxAckPending() bool {
-	return s.atConfiguredLimit() || s.inFlight() >= AckPendingMax
-}
-
-func (s *State) atConfiguredLimit() bool {
-	return s.rules.maxAckPending > 0 && s.inFlight() >= s.rules.maxAckPending
+	return s.rules.full(s.inFlight()) || s.inFlight() >= AckPendingMax
 }
 
 // Deliverable reports whether the leader should propose a Deliver: it would hand out a message, or hold one whose subject is busy.

@@ -66,7 +66,7 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 			return effect.StopEmpty
 		}
 		// This comes after the redeliveries, which add nothing to the pending set.
-		if s.atConfiguredLimit() {
+		if s.rules.full(s.inFlight()) {
 			return effect.StopPending
 		}
 		seq, found := s.nextNew(d)

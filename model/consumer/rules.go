@@ -67,6 +67,11 @@ func (r *rules) exhausted(deliveries uint64) bool {
 	return r.maxDeliver > 0 && deliveries >= r.maxDeliver
 }
 
+// full reports whether that many messages in flight reach max_ack_pending.
+func (r *rules) full(inFlight int) bool {
+	return r.maxAckPending > 0 && inFlight >= r.maxAckPending
+}
+
 // addNanos returns now+wait, or never on overflow.
 func addNanos(now, wait int64) int64 {
 	if wait > never-max(now, 0) {
