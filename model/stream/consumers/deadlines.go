@@ -54,7 +54,10 @@ func (d *deadlines) remove(m *member) {
 
 func (d *deadlines) refresh() {
 	for _, m := range d.stale {
-		at, _ := m.state.Deadline()
+		at, ok := m.state.Deadline()
+		if ok {
+			at = max(at, 1) // a restored delivery can have any time, and 0 means no deadline
+		}
 		d.set(m, at)
 		m.timer.stale = false
 	}

@@ -1,6 +1,7 @@
 package consumers
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -162,5 +163,26 @@ func TestDeadlineIsTheEarliestOfAllConsumers(t *testing.T) {
 	}
 	if armedMax < 8 {
 		t.Errorf("at most %d consumers had timers at once", armedMax)
+	}
+}
+
+// An archive can date a delivery so that its ack wait ends at the time 0, which otherwise stands for no deadline.
+func TestRestoredTimerRunsWhateverItsTime(t *testing.T) {
+	for _, due := range []int64{math.MinInt64 / 2, -1, 0, 1} {
+		f := newFixture(jsapi.LimitsRetention)
+		f.Configure(f.config.ForRestore("test"))
+		f.store("s.a")
+		config := jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, AckWait: time.Second}
+		progress := consumer.Progress{
+			Delivered: consumer.Position{Consumer: 1, Stream: 1},
+			Pending:   []consumer.Outstanding{{Seq: 1, ConsumerSeq: 1, Time: due - int64(time.Second), Deliveries: 1}},
+		}
+		f.run(command.RestoreConsumerArgs{Name: "c", Config: config.AppendJSON(nil), Progress: progress.AppendBinary(nil)})
+		if at := f.Deadline(); at != 1 {
+			t.Errorf("due at %d: the deadline is %d, want 1", due, at)
+		}
+		if f.Tick(f.entry.Time); f.ByName("c").NumQueued() != 1 {
+			t.Errorf("due at %d: the message is not redelivered", due)
+		}
 	}
 }
