@@ -95,7 +95,7 @@ func (p *puller) pumpGroup(state *consumer.State, available uint64) {
 	if !alone {
 		most = p.groupAllowance()
 	}
-	switch count := p.line.pace.replaying(state, int(min(most, available, DeliverBatchMax))); {
+	switch count := p.line.allowed(state, int(min(most, available, DeliverBatchMax))); {
 	case count == 0:
 	case alone:
 		p.proposeAlone(next, count)

@@ -142,6 +142,17 @@ func (l *line) pump() {
 	l.pull.pump(state)
 }
 
+// allowed returns how many of the wanted messages may be proposed now.
+func (l *line) allowed(state *consumer.State, wanted int) int {
+	if state.NumAckPending() >= consumer.AckPendingMax && state.AtMaxAckPending() {
+		// Deliver does not enforce this bound, and would continue with new messages after the redeliveries.
+		if wanted = min(wanted, state.NumQueued()-l.promised()); wanted <= 0 {
+			return 0
+		}
+	}
+	return l.pace.replaying(state, wanted)
+}
+
 // propose proposes a Deliver with the given limits on messages and bytes.
 func (l *line) propose(exclusive *request, count, maxBytes int) {
 	l.lastToken++

@@ -186,12 +186,12 @@ func (p *puller) pump(state *consumer.State) {
 		if p.waiting.len() == 1 {
 			count = head.left
 		}
-		if count = p.line.pace.replaying(state, count); count > 0 {
+		if count = p.line.allowed(state, count); count > 0 {
 			p.proposeAlone(head, count)
 		}
 		return
 	}
-	if count := p.line.pace.replaying(state, p.sharedCount(promised)); count > 0 {
+	if count := p.line.allowed(state, p.sharedCount(promised)); count > 0 {
 		p.line.propose(nil, count, 0)
 	}
 }

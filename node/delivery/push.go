@@ -90,7 +90,7 @@ func (p *pusher) pump(state *consumer.State) {
 		return
 	}
 	allowed, ok := p.line.pace.bytesAllowed()
-	count := p.line.pace.replaying(state, DeliverBatchMax)
+	count := p.line.allowed(state, DeliverBatchMax)
 	if !ok || count == 0 {
 		return
 	}
