@@ -247,7 +247,7 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 // retrust activates the currently stored accounts. The caller holds reloading.
 func (p *process) retrust() error {
 	next := *p.current.Load()
-	trust, unusable, err := loadTrust(&next.Config, next.kept)
+	trust, unusable, err := loadAccounts(&next.Config, next.trust.Keys, next.kept)
 	if err != nil {
 		return err
 	}

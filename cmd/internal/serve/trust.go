@@ -25,16 +25,16 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 	if !c.Trust.Enabled() {
 		return nil, nil, nil
 	}
-	t = &auth.TrustConfig{Keys: slices.Clone(c.Trust.Keys), Pinned: c.Trust.Pinned, Sentinel: c.Trust.Sentinel, Zone: zone}
+	keys := slices.Clone(c.Trust.Keys)
 	for i, text := range c.Trust.Operators {
 		o, err := operator(text)
 		if err != nil {
 			return nil, nil, fmt.Errorf("error parsing operator JWT: %w", err)
 		}
 		if !o.StrictSigningKeyUsage {
-			t.Keys = append(t.Keys, o.Subject)
+			keys = append(keys, o.Subject)
 		}
-		t.Keys = append(t.Keys, o.SigningKeys...)
+		keys = append(keys, o.SigningKeys...)
 		switch {
 		case o.SystemAccount == "" || o.SystemAccount == c.SystemAccount:
 		case c.SystemAccount != config.DefaultSystemAccount:
@@ -43,6 +43,12 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 			c.SystemAccount = o.SystemAccount
 		}
 	}
+	return loadAccounts(c, keys, kept)
+}
+
+// loadAccounts is like loadTrust, given the keys of the operators. It does not read their files.
+func loadAccounts(c *config.Config, keys, kept []string) (t *auth.TrustConfig, unusable []string, err error) {
+	t = &auth.TrustConfig{Keys: keys, Pinned: c.Trust.Pinned, Sentinel: c.Trust.Sentinel, Zone: zone}
 	named := c.SystemAccount == config.DefaultSystemAccount || c.SystemAccount == ""
 	stored, left, err := accountfiles.Read(c.Trust.Dir, t.Keys)
 	if err != nil {
