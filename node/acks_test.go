@@ -38,8 +38,8 @@ func TestAckOfWhatWasNeverDeliveredIsNotConfirmed(t *testing.T) {
 	}
 }
 
-// TestUnconfirmedAckIsRecordedSoonAndConfirmedOneAtOnce looks at what reaches the log: an ack that nobody waits for
-// stays for the company of others, for two milliseconds at most.
+// TestUnconfirmedAckIsRecordedSoonAndConfirmedOneAtOnce counts log appends: an ack without a reply subject is held back to be batched with
+// others, for two milliseconds at most.
 func TestUnconfirmedAckIsRecordedSoonAndConfirmedOneAtOnce(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)

@@ -13,8 +13,8 @@ import (
 	"weir/node/event"
 )
 
-// TestStreamsOfAnAccountSurviveATimeWithoutJetStream starts a server with a configuration in which an account has no JetStream, or is not
-// named, and gives it back while the server runs: what the account had stored is all there, also after the next start.
+// TestStreamsOfAnAccountSurviveATimeWithoutJetStream starts a server whose configuration omits an account or denies it JetStream, then
+// restores it by a reload. All of the account's data is still there, also after the next restart.
 func TestStreamsOfAnAccountSurviveATimeWithoutJetStream(t *testing.T) {
 	unlimited := jsapi.Unlimited()
 	with := []engine.Account{{Name: "A", JetStream: &unlimited}}
@@ -62,8 +62,8 @@ func TestStreamsOfAnAccountSurviveATimeWithoutJetStream(t *testing.T) {
 	}
 }
 
-// TestReplicaWithoutJetStreamKeepsItsPromises takes JetStream from the account of a stream on one of four servers, and has another replica of
-// the stream moved meanwhile. Once the account has JetStream again its replica still knows what it had acknowledged.
+// TestReplicaWithoutJetStreamKeepsItsPromises disables JetStream for a stream's account on one of four servers, and moves another replica
+// meanwhile. Once JetStream is enabled again, the stopped replica still has everything it acknowledged.
 func TestReplicaWithoutJetStreamKeepsItsPromises(t *testing.T) {
 	c := newCluster(t, 4)
 	c.create("S", 3)
@@ -126,8 +126,8 @@ func TestReplicaWithoutJetStreamCanMoveAway(t *testing.T) {
 	}
 }
 
-// TestPublishersNeedNoReplicaOnTheirServer publishes through a server whose replica of the stream was stopped: the others take
-// the messages.
+// TestPublishersNeedNoReplicaOnTheirServer publishes through a server whose replica of the stream was stopped: the other replicas store the
+// messages.
 func TestPublishersNeedNoReplicaOnTheirServer(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) { config.Cluster.DigestEvery = 16 })
 	c.create("S", 3)

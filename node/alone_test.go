@@ -10,7 +10,7 @@ import (
 	"weir/node/event"
 )
 
-// aloneAgain starts a server of a cluster without the cluster in its configuration.
+// aloneAgain restarts a cluster member with a standalone configuration.
 func (c *cluster) aloneAgain(i int) error {
 	r := c.rigs[i]
 	r.config.Boot++
@@ -62,8 +62,8 @@ func TestClusterBecomesOneServer(t *testing.T) {
 	}
 }
 
-// TestServerOfAClusterDoesNotServeAlone starts a server without the cluster whose catalog the others still have a say in: it would wait for
-// them for ever.
+// TestServerOfAClusterDoesNotServeAlone starts a server standalone while its catalog still has other voters. It must not serve, as it would
+// wait for them forever.
 func TestServerOfAClusterDoesNotServeAlone(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)

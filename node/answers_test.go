@@ -28,8 +28,8 @@ func TestConsumerShowsAsManyReplicasAsItAsksFor(t *testing.T) {
 	}
 }
 
-// TestRepeatedPublishToAReplicatedStreamIsADuplicate repeats a publish with an id and an expected sequence, as a client does
-// that has lost the answer. A stream with one replica compares the sequence first.
+// TestRepeatedPublishToAReplicatedStreamIsADuplicate retries a publish with an id and an expected sequence, as a client does after losing
+// the PubAck. A stream with one replica checks the sequence first.
 func TestRepeatedPublishToAReplicatedStreamIsADuplicate(t *testing.T) {
 	c := newCluster(t, 3)
 	for replicas, want := range map[int]string{1: `"err_code":10071`, 3: `"duplicate":true`} { // order-free: a stream each
@@ -50,7 +50,7 @@ func TestRepeatedPublishToAReplicatedStreamIsADuplicate(t *testing.T) {
 	}
 }
 
-// TestFastBatchIsRefused publishes with the reply subject of a fast batch, which no stream takes.
+// TestFastBatchIsRefused publishes with the reply subject of a fast batch, which no stream accepts.
 func TestFastBatchIsRefused(t *testing.T) {
 	r, ask := newMirrored(t)
 	ask("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`)
@@ -72,7 +72,7 @@ func TestPendingMessagesFollowTheDeliverSubject(t *testing.T) {
 	const config = `{"stream_name":"S","config":{"durable_name":"c","deliver_subject":%q,"ack_policy":"explicit"}}`
 	ask("$JS.API.CONSUMER.CREATE.S.c", fmt.Sprintf(config, "old"))
 	ask("s", "x")
-	r.send(1, "UNSUB 7\r\n") // the consumer of somebody who listens is not taken away
+	r.send(1, "UNSUB 7\r\n") // the consumer cannot be moved while its deliver subject has a subscriber
 	if got := ask("$JS.API.CONSUMER.CREATE.S.c", fmt.Sprintf(config, "new")); strings.Count(got, " 8 $JS.ACK.S.c.2.1.2.") != 1 {
 		t.Fatalf("after the update came %s", got)
 	}

@@ -16,7 +16,7 @@ import (
 	"weir/node/event"
 )
 
-// forge draws an archive that has the form of one, whose numbers and times are at the edges of their ranges or contradict each other.
+// forge generates a well-formed archive whose numbers and times are at the limits of their ranges or contradict each other.
 func forge(random *rand.Rand) []byte {
 	edge := func() uint64 {
 		edges := []uint64{0, 1, 2, 3, 5, 1 << 31, 1 << 61, 1<<62 - 1, 1 << 62, 1<<62 + 1, math.MaxInt64, 1 << 63, math.MaxUint64 - 1, math.MaxUint64}
@@ -60,8 +60,7 @@ func forge(random *rand.Rand) []byte {
 	return archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
 }
 
-// TestForgedArchivesAreHarmless restores archives that no server has written, and uses what comes of them. A stream of another account
-// goes on.
+// TestForgedArchivesAreHarmless restores forged archives and uses the resulting streams. A stream of another account must keep working.
 func TestForgedArchivesAreHarmless(t *testing.T) {
 	for seed := range 2 * *hostileSeeds {
 		random := rand.New(rand.NewPCG(seed, 1))

@@ -204,7 +204,7 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 	}
 }
 
-// TestRestoredStreamAppearsWhole restores a stream; before the last chunk nobody sees it.
+// TestRestoredStreamAppearsWhole checks that a stream being restored is invisible until the last chunk.
 func TestRestoredStreamAppearsWhole(t *testing.T) {
 	r := backupRig(t, "file")
 	before := r.api("STREAM.INFO.S", "")["state"]
@@ -242,8 +242,8 @@ func TestRestoredStreamAppearsWhole(t *testing.T) {
 	}
 }
 
-// TestRestoreTakesChunksWhileItReads has a client send chunks without waiting for answers: every other one comes while the storage,
-// which works beside the engine, reads what came before.
+// TestRestoreTakesChunksWhileItReads sends chunks without waiting for responses: every second chunk arrives while the storage worker is
+// still reading the previous ones.
 func TestRestoreTakesChunksWhileItReads(t *testing.T) {
 	r := backupRig(t, "file")
 	data, _ := r.backup("S", nil)
@@ -286,8 +286,8 @@ func (r *rig) gathered(stream string) string {
 	return fmt.Sprint(state["messages"], " ", from["error"])
 }
 
-// TestRestoredStreamResumesItsSources restores a stream that has gathered messages. They are not gathered again; those that the
-// source got meanwhile are.
+// TestRestoredStreamResumesItsSources restores a stream with sources. Messages that it had already copied are not copied again; those
+// published to the origin meanwhile are.
 func TestRestoredStreamResumesItsSources(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -317,7 +317,7 @@ func TestRestoredStreamResumesItsSources(t *testing.T) {
 	}
 }
 
-// TestRestoredOriginIsFound restores a stream that others wait for.
+// TestRestoredOriginIsFound restores an origin that other streams are waiting to copy.
 func TestRestoredOriginIsFound(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -336,7 +336,7 @@ func TestRestoredOriginIsFound(t *testing.T) {
 	}
 }
 
-// TestRestoredQueueGathersNothingAgain restores a work queue whose messages were gathered and are done with: the archive has none of
+// TestRestoredQueueGathersNothingAgain restores a work queue whose sourced messages were all acknowledged, so the archive contains none of
 // them.
 func TestRestoredQueueGathersNothingAgain(t *testing.T) {
 	r := newRig(t, nil)

@@ -8,7 +8,7 @@ import (
 	"weir/node/engine"
 )
 
-// TestFastBatchesEndWithTheirStream deletes streams with open fast batches, of which the server takes one at a time.
+// TestFastBatchesEndWithTheirStream deletes streams with open fast batches, on a server that allows only one at a time.
 func TestFastBatchesEndWithTheirStream(t *testing.T) {
 	r := newRig(t, func(config *engine.Config) { config.JetStream.Batches.Total = 1 })
 	ask := r.asker(1)
@@ -24,7 +24,7 @@ func TestFastBatchesEndWithTheirStream(t *testing.T) {
 	}
 }
 
-// TestAtomicBatchIsStoredOnlyIfAllOfItHasRoom commits a batch of which each message has room in the account, and all have not.
+// TestAtomicBatchIsStoredOnlyIfAllOfItHasRoom commits a batch whose messages fit the account's limit singly but not together.
 func TestAtomicBatchIsStoredOnlyIfAllOfItHasRoom(t *testing.T) {
 	const size = 1000
 	r := newRig(t, func(config *engine.Config) { config.JetStream.Limits.Account.MaxStore = 4 * size })

@@ -7,13 +7,12 @@ import (
 	"weir/node/engine"
 )
 
-// TestUnconfirmedClockExpiresNothing sets the clock of the server that has the only replica of a stream an hour ahead, while
-// it hears no other server, or only one. Messages with half an hour to live stay.
+// TestUnconfirmedClockExpiresNothing sets the clock of a stream's only server an hour ahead while it is connected to at most one peer.
+// Messages with half an hour to live must stay.
 func TestUnconfirmedClockExpiresNothing(t *testing.T) {
 	for _, story := range []struct {
 		name string
-		// alone has the server without the others for a while, restart has it start with the wrong clock, one has a single
-		// other server come back.
+		// alone isolates the server for a while, restart starts it with the wrong clock, and one gives it exactly one peer.
 		alone, restart, one bool
 	}{
 		{name: "starts alone", alone: true, restart: true},

@@ -9,9 +9,9 @@ import (
 	"weir/node/event"
 )
 
-// TestOneFastClockExpiresNothing sets the clock of one server of three an hour ahead or back, while it runs or before it starts, and
-// has that server lead a stream with a max_age of half an hour. What was acknowledged a moment ago stays, what is published next is
-// stored under the right time, and the server says that its clock is wrong until it is set right.
+// TestOneFastClockExpiresNothing sets the clock of one server of three an hour ahead or back, at run time or before its start, and makes it
+// lead a stream with a max_age of half an hour. Recently acknowledged messages stay, new ones get the right timestamp, and the server
+// reports its clock as wrong until it is corrected.
 func TestOneFastClockExpiresNothing(t *testing.T) {
 	for _, hours := range []int64{1, -1} {
 		for _, restart := range []bool{false, true} {

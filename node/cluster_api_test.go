@@ -16,7 +16,7 @@ import (
 	"weir/spec/ident"
 )
 
-// ask has a client of a server ask and decodes the answer, which must not be an error.
+// ask sends a request through a server and decodes the response, which must not be an error.
 func (c *cluster) ask(i int, subject, body string, into any) {
 	c.t.Helper()
 	answer := c.request(i, subject, body)
@@ -29,7 +29,7 @@ func (c *cluster) ask(i int, subject, body string, into any) {
 	}
 }
 
-// leaderOf is the name of the server that leads the stream, as every server that is there says.
+// leaderOf returns the name of the stream's leader, on which all running servers must agree.
 func (c *cluster) leaderOf(stream string) string {
 	c.t.Helper()
 	leader := ""
@@ -74,8 +74,7 @@ func TestLeadershipGoesWhereARequestThroughAnyServerSendsIt(t *testing.T) {
 	}
 }
 
-// TestRequestsDuringAnElectionAreAnsweredAfterIt: the leader of a stream is gone, and a request that comes before there
-// is another waits for that one.
+// TestRequestsDuringAnElectionAreAnsweredAfterIt: a request that arrives while the stream has no leader waits for the next one.
 func TestRequestsDuringAnElectionAreAnsweredAfterIt(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
@@ -99,7 +98,7 @@ func TestRequestsDuringAnElectionAreAnsweredAfterIt(t *testing.T) {
 	}
 }
 
-// TestRequestsWithoutQuorumAreRefused: what waits for a leader that never comes is answered.
+// TestRequestsWithoutQuorumAreRefused: a request gets an error if no leader is ever elected.
 func TestRequestsWithoutQuorumAreRefused(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
@@ -155,7 +154,7 @@ func TestListsThroughEveryServerShowEveryStream(t *testing.T) {
 	}
 }
 
-// TestUpdateIsAnsweredWithWhatItChanged: the answer comes when the stream has the configuration, whoever leads it.
+// TestUpdateIsAnsweredWithWhatItChanged: the response waits until the stream has the new configuration, wherever it is led.
 func TestUpdateIsAnsweredWithWhatItChanged(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
@@ -186,7 +185,7 @@ func systemUsers(t *testing.T) func(*engine.Config) {
 	}
 }
 
-// as has a client of the user ask at a server and returns all answers.
+// as sends a request to a server as the given user and returns all responses.
 func (c *cluster) as(user string, i int, subject, body string) string {
 	c.t.Helper()
 	r := c.rigs[i]
@@ -305,7 +304,7 @@ func TestHealthSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// source shows a rig to monitoring.
+// source adapts a rig to the monitoring endpoints.
 type source struct{ *rig }
 
 func (s source) Server() monitor.Server { return monitor.Server{ID: "NTEST"} }
@@ -352,7 +351,7 @@ func TestALeaderThatIsTakenOffItsServerHandsOver(t *testing.T) {
 	}
 }
 
-// TestAnIsolatedLeaderSaysThatItLostItsQuorum, and the next one that it leads.
+// TestAnIsolatedLeaderSaysThatItLostItsQuorum expects a QUORUM_LOST advisory from it, and LEADER_ELECTED from the others.
 func TestAnIsolatedLeaderSaysThatItLostItsQuorum(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
@@ -378,7 +377,7 @@ func TestAnIsolatedLeaderSaysThatItLostItsQuorum(t *testing.T) {
 	}
 }
 
-// TestListDoesNotWaitForAStreamThatIsDeleted: nobody leads it any more, and nobody misses it.
+// TestListDoesNotWaitForAStreamThatIsDeleted: a deleted stream has no leader, and is not reported as missing.
 func TestListDoesNotWaitForAStreamThatIsDeleted(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 1)

@@ -13,16 +13,16 @@ import (
 	"weir/transport/peerwire"
 )
 
-// cluster is several rigs whose frames are carried from one to another at once, in order.
+// cluster is a set of rigs whose frames are delivered to each other immediately and in order.
 type cluster struct {
 	t     *testing.T
 	rigs  []*rig
 	down  map[int]bool
 	cut   map[[2]int]bool
 	queue []transit
-	// unaware is a server that gets nothing of the catalog's group, nor gives; -1 for none.
+	// unaware is a server that neither sends nor receives frames of the catalog's group; -1 for none.
 	unaware int
-	// mute is a group of which no frames arrive, so that it elects nobody; 0 for none.
+	// mute is a group whose frames are all dropped, so that it cannot elect a leader; 0 for none.
 	mute ident.Group
 }
 
@@ -111,7 +111,7 @@ func (c *cluster) connect(i, j int) {
 	c.settle()
 }
 
-// settle carries frames and storage operations until there are none.
+// settle delivers frames and executes storage operations until none are left.
 func (c *cluster) settle() {
 	for {
 		for i, r := range c.rigs {
@@ -168,7 +168,7 @@ func (c *cluster) restart(i int) {
 	}
 }
 
-// request has a client of a server ask and returns the answer.
+// request sends a request through a server and returns the response.
 func (c *cluster) request(i int, subject, body string) string {
 	c.t.Helper()
 	return c.exchange(i, func(r *rig, id ident.Conn) { r.pub(id, subject, "_INBOX.q.1", body) })
@@ -182,7 +182,7 @@ func (c *cluster) expect(i int, subject, body, want string) {
 	}
 }
 
-// exchange has a client of a server send something with the reply subject _INBOX.q.1, and returns what comes back.
+// exchange publishes through a server with the reply subject _INBOX.q.1, and returns what the client receives.
 func (c *cluster) exchange(i int, send func(r *rig, id ident.Conn)) string {
 	c.t.Helper()
 	r := c.rigs[i]
@@ -324,8 +324,8 @@ func (c *cluster) members(i int) map[ident.Group]int {
 	return members
 }
 
-// TestStaleCatalogLeaderAdmitsNoServer: the leader of a stream knows a placement that the others have given up since. It
-// must not make members of servers that may have been told to end their replicas.
+// TestStaleCatalogLeaderAdmitsNoServer: a stream's leader has an outdated placement. It must not add members on servers that may already
+// have been told to remove their replicas.
 func TestStaleCatalogLeaderAdmitsNoServer(t *testing.T) {
 	c := newCluster(t, 3)
 	body := func(name string, replicas int) string {
@@ -345,7 +345,7 @@ func TestStaleCatalogLeaderAdmitsNoServer(t *testing.T) {
 	c.run(10)
 	r := c.rigs[0]
 	r.pub(900, "$JS.API.STREAM.UPDATE."+name, "_INBOX.q.2", body(name, 3))
-	c.settle() // everybody knows that there are to be three, and no tick has passed to begin with it
+	c.settle() // all servers know the new placement, but no tick has passed to act on it
 	c.unaware = leader
 	r.pub(900, "$JS.API.STREAM.UPDATE."+name, "_INBOX.q.3", body(name, 1))
 	c.settle()

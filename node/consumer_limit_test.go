@@ -8,8 +8,8 @@ import (
 	"weir/node/engine"
 )
 
-// TestAccountsLimitOfConsumersHoldsForRequestsThatComeTogether asks for ten consumers in one write, of an account that may have two
-// in a stream.
+// TestAccountsLimitOfConsumersHoldsForRequestsThatComeTogether requests ten consumers in one write, in an account that allows two per
+// stream.
 func TestAccountsLimitOfConsumersHoldsForRequestsThatComeTogether(t *testing.T) {
 	r := newRig(t, func(config *engine.Config) { config.JetStream.Limits.Account.MaxConsumers = 2 })
 	r.open(1, `"headers":true,"no_responders":true`)

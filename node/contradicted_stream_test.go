@@ -11,8 +11,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestStreamIsJudgedByTheMajority spoils the state of a stream in the memory of one server, which leads it or follows: the two
-// others are right and serve on, and the one that is wrong is replaced and comes to the same state.
+// TestStreamIsJudgedByTheMajority corrupts a stream's in-memory state on its leader or on a follower. The other two replicas keep serving;
+// the diverged one is replaced and reaches the same state.
 func TestStreamIsJudgedByTheMajority(t *testing.T) {
 	for _, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {

@@ -17,8 +17,8 @@ func catalogOf(r *rig) (own *replica.Replica, state *meta.Machine) {
 	return own, own.Machine().(*meta.Machine)
 }
 
-// TestDivergedCatalogIsRepaired spoils the catalog in the memory of one server in turn, whoever leads: the
-// servers find out which one is wrong, and that takes the state of the others, as the member that it was, while it runs.
+// TestDivergedCatalogIsRepaired corrupts the in-memory catalog on each server in turn, including the leader. The servers identify the
+// diverged replica, which adopts the majority's state without a restart and keeps its Raft id.
 func TestDivergedCatalogIsRepaired(t *testing.T) {
 	for victim := range 3 {
 		for _, how := range []string{"in use", "at rest", "damaged on the disk as well"} {
@@ -27,8 +27,8 @@ func TestDivergedCatalogIsRepaired(t *testing.T) {
 	}
 }
 
-// contradict spoils a catalog. When its checkpoint is damaged as well it is fetched from the leader before anybody has said
-// that it is wrong: then nothing is ended by what the leader alone has.
+// contradict corrupts a catalog. If its checkpoint is damaged too, it is fetched from the leader before the divergence is detected; nothing
+// may then be removed on the evidence of the leader's copy alone.
 func contradict(t *testing.T, victim int, how string) {
 	c := newClusterOf(t, 3, func(config *engine.Config) { config.JetStream.CheckpointBytes = 1 << 10 })
 	create := func(name string) {

@@ -15,12 +15,12 @@ import (
 	"weir/node/event"
 )
 
-// A test binary that counts basic blocks writes the counts when it ends, so that each measurement has a process of its own:
-// this binary, with the name of the case, its size and its part in the environment.
+// A test binary writes its basic block counts on exit, so each measurement runs in its own process: this binary, with the name of the case,
+// its size and its part in the environment.
 const costVariable = "WEIR_COST"
 
-// executedBlocks returns how many basic blocks of the instrumented packages run in a process that does one part of a case. It is
-// what coverage counts, so that it needs no help of the code that is measured, and is the same on any machine.
+// executedBlocks returns how many basic blocks of the instrumented packages run in a process that does one part of a case. It uses coverage
+// counters, so it needs no support from the measured code and is the same on every machine.
 func executedBlocks(t *testing.T, part string) (sum uint64) {
 	t.Helper()
 	dir := t.TempDir()

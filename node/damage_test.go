@@ -10,7 +10,7 @@ import (
 	"weir/node/monitor"
 )
 
-// newRigAtRest has a stream S with a message that is on the disk only.
+// newRigAtRest returns a rig with a stream S whose message is on disk but not in memory.
 func newRigAtRest(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 8 << 10 })
@@ -24,7 +24,7 @@ func newRigAtRest(t *testing.T) *rig {
 	return r
 }
 
-// TestDamagedMessageIsNotAnsweredAsAbsent spoils the bytes of a stored message.
+// TestDamagedMessageIsNotAnsweredAsAbsent corrupts the bytes of a stored message.
 func TestDamagedMessageIsNotAnsweredAsAbsent(t *testing.T) {
 	r := newRigAtRest(t)
 	r.read(1)
@@ -62,7 +62,7 @@ func TestMessagesExpireByTheWallClock(t *testing.T) {
 	}
 }
 
-// TestDeletedStreamsLeaveNoSubscriptions counts what the server itself has subscribed to.
+// TestDeletedStreamsLeaveNoSubscriptions counts the server's internal subscriptions.
 func TestDeletedStreamsLeaveNoSubscriptions(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)

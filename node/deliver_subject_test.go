@@ -30,8 +30,8 @@ func TestStreamDoesNotListenToItsOwnConsumers(t *testing.T) {
 	}
 }
 
-// TestPushConsumerNeedsASubscriberOfItsSubject has somebody look at all messages, to whom nothing must be delivered, and
-// another stream capture the subject itself, which does get the messages.
+// TestPushConsumerNeedsASubscriberOfItsSubject has a wildcard subscriber, which must not trigger deliveries, and another stream that
+// captures the deliver subject itself, which does get the messages.
 func TestPushConsumerNeedsASubscriberOfItsSubject(t *testing.T) {
 	r, ask := newMirrored(t)
 	r.send(1, "SUB d.> 7\r\n")

@@ -37,7 +37,7 @@ func TestDomainIsAnotherWayToTheSameStreams(t *testing.T) {
 	}
 }
 
-// TestDomainNamedAPI has subjects that name the domain look as if they named it again once it is left out.
+// TestDomainNamedAPI uses the domain "API", so a subject can still look domain-prefixed after the prefix is stripped.
 func TestDomainNamedAPI(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.JetStream.Domain = "API" })
 	r.open(1, `"headers":true,"no_responders":true,"protocol":1`)

@@ -11,7 +11,7 @@ import (
 	"weir/spec/ident"
 )
 
-// limitedRig has an administrator and a user of one account, who may publish to the subjects given and listen to inboxes.
+// limitedRig returns a rig with an administrator and a user of one account. The user may use inboxes and the given subjects.
 func limitedRig(t *testing.T, publish ...string) *rig { return limitedRigWith(t, nil, publish...) }
 
 // limitedRigWith is a limitedRig whose account has mappings.
@@ -126,8 +126,8 @@ func TestSourcingConsumersNeedPermission(t *testing.T) {
 	}
 }
 
-// TestMappingsLeadPastNoPermissions has a client use the API under names that a mapping gives it. What the server publishes for it is bound
-// by its permissions all the same.
+// TestMappingsLeadPastNoPermissions uses the API through mapped subjects. Messages that the server publishes on the client's behalf are
+// still subject to its permissions.
 func TestMappingsLeadPastNoPermissions(t *testing.T) {
 	r := limitedRigWith(t, []exports.Mapping{{Subject: "streams.>", Destinations: []exports.Destination{{Subject: "$JS.API.>", Weight: 100}}}}, "$JS.API.>")
 	r.send(1, "SUB danger 3\r\n")
@@ -165,8 +165,7 @@ func TestSchedulesCopyNothingThatTheirClientMayNotRead(t *testing.T) {
 	}
 }
 
-// TestConfigurationsHideNoTargets has configurations publish to a subject on which the client may not, in every way in which a body can
-// name it.
+// TestConfigurationsHideNoTargets tries every way in which a configuration can name a target subject to which the client may not publish.
 func TestConfigurationsHideNoTargets(t *testing.T) {
 	const (
 		consumer = "CONSUMER.CREATE.S.p"

@@ -11,9 +11,9 @@ import (
 	"weir/transport/wire"
 )
 
-// TestNoStepHandsAMessageToVeryManySubscriptions publishes to more subscriptions than are served in one step, and more right behind it,
-// and closes the connection. Each subscription gets the messages in their order, others are served between the slices, and who subscribes
-// meanwhile gets only what comes later.
+// TestNoStepHandsAMessageToVeryManySubscriptions publishes several messages to more subscriptions than one step serves, and closes the
+// connection. Each subscription gets the messages in order, other clients are served between the slices, and a subscription made meanwhile
+// gets only later messages.
 func TestNoStepHandsAMessageToVeryManySubscriptions(t *testing.T) {
 	r := newRig(t, nil)
 	const many = 2*route.FanoutMax + 5

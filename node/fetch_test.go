@@ -11,8 +11,8 @@ import (
 	"weir/node/event"
 )
 
-// TestASnapshotThatDoesNotFitIsNotFetchedAllTheTime has a server miss what the others have forgotten, and gives it no space
-// for it.
+// TestASnapshotThatDoesNotFitIsNotFetchedAllTheTime lets a follower fall behind the trimmed log, and leaves it no disk space for the
+// snapshot.
 func TestASnapshotThatDoesNotFitIsNotFetchedAllTheTime(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes, config.Cluster.LogTailBytes = 4<<10, 8<<10, 8<<10

@@ -11,7 +11,7 @@ import (
 	"weir/transport/wire"
 )
 
-// TestFloodOfManyStreamsKeepsAppendsSmall has more gather behind a slow log than one append holds.
+// TestFloodOfManyStreamsKeepsAppendsSmall queues more data behind a slow log than fits in one append.
 func TestFloodOfManyStreamsKeepsAppendsSmall(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -55,7 +55,7 @@ func entryBytes(op *event.Op) (bytes int) {
 	return bytes
 }
 
-// settleOnce carries out what is asked for at present, and wakes the node if it wants to be.
+// settleOnce executes the storage operations that are pending now, and wakes the node.
 func (r *rig) settleOnce() {
 	ops := r.ops
 	r.ops = nil

@@ -12,8 +12,8 @@ import (
 	"weir/node/storage"
 )
 
-// TestAFollowerWithAFullDiskComesBackByItself fills the disk of a follower while its leader takes messages: the follower says
-// so, takes no more than it can keep in memory, and has everything a while after there is space again.
+// TestAFollowerWithAFullDiskComesBackByItself fills a follower's disk while its leader accepts messages. The follower reports it, accepts
+// no more than it can keep in memory, and catches up once there is space again.
 func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 1<<20, 1<<20

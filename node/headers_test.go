@@ -47,7 +47,7 @@ func TestStoredHeadersForgeNoOrigin(t *testing.T) {
 	}
 }
 
-// TestOddHeadersAreDelivered stores headers that are no blocks, as a client may send any bytes, and reads them on every way that adds fields.
+// TestOddHeadersAreDelivered stores malformed headers, as a client may send any bytes, and reads them through every path that adds fields.
 func TestOddHeadersAreDelivered(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)

@@ -11,15 +11,15 @@ import (
 	"weir/node/monitor"
 )
 
-// health is what a probe of the server is answered.
+// health returns the response to /healthz.
 func (r *rig) health() string {
 	return strings.ReplaceAll(string(monitor.Handle("/healthz", nil, source{r}).Body), `\u003e`, ">")
 }
 
 const healthy = `{"status":"ok"}`
 
-// TestCheckpointWithoutSpaceIsNotCalledLost lets the checkpoint of a stream, then of the catalog, find no space: nothing is lost
-// by that, and the report says so, and ends when it has been made.
+// TestCheckpointWithoutSpaceIsNotCalledLost fails a stream's checkpoint, then the catalog's, for lack of space. The health report says that
+// no data is lost, and clears once the checkpoint is written.
 func TestCheckpointWithoutSpaceIsNotCalledLost(t *testing.T) {
 	for _, what := range []string{"stream", "catalog"} {
 		t.Run(what, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestCheckpointWithoutSpaceIsNotCalledLost(t *testing.T) {
 	}
 }
 
-// TestDamagedMessagesAreReportedUntilTheyAreDeleted spoils the messages of a stream that no other server has.
+// TestDamagedMessagesAreReportedUntilTheyAreDeleted corrupts the messages of a stream with one replica.
 func TestDamagedMessagesAreReportedUntilTheyAreDeleted(t *testing.T) {
 	r := newRigAtRest(t)
 	for _, name := range r.disk.Files("data/groups") {
@@ -71,7 +71,7 @@ func TestDamagedMessagesAreReportedUntilTheyAreDeleted(t *testing.T) {
 	}
 }
 
-// TestDamageIsReportedWhileOtherMessagesAreRead spoils one message and reads another one from the disk.
+// TestDamageIsReportedWhileOtherMessagesAreRead corrupts one message and reads another one from disk.
 func TestDamageIsReportedWhileOtherMessagesAreRead(t *testing.T) {
 	r := newRigAtRest(t)
 	for _, name := range r.disk.Files("data/groups") {
@@ -94,8 +94,8 @@ func TestDamageIsReportedWhileOtherMessagesAreRead(t *testing.T) {
 	}
 }
 
-// TestStreamWhoseOnlyServerIsLostIsReportedUntilItIsDeleted wipes the server that has the only replica of a stream. Another
-// one of its name takes its place and has nothing of it.
+// TestStreamWhoseOnlyServerIsLostIsReportedUntilItIsDeleted wipes the server that has the only replica of a stream. A new, empty server of
+// the same name replaces it.
 func TestStreamWhoseOnlyServerIsLostIsReportedUntilItIsDeleted(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 1)

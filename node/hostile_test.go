@@ -64,7 +64,7 @@ func (a *attack) login() {
 	a.send(a.from, "SUB "+hostile.Inbox+" 1\r\n")
 }
 
-// carryOut has the hostile client do one thing. Its connection is closed when the server, or the parser in front of it, says so.
+// carryOut executes one operation of the hostile client, and closes its connection if the server or the parser rejects it.
 func (a *attack) carryOut(o *hostile.Operation) {
 	conn := a.from
 	if o.Stranger {
@@ -113,8 +113,8 @@ func (a *attack) check(after string) {
 	}
 }
 
-// TestHostileClientLeavesOthersAlone has a client of one account do what it can to the server, also over restarts. Another account
-// stores a message after each operation, and keeps all of them.
+// TestHostileClientLeavesOthersAlone lets a client of one account attack the server, also across restarts. Another account stores a message
+// after each operation, and must keep all of them.
 func TestHostileClientLeavesOthersAlone(t *testing.T) {
 	leavesOthersAlone(t, (*hostile.Generator).Next)
 }

@@ -11,7 +11,7 @@ import (
 	"weir/transport/wire"
 )
 
-// TestLeafNodesShowAnySubject has a leaf node send messages to parts of the server that are to see another subject than theirs.
+// TestLeafNodesShowAnySubject sends leaf messages to internal subjects, with a reply that names another subject for receivers to see.
 func TestLeafNodesShowAnySubject(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.Linked = true })
 	r.parsers[7], r.out[7] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}

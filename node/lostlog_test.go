@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestServerWhoseLogIsGoneIsRefilledByOthers removes every segment of a server's log: its replicas have forgotten what they
-// promised, and others take their place on it.
+// TestServerWhoseLogIsGoneIsRefilledByOthers removes every segment of a server's log. Its replicas have lost their votes and acknowledged
+// entries, so new replicas on the same server replace them.
 func TestServerWhoseLogIsGoneIsRefilledByOthers(t *testing.T) {
 	c := newCluster(t, 3)
 	if got := c.request(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`); strings.Contains(got, `"error"`) {

@@ -10,7 +10,7 @@ import (
 	"weir/spec/ident"
 )
 
-// damagedGroups are the groups that a server which starts on a copy of the disk finds damaged.
+// damagedGroups returns the groups that are found damaged when a server starts on a copy of the disk.
 func damagedGroups(t *testing.T, disk *memfs.FS) (damaged []ident.Group) {
 	t.Helper()
 	_, groups, err := storage.Open(disk.Crash(memfs.KeepAll, 0), "data", storage.Options{})
@@ -25,7 +25,7 @@ func damagedGroups(t *testing.T, disk *memfs.FS) (damaged []ident.Group) {
 	return damaged
 }
 
-// damageLog damages a place of the log that costs the server the group, and nothing else.
+// damageLog corrupts the log at a position that damages only the given group.
 func damageLog(t *testing.T, disk *memfs.FS, group ident.Group) {
 	t.Helper()
 	for _, name := range disk.Files("data/wal") {
@@ -45,8 +45,8 @@ func damageLog(t *testing.T, disk *memfs.FS, group ident.Group) {
 	t.Fatalf("no place of the log costs group %d alone", group)
 }
 
-// TestDamagedReplicasOfAMajorityKeepWhatTheyHave damages the logs of two of three replicas: neither of them gives up what is left
-// of it for another replica, which could never become a member. One alone does.
+// TestDamagedReplicasOfAMajorityKeepWhatTheyHave damages the logs of two of three replicas. Neither discards its remaining data for a new
+// replica, which could never become a member. A single damaged replica does.
 func TestDamagedReplicasOfAMajorityKeepWhatTheyHave(t *testing.T) {
 	const group = 16
 	for _, victims := range [][]int{{0}, {0, 1}, {1, 2}, {0, 1, 2}} {

@@ -16,14 +16,14 @@ import (
 	"weir/transport/peerwire"
 )
 
-// newMirrored is a server with a client, and a way to ask.
+// newMirrored returns a rig with a client, and a function that sends its requests.
 func newMirrored(t *testing.T) (r *rig, ask func(subject, body string) string) {
 	t.Helper()
 	r = newRig(t, nil)
 	return r, r.asker(1)
 }
 
-// asker connects a client and returns how it asks.
+// asker connects a client and returns a function that sends its requests.
 func (r *rig) asker(id ident.Conn) func(subject, body string) string {
 	r.open(id, `"headers":true,"no_responders":true`)
 	r.send(id, "SUB in.> 1\r\n")
@@ -75,7 +75,7 @@ func TestMirrorCopiesWhatItsFilterSelectsAndBecomesAStream(t *testing.T) {
 	}
 }
 
-// TestMirrorOfAMemoryStreamIsNotMixed restarts the server: the stream begins anew, the mirror on the disk does not.
+// TestMirrorOfAMemoryStreamIsNotMixed restarts the server, which resets the memory stream but not its file mirror.
 func TestMirrorOfAMemoryStreamIsNotMixed(t *testing.T) {
 	r, ask := newMirrored(t)
 	ask("$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o"],"storage":"memory"}`)
@@ -101,14 +101,14 @@ func TestMirrorOfAMemoryStreamIsNotMixed(t *testing.T) {
 	if got := ask("$JS.API.CONSUMER.MSG.NEXT.M.c", "4"); !strings.Contains(got, "$JS.ACK.M.c.1.1.3.") || !strings.Contains(got, "$JS.ACK.M.c.1.4.6.") {
 		t.Fatalf("a consumer of the mirror gets %s", got)
 	}
-	r.restart() // what is on the disk begins anew as well
+	r.restart() // the reset of the mirror is durable too
 	ask = r.asker(3)
 	if got := ask("$JS.API.STREAM.MSG.GET.M", `{"seq":1}`); !strings.Contains(got, `"subject":"o"`) {
 		t.Fatalf("after a restart message 1 is %s", got)
 	}
 }
 
-// TestFullMirrorWaitsForRoom and says so: it leaves nothing out.
+// TestFullMirrorWaitsForRoom checks that a full mirror reports its error and skips no message.
 func TestFullMirrorWaitsForRoom(t *testing.T) {
 	_, ask := newMirrored(t)
 	ask("$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`)
@@ -130,7 +130,7 @@ func TestFullMirrorWaitsForRoom(t *testing.T) {
 	}
 }
 
-// TestMirrorReadsFromTheDiskWhatIsNotInMemory copies more than one answer takes, all of it cold.
+// TestMirrorReadsFromTheDiskWhatIsNotInMemory copies more uncached messages than fit in one response.
 func TestMirrorReadsFromTheDiskWhatIsNotInMemory(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.JetStream.CacheBytes, c.JetStream.BlockBytes = 1, 64<<10 })
 	ask := r.asker(1)
@@ -150,7 +150,7 @@ func TestMirrorReadsFromTheDiskWhatIsNotInMemory(t *testing.T) {
 	}
 }
 
-// TestIdleMirrorsCostNoFrames counts what servers say to each other when all mirrors have everything: that they are there.
+// TestIdleMirrorsCostNoFrames checks that servers exchange only heartbeats once all mirrors have caught up.
 func TestIdleMirrorsCostNoFrames(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("O", 3)

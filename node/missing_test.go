@@ -9,8 +9,8 @@ import (
 	"weir/node/engine"
 )
 
-// TestMissingReplicaIsPlacedWhenThereIsRoom removes a server of a stream with three replicas while the fourth server has no room for
-// it. When another stream is deleted there, the replica that is missing comes without anybody asking for it.
+// TestMissingReplicaIsPlacedWhenThereIsRoom removes a server of a stream with three replicas while the fourth server has no room for it.
+// Once another stream is deleted there, the missing replica is placed automatically.
 func TestMissingReplicaIsPlacedWhenThereIsRoom(t *testing.T) {
 	users := systemUsers(t)
 	c := newClusterOf(t, 4, func(config *engine.Config) {

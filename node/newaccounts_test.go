@@ -10,8 +10,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestNewAccountsUseJetStreamOfOtherServers adds an account to a cluster while it runs. Its clients at a server without JetStream reach that
-// of the other one.
+// TestNewAccountsUseJetStreamOfOtherServers adds an account to a running cluster. Its clients on a server without JetStream reach JetStream
+// on the other server.
 func TestNewAccountsUseJetStreamOfOtherServers(t *testing.T) {
 	unlimited := jsapi.Unlimited()
 	accounts := []engine.Account{{Name: "A", JetStream: &unlimited}}

@@ -16,8 +16,8 @@ import (
 	"weir/transport/wire"
 )
 
-// TestPagesOfMonitoringAreThoseOfTheWholeList asks for connections and subscriptions page by page, of clients with random subscriptions
-// of which some are gone, and compares with what a look at everything finds.
+// TestPagesOfMonitoringAreThoseOfTheWholeList pages through the connections and subscriptions of clients with random subscriptions, some
+// since removed, and compares the result with the unpaged list.
 func TestPagesOfMonitoringAreThoseOfTheWholeList(t *testing.T) {
 	r := newRig(t, nil)
 	random := rand.New(rand.NewPCG(1, 1))

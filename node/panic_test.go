@@ -10,9 +10,9 @@ import (
 	"weir/sim/plants"
 )
 
-// TestPlantedPanicInOneStreamLeavesTheOthersAlone puts a defect into purging: the purge of a stream panics on every server that has
-// it. That stream stops, with a reason that names entry and command; everything else is served on, also after a restart. A
-// version without the defect serves the stream again, with all of its messages.
+// TestPlantedPanicInOneStreamLeavesTheOthersAlone makes the purge of a stream panic on every replica. That stream stops, with a reason that
+// names the entry and command; everything else keeps working, also after a restart. A version without the bug serves the stream again, with
+// all of its messages.
 func TestPlantedPanicInOneStreamLeavesTheOthersAlone(t *testing.T) {
 	for _, servers := range []int{1, 3} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) { panicInOneStream(t, servers) })
@@ -80,7 +80,7 @@ func panicInOneStream(t *testing.T, servers int) {
 	}
 }
 
-// restartAll ends all servers and starts them again.
+// restartAll stops all servers and starts them again.
 func (c *cluster) restartAll() {
 	c.t.Helper()
 	for i := range c.rigs {

@@ -14,13 +14,13 @@ import (
 	"weir/spec/ident"
 )
 
-// targets are subjects that somebody may be kept from: of services, of streams, keys, the API, and inboxes of others.
+// targets are subjects that a user may be denied: those of services, streams, keys, the API, and other users' inboxes.
 var targets = []string{
 	"danger", "danger.deep.er", "stored.x", "$KV.b.admin", "$JS.API.STREAM.DELETE.VICTIM", "$JS.API.STREAM.CREATE.EVIL", "$JS.D.API.STREAM.PURGE.VICTIM",
 	"$JS.ACK.S.c.1.1.1.1.0", "_INBOX.other.1", "_INBOX.me.1", "_INBOX_me.1", "$SYS.REQ.USER.INFO",
 }
 
-// ways are all that a client can do to have a message appear on a subject. What they need to publish themselves is open to everybody.
+// ways lists every way in which a client can cause a message on a subject. All users may publish the requests that these need.
 var ways = map[string]func(r *rig, user ident.Conn, to string){
 	"publish":         func(r *rig, u ident.Conn, to string) { r.pub(u, to, "", "x") },
 	"answer to store": func(r *rig, u ident.Conn, to string) { r.pub(u, "way.x", to, "x") },
@@ -48,14 +48,14 @@ var ways = map[string]func(r *rig, user ident.Conn, to string){
 	},
 }
 
-// open are what every user of the test may publish to.
+// open lists the subjects to which every user of the test may publish.
 var open = []string{
 	"way.>", "$JS.API.INFO", "$JS.D.API.INFO", "$SYS.REQ.USER.INFO", "$JS.API.CONSUMER.MSG.NEXT.S.c", "$JS.API.DIRECT.GET.S", "$JS.ACK.S.c.>",
 	"$JS.API.CONSUMER.CREATE.S.p", "$JS.D.API.CONSUMER.CREATE.S.p", "$JS.API.STREAM.SNAPSHOT.S",
 }
 
-// mayAppear is the specification: a client has a message appear on a subject only if it may publish there, by every name that the
-// subject has, or if the subject is in an inbox that it may subscribe to and the server answers there.
+// mayAppear is the specification: a client can cause a message on a subject only if it may publish there under every name of the subject,
+// or if the subject is an inbox that it may subscribe to and the message is a response.
 func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 	matches := func(list []string, to string) bool {
 		for _, p := range list {
@@ -71,7 +71,7 @@ func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 	return publishes || inbox && way != "publish"
 }
 
-// TestIndirectPublishesNeedPermission draws permissions, and tries every way to every subject. An administrator listens to see.
+// TestIndirectPublishesNeedPermission draws permissions and tries every way to every subject, while an administrator subscribes.
 func TestIndirectPublishesNeedPermission(t *testing.T) {
 	appeared, kept := 0, 0
 	for seed := range uint64(25) {

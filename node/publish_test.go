@@ -121,8 +121,8 @@ func publishes(n int, number *int) []byte {
 	return text
 }
 
-// A publish costs allocations per batch (the entry, Raft's messages, the append), none of its own: seven times as many
-// messages in a batch need hardly more.
+// Publishing allocates per batch (the entry, Raft's messages, the append), not per message: a batch seven times as large needs hardly more
+// allocations.
 func TestPublishAllocatesPerBatchNotPerMessage(t *testing.T) {
 	p := newPipeline(t)
 	measure := func(n int) float64 {

@@ -60,8 +60,8 @@ func TestARemovedServerSaysSo(t *testing.T) {
 	}
 }
 
-// TestServerThatNeverLearntTheCatalogCanBeRemoved: a server whose disk was wiped joins anew and is lost before it votes. The
-// others are fewer than those that founded the catalog, and one that starts to lead it then has to decide all the same.
+// TestServerThatNeverLearntTheCatalogCanBeRemoved: a wiped server rejoins and is lost before it becomes a voter. Fewer servers remain than
+// founded the catalog, but a newly elected leader must still make progress.
 func TestServerThatNeverLearntTheCatalogCanBeRemoved(t *testing.T) {
 	c := newClusterOf(t, 3, systemUsers(t))
 	c.kill(2)
@@ -91,7 +91,7 @@ func TestServerThatNeverLearntTheCatalogCanBeRemoved(t *testing.T) {
 	}
 }
 
-// streamOn makes streams until a server has one alone, stores a message in it, and returns its name, which is its subject.
+// streamOn creates streams until one is placed only on the server, stores a message in it, and returns its name, which is also its subject.
 func (c *cluster) streamOn(server int) string {
 	c.t.Helper()
 	for i := range 8 {
@@ -109,9 +109,9 @@ func (c *cluster) streamOn(server int) string {
 	return ""
 }
 
-// TestServerThatIsRemovedGivesUpItsStreams has the only replica of a stream on a server that is removed, be it the leader of the
-// catalog: another one gets it with its messages. One that is there hears of the catalog until then; one that was removed
-// while it was down hears of it again when it comes back, and no longer.
+// TestServerThatIsRemovedGivesUpItsStreams removes the server that has the only replica of a stream, even if it leads the catalog. The
+// stream moves to another server with its messages. The removed server keeps receiving the catalog until the move is done; if it was down
+// when it was removed, the move happens when it returns.
 func TestServerThatIsRemovedGivesUpItsStreams(t *testing.T) {
 	for gone := range 4 {
 		for _, down := range []bool{false, true} {

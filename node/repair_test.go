@@ -21,8 +21,8 @@ func blocksOf(r *rig) []string {
 	return blocks
 }
 
-// TestDamagedBlocksAreRepairedFromPeers damages every block on one server in turn: the search for damage finds it, the
-// server fetches what it lacks, and serves all of it afterwards. The replica stays the member that it was.
+// TestDamagedBlocksAreRepairedFromPeers damages every block on each server in turn. The scrub finds the damage, and the server fetches the
+// blocks and then serves every message. The replica keeps its Raft id.
 func TestDamagedBlocksAreRepairedFromPeers(t *testing.T) {
 	for victim := range 3 {
 		t.Run(fmt.Sprint("server ", victim), func(t *testing.T) { damageAndMend(t, victim) })
@@ -64,7 +64,7 @@ func damageAndMend(t *testing.T, victim int) {
 	if strings.Contains(text, "is stopped") {
 		t.Fatalf("the replica was given up: %q", text)
 	}
-	// The others go, but for one that votes: the mended server leads, and reads from its disk.
+	// Restart the repaired server and make it the leader, so that it has to read from its own disk.
 	delete(r.out, 900)
 	c.restart(victim)
 	c.run(40)
@@ -85,8 +85,8 @@ func damageAndMend(t *testing.T, victim int) {
 	}
 }
 
-// TestDamagedCatalogIsRepairedFromPeers damages the checkpoint of the catalog on one server in turn, whoever leads: the search
-// for damage finds it, the server fetches it from the leader while it runs, and starts from what it has then.
+// TestDamagedCatalogIsRepairedFromPeers damages the catalog's checkpoint on each server in turn, including the leader. The scrub finds the
+// damage, and the running server fetches the catalog from the leader and can then restart from it.
 func TestDamagedCatalogIsRepairedFromPeers(t *testing.T) {
 	for victim := range 3 {
 		t.Run(fmt.Sprint("server ", victim), func(t *testing.T) { damageCatalog(t, victim) })

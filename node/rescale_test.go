@@ -30,7 +30,7 @@ func (c *counted) publish(i int) {
 	}
 }
 
-// restartAll restarts each server in turn, and calls then behind each restart.
+// restartAll restarts each server in turn, and calls then after each restart.
 func (c *counted) restartAll(then func(i int)) {
 	for i := range c.rigs {
 		c.kill(i)
@@ -41,8 +41,8 @@ func (c *counted) restartAll(then func(i int)) {
 	}
 }
 
-// TestReplicaThatCameBackSurvivesARestart takes a stream from three replicas to one and back, so that servers have a
-// second replica of it after the first, and restarts each: what it knows of the catalog then may still name the first.
+// TestReplicaThatCameBackSurvivesARestart scales a stream from three replicas to one and back, so that servers get a second replica of it,
+// and restarts each. A restarted server's catalog may still name the first replica.
 func TestReplicaThatCameBackSurvivesARestart(t *testing.T) {
 	c := newCounted(t)
 	current := func(replicas int) {
@@ -112,8 +112,8 @@ func TestScalingBackNeedsNotWaitForTheFirstScaling(t *testing.T) {
 	c.restartAll(c.publish)
 }
 
-// TestOnlyReplicasWithAVoteAreCurrent scales a stream up and looks at every tick: as soon as all replicas are called current any server
-// may be stopped.
+// TestOnlyReplicasWithAVoteAreCurrent scales a stream up and checks at every tick: once all replicas are reported as current, it must be
+// safe to stop any server.
 func TestOnlyReplicasWithAVoteAreCurrent(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 1)

@@ -38,8 +38,8 @@ func TestConsumersInMemoryEndWithTheProcess(t *testing.T) {
 	}
 }
 
-// TestCommittedUpdateReachesItsStreamAfterARestart ends the process when the catalog has an update and the stream has not
-// heard of it.
+// TestCommittedUpdateReachesItsStreamAfterARestart stops the process after the catalog has committed an update but before the stream has
+// applied it.
 func TestCommittedUpdateReachesItsStreamAfterARestart(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -73,7 +73,7 @@ func TestCommittedUpdateReachesItsStreamAfterARestart(t *testing.T) {
 	}
 }
 
-// TestReadSeesWhatItsClientSentBefore asks right behind a publish whose acknowledgement has not come.
+// TestReadSeesWhatItsClientSentBefore reads right after a publish that is not yet acknowledged.
 func TestReadSeesWhatItsClientSentBefore(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -92,7 +92,7 @@ func TestReadSeesWhatItsClientSentBefore(t *testing.T) {
 	}
 }
 
-// TestCheckpointCoversWhatAFailedOneWasAbout lets a checkpoint fail, and restarts on the next one.
+// TestCheckpointCoversWhatAFailedOneWasAbout fails one checkpoint, and restarts from the next.
 func TestCheckpointCoversWhatAFailedOneWasAbout(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 8 << 10 })
 	r.open(1, `"headers":true`)

@@ -15,8 +15,8 @@ import (
 	"weir/transport/wire"
 )
 
-// rig is a node on a simulated disk, with clients that are nothing but parsers in front and text behind. Storage is
-// carried out after each step, and time moves only when a test says so.
+// rig is a node on a simulated disk. A client is just a parser for its input and a buffer for its output. Storage operations run after each
+// step, and time advances only when a test says so.
 type rig struct {
 	t       *testing.T
 	node    *node.Node
@@ -84,7 +84,7 @@ func (r *rig) start() {
 	r.settle()
 }
 
-// restart ends the process in order and starts another on its data. Clients have to connect again.
+// restart shuts the node down cleanly and starts another on its data. Clients have to reconnect.
 func (r *rig) restart() {
 	r.t.Helper()
 	if err := r.node.Storage().Close(); err != nil {
@@ -120,7 +120,7 @@ func (r *rig) open(id ident.Conn, connect string) {
 	r.out[id].Reset()
 }
 
-// send has a client send protocol text and everything that follows from it happen.
+// send passes a client's protocol text to the node and runs all resulting work.
 func (r *rig) send(id ident.Conn, text string) {
 	r.t.Helper()
 	buffer := []byte(text)
@@ -139,7 +139,7 @@ func (r *rig) pub(id ident.Conn, to, reply, body string) {
 	r.send(id, "PUB "+to+" "+reply+" "+itoa(len(body))+"\r\n"+body+"\r\n")
 }
 
-// read is what a client was sent since the last read.
+// read returns what a client was sent since the last read.
 func (r *rig) read(id ident.Conn) string {
 	text := r.out[id].String()
 	r.out[id].Reset()

@@ -10,9 +10,9 @@ import (
 	"weir/spec/ident"
 )
 
-// TestServerWhoseDiskWentBackIsReplacedByItself starts a server on what its disk held a while ago, as one that lied about syncs
-// leaves it after a power loss: its replicas, also that of the catalog, are told so by their leaders, and others take their
-// place on it.
+// TestServerWhoseDiskWentBackIsReplacedByItself starts a server on an older image of its disk, as a disk that lies about syncs leaves it
+// after a power loss. The leaders detect this for each of its replicas, including the catalog's, and new replicas on the same server
+// replace them.
 func TestServerWhoseDiskWentBackIsReplacedByItself(t *testing.T) {
 	c := newCluster(t, 3)
 	create := func(through, n int) {
@@ -53,7 +53,7 @@ func TestServerWhoseDiskWentBackIsReplacedByItself(t *testing.T) {
 			t.Errorf("the replica of group %d is broken: %v", group, err)
 		}
 	})
-	// It votes and acknowledges again: without another one its word is needed, also after a start.
+	// The server votes and acknowledges again, also after a restart: with another server down, the quorum depends on it.
 	c.kill(victim)
 	c.restart(victim)
 	c.run(100)

@@ -11,9 +11,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt keeps the catalog from one server while a stream changes its subjects. The
-// answer waits for that server, though not for ever; and what it still sends to a subject that the stream has given up is
-// not stored.
+// TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt withholds the catalog from one server while a stream changes its subjects. The response
+// waits for that server, up to a timeout, and messages that it still relays for a removed subject are not stored.
 func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 	c := newCluster(t, 3)
 	var created jsrpc.StreamCreateResponse
@@ -57,8 +56,8 @@ func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 	}
 }
 
-// TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp has a stream give up a subject while it has no leader and a message to the
-// subject waits for one. The next leader knows the new configuration, and has not applied it.
+// TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp removes a subject from a leaderless stream while a message to that subject is waiting.
+// The next leader knows the new configuration but has not applied it yet.
 func TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp(t *testing.T) {
 	c := newCluster(t, 3)
 	var created jsrpc.StreamCreateResponse

@@ -10,9 +10,9 @@ import (
 	"weir/node/event"
 )
 
-// TestFollowerThatGetsADamagedSnapshotSaysSo damages the block that a leader still appends to, which no search would reach
-// for long, while a follower is away for so long that only a snapshot helps it: the follower tells the leader, which
-// mends its block from another, and then all three have everything.
+// TestFollowerThatGetsADamagedSnapshotSaysSo damages the leader's open block, which the scrub would not reach soon, while a follower is so
+// far behind that it needs a snapshot. The follower reports the damage, the leader repairs its block from another replica, and all three
+// end up with every message.
 func TestFollowerThatGetsADamagedSnapshotSaysSo(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 1<<20, 8<<10

@@ -8,7 +8,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// TestSourcesAreCopiedOnceEach gathers two streams, one of them twice, beside messages of the stream's own.
+// TestSourcesAreCopiedOnceEach sources two streams, one of them twice, into a stream that also has its own messages.
 func TestSourcesAreCopiedOnceEach(t *testing.T) {
 	r, ask := newMirrored(t)
 	ask("$JS.API.STREAM.CREATE.A", `{"name":"A","subjects":["a.*"]}`)
@@ -48,8 +48,8 @@ func TestSourcesAreCopiedOnceEach(t *testing.T) {
 	}
 }
 
-// TestWorkQueueIsMoved has a stream take over the messages of a work queue: what it has stored is gone from there, nothing twice, also over
-// restarts, and the queue keeps what it has not.
+// TestWorkQueueIsMoved sources a work queue. Each message is stored once, also across restarts, and leaves the queue only after it has been
+// stored.
 func TestWorkQueueIsMoved(t *testing.T) {
 	r, ask := newMirrored(t)
 	ask("$JS.API.STREAM.CREATE.Q", `{"name":"Q","subjects":["q"],"retention":"workqueue"}`)

@@ -12,7 +12,7 @@ import (
 	"weir/spec/ident"
 )
 
-// blockBytes is what the files of message blocks take, checkpointBytes what those of checkpoints take.
+// blockBytes returns the total size of the message blocks, checkpointBytes that of the checkpoints.
 func (r *rig) blockBytes() int64      { return r.fileBytes("/msgs/") }
 func (r *rig) checkpointBytes() int64 { return r.fileBytes("/checkpoint/") }
 
@@ -30,8 +30,7 @@ func (r *rig) get(id ident.Conn, stream, seq string) string {
 	return r.read(id)
 }
 
-// TestDeletedMessagesGiveTheirSpaceBack deletes messages between others that live on, so that every block is left with
-// little to keep.
+// TestDeletedMessagesGiveTheirSpaceBack deletes most messages of every block, so that all blocks become sparse.
 func TestDeletedMessagesGiveTheirSpaceBack(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) {
 		c.JetStream.BlockBytes, c.JetStream.CheckpointBytes, c.JetStream.CacheBytes = 16<<10, 32<<10, 1<<10
@@ -91,7 +90,7 @@ func TestFailedCheckpointIsTriedAgainAtRest(t *testing.T) {
 	}
 }
 
-// TestFullDiskIsReadAndOutlived reads while nothing can be appended, and goes on when there is space again.
+// TestFullDiskIsReadAndOutlived checks that reads work while the disk is full, and that writes resume once there is space.
 func TestFullDiskIsReadAndOutlived(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
@@ -129,7 +128,7 @@ func TestFullDiskIsReadAndOutlived(t *testing.T) {
 	}
 }
 
-// sleep lets time pass and what is due happen.
+// sleep advances the clock and runs the timers that are due.
 func (r *rig) sleep(nanos int64) {
 	r.now.Mono += nanos
 	r.now.Wall += nanos
@@ -137,8 +136,7 @@ func (r *rig) sleep(nanos int64) {
 	r.settle()
 }
 
-// TestSmallWritesWaitForCompany holds back the writes of many streams with little each, and writes them with the
-// checkpoint at the latest.
+// TestSmallWritesWaitForCompany checks that small writes to blocks are deferred, at most until the next checkpoint.
 func TestSmallWritesWaitForCompany(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 32 << 10 })
 	r.open(1, `"headers":true`)
@@ -168,8 +166,8 @@ func TestSmallWritesWaitForCompany(t *testing.T) {
 	}
 }
 
-// TestStreamAtRestKeepsNoOldLog has one stream write much more than another, which is to be written to the log again now
-// and then, and not into a checkpoint.
+// TestStreamAtRestKeepsNoOldLog writes much more to one stream than to another. The idle stream's entries must be appended to the log again
+// from time to time, rather than checkpointed.
 func TestStreamAtRestKeepsNoOldLog(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 8 << 10 })
 	r.open(1, `"headers":true`)

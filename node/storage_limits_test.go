@@ -9,8 +9,8 @@ import (
 	"weir/node/event"
 )
 
-// TestPublishesStopAtTheLimitsOfStorage publishes more than the account, or the server, may store. What reaches a limit is
-// refused with the error of the reference server, one message after the other or all at once; room that is made is used.
+// TestPublishesStopAtTheLimitsOfStorage exceeds the storage limit of the account or the server, one message at a time or in a burst. The
+// excess is rejected with the reference server's error, and freed space can be used again.
 func TestPublishesStopAtTheLimitsOfStorage(t *testing.T) {
 	const messages, size = 40, 1000
 	for _, storage := range []string{"file", "memory"} {

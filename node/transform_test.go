@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestStoredMessagesArePublishedAgain checks that each message which a stream stores is published again, once, and no other: not a
-// duplicate, not one that is refused, and none after a restart.
+// TestStoredMessagesArePublishedAgain checks that each stored message is republished exactly once, that duplicates and rejected messages
+// are not, and that a restart republishes nothing.
 func TestStoredMessagesArePublishedAgain(t *testing.T) {
 	r, ask := newMirrored(t)
 	r.send(1, "SUB again.> 2\r\n")

@@ -53,7 +53,7 @@ func TestNoResponseIsBuiltWithoutAReceiver(t *testing.T) {
 	}
 }
 
-// TestLargeRequestThatNobodyAnswersWaits has a request wait for its turn that turns out to be for nobody.
+// TestLargeRequestThatNobodyAnswersWaits queues a large direct get for a stream that does not exist, and expects a 503.
 func TestLargeRequestThatNobodyAnswersWaits(t *testing.T) {
 	w := filledWorld(t, 3)
 	w.busy = true

@@ -148,7 +148,7 @@ func TestAnswersDoNotDependOnTheLeader(t *testing.T) {
 				f.deferring = deferring
 			}
 		}
-		// What differs is who leads, and how many requests each server has answered.
+		// Only the leader and each server's count of requests may differ.
 		for i := range got {
 			got[i] = regexp.MustCompile(`"level":5,"total":\d+`).ReplaceAllString(got[i], `"level":5`)
 			for _, name := range []string{"n1", "n2", "n3"} {
@@ -210,8 +210,8 @@ func TestAccountUsageCountsEveryReplica(t *testing.T) {
 	}
 }
 
-// TestRequestForAStreamThatTheCatalogIsAboutToLearnOfReachesItsLeader: the barrier of the catalog shows the stream, and
-// somebody else leads it.
+// TestRequestForAStreamThatTheCatalogIsAboutToLearnOfReachesItsLeader: the stream appears during the catalog's barrier, and another server
+// leads it.
 func TestRequestForAStreamThatTheCatalogIsAboutToLearnOfReachesItsLeader(t *testing.T) {
 	for _, r := range [][2]string{
 		{"STREAM.INFO.S", ``}, {"STREAM.PURGE.S", ``}, {"CONSUMER.NAMES.S", ``},
@@ -264,8 +264,8 @@ func TestDeletionIsConfirmedLaterWhenServersAreMissing(t *testing.T) {
 	}
 }
 
-// TestDeletionDoesNotWaitForServersThatAreRemoved: who removes a server says that it serves nobody any more. One that is there
-// has to know all the same.
+// TestDeletionDoesNotWaitForServersThatAreRemoved: by removing a server, the operator declares that it serves no clients. A deletion still
+// waits for every other server.
 func TestDeletionDoesNotWaitForServersThatAreRemoved(t *testing.T) {
 	f := newFleet(5)
 	remove := func(name string) {

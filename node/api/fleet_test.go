@@ -53,7 +53,7 @@ func newFleet(servers int) *fleet {
 	return f
 }
 
-// leads is who leads the group: the preferred leader of a stream until it is told otherwise.
+// leads returns the group's leader, which defaults to the stream's preferred leader.
 func (f *fleet) leads(group ident.Group) uint64 {
 	if f.leaders[group] == 0 {
 		if entry := f.catalog.ByGroup(group); entry != nil && len(entry.Replicas) > 0 {

@@ -17,7 +17,7 @@ import (
 // world is a node without log and disk: a proposal is applied at once, a barrier is always open. With defer_ set,
 // fetches and proposals complete only when drain is called.
 type world struct {
-	gone     bool // nobody listens for answers
+	gone     bool // the reply subject has no subscriber
 	busy     bool // answers have to wait for their turn
 	api      *API
 	catalog  *meta.Machine

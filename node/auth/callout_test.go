@@ -10,7 +10,7 @@ import (
 	"weir/transport/wire"
 )
 
-// TestCalloutAuthenticatesAllOtherUsers names who is decided about by the configuration, although a service is there.
+// TestCalloutAuthenticatesAllOtherUsers checks which users the configuration still authenticates when there is a callout.
 func TestCalloutAuthenticatesAllOtherUsers(t *testing.T) {
 	config := Config{
 		Users:   []User{{Name: "service", Password: "s", Account: "AUTH"}, {Name: "a", Password: "a", Account: "A"}, {Name: "b", Password: "b", Account: "B"}},

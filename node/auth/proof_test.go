@@ -6,11 +6,11 @@ import (
 	"weir/transport/wire"
 )
 
-// TestAccessDependsOnConnectionType has users who may connect in one way only, and overrides for WebSockets. Credentials are
-// "user password"; those of a token have no user.
+// TestAccessDependsOnConnectionType covers users restricted to one connection type, and overrides for WebSockets. Credentials are "user
+// password"; those of a token have no user.
 func TestAccessDependsOnConnectionType(t *testing.T) {
 	users := []User{{Name: "any", Password: "x"}, {Name: "web", Password: "x", ConnTypes: []string{"MQTT", "WEBSOCKET"}}, {Name: "tcp", Password: "x", ConnTypes: []string{"STANDARD"}}}
-	type want struct{ standard, web string } // who is let in as whom; "-" refused, "" nobody
+	type want struct{ standard, web string } // the authenticated user; "-" if refused, "" if anonymous
 	for name, c := range map[string]struct {
 		config Config
 		want   map[[2]string]want

@@ -241,8 +241,8 @@ func TestSignedClaimsDecide(t *testing.T) {
 	}
 }
 
-// TestRolesAreFilledIn has a template with every function, and users who have a value for them, several, none, or one that
-// would make more of the subject than the role says.
+// TestRolesAreFilledIn expands a template with every function, for users with one value, several, none, or one that would widen the subject
+// beyond what the role allows.
 func TestRolesAreFilledIn(t *testing.T) {
 	r := newRealm(t)
 	for _, c := range []struct{ entry, tags, name, want string }{
@@ -310,8 +310,7 @@ func TestAccountJWTsAreDecoded(t *testing.T) {
 	}
 }
 
-// FuzzUserJWT has clients that send arbitrary text as their JWT and their signature. Nobody is let in by anything but what was
-// signed.
+// FuzzUserJWT sends arbitrary text as a client's JWT and signature. Only properly signed credentials may be accepted.
 func FuzzUserJWT(f *testing.F) {
 	r := newRealm(f)
 	good, err := r.claims.Encode(r.account)

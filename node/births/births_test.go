@@ -9,7 +9,7 @@ import (
 	"weir/node/event"
 )
 
-// TestLogWithoutDescriptionIsDamage: a server that took such a log for nothing would begin the stream anew, and remove its messages.
+// TestLogWithoutDescriptionIsDamage: a server that treated such a log as absent would recreate the stream and delete its messages.
 func TestLogWithoutDescriptionIsDamage(t *testing.T) {
 	entry := &meta.Stream{Account: "$G", Name: "S", Group: 16, InitialJSON: []byte(`{"name":"S","subjects":["s"]}`)}
 	found := &event.Group{ID: 16, Log: wal.Group{ID: 16, Entries: []wal.Entry{{Index: 1, Term: 1}}}}

@@ -293,7 +293,7 @@ func TestClusterDeliversLikeANaiveSearch(t *testing.T) {
 	}
 }
 
-// compare looks at who got the last message, to the subject from the client.
+// compare checks which subscriptions received the last message, which the client from published to the subject to.
 func (w *town) compare(where string, subs []wanted, to string, from *townsman, account string) {
 	w.t.Helper()
 	got := map[string]int{}

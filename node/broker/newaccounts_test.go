@@ -2,8 +2,8 @@ package broker
 
 import "testing"
 
-// TestServersLearnOfAnAccountOneAfterTheOther adds an account to servers whose configuration is read again in turn: who subscribes at the
-// first one gets what is published at the second one, and both forget what a session brought when it ends.
+// TestServersLearnOfAnAccountOneAfterTheOther adds an account by reloading one server after the other. A subscriber on the first gets
+// messages published on the second, and both drop a session's interest when it ends.
 func TestServersLearnOfAnAccountOneAfterTheOther(t *testing.T) {
 	w := newTown(t, 2)
 	w.linkAll()

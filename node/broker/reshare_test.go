@@ -38,8 +38,8 @@ func sharedAtRandom(random *rand.Rand) []exports.Account {
 	}
 }
 
-// TestAReloadSharesAsAStartDoes changes what accounts share while there are subscriptions, and compares who gets messages then with a
-// server that began with it.
+// TestAReloadSharesAsAStartDoes changes imports and exports while subscriptions exist, and compares the deliveries with those of a server
+// that started with the new configuration.
 func TestAReloadSharesAsAStartDoes(t *testing.T) {
 	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 9))

@@ -120,7 +120,7 @@ func (s *server) Settled(id ident.Server, done func()) {
 	s.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ask, Token: s.asked})
 }
 
-// Serve has each server answer those who look for servers.
+// Serve subscribes each server to the discovery subject.
 func (s *server) Serve(a *Account) {
 	a.routes.Subscribe(&route.Sub{Receiver: (*finder)(s), Pattern: "find.servers"})
 }

@@ -72,7 +72,7 @@ func (w *town) heal() {
 	}
 }
 
-// once checks that nobody got a message twice: neither a subscription nor a group.
+// once checks that no subscription or queue group received a message twice.
 func (w *town) once(subs map[string]string) {
 	w.t.Helper()
 	got := map[string]bool{}

@@ -16,7 +16,7 @@ import (
 	"weir/transport/wire"
 )
 
-// TestStories runs the files of testdata. Each command is a step of the server, and prints what everybody gets in it. Commands:
+// TestStories runs the files of testdata. Each command is a step of the server, and prints all of its output. Commands:
 //
 //	accounts NAME[:streams]...          begins with a new server
 //	add NAME[:streams] | grant NAME     a reload adds an account, or lets it have streams

@@ -26,7 +26,7 @@ type stage struct {
 	now     event.Time
 	clients map[ident.Conn]*actor
 	log     []string
-	// homes is what JetStream takes here of other servers' clients, as far as server 3 was told, and whether it comes first.
+	// homes holds the home subscriptions announced to server 3, and whether each takes priority.
 	homes map[string]bool
 	// refuses says that JetStream takes nothing, silent that it does not write down what it is told.
 	refuses, silent bool
@@ -91,7 +91,7 @@ func (s *stage) open(name string) *actor {
 	return c
 }
 
-// connect has a client of an account log in. It asks to be told when nobody listens.
+// connect logs a client in to an account, with no_responders enabled.
 func (s *stage) connect(name, account string) *actor {
 	c := s.open(name)
 	s.send(c, `CONNECT {"verbose":false,"headers":true,"no_responders":true,"protocol":1,"user":"`+account+`","pass":"x"}`+"\r\n")
@@ -106,7 +106,7 @@ func (s *stage) send(c *actor, text string) {
 	s.broker.Step(&event.Input{Kind: event.Ops, Conn: c.id, Ops: ops})
 }
 
-// finish ends a step: everybody gets what is for them.
+// finish ends a step and flushes all output.
 func (s *stage) finish() {
 	s.broker.Tick()
 	s.broker.TellInterest()

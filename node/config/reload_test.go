@@ -29,8 +29,8 @@ func read(t *testing.T, text string) *Config {
 	return &c
 }
 
-// TestReloadTakesWhatCanBeChanged goes from one configuration to another. The result is what the operator is told, each
-// line on its own, with + in front of it when users differ; or the refusal.
+// TestReloadTakesWhatCanBeChanged reloads from one configuration to another. The result is either the error or the lines reported to the
+// operator, prefixed with + if the users differ.
 func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 	t.Chdir(t.TempDir())
 	tls := func(cluster, cert string) string {

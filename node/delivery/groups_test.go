@@ -28,7 +28,7 @@ func (w *fakeWorld) pull(inbox, body string) {
 	w.commit()
 }
 
-// took returns who got what since the last call: "a" for a message, "a 423" for a status.
+// took returns the deliveries since the last call, by inbox: "a" for a message, "a 423" for a status.
 func (w *fakeWorld) took() string {
 	var all []string
 	for i := range w.sent {

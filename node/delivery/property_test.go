@@ -13,7 +13,7 @@ import (
 	"weir/model/jsapi/jsack"
 )
 
-// client is what the property test knows about a request that it made.
+// client is the property test's record of one pull request.
 type client struct {
 	batch, maxBytes int
 	got, bytes      int
@@ -22,7 +22,7 @@ type client struct {
 	impatient       bool // waits for nothing, so it has an end once nothing is left
 }
 
-// beatNanos is the time between the heartbeats of those who ask for them.
+// beatNanos is the heartbeat interval of requests that ask for heartbeats.
 const beatNanos = 40_000_000
 
 // watcher judges everything that leaves.

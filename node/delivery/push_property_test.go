@@ -10,7 +10,7 @@ import (
 	"weir/model/jsapi/jsack"
 )
 
-// subscriber is what the property test knows as the only client of a push consumer without acknowledgements.
+// subscriber models the only client of a push consumer without acknowledgements.
 type subscriber struct {
 	t    *rapid.T
 	w    *fakeWorld
@@ -79,7 +79,7 @@ func (c *subscriber) step() {
 				w.finishRead(rapid.IntRange(0, len(w.reads)-1).Draw(c.t, "read"))
 			}
 		}
-	case 6: // a key is written anew whose last message was handed out
+	case 6: // overwrite a key whose last message was delivered
 		if done := w.states[0].Delivered().Stream; done > 0 {
 			w.remove(done - uint64(rapid.IntRange(0, int(min(done-1, 20))).Draw(c.t, "back")))
 		}

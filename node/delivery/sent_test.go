@@ -29,7 +29,7 @@ func TestMessagesWithoutAcksStayUntilTheyAreSent(t *testing.T) {
 	}
 }
 
-// TestNewLeaderSettlesWhatTheOldOneHandedOut ends what a consumer without acks owes when nobody is there to send it.
+// TestNewLeaderSettlesWhatTheOldOneHandedOut changes the leader while a consumer without acks has an unsent handoff.
 func TestNewLeaderSettlesWhatTheOldOneHandedOut(t *testing.T) {
 	w := newWorld()
 	w.retains, w.cold = true, true

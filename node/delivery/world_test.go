@@ -76,7 +76,7 @@ type fakeWorld struct {
 	list      effect.List
 	listeners map[string]int // subject -> 1 for a plain subscription, 2 for one of the queue group "q"
 	refuses   bool
-	congested bool // nobody keeps up
+	congested bool // all subscribers are behind
 	drops     bool
 	rest      int64
 	cold      bool

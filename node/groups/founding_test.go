@@ -130,7 +130,7 @@ func TestOnlyTheCatalogThatKnowsAServerTakesItsStreams(t *testing.T) {
 	}
 }
 
-// TestServerWithStreamsAndNoCatalogRefusesToStart is about a server without a cluster: there is nobody to ask.
+// TestServerWithStreamsAndNoCatalogRefusesToStart covers a standalone server, which has no peer to fetch the catalog from.
 func TestServerWithStreamsAndNoCatalogRefusesToStart(t *testing.T) {
 	streams := event.Group{ID: 16, NextBlock: 1, Log: wal.Group{ID: 16}}
 	for _, recovered := range [][]event.Group{{streams}, {damagedGroup(CatalogID), streams}} {

@@ -20,7 +20,7 @@ import (
 
 const globalAccount = "$G"
 
-// server is the groups of a server without clients: a stand-in for the World around them, which nobody listens to.
+// server runs the groups of a server without clients, and is a stub of the World around them.
 type server struct {
 	*Groups
 	at      int // its place among the servers

@@ -20,7 +20,7 @@ import (
 	"weir/node/event"
 )
 
-// authTimeout passes while clients wait for their judge.
+// authTimeout expires while clients wait for their judgement.
 const authTimeout = int64(2e9)
 
 // guarded runs a host without streams, and users with the password "p": plain, and hashed.
@@ -90,7 +90,7 @@ func (v *visitor) say(text string) {
 	}
 }
 
-// hears waits for a line that begins so.
+// hears waits for a line with the given prefix.
 func (v *visitor) hears(start string) {
 	v.t.Helper()
 	for {
@@ -104,7 +104,7 @@ func (v *visitor) hears(start string) {
 	}
 }
 
-// TestHashesAreProvedBesideTheNode has every judge busy: whoever has a hashed password waits, and nobody else does.
+// TestHashesAreProvedBesideTheNode occupies every authentication slot: only clients with a hashed password have to wait.
 func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	h, users := guarded(t)
 	busy := h.authSlots.free
@@ -144,7 +144,7 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	h.Reload(Change{WriteDeadline: time.Minute, Clients: event.Reload{
 		Users: next, ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
 		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, AuthTimeoutNanos: limits.AuthTimeoutNanos,
-	}}) // proves no hash anew that is the same
+	}}) // an unchanged hash is not verified again
 	waiting.say("PING\r\n")
 	waiting.hears("PONG")
 	visit(t, h, "new", "p").hears("PONG")

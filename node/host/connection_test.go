@@ -21,14 +21,14 @@ import (
 	"weir/transport/wire"
 )
 
-// talker is a client that speaks the protocol by itself.
+// talker is a client that speaks the raw protocol.
 type talker struct {
 	tb    testing.TB
 	conn  net.Conn
 	lines *bufio.Reader
 }
 
-// talk connects a client, which says something first.
+// talk connects a client and sends its first protocol text.
 func talk(tb testing.TB, h *Host, first string) *talker {
 	tb.Helper()
 	conn, err := net.Dial("tcp", h.Addr().String())
@@ -146,8 +146,8 @@ func readBody(payload string) string {
 	return payload
 }
 
-// TestReadersRouteSideBySide has several clients publish at once, while others subscribe, unsubscribe, come and go, the server is
-// reconfigured and looked at. Everybody gets everything once, in order, and all of it is counted.
+// TestReadersRouteSideBySide has several clients publish at once, while others subscribe, unsubscribe, connect and disconnect, and the
+// server is reloaded and monitored. Each subscriber gets every message once, in order, and the counters agree.
 func TestReadersRouteSideBySide(t *testing.T) {
 	h := newHost(t, t.TempDir())
 	defer func() { _ = h.Shutdown() }()
@@ -223,7 +223,7 @@ func TestReadersRouteSideBySide(t *testing.T) {
 	})
 }
 
-// subscribeOftenUntil subscribes and unsubscribes, and looks that nothing comes for a subscription once its end has been confirmed.
+// subscribeOftenUntil subscribes and unsubscribes, and checks that no message arrives after an unsubscribe was confirmed.
 func subscribeOftenUntil(t *testing.T, h *Host, done *atomic.Bool) {
 	c := talk(t, h, "")
 	for sid := 1; !done.Load(); sid++ {
@@ -248,8 +248,8 @@ func subscribeOftenUntil(t *testing.T, h *Host, done *atomic.Bool) {
 	}
 }
 
-// TestMonitoringSeesWhatWasRead sends a client messages that the engine does not see. Once it has them nothing waits for it, although the
-// engine has nothing to do.
+// TestMonitoringSeesWhatWasRead sends a client messages that bypass the engine. Once it has read them, its pending bytes must drop to zero,
+// although the engine is idle.
 func TestMonitoringSeesWhatWasRead(t *testing.T) {
 	h := newHost(t, t.TempDir(), func(o *Options) { o.Node.Engine.JetStream.Enabled = false })
 	defer func() { _ = h.Shutdown() }()
@@ -273,7 +273,7 @@ func TestMonitoringSeesWhatWasRead(t *testing.T) {
 	}
 }
 
-// TestClientThatDoesNotReadIsClosed has a client fall behind by messages that the engine does not see.
+// TestClientThatDoesNotReadIsClosed makes a client a slow consumer with messages that bypass the engine.
 func TestClientThatDoesNotReadIsClosed(t *testing.T) {
 	h := newHost(t, t.TempDir(), func(o *Options) { o.Node.Engine.Limits.PendingBytes = 1 << 20 })
 	defer func() { _ = h.Shutdown() }()

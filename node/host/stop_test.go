@@ -86,8 +86,8 @@ func flood(h *Host, stream string, begun *sync.WaitGroup) error {
 	}
 }
 
-// TestShutdownEndsABacklog ends a server while its log waits for message blocks, checkpoints are due and publishers go on, and
-// starts it again.
+// TestShutdownEndsABacklog shuts a server down while its log waits for message blocks, checkpoints are due and publishers keep sending, and
+// then restarts it.
 func TestShutdownEndsABacklog(t *testing.T) {
 	dir := t.TempDir()
 	for range 2 {

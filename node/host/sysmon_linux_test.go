@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A sysmonDamper that ended by itself is begun again by the next use, any number of times, and no use waits for it.
+// A sysmonDamper that has gone to sleep is woken by the next use, any number of times, and use never blocks.
 func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
 	var v sysmonDamper
 	v.start()
@@ -20,5 +20,5 @@ func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
 		}
 	}
 	v.use()
-	v.stop() // in the middle of a sysmonDamper
+	v.stop() // while it is active
 }

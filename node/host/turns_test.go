@@ -12,11 +12,11 @@ import (
 	"weir/node/engine"
 )
 
-// TestAccountThatUsedMuchWaitsWhileOthersAreServed has an account owe the others an hour. What its client sends is not looked at; that does
-// not keep the server from ending.
+// TestAccountThatUsedMuchWaitsWhileOthersAreServed puts an account an hour over its share of engine time. Its client's input is not
+// processed, but that must not block the shutdown.
 func TestAccountThatUsedMuchWaitsWhileOthersAreServed(t *testing.T) { usedMuch(t, false) }
 
-// TestAccountsTakeTurnsAfterAReload does it on a server that had a single account when it started.
+// TestAccountsTakeTurnsAfterAReload is the same test on a server that started with a single account.
 func TestAccountsTakeTurnsAfterAReload(t *testing.T) { usedMuch(t, true) }
 
 func usedMuch(t *testing.T, reloaded bool) {

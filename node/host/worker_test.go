@@ -8,7 +8,7 @@ import (
 	"weir/node/event"
 )
 
-// TestWorkerStopsAfterAnInlineAppend stops a worker while whoever submitted an append carries it out.
+// TestWorkerStopsAfterAnInlineAppend stops a worker while the submitting goroutine executes an append itself.
 func TestWorkerStopsAfterAnInlineAppend(t *testing.T) {
 	var w worker
 	w.init(nil)
@@ -31,8 +31,8 @@ func TestWorkerStopsAfterAnInlineAppend(t *testing.T) {
 	<-stopped
 }
 
-// TestWorkOfOthersEndsTheRestOfTheWorker looks whether the work for idle times comes again after appends that the
-// worker did not carry out itself.
+// TestWorkOfOthersEndsTheRestOfTheWorker checks that the idle callback runs again after inline appends, which the worker did not execute
+// itself.
 func TestWorkOfOthersEndsTheRestOfTheWorker(t *testing.T) {
 	var w worker
 	w.init(nil)
@@ -58,8 +58,7 @@ func TestWorkOfOthersEndsTheRestOfTheWorker(t *testing.T) {
 	w.stop()
 }
 
-// TestRestFollowsAChoreThatOutlastsItsTimer has the timer of the rest fire between the end of an append and that of the chore
-// behind it.
+// TestRestFollowsAChoreThatOutlastsItsTimer fires the idle timer after an append has ended but before the chore that follows it has.
 func TestRestFollowsAChoreThatOutlastsItsTimer(t *testing.T) {
 	var w worker
 	w.init(nil)
@@ -85,7 +84,7 @@ func TestRestFollowsAChoreThatOutlastsItsTimer(t *testing.T) {
 	w.stop()
 }
 
-// TestLogWaitsForBlocks holds the log back while more blocks wait to be written than fit into the memory for them.
+// TestLogWaitsForBlocks checks that the log stalls while unwritten blocks exceed their memory limit.
 func TestLogWaitsForBlocks(t *testing.T) {
 	var w worker
 	w.init(nil)

@@ -37,7 +37,7 @@ func (s *stage) Answer(q *api.Question, done func([]byte)) {
 	done([]byte("own"))
 }
 
-// TestStories runs the files of testdata. Each command prints what is sent and who is told what. Commands:
+// TestStories runs the files of testdata. Each command prints the frames sent and the callbacks made. Commands:
 //
 //	online N... | lost N            sessions with other servers
 //	leader GROUP N                  0: none is known

@@ -9,7 +9,7 @@ import (
 	"weir/node/route"
 )
 
-// TestStories runs the files of testdata. Each command prints who gets something because of it. Commands:
+// TestStories runs the files of testdata. Each command prints the deliveries that it causes. Commands:
 //
 //	servers NAME...             with JetStream; those of "plain" have none
 //	plain NAME...

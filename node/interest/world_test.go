@@ -63,7 +63,7 @@ func (w *town) cut(a, b *server) {
 	}
 }
 
-// settle carries frames until nobody has any.
+// settle delivers frames until none are left.
 func (w *town) settle() {
 	for busy := true; busy; {
 		busy = false

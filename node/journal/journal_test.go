@@ -37,7 +37,7 @@ func (s *stage) number(d *datadriven.TestData) uint64 {
 	return n
 }
 
-// TestStories runs the files of testdata. Each command prints what the disk is asked for and who is told what. Commands:
+// TestStories runs the files of testdata. Each command prints the disk operations and callbacks that it causes. Commands:
 //
 //	write GROUP [BYTES]         a group writes, and waits for it
 //	end GROUP                   a group ends

@@ -25,8 +25,8 @@ func (s *stage) Serves(group ident.Group) bool          { return s.serves[group]
 func (s *stage) Elected(group ident.Group) ident.Server { return s.elected[group] }
 func (s *stage) Reachable(server ident.Server) bool     { return s.online[server] }
 
-// TestStories runs the files of testdata. Each command takes a nanosecond, and prints who leads the group 7 then, since when, and whether
-// that is news. Commands:
+// TestStories runs the files of testdata. Each command takes a nanosecond, and prints the leader of group 7, since when it leads, and
+// whether that has changed. Commands:
 //
 //	says SERVER TERM        a server says that it leads the group
 //	raft SERVER             the replica here follows a server; 0: none

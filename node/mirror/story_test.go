@@ -21,7 +21,7 @@ import (
 //	update STREAM         its input is the configuration in JSON
 //	consumer STREAM NAME  makes a consumer with the ack policy flow_control, or another one that is the input
 //	remove STREAM         deletes the stream
-//	lead STREAM SERVER    moves the leadership; 0: nobody leads it
+//	lead STREAM SERVER    moves the leadership; 0: no leader
 //	publish STREAM SUBJECT...
 //	delete STREAM SEQ
 //	purge STREAM

@@ -19,7 +19,7 @@ import (
 type fakeStream struct {
 	group   ident.Group
 	machine *stream.Machine
-	leader  ident.Server // 0: nobody leads it
+	leader  ident.Server // 0: no leader
 	term    uint64
 	stored  map[uint64]msgstore.Msg
 	batch   []byte // commands that are proposed
@@ -277,7 +277,7 @@ func (w *fakeWorld) create(config *jsapi.StreamConfig, leader ident.Server) {
 	w.lead(config.Name, leader)
 }
 
-// lead moves the leadership of a stream; 0: nobody leads it.
+// lead moves the leadership of a stream; 0 leaves it without a leader.
 func (w *fakeWorld) lead(name string, leader ident.Server) {
 	f := w.byName(name)
 	before := f.leader

@@ -15,7 +15,7 @@ import (
 const start = int64(1_800_000_000_123_456_789)
 
 // fixed is a source with a server of two clients, a closed one, and a stream with a consumer.
-// Clustered, it is a member of a cluster of three, which the first server leads, or nobody.
+// If clustered, it is one of three servers, led by the first unless leaderless is set.
 type fixed struct{ jetStream, broken, clustered, leaderless, leads bool }
 
 func (f fixed) Server() Server {

@@ -11,8 +11,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestStories runs the files of testdata. Each command prints what the servers do because of it, and who holds the groups: 1 is the
-// catalog, streams have those from 16 on. Commands:
+// TestStories runs the files of testdata. Each command prints the servers' actions and the members of each group: 1 is the catalog, streams
+// start at 16. Commands:
 //
 //	servers NAME...          begins a story; none has a session yet
 //	expect NAME N            the configuration of the server names so many

@@ -14,7 +14,7 @@ import (
 	"weir/spec/ident"
 )
 
-// stage has one stream, and writes down what is read and who is told what.
+// stage has one stream, and records its reads and callbacks.
 type stage struct {
 	queue     *Queue
 	stored    map[uint64]bool
@@ -48,8 +48,8 @@ func (s *stage) Ticket() event.Ticket {
 func (s *stage) Succeeded(ident.Group)                       { s.say("the disk is well") }
 func (s *stage) Failed(_ ident.Group, seq uint64, err error) { s.say("message %d: %v", seq, err) }
 
-// TestStories runs the files of testdata. Each command is a step, and prints what is read and who is told what. Two reads are under way at
-// most. Commands:
+// TestStories runs the files of testdata. Each command is a step, and prints the reads and callbacks that it causes. At most two reads are
+// in flight. Commands:
 //
 //	store SEQ... | remove SEQ...
 //	replace on|off              whether the replica is being replaced

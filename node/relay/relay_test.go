@@ -149,7 +149,7 @@ func (n *node) arrive(to ident.Server) {
 	}
 }
 
-// settle goes on until nothing is under way.
+// settle runs until nothing is in flight.
 func (m *mesh) settle() {
 	for range 300 {
 		for id := ident.Server(1); int(id) <= len(m.nodes); id++ {

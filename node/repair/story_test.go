@@ -23,10 +23,10 @@ import (
 //	spoil GROUP SERVER N         the state in memory there is wrong from now on, in its own way for each N
 //	damage GROUP SERVER          an operation finds damaged files
 //	unreadable|readable GROUP SERVER   a message cannot be read, or can
-//	rot GROUP SERVER BLOCK       a block is damaged and nobody knows; 0 is the checkpoint
+//	rot GROUP SERVER BLOCK       a block is silently damaged; 0 is the checkpoint
 //	alone GROUP SERVER           the other replicas have left the group
 //	suspect GROUP SERVER         another server says that the group is damaged there
-//	scrub SERVER TIMES           the search for damage goes on
+//	scrub SERVER TIMES           the scrub advances
 //	fetched GROUP SERVER         the leader's data has arrived
 //	replaced GROUP SERVER        there is another replica in the place of the one that was stopped
 //	down|up SERVER

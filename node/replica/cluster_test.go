@@ -8,7 +8,7 @@ import (
 	"weir/spec/ident"
 )
 
-// step does something at random.
+// step performs one random action.
 func (w *world) step() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	w.wall += int64(w.rng.IntN(1000)) - 200
@@ -48,7 +48,7 @@ func (w *world) step() {
 	}
 }
 
-// dropRemoved ends the replicas for good that a leader has removed.
+// dropRemoved permanently stops the replicas that a leader has removed.
 func (w *world) dropRemoved(leader *host) {
 	if leader.replica == nil || !leader.replica.MembersSettled() {
 		return
@@ -89,7 +89,7 @@ func (w *world) trouble(h *host, n int) {
 	}
 }
 
-// cutOff ends all cuts, and may cut a host off, in both directions or in one: more often one that leads.
+// cutOff heals all partitions, and may isolate a host, preferably a leader, in one or both directions.
 func (w *world) cutOff(h *host) {
 	clear(w.cut)
 	if !w.options.lossy || w.rng.IntN(3) == 0 {
@@ -102,7 +102,7 @@ func (w *world) cutOff(h *host) {
 	}
 }
 
-// prefersLeader is the host, or one that leads.
+// prefersLeader returns h or, at random, a host that leads.
 func (w *world) prefersLeader(h *host) *host {
 	for _, o := range w.hosts {
 		if w.rng.IntN(2) == 0 && o.replica != nil && o.replica.IsLeader() {
@@ -112,7 +112,7 @@ func (w *world) prefersLeader(h *host) *host {
 	return h
 }
 
-// tick ticks a replica, as an owner does that leaves out those that rest.
+// tick ticks a replica as its owner would, skipping quiescent ones.
 func (h *host) tick() {
 	if h.replica == nil {
 		return
@@ -159,7 +159,7 @@ func (w *world) resize(h *host) {
 	}
 }
 
-// left is a replica that the group has removed and that goes on; 0 without one. It stays from now on, as it is wanted again.
+// left returns a removed replica that still runs, or 0. Once it is added again, it is no longer dropped.
 func (w *world) left(leader *host) uint64 {
 	if !leader.replica.Serving() || len(leader.replica.Members()) >= 6 {
 		return 0
@@ -172,7 +172,7 @@ func (w *world) left(leader *host) uint64 {
 	return 0
 }
 
-// heal ends all trouble and lets the group settle.
+// heal ends all faults and lets the group settle.
 func (w *world) heal() {
 	w.options.lossy = false
 	clear(w.cut)
@@ -236,7 +236,7 @@ func (w *world) settled() bool {
 	return true
 }
 
-// finalCheck holds the state of the members against what was acknowledged.
+// finalCheck compares the members' states with the acknowledged commands.
 func (w *world) finalCheck() {
 	l := w.leader()
 	have := map[uint64]int{}
@@ -279,7 +279,7 @@ func run(t *testing.T, seed uint64, o options, steps int) (w *world, broken stri
 	return w, ""
 }
 
-// rest lets the group rest, checks that it is silent, and that work wakes it.
+// rest lets the group become quiescent, and checks that it is silent and that work wakes it.
 func (w *world) rest() {
 	l := w.leader()
 	for range 100 {
@@ -311,7 +311,7 @@ func (w *world) rest() {
 	w.check(len(w.acked) == before+1, "a group at rest does not wake")
 }
 
-// resting reports whether every member rests.
+// resting reports whether every member is quiescent.
 func (w *world) resting(l *host) bool {
 	if l == nil || len(l.replica.Members()) == 1 {
 		return l != nil
@@ -324,7 +324,7 @@ func (w *world) resting(l *host) bool {
 	return true
 }
 
-// round lets everybody work for a tick.
+// round runs all hosts for one tick.
 func (w *world) round() {
 	for range 4 * len(w.hosts) {
 		w.deliver()
@@ -336,11 +336,10 @@ func (w *world) round() {
 	}
 }
 
-// TestGroupsKeepTheirPromises plays groups of one, three and five replicas through loss, repetition, late delivery, cuts,
-// crashes, snapshots, rests, transfers and changes of the membership. A term has one leader; votes are durable and are
-// not changed; the leader has everything committed; replicas agree at each index; what was acknowledged stays, once; what is
-// undone is nowhere; a
-// read sees what was acknowledged before it; and when the trouble ends all members become equal.
+// TestGroupsKeepTheirPromises runs groups of one, three and five replicas through lost, duplicated and late messages, partitions, crashes,
+// snapshots, quiescence, transfers and membership changes. A term has one leader; votes are durable and never change; the leader has
+// everything committed; replicas agree at each index; acknowledged commands are applied once, undone ones never; a read sees what was
+// acknowledged before it; and all members converge once the faults end.
 func TestGroupsKeepTheirPromises(t *testing.T) {
 	seeds, steps := uint64(72), 3000
 	if testing.Short() {
@@ -363,8 +362,8 @@ func TestGroupsKeepTheirPromises(t *testing.T) {
 	}
 }
 
-// TestSnapshotsUnderWayAreNoContradiction plays seeds in which a replica hears of entries while a snapshot that has them is on its way to its
-// log, which still has others there.
+// TestSnapshotsUnderWayAreNoContradiction runs seeds in which a replica receives entries while a snapshot that covers them is being
+// installed and its log still has conflicting ones.
 func TestSnapshotsUnderWayAreNoContradiction(t *testing.T) {
 	for _, seed := range []uint64{1328, 2024} {
 		o := options{members: []int{3, 5, 1, 2}[seed%4], lossy: seed%5 > 0, resize: seed%3 > 0}

@@ -9,11 +9,11 @@ import (
 // directed is a world in which nothing happens by itself.
 func directed(t *testing.T) *world {
 	w := newWorld(t, 1, options{members: 3})
-	w.patience = 1000 // nobody campaigns unasked
+	w.patience = 1000 // no replica campaigns on its own
 	return w
 }
 
-// only lets these replicas reach each other, and nobody else anybody.
+// only connects these replicas to each other and isolates all others.
 func (w *world) only(ids ...uint64) {
 	in := func(id uint64) bool {
 		for _, o := range ids {
@@ -30,7 +30,7 @@ func (w *world) only(ids ...uint64) {
 	}
 }
 
-// work lets everybody do what there is to do, without time passing. Disks only work where they are named.
+// work runs all pending work without advancing time. Only the named replicas complete their disk writes.
 func (w *world) work(ids ...uint64) {
 	for range 20 {
 		for range len(w.net) {
@@ -69,7 +69,7 @@ func directedRun(t *testing.T, play func(w *world)) (broken string) {
 	return ""
 }
 
-// formerLeader has a leader that does not know of its successor asked for reads.
+// formerLeader sends reads to a deposed leader that does not know of its successor.
 func formerLeader(w *world) {
 	a := w.host(1)
 	w.elect(1, 2)
@@ -176,7 +176,7 @@ func TestLearnersDoNotCountForTheQuorum(t *testing.T) {
 	}
 }
 
-// TestPlantsBreakScenarios shows that the scenarios above find what they are about.
+// TestPlantsBreakScenarios checks that the scenarios above detect the faults they are written for.
 func TestPlantsBreakScenarios(t *testing.T) {
 	for _, c := range []struct {
 		plant string
@@ -192,8 +192,8 @@ func TestPlantsBreakScenarios(t *testing.T) {
 	}
 }
 
-// TestTransferKeepsWhatWaits hands leadership over while commands wait: they are answered, or their callers told that the
-// outcome is not known, and none is lost in between.
+// TestTransferKeepsWhatWaits transfers leadership while commands are pending. Each caller gets a result or is told that the outcome is
+// unknown; none is forgotten.
 func TestTransferKeepsWhatWaits(t *testing.T) {
 	w := directed(t)
 	a, b := w.host(1), w.host(2)
@@ -278,7 +278,7 @@ func TestChangesAreRefused(t *testing.T) {
 	}
 }
 
-// TestTailIsBounded keeps a follower away: the leader keeps what it lacks up to a bound, and then sends a snapshot.
+// TestTailIsBounded disconnects a follower: the leader keeps the missing entries up to a bound, and then sends a snapshot.
 func TestTailIsBounded(t *testing.T) {
 	w := directed(t)
 	a, c := w.host(1), w.host(3)

@@ -30,8 +30,8 @@ func TestFollowerThatForgotStopsInsteadOfGoingOn(t *testing.T) {
 	}
 }
 
-// TestRefusalOfWhatWasAcknowledgedIsNotAnswered has a follower refuse again and again to append behind what it has acknowledged,
-// as one does that has forgotten it: the leader does not try the same again, which would go on for ever.
+// TestRefusalOfWhatWasAcknowledgedIsNotAnswered has a follower repeatedly reject an append after an index that it acknowledged, as if it
+// had lost its log. The leader must not resend the append, which would loop forever.
 func TestRefusalOfWhatWasAcknowledgedIsNotAnswered(t *testing.T) {
 	w := directed(t)
 	w.elect(1, 2)

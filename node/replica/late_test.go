@@ -7,9 +7,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// TestProposalThatMayBeInASnapshotIsNotUndone has a leader that proposed something lose its office before it hears that another replica
-// has it. The next leader commits it, and brings it to the former one in a snapshot: whoever waits for it must not be told that it
-// is nowhere when an entry of the new term comes.
+// TestProposalThatMayBeInASnapshotIsNotUndone deposes a leader before it learns that its proposal was replicated. The next leader commits
+// the proposal and sends it back in a snapshot. When an entry of the new term arrives, the caller must not be told that its command was
+// undone.
 func TestProposalThatMayBeInASnapshotIsNotUndone(t *testing.T) {
 	w := directed(t)
 	former, next := w.host(1), w.host(2)

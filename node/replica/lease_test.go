@@ -12,7 +12,7 @@ import (
 	"weir/spec/ident"
 )
 
-// leaseWorld is three replicas of one group whose writes are durable at once and whose messages a test carries.
+// leaseWorld is a group of three replicas whose writes are durable at once and whose messages the test delivers.
 type leaseWorld struct {
 	t        *testing.T
 	replicas map[uint64]*Replica
@@ -58,7 +58,7 @@ func newLeaseWorld(t *testing.T) (*leaseWorld, *leaseHost) {
 	return w, h
 }
 
-// carry makes everything durable and brings every message to its replica until nothing moves.
+// carry completes all writes and delivers all messages until none are left.
 func (w *leaseWorld) carry(h *leaseHost) {
 	for moved := true; moved; {
 		moved = false
@@ -127,7 +127,7 @@ func TestLeaseSavesRoundsUntilItEnds(t *testing.T) {
 	}
 }
 
-// TestLeaseCountsFromTheRoundThatWasAnswered has the answers to a round come when the next one has begun, whose own are lost.
+// TestLeaseCountsFromTheRoundThatWasAnswered delays the responses to one round until the next has begun, and drops those of the next.
 func TestLeaseCountsFromTheRoundThatWasAnswered(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	r := w.lead(h, 1)
@@ -149,7 +149,7 @@ func TestLeaseCountsFromTheRoundThatWasAnswered(t *testing.T) {
 	}
 }
 
-// TestTickJudgesNoLease has a leader that was paused for longer than its lease come to a tick before anything tells it the time.
+// TestTickJudgesNoLease pauses a leader beyond its lease, and ticks it before it learns the current time.
 func TestTickJudgesNoLease(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	r := w.lead(h, 1)
@@ -168,7 +168,7 @@ func TestTickJudgesNoLease(t *testing.T) {
 	}
 }
 
-// TestLeaseDoesNotProveAQuorum asks a leader with a lease whether a majority is there.
+// TestLeaseDoesNotProveAQuorum asks a leader with a lease whether it can reach a majority.
 func TestLeaseDoesNotProveAQuorum(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	r := w.lead(h, 1)

@@ -88,7 +88,7 @@ func (l *life) Persist(w wal.Write) event.Ticket {
 	return l.ticket
 }
 
-// Applied holds an applied entry against what is durable, and the callers against the commands.
+// Applied checks that the entry is durable, and that each command is matched with its caller.
 func (l *life) Applied(r *Replica, batch *Batch, _ *effect.List) {
 	durable := uint64(0)
 	if n := len(l.log.Entries); n > 0 {
@@ -154,7 +154,7 @@ func (l *life) read() {
 	})
 }
 
-// end lets the replica fail and checks that nobody waits for ever, or is told twice.
+// end fails the replica and checks that every caller is notified exactly once.
 func (l *life) end() {
 	if l.rng.IntN(2) == 0 {
 		l.replica.Fail(errors.New("the log is gone"))
@@ -176,9 +176,9 @@ func (l *life) end() {
 	}
 }
 
-// TestCommandsAndReadsKeepTheirPromises drives a replica on a slow log through random commands, reads and ends, over
-// several lives of the process: nothing is applied before it is durable, every caller hears of its own command, a read
-// sees what was proposed before it, and the time of the batches of one life ascends.
+// TestCommandsAndReadsKeepTheirPromises drives a replica on a slow log through random commands, reads and restarts. Nothing is applied
+// before it is durable, every caller gets the result of its own command, a read sees what was proposed before it, and batch timestamps
+// ascend between restarts.
 func TestCommandsAndReadsKeepTheirPromises(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 3))

@@ -9,8 +9,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition: messages take several ticks, and a follower repeats what may be
-// lost with every tick. The answer to an earlier round has to do.
+// TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition: messages take several ticks, and a follower resends its request on every tick.
+// The response to an earlier round must be enough.
 func TestReadsEndAlthoughRoundsAreSlowerThanTheirRepetition(t *testing.T) {
 	w, h := newLeaseWorld(t)
 	w.lead(h, 1)

@@ -11,8 +11,8 @@ import (
 	"weir/node/replica/raftwire"
 )
 
-// Each large message is copied into memory that has room for it, once. Memory that was made for the first ones serves the next, but
-// for messages that keep theirs.
+// Each large message is copied once, into a buffer that is large enough. Later batches reuse the buffers, except those of messages that
+// keep their own.
 func TestLargeMessagesAreCopiedOnce(t *testing.T) {
 	for _, bytes := range []int{8 << 10, 64 << 10} {
 		r := unstarted(t, &Load{}, 2)

@@ -9,7 +9,7 @@ import (
 	"weir/node/undone"
 )
 
-// TestReplicaThatKnowsMoreThanMostStops has a leader with another entry in the place of an applied one: those that elected it have forgotten that.
+// TestReplicaThatKnowsMoreThanMostStops: a new leader's log conflicts with an applied entry, so its voters must have lost that entry.
 func TestReplicaThatKnowsMoreThanMostStops(t *testing.T) {
 	for name, message := range map[string]func(last, term uint64) *pb.Message{
 		"an entry": func(last, term uint64) *pb.Message {
@@ -39,7 +39,7 @@ func TestReplicaThatKnowsMoreThanMostStops(t *testing.T) {
 	}
 }
 
-// TestForeignAcknowledgementIsNoCopy has a follower acknowledge entries that the leader does not have, or has others in the place of.
+// TestForeignAcknowledgementIsNoCopy has a follower acknowledge entries that are missing from the leader's log or conflict with it.
 func TestForeignAcknowledgementIsNoCopy(t *testing.T) {
 	for name, c := range map[string]struct{ ahead, older uint64 }{"beyond the end": {ahead: 5}, "of another term": {older: 1}} {
 		t.Run(name, func(t *testing.T) {

@@ -75,7 +75,7 @@ type savedState struct {
 	machine *ledger
 }
 
-// disk is what outlives a process.
+// disk is the state that survives a crash.
 type disk struct {
 	log  wal.Group
 	ckpt savedState
@@ -183,7 +183,7 @@ func (w *world) check(ok bool, format string, args ...any) {
 	}
 }
 
-// violation is what a broken property panics with.
+// violation is the panic value for a violated property.
 type violation string
 
 func (w *world) applied(index, hash uint64) {
@@ -249,7 +249,7 @@ func (h *host) start() {
 	r.Start(h, h)
 }
 
-// crash ends the process; of the writes under way a part is durable.
+// crash kills the process; only some of the writes in flight become durable.
 func (h *host) crash() {
 	keep := h.world.rng.IntN(len(h.pending) + 1)
 	for i := range h.pending[:keep] {
@@ -305,7 +305,7 @@ func batchLen(b *Batch) int {
 	return b.Len()
 }
 
-// Undone has the callers of a batch, who are called next, note that their command is carried out nowhere.
+// Undone makes the batch's callers, which are called next, record that their commands will never be applied.
 func (h *host) Undone(_ *Replica, batch *Batch) { h.undoing = batch.Len() }
 
 func (h *host) Send(r *Replica, to Member, m *pb.Message) {
@@ -359,10 +359,10 @@ func (h *host) Members(r *Replica) {
 	h.known = r.Members()
 }
 
-// Woke has the replica ticked again.
+// Woke resumes ticking the replica.
 func (h *host) Woke(*Replica) { h.ticked = true }
 
-// deliver delivers one packet, which may be any, and may stay to come again.
+// deliver delivers a random packet, and may keep it for a duplicate delivery.
 func (w *world) deliver() {
 	if len(w.net) == 0 {
 		return
@@ -402,7 +402,7 @@ func (w *world) deliver() {
 	}
 }
 
-// install carries one snapshot on: first the content becomes durable, then it is installed.
+// install advances a snapshot by one stage: first its content becomes durable, then it is installed.
 func (h *host) install() {
 	w := h.world
 	if h.replica == nil || h.fetch == nil && h.content.machine == nil {
@@ -434,7 +434,7 @@ func (h *host) install() {
 	h.fetch = nil
 }
 
-// checkpoint makes the state durable, and lets the log forget what is before it.
+// checkpoint makes the state durable and trims the log up to it.
 func (h *host) checkpoint() {
 	if h.replica == nil || h.content.machine != nil || h.machine.index <= h.disk.ckpt.mark.Index {
 		return

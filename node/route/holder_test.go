@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestManySubscriptionsEndAtOnceAndAreRemovedInParts ends a client with more subscriptions than are removed at once, among those of
-// others: it gets nothing from then on and is no interest, however far the table has been swept, and may subscribe anew meanwhile.
+// TestManySubscriptionsEndAtOnceAndAreRemovedInParts closes a client with more subscriptions than one sweep removes, among other clients.
+// From then on it gets no messages and counts as no interest, however far the sweep has come, and it may subscribe again.
 func TestManySubscriptionsEndAtOnceAndAreRemovedInParts(t *testing.T) {
 	for seed := range uint64(3) {
 		random := rand.New(rand.NewPCG(seed, 1))

@@ -53,7 +53,7 @@ func TestOneServerGetsWhatSeveralTakeAtHomeAndThatIsTheFirst(t *testing.T) {
 	}
 	table.SetInterest(2, homeInterest("s.*", false))
 	table.SetInterest(9, homeInterest("s.x", true))
-	publish(0) // it was dropped on the way, and nobody else got it
+	publish(0) // dropped in transit, and not sent to another server instead
 	if m.sent[9] != rounds {
 		t.Fatalf("with another first the messages went to %v", m.sent)
 	}

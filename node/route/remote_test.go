@@ -106,7 +106,7 @@ func (c *cluster) publish(from int, to string) int {
 	return c.servers[from].table.Route([]byte(to), &Message{Subject: []byte(to)})
 }
 
-// check publishes and compares who got the message with who had to.
+// check publishes and compares the actual receivers with the expected ones.
 func (c *cluster) check(t *rapid.T, from int, to string) {
 	wanted := map[*Sub]bool{}
 	groups := map[string][]*Sub{} // the candidates: local ones if there are any
@@ -182,7 +182,7 @@ func (c *cluster) checkSlow(t *rapid.T, to string) {
 	}
 }
 
-// checkBehind compares whether somebody keeps up with what is known of the clients.
+// checkBehind compares the table's KeepsUp with the actual lag of the matching subscribers.
 func (c *cluster) checkBehind(t *rapid.T, from int, to string) {
 	here := func(s *Sub) bool { return s.Lag() == KeepsUp }
 	keepsUp := false

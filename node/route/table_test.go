@@ -463,8 +463,8 @@ func TestAnswersEndHoweverTheyAreRouted(t *testing.T) {
 	}
 }
 
-// TestManyWatchesOfOneSubjectAreNotifiedInBatches has many push consumers with one deliver subject: a subscription costs the same as with
-// one of them, and each call of Changed looks at a bounded number. Interest that comes and goes meanwhile keeps nobody from being told.
+// TestManyWatchesOfOneSubjectAreNotifiedInBatches has many push consumers with one deliver subject. Subscribing costs the same as with one,
+// and each call of Changed visits a bounded number. All are notified even if interest comes and goes meanwhile.
 func TestManyWatchesOfOneSubjectAreNotifiedInBatches(t *testing.T) {
 	table, in := newTable(1), &inbox{}
 	const watches = 3*ChangedMax + 5

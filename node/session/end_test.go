@@ -8,8 +8,8 @@ import (
 	"weir/node/route"
 )
 
-// TestClientWithManySubscriptionsEndsInParts has a client with more subscriptions than are removed at once say again who it is, and then
-// end: each time the earlier subscriptions get nothing from then on, and the table is swept of them.
+// TestClientWithManySubscriptionsEndsInParts has a client with more subscriptions than one sweep removes send a second CONNECT, and then
+// close. Each time, its earlier subscriptions get no more messages and are swept from the table.
 func TestClientWithManySubscriptionsEndsInParts(t *testing.T) {
 	b := newBroker()
 	many, other := b.open(1, testConfig()), b.open(2, testConfig())

@@ -120,7 +120,7 @@ func TestNewLimitsReachTheParser(t *testing.T) {
 	}
 }
 
-// answered are operations that make the server say something to who sent them: errors above all.
+// answered lists operations that make the server respond to their sender, mostly with errors.
 var answered = []string{
 	"PING\r\n", "SUB a.* 1\r\n", "SUB a..b 2\r\n", "SUB x _sys_ 3\r\n", "UNSUB 1\r\n", "UNSUB 77\r\n", "PUB a.b 0\r\n\r\n",
 	"PUB a.b _R_.\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff 0\r\n\r\n", "PUB a.b $JS.ACK.x 1\r\nx\r\n", "PUB _GR_.x 0\r\n\r\n",

@@ -88,8 +88,8 @@ func TestTimeOfLeafNodesBeginsBehindTheHandshake(t *testing.T) {
 	}
 }
 
-// TestLinkedServersShareWhatIsPublished has clients of a hub and of its leaf node subscribe and publish at random. Everybody gets each
-// message once, and of each queue group one member.
+// TestLinkedServersShareWhatIsPublished has clients of a hub and its leaf node subscribe and publish at random. Each plain subscription and
+// each queue group gets each message once.
 func TestLinkedServersShareWhatIsPublished(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 5))

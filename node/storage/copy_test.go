@@ -90,7 +90,7 @@ func (c *copyOf) rewrite() bool {
 	return ok
 }
 
-// restart opens the storage anew, as after the process was killed, and returns what is found of the group.
+// restart reopens the storage as if the process had been killed, and returns the recovered group.
 func (c *copyOf) restart() event.Group {
 	c.t.Helper()
 	must(c.t, c.s.Close())

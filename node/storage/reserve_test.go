@@ -25,7 +25,7 @@ func TestPurgeFreesAFullDisk(t *testing.T) {
 		if !errors.Is(err, vfs.ErrNoSpace) {
 			t.Fatal(err)
 		}
-		fs.SetCapacity(fs.Used()) // somebody else takes what is left
+		fs.SetCapacity(fs.Used()) // another program fills the disk
 		c.forget(func(seq uint64) bool { return seq+10 < c.seq })
 		before := fs.Used()
 		err = c.save()
@@ -45,8 +45,8 @@ func TestPurgeFreesAFullDisk(t *testing.T) {
 	}
 }
 
-// TestAFullDiskStillTakesAppends has somebody else take the whole disk. The log then lives on its reserve and says so, also
-// after a restart, until there is plenty again.
+// TestAFullDiskStillTakesAppends lets another program fill the disk. The log then uses its reserve and reports that, also after a restart,
+// until there is plenty of space again.
 func TestAFullDiskStillTakesAppends(t *testing.T) {
 	const size = 64 << 10
 	options := Options{LogReserveBytes: size, Log: wal.Options{SegmentBytes: 16 << 10}}

@@ -302,8 +302,8 @@ func TestFailedInstallLeavesOldOrNew(t *testing.T) {
 	}
 }
 
-// TestAnotherSnapshotFollowsOneInstalledInPart goes on behind an install that failed behind the switch with a snapshot of
-// another index, as a replica whose state is all in memory does.
+// TestAnotherSnapshotFollowsOneInstalledInPart fails an install after the switch to the new state, and then installs a snapshot of another
+// index, as a replica whose state is all in memory does.
 func TestAnotherSnapshotFollowsOneInstalledInPart(t *testing.T) {
 	at := func(seed, index uint64) *copyOf {
 		c := newCopy(t, seed)

@@ -21,11 +21,11 @@ import (
 //	lead SERVER                         the server leads the group
 //	follow SERVER LEADER                the replica takes another server for the leader
 //	offer SERVER                        Raft offers a snapshot to the replica on the server
-//	repair SERVER                       the server fetches its data anew
+//	repair SERVER                       the server fetches its data again
 //	rot SERVER PART                     the part cannot be read there
 //	index SERVER INDEX                  the replica has entries up to the index
 //	unsaved|saved SERVER                whether a checkpoint has to be made first
-//	unasked SERVER                      the leader sends pieces that nobody has asked for
+//	unasked SERVER                      the leader sends unrequested pieces
 //	unsavable SERVER                    the checkpoint can not be made
 //	writing SERVER on|off               whether files of the group are being written there
 //	fail SERVER pin|stage|part|install|restore corrupt|io|half|none|pinned TIMES

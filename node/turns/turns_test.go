@@ -45,7 +45,7 @@ func TestOneAccountDoesNotDelayOthers(t *testing.T) {
 	}
 }
 
-// TestNoStepDoesMuch also has what is left done in the following steps, without pauses, as nobody else is served.
+// TestNoStepDoesMuch also checks that the remaining work is done in the next steps without pauses, as no other account is served.
 func TestNoStepDoesMuch(t *testing.T) {
 	const piece = stepNanos / 10
 	var turns Turns

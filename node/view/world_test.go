@@ -22,7 +22,7 @@ import (
 
 const seconds = int64(1e9)
 
-// world is server a of a cluster. What it has of the groups is what a story says.
+// world is server a of a cluster. The story sets the state of its groups.
 type world struct {
 	t       *testing.T
 	now     event.Time

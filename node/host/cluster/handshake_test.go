@@ -126,7 +126,7 @@ func TestSecretsAreNeitherShownNorKept(t *testing.T) {
 	}
 }
 
-// TestSessionIsReplacedOnlyByProof plays a server of a higher id, for which the other one decides.
+// TestSessionIsReplacedOnlyByProof impersonates a server with a higher id, so the real server decides which session stays.
 func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	other := who{name: "b", id: 2}
@@ -148,7 +148,7 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 	if answer := again.say(&peerwire.Greeting{}); answer.Refused != peerwire.RefusedDuplicate {
 		t.Fatalf("a duplicate of a new session is answered %+v", answer)
 	}
-	// The session gets older: now it is one that the other side has lost.
+	// Once the session is old enough, a peer that does not know it must have lost it.
 	a.Lock()
 	a.mesh.sessions[2].started = a.mesh.sessions[2].started.Add(-SettleTime)
 	a.Unlock()
@@ -167,7 +167,7 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 	}
 	a.expect("down 2")
 	a.expect("up b")
-	// Another server of its name.
+	// Another server with the same name.
 	namesake := dialAs(t, a)
 	namesake.say(&peerwire.Greeting{Hello: who{name: "b", id: 3}.hello(), Boot: 4})
 	if answer := namesake.say(&peerwire.Greeting{}); answer.Refused != peerwire.RefusedName {
@@ -186,7 +186,7 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 	}
 }
 
-// TestOtherVersionIsRefusedWithTheReason plays a server of the future.
+// TestOtherVersionIsRefusedWithTheReason impersonates a server with a newer protocol version.
 func TestOtherVersionIsRefusedWithTheReason(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	hello := who{name: "b", id: 2}.hello()
@@ -200,7 +200,7 @@ func TestOtherVersionIsRefusedWithTheReason(t *testing.T) {
 	}
 }
 
-// TestOtherProtocolsAreTurnedAway plays a client that took the port for another one.
+// TestOtherProtocolsAreTurnedAway connects a NATS client to the cluster port.
 func TestOtherProtocolsAreTurnedAway(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	sock, err := net.Dial("tcp", a.mesh.Addr().String())

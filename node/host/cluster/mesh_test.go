@@ -19,7 +19,7 @@ import (
 	"weir/transport/tcp"
 )
 
-// patience is how long anything in these tests may take.
+// patience bounds every wait in these tests.
 const patience = 20 * time.Second
 
 // linked is a Server without an engine: it records the inputs from its mesh.
@@ -34,7 +34,7 @@ type linked struct {
 	lines  lines
 }
 
-// lines are log lines, and who waits for one.
+// lines collects log lines and lets a test wait for one.
 type lines struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -74,7 +74,7 @@ func (l *lines) await(t *testing.T, text string) {
 	}
 }
 
-// who is a server of a test.
+// who identifies a server in a test.
 type who struct {
 	name    string
 	id      ident.Server
@@ -154,7 +154,7 @@ func (s *linked) expect(want string) {
 	}
 }
 
-// send sends a frame with a token, followed by bytes that only take room.
+// send sends a frame with a token, followed by padding.
 func (s *linked) send(to ident.Server, token uint64) {
 	s.Lock()
 	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Msg, Token: token})
@@ -164,7 +164,7 @@ func (s *linked) send(to ident.Server, token uint64) {
 
 func (s *linked) route() Route { return Route{Address: s.mesh.Addr().String()} }
 
-// free is an address that nobody listens on.
+// free returns an unused address.
 func free(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

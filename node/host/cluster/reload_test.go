@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// reroute changes what the configuration says of the cluster, and ends what has to end, as Reload does.
+// reroute changes the cluster configuration and closes the affected sessions, as Reload does.
 func (s *linked) reroute(c Options) {
 	s.Lock()
 	closeRemoved := s.mesh.Reload(&c)
@@ -12,8 +12,8 @@ func (s *linked) reroute(c Options) {
 	closeRemoved()
 }
 
-// TestRoutesChangeWhileServersRun adds a route that nobody answers on, and one to a server; then it takes them away: the
-// session ends, and comes back only because the other server has learned where this one is.
+// TestRoutesChangeWhileServersRun adds a dead route and a route to a server, then removes both. The session ends, and comes back only
+// because the other server has learned this one's address.
 func TestRoutesChangeWhileServersRun(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{})
 	gone := Route{Address: free(t)}
@@ -39,7 +39,7 @@ func TestRoutesChangeWhileServersRun(t *testing.T) {
 	a.expect("from 2: 7")
 }
 
-// TestCertificatesBetweenServersAreRenewed has a server that trusts another authority turned away until both know it.
+// TestCertificatesBetweenServersAreRenewed rejects a server with another CA until both servers trust that CA.
 func TestCertificatesBetweenServersAreRenewed(t *testing.T) {
 	server, client := certificates(t)
 	otherServer, otherClient := certificates(t)

@@ -15,8 +15,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// TestSessionsComeAndGoInTurn ends random sessions of servers that all dial each other: for each of them the sessions with
-// another begin and end in turn, and at the end each pair has one.
+// TestSessionsComeAndGoInTurn closes random sessions in a full mesh. Each server must see the sessions with a peer begin and end
+// alternately, and at the end each pair has one.
 func TestSessionsComeAndGoInTurn(t *testing.T) {
 	const servers, rounds = 4, 8
 	seed := uint64(time.Now().UnixNano())
@@ -111,7 +111,7 @@ func meshed(all []*linked) bool {
 	return true
 }
 
-// TestLearnedServersAreForgottenAfterTheirRetries has a server told of one that is not there.
+// TestLearnedServersAreForgottenAfterTheirRetries gossips the address of a server that does not exist.
 func TestLearnedServersAreForgottenAfterTheirRetries(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Retries: 2})
 	other := dialAs(t, a)
@@ -144,7 +144,7 @@ func TestServerLearnsNeitherOfItselfNorOfNonsense(t *testing.T) {
 	}
 }
 
-// TestAddressesWithoutHostAreCompleted are those of servers that listen everywhere.
+// TestAddressesWithoutHostAreCompleted covers servers that listen on all interfaces.
 func TestAddressesWithoutHostAreCompleted(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Listen: "0.0.0.0:0"})
 	own := a.hello
@@ -160,7 +160,7 @@ func TestAddressesWithoutHostAreCompleted(t *testing.T) {
 	}
 }
 
-// TestEndDoesNotWaitForHandshakes ends a server to which others are connected that say nothing.
+// TestEndDoesNotWaitForHandshakes shuts a server down while silent connections are still in their handshake.
 func TestEndDoesNotWaitForHandshakes(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	silent := []*stranger{dialAs(t, a), dialAs(t, a)}
@@ -177,8 +177,8 @@ func TestEndDoesNotWaitForHandshakes(t *testing.T) {
 	}
 }
 
-// TestStrangersKeepNoServerOut has strangers hold more connections than there may be handshakes: the oldest are closed, and a server
-// that comes then is let in.
+// TestStrangersKeepNoServerOut opens more connections than the limit on pending handshakes. The oldest are closed, and a real server can
+// still connect.
 func TestStrangersKeepNoServerOut(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Timeout: time.Hour})
 	first := dialAs(t, a)
@@ -208,7 +208,7 @@ func TestTheNameOfTheClusterProvesNothing(t *testing.T) {
 	a.expect("up b")
 }
 
-// TestTheBusiestAddressGivesWay fills all places from several addresses.
+// TestTheBusiestAddressGivesWay fills all handshake slots from several addresses.
 func TestTheBusiestAddressGivesWay(t *testing.T) {
 	var hs handshakes
 	add := func(address string) *handshake {
@@ -248,7 +248,7 @@ type netAddr string
 func (netAddr) Network() string  { return "tcp" }
 func (a netAddr) String() string { return string(a) }
 
-// TestStrangersAreNotBelieved sends greetings in random order and with random contents, and what is no greeting.
+// TestStrangersAreNotBelieved sends greetings in random order and with random contents, as well as garbage.
 func TestStrangersAreNotBelieved(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)

@@ -51,7 +51,7 @@ func randomMessage(rng *rand.Rand) *pb.Message {
 	return m
 }
 
-// TestMessagesComeBackAsTheyWere encodes messages and reads them; what is cut off or goes on is refused.
+// TestMessagesComeBackAsTheyWere round-trips messages, and checks that truncated input and trailing bytes are rejected.
 func TestMessagesComeBackAsTheyWere(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
@@ -104,7 +104,7 @@ func TestBeatsComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestEncodedForms keeps the bytes of messages, beats and members, which other servers read.
+// TestEncodedForms pins the encoding of messages, beats and members, which other servers read.
 func TestEncodedForms(t *testing.T) {
 	datadriven.RunTest(t, "testdata/codec", func(t *testing.T, d *datadriven.TestData) string {
 		number := func(key string) uint64 {
@@ -154,8 +154,7 @@ func TestEncodedForms(t *testing.T) {
 	})
 }
 
-// FuzzParseMessage gives foreign bytes to the decoder: it takes only what it would write, give or take the length of
-// numbers.
+// FuzzParseMessage feeds arbitrary bytes to the decoder. It may accept only what the encoder would write, apart from the length of varints.
 func FuzzParseMessage(f *testing.F) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	for range 30 {
@@ -173,7 +172,7 @@ func FuzzParseMessage(f *testing.F) {
 	})
 }
 
-// FuzzNextBeat gives foreign bytes to the decoder of beats.
+// FuzzNextBeat feeds arbitrary bytes to the decoder of beats.
 func FuzzNextBeat(f *testing.F) {
 	f.Add(AppendBeat(nil, &Beat{Group: 1, From: 1, To: 2, Term: 3, Commit: 4, Context: []byte("12345678")}))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -191,7 +190,7 @@ func FuzzNextBeat(f *testing.F) {
 	})
 }
 
-// FuzzParseMembers gives foreign bytes to the decoder of members.
+// FuzzParseMembers feeds arbitrary bytes to the decoder of members.
 func FuzzParseMembers(f *testing.F) {
 	f.Add(AppendMembers(nil, []Member{{ID: 1, Server: 2}, {ID: 3, Server: 4, Learner: true}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
