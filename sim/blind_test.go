@@ -9,8 +9,8 @@ import (
 	"weir/sim/trace"
 )
 
-// TestNothingIsLostWhileCatalogsAreDamaged has the catalogs of most servers, and of all, damaged for a while: nobody takes that
-// for absence, operators are told, and when the bytes are back so is everything that was acknowledged.
+// TestNothingIsLostWhileCatalogsAreDamaged temporarily damages the catalog on most or all servers. No server mistakes that for absence, the
+// damage is logged, and once the bytes are restored every acknowledged write is back.
 func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 	struck := map[bool]int{}
 	for seed := range uint64(12) {
@@ -46,7 +46,7 @@ func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 	}
 }
 
-// reports counts what the logs say about damaged catalogs, and about one that nobody has.
+// reports counts the log lines about a damaged catalog, and those that refuse to create a new one.
 func reports(tr *trace.Trace) (damaged, told int) {
 	for i := range tr.Records {
 		text := tr.Records[i].Text

@@ -7,8 +7,8 @@ import (
 	"weir/sim/plan"
 )
 
-// A seed gives a plan, and the plan a run: a server, its clients, and what fails. What is wrong is found, and whoever has the seed sees the
-// same run again.
+// A seed determines a plan, and the plan a run: a server, its clients and the faults. The run is checked for violations, and the same seed
+// reproduces it exactly.
 func ExampleRun() {
 	seed := uint64(17)
 	first := sim.Run(plan.Generate(seed, plan.Options{}), sim.Options{})

@@ -6,8 +6,8 @@ import (
 	"weir/sim/plan"
 )
 
-// TestOneServerBecomesAClusterAndBack has a server with streams restart as the first one of a cluster, and the streams get replicas on the others.
-// In the end one of the three goes on alone.
+// TestOneServerBecomesAClusterAndBack restarts a standalone server as the first of a cluster, and replicates its streams to the others. In
+// the end one of the three continues standalone.
 func TestOneServerBecomesAClusterAndBack(t *testing.T) {
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

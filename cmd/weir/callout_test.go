@@ -18,12 +18,12 @@ import (
 	"weir/node/auth"
 )
 
-// guard is a service that decides who clients are: those with the password "open" get into the account that they name.
+// guard is an auth callout service. It admits clients with the password "open" to the account that they name.
 type guard struct {
 	t       *testing.T
 	account identity
 	curve   nkeys.KeyPair                       // nil: nothing is encrypted
-	place   func(user *jwt.UserClaims) identity // returns who signs the user
+	place   func(user *jwt.UserClaims) identity // returns the signer of the user JWT
 }
 
 func (g *guard) serve(nc *nats.Conn) {
@@ -72,7 +72,7 @@ func (g *guard) answer(m *nats.Msg) []byte {
 	return text
 }
 
-// enters reports who a client is that connects with the options, and fails the test when it is not the wanted one; "" is nobody.
+// enters connects with the options and checks that the client's user info contains want; "" expects an authorization error.
 func (s *server) enters(want string, options ...nats.Option) {
 	s.t.Helper()
 	nc, err := nats.Connect(s.url, append(options, nats.NoReconnect(), nats.Timeout(patience))...)
@@ -119,7 +119,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			}
 			write("")
 			s := startServer(t, t.TempDir(), "-c", file)
-			s.enters("", nats.UserInfo("APP", "open")) // nobody answers yet
+			s.enters("", nats.UserInfo("APP", "open")) // the service is not running yet
 			service := s.connect(nats.UserInfo("auth", "pw"))
 			g.serve(service)
 			s.enters(`"account":"APP"`, nats.UserInfo("APP", "open"))
@@ -148,7 +148,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			case <-time.After(patience):
 				t.Error("what the service denies is permitted")
 			}
-			// A reload of the users asks nobody again.
+			// Reloading the users does not repeat the callout for connected clients.
 			service.Close()
 			write("max_connections: 99\n")
 			s.reload(file, strings.Replace(content(t, file), "password: pw", "password: other", 1), "Reloaded: accounts")
@@ -168,8 +168,8 @@ func content(t *testing.T, file string) string {
 	return string(text)
 }
 
-// TestServiceOfOperatorsPlacesClients has an account whose users are decided about by a service of it, which may place them in another
-// account. Clients without any JWT are the default sentinel, who may do nothing by itself.
+// TestServiceOfOperatorsPlacesClients has an account whose callout service authenticates its users and may place them in another account.
+// Clients without a JWT become the default sentinel, which has no permissions of its own.
 func TestServiceOfOperatorsPlacesClients(t *testing.T) {
 	operator, callout, app, system := newIdentity(t, nkeys.CreateOperator), newIdentity(t, nkeys.CreateAccount), newIdentity(t, nkeys.CreateAccount),
 		newIdentity(t, nkeys.CreateAccount)

@@ -166,7 +166,7 @@ type seen struct {
 	State     jetstream.StreamState
 	Messages  []stored
 	Consumers []jetstream.ConsumerInfo
-	// Redelivered is what the consumer "half" gets again, and in which delivery.
+	// Redelivered maps the messages redelivered to the consumer "half" to their delivery counts.
 	Redelivered map[uint64]uint64
 }
 
@@ -193,7 +193,7 @@ func (s *site) look(name string) *seen {
 	v.Messages = slices.DeleteFunc(all, func(m stored) bool { return m.Seq == 0 })
 	list := stream.ListConsumers(ctx)
 	for consumer := range list.Info() {
-		// Where a consumer stands among messages that are gone makes no difference: it goes on with the first that is there.
+		// A consumer's position among removed messages is irrelevant: it resumes at the stream's first message.
 		consumer.Delivered.Stream = max(consumer.Delivered.Stream+1, info.State.FirstSeq) - 1
 		v.Consumers = append(v.Consumers, *consumer)
 	}

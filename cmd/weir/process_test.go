@@ -44,7 +44,7 @@ type server struct {
 	ended chan error
 }
 
-// buffer collects what a process writes, and tells who waits for a text when it is there.
+// buffer collects the output of a process and lets a test wait for a text in it.
 type buffer struct {
 	mu     sync.Mutex
 	text   bytes.Buffer

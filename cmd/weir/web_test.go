@@ -32,8 +32,8 @@ func (s *server) webURL() string {
 	return ports.WebSocket[0]
 }
 
-// TestWebSocketsAreClientsLikeOthers has a server with protected WebSockets, whose users prove themselves by CONNECT or by
-// cookies, and one user who may connect in no other way.
+// TestWebSocketsAreClientsLikeOthers runs a server with protected WebSockets. Users authenticate by CONNECT or by cookies, and one user may
+// connect only by WebSocket.
 func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 	dir := t.TempDir()
 	a := newAuthority(t, dir)

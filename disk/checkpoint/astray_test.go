@@ -8,8 +8,8 @@ import (
 	"weir/disk/memfs"
 )
 
-// TestWritesThatTheDeviceLostAreFoundOut has the device say yes to writes that it loses or puts elsewhere, while the store
-// continues: nothing that it reads back is taken for what was written, and a file of the next generation holds the state.
+// TestWritesThatTheDeviceLostAreFoundOut has the device acknowledge writes that it loses or misdirects. The store never returns wrong data
+// as valid, and the file of the next generation holds the correct state.
 func TestWritesThatTheDeviceLostAreFoundOut(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range uint64(300) {

@@ -23,7 +23,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// twin is the naive checkpoint.
+// twin is the reference model of a checkpoint.
 type twin struct {
 	index    uint64
 	meta     string
@@ -332,7 +332,7 @@ func newStore(fs vfs.FS, dir string) *Store {
 
 func load(fs vfs.FS, dir string) (State, error) { return Load(fs, dir, testGroup) }
 
-// TestCheckpointOfAnotherGroupIsDamage: a file that a mistake in a restore, or a misdirected write, has put into the place of another.
+// TestCheckpointOfAnotherGroupIsDamage covers a file that a faulty restore or a misdirected write has put in the wrong group.
 func TestCheckpointOfAnotherGroupIsDamage(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	must(t, newStore(fs, "g").Write(Update{Index: 1, Put: []Section{{1, []byte("x")}}}))

@@ -36,7 +36,7 @@ func pinned(p *Pin) (twin, error) {
 	return t, nil
 }
 
-// TestPinnedStateStaysReadable writes on behind pins, so much that files are rewritten, and replaces the state.
+// TestPinnedStateStaysReadable pins states, writes enough to rewrite the files, and replaces the state.
 func TestPinnedStateStaysReadable(t *testing.T) {
 	for seed := range uint64(6) {
 		rng := rand.New(rand.NewPCG(seed, 5))

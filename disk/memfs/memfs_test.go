@@ -302,7 +302,7 @@ func TestKilledProcessLeavesUnsyncedBytesUnsynced(t *testing.T) {
 	}
 }
 
-// TestKeepAllIsWhatReadersSee also holds the incremental durable content against the visible one after a Sync.
+// TestKeepAllIsWhatReadersSee also compares the incremental durable content with the visible content after a Sync.
 func TestKeepAllIsWhatReadersSee(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	f := New(Options{})
@@ -354,8 +354,8 @@ func TestLostAndStrayWritesAreReportedAsDone(t *testing.T) {
 	}
 }
 
-// TestUndeceivedDiskIsWhatItSaid lies about syncs, loses a write and puts another elsewhere, and takes it all back: a power loss
-// then leaves what an honest disk leaves.
+// TestUndeceivedDiskIsWhatItSaid fakes syncs, loses one write and misdirects another, and then undoes these faults. A power loss must then
+// leave the same data as on an honest disk.
 func TestUndeceivedDiskIsWhatItSaid(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 9))

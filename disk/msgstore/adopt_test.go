@@ -23,8 +23,8 @@ func stateOf(t *testing.T, x *Index, id BlockID) BlockState {
 	return BlockState{}
 }
 
-// filled returns files with the messages of some sequences, all of one size, in one block that was copied from another, so
-// that it lists its sequences.
+// filled returns files with equally sized messages at the given sequences. They are in one rewritten block, which therefore lists its
+// sequences.
 func filled(t *testing.T, seqs []uint64) (*Files, *Index, BlockID) {
 	t.Helper()
 	files := NewFiles(memfs.New(memfs.Options{}), "s", 0)
@@ -83,7 +83,7 @@ func TestBlockWithOtherMessagesDoesNotSuit(t *testing.T) {
 	}
 }
 
-// TestSuitingBlockIsWhole spoils every byte of a block: one that was read whole and suits still gives every message.
+// TestSuitingBlockIsWhole corrupts each byte of a block in turn. If Suits accepts the block after a full read, every message is readable.
 func TestSuitingBlockIsWhole(t *testing.T) {
 	files, x, id := filled(t, []uint64{3, 50, 299})
 	state := stateOf(t, x, id)
@@ -108,8 +108,7 @@ func TestSuitingBlockIsWhole(t *testing.T) {
 	}
 }
 
-// TestScrubLooksAtWhatIsWritten spoils a message of a block that still grows: it is found, and what is not written yet is
-// not missed.
+// TestScrubLooksAtWhatIsWritten corrupts a message of an open block. The scrub finds it, and does not report unwritten messages as missing.
 func TestScrubLooksAtWhatIsWritten(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	files := NewFiles(fs, "s", 0)
@@ -140,7 +139,7 @@ func TestScrubLooksAtWhatIsWritten(t *testing.T) {
 	}
 }
 
-// TestEraseClearsBothPlaces erases a message just after a block was copied, by its old place and by its new one.
+// TestEraseClearsBothPlaces erases a message just after its block was rewritten, at both its old and its new location.
 func TestEraseClearsBothPlaces(t *testing.T) {
 	secret := bytes.Repeat([]byte{50}, 50)
 	for _, old := range []bool{true, false} {

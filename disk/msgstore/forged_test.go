@@ -57,8 +57,8 @@ func TestDamagedHeaderCostsNoMessage(t *testing.T) {
 	}
 }
 
-// TestPayloadIsNotReadAsMessages damages the size of a message, so that a reader who follows it comes into the payload, where a client
-// has laid out other messages.
+// TestPayloadIsNotReadAsMessages damages the size of a message so that it points into the payload, where a client has forged other
+// messages.
 func TestPayloadIsNotReadAsMessages(t *testing.T) {
 	const at, lead = blockHeaderBytes, 50
 	start := at + headBytesMax + 1 + lead // of the forged message in the block

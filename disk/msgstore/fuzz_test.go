@@ -26,7 +26,7 @@ func FuzzDecodeState(f *testing.F) {
 	})
 }
 
-// oldForm is that of blocks without seals: with them, a fuzzer would not come beyond the first check.
+// oldForm is the block format without seals, which would stop a fuzzer at the first check.
 var oldForm = &form{old: true}
 
 func FuzzScanBlock(f *testing.F) {

@@ -13,7 +13,7 @@ import (
 	"weir/disk/vfs"
 )
 
-// TestSharedPayloadsAreLaidOutAlike compares what is written of messages with and without payloads that are shared.
+// TestSharedPayloadsAreLaidOutAlike compares the bytes written for messages with shared and with copied payloads.
 func TestSharedPayloadsAreLaidOutAlike(t *testing.T) {
 	const blockBytes = 4096
 	written := map[bool]map[BlockID][]byte{}
@@ -210,8 +210,8 @@ func TestDamagedMessageIsCorruptNotAbsent(t *testing.T) {
 	}
 }
 
-// TestMessageAtThePlaceOfAnotherIsCorrupt reads whole messages under the sequences of others: a write that went astray, or
-// an index that is wrong, must not pass one message off as another.
+// TestMessageAtThePlaceOfAnotherIsCorrupt reads intact messages under the wrong sequences: a misdirected write or a wrong index must not
+// pass one message off as another.
 func TestMessageAtThePlaceOfAnotherIsCorrupt(t *testing.T) {
 	s := newStore(IndexOptions{BlockBytes: 4096})
 	rng := rand.New(rand.NewPCG(3, 3))
@@ -251,8 +251,8 @@ func TestFailedWriteFailsEverySyncAfterwards(t *testing.T) {
 	}
 }
 
-// TestFilesAreSyncedBeforeTheyAreClosed holds that no file is closed with bytes of which nobody will hear that they could
-// not be written.
+// TestFilesAreSyncedBeforeTheyAreClosed checks that no file is closed with unsynced bytes, since an error in writing them back would go
+// unnoticed.
 func TestFilesAreSyncedBeforeTheyAreClosed(t *testing.T) {
 	for _, blocks := range []int{1, 2 * FilesOpenMax} {
 		s := newStore(IndexOptions{BlockBytes: 4096})

@@ -34,7 +34,7 @@ func same(a, b Msg) bool {
 		bytes.Equal(a.Payload, b.Payload)
 }
 
-// store is an index with its files and the naive twin: a map.
+// store is an index with its files, and a map as the reference model.
 type store struct {
 	options  IndexOptions
 	fs       *memfs.FS
@@ -67,7 +67,7 @@ func (s *store) save() error {
 	return s.files.RemoveExcept(s.index.Blocks(nil))
 }
 
-// saveFails does what a checkpoint does that cannot be written.
+// saveFails acts like a checkpoint whose write fails.
 func (s *store) saveFails() {
 	var gone []uint64
 	for _, section := range s.index.TakeState() {
@@ -189,7 +189,7 @@ func (s *store) step(rng *rand.Rand) error {
 	return nil
 }
 
-// rewrite carries out an order, with things happening before its outcome arrives.
+// rewrite executes a rewrite order, and changes the store before its result arrives.
 func (s *store) rewrite(rng *rand.Rand) error {
 	if err := s.write(); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// naiveSum is the payload sum as its definition says, in arithmetic of any width.
+// naiveSum computes the payload sum from its definition, in arbitrary precision.
 func naiveSum(k *Key, p []byte) uint64 {
 	level := 0
 	for limit := leafBytes; len(p) > limit; limit *= leafBytes / sumBytes {
@@ -77,8 +77,8 @@ func TestPayloadSumIsAsDefined(t *testing.T) {
 	}
 }
 
-// TestChecksumsOfClientsDoNotPass makes the frames that a client can make who knows everything but the secret: of version 1, with
-// checksums of its own, and with keys of secrets that it can think of.
+// TestChecksumsOfClientsDoNotPass forges frames as a client could that knows everything but the secret: in version 1, with its own
+// checksums, and with keys from guessable secrets.
 func TestChecksumsOfClientsDoNotPass(t *testing.T) {
 	old, err := hex.DecodeString("4525af0f3700000001000000f5fec8b90100010000000000000000000000000000000000000000000000010000000000000000000000" +
 		"000000000000000000000000000000000000")

@@ -112,7 +112,7 @@ func TestManifestOfAnotherVersionIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzManifest holds what is parsed against what is appended.
+// FuzzManifest checks that every manifest that parses encodes back to the same bytes.
 func FuzzManifest(f *testing.F) {
 	f.Add(AppendManifest(nil, &Manifest{Index: 9, Term: 3, Sections: 2, Bytes: 40, Digest: 1 << 63, Blocks: 1}))
 	f.Add([]byte{})

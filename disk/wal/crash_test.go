@@ -14,7 +14,7 @@ import (
 	"weir/spec/ident"
 )
 
-// crashRun drives a log and, at every call to the disk, checks what every crash there would leave.
+// crashRun drives a log and, at every disk call, checks the image that each kind of crash would leave.
 type crashRun struct {
 	opts     Options
 	versions []twin // since the newest durable one
@@ -225,7 +225,7 @@ func checkDamage(fs *memfs.FS, state twin, opts Options) (damaged int, err error
 	if err := l.Close(); err != nil {
 		return 0, err
 	}
-	// What was reported once is reported again, after more appends too.
+	// Damage that was reported once is reported again, also after more appends.
 	_, again, err := Open(fs, "wal", opts)
 	if err != nil {
 		return 0, err
@@ -381,9 +381,9 @@ func TestFailedSyncPoisonsTheLog(t *testing.T) {
 	}
 }
 
-// TestHalfAppendsLeaveNothingBehind lets appends of many frames fail half-way, so that whole frames of theirs lie behind the
-// end. The segment continues something shorter, and nothing that was refused ever follows it, also where that ends with
-// a page, so that no padding is written after it.
+// TestHalfAppendsLeaveNothingBehind fails appends of many frames half-way, leaving intact frames after the end of the log. A shorter append
+// follows in the same segment. The failed frames must never be recovered, even if that append ends at a page boundary and so writes no
+// padding.
 func TestHalfAppendsLeaveNothingBehind(t *testing.T) {
 	for size := 0; size < pageBytes; size += 8 {
 		fs := memfs.New(memfs.Options{})
@@ -419,7 +419,7 @@ func TestHalfAppendsLeaveNothingBehind(t *testing.T) {
 	}
 }
 
-// TestLogWithoutSegmentsIsDamaged removes every segment of a log that was synced: nobody may take that for a new log.
+// TestLogWithoutSegmentsIsDamaged removes every segment of a synced log, which must not be mistaken for a new log.
 func TestLogWithoutSegmentsIsDamaged(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	l, _, err := Open(fs, "wal", Options{})

@@ -18,9 +18,9 @@ import (
 // plantedSecret is the secret of every segment with the planted fault known-secret.
 var plantedSecret = record.Secret{1}
 
-// forge returns a payload full of frames of the log, made to stand at the offset of a file. They are for the present use of the file
-// and for the coming ones, of this format and the one before it, and give a group of somebody else another state. Everything that
-// is needed for them a client can know, except for the secrets.
+// forge returns a payload of forged log frames for the given file offset. They target the current and future uses of the file, in this
+// format and the previous one, and change the state of the victim group. They use only what a client can know, which is everything but the
+// secrets.
 func forge(at int64, segment uint64, size int, victim ident.Group) []byte {
 	payload := bytes.Repeat([]byte{'.'}, int(-at)&(record.Align-1))
 	for target := segment; len(payload) < size; target++ {
@@ -53,7 +53,7 @@ func appendOldFrame(dst []byte, typ record.Type, payload []byte, at record.Place
 	return append(dst, make([]byte, -(len(h)+len(payload))&(record.Align-1))...)
 }
 
-// whereTo returns the place that the marker in the writes would get, as a client finds out who tries it on a server of its own.
+// whereTo returns where the marker in the writes would be stored, as a client could find out on a server of its own.
 func whereTo(t *testing.T, fs *memfs.FS, opts Options, ws []Write, marker []byte) (segment uint64, at int64) {
 	image := fs.Crash(memfs.KeepAll, 0)
 	l, _, err := Open(image, "wal", opts)
@@ -64,8 +64,8 @@ func whereTo(t *testing.T, fs *memfs.FS, opts Options, ws []Write, marker []byte
 	return l.id, int64(bytes.Index(data, marker))
 }
 
-// TestPayloadsAreNeverTakenForFrames lets a client publish frames of the log into it, for the very places where they will lie, and
-// tries every crash, while segments are used again and again. The number of the first segment is high, as in a log that is old.
+// TestPayloadsAreNeverTakenForFrames publishes forged log frames that match the offsets where they will be stored, and tries every crash
+// while segments are recycled. The first segment has a high number, as in an old log.
 func TestPayloadsAreNeverTakenForFrames(t *testing.T) {
 	states := 0
 	for seed := range uint64(3) {
@@ -147,7 +147,7 @@ func forgery(t *testing.T, seed uint64, opts Options) (states int, err error) {
 	return c.states, c.failure
 }
 
-// TestGroupThatBeginsAnewWithoutAnEndIsDamaged: no record but a Drop may take what a group has.
+// TestGroupThatBeginsAnewWithoutAnEndIsDamaged: only a Drop record may discard a group's data.
 func TestGroupThatBeginsAnewWithoutAnEndIsDamaged(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		fs := memfs.New(memfs.Options{})

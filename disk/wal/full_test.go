@@ -7,8 +7,8 @@ import (
 	"weir/disk/record"
 )
 
-// TestFirstStartsOnAFullDiskLeaveNoDamage starts a new log where there is room for a part of what the start writes, several times: none of
-// the starts that failed acknowledged anything.
+// TestFirstStartsOnAFullDiskLeaveNoDamage repeatedly opens a new log on a disk with room for only part of the initial writes. The failed
+// starts acknowledged nothing, so they must not count as damage.
 func TestFirstStartsOnAFullDiskLeaveNoDamage(t *testing.T) {
 	for room := range int64(300) {
 		for more := int64(0); more <= 90; more += 30 {

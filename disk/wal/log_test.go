@@ -32,7 +32,7 @@ func TestAppendIsOneWriteAndOneSync(t *testing.T) {
 	}
 }
 
-// TestFewAppendsMakeTheFileLonger: a log that nobody prepared reaches the end of its file once per share of a segment.
+// TestFewAppendsMakeTheFileLonger: a segment that was not prepared grows by a fixed share of its size, not with each append.
 func TestFewAppendsMakeTheFileLonger(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	const segment, size = 1 << 20, 3000
@@ -54,7 +54,7 @@ func TestFewAppendsMakeTheFileLonger(t *testing.T) {
 	}
 }
 
-// TestAppendNeedsNoRoomForZeros: a disk that has room for an append and not for the zeros ahead takes the append.
+// TestAppendNeedsNoRoomForZeros: an append succeeds if it fits on the disk, even if the zero fill after it does not.
 func TestAppendNeedsNoRoomForZeros(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	l, _, err := Open(fs, "wal", Options{SegmentBytes: 1 << 20})

@@ -12,7 +12,7 @@ import (
 	"weir/spec/ident"
 )
 
-// twin is the naive log: what each group has, as one string per group.
+// twin is the reference model of the log: the state of each group as a string.
 type twin map[ident.Group]twinGroup
 
 type twinGroup struct {
@@ -77,8 +77,8 @@ func describe(g Group) string {
 	return t.String()
 }
 
-// check reports whether every group of the recovered log is as in one of the versions, the same or not for each group,
-// and no group is missing that all versions have.
+// check returns an error unless each recovered group matches one of the versions, not necessarily the same one, and no group that all
+// versions have is missing.
 func check(rec Recovered, versions []twin, damaged map[ident.Group]bool) error {
 	seen := map[ident.Group]bool{}
 	for _, g := range rec.Groups {

@@ -12,7 +12,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// content is what an archive holds.
+// content is a decoded archive.
 type content struct {
 	state     jsapi.StreamState
 	consumers []Consumer

@@ -34,7 +34,7 @@ func (p part) append(dst []byte) []byte {
 	}
 }
 
-// same reads the part and reports whether it is what was written.
+// same reads the part back and reports whether it is unchanged.
 func (p part) same(r *Reader) bool {
 	switch p.kind {
 	case 0:

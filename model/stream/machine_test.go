@@ -226,7 +226,7 @@ func (w *world) save() {
 	}
 }
 
-// crash replaces the machine by one made of the saved sections and the log behind them.
+// crash replaces the machine with one restored from the saved sections and the log after them.
 func (w *world) crash() {
 	restored := New(options(&w.twin.config))
 	if len(w.saved) == 0 {

@@ -11,7 +11,7 @@ import (
 	"weir/model/seqset"
 )
 
-// TestMessagesGoTogetherAsTheyDoOneByOne removes ranges, subjects and random messages from two equal machines, from one of them one by one.
+// TestMessagesGoTogetherAsTheyDoOneByOne removes ranges, subjects and random messages from two equal machines, in bulk and singly.
 func TestMessagesGoTogetherAsTheyDoOneByOne(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for round := range 30 {

@@ -229,8 +229,8 @@ func show(effects []effect.Effect) (text string) {
 	return text
 }
 
-// TestResetAfterTheLimitPerSubjectChanged resets a consumer of last_per_subject after the stream began, or ceased, to keep one
-// message per subject: on the replica that has applied everything and on one that came from a checkpoint.
+// TestResetAfterTheLimitPerSubjectChanged resets a last_per_subject consumer after the stream began, or ceased, to keep one message per
+// subject. It does so on a replica that applied the whole log and on one restored from a checkpoint.
 func TestResetAfterTheLimitPerSubjectChanged(t *testing.T) {
 	for _, from := range []int64{1, -1} {
 		t.Run(fmt.Sprint("from ", from), func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"weir/model/stream/retention"
 )
 
-// queue is a machine with interest retention and a time that passes with each entry.
+// queue is a machine with interest retention whose clock advances with each entry.
 type queue struct {
 	*Machine
 	index uint64
@@ -75,8 +75,8 @@ func TestResetKeepsWhatReachedMaxDeliver(t *testing.T) {
 	}
 }
 
-// TestSweepOfManyMessagesIsSliced deletes a consumer that alone owed more messages than one entry may examine: Ticks remove
-// the rest, also after a restart in between, and what another consumer owes stays.
+// TestSweepOfManyMessagesIsSliced deletes a consumer that was the last to hold more messages than one entry may examine. Ticks remove the
+// rest, also across a restart, and messages that another consumer still needs stay.
 func TestSweepOfManyMessagesIsSliced(t *testing.T) {
 	const messages = 2*retention.SweepMax + 100
 	q := newQueue(jsapi.InterestRetention)
@@ -116,7 +116,7 @@ func TestSweepOfManyMessagesIsSliced(t *testing.T) {
 	}
 }
 
-// TestManySweepsBecomeOne bounds how many sweeps wait.
+// TestManySweepsBecomeOne checks the bound on pending sweeps.
 func TestManySweepsBecomeOne(t *testing.T) {
 	q := newQueue(jsapi.InterestRetention)
 	q.apply(putConsumer("big", "S.big"), putConsumer("stays", "S.none"))
@@ -163,8 +163,8 @@ func TestExhaustedMessagesAreForgottenWithTheirStream(t *testing.T) {
 	}
 }
 
-// TestRollupMovesConsumers rolls up a stream from which the limit per subject has removed the earlier message already: the
-// consumer goes on at the new one, as it does without the limit.
+// TestRollupMovesConsumers rolls up a stream whose per-subject limit has already removed the earlier message. The consumer resumes at the
+// new message, as it does without the limit.
 func TestRollupMovesConsumers(t *testing.T) {
 	for _, limit := range []int64{-1, 1, 2} {
 		q := newQueue(jsapi.LimitsRetention)

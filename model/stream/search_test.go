@@ -30,7 +30,7 @@ func (s *searched) remove(seq uint64) {
 	s.m.Apply(s.m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &c), &effect.List{})
 }
 
-// want looks at all messages.
+// want computes the expected result by a full scan.
 func (s *searched) want(pattern string, newest bool, from uint64) (found uint64) {
 	for seq, ok := s.m.index.Live().Next(from); ok; seq, ok = s.m.index.Live().Next(seq + 1) {
 		if subject.Matches(s.m.index.Subject(seq), pattern) {

@@ -139,7 +139,7 @@ func TestRestoredMachineHasItsDuplicateWindow(t *testing.T) {
 	}
 }
 
-// threePublished is a stream that keeps two messages of a subject and has got three, with the ids 0 to 2.
+// threePublished returns a stream that keeps two messages per subject, after three publishes with the ids 0 to 2.
 func threePublished() *Machine {
 	config := dedupConfig()
 	config.MaxMsgsPerSubject = 2

@@ -16,7 +16,7 @@ import (
 	"weir/model/jsapi"
 )
 
-// teller runs one story: a file of commands, each with the effects that it has.
+// teller runs one story: a file of commands and their expected effects.
 type teller struct {
 	m     *Machine
 	clock time.Duration

@@ -100,7 +100,7 @@ func (t *twin) dropOldest(list []twinMsg) {
 	t.drop(func(m twinMsg) bool { return m.seq == list[0].seq })
 }
 
-// publish returns the sequence, whether it is that of a duplicate, and the refusal.
+// publish returns the sequence, whether the message is a duplicate, and the error if it is rejected.
 func (t *twin) publish(p twinPublish) (seq uint64, duplicate bool, refusal string) {
 	if refusal = t.refuseEarly(p); refusal != "" {
 		return 0, false, refusal

@@ -10,7 +10,7 @@ import (
 	"weir/sim/plants"
 )
 
-// eventsMax is how long the run of a lesson may be: it has to run in a browser while somebody waits.
+// eventsMax bounds the run of a lesson, which has to finish in a browser while the reader waits.
 const eventsMax = 20_000
 
 // planOf returns the plan of a lesson.

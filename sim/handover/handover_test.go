@@ -26,8 +26,8 @@ func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 	}
 }
 
-// TestNoPublishIsRefusedWhileServersEnd has servers end in order, one after the other, while leaders step down. Clients of such a
-// server may lose an answer with their connection; nobody hears that there is no stream.
+// TestNoPublishIsRefusedWhileServersEnd shuts servers down cleanly, one after the other, while leaders step down. Their clients may lose a
+// response with the connection, but none is told that there is no stream.
 func TestNoPublishIsRefusedWhileServersEnd(t *testing.T) {
 	for seed := range uint64(4) {
 		var faults []plan.Fault

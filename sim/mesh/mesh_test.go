@@ -13,7 +13,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// server is what a host of the tests knows of one server.
+// server is the test host's state for one server.
 type server struct {
 	gen   uint32
 	up    map[ident.Server]bool

@@ -107,7 +107,7 @@ func (s *server) say(id ident.Conn, text string) {
 	}
 }
 
-// heard is what each client received, in order by publisher; what the server itself says has no publisher.
+// heard returns what each client received, in order per publisher; the server's own messages have no publisher.
 func (s *server) heard() map[string][]string {
 	heard := map[string][]string{}
 	for id, data := range s.received { // order-free: each client has keys of its own, and groups one publisher at a time
@@ -207,10 +207,10 @@ func TestReadersDoWhatTheEngineDoes(t *testing.T) {
 	}
 }
 
-// shown is what monitoring shows of clients, accounts and subscriptions.
+// shown returns the monitoring data for clients, accounts and subscriptions.
 func (s *server) shown() string {
 	snapshot := s.node.Engine().Snapshot((*clock)(s).Now(), monitor.Want{Connections: true, Subscriptions: true})
-	// The engine also looks up who would get an answer, for clients with permissions, and its memory of subjects is another one.
+	// These counters differ: the engine also matches reply subjects for clients with permissions, and has its own subject cache.
 	snapshot.Subscriptions.Matches, snapshot.Subscriptions.Hits = 0, 0
 	for i := range snapshot.Tenants {
 		snapshot.Tenants[i].Interest.Matches, snapshot.Tenants[i].Interest.Hits = 0, 0

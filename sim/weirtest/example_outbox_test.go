@@ -32,7 +32,7 @@ func (o *outbox) next() (id int, event string, ok bool) {
 func (o *outbox) relay(ctx context.Context, js jetstream.JetStream) {
 	for id, event, ok := o.next(); ok; id, event, ok = o.next() {
 		if publish(ctx, js, id, event) != nil {
-			continue // Nobody knows whether it is stored. The next attempt has the same id, so that it is stored once.
+			continue // The outcome is unknown. The next attempt has the same id, so the message is stored only once.
 		}
 		o.mu.Lock()
 		o.sent++

@@ -64,7 +64,7 @@ func (a *attacker) do(server int, o *hostile.Operation) {
 	}
 }
 
-// TestClusterOutlivesHostileClient has a client do to a cluster what it can, while leaders fail. Somebody else's stream goes on.
+// TestClusterOutlivesHostileClient lets a client attack a cluster while leaders fail. Another client's stream must keep working.
 func TestClusterOutlivesHostileClient(t *testing.T) {
 	weirtest.Simulate(t, *hostileSeeds, func(t *testing.T, c *weirtest.Cluster) {
 		js, err := jetstream.New(c.Connect())

@@ -29,7 +29,7 @@ type source struct {
 	hits    map[int]bool   // excused lines that a rule asked about
 }
 
-// module is what the rules look at: every file outside testdata, with types for all but the test files.
+// module is the input of the rules: every file outside testdata, with types for all but the test files.
 type module struct {
 	path    string // module path, the prefix of its import paths
 	sources []*source

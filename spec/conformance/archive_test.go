@@ -79,7 +79,7 @@ func bringBack(t *testing.T, nc *nats.Conn, config *jsapi.StreamConfig, data []b
 	return refused
 }
 
-// held is what clients see of a stream and its consumers.
+// held returns a stream and its consumers as clients see them.
 func held(t *testing.T, nc *nats.Conn, name string) map[string]any {
 	t.Helper()
 	all := map[string]any{}

@@ -19,7 +19,7 @@ type sourceCase struct {
 	name string
 	// before are requests to the API and messages, in the order of their lines: "STREAM.CREATE.@A {...}", or "> subject payload".
 	before string
-	// copies is what the stream @C is created with, beside its name.
+	// copies is the configuration of the stream @C, apart from its name.
 	copies string
 	// after is like before, once @C exists and has what before has published.
 	after string
@@ -86,7 +86,7 @@ CONSUMER.DURABLE.CREATE.@A.V {"stream_name":"@A","config":{"durable_name":"V","d
 // copied is a message of the stream that copies.
 type copied struct{ Source, Subject, Header, Data string }
 
-// outcome is what a server makes of a case.
+// outcome is a server's result for one case.
 type outcome struct {
 	Answers  []string
 	Messages []copied

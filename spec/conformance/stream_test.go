@@ -35,7 +35,7 @@ type streamRun struct {
 	oracle  *oracle.Stream
 	// now is the oracle's clock. It only has to grow: nothing expires within a run.
 	now int64
-	// trace is what was done so far.
+	// trace lists the operations so far.
 	trace []string
 }
 
@@ -96,7 +96,7 @@ func (r *streamRun) drawSubject() string {
 	return r.name + "." + oneOf(r.t, "subject", "a", "b", "a.b", "c.b", "c")
 }
 
-// prefix is what subjects begin with.
+// prefix returns the common prefix of the run's subjects.
 func (r *streamRun) prefix() string {
 	if r.mirrors != "" {
 		return r.mirrors

@@ -113,7 +113,7 @@ func connect(options ...nats.Option) (*nats.Conn, error) {
 	return nc, nil
 }
 
-// fataler is what *testing.T and *rapid.T have in common.
+// fataler is the common subset of *testing.T and *rapid.T.
 type fataler interface {
 	Helper()
 	Fatalf(format string, args ...any)

@@ -71,7 +71,7 @@ func (r *catalogRun) drawView() {
 	}
 }
 
-// change draws one member of a configuration anew.
+// change sets one field of a configuration to a new random value.
 func (r *catalogRun) change(c *jsapi.StreamConfig) {
 	switch r.IntN(10) {
 	case 0:

@@ -387,7 +387,7 @@ func (r *machineRun) recover() {
 }
 
 // TestMachineAgreesWithOracle runs random sequences on both. ORACLE_SEQUENCES=100000 asks for that many of 50 steps, with one line for
-// each thousand if -v is given; ORACLE_FROM goes on behind that many.
+// each thousand if -v is given; ORACLE_FROM skips that many sequences.
 func TestMachineAgreesWithOracle(t *testing.T) {
 	long := os.Getenv("ORACLE_SEQUENCES")
 	if long == "" {

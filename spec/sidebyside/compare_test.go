@@ -188,7 +188,7 @@ func (s *sequence) soften(said object) {
 	}
 }
 
-// strip removes members that hold random names or say who answers.
+// strip removes fields that hold random names or identify the responding server.
 func strip(value any) {
 	switch v := value.(type) {
 	case map[string]any:

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// step is what a sequence does at once: a client sends text, or time passes.
+// step is one action of a sequence: a client sends text, or time passes.
 type step struct {
 	client int
 	text   string
@@ -26,7 +26,7 @@ func (s step) purges() bool {
 	return strings.Contains(s.text, "STREAM.PURGE") || strings.Contains(s.text, "Nats-Rollup") || strings.Contains(s.text, "Nats-Schedule")
 }
 
-// gist is what the difference is about, without numbers.
+// gist summarizes the difference, without numbers.
 func (s *sequence) gist() string {
 	var lines []string
 	for line := range strings.Lines(s.difference) {

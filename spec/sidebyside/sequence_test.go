@@ -75,7 +75,7 @@ type sequence struct {
 	name  string
 	steps []step
 	trace []string
-	// difference is what the servers did otherwise in the last step; empty if they agree.
+	// difference describes how the servers disagreed in the last step; empty if they agree.
 	difference string
 	// explanation names the row of the table of differences that accounts for difference; empty if none does.
 	explanation string

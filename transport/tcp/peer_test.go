@@ -244,7 +244,7 @@ func TestHandshakeHasItsTime(t *testing.T) {
 	}
 }
 
-// TestEndOfAPeerIsKnownBeforeItIsRead closes one end while nobody reads at the other.
+// TestEndOfAPeerIsKnownBeforeItIsRead closes one end while the other is not reading.
 func TestEndOfAPeerIsKnownBeforeItIsRead(t *testing.T) {
 	a, b := peers(t, nil, nil)
 	if err := errors.Join(a.Start(nil), b.Start(nil)); err != nil {

@@ -84,7 +84,7 @@ func TestParsingDoesNotAllocate(t *testing.T) {
 				t.Fatalf("%d operations", count)
 			}
 		})
-		// The first large payload after an idle moment may have to grow its buffer anew.
+		// The first large payload after an idle moment may have to grow its buffer again.
 		if most := 12.0; (payload < 64<<10 && allocs > 0) || allocs > most {
 			t.Errorf("payload %d: %v allocations for 200 operations", payload, allocs)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzParser checks on arbitrary bytes that pieces never change the operations, whoever speaks.
+// FuzzParser checks that splitting arbitrary input never changes the parsed operations, for any kind of sender.
 func FuzzParser(f *testing.F) {
 	f.Add([]byte("CONNECT {}\r\nPING\r\nPUB a 2\r\nok\r\nHPUB a r 12 12\r\nNATS/1.0\r\n\r\n\r\n"), uint64(1), uint8(client))
 	f.Add([]byte("SUB a q 1\r\nUNSUB 1 5\r\n+OK\r\n-ERR 'x'\r\nINFO {}\r\n"), uint64(2), uint8(client))

@@ -73,7 +73,7 @@ func TestClusterSurvivesAShortTorture(t *testing.T) {
 	}
 }
 
-// TestDataOfAnEarlierRunIsRefused: what it holds was published by nobody in this run.
+// TestDataOfAnEarlierRunIsRefused: old data would contain messages that no client of this run published.
 func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, testbed.ServerName(1)), 0o755); err != nil {
@@ -85,7 +85,7 @@ func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 	}
 }
 
-// TestOldIDsAreSentAgain: what was sent under an id is what is sent again, without expectations that time has overtaken.
+// TestOldIDsAreSentAgain: a resent id keeps its subject, but not its outdated expected sequences.
 func TestOldIDsAreSentAgain(t *testing.T) {
 	r := &run{options: Options{Cluster: testbed.Options{Nodes: 3}, Nemesis: nemesis.Options{Seed: 1}}, log: newRecorder()}
 	c := r.newClient("publisher", 0)
@@ -166,7 +166,7 @@ func TestStaleReadOfAQuietStreamIsSeen(t *testing.T) {
 	}
 }
 
-// TestOutageIsMeasuredWhileAMajorityCouldWork: time without a majority is nobody's fault.
+// TestOutageIsMeasuredWhileAMajorityCouldWork: time without a majority does not count as an outage.
 func TestOutageIsMeasuredWhileAMajorityCouldWork(t *testing.T) {
 	o := newOutages()
 	o.change(0, true, "nothing")
