@@ -123,7 +123,7 @@ func explain(records []history.Record) string {
 	return text
 }
 
-// TestTheTwoJudgesAgree holds the exact checker against Porcupine's search on legal and on spoiled histories.
+// TestTheTwoJudgesAgree compares the exact checker with Porcupine's search on legal and on corrupted histories.
 func TestTheTwoJudgesAgree(t *testing.T) {
 	legal, illegal := 0, 0
 	rapid.Check(t, func(t *rapid.T) {

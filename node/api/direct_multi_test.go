@@ -11,9 +11,9 @@ import (
 	"weir/model/subject"
 )
 
-// TestLastMessagesOfAllKeysAreOneState replaces the values of keys, each of which exists all the time, while an answer with
-// all of them waits for the disk. The answer has every key, and the values are those of one moment: a writer goes through the
-// keys in order and writes the number of its round, so that no two values are more than a round apart, nor ever ascend.
+// TestLastMessagesOfAllKeysAreOneState overwrites keys while a response with all of them waits for the disk. The response must have every
+// key, with the values of one moment. The writer goes through the keys in order and writes the number of its round, so the values never
+// ascend and are at most one round apart.
 func TestLastMessagesOfAllKeysAreOneState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()

@@ -63,8 +63,8 @@ func TestLargeRequestThatNobodyAnswersWaits(t *testing.T) {
 	}
 }
 
-// TestLongSearchesContinueInLaterSteps asks for a message of a pattern that selects nothing but the first of thousands of subjects, and nothing at
-// all. Others are served while that is found out.
+// TestLongSearchesContinueInLaterSteps searches thousands of subjects with a pattern that matches only the first, or none. Other clients
+// are served during the search.
 func TestLongSearchesContinueInLaterSteps(t *testing.T) {
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", `{"name":"S","subjects":["a.>"],"allow_direct":true}`)

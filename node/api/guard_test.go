@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestPanicInAReadCostsItsAnswerOnly has every read of a stream's state panic: each request that only reads is answered with an error,
-// the operator learns of it, and once the defect is gone the same requests are answered as before it.
+// TestPanicInAReadCostsItsAnswerOnly makes every read of a stream's state panic. Each read-only request gets an error, the panic is
+// reported, and once the bug is gone the same requests get the same responses as before.
 func TestPanicInAReadCostsItsAnswerOnly(t *testing.T) {
 	w := newWorld()
 	w.request("STREAM.CREATE.S", nil, `{"name":"S","subjects":["s.>"],"allow_direct":true}`)
@@ -40,7 +40,7 @@ func TestPanicInAReadCostsItsAnswerOnly(t *testing.T) {
 	}
 	w.defective = false
 	for i, r := range reads {
-		// The numbers of requests and errors are counted on.
+		// The counts of requests and errors keep growing.
 		if got := ask(r.tail, r.body); r.tail != "INFO" && got != before[i] {
 			t.Errorf("%s after the defect:\n%s\nbefore:\n%s", r.tail, got, before[i])
 		}

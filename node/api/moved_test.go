@@ -7,8 +7,8 @@ import (
 	"weir/spec/ident"
 )
 
-// TestRequestsGoToTheNextLeader has another server lead the group that decides while a request waits for its barrier: nothing has been
-// changed, and the client gets the answer of the next leader instead of an error.
+// TestRequestsGoToTheNextLeader changes the responsible group's leader while a request waits for its barrier. Nothing has been applied yet,
+// so the client gets the next leader's response instead of an error.
 func TestRequestsGoToTheNextLeader(t *testing.T) {
 	for _, follows := range []bool{false, true} {
 		for _, c := range []struct{ tail, body string }{

@@ -42,7 +42,7 @@ func startReference(t *testing.T) *reference {
 	return &reference{nc: nc}
 }
 
-// request returns all answers up to the one that the last request, a plain INFO, gets behind them.
+// request sends a request followed by a plain INFO, and returns all responses that precede the INFO's.
 func (r *reference) request(t *testing.T, tail string, header nats.Header, body string) []published {
 	t.Helper()
 	sub, err := r.nc.SubscribeSync(nats.NewInbox())
@@ -114,7 +114,7 @@ var variable = []struct {
 	{regexp.MustCompile(`"name":"[0-9A-Za-z]{8}"`), `"name":"RANDOM"`},
 	{regexp.MustCompile(`"api":\{[^}]*\}`), `"api":{}`},
 	{regexp.MustCompile(`"num_waiting":0,`), ``},
-	// How far a mirror is: the reference begins to copy in the background, and nothing copies in a world.
+	// Ignore a mirror's progress: the reference copies in the background, and a world never does.
 	{regexp.MustCompile(`"mirror":\{"name":"[^"]*","lag":[^{}]*(\{[^{}]*\}[^{}]*)?\}`), `"mirror":{}`},
 }
 

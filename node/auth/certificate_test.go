@@ -66,7 +66,7 @@ func TestCertificatesNameUsers(t *testing.T) {
 		"text":               {&Certificate{Texts: []string{"CN=web,O=Org,DC=org,DC=example", "CN=web,O=Org"}}, domain},
 		"text of the rest":   {&Certificate{Texts: []string{"x", "CN=odd"}}, "CN=odd"},
 	} {
-		// What the client says of itself means nothing.
+		// The credentials in CONNECT are ignored.
 		identity, ok := a.Authenticate(&wire.Connect{User: "host.example.org"}, &Proof{Certificate: c.held})
 		if ok != (c.user != "") || identity.User != c.user {
 			t.Errorf("%s: got %q, %v; want %q", name, identity.User, ok, c.user)

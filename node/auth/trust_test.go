@@ -117,12 +117,12 @@ func newRealm(t testing.TB) *realm {
 	return r
 }
 
-// by has the user signed by another key of the account.
+// by signs the user with another key of the account.
 func (r *realm) by(s signer) {
 	r.issuer, r.claims.IssuerAccount = s, r.account.public
 }
 
-// scoped has the user signed in a role.
+// scoped signs the user with a scoped signing key.
 func (r *realm) scoped(change func(*jwt.UserScope)) {
 	scope := jwt.NewUserScope()
 	scope.Key = r.role.public

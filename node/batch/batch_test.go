@@ -136,7 +136,7 @@ func TestRepliesOfFastBatches(t *testing.T) {
 	}
 }
 
-// TestOpenBatchesTakeBoundedMemory has batches grow that were small when they were opened.
+// TestOpenBatchesTakeBoundedMemory grows batches that were small when they were opened.
 func TestOpenBatchesTakeBoundedMemory(t *testing.T) {
 	const most, batches = 10_000, 20
 	s := NewStage(Limits{Bytes: most})

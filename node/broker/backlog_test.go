@@ -35,7 +35,7 @@ func (s *stage) drainBacklog() {
 	}
 }
 
-// A message for very many subscriptions takes several steps. What the client sends after it waits, also its farewell.
+// A message for very many subscriptions takes several steps. The client's later operations wait, and so does its close.
 func TestMessagesToManyKeepTheirOrder(t *testing.T) {
 	s := newStage(t, []string{"A", "SYS"})
 	crowd := s.gather("A", "all")

@@ -10,8 +10,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// TestServersWithoutJetStreamKnowWhatItTakes has streams come, change and go, and accounts get streams or ask others. A server that was told of each
-// change has to know what one is told that comes in the end.
+// TestServersWithoutJetStreamKnowWhatItTakes creates, updates and deletes streams, and changes which accounts have JetStream. A peer that
+// received every change must know the same as one that connects at the end.
 func TestServersWithoutJetStreamKnowWhatItTakes(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 3))

@@ -8,8 +8,8 @@ import (
 	"weir/transport/wire"
 )
 
-// TestAnswersFollowAClientToItsNextServer has a server send its clients away while one waits for an answer, and another has
-// asked for something before it noticed.
+// TestAnswersFollowAClientToItsNextServer has a server send its clients away while one waits for a response, and another has sent a request
+// before it noticed.
 func TestAnswersFollowAClientToItsNextServer(t *testing.T) {
 	w := newTown(t, 3)
 	w.linkAll()

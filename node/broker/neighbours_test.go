@@ -379,7 +379,7 @@ func TestMessagesToPeersDoNotAllocate(t *testing.T) {
 	for range 1000 {
 		w.pass(m, &f)
 	}
-	// The bytes for the client and what is reported as taken are not taken away, and grow now and then.
+	// The client's output and the flow control reports are never drained here, so they grow now and then.
 	if allocs := testing.AllocsPerRun(10, func() {
 		for range 1000 {
 			w.pass(m, &f)

@@ -11,7 +11,7 @@ import (
 	"weir/spec/ident"
 )
 
-// sharedAtRandom draws what three accounts share, such that it fits together.
+// sharedAtRandom draws a consistent set of exports and imports for three accounts.
 func sharedAtRandom(random *rand.Rand) []exports.Account {
 	names := []string{"A", "B", "C"}
 	for {

@@ -14,14 +14,14 @@ import (
 	"weir/transport/wire"
 )
 
-// server is one without JetStream: a broker and its sessions with others.
+// server is a server without JetStream: a broker and its peer sessions.
 type server struct {
 	town   *town
 	broker *Broker
 	peers  *peers.Table
 	hello  peerwire.Hello
 	logs   []event.LogLine
-	// settling are the callbacks that wait for an answer of another server, by the numbers of the questions.
+	// settling holds the callbacks that wait for a peer's answer, by query number.
 	settling map[uint64]settling
 	asked    uint64
 }
@@ -113,7 +113,7 @@ func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
 
 // The rest implements World.
 
-// Settled asks the other server something: frames are dealt with in order.
+// Settled makes a round trip to the peer, which handles frames in order.
 func (s *server) Settled(id ident.Server, done func()) {
 	s.asked++
 	s.settling[s.asked] = settling{id, done}

@@ -10,8 +10,8 @@ import (
 	"weir/node/event"
 )
 
-// carry brings the oldest frames from one server to another, if they can come: those of a session that the receiver has
-// not begun wait, those of one that is over for it are lost.
+// carry delivers the oldest frames from one server to another. Frames of a session that the receiver has not begun yet wait; those of one
+// that it has ended are lost.
 func (w *town) carry(from, to int) bool {
 	w.t.Helper()
 	at := slices.IndexFunc(w.held, func(p parcel) bool { return p.from == from && p.to == to })
@@ -30,7 +30,7 @@ func (w *town) carry(from, to int) bool {
 	return true
 }
 
-// flip has one server see the end of its session with another, or the beginning of the next.
+// flip makes one server see the end of its session with another, or the start of the next.
 func (w *town) flip(at, other int) {
 	w.t.Helper()
 	mine, theirs := w.session[[2]int{at, other}], w.session[[2]int{other, at}]
@@ -45,7 +45,7 @@ func (w *town) flip(at, other int) {
 	w.step(at, event.Input{Kind: event.PeerUp, Peer: townID(other), Hello: &hello})
 }
 
-// heal has all servers see one session with each other, and all frames arrive.
+// heal gives each pair of servers one session, and delivers all frames.
 func (w *town) heal() {
 	w.t.Helper()
 	for a := range w.servers {

@@ -19,7 +19,7 @@ type town struct {
 	clients map[ident.Conn]*townsman
 	now     event.Time
 	last    ident.Conn
-	// hold keeps frames on their way.
+	// hold holds frames back.
 	hold bool
 	held []parcel
 	// session numbers the session that the first server has with the second, where sessions are numbered.
@@ -28,7 +28,7 @@ type town struct {
 	logs    []string
 }
 
-// townsman is a client: a parser in front and text behind.
+// townsman is a client: a parser for its input and a buffer for its output.
 type townsman struct {
 	id     ident.Conn
 	at     int
@@ -67,21 +67,21 @@ func newTown(t testing.TB, servers int) *town {
 	return town
 }
 
-// parcel is frames on their way.
+// parcel is a batch of frames in flight.
 type parcel struct {
 	from, to int
 	frames   []byte
 	session  int // of the sender, where sessions are numbered
 }
 
-// step gives one server an input and has everything that follows from it happen.
+// step gives one server an input and runs all resulting work.
 func (w *town) step(at int, in event.Input) {
 	w.t.Helper()
 	w.servers[at].Step(&in)
 	w.settle(at)
 }
 
-// settle has everything happen that follows from inputs of the servers.
+// settle runs all work that results from the servers' inputs.
 func (w *town) settle(servers ...int) {
 	w.t.Helper()
 	var way []parcel
@@ -113,7 +113,7 @@ func (w *town) release() {
 	w.held = nil
 }
 
-// finish hands out what a server has for clients, and adds what it has for others to the way.
+// finish delivers a server's output to its clients, and queues its frames for peers.
 func (w *town) finish(at int, way []parcel) []parcel {
 	var out event.Outputs
 	w.servers[at].Finish(&out)

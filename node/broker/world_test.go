@@ -17,8 +17,8 @@ import (
 	"weir/transport/wire"
 )
 
-// stage is a broker among stand-ins: clients that are a parser and a name, a JetStream that writes down what it is told, and other
-// servers of which only what they are sent is known.
+// stage is a broker among fakes: clients that are a parser and a name, a JetStream that records its calls, and peers that only record the
+// frames sent to them.
 type stage struct {
 	t       testing.TB
 	broker  *Broker
@@ -28,7 +28,7 @@ type stage struct {
 	log     []string
 	// homes holds the home subscriptions announced to server 3, and whether each takes priority.
 	homes map[string]bool
-	// refuses says that JetStream takes nothing, silent that it does not write down what it is told.
+	// refuses makes JetStream reject everything; silent stops it from recording its calls.
 	refuses, silent bool
 }
 
@@ -83,7 +83,7 @@ func (s *stage) client(name string) *actor {
 	return nil
 }
 
-// open has a client connect that says nothing as yet.
+// open connects a client that has not sent anything yet.
 func (s *stage) open(name string) *actor {
 	c := &actor{name: name, id: ident.Conn(len(s.clients) + 1), parser: wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})}
 	s.clients[c.id] = c

@@ -16,8 +16,7 @@ func (c *clock) Now() int64                                         { return c.n
 func (c *clock) Current(*replica.Replica) bool                      { return false }
 func (c *clock) Send(*replica.Replica, replica.Member, *pb.Message) {}
 
-// TestRearmedDeadlineHasOneTimer has messages come and go as under load, where a timer for each of them would fill the
-// memory and have the engine step for nothing.
+// TestRearmedDeadlineHasOneTimer simulates load, under which a timer per message would fill the memory and cause needless engine steps.
 func TestRearmedDeadlineHasOneTimer(t *testing.T) {
 	const often = int64(1000)
 	w, deadlines := &clock{}, &timers.Timers{}

@@ -106,7 +106,7 @@ func flatten(c Config) []string {
 	return lines
 }
 
-// TestDefaultsAgree holds the defaults to their own rules.
+// TestDefaultsAgree checks that the defaults pass validation.
 func TestDefaultsAgree(t *testing.T) {
 	c := Default()
 	if err := c.Check(); err != nil {

@@ -25,7 +25,7 @@ type client struct {
 // beatNanos is the heartbeat interval of requests that ask for heartbeats.
 const beatNanos = 40_000_000
 
-// watcher judges everything that leaves.
+// watcher checks everything that is sent.
 type watcher struct {
 	t       *rapid.T
 	w       *fakeWorld
@@ -116,7 +116,7 @@ func (p *watcher) pull(number int) {
 	p.w.listeners[inbox] = 1
 	before := len(p.w.sent)
 	p.w.desk.Pull(p.w.now, PullRequest{testGroup, 1, inbox, []byte(body + "}")})
-	// One too many with heartbeats is not told, though others may be: the client notices that they do not come.
+	// An excess request with heartbeats gets no status, though others may: its client notices the missing heartbeats.
 	told := slices.ContainsFunc(p.w.sent[before:], func(m sent) bool { return m.to == inbox })
 	c.over = beats && !told && !p.w.waits(inbox)
 }
@@ -227,8 +227,8 @@ func (w *fakeWorld) history() (text string) {
 	return text
 }
 
-// TestNoRequestIsOverServedAndNoMessageIsLost drives a desk with random requests, losses of interest, clients
-// that do not keep up, cold reads that end in any order, refused proposals and time, and judges everything that leaves.
+// TestNoRequestIsOverServedAndNoMessageIsLost drives a desk with random requests, losses of interest, slow clients, cold reads that
+// complete in any order, rejected proposals and passing time, and checks everything that is sent.
 func TestNoRequestIsOverServedAndNoMessageIsLost(t *testing.T) {
 	for range 20 { // what goes wrong takes several things at once, and a run is short
 		rapid.Check(t, checkDesk)
@@ -253,7 +253,7 @@ func checkDesk(t *rapid.T) {
 	p.finish(steps)
 }
 
-// TestMessageForALostRequestGoesToTheNext has a request with a bound of bytes give up while its message is being recorded.
+// TestMessageForALostRequestGoesToTheNext abandons a request with max_bytes while its delivery is being recorded.
 func TestMessageForALostRequestGoesToTheNext(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, MaxDeliver: -1, MaxWaiting: 1})

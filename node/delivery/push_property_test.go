@@ -29,7 +29,7 @@ type subscriber struct {
 // sizeMax is the size of the largest message of the test.
 const sizeMax = 900_000
 
-// judge holds what came since the last call against the window, the rate and the sequence.
+// judge checks the messages since the last call against the window, the rate and the sequence.
 func (c *subscriber) judge() {
 	for ; c.seen < len(c.w.sent); c.seen++ {
 		m := &c.w.sent[c.seen]

@@ -7,8 +7,8 @@ import (
 	"weir/model/jsapi"
 )
 
-// TestMessagesWithoutAcksStayUntilTheyAreSent has a stream with interest retention told of messages that left, not of those
-// whose bytes are still being read.
+// TestMessagesWithoutAcksStayUntilTheyAreSent checks that a stream with interest retention is told of messages once they are sent, not
+// while they are still being read.
 func TestMessagesWithoutAcksStayUntilTheyAreSent(t *testing.T) {
 	w := newWorld()
 	w.retains, w.cold = true, true

@@ -138,7 +138,7 @@ func TestScheduleAndItsSourceArePublished(t *testing.T) {
 	}
 }
 
-// TestRoundThatFailsIsRepeatedLater has the disk, the room and the leadership missing, one after the other.
+// TestRoundThatFailsIsRepeatedLater fails a round for lack of the disk, of space and of leadership, in turn.
 func TestRoundThatFailsIsRepeatedLater(t *testing.T) {
 	w, r := newWorld(t)
 	w.publish("S.in", "Nats-Schedule: @at 1970-01-01T00:00:01Z\r\nNats-Schedule-Target: S.out", "x")

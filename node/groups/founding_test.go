@@ -16,8 +16,8 @@ func damagedGroup(id ident.Group) event.Group {
 	return event.Group{ID: id, NextBlock: 1, Damage: fmt.Errorf("group %d: %w", id, wal.ErrCorrupt)}
 }
 
-// TestNoCatalogIsFoundedWhereOneWasLost lets all servers that found a catalog meet, one of which has streams and no catalog to
-// say so: an empty catalog would end them.
+// TestNoCatalogIsFoundedWhereOneWasLost connects all founding servers, one of which has streams but no catalog that lists them. An empty
+// catalog would delete those streams.
 func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 	streams := event.Group{ID: 16, NextBlock: 1, Log: wal.Group{ID: 16}}
 	for name, c := range map[string]struct {
@@ -82,8 +82,8 @@ func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 	}
 }
 
-// TestOnlyTheCatalogThatKnowsAServerTakesItsStreams lets servers without a catalog meet the leader of one: what they have on
-// their disks would be ended by a catalog that has never heard of it.
+// TestOnlyTheCatalogThatKnowsAServerTakesItsStreams connects servers without a catalog to a catalog's leader. A catalog that does not know
+// a server would delete the streams on its disk.
 func TestOnlyTheCatalogThatKnowsAServerTakesItsStreams(t *testing.T) {
 	s := withStream(t)
 	known := peerwire.Hello{ID: serverID(1), Name: "n1", JetStream: true, Lost: true, Unclaimed: 2, Replica: 21}

@@ -42,7 +42,7 @@ func withStream(t *testing.T) *server {
 	return s
 }
 
-// stateOf is a catalog of one stream at most as a checkpoint has it.
+// stateOf returns a catalog with at most one stream, in checkpoint form.
 func stateOf(m *meta.Machine, term uint64) checkpoint.State {
 	state := checkpoint.State{Index: m.Applied(), Term: term}
 	for id := range meta.FirstGroup + 1 {
@@ -53,8 +53,8 @@ func stateOf(m *meta.Machine, term uint64) checkpoint.State {
 	return state
 }
 
-// TestCatalogThatContradictsEndsNoStream mends the catalog by a snapshot of the same index: one that lacks a stream proves
-// nothing about the stream.
+// TestCatalogThatContradictsEndsNoStream repairs the catalog from a snapshot of the same index. A stream's absence from that snapshot does
+// not prove that it was deleted.
 func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 	for _, agrees := range []bool{true, false} {
 		t.Run(fmt.Sprintf("agrees %v", agrees), func(t *testing.T) {

@@ -28,7 +28,7 @@ type server struct {
 	out     event.Outputs
 }
 
-// start starts the groups of the server that stands at the place, on what its disk holds.
+// start starts the groups of the server at the given position from the contents of its disk.
 func start(t *testing.T, at int, config Config, recovered []event.Group) (*server, error) {
 	t.Helper()
 	s := &server{at: at}
@@ -43,7 +43,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	return s, s.Open(recovered)
 }
 
-// serverID is the identity of a server by its place.
+// serverID returns the id of the server at a position.
 func serverID(at int) ident.Server { return ident.Server(100 + at) }
 
 // hear begins a session with another server.
@@ -65,7 +65,7 @@ func (s *server) flush() {
 	s.peers.Flush(&s.out)
 }
 
-// carryOut completes what the groups ask of the disk until they ask for nothing more, and returns which files they drop.
+// carryOut executes the groups' disk operations until none are left, and returns which files they drop.
 func (s *server) carryOut() (drops int) {
 	for {
 		s.flush()

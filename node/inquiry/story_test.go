@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// stage is the server 1 of a cluster, and writes down what it sends and what it is told.
+// stage is server 1 of a cluster, and records its frames and callbacks.
 type stage struct {
 	desk    *Desk
 	now     int64

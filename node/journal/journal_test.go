@@ -17,7 +17,7 @@ import (
 	"weir/spec/ident"
 )
 
-// stage writes down what the log asks of the disk, and what groups and operators are told.
+// stage records the journal's disk operations, its callbacks to groups, and its log lines.
 type stage struct {
 	journal *Journal
 	timers  timers.Timers

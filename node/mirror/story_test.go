@@ -131,8 +131,8 @@ func (w *fakeWorld) session(id ident.Server, up bool) {
 	}
 }
 
-// TestBusyMirrorHasOneTimer has a mirror send requests as under load, where a timer for each of them would fill the memory
-// and have the engine step for nothing. The timer that fires early is set again for the newest request.
+// TestBusyMirrorHasOneTimer simulates load, under which a timer per request would fill the memory and cause needless engine steps. A timer
+// that fires early is set again for the newest request.
 func TestBusyMirrorHasOneTimer(t *testing.T) {
 	w := newWorld()
 	w.create(&jsapi.StreamConfig{Name: "O", Subjects: []string{"o"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1}, 1)

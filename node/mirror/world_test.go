@@ -199,7 +199,7 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	return true
 }
 
-// settle lets everything happen that needs no time.
+// settle runs all pending work without advancing time.
 func (w *fakeWorld) settle() {
 	for busy := true; busy; {
 		busy = false

@@ -38,7 +38,7 @@ func (f fixed) Server() Server {
 	return s
 }
 
-// Snapshot describes everything, and leaves of that what is on the page.
+// Snapshot describes everything, cut down to the requested page.
 func (f fixed) Snapshot(w Want) Snapshot {
 	switch {
 	case w.List != nil:
@@ -61,7 +61,7 @@ func (f fixed) Snapshot(w Want) Snapshot {
 	return f.whole(w)
 }
 
-// listed leaves of the lists of all connections what is on the page.
+// listed cuts the lists of connections down to the requested page.
 func listed(all []Connection, p *SubscriptionPage) (page []Connection) {
 	for _, c := range all {
 		list := c.List
@@ -162,7 +162,7 @@ func (f fixed) meta() *MetaGroup {
 	return m
 }
 
-// TestAnswers holds status, type and body of answers against the files under testdata.
+// TestAnswers compares the status, type and body of responses with the files under testdata.
 func TestAnswers(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		source := fixed{jetStream: true}

@@ -9,7 +9,7 @@ import (
 	"weir/spec/members"
 )
 
-// What the server does not have, and so says nothing about.
+// Features that this server lacks, and so does not report.
 const (
 	noGateways  = "there are no gateways"
 	noLeafNodes = "there are no leaf nodes"

@@ -10,8 +10,8 @@ import (
 	"weir/spec/ident"
 )
 
-// mesh is servers that pass messages on to each other: each connection keeps the order, and every server takes what is for a
-// group if it is the leader of that moment.
+// mesh is a set of servers that relay messages to each other. Each connection keeps the order, and a server accepts a group's messages
+// while it is the leader.
 type mesh struct {
 	t       *rapid.T
 	now     int64
@@ -96,8 +96,8 @@ func (n *node) Refuse(_ ident.Group, m *Message) {
 	n.mesh.refused[n.id] = append(n.mesh.refused[n.id], number)
 }
 
-// TestMessagesAreTakenOnceAndInOrder has servers send while leadership moves between them, announcements of it come late, and
-// leaders take nothing for a while before they hand over. Every message is taken once, in the order of its server.
+// TestMessagesAreTakenOnceAndInOrder sends while leadership moves, its announcements are late, and leaders accept nothing for a while
+// before a transfer. Every message is accepted once, in the order of its sending server.
 func TestMessagesAreTakenOnceAndInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const servers = 3
@@ -186,7 +186,7 @@ func TestWaitingIsBounded(t *testing.T) {
 	}
 }
 
-// echo is a server whose answers to what it refuses are messages for the same group.
+// echo is a server whose error responses are messages for the same group.
 type echo struct {
 	relay          *Relay
 	leader         ident.Server
@@ -205,8 +205,8 @@ func (e *echo) Refuse(which ident.Group, m *Message) {
 	}
 }
 
-// TestRefusalsMayBeMessagesForTheSameGroup has clients choose reply subjects of the stream that has no leader: what they are told
-// waits for the leader too. None of it is lost, and nothing that was refused is taken afterwards.
+// TestRefusalsMayBeMessagesForTheSameGroup uses reply subjects that the leaderless stream captures, so the error responses wait for the
+// leader too. None of them is lost, and no rejected message is accepted later.
 func TestRefusalsMayBeMessagesForTheSameGroup(t *testing.T) {
 	e := &echo{}
 	e.relay = New(e)

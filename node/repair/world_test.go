@@ -91,7 +91,7 @@ func (s *fakeServer) Replica(group ident.Group) Replica {
 
 func (s *fakeServer) Leads(group ident.Group) bool { return s.replicas[group].IsLeader() }
 
-// HandOver has the next member lead that runs.
+// HandOver makes the next running member the leader.
 func (s *fakeServer) HandOver(group ident.Group) {
 	for i := range s.servers {
 		next := s.servers[(int(s.id)+i)%len(s.servers)]
@@ -175,7 +175,7 @@ func (r *fakeReplica) IsLeader() bool { return r.leader == r.id && !r.stopped }
 
 func (r *fakeReplica) Machine() replica.Machine { return fakeMachine{of: r} }
 
-// fakeMachine has no state but how far it has come, and by how much it is wrong.
+// fakeMachine has no state but its applied index and its divergence.
 type fakeMachine struct {
 	replica.Machine
 	of *fakeReplica
@@ -200,7 +200,7 @@ func (w *fakeWorld) apply(group ident.Group, index uint64) {
 	}
 }
 
-// fetched ends what a server fetches: it gets the state and the files of the leader.
+// fetched completes a server's fetch: it gets the leader's state and files.
 func (s *fakeServer) fetched(group ident.Group) {
 	r := s.replicas[group]
 	leader := s.servers[r.leader-1].replicas[group]
@@ -211,7 +211,7 @@ func (s *fakeServer) fetched(group ident.Group) {
 	s.repairer.Installed(group, true)
 }
 
-// settle lets everything happen that needs no time.
+// settle runs all pending work without advancing time.
 func (w *fakeWorld) settle() {
 	for busy := true; busy; {
 		busy = false

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestFinderSeesEveryChange compares what a finder remembers with what the table has, while subscriptions of clients come and go, some of
-// them together.
+// TestFinderSeesEveryChange compares a finder's cache with the table while subscriptions come and go, some of them in bulk.
 func TestFinderSeesEveryChange(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	table, finder := NewTable(r), &Finder{}

@@ -50,8 +50,8 @@ func TestManySubscriptionsEndAtOnceAndAreRemovedInParts(t *testing.T) {
 	}
 }
 
-// TestServerComesBackWhileItsInterestIsRemoved ends the session of a server with much interest and begins another: what it has now
-// counts, once, however far the table has been swept.
+// TestServerComesBackWhileItsInterestIsRemoved ends the session of a server with much interest and begins another. Its new interest counts
+// exactly once, however far the sweep has come.
 func TestServerComesBackWhileItsInterestIsRemoved(t *testing.T) {
 	table := newTable(1)
 	const peer, interests = 7, 2*RemovedMax + 1

@@ -17,7 +17,7 @@ func renaming(t *testing.T, there, here string) *subject.Renaming {
 	return names
 }
 
-// TestSubscriptionsListenToImports holds deliveries from another account against what the names say, while subscriptions come and go.
+// TestSubscriptionsListenToImports checks deliveries from another account against the subjects, while subscriptions come and go.
 func TestSubscriptionsListenToImports(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 1))

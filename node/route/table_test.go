@@ -417,7 +417,7 @@ func BenchmarkRouteMiss(b *testing.B) {
 	}
 }
 
-// TestManyGroupsTakeLinearTime does not end within the time of a test when a group is searched among all.
+// TestManyGroupsTakeLinearTime would time out if finding a queue group took a linear search.
 func TestManyGroupsTakeLinearTime(t *testing.T) {
 	const many = 200_000
 	table := newTable(14)

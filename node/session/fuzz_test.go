@@ -128,8 +128,8 @@ var answered = []string{
 	"CONNECT {\"verbose\":true,\"pedantic\":true,\"headers\":true,\"no_responders\":true,\"protocol\":1}\r\n", "PONG\r\n", "+OK\r\n",
 }
 
-// TestEveryAnswerCountsAgainstPendingBytes has clients that never read provoke answers of every kind. What waits for one never
-// exceeds what may, plus the answer that closes it, and none stays open.
+// TestEveryAnswerCountsAgainstPendingBytes has clients that never read provoke responses of every kind. A client's pending bytes never
+// exceed the limit plus the error that closes it, and none stays open.
 func TestEveryAnswerCountsAgainstPendingBytes(t *testing.T) {
 	permissions, err := auth.NewPermissions(auth.PermissionsConfig{
 		Publish: auth.Rules{Deny: []string{"denied.>"}}, Subscribe: auth.Rules{Deny: []string{"denied.>"}}})

@@ -69,8 +69,8 @@ func (e *end) Deliver(sub *route.Sub, m *route.Message) bool {
 	return true
 }
 
-// TestTimeOfLeafNodesBeginsBehindTheHandshake has a leaf node be slow with its TLS handshake, and then say nothing: an error that is sent
-// within the handshake would be taken for a part of it.
+// TestTimeOfLeafNodesBeginsBehindTheHandshake has a leaf node be slow with its TLS handshake, and then stay silent. An error sent during
+// the handshake would be mistaken for a part of it.
 func TestTimeOfLeafNodesBeginsBehindTheHandshake(t *testing.T) {
 	e := newEnd(t, "hub", nil)
 	s := New(Params{ID: 7, Way: auth.LeafNode, Nonce: "n", Start: event.TLSAfterInfo}, e.session.config, e.broker)

@@ -7,7 +7,7 @@ import (
 	"weir/node/auth"
 )
 
-// TestPermissionsAreAboutTheNewSubject has a client publish to subjects that mappings rename: it may if it may publish to the new one.
+// TestPermissionsAreAboutTheNewSubject publishes to mapped subjects: the permission is checked on the mapping's result.
 func TestPermissionsAreAboutTheNewSubject(t *testing.T) {
 	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"new", "open"}}})
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// client is an account with one thing to do after the other: each takes workNanos, and comes pauseNanos after the one before.
+// client is an account with a series of jobs: each takes workNanos, and arrives pauseNanos after the previous one.
 type client struct {
 	name       string
 	work       int64

@@ -139,8 +139,7 @@ func (c *copyOf) pin() event.Pinned {
 	return done.Pinned
 }
 
-// bring stages what is missing of a pinned snapshot of another replica and returns how many bytes that were. change may
-// spoil a piece.
+// bring stages the missing parts of another replica's pinned snapshot and returns their size in bytes. change may corrupt a piece.
 func (c *copyOf) bring(from *copyOf, p event.Pinned, verify bool, change func(order *event.Snapshot)) (bytes uint64, err error) {
 	order := event.Snapshot{Pin: p.Pin, Manifest: p.Manifest, Verify: verify}
 	for range 5 {

@@ -8,7 +8,7 @@ import (
 	"weir/disk/wal"
 )
 
-// TestFirstStartsOnAFullDiskLeaveNoDamage: what is written of a new data directory while there is room does not pass for a damaged one.
+// TestFirstStartsOnAFullDiskLeaveNoDamage: a data directory whose creation ran out of space is not mistaken for a damaged one.
 func TestFirstStartsOnAFullDiskLeaveNoDamage(t *testing.T) {
 	for room := int64(1); room < 12_000; room += 1 + room/60 {
 		disk := memfs.New(memfs.Options{})

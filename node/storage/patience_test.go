@@ -10,7 +10,7 @@ import (
 	"weir/node/event"
 )
 
-// reads returns the numbers of the disk's calls by which an Open of what the disk holds reads, counted from the present.
+// reads returns which disk calls of an Open are reads, numbered from the current call count.
 func reads(t *testing.T, fs *memfs.FS) []uint64 {
 	before := fs.Ops()
 	var at []uint64

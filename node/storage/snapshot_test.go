@@ -351,7 +351,7 @@ func TestAnotherSnapshotFollowsOneInstalledInPart(t *testing.T) {
 	}
 }
 
-// TestOvertakenTransferIsGivenUp lets the log bring what a snapshot was to bring.
+// TestOvertakenTransferIsGivenUp lets the log catch up while a snapshot is being transferred.
 func TestOvertakenTransferIsGivenUp(t *testing.T) {
 	from, to := sender(t), newCopy(t, 2)
 	to.store(10)

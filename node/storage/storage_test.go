@@ -86,7 +86,7 @@ func TestUnknownLayoutIsRefusedAndUnlocked(t *testing.T) {
 	}
 }
 
-// TestPersistsAppendTogether holds the joining of operations against appending them one by one.
+// TestPersistsAppendTogether compares joined operations with the same ones appended one by one.
 func TestPersistsAppendTogether(t *testing.T) {
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 1))

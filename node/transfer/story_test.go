@@ -29,7 +29,7 @@ import (
 //	unsavable SERVER                    the checkpoint can not be made
 //	writing SERVER on|off               whether files of the group are being written there
 //	fail SERVER pin|stage|part|install|restore corrupt|io|half|none|pinned TIMES
-//	last SERVER                         a failure behind the switch is the end of the replica there
+//	last SERVER                         a failure after the switch stops the replica there
 //	disk SERVER on|off
 //	busy SERVER                         clients publish
 //	down|up SERVER

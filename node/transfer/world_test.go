@@ -172,7 +172,7 @@ func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
 	r.note("%d tells Raft how %d took it: %v", r.id, member, ok)
 }
 
-// settle lets everything happen that needs no time.
+// settle runs all pending work without advancing time.
 func (w *fakeWorld) settle() {
 	for busy := true; busy; {
 		busy = false
@@ -199,7 +199,7 @@ func (w *fakeWorld) settle() {
 	}
 }
 
-// carryOut does what the storage of a server is asked.
+// carryOut executes a server's storage operations.
 func (s *fakeServer) carryOut(op *event.Op) {
 	r := s.replicas[op.Group]
 	c := event.Completion{Kind: op.Kind, Ticket: op.Ticket, Group: op.Group}
@@ -301,7 +301,7 @@ func (w *fakeWorld) show() string {
 	return out.String()
 }
 
-// errorNamed are the errors that a story can have the disk return.
+// errorNamed lists the errors that a story can make the disk return.
 func errorNamed(name string) error {
 	return map[string]error{
 		"corrupt": fmt.Errorf("part: %w", snapshot.ErrCorrupt), "io": errors.New("input/output error"),

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// terms are those of entries, from index 1 on; 0 is for one that is compacted.
+// terms lists the terms of entries from index 1 on; 0 stands for a compacted entry.
 type terms []uint64
 
 func (t terms) Term(index uint64) (uint64, error) {

@@ -239,7 +239,7 @@ func TestFramesCarryTheProtocol(t *testing.T) {
 	}
 }
 
-// TestFramesThatAreNoneEndTheConnection sends what the protocol of WebSockets forbids. The client is told what.
+// TestFramesThatAreNoneEndTheConnection sends frames that the WebSocket protocol forbids. The client is told the reason.
 func TestFramesThatAreNoneEndTheConnection(t *testing.T) {
 	unmasked := ws.MustCompileFrame(ws.NewBinaryFrame([]byte("PING\r\n")))
 	flagged := frame(ws.OpBinary, true, "x")
