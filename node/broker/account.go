@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"weir/node/buffers"
 	"weir/node/exports"
 	"weir/node/msgtrace"
 	"weir/node/route"
@@ -35,9 +36,8 @@ type Account struct {
 	slow    uint64
 	// limited is set once a connection limit has been checked; from then on the counts are shared with the cluster.
 	limited bool
-	// sending is the stack of messages that the server is publishing, since a receiver may publish in turn.
-	sending []*route.Message
-	depth   int
+	// sending holds the messages that the server is publishing; a receiver may publish in turn.
+	sending buffers.Boxes[route.Message]
 }
 
 // Add adds an account. If the broker is already open, Serve must follow.

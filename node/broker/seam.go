@@ -19,15 +19,9 @@ func (a *Account) Send(to, hdr, payload []byte) {
 // Publish routes a server message to the subject to, which may differ from m.Subject. It returns the number of receivers and does not
 // allocate.
 func (a *Account) Publish(to []byte, m route.Message) int {
-	if a.depth == len(a.sending) {
-		a.sending = append(a.sending, new(route.Message))
-	}
-	kept := a.sending[a.depth]
-	*kept = m
-	a.depth++
-	taken := a.routes.Route(to, kept)
-	a.depth--
-	*kept = route.Message{}
+	box := a.sending.Get(m)
+	taken := a.routes.Route(to, box)
+	a.sending.Put(box)
 	return taken
 }
 

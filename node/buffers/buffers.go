@@ -1,4 +1,4 @@
-// Package buffers is a small deterministic pool of byte buffers.
+// Package buffers has small deterministic pools that keep allocations off hot paths.
 package buffers
 
 import "slices"

@@ -12,6 +12,7 @@ import (
 	"weir/model/jsapi/jsevent"
 	"weir/node/api"
 	"weir/node/await"
+	"weir/node/buffers"
 	"weir/node/groups"
 	"weir/node/inquiry"
 	"weir/node/peers"
@@ -69,7 +70,12 @@ type Forwarder struct {
 	origins    map[origin]ident.Server // the senders of forwarded requests
 	askArmed   bool                    // the retry timer is set
 	returnedAt int64                   // monotonic time at which a message was last returned to its sender
-	frame      peerwire.Frame          // scratch
+
+	// Scratch space, so that forwarding a message allocates nothing.
+	frame    peerwire.Frame
+	account  []byte
+	outgoing buffers.Boxes[relay.Message]
+	incoming buffers.Boxes[seam.Message]
 }
 
 // New returns a Forwarder with nothing queued.
@@ -132,7 +138,9 @@ func (fw *Forwarder) send(group ident.Group, a *groups.Account, m *seam.Message,
 	if !out.Request && !bytes.Equal(m.To, m.Subject) {
 		out.Subject, out.MsgSubject = m.To, m.Subject
 	}
-	fw.Relay.Send(fw.Step.Mono, group, &out)
+	box := fw.outgoing.Get(out)
+	fw.Relay.Send(fw.Step.Mono, group, box)
+	fw.outgoing.Put(box)
 	fw.armRelay()
 }
 
@@ -157,16 +165,19 @@ func (fw *Forwarder) mayBeLed(g *groups.Group) bool {
 // HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
 func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	g, a := fw.Groups.Get(f.Group), fw.Tenants.Account(string(f.Account))
-	m := seam.Message{To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload}
+	m := fw.incoming.Get(seam.Message{
+		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
+	})
+	defer fw.incoming.Put(m)
 	switch {
 	case !fw.Relay.Accepts(p.ID, f.Group, g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g)):
 		fw.returnForwarded(p, f)
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)
-		if !fw.Requests.Dispatch(a, &m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
+		if !fw.Requests.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
 			sendNoResponders(a, string(f.Reply))
 		}
-	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Streams.StoreForwarded(g, &m):
+	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Streams.StoreForwarded(g, m):
 		sendNoResponders(a, string(f.Reply))
 	}
 }

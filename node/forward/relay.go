@@ -32,17 +32,18 @@ func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 // Take implements relay.World.
 func (fw *Forwarder) Take(id ident.Group, m *relay.Message) {
 	g, a := fw.Groups.Get(id), fw.Tenants.Account(m.Account)
-	routed := seam.Message{
+	routed := fw.incoming.Get(seam.Message{
 		To: m.Subject, Subject: shownSubject(m.Subject, m.MsgSubject), Reply: m.Reply, Header: m.Header, Payload: m.Payload, From: m.From,
-	}
+	})
+	defer fw.incoming.Put(routed)
 	taken := a != nil
 	fw.Tenants.WorkFor(a)
 	switch {
 	case !taken:
 	case m.Request:
-		taken = fw.Requests.Dispatch(a, &routed, Path{Taken: g.ID, Client: clientOf(m.Client)})
+		taken = fw.Requests.Dispatch(a, routed, Path{Taken: g.ID, Client: clientOf(m.Client)})
 	default:
-		taken = fw.Streams.StoreForwarded(g, &routed)
+		taken = fw.Streams.StoreForwarded(g, routed)
 	}
 	if !taken {
 		sendNoResponders(a, string(m.Reply))
@@ -51,14 +52,14 @@ func (fw *Forwarder) Take(id ident.Group, m *relay.Message) {
 
 // Pass implements relay.World.
 func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *relay.Message) bool {
-	f := peerwire.Frame{
-		Kind: peerwire.Publish, Group: id, Account: []byte(m.Account), Subject: m.Subject, Reply: m.Reply, Header: m.Header,
+	fw.account = append(fw.account[:0], m.Account...)
+	fw.frame = peerwire.Frame{
+		Kind: peerwire.Publish, Group: id, Account: fw.account, Subject: m.Subject, Reply: m.Reply, Header: m.Header,
 		MsgSubject: m.MsgSubject, Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
 	}
 	if m.Request {
-		f.Kind = peerwire.Request
+		fw.frame.Kind = peerwire.Request
 	}
-	fw.frame = f // a local variable would escape to the heap
 	passed := fw.Broker.Pass(to, &fw.frame, m.From)
 	fw.frame = peerwire.Frame{}
 	return passed
