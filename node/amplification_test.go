@@ -210,3 +210,24 @@ func TestRingOfStreamsTakesOnlyItsShare(t *testing.T) {
 		a.check("a ring of streams")
 	}
 }
+
+// TestRepeatedIDsStopAtTheAccountLimit fills the account, and repeats the ID of a small message in a large one just as it leaves the
+// duplicate window.
+func TestRepeatedIDsStopAtTheAccountLimit(t *testing.T) {
+	const hdr, large = "NATS/1.0\r\nNats-Msg-Id: a\r\n\r\n", 100_000
+	for _, reply := range []string{"_INBOX.hostile.x", "_INBOX.hostile.b.1.ok.1.2.$FI"} {
+		a := newAttackWith(t, large/2)
+		a.ask("STREAM.CREATE.S", `{"name":"S","storage":"memory","allow_batched":true,"duplicate_window":100000000}`)
+		a.send(a.from, withFields("S", "Nats-Msg-Id: a"))
+		for range 5 {
+			a.now.Wall += 60e6 // no timer runs, so the stream's own clock stays behind
+			a.send(a.from, fmt.Sprintf("HPUB S %s %d %d\r\n%s%s\r\n", reply, len(hdr), len(hdr)+large, hdr, strings.Repeat("x", large)))
+		}
+		if got := a.read(a.from); !strings.Contains(got, "10002") {
+			t.Errorf("%s: an expired ID gets %q", reply, got)
+		}
+		if got := a.ask("STREAM.INFO.S", ""); !strings.Contains(got, `"messages":1,`) {
+			t.Errorf("%s: %s", reply, got)
+		}
+	}
+}

@@ -64,13 +64,13 @@ func (m *Machine) State() jsapi.StreamState {
 	return state
 }
 
-// IsDuplicate reports whether a message ID is in the duplicate window as of the last applied entry.
-func (m *Machine) IsDuplicate(id []byte) bool {
+// Original returns the sequence of the message whose ID is still in the duplicate window at now, in Unix nanoseconds, or 0.
+func (m *Machine) Original(id []byte, now int64) uint64 {
 	if len(id) == 0 || !m.window.Enabled() {
-		return false
+		return 0
 	}
-	_, ok := m.window.Find(dedup.KeyOf(id), m.clock)
-	return ok
+	seq, _ := m.window.Find(dedup.KeyOf(id), max(now, m.clock))
+	return seq
 }
 
 // FastBatches returns the number of open fast batches.

@@ -91,7 +91,7 @@ func (a *Archives) HasRoom(id ident.Group, bytes int) *jsapi.Error {
 	if g.Replica.Proposals.Full() {
 		return jsapi.CodeStreamTooManyRequests.Err()
 	}
-	return a.Groups.RefusesSize(g, nil, uint64(bytes))
+	return a.Groups.RefusesSize(g, uint64(bytes))
 }
 
 // Tick drives backups and restores, and cleans up after failed ones.

@@ -130,7 +130,7 @@ func (w *World) Takes(id ident.Group) bool {
 // StoresMessages implements mirror.World.
 func (w *World) StoresMessages(id ident.Group) bool {
 	g := w.group(id)
-	return w.Groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && w.Groups.RefusesSize(g, nil, 1) == nil
+	return w.Groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && w.Groups.RefusesSize(g, 1) == nil
 }
 
 // Propose implements mirror.World.

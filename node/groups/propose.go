@@ -46,10 +46,9 @@ func (gs *Groups) RefusesMessages(g *Group) *jsapi.Error {
 	return jsapi.CodeInsufficientResources.Err()
 }
 
-// RefusesSize returns an error if storing size more bytes would exceed a storage limit. A message whose headers hdr identify a duplicate
-// passes, so that it is acknowledged as one.
-func (gs *Groups) RefusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
-	return gs.usage.refusesSize(g, hdr, size)
+// RefusesSize returns an error if storing size more bytes would exceed a storage limit.
+func (gs *Groups) RefusesSize(g *Group, size uint64) *jsapi.Error {
+	return gs.usage.refusesSize(g, size)
 }
 
 // Propose proposes a command to a group with a local replica. done is optional; it gets the result, or nil if the outcome is unknown.

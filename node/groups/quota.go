@@ -3,7 +3,6 @@ package groups
 import (
 	"fmt"
 
-	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/quota"
@@ -63,7 +62,7 @@ func (u *usage) noteUse(g *Group) {
 }
 
 // refusesSize implements Groups.RefusesSize.
-func (u *usage) refusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
+func (u *usage) refusesSize(g *Group, size uint64) *jsapi.Error {
 	limits := g.Account.limits
 	if limits == nil {
 		return nil
@@ -72,7 +71,7 @@ func (u *usage) refusesSize(g *Group, hdr []byte, size uint64) *jsapi.Error {
 		limits = tiers[g.use.tier]
 	}
 	refused := u.book.Refuses(&g.Account.used[g.use.tier], &g.use.Use, size, limits)
-	if refused == nil || g.Stream.IsDuplicate(header.Get(hdr, header.MsgID)) {
+	if refused == nil {
 		return nil
 	}
 	if u.warned == 0 || u.groups.now.Mono-u.warned > warnLimitNanos {

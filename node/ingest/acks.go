@@ -2,9 +2,12 @@ package ingest
 
 import (
 	"weir/model/effect"
+	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/batch"
 	"weir/node/groups"
 	"weir/node/replica"
+	"weir/node/seam"
 )
 
 // Answer passes the result of a command to its callback, or sends it as a PubAck.
@@ -37,6 +40,18 @@ func (in *Ingest) pubAckError(g *groups.Group, reply []byte, refused *jsapi.Erro
 	}
 	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
 	g.Account.Send(reply, nil, in.scratch)
+}
+
+// refuseUnlessStored answers a publish for which there is no room. The retry of a stored message is acknowledged as a duplicate. That is
+// not left to the log, where the message would be stored if its ID had left the duplicate window by then.
+func (in *Ingest) refuseUnlessStored(g *groups.Group, m *seam.Message, refused *jsapi.Error) {
+	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.Groups.Time(g))
+	if original == 0 || batch.IsFast(m.Reply) || header.Has(m.Header, header.BatchID) {
+		in.pubAckError(g, m.Reply, refused)
+	} else if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
+		in.scratch = jsapi.AppendPubAck(in.scratch[:0], jsapi.PubAck{Stream: g.Entry.Name, Domain: in.Domain, Seq: original, Duplicate: true})
+		g.Account.Send(m.Reply, nil, in.scratch)
+	}
 }
 
 // AnswerFlow sends a flow control response to the publisher of a fast batch.

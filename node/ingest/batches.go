@@ -48,7 +48,7 @@ func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) 
 		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
 		whole, scanned, refused := costOfBatch(g, &c)
 		if refused == nil {
-			refused = in.Groups.RefusesSize(g, nil, whole) // so far each message was checked alone
+			refused = in.Groups.RefusesSize(g, whole) // so far each message was checked alone
 		}
 		if refused != nil {
 			in.pubAckError(g, m.Reply, refused)

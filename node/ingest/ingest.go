@@ -98,8 +98,8 @@ func (in *Ingest) store(g *groups.Group, m *seam.Message) bool {
 		return true
 	}
 	size := g.Stream.StoredSize(m.Subject, m.Header, m.Payload)
-	if refused := in.Groups.RefusesSize(g, m.Header, size); refused != nil {
-		in.pubAckError(g, m.Reply, refused)
+	if refused := in.Groups.RefusesSize(g, size); refused != nil {
+		in.refuseUnlessStored(g, m, refused)
 		return true
 	}
 	if in.publishInBatch(g, m, size) {
