@@ -231,3 +231,18 @@ func TestRepeatedIDsStopAtTheAccountLimit(t *testing.T) {
 		}
 	}
 }
+
+// TestNamesOfSourcesAreBounded protects the checkpoint: a stream remembers 1,024 former sources by their filters and transforms, in one
+// section, and a section of a gigabyte cannot be written.
+func TestNamesOfSourcesAreBounded(t *testing.T) {
+	a := newAttack(t)
+	for _, c := range []struct {
+		transforms int
+		want       string
+	}{{70, "transforms of a source"}, {60, `"created"`}} {
+		list := repeated(c.transforms, `{"src":"o.#","dest":"`+strings.Repeat("x", 1000)+`"}`, ",")
+		if got := a.ask("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"O","subject_transforms":[`+list+`]}]}`); !strings.Contains(got, c.want) {
+			t.Errorf("%d transforms: %.200s", c.transforms, got)
+		}
+	}
+}

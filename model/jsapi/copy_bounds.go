@@ -9,6 +9,9 @@ const (
 	TransformsMax = 1024
 	// CopySubjectBytesMax bounds each subject in a transform, in republish, and in the filter and external prefixes of a mirror or source.
 	CopySubjectBytesMax = 1024
+	// SourceNameBytesMax bounds the index name of a source, which lists its transforms. The name is in the header of each message from
+	// the source, and in the checkpoint even after the source is removed.
+	SourceNameBytesMax = 64 << 10
 	// prefixChecksMax bounds the bytes of comparing the deliver prefix of each external source with each subject of the stream.
 	prefixChecksMax = 1 << 20
 )

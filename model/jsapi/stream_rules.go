@@ -127,6 +127,9 @@ func (c *StreamConfig) checkSources(*Limits, bool) *Error {
 			return CodeSourceInvalidStreamName.Err()
 		}
 		name := source.IndexName()
+		if len(name) > SourceNameBytesMax {
+			return invalidStream("the subject transforms of a source can have at most %d bytes", SourceNameBytesMax)
+		}
 		if names[name] {
 			return CodeSourceDuplicateDetected.Err()
 		}
