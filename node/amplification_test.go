@@ -246,3 +246,26 @@ func TestNamesOfSourcesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// TestRestoreTakesPositionsInItsOwnSourcesOnly restores an archive that names sources which the stream does not have.
+func TestRestoreTakesPositionsInItsOwnSourcesOnly(t *testing.T) {
+	r := limitedRig(t, "x")
+	state := jsapi.StreamState{SourceSeqs: map[string]uint64{"O > >": 7, strings.Repeat("x", 1<<20): 1}}
+	data := archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(archive.AppendStart(nil, &state, 1)))
+	r.submitted = func(ops []event.Op) {
+		for _, op := range ops {
+			for _, w := range op.Writes {
+				for _, e := range w.Entries {
+					if len(e.Data) >= 1<<20 {
+						t.Errorf("an archive of %d bytes makes an entry of %d", len(data), len(e.Data))
+					}
+				}
+			}
+		}
+	}
+	r.restore(`{"name":"S","sources":[{"name":"O"}]}`, data)
+	data, _ = r.backup("S", nil)
+	if _, state := subjects(t, data); len(state.SourceSeqs) != 1 || state.SourceSeqs["O > >"] != 7 {
+		t.Errorf("positions: %.100v", state.SourceSeqs)
+	}
+}

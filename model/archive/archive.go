@@ -34,6 +34,8 @@ const (
 	MessageBytesMax = 64 << 20
 	// DocumentBytesMax bounds the state of the stream, and that of one consumer.
 	DocumentBytesMax = 64 << 20
+	// settingBytesMax bounds the configuration of a consumer, and the positions in sources. No request can create larger ones.
+	settingBytesMax = 8 << 20
 )
 
 // ErrMalformed is returned for input that is not an archive, or is truncated or corrupt.
@@ -139,11 +141,40 @@ func takeVarint[T int64 | uint64](v T, size int, n *int, err *error) T {
 	return 0
 }
 
+// A document can be compressed to almost nothing, and a list in it takes up to thirty times its size once it is decoded. Members are
+// therefore skipped unless they are needed, and bounded unless they grow with the stream.
+
+// skipped is a JSON value that is not decoded.
+type skipped struct{}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (*skipped) UnmarshalJSON([]byte) error { return nil }
+
+// setting is a JSON value of at most settingBytesMax.
+type setting[T any] struct{ value T }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *setting[T]) UnmarshalJSON(data []byte) error {
+	if len(data) > settingBytesMax {
+		return fmt.Errorf("a value of %d bytes exceeds the maximum of %d", len(data), settingBytesMax)
+	}
+	*s = setting[T]{} // a repeated member must not add to the earlier one
+	return json.Unmarshal(data, &s.value)
+}
+
 func parseState(body []byte) (*jsapi.StreamState, error) {
-	state := new(jsapi.StreamState)
-	if err := json.Unmarshal(body, state); err != nil {
+	var document struct {
+		jsapi.StreamState
+		Subjects   skipped                    `json:"subjects"`
+		Deleted    skipped                    `json:"deleted"`
+		Lost       skipped                    `json:"lost"`
+		SourceSeqs setting[map[string]uint64] `json:"weir_gathered"`
+	}
+	if err := json.Unmarshal(body, &document); err != nil {
 		return nil, fmt.Errorf("%w: state of the stream: %w", ErrMalformed, err)
 	}
+	state := &document.StreamState
+	state.SourceSeqs = document.SourceSeqs.value
 	empty := state.FirstSeq == state.LastSeq+1 || state.FirstSeq == 0 && state.LastSeq == 0
 	switch {
 	case state.Consumers < 0:
@@ -161,15 +192,18 @@ type consumerDocument struct {
 }
 
 func parseConsumer(name string, body []byte) (Consumer, error) {
-	var document consumerDocument
+	var document struct {
+		consumerDocument
+		Config setting[*jsapi.ConsumerConfig] `json:"config"`
+	}
 	if err := json.Unmarshal(body, &document); err != nil {
 		return Consumer{}, fmt.Errorf("%w: consumer %q: %w", ErrMalformed, name, err)
 	}
-	if document.Config == nil || document.State == nil {
+	if document.Config.value == nil || document.State == nil {
 		return Consumer{}, fmt.Errorf("%w: consumer %q has no configuration or no state", ErrMalformed, name)
 	}
 	if name == "" || strings.ContainsAny(name, " \t\r\n.*>/\\") {
 		return Consumer{}, fmt.Errorf("%w: %q names no consumer", ErrMalformed, name)
 	}
-	return Consumer{Name: name, Config: document.Config, Progress: document.State.progress()}, nil
+	return Consumer{Name: name, Config: document.Config.value, Progress: document.State.progress()}, nil
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"runtime"
+	"strings"
 	"testing"
 
 	"weir/model/consumer"
@@ -150,4 +152,29 @@ func FuzzReader(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// TestDocumentsTakeMemoryInProportion reads documents that compress to almost nothing, and whose lists would take many times their size.
+func TestDocumentsTakeMemoryInProportion(t *testing.T) {
+	list := func(item string) string { return strings.Repeat(item+",", settingBytesMax/(len(item)+1)) + item }
+	for _, c := range []struct{ state, consumer string }{
+		{state: `{"deleted":[` + list("0") + `],"lost":{"msgs":[` + list("0") + `]}}`},
+		{state: `{"subjects":{` + list(`"":0`) + `}}`},
+		{state: `{"weir_gathered":{` + list(`"":0`) + `}}`},
+		{consumer: `{"state":{},"config":{"filter_subjects":[` + list(`""`) + `]}}`},
+		{consumer: `{"state":{},"config":{"backoff":[` + list("0") + `]}}`},
+	} {
+		var before, after runtime.MemStats
+		body := []byte(c.state + c.consumer)
+		runtime.ReadMemStats(&before)
+		if c.state != "" {
+			_, _ = parseState(body)
+		} else {
+			_, _ = parseConsumer("c", body)
+		}
+		runtime.ReadMemStats(&after)
+		if took := after.TotalAlloc - before.TotalAlloc; took > uint64(2*len(body)) {
+			t.Errorf("%.40s: %d bytes take %d", body, len(body), took)
+		}
+	}
 }

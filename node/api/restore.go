@@ -84,7 +84,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		}
 		r.start = jsapi.Time(c.backend.Now())
 		deliver, failed := c.backend.Restore(&backup.Restore{
-			Account: c.account, Stream: c.stream, Group: group,
+			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources,
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
 				r.consumers++
 				if most := c.limits.ConsumersMax(config); most > 0 && r.consumers > most {

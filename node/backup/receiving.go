@@ -3,7 +3,6 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"weir/model/archive"
@@ -32,6 +31,8 @@ type Restore struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
 	Group           ident.Group
+	// Sources are those of the stream. Positions that the archive has in others are ignored.
+	Sources []*jsapi.StreamSource
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
 	// Apply applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
@@ -243,8 +244,11 @@ func (r *receiving) through(seq uint64, time int64) {
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
-		for _, name := range slices.Sorted(maps.Keys(b.State.SourceSeqs)) {
-			r.add(new(command.FollowSourceArgs{Source: name, After: b.State.SourceSeqs[name]}.Command()))
+		for _, source := range r.order.Sources {
+			name := source.IndexName()
+			if after, ok := b.State.SourceSeqs[name]; ok {
+				r.add(new(command.FollowSourceArgs{Source: name, After: after}.Command()))
+			}
 		}
 		switch {
 		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0
