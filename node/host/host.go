@@ -102,8 +102,9 @@ type Host struct {
 
 	log    worker       // write-ahead log
 	store  worker       // everything else on the disk
+	unpack worker       // decodes uploaded archives, which can take seconds, while the disk serves others
 	sysmon sysmonDamper // active while the log is in use
-	// unfinished counts the outstanding operations of both workers.
+	// unfinished counts the outstanding operations of all workers.
 	unfinished unfinished
 
 	accepting sync.WaitGroup
@@ -129,6 +130,7 @@ func New(options Options) (*Host, error) {
 	h.timer = time.AfterFunc(time.Hour, h.wake)
 	h.log.init(h)
 	h.store.init(h)
+	h.unpack.init(h)
 	listener, err := net.Listen("tcp", options.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients on %s: %w", options.Listen, err)
@@ -153,6 +155,7 @@ func New(options Options) (*Host, error) {
 	}
 	h.log.start()
 	h.store.start()
+	h.unpack.start()
 	h.log.wake()
 	h.store.wake()
 	if options.SyncInterval > 0 && h.node.Storage() != nil {

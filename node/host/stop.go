@@ -123,15 +123,17 @@ func (h *Host) closeStorage() error {
 	return nil
 }
 
-// drain stops both workers and returns the number of operations left undone. They must stop together, because each creates work for the
+// drain stops the workers and returns the number of operations left undone. They must stop together, because they create work for each
 // other: a durable append releases message blocks, a checkpoint appends a log record, and the log waits while too many blocks are
-// unwritten. Once both are idle they stay idle, since the node accepts no other input. After the timeout they only finish what is running.
+// unwritten. Once all are idle they stay idle, since the node accepts no other input. After the timeout they only finish what is running.
 func (h *Host) drain(most time.Duration) (left int) {
 	h.waitFor(most, h.unfinished.none)
 	h.log.stop()
 	h.store.stop()
+	h.unpack.stop()
 	h.log.done.Wait()
 	h.store.done.Wait()
+	h.unpack.done.Wait()
 	return h.unfinished.left()
 }
 

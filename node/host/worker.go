@@ -370,13 +370,17 @@ func (h *Host) prepareLog() bool {
 // submitter adapts Host to node.Worker.
 type submitter Host
 
-// Submit hands operations to the two workers.
+// Submit hands operations to the workers.
 func (s *submitter) Submit(ops []event.Op) {
 	s.unfinished.begin(len(ops))
 	for i := range ops {
-		if ops[i].Kind.Log() {
+		switch {
+		case ops[i].Kind.Log():
 			s.log.submit(ops[i])
-		} else {
+		case ops[i].Kind == event.Unpack:
+			s.unpack.submit(ops[i])
+			s.unpack.wake() // it never runs inline, so callers need not drive it
+		default:
 			s.store.submit(ops[i])
 		}
 	}

@@ -113,3 +113,16 @@ func TestLogWaitsForBlocks(t *testing.T) {
 		t.Fatalf("%d bytes are still held", w.held)
 	}
 }
+
+// TestArchivesAreNotUnpackedOnTheDiskWorkers checks that an archive, which may take seconds to decode, delays no reads or writes.
+func TestArchivesAreNotUnpackedOnTheDiskWorkers(t *testing.T) {
+	var h Host
+	for _, w := range []*worker{&h.log, &h.store, &h.unpack} {
+		w.init(&h)
+		w.idleTimer.Stop()
+	}
+	(*submitter)(&h).Submit([]event.Op{{Kind: event.Unpack}})
+	if len(h.log.queue)+len(h.store.queue) > 0 || len(h.unpack.queue) != 1 || len(h.unpack.wakeup) != 1 {
+		t.Errorf("queued: %d for the log, %d for the store, %d for unpacking", len(h.log.queue), len(h.store.queue), len(h.unpack.queue))
+	}
+}
