@@ -226,7 +226,7 @@ func (a *API) Handle(r *Request) Outcome {
 		return a.handle(c, r)
 	}
 	kept := r.copied()
-	if !a.backend.Later(r.Account, len(r.Body), func() {
+	if !a.backend.Later(r.Account, c.bytes, func() {
 		if a.handle(c, kept) == NoResponders {
 			c.status("503")
 		}
@@ -277,7 +277,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 
 func (a *API) call(e *endpoint, args arguments, r *Request) *call {
 	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
-	c.bytes = len(r.Body)
+	c.bytes = len(r.Header) + len(r.Body)
 	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
 	return c
 }

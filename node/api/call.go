@@ -24,7 +24,7 @@ type call struct {
 
 	account, subject, reply string
 	stream, consumer, tail  string
-	bytes                   int // size of the request body
+	bytes                   int // size of the header and body, which are kept while the request waits
 
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits

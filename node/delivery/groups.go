@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"slices"
+	"strings"
 
 	"weir/model/consumer"
 	"weir/model/header"
@@ -53,7 +54,18 @@ type terms struct {
 }
 
 func termsOf(r *jspull.Request) terms {
-	return terms{group: r.Group, pin: r.ID, minPending: r.MinPending, minAckPending: r.MinAckPending, priority: r.Priority}
+	return terms{group: clip(r.Group), pin: clip(r.ID), minPending: r.MinPending, minAckPending: r.MinAckPending, priority: r.Priority}
+}
+
+// termBytesMax exceeds the length of any priority group and pin id.
+const termBytesMax = 32
+
+// clip shortens a text that names nothing. A request can wait for ever, and must not hold on to a megabyte meanwhile.
+func clip(text string) string {
+	if len(text) > termBytesMax {
+		return strings.Clone(text[:termBytesMax])
+	}
+	return text
 }
 
 func (p *puller) grouped() bool { return p.line.config.PriorityPolicy != jsapi.PriorityNone }

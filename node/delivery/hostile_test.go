@@ -99,3 +99,19 @@ func TestNoWaitRequestsDoNotLinger(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitingRequestsKeepNoLongTexts(t *testing.T) {
+	long := strings.Repeat("x", 1<<20)
+	for _, c := range []struct {
+		policy jsapi.PriorityPolicy
+		body   string
+	}{{jsapi.PriorityNone, `{"group":"` + long + `"}`}, {jsapi.PriorityPinnedClient, `{"group":"g","id":"` + long + `"}`}} {
+		w := newWorld()
+		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, PriorityPolicy: c.policy, PriorityGroups: []string{"g"}})
+		w.listeners["inbox"] = 1
+		w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.body)})
+		if kept := w.desk.find(testGroup, 1).pull.waiting.all()[0].terms; len(kept.group)+len(kept.pin) > 100 {
+			t.Errorf("%v: a request keeps %d and %d bytes", c.policy, len(kept.group), len(kept.pin))
+		}
+	}
+}
