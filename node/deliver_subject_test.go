@@ -63,3 +63,21 @@ func TestDeliveriesReachAStreamOnAnotherServer(t *testing.T) {
 		}
 	}
 }
+
+// TestDeliveriesForgeNoSubjectOfAnotherStream has a user who may write one key of a bucket store a message under another key in a stream
+// of its own, and deliver that to the permitted key.
+func TestDeliveriesForgeNoSubjectOfAnotherStream(t *testing.T) {
+	for _, push := range []string{`,"deliver_subject":"kv.mine"`, ""} {
+		r := limitedRig(t, "$JS.API.STREAM.CREATE.X", "$JS.API.CONSUMER.*.X.>", "$JS.API.CONSUMER.MSG.NEXT.X.*", "X", "kv.mine")
+		r.api("STREAM.CREATE.KV", `{"name":"KV","subjects":["kv.mine","kv.other"]}`)
+		r.pub(2, "$JS.API.STREAM.CREATE.X", "", `{"name":"X","subject_transform":{"src":"X","dest":"kv.other"}}`)
+		r.pub(2, "$JS.API.CONSUMER.CREATE.X.c", "", `{"stream_name":"X","config":{"ack_policy":"explicit"`+push+`}}`)
+		r.pub(2, "X", "", "forged")
+		if push == "" {
+			r.pub(2, "$JS.API.CONSUMER.MSG.NEXT.X.c", "kv.mine", "")
+		}
+		if stored, _ := r.api("STREAM.MSG.GET.KV", `{"seq":1}`)["message"].(map[string]any); stored["subject"] != "kv.mine" {
+			t.Errorf("%q: stored %v", push, stored)
+		}
+	}
+}

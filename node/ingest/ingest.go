@@ -6,6 +6,7 @@
 package ingest
 
 import (
+	"bytes"
 	"slices"
 
 	"weir/model/command"
@@ -63,10 +64,22 @@ func (in *Ingest) Captured(stream ident.Group, m *seam.Message) bool {
 		in.Tenants.Generated(in.Groups.Get(m.Stream))
 	}
 	g := in.Groups.Get(stream)
+	if g != nil && m.Stream != 0 && !bytes.Equal(m.Subject, m.To) && captures(g.Entry.Config, m.Subject) {
+		// A delivery shows its stored subject, which a transform or an archive can make anything. Permissions were checked for the
+		// subject that it is sent to, so it must not pass for a publish to another subject of this stream.
+		own := *m
+		own.Subject = m.To
+		m = &own
+	}
 	if g != nil && m.Trace != nil {
 		return in.capturedTraced(g, m)
 	}
 	return g != nil && in.publish(g, m)
+}
+
+// captures reports whether a subject is one of a stream's own.
+func captures(config *jsapi.StreamConfig, to []byte) bool {
+	return slices.ContainsFunc(config.Subjects, func(pattern string) bool { return subject.Matches(to, pattern) })
 }
 
 // StoredBytesMax limits a stored message regardless of max_payload, so that it fits in one log entry with the rest of its batch.
@@ -116,13 +129,12 @@ func (in *Ingest) store(g *groups.Group, m *seam.Message) bool {
 // still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
 // itself in the relay.
 func (in *Ingest) StoreForwarded(g *groups.Group, m *seam.Message) bool {
-	has := func(pattern string) bool { return subject.Matches(m.To, pattern) }
-	if slices.ContainsFunc(g.Entry.Config.Subjects, has) {
+	if captures(g.Entry.Config, m.To) {
 		return in.store(g, m)
 	}
 	m.Stream = g.ID // leaves this stream out
 	taken := g.Account.RouteHome(m) > 0
-	if g.Stream != nil && slices.ContainsFunc(g.Stream.Config().Subjects, has) {
+	if g.Stream != nil && captures(g.Stream.Config(), m.To) {
 		return in.store(g, m) || taken
 	}
 	return taken
