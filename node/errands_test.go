@@ -206,3 +206,38 @@ func TestConfigurationsHideNoTargets(t *testing.T) {
 		}
 	}
 }
+
+// TestRepliesLeadPastNoPermissions names a forbidden subject as the reply of a request, which a responder then publishes to. With
+// allow_responses a user can be its own responder.
+func TestRepliesLeadPastNoPermissions(t *testing.T) {
+	for _, c := range []struct {
+		responses *auth.Responses
+		reply     string
+		refused   bool
+	}{
+		{nil, "$JS.API.STREAM.DELETE.S", true}, {nil, "S", true}, {nil, "plain", false},
+		{&auth.DefaultResponses, "$JS.API.STREAM.DELETE.S", true}, {&auth.DefaultResponses, "plain", true},
+		{&auth.DefaultResponses, "_INBOX.of.another", false}, {&auth.DefaultResponses, "own", false}, {&auth.DefaultResponses, "passed", false},
+	} {
+		permissions, err := auth.NewPermissions(auth.PermissionsConfig{
+			Publish: auth.Rules{Allow: []string{"service"}}, Subscribe: auth.Rules{Allow: []string{"service", "own"}}, Responses: c.responses,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := newRig(t, func(c *engine.Config) {
+			if c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "admin"}, {Name: "user", Permissions: permissions}}}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		r.open(1, `"user":"admin"`)
+		r.open(2, `"user":"user"`)
+		r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`)
+		r.send(2, "SUB service 1\r\nSUB own 2\r\n")
+		r.pub(1, "service", "passed", "")
+		r.pub(2, "service", c.reply, "")
+		if got := r.read(2); strings.Contains(got, "Publish with Reply") != c.refused {
+			t.Errorf("responses %v, reply %s: %q", c.responses, c.reply, got)
+		}
+	}
+}

@@ -53,6 +53,12 @@ func (r *Replies) Grant(reply []byte, now int64) {
 	assert.True(len(r.grants) <= len(r.order)-r.head, "every grant has a place in the order", uint64(len(r.grants)))
 }
 
+// Holds reports whether the client was sent a request with this reply subject. It does not count as a response.
+func (r *Replies) Holds(reply []byte) bool {
+	_, ok := r.grants[string(reply)]
+	return ok
+}
+
 // Spend reports whether the client may publish to the subject now, and counts it.
 func (r *Replies) Spend(to []byte, now int64) bool {
 	g, ok := r.grants[string(to)]

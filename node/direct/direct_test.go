@@ -21,6 +21,8 @@ type host struct {
 	traffic session.Traffic
 	outbox  session.Outbox
 	last    ident.Conn
+	// permissions restrict the clients that connect from now on.
+	permissions *auth.Permissions
 }
 
 func (h *host) Now() event.Time                 { return event.Time{Mono: 1} }
@@ -43,7 +45,7 @@ func parse(t *testing.T, text string) []wire.Op {
 // connect opens a session that has sent the given protocol text.
 func (h *host) connect(t *testing.T, text string) *session.Session {
 	t.Helper()
-	anybody, err := auth.New(auth.Config{})
+	anybody, err := auth.New(auth.Config{DefaultPermissions: h.permissions})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,5 +92,24 @@ func TestQueueGroupGetsOneCopyAndWorkIsBounded(t *testing.T) {
 	r.Settle()
 	if n != DeliveriesMax/2 || receivers != 3 || h.traffic.OutMsgs != DeliveriesMax {
 		t.Errorf("routed %d messages to %d clients, traffic %+v", n, receivers, h.traffic)
+	}
+}
+
+// TestUnusualRepliesOfRestrictedClientsAreLeftToTheEngine checks that the fast path skips no check of a reply subject.
+func TestUnusualRepliesOfRestrictedClientsAreLeftToTheEngine(t *testing.T) {
+	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"a", "own"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		reply  string
+		routed int
+	}{{"_INBOX.x", 1}, {"own", 1}, {"stream", 0}, {"$JS.API.STREAM.DELETE.S", 0}} {
+		h, r := start()
+		h.connect(t, "SUB a 1\r\n")
+		h.permissions = permissions
+		if n := r.Route(h.connect(t, ""), parse(t, "PUB a "+c.reply+" 0\r\n\r\n")); n != c.routed {
+			t.Errorf("%s: routed %d operations, want %d", c.reply, n, c.routed)
+		}
 	}
 }

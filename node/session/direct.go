@@ -30,7 +30,7 @@ func (d *Direct) MayPublish() bool {
 }
 
 // Routable reports whether op is a valid, permitted publish that needs nothing but routing. Response permissions, which are consumed, and
-// headers that policy must check are left to the engine.
+// headers and reply subjects that policy must check are left to the engine.
 func (d *Direct) Routable(op *wire.Op) bool {
 	s := d.session
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
@@ -40,7 +40,8 @@ func (d *Direct) Routable(op *wire.Op) bool {
 		return false
 	}
 	p := s.identity.Permissions
-	return p == nil || p.MayPublish(op.Subject) && !bytes.Contains(op.Header, serverFields)
+	return p == nil || p.MayPublish(op.Subject) && !bytes.Contains(op.Header, serverFields) &&
+		(len(op.Reply) == 0 || bytes.HasPrefix(op.Reply, inboxPrefix) || op.Reply[0] != '$' && p.MayPublishAll(op.Reply))
 }
 
 // serverFields is the prefix of the header fields that servers interpret.

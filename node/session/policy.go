@@ -29,6 +29,8 @@ type policy struct {
 	permissions *auth.Permissions
 	// system is set for connections of the system account.
 	system bool
+	// leaf is set if the other side is a server, which makes requests for its clients.
+	leaf bool
 	// filtered is set once a subscription overlaps a deny rule, so that each delivery must be checked.
 	filtered bool
 	// replies holds the reply subjects that the client may publish to; nil without allow_responses.
@@ -65,7 +67,7 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) && !bytes.HasPrefix(to, ackPrefix) {
 		reply = nil // a delivery from a consumer behind a leaf connection
 	}
-	if len(reply) > 0 && !p.mayBeSent(reply) && p.table.Served(to) && !p.table.OnlyOf(p.conn, reply) {
+	if len(reply) > 0 && !p.mayBeSent(reply) && p.guardsReply(to, reply) && !p.table.OnlyOf(p.conn, reply) {
 		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
 	}
 	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // Scheduler cancels the named schedule
@@ -81,6 +83,21 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
 	}
 	return p.checkUses(usesOf(to, payload))
+}
+
+// guardsReply reports whether a request needs permission for its reply subject. Requests between clients usually do not, as responders
+// have permissions of their own.
+func (p *policy) guardsReply(to, reply []byte) bool {
+	switch {
+	case p.table.Served(to):
+		return true
+	case bytes.HasPrefix(reply, inboxPrefix), bytes.HasPrefix(reply, flowPrefix):
+		return false
+	case p.table.Served(reply): // the response would be stored, or executed as a request of the responder
+		return true
+	}
+	// A client that may respond could answer its own request, and so publish anywhere. It may pass on a request that it was sent.
+	return p.replies != nil && !p.leaf && !p.replies.Holds(reply)
 }
 
 // uses lists the subjects that the body of an API request makes the server publish and subscribe to.

@@ -17,6 +17,7 @@ var (
 	raftPrefix            = []byte("$NRG.")
 	serviceReplyPrefix    = []byte("_R_.")
 	ackPrefix             = []byte("$JS.ACK.")
+	flowPrefix            = []byte("$JS.FC.")
 )
 
 // publisher takes the messages that a connection sends through mapping, permission checks and routing.

@@ -271,7 +271,7 @@ func (s *Session) bind(identity auth.Identity) {
 	s.identity = identity
 	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
 	s.timers.expireWith(&identity, s.host.Now())
-	s.policy = policy{host: s.host, conn: s.params.ID, table: s.table, system: identity.Account == s.config.SystemAccount}
+	s.policy = policy{host: s.host, conn: s.params.ID, table: s.table, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount}
 	s.policy.setPermissions(identity.Permissions, nil)
 	s.admitted = true
 }
