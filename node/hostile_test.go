@@ -23,6 +23,8 @@ type attack struct {
 	*rig
 	from ident.Conn // the hostile client's connection
 	acks int
+	// received is what the hostile client was sent during its last operation.
+	received string
 }
 
 // The victim's connection; those of the hostile client follow.
@@ -89,7 +91,7 @@ func (a *attack) carryOut(o *hostile.Operation) {
 		closes = closes || order.Close
 	}
 	delete(a.orders, conn)
-	a.out[conn].Reset()
+	a.received = a.read(conn)
 	if closes {
 		a.node.Step(event.Input{Kind: event.Closed, Conn: conn, Reason: reason})
 		a.settle()
@@ -116,15 +118,25 @@ func (a *attack) check(after string) {
 // TestHostileClientLeavesOthersAlone lets a client of one account attack the server, also across restarts. Another account stores a message
 // after each operation, and must keep all of them.
 func TestHostileClientLeavesOthersAlone(t *testing.T) {
-	leavesOthersAlone(t, (*hostile.Generator).Next)
+	leavesOthersAlone(t, deaf((*hostile.Generator).Next))
 }
 
 // TestHostileUseOfFeaturesLeavesOthersAlone concentrates on schedules, counters, batches, sources and transforms.
 func TestHostileUseOfFeaturesLeavesOthersAlone(t *testing.T) {
-	leavesOthersAlone(t, (*hostile.Generator).Features)
+	leavesOthersAlone(t, deaf((*hostile.Generator).Features))
 }
 
-func leavesOthersAlone(t *testing.T, next func(*hostile.Generator) hostile.Operation) {
+// TestHostileDialogueLeavesOthersAlone restores forged archives, answers deliveries and impersonates origins.
+func TestHostileDialogueLeavesOthersAlone(t *testing.T) {
+	leavesOthersAlone(t, (*hostile.Generator).Dialogue)
+}
+
+// deaf adapts a kind of operations that do not depend on what the server has sent.
+func deaf(next func(*hostile.Generator) hostile.Operation) func(*hostile.Generator, []byte) hostile.Operation {
+	return func(g *hostile.Generator, _ []byte) hostile.Operation { return next(g) }
+}
+
+func leavesOthersAlone(t *testing.T, next func(g *hostile.Generator, received []byte) hostile.Operation) {
 	const operations, restarts = 120, 40
 	for seed := range *hostileSeeds {
 		a := newAttack(t)
@@ -132,7 +144,7 @@ func leavesOthersAlone(t *testing.T, next func(*hostile.Generator) hostile.Opera
 		random := rand.New(rand.NewPCG(seed, 0))
 		generator := hostile.New(random, hostile.Limits{ListMax: 200, PayloadBytes: 32 << 10, LineBytes: 4096})
 		for i := range operations {
-			o := next(generator)
+			o := next(generator, []byte(a.received+a.read(a.from)))
 			a.t.Logf("seed %d, operation %d: %s %.400q", seed, i, o.Name, o.Bytes)
 			a.carryOut(&o)
 			a.sleep(random.Int64N(2e9))
@@ -145,6 +157,45 @@ func leavesOthersAlone(t *testing.T, next func(*hostile.Generator) hostile.Opera
 		a.pub(victim, "$JS.API.STREAM.INFO.V", "in.x", "")
 		if got := a.read(victim); !strings.Contains(got, fmt.Sprintf(`"messages":%d,`, a.acks)) {
 			t.Fatalf("seed %d: %d messages were acknowledged: %s", seed, a.acks, got)
+		}
+	}
+}
+
+// TestHostileDialogueLeavesAClusterHealthy holds the dialogue with three servers, while one after the other restarts. They compare their
+// replicas, so state that is applied differently from how it is restored shows as well.
+func TestHostileDialogueLeavesAClusterHealthy(t *testing.T) {
+	const operations, restarts = 150, 25
+	for seed := range *hostileSeeds / 4 {
+		c := newClusterOf(t, 3, func(config *engine.Config) { config.JetStream.CheckpointBytes = 4 << 10 })
+		random := rand.New(rand.NewPCG(seed, 0))
+		generator := hostile.New(random, hostile.Limits{ListMax: 200, PayloadBytes: 32 << 10, LineBytes: 4096, ReplicasMax: 3})
+		for _, r := range c.rigs {
+			r.logged = func(line event.LogLine) {
+				if line.Level >= event.Error {
+					t.Errorf("seed %d: %s", seed, line.Text)
+				}
+			}
+		}
+		for round := range operations / restarts {
+			r, conn := c.rigs[round%3], ident.Conn(round+1)
+			r.open(conn, `"headers":true,"no_responders":true`)
+			r.send(conn, "SUB "+hostile.Inbox+" 1\r\n")
+			for range restarts {
+				o := generator.Dialogue([]byte(r.read(conn)))
+				if len(o.Bytes) > 0 {
+					r.send(conn, string(o.Bytes))
+				}
+				c.run(1 + random.IntN(8))
+			}
+			c.kill(round % 3)
+			c.run(random.IntN(40))
+			c.restart(round % 3)
+		}
+		c.run(200)
+		for i, r := range c.rigs {
+			if got := r.health(); got != healthy {
+				t.Errorf("seed %d, server %d: %s", seed, i, got)
+			}
 		}
 	}
 }

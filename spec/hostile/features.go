@@ -12,7 +12,7 @@ func (g *Generator) featureStream() string { return fmt.Sprintf("f%d", g.below(f
 
 // featureSubject draws a subject of a stream. Clients may also publish to wildcards.
 func (g *Generator) featureSubject(stream string) string {
-	return stream + pick(g, ".a", ".a", ".b", ".c", ".a.b", ".*", ".>", ".*.b")
+	return stream + pick(g, ".a", ".a", ".b", ".c", ".a.b", ".*", ".>", ".*.b", ".>.b")
 }
 
 // Features draws an operation that creates or changes a stream with optional features, and then uses them.
@@ -45,7 +45,7 @@ func (g *Generator) featureConfig(stream string) string {
 	}
 	origin := object(`"name":`+quote(other), pick(g, "", "", `"filter_subject":`+quote(pick(g, g.featureSubject(other), g.text())),
 		`"subject_transforms":[`+transform(other, stream)+`]`, `"opt_start_seq":18446744073709551615`,
-		`"external":{"api":`+quote(other)+`,"deliver":`+quote(pick(g, "", other, g.text()))+`}`))
+		`"external":{"api":"`+originAPI+`"}`, `"external":{"api":`+quote(other)+`,"deliver":`+quote(pick(g, "", other, g.text()))+`}`))
 	subjects := `"subjects":["` + stream + `.>"],`
 	fields := []string{`"name":` + quote(stream), pick(g, subjects+`"allow_msg_schedules":true`, subjects+`"allow_msg_schedules":true`,
 		subjects+`"allow_msg_counter":true`, subjects+`"sources":[`+origin+`]`, `"mirror":`+origin)}
@@ -53,6 +53,9 @@ func (g *Generator) featureConfig(stream string) string {
 		if g.chance(2) {
 			fields = append(fields, field)
 		}
+	}
+	if most := g.limits.ReplicasMax; most > 1 {
+		fields = append(fields, fmt.Sprintf(`"num_replicas":%d`, pick(g, 1, most, most)))
 	}
 	for range g.below(3) {
 		// Republished messages go to the client: a ring of streams would never come to rest.

@@ -26,6 +26,8 @@ type Limits struct {
 	ListMax int
 	// PayloadBytes bounds payloads with their headers, LineBytes a line of the protocol.
 	PayloadBytes, LineBytes int
+	// ReplicasMax bounds the replicas of the streams with optional features; 0 means 1.
+	ReplicasMax int
 }
 
 // Operation is one thing that a hostile client does.
@@ -44,8 +46,9 @@ type Operation struct {
 type Generator struct {
 	random Random
 	limits Limits
-	reply  int // the number of the last reply subject
-	drawn  int // operations so far
+	reply  int    // the number of the last reply subject
+	drawn  int    // operations so far
+	topic  string // the stream that Dialogue is about
 }
 
 // New returns a generator.
