@@ -141,6 +141,11 @@ func leavesOthersAlone(t *testing.T, next func(g *hostile.Generator, received []
 	for seed := range *hostileSeeds {
 		a := newAttack(t)
 		a.roundsMax = 200
+		if seed%2 == 1 { // restarts load checkpoints, rather than replay the log
+			a.config.JetStream.CheckpointBytes = 4 << 10
+			a.restart()
+			a.connect()
+		}
 		random := rand.New(rand.NewPCG(seed, 0))
 		generator := hostile.New(random, hostile.Limits{ListMax: 200, PayloadBytes: 32 << 10, LineBytes: 4096})
 		for i := range operations {

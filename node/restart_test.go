@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/groups"
@@ -145,5 +146,25 @@ func TestAcknowledgedMessageOfAnAsyncStreamSurvivesAPowerLoss(t *testing.T) {
 	r.send(1, "SUB in.> 1\r\n")
 	if got := r.get(1, "S", "1"); !strings.Contains(got, "durable") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// TestStreamAtTheEndOfItsSequencesSurvivesARestart uses up the last sequences, which lie at the end of the section IDs of a checkpoint.
+func TestStreamAtTheEndOfItsSequencesSurvivesARestart(t *testing.T) {
+	for _, c := range []struct{ option, fields string }{
+		{"allow_msg_counter", "Nats-Incr: 1"},
+		{"allow_msg_schedules", "Nats-Schedule: @every 1h\r\nNats-Schedule-Target: s.t"},
+		{"allow_msg_ttl", "Nats-TTL: 1h"},
+	} {
+		r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = 1 << 10 })
+		r.open(1, `"headers":true`)
+		r.pub(1, "$JS.API.STREAM.CREATE.S", "", fmt.Sprintf(`{"name":"S","subjects":["s.*"],"first_seq":%d,%q:true}`, stream.SeqMax-1, c.option))
+		for range 50 { // the rejected ones fill the log, until a checkpoint is due
+			r.send(1, withFields("s.a", c.fields))
+			r.sleep(1e9)
+		}
+		if r.restart(); r.health() != healthy {
+			t.Errorf("%s: %s", c.option, r.health())
+		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // restoreMessage stores the next message of the archive with its original sequence and timestamp. A command without a subject
 // advances the stream over a gap.
 func (m *Machine) restoreMessage(c *command.Command) {
-	switch err := admit.CheckSeq(c.Origin.Seq); {
+	switch err := m.writer.checker.CheckSeq(c.Origin.Seq); {
 	case err != nil:
 		m.entry.Reject(err)
 	case c.Origin.Seq == 0: // the stream starts at 1 although it never had a message

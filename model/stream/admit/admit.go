@@ -102,7 +102,7 @@ func (c *Checker) Admit(p *Message) *jsapi.Error {
 	if p.Keyed && c.window.Full(p.Now, 0) {
 		return jsapi.CodeInsufficientResources.Err()
 	}
-	if err := CheckSeq(c.index.Last() + 1); err != nil {
+	if err := c.CheckSeq(c.index.Last() + 1); err != nil {
 		return err
 	}
 	if reason := c.discardsNew(p); reason != "" && !p.Unwanted {
@@ -121,9 +121,10 @@ func (c *Checker) Original(p *Message) uint64 {
 	return seq
 }
 
-// CheckSeq rejects a sequence that no message can have.
-func CheckSeq(seq uint64) *jsapi.Error {
-	if seq > index.SeqMax {
+// CheckSeq rejects a sequence that no message can have. A counter stream cannot use the very last one, because its total would need a
+// checkpoint section beyond the highest chunk number.
+func (c *Checker) CheckSeq(seq uint64) *jsapi.Error {
+	if seq > index.SeqMax || seq == index.SeqMax && c.config.AllowMsgCounter {
 		return jsapi.CodeStreamStoreFailed.With(reasonSeqMax)
 	}
 	return nil

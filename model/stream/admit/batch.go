@@ -216,7 +216,7 @@ func (c *Checker) checkMemberRollup(p *Message, before *Batch) *jsapi.Error {
 func (c *Checker) checkMemberRoom(p *Message, before *Batch) *jsapi.Error {
 	written := before.written(p.Subject)
 	before.add(p, c.index.Accounted(len(p.Subject), p.Size()))
-	if err := CheckSeq(c.index.Last() + before.count); err != nil {
+	if err := c.CheckSeq(c.index.Last() + before.count); err != nil {
 		return err
 	}
 	config := c.config

@@ -43,7 +43,7 @@ func (c *Checker) Sourced(p *Message) *jsapi.Error {
 	if err := c.increment(p, nil); err != nil {
 		return err
 	}
-	return CheckSeq(c.index.Last() + 1)
+	return c.CheckSeq(c.index.Last() + 1)
 }
 
 // Fired checks a message that a schedule produced.
@@ -54,5 +54,5 @@ func (c *Checker) Fired(p *Message) *jsapi.Error {
 	if c.ExceedsMaxSize(p.Header, p.Payload) {
 		return jsapi.CodeStreamMessageExceedsMaximum.Err()
 	}
-	return CheckSeq(c.index.Last() + 1)
+	return c.CheckSeq(c.index.Last() + 1)
 }
