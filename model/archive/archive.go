@@ -58,6 +58,8 @@ type Consumer struct {
 	Config *jsapi.ConsumerConfig
 	// Progress is its delivery state.
 	Progress consumer.Progress
+	// Capture, if set, replaces Progress when the consumer is written. That leaves the long work to the writer.
+	Capture *consumer.Capture
 }
 
 // AppendStart appends Magic and the stream's state. state.Consumers must equal the number of consumers that follow. now is the time of the
@@ -71,7 +73,11 @@ func AppendStart(dst []byte, state *jsapi.StreamState, now int64) []byte {
 func AppendConsumer(dst []byte, c *Consumer, now int64) []byte {
 	config := *c.Config
 	config.Name = c.Name
-	body := jsapi.AppendJSON(nil, &consumerDocument{Config: &config, State: encodeProgress(&c.Progress)})
+	progress := c.Progress
+	if c.Capture != nil {
+		progress = c.Capture.Progress()
+	}
+	body := jsapi.AppendJSON(nil, &consumerDocument{Config: &config, State: encodeProgress(&progress)})
 	return appendEntry(dst, &Message{Subject: []byte(consumerPrefix + c.Name), Time: now, Payload: body})
 }
 

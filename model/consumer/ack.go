@@ -104,10 +104,12 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 	}
 }
 
-// finish removes a pending entry and advances the ack floor to just below the first remaining one, or to the delivered position if none
-// remains.
-func (s *State) finish(e *entry) {
-	wasFirst := s.pending.remove(e)
+// finish removes a pending entry.
+func (s *State) finish(e *entry) { s.raiseFloor(s.pending.remove(e)) }
+
+// raiseFloor follows a removal of pending entries. It advances the ack floor to the delivered position if none remains, or else to just
+// below the first remaining one if the first was among them.
+func (s *State) raiseFloor(wasFirst bool) {
 	first := s.pending.first()
 	switch {
 	case first == nil:

@@ -42,3 +42,14 @@ func TestManyStaleHintsAreDroppedTogether(t *testing.T) {
 		t.Errorf("message %d is due first; %d hints remain for %d messages", e.seq, s.pending.deadlines.len(), s.pending.live)
 	}
 }
+
+func TestCaptureDoesNotListExhaustedMessages(t *testing.T) {
+	const exhausted = 100_000
+	s := New(Params{ID: 1, Config: explicit()}, denseLog{n: exhausted}, 0)
+	s.exhausted.seqs.AddRange(1, exhausted)
+	c := s.Capture()
+	s.exhausted.clear()
+	if listed, all := len(c.progress.Exhausted), len(c.Progress().Exhausted); listed > 0 || all != exhausted {
+		t.Errorf("%d messages are listed at once and %d later, want 0 and %d", listed, all, exhausted)
+	}
+}

@@ -55,16 +55,17 @@ func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 		return
 	}
 	before := s.urgency()
-	s.terminateRemoved(b, e, why)
+	b.reportRemoved(s.id, e, why)
+	s.raiseFloor(s.remainders.remove(&s.pending, e))
 	s.wake(b, before)
 	s.check()
 }
 
 // Purged notifies the consumer that all messages below first are gone. Its positions advance, and pending messages below first are dropped
-// without advisories. The cost is proportional to their number, plus one Log.Count.
+// without advisories. Unless it was expected or takes them all, the cost is proportional to their number, plus one Log.Count.
 func (s *State) Purged(b *Batch, first uint64) {
 	before := s.urgency()
-	s.exhausted.dropBelow(first)
+	s.exhausted.dropRange(b, 0, first-1, s.remainders.exhausted())
 	if s.unsent != 0 {
 		s.unsent = max(s.unsent, first)
 	}
@@ -72,10 +73,7 @@ func (s *State) Purged(b *Batch, first uint64) {
 		s.unsent = 0
 	}
 	s.numPending -= s.skip.dropBelow(first)
-	for e := s.pending.first(); e != nil && e.seq < first; e = s.pending.first() {
-		s.floor.Consumer = max(s.floor.Consumer, e.cseq)
-		s.pending.remove(e)
-	}
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.dropBelow(b, first, s.remainders.take(b, &s.pending)))
 	if s.cursor < first {
 		s.cursor = first
 		s.numPending = s.log.Count(s.rules.filters, first)
@@ -92,34 +90,41 @@ func (s *State) Purged(b *Batch, first uint64) {
 	s.check()
 }
 
-// RemovedAll is equivalent to Removed for each message in a set, except for BulkReportsMax. The cost is proportional to the smaller of
-// that set and the consumer's state, plus one Log.Count.
+// RemovedAll is equivalent to Removed for each message in a set, except for BulkReportsMax. Unless it was expected, the cost is proportional
+// to the smaller of that set and the consumer's state, plus one Log.Count.
 func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	before := s.urgency()
 	if s.exhausted.seqs.Len() > 0 {
-		s.exhausted.removeAll(removed)
+		s.exhausted.removeAll(b, removed, s.remainders.exhausted())
 	}
 	s.skip.removeAll(removed)
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	s.pending.intersect(removed, func(e *entry) {
-		if b.bulkReports < BulkReportsMax {
-			b.bulkReports++
-			s.terminateRemoved(b, e, why)
-		} else {
-			s.finish(e)
-		}
-	})
+	if r := s.remainders.take(b, &s.pending); r != nil {
+		r.replace(s, b, why)
+	} else {
+		s.pending.intersect(removed, func(e *entry) {
+			b.Visits++
+			b.reportInBulk(s.id, e, why)
+			s.raiseFloor(s.remainders.remove(&s.pending, e))
+		})
+	}
 	s.wake(b, before)
 	s.check()
+}
+
+func (b *Batch) reportInBulk(id uint64, e *entry, why Removal) {
+	if b.bulkReports < BulkReportsMax {
+		b.bulkReports++
+		b.reportRemoved(id, e, why)
+	}
 }
 
 // BulkReportsMax bounds the Terminated effects that RemovedAll emits for one entry, over all consumers. Each becomes an advisory in the
 // same step, and one lowered limit can remove millions of pending messages.
 const BulkReportsMax = 1000
 
-// terminateRemoved terminates a pending message that was removed from the stream.
-func (s *State) terminateRemoved(b *Batch, e *entry, why Removal) {
+// reportRemoved emits the termination of a message that was pending at the consumer id and has left the stream.
+func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
 	out := b.Out.Add(effect.Terminated)
-	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = s.id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
-	s.finish(e)
+	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
 }

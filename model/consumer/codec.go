@@ -137,12 +137,7 @@ func (x *exhaustedSet) read(r *fields.Reader, last uint64) {
 		r.Fail()
 		return
 	}
-	x.seqs.Ranges(func(first, last uint64) bool {
-		for seq := first; seq <= last; seq++ {
-			x.hash ^= mix(seq)
-		}
-		return true
-	})
+	x.hash = hashAll(&x.seqs)
 }
 
 func readSkipList(r *fields.Reader) skipList {

@@ -13,6 +13,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/seqset"
 	"weir/spec/assert"
 )
 
@@ -54,6 +55,11 @@ type Batch struct {
 	ToFailure bool
 	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
+	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.
+	Expected *seqset.Set
+	// Visits counts the messages that commands for many messages have visited, over all entries. It measures work, and may differ between
+	// replicas.
+	Visits uint64
 
 	bulkReports int // see BulkReportsMax
 }
@@ -105,6 +111,8 @@ type State struct {
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64
+	// remainders are the outcomes of the expected removals, in order. They are not replicated.
+	remainders Remainders
 
 	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }

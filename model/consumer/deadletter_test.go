@@ -51,7 +51,7 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 	s.Term(b, Delivery{StreamSeq: refused, ConsumerSeq: 1, Deliveries: 1}, "")
 	s.Term(b, Delivery{StreamSeq: waiting, ConsumerSeq: 2, Deliveries: 1}, "")
 	s.GiveUp(b, Failure{Seq: refused}, false)
-	progress, err := ParseProgress(new(s.Export()).AppendBinary(nil))
+	progress, err := ParseProgress(new(s.Capture().Progress()).AppendBinary(nil))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,10 @@ type link struct {
 	prev, next uint64
 }
 
+func newSubjectChains(log Log) *subjectChains {
+	return &subjectChains{log: log, links: make(map[uint64]link), newest: make(map[string]uint64)}
+}
+
 // busy reports whether a new message has to be held.
 func (c *subjectChains) busy(seq uint64) bool {
 	meta, _ := c.log.Meta(seq)
@@ -79,7 +83,7 @@ func (s *State) rebuildChains() {
 	if p.chains = nil; !s.rules.ordered {
 		return
 	}
-	p.chains = &subjectChains{log: s.log, links: make(map[uint64]link), newest: make(map[string]uint64)}
+	p.chains = newSubjectChains(s.log)
 	lastFailed := make(map[string]uint64)
 	for _, e := range p.entries[p.head:] {
 		switch meta, _ := s.log.Meta(e.seq); {

@@ -30,34 +30,45 @@ func (x *exhaustedSet) remove(seq uint64) bool {
 	return true
 }
 
-func (x *exhaustedSet) dropBelow(first uint64) {
-	for seq, ok := x.seqs.First(); ok && seq < first; seq, ok = x.seqs.First() {
-		x.remove(seq)
+// dropRange removes the sequences in [first, last]. ahead may be nil.
+func (x *exhaustedSet) dropRange(b *Batch, first, last uint64, ahead *hashedSet) {
+	switch x.seqs.CountRange(first, last) {
+	case 0:
+	case x.seqs.Len():
+		x.clear()
+	default:
+		lost := x.seqs.Clone()
+		x.seqs.RemoveRange(first, last)
+		lost.Subtract(&x.seqs)
+		x.hash ^= ahead.hashOf(b, &lost)
 	}
 }
 
-// dropFrom removes the sequences at or above seq.
-func (x *exhaustedSet) dropFrom(seq uint64) {
-	for seq, ok := x.seqs.Next(seq); ok; seq, ok = x.seqs.Next(seq) {
-		x.remove(seq)
+// removeEachMax is the size up to which a set is removed sequence by sequence, which does not allocate.
+const removeEachMax = 256
+
+// removeAll subtracts a set. ahead may be nil.
+func (x *exhaustedSet) removeAll(b *Batch, removed *seqset.Set, ahead *hashedSet) {
+	if removed.Len() <= min(removeEachMax, x.seqs.Len()) && ahead == nil {
+		for seq, ok := removed.First(); ok; seq, ok = removed.Next(seq + 1) {
+			x.remove(seq)
+		}
+		return
 	}
+	lost := intersection(&x.seqs, removed)
+	x.seqs.Subtract(lost)
+	x.hash ^= ahead.hashOf(b, lost)
 }
 
-// removeAll subtracts a set, iterating over the smaller of the two.
-func (x *exhaustedSet) removeAll(removed *seqset.Set) {
-	least := removed
-	if x.seqs.Len() < removed.Len() {
-		own := x.seqs.Clone()
-		least = &own
-	}
-	least.Ranges(func(first, last uint64) bool {
+// hashAll returns the exclusive or of the hashes of the sequences.
+func hashAll(seqs *seqset.Set) (hash uint64) {
+	seqs.Ranges(func(first, last uint64) bool {
 		for seq := first; seq <= last; seq++ {
-			if removed.Contains(seq) {
-				x.remove(seq)
-			}
+			hash ^= mix(seq)
 		}
 		return true
 	})
+	return hash
 }
 
 func (x *exhaustedSet) clear() {

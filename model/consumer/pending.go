@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"sort"
+
 	"weir/model/seqset"
 	"weir/spec/assert"
 )
@@ -101,6 +103,12 @@ func (p *pendingSet) find(seq uint64) *entry {
 		return nil
 	}
 	return used[lo].orNil()
+}
+
+// search returns the position of the first entry or gap at or after seq.
+func (p *pendingSet) search(seq uint64) int {
+	used := p.entries[p.head:]
+	return p.head + sort.Search(len(used), func(i int) bool { return used[i].seq >= seq })
 }
 
 func (e *entry) orNil() *entry {

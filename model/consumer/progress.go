@@ -7,6 +7,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/seqset"
 )
 
 // Progress is the delivery state of a consumer in a portable form, as used in backups.
@@ -35,8 +36,29 @@ type Outstanding struct {
 	Deliveries uint64
 }
 
-// Export returns the consumer's Progress in O(pending).
-func (s *State) Export() Progress {
+// Capture is the Progress of a consumer at one moment. It shares nothing with the consumer. The exhausted messages, whose number has no
+// bound, are still a compact set.
+type Capture struct {
+	progress   Progress
+	exhausted  seqset.Set
+	maxDeliver uint64
+}
+
+// Progress lists the exhausted messages and returns the complete Progress.
+func (c *Capture) Progress() Progress {
+	p := c.progress
+	p.Exhausted = slices.Grow(p.Exhausted, int(c.exhausted.Len()))
+	c.exhausted.Ranges(func(first, last uint64) bool {
+		for seq := first; seq <= last; seq++ {
+			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: c.maxDeliver})
+		}
+		return true
+	})
+	return p
+}
+
+// Capture records the consumer's Progress in O(pending).
+func (s *State) Capture() *Capture {
 	p := Progress{Delivered: s.delivered, AckFloor: s.floor}
 	p.Pending = slices.Grow(p.Pending, s.pending.live)
 	if s.unsent != 0 {
@@ -57,16 +79,10 @@ func (s *State) Export() Progress {
 			p.Terminated = append(p.Terminated, e.seq)
 		}
 	}
-	s.exhausted.seqs.Ranges(func(first, last uint64) bool {
-		for seq := first; seq <= last; seq++ {
-			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: s.rules.maxDeliver})
-		}
-		return true
-	})
 	if s.unsent == 0 && s.cursor != s.delivered.Stream+1 {
 		p.Selected, p.Next = s.skip.all(nil), s.cursor
 	}
-	return p
+	return &Capture{progress: p, exhausted: s.exhausted.seqs.Clone(), maxDeliver: s.rules.maxDeliver}
 }
 
 // Resume gives a new consumer the Progress from an archive. That is untrusted: inconsistent values are dropped or clamped, erring towards

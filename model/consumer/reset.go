@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"math"
 	"slices"
 
 	"weir/model/jsapi"
@@ -25,7 +26,7 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 		s.cursor, s.skip = max(seq, s.log.First()), skipList{}
 	}
 	s.pending.clear()
-	s.exhausted.dropFrom(s.cursor) // earlier ones are not redelivered, and stay owed
+	s.exhausted.dropRange(b, s.cursor, math.MaxUint64, s.remainders.exhausted()) // earlier ones are not redelivered, and stay owed
 	s.unsent = 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)

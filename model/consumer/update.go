@@ -13,6 +13,7 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	old, redirected := s.rules, s.config.Push() && s.config.DeliverSubject != config.DeliverSubject
 	s.config, s.rules = config, deriveRules(config)
 	s.configJSON = ""
+	s.remainders.Drop()
 	refiltered := !slices.Equal(old.filters, s.rules.filters)
 	if refiltered {
 		s.refilter()

@@ -109,7 +109,7 @@ func archived(m *Machine, now int64) string {
 	}
 	add(command.Command{Origin: command.Origin{Seq: state.LastSeq, Time: int64(state.LastTime)}})
 	for _, s := range m.Consumers() {
-		progress := s.Export()
+		progress := s.Capture().Progress()
 		apply(command.RestoreConsumerArgs{
 			Name: s.Name(), Config: s.Config().AppendJSON(nil), Progress: progress.AppendBinary(nil),
 		}.Command())

@@ -166,14 +166,14 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
-	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Settled: m.entry.Settled}
+	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Settled: m.entry.Settled, Visits: m.entry.Visits}
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	settled := m.entry.Settled[:0]
-	m.entry, m.cmd = consumer.Batch{Settled: settled}, command.Command{}
+	m.entry, m.cmd = consumer.Batch{Settled: settled, Visits: m.entry.Visits}, command.Command{}
 }
 
 func (m *Machine) applyCommand() {

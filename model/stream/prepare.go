@@ -36,14 +36,19 @@ type preparation struct {
 // Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
 // be the first command of its entry, because only that one is prepared.
 func (m *Machine) Costly(kind command.Kind, to, hdr []byte) bool {
-	if len(hdr) == 0 && kind != command.Purge && kind != command.PutStream && kind != command.PutConsumer || !m.large() {
-		return false
+	if len(hdr) == 0 {
+		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && m.large()
 	}
-	return len(hdr) == 0 || m.largeRollup(to, hdr) != "" || m.ScanLength(to, hdr) > 0
+	return m.large() && (m.largeRollup(to, hdr) != "" || m.ScanLength(to, hdr) > 0)
 }
 
-// large reports whether visiting all messages takes more than a slice.
-func (m *Machine) large() bool { return m.index.Len() > uint64(m.index.Slice) }
+// large reports whether removing all messages can take more than a slice.
+func (m *Machine) large() bool { return m.exceedsSlice(m.index.Len()) }
+
+// exceedsSlice reports whether removing that many messages can take more than a slice. Every consumer may have them pending.
+func (m *Machine) exceedsSlice(messages uint64) bool {
+	return messages*uint64(max(m.consumers.Len(), 1)) > uint64(m.index.Slice)
+}
 
 // largeRollup returns the filter of the messages that a message rolls up, or "" if they are certainly few.
 func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
@@ -58,7 +63,7 @@ func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
 	}
 	to = m.storedSubject(to)
 	id := m.index.Subjects.Find(to)
-	if subject.HasWildcard(to) || id != index.NoSubject && m.index.Subjects.Seqs(id).Len() > uint64(m.index.Slice) {
+	if subject.HasWildcard(to) || id != index.NoSubject && m.exceedsSlice(m.index.Subjects.Seqs(id).Len()) {
 		return string(to)
 	}
 	return ""
@@ -99,9 +104,13 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			p.tasks = m.remover.PrepareLimits(m.config, config.WhileRestoring())
 		}
 	default:
-		if c.Kind == command.PublishBatch {
+		switch c.Kind {
+		case command.Reset:
+			m.consumers.ExpectReset(c.Consumer, c.StreamSeq)
+			p.tasks = append(p.tasks, m.consumers.StepExpected)
+		case command.PublishBatch:
 			m.prepareBatch(c.Members())
-		} else {
+		default:
 			m.prepareMessage(c.Subject, c.Header)
 		}
 	}
@@ -163,8 +172,8 @@ func (m *Machine) Work() {
 	}
 }
 
-// Visits measures the work done so far; see index.Subjects.Visits.
-func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() }
+// Visits measures the work done so far; see index.Subjects.Visits and consumer.Batch.Visits.
+func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() + m.entry.Visits }
 
 func (m *Machine) releasePrepared() {
 	if v := m.prepared.view; v != nil {

@@ -35,7 +35,7 @@ func (c *call) snapshot(body []byte) {
 		}
 		if !request.NoConsumers {
 			for _, state := range s.Consumers() {
-				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Progress: state.Export()})
+				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: state.Capture()})
 			}
 		}
 		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()

@@ -35,7 +35,7 @@ func (r *machineRun) backUp() archive.Batch {
 	state := r.machine.State()
 	plain := archive.AppendStart(nil, &state, r.now)
 	for _, s := range r.machine.Consumers() {
-		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: s.Name(), Config: s.Config(), Progress: s.Export()}, r.now)
+		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: s.Name(), Config: s.Config(), Capture: s.Capture()}, r.now)
 	}
 	for _, m := range r.oracle.Messages {
 		plain = archive.AppendMessage(plain, &archive.Message{

@@ -76,6 +76,7 @@ func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 			v.own.Subtract(gone)
 		}
 	}
+	s.entry.Expected = s.takeExpected(gone)
 	for _, m := range s.byID {
 		s.modify(m).RemovedAll(s.entry, gone, why)
 	}
@@ -91,6 +92,7 @@ func (s *Set) Purged() {
 			v.own.RemoveRange(0, first-1)
 		}
 	}
+	s.entry.Expected = s.takeExpected(nil)
 	for _, m := range s.byID {
 		s.modify(m).Purged(s.entry, first)
 	}

@@ -61,6 +61,7 @@ type Set struct {
 	// deadLettering holds the members that have a dead-letter subject, sorted by ID.
 	deadLettering []*member
 	deadlines     deadlines
+	expected      expectation
 	// lastID is the last consumer ID assigned. IDs are never reused.
 	lastID uint64
 }

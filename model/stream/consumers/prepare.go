@@ -1,0 +1,91 @@
+package consumers
+
+import (
+	"weir/model/consumer"
+	"weir/model/seqset"
+	"weir/model/stream/index"
+)
+
+// expectation is the work that precedes a removal from many or large consumers. It does not affect the replicated state.
+type expectation struct {
+	// sets are the removals that have yet to happen, in order.
+	sets []*seqset.Set
+	// unseen are the members that have yet to be examined.
+	unseen []*member
+	// prepared is the work for those that lose too much. Only the last may be unfinished.
+	prepared []*consumer.Remainders
+	// allowance is how many more visits may be left to the command itself.
+	allowance int
+}
+
+// ExpectRemovals announces that the next command probably removes these sets, in this order. They must not be modified. StepExpected does
+// the work.
+func (s *Set) ExpectRemovals(sets ...*seqset.Set) {
+	s.expected = expectation{sets: sets, unseen: s.byID, allowance: s.index.Slice}
+}
+
+// ExpectReset is like ExpectRemovals for the reset of a consumer, which forgets the exhausted messages from seq on.
+func (s *Set) ExpectReset(id, seq uint64) {
+	if m := s.find(id); m != nil {
+		if seq == 0 {
+			seq = m.state.AckFloor().Stream + 1
+		}
+		again := s.index.Live().Clone()
+		again.RemoveRange(0, min(seq-1, index.SeqMax))
+		s.ExpectRemovals(&again)
+		s.expected.unseen = []*member{m}
+	}
+}
+
+// StepExpected visits about budget messages and consumers, and reports whether the work is complete.
+func (s *Set) StepExpected(budget int) (done bool) {
+	x := &s.expected
+	defer func(before int) { s.entry.Visits += uint64(before - budget) }(budget)
+	for len(x.prepared) == 0 || x.prepared[len(x.prepared)-1].Step(&budget) {
+		if len(x.unseen) == 0 || budget <= 0 {
+			return len(x.unseen) == 0
+		}
+		m, cost := x.unseen[0], 0
+		x.unseen = x.unseen[1:]
+		budget--
+		for _, set := range x.sets {
+			cost += consumer.RemovalCost(m.state, set)
+		}
+		if cost <= x.allowance {
+			x.allowance -= cost
+			continue
+		}
+		x.prepared = append(x.prepared, consumer.ExpectRemovals(m.state, x.sets))
+	}
+	return false
+}
+
+// DropExpected discards the results of StepExpected.
+func (s *Set) DropExpected() {
+	for _, remainders := range s.expected.prepared {
+		remainders.Drop()
+	}
+	s.expected = expectation{}
+}
+
+// takeExpected returns the next expected set if that is what the index has just lost, and otherwise nil. gone is nil for a purge, which
+// may exceed the set.
+func (s *Set) takeExpected(gone *seqset.Set) *seqset.Set {
+	x := &s.expected
+	if len(x.prepared) == 0 || len(x.sets) == 0 {
+		return nil
+	}
+	set := x.sets[0]
+	if countWithout(set, s.index.Live()) < set.Len() || gone != nil && countWithout(gone, set) > 0 {
+		return nil
+	}
+	x.sets = x.sets[1:]
+	return set
+}
+
+// countWithout returns the number of sequences that are in a and not in b.
+func countWithout(a, b *seqset.Set) uint64 {
+	rest := a.Clone()
+	rest.Subtract(b)
+	return rest.Len()
+}

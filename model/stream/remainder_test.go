@@ -1,0 +1,71 @@
+package stream
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"testing"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/header"
+	"weir/model/jsapi"
+)
+
+// TestPreparedRemovalsLeaveConsumersTheSame applies random entries to a replica that prepares them and to one that does not. The
+// consumers have pending messages in all phases, and exhausted ones.
+func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
+	for seed := range uint64(60) {
+		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
+		config.Name, config.Subjects, config.AllowRollup = "S", []string{"s.>"}, true
+		plain, prepared := New(Options{Config: config.Clone(), Slice: 2}), New(Options{Config: config.Clone(), Slice: 2})
+		for index := uint64(1); index <= 300; index++ {
+			entry := command.AppendHeader(nil, int64(index), 0)
+			for range 1 + random.IntN(2) {
+				entry = command.Append(entry, new(randomRemovalCommand(random, config, plain)))
+			}
+			for !prepared.PrepareEntry(entry) {
+				prepared.Work()
+			}
+			var want, got effect.List
+			plain.Apply(index, entry, &want)
+			prepared.Apply(index, entry, &got)
+			if plain.Digest() != prepared.Digest() || !reflect.DeepEqual(want.Effects, got.Effects) {
+				t.Fatalf("seed %d: the replicas differ after entry %d: effects %v, want %v", seed, index, got.Effects, want.Effects)
+			}
+		}
+	}
+}
+
+func randomRemovalCommand(random *rand.Rand, config jsapi.StreamConfig, m *Machine) command.Command {
+	id, to := 1+random.Uint64N(4), fmt.Sprintf("s.%d.%d", random.IntN(2), random.IntN(3))
+	state := m.State()
+	seq := state.FirstSeq + random.Uint64N(state.LastSeq+2-state.FirstSeq)
+	switch n := random.IntN(100); {
+	case n < 6:
+		name := fmt.Sprint("c", id)
+		c := jsapi.ConsumerConfig{Name: name, AckPolicy: jsapi.AckExplicit, AckWait: 10, MaxDeliver: 1 + random.IntN(3), Metadata: map[string]string{
+			jsapi.MetadataSubjectOrder: fmt.Sprint(random.IntN(2) == 0),
+		}}
+		if id == 1 {
+			c.Metadata[jsapi.MetadataDeadLetter] = "s.dead"
+		}
+		return command.PutConsumerArgs{Name: name, Config: c.AppendJSON(nil)}.Command()
+	case n < 25:
+		return command.Command{Kind: command.Deliver, Consumer: id, Count: 20}
+	case n < 30:
+		return command.Command{Kind: command.Ack, Consumer: id, StreamSeq: seq}
+	case n < 35:
+		return command.Command{Kind: command.Tick}
+	case n < 37:
+		return command.PurgeArgs{Filter: []string{"", to, "s.*.1"}[random.IntN(3)], Below: seq}.Command()
+	case n < 39:
+		config.MaxMsgs, config.MaxMsgsPerSubject = 5+random.Int64N(30), 1+random.Int64N(10)
+		return command.PutStreamArgs{Config: config.AppendJSON(nil), Version: m.ConfigVersion() + 1}.Command()
+	case n < 40:
+		return command.Command{Kind: command.Reset, Consumer: id, StreamSeq: seq}
+	case n < 43:
+		return command.Command{Kind: command.Publish, Subject: []byte(to), Header: header.Append(nil, header.Rollup, header.RollupSubject)}
+	}
+	return command.Command{Kind: command.Publish, Subject: []byte(to)}
+}

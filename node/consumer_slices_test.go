@@ -1,0 +1,161 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/stream"
+	"weir/node/engine"
+	"weir/node/event"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// consumerWorkMax bounds the work of one step in these tests, which use the slices of production.
+const consumerWorkMax = 5 * stream.SliceDefault
+
+// pendingRig is a server with one stream, whose consumers have received all messages and acknowledged none.
+type pendingRig struct {
+	slicedRig
+	messages int
+}
+
+// newPendingRig publishes to s.0 and s.1 in turn. config continues the configuration of the stream.
+func newPendingRig(t *testing.T, config string, messages int) *pendingRig {
+	r := &pendingRig{messages: messages}
+	r.rig = newRig(t, func(c *engine.Config) {
+		c.Observe = func(_ ident.Group, _ uint64, _ func() uint64, effects []effect.Effect) {
+			r.effects += uint64(len(effects))
+		}
+	})
+	r.open(1, `"headers":true,"pedantic":false`)
+	r.send(1, "SUB in 1\r\nSUB out 2\r\n")
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true`+config+"}")
+	r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) { r.machine, _ = rep.Machine().(*stream.Machine) })
+	return r
+}
+
+// fill adds the consumers c0, c1 and so on, publishes the messages and delivers them.
+func (r *pendingRig) fill(consumers int, config string) {
+	for i := range consumers {
+		r.pub(1, "$JS.API.CONSUMER.CREATE.S.c"+itoa(i), "",
+			`{"stream_name":"S","config":{"durable_name":"c`+itoa(i)+`","max_ack_pending":-1,"ack_wait":3600000000000,`+config+"}}")
+	}
+	for range r.messages / 200 {
+		r.send(1, strings.Repeat("PUB s.0 0\r\n\r\nPUB s.1 0\r\n\r\n", 100))
+	}
+	for _, c := range r.machine.Consumers() {
+		for i := 0; c.NumPending() > 0; i++ {
+			if i > r.messages {
+				r.t.Fatalf("%d messages are not delivered", c.NumPending())
+			}
+			r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S."+c.Name(), "out", `{"batch":200,"no_wait":true}`)
+			r.read(1)
+		}
+	}
+}
+
+// parse turns protocol text into the inputs of one step.
+func (r *pendingRig) parse(text string) (inputs []event.Input) {
+	for rest := []byte(text); len(rest) > 0; {
+		ops, used, err := r.parsers[1].Feed(rest, nil)
+		if err != nil || used == 0 {
+			r.t.Fatalf("parse %.100q: %v", rest, err)
+		}
+		inputs, rest = append(inputs, event.Input{Kind: event.Ops, Conn: 1, Ops: ops}), rest[used:]
+	}
+	return inputs
+}
+
+// answered reports whether the client has a response.
+func (r *pendingRig) answered() bool { return strings.Contains(r.out[1].String(), "MSG in") }
+
+// runUntil sends protocol text and runs the server until done is true of every consumer. It checks the work of each step.
+func (r *pendingRig) runUntil(text string, done func(*consumer.State) bool) {
+	r.t.Helper()
+	inputs := r.parse(text)
+	for step := range 100_000 {
+		before := r.machine.Visits() + r.effects
+		r.node.StepAll(inputs)
+		if after := r.machine.Visits() + r.effects; after > before+consumerWorkMax {
+			r.t.Fatalf("step %d has %d visits and effects, want at most %d", step, after-before, consumerWorkMax)
+		}
+		inputs = []event.Input{{Kind: event.Woke}}
+		for _, c := range r.node.Storage().Do(r.ops, nil) {
+			inputs = append(inputs, event.Input{Kind: event.Done, Done: c})
+		}
+		r.ops = nil
+		r.now.Mono, r.now.Wall = r.now.Mono+1e6, r.now.Wall+1e6
+		finished := len(inputs) == 1
+		for _, c := range r.machine.Consumers() {
+			finished = finished && done(c)
+		}
+		if finished {
+			return
+		}
+	}
+	r.t.Fatalf("the work does not end; the client has %.200q", r.read(1))
+}
+
+// timeOut lets the ack wait of all deliveries pass.
+func (r *pendingRig) timeOut() {
+	r.send(1, "PONG\r\n") // keeps the connection alive
+	r.now.Mono, r.now.Wall = r.now.Mono+3700e9, r.now.Wall+3700e9
+}
+
+func apiCall(to, body string) string {
+	return fmt.Sprintf("PUB $JS.API.%s in %d\r\n%s\r\n", to, len(body), body)
+}
+
+func pendingAre(n int) func(*consumer.State) bool {
+	return func(c *consumer.State) bool { return c.NumAckPending() == n }
+}
+
+func TestRemovalFromManyConsumersIsCutIntoSlices(t *testing.T) {
+	const messages, update = 1000, `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,`
+	const rollup = "HPUB s.0 in 30 30\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\n\r\n"
+	for _, c := range []struct {
+		name, config, request string
+		left                  int
+	}{
+		{"purge", "", apiCall("STREAM.PURGE.S", ""), 0},
+		{"purge by filter", "", apiCall("STREAM.PURGE.S", `{"filter":"s.0"}`), messages / 2},
+		{"purge by sequence, after a publish", "", "PUB s.0 0\r\n\r\n" + apiCall("STREAM.PURGE.S", `{"seq":901}`), 100},
+		{"lower max_msgs", "", apiCall("STREAM.UPDATE.S", update+`"max_msgs":10}`), 10},
+		{"lower two limits", "", apiCall("STREAM.UPDATE.S", update+`"max_msgs":10,"max_msgs_per_subject":250}`), 10},
+		{"rollup", "", rollup, messages / 2},
+		{"rollup in a full stream", `,"max_msgs":1000`, rollup, messages / 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, c.config, messages)
+			r.fill(50, `"ack_policy":"explicit"`)
+			r.runUntil(c.request, pendingAre(c.left))
+		})
+	}
+}
+
+func TestRemovalOfExhaustedMessagesIsCutIntoSlices(t *testing.T) {
+	const messages = 50_000
+	for _, c := range []struct {
+		name, request string
+		lowest        uint64
+	}{
+		{"purge by filter", apiCall("STREAM.PURGE.S", `{"filter":"s.0"}`), 2},
+		{"purge by sequence", apiCall("STREAM.PURGE.S", `{"seq":40000}`), 40_000},
+		{"reset", apiCall("CONSUMER.RESET.S.c0", `{"seq":100}`), 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, "", messages)
+			r.fill(1, `"ack_policy":"explicit","max_deliver":1`)
+			r.timeOut()
+			r.runUntil("", pendingAre(0))
+			r.runUntil(c.request, func(s *consumer.State) bool { return r.answered() && s.LowestOwed() == c.lowest })
+			if got := r.read(1); strings.Contains(got, `"error"`) {
+				t.Errorf("the answer is %q", got)
+			}
+		})
+	}
+}
