@@ -159,3 +159,11 @@ func TestRemovalOfExhaustedMessagesIsCutIntoSlices(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeoutsOfManyConsumersAreCutIntoSlices(t *testing.T) {
+	const messages = 1000
+	r := newPendingRig(t, "", messages)
+	r.fill(50, `"ack_policy":"explicit"`)
+	r.timeOut()
+	r.runUntil("", func(c *consumer.State) bool { return c.NumQueued() == messages })
+}

@@ -56,7 +56,8 @@ const (
 	Term Kind = 8
 	// Release undoes a delivery that no client received, so that it does not count: as Ack.
 	Release Kind = 9
-	// Tick runs the timers that are due at the batch's time: no fields.
+	// Tick runs the timers that are due at the batch's time: Count. Unless that is 0, the consumers take turns by their deadlines, and
+	// no further turn begins once Count of their timers have run.
 	Tick Kind = 10
 	// Purge removes many messages: PurgeArgs.
 	Purge Kind = 11
@@ -84,7 +85,7 @@ const (
 	// and Payload. It also applies to a message whose last delivery has timed out, without a Tick.
 	DeadLetter Kind = 23
 	// TickToFailure is like Tick, but the timers of a consumer with a dead-letter subject stop at the timeout of a last delivery, which is
-	// left to a DeadLetter: no fields.
+	// left to a DeadLetter: Count.
 	TickToFailure Kind = 24
 
 	// FollowSource points a stream at an incarnation of one of its sources: FollowSourceArgs.
@@ -132,7 +133,7 @@ type Command struct {
 	Deliveries uint64
 	// Token identifies the request that a Deliver serves; it comes back in the effects.
 	Token uint64
-	// Count is the largest number of messages to hand out.
+	// Count is the largest number of messages to hand out or to time out.
 	Count uint64
 	// MaxBytes bounds the bytes to hand out; 0: no bound.
 	MaxBytes uint64
@@ -258,7 +259,9 @@ func appendBody(b []byte, c *Command) []byte {
 		return fields.AppendBytes(b, c.Reason)
 	case DeadLetter:
 		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
-	case Tick, TickToFailure, FormCatalog:
+	case Tick, TickToFailure:
+		return appendOptional(b, c.Count)
+	case FormCatalog:
 		return b
 	case Reset, AckCopied:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)

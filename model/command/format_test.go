@@ -18,6 +18,8 @@ func TestStoredCommandsKeepTheirMeaning(t *testing.T) {
 		{4, "\x01\x02\x03\x04", `deliver consumer=1 token=2 count=3 max_bytes=4`},
 		{6, "\x01\x02\x03\x04\x0a", `nak consumer=1 stream_seq=2 consumer_seq=3 deliveries=4 delay=5`},
 		{8, "\x01\x02\x03\x04\x02no", `term reason="no" consumer=1 stream_seq=2 consumer_seq=3 deliveries=4`},
+		{10, "", `tick`},
+		{10, "\x05", `tick count=5`},
 		{11, "\x03a.*\x02\x03", `purge filter="a.*" below=2 keep=3`},
 		{12, "\x09\x01", `delete message seq=9 no_erase=true`},
 		{13, "\x02{}\x03", `put stream config="{}" version=3`},

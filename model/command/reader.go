@@ -88,7 +88,9 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Reason = f.Bytes()
 	case DeadLetter:
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
-	case Tick, TickToFailure, FormCatalog:
+	case Tick, TickToFailure:
+		c.Count = readOptional(f)
+	case FormCatalog:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
 	case Copy, CopySource, Fire:

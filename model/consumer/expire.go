@@ -13,19 +13,21 @@ func (s *State) Deadline() (int64, bool) {
 }
 
 // Tick runs up to TickMax timers that are due. A message whose ack wait or NAK delay has elapsed is queued for redelivery, or given up if
-// it has reached max_deliver.
-func (s *State) Tick(b *Batch) {
+// it has reached max_deliver. It returns the number of these messages.
+func (s *State) Tick(b *Batch) (ran uint64) {
 	before := s.urgency()
 	s.resume(b)
-	for range TickMax {
+	for ; ran < TickMax; ran++ {
 		e := s.pending.nextDue()
 		if e == nil || e.deadline > b.Time || b.ToFailure && s.rules.timedOutFinally(e, b.Time) {
 			break
 		}
 		s.requeue(b, e)
 	}
+	b.Visits += ran
 	s.wake(b, before)
 	s.check()
+	return ran
 }
 
 // requeue queues a message for redelivery, unless it has reached max_deliver or the filters no longer select it. An exhausted message stays in

@@ -58,3 +58,6 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 	}
 	return 0
 }
+
+// TickLimit returns the Count with which the next Tick stays short, however many consumers have timeouts.
+func (m *Machine) TickLimit() uint64 { return m.consumers.TickLimit() }

@@ -190,7 +190,7 @@ func (m *Machine) applyCommand() {
 		m.consumers.Apply(c)
 	case command.Tick, command.TickToFailure:
 		m.entry.ToFailure = c.Kind == command.TickToFailure
-		m.tick()
+		m.tick(c.Count)
 	case command.Purge:
 		m.remover.Purge(c.Args.(command.PurgeArgs), m.config)
 	case command.DeleteMsg:
@@ -241,8 +241,8 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	m.entry.Result().ConfigVersion = c.Version
 }
 
-// tick runs all timers that are due by the machine's clock.
-func (m *Machine) tick() {
+// tick runs the timers that are due by the machine's clock. limit is the Count of the command.
+func (m *Machine) tick(limit uint64) {
 	now := m.clock
 	m.expiry.Tick(now)
 	if at := m.window.Deadline(); at != 0 && at <= now {
@@ -250,7 +250,7 @@ func (m *Machine) tick() {
 	}
 	m.interest.Sweep()
 	m.fast.Expire(now)
-	m.consumers.Tick(now)
+	m.consumers.Tick(now, limit)
 }
 
 // Deadline returns when the leader should propose a Tick, in Unix nanoseconds. It is in the past while work remains, and 0 if there is

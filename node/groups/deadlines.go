@@ -50,9 +50,9 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 		p.groups.timers.Set(g.armed, timers.GroupDeadline, uint64(g.ID))
 		return
 	}
-	kind := command.Tick
+	tick := command.Command{Kind: command.Tick}
 	if g.Stream != nil {
-		kind = p.groups.world.Fire(g)
+		tick.Kind, tick.Count = p.groups.world.Fire(g), g.Stream.TickLimit()
 	}
 	deadline := g.Replica.Machine().Deadline()
 	if g.ticking || deadline == 0 || deadline > p.groups.Time(g) {
@@ -60,5 +60,5 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 		return
 	}
 	g.ticking, g.lastTick = true, p.groups.now.Mono
-	p.groups.Propose(g, &command.Command{Kind: kind}, nil)
+	p.groups.Propose(g, &tick, nil)
 }

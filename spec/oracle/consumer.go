@@ -252,13 +252,8 @@ func (s *Stream) Deadline() int64 {
 		}
 	}
 	for _, c := range s.Consumers {
-		if c.paused {
-			consider(int64(*c.Config.PauseUntil))
-		}
-		for _, p := range c.Pending {
-			if !p.Queued && p.Due != math.MaxInt64 {
-				consider(p.Due)
-			}
+		if at := c.deadline(); at != math.MaxInt64 {
+			consider(at)
 		}
 	}
 	return earliest

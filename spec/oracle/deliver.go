@@ -118,8 +118,8 @@ func (c *Consumer) dueAt(now int64, deliveries uint64) int64 {
 	return now + wait
 }
 
-// tick ends the ack waits and delays that have passed.
-func (c *Consumer) tick(now int64, toFailure bool) {
+// tick ends the ack waits and delays that have passed, and counts them.
+func (c *Consumer) tick(now int64, toFailure bool) (timeouts uint64) {
 	c.resume(now)
 	for _, p := range slices.Clone(c.Pending) {
 		stops := func(o Pending) bool {
@@ -127,8 +127,24 @@ func (c *Consumer) tick(now int64, toFailure bool) {
 		}
 		if !p.Queued && p.Due <= now && !(toFailure && slices.ContainsFunc(c.Pending, stops)) {
 			c.again(p.Seq)
+			timeouts++
 		}
 	}
+	return timeouts
+}
+
+// deadline is when the first ack wait, delay or pause ends, math.MaxInt64 when none does.
+func (c *Consumer) deadline() int64 {
+	earliest := int64(math.MaxInt64)
+	if c.paused {
+		earliest = int64(*c.Config.PauseUntil)
+	}
+	for _, p := range c.Pending {
+		if !p.Queued {
+			earliest = min(earliest, p.Due)
+		}
+	}
+	return earliest
 }
 
 // again makes a pending message due, or ends it when it had its last delivery or is no longer selected.

@@ -340,13 +340,14 @@ func (r *machineRun) tick() {
 	r.flush()
 	r.now += int64(oneOf(r.t, "wait", 6*time.Second, 0, time.Second))
 	r.oracle.Clock = r.now
+	limit := oneOf[uint64](r.t, "limit", 0, 0, 1, 3)
 	if r.extended && oneOf(r.t, "to failure", true, false) {
-		r.oracle.TickToFailure(r.now)
-		r.do(command.Command{Kind: command.TickToFailure}, "tick to failure", "")
+		r.oracle.TickUpTo(r.now, true, limit)
+		r.do(command.Command{Kind: command.TickToFailure, Count: limit}, fmt.Sprint("tick to failure, limit ", limit), "")
 		oneOf(r.t, "then", r.deadLetters, r.flush)()
 	} else {
-		r.oracle.Tick(r.now)
-		r.do(command.Command{Kind: command.Tick}, "tick", "")
+		r.oracle.TickUpTo(r.now, false, limit)
+		r.do(command.Command{Kind: command.Tick, Count: limit}, fmt.Sprint("tick, limit ", limit), "")
 	}
 	r.flush()
 }

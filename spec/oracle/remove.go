@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -30,20 +31,23 @@ func (s *Stream) enforceLimits() {
 }
 
 // Tick acts on all deadlines that have passed: messages older than max_age go, ack waits and delays end.
-func (s *Stream) Tick(now int64) { s.tick(now, false) }
+func (s *Stream) Tick(now int64) { s.TickUpTo(now, false, 0) }
 
-// TickToFailure is like Tick, but each consumer stops at the first timeout that needs a dead letter.
-func (s *Stream) TickToFailure(now int64) { s.tick(now, true) }
-
-func (s *Stream) tick(now int64, toFailure bool) {
+// TickUpTo is like Tick. With toFailure, each consumer stops at the first timeout that needs a dead letter. With a limit other than 0,
+// the consumers take turns in the order of their deadlines until that many messages have timed out.
+func (s *Stream) TickUpTo(now int64, toFailure bool, limit uint64) {
 	s.expire(now)
 	for _, b := range s.Fast {
 		if b.Until <= now {
 			s.closeFast(b)
 		}
 	}
-	for _, c := range s.Consumers {
-		c.tick(now, toFailure)
+	turns, timeouts := slices.Clone(s.Consumers), uint64(0)
+	slices.SortStableFunc(turns, func(a, b *Consumer) int { return cmp.Compare(a.deadline(), b.deadline()) })
+	for _, c := range turns {
+		if limit == 0 || timeouts < limit {
+			timeouts += c.tick(now, toFailure)
+		}
 	}
 }
 

@@ -112,11 +112,29 @@ func (s *Set) ByName(name string) *consumer.State {
 // Deadline returns when Tick should be called next, or 0 if no consumer has a timer.
 func (s *Set) Deadline() int64 { return s.deadlines.earliest() }
 
-// Tick runs the consumers' timers that are due.
-func (s *Set) Tick(now int64) {
-	for _, m := range s.deadlines.due(now) {
-		s.modify(m).Tick(s.entry)
+// Tick runs the consumers' timers that are due. limit is the Count of the command.
+func (s *Set) Tick(now int64, limit uint64) {
+	due, ran := s.deadlines.due(now), uint64(0)
+	if limit > 0 { // the longest overdue come first, so that none starves
+		slices.SortStableFunc(due, func(a, b *member) int { return cmp.Compare(a.timer.at, b.timer.at) })
 	}
+	for _, m := range due {
+		if ran += s.modify(m).Tick(s.entry); limit > 0 && ran >= limit {
+			return
+		}
+	}
+}
+
+// TickLimit returns the Count for a leader's next Tick. It is 0 unless the consumers together can have more timeouts than one alone.
+func (s *Set) TickLimit() uint64 {
+	s.deadlines.refresh()
+	timers := 0
+	for _, m := range s.deadlines.armed {
+		if timers += min(m.state.NumAckPending(), consumer.TickMax); timers > consumer.TickMax {
+			return consumer.TickMax
+		}
+	}
+	return 0
 }
 
 // Digest returns a hash of all consumers.

@@ -100,10 +100,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		s.expected.result(effect.Effect{Seq: seq, Count: uint64(len(drafts)), Err: err})
 	case command.PublishFast:
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
-	case command.Tick:
-		o.Tick(now)
-	case command.TickToFailure:
-		o.TickToFailure(now)
+	case command.Tick, command.TickToFailure:
+		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
 		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
