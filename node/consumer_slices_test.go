@@ -10,6 +10,7 @@ import (
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/portions"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -166,4 +167,52 @@ func TestTimeoutsOfManyConsumersAreCutIntoSlices(t *testing.T) {
 	r.fill(50, `"ack_policy":"explicit"`)
 	r.timeOut()
 	r.runUntil("", func(c *consumer.State) bool { return c.NumQueued() == messages })
+}
+
+func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
+	ack := func(consumer, seq int, reply, body string) string {
+		return fmt.Sprintf("PUB $JS.ACK.S.c%d.1.%d.%[2]d.1.0 %s %d\r\n%s\r\n", consumer, seq, reply, len(body), body)
+	}
+	var ofAll, ofEach strings.Builder
+	for i := range 49 {
+		ofAll.WriteString(ack(i, 1000, "", ""))
+	}
+	for seq := 1; seq < 5000; seq++ {
+		ofEach.WriteString(ack(0, seq, "", ""))
+	}
+	for _, c := range []struct {
+		name                string
+		messages, consumers int
+		acks                string
+		entriesMax          uint64
+	}{
+		{"one ack", 40_000, 1, ack(0, 40_000, "in", ""), 10},
+		{"one termination", 40_000, 1, ack(0, 40_000, "in", "+TERM"), 10},
+		{"a repeated ack", 40_000, 1, strings.Repeat(ack(0, 40_000, "", ""), 100) + ack(0, 40_000, "in", ""), 10},
+		{"acks of many consumers", 1000, 50, ofAll.String() + ack(49, 1000, "in", ""), 25},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, `,"retention":"interest"`, c.messages)
+			r.fill(c.consumers, `"ack_policy":"all"`)
+			before := r.machine.Applied()
+			r.runUntil(c.acks, func(s *consumer.State) bool {
+				if r.answered() && r.machine.State().Msgs > 0 {
+					t.Fatalf("the ack is confirmed while %d messages are left", r.machine.State().Msgs)
+				}
+				return r.answered()
+			})
+			if entries := r.machine.Applied() - before; entries > c.entriesMax {
+				t.Errorf("%d entries, want at most %d", entries, c.entriesMax)
+			}
+		})
+	}
+	t.Run("acks of single messages are not divided", func(t *testing.T) {
+		r := newPendingRig(t, "", 5000)
+		r.fill(1, `"ack_policy":"all"`)
+		before := r.machine.Applied()
+		r.runUntil(ofEach.String(), pendingAre(1))
+		if entries := r.machine.Applied() - before; entries > 5000*16/portions.Bytes {
+			t.Errorf("%d entries", entries)
+		}
+	})
 }

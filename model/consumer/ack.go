@@ -54,6 +54,7 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 		s.settleSent(b, d.StreamSeq)
 		return false
 	}
+	s.claim.applying(d.StreamSeq)
 	kept := s.exhausted.remove(d.StreamSeq) // may predate a reset
 	if !kept && !s.mayBeDelivered(d.StreamSeq) {
 		return false
@@ -93,15 +94,23 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 		return
 	}
 	s.floor.Last = b.Time
-	for e := s.pending.first(); e != nil && e.seq <= seq; e = s.pending.first() {
-		s.floor.Consumer = max(s.floor.Consumer, e.cseq)
-		b.settled(e.seq)
-		s.pending.remove(e)
-	}
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.settleThrough(b, seq))
 	s.floor.Stream = min(seq, s.delivered.Stream)
 	if s.pending.live == 0 {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	}
+}
+
+// settleThrough settles the entries up to seq and returns the highest of their consumer sequences, or 0.
+func (p *pendingSet) settleThrough(b *Batch, seq uint64) (cseq uint64) {
+	for e := p.first(); e != nil && e.seq <= seq; e = p.first() {
+		if cseq = e.cseq; e.seq < seq {
+			b.Implied++
+		}
+		b.settled(e.seq)
+		p.remove(e)
+	}
+	return cseq
 }
 
 // finish removes a pending entry.

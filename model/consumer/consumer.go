@@ -60,6 +60,8 @@ type Batch struct {
 	// Visits counts the messages that commands for many messages have visited, over all entries. It measures work, and may differ between
 	// replicas.
 	Visits uint64
+	// Implied counts the messages that the entry's cumulative acknowledgements have settled, besides those that they name.
+	Implied int
 
 	bulkReports int // see BulkReportsMax
 }
@@ -113,6 +115,7 @@ type State struct {
 	woken uint64
 	// remainders are the outcomes of the expected removals, in order. They are not replicated.
 	remainders Remainders
+	claim      claim
 
 	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }

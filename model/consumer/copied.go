@@ -6,13 +6,10 @@ const CopiedMax = 4096
 // AckCopied acknowledges every message up to seq, delivered or not, because the stream that copies through this consumer has stored them.
 // If Result.Confirm is not set, the work was cut short and the command must be repeated.
 func (s *State) AckCopied(b *Batch, seq uint64) {
+	s.claim.applying(seq)
 	seq = min(seq, s.log.Last())
 	before := s.urgency()
-	for e := s.pending.first(); e != nil && e.seq <= seq; e = s.pending.first() {
-		s.floor.Consumer = max(s.floor.Consumer, e.cseq)
-		b.settled(e.seq)
-		s.pending.remove(e)
-	}
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.settleThrough(b, seq))
 	s.floor.Stream = max(s.floor.Stream, min(seq, s.delivered.Stream))
 	done := s.ackUndelivered(b, seq)
 	if s.pending.live == 0 {

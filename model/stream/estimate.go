@@ -1,7 +1,11 @@
 package stream
 
 import (
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
 	"weir/model/header"
+	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/counter"
 	"weir/model/subject"
@@ -14,6 +18,8 @@ type estimator struct {
 	subject []byte
 	// incrDigits is the length of the longest increment so far. It stands in for increments that are proposed and not yet applied.
 	incrDigits int
+	// acked is the cost of the cumulative acknowledgements since the last one that started an entry.
+	acked int
 }
 
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
@@ -61,3 +67,46 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 
 // TickLimit returns the Count with which the next Tick stays short, however many consumers have timeouts.
 func (m *Machine) TickLimit() uint64 { return m.consumers.TickLimit() }
+
+// ackedMax bounds the messages that the cumulative acknowledgements of one entry settle: about a millisecond of work.
+const ackedMax = 4096
+
+// consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
+const consumersPerVisit = 32
+
+// ackCost is the cost of settling one message. Before it is removed, every consumer may be asked whether it still owes it.
+func (m *Machine) ackCost() int {
+	if m.config.Retention != jsapi.InterestRetention {
+		return 1
+	}
+	return min(1+m.consumers.Len()/consumersPerVisit, ackedMax)
+}
+
+// Proposer takes the commands of a leader.
+type Proposer interface {
+	// Propose adds a command. done may be nil.
+	Propose(c *command.Command, done func(*effect.Effect))
+	// EndEntry makes the next command start an entry.
+	EndEntry()
+}
+
+// DivideAck must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. If c settles too many messages
+// for one entry, it proposes acknowledgements of the earlier ones first.
+func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
+	state, e, each := m.consumers.ByID(c.Consumer), &m.estimator, m.ackCost()
+	for state != nil {
+		through, others := consumer.Claim(state, term, c, ackedMax/each)
+		if e.acked += others * each; e.acked > ackedMax {
+			e.acked = others * each
+			p.EndEntry()
+		}
+		if through == c.StreamSeq {
+			return
+		}
+		part := command.Command{Kind: c.Kind, Consumer: c.Consumer, StreamSeq: through, ConsumerSeq: c.ConsumerSeq}
+		if c.Kind == command.Term { // only the named message is reported as terminated
+			part.Kind = command.Ack
+		}
+		p.Propose(&part, nil)
+	}
+}

@@ -71,6 +71,9 @@ func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
 
 // PrepareEntry reports whether the next log entry can be applied quickly. If not, calls of Work make it so. Apply releases the results.
 func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
+	if m.sliceSpent() {
+		return false
+	}
 	if p := &m.prepared; !p.begun && m.large() {
 		p.begun = true
 		if r, err := command.Read(entry); err == nil && r.Next(&m.cmd) {
@@ -81,6 +84,10 @@ func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
 	}
 	return len(m.prepared.tasks) == 0
 }
+
+// sliceSpent reports whether the last entries have used up a slice. The parts of a divided acknowledgement are committed together, and must
+// not be applied in one step.
+func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 }
 
 // prepareCommand lists the tasks for a command. It leaves malformed commands to Apply.
 func (m *Machine) prepareCommand(c *command.Command) {
@@ -161,11 +168,13 @@ func (p *preparation) run(budget int) {
 const sliceMin = 2
 
 // HasWork reports whether Work should be called.
-func (m *Machine) HasWork() bool { return len(m.prepared.tasks) > 0 || m.index.Untidy() }
+func (m *Machine) HasWork() bool {
+	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.sliceSpent()
+}
 
 // Work does one slice of preparing the next entry, or else of releasing the memory of removed messages.
 func (m *Machine) Work() {
-	if len(m.prepared.tasks) > 0 {
+	if m.spent = 0; len(m.prepared.tasks) > 0 {
 		m.prepared.run(m.index.Slice)
 	} else {
 		m.index.Tidy(m.index.Slice)

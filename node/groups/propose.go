@@ -53,13 +53,22 @@ func (gs *Groups) RefusesSize(g *Group, size uint64) *jsapi.Error {
 
 // Propose proposes a command to a group with a local replica. done is optional; it gets the result, or nil if the outcome is unknown.
 func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect)) {
+	g.divideAck(c)
 	g.Replica.Proposals.Propose(c, done)
 	gs.proposals.markDirty(g)
+}
+
+// divideAck precedes c, if it acknowledges too many messages for one step, with acknowledgements of its earlier parts.
+func (g *Group) divideAck(c *command.Command) {
+	if c.Kind == command.Ack || c.Kind == command.Term || c.Kind == command.AckCopied {
+		g.Stream.DivideAck(g.Replica.Term(), c, &g.Replica.Proposals)
+	}
 }
 
 // ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. With done it takes part in group commit like a
 // message. Without, it joins the next regular proposal, or goes alone after lazyNanos, so that a run of acks does not keep the disk busy.
 func (gs *Groups) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
+	g.divideAck(c)
 	if done != nil {
 		g.Replica.Proposals.ProposeFrom(from, c, done)
 		gs.proposals.markDirty(g)

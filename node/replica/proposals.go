@@ -146,6 +146,13 @@ func (p *Proposals) AttachNext() {
 	p.attach = true
 }
 
+// EndEntry makes the next command start an entry.
+func (p *Proposals) EndEntry() {
+	if !p.attach {
+		p.close()
+	}
+}
+
 // Reserve notes that the command added last stores size bytes of messages; see Storing.
 func (p *Proposals) Reserve(size uint64) {
 	p.open.storing += size
