@@ -216,3 +216,44 @@ func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
 		}
 	})
 }
+
+func TestAtomicBatchesFitIntoOneStepOrAreRefused(t *testing.T) {
+	const rollup = "Nats-Rollup: sub"
+	const expect = "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: "
+	for _, c := range []struct {
+		name, to, fields string
+		members          int
+		refused          bool
+	}{
+		{"one wide rollup", "s.*.#", rollup, 1, false},
+		{"two wide rollups", "s.*.#", rollup, 2, true},
+		{"two wide searches", "s.a", expect + "s.*.x#", 2, true},
+		{"rollups of a few long histories", "s.long.#", rollup, 5, false},
+		{"rollups of many long histories", "s.long.#", rollup, 30, true},
+		{"many narrow rollups", "s.#.*", rollup, 1000, false},
+		{"many narrow searches", "s.a", expect + "s.x#.*", 500, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, `,"allow_atomic":true`, 0)
+			var text strings.Builder
+			for i := range 30_000 {
+				if fmt.Fprintf(&text, "PUB s.%d.%d 0\r\n\r\nPUB s.long.%d 0\r\n\r\n", i, i%2, i%30); i%200 == 199 {
+					r.send(1, text.String())
+					text.Reset()
+				}
+			}
+			for i := range c.members {
+				to, fields := c.to, c.fields+"\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: "+itoa(i+1)
+				if i == c.members-1 {
+					to, fields = to+" in", fields+"\r\nNats-Batch-Commit: 1"
+				}
+				text.WriteString(withFields(strings.ReplaceAll(to, "#", itoa(i)), strings.ReplaceAll(fields, "#", itoa(i))))
+			}
+			r.fill(1, `"ack_policy":"none","filter_subject":"s.none"`)
+			r.runUntil(text.String(), func(*consumer.State) bool { return r.answered() })
+			if got := r.read(1); strings.Contains(got, "smaller batches") != c.refused || !c.refused && strings.Contains(got, `"error"`) {
+				t.Errorf("the answer is %q", got)
+			}
+		})
+	}
+}

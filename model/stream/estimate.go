@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/counter"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -109,4 +110,56 @@ func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
 		}
 		p.Propose(&part, nil)
 	}
+}
+
+const (
+	// batchVisitsMax bounds the subjects and messages that the searches and rollups of an atomic batch visit in the step that applies it.
+	batchVisitsMax = 1 << 14
+	// memberVisits is what each message of the batch adds to that bound, so that a full batch can use narrow patterns and short histories.
+	memberVisits = 16
+	// removalVisits is what a message counts that a rollup removes.
+	removalVisits = 2
+)
+
+// BatchFits reports whether an atomic batch can be applied in one short step. Its first costly message does not count, because
+// PrepareEntry does that work beforehand.
+func (m *Machine) BatchFits(members command.Members) bool {
+	budget, prepared := batchVisitsMax, false
+	for to, hdr, _, ok := members.Next(); ok && budget >= 0; to, hdr, _, ok = members.Next() {
+		budget += memberVisits
+		if len(hdr) > 0 && !prepared && m.Costly(command.Publish, to, hdr) {
+			prepared = true
+		} else {
+			m.chargeMember(to, hdr, &budget)
+		}
+	}
+	return budget >= 0
+}
+
+// chargeMember deducts the visits that storing a message needs. It stops counting once the budget is negative.
+func (m *Machine) chargeMember(to, hdr []byte, budget *int) {
+	to = m.storedSubject(to)
+	if len(header.Get(hdr, header.ExpectedLastSubjectSeq)) > 0 {
+		expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject)
+		if len(expected) == 0 {
+			expected = to
+		}
+		if subject.HasWildcard(expected) {
+			*budget -= query.NewestCost(m.index, string(expected), *budget)
+		}
+	}
+	if !m.config.AllowRollup || !header.EqualFold(header.Get(hdr, header.Rollup), header.RollupSubject) {
+		return // only the first message may roll up everything
+	}
+	removed := 0
+	count := func(_ string, seqs *seqset.Set) bool {
+		removed += int(seqs.Len())
+		return true
+	}
+	if !subject.HasWildcard(to) {
+		m.index.Subjects.Match(string(to), count)
+	} else if !m.index.Subjects.Step(subject.NewScan([]string{string(to)}), budget, count) {
+		*budget = -1
+	}
+	*budget -= removed * removalVisits
 }

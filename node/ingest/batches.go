@@ -62,21 +62,17 @@ func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) 
 	return true
 }
 
-// batchScansMax bounds the subjects that the messages of an atomic batch scan, not counting the first scan. A batch is applied in one step.
-const batchScansMax = 1 << 17
-
-var errBatchScans = jsapi.CodeStreamGeneralError.With("too many messages of the batch roll up or expect a wildcard subject; use smaller batches")
+var errBatchScans = jsapi.CodeStreamGeneralError.With("the rollups and expected wildcard subjects of the batch concern too many messages; use smaller batches")
 
 // costOfBatch returns the size of the messages of a PublishBatch in the stream, and the number of subjects that they scan.
 func costOfBatch(g *groups.Group, c *command.Command) (size uint64, scanned int, refused *jsapi.Error) {
+	if !g.Stream.BatchFits(c.Members()) {
+		return 0, 0, errBatchScans
+	}
 	r := c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.StoredSize(subject, hdr, payload)
-		n := g.Stream.ScanLength(subject, hdr)
-		if n > 0 && scanned > batchScansMax {
-			return 0, 0, errBatchScans
-		}
-		scanned += n
+		scanned += g.Stream.ScanLength(subject, hdr)
 	}
 	return size, scanned, nil
 }

@@ -75,8 +75,8 @@ func TestReadsSkipGaps(t *testing.T) {
 // TestFirstSearchSeesMessagesBehindItsScan stores two matches during a search: the earlier on a subject that the scan has passed, the later
 // on one that it has yet to reach.
 func TestFirstSearchSeesMessagesBehindItsScan(t *testing.T) {
-	x := newIndex(2 * searchTurn)
-	for range 16 * searchTurn { // so that the scan of subjects ends before the walk over messages
+	x := newIndex(2 * searchTurnMax)
+	for range 16 * searchTurnMax { // so that the scan of subjects ends before the walk over messages
 		x.Add(x.Last()+1, []byte("other"), index.Attrs{})
 	}
 	r, search, first := NewReader(x), FirstOf("k.*.b", 1), x.Last()+1

@@ -36,8 +36,9 @@ const (
 	// searchRestartsMax is how often a search may restart, because its candidate was removed, before it ignores its budget. This
 	// guarantees that it ends.
 	searchRestartsMax = 4
-	// searchTurn is the number of messages, and then of subjects, that a search examines in one turn.
-	searchTurn = 256
+	// A search examines a number of messages, and then as many subjects, in each turn. The first turns are short, because they suffice for a
+	// narrow pattern.
+	searchTurnMin, searchTurnMax = 8, 256
 )
 
 // NewestOf returns a search for the newest message that matches a pattern.
@@ -66,12 +67,13 @@ func (s *Search) step(x *index.Index, budget int) (done bool) {
 		if budget <= 0 {
 			return false
 		}
-		s.walkMessages(x, searchTurn)
+		turn := min(max(s.looked, searchTurnMin), searchTurnMax)
+		s.walkMessages(x, turn)
 		if !s.complete {
-			s.scanSubjects(x, searchTurn)
+			s.scanSubjects(x, turn)
 		}
-		budget -= 2 * searchTurn
-		s.looked += 2 * searchTurn
+		budget -= 2 * turn
+		s.looked += 2 * turn
 	}
 	s.scan, s.restarts = nil, 0
 	return true
@@ -181,6 +183,16 @@ func (s *Search) scanSubjects(x *index.Index, count int) {
 		s.catchUp(x)
 		s.seen = x.Last()
 	}
+}
+
+// NewestCost returns about how many messages and subjects a new search for the newest match of a pattern examines. It stops counting above
+// most.
+func NewestCost(x *index.Index, pattern string, most int) int {
+	s := NewestOf(pattern)
+	if !s.step(x, most) {
+		return most + 1
+	}
+	return s.looked
 }
 
 // cacheMax bounds the searches in a Cache.
