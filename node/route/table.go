@@ -241,7 +241,7 @@ func (t *Table) Match(to []byte) *Result {
 	switch {
 	case len(t.matched) > cachedResultMax:
 		result := t.spare()
-		result.set(t.matched)
+		result.set(t.divideGroups(t.matched))
 		return result
 	case t.depth == 0 && slot == nil && isUsefulStem(to, scope.Stem): // a subject that repeats gets a place of its own
 		slot = &t.cache.stem
@@ -368,7 +368,11 @@ func (t *Table) Route(to []byte, m *Message) int {
 	if result.Empty() {
 		return 0
 	}
-	plain := t.divide(result.Plain, to, m)
+	return t.hand(result, t.divide(result.Plain), to, m)
+}
+
+// hand is Route for the groups and servers of a result, and for the given plain subscriptions.
+func (t *Table) hand(result *Result, plain []*Sub, to []byte, m *Message) int {
 	t.depth++
 	t.work += uint64(len(plain))
 	m.To = to
