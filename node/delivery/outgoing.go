@@ -211,6 +211,9 @@ func (o *outbox) readAhead() {
 	}
 }
 
+// Awaits reports whether a consumer still waits for the read with the ticket.
+func (d *Desk) Awaits(ticket uint64) bool { return d.tickets[ticket] != nil }
+
 // Fetched completes a read. The Desk takes ownership of the bytes; ok is false if the message is gone or unreadable.
 func (d *Desk) Fetched(now int64, ticket uint64, stored Stored, ok bool) {
 	d.now = now

@@ -90,8 +90,10 @@ func (s *Supply) fetchFor(g *groups.Group, seq, ticket uint64) {
 	s.Groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
 		switch {
 		case err != nil:
+			if len(s.unreadable) == 0 { // one timer retries them all
+				s.Step.Timers.Set(s.Step.Mono+readRetryNanos, timers.Unreadable, 0)
+			}
 			s.unreadable = append(s.unreadable, unreadable{g, seq, ticket})
-			s.Step.Timers.Set(s.Step.Mono+readRetryNanos, timers.Unreadable, 0)
 		case m == nil:
 			s.Desk.Fetched(s.Step.Mono, ticket, delivery.Stored{}, false)
 		default:
@@ -106,12 +108,12 @@ type unreadable struct {
 	seq, ticket uint64
 }
 
-// RetryReads retries the failed reads of streams that still have a replica here.
+// RetryReads retries the failed reads that consumers are still waiting for.
 func (s *Supply) RetryReads() {
 	again := s.unreadable
 	s.unreadable = nil
 	for _, u := range again {
-		if s.Groups.Get(u.group.ID) == u.group && u.group.Index != nil {
+		if s.Desk.Awaits(u.ticket) && s.Groups.Get(u.group.ID) == u.group && u.group.Index != nil {
 			s.fetchFor(u.group, u.seq, u.ticket)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"weir/node/groups"
 	"weir/node/replica"
 	"weir/node/roomtest"
+	"weir/node/timers"
 )
 
 func start() (*roomtest.Server, *Supply, delivery.PullRequest) {
@@ -62,5 +63,49 @@ func TestUnreadableMessageIsRetriedAndNotSkipped(t *testing.T) {
 		s.Groups.Done(&event.Completion{Kind: event.Fetch, Ticket: ops[0].Ticket, Group: pull.Group, Err: errors.New("I/O error")})
 		s.Clients.Expect(t)
 		supply.RetryReads()
+	}
+}
+
+// coldDelivery starts a delivery of a message that is not cached, and returns a function that fails the reads under way.
+func coldDelivery(s *roomtest.Server, supply *Supply, pull delivery.PullRequest) func() int {
+	s.Store(strings.Repeat("x", groups.KeepBytesMin))
+	s.Stream.Index.Evict(0)
+	supply.Desk.Pull(s.Step.Mono, pull)
+	supply.Desk.Flush(s.Step.Mono)
+	return func() (failed int) {
+		for _, op := range s.Sync() {
+			if op.Kind == event.Fetch {
+				failed++
+				s.Groups.Done(&event.Completion{Kind: event.Fetch, Ticket: op.Ticket, Group: pull.Group, Err: errors.New("I/O error")})
+			}
+		}
+		return failed
+	}
+}
+
+// Each timer retries all reads, so one for each failure would multiply them every second.
+func TestFailedReadsShareOneTimer(t *testing.T) {
+	s, supply, pull := start()
+	fail := coldDelivery(s, supply, pull)
+	supply.Fetch(pull.Group, 1, 1000) // as for another consumer
+	failed, armed := fail(), 0
+	for timer, ok := s.Step.Timers.Pop(s.Step.Mono + readRetryNanos); ok; timer, ok = s.Step.Timers.Pop(s.Step.Mono + readRetryNanos) {
+		if timer.Kind == timers.Unreadable {
+			armed++
+		}
+	}
+	if failed != 2 || armed != 1 {
+		t.Errorf("%d failed reads have %d timers", failed, armed)
+	}
+}
+
+func TestFailedReadsEndWithTheirConsumer(t *testing.T) {
+	s, supply, pull := start()
+	fail := coldDelivery(s, supply, pull)
+	before := fail()
+	s.Apply(s.Stream, command.DeleteConsumerArgs{Name: "C"}.Command())
+	supply.RetryReads()
+	if after := fail(); before != 1 || after != 0 {
+		t.Errorf("%d of %d reads were retried", after, before)
 	}
 }
