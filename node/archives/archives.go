@@ -39,8 +39,8 @@ type Archives struct {
 	chunks, watched map[uint64]uint64
 	// holds are emitted before all other operations of the step, because they protect blocks that the step may remove.
 	holds []event.Op
-	// looking is set while the timer for abandoned restores is armed.
-	looking bool
+	// lookAt is the monotonic time of the last timer for abandoned restores.
+	lookAt int64
 }
 
 // New returns Archives with nothing in progress.
@@ -97,7 +97,6 @@ func (a *Archives) HasRoom(id ident.Group, bytes int) *jsapi.Error {
 // Tick drives backups and restores, and cleans up after failed ones.
 func (a *Archives) Tick() {
 	a.backups.Tick()
-	a.looking = false
 	a.removeUnfinished(unfinishedNanos)
 }
 
@@ -115,9 +114,9 @@ func (a *Archives) removeUnfinished(age int64) {
 			groups = append(groups, entry.Group)
 		}
 	}
-	if !a.looking {
-		a.looking = true
-		a.Step.Timers.Set(a.Step.Mono+unfinishedNanos, timers.Archives, 0)
+	if a.lookAt <= a.Step.Mono {
+		a.lookAt = a.Step.Mono + unfinishedNanos
+		a.Step.Timers.Set(a.lookAt, timers.Archives, 0)
 	}
 	a.API.RemoveUnfinished(groups)
 }

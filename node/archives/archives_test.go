@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/backup"
 	"weir/node/event"
 	"weir/node/roomtest"
 	"weir/node/seam"
+	"weir/spec/ident"
 )
 
 func start() (*roomtest.Server, *Archives) {
@@ -50,5 +52,33 @@ func TestRestoreRespectsTheStorageLimit(t *testing.T) {
 	s.LimitStorage(100)
 	if fits, exceeds := a.HasRoom(s.Stream.ID, 50), a.HasRoom(s.Stream.ID, 101); fits != nil || exceeds == nil {
 		t.Errorf("50 bytes: %v; 101 bytes: %v", fits, exceeds)
+	}
+}
+
+// idleAPI deletes no streams.
+type idleAPI struct{}
+
+func (idleAPI) RemoveUnfinished([]ident.Group) {}
+
+func TestLongRestoreDoesNotAccumulateTimers(t *testing.T) {
+	s, a := start()
+	a.API = idleAPI{}
+	config := jsapi.StreamConfig{Name: "R", Subjects: []string{"r"}}
+	if err := config.Normalize(s.Stream.Account.Limits(), false); err != nil {
+		t.Fatal(err)
+	}
+	s.Apply(s.Groups.CatalogGroup(), meta.Create("A", config.ForRestore("token"), s.Stream.Account.Limits()))
+	a.CatalogLed()
+	before := s.Step.Timers.Len()
+	for range 20 { // a session ticks four times a second
+		s.Advance(250e6)
+		a.Tick()
+	}
+	if after := s.Step.Timers.Len(); after != before {
+		t.Fatalf("%d timers have become %d", before, after)
+	}
+	s.Advance(unfinishedNanos)
+	if a.Tick(); s.Step.Timers.Len() != before+1 {
+		t.Error("the next check has no timer")
 	}
 }
