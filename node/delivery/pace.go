@@ -42,9 +42,16 @@ type pacer struct {
 // configure makes the line follow the limits of its configuration. A replay covers what the stream holds when this
 // node begins to serve the consumer.
 func (p *pacer) configure(state *consumer.State) {
+	before := p.rate
 	p.rate = 0
 	if bits := p.line.config.RateLimitBitsSec; bits > 0 && bits/8 < rateMax {
 		p.rate = int64(max(bits/8, 1))
+	}
+	if p.rate != before {
+		// The bytes that are not paid for yet are paid at the new rate. At the old one that can take days.
+		unpaid := max(p.paidAt-p.now, 0) * before / 1_000_000_000
+		p.paidAt, p.waitUntil = 0, 0
+		p.pay(p.now, int(unpaid))
 	}
 	if p.line.config.ReplayPolicy == jsapi.ReplayOriginal && p.replayTo == 0 {
 		p.replayTo = state.LastSeq()

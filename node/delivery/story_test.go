@@ -18,6 +18,7 @@ import (
 // TestStories runs the files of testdata. Every command ends with a commit and prints what was sent. Commands:
 //
 //	consumer ID           its input is the configuration in JSON
+//	update ID             its input is the new configuration in JSON
 //	delete ID
 //	publish N [size=B] [header=H]
 //	sub SUBJECT [queue]   as a member of the queue group q when queue is given
@@ -74,14 +75,20 @@ func number(d *datadriven.TestData, i int) uint64 {
 	return n
 }
 
+func configOf(t *testing.T, d *datadriven.TestData) *jsapi.ConsumerConfig {
+	config, err := jsapi.ParseConsumerConfig([]byte(d.Input))
+	if err != nil {
+		d.Fatalf(t, "%v", err)
+	}
+	return config
+}
+
 func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "consumer":
-		config, err := jsapi.ParseConsumerConfig([]byte(d.Input))
-		if err != nil {
-			d.Fatalf(t, "%v", err)
-		}
-		w.createConsumer(number(d, 0), config)
+		w.createConsumer(number(d, 0), configOf(t, d))
+	case "update":
+		w.updateConsumer(number(d, 0), configOf(t, d))
 	case "delete":
 		w.entry = append(w.entry, command.DeleteConsumerArgs{ID: number(d, 0)}.Command())
 	case "publish":

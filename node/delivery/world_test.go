@@ -268,6 +268,13 @@ func (w *fakeWorld) createConsumer(id uint64, config *jsapi.ConsumerConfig) {
 	w.handOn()
 }
 
+func (w *fakeWorld) updateConsumer(id uint64, config *jsapi.ConsumerConfig) {
+	b := w.batch()
+	w.Consumer(0, id).Update(b, config)
+	b.Out.Add(effect.ConsumerUpdated).Consumer = id
+	w.handOn()
+}
+
 func (w *fakeWorld) publish(m fakeMessage) {
 	m.time = w.now
 	w.stream.messages = append(w.stream.messages, m)
