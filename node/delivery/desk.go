@@ -265,6 +265,7 @@ func (d *Desk) open(group ident.Group, state *consumer.State) {
 // close closes a line and ends its waiting requests with the given status.
 func (d *Desk) close(l *line, why status) {
 	l.pull.dismiss(why)
+	l.out.dismiss(why)
 	if l.push != nil {
 		l.forgetFlow()
 		d.world.Watch(l.key.group, l.key.id, "", "")

@@ -94,6 +94,17 @@ func (o *outbox) firstMessage() *item {
 	return nil
 }
 
+// dismiss ends the requests that have left the waiting queue and whose messages or final status will not be sent any more.
+func (o *outbox) dismiss(why status) {
+	for i := o.head; i < len(o.items); i++ {
+		it := &o.items[i]
+		if r := it.request; r != nil && !r.lost && (!r.ended || it.status != statusNone) {
+			r.ended = true
+			o.line.pull.sendStatus(r, why)
+		}
+	}
+}
+
 // hold pauses the line if the recipient of the next message is congested. A client that asked for more than its connection can buffer is
 // thus served at the rate at which it reads.
 func (o *outbox) hold(it *item) bool {
