@@ -274,8 +274,11 @@ func (o *outbox) deliver(it *item, stored Stored) {
 	o.sentStream, o.line.delivered = it.streamSeq, o.now
 	o.unchecked += size
 	if it.request == nil {
-		if o.send(o.line.key.group, o.line.push.subject) > 0 {
-			o.line.push.sent(size)
+		switch push := o.line.push; {
+		case o.send(o.line.key.group, push.subject) > 0:
+			push.sent(size)
+		case !o.world.HasInterest(o.line.key.group, push.subject):
+			o.giveBack(it) // not if a subscriber refuses it, for example for lack of permission: it would come again without end
 		}
 		return
 	}
