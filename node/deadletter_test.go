@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -100,5 +101,34 @@ func TestTermReasonOutlivesItsBuffer(t *testing.T) {
 	r.pub(1, reply, "in", "+TERM poison")
 	if got := r.read(1); !strings.Contains(got, `"reason":"poison"`) {
 		t.Errorf("advisory: %q", got)
+	}
+}
+
+// A client that does not wait for confirmations still expects its acks to count in the order in which it sent them.
+func TestTermIsNotOvertakenWhileItsMessageIsRead(t *testing.T) {
+	for _, later := range []string{"+ACK", "-NAK", "+TERM"} {
+		r := newRig(t, nil)
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB in 1\r\n")
+		r.api("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"]}`)
+		r.api("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+			`"filter_subject":"job","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+		r.pub(1, "job", "in", strings.Repeat("x", 900_000))
+		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.C", "in", "1")
+		reply := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(r.read(1))
+		r.wait(15e9)
+		r.restart()
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB in 1\r\nSUB confirmed 2\r\n")
+		var kinds []command.Kind
+		r.submitted = func(ops []event.Op) { kinds = append(kinds, slices.Concat(entryKinds(ops)...)...) }
+		r.send(1, fmt.Sprintf("PUB %s 5\r\n+TERM\r\nPUB %[1]s confirmed %d\r\n%s\r\n", reply, len(later), later))
+		if len(kinds) != 3 || kinds[0] != command.Term || kinds[1] != command.DeadLetter {
+			t.Errorf("%s: the log has %v", later, kinds)
+		}
+		r.pub(1, "$JS.API.STREAM.INFO.S", "in", `{"subjects_filter":"dead"}`)
+		if got := r.read(1); !strings.Contains(got, "MSG confirmed") || !strings.Contains(got, `"subjects":{"dead":1}`) {
+			t.Errorf("%s: want a confirmation and a dead letter, got %q", later, got)
+		}
 	}
 }

@@ -55,7 +55,7 @@ type Runner struct {
 	world  World
 	rounds map[ident.Group]*round // by group
 	// failing holds the messages whose last failure is being read or proposed. CanFetch and StoresMessages bound it.
-	failing map[failure]bool
+	failing map[failure]*lastFailure
 }
 
 // round is a set of schedules of one stream that are being fired. The next round begins when all of them are done.
@@ -73,7 +73,7 @@ type round struct {
 
 // New returns a Runner.
 func New(world World) *Runner {
-	return &Runner{world: world, rounds: make(map[ident.Group]*round), failing: make(map[failure]bool)}
+	return &Runner{world: world, rounds: make(map[ident.Group]*round), failing: make(map[failure]*lastFailure)}
 }
 
 // Deadline is when Run is to be called for a stream that is led here, unix nanoseconds; 0: it has no schedule. It can change

@@ -182,3 +182,29 @@ func TestManySchedulesFireInRounds(t *testing.T) {
 		t.Fatalf("%d rounds, %d messages", rounds, n)
 	}
 }
+
+// No dead letter is stored during a restore, so a TickToFailure would leave an overdue timer in place and be proposed again and again.
+func TestTimersRunDuringARestore(t *testing.T) {
+	w, r := newWorld(t)
+	w.publish("S.job", "", "x")
+	config := `{"durable_name":"C","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":1,"metadata":{"weir.dead_letter_subject":"S.dead"}}`
+	w.apply(new(command.PutConsumerArgs{Name: "C", Config: []byte(config)}.Command()))
+	w.apply(&command.Command{Kind: command.Deliver, Consumer: w.machine.ConsumerByName("C").ID(), Count: 1})
+	progress := w.machine.ConsumerByName("C").Export()
+
+	w.machine = stream.New(stream.Options{Account: "A", Name: "S", Config: w.machine.Config().ForRestore("token"), Incarnation: 4})
+	w.apply(&command.Command{Kind: command.Copy, Origin: command.Origin{Seq: 1, Time: 1}, Subject: []byte("S.job")})
+	w.apply(new(command.RestoreConsumerArgs{Name: "C", Config: []byte(config), Progress: progress.AppendBinary(nil)}.Command()))
+	w.now += 5
+	if at := w.machine.Deadline(); at == 0 || at > w.Time(1) {
+		t.Fatalf("the delivery times out at %d", at)
+	}
+	r.Run(1)
+	w.apply(&command.Command{Kind: r.TickKind(1)})
+	if at := w.machine.Deadline(); at != 0 {
+		t.Errorf("a timer is still due at %d", at)
+	}
+	if _, waits := w.machine.ConsumerByName("C").Failures().Next(1); !waits {
+		t.Error("the message does not wait for its dead letter")
+	}
+}

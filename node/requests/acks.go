@@ -59,13 +59,12 @@ func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path 
 	if len(m.Reply) > 0 && !next {
 		done = confirmation(account, bytes.Clone(m.Reply))
 	}
-	if (c.Kind == command.Term || c.Kind == command.Nak) && consumer.Failures().Enabled() && d.Firing.ProposeFailure(g.ID, consumer, c, done) {
-		return true
-	}
-	if done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending() {
+	switch {
+	case consumer.Failures().Enabled() && d.Firing.ProposeAck(g.ID, consumer, &c, done):
+	case done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending():
 		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
 		d.Groups.ProposeLazily(g, m.From, &c, done)
-	} else {
+	default:
 		d.Groups.Propose(g, &c, done)
 	}
 	if next {
