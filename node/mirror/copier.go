@@ -195,6 +195,12 @@ func (c *Copier) Changed(group ident.Group) {
 // OriginFound resumes a stream's followers after an origin was created or elected a leader.
 func (c *Copier) OriginFound(group ident.Group) {
 	for _, f := range c.followers[group] {
+		if f.token != 0 && f.config.External == nil {
+			// A former leader that is frozen or cut off does not return the request.
+			if origin, leader := c.world.Origin(group, f.config.Name); leader != 0 && (leader != f.to || origin != f.origin) {
+				c.closeRequest(f)
+			}
+		}
 		f.stopped = false
 		c.request(f)
 	}

@@ -155,3 +155,18 @@ func TestBusyMirrorHasOneTimer(t *testing.T) {
 		t.Fatalf("the timer is set again for %d", next)
 	}
 }
+
+// TestMirrorLeavesAFrozenLeader has the origin elect a new leader while the old one neither answers nor loses its sessions.
+func TestMirrorLeavesAFrozenLeader(t *testing.T) {
+	w := newWorld()
+	w.create(&jsapi.StreamConfig{Name: "O", Subjects: []string{"o"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1}, 3)
+	w.create(&jsapi.StreamConfig{Name: "M", Mirror: &jsapi.StreamSource{Name: "O"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1}, 2)
+	w.settle()
+	w.server(3).down = true
+	w.lead("O", 1)
+	w.byName("O").propose(&command.Command{Kind: command.Publish, Subject: []byte("o")}, nil)
+	w.settle()
+	if held := len(w.byName("M").stored); held != 1 {
+		t.Errorf("%d messages are copied", held)
+	}
+}
