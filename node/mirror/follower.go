@@ -102,7 +102,7 @@ func (c *Copier) request(f *follower) {
 		f.err, f.alarm = jsapi.CodeStreamNotFound.Err(), 0
 		return // OriginFound resumes it
 	}
-	if leader == 0 || !c.world.StoresMessages(f.group) {
+	if leader == 0 || !c.hasStorage(f) {
 		c.retry(f)
 		return
 	}
@@ -138,6 +138,15 @@ func (c *Copier) request(f *follower) {
 	c.world.Send(leader, q.frame())
 }
 
+// hasStorage reports whether the follower can store messages now. If not, its info says so.
+func (c *Copier) hasStorage(f *follower) bool {
+	stores := c.world.StoresMessages(f.group)
+	if !stores {
+		f.err = jsapi.CodeInsufficientResources.Err()
+	}
+	return stores
+}
+
 // setAlarm moves the alarm of a follower. A timer that fires earlier is left to do so, and then set anew.
 func (c *Copier) setAlarm(f *follower, nanos int64) {
 	f.alarm = c.world.Now() + nanos
@@ -169,7 +178,7 @@ func (c *Copier) tick(t timer) {
 		}
 		return
 	}
-	f.alarm = 0
+	f.alarm, f.stopped = 0, false
 	c.closeRequest(f)
 	c.request(f)
 }
@@ -182,7 +191,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 	}
 	c.closeRequest(f)
 	f.alarm = 0
-	if r.unknown || !c.world.StoresMessages(f.group) {
+	if r.unknown || !c.hasStorage(f) {
 		c.retry(f)
 		return
 	}
@@ -296,6 +305,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 		default:
 			// The mirror's own configuration does not allow the next message. Leaving it out would be a gap.
 			f.err, f.stopped, f.scanned = refused, true, 0
+			c.setAlarm(f, requestNanos) // nothing reports it if the origin deletes the message
 		}
 	}
 }
