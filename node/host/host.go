@@ -131,7 +131,7 @@ func New(options Options) (*Host, error) {
 	h.log.init(h)
 	h.store.init(h)
 	h.unpack.init(h)
-	listener, err := net.Listen("tcp", options.Listen)
+	listener, err := tcp.Listen(options.Listen, tcp.DescriptorReserve())
 	if err != nil {
 		return nil, fmt.Errorf("listen for clients on %s: %w", options.Listen, err)
 	}
@@ -215,16 +215,16 @@ func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
 				return nil
 			default:
 			}
-			var transient interface{ Temporary() bool }
-			if errors.As(err, &transient) && transient.Temporary() {
-				if !failing { // log once: running out of file descriptors can last long
-					h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
-				}
-				failing = true
-				time.Sleep(10 * time.Millisecond)
-				continue
+			if errors.Is(err, net.ErrClosed) {
+				return fmt.Errorf("accept clients: %w", err)
 			}
-			return fmt.Errorf("accept clients: %w", err)
+			// Any other error concerns one connection, or a shortage that may pass.
+			if !failing { // log once: running out of file descriptors can last long
+				h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
+			}
+			failing = true
+			time.Sleep(10 * time.Millisecond)
+			continue
 		}
 		if failing {
 			failing = false

@@ -32,7 +32,7 @@ func (h *Host) openLeafNodes() (err error) {
 	if l.Listen == "" {
 		return nil
 	}
-	if h.leafNodes, err = net.Listen("tcp", l.Listen); err != nil {
+	if h.leafNodes, err = tcp.Listen(l.Listen, tcp.DescriptorReserve()); err != nil {
 		return fmt.Errorf("listen for leaf nodes on %s: %w", l.Listen, err)
 	}
 	if e.LeafNodes.Port <= 0 {

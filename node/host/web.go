@@ -28,7 +28,7 @@ func (h *Host) openWeb() error {
 		return nil
 	}
 	var err error
-	if h.web, err = net.Listen("tcp", w.Listen); err != nil {
+	if h.web, err = tcp.Listen(w.Listen, tcp.DescriptorReserve()); err != nil {
 		return fmt.Errorf("listen for websocket clients on %s: %w", w.Listen, err)
 	}
 	c := &h.options.Node.Engine

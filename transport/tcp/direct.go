@@ -5,6 +5,7 @@ package tcp
 import (
 	"errors"
 	"io"
+	"math"
 	"net"
 	"os"
 	"syscall"
@@ -111,4 +112,13 @@ func (d *directReader) readFD(fd uintptr) bool {
 		d.read, d.err = max(n, 0), err
 		return true
 	}
+}
+
+// descriptorLimit returns the number of file descriptors that the process may have.
+func descriptorLimit() uint64 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
+		return math.MaxInt64
+	}
+	return min(uint64(limit.Cur), math.MaxInt64)
 }

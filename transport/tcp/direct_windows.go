@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"io"
+	"math"
 	"net"
 	"syscall"
 )
@@ -17,3 +18,6 @@ func newDirectReader(sock net.Conn) (io.Reader, error) { return sock, nil }
 
 // hungUp cannot be determined on this system; the reader notices instead.
 func hungUp(uintptr) bool { return false }
+
+// descriptorLimit is unlimited: sockets and files do not compete for handles on this system.
+func descriptorLimit() uint64 { return math.MaxInt64 }

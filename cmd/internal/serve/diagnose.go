@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"weir/cmd/internal/profiling"
@@ -56,7 +55,7 @@ func (p *process) startProfiler() (err error) {
 	if p.Monitoring.ProfPort == 0 {
 		return nil
 	}
-	if p.profiler.listener, err = net.Listen("tcp", net.JoinHostPort(p.Host, strconv.Itoa(max(p.Monitoring.ProfPort, 0)))); err != nil {
+	if p.profiler.listener, err = listenHTTP(p.Host, p.Monitoring.ProfPort); err != nil {
 		return fmt.Errorf("listen for profiling: %w", err)
 	}
 	if a, ok := p.profiler.listener.Addr().(*net.TCPAddr); ok {

@@ -28,6 +28,7 @@ import (
 	"weir/node/exports"
 	"weir/node/host"
 	"weir/node/monitor"
+	"weir/transport/tcp"
 )
 
 // headerMax is how long a client of the monitoring port may take to send its request.
@@ -58,7 +59,7 @@ func startMonitoring(p *process) (*monitoring, error) {
 		address = p.Host
 	}
 	var err error
-	if m.listener, err = net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(max(p.Monitoring.Port, 0)))); err != nil {
+	if m.listener, err = listenHTTP(address, p.Monitoring.Port); err != nil {
 		return nil, fmt.Errorf("listen for monitoring: %w", err)
 	}
 	if p.Monitoring.TLS {
@@ -72,6 +73,12 @@ func startMonitoring(p *process) (*monitoring, error) {
 		}
 	}()
 	return m, nil
+}
+
+// listenHTTP opens a port for monitoring or profiling. It may use an eighth of the reserved file descriptors, so that health probes are
+// answered while clients hold all the others.
+func listenHTTP(host string, port int) (net.Listener, error) {
+	return tcp.Listen(net.JoinHostPort(host, strconv.Itoa(max(port, 0))), tcp.DescriptorReserve()*7/8)
 }
 
 // tlsConfig returns the current TLS settings of the client port, without client certificates: health probes have none.
