@@ -204,15 +204,10 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", p, err)
 	}
-	if err := errors.Join(file.Truncate(0), writePID(file)); err != nil {
-		return nil, errors.Join(mapError(err), file.Close())
-	}
+	// Errors are ignored: the lock holds without the id, and a server has to start on a full disk to free space.
+	_ = file.Truncate(0)
+	_, _ = file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
 	return file, nil
-}
-
-func writePID(file *os.File) error {
-	_, err := file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
-	return err
 }
 
 func describe(holder []byte) string {

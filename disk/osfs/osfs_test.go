@@ -84,3 +84,27 @@ func TestExistingRefusesAMissingDirectory(t *testing.T) {
 		t.Fatalf("got %v, want ErrNotExist", err)
 	}
 }
+
+// TestLockNeedsNoSpace: a server must start on a full disk, so that streams can be purged.
+func TestLockNeedsNoSpace(t *testing.T) {
+	if _, err := os.Stat("/dev/full"); err != nil {
+		t.Skip("this system has no device that is always full")
+	}
+	fsys, err := New(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink("/dev/full", filepath.Join(fsys.Root(), "lock")); err != nil {
+		t.Fatal(err)
+	}
+	held, err := fsys.Lock("lock")
+	if errors.Is(err, vfs.ErrLocked) {
+		t.Skip("another process has locked the device")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := held.Close(); err != nil {
+		t.Error(err)
+	}
+}
