@@ -30,6 +30,11 @@ func (e *Engine) Hello() peerwire.Hello {
 	return h
 }
 
+// ExpectAtMost lowers Cluster.Expected, because a route has turned out to lead to this server. It takes effect with the next tick.
+func (e *Engine) ExpectAtMost(servers int) {
+	e.config.Cluster.Expected = min(e.config.Cluster.Expected, servers)
+}
+
 // clustered reports whether the server is, or may become, a part of a cluster.
 func (e *Engine) clustered() bool { return e.config.Cluster.Name != "" }
 

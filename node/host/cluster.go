@@ -57,6 +57,9 @@ func (s meshServer) Step(in ...event.Input) {
 // Hello implements cluster.Server.
 func (s meshServer) Hello() peerwire.Hello { return s.host.node.Engine().Hello() }
 
+// Expect implements cluster.Server.
+func (s meshServer) Expect(servers int) { s.host.node.Engine().ExpectAtMost(servers) }
+
 // NextID implements cluster.Server.
 func (s meshServer) NextID() ident.Conn {
 	s.host.nextID++

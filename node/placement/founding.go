@@ -44,7 +44,12 @@ type founding struct {
 	toldLost bool  // the operator was told that no server has the catalog
 	formsAt  int64 // earliest monotonic time at which FormCatalog is proposed again
 	removed  bool  // this server has been removed from the catalog
+
+	recounted bool // fewer servers are expected than at the start
 }
+
+// recountTicks is the interval at which a server without a catalog tells the others that it expects fewer of them.
+const recountTicks = 10
 
 // Begin notes that this server's replica of the catalog begins.
 func (c *Controller) Begin(b *Birth) {
@@ -84,8 +89,18 @@ func (c *Controller) founders() int {
 
 // FoundOrJoin bootstraps the catalog if this server is the designated founder.
 func (c *Controller) FoundOrJoin() {
+	if !c.config.JetStream || c.config.Cluster == "" || c.world.Replica(catalog) != nil {
+		return
+	}
+	if expected := c.world.Hello().Expected; expected < c.config.Expected {
+		c.config.Expected, c.recounted = expected, true // a route has turned out to lead to this server
+	}
+	if c.recounted && c.ticks%recountTicks == 0 {
+		// The founder waits for as many servers as any other expects. This is repeated because a handshake under way has the old number.
+		c.Introduce()
+	}
 	others := c.peers.All()
-	if !c.config.JetStream || c.config.Cluster == "" || c.world.Replica(catalog) != nil || len(others)+1 < c.config.Expected {
+	if len(others)+1 < c.config.Expected {
 		return
 	}
 	with, first, lost := 1, true, ""

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -43,6 +44,8 @@ var ErrPeerSlow = errors.New("the other server reads too slowly")
 // ErrPeerSilent ends a session whose heartbeats have stopped.
 var ErrPeerSilent = errors.New("the other server has said nothing")
 
+var errAvoided = errors.New("the address is skipped")
+
 // PeerOptions configures a connection between servers.
 type PeerOptions struct {
 	// TLS is nil for a plain connection.
@@ -53,6 +56,8 @@ type PeerOptions struct {
 	WriteDeadline time.Duration
 	// Silence is the read timeout of a session, which may be exceeded by an eighth; 0 means none.
 	Silence time.Duration
+	// Avoid lists addresses, as "ip:port", that DialPeer skips among those of a name.
+	Avoid []string
 	// Release takes back written buffers. It must not block.
 	Release func(buffer []byte)
 }
@@ -89,7 +94,12 @@ type PeerConn struct {
 func DialPeer(ctx context.Context, address string, o PeerOptions) (*PeerConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	dialer := net.Dialer{KeepAliveConfig: keepAlive()}
+	dialer := net.Dialer{KeepAliveConfig: keepAlive(), Control: func(_, resolved string, _ syscall.RawConn) error {
+		if slices.Contains(o.Avoid, resolved) {
+			return errAvoided // the dialer goes on to the next address
+		}
+		return nil
+	}}
 	sock, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err

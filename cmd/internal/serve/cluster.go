@@ -1,7 +1,9 @@
 package serve
 
 import (
+	"cmp"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -31,7 +33,7 @@ func clusterConfig(c *config.Config) engine.Cluster {
 	}
 	made := engine.Cluster{Name: clusterName(c), Expected: 1, Tags: c.ServerTags, User: k.User, Password: k.Password}
 	for _, r := range k.Routes {
-		if !leadsHere(r.Address, k.Port) {
+		if !leadsHere(r.Address, k) {
 			made.Expected++
 		}
 	}
@@ -44,31 +46,28 @@ func clusterConfig(c *config.Config) engine.Cluster {
 	return made
 }
 
-// leadsHere reports whether a route leads to this very server: configurations commonly list all servers.
-func leadsHere(address string, port int) bool {
-	name, its, err := net.SplitHostPort(address)
-	if err != nil || its != strconv.Itoa(port) {
+// leadsHere reports whether a route leads to this very server and no other: configurations commonly list all servers. In doubt it does
+// not, since dialing the route reveals the truth, while a server that expects too few founds a catalog of its own.
+func leadsHere(address string, k *config.Cluster) bool {
+	name, port, err := net.SplitHostPort(address)
+	if err != nil || port != strconv.Itoa(k.Port) {
 		return false
 	}
 	ips, err := net.LookupIP(name)
-	if err != nil {
-		return false // dialing it will reveal whether it is this server
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
+	if err != nil || slices.ContainsFunc(ips, func(ip net.IP) bool { return !isLocal(ip) }) {
 		return false
 	}
-	for _, ip := range ips {
-		if ip.IsLoopback() || ip.IsUnspecified() {
-			return true
-		}
-		for _, a := range own {
-			if n, ok := a.(*net.IPNet); ok && n.IP.Equal(ip) {
-				return true
-			}
-		}
-	}
-	return false
+	bound, err := net.ResolveIPAddr("ip", cmp.Or(k.Host, config.DefaultHost))
+	return err == nil && (bound.IP.IsUnspecified() || slices.ContainsFunc(ips, bound.IP.Equal))
+}
+
+// isLocal reports whether an address is known to belong to this machine.
+func isLocal(ip net.IP) bool {
+	own, _ := net.InterfaceAddrs() // none are known after an error
+	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip)
+	})
 }
 
 // hostCluster returns the host's settings for connecting to other servers, or nil without a cluster.

@@ -36,6 +36,16 @@ func TestRouteToTheServerItselfIsNotExpected(t *testing.T) {
 	}
 }
 
+// TestServersOnOneMachineAreExpected has servers share a port on different addresses. Each would otherwise found a catalog of its own.
+func TestServersOnOneMachineAreExpected(t *testing.T) {
+	c := config.Default()
+	c.Cluster.Host, c.Cluster.Port = "127.0.0.1", 6222
+	c.Cluster.Routes = []config.Route{{Address: "localhost:6222"}, {Address: "127.0.0.2:6222"}, {Address: "127.0.0.3:6222"}}
+	if got := clusterConfig(&c).Expected; got != 3 {
+		t.Errorf("%d servers are expected", got)
+	}
+}
+
 func TestWithoutClusterThereIsNone(t *testing.T) {
 	c := config.Default()
 	c.ServerTags = []string{"a"}

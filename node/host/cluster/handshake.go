@@ -33,6 +33,12 @@ func refuse(code peerwire.Refusal, text string, args ...any) *refusal {
 	return &refusal{code: code, text: fmt.Sprintf(text, args...)}
 }
 
+// refusedAs reports whether err is a refusal, by either side, with the code.
+func refusedAs(err error, code peerwire.Refusal) bool {
+	var refused *refusal
+	return errors.As(err, &refused) && refused.code == code
+}
+
 var errEnding = errors.New("this server shuts down")
 
 // closeOnStop closes conn if the mesh stops during the handshake. The result cancels that.
@@ -113,8 +119,7 @@ func (m *Mesh) serveAccepted(sock *net.TCPConn, pending *handshake) {
 		err = errCrowded
 	}
 	conn.Close(err)
-	var refused *refusal
-	if errors.As(err, &refused) && (refused.code == peerwire.RefusedDuplicate || refused.code == peerwire.RefusedSelf) {
+	if refusedAs(err, peerwire.RefusedDuplicate) || refusedAs(err, peerwire.RefusedSelf) {
 		m.log.Debug(fmt.Sprintf("%s - Route refused: %v", conn.Address(), err))
 		return
 	}

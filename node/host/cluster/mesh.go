@@ -82,6 +82,8 @@ type Server interface {
 	Step(in ...event.Input)
 	// Hello returns the introduction of this server. The lock is held.
 	Hello() peerwire.Hello
+	// Expect reports that the routes name no more servers than this, including this one. The lock is held.
+	Expect(servers int)
 	// NextID allocates a connection ID. The lock is held.
 	NextID() ident.Conn
 	// Stopping reports whether the server refuses new sessions because it shuts down. The lock is held.

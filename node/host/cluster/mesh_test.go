@@ -108,6 +108,7 @@ func link(t *testing.T, w who, c Options) *linked {
 
 func (s *linked) Hello() peerwire.Hello        { return s.hello }
 func (s *linked) NextID() ident.Conn           { s.lastID++; return s.lastID }
+func (s *linked) Expect(int)                   {}
 func (s *linked) Stopping() bool               { return false }
 func (s *linked) WriteDeadline() time.Duration { return patience }
 func (s *linked) Release([]byte)               {}

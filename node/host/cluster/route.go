@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +22,8 @@ type route struct {
 	// id is the server last seen at the address, or 0. removed stops the dial loop. The engine lock guards both.
 	id      ident.Server
 	removed bool
+	// own are the resolved addresses at which the latest attempts met this server. They belong to the dial loop.
+	own []string
 }
 
 // addRoute begins to dial an address. The engine lock is held.
@@ -113,15 +115,19 @@ func (m *Mesh) dialLoop(r *route) {
 	wait, failures := time.Duration(0), 0
 	for m.sleep(jitter(wait)) && m.awaitDisconnected(r) {
 		err := m.dial(r)
-		var refused *refusal
 		switch {
 		case err == nil:
 			wait, failures = RedialMin, 0
 			continue
-		case errors.As(err, &refused) && refused.code == peerwire.RefusedSelf:
-			return // the route leads to this server
-		case errors.As(err, &refused) && refused.code == peerwire.RefusedDuplicate:
+		case refusedAs(err, peerwire.RefusedSelf):
+			if !r.configured {
+				return
+			}
+			m.noteOwn(r)
+		case refusedAs(err, peerwire.RefusedDuplicate):
 			failures = 0 // there is or will be a session
+		case len(r.own) > 0:
+			r.own = nil // the name has no other server now, but a load balancer may choose another one next time
 		default:
 			failures++
 			m.logDialError(r, failures, err)
@@ -132,6 +138,22 @@ func (m *Mesh) dialLoop(r *route) {
 			return
 		}
 	}
+}
+
+// noteOwn records that a configured route leads to this server, which may not have been known at the start: its name did not resolve yet,
+// or its address is translated.
+func (m *Mesh) noteOwn(r *route) {
+	m.server.Lock()
+	defer m.server.Unlock()
+	r.id = m.self.Server
+	others := 0
+	for _, other := range m.routes {
+		if other.configured && other.id != m.self.Server {
+			others++
+		}
+	}
+	// The route may stand for the whole cluster, and then a server must not found a catalog alone.
+	m.server.Expect(1 + max(others, 1))
 }
 
 // jitter randomizes d, so that two servers do not keep dialing each other simultaneously.
@@ -170,6 +192,9 @@ func (m *Mesh) awaitDisconnected(r *route) bool {
 	for {
 		m.server.Lock()
 		covered := r.id != 0 && (m.sessions[r.id] != nil || !r.configured && m.hasConfiguredRoute(r))
+		if r.id == m.self.Server {
+			covered = len(m.sessions) > 0 // until then, other servers may appear behind the same name
+		}
 		changed, removed := m.changed, r.removed
 		m.server.Unlock()
 		if removed {
@@ -199,6 +224,7 @@ func (m *Mesh) hasConfiguredRoute(r *route) bool {
 // dial connects to a route and runs the session until it ends.
 func (m *Mesh) dial(r *route) error {
 	o := m.peerOptions(m.options.Load().ClientTLS)
+	o.Avoid = r.own
 	if o.TLS != nil {
 		o.TLS = o.TLS.Clone()
 		o.TLS.ServerName = m.tlsName(r)
@@ -212,8 +238,12 @@ func (m *Mesh) dial(r *route) error {
 	s, err := m.dialHandshake(conn, r)
 	if err != nil {
 		conn.Close(err)
+		if address := conn.Address().String(); refusedAs(err, peerwire.RefusedSelf) && !slices.Contains(r.own, address) {
+			r.own = append(r.own, address)
+		}
 		return err
 	}
+	r.own = nil
 	m.run(s)
 	return nil
 }
