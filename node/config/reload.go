@@ -180,6 +180,7 @@ func fixed(was, next *Config) []option {
 		{name: "LameDuckGracePeriod", was: time.Duration(was.LameDuckGraceNanos), next: time.Duration(next.LameDuckGraceNanos)},
 		{name: "NoHeaderSupport", was: was.NoHeaderSupport, next: next.NoHeaderSupport},
 		{name: "SystemAccount", was: was.SystemAccount, next: next.SystemAccount},
+		{name: "the type of the resolver", was: was.Trust.resolverType(), next: next.Trust.resolverType(), secret: true},
 		{name: "jetstream storage directory", was: was.JetStream.StoreDir, next: next.JetStream.StoreDir, secret: true},
 		{name: "JetStream", was: was.JetStream.Enabled, next: next.JetStream.Enabled},
 		{name: "JetStream", was: restOfJetStream(was), next: restOfJetStream(next), secret: true},
@@ -194,6 +195,9 @@ func fixed(was, next *Config) []option {
 		{name: "Cluster", was: restOfCluster(was), next: restOfCluster(next), secret: true},
 	}
 }
+
+// resolverType tells apart the resolvers that need different subscriptions and background work, which begin only at startup.
+func (t *Trust) resolverType() [3]bool { return [...]bool{t.Dir != "", t.URL != "", t.Cache} }
 
 // restOfJetStream is the jetstream block without its reloadable options.
 func restOfJetStream(c *Config) JetStream {

@@ -75,6 +75,7 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		{cluster, strings.Replace(cluster, "h:1\"", "h:1\", \"nats://h:2\"", 1), "Reloaded: cluster routes"},
 		{cluster, tls(cluster, "c"), "config reload not supported for Cluster TLS"},
 		{tls(cluster, "c"), tls(cluster, "d"), "Reloaded: cluster"},
+		{"operator: o, resolver: MEMORY", "operator: o, resolver { type: full, dir: d }", "config reload not supported for the type of the resolver"},
 		{"", "port: 4333", "config reload not supported for Port: old=4222, new=4333"},
 		{"", "listen: \"127.0.0.1:4222\"", "config reload not supported for Host: old=0.0.0.0, new=127.0.0.1"},
 		{"", "server_name: x", "config reload not supported for ServerName: old=, new=x"},

@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"weir/cmd/internal/leafconfig"
@@ -35,7 +36,7 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
-	change, err := p.change(&next, difference.Users)
+	change, err := p.change(&next, difference.Users || admissionDiffers(was, &next))
 	if err != nil {
 		return err
 	}
@@ -56,6 +57,15 @@ func (p *process) reload() error {
 		p.log.Info(line)
 	}
 	return nil
+}
+
+// admissionDiffers reports whether other clients are let in although the users in the configuration are the same: the files of
+// operators or accounts have changed, or the global account has been opened or closed.
+func admissionDiffers(was, next *settings) bool {
+	if was.trust == nil || next.trust == nil {
+		return onlySystem(&was.Config) != onlySystem(&next.Config)
+	}
+	return !slices.Equal(was.trust.Keys, next.trust.Keys) || accountsSum(was.trust) != accountsSum(next.trust)
 }
 
 // settle replaces automatic settings with the values resolved at startup.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -130,7 +131,7 @@ func (p *process) fatal(err error) {
 
 // start brings the server up in the order that probes expect: monitoring answers while streams are still recovered,
 // clients are let in when everything is there.
-func (p *process) start(caught <-chan os.Signal) (err error) {
+func (p *process) start(caught chan os.Signal) (err error) {
 	if p.self, err = newIdentity(); err != nil {
 		return err
 	}
@@ -218,8 +219,17 @@ const recoverPoll = time.Millisecond
 // errInterrupted is returned when a signal aborts the start.
 var errInterrupted = errors.New("interrupted while starting")
 
-// recover waits until all streams are served.
-func (p *process) recover(caught <-chan os.Signal) error {
+// recover waits until all streams are served. Signals that do not end the server are left in caught.
+func (p *process) recover(caught chan os.Signal) error {
+	var postponed []os.Signal
+	defer func() {
+		for _, s := range postponed {
+			select {
+			case caught <- s:
+			default: // signalsMax others have just arrived
+			}
+		}
+	}()
 	most := recoverMax
 	if p.Cluster.Port != 0 {
 		most = recoverClusterMax
@@ -242,6 +252,9 @@ func (p *process) recover(caught <-chan os.Signal) error {
 			if s == syscall.SIGINT || s == syscall.SIGTERM {
 				p.log.Info(fmt.Sprintf("Trapped %q signal", s))
 				return errInterrupted
+			}
+			if !slices.Contains(postponed, s) {
+				postponed = append(postponed, s)
 			}
 		}
 	}
