@@ -169,8 +169,12 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
 	})
 	defer fw.incoming.Put(m)
+	var term uint64
+	if g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g) {
+		term = g.Replica.Term()
+	}
 	switch {
-	case !fw.Relay.Accepts(p.ID, f.Group, g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g)):
+	case !fw.Relay.Accepts(p.ID, f.Group, term):
 		fw.returnForwarded(p, f)
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)

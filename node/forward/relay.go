@@ -69,22 +69,33 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *relay.Message) boo
 // returned. Its body is the group whose messages may be accepted again, as a uvarint, or empty.
 const barrierQuery = "settle"
 
-// barrierNanos is the timeout of the barrier. Publishes that a server returns after it are refused; requests may be reordered.
-const barrierNanos = int64(500e6)
+// barrierNanos is the time after which a server that has not answered the barrier is overdue, and overdueNanos the time after which it is
+// asked again. Publishes that an overdue server returns are refused; requests may be reordered.
+const (
+	barrierNanos = int64(500e6)
+	overdueNanos = int64(30e9)
+)
 
 // Settle implements relay.World.
 func (fw *Forwarder) Settle(server ident.Server, id ident.Group) {
-	q := &api.Question{What: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: barrierNanos}
-	deadline := fw.Step.Mono + barrierNanos
+	fw.sendBarrier(server, id, barrierNanos)
+}
+
+// sendBarrier repeats the barrier until the server answers or its session ends.
+func (fw *Forwarder) sendBarrier(server ident.Server, id ident.Group, waitNanos int64) {
+	q := &api.Question{What: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: waitNanos}
+	deadline := fw.Step.Mono + waitNanos
 	fw.Ask(q, func(answer []byte) {
-		// Giving up on a silent server only helps if another one leads. Sending to the same server again would mix up the messages
-		// that it is still returning with the new ones.
-		timedOut := answer == nil && fw.Step.Mono >= deadline && fw.Groups.Online(server)
-		if leader := fw.Leader(id); timedOut && (leader == 0 || leader == server) {
-			fw.Settle(server, id)
+		if timedOut := answer == nil && fw.Step.Mono >= deadline && fw.Groups.Online(server); !timedOut {
+			fw.Relay.Settled(server, id)
 			return
 		}
-		fw.Relay.Settled(server, id)
+		// Giving up on a silent server only helps if another one leads.
+		if leader := fw.Leader(id); leader != 0 && leader != server {
+			fw.Relay.Overdue(server, id)
+			waitNanos = overdueNanos
+		}
+		fw.sendBarrier(server, id, waitNanos)
 	})
 }
 

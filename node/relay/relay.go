@@ -3,11 +3,13 @@
 // Only the server that received a message from the client queues it, for a bounded time; the target accepts or returns it immediately. To
 // preserve order, nothing is sent to a new leader until the previous one has settled, that is, accepted or returned everything sent to it.
 //
+// If that takes too long, the previous leader is overdue: later messages go on, and the publishes that it still returns are refused.
+// Order is lost in one case: none of the messages has reached the overdue server yet, and it leads again when they do.
+//
 // A message is resent only if it was returned. One that was lost with a server may have been stored.
 package relay
 
 import (
-	"maps"
 	"slices"
 
 	"weir/spec/ident"
@@ -30,9 +32,6 @@ type usage struct{ waiting, bytes int }
 func (u usage) admits(m *Message, divisor int) bool {
 	return u.waiting < WaitingMax/divisor && u.bytes+m.bytes() <= WaitingBytesMax/divisor
 }
-
-// ReturningMax bounds the (server, group) pairs whose messages are being returned.
-const ReturningMax = 1 << 16
 
 // Message is a client message for the leader of a group. Its slices are valid only during the call.
 type Message struct {
@@ -66,7 +65,8 @@ type World interface {
 	Take(group ident.Group, m *Message)
 	// Pass sends a message to another server. It returns false if the flow control window is full.
 	Pass(to ident.Server, group ident.Group, m *Message) bool
-	// Settle calls Relay.Settled once the server has taken or returned all that was passed to it, or is gone.
+	// Settle calls Relay.Settled once the server has taken or returned all that was passed to it, or is gone. It may call
+	// Relay.Overdue before that.
 	Settle(server ident.Server, group ident.Group)
 	// Refuse tells the client that its message could not be delivered.
 	Refuse(group ident.Group, m *Message)
@@ -81,20 +81,17 @@ type Relay struct {
 	// usage is the sum over accounts.
 	usage
 	accounts map[string]usage
-	// returning are the senders whose messages this server returns until they ask it to settle.
-	returning map[sender]bool
-}
-
-// sender is another server that passes messages for a group on to this one.
-type sender struct {
-	server ident.Server
-	group  ident.Group
+	// senders are the servers that pass messages to this one.
+	senders map[ident.Group][]sender
 }
 
 // queue is the queue for the leader of one group.
 type queue struct {
 	// last is the server that has been sent messages and has not settled since; 0: none.
 	last ident.Server
+	// overdue are the servers that were asked to settle and are no longer waited for. They get nothing until they have settled, so that
+	// their late returns cannot be mistaken for returns of newer messages.
+	overdue []ident.Server
 	// settling says that last was asked to settle, forwarding that held is being passed on.
 	settling, forwarding bool
 	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
@@ -106,7 +103,7 @@ type queue struct {
 // New makes the relay of a server.
 func New(w World) *Relay {
 	return &Relay{
-		world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, returning: map[sender]bool{},
+		world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, senders: map[ident.Group][]sender{},
 	}
 }
 
@@ -133,48 +130,41 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 		m.Until = now + WaitNanos
 	}
 	l := r.queue(group)
-	if l.last != from && !m.Request {
-		// The wait for that server to settle has timed out, so later publishes may have been stored already.
+	switch {
+	case l.last == from:
+		l.backoff = from
+		r.keep(group, m, true)
+		r.settle(group, l)
+	case m.Request:
+		r.keep(group, m, false)
+	default: // that server is overdue, so later publishes may have been stored already
 		r.world.Refuse(group, m)
-		return
 	}
-	if l.last == 0 {
-		l.last = from
-	}
-	l.backoff = from
-	r.keep(group, m, true)
-	r.settle(group, l)
-}
-
-// Accepts reports whether this server may accept a forwarded message, given whether it leads the group. After returning one message it
-// returns all that follow until the sender asks it to settle; otherwise they would overtake it.
-func (r *Relay) Accepts(from ident.Server, group ident.Group, leads bool) bool {
-	if !leads {
-		if len(r.returning) >= ReturningMax {
-			clear(r.returning) // bounded memory takes priority over ordering
-		}
-		r.returning[sender{from, group}] = true
-		return false
-	}
-	return len(r.returning) == 0 || !r.returning[sender{from, group}]
-}
-
-// Settles handles another server's request to settle.
-func (r *Relay) Settles(from ident.Server, group ident.Group) {
-	delete(r.returning, sender{from, group})
-}
-
-// Gone handles the end of the session with another server.
-func (r *Relay) Gone(from ident.Server) {
-	maps.DeleteFunc(r.returning, func(s sender, _ bool) bool { return s.server == from })
 }
 
 // Settled records that a server has accepted or returned everything relayed to it for the group.
 func (r *Relay) Settled(server ident.Server, group ident.Group) {
 	l := r.lines[group]
-	if l == nil || !l.settling || l.last != server {
-		return
+	switch {
+	case l == nil:
+	case l.settling && l.last == server:
+		r.resume(group, l)
+	case slices.Contains(l.overdue, server):
+		l.overdue = slices.DeleteFunc(l.overdue, func(s ident.Server) bool { return s == server })
+		r.forward(group, l)
 	}
+}
+
+// Overdue stops waiting for a server that was asked to settle. Settled must still follow.
+func (r *Relay) Overdue(server ident.Server, group ident.Group) {
+	if l := r.lines[group]; l != nil && l.settling && l.last == server {
+		l.overdue = append(l.overdue, server)
+		r.resume(group, l)
+	}
+}
+
+// resume ends the wait for the last server, and forwards what it has returned before the messages that were held back.
+func (r *Relay) resume(group ident.Group, l *queue) {
 	l.settling, l.last = false, 0
 	l.held = append(l.returned, l.held...)
 	l.returned = nil
@@ -191,6 +181,7 @@ func (r *Relay) LeaderChanged(group ident.Group) {
 
 // Forget rejects the queued messages of a deleted group.
 func (r *Relay) Forget(group ident.Group) {
+	delete(r.senders, group)
 	l := r.lines[group]
 	if l == nil {
 		return
@@ -240,6 +231,9 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	}
 	l := r.lines[group]
 	if l != nil && (l.backoff == to || l.last != 0 && l.last != to) {
+		return false
+	}
+	if l != nil && slices.Contains(l.overdue, to) {
 		return false
 	}
 	if to == r.world.Self() {

@@ -16,7 +16,8 @@ type mesh struct {
 	t       *rapid.T
 	now     int64
 	leader  ident.Server // 0: none
-	yields  bool         // the leader takes nothing for the moment
+	term    uint64
+	yields  bool // the leader takes nothing for the moment
 	nodes   map[ident.Server]*node
 	taken   map[ident.Server][]int // numbers of the messages of each server, in the order in which leaders took them
 	refused map[ident.Server][]int
@@ -56,6 +57,9 @@ func (n *node) Leader(ident.Group) ident.Server {
 func (n *node) Take(_ ident.Group, m *Message) { n.take(n.id, m) }
 
 func (n *node) take(from ident.Server, m *Message) {
+	if m.Request {
+		return
+	}
 	var number int
 	if _, err := fmt.Sscan(string(m.Payload), &number); err != nil {
 		n.mesh.t.Fatal(err)
@@ -71,7 +75,11 @@ func (n *node) Pass(to ident.Server, _ ident.Group, m *Message) bool {
 	sent.Payload = append([]byte(nil), m.Payload...)
 	n.links[to] = append(n.links[to], func() {
 		other := n.mesh.nodes[to]
-		if other.relay.Accepts(n.id, group, n.mesh.leader == to && !n.mesh.yields) {
+		term := n.mesh.term
+		if n.mesh.leader != to || n.mesh.yields {
+			term = 0
+		}
+		if other.relay.Accepts(n.id, group, term) {
 			other.take(n.id, &sent)
 			return
 		}
@@ -100,45 +108,68 @@ func (n *node) Refuse(_ ident.Group, m *Message) {
 // before a transfer. Every message is accepted once, in the order of its sending server.
 func TestMessagesAreTakenOnceAndInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		const servers = 3
-		m := newMesh(t, servers)
-		server := rapid.Uint64Range(1, servers)
-		steps := rapid.SliceOfN(rapid.IntRange(0, 9), 100, 300).Draw(t, "steps")
-		for _, step := range steps {
-			n := m.nodes[ident.Server(server.Draw(t, "server"))]
-			other := ident.Server(server.Draw(t, "other"))
-			switch {
-			case step <= 3:
-				n.sent++
-				n.relay.Send(m.now, group, &Message{Payload: []byte(fmt.Sprint(n.sent))})
-			case step <= 6:
-				n.arrive(other)
-			case step == 7:
-				if n.knows = m.leader; other == 1 { // the relay may find out by itself
-					n.relay.LeaderChanged(group)
-				}
-			case step == 8:
-				n.relay.Tick(m.now)
-			case m.yields:
-				m.leader, m.yields = other, false
-			default:
-				m.yields = true
-			}
-		}
-		m.leader, m.yields = 1, false
-		m.settle()
+		m := play(t, false)
 		for id, n := range m.nodes {
-			if n.relay.Waiting() != 0 || len(m.refused[id]) != 0 || len(m.taken[id]) != n.sent {
-				t.Fatalf("of %d messages of server %d %d were taken and %d refused, %d wait", n.sent, id, len(m.taken[id]),
-					len(m.refused[id]), n.relay.Waiting())
-			}
-			for i, number := range m.taken[id] {
-				if number != i+1 {
-					t.Fatalf("messages of server %d were taken in the order %v", id, m.taken[id])
-				}
+			if len(m.taken[id]) != n.sent || len(m.refused[id]) != 0 {
+				t.Fatalf("of %d messages of server %d, %d were taken and %d refused", n.sent, id, len(m.taken[id]), len(m.refused[id]))
 			}
 		}
 	})
+}
+
+// TestOverdueServersDoNotReorderPublishes also stops waiting for servers to settle, and mixes requests in. Publishes may be refused then.
+func TestOverdueServersDoNotReorderPublishes(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) { play(t, true) })
+}
+
+// play runs a random history. It checks that each publish is either taken or refused, and that those taken are in order.
+func play(t *rapid.T, impatient bool) *mesh {
+	const servers = 3
+	m := newMesh(t, servers)
+	server := rapid.Uint64Range(1, servers)
+	for _, step := range rapid.SliceOfN(rapid.IntRange(0, 9), 100, 300).Draw(t, "steps") {
+		n := m.nodes[ident.Server(server.Draw(t, "server"))]
+		other := ident.Server(server.Draw(t, "other"))
+		switch {
+		case step == 0 && impatient:
+			n.giveUp(other)
+		case step == 1 && impatient:
+			n.relay.Send(m.now, group, &Message{Request: true})
+		case step <= 3:
+			n.sent++
+			n.relay.Send(m.now, group, &Message{Payload: []byte(fmt.Sprint(n.sent))})
+		case step <= 6:
+			n.arrive(other)
+		case step == 7:
+			if n.knows = m.leader; other == 1 { // the relay may find out by itself
+				n.relay.LeaderChanged(group)
+			}
+		case step == 8:
+			n.relay.Tick(m.now)
+		case m.yields:
+			m.elect(other)
+		default:
+			m.yields = true
+		}
+	}
+	m.elect(1)
+	m.settle()
+	for id, n := range m.nodes {
+		all := slices.Sorted(slices.Values(slices.Concat(m.taken[id], m.refused[id])))
+		if n.relay.Waiting() != 0 || len(all) != n.sent || len(slices.Compact(all)) != n.sent || !slices.IsSorted(m.taken[id]) {
+			t.Fatalf("of %d messages of server %d, %v were taken and %v refused; %d wait", n.sent, id, m.taken[id], m.refused[id], n.relay.Waiting())
+		}
+	}
+	return m
+}
+
+func (m *mesh) elect(leader ident.Server) { m.leader, m.term, m.yields = leader, m.term+1, false }
+
+// giveUp stops waiting for a server, provided that it has seen a message of this one since it last settled. See the package comment.
+func (n *node) giveUp(server ident.Server) {
+	if slices.ContainsFunc(n.mesh.nodes[server].relay.senders[group], func(s sender) bool { return s.server == n.id }) && n.knows != server {
+		n.relay.Overdue(server, group)
+	}
 }
 
 // arrive brings the oldest message of a connection to the other side.
@@ -234,6 +265,31 @@ func TestLateReturnDoesNotReorderPublishes(t *testing.T) {
 	e.relay.Returned(2, 2, group, &Message{Payload: []byte("request"), Request: true})
 	if !slices.Equal(e.taken, []string{"second", "request"}) || !slices.Equal(e.refused, []string{"first"}) {
 		t.Errorf("taken %q, refused %q", e.taken, e.refused)
+	}
+}
+
+func TestOverdueLeaderGetsNothingUntilItHasSettled(t *testing.T) {
+	m := newMesh(nil, 3)
+	from, first := m.nodes[1], m.nodes[2]
+	send := func(leader ident.Server, number string) {
+		m.elect(leader)
+		from.knows = leader
+		from.relay.Send(m.now, group, &Message{Payload: []byte(number)})
+	}
+	send(2, "1")
+	from.arrive(2)
+	send(2, "2") // delayed on its way
+	send(3, "3")
+	from.relay.Overdue(2, group)
+	from.arrive(3)
+	send(2, "4")
+	from.arrive(3)
+	m.nodes[3].arrive(1)
+	from.arrive(2) // its term has changed, so it returns message 2
+	first.arrive(1)
+	m.settle()
+	if !slices.Equal(m.taken[1], []int{1, 3, 4}) || !slices.Equal(m.refused[1], []int{2}) {
+		t.Errorf("taken %v, refused %v", m.taken[1], m.refused[1])
 	}
 }
 
