@@ -77,11 +77,12 @@ func (w *town) settle() {
 					to.table.Receive(p, o.Frames, 1)
 				}
 			}
-			for _, done := range s.waiting {
+			due := s.waiting
+			s.waiting = nil // the callbacks may wait again
+			for _, done := range due {
 				busy = true
 				done()
 			}
-			s.waiting = nil
 		}
 	}
 }
