@@ -112,12 +112,7 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 		h.authSlots.begin("")
 	}
 	waiting, wrong := visit(t, h, "hashed", "p"), visit(t, h, "hashed", "q")
-	queued := func() bool {
-		h.authSlots.mu.Lock()
-		defer h.authSlots.mu.Unlock()
-		return len(h.authSlots.turns) > 0
-	}
-	if h.waitFor(patience, queued); !queued() {
+	if h.waitFor(patience, h.authSlots.queued); !h.authSlots.queued() {
 		t.Fatal("hashed passwords are checked without waiting for a judge")
 	}
 	other := visit(t, h, "plain", "p")
@@ -135,22 +130,66 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	for range busy {
 		h.authSlots.begin("")
 	}
-	visit(t, h, "hashed", "p").hears("PONG") // the password is known
-	next, err := auth.New(auth.Config{Users: append(users.Users, auth.User{Name: "new", Password: "p"})})
-	if err != nil {
-		t.Fatal(err)
-	}
-	limits := h.options.Node.Engine.Limits
-	h.Reload(Change{WriteDeadline: time.Minute, Clients: event.Reload{
-		Users: next, ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
-		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, AuthTimeoutNanos: limits.AuthTimeoutNanos,
-	}}) // an unchanged hash is not verified again
+	visit(t, h, "hashed", "p").hears("PONG")                                                  // the password is known
+	h.Reload(changeOfUsers(t, h, append(users.Users, auth.User{Name: "new", Password: "p"}))) // an unchanged hash is not verified again
 	waiting.say("PING\r\n")
 	waiting.hears("PONG")
 	visit(t, h, "new", "p").hears("PONG")
 	for range busy {
 		h.authSlots.end()
 	}
+}
+
+// changeOfUsers returns a change that replaces the users and keeps the limits.
+func changeOfUsers(t *testing.T, h *Host, users []auth.User) Change {
+	t.Helper()
+	next, err := auth.New(auth.Config{Users: users})
+	if err != nil {
+		t.Fatal(err)
+	}
+	limits := h.options.Node.Engine.Limits
+	return Change{WriteDeadline: time.Minute, Clients: event.Reload{
+		Users: next, ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
+		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, AuthTimeoutNanos: limits.AuthTimeoutNanos,
+	}}
+}
+
+// TestReloadChecksNewHashesOutsideTheLock replaces the hash of a connected user while all slots are taken: the reload waits for one, and
+// clients are served meanwhile.
+func TestReloadChecksNewHashesOutsideTheLock(t *testing.T) {
+	h, users := guarded(t)
+	client := visit(t, h, "hashed", "p")
+	client.hears("PONG")
+	hash, err := bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost) // with another salt
+	if err != nil {
+		t.Fatal(err)
+	}
+	change := changeOfUsers(t, h, []auth.User{users.Users[0], {Name: "hashed", Password: string(hash)}})
+	for range authSlotsMax() {
+		h.authSlots.begin("")
+	}
+	reloaded := make(chan struct{}, 1)
+	go func() {
+		h.Reload(change)
+		reloaded <- struct{}{}
+	}()
+	if h.waitFor(patience, func() bool { return h.authSlots.queued() || len(reloaded) > 0 }); !h.authSlots.queued() {
+		t.Fatal("the reload checks a hashed password without waiting for a slot")
+	}
+	visit(t, h, "plain", "p").hears("PONG")
+	for range authSlotsMax() {
+		h.authSlots.end()
+	}
+	<-reloaded
+	client.say("PING\r\n")
+	client.hears("PONG")
+}
+
+// queued reports whether a check waits for a slot.
+func (js *authSlots) queued() bool {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	return len(js.turns) > 0
 }
 
 // TestClientsAreServedDuringAPasswordCheck waits for a round trip that begins and ends within one bcrypt computation. There can be none if
