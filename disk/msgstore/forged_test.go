@@ -88,3 +88,24 @@ func TestPayloadIsNotReadAsMessages(t *testing.T) {
 		}
 	}
 }
+
+// TestBlocksOfAnotherStreamAreDamage reads the files of one group as those of another that has the same sequences and sizes, as after a
+// misdirected write or a mistake in a restore.
+func TestBlocksOfAnotherStreamAreDamage(t *testing.T) {
+	msgs := []Msg{{Seq: 1, Subject: []byte("s"), Payload: make([]byte, 100)}, {Seq: 2, Subject: []byte("s"), Payload: make([]byte, 90)}}
+	for _, blockBytes := range []int{200, 4096} { // with a sealed block and without
+		fs, states := written(t, IndexOptions{BlockBytes: blockBytes, Group: 7}, msgs...)
+		files := NewFiles(fs, "s", 8)
+		infos, err := files.Load(states)
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			t.Fatal(err)
+		}
+		for i := range infos {
+			for _, loc := range infos[i].Locs(nil) {
+				if _, err := files.Read(loc); !errors.Is(err, ErrCorrupt) {
+					t.Errorf("blocks of %d bytes: reading message %d of another group: %v, want %v", blockBytes, loc.Seq, err, ErrCorrupt)
+				}
+			}
+		}
+	}
+}
