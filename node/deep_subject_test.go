@@ -26,3 +26,21 @@ func TestConfigurationsNameNoSubjectsOfVeryManyTokens(t *testing.T) {
 		}
 	}
 }
+
+// TestSubscriptionsHaveBoundedTokens subscribes to the deepest subject that is allowed and to a deeper one. Each token costs the index far
+// more than it costs the client.
+func TestSubscriptionsHaveBoundedTokens(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	deep := "s" + strings.Repeat(".a", subject.TokensMax-1)
+	r.send(1, "SUB "+deep+" 1\r\n")
+	r.pub(1, deep, "", "x")
+	if got := r.read(1); !strings.HasPrefix(got, "MSG ") {
+		t.Errorf("a subscription with %d tokens gets %.200q", subject.TokensMax, got)
+	}
+	r.send(1, "SUB "+deep+".a 2\r\n")
+	r.pub(1, deep+".a", "", "x")
+	if got := r.read(1); got != "-ERR 'Invalid Subject'\r\n" {
+		t.Errorf("a subscription with %d tokens gets %.200q", subject.TokensMax+1, got)
+	}
+}
