@@ -62,7 +62,8 @@ func createConsumer(stream, name, options string) Request {
 
 // Bounds tries sizes just below, at and above the server's named bounds. Each step has a stream of its own, and either probes a limit
 // on requests or takes a load of a critical size through publishing, mirroring, delivery and removal. Every request is idempotent and
-// repeated until it succeeds, so work that gets stuck at a bound shows as a run without progress.
+// repeated until it succeeds, so work that gets stuck at a bound shows as a run without progress. Most runs end with a bound
+// in time, the inactive threshold.
 type Bounds struct{ done bool }
 
 // StartBounds runs p.Bounds on a client that nothing else uses.
@@ -71,6 +72,9 @@ func StartBounds(client Client, p *plan.Plan) *Bounds {
 	for i, key := range p.Bounds.Steps {
 		l := &boundLoad{client: client, plan: p, name: fmt.Sprint("BOUNDS", i)}
 		steps = append(steps, l.steps(keyed.Key(key).Rand("bounds"))...)
+	}
+	if r := keyed.Key(p.Seed).Rand("inactivity"); r.Chance(700) {
+		steps = append(steps, inactivitySteps(client, p, r)...)
 	}
 	b := new(Bounds)
 	client.At(p.Bounds.AtMillis*1_000_000, func() { InTurn(steps, func() { b.done = true }) })
