@@ -1,6 +1,8 @@
 package invariant
 
 import (
+	"strings"
+
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
@@ -22,6 +24,8 @@ type digests struct {
 	// restored holds checksums of the states that a copy was restored from.
 	restored map[uint64]bool
 	scratch  []byte // holds the sections during restore
+	// spoiled is the set of machines on which a fault has ever corrupted the state of a stream.
+	spoiled uint64
 }
 
 type applied struct {
@@ -55,6 +59,21 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	}
 	ch.digests.seen[at] = now
 	ch.checkRestore(m, at)
+}
+
+// SpoiledStream records that a fault has corrupted the state of a stream in this machine's memory.
+func (m *Monitor) SpoiledStream(group ident.Group) {
+	m.Spoiled = group
+	m.checker.digests.spoiled |= 1 << m.Index
+}
+
+// Logged checks a line of the server's log: a corrupted state must stop the replica that has it, and never the correct ones. Those would
+// be replaced by copies of the leader's, so that clients need not notice.
+func (m *Monitor) Logged(text string) {
+	spoiled := m.checker.digests.spoiled
+	if spoiled != 0 && spoiled&(1<<m.Index) == 0 && strings.Contains(text, "differs from that of the other replicas") {
+		m.checker.Violate("right-replica-stopped", "node %d has a correct state, and logs: %s", m.Index, text)
+	}
 }
 
 // forgets reports whether the group is a memory stream of a single server, which is empty after each start: its indexes begin anew.

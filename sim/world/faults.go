@@ -297,7 +297,7 @@ func (m *machine) spoil(f *plan.Fault) {
 	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		if s, ok := r.Machine().(*stream.Machine); ok && group == ident.Group(f.N) && len(r.Members()) > 2 && r.Broken() == nil {
 			s.Spoil()
-			m.monitor.Spoiled = group
+			m.monitor.SpoiledStream(group)
 		}
 	})
 }

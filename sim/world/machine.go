@@ -183,7 +183,10 @@ func (m *machine) env() node.Env {
 	}
 	return node.Env{
 		Clock: (*clock)(m), Network: (*network)(m), Worker: (*submitter)(m), Disk: m.Disk,
-		Log: func(line event.LogLine) { m.w.trace.Add(trace.Log, uint64(line.Level), 0, []byte(tag+line.Text)) },
+		Log: func(line event.LogLine) {
+			m.w.trace.Add(trace.Log, uint64(line.Level), 0, []byte(tag+line.Text))
+			m.monitor.Logged(line.Text)
+		},
 	}
 }
 

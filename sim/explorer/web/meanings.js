@@ -20,6 +20,7 @@ const MEANINGS = {
   "leader-incomplete": "A new leader lacks an entry that was committed.",
   "log-matching": "Two logs have different entries with the same index and term.",
   "identity-reused": "A server with an empty disk uses its old identity. The others count on votes and entries that it no longer has.",
+  "right-replica-stopped": "The memory of one server was corrupted, and another server, whose state was correct, gave up its replica.",
   "oracle": "A second, simpler implementation of streams comes to another state from the same entries.",
   "consumer-order": "A consumer has numbered its deliveries wrongly: one delivery was forgotten, or made twice.",
   "no-progress": "The servers did not come to rest although all faults had ended.",
