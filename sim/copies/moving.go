@@ -46,6 +46,9 @@ func (m *Moving) Final() *MoveFinal {
 
 func (m *Moving) to() string { return "TO" + m.spec.Name }
 
+// moveWindowNanos is a duplicate window that outlasts every step of the clocks, so that the retry of a publish is never stored again.
+const moveWindowNanos = 100 * 24 * 3600 * int64(1e9)
+
 // StartMove creates both streams, publishes, and asks their leaders to step down. It returns nil for a plan without a Move.
 func StartMove(spec *plan.Move, load *Load) *Moving {
 	if spec == nil {
@@ -59,7 +62,8 @@ func StartMove(spec *plan.Move, load *Load) *Moving {
 	if m.spec.Mirrors {
 		copies = `"mirror":{"name":%q}`
 	}
-	from := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"retention":%q,"num_replicas":%d}`, m.spec.Name, m.spec.Name, retention, max(m.spec.Replicas, 1))
+	from := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"retention":%q,"num_replicas":%d,"duplicate_window":%d}`,
+		m.spec.Name, m.spec.Name, retention, max(m.spec.Replicas, 1), moveWindowNanos)
 	to := fmt.Sprintf(`{"name":%q,`+copies+`,"allow_direct":true,"num_replicas":%d}`, m.to(), m.spec.Name, max(m.spec.Replicas, 1))
 	load.At(m.spec.AtMillis*1_000_000, func() {
 		m.create(m.spec.Name, from, func() { m.create(m.to(), to, m.begin) })
