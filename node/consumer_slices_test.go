@@ -138,6 +138,25 @@ func TestRemovalFromManyConsumersIsCutIntoSlices(t *testing.T) {
 	}
 }
 
+func TestRemovalOfSelectedMessagesIsCutIntoSlices(t *testing.T) {
+	const keys = 4000
+	for request, left := range map[string]uint64{"": 0, `{"filter":"s.*.0"}`: keys / 2, `{"keep":10}`: 10} { // order-free: separate servers
+		r := newPendingRig(t, "", 0)
+		for i := range keys {
+			r.pub(1, fmt.Sprintf("s.%d.%d", i, i%2), "", "")
+		}
+		for i := range 20 {
+			r.pub(1, "$JS.API.CONSUMER.CREATE.S.c"+itoa(i), "", `{"stream_name":"S","config":{"durable_name":"c`+itoa(i)+
+				`","deliver_policy":"last_per_subject","filter_subject":"s.>","ack_policy":"explicit"}}`)
+		}
+		r.runUntil("", func(c *consumer.State) bool { return c.NumPending() == keys })
+		r.runUntil(apiCall("STREAM.PURGE.S", request), func(c *consumer.State) bool { return r.answered() && c.NumPending() == left })
+		if n := len(r.machine.Consumers()); n != 20 {
+			t.Errorf("there are %d consumers", n)
+		}
+	}
+}
+
 func TestRemovalOfExhaustedMessagesIsCutIntoSlices(t *testing.T) {
 	const messages = 50_000
 	for _, c := range []struct {

@@ -72,8 +72,11 @@ func (s *State) Purged(b *Batch, first uint64) {
 	if s.unsent > s.delivered.Stream {
 		s.unsent = 0
 	}
-	s.numPending -= s.skip.dropBelow(first)
-	s.floor.Consumer = max(s.floor.Consumer, s.pending.dropBelow(b, first, s.remainders.take(b, &s.pending)))
+	r, selected := s.remainders.take(b, &s.pending), s.skip.live
+	r.replaceSkipList(&s.skip)
+	b.Visits += s.skip.dropBelow(first)
+	s.numPending -= uint64(selected - s.skip.live)
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.dropBelow(b, first, r))
 	if s.cursor < first {
 		s.cursor = first
 		s.numPending = s.log.Count(s.rules.filters, first)
@@ -97,9 +100,13 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 	if s.exhausted.seqs.Len() > 0 {
 		s.exhausted.removeAll(b, removed, s.remainders.exhausted())
 	}
-	s.skip.removeAll(removed)
+	r := s.remainders.take(b, &s.pending)
+	if selected := s.skip.live; !r.replaceSkipList(&s.skip) {
+		s.skip.removeAll(removed)
+		b.Visits += uint64(selected - s.skip.live)
+	}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
-	if r := s.remainders.take(b, &s.pending); r != nil {
+	if r != nil {
 		r.replace(s, b, why)
 	} else {
 		s.pending.intersect(removed, func(e *entry) {

@@ -6,8 +6,8 @@ import (
 	"weir/model/seqset"
 )
 
-// One purge can take millions of pending and exhausted messages from the consumers of a stream. A replica can build what will remain in
-// slices beforehand, so that the purge only swaps it in. That is not replicated state: the outcome is the same without it.
+// One purge can take millions of pending, exhausted and selected messages from the consumers of a stream. A replica can build what will
+// remain in slices beforehand, so that the purge only swaps it in. That is not replicated state: the outcome is the same without it.
 
 // remainder is what a consumer keeps after a removal that is expected.
 type remainder struct {
@@ -21,14 +21,15 @@ type remainder struct {
 	pending   pendingSet
 	lost      seqset.Set // the pending messages in removed
 	exhausted hashedSet  // the exhausted messages in removed
+	skip      skipRemainder
 }
 
 // Remainders are the outcomes of the removals that a consumer expects, in order.
 type Remainders struct{ list []*remainder }
 
-// RemovalCost estimates how many pending and exhausted messages of a consumer an unprepared removal visits.
+// RemovalCost estimates how many messages of a consumer an unprepared removal visits.
 func RemovalCost(s *State, removed *seqset.Set) int {
-	cost := min(s.exhausted.seqs.Len(), removed.Len())
+	cost := min(s.exhausted.seqs.Len()+uint64(s.skip.live), removed.Len())
 	if p := &s.pending; p.live > 0 {
 		cost += min(uint64(p.live), removed.CountRange(p.first().seq, p.entries[len(p.entries)-1].seq))
 	}
@@ -38,12 +39,12 @@ func RemovalCost(s *State, removed *seqset.Set) int {
 // ExpectRemovals announces that the next command removes these sets in this order, or resets the consumer to the start of the first.
 // The sets must not be modified. The caller must Step the result, and Drop it after the command.
 func ExpectRemovals(s *State, sets []*seqset.Set) *Remainders {
-	rs, source := &s.remainders, &s.pending
+	rs, source, skip := &s.remainders, &s.pending, &s.skip
 	rs.Drop()
 	for _, removed := range sets {
-		r := &remainder{removed: removed, source: source}
+		r := &remainder{removed: removed, source: source, skip: skipRemainder{source: skip}}
 		r.exhausted.expect(intersection(&s.exhausted.seqs, removed))
-		rs.list, source = append(rs.list, r), &r.pending
+		rs.list, source, skip = append(rs.list, r), &r.pending, &r.skip.kept
 	}
 	return rs
 }
@@ -51,7 +52,9 @@ func ExpectRemovals(s *State, sets []*seqset.Set) *Remainders {
 // Step continues the work, deducts the messages that it visits from budget, and reports whether it is complete. The consumer must not
 // change between two calls.
 func (rs *Remainders) Step(budget *int) (done bool) {
-	return !slices.ContainsFunc(rs.list, func(r *remainder) bool { return !r.exhausted.step(budget) || !r.step(budget) })
+	return !slices.ContainsFunc(rs.list, func(r *remainder) bool {
+		return !r.exhausted.step(budget) || !r.skip.step(r.removed, budget) || !r.step(budget)
+	})
 }
 
 // Drop discards the work.
@@ -162,6 +165,37 @@ func (p *pendingSet) dropBelow(b *Batch, first uint64, r *remainder) (cseq uint6
 		p.remove(e)
 	}
 	return cseq
+}
+
+// skipRemainder is what a removal leaves of a skip list. The fields correspond to those of remainder.
+type skipRemainder struct {
+	source *skipList
+	basis  uint64
+	next   int
+	kept   skipList
+}
+
+func (r *skipRemainder) step(removed *seqset.Set, budget *int) (done bool) {
+	from := r.source
+	if r.next == 0 {
+		r.next, r.basis, r.kept.seqs = from.head, from.hash, slices.Grow(r.kept.seqs, from.live)
+	}
+	for ; r.next < len(from.seqs) && *budget > 0; r.next++ {
+		*budget--
+		if seq := from.seqs[r.next]; seq&removedBit == 0 && !removed.Contains(seq) {
+			r.kept.seqs, r.kept.live, r.kept.hash = append(r.kept.seqs, seq), r.kept.live+1, r.kept.hash^mix(seq)
+		}
+	}
+	return r.next >= len(from.seqs)
+}
+
+// replaceSkipList makes l what remains of it, and reports whether that is known. r may be nil.
+func (r *remainder) replaceSkipList(l *skipList) bool {
+	if r == nil || r.skip.basis != l.hash {
+		return false
+	}
+	*l = r.skip.kept
+	return true
 }
 
 // hashedSet computes the hash of a set of exhausted messages in slices.

@@ -130,16 +130,18 @@ func (l *skipList) compact() {
 	l.seqs, l.head = kept, 0
 }
 
-// dropBelow removes every sequence below first and returns how many there were.
-func (l *skipList) dropBelow(first uint64) uint64 {
-	var dropped uint64
+// dropBelow removes every sequence below first and returns how many of them it had to visit.
+func (l *skipList) dropBelow(first uint64) (visits uint64) {
+	if n := len(l.seqs); n > 0 && l.seqs[n-1]&^removedBit < first {
+		*l = skipList{}
+	}
 	for {
 		seq, ok := l.first()
 		if !ok || seq >= first {
-			return dropped
+			return visits
 		}
 		l.mark(l.head)
-		dropped++
+		visits++
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // TestPreparedRemovalsLeaveConsumersTheSame applies random entries to a replica that prepares them and to one that does not. The
-// consumers have pending messages in all phases, and exhausted ones.
+// consumers have pending messages in all phases, exhausted ones and selected ones.
 func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
 	for seed := range uint64(60) {
 		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
@@ -38,21 +38,28 @@ func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
 }
 
 func randomRemovalCommand(random *rand.Rand, config jsapi.StreamConfig, m *Machine) command.Command {
-	id, to := 1+random.Uint64N(4), fmt.Sprintf("s.%d.%d", random.IntN(2), random.IntN(3))
+	name, id := fmt.Sprint("c", random.IntN(4)), uint64(0)
+	if c := m.ConsumerByName(name); c != nil {
+		id = c.ID()
+	}
+	to := fmt.Sprintf("s.%d.%d", random.IntN(2), random.IntN(3))
 	state := m.State()
 	seq := state.FirstSeq + random.Uint64N(state.LastSeq+2-state.FirstSeq)
 	switch n := random.IntN(100); {
 	case n < 6:
-		name := fmt.Sprint("c", id)
 		c := jsapi.ConsumerConfig{Name: name, AckPolicy: jsapi.AckExplicit, AckWait: 10, MaxDeliver: 1 + random.IntN(3), Metadata: map[string]string{
 			jsapi.MetadataSubjectOrder: fmt.Sprint(random.IntN(2) == 0),
 		}}
-		if id == 1 {
+		if name == "c0" {
 			c.Metadata[jsapi.MetadataDeadLetter] = "s.dead"
+		} else if name == "c1" {
+			c.DeliverPolicy = jsapi.DeliverLastPerSubject
 		}
 		return command.PutConsumerArgs{Name: name, Config: c.AppendJSON(nil)}.Command()
+	case n < 8:
+		return command.DeleteConsumerArgs{Name: "c1"}.Command()
 	case n < 25:
-		return command.Command{Kind: command.Deliver, Consumer: id, Count: 20}
+		return command.Command{Kind: command.Deliver, Consumer: id, Count: 1 + 19*random.Uint64N(2)}
 	case n < 30:
 		return command.Command{Kind: command.Ack, Consumer: id, StreamSeq: seq}
 	case n < 35:
