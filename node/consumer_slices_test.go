@@ -276,3 +276,26 @@ func TestAtomicBatchesFitIntoOneStepOrAreRefused(t *testing.T) {
 		})
 	}
 }
+
+// Each of these requests is too small to be cut into slices.
+func TestBurstsOfSmallRemovalsAreSpreadOverSteps(t *testing.T) {
+	const subjects, each = 40, 1000
+	for name, request := range map[string]func(to string) string{ // order-free: separate servers
+		"rollups": func(to string) string { return withFields(to, "Nats-Rollup: sub") },
+		"purges":  func(to string) string { return apiCall("STREAM.PURGE.S", `{"keep":1,"filter":"`+to+`"}`) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPendingRig(t, "", 0)
+			r.fill(1, `"ack_policy":"none"`)
+			var round, burst strings.Builder
+			for i := range subjects {
+				round.WriteString("PUB s." + itoa(i) + " 0\r\n\r\n")
+				burst.WriteString(request("s." + itoa(i)))
+			}
+			for range each {
+				r.send(1, round.String())
+			}
+			r.runUntil(burst.String(), func(c *consumer.State) bool { return c.NumPending() == subjects })
+		})
+	}
+}

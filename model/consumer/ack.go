@@ -106,6 +106,7 @@ func (p *pendingSet) settleThrough(b *Batch, seq uint64) (cseq uint64) {
 	for e := p.first(); e != nil && e.seq <= seq; e = p.first() {
 		if cseq = e.cseq; e.seq < seq {
 			b.Implied++
+			b.Visits++
 		}
 		b.settled(e.seq)
 		p.remove(e)

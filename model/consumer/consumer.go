@@ -60,7 +60,7 @@ type Batch struct {
 	// Visits counts the messages that commands for many messages have visited, over all entries. It measures work, and may differ between
 	// replicas.
 	Visits uint64
-	// Implied counts the messages that the entry's cumulative acknowledgements have settled, besides those that they name.
+	// Implied counts the messages that the entry has settled or removed without naming them, as cumulative acks and rollups do.
 	Implied int
 
 	bulkReports int // see BulkReportsMax

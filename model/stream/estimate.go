@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/counter"
+	"weir/model/stream/index"
 	"weir/model/stream/query"
 	"weir/model/subject"
 )
@@ -19,8 +20,34 @@ type estimator struct {
 	subject []byte
 	// incrDigits is the length of the longest increment so far. It stands in for increments that are proposed and not yet applied.
 	incrDigits int
-	// acked is the cost of the cumulative acknowledgements since the last one that started an entry.
-	acked int
+	// implied is the cost of the cumulative acknowledgements and rollups since the last one that started an entry.
+	implied int
+}
+
+// impliedMax bounds the messages that the commands of one entry settle or remove without naming them: about a millisecond of work.
+const impliedMax = 4096
+
+// overflows adds the cost of a command, and reports whether that has to start an entry.
+func (e *estimator) overflows(cost int) bool {
+	if e.implied += cost; e.implied <= impliedMax {
+		return false
+	}
+	e.implied = min(cost, impliedMax)
+	return true
+}
+
+// StartsEntry reports whether a command that is about to be proposed should be the first of its entry: it is costly, or it is a rollup and
+// those before it have used up the entry.
+func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
+	if m.Costly(kind, to, hdr) {
+		return true
+	}
+	if !m.config.AllowRollup && m.config.Mirror == nil || len(header.Get(hdr, header.Rollup)) == 0 {
+		return false
+	}
+	subjects := &m.index.Subjects
+	id := subjects.Find(m.storedSubject(to))
+	return id != index.NoSubject && m.estimator.overflows(int(subjects.Seqs(id).Len()-1)*removalVisits)
 }
 
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
@@ -69,9 +96,6 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 // TickLimit returns the Count with which the next Tick stays short, however many consumers have timeouts.
 func (m *Machine) TickLimit() uint64 { return m.consumers.TickLimit() }
 
-// ackedMax bounds the messages that the cumulative acknowledgements of one entry settle: about a millisecond of work.
-const ackedMax = 4096
-
 // consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
 const consumersPerVisit = 32
 
@@ -80,7 +104,7 @@ func (m *Machine) ackCost() int {
 	if m.config.Retention != jsapi.InterestRetention {
 		return 1
 	}
-	return min(1+m.consumers.Len()/consumersPerVisit, ackedMax)
+	return min(1+m.consumers.Len()/consumersPerVisit, impliedMax)
 }
 
 // Proposer takes the commands of a leader.
@@ -94,11 +118,10 @@ type Proposer interface {
 // DivideAck must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. If c settles too many messages
 // for one entry, it proposes acknowledgements of the earlier ones first.
 func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
-	state, e, each := m.consumers.ByID(c.Consumer), &m.estimator, m.ackCost()
+	state, each := m.consumers.ByID(c.Consumer), m.ackCost()
 	for state != nil {
-		through, others := consumer.Claim(state, term, c, ackedMax/each)
-		if e.acked += others * each; e.acked > ackedMax {
-			e.acked = others * each
+		through, others := consumer.Claim(state, term, c, impliedMax/each)
+		if m.estimator.overflows(others * each) {
 			p.EndEntry()
 		}
 		if through == c.StreamSeq {

@@ -91,7 +91,7 @@ type Machine struct {
 
 	estimator estimator
 	prepared  preparation
-	// spent is the cost of the cumulative acknowledgements since the last call of Work.
+	// spent is the cost of the implied messages (see consumer.Batch) since the last call of Work.
 	spent int
 
 	dirty *section.Dirty
@@ -175,7 +175,6 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	m.spent += m.entry.Implied * m.ackCost()
-	m.entry.Visits += uint64(m.entry.Implied)
 	settled := m.entry.Settled[:0]
 	m.entry, m.cmd = consumer.Batch{Settled: settled, Visits: m.entry.Visits}, command.Command{}
 }

@@ -85,8 +85,8 @@ func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
 	return len(m.prepared.tasks) == 0
 }
 
-// sliceSpent reports whether the last entries have used up a slice. The parts of a divided acknowledgement are committed together, and must
-// not be applied in one step.
+// sliceSpent reports whether the last entries have used up a slice. Entries that are short on their own, such as the parts of a divided
+// acknowledgement, may be committed together.
 func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 }
 
 // prepareCommand lists the tasks for a command. It leaves malformed commands to Apply.

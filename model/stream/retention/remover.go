@@ -47,6 +47,9 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		}
 		return
 	}
+	if why != consumer.Limited { // limits remove about as much as was published
+		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice)))
+	}
 	r.index.RemoveAll(gone)
 	r.forgetAll(gone)
 	r.consumers.RemovedAll(gone, why)
