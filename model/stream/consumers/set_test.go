@@ -142,7 +142,7 @@ func TestDeadlineIsTheEarliestOfAllConsumers(t *testing.T) {
 		case kind == 1:
 			f.run(command.DeleteConsumerArgs{Name: name})
 		case kind == 2:
-			f.Tick(f.entry.Time)
+			f.Tick(f.entry.Time, 0)
 		case kind == 3:
 			f.store("s.a")
 		default:
@@ -181,7 +181,7 @@ func TestRestoredTimerRunsWhateverItsTime(t *testing.T) {
 		if at := f.Deadline(); at != 1 {
 			t.Errorf("due at %d: the deadline is %d, want 1", due, at)
 		}
-		if f.Tick(f.entry.Time); f.ByName("c").NumQueued() != 1 {
+		if f.Tick(f.entry.Time, 0); f.ByName("c").NumQueued() != 1 {
 			t.Errorf("due at %d: the message is not redelivered", due)
 		}
 	}
