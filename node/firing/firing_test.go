@@ -190,7 +190,7 @@ func TestTimersRunDuringARestore(t *testing.T) {
 	config := `{"durable_name":"C","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":1,"metadata":{"weir.dead_letter_subject":"S.dead"}}`
 	w.apply(new(command.PutConsumerArgs{Name: "C", Config: []byte(config)}.Command()))
 	w.apply(&command.Command{Kind: command.Deliver, Consumer: w.machine.ConsumerByName("C").ID(), Count: 1})
-	progress := w.machine.ConsumerByName("C").Export()
+	progress := w.machine.ConsumerByName("C").Capture().Progress()
 
 	w.machine = stream.New(stream.Options{Account: "A", Name: "S", Config: w.machine.Config().ForRestore("token"), Incarnation: 4})
 	w.apply(&command.Command{Kind: command.Copy, Origin: command.Origin{Seq: 1, Time: 1}, Subject: []byte("S.job")})
