@@ -103,7 +103,7 @@ type Record struct {
 	// ID identifies the operation in its history; a Publish writes it into the message, so that every observation
 	// names its writer. Invariant: unique, never 0.
 	ID uint64
-	// Client is the sequential process that issued it; after an unknown outcome the process goes on under a new number.
+	// Client is the sequential process that issued it; after an unknown outcome the process continues under a new number.
 	Client int
 	// Call and Return bound the closed interval in nanoseconds; Return is Never exactly when Outcome is Unknown.
 	Call, Return int64

@@ -165,7 +165,7 @@ func (a *Authenticator) placeHere(q *Question, user *jwt.UserClaims) (Identity, 
 	}, nil
 }
 
-// place checks who has signed the user, for which account: that of the service, or one that it may place clients in.
+// place checks the user's issuer and account, which must be the service's own or one that it may place clients in.
 func (t *trust) place(q *Question, user *jwt.UserClaims) (Identity, error) {
 	a, err := t.accountOf(user, q.Proof.Wall)
 	if err != nil {

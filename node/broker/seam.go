@@ -38,7 +38,7 @@ const noResponders = "NATS/1.0 503\r\n\r\n"
 // RouteHome delivers a forwarded client message to the local streams and API, and returns the number of receivers.
 func (a *Account) RouteHome(m *route.Message) int { return a.routes.RouteHome(m.To, m) }
 
-// HasInterest reports whether anybody subscribes to a subject, here or at another server.
+// HasInterest reports whether a subject has subscribers, here or on another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
 
 // Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. The rest is kept for messages that cannot

@@ -1,5 +1,5 @@
-// Package callout speaks with the services that decide who clients are, in place of the server's configuration (ADR-26): it writes the
-// request about a client, and checks the answer. What the answer permits is judged by package auth.
+// Package callout talks to the services that authenticate clients in place of the server's configuration (ADR-26): it encodes the request
+// about a client and verifies the response. Package auth decides what the response permits.
 package callout
 
 import (
@@ -18,7 +18,7 @@ import (
 // audience is the JWT audience of authorization requests.
 const audience = "nats-authorization-request"
 
-// Server is who asks.
+// Server identifies the requesting server.
 type Server struct {
 	// ID is how the server describes itself.
 	ID jwt.ServerID

@@ -52,8 +52,8 @@ type World interface {
 	Change(group ident.Group, c replica.Change)
 	// Transfer starts a leadership transfer and reports whether it could.
 	Transfer(group ident.Group, to uint64) bool
-	// Leader is the server that leads a group; 0 when that is not known. LedNanos is for how long this one has led it, counted anew from
-	// each Transfer.
+	// Leader returns the leader of a group, or 0 if it is unknown. LedNanos returns how long this server has led it; each Transfer restarts
+	// the count.
 	Leader(group ident.Group) ident.Server
 	LedNanos(group ident.Group) int64
 }

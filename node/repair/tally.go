@@ -10,7 +10,7 @@ import (
 // digestTally compares the states of a group's replicas. Each server reports its digest at the same entries; the digest of a majority of
 // the voters wins, even against the leader. The zero value is ready to use.
 type digestTally struct {
-	// rounds are the newest entries that anybody reported a digest of, ascending by index.
+	// rounds are the newest entries for which a digest was reported, ascending by index.
 	rounds []tallyRound
 }
 

@@ -26,7 +26,7 @@ func (t *Table) End(h *Holder, subs []*Sub) (sweep bool) {
 }
 
 // Sweep removes up to RemovedMax subscriptions that have ended, the newest of each holder first, and reports whether there are more.
-// Other servers and those who watch learn of each when it is removed.
+// Peers and watches are notified as each is removed.
 func (t *Table) Sweep() (more bool) {
 	for left := RemovedMax; len(t.ending) > 0 && left > 0; left-- {
 		subs := t.ending[0]

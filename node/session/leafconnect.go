@@ -310,7 +310,7 @@ func (l *leaf) handleError(args []byte) {
 	l.session.Close(wire.ProtocolViolation, "")
 }
 
-// reconfigure closes an accepted connection if a reload has changed its compression. The leaf node reconnects and negotiates anew.
+// reconfigure closes an accepted connection if a reload has changed its compression. The leaf node reconnects and renegotiates.
 func (l *leaf) reconfigure() {
 	if l.uplink == nil && !l.compression.Equal(l.session.config.LeafNodes.Compression) {
 		l.session.Close(wire.ClientClosed, "")

@@ -6,7 +6,7 @@
 //
 // The data directory:
 //
-//	identity            who this directory is (Server)
+//	identity            the server that owns this directory (Server)
 //	format              the version of the layout
 //	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server

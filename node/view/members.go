@@ -39,7 +39,7 @@ func (v *View) membersOf(id ident.Group) []replica.Member {
 	return members
 }
 
-// clusterInfo describes the members of a group to clients: who leads it, and the others.
+// clusterInfo describes the members of a group to clients: its leader and the other replicas.
 func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	leader, since := v.world.Leader(id)
 	info := &jsapi.ClusterInfo{Name: v.world.Self().Cluster, Leader: v.serverName(leader)}

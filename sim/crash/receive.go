@@ -74,7 +74,7 @@ func (s *script) receive(g *group) error {
 	if pinned.Err != nil {
 		return pinned.Err
 	}
-	for i := range s.draw("on", 12) { // the sender goes on
+	for i := range s.draw("on", 12) { // the sender keeps working
 		if err := d.step(memfs.Hash(s.key, "on", s.step, i)); err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (s *script) bring(t *transfer, g *group, snap event.Snapshot) (done bool, e
 				return false, err
 			}
 		}
-		if round == 0 && s.draw("save", 2) == 0 { // the receiver goes on
+		if round == 0 && s.draw("save", 2) == 0 { // the receiver keeps working
 			if err := errors.Join(s.node.save(g), s.node.rewrite(g)); err != nil {
 				return false, err
 			}

@@ -266,7 +266,7 @@ func (m *Monitor) Synced(op *event.Op) {
 		}
 		if write.Meta != nil {
 			if write.Reset && l.meta != string(write.Meta) {
-				l.hard = wal.HardState{} // another replica goes on from the state of the one that was there
+				l.hard = wal.HardState{} // a new replica starts from its predecessor's state
 			}
 			l.meta = string(write.Meta)
 		}

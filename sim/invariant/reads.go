@@ -17,7 +17,7 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 		if ch.hidden(group) || r.Volatile() {
 			return
 		}
-		// An unconfirmed read is only stale in rare schedules, but it is always too fast. The run goes on, because a stale read would
+		// An unconfirmed read is only stale in rare schedules, but it is always too fast. The run continues, because a stale read would
 		// be the better report.
 		if took := ch.world.Now() - at; needsQuorum && voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
 			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)

@@ -23,7 +23,7 @@ const (
 	Ack
 	Vote
 	Heartbeat
-	// Read confirms that a leader still leads; Snapshot is a state for who lacks entries.
+	// Read confirms that a leader still leads; Snapshot is sent to a replica that lacks entries.
 	Read
 	Snapshot
 	// Routed is a message of a client, or its answer, from server to server.

@@ -95,7 +95,7 @@ func (b *Batches) subject(a *BatchAttempt) string {
 	return fmt.Sprintf("%s.%d", b.spec.Name, a.Batch%5)
 }
 
-// next goes on with a batch after the gap between its messages.
+// next continues a batch after the gap between its messages.
 func (b *Batches) next(a *BatchAttempt, f func()) {
 	if gap := b.spec.Batches[a.Batch].GapMillis; gap > 0 {
 		b.client.At(b.client.Now()+gap*1_000_000, f)

@@ -9,7 +9,7 @@ import (
 
 // watch judges one ordered push consumer: its deliveries are numbered without gaps, ascend in the stream, hold what was
 // written, and skip nothing that was there to be delivered. A message that is removed between the recording of its
-// delivery and the reading of its bytes leaves a gap in the numbers; clients then begin anew.
+// delivery and the reading of its bytes leaves a gap in the numbers; clients then start over.
 func watch(p *plan.Plan, o *workload.Observations, w *workload.Watch) []Finding {
 	var found []Finding
 	name := p.Streams[w.Stream].Name

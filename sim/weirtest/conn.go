@@ -235,7 +235,7 @@ func (s *server) feed(l *conn, data []byte) {
 	}
 }
 
-// introduce notes who a client is, if this is its first operation.
+// introduce records the client's name if op is its CONNECT.
 func (s *server) introduce(l *conn, op *wire.Op) {
 	if op.Kind != wire.KindConnect {
 		return

@@ -168,7 +168,7 @@ func (g *Generator) broken() Operation {
 	return Operation{Name: "broken protocol", Bytes: []byte(text)}
 }
 
-// stranger connects and says who it is not, too little, or too much.
+// stranger connects with false, incomplete or oversized credentials.
 func (g *Generator) stranger() Operation {
 	text := pick(g, "", "CONNECT {", "CONNECT {\"user\":\"victim\",\"pass\":\"guess\"}\r\n", "CONNECT {\"user\":\"victim\",\"pass\":\"guess\"}\r\n",
 		"CONNECT {\"jwt\":\"e30.e30.AA\",\"sig\":\"AA\",\"nkey\":\"U\"}\r\n", "CONNECT {\"auth_token\":"+quote(g.text())+"}\r\n", "PING\r\n", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc",

@@ -18,7 +18,7 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 	if s.Config.Mirror == nil || wrong || before != 0 && len(s.Messages) > 0 {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
 	}
-	if before != 0 { // it begins anew
+	if before != 0 { // the mirror starts over
 		s.Last, s.First, s.LastTime = after, after+1, 0
 		for _, c := range s.Consumers {
 			c.cursor, c.chosen, c.Pending, c.unsentFrom = after+1, nil, nil, 0

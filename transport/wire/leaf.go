@@ -100,8 +100,8 @@ func AppendLeafSub(dst []byte, subject, queue string, count uint64) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// AppendLeafMsg appends a message for a leaf node, or for its hub. Queues are the groups of which one member there gets it, separated
-// by blanks; everybody outside of groups gets it too.
+// AppendLeafMsg appends a message for a leaf node, or for its hub. queues lists, separated by blanks, the queue groups in which one member
+// there gets it; all plain subscriptions get it too.
 func AppendLeafMsg(dst []byte, m *Msg, queues []byte, takesHeaders bool) []byte {
 	headed := len(m.Header) > 0 && takesHeaders
 	if headed {

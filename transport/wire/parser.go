@@ -149,9 +149,8 @@ func (p *Parser) Feed(chunk []byte, ops []Op) (out []Op, n int, err error) {
 	return ops, n, nil
 }
 
-// reclaim takes back the buffer whose operation the caller is done with. A large one goes on to serve the operation in
-// progress, so that a stream of large messages needs one large buffer and no allocation; when nothing is in progress,
-// large buffers are let go.
+// reclaim takes back the buffer of the operation that the caller has finished. A large one is reused for the operation in progress, so that
+// a run of large messages needs one large buffer and no allocation; when nothing is in progress, large buffers are released.
 func (p *Parser) reclaim() {
 	if p.phase == phaseIdle {
 		if cap(p.carry) > carryKeptBytes {

@@ -12,8 +12,8 @@ import (
 // messageBytes is the accounted size of a benchmark message: payload plus subject.
 const messageBytes = payloadSize + len(subject)
 
-// driveCatchUp kills a follower, publishes many messages, starts the follower while publishing goes on, and waits until
-// the follower has all that was acknowledged before it was started.
+// driveCatchUp kills a follower, publishes many messages, restarts the follower while publishing continues, and waits until it has
+// everything that was acknowledged before its restart.
 func driveCatchUp(t *trial) (sample, error) {
 	if err := t.stream(); err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ type attackers struct {
 	totals  map[string]*Total
 }
 
-// act is an operation of one client; end is zero while it goes on.
+// act is an operation of one client; end is zero while it is running.
 type act struct {
 	name       string
 	begin, end time.Time

@@ -152,7 +152,7 @@ func (c *client) follow(ctx, until context.Context, w *watch, messages jetstream
 		case <-time.After(life):
 		}
 		select {
-		case <-ctx.Done(): // the last one goes on
+		case <-ctx.Done(): // the last consumer stays until the end
 			select {
 			case <-over:
 			case <-until.Done():

@@ -105,7 +105,7 @@ func (b *batch) pattern() string {
 	return b.request.NextFor
 }
 
-// run goes on with the batch until it ends, has to wait for storage, or has done enough for one step.
+// run continues the batch until it ends, has to wait for storage, or has done enough for one step.
 func (b *batch) run(s Stream) {
 	for spent := int64(0); ; {
 		for ; b.at < len(b.window); b.at++ {

@@ -79,7 +79,7 @@ type Stream interface {
 	State() jsapi.StreamState
 	// Get returns what is known of a message besides its bytes.
 	Get(seq uint64) (stream.Meta, bool)
-	// Search goes on with a search for one message and reports whether it is complete.
+	// Search continues a search for one message and reports whether it is complete.
 	Search(s *query.Search, budget int) bool
 	// NextBySubject returns the first message at or after seq that matches the pattern.
 	NextBySubject(pattern string, seq uint64) (stream.Meta, bool)
@@ -87,7 +87,7 @@ type Stream interface {
 	SeqAtTime(unixNanos int64) uint64
 	// CountFrom returns the number of messages at or after seq that match the pattern.
 	CountFrom(pattern string, seq uint64) uint64
-	// SearchLast goes on with a search for the last messages of many subjects and reports whether it is complete.
+	// SearchLast continues a search for the last messages of many subjects and reports whether it is complete.
 	SearchLast(s *query.LastSearch, budget int) bool
 }
 

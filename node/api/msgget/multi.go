@@ -58,7 +58,7 @@ func (m *multi) begin(s Stream) {
 	m.look(s)
 }
 
-// look goes on with the search, and reads what it has found.
+// look continues the search and, once it is complete, reads the results.
 func (m *multi) look(s Stream) {
 	found := false
 	if !m.guarded(func() { found = s.SearchLast(m.search, SearchBudget) }) {
