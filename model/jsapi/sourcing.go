@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"time"
 
@@ -18,6 +19,12 @@ func shortHash(text string) string {
 		hash[i] = base62[int(sum[i])%len(base62)]
 	}
 	return string(hash)
+}
+
+// ReplyScope returns what stands before the stream's name in version 2 of the subjects for acks and flow control (ADR-15): the domain and
+// a hash of the account, each followed by a dot.
+func ReplyScope(domain, account string) string {
+	return cmp.Or(domain, "_") + "." + shortHash(account) + "."
 }
 
 // Identity distinguishes a stream from others that have had its name. It is a hash of the creation time in Unix nanoseconds.

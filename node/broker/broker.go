@@ -35,6 +35,8 @@ type Config struct {
 	LeafURLs []string
 	// Linked says that there may be links to leaf nodes or hubs.
 	Linked bool
+	// ScopedReplies says that the subjects for acks and flow control name the domain and the account.
+	ScopedReplies bool
 	// Claims is set if the host answers requests about account JWTs.
 	Claims bool
 	// Shared holds the validated exports, imports and mappings of the accounts.

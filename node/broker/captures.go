@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"weir/model/jsapi"
 	"weir/node/interest"
 	"weir/node/route"
 	"weir/node/seam"
@@ -103,6 +104,9 @@ func (a *Account) Capture(stream ident.Group, subjects []string) {
 // AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release.
 func (a *Account) AdvertiseReplies(stream ident.Group, name string) {
 	if c := a.captureOf(stream); c.replies == nil {
+		if config := &a.broker.config; config.ScopedReplies {
+			name = jsapi.ReplyScope(config.Sessions.Info.Domain, a.name) + name
+		}
 		c.replies = a.readvertise(nil, []string{"$JS.ACK." + name + ".>", "$JS.FC." + name + ".>"})
 	}
 }

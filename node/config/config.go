@@ -168,6 +168,8 @@ type JetStream struct {
 	// DefaultDomains maps accounts to the domain that serves their requests without one. The domain "" lets such requests cross leaf
 	// connections unchanged.
 	DefaultDomains map[string]string `json:",omitempty"`
+	// ScopedReplies is the feature flag js_ack_fc_v2: the subjects for acks and flow control name the domain and the account.
+	ScopedReplies bool
 	// ReadLease lets leaders serve reads under a lease, without confirming each with a quorum. Package replica documents the assumptions.
 	ReadLease bool
 	// UniqueTag is the prefix of a server tag that must differ between the replicas of a stream.

@@ -65,6 +65,24 @@ func (j *JetStream) take(v value) {
 	}
 }
 
+// takeFeatureFlags reads the feature_flags block. Like nats-server it accepts unknown flags, so that one file serves several versions.
+func (j *JetStream) takeFeatureFlags(v value) {
+	flags, _ := v.entries("a block of flags")
+	for _, flag := range flags {
+		var on bool
+		flag.boolean(&on)
+		switch {
+		case flag.key == "js_ack_fc_v2":
+			j.ScopedReplies = on
+		case !on:
+		case flag.key == "js_api_reply_v2": // permissions that rely on it would silently stop mirrors and sources
+			flag.problem("feature flag %q is not supported by this version of weir", flag.key)
+		default:
+			flag.advise("feature flag %q has no effect in weir", flag.key)
+		}
+	}
+}
+
 func (j *JetStream) takeCipher(v value) {
 	switch name, _ := v.raw.(string); strings.ToLower(name) {
 	case "chacha", "chachapoly":

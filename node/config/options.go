@@ -49,7 +49,8 @@ func (c *Config) options() []field {
 		field{"default_sentinel", func(v value) { v.text(&c.Trust.Sentinel) }},
 		field{"resolver_tls", func(v value) { c.Trust.TLS = takeRemoteTLS(v) }},
 		field{"default_js_domain", c.JetStream.takeDefaultDomains},
-		unsupported("feature_flags proxies proxy_protocol write_timeout"),
+		field{"feature_flags", c.JetStream.takeFeatureFlags},
+		unsupported("proxies proxy_protocol write_timeout"),
 	)
 }
 

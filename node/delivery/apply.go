@@ -83,12 +83,12 @@ func (d *Desk) deliverEnded(group ident.Group, e *effect.Effect) {
 	if p == nil {
 		return
 	}
-	r := p.exclusive
+	r, missing := p.exclusive, p.count
 	l.withdraw(e.Token)
 	if l.push != nil {
 		l.push.stopped(e)
 	}
-	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !l.pull.mismeasured() {
+	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !l.pull.mismeasured() && !l.pull.askAgain(r, missing) {
 		l.pull.remove(r)
 		if e.Count == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
 			l.pull.pin = pin{} // it was pinned for this message

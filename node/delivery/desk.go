@@ -107,6 +107,8 @@ type World interface {
 	// Watch asks for calls of Interest when the interest in a literal subject changes: of plain subscriptions, or of one
 	// queue group. It replaces the watch that the consumer had and returns the present interest; an empty subject ends it.
 	Watch(group ident.Group, id uint64, subject, queue string) bool
+	// ReplyScope returns the tokens that stand before the stream's name in reply subjects, each followed by a dot; usually "".
+	ReplyScope(group ident.Group) string
 	// Random returns an unpredictable number.
 	Random() uint64
 	// Pinned and Unpinned report that a consumer has pinned or unpinned a client of a priority group.

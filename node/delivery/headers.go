@@ -22,7 +22,7 @@ func (p *puller) proposeHeaders(r *request) {
 	case p.measured.seq == 0:
 		p.line.propose(r, 1, 1) // nothing fits, but the consumer advances to its next message
 	default:
-		p.line.propose(r, 1, max(r.bytesLeft+p.measured.saved, 1))
+		p.line.propose(r, 1, max(r.bytesLeft+p.measured.saved-p.line.scopeBytes, 1))
 	}
 }
 

@@ -13,8 +13,10 @@ import (
 // line is the leader's delivery state for one consumer.
 type line struct {
 	*shared
-	key          key
+	key key
+	// stream and name stand in the subjects for acks and flow control. The first scopeBytes of stream are World.ReplyScope.
 	stream, name string
+	scopeBytes   int
 	config       *jsapi.ConsumerConfig
 
 	pull puller  // stays empty for a push consumer
@@ -38,7 +40,8 @@ type line struct {
 }
 
 func newLine(s *shared, k key, state *consumer.State) *line {
-	l := &line{shared: s, key: k, stream: state.Stream(), name: state.Name(), active: s.now, delivered: s.now}
+	scope := s.world.ReplyScope(k.group)
+	l := &line{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now, delivered: s.now}
 	l.pull = puller{shared: s, line: l}
 	l.pace = pacer{shared: s, line: l}
 	l.out = outbox{shared: s, line: l}

@@ -198,11 +198,14 @@ func (p *puller) pump(state *consumer.State) {
 
 // proposeAlone proposes a Deliver for one request.
 func (p *puller) proposeAlone(r *request, count int) {
-	if r.bounded && p.line.config.HeadersOnly {
+	switch {
+	case r.bounded && p.line.config.HeadersOnly:
 		p.proposeHeaders(r)
-		return
+	case r.bounded && p.line.scopeBytes > 0:
+		p.proposeScoped(r, count)
+	default:
+		p.line.propose(r, count, r.bytesLeft)
 	}
-	p.line.propose(r, count, r.bytesLeft)
 }
 
 // sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take before it is the turn of one

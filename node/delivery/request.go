@@ -11,7 +11,9 @@ type request struct {
 	// bytesLeft is how many more bytes may be sent when bounded.
 	bytesLeft int
 	bounded   bool
-	terms     terms
+	// atOnce, unless it is 0, bounds the messages of the next Deliver; see proposeScoped.
+	atOnce int
+	terms  terms
 	// got says that at least one message was assigned.
 	got bool
 	// noWait ends the request when nothing is left to deliver; with expiresAt it first waits for something.

@@ -135,6 +135,8 @@ func (w *fakeWorld) Propose(_ ident.Group, c *command.Command) bool {
 	return true
 }
 
+func (w *fakeWorld) ReplyScope(ident.Group) string { return "" }
+
 func (w *fakeWorld) Feeds(ident.Group, uint64) bool { return false }
 
 func (w *fakeWorld) HasInterest(_ ident.Group, subject []byte) bool {

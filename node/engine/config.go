@@ -166,6 +166,8 @@ type JetStream struct {
 	Strict bool
 	// Domain is the name under which the API can be reached as well, "" for none: a subject token.
 	Domain string
+	// ScopedReplies puts the domain and a hash of the account into the subjects for acks and flow control.
+	ScopedReplies bool
 	// ReadLease lets leaders of groups with several members answer reads under a lease. All servers of a cluster have the
 	// same setting.
 	ReadLease bool
@@ -235,5 +237,6 @@ func (e *Engine) clients() broker.Config {
 		},
 		Connections: c.Limits.Connections, Host: c.Host, Port: c.Port, ClientURLs: c.Cluster.ClientURLs, WebURLs: c.Cluster.WebURLs,
 		LeafURLs: c.Cluster.LeafURLs, Linked: c.Linked, Claims: c.Claims, Shared: c.Shared, Random: &e.step.Random,
+		ScopedReplies: c.JetStream.ScopedReplies,
 	}
 }

@@ -49,6 +49,7 @@ func (e *Engine) wire(now event.Time) {
 	})
 	e.supply = supply.New(supply.Parts{
 		Step: step, Tenants: e.tenants, Groups: e.groups, Callbacks: callbacks, Mirrors: e.copies.Mirrors, Domain: domain,
+		ScopedReplies: c.JetStream.ScopedReplies,
 	}, delivery.Config{Boot: c.Boot})
 	e.archives = archives.New(archives.Parts{Step: step, Tenants: e.tenants, Groups: e.groups, Callbacks: callbacks})
 	e.api = api.New(api.Config{
@@ -111,6 +112,7 @@ func (s server) Self() view.Self {
 		Server: monitor.Server{
 			ID: c.ServerID, Name: c.ServerName, Version: jsapi.Version, GoVersion: c.GoVersion, Host: c.Host, Port: c.Port,
 			StartNanos: s.e.started, SystemAccount: c.SystemAccount, Metadata: c.Metadata,
+			Features:    monitor.FeatureFlags{AckV2: c.JetStream.ScopedReplies},
 			TLSRequired: info.TLSRequired, TLSVerify: info.TLSVerify, TLSTimeoutNanos: tlsTimeoutNanos,
 		},
 		Process: c.Process, ID: c.Server, Cluster: c.Cluster.Name, Domain: c.JetStream.Domain, Enabled: c.JetStream.Enabled, Tags: c.Cluster.Tags,

@@ -67,6 +67,8 @@ type Server struct {
 	// Tags and Metadata were set by the operator.
 	Tags     []string
 	Metadata map[string]string
+	// Features are the feature flags in effect.
+	Features FeatureFlags
 	// SystemAccount is the name of the system account.
 	SystemAccount string
 	// Sharing describes an account's exports, imports and mappings. It may be nil.

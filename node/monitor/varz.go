@@ -227,8 +227,8 @@ func (r *request) varz() *varz {
 	}
 	v.status = varzStatus{
 		ConfigLoadTime: jsapi.Time(s.ConfigNanos), ConfigDigest: s.ConfigDigest, Tags: s.Tags, Metadata: s.Metadata,
-		SystemAccount: s.SystemAccount,
-		SlowStats:     kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
+		SystemAccount: s.SystemAccount, Features: s.Features,
+		SlowStats: kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
 	}
 	if s.CertificateEndNanos != 0 {
 		end := jsapi.Time(s.CertificateEndNanos)
@@ -241,7 +241,7 @@ func (r *request) varz() *varz {
 	return v
 }
 
-// FeatureFlags are the flags of nats-server that clients can observe. Both are always off: subjects have their first format.
+// FeatureFlags are the flags of nats-server that clients can observe. ReplyV2 is always off.
 type FeatureFlags struct {
 	AckV2   bool `json:"js_ack_fc_v2"`
 	ReplyV2 bool `json:"js_api_reply_v2"`

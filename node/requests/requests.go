@@ -88,9 +88,14 @@ func (d *Dispatcher) targetGroup(r *api.Request) *groups.Group {
 	return d.Groups.Get(id)
 }
 
-// streamOfFlow extracts the stream name from $JS.FC.<stream>.<consumer>.<token>.
+// streamOfFlow extracts the stream name from $JS.FC.[<domain>.<account>.]<stream>.<consumer>.<token>.
 func streamOfFlow(subject []byte) string {
-	name, _, _ := bytes.Cut(subject[len(flowPrefix):], []byte("."))
+	dot, rest := []byte("."), subject[len(flowPrefix):]
+	if bytes.Count(rest, dot) == 4 {
+		_, rest, _ = bytes.Cut(rest, dot)
+		_, rest, _ = bytes.Cut(rest, dot)
+	}
+	name, _, _ := bytes.Cut(rest, dot)
 	return string(name)
 }
 

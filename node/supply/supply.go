@@ -7,6 +7,7 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/node/delivery"
 	"weir/node/groups"
@@ -33,6 +34,8 @@ type Parts struct {
 	Mirrors   Mirrors
 	// Domain is the JetStream domain, or "".
 	Domain string
+	// ScopedReplies selects version 2 of the subjects for acks and flow control.
+	ScopedReplies bool
 }
 
 // Supply implements delivery.World and holds the Desk that runs on it. It is not safe for concurrent use.
@@ -136,6 +139,14 @@ func (s *Supply) Propose(id ident.Group, c *command.Command) bool {
 	}
 	s.Groups.Propose(g, c, done)
 	return true
+}
+
+// ReplyScope implements delivery.World.
+func (s *Supply) ReplyScope(id ident.Group) string {
+	if !s.ScopedReplies {
+		return ""
+	}
+	return jsapi.ReplyScope(s.Domain, s.Groups.Get(id).Account.Name())
 }
 
 // Feeds implements delivery.World.

@@ -94,6 +94,7 @@ func (v *View) signature() serverInfo {
 	info := serverInfo{
 		Name: self.Server.Name, Host: self.Server.Host, ID: self.Server.ID, Version: jsapi.Version, Cluster: self.Cluster,
 		Domain: self.Domain, Tags: self.Tags, Metadata: self.Server.Metadata, JetStream: self.Enabled, Seq: v.answer, Time: v.now(),
+		Features: self.Server.Features,
 	}
 	if self.Enabled {
 		info.Flags = flagJetStream

@@ -4,6 +4,7 @@ import (
 	"embed"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -41,9 +42,28 @@ func readFeatures(t *testing.T) (all []feature) {
 
 // TestFeaturesAreAnsweredAlike plays the case of each feature on both servers.
 func TestFeaturesAreAnsweredAlike(t *testing.T) {
-	all := readFeatures(t)
+	playAlike(t, settings{}, readFeatures(t))
+}
+
+// TestScopedRepliesAreAnsweredAlike plays the cases of consumers with version 2 of the ack subjects, whose length counts for max_bytes.
+func TestScopedRepliesAreAnsweredAlike(t *testing.T) {
+	all := slices.DeleteFunc(readFeatures(t), func(f feature) bool { return !strings.Contains(f.script, "CONSUMER.CREATE") })
+	for _, headersOnly := range []bool{false, true} {
+		script := `api STREAM.CREATE.S {"name":"S","subjects":["s"],"storage":"memory"}` + strings.Repeat("\npub s x", 4)
+		for limit := 40; limit < 300; limit++ {
+			script += fmt.Sprintf(`
+				api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","headers_only":%t}}
+				next S.c {"batch":20,"max_bytes":%d}
+				api CONSUMER.DELETE.S.c`, headersOnly, limit)
+		}
+		all = append(all, feature{"scoped", "each limit of bytes", script})
+	}
+	playAlike(t, settings{scoped: true}, all)
+}
+
+func playAlike(t *testing.T, with settings, all []feature) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPair(t)
+		p := startPairWith(t, with)
 		defer p.reference.close()
 		for _, f := range all {
 			p.send(receiver, "SUB in in\r\n")

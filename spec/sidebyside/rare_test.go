@@ -15,7 +15,7 @@ func TestRareSequencesAreAnsweredAlike(t *testing.T) {
 	from, count := number(t, "SIDE_BY_SIDE_FROM", 0), number(t, "SIDE_BY_SIDE", 100)
 	for first := from; first < from+count; first += batch {
 		run := func(t *testing.T) {
-			p := startPairWith(t, first/batch%2 == 1)
+			p := startPairWith(t, settings{restricted: first/batch%2 == 1})
 			defer p.reference.close()
 			for seed := first; seed < min(first+batch, from+count); seed++ {
 				s := p.newSequence()

@@ -44,15 +44,16 @@ type reference struct {
 	done    chan struct{}
 }
 
-func startReference(t *testing.T, restricted bool) *reference {
+func startReference(t *testing.T, with settings) *reference {
 	t.Helper()
 	done := make(chan struct{})
 	go keepCoarseTime(done)
 	options := &server.Options{
 		ServerName: "srv", DontListen: true, NoLog: true, NoSigs: true, PingInterval: pingInterval,
 		JetStream: true, StoreDir: t.TempDir(), JetStreamMaxMemory: storageMax, JetStreamMaxStore: storageMax,
+		FeatureFlags: map[string]bool{server.FeatureFlagJsAckFormatV2: with.scoped},
 	}
-	if restricted {
+	if with.restricted {
 		options.JetStreamDomain, options.NoJetStreamStrict = "hub", true
 		options.JetStreamLimits = server.JSLimitOpts{Duplicates: time.Minute, MaxAckPending: 800, MaxRequestBatch: 5}
 	}

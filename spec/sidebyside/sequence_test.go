@@ -31,12 +31,20 @@ type pair struct {
 	sequences int
 }
 
-func startPair(t *testing.T) *pair { return startPairWith(t, false) }
+func startPair(t *testing.T) *pair { return startPairWith(t, settings{}) }
 
-// startPairWith starts both servers. If restricted is set they have a domain and low limits, and ignore unknown members of requests.
-func startPairWith(t *testing.T, restricted bool) *pair {
-	p := &pair{reference: startReference(t, restricted), weir: startWeir(t, restricted), apiPrefix: "$JS.API."}
-	if restricted {
+// settings are the options in which a pair of servers departs from the defaults.
+type settings struct {
+	// restricted servers have a domain and low limits, and ignore unknown members of requests.
+	restricted bool
+	// scoped is the feature flag js_ack_fc_v2.
+	scoped bool
+}
+
+// startPairWith starts both servers.
+func startPairWith(t *testing.T, with settings) *pair {
+	p := &pair{reference: startReference(t, with), weir: startWeir(t, with), apiPrefix: "$JS.API."}
+	if with.restricted {
 		p.apiPrefix = "$JS.hub.API."
 	}
 	for _, client := range []int{caller, receiver, observer} {

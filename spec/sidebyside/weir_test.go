@@ -34,17 +34,17 @@ type weirClient struct {
 
 var clientLimits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}
 
-func startWeir(t *testing.T, restricted bool) *weir {
+func startWeir(t *testing.T, with settings) *weir {
 	t.Helper()
 	w := &weir{t: t, started: time.Now(), clients: map[ident.Conn]*weirClient{}}
 	authenticator, err := auth.New(auth.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	js := engine.JetStream{Enabled: true, StoreDir: "data", Strict: true, Limits: jsapi.Limits{
+	js := engine.JetStream{Enabled: true, StoreDir: "data", Strict: true, ScopedReplies: with.scoped, Limits: jsapi.Limits{
 		Account: jsapi.Unlimited(), ServerMaxMemory: storageMax, ServerMaxStore: storageMax,
 	}}
-	if restricted {
+	if with.restricted {
 		js.Domain, js.Strict = "hub", false
 		js.Limits.DuplicateWindow, js.Limits.ServerMaxAckPending, js.Limits.MaxRequestBatch = time.Minute, 800, 5
 	}

@@ -179,6 +179,7 @@ func (m *monitoring) Server() monitor.Server {
 		PingIntervalNanos: c.PingIntervalNanos, AuthTimeoutNanos: c.Authorization.TimeoutNanos,
 		WriteDeadlineNanos: c.WriteDeadlineNanos, StartNanos: p.started.UnixNano(), ConfigNanos: c.loaded.UnixNano(),
 		ConfigDigest: c.digest, Tags: c.ServerTags, Metadata: c.ServerMetadata, SystemAccount: c.SystemAccount,
+		Features:    monitor.FeatureFlags{AckV2: c.JetStream.ScopedReplies},
 		MemoryBytes: machine.ResidentBytes(os.Getpid()), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
 		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: tlsconfig.Expiry(c.guard),
 	}

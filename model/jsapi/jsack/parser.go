@@ -5,8 +5,8 @@ import "bytes"
 // Parser parses reply subjects like ParseReply. It remembers the names in the last one, so a run of acks for one consumer does not
 // allocate. The zero value is ready to use.
 type Parser struct {
-	prefix           []byte // "$JS.ACK.stream.consumer"
-	stream, consumer string
+	prefix []byte // the subject up to the end of the consumer's name
+	names  Reply  // the names in prefix
 }
 
 // Parse returns the same as ParseReply. The result does not alias subject.
@@ -14,13 +14,16 @@ func (p *Parser) Parse(subject []byte) (r Reply, ok bool) {
 	var n [5]uint64
 	if rest, found := bytes.CutPrefix(subject, p.prefix); found && len(p.prefix) > 0 && parseNumbers(rest, n[:]) {
 		return Reply{
-			Stream: p.stream, Consumer: p.consumer,
+			Stream: p.names.Stream, Consumer: p.names.Consumer, Domain: p.names.Domain, AccountHash: p.names.AccountHash,
 			Delivered: n[0], StreamSeq: n[1], ConsumerSeq: n[2], TimeNanos: int64(n[3]), Pending: n[4],
 		}, true
 	}
-	if r, ok = ParseReply(string(subject)); ok && r.Domain == "" {
-		p.stream, p.consumer = r.Stream, r.Consumer
-		p.prefix = append(p.prefix[:0], subject[:len(ackPrefix)+len(r.Stream)+1+len(r.Consumer)]...)
+	if r, ok = ParseReply(string(subject)); ok {
+		end := len(ackPrefix) + len(r.Stream) + 1 + len(r.Consumer)
+		if r.Domain != "" {
+			end += len(r.Domain) + 1 + len(r.AccountHash) + 1
+		}
+		p.prefix, p.names = append(p.prefix[:0], subject[:end]...), r
 	}
 	return r, ok
 }

@@ -29,8 +29,10 @@ func TestParserAgreesWithParseReply(t *testing.T) {
 
 func TestRunOfAcksDoesNotAllocate(t *testing.T) {
 	var p Parser
-	subject := []byte("$JS.ACK.ORDERS.worker.1.2.3.1700000000000000000.5")
-	if n := testing.AllocsPerRun(10, func() { p.Parse(subject) }); n != 0 {
-		t.Errorf("%v allocations per ack", n)
+	for _, scope := range []string{"", "hub.szMpdrwD."} {
+		subject := []byte("$JS.ACK." + scope + "ORDERS.worker.1.2.3.1700000000000000000.5")
+		if n := testing.AllocsPerRun(10, func() { p.Parse(subject) }); n != 0 {
+			t.Errorf("%s: %v allocations per ack", subject, n)
+		}
 	}
 }

@@ -27,8 +27,8 @@ const (
 	ackTokensMax   = 16
 )
 
-// AppendReply appends a version 1 reply subject, $JS.ACK.stream.consumer.delivered.sseq.cseq.time.pending. It ignores Domain and
-// AccountHash, and allocates nothing beyond growing dst.
+// AppendReply appends a reply subject, $JS.ACK.stream.consumer.delivered.sseq.cseq.time.pending. It ignores Domain and AccountHash; for
+// version 2, Stream begins with jsapi.ReplyScope. It allocates nothing beyond growing dst.
 func AppendReply(dst []byte, r *Reply) []byte {
 	dst = append(dst, ackPrefix...)
 	dst = append(dst, r.Stream...)
