@@ -35,6 +35,8 @@ type line struct {
 	retryAt int64
 	// overdue says that requests may have expired while a proposal was under way.
 	overdue bool
+	// expected says that a message for the consumer was proposed in this step; see Desk.Expect.
+	expected bool
 	// marked says that the line is in the list of those that may propose.
 	marked, closed bool
 }
@@ -123,6 +125,8 @@ func (l *line) exclusive() *request {
 
 // pump proposes a Deliver if a client is waiting and messages are available.
 func (l *line) pump() {
+	expected := l.expected
+	l.expected = false
 	if l.withoutAcks() {
 		l.out.confirmSent()
 	}
@@ -138,11 +142,12 @@ func (l *line) pump() {
 	if state == nil {
 		return
 	}
+	expected = expected && l.waits(state)
 	if l.push != nil {
-		l.push.pump(state)
+		l.push.pump(state, expected)
 		return
 	}
-	l.pull.pump(state)
+	l.pull.pump(state, expected)
 }
 
 // allowed returns how many of the wanted messages may be proposed now.

@@ -149,7 +149,7 @@ func (p *puller) full() bool {
 
 // pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
 // max_bytes needs its own.
-func (p *puller) pump(state *consumer.State) {
+func (p *puller) pump(state *consumer.State, expected bool) {
 	if state.Paused() {
 		if len(p.line.proposals) == 0 {
 			p.endNoWait()
@@ -159,6 +159,9 @@ func (p *puller) pump(state *consumer.State) {
 	available := uint64(state.NumQueued())
 	if !state.AtMaxAckPending() {
 		available += state.NumPending()
+	}
+	if expected {
+		available++
 	}
 	if available == 0 {
 		if nothingLeft(state) && len(p.line.proposals) == 0 {

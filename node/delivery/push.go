@@ -79,8 +79,8 @@ func (p *pusher) setActive(active bool) {
 
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
-func (p *pusher) pump(state *consumer.State) {
-	if !p.active || !state.Deliverable() {
+func (p *pusher) pump(state *consumer.State, expected bool) {
+	if !p.active || !expected && !state.Deliverable() {
 		return
 	}
 	if (p.line.config.FlowControl || p.line.pace.rate > 0) && len(p.line.proposals)+p.line.out.len() > 0 {

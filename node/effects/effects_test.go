@@ -28,6 +28,7 @@ func start(config jsapi.StreamConfig) (*roomtest.Server, *Dispatcher, *consumer.
 		Copies: copies.New(copies.Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups}),
 		Desk:   supply.New(supply.Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Callbacks: s.Callbacks}, delivery.Config{Boot: 1}).Desk,
 	}
+	d.Ingest.Desk = d.Desk
 	s.OnEffect = d.Effect
 	d.Serves(s.Stream)
 	return s, d, c

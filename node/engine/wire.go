@@ -60,7 +60,9 @@ func (e *Engine) wire(now event.Time) {
 		Step: step, Tenants: e.tenants, Groups: e.groups, Peers: e.peers, Awaits: &e.awaits, Broker: e.broker, Requests: dispatcher,
 		API: e.api, Server: c.Server, Clustered: e.clustered(), JetStream: c.JetStream.Enabled,
 	})
-	e.ingest = ingest.New(ingest.Parts{Step: step, Tenants: e.tenants, Groups: e.groups, Forwarder: e.forward, Domain: domain}, c.JetStream.Batches)
+	e.ingest = ingest.New(ingest.Parts{
+		Step: step, Tenants: e.tenants, Groups: e.groups, Desk: e.supply.Desk, Forwarder: e.forward, Domain: domain,
+	}, c.JetStream.Batches)
 
 	e.archives.API, e.forward.Streams = e.api, e.ingest
 	*jetStream = seam.JetStream{Streams: e.ingest, Requests: dispatcher, Listeners: callbacks}

@@ -13,6 +13,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/batch"
+	"weir/node/delivery"
 	"weir/node/groups"
 	"weir/node/replica"
 	"weir/node/seam"
@@ -34,6 +35,7 @@ type Parts struct {
 	Step      *step.Context
 	Tenants   *tenants.Table
 	Groups    *groups.Groups
+	Desk      *delivery.Desk
 	Forwarder Forwarder
 	// Domain is the JetStream domain, or "".
 	Domain string
@@ -119,6 +121,9 @@ func (in *Ingest) store(g *groups.Group, m *seam.Message) bool {
 		return true
 	}
 	in.Groups.Publish(g, &replica.Published{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From})
+	if g.Replica.Proposals.Lone() {
+		in.Desk.Expect(g.ID, m.Subject)
+	}
 	if in.Tenants.Shared() {
 		g.PaceScan(in.Groups, g.Stream.ScanLength(m.Subject, m.Header))
 	}

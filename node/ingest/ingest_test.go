@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/batch"
+	"weir/node/delivery"
 	"weir/node/groups"
 	"weir/node/replica"
 	"weir/node/roomtest"
@@ -28,7 +29,7 @@ func (l *leader) Publish(*groups.Group, *seam.Message) bool {
 
 func start(config jsapi.StreamConfig) (*roomtest.Server, *Ingest) {
 	s := roomtest.New(config)
-	in := New(Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Forwarder: &leader{}, Domain: "hub"}, batch.Limits{})
+	in := New(Parts{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Desk: delivery.NewDesk(nil, delivery.Config{}), Forwarder: &leader{}, Domain: "hub"}, batch.Limits{})
 	s.OnEffect = func(g *groups.Group, b *replica.Batch, f *effect.Effect) {
 		if f.Kind == effect.Result {
 			in.Answer(g, b, f)

@@ -216,6 +216,11 @@ func (p *Proposals) countMessages(b *Batch, size uint64) {
 	p.storing += size
 }
 
+// Lone reports whether a single message waits for a sync, in a batch that further commands can join, with no other batch before it.
+func (p *Proposals) Lone() bool {
+	return p.open != nil && p.open.published == 1 && !p.open.single && len(p.closed) == 0 && !p.config.Volatile && !p.Async()
+}
+
 // empty reports whether there is no open or closed batch.
 func (p *Proposals) empty() bool { return p.open == nil && len(p.closed) == 0 }
 
