@@ -346,3 +346,20 @@ func TestSecondServerIsKeptOffTheDirectory(t *testing.T) {
 		t.Errorf("exit code %d, output %s", code, out)
 	}
 }
+
+// Programs that start servers recognise these failures by the words of nats-server.
+func TestFailedStartNamesItsCause(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	taken := s.url[strings.LastIndexByte(s.url, ':')+1:]
+	if out, code := command(t, "-a", "127.0.0.1", "-p", taken); code != 1 || !strings.Contains(out, "the port for clients") {
+		t.Errorf("exit code %d, output %s", code, out)
+	}
+	out, code := command(t, "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", file)
+	if code != 1 || !strings.Contains(out, "storage directory is not a directory") {
+		t.Errorf("exit code %d, output %s", code, out)
+	}
+}

@@ -133,7 +133,7 @@ func New(options Options) (*Host, error) {
 	h.unpack.init(h)
 	listener, err := tcp.Listen(options.Listen, tcp.DescriptorReserve())
 	if err != nil {
-		return nil, fmt.Errorf("listen for clients on %s: %w", options.Listen, err)
+		return nil, fmt.Errorf("open the port for clients: %w", err)
 	}
 	h.listener = listener
 	if addr, ok := listener.Addr().(*net.TCPAddr); ok && h.options.Node.Engine.Port <= 0 {

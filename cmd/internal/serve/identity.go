@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"weir/node/storage"
 	"weir/spec/ident"
@@ -18,6 +19,8 @@ func serverID(dir string, fresh ident.Server) (ident.Server, error) {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return fresh, nil
+	case errors.Is(err, syscall.ENOTDIR):
+		return 0, fmt.Errorf("storage directory is not a directory: %s; correct store_dir", dir)
 	case err != nil:
 		return 0, fmt.Errorf("identity of the data directory: %w", err)
 	}
