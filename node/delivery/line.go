@@ -256,9 +256,19 @@ func (l *line) deadline() int64 {
 	return next
 }
 
+// threshold returns for how long the consumer may be idle, or 0 for ever. As in nats-server, the client of a pull consumer has some time
+// for its next request however short the configured threshold is.
+func (l *line) threshold() int64 {
+	threshold := int64(l.config.InactiveThreshold)
+	if threshold > 0 && l.push == nil {
+		return max(threshold, pullIdleNanosMin)
+	}
+	return threshold
+}
+
 // idleAt is when the consumer has to be looked at for inactivity; 0 when it never ends by itself.
 func (l *line) idleAt() int64 {
-	threshold := int64(l.config.InactiveThreshold)
+	threshold := l.threshold()
 	switch {
 	case threshold <= 0 || l.push != nil && l.push.active:
 		return 0
@@ -273,7 +283,7 @@ func (l *line) idleAt() int64 {
 // retire proposes to delete a consumer that has been idle for its inactive threshold. Messages that a pull client may still be processing
 // extend the threshold by their ack wait.
 func (l *line) retire() {
-	threshold := int64(l.config.InactiveThreshold)
+	threshold := l.threshold()
 	if threshold <= 0 {
 		return
 	}
