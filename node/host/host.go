@@ -130,6 +130,7 @@ func New(options Options) (*Host, error) {
 	h.timer = time.AfterFunc(time.Hour, h.wake)
 	h.log.init(h)
 	h.store.init(h)
+	h.store.readsFirst = true
 	h.unpack.init(h)
 	listener, err := tcp.Listen(options.Listen, tcp.DescriptorReserve())
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/node/storage"
 )
 
 // InlineBytesMax is the largest append that the submitting goroutine executes itself if the log is idle. A single synchronous publisher
@@ -23,19 +24,23 @@ const InlinePeerBytesMax = 128 << 10
 // IdleAfter is how long the log must be idle before the worker prepares space for later appends.
 const IdleAfter = 50 * time.Millisecond
 
-// worker executes storage operations in order, one batch at a time, on its own goroutine or inline on the submitter's.
+// worker executes storage operations, those of a group in order, one batch at a time, on its own goroutine or inline on the submitter's.
 type worker struct {
 	host *Host
 	// idle, when not nil, is called while there is nothing to do, as long as it returns true.
 	idle func() bool
 	// chore runs between two batches after each call of order.
 	chore func()
+	// readsFirst makes a batch consist of the queued reads and one turn of the rest, instead of the whole queue. A read then never waits
+	// for a long backlog of writes, and reads cannot starve writes.
+	readsFirst bool
 
 	mu        sync.Mutex
 	queue     []event.Op
 	taken     []event.Op // the running batch; its memory is reused for a later queue
 	spare     []event.Op // memory for the next queue
 	bytes     int        // of the appends in queue
+	reads     bool       // queue holds a Fetch
 	held      int        // bytes of blocks that are not written yet
 	heldMax   int        // HeldBytesMax, except in tests
 	busy      bool       // a batch is running
@@ -83,6 +88,7 @@ func (w *worker) submit(op event.Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queue = append(w.queue, op)
+	w.reads = w.reads || op.Kind == event.Fetch
 	for i := range op.Writes {
 		for j := range op.Writes[i].Entries {
 			w.bytes += len(op.Writes[i].Entries[j].Data)
@@ -164,10 +170,21 @@ func (w *worker) hasQueued() bool {
 	return len(w.queue) > 0
 }
 
-// begin takes the queue as a batch. The caller holds mu, and calls end after executing it.
+// begin takes the next batch. The caller holds mu, and calls end after executing it.
 func (w *worker) begin() []event.Op {
-	w.taken = w.queue
-	w.queue, w.spare, w.bytes, w.busy = w.spare, nil, 0, true
+	n := len(w.queue)
+	if w.readsFirst {
+		if n = 0; w.reads {
+			n = storage.ReadsFirst(w.queue)
+		}
+		n += turn(w.queue[n:])
+	}
+	if n < len(w.queue) {
+		w.taken, w.queue = w.queue[:n:n], w.queue[n:]
+	} else {
+		w.taken, w.queue, w.spare = w.queue, w.spare, nil
+	}
+	w.bytes, w.reads, w.busy = 0, false, true
 	return w.taken
 }
 
@@ -340,14 +357,20 @@ func (w *worker) isStopping() bool {
 	return w.stopped
 }
 
+// turnKeepsMax bounds the block writes of one turn. However small, each may have to sync and close the files of another group.
+const turnKeepsMax = 16
+
 // turn returns how many operations to execute before reporting to the node.
 func turn(batch []event.Op) int {
-	bytes := 0
+	bytes, keeps := 0, 0
 	for i := range batch {
 		switch batch[i].Kind {
 		case event.Persist, event.Drop:
 		case event.Keep, event.Fetch:
-			if bytes += blockBytes(&batch[i]) + int(batch[i].Loc.Size); bytes >= CompletedBytesMax {
+			if batch[i].Kind == event.Keep {
+				keeps++
+			}
+			if bytes += blockBytes(&batch[i]) + int(batch[i].Loc.Size); bytes >= CompletedBytesMax || keeps == turnKeepsMax {
 				return i + 1
 			}
 		default:

@@ -2,10 +2,12 @@ package host
 
 import (
 	"runtime"
+	"slices"
 	"testing"
 
 	"weir/disk/msgstore"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // TestWorkerStopsAfterAnInlineAppend stops a worker while the submitting goroutine executes an append itself.
@@ -82,6 +84,38 @@ func TestRestFollowsAChoreThatOutlastsItsTimer(t *testing.T) {
 	w.end()
 	<-rested
 	w.stop()
+}
+
+func TestReadsOvertakeTheWritesOfOtherGroups(t *testing.T) {
+	w := worker{readsFirst: true}
+	w.init(nil)
+	var ticket event.Ticket
+	submit := func(kind event.OpKind, group ident.Group) {
+		ticket++
+		w.submit(event.Op{Kind: kind, Group: group, Ticket: ticket})
+	}
+	expect := func(want ...event.Ticket) {
+		t.Helper()
+		var got []event.Ticket
+		for _, op := range w.begin() {
+			got = append(got, op.Ticket)
+		}
+		if w.end(); !slices.Equal(got, want) {
+			t.Fatalf("batch %v, want %v", got, want)
+		}
+	}
+	for group := range ident.Group(4) {
+		submit(event.Keep, group)
+		submit(event.Save, group)
+	}
+	expect(1, 2)
+	submit(event.Fetch, 3)
+	submit(event.Save, 3)
+	expect(7, 8, 9, 3, 4) // the read follows the earlier writes of its group, and one turn of the others follows it
+	submit(event.Fetch, 0)
+	expect(11, 5, 6)
+	expect(10)
+	expect()
 }
 
 // TestLogWaitsForBlocks checks that the log stalls while unwritten blocks exceed their memory limit.

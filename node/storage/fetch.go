@@ -1,9 +1,41 @@
 package storage
 
 import (
+	"slices"
+
 	"weir/disk/msgstore"
 	"weir/node/event"
+	"weir/spec/ident"
 )
+
+// ReadsFirst reorders operations outside the log so that clients do not wait for the checkpoints and blocks of other groups. It moves
+// each Fetch to the front, together with the earlier operations of its group, and returns how many operations that is. The order within
+// a group does not change, and groups share no files.
+func ReadsFirst(ops []event.Op) (urgent int) {
+	if !slices.ContainsFunc(ops, func(op event.Op) bool { return op.Kind != event.Fetch }) {
+		return len(ops)
+	}
+	lastFetch := map[ident.Group]int{}
+	for i := range ops {
+		if ops[i].Kind == event.Fetch {
+			lastFetch[ops[i].Group] = i
+		}
+	}
+	if len(lastFetch) == 0 {
+		return 0
+	}
+	var others []event.Op
+	for i := range ops {
+		if last, reads := lastFetch[ops[i].Group]; reads && i <= last {
+			ops[urgent] = ops[i]
+			urgent++
+		} else {
+			others = append(others, ops[i])
+		}
+	}
+	copy(ops[urgent:], others)
+	return urgent
+}
 
 // fetchRunBytesMax bounds the bytes that neighbouring Fetch operations read with one call.
 const fetchRunBytesMax = 256 << 10

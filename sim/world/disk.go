@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/event"
+	"weir/node/storage"
 	"weir/sim/sched"
 	"weir/sim/trace"
 )
@@ -64,6 +65,9 @@ func (m *machine) diskStart(at int) {
 		return
 	}
 	k.batch, k.queue, k.spare = k.queue, k.spare, nil
+	if at == storeWorker {
+		storage.ReadsFirst(k.batch)
+	}
 	m.w.trace.Add(trace.DiskStart, m.lane(at), uint64(len(k.batch)), nil)
 	if m.w.trace.Keep {
 		m.w.trace.Note(describe(k.batch))
