@@ -6,6 +6,7 @@
 package journal
 
 import (
+	"fmt"
 	"maps"
 
 	"weir/disk/msgstore"
@@ -50,6 +51,7 @@ type Journal struct {
 
 	appends []persisting // under way, oldest first
 	syncs   syncs.Log
+	endedAt int64        // monotonic time at which the last append completed
 	turn    bool         // an append completed in this step, so the disk starts all that the step submits
 	stalled []persisting // those that wait for space on the disk, oldest first
 	// stalledBytes is the size of the appends that are waiting for space.
@@ -181,9 +183,18 @@ func (j *Journal) Persisted(c *event.Completion) {
 	j.noteSpace()
 	j.NoteShort(c.Short)
 	maps.DeleteFunc(j.ending, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
+	j.noteDuration(p.began)
 	j.turn = true
 	j.load.NoteSync(p.began, j.world.Now(), j.lastTicket)
 	for _, done := range p.writers {
 		done(c.Ticket)
+	}
+}
+
+// noteDuration tells the operator if the disk had stalled before an append completed.
+func (j *Journal) noteDuration(began int64) {
+	took := j.world.Now() - max(began, j.endedAt)
+	if j.endedAt = j.world.Now(); took > replica.StalledElections*j.electionNanos {
+		j.world.Log(event.Warn, fmt.Sprintf("The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
 	}
 }

@@ -168,6 +168,7 @@ func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
 		}
 		r.respond(f.responses, sink)
 	}
+	r.writer.stalledTicks = 0
 	r.writer.released.noteDurable(r.writer.pending[:done])
 	r.writer.pending = slices.Delete(r.writer.pending, 0, done)
 	r.releaseWrites(sink)

@@ -350,3 +350,23 @@ func TestTransferEndsWhenTheSuccessorIsRemoved(t *testing.T) {
 		t.Errorf("members %v, serving %v, transferring %v", r.Members(), r.Serving(), r.Transferring())
 	}
 }
+
+func TestLeaderWithAStalledDiskHandsOver(t *testing.T) {
+	for _, working := range [][]uint64{{2, 3}, {}} {
+		broken := directedRun(t, func(w *world) {
+			w.elect(1, 2)
+			w.work(1, 2, 3)
+			leader := w.host(1)
+			for range (StalledElections + 1) * leader.replica.config.ElectionTicks {
+				leader.propose()
+				leader.tick()
+				w.work(working...)
+			}
+			moved := w.host(2).replica.Serving() || w.host(3).replica.Serving()
+			w.check(moved == (len(working) > 0) && moved != leader.replica.IsLeader(), "with the disks of %v working, moved is %v", working, moved)
+		})
+		if broken != "" {
+			t.Error(broken)
+		}
+	}
+}

@@ -19,9 +19,30 @@ func (r *Replica) Tick(sink Sink) {
 	r.Proposals.tick()
 	r.transfer.tick(r.node, r.config.ElectionTicks)
 	r.Advance(sink)
+	if len(r.writer.pending) > 0 {
+		r.writer.stalledTicks++
+	}
 	if r.leader {
 		r.retrySnapshots()
 		r.compactLog()
+		r.handOverIfStalled(sink)
+	}
+}
+
+// StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
+const StalledElections = 2
+
+// handOverIfStalled transfers the leadership to a voter that has synced the whole log, if this leader's own disk has stalled. A leader
+// applies only what it has synced itself, and its heartbeats would keep the others from electing one that can.
+func (r *Replica) handOverIfStalled(sink Sink) {
+	if r.writer.stalledTicks <= StalledElections*r.config.ElectionTicks || r.transfer.started {
+		return
+	}
+	for _, m := range r.Members() {
+		if p, _ := r.Progress(m.ID); p.Match == r.last && p.Active && r.Transfer(m.ID, sink) {
+			r.startTransfer(sink) // commands that wait for the disk are undone
+			return
+		}
 	}
 }
 
@@ -127,7 +148,14 @@ func (r *Replica) Transfer(to uint64, sink Sink) bool {
 
 // continueTransfer passes a requested transfer to Raft once all commands are proposed.
 func (r *Replica) continueTransfer(sink Sink) {
-	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() {
+	if !r.Proposals.unproposed() {
+		r.startTransfer(sink)
+	}
+}
+
+// startTransfer passes a requested transfer to Raft, once.
+func (r *Replica) startTransfer(sink Sink) {
+	if !r.Transferring() || r.transfer.started {
 		return
 	}
 	r.transfer.started = true

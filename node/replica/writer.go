@@ -22,6 +22,8 @@ type logWriter struct {
 	metaDirty bool          // meta has not been written
 	pending   []pendingAppend
 	released  released
+	// stalledTicks counts the ticks for which writes have been pending and none has completed.
+	stalledTicks int
 }
 
 // pendingAppend is a write that is not yet durable.
