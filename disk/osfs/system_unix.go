@@ -13,7 +13,7 @@ import (
 // The errors of a disk that is full, and of one that fails.
 var (
 	fullErrors   = []syscall.Errno{unix.ENOSPC, unix.EDQUOT}
-	deviceErrors = []syscall.Errno{unix.EIO}
+	deviceErrors = append([]syscall.Errno{unix.EIO}, corruptionErrors...)
 )
 
 // cannotSync reports whether an error means that syncing the directory is unsupported or not permitted, as opposed to failed.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 
 	"weir/disk/record"
 	"weir/disk/vfs"
@@ -86,10 +87,10 @@ func readMark(f vfs.File, patient bool) (newest mark, note string, err error) {
 		at := i * markSlotBytes
 		slot := data[at : at+markSlotBytes]
 		n, err := f.ReadAt(slot, at)
-		if err != nil && errors.Is(err, vfs.ErrIO) {
-			if patient {
-				return mark{}, "", fmt.Errorf("read the mark: %w", err)
-			}
+		if readRefused(err) || patient && errors.Is(err, vfs.ErrIO) {
+			return mark{}, "", fmt.Errorf("read the mark: %w", err)
+		}
+		if errors.Is(err, vfs.ErrIO) {
 			n = 0 // an unreadable slot is a damaged slot
 		}
 		frame, err := markKey.Next(slot[:n], at, 0)
@@ -113,4 +114,10 @@ func readMark(f vfs.File, patient bool) (newest mark, note string, err error) {
 		note = "both slots of the mark are unreadable"
 	}
 	return newest, note, nil
+}
+
+// readRefused reports whether a read has failed for a reason that says nothing about the data, such as a lack of memory.
+func readRefused(err error) bool {
+	return err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, vfs.ErrIO) &&
+		!errors.Is(err, ErrCorrupt)
 }

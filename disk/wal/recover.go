@@ -204,6 +204,9 @@ func (r *recovery) readHeader(id uint64) (*segmentFile, error) {
 	}
 	page := make([]byte, record.PreambleBytes+record.Size(segmentHeaderBytes))
 	n, err := f.ReadAt(page, 0)
+	if readRefused(err) {
+		return nil, errors.Join(fmt.Errorf("read the header of segment %d: %w", id, err), f.Close())
+	}
 	if n < len(page) && errors.Is(err, vfs.ErrIO) {
 		if r.opts.Patient {
 			return nil, errors.Join(fmt.Errorf("read the header of segment %d: %w", id, err), f.Close())

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
+	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
@@ -44,8 +46,13 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	}
 	groups = append(groups, orphans...)
 	for i := range groups {
-		if err := groups[i].Damage; s.options.Patient && errors.Is(err, vfs.ErrIO) {
+		switch err := groups[i].Damage; {
+		case s.options.Patient && errors.Is(err, vfs.ErrIO):
 			return nil, fmt.Errorf("group %d: %w", groups[i].ID, err)
+		case errors.Is(err, errInaccessible):
+			// A cluster would replace the replica, although it is probably intact and may be needed for a majority.
+			return nil, fmt.Errorf("%s: %w; this is no sign of damage: check the owner and permissions of the files, the limit on "+
+				"open files (ulimit -n) and the free space, then start again", GroupDir(groups[i].ID), err)
 		}
 	}
 	slices.SortFunc(groups, func(a, b event.Group) int {
@@ -107,10 +114,24 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err == nil {
 		err = s.noteLeftover(files)
 	}
+	if err != nil && !isDamage(err) {
+		err = fmt.Errorf("%w: %w", errInaccessible, err)
+	}
 	if err != nil && g.Damage == nil {
 		g.Damage = err
 	}
 	return g
+}
+
+// errInaccessible marks an error that says nothing about a group's data, such as a lack of permission or of file descriptors.
+var errInaccessible = errors.New("cannot access the files")
+
+// isDamage reports whether err shows that data is wrong, missing or unreadable.
+func isDamage(err error) bool {
+	signs := []error{
+		record.ErrCorrupt, record.ErrTorn, checkpoint.ErrVersion, msgstore.ErrVersion, vfs.ErrIO, vfs.ErrNotExist, io.ErrUnexpectedEOF,
+	}
+	return slices.ContainsFunc(signs, func(sign error) bool { return errors.Is(err, sign) })
 }
 
 // loadBlocks finds the message blocks that a checkpoint refers to.
@@ -123,7 +144,7 @@ func loadBlocks(files *msgstore.Files, g *event.Group) error {
 	}
 	states, next, err := msgstore.DecodeState(sections)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", checkpoint.ErrCorrupt, err)
 	}
 	g.NextBlock = next
 	g.Blocks, err = files.Load(states)
