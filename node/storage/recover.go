@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
@@ -223,8 +224,12 @@ func (s *Storage) reap() error {
 	}
 	left := ReapMax
 	for _, name := range names {
+		group, _, _ := strings.Cut(name, "-")
+		if _, err := strconv.ParseUint(group, 16, 64); err != nil {
+			continue // somebody else has put it there
+		}
 		if left, err = s.reapTree(quarantine+"/"+name, left); err != nil {
-			return err
+			return fmt.Errorf("delete %s/%s, which is no longer needed: %w; delete it by hand", quarantine, name, err)
 		}
 	}
 	return nil
@@ -235,6 +240,9 @@ func (s *Storage) reap() error {
 func (s *Storage) reapTree(dir string, left int) (int, error) {
 	names, err := s.fs.List(dir)
 	if err != nil {
+		if !errors.Is(err, vfs.ErrIO) && s.fs.Remove(dir) == nil {
+			return left, nil // it was a file with the name of a group
+		}
 		return left, fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, name := range names {

@@ -1,0 +1,25 @@
+package storage
+
+import (
+	"slices"
+	"testing"
+
+	"weir/disk/memfs"
+)
+
+func TestStrayFilesInTheQuarantineDoNotPreventTheStart(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s, _ := open(t, fs)
+	must(t, s.Close())
+	must(t, fs.MkdirAll("data/dropped/1f-1/msgs"))
+	for _, name := range []string{".DS_Store", "1f-1/msgs/block", "1f-1/stray", "bad", "notes.txt"} {
+		f, err := fs.Create("data/dropped/" + name)
+		must(t, err)
+		must(t, f.Close())
+	}
+	s, _ = open(t, fs)
+	must(t, s.Close())
+	if left, err := fs.List("data/dropped"); err != nil || !slices.Equal(left, []string{".DS_Store", "notes.txt"}) {
+		t.Errorf("%q are left, %v", left, err)
+	}
+}
