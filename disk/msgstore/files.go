@@ -402,6 +402,9 @@ func (f *Files) Release() error {
 	return errors.Join(err, f.Close())
 }
 
+// OpenFiles returns the number of files that are open.
+func (f *Files) OpenFiles() int { return len(f.open) }
+
 // Close closes the files without syncing them.
 func (f *Files) Close() error {
 	var errs []error

@@ -114,6 +114,8 @@ type Host struct {
 // New opens the data directory and the listeners. Clients are not accepted before Run.
 func New(options Options) (*Host, error) {
 	options.Node.Storage.Log.Lazy = options.SyncInterval > 0
+	// The rest of the reserve is for the log, routes and monitoring.
+	options.Node.Storage.FilesOpenMax = tcp.DescriptorReserve() * 3 / 4
 	options.Node.Engine.SecureRandom = newSecureRandom()
 	h := &Host{
 		options:   options,

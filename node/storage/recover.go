@@ -162,6 +162,7 @@ func (s *Storage) drop(id ident.Group, reap bool) error {
 	_ = g.leave() // its files go with the group
 	delete(s.groups, id)
 	s.open = slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g })
+	s.count(g, 0)
 	if err := errors.Join(g.checkpoints.Close(), g.blocks.Close()); err != nil {
 		return err
 	}

@@ -58,6 +58,8 @@ type Options struct {
 	// ReserveBytes and LogReserveBytes are the room that is held in readiness for checkpoints and for the log on a full
 	// disk; 0: none.
 	ReserveBytes, LogReserveBytes int64
+	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.
+	FilesOpenMax int
 }
 
 // Storage is an open data directory.
@@ -72,6 +74,8 @@ type Storage struct {
 	stalled error          // of the last append, until an operation resumes
 	groups  map[ident.Group]*groupFiles
 	open    []*groupFiles // whose files may be open, least recently used first
+
+	openFiles int // the sum of groupFiles.counted
 
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
@@ -95,6 +99,7 @@ type groupFiles struct {
 	staging     *staging // the snapshot that is being received, or nil
 	leftover    uint64   // index of a snapshot that an earlier process was receiving, at least 1; 0: none
 	half        bool     // a snapshot is installed in part
+	counted     int      // files that were open after the group's last use
 }
 
 const logDir = "wal"
@@ -283,18 +288,39 @@ func (s *Storage) files(id ident.Group) *groupFiles {
 		}
 		s.groups[id] = g
 	}
-	if n := len(s.open); n > 0 && s.open[n-1] == g {
-		return g
+	if n := len(s.open); n > 0 {
+		last := s.open[n-1]
+		if last == g {
+			return g
+		}
+		s.count(last, last.blocks.OpenFiles()+1) // and the checkpoint
 	}
-	s.open = append(slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g }), g)
-	if len(s.open) > GroupsOpenMax {
-		// An error here recurs, and is reported, when the group is saved.
-		_ = s.open[0].blocks.Release()
-		_ = s.open[0].checkpoints.Close()
-		_ = s.open[0].leave()
-		s.open = slices.Delete(s.open, 0, 1)
+	s.open = slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g })
+	s.count(g, 0)
+	for len(s.open) >= GroupsOpenMax || s.options.FilesOpenMax > 0 && s.openFiles > s.options.FilesOpenMax {
+		s.closeOldest()
 	}
+	s.open = append(s.open, g)
 	return g
+}
+
+// count records how many files a group has open.
+func (s *Storage) count(g *groupFiles, files int) {
+	s.openFiles += files - g.counted
+	g.counted = files
+}
+
+// closeOldest closes the files of the least recently used group. Groups that receive a snapshot come last, because closing interrupts the
+// transfer, which might then never finish.
+func (s *Storage) closeOldest() {
+	at := max(slices.IndexFunc(s.open, func(g *groupFiles) bool { return g.staging == nil }), 0)
+	g := s.open[at]
+	// An error here recurs, and is reported, when the group is saved.
+	_ = g.blocks.Release()
+	_ = g.checkpoints.Close()
+	_ = g.leave()
+	s.count(g, 0)
+	s.open = slices.Delete(s.open, at, at+1)
 }
 
 // GroupsOpenMax bounds the groups whose files are open at a time.

@@ -274,6 +274,32 @@ func TestFilesOfManyGroupsAreNotAllOpen(t *testing.T) {
 	must(t, s.Close())
 }
 
+func TestOpenFilesStayWithinTheirBound(t *testing.T) {
+	const bound = 10
+	s, _, err := Open(memfs.New(memfs.Options{}), "data", Options{FilesOpenMax: bound})
+	must(t, err)
+	x := msgstore.NewIndex(msgstore.IndexOptions{Group: 1})
+	x.Append(msgstore.Msg{Seq: 1, Subject: []byte("s"), Payload: []byte("p")})
+	loc, _ := x.Lookup(1)
+	writes := x.TakeWrites(nil)
+	for i := range ident.Group(60) {
+		must(t, do(t, s, event.Op{Kind: event.Keep, Group: 1 + i%20, Blocks: writes}))
+		if i%7 == 6 && i%20 != 0 {
+			must(t, do(t, s, event.Op{Kind: event.Drop, Group: 1 + i%20}))
+		}
+	}
+	must(t, do(t, s, event.Op{Kind: event.Fetch, Group: 1, Loc: loc}))
+	blocks := 0
+	for _, id := range s.groupIDs() {
+		blocks += s.groups[id].blocks.OpenFiles()
+	}
+	// Each group counts as a block and a checkpoint, and the one in use is extra.
+	if want := bound/2 + 1; len(s.open) != want || blocks != want {
+		t.Errorf("%d groups and %d blocks are open, want %d", len(s.open), blocks, want)
+	}
+	must(t, s.Close())
+}
+
 // TestLazyModeForgetsMessagesOnly loses the power right after each append of a log that syncs later.
 func TestLazyModeForgetsMessagesOnly(t *testing.T) {
 	options := Options{Log: wal.Options{SegmentBytes: 64 << 10, Lazy: true}}
