@@ -15,7 +15,7 @@ type WebSocket struct {
 	// Host and Port are the address of the listener. Port 0 disables it and -1 picks a free port. An empty host listens on all addresses.
 	Host string
 	Port int
-	// Advertise is the host or host:port that INFO names in place of the listening address.
+	// Advertise is the host or host:port that the cluster announces to WebSocket clients in place of the listening address.
 	Advertise string
 	// NoTLS permits a listener without TLS.
 	NoTLS bool
@@ -75,6 +75,9 @@ func (w *WebSocket) takeAuthorization(v value) {
 	})
 	if w.User != "" && w.Token != "" {
 		v.problem("Cannot have a user/pass and token")
+	}
+	if w.Password != "" && w.User == "" {
+		v.problem("a password without a user would protect nothing; add the user, or use a token")
 	}
 }
 
