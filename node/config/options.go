@@ -174,3 +174,15 @@ func (v value) listen(host *string, port *int) {
 	}
 	*host, *port = name, n
 }
+
+// SplitAdvertised splits an address to advertise, host or host:port, and removes the brackets of an IPv6 address. Port 0 stands for the
+// listening port.
+func SplitAdvertised(address string) (host string, port int) {
+	host = address
+	// The colons of a bare IPv6 address are not followed by a port.
+	if colon := strings.LastIndexByte(address, ':'); strings.Count(address, ":") == 1 || strings.Contains(address, "]:") {
+		host = address[:colon]
+		port, _ = strconv.Atoi(address[colon+1:]) // 0 if it is no number
+	}
+	return strings.Trim(host, "[]"), max(port, 0)
+}

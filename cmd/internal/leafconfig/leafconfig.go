@@ -28,12 +28,9 @@ func ListenHost(c *config.Config) string { return cmp.Or(c.LeafNodes.Host, confi
 func Engine(c *config.Config) event.LeafNodes {
 	l := &c.LeafNodes
 	e := event.LeafNodes{Compression: l.Compression, MinVersion: l.MinVersion, Isolate: l.Isolate, Limits: map[string]int64{}}
-	e.Host, e.Port, e.AuthTimeoutNanos = cmp.Or(l.Advertise, ListenHost(c)), max(l.Port, 0), l.AuthTimeoutNanos
+	name, port := config.SplitAdvertised(l.Advertise)
+	e.Host, e.Port, e.AuthTimeoutNanos = cmp.Or(name, ListenHost(c)), cmp.Or(port, max(l.Port, 0)), l.AuthTimeoutNanos
 	e.Protected, e.Verify = l.TLS != nil, l.TLS != nil && l.TLS.Verify
-	if name, port, err := net.SplitHostPort(l.Advertise); err == nil {
-		e.Host = name
-		e.Port, _ = strconv.Atoi(port) // 0 selects the listening port
-	}
 	for _, a := range c.Accounts {
 		if a.Limits != nil && a.Limits.MaxLeafNodes >= 0 {
 			e.Limits[a.Name] = a.Limits.MaxLeafNodes

@@ -8,12 +8,15 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"math/big"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"weir/cmd/internal/leafconfig"
 	"weir/cmd/internal/tlsconfig"
 	"weir/node/config"
 )
@@ -43,6 +46,26 @@ func TestServersOnOneMachineAreExpected(t *testing.T) {
 	c.Cluster.Routes = []config.Route{{Address: "localhost:6222"}, {Address: "127.0.0.2:6222"}, {Address: "127.0.0.3:6222"}}
 	if got := clusterConfig(&c).Expected; got != 3 {
 		t.Errorf("%d servers are expected", got)
+	}
+}
+
+func TestAdvertisedAddressesGetTheListeningPort(t *testing.T) {
+	for address, want := range map[string]string{
+		"[::1]": "[::1]:7", "::1": "[::1]:7", "[::1]:9": "[::1]:9", "[::1]:0": "[::1]:7", "h": "h:7", "h:9": "h:9", "h:-1": "h:7",
+	} {
+		c := config.Default()
+		c.Port, c.Cluster.Port, c.WebSocket.Port, c.LeafNodes.Port = 7, 7, 7, 7
+		c.ClientAdvertise, c.Cluster.Advertise, c.WebSocket.Advertise, c.LeafNodes.Advertise = address, address, address, address
+		routes, err := hostCluster(&c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		urls, leaf := clusterConfig(&c), leafconfig.Engine(&c)
+		for i, got := range []string{routes.Advertise, urls.ClientURLs[0], urls.WebURLs[0], net.JoinHostPort(leaf.Host, strconv.Itoa(leaf.Port))} {
+			if got != want {
+				t.Errorf("listener %d advertises %q as %q, want %q", i, address, got, want)
+			}
+		}
 	}
 }
 

@@ -100,7 +100,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 			c.Clients.Storage[a.Name] = a.JetStream
 		}
 	}
-	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = advertisedClients(&next.Config)
+	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = config.SplitAdvertised(next.ClientAdvertise)
 	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
 	if next.JetStream.Enabled {
 		dir, _ := storeDir(&next.JetStream)

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"math"
 	"net"
 	"runtime"
@@ -61,7 +62,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Server:        self.server,
 		Cluster:       clusterConfig(&s.Config),
 	}}
-	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = advertisedClients(&s.Config)
+	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
 		dir, _ := storeDir(&s.JetStream)
 		c.Engine.JetStream = jetStream(&s.JetStream, dir)
@@ -87,24 +88,10 @@ func clientLimits(c *config.Config) engine.Limits {
 	}
 }
 
-// advertisedClients returns the address advertised to clients in place of the listen address. Port 0 means the listen port.
-func advertisedClients(c *config.Config) (name string, port int) {
-	name, text, err := net.SplitHostPort(c.ClientAdvertise)
-	if err != nil {
-		return c.ClientAdvertise, 0
-	}
-	if port, err = strconv.Atoi(text); err != nil {
-		port = 0
-	}
-	return name, port
-}
-
 // advertised completes an address that may lack its port.
-func advertised(address string, port int) string {
-	if _, _, err := net.SplitHostPort(address); err == nil {
-		return address
-	}
-	return net.JoinHostPort(address, strconv.Itoa(port))
+func advertised(address string, listening int) string {
+	name, port := config.SplitAdvertised(address)
+	return net.JoinHostPort(name, strconv.Itoa(cmp.Or(port, listening)))
 }
 
 func jetStream(j *config.JetStream, dir string) engine.JetStream {
