@@ -294,9 +294,12 @@ func (c *Conn) Part(reason wire.Reason) {
 
 // endWriting shuts down the write side.
 func (c *Conn) endWriting() {
-	side, ok := c.sock.(interface{ CloseWrite() error })
+	c.mu.Lock()
+	sock, reason := c.sock, c.reason // a handshake may be replacing the socket
+	c.mu.Unlock()
+	side, ok := sock.(interface{ CloseWrite() error })
 	if !ok || side.CloseWrite() != nil {
-		c.end(c.reason) // the client is gone already, or still in its handshake
+		c.end(reason) // the client is gone already, or still in its handshake
 	}
 }
 

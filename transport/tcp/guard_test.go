@@ -254,3 +254,24 @@ func TestMuchGoesThroughProtectedConnections(t *testing.T) {
 		t.Errorf("%d bytes written, want %d; closed: %v", s.written, want, s.reasons)
 	}
 }
+
+// TestPartingDuringTheHandshake is for the race detector: the server shuts down just before the handshake replaces the socket.
+func TestPartingDuringTheHandshake(t *testing.T) {
+	server, client := certificates(t)
+	for range 10 {
+		c, sock, r := pair(t, time.Minute)
+		var parting sync.WaitGroup
+		config := server.Clone()
+		config.SessionTicketsDisabled = true // so that the handshake has nothing more to write
+		config.VerifyConnection = func(tls.ConnectionState) error {
+			parting.Go(func() { c.Part(wire.ServerShutdown) })
+			return nil
+		}
+		c.Protect(&Guard{Config: config, First: true, Timeout: time.Minute})
+		go c.Serve()
+		_, _ = io.Copy(io.Discard, tls.Client(sock, client)) // it ends with the server's side, in one way or another
+		sock.Close()
+		<-r.closed
+		parting.Wait()
+	}
+}

@@ -99,7 +99,7 @@ func (c *Conn) take() [][]byte {
 		return c.taken
 	}
 	c.writing = false
-	closing, parting := c.closing, c.parting
+	closing, parting, reason := c.closing, c.parting, c.reason
 	if c.protected && !closing && !c.closed {
 		// Clear the deadline, or it would later fail the writes that TLS and WebSocket make on their own. An error means that the socket is
 		// closed, which the reader notices.
@@ -108,7 +108,7 @@ func (c *Conn) take() [][]byte {
 	c.mu.Unlock()
 	switch {
 	case closing:
-		c.end(c.reason)
+		c.end(reason)
 	case parting:
 		c.endWriting()
 	}
