@@ -235,7 +235,6 @@ func (c *Copier) begin(f *follower, r *response) {
 // that was not applied.
 func (c *Copier) proposeMessages(f *follower, r *response) {
 	through := f.copied(c.world.Stream(f.group)).Through
-	f.scanned = max(f.scanned, r.through)
 	var batch command.Reader
 	if len(r.batch) > 0 {
 		var err error
@@ -244,6 +243,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 			return
 		}
 	}
+	f.scanned = max(f.scanned, r.through)
 	done := c.applied(f)
 	for m := (command.Command{}); batch.Next(&m); {
 		if m.Kind != command.Copy || m.Origin.Seq <= through || m.Origin.Seq > r.through || m.Origin.Incarnation != r.incarnation {
@@ -257,8 +257,13 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		}
 		c.propose(f, &m, done)
 	}
+	if batch.Err() != nil {
+		f.scanned = 0 // the rest of the batch has to be requested again
+	}
 	switch {
 	case f.proposed > 0:
+	case batch.Err() != nil:
+		c.retry(f)
 	case f.scanned-through > skipMax:
 		// Nothing matches the filter for long: record the position, so that the next leader need not scan all that again.
 		kind := f.copyKind()

@@ -170,3 +170,25 @@ func TestMirrorLeavesAFrozenLeader(t *testing.T) {
 		t.Errorf("%d messages are copied", held)
 	}
 }
+
+func TestMalformedBatchIsRequestedAgain(t *testing.T) {
+	for name, garble := range map[string]func([]byte) []byte{
+		"header":        func(b []byte) []byte { return b[:1] },
+		"first message": func(b []byte) []byte { return b[:command.HeaderSize+1] },
+		"last message":  func(b []byte) []byte { return b[:len(b)-1] },
+	} {
+		w := newWorld()
+		w.create(&jsapi.StreamConfig{Name: "O", Subjects: []string{"o"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1}, 1)
+		w.create(&jsapi.StreamConfig{Name: "M", Mirror: &jsapi.StreamSource{Name: "O"}, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1}, 2)
+		w.settle()
+		w.garble = garble
+		for range 3 {
+			w.byName("O").propose(&command.Command{Kind: command.Publish, Subject: []byte("o")}, nil)
+		}
+		w.settle()
+		w.tick(retryMaxNanos)
+		if held := len(w.byName("M").stored); held != 3 || w.garble != nil {
+			t.Errorf("%s: %d messages are copied", name, held)
+		}
+	}
+}

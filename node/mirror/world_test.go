@@ -39,6 +39,8 @@ type fakeWorld struct {
 	slow     bool     // no server keeps up
 	unread   []func()
 	external foreign
+
+	garble func(batch []byte) []byte // if not nil, it changes the next batch of copies
 }
 
 // fakeServer is one server as its copier sees it.
@@ -194,6 +196,9 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	if !s.server(to).down && !s.down {
 		frame := *f
 		frame.Filters, frame.Payload, frame.Reason = slices.Clone(f.Filters), slices.Clone(f.Payload), slices.Clone(f.Reason)
+		if s.garble != nil && f.Kind == peerwire.Copies && len(f.Payload) > 0 {
+			frame.Payload, s.garble = s.garble(frame.Payload), nil
+		}
 		s.server(to).in = append(s.server(to).in, sentFrame{s.id, frame})
 	}
 	return true
