@@ -182,13 +182,13 @@ func (s *search) suits(server *Server) bool {
 	if cluster != "" && server.Cluster != cluster {
 		return false
 	}
-	if hasTag(server, tagExclude) {
+	if server.HasTag(tagExclude) {
 		s.why.excluded = true
 		return false
 	}
 	for _, tag := range tags {
 		name, forbidden := strings.CutPrefix(tag, "!")
-		if has := hasTag(server, name); has == !forbidden {
+		if has := server.HasTag(name); has == !forbidden {
 			continue
 		}
 		set := &s.why.missing
@@ -204,10 +204,10 @@ func (s *search) suits(server *Server) bool {
 	return true
 }
 
-// hasTag compares tags as nats-server does, without regard to case and surrounding space.
-func hasTag(server *Server, tag string) bool {
+// HasTag compares tags as nats-server does, without regard to case and surrounding space.
+func (s *Server) HasTag(tag string) bool {
 	tag = strings.ToLower(strings.TrimSpace(tag))
-	return slices.ContainsFunc(server.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })
+	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })
 }
 
 // distinctTags enforces unique_tag. It drops the candidates that lack such a tag, or share it with a kept replica or a better candidate.

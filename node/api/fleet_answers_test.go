@@ -115,10 +115,10 @@ func TestSuccessorIsTheOneThatTheRequestWishesFor(t *testing.T) {
 	f := newFleet(3)
 	f.mustAsk(t, "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`)
 	f.leaders[f.catalog.Stream("A", "S").Group] = 2
-	for _, body := range []string{``, `{"placement":{"preferred":"n3"}}`, `{"placement":{"tags":["az:1"]}}`} {
+	for _, body := range []string{``, `{"placement":{"preferred":"n3"}}`, `{"placement":{"tags":["az:1"]}}`, `{"placement":{"tags":["AZ:3"]}}`} {
 		f.mustAsk(t, "STREAM.LEADER.STEPDOWN.S", body)
 	}
-	if diff := cmp.Diff([]string{"16", "16 n3", "16 n1"}, f.stepped); diff != "" {
+	if diff := cmp.Diff([]string{"16", "16 n3", "16 n1", "16 n3"}, f.stepped); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -314,6 +314,16 @@ func TestEvacuatedServerKeepsOnlyStreamsThatHaveNowhereToGo(t *testing.T) {
 	}
 	if _, on := f.catalog.Stream("A", "P").Member(2); !on {
 		t.Error("P is nowhere")
+	}
+}
+
+func TestEvacuationThatIsNotCommittedIsNoSuccess(t *testing.T) {
+	f := newFleet(4)
+	f.mustAsk(t, "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`)
+	f.lossy = true
+	body := fmt.Sprintf(`{"peer":"n%d"}`, f.catalog.Stream("A", "S").Replicas[0].Server)
+	if got := f.ask("SYS", "SERVER.EVACUATE", body); !strings.Contains(got, `"err_code":10008`) {
+		t.Errorf("the answer is %s", got)
 	}
 }
 

@@ -24,6 +24,7 @@ type fleet struct {
 	stepped []string     // "group to", in order
 	late    bool         // the catalog learns of streams behind its barrier only
 	follows bool         // reads that wait are answered by followers too
+	lossy   bool         // proposals are lost
 }
 
 // node is one server of a fleet.
@@ -98,7 +99,7 @@ func (n *node) Consult(group ident.Group, done func(bool)) {
 }
 
 func (n *node) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
-	if n.leads(group) != uint64(n.id) {
+	if n.leads(group) != uint64(n.id) || n.lossy {
 		n.later(func() { done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}) })
 		return
 	}

@@ -167,8 +167,13 @@ func (h *Handler) ServerEvacuate(body []byte) {
 		return
 	}
 	open, kept := 1, 0
+	var failed *jsapi.Error
 	done := func() {
 		if open--; open > 0 {
+			return
+		}
+		if failed != nil {
+			h.Call.Refuse(failed)
 			return
 		}
 		if kept > 0 {
@@ -186,8 +191,12 @@ func (h *Handler) ServerEvacuate(body []byte) {
 		open++
 		take := h.Call.View(entry).MoveReplica(entry, server)
 		h.Cluster.Propose(meta.Group, &take, func(r *effect.Effect) {
-			if jsapi.CodePeerRemap.Is(r.Err) {
+			switch {
+			case r.Err == nil, jsapi.CodeStreamNotFound.Is(r.Err), jsapi.CodeClusterPeerNotMember.Is(r.Err): // it is leaving, or has left
+			case jsapi.CodePeerRemap.Is(r.Err):
 				kept++
+			default:
+				failed = new(*r.Err) // after a success the operator would turn the server off
 			}
 			done()
 		})

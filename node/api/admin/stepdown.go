@@ -85,7 +85,7 @@ func (h *Handler) suited(name string, wish *jsapi.Placement) bool {
 		return false
 	}
 	for _, tag := range wish.Tags {
-		if !slices.Contains(server.Tags, tag) {
+		if !server.HasTag(tag) {
 			return false
 		}
 	}
