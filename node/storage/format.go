@@ -15,12 +15,14 @@ const formatFile = "format"
 // The contents of formatFile. A server refuses a directory whose text it does not know, so every change that older servers would misread
 // needs a new one.
 const (
-	// format1 is upgraded when the directory is opened.
-	format1 = "weir data 1\n"
-	// formatPlain adds drafts and log entries of type EntryReference.
-	formatPlain = "weir data 2\n"
+	// format1 and format2 are upgraded when the directory is opened. The latter adds drafts and log entries of type EntryReference.
+	format1          = "weir data 1\n"
+	format2          = "weir data 2\n"
+	format2Encrypted = "weir data 2, encrypted\n"
+	// formatPlain adds the command TickToFailure, and a count to ticks.
+	formatPlain = "weir data 3\n"
 	// formatEncrypted is formatPlain in the files of package cryptfs.
-	formatEncrypted = "weir data 2, encrypted\n"
+	formatEncrypted = "weir data 3, encrypted\n"
 )
 
 // ErrVersion is returned for a data directory with a layout that this server does not know.
@@ -34,9 +36,9 @@ func readFormat(fsys vfs.FS, dir string) (string, error) {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	}
 	switch text := string(data); {
-	case text == format1, text == formatPlain, text == formatEncrypted:
+	case text == format1, text == format2, text == formatPlain, text == format2Encrypted, text == formatEncrypted:
 		return text, nil
-	case strings.HasPrefix(format1, text), strings.HasPrefix(formatPlain, text):
+	case strings.HasPrefix(format1, text), strings.HasPrefix(format2, text), strings.HasPrefix(formatPlain, text):
 		return "", nil
 	}
 	return "", fmt.Errorf("%w: %q, this server writes %q; use the version of Weir that last ran on it", ErrVersion, data, formatPlain)

@@ -9,22 +9,25 @@ import (
 	"weir/disk/vfs"
 )
 
-func TestOpenLocksOutServersOfFormat1(t *testing.T) {
-	for _, key := range []string{"", "key"} {
+func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
+	for _, c := range []struct{ format, keyBefore, key string }{
+		{format1, "", ""}, {format1, "", "key"}, {format2, "", ""}, {format2, "", "key"}, {format2Encrypted, "key", "key"},
+	} {
 		fs := memfs.New(memfs.Options{})
-		s, _, err := Open(fs, "data", Options{})
+		s, _, err := Open(fs, "data", Options{Encryption: Encryption{Key: c.keyBefore, Iterations: 1}})
 		if err == nil {
-			err = errors.Join(s.writeDurably("data/format", []byte(format1)), s.Close())
+			s.fs = fs // the format file is never encrypted
+			err = errors.Join(s.writeDurably("data/format", []byte(c.format)), s.Close())
 		}
 		if err == nil {
-			_, _, err = Open(fs, "data", Options{Encryption: Encryption{Key: key, Iterations: 1}})
+			_, _, err = Open(fs, "data", Options{Encryption: Encryption{Key: c.key, Iterations: 1}})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		// Those servers accept every prefix of their own text.
-		if text, err := vfs.ReadFile(fs.Crash(memfs.LoseAll, 0), "data/format"); err != nil || strings.HasPrefix(format1, string(text)) {
-			t.Errorf("key %q: the format is %q (%v)", key, text, err)
+		if text, err := vfs.ReadFile(fs.Crash(memfs.LoseAll, 0), "data/format"); err != nil || strings.HasPrefix(c.format, string(text)) {
+			t.Errorf("%+v: the format is %q (%v)", c, text, err)
 		}
 	}
 }
