@@ -210,13 +210,13 @@ func New(config Config) (*Authenticator, error) {
 			return nil, err
 		}
 	}
-	a.policies[LeafNode] = leafDoor(*standard, &config)
-	a.policies[LeafWebSocket] = leafWebDoor(a.policies[LeafNode], *web, &config)
+	a.policies[LeafNode] = leafPolicy(*standard, &config)
+	a.policies[LeafWebSocket] = leafWebPolicy(a.policies[LeafNode], *web, &config)
 	return a, nil
 }
 
-// leafDoor returns the rules for leaf nodes. They are those for clients unless leaf nodes have users of their own.
-func leafDoor(clients policy, config *Config) policy {
+// leafPolicy returns the rules for leaf nodes. They are those for clients unless leaf nodes have users of their own.
+func leafPolicy(clients policy, config *Config) policy {
 	l := config.LeafNodes
 	d := clients
 	d.maps = config.MapLeafNodes
@@ -235,9 +235,9 @@ func leafDoor(clients policy, config *Config) policy {
 	return d
 }
 
-// leafWebDoor returns the rules for leaf nodes on the WebSocket port. Anyone who reaches that port can claim to be a leaf node, so its own
+// leafWebPolicy returns the rules for leaf nodes on the WebSocket port. Anyone who reaches that port can claim to be a leaf node, so its own
 // authorization decides what happens without credentials.
-func leafWebDoor(leaf, web policy, config *Config) policy {
+func leafWebPolicy(leaf, web policy, config *Config) policy {
 	if config.WebSockets == nil || leaf.own != nil {
 		return leaf
 	}

@@ -11,7 +11,7 @@ import (
 // TestAnswersFollowAClientToItsNextServer has a server send its clients away while one waits for a response, and another has sent a request
 // before it noticed.
 func TestAnswersFollowAClientToItsNextServer(t *testing.T) {
-	w := newTown(t, 3)
+	w := newNetwork(t, 3)
 	w.linkAll()
 	service := w.open(1, "a")
 	w.send(service, "SUB service 1\r\n")

@@ -16,7 +16,7 @@ import (
 )
 
 func TestMessagesArriveWholeAtAnotherServer(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	a, b, other := w.open(0, "a"), w.open(1, "a"), w.open(1, "b")
 	w.send(b, "SUB x.* 7\r\n")
@@ -30,7 +30,7 @@ func TestMessagesArriveWholeAtAnotherServer(t *testing.T) {
 }
 
 func TestRequestsAreAnsweredAcrossServers(t *testing.T) {
-	w := newTown(t, 3)
+	w := newNetwork(t, 3)
 	service := w.open(2, "a")
 	w.send(service, "SUB service workers 1\r\n")
 	w.linkAll() // Interest from before the session counts as well.
@@ -46,7 +46,7 @@ func TestRequestsAreAnsweredAcrossServers(t *testing.T) {
 }
 
 func TestNoRespondersOnlyWhenNoServerHasInterest(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
 	ask := "PUB service inbox.1 1\r\n?\r\n"
@@ -66,11 +66,11 @@ func TestNoRespondersOnlyWhenNoServerHasInterest(t *testing.T) {
 }
 
 func TestClientsLearnWhereElseToConnect(t *testing.T) {
-	w := newTown(t, 3)
+	w := newNetwork(t, 3)
 	a := w.open(0, "a")
 	early := w.open(0, "a") // has not sent its first PING
 	w.send(a, "PING\r\n")
-	if got := a.read(); !strings.Contains(got, `"cluster":"town"`) || strings.Contains(got, "connect_urls") {
+	if got := a.read(); !strings.Contains(got, `"cluster":"C"`) || strings.Contains(got, "connect_urls") {
 		t.Fatalf("got %q", got)
 	}
 	w.linkAll()
@@ -93,7 +93,7 @@ func TestClientsLearnWhereElseToConnect(t *testing.T) {
 }
 
 func TestEveryServerAnswersDiscovery(t *testing.T) {
-	w := newTown(t, 3)
+	w := newNetwork(t, 3)
 	w.linkAll()
 	s := w.open(1, "s")
 	w.send(s, "SUB inbox 1\r\nPUB find.servers inbox 0\r\n\r\n")
@@ -106,7 +106,7 @@ func TestEveryServerAnswersDiscovery(t *testing.T) {
 }
 
 func TestReceiversElsewhereSeeTheSubjectOfTheMessage(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	b := w.open(1, "a")
 	w.send(b, "SUB inbox.* 1\r\n")
@@ -116,7 +116,7 @@ func TestReceiversElsewhereSeeTheSubjectOfTheMessage(t *testing.T) {
 }
 
 func TestResponderElsewhereMayAnswerOnce(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	a, r := w.open(0, "a"), w.open(1, "r")
 	w.send(r, "SUB service 1\r\n")
@@ -130,7 +130,7 @@ func TestResponderElsewhereMayAnswerOnce(t *testing.T) {
 }
 
 func TestSlowPeerStallsThePublisherAndThenLosesMessages(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
 	w.send(b, "SUB x 1\r\n")
@@ -164,7 +164,7 @@ func TestSlowPeerStallsThePublisherAndThenLosesMessages(t *testing.T) {
 }
 
 func TestServersKnowOfClientsElsewhereThatFallBehind(t *testing.T) {
-	w := newTown(t, 3)
+	w := newNetwork(t, 3)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
 	w.send(b, "SUB x 1\r\nSUB y 2\r\n")
@@ -195,7 +195,7 @@ func TestServersKnowOfClientsElsewhereThatFallBehind(t *testing.T) {
 }
 
 func TestPublisherWaitsForAClientElsewhereThatIsAboutToBeClosed(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	a, b := w.open(0, "a"), w.open(1, "a")
 	w.send(b, "SUB x 1\r\n")
@@ -221,7 +221,7 @@ func TestPublisherWaitsForAClientElsewhereThatIsAboutToBeClosed(t *testing.T) {
 }
 
 func TestPeerInterestIsBounded(t *testing.T) {
-	w := newTown(t, 1)
+	w := newNetwork(t, 1)
 	e := w.servers[0]
 	p := e.peers.Begin(7, &peerwire.Hello{}, 0)
 	p.Interest.Count = interest.Max
@@ -251,7 +251,7 @@ func TestPeerInterestIsBounded(t *testing.T) {
 
 // wanted is a subscription of the naive model.
 type wanted struct {
-	client              *townsman
+	client              *testClient
 	account             string
 	pattern, queue, sid string
 }
@@ -259,9 +259,9 @@ type wanted struct {
 func TestClusterDeliversLikeANaiveSearch(t *testing.T) {
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 4))
-		w := newTown(t, 3)
-		var clients []*townsman
-		accounts := map[*townsman]string{}
+		w := newNetwork(t, 3)
+		var clients []*testClient
+		accounts := map[*testClient]string{}
 		for range 8 {
 			account := []string{"a", "a", "b"}[random.IntN(3)]
 			c := w.open(random.IntN(3), account)
@@ -294,7 +294,7 @@ func TestClusterDeliversLikeANaiveSearch(t *testing.T) {
 }
 
 // compare checks which subscriptions received the last message, which the client from published to the subject to.
-func (w *town) compare(where string, subs []wanted, to string, from *townsman, account string) {
+func (w *network) compare(where string, subs []wanted, to string, from *testClient, account string) {
 	w.t.Helper()
 	got := map[string]int{}
 	for id, c := range w.clients { // order-free: counts
@@ -352,8 +352,8 @@ func randomSubject(random *rand.Rand, pattern bool) string {
 }
 
 // neighbours are two servers of which one has a client for x that takes what it gets.
-func neighbours(t testing.TB) (w *town, message *route.Message) {
-	w = newTown(t, 2)
+func neighbours(t testing.TB) (w *network, message *route.Message) {
+	w = newNetwork(t, 2)
 	w.linkAll()
 	b := w.open(1, "a")
 	w.send(b, "SUB x 1\r\n")
@@ -361,15 +361,15 @@ func neighbours(t testing.TB) (w *town, message *route.Message) {
 }
 
 // pass has the first server route the message and the second one take it, without any frame but the message's.
-func (w *town) pass(m *route.Message, f *peerwire.Frame) {
+func (w *network) pass(m *route.Message, f *peerwire.Frame) {
 	first, second := w.servers[0], w.servers[1]
 	first.broker.named["A"].routes.Route(m.Subject, m)
-	frames := first.peers.Frames(townID(1))
+	frames := first.peers.Frames(serverID(1))
 	if err := peerwire.Parse(*frames, f); err != nil {
 		w.t.Fatal(err)
 	}
 	*frames = (*frames)[:0]
-	second.peers.Passed(second.peers.Get(townID(0)), f)
+	second.peers.Passed(second.peers.Get(serverID(0)), f)
 	second.broker.Deliver(nil, f)
 }
 

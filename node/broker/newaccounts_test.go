@@ -5,7 +5,7 @@ import "testing"
 // TestServersLearnOfAnAccountOneAfterTheOther adds an account by reloading one server after the other. A subscriber on the first gets
 // messages published on the second, and both drop a session's interest when it ends.
 func TestServersLearnOfAnAccountOneAfterTheOther(t *testing.T) {
-	w := newTown(t, 2)
+	w := newNetwork(t, 2)
 	w.linkAll()
 	learn := func(at int) {
 		b := w.servers[at].broker

@@ -16,11 +16,11 @@ import (
 
 // server is a server without JetStream: a broker and its peer sessions.
 type server struct {
-	town   *town
-	broker *Broker
-	peers  *peers.Table
-	hello  peerwire.Hello
-	logs   []event.LogLine
+	network *network
+	broker  *Broker
+	peers   *peers.Table
+	hello   peerwire.Hello
+	logs    []event.LogLine
 	// settling holds the callbacks that wait for a peer's answer, by query number.
 	settling map[uint64]settling
 	asked    uint64
@@ -31,12 +31,12 @@ type settling struct {
 	done   func()
 }
 
-func newServer(w *town, at int, url string, authenticator *auth.Authenticator) *server {
-	s := &server{town: w, settling: map[uint64]settling{}, hello: peerwire.Hello{ID: townID(at), ClientURLs: []string{url}}}
+func newServer(w *network, at int, url string, authenticator *auth.Authenticator) *server {
+	s := &server{network: w, settling: map[uint64]settling{}, hello: peerwire.Hello{ID: serverID(at), ClientURLs: []string{url}}}
 	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
 	s.broker = New(World{s, s, s, s, &seam.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
 		Sessions: session.Config{
-			Info: wire.Info{ServerID: "N", ServerName: "n", Proto: 1, Headers: true, Cluster: "town"}, Auth: authenticator,
+			Info: wire.Info{ServerID: "N", ServerName: "n", Proto: 1, Headers: true, Cluster: "C"}, Auth: authenticator,
 			Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 64 << 20,
 			AuthTimeoutNanos: 2e9, PingIntervalNanos: 120e9, PingOutstandingMax: 2, SystemAccount: "SYS",
 		},
@@ -57,14 +57,14 @@ func (s *server) Step(in *event.Input) {
 		if p != nil {
 			s.end(p)
 		}
-		s.broker.PeerUp(s.peers.Begin(in.Peer, in.Hello, s.town.now.Mono))
+		s.broker.PeerUp(s.peers.Begin(in.Peer, in.Hello, s.network.now.Mono))
 	case event.PeerDown:
 		if p != nil {
 			s.end(p)
 		}
 	case event.FromPeer:
 		if p != nil {
-			s.peers.Receive(p, in.Frames, s.town.now.Mono)
+			s.peers.Receive(p, in.Frames, s.network.now.Mono)
 		}
 	default:
 		s.broker.Step(in)
@@ -132,7 +132,7 @@ func (f *finder) Deliver(_ *route.Sub, m *route.Message) bool {
 	return true
 }
 
-func (s *server) Now() event.Time { return s.town.now }
+func (s *server) Now() event.Time { return s.network.now }
 func (s *server) Admit(string)    {}
 func (s *server) Log(level event.Level, text string) {
 	s.logs = append(s.logs, event.LogLine{Level: level, Text: text})

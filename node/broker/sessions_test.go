@@ -12,7 +12,7 @@ import (
 
 // carry delivers the oldest frames from one server to another. Frames of a session that the receiver has not begun yet wait; those of one
 // that it has ended are lost.
-func (w *town) carry(from, to int) bool {
+func (w *network) carry(from, to int) bool {
 	w.t.Helper()
 	at := slices.IndexFunc(w.held, func(p parcel) bool { return p.from == from && p.to == to })
 	if at < 0 {
@@ -25,28 +25,28 @@ func (w *town) carry(from, to int) bool {
 	}
 	w.held = slices.Delete(w.held, at, at+1)
 	if seen == p.session && w.up[to][from] {
-		w.step(to, event.Input{Kind: event.FromPeer, Peer: townID(from), Frames: p.frames})
+		w.step(to, event.Input{Kind: event.FromPeer, Peer: serverID(from), Frames: p.frames})
 	}
 	return true
 }
 
 // flip makes one server see the end of its session with another, or the start of the next.
-func (w *town) flip(at, other int) {
+func (w *network) flip(at, other int) {
 	w.t.Helper()
 	mine, theirs := w.session[[2]int{at, other}], w.session[[2]int{other, at}]
 	if w.up[at][other] {
 		w.up[at][other] = false
-		w.step(at, event.Input{Kind: event.PeerDown, Peer: townID(other)})
+		w.step(at, event.Input{Kind: event.PeerDown, Peer: serverID(other)})
 		return
 	}
 	w.session[[2]int{at, other}] = max(mine+1, theirs)
 	w.up[at][other] = true
 	hello := w.servers[other].hello
-	w.step(at, event.Input{Kind: event.PeerUp, Peer: townID(other), Hello: &hello})
+	w.step(at, event.Input{Kind: event.PeerUp, Peer: serverID(other), Hello: &hello})
 }
 
 // heal gives each pair of servers one session, and delivers all frames.
-func (w *town) heal() {
+func (w *network) heal() {
 	w.t.Helper()
 	for a := range w.servers {
 		for b := range a {
@@ -73,7 +73,7 @@ func (w *town) heal() {
 }
 
 // once checks that no subscription or queue group received a message twice.
-func (w *town) once(subs map[string]string) {
+func (w *network) once(subs map[string]string) {
 	w.t.Helper()
 	got := map[string]bool{}
 	for id, c := range w.clients { // order-free: any failure will do
@@ -99,9 +99,9 @@ func (w *town) once(subs map[string]string) {
 func TestInterestSurvivesSessionsThatServersSeeDifferently(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 7))
-		w := newTown(t, 3)
+		w := newNetwork(t, 3)
 		w.hold = true
-		var clients []*townsman
+		var clients []*testClient
 		for at := range 3 {
 			clients = append(clients, w.open(at, "a"), w.open(at, "a"))
 		}

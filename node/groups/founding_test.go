@@ -39,7 +39,7 @@ func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var servers []*server
 			for at := range c.servers {
-				s, err := start(t, at, Config{Cluster: "town", Expected: c.servers}, c.disks[at])
+				s, err := start(t, at, Config{Cluster: "C", Expected: c.servers}, c.disks[at])
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -19,7 +19,7 @@ import (
 // withStream is a server that has founded a catalog alone and has a stream.
 func withStream(t *testing.T) *server {
 	t.Helper()
-	s, err := start(t, 0, Config{Cluster: "town", Expected: 1}, nil)
+	s, err := start(t, 0, Config{Cluster: "C", Expected: 1}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 // TestCatalogSurvivesAPartialSnapshotInstall is about a replica that learns: its log has what it promised, and its
 // state is in memory.
 func TestCatalogSurvivesAPartialSnapshotInstall(t *testing.T) {
-	s, err := start(t, 1, Config{Cluster: "town", Expected: 3}, nil)
+	s, err := start(t, 1, Config{Cluster: "C", Expected: 3}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
 	for range 3 {
 		v.use()
 		if v.asleep.Load() {
-			t.Fatal("the log is in use and the sysmonDamper asleep")
+			t.Fatal("the log is in use but the damper is asleep")
 		}
 		v.use()
 		for !v.asleep.Load() {

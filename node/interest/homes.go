@@ -63,7 +63,7 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 // leave undoes TellHomes.
 func (x *Exchange) leave(id ident.Server) {
 	h := &x.homes
-	h.coreServers = slices.DeleteFunc(h.coreServers, func(guest ident.Server) bool { return guest == id })
+	h.coreServers = slices.DeleteFunc(h.coreServers, func(server ident.Server) bool { return server == id })
 	if len(h.coreServers) == 0 {
 		h.taken = nil
 	}
@@ -87,7 +87,7 @@ func (x *Exchange) ChangeHome(account, pattern string, by Home) {
 	if shown == before.shown(k) {
 		return
 	}
-	for _, guest := range h.coreServers {
-		x.named[account].announce(guest, &shown)
+	for _, server := range h.coreServers {
+		x.named[account].announce(server, &shown)
 	}
 }

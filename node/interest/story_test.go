@@ -20,7 +20,7 @@ import (
 //	pub SERVER SUBJECT [REPLY]  a client publishes
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		w := newTown()
+		w := newNetwork()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.log = nil
 			w.run(t, d)
@@ -30,7 +30,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func (w *town) run(t *testing.T, d *datadriven.TestData) {
+func (w *network) run(t *testing.T, d *datadriven.TestData) {
 	word := func(i int) string {
 		if i < len(d.CmdArgs) {
 			return d.CmdArgs[i].Key

@@ -15,7 +15,7 @@ func TestLargeInterestIsToldInBatches(t *testing.T) {
 	const patternBytes = 4000
 	const subs = 3 * ToldBytesMax / patternBytes
 	pattern := func(i int) string { return fmt.Sprintf("%07d", i) + strings.Repeat("q", patternBytes-7) }
-	w := newTown()
+	w := newNetwork()
 	w.open("a", true)
 	w.open("b", true)
 	a, b := w.servers["a"], w.servers["b"]

@@ -11,8 +11,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// town is a few servers, each with an account A. A link between two of them carries frames when the town is quiet.
-type town struct {
+// network is a few servers, each with an account A. A link between two of them carries frames when the network is quiet.
+type network struct {
 	servers map[string]*server
 	order   []*server
 	log     []string
@@ -20,7 +20,7 @@ type town struct {
 
 // server is one of them; its subscriptions write down what they get.
 type server struct {
-	town      *town
+	network   *network
 	name      string
 	id        ident.Server
 	jetStream bool
@@ -32,10 +32,10 @@ type server struct {
 	waiting   []func() // for servers to have dealt with everything
 }
 
-func newTown() *town { return &town{servers: map[string]*server{}} }
+func newNetwork() *network { return &network{servers: map[string]*server{}} }
 
-func (w *town) open(name string, jetStream bool) {
-	s := &server{town: w, name: name, id: ident.Server(len(w.order) + 1), jetStream: jetStream, subs: map[string]*route.Sub{}, homes: map[string]Home{}}
+func (w *network) open(name string, jetStream bool) {
+	s := &server{network: w, name: name, id: ident.Server(len(w.order) + 1), jetStream: jetStream, subs: map[string]*route.Sub{}, homes: map[string]Home{}}
 	s.table = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }, Take: s.take})
 	s.exchange = New(s, s.table)
 	s.routes = route.NewTable(rand.NewPCG(1, uint64(s.id)))
@@ -44,7 +44,7 @@ func (w *town) open(name string, jetStream bool) {
 	w.order = append(w.order, s)
 }
 
-func (w *town) link(a, b *server) {
+func (w *network) link(a, b *server) {
 	for _, side := range [][2]*server{{a, b}, {b, a}} {
 		s, other := side[0], side[1]
 		p := s.table.Begin(other.id, &peerwire.Hello{Name: other.name, JetStream: other.jetStream}, 1)
@@ -55,7 +55,7 @@ func (w *town) link(a, b *server) {
 	}
 }
 
-func (w *town) cut(a, b *server) {
+func (w *network) cut(a, b *server) {
 	for _, side := range [][2]*server{{a, b}, {b, a}} {
 		p := side[0].table.Get(side[1].id)
 		side[0].table.End(p)
@@ -64,7 +64,7 @@ func (w *town) cut(a, b *server) {
 }
 
 // settle delivers frames until none are left.
-func (w *town) settle() {
+func (w *network) settle() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.order {
@@ -111,7 +111,7 @@ func (s *server) Deliver(sub *route.Sub, m *route.Message) bool {
 }
 
 func (s *server) say(format string, args ...any) {
-	s.town.log = append(s.town.log, s.name+": "+fmt.Sprintf(format, args...))
+	s.network.log = append(s.network.log, s.name+": "+fmt.Sprintf(format, args...))
 }
 
 func (s *server) Stall(ident.Conn)                    { s.say("the publisher is slowed down") }

@@ -19,15 +19,15 @@ const (
 	message = 1 << 20 // bytes of the payload of each message
 )
 
-// town is a server with its table, and the others as bytes in both directions.
-type town struct {
+// network is a server with its table, and the others as bytes in both directions.
+type network struct {
 	table *Table
 	mono  int64
 	log   []string
 }
 
-func newTown() *town {
-	w := &town{mono: second}
+func newNetwork() *network {
+	w := &network{mono: second}
 	w.table = New(Config{
 		Log:    func(_ event.Level, text string) { w.log = append(w.log, "log: "+text) },
 		Buffer: func() []byte { return nil },
@@ -36,7 +36,7 @@ func newTown() *town {
 	return w
 }
 
-func (w *town) take(p *Peer, f *peerwire.Frame) error {
+func (w *network) take(p *Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Msg:
 		w.table.Passed(p, f)
@@ -50,7 +50,7 @@ func (w *town) take(p *Peer, f *peerwire.Frame) error {
 }
 
 // flush ends a step and says what leaves with it.
-func (w *town) flush() {
+func (w *network) flush() {
 	var out event.Outputs
 	w.table.Flush(&out)
 	for _, o := range out.Peers {
@@ -87,7 +87,7 @@ func (w *town) flush() {
 //	heard ID                 prints how long ago something came from the server
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		w := newTown()
+		w := newNetwork()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.log = nil
 			w.run(t, d)
@@ -97,7 +97,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func (w *town) run(t *testing.T, d *datadriven.TestData) {
+func (w *network) run(t *testing.T, d *datadriven.TestData) {
 	number := func(i int) int {
 		n, err := strconv.Atoi(d.CmdArgs[i].Key)
 		if err != nil {

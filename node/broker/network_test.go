@@ -11,12 +11,12 @@ import (
 	"weir/transport/wire"
 )
 
-// town is a few servers without streams whose frames arrive at once, and their clients.
-type town struct {
+// network is a few servers without streams whose frames arrive at once, and their clients.
+type network struct {
 	t       testing.TB
 	servers []*server
 	up      [][]bool
-	clients map[ident.Conn]*townsman
+	clients map[ident.Conn]*testClient
 	now     event.Time
 	last    ident.Conn
 	// hold holds frames back.
@@ -28,8 +28,8 @@ type town struct {
 	logs    []string
 }
 
-// townsman is a client: a parser for its input and a buffer for its output.
-type townsman struct {
+// testClient is a client: a parser for its input and a buffer for its output.
+type testClient struct {
 	id     ident.Conn
 	at     int
 	parser *wire.Parser
@@ -39,11 +39,11 @@ type townsman struct {
 	unread int
 }
 
-func townID(at int) ident.Server { return ident.Server(100 + at) }
+func serverID(at int) ident.Server { return ident.Server(100 + at) }
 
-func newTown(t testing.TB, servers int) *town {
+func newNetwork(t testing.TB, servers int) *network {
 	t.Helper()
-	town := &town{t: t, clients: map[ident.Conn]*townsman{}, orders: map[ident.Conn]event.ConnOut{}, session: map[[2]int]int{}, now: event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}}
+	network := &network{t: t, clients: map[ident.Conn]*testClient{}, orders: map[ident.Conn]event.ConnOut{}, session: map[[2]int]int{}, now: event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}}
 	responder, err := auth.NewPermissions(auth.PermissionsConfig{
 		Publish: auth.Rules{Deny: []string{">"}}, Subscribe: auth.Rules{Allow: []string{"service"}}, Responses: &auth.Responses{Max: 1},
 	})
@@ -61,10 +61,10 @@ func newTown(t testing.TB, servers int) *town {
 			t.Fatal(err)
 		}
 		url := fmt.Sprintf("10.0.0.%d:4222", servers-at)
-		town.servers = append(town.servers, newServer(town, at, url, authenticator))
-		town.up = append(town.up, make([]bool, servers))
+		network.servers = append(network.servers, newServer(network, at, url, authenticator))
+		network.up = append(network.up, make([]bool, servers))
 	}
-	return town
+	return network
 }
 
 // parcel is a batch of frames in flight.
@@ -75,14 +75,14 @@ type parcel struct {
 }
 
 // step gives one server an input and runs all resulting work.
-func (w *town) step(at int, in event.Input) {
+func (w *network) step(at int, in event.Input) {
 	w.t.Helper()
 	w.servers[at].Step(&in)
 	w.settle(at)
 }
 
 // settle runs all work that results from the servers' inputs.
-func (w *town) settle(servers ...int) {
+func (w *network) settle(servers ...int) {
 	w.t.Helper()
 	var way []parcel
 	for _, at := range servers {
@@ -98,23 +98,23 @@ func (w *town) settle(servers ...int) {
 			w.held = append(w.held, p)
 			continue
 		}
-		w.servers[p.to].Step(&event.Input{Kind: event.FromPeer, Peer: townID(p.from), Frames: p.frames})
+		w.servers[p.to].Step(&event.Input{Kind: event.FromPeer, Peer: serverID(p.from), Frames: p.frames})
 		way = w.finish(p.to, way)
 	}
 }
 
 // release lets frames arrive that were held back.
-func (w *town) release() {
+func (w *network) release() {
 	w.t.Helper()
 	w.hold = false
 	for _, p := range w.held {
-		w.step(p.to, event.Input{Kind: event.FromPeer, Peer: townID(p.from), Frames: p.frames})
+		w.step(p.to, event.Input{Kind: event.FromPeer, Peer: serverID(p.from), Frames: p.frames})
 	}
 	w.held = nil
 }
 
 // finish delivers a server's output to its clients, and queues its frames for peers.
-func (w *town) finish(at int, way []parcel) []parcel {
+func (w *network) finish(at int, way []parcel) []parcel {
 	var out event.Outputs
 	w.servers[at].Finish(&out)
 	for _, o := range out.Conns {
@@ -140,14 +140,14 @@ func (w *town) finish(at int, way []parcel) []parcel {
 }
 
 // link begins or ends the session of two servers.
-func (w *town) link(a, b int, up bool) {
+func (w *network) link(a, b int, up bool) {
 	w.t.Helper()
 	if a == b || w.up[a][b] == up {
 		return
 	}
 	w.up[a][b], w.up[b][a] = up, up
 	for _, pair := range [][2]int{{a, b}, {b, a}} {
-		in := event.Input{Kind: event.PeerDown, Peer: townID(pair[1])}
+		in := event.Input{Kind: event.PeerDown, Peer: serverID(pair[1])}
 		if up {
 			hello := w.servers[pair[1]].hello
 			in.Kind, in.Hello = event.PeerUp, &hello
@@ -158,7 +158,7 @@ func (w *town) link(a, b int, up bool) {
 }
 
 // linkAll begins all sessions.
-func (w *town) linkAll() {
+func (w *network) linkAll() {
 	w.t.Helper()
 	for a := range w.servers {
 		for b := range a {
@@ -168,10 +168,10 @@ func (w *town) linkAll() {
 }
 
 // open connects a client of the account.
-func (w *town) open(at int, user string) *townsman {
+func (w *network) open(at int, user string) *testClient {
 	w.t.Helper()
 	w.last++
-	c := &townsman{id: w.last, at: at, parser: wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})}
+	c := &testClient{id: w.last, at: at, parser: wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20})}
 	w.clients[c.id] = c
 	w.step(at, event.Input{Kind: event.Opened, Conn: c.id, Text: "127.0.0.1:5000"})
 	w.send(c, `CONNECT {"verbose":false,"headers":true,"no_responders":true,"protocol":1,"user":"`+user+`","pass":"`+user+`"}`+"\r\n")
@@ -179,7 +179,7 @@ func (w *town) open(at int, user string) *townsman {
 	return c
 }
 
-func (w *town) send(c *townsman, text string) {
+func (w *network) send(c *testClient, text string) {
 	w.t.Helper()
 	ops, used, err := c.parser.Feed([]byte(text), nil)
 	if err != nil || used != len(text) {
@@ -188,13 +188,13 @@ func (w *town) send(c *townsman, text string) {
 	w.step(c.at, event.Input{Kind: event.Ops, Conn: c.id, Ops: ops})
 }
 
-func (c *townsman) read() string {
+func (c *testClient) read() string {
 	text := c.text.String()
 	c.text.Reset()
 	return text
 }
 
-func (c *townsman) expect(t *testing.T, want string) {
+func (c *testClient) expect(t *testing.T, want string) {
 	t.Helper()
 	if got := c.read(); got != want {
 		t.Errorf("client %d at server %d got %q, want %q", c.id, c.at, got, want)
