@@ -321,7 +321,8 @@ func (m *Monitor) checkChange(group ident.Group, e *wal.Entry) {
 	}
 	id := c.Member.Server
 	l := m.checker.ledgers.logs[ledgerKey{m.checker.servers[id], m.checker.disks[id], group}]
-	if c.Kind == replica.Promote && before.index > 0 && l != nil && !l.holds(before.index, before.term) {
+	// The leader cannot know that the learner's disk has silently lost an entry since it was acknowledged.
+	if c.Kind == replica.Promote && l != nil && before.index > l.beforeLoss && !l.holds(before.index, before.term) {
 		m.checker.Violate("promoted-unaware", "group %d: node %d gives replica %d a vote, which has not entry %d in its log", group, m.Index, c.Member.ID, before.index)
 	}
 }

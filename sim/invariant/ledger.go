@@ -26,6 +26,8 @@ type ledger struct {
 	entries []ledgerEntry
 	hard    wal.HardState // the newest one that is durable
 	meta    string        // identifies the replica
+	// beforeLoss is the last index that was durable before the disk silently lost data. A leader may still rely on it.
+	beforeLoss uint64
 }
 
 // ledgerEntry is one log entry. An entry lost in a crash stays in the ledger until it is overwritten or the log is

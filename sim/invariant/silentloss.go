@@ -138,15 +138,19 @@ func holdsEntry(g *wal.Group, index, term uint64) bool {
 	return false
 }
 
-// forget clears the ledgers of groups that the disk has silently lost altogether.
+// forget notes how far each log reached before a silent loss, and clears the ledgers of groups that are lost altogether.
 func (m *Monitor) forget(found *wal.Recovered) {
 	if !m.Forgot {
 		return
 	}
 	for key, l := range m.checker.ledgers.logs { // order-free: changes each by itself
-		if key.machine == m.Index && key.wipes == m.Wipes && !lossDetected(m.Disk, found, key.group) &&
-			!slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return g.ID == key.group }) {
-			*l = ledger{}
+		if key.machine != m.Index || key.wipes != m.Wipes {
+			continue
+		}
+		last, _ := l.lastSynced()
+		l.beforeLoss = max(l.beforeLoss, last)
+		if !lossDetected(m.Disk, found, key.group) && !slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return g.ID == key.group }) {
+			*l = ledger{beforeLoss: l.beforeLoss}
 		}
 	}
 }
