@@ -26,13 +26,20 @@ type Sourcing struct {
 	replicas    int
 	published   uint64
 	mirrored    uint64 // the newest message that readThroughMirror has seen
-	republished map[string]bool
+	republished map[arrival]bool
+}
+
+// arrival is a republished message at one server. A client that moves may meet a message again, because the copy for its new server
+// was delayed on the way there.
+type arrival struct {
+	seq    string
+	server int
 }
 
 // StartSourcing runs p.Sourcing with one client in the account of the origin and one in that of the copy.
 func StartSourcing(origin, copier Client, p *plan.Plan) *Sourcing {
 	s := &Sourcing{
-		script: script{client: copier}, origin: script{client: origin}, spec: p.Sourcing, replicas: p.SafeReplicas(), republished: map[string]bool{},
+		script: script{client: copier}, origin: script{client: origin}, spec: p.Sourcing, replicas: p.SafeReplicas(), republished: map[arrival]bool{},
 	}
 	config := object{
 		"name": plan.Origin, "subjects": []string{plan.Origin + ".*"}, "retention": s.spec.Retention, "num_replicas": s.replicas,
@@ -167,8 +174,9 @@ func (s *Sourcing) publish(attempt int) {
 func (s *Sourcing) checkRepublished(m *answer) {
 	seq := answers.Field(m.Header, "Nats-Sequence")
 	s.expect(seq == string(m.Payload), "republish", "message %s was republished with sequence %q", m.Payload, seq)
-	s.expect(!s.republished[seq], "republish", "message %s was republished twice", seq)
-	s.republished[seq] = true
+	at := arrival{seq, s.origin.client.Server()}
+	s.expect(!s.republished[at], "republish", "message %s was republished twice", seq)
+	s.republished[at] = true
 }
 
 // awaitCopy waits until the copy is complete and the origin has released what it should.
