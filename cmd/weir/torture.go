@@ -18,6 +18,21 @@ import (
 	"weir/cmd/internal/torture"
 )
 
+const tortureHelp = "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +
+	"lets clients of nats.go publish, read, use a bucket, watch it and consume, while servers are killed, paused, cut\n" +
+	"off and asked to step down. Some clients stay with one server whatever happens to it, and go on to read, write and\n" +
+	"acknowledge there: this exposes a deposed leader that still answers while its successor accepts writes.\n" +
+	"Alongside, users and limits change by reload, and hostile clients of another account come and go.\n" +
+	"Then everything heals, the streams are read back from every replica, and the history is judged: linearizable,\n" +
+	"nothing acknowledged lost, no message id stored twice, nothing delivered again after a confirmed acknowledgement.\n" +
+	"The seed draws the schedule of faults; processes, network and disk are real, so equal seeds do not make equal runs.\n" +
+	"Faults stop if a server exits unexpectedly. The exit code is 1 if a check fails; then history.jsonl, the\n" +
+	"logs of the servers and Porcupine's pictures are in the directory.\n\n" +
+	programHelp + "With --hostile there are no faults other than the hostile clients, which try to exhaust the servers. The run compares\n" +
+	"the first account's performance with and without them: it must keep half of its throughput, and its p99 latency\n" +
+	"may grow at most fivefold. The hostile clients run at a lower priority, because a real attacker uses a separate\n" +
+	"machine: the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  "
+
 // tortureCommand runs a real cluster under faults and judges it.
 func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
@@ -25,20 +40,8 @@ func tortureCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
 		Short: "Run a real cluster under clients and faults, and judge what the clients saw",
-		Long: "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +
-			"lets clients of nats.go publish, read, use a bucket, watch it and consume, while servers are killed, paused, cut\n" +
-			"off and asked to step down. Some clients stay with one server whatever happens to it, and go on to read, write and\n" +
-			"acknowledge there: this exposes a deposed leader that still answers while its successor accepts writes.\n" +
-			"Then everything heals, the streams are read back from every replica, and the history is judged: linearizable,\n" +
-			"nothing acknowledged lost, no message id stored twice, nothing delivered again after a confirmed acknowledgement.\n" +
-			"The seed draws the schedule of faults; processes, network and disk are real, so equal seeds do not make equal runs.\n" +
-			"Faults stop if a server exits unexpectedly. The exit code is 1 if a check fails; then history.jsonl, the\n" +
-			"logs of the servers and Porcupine's pictures are in the directory.\n\n" +
-			programHelp + "With --hostile there are no faults, but clients of another account that try to exhaust the servers. The run compares\n" +
-			"the first account's performance with and without them: it must keep half of its throughput, and its p99 latency\n" +
-			"may grow at most fivefold. The hostile clients run at a lower priority, because a real attacker uses a separate\n" +
-			"machine: the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  " + strings.Join(nemesis.Kinds(), " "),
-		Args: programArgs,
+		Long:  tortureHelp + strings.Join(nemesis.Kinds(), " "),
+		Args:  programArgs,
 		RunE: func(c *cobra.Command, program []string) error {
 			self, err := os.Executable()
 			if err != nil {
@@ -51,6 +54,7 @@ func tortureCommand() *cobra.Command {
 				o.Nemesis.Seed = uint64(time.Now().UnixNano())
 			}
 			o.Cluster.Command = []string{binary, "serve"}
+			o.Nemesis.Attack = []string{self, c.Name(), attackName}
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			// A first signal ends the faults early; a second one ends everything at once.
@@ -59,7 +63,7 @@ func tortureCommand() *cobra.Command {
 				return withProgram(ctx, o, program)
 			}
 			if hostile {
-				return withHostileClients(ctx, o, []string{self, c.Name(), attackName})
+				return withHostileClients(ctx, o)
 			}
 			report, err := torture.Run(ctx, o)
 			if err != nil {
@@ -104,8 +108,8 @@ func attackCommand() *cobra.Command {
 }
 
 // withHostileClients runs servers under hostile clients, and prints what the clients of another account noticed.
-func withHostileClients(ctx context.Context, o torture.Options, attack []string) error {
-	report, err := siege.Compare(ctx, siege.Options{Cluster: o.Cluster, Duration: o.Duration, Seed: o.Nemesis.Seed, Out: o.Out, Attack: attack})
+func withHostileClients(ctx context.Context, o torture.Options) error {
+	report, err := siege.Compare(ctx, siege.Options{Cluster: o.Cluster, Duration: o.Duration, Seed: o.Nemesis.Seed, Out: o.Out, Attack: o.Nemesis.Attack})
 	if err != nil {
 		return err
 	}

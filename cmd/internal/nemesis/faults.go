@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"weir/cmd/internal/siege"
 	"weir/cmd/internal/testbed"
 )
 
@@ -22,6 +23,9 @@ const (
 	flapEvery = 300 * time.Millisecond
 )
 
+// Hostile is the kind of fault that needs Options.Attack.
+const Hostile = "hostile"
+
 // kinds are all kinds of faults.
 var kinds = []kind{
 	{"kill", 10, 1, false, func(n *Nemesis, f fault) (string, func() error, error) { return n.kill(n.some(f, 1)) }},
@@ -30,7 +34,8 @@ var kinds = []kind{
 	{"kill-all", 5, 1, false, func(n *Nemesis, f fault) (string, func() error, error) { return n.killMany(f, len(n.cluster.Servers)) }},
 	{"restart", 5, 1, false, (*Nemesis).restart},
 	{"restart-in-storm", 5, 1, false, (*Nemesis).restartInStorm},
-	{"reload", 2, 1, true, (*Nemesis).reload},
+	{"reload", 4, 1, true, (*Nemesis).reload},
+	{Hostile, 8, 1, true, (*Nemesis).attack},
 	{"pause", 6, 1, false, func(n *Nemesis, f fault) (string, func() error, error) { return n.pause(n.some(f, 1)) }},
 	{"pause-leader", 12, 1, false, func(n *Nemesis, f fault) (string, func() error, error) { return n.pause([]int{n.leader(f)}) }},
 	{"isolate", 6, 2, false, func(n *Nemesis, f fault) (string, func() error, error) { return n.apartFrom(n.some(f, 1)) }},
@@ -93,11 +98,32 @@ func (n *Nemesis) startStorm(f fault) {
 	time.Sleep(time.Duration(f.at % uint64(stormMax)))
 }
 
-// reload makes a server reload its unchanged configuration.
+// reload changes the users and limits of a running server.
 func (n *Nemesis) reload(f fault) (string, func() error, error) {
 	s := n.cluster.Servers[n.some(f, 1)[0]]
-	s.Signal(syscall.SIGHUP)
-	return s.Name, nil, nil
+	err := s.Reconfigure()
+	if rejected := s.CheckReloads(); rejected != nil {
+		n.observer.Failed(rejected)
+	}
+	return s.Name, nil, err
+}
+
+// attack lets hostile clients of another account loose on all servers.
+func (n *Nemesis) attack(f fault) (string, func() error, error) {
+	if len(n.attacker) == 0 {
+		return "", nil, errors.ErrUnsupported
+	}
+	clients, err := siege.Attack(n.cluster, n.attacker, nil, f.at)
+	if err != nil {
+		return "clients", nil, err
+	}
+	return "clients", func() error {
+		done, err := clients.Close()
+		if err == nil {
+			n.observer.Logf("hostile clients leave after %d operations", done.Count())
+		}
+		return err
+	}, nil
 }
 
 // restart gracefully restarts a server.

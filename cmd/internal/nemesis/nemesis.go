@@ -1,7 +1,7 @@
 //go:build unix
 
-// Package nemesis injects faults into a testbed cluster: it kills, pauses and partitions servers, damages their data, and
-// requests changes of leaders and replicas. Equal seeds draw equal schedules of faults.
+// Package nemesis injects faults into a testbed cluster: it kills, pauses and partitions servers, damages their data, changes
+// their configuration, sends hostile clients, and requests changes of leaders and replicas. Equal seeds draw equal schedules of faults.
 //
 // The package knows nothing about the clients of the cluster. A Workload tells it which streams to aim at.
 package nemesis
@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/siege"
 	"weir/cmd/internal/testbed"
 )
 
@@ -26,6 +27,15 @@ type Options struct {
 	Faults []string
 	// Quiet is the mean time between the end of a fault and the next one, Hold the mean duration of a fault.
 	Quiet, Hold time.Duration
+	// Attack is a command that calls siege.Run. Without one, Hostile faults are skipped.
+	Attack []string
+}
+
+// Prepare adds what the faults need to the options of a cluster that is yet to be created.
+func (o *Options) Prepare(cluster *testbed.Options) {
+	if len(o.Attack) > 0 && o.Wants(Hostile) {
+		siege.AddTenant(cluster)
+	}
 }
 
 // Workload describes what the clients of the cluster use, in the account of testbed.AppUser. Its methods are called
@@ -52,7 +62,7 @@ type Observer interface {
 	Changed(quorum bool, cause string)
 	// Scaling reports whether a stream is scaled down, so that it may be unavailable although a majority works.
 	Scaling(on bool)
-	// Failed reports that a server could not be started or stopped.
+	// Failed reports that a server could not be started, stopped or reloaded.
 	Failed(err error)
 	// Overdue reports that the cluster did not repair destroyed data in time.
 	Overdue(err error)
@@ -73,7 +83,7 @@ type kind struct {
 	weight int
 	// nodes is how many servers a cluster needs for it.
 	nodes int
-	// asks marks an administrative request, which breaks nothing and may overlap other faults.
+	// asks marks a fault that only makes requests. It breaks nothing and may overlap other faults.
 	asks bool
 	// begin injects the fault, names its targets, and returns a function that ends it.
 	begin func(n *Nemesis, f fault) (what string, end func() error, err error)
@@ -94,12 +104,13 @@ type schedule struct {
 	quiet, hold time.Duration
 }
 
-// Nemesis follows two schedules side by side: one of faults that break something, one of administrative requests.
+// Nemesis follows two schedules side by side: one of faults that break something, one of requests.
 type Nemesis struct {
 	cluster  *testbed.Cluster
 	workload Workload
 	observer Observer
 	seed     uint64
+	attacker []string
 	breaks   schedule
 	asks     schedule
 
@@ -113,7 +124,7 @@ type Nemesis struct {
 
 // New returns a nemesis for the cluster.
 func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observer) *Nemesis {
-	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed}
+	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack}
 	n.breaks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 1)), quiet: o.Quiet, hold: o.Hold}
 	n.asks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 2)), quiet: askEvery * o.Quiet, hold: o.Hold}
 	for _, k := range kinds {
@@ -130,7 +141,7 @@ func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observ
 	return n
 }
 
-// askEvery is how many times rarer administrative requests are than other faults.
+// askEvery is how many times rarer requests are than other faults.
 const askEvery = 3
 
 // Wants reports whether faults of the kind are enabled.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -44,9 +43,10 @@ const (
 	breathFor = 3 * time.Second
 )
 
-// tenant is the account of the hostile clients in the configuration of a server.
-func tenant() string {
-	return fmt.Sprintf("  TENANT { jetstream { max_mem: %d, max_file: %d, max_streams: 100, max_consumers: 1000 }, limits { max_connections: %d }, "+
+// AddTenant adds the account of the hostile clients to the configuration of a cluster, and bounds what they may leave unread.
+func AddTenant(o *testbed.Options) {
+	o.Settings += fmt.Sprintf("\nmax_pending: %d", pendingMax)
+	o.Accounts += fmt.Sprintf("\n  TENANT { jetstream { max_mem: %d, max_file: %d, max_streams: 100, max_consumers: 1000 }, limits { max_connections: %d }, "+
 		"users: [ { user: %s, password: %s } ] }", tenantMemory, tenantFile, tenantConnections, User, User)
 }
 
@@ -127,7 +127,7 @@ func Compare(ctx context.Context, o Options) (*Report, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	o.Cluster.Accounts, o.Cluster.Settings = tenant(), fmt.Sprintf("max_pending: %d", pendingMax)
+	AddTenant(&o.Cluster)
 	o.Cluster.Crashed = func(string) { cancel() }
 	r := &run{options: o, started: time.Now()}
 	report := &Report{Seed: o.Seed, Dir: o.Cluster.Dir}
@@ -183,14 +183,7 @@ func (r *run) besiege(ctx context.Context, report *Report) (err error) {
 
 // attack runs hostile clients against all servers for a while.
 func (r *run) attack(ctx context.Context, v *victim, report *Report, d time.Duration) error {
-	cmd := exec.Command(r.options.Attack[0], r.options.Attack[1:]...)
-	cmd.Env = append(os.Environ(), r.options.Cluster.Env...)
-	cmd.SysProcAttr = testbed.OwnProcessGroup()
-	var servers []string
-	for i := range r.options.Cluster.Nodes {
-		servers = append(servers, r.cluster.Servers[i].Client)
-	}
-	attack, err := Start(cmd, r.options.Seed+report.attacks, servers)
+	attack, err := Attack(r.cluster, r.options.Attack, r.options.Cluster.Env, r.options.Seed+report.attacks)
 	if err != nil {
 		return err
 	}

@@ -7,12 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"weir/cmd/internal/testbed"
 )
 
 // Process is the parent's handle to a process with hostile clients.
@@ -41,6 +44,19 @@ type Total struct {
 // lowerBy is how much nicer than the servers the process is. When processors are short it gets a third of what a server gets. With less
 // than that it would hardly attack on a busy machine, and the run would show nothing.
 const lowerBy = 5
+
+// Attack starts hostile clients of all servers of a cluster that was configured with AddTenant. The command has to call Run; env is added
+// to its environment.
+func Attack(cluster *testbed.Cluster, command, env []string, seed uint64) (*Process, error) {
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Env = append(os.Environ(), env...)
+	cmd.SysProcAttr = testbed.OwnProcessGroup()
+	var servers []string
+	for _, s := range cluster.Servers {
+		servers = append(servers, s.Client)
+	}
+	return Start(cmd, seed, servers)
+}
 
 // Start starts a process with hostile clients of servers. It runs the command cmd, with its environment and attributes, which has to call Run
 // with the arguments that follow those of cmd.
@@ -91,17 +107,20 @@ func (a *Record) Add(o *Record) {
 	a.Used += o.Used
 }
 
+// Count returns the number of operations.
+func (a *Record) Count() (count int) {
+	for _, t := range a.Totals {
+		count += t.Count
+	}
+	return count
+}
+
 // slowShown is how many kinds of operations the table has.
 const slowShown = 12
 
 // String is the table of the operations that took longest.
 func (a *Record) String() string {
-	count := 0
-	var names []string
-	for name, t := range a.Totals {
-		count += t.Count
-		names = append(names, name)
-	}
+	names := slices.Collect(maps.Keys(a.Totals))
 	slices.SortFunc(names, func(x, y string) int {
 		if order := int(a.Totals[y].Slowest - a.Totals[x].Slowest); order != 0 {
 			return order
@@ -109,7 +128,7 @@ func (a *Record) String() string {
 		return strings.Compare(x, y)
 	})
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d hostile operations, for which their clients used %v of processor time; until the server took the next one of the same client:\n", count, a.Used.Round(time.Second/10))
+	fmt.Fprintf(&b, "%d hostile operations, for which their clients used %v of processor time; until the server took the next one of the same client:\n", a.Count(), a.Used.Round(time.Second/10))
 	for _, name := range names[:min(len(names), slowShown)] {
 		t := a.Totals[name]
 		fmt.Fprintf(&b, "%10v  %6d x %s\n", t.Slowest.Round(time.Millisecond), t.Count, name)

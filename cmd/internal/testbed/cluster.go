@@ -95,7 +95,7 @@ func New(o Options) (*Cluster, error) {
 		if err := os.MkdirAll(s.dir, 0o755); err != nil {
 			return nil, errors.Join(err, net.close())
 		}
-		if err := os.WriteFile(s.configFile(), []byte(c.config(s)), 0o600); err != nil {
+		if err := os.WriteFile(s.configFile(), []byte(c.config(s, 0)), 0o600); err != nil {
 			return nil, errors.Join(err, net.close())
 		}
 	}
@@ -105,16 +105,20 @@ func New(o Options) (*Cluster, error) {
 // ServerName returns the name of server i.
 func ServerName(i int) string { return fmt.Sprintf("n%d", i+1) }
 
-// config returns the configuration file of a server.
-func (c *Cluster) config(s *Server) string {
+// config returns the configuration file of a server. Revisions differ in one user and in limits that no client reaches.
+func (c *Cluster) config(s *Server, revision int) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	at := c.net.place(s.index)
 	line("server_name: %s\nlisten: %q\nhttp: %q", s.Name, at.client, at.monitor)
 	line("jetstream { store_dir: %q }", s.DataDir())
-	line("accounts {\n  APP { jetstream: enabled, users: [ { user: %s, password: %s } ] }", AppUser, AppUser)
+	line("accounts {\n  APP { jetstream: enabled, users: [ { user: %s, password: %[1]s }, { user: %s, password: %[2]s } ] }",
+		AppUser, revisionUser(revision))
 	line("  SYS { users: [ { user: %s, password: %s } ] }\n%s\n}", SystemUser, SystemUser, c.options.Accounts)
 	line("system_account: SYS\nno_auth_user: %s\n%s", AppUser, c.options.Settings)
+	if revision > 0 {
+		line("max_connections: %d\nmax_payload: %d", 10_000+revision, 1<<20+revision)
+	}
 	if c.options.Nodes == 1 {
 		return b.String()
 	}

@@ -36,6 +36,8 @@ type Server struct {
 	exited chan struct{} // closed when cmd has exited
 	wanted bool          // an exit of cmd counts as a crash
 	paused bool
+
+	revision int // of the configuration file; only Reconfigure uses it
 }
 
 // DataDir returns the server's store directory.

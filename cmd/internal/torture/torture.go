@@ -86,6 +86,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.Nemesis.Prepare(&o.Cluster)
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
 	r := &run{options: o, started: time.Now(), log: newRecorder(), outages: newOutages(), storm: make(chan struct{}, stormers)}

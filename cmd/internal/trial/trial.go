@@ -28,7 +28,7 @@ type Options struct {
 	Program []string
 	// Cluster configures the servers. If its Dir is empty, a temporary one is used, and removed if the program succeeds.
 	Cluster testbed.Options
-	// Nemesis configures the faults. If it names none, all but the destructive ones are used.
+	// Nemesis configures the faults. If it names none, all but the optional ones are used.
 	Nemesis nemesis.Options
 	// Duration is how long faults happen at most. The program may run longer.
 	Duration time.Duration
@@ -36,8 +36,8 @@ type Options struct {
 	Out io.Writer
 }
 
-// destructive faults would lose a stream that has a single replica, or change the configuration that the program chose.
-var destructive = []string{"wipe", "rot", "scale"}
+// optional faults would lose a stream that has a single replica, change the configuration that the program chose, or lower max_pending.
+var optional = []string{"wipe", "rot", "scale", nemesis.Hostile}
 
 const (
 	// startMax is how long the cluster may take to serve.
@@ -68,12 +68,13 @@ func Run(ctx context.Context, o Options) (code int, err error) {
 		}
 	}
 	if len(o.Nemesis.Faults) == 0 {
-		o.Nemesis.Faults = slices.DeleteFunc(nemesis.Kinds(), func(kind string) bool { return slices.Contains(destructive, kind) })
+		o.Nemesis.Faults = slices.DeleteFunc(nemesis.Kinds(), func(kind string) bool { return slices.Contains(optional, kind) })
 	}
 	temporary, err := o.Cluster.PrepareDir("weir-torture-")
 	if err != nil {
 		return 0, err
 	}
+	o.Nemesis.Prepare(&o.Cluster)
 	t := &trial{options: o, started: time.Now()}
 	o.Cluster.Crashed = func(description string) { t.Failed(errors.New(description)) }
 	cluster, err := testbed.New(o.Cluster)
