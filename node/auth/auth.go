@@ -370,7 +370,7 @@ func (a *Authenticator) user(d *policy, j *Judgement) *account {
 	if d.own != nil {
 		users, byCert = d.own, d.ownByCert
 	}
-	if (a.nkeys || d.own != nil) && d.token == nil && d.only == nil && c.Nkey != "" {
+	if a.byKey(d, c) {
 		user := users[c.Nkey]
 		if user == nil || !user.nkey || !signed(c.Nkey, p.Nonce, c.Sig) {
 			return nil
@@ -389,6 +389,11 @@ func (a *Authenticator) user(d *policy, j *Judgement) *account {
 		return nil
 	}
 	return user
+}
+
+// byKey reports whether the client is authenticated by its signature. Leaf nodes may have keys although no client has one.
+func (a *Authenticator) byKey(d *policy, c *wire.Connect) bool {
+	return (a.nkeys || d.own != nil) && d.token == nil && d.only == nil && c.Nkey != ""
 }
 
 // claimed returns the user that the client names, or nil, and the secret that it presents.

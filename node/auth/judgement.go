@@ -55,7 +55,7 @@ func (j *Judgement) Costly() bool {
 	if !d.required {
 		return false
 	}
-	if j.by.nkeys && j.connect.Nkey != "" {
+	if j.by.byKey(d, &j.connect) {
 		return true
 	}
 	user, given := j.by.claimed(d, &j.connect)
