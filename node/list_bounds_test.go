@@ -1,10 +1,12 @@
 package node_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/node/delivery"
 	"weir/node/event"
 )
 
@@ -56,5 +58,59 @@ func TestRequestWithTooManyValuesIsNotDecoded(t *testing.T) {
 	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jsapi.RequestValuesMax)+`{}]}`)
 	if got, _ := r.awaitAnswer(); !strings.Contains(got, "strings and objects") {
 		t.Errorf("got %.200q", got)
+	}
+}
+
+// TestConsumersAroundTheirBounds adds consumers one by one, past the default limit and the sizes of both kinds of pages.
+func TestConsumersAroundTheirBounds(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	ask := func(to, body string) string {
+		r.pub(1, "$JS.API."+to, "in", body)
+		answer, _ := r.awaitAnswer()
+		return answer
+	}
+	ask("STREAM.CREATE.S", `{"name":"S"}`)
+	for n := 1; n <= jsapi.NamesPageMax+1; n++ {
+		create := func() string { return ask("CONSUMER.CREATE.S.consumer"+itoa(n), `{"stream_name":"S","config":{}}`) }
+		if n == jsapi.ConsumersDefaultMax+1 {
+			if got := create(); !strings.Contains(got, `"err_code":10026`) {
+				t.Fatalf("consumer %d: %.200q", n, got)
+			}
+			ask("STREAM.UPDATE.S", `{"name":"S","max_consumers":2000}`)
+		}
+		if got := create(); !strings.Contains(got, `"created"`) {
+			t.Fatalf("consumer %d: %.200q", n, got)
+		}
+		for _, page := range []struct {
+			to, element string
+			size        int
+		}{{"LIST", `"stream_name"`, jsapi.ListPageMax}, {"NAMES", `"consumer`, jsapi.NamesPageMax}} {
+			if n < page.size-1 || n > page.size+1 {
+				continue
+			}
+			for _, offset := range []int{0, page.size} {
+				got := strings.ReplaceAll(ask("CONSUMER."+page.to+".S", fmt.Sprintf(`{"offset":%d}`, offset)), `"consumers"`, "")
+				if count := strings.Count(got, page.element); count != min(max(n-offset, 0), page.size) {
+					t.Errorf("%s of %d consumers from %d has %d", page.to, n, offset, count)
+				}
+			}
+		}
+	}
+}
+
+// TestWaitingPullsAroundTheirDefaultBound sends pull requests to a consumer without messages until one is refused.
+func TestWaitingPullsAroundTheirDefaultBound(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`)
+	r.pub(1, "$JS.API.CONSUMER.CREATE.S.c", "", `{"stream_name":"S","config":{}}`)
+	r.send(1, "SUB in.* 1\r\n")
+	for n := 1; n <= delivery.WaitingDefaultMax+1; n++ {
+		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c", "in."+itoa(n), "1")
+		if got := r.read(1); strings.Contains(got, "409 Exceeded MaxWaiting") != (n > delivery.WaitingDefaultMax) {
+			t.Fatalf("request %d: %q", n, got)
+		}
 	}
 }

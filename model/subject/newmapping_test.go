@@ -62,3 +62,18 @@ func TestMappingReadsABoundedNumberOfTokens(t *testing.T) {
 		t.Error("a mapping beyond the bound is accepted")
 	}
 }
+
+func TestMappedSubjectsAroundTheirBound(t *testing.T) {
+	for _, patterns := range [][2]string{{"*", "to.$1"}, {">", "to.>"}} {
+		m, err := subject.NewMapping(patterns[0], patterns[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n := subject.MappedBytesMax - 1; n <= subject.MappedBytesMax+1; n++ {
+			got, ok := m.Append(nil, []byte(strings.Repeat("x", n-len("to."))), 0)
+			if ok != (n <= subject.MappedBytesMax) || ok && len(got) != n {
+				t.Errorf("%s: a subject of %d bytes gives %d bytes and %t", patterns[1], n, len(got), ok)
+			}
+		}
+	}
+}

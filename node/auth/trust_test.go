@@ -341,3 +341,16 @@ func FuzzUserJWT(f *testing.F) {
 		}
 	})
 }
+
+// TestTemplatesAroundTheirBound reaches the bound with one entry that has many values, and with many entries.
+func TestTemplatesAroundTheirBound(t *testing.T) {
+	for n := expansionsMax - 1; n <= expansionsMax+1; n++ {
+		role := template{user: &jwt.UserClaims{}}
+		role.user.Name, role.user.Tags = "u", slices.Repeat(jwt.TagList{"t:v"}, n)
+		for _, list := range []jwt.StringList{{"{{tag(t)}}"}, slices.Repeat(jwt.StringList{"{{name()}}"}, n)} {
+			if got, err := role.expand(list, true); (err == nil) != (n <= expansionsMax) || err == nil && len(got) != n {
+				t.Errorf("%d subjects from %s: got %d and %v", n, list[0], len(got), err)
+			}
+		}
+	}
+}

@@ -159,3 +159,10 @@ func TestOpenBatchesTakeBoundedMemory(t *testing.T) {
 		t.Errorf("%d of %d batches made room for others", refused, batches)
 	}
 }
+
+func TestBatchIDsAroundTheirBound(t *testing.T) {
+	s := NewStage(Limits{})
+	wantTaken(t, take(s, 0, strings.Repeat("i", idBytesMax-1), 1, ""))
+	wantTaken(t, take(s, 0, strings.Repeat("i", idBytesMax), 1, ""))
+	wantRefused(t, take(s, 0, strings.Repeat("i", idBytesMax+1), 1, ""), jsapi.CodeAtomicPublishInvalidBatchID, "")
+}

@@ -85,3 +85,28 @@ func TestLongNamesDoNotInflateAReport(t *testing.T) {
 		}
 	}
 }
+
+func TestDestinationsAroundTheirBound(t *testing.T) {
+	for n := destBytesMax - 1; n <= destBytesMax+1; n++ {
+		r := Parse([]byte("NATS/1.0\r\nNats-Trace-Dest: "+strings.Repeat("d", n)+"\r\n\r\n"), "")
+		if fits := n <= destBytesMax; r.Suppress == fits || (len(r.Dest) == n) != fits {
+			t.Errorf("a destination of %d bytes gives one of %d; suppressed: %t", n, len(r.Dest), r.Suppress)
+		}
+	}
+}
+
+func TestReportedHeadersAroundTheirBounds(t *testing.T) {
+	start := func(fields string) *Trace {
+		return Start(Request{Dest: "d"}, Ingress{Conn: Conn{Kind: Route}, Header: []byte("NATS/1.0\r\n" + fields + "\r\n")})
+	}
+	for n := headerFieldsMax - 1; n <= headerFieldsMax+1; n++ {
+		if got := len(start(strings.Repeat("A: b\r\n", n)).report.Request.Header["A"]); got != min(n, headerFieldsMax) {
+			t.Errorf("%d of %d fields are reported", got, n)
+		}
+	}
+	for n := hopBytesMax - 1; n <= hopBytesMax+1; n++ {
+		if kept := start("Nats-Trace-Hop: "+strings.Repeat("1", n)+"\r\n").hopPrefix != ""; kept != (n <= hopBytesMax) {
+			t.Errorf("a hop of %d bytes is kept: %t", n, kept)
+		}
+	}
+}

@@ -28,6 +28,7 @@ func TestArchitecture(t *testing.T) {
 	for _, f := range check(m) {
 		t.Error(f)
 	}
+	t.Run("bounds", func(t *testing.T) { checkBounds(t, m) })
 }
 
 // TestEveryRuleFindsItsBreach runs the rules over a module in which each of them is broken, and compares what they say

@@ -1,6 +1,7 @@
 package peerwire
 
 import (
+	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -85,4 +86,16 @@ func FuzzParseGreeting(f *testing.F) {
 			t.Fatalf("what was read cannot be sent: %v", err)
 		}
 	})
+}
+
+func TestTextsOfGreetingsAroundTheirBound(t *testing.T) {
+	for n := textBytesMax - 1; n <= textBytesMax+1; n++ {
+		data, err := json.Marshal(Greeting{Text: strings.Repeat("x", n)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ParseGreeting(data); (err == nil) != (n <= textBytesMax) {
+			t.Errorf("a text of %d bytes: %v", n, err)
+		}
+	}
 }

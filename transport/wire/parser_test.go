@@ -299,3 +299,21 @@ func TestPayloadGrowsWithBytesReceived(t *testing.T) {
 		t.Fatalf("holds %d bytes, more than the operation", p.HeldBytes())
 	}
 }
+
+func TestSizesAroundTheirNumberOfDigits(t *testing.T) {
+	for n := sizeDigitsMax - 1; n <= sizeDigitsMax+1; n++ {
+		if got := parseSize([]byte(strings.Repeat("9", n))); (got > 0) != (n <= sizeDigitsMax) {
+			t.Errorf("a size of %d digits is read as %d", n, got)
+		}
+	}
+}
+
+func TestLinesAroundTheirNumberOfArguments(t *testing.T) {
+	for n := argumentsMax - 1; n <= argumentsMax+2; n++ {
+		for _, end := range []string{"", " "} {
+			if got := splitArguments([]byte(strings.Repeat(" a", n)+end), new([argumentsMax][]byte)); got != min(n, argumentsMax+1) {
+				t.Errorf("%d arguments and %q are counted as %d", n, end, got)
+			}
+		}
+	}
+}

@@ -36,3 +36,17 @@ func TestRunOfAcksDoesNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+// TestRepliesAroundTheirBounds tries the tokens of a reply, and the digits up to which the parser takes its short cut.
+func TestRepliesAroundTheirBounds(t *testing.T) {
+	for n := ackTokensMax - 1; n <= ackTokensMax+1; n++ {
+		if _, ok := ParseReply("$JS.ACK.domain.hash.S.c" + strings.Repeat(".1", n-6)); ok != (n <= ackTokensMax) {
+			t.Errorf("a reply of %d tokens is accepted: %t", n, ok)
+		}
+	}
+	for n := safeDigitsMax - 1; n <= safeDigitsMax+1; n++ {
+		if ok := parseNumbers([]byte("."+strings.Repeat("9", n)), make([]uint64, 1)); ok != (n <= safeDigitsMax) {
+			t.Errorf("a number of %d digits is accepted: %t", n, ok)
+		}
+	}
+}

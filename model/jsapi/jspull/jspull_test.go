@@ -69,3 +69,11 @@ func FuzzParsePull(f *testing.F) {
 		}
 	})
 }
+
+func TestPrioritiesAroundTheirBound(t *testing.T) {
+	for r := (Request{Priority: priorityMax - 1}); r.Priority <= priorityMax+1; r.Priority++ {
+		if status := r.Check(&jsapi.ConsumerConfig{}); (status == statusPriorityRange) != (r.Priority > priorityMax) {
+			t.Errorf("priority %d: %q", r.Priority, status)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"weir/model/fields"
 	"weir/model/jsapi"
@@ -101,5 +102,14 @@ func TestScopeNoticesStrays(t *testing.T) {
 	}
 	if x.Configure(testConfig); x.Scope.Observe([]byte("s.b")) || !x.Scope.Observe([]byte("u")) || x.Scope.SelectsAll("s.>") {
 		t.Error("a new stray is overlooked")
+	}
+}
+
+// TestTTLsAroundTheirBound: the value above TTLMax has a meaning of its own.
+func TestTTLsAroundTheirBound(t *testing.T) {
+	for seconds := int64(TTLMax) - 1; seconds <= int64(TTLMax)+2; seconds++ {
+		if got := TTLOf(time.Duration(seconds) * time.Second); int64(got) != min(seconds, int64(TTLMax)) {
+			t.Errorf("%d seconds become %d", seconds, got)
+		}
 	}
 }
