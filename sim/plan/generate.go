@@ -107,7 +107,7 @@ func generate(seed uint64, options Options) *Plan {
 	p.crowd()
 	changeBetweenStarts(p)
 	if p.Nodes > 1 {
-		addClusterScenarios(p, r)
+		addClusterScenarios(p, r, options)
 	}
 	if options.Profile == hour {
 		stretch(p)
@@ -136,7 +136,7 @@ func generate(seed uint64, options Options) *Plan {
 }
 
 // addClusterScenarios adds, each to a share of the plans, the combinations of faults that independent draws rarely produce.
-func addClusterScenarios(p *Plan, r *keyed.Rand) {
+func addClusterScenarios(p *Plan, r *keyed.Rand, options Options) {
 	p.occasions()
 	decayed := p.decay()
 	p.deceive()
@@ -148,7 +148,7 @@ func addClusterScenarios(p *Plan, r *keyed.Rand) {
 	}
 	p.bare()
 	p.spoil()
-	p.spoilStream()
+	p.spoilStream(options)
 	p.fastClock()
 	p.blind()
 	p.still()

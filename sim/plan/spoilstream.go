@@ -6,9 +6,13 @@ import (
 	"weir/sim/keyed"
 )
 
-// spoiledStreams is the share of cluster plans, per mille, in which one server's in-memory stream state is corrupted. The other two must
-// detect that, whichever server leads, and the replica must be replaced.
-const spoiledStreams = 80
+// spoiledStreams is the share of suitable plans, per mille, in which one server's in-memory stream state is corrupted. The other two must
+// detect that, whichever server leads, and the replica must be replaced. Few plans are suitable, so this is about one cluster plan in twenty.
+// Plans that keep to tuned profiles or are made for a planted fault look for something else, and have the smaller share.
+const (
+	spoiledStreams        = 450
+	spoiledStreamsFocused = 80
+)
 
 // firstStreamGroup is the Raft group of the stream that is created first.
 const firstStreamGroup = 16
@@ -22,14 +26,18 @@ const (
 
 // spoilStream adds this fault to a plan whose streams always have three replicas and lose none to other faults. It has its own random key,
 // so that other plans are unaffected.
-func (p *Plan) spoilStream() {
+func (p *Plan) spoilStream(options Options) {
 	r := keyed.Key(p.Seed).Rand("spoil stream")
 	takes := slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return f.Damages() || f.Kind == FaultMemory || f.Kind == FaultLeave || f.Kind == FaultBlind
 	})
 	shrinks := slices.ContainsFunc(p.Ops, func(o Op) bool { return o.Kind == OpScale && o.N < 3 }) ||
 		slices.ContainsFunc(p.Streams, func(s Stream) bool { return s.Replicas < 3 })
-	if !r.Chance(spoiledStreams) || p.Porcupine || takes || shrinks || p.Gone != 0 {
+	share := spoiledStreams
+	if !options.Swarm || options.Plant != "" || options.Profile != "" {
+		share = spoiledStreamsFocused
+	}
+	if !r.Chance(share) || p.Porcupine || takes || shrinks || p.Gone != 0 {
 		return
 	}
 	p.SpoilStream()
