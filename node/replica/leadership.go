@@ -2,6 +2,7 @@ package replica
 
 import (
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
 
 	"weir/spec/assert"
 )
@@ -19,31 +20,26 @@ func (r *Replica) Tick(sink Sink) {
 	r.Proposals.tick()
 	r.transfer.tick(r.node, r.config.ElectionTicks)
 	r.Advance(sink)
-	if len(r.writer.pending) > 0 {
-		r.writer.stalledTicks++
-	}
+	r.writer.tick()
 	if r.leader {
 		r.retrySnapshots()
 		r.compactLog()
-		r.handOverIfStalled(sink)
+	}
+	// A leader applies only what it has synced itself, and its heartbeats would keep the others from electing one that can.
+	if r.leader && r.writer.stalled(r.config.ElectionTicks) && !r.transfer.started {
+		r.Transfer(currentVoter(r.node, r.last), sink)
 	}
 }
 
-// StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
-const StalledElections = 2
-
-// handOverIfStalled transfers the leadership to a voter that has synced the whole log, if this leader's own disk has stalled. A leader
-// applies only what it has synced itself, and its heartbeats would keep the others from electing one that can.
-func (r *Replica) handOverIfStalled(sink Sink) {
-	if r.writer.stalledTicks <= StalledElections*r.config.ElectionTicks || r.transfer.started {
-		return
-	}
-	for _, m := range r.Members() {
-		if p, _ := r.Progress(m.ID); p.Match == r.last && p.Active && r.Transfer(m.ID, sink) {
-			r.startTransfer(sink) // commands that wait for the disk are undone
-			return
+// currentVoter returns another active voter that has synced the log up to last, or 0.
+func currentVoter(leader *raft.RawNode, last uint64) (found uint64) {
+	self := leader.BasicStatus().ID
+	leader.WithProgress(func(id uint64, kind raft.ProgressType, p tracker.Progress) {
+		if id != self && kind == raft.ProgressTypePeer && p.Match == last && p.RecentActive {
+			found = id
 		}
-	}
+	})
+	return found
 }
 
 // futileTermsMax is the number of terms without a commit after which a leaderless replica doubles its election timeout.
@@ -146,16 +142,9 @@ func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	return true
 }
 
-// continueTransfer passes a requested transfer to Raft once all commands are proposed.
+// continueTransfer passes a requested transfer to Raft once all commands are proposed. Those that wait for a stalled disk are undone instead.
 func (r *Replica) continueTransfer(sink Sink) {
-	if !r.Proposals.unproposed() {
-		r.startTransfer(sink)
-	}
-}
-
-// startTransfer passes a requested transfer to Raft, once.
-func (r *Replica) startTransfer(sink Sink) {
-	if !r.Transferring() || r.transfer.started {
+	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() && !r.writer.stalled(r.config.ElectionTicks) {
 		return
 	}
 	r.transfer.started = true

@@ -86,6 +86,19 @@ func (l *logWriter) deferResponses(responses []*pb.Message) bool {
 	return n > l.released.writes
 }
 
+// StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
+const StalledElections = 2
+
+func (l *logWriter) tick() {
+	if len(l.pending) > 0 {
+		l.stalledTicks++
+	}
+}
+
+func (l *logWriter) stalled(electionTicks int) bool {
+	return l.stalledTicks > StalledElections*electionTicks
+}
+
 func (l *logWriter) saturated() bool { return len(l.pending)-l.released.writes >= InFlightMax }
 
 // newest returns the ticket of the newest write that Raft waits for, or 0.
