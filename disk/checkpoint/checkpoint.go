@@ -66,6 +66,8 @@ type Update struct {
 	Delete []uint64
 	// Meta replaces the opaque bytes that go with the state.
 	Meta []byte
+	// Whole says that Put has all sections, ascending by id. Nothing of the previous state is read or kept, so it may be damaged.
+	Whole bool
 }
 
 // State is a whole checkpoint. The zero State means that there is none.

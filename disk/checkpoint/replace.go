@@ -18,6 +18,17 @@ type Replacement struct {
 	Sections iter.Seq2[Section, error]
 }
 
+// replacement returns the state of a whole update.
+func (u *Update) replacement() *Replacement {
+	return &Replacement{Index: u.Index, Term: u.Term, Meta: u.Meta, Sections: func(yield func(Section, error) bool) {
+		for _, section := range u.Put {
+			if !yield(section, nil) {
+				return
+			}
+		}
+	}}
+}
+
 // ErrSwitched means that Replace failed after the rename: readers see the new state, but a power loss may leave either.
 var ErrSwitched = errors.New("the switch to the new checkpoint is not durable")
 

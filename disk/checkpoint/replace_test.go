@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"testing"
@@ -145,5 +146,26 @@ func TestReplaceThatFailsLeavesTheOldState(t *testing.T) {
 	must(t, fs.Damage("c/"+fileName(1), memfs.RotBit, 50))
 	if err := s.Verify(); !errors.Is(err, ErrCorrupt) {
 		t.Fatalf("got %v, want ErrCorrupt", err)
+	}
+}
+
+func TestWholeUpdateReplacesADamagedFile(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s := newStore(fs, "c")
+	must(t, s.Write(Update{Index: 1, Term: 1, Put: []Section{{1, []byte("old")}, {2, []byte("gone")}}}))
+	f, err := fs.Open("c/" + fileName(1))
+	must(t, err)
+	_, err = f.WriteAt(make([]byte, s.end), 0)
+	must(t, errors.Join(err, f.Close()))
+	if err := s.Verify(); !errors.Is(err, ErrCorrupt) {
+		t.Fatalf("the damaged file is verified with %v", err)
+	}
+
+	must(t, s.Write(Update{Index: 1, Term: 1, Put: []Section{{1, []byte("new")}}, Whole: true}))
+	must(t, s.Write(Update{Index: 2, Term: 1, Put: []Section{{3, []byte("later")}}}))
+	state, err := load(fs.Crash(memfs.LoseAll, 0), "c")
+	must(t, err)
+	if got := fmt.Sprintf("%d %v", state.Index, state.Sections); got != fmt.Sprint("2 ", []Section{{1, []byte("new")}, {3, []byte("later")}}) {
+		t.Errorf("loaded %s", got)
 	}
 }

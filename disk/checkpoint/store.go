@@ -100,8 +100,11 @@ func list(fs vfs.FS, dir string) ([]uint64, error) {
 
 // Write durably applies an update. After an error the checkpoint is either the previous one or the new one. An error that is
 // vfs.Retriable leaves the store usable, and the next update must include this one's changes. Any other error is returned by every later
-// Write.
+// Write, except that of a whole state, which works like Replace.
 func (s *Store) Write(u Update) error {
+	if u.Whole {
+		return s.Replace(u.replacement())
+	}
 	if s.failed != nil {
 		return s.failed
 	}

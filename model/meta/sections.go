@@ -43,6 +43,15 @@ func (m *Machine) DirtySections(dst []uint64) []uint64 {
 	return append(dst, slices.Sorted(maps.Keys(m.dirty))...)
 }
 
+// AllSections returns the ids of all sections.
+func (m *Machine) AllSections() []uint64 {
+	ids := []uint64{headSection, serversSection}
+	for _, s := range m.order {
+		ids = append(ids, uint64(s.Group))
+	}
+	return ids
+}
+
 // MarkClean records that the dirty sections have been encoded.
 func (m *Machine) MarkClean() { clear(m.dirty) }
 

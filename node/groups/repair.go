@@ -38,9 +38,7 @@ func (w repairWorld) Replica(id ident.Group) repair.Replica {
 func (w repairWorld) Leads(id ident.Group) bool { return w.gs.byID[id].Leads() }
 
 // HandOver implements repair.World.
-func (w repairWorld) HandOver(id ident.Group) {
-	w.gs.placement.HandOver(id)
-}
+func (w repairWorld) HandOver(id ident.Group) { w.gs.placement.HandOver(id) }
 
 // Shared implements repair.World.
 func (w repairWorld) Shared(id ident.Group) bool {
@@ -57,6 +55,12 @@ func (w repairWorld) Shared(id ident.Group) bool {
 
 // Fetch implements repair.World.
 func (w repairWorld) Fetch(id ident.Group, from ident.Server) { w.gs.transfers.Repair(id, from) }
+
+// RenewCatalog implements repair.World.
+func (w repairWorld) RenewCatalog() {
+	w.gs.catalogGroup.Replica.Checkpoints.Renew(w.gs.catalog.AllSections())
+	w.gs.saver.wantSave(w.gs.catalogGroup)
+}
 
 // Postpone implements repair.World.
 func (w repairWorld) Postpone(id ident.Group, nanos int64) { w.gs.transfers.Suspend(id, nanos) }

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"weir/disk/checkpoint"
@@ -13,6 +14,7 @@ import (
 	"weir/node/placement"
 	"weir/node/repair"
 	"weir/node/replica"
+	"weir/node/sections"
 	"weir/node/transfer"
 )
 
@@ -106,5 +108,32 @@ func TestCatalogSurvivesAPartialSnapshotInstall(t *testing.T) {
 	}
 	if own.Broken() != nil || s.catalogGroup.Replica != own {
 		t.Errorf("the replica is stopped: %v", own.Broken())
+	}
+}
+
+// TestCatalogIsRenewedFromMemory repairs a leader's checkpoint without another server, all of which may need a snapshot themselves.
+func TestCatalogIsRenewedFromMemory(t *testing.T) {
+	s := withStream(t)
+	own := s.catalogGroup.Replica
+	own.Checkpoints.Take() // nothing is left for an incremental checkpoint
+	own.Checkpoints.Saved()
+
+	repairWorld{s.Groups}.RenewCatalog()
+	s.flush()
+	at := slices.IndexFunc(s.out.Storage, func(op event.Op) bool { return op.Kind == event.Save && op.Group == CatalogID })
+	if at < 0 {
+		t.Fatal("no checkpoint is written")
+	}
+	u := s.out.Storage[at].Save.Update
+	loader := &sections.Loader{Machine: meta.New()}
+	loader.Load(&event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: checkpoint.State{Index: u.Index, Term: u.Term, Sections: u.Put}})
+	if loader.Err != nil {
+		t.Fatal(loader.Err)
+	}
+	if !u.Whole || loader.Machine.Digest() != s.catalog.Digest() || !slices.Equal(loader.Members, own.Members()) {
+		t.Errorf("%d sections with the members %v are not the catalog; whole: %v", len(u.Put), loader.Members, u.Whole)
+	}
+	if own.Checkpoints.Take().Whole {
+		t.Error("the next checkpoint is whole as well")
 	}
 }

@@ -84,9 +84,7 @@ func (w transferWorld) Writing(id ident.Group) bool {
 }
 
 // ReadFailed implements transfer.World.
-func (w transferWorld) ReadFailed(id ident.Group, err error) {
-	w.gs.repairs.Failed(id, err)
-}
+func (w transferWorld) ReadFailed(id ident.Group, err error) { w.gs.repairs.Failed(id, err) }
 
 // Refused implements transfer.World.
 func (w transferWorld) Refused(id ident.Group, why transfer.Refusal) {

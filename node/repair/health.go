@@ -56,7 +56,7 @@ const (
 	overruled
 	// verified says that all files were read and hold what was written.
 	verified
-	// repaired says that the leader's data was installed.
+	// repaired says that the leader's data was installed, or that the catalog was written anew from memory.
 	repaired
 	// fenced means that the replica has lost acknowledged state, has diverged, or cannot start.
 	fenced

@@ -2,7 +2,7 @@
 //
 // A replica with damaged files keeps its log, vote and in-memory state. It stays a member, does not lead, and fetches the damaged parts
 // from the leader. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
-// once a majority confirms it.
+// once a majority confirms it. If it leads with a damaged checkpoint, it writes a new one from memory.
 //
 // Damage is found by failed reads, by a background scan of all files (Scrub), and by comparing digests (Applied). Data that no other server
 // has is never discarded.
@@ -47,6 +47,8 @@ type World interface {
 	Shared(group ident.Group) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
 	Fetch(group ident.Group, from ident.Server)
+	// RenewCatalog schedules a checkpoint of the catalog that keeps nothing of the previous one. Repairer.Saved reports it.
+	RenewCatalog()
 	// Postpone suspends fetching for a group; Postponed reports whether it is suspended.
 	Postpone(group ident.Group, nanos int64)
 	Postponed(group ident.Group) bool
@@ -179,6 +181,13 @@ func (r *Repairer) Installed(group ident.Group, whole bool) {
 	}
 }
 
+// Saved records that a checkpoint is durable. whole means that it was written by World.RenewCatalog.
+func (r *Repairer) Saved(group ident.Group, whole bool) {
+	if h := r.groups[group]; whole && h.state == Repairing && h.note(repaired, nil) {
+		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.world.Name(group)))
+	}
+}
+
 // fetchLater queues a group for repair if its health requires one.
 func (r *Repairer) fetchLater(group ident.Group, h *Health) {
 	if h.Fetches() && !slices.Contains(r.fetching, group) {
@@ -204,6 +213,10 @@ func (r *Repairer) fetchAll() {
 // fetch transfers the leadership if this server has it, and otherwise starts fetching from the leader.
 func (r *Repairer) fetch(group ident.Group) {
 	if r.world.Leads(group) {
+		if group == catalog && r.groups[group].state == Repairing {
+			// The other servers may need a snapshot themselves, and would then hand the leadership back for ever.
+			r.world.RenewCatalog()
+		}
 		r.world.HandOver(group)
 		return
 	}

@@ -117,6 +117,8 @@ func (s *fakeServer) Fetch(group ident.Group, from ident.Server) {
 	s.note("%d fetches %d from %d", s.id, group, from)
 }
 
+func (s *fakeServer) RenewCatalog() { s.note("%d writes the catalog anew", s.id) }
+
 func (s *fakeServer) Postpone(group ident.Group, nanos int64) { s.postponed[group] = s.now + nanos }
 
 func (s *fakeServer) Postponed(group ident.Group) bool { return s.now < s.postponed[group] }

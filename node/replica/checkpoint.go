@@ -30,6 +30,7 @@ type Checkpoints struct {
 	takenMembers bool     // membersDirty when it was taken
 
 	membersDirty bool // the membership has changed since the last Take
+	whole        bool // the next Take returns the whole state
 	unsavedBytes int
 	lastBytes    int
 
@@ -47,13 +48,19 @@ func (c *Checkpoints) LastEntryBytes() int { return c.lastBytes }
 // Stage encodes about that many bytes of the next checkpoint ahead, and reports whether Take should follow. It is optional.
 func (c *Checkpoints) Stage(bytes int) (done bool) { return c.staging.step(c.applier.machine, bytes) }
 
+// Renew makes the next Take return the whole state. ids are all sections of the machine.
+func (c *Checkpoints) Renew(ids []uint64) {
+	c.applier.machine.MarkDirty(ids)
+	c.whole, c.unsavedBytes = true, max(c.unsavedBytes, 1) // due even without new entries
+}
+
 // Take returns the sections that changed since the last Take, as of the applied index. The caller saves them, and calls Saved or
 // Failed before it calls Take again.
 func (c *Checkpoints) Take() checkpoint.Update {
 	machine, mark := c.applier.machine, c.applier.mark()
-	u := checkpoint.Update{Index: mark.Index, Term: mark.Term}
+	u := checkpoint.Update{Index: mark.Index, Term: mark.Term, Whole: c.whole}
 	c.staging.finish(machine, &u)
-	if c.membersDirty {
+	if c.membersDirty || c.whole {
 		u.Put = append(u.Put, checkpoint.Section{ID: event.MembersSection, Data: raftwire.AppendMembers(nil, c.members.list)})
 	}
 	unsaved := c.unsavedBytes
@@ -90,7 +97,7 @@ func (c *Checkpoints) Failed(u checkpoint.Update) {
 // clearUnsaved records that a checkpoint covers all applied entries.
 func (c *Checkpoints) clearUnsaved() {
 	c.dropTail()
-	c.staging = staging{}
+	c.staging, c.whole = staging{}, false
 	c.tailDropped, c.unsavedBytes, c.takenBytes = false, 0, 0
 }
 
