@@ -142,9 +142,10 @@ func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	return true
 }
 
-// continueTransfer passes a requested transfer to Raft once all commands are proposed. Those that wait for a stalled disk are undone instead.
+// continueTransfer passes a requested transfer to Raft once all commands are proposed. A leader whose disk stalled before it
+// could serve cannot propose any, and does not wait.
 func (r *Replica) continueTransfer(sink Sink) {
-	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() && !r.writer.stalled(r.config.ElectionTicks) {
+	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() && (r.serving || !r.writer.stalled(r.config.ElectionTicks)) {
 		return
 	}
 	r.transfer.started = true

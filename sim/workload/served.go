@@ -18,7 +18,7 @@ var full = []byte(`"err_code":10077`)
 
 // served checks an answer in a run without faults. Others may ask leaders to step down meanwhile.
 func (l *Workload) served(k *call, m *message) {
-	if m == nil || !l.faultless || l.plan.DisksMayStall() || !l.ready || k.subject == "" {
+	if m == nil || !l.faultless || !l.ready || k.subject == "" {
 		return
 	}
 	if m.status != answers.NoResponders && (!bytes.Contains(m.payload, unavailable) || bytes.Contains(m.payload, full)) {
