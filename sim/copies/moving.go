@@ -29,6 +29,8 @@ type Moving struct {
 type Load struct {
 	// Ask sends a request of the administrator until it is answered.
 	Ask func(subject string, header, body []byte, done func(status int, payload []byte))
+	// Once sends an empty request, and neither repeats it nor waits for the answer.
+	Once func(subject string)
 	// Later runs something after a short while, At at a time of the simulation in nanoseconds.
 	Later func(func())
 	At    func(time int64, f func())
@@ -70,9 +72,7 @@ func StartMove(spec *plan.Move, load *Load) *Moving {
 	})
 	for i, at := range m.spec.StepMillis {
 		name := []string{m.spec.Name, m.to()}[i%2]
-		load.At(at*1_000_000, func() {
-			load.Ask("$JS.API.STREAM.LEADER.STEPDOWN."+name, nil, nil, func(int, []byte) {})
-		})
+		load.At(at*1_000_000, func() { load.Once("$JS.API.STREAM.LEADER.STEPDOWN." + name) })
 	}
 	return m
 }

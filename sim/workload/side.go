@@ -23,6 +23,7 @@ func (l *Workload) startSideStreams() {
 		Ask: func(subject string, header, body []byte, done func(status int, payload []byte)) {
 			l.ask(request{subject: subject, header: header, body: body}, func(m *message) { done(m.status, m.payload) })
 		},
+		Once:  func(subject string) { admin.Once(sidestreams.Request{Subject: subject}, func(*sidestreams.Answer) {}) },
 		Later: l.later, At: l.at, Rotten: l.world.Rotten,
 	})
 	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
