@@ -78,10 +78,8 @@ func (s *Stream) end(now int64, over func(m Message) bool) {
 	life := s.Config.SubjectDeleteMarkerTTL.Truncate(time.Second)
 	var marked []Message
 	for _, m := range s.Messages {
-		fields := parseFields(m.Header)
-		sign := fields["Nats-Marker-Reason"] != "" || fields["KV-Operation"] == "PURGE"
 		lasting := func(other Message) bool { return other.Subject == m.Subject && (other.Seq > m.Seq || !over(other)) }
-		if over(m) && life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, lasting) && !sign {
+		if over(m) && life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, lasting) && !marksDeletion(m.Header) {
 			marked = append(marked, m)
 		}
 	}
@@ -97,4 +95,12 @@ func (s *Stream) end(now int64, over func(m Message) bool) {
 			Header: fmt.Sprintf("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", life),
 		})
 	}
+}
+
+// marksDeletion reports whether a header is that of a marker or a key purge. Unlike with other fields, every occurrence counts.
+func marksDeletion(header string) bool {
+	return slices.ContainsFunc(strings.Split(header, "\r\n")[1:], func(line string) bool {
+		fields := parseFields("NATS/1.0\r\n" + line)
+		return fields["Nats-Marker-Reason"] != "" || fields["KV-Operation"] == "PURGE"
+	})
 }

@@ -51,7 +51,8 @@ type Fields struct {
 	ttl, incr, batchID                                  []byte
 	// requestInfo and scheduleZone are set if the field is present, even without a value.
 	requestInfo, scheduleZone bool
-	// tombstone is set for a delete marker and for a key-value purge.
+	// tombstone is set for a delete marker and for a key-value purge. Any occurrence of their fields counts, not only the first; existing
+	// logs replay by that rule.
 	tombstone bool
 }
 
