@@ -13,6 +13,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node"
+	"weir/node/event"
 	"weir/node/storage"
 	"weir/sim/plan"
 	"weir/sim/trace"
@@ -153,6 +154,11 @@ type Monitor struct {
 	*Machine
 	checker *Checker
 	states  []*replicaState // cache of stateOf
+	// newest identifies the latest append that the server has submitted.
+	newest struct {
+		life   uint64
+		ticket event.Ticket
+	}
 
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
 	Spoiled ident.Group

@@ -119,6 +119,12 @@ func sumOf(e *wal.Entry) uint64 {
 
 // Submitted records a log operation that the server has handed to its disk.
 func (m *Monitor) Submitted(op *event.Op) {
+	// An append that is retried on a full disk was compared with its predecessor the first time. By now the ledger may hold later
+	// appends, which have failed too and are retried after it.
+	retried := m.newest.life == uint64(m.Gen) && op.Ticket <= m.newest.ticket
+	if !retried && len(op.Writes) > 0 {
+		m.newest.life, m.newest.ticket = uint64(m.Gen), op.Ticket
+	}
 	for i := range op.Writes {
 		write := &op.Writes[i]
 		if m.checker.hidden(write.Group) {
@@ -158,7 +164,7 @@ func (m *Monitor) Submitted(op *event.Op) {
 		for k := range write.Entries {
 			e := &write.Entries[k]
 			before := uint64(0)
-			if old := l.at(e.Index - 1); old != nil {
+			if old := l.at(e.Index - 1); old != nil && !retried {
 				before = old.term
 			}
 			sum := sumOf(e)
