@@ -23,7 +23,7 @@ const (
 type elections struct {
 	next int64 // time of the next check
 	well wellness.Record
-	led  map[ident.Group]int64 // when a group was last seen with a leader, or for the first time
+	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
 }
 
 func newElections(machines int) elections {
@@ -63,12 +63,16 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 		return // it is being founded
 	}
 	since, found := ch.majorityWell(all)
+	if !found {
+		e.led[group] = ch.world.Now() // a server may be well long before its catalog tells it to start a replica
+		return
+	}
 	since = max(since, e.led[group])
 	limit := int64(electionsMax)
 	if ch.plan.Cluster.LossPerMille >= lossyPerMille {
 		limit = electionsLossyMax
 	}
-	if found && ch.world.Now()-since > limit*ch.electionUnit() {
+	if ch.world.Now()-since > limit*ch.electionUnit() {
 		text := ""
 		for _, h := range all {
 			text += "; " + h.machine.Name + ": " + describe(h.replica)
