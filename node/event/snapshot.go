@@ -1,6 +1,7 @@
 package event
 
 import (
+	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
 	"weir/disk/snapshot"
 )
@@ -30,7 +31,7 @@ type Snapshot struct {
 	Max    int
 	// Data are the bytes of a StagePart. They are not changed until the completion.
 	Data []byte
-	// Loader, if not nil, is given the result of a successful Install. The engine does not touch it until the completion.
+	// Loader, if not nil, is given the state that an Install brings. The engine does not touch it until the completion.
 	Loader Loader
 	// Scrub holds the arguments of a Scrub.
 	Scrub msgstore.Scrub
@@ -38,7 +39,10 @@ type Snapshot struct {
 
 // Loader builds the in-memory state of a group from its files. Storage runs it, because that takes too long for a step of the engine.
 type Loader interface {
-	Load(found *Group)
+	// LoadState is called first. After an error the group keeps its files.
+	LoadState(state *checkpoint.State) error
+	// LoadBlocks is called once the files are installed.
+	LoadBlocks(found *Group)
 }
 
 // Pinned is the outcome of a Pin.

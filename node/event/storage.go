@@ -94,6 +94,9 @@ var ErrUnpinned = errors.New("the snapshot is no longer pinned")
 // ErrNotStaged says that a snapshot can not be installed, or a part not taken, because parts before are missing.
 var ErrNotStaged = errors.New("the snapshot is not staged")
 
+// ErrUnusable says that the bytes of a snapshot are intact but its state is not, so its sender's memory is corrupt. Nothing was installed.
+var ErrUnusable = errors.New("the state in the snapshot is invalid")
+
 // ErrHalfInstalled says that an Install failed behind the switch to the new state.
 var ErrHalfInstalled = errors.New("the snapshot is installed in part")
 

@@ -71,10 +71,10 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 			}
 			installed := &event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
 			loader := transferWorld{s.Groups}.Loader(CatalogID)
-			loader.Load(installed)
-			if err := (transferWorld{s.Groups}).Installed(CatalogID, &transfer.Snapshot{Repair: true, State: installed, Loaded: loader}); err != nil {
+			if err := loader.LoadState(&installed.Checkpoint); err != nil {
 				t.Fatal(err)
 			}
+			transferWorld{s.Groups}.Installed(CatalogID, &transfer.Snapshot{Repair: true, State: installed, Loaded: loader})
 			drops := s.carryOut()
 			if drops > 0 || s.byID[meta.FirstGroup] == nil || s.catalog.Stream(globalAccount, "S") == nil {
 				t.Errorf("the stream is gone, %d groups are dropped", drops)
@@ -126,9 +126,8 @@ func TestCatalogIsRenewedFromMemory(t *testing.T) {
 	}
 	u := s.out.Storage[at].Save.Update
 	loader := &sections.Loader{Machine: meta.New()}
-	loader.Load(&event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: checkpoint.State{Index: u.Index, Term: u.Term, Sections: u.Put}})
-	if loader.Err != nil {
-		t.Fatal(loader.Err)
+	if err := loader.LoadState(&checkpoint.State{Index: u.Index, Term: u.Term, Sections: u.Put}); err != nil {
+		t.Fatal(err)
 	}
 	if !u.Whole || loader.Machine.Digest() != s.catalog.Digest() || !slices.Equal(loader.Members, own.Members()) {
 		t.Errorf("%d sections with the members %v are not the catalog; whole: %v", len(u.Put), loader.Members, u.Whole)

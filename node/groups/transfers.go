@@ -119,13 +119,10 @@ func (w transferWorld) Loader(id ident.Group) event.Loader {
 }
 
 // Installed implements transfer.World.
-func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
+func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) {
 	gs, g := w.gs, w.gs.byID[id]
 	loaded := s.Loaded.(*sections.Loader)
 	machine, index := loaded.Machine, loaded.Index
-	if loaded.Err != nil {
-		return loaded.Err
-	}
 	gs.saver.forget(g)
 	g.moved, g.firstUnsaved = false, 0
 	done := replica.Installation{Machine: machine, Mark: loaded.Mark, Members: loaded.Members, Server: s.From, Message: s.Offer}
@@ -145,7 +142,6 @@ func (w transferWorld) Installed(id ident.Group, s *transfer.Snapshot) error {
 		gs.lifecycle.capture(g)
 	}
 	gs.noteTime(g, false)
-	return nil
 }
 
 // adopt switches the replica to an installed snapshot. It returns false if the snapshot contradicts the replica's own state.

@@ -14,18 +14,22 @@ import (
 type Loader struct {
 	Machine replica.Machine
 	Index   *msgstore.Index
-	// Load sets these fields to the results of Restore.
+	// LoadState sets these fields to the results of Restore.
 	Mark    checkpoint.Mark
 	Members []replica.Member
-	Err     error
 }
 
-// Load implements event.Loader.
-func (l *Loader) Load(found *event.Group) {
+// LoadState implements event.Loader.
+func (l *Loader) LoadState(state *checkpoint.State) (err error) {
+	l.Mark, l.Members, err = Restore(l.Machine, state)
+	return err
+}
+
+// LoadBlocks implements event.Loader.
+func (l *Loader) LoadBlocks(found *event.Group) {
 	if l.Index != nil {
 		l.Index.Restore(found.NextBlock, found.Blocks)
 	}
-	l.Mark, l.Members, l.Err = Restore(l.Machine, &found.Checkpoint)
 }
 
 // Restore loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"iter"
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
@@ -28,12 +30,16 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if st == nil || st.manifest != op.Snapshot.Manifest || !st.ready() {
 		return nil, event.ErrNotStaged
 	}
+	sections := st.allSections()
+	if err := loadState(&op.Snapshot, sections); err != nil {
+		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
+	}
 	s.unpinGroup(op.Group)
 	if err := st.durable(s, g); err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
 	err := g.checkpoints.Replace(&checkpoint.Replacement{
-		Index: st.manifest.Index, Term: st.manifest.Term, Meta: installMeta(st.number), Sections: st.allSections(),
+		Index: st.manifest.Index, Term: st.manifest.Term, Meta: installMeta(st.number), Sections: sections,
 	})
 	if err != nil && !errors.Is(err, checkpoint.ErrSwitched) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
@@ -52,6 +58,25 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	_ = s.unstage(g)
 	_ = s.removeIncoming(g, st.number)
 	return installed, nil
+}
+
+// loadState passes the staged state to the snapshot's loader. That precedes the switch, or one server's corrupt memory could destroy the
+// replicas of others.
+func loadState(order *event.Snapshot, sections iter.Seq2[checkpoint.Section, error]) error {
+	if order.Loader == nil {
+		return nil
+	}
+	state := checkpoint.State{Index: order.Manifest.Index, Term: order.Manifest.Term}
+	for section, err := range sections {
+		if err != nil {
+			return err
+		}
+		state.Sections = append(state.Sections, checkpoint.Section{ID: section.ID, Data: bytes.Clone(section.Data)})
+	}
+	if err := order.Loader.LoadState(&state); err != nil {
+		return fmt.Errorf("%w: %w", event.ErrUnusable, err)
+	}
+	return nil
 }
 
 // ready reports whether nothing is missing.

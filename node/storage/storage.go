@@ -223,7 +223,7 @@ func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 		c.Err = s.unstage(s.files(op.Group))
 	case event.Install:
 		if c.Installed, c.Err = s.install(op); c.Err == nil && op.Snapshot.Loader != nil {
-			op.Snapshot.Loader.Load(c.Installed)
+			op.Snapshot.Loader.LoadBlocks(c.Installed)
 		}
 	default:
 		c.Err = s.scrub(op)

@@ -336,14 +336,15 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	r.installing, r.loader = false, nil
 	err := c.Err
 	if err == nil {
-		if err = t.world.Installed(r.group, s); err == nil {
-			t.remove(r)
-			t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
-			return
-		}
-		// The bytes match the manifest, so the leader's in-memory state is corrupt. Tell it to step down.
-		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: textUnusable})
-		err = fmt.Errorf("the snapshot of its leader: %w: %w", event.ErrHalfInstalled, err)
+		t.world.Installed(r.group, s)
+		t.remove(r)
+		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
+		return
+	}
+	if errors.Is(err, event.ErrUnusable) {
+		t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s is rejected, and its sender is told to step down: %v", t.world.Name(r.group), err))
+		t.endReceiving(r, textUnusable)
+		return
 	}
 	if errors.Is(err, event.ErrHalfInstalled) && !t.world.HalfInstalled(r.group, err) {
 		t.endReceiving(r, nil)

@@ -43,9 +43,8 @@ type World interface {
 	Writing(group ident.Group) bool
 	// Loader returns an empty in-memory state for a group.
 	Loader(group ident.Group) event.Loader
-	// Installed switches the replica to an installed snapshot. It fails if the snapshot's state is invalid, which means that the leader's
-	// is.
-	Installed(group ident.Group, s *Snapshot) error
+	// Installed switches the replica to an installed snapshot.
+	Installed(group ident.Group, s *Snapshot)
 	// HalfInstalled reports that the group's files match neither the old state nor the snapshot. It returns whether the install should be
 	// retried.
 	HalfInstalled(group ident.Group, err error) (again bool)

@@ -120,14 +120,10 @@ func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].
 
 func (s *fakeServer) Loader(ident.Group) event.Loader { return nil }
 
-func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) error {
-	if err := s.failure("restore"); err != nil {
-		return err
-	}
+func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) {
 	r := s.replicas[group]
 	r.index = installed.State.Checkpoint.Index
 	s.note("%d goes on from entry %d of %d, repaired: %v", s.id, r.index, installed.From, installed.Repair)
-	return nil
 }
 
 func (s *fakeServer) HalfInstalled(ident.Group, error) bool {
@@ -227,7 +223,9 @@ func (s *fakeServer) carryOut(op *event.Op) {
 			r.staged[part] += uint64(len(op.Snapshot.Data))
 		}
 	case event.Install:
-		if c.Err = s.failure("install"); c.Err == nil {
+		if err := s.failure("restore"); err != nil {
+			c.Err = fmt.Errorf("%w: %w", event.ErrUnusable, err)
+		} else if c.Err = s.failure("install"); c.Err == nil {
 			r.parts, r.staged, r.rotten = r.staged, map[uint64]uint64{}, map[uint64]bool{}
 			c.Installed = &event.Group{}
 			c.Installed.Checkpoint.Index = op.Snapshot.Manifest.Index
