@@ -4,8 +4,13 @@ package clock
 // may be ahead of the local clock; that must not affect other groups. The zero value has no effect.
 type Floor struct{ wall, mono int64 }
 
-// Set records the timestamp of an entry that is ahead of the group's time, and the monotonic time at which it was applied.
-func (f *Floor) Set(wall, mono int64) { f.wall, f.mono = wall, mono }
+// Raise records the timestamp of an entry and the monotonic time at which it was applied. Entries that are not ahead of the clock count
+// too: the clock may be set back later, and deadlines would then wait until it has caught up.
+func (f *Floor) Raise(wall, mono int64) {
+	if wall > f.Time(0, mono) {
+		f.wall, f.mono = wall, mono
+	}
+}
 
 // Time returns the group's time. While the local clock is behind, it advances from the entry at the rate of the monotonic clock.
 func (f *Floor) Time(wall, mono int64) int64 {

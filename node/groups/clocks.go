@@ -7,9 +7,7 @@ func (gs *Groups) noteTime(g *Group, own bool) {
 	if r := g.Replica; r != nil {
 		t := r.Machine().LastTime()
 		gs.clock.Logged(t)
-		if t > gs.Time(g) {
-			g.newest.Set(t, gs.now.Mono)
-		}
+		g.newest.Raise(t, gs.now.Mono)
 		if own {
 			gs.world.Committed(gs.Time(g) - t)
 		}
