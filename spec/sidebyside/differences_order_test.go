@@ -250,6 +250,41 @@ var orderDifferences = []difference{
 			return s.lastStepHas("STREAM.UPDATE") && s.lastStepHas("subject_delete_marker_ttl") && shows(want, "cannot use message TTLs")
 		},
 	},
+	{
+		what: "a delivery that is overdue under a shortened ack wait is repeated at once",
+		why:  "Both servers apply the new wait to earlier deliveries, but the reference server looks at them 100 ms after the update.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			sub to
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to"}}
+			pub s.a x
+			wait 4s
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","ack_wait":3000000000}}`,
+		reference: "", weir: `$JS.ACK.S.c.2.1.2`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			g := ackReplies(got)
+			other := func(r jsack.Reply) bool {
+				return r.Delivered == 1 || !s.lastStepHas("CONSUMER.CREATE."+r.Stream+"."+r.Consumer)
+			}
+			return (s.lastStepHas("ack_wait") || s.lastStepHas("backoff")) && len(want) == 0 && len(g) == len(got) && !slices.ContainsFunc(g, other)
+		},
+	},
+	{
+		what: "a pause ends at once the requests with no_wait that wait at max_ack_pending",
+		why: "Both servers answer such requests to a paused consumer with 404. The reference server does so only when something else " +
+			"wakes the consumer, such as another request.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":1}}
+			pub s.a x
+			pub s.a x
+			next S.c {"no_wait":true}
+			next S.c {"no_wait":true}
+			api CONSUMER.PAUSE.S.c {"pause_until":"2000-01-01T01:00:00Z"}`,
+		reference: "", weir: "404 No Messages",
+		explains: func(s *sequence, want, got []delivery) bool {
+			other := func(d delivery) bool { return !strings.Contains(d.header, "404 No Messages") }
+			return s.bounded && s.lastStepHas("pause_until") && len(want) == 0 && !slices.ContainsFunc(got, other)
+		},
+	},
 }
 
 func (s *sequence) lastStepHas(text string) bool {
