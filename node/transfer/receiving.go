@@ -218,11 +218,15 @@ func (t *Transfers) staged(c *event.Completion) {
 		return // it was given up meanwhile
 	}
 	r.until = t.world.Now() + IdleNanos
+	if c.Kind == event.StagePart {
+		r.staging--
+	}
 	switch {
 	case c.Kind == event.Install:
 		t.installed(r, c)
+	case r.installing:
+		// This answers an earlier attempt. Acting on it would begin a second installation, or end the transfer under the first.
 	case c.Kind == event.StagePart:
-		r.staging--
 		if c.Err != nil {
 			t.retry(r, c.Err)
 			return

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -173,6 +174,25 @@ func TestEveryRefusalHasAName(t *testing.T) {
 	for _, r := range []Refusal{Damaged, Unusable} {
 		if strings.TrimSpace(r.String()) == "" {
 			t.Errorf("refusal %d has no name", r)
+		}
+	}
+}
+
+// TestSnapshotIsInstalledOnce has two manifests arrive before the disk has answered for the first, as after a change of the sender. The
+// second answer, good or bad, must not disturb the installation that the first has begun.
+func TestSnapshotIsInstalledOnce(t *testing.T) {
+	for _, late := range []error{nil, errorNamed("io")} {
+		s := newWorld().servers[1]
+		s.replicas[7] = &fakeReplica{fakeServer: s, leader: 1}
+		s.transfers.Offered(7, 1, &pb.Message{})
+		r := s.transfers.receivingOf(7)
+		r.manifest.Index = 100
+		s.transfers.stage(r)
+		s.transfers.stage(r)
+		s.transfers.Done(&event.Completion{Kind: event.Stage, Ticket: s.ops[0].Ticket})
+		s.transfers.Done(&event.Completion{Kind: event.Stage, Ticket: s.ops[1].Ticket, Err: late})
+		if len(s.ops) != 3 || s.ops[2].Kind != event.Install || !s.transfers.Installing(7) {
+			t.Errorf("after a late answer with the error %v, the disk was asked for %+v", late, s.ops[2:])
 		}
 	}
 }
