@@ -271,7 +271,7 @@ func (m *Machine) Deadline() (earliest int64) {
 // Digest returns a hash of the logical state. It is equal on all replicas that have applied the same index. Its cost is proportional
 // to the number of consumers.
 func (m *Machine) Digest() uint64 {
-	h := digest.Mix(m.checkpointDigest(), uint64(m.created))
+	h := digest.Mix(m.checkpointDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
 	return m.consumers.DigestAttributes(m.index.Scope.Digest(h))
 }
 

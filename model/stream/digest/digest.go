@@ -13,7 +13,7 @@ const (
 	Salt uint64 = 0xd1342543de82ef95
 )
 
-// Mix hashes two numbers by folding their 128-bit product.
+// Mix hashes two numbers by folding their 128-bit product. If b is Salt, the result is 0 whatever a is.
 func Mix(a, b uint64) uint64 {
 	hi, lo := bits.Mul64(a^golden, b^Salt)
 	return hi ^ lo

@@ -6,6 +6,7 @@ import (
 	"weir/model/seqset"
 	"weir/model/stream/digest"
 	"weir/model/stream/section"
+	"weir/model/stream/timetable"
 	"weir/spec/assert"
 )
 
@@ -32,7 +33,7 @@ type removal struct {
 	// collects is set if the affected subjects are found by reading the rows of gone.
 	collects bool
 	// schedules is the digest of the schedules for which the cuts are valid.
-	schedules uint64
+	schedules timetable.Sum
 
 	cuts map[uint64]*cut // by page number
 	// shrunk holds the IDs of the subjects that may lose messages, and emptied the IDs of those that lose all.
@@ -41,9 +42,10 @@ type removal struct {
 
 // cut is the part of a page that a removal takes, with its shares of the totals and digests.
 type cut struct {
-	bits                            [pageRows / 64]uint64
-	live                            int
-	bytes, sum, schedules, counters uint64
+	bits                 [pageRows / 64]uint64
+	live                 int
+	bytes, sum, counters uint64
+	schedules            timetable.Sum
 }
 
 // Few returns the number of messages up to which a removal leaves no work for later.
@@ -120,7 +122,7 @@ func (x *Index) examinePage(r *removal, number uint64) (cost int) {
 			r.subjectsLeft.Add(uint64(row.subject))
 		}
 		if annotated {
-			c.schedules += x.Schedules.Share(seq)
+			c.schedules = c.schedules.Plus(x.Schedules.Share(seq))
 			c.counters += x.Counters.Share(seq)
 		}
 		if !whole {
@@ -202,9 +204,10 @@ func (x *Index) commit(r *removal) {
 	left := x.live.Len() - r.gone.Len()
 	x.live.Subtract(&r.gone)
 	assert.True(x.live.Len() == left, "removed messages exist", x.live.Len(), left)
-	var messages, schedules, counters uint64
+	var messages, counters uint64
+	var schedules timetable.Sum
 	for number, c := range r.cuts { // order-free: each page changes on its own, and sums commute
-		messages, schedules, counters = messages+uint64(c.live), schedules+c.schedules, counters+c.counters
+		messages, schedules, counters = messages+uint64(c.live), schedules.Plus(c.schedules), counters+c.counters
 		p := x.pages.find(number)
 		x.addTotals(p, -c.bytes, -c.sum)
 		x.dirty.Add(section.Live | number/livePages)

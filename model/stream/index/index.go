@@ -218,7 +218,7 @@ func (x *Index) Skip(seq uint64, time int64) {
 
 // Digest folds the state of the index into the hash h.
 func (x *Index) Digest(h uint64) uint64 {
-	sum := x.sum + x.Schedules.Digest() + x.Counters.Digest()
+	sum := x.sum + x.Schedules.Digest().Times + x.Counters.Digest()
 	for _, v := range [...]uint64{x.first, x.last, uint64(x.lastTime), x.bytes, x.live.Len(), sum} {
 		h = digest.Mix(h, v)
 	}

@@ -29,7 +29,23 @@ type Entry struct {
 // Before orders entries by due time, then by sequence.
 func (e Entry) Before(o Entry) bool { return e.Due < o.Due || e.Due == o.Due && e.Seq < o.Seq }
 
-func (e Entry) hash() uint64 { return digest.Mix(digest.Mix(e.Seq, digest.Salt), uint64(e.Due)) }
+func (e Entry) hash() Sum {
+	return Sum{Times: digest.Mix(0, uint64(e.Due)), Entries: digest.Mix(digest.Mix(e.Seq, 0), uint64(e.Due))}
+}
+
+// Sum is the digest of some schedules.
+type Sum struct {
+	// Times covers the due times only. It is what checkpoints have always stored.
+	Times uint64
+	// Entries also covers which message each time belongs to.
+	Entries uint64
+}
+
+// Plus returns the digest of the schedules of both sums.
+func (s Sum) Plus(o Sum) Sum { return Sum{s.Times + o.Times, s.Entries + o.Entries} }
+
+// Minus returns the digest of the schedules of s without those of o.
+func (s Sum) Minus(o Sum) Sum { return Sum{s.Times - o.Times, s.Entries - o.Entries} }
 
 // Table holds the schedules of a stream. Subjects are identified by their IDs in the message index.
 type Table struct {
@@ -40,7 +56,7 @@ type Table struct {
 	garbage seqset.Set
 	// queue orders the schedules. Entries that disagree with DueOf are stale and are dropped lazily.
 	queue heap.Heap[Entry]
-	sum   uint64
+	sum   Sum
 	dirty *section.Dirty
 }
 
@@ -80,7 +96,7 @@ func (t *Table) Set(subject uint32, e Entry) {
 	t.seqOf[subject], t.slots[e.Seq] = e.Seq, slot{e.Due, subject}
 	t.seqs.Add(e.Seq)
 	t.queue.Push(e)
-	t.sum += e.hash()
+	t.sum = t.sum.Plus(e.hash())
 	t.dirty.Add(section.Schedules | e.Seq/chunkLen)
 	if t.queue.Len() > 2*len(t.slots)+64 {
 		// Most entries are stale. Rebuilding is amortized over the calls that made them so.
@@ -97,7 +113,7 @@ func (t *Table) Remove(subject uint32) {
 	if seq == 0 {
 		return
 	}
-	t.sum -= t.Share(seq)
+	t.sum = t.sum.Minus(t.Share(seq))
 	delete(t.seqOf, subject)
 	delete(t.slots, seq)
 	t.seqs.Remove(seq)
@@ -105,20 +121,20 @@ func (t *Table) Remove(subject uint32) {
 }
 
 // Share returns the part of Digest that belongs to a message.
-func (t *Table) Share(seq uint64) uint64 {
+func (t *Table) Share(seq uint64) Sum {
 	if due, ok := t.DueOf(seq); ok {
 		return Entry{seq, due}.hash()
 	}
-	return 0
+	return Sum{}
 }
 
 // RemoveAll drops the schedules among the messages in gone, given the sum of their shares. Tidy releases the memory.
-func (t *Table) RemoveAll(gone *seqset.Set, shares uint64) {
+func (t *Table) RemoveAll(gone *seqset.Set, shares Sum) {
 	removed := t.seqs.Clone()
 	t.seqs.Subtract(gone)
 	removed.Subtract(&t.seqs)
 	t.garbage.Unite(&removed)
-	t.sum -= shares
+	t.sum = t.sum.Minus(shares)
 	t.dirty.AddAll(section.AppendIDs(nil, section.Schedules, &removed, chunkLen))
 }
 
@@ -178,7 +194,7 @@ func (t *Table) Due(now int64, limit int) []Entry {
 }
 
 // Digest returns a hash of the schedules.
-func (t *Table) Digest() uint64 { return t.sum }
+func (t *Table) Digest() Sum { return t.sum }
 
 // Sections appends the IDs of the table's checkpoint sections in ascending order.
 func (t *Table) Sections(dst []uint64) []uint64 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"weir/model/fields"
+	"weir/model/stream/digest"
 	"weir/model/stream/section"
 )
 
@@ -47,10 +48,24 @@ func TestRemovedSchedulesAreSkippedInBoundedSteps(t *testing.T) {
 	}
 	gone := table.seqs.Clone()
 	gone.Remove(last)
-	table.RemoveAll(&gone, table.Digest()-table.Share(last))
+	table.RemoveAll(&gone, table.Digest().Minus(table.Share(last)))
 	for call, want := range [][]Entry{nil, nil, {{Seq: last, Due: 1}}} {
 		if got := table.Due(1, 10); !slices.Equal(got, want) {
 			t.Fatalf("call %d returns %v, want %v", call, got, want)
 		}
+	}
+}
+
+// TestDigestTellsWhichMessageIsDue also pins the part that checkpoints store.
+func TestDigestTellsWhichMessageIsDue(t *testing.T) {
+	seen := map[uint64]bool{}
+	for seq := uint64(1); seq <= 100; seq++ {
+		table := New(section.NewDirty())
+		table.Set(0, Entry{Seq: seq, Due: 5})
+		sum := table.Digest()
+		if seen[sum.Entries] || sum.Times != digest.Mix(digest.Mix(seq, digest.Salt), 5) {
+			t.Fatalf("the schedule at %d has the digest %+v", seq, sum)
+		}
+		seen[sum.Entries] = true
 	}
 }
