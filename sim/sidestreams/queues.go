@@ -25,6 +25,8 @@ type Queue struct {
 	Peeks []QueuePeek
 	// Dropped is when the deletion of the last consumer was asked for, Gone when it was confirmed; history.Never: not yet.
 	Dropped, Gone int64
+	// Revived says that the last consumer exists again at the end, because a request to create it was carried out after its deletion.
+	Revived bool
 	// Paused is when it was confirmed that the first consumer is paused, PausedUntil when that ends; 0: it was not.
 	Paused, PausedUntil int64
 	// Settled says that every consumer has nothing left to deliver, and nothing that waits for an ack.
@@ -35,6 +37,8 @@ type Queue struct {
 
 	busy      int  // running workers and publishers
 	published bool // no message is to come
+	// repeated says that a request to create something was sent more than once, so that a copy of it may still be on its way.
+	repeated bool
 }
 
 // QueueMessage is a message that was published.
@@ -87,14 +91,16 @@ func (q *Queue) insist(subject string, config map[string]any, done func()) {
 	if err != nil {
 		panic("sidestreams: a configuration of a queue cannot be encoded: " + err.Error())
 	}
-	q.client.Ask(Request{Subject: subject, Body: body}, func(m *Answer) {
-		if refused(m) {
-			if !q.client.Rotten() {
-				q.client.Later(func() { q.insist(subject, config, done) })
-			}
+	q.client.Once(Request{Subject: subject, Body: body}, func(m *Answer) {
+		answered := m != nil && m.Status != answers.NoResponders
+		if answered && !refused(m) {
+			done()
 			return
 		}
-		done()
+		q.repeated = true
+		if !answered || !q.client.Rotten() {
+			q.client.Later(func() { q.insist(subject, config, done) })
+		}
 	})
 }
 
@@ -301,7 +307,24 @@ func (q *Queue) ReadBack(next func()) {
 		for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 			reads = append(reads, func(done func()) { q.readSeq(seq, done) })
 		}
-		Together(reads, next)
+		Together(reads, func() { q.lookForRevival(next) })
+	})
+}
+
+// lookForRevival asks whether the deleted consumer exists, if a late copy of a request may have created it again.
+func (q *Queue) lookForRevival(next func()) {
+	if !q.repeated || q.Gone == history.Never {
+		next()
+		return
+	}
+	q.client.Ask(Request{Subject: "$JS.API.CONSUMER.INFO." + q.consumer(len(q.Spec.Consumers)-1)}, func(m *Answer) {
+		var a answers.Result
+		if json.Unmarshal(m.Payload, &a) != nil || a.Error != nil && a.Error.ErrCode != consumerNotFound && !q.client.Rotten() {
+			q.client.Later(func() { q.lookForRevival(next) })
+			return
+		}
+		q.Revived = a.Error == nil
+		next()
 	})
 }
 

@@ -106,6 +106,9 @@ func (j *queueJudge) goes(number int, from int64, done func(*plan.QueueConsumer)
 		if !wants(c, &j.Sent[number-1]) {
 			continue
 		}
+		if i == len(j.Spec.Consumers)-1 && j.Revived && !j.Spec.Work {
+			return false // the new consumer wants whatever it found
+		}
 		wanted = true
 		_, confirmed := j.acked(i, number)
 		deleted := i == len(j.Spec.Consumers)-1 && j.Gone < from

@@ -24,6 +24,7 @@ type client struct {
 	link      *world.Link
 	parser    *wire.Parser
 	connected bool // the handshake is complete
+	down      bool // the connection is lost, and the next dial is scheduled
 	dials     uint64
 	waiting   []func() // to be run once connected
 	out       []byte
@@ -55,7 +56,8 @@ type call struct {
 func (c *client) inbox(token uint64) string { return fmt.Sprintf("_I.%d.%d", c.index, token) }
 
 func (c *client) dial() {
-	c.dials++
+	c.dials, c.down = c.dials+1, false
+	c.out = c.out[:0] // what was meant for the last connection must not precede CONNECT
 	c.parser = wire.NewClientParser(wire.Limits{
 		ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes,
 	})
@@ -79,7 +81,10 @@ func (c *client) server() int {
 
 // lost fails the pending calls of a broken connection and schedules a reconnect.
 func (c *client) lost() {
-	c.connected = false
+	if c.down {
+		return
+	}
+	c.connected, c.down = false, true
 	c.streams = map[string]func(*message){}
 	for _, w := range c.watches {
 		w.Ended = c.load.world.Now()
