@@ -26,8 +26,10 @@ func (r *Replica) Tick(sink Sink) {
 		r.compactLog()
 	}
 	// A leader applies only what it has synced itself, and its heartbeats would keep the others from electing one that can.
-	if r.leader && r.writer.stalled(r.config.ElectionTicks) && !r.transfer.started {
-		r.Transfer(currentVoter(r.node, r.last), sink)
+	if r.leader && r.writer.exhaustsPatience(r.config.ElectionTicks, r.serving) && !r.transfer.started {
+		if again := r.Transferring(); r.Transfer(currentVoter(r.node, r.last), sink) && !again {
+			r.writer.handovers = min(r.writer.handovers+1, handoversMax)
+		}
 	}
 }
 
