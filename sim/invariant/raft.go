@@ -134,6 +134,9 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	if leads {
 		ch.oneChange(m, r)
 	}
+	if r.Serving() {
+		ch.elections.led[group] = ch.world.Now() // a leader that is asked to step down at once falls between two looks of CheckElections
+	}
 	switch {
 	case leads && r.Commit() > s.commit:
 		ch.countCopies(m, r, s.members)
