@@ -95,7 +95,9 @@ func (r *Replica) Advance(sink Sink) {
 				r.applier.enqueue(m)
 				r.apply(sink)
 			default:
-				r.send(m, sink)
+				if m.GetType() != pb.MsgVote || !r.writer.deferElection(m) {
+					r.send(m, sink)
+				}
 			}
 		}
 		r.Reads.answerReady()

@@ -103,6 +103,9 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	if r.rejectsAcknowledged(m) || r.contradictsCommitted(m, sink) {
 		return
 	}
+	if m.GetType() == pb.MsgVoteResp && !m.GetReject() && !r.leader && r.writer.deferElection(m) {
+		return
+	}
 	if err := r.node.Step(m); err != nil {
 		return // a response from a removed member
 	}

@@ -5,7 +5,8 @@
 //   - the effects of a command are delivered once, after the command is committed and applied;
 //   - a read sees everything that any replica acknowledged, and everything that was proposed here, before the read started;
 //   - a leader neither proposes nor answers reads before it has applied an entry of its own term;
-//   - votes and acknowledgements of appends are sent only after they are durable.
+//   - votes and acknowledgements of appends are sent only after they are durable;
+//   - a candidate asks for votes only with a durable log, and leads only once its term is durable.
 //
 // The package does no I/O. Writes go to a Journal, which calls Persisted. Messages leave through a Sink and arrive through Receive; they
 // may be lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages.

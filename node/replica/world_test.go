@@ -339,6 +339,7 @@ func (h *host) Role(r *Replica) {
 		w.check(known == h.id, "term %d has leaders %d and %d", r.Term(), known, h.id)
 	}
 	w.leaders[r.Term()] = h.id
+	w.check(h.disk.log.HardState.Term >= r.Term(), "replica %d leads term %d, durable is %v", h.id, r.Term(), h.disk.log.HardState)
 	for index, term := range w.terms { // order-free: all have to be there
 		got, err := r.log.Term(index)
 		if index <= h.machine.index || w.within[index] >= r.Term() {

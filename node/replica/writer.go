@@ -88,6 +88,14 @@ func (l *logWriter) deferResponses(responses []*pb.Message) bool {
 	return n > l.released.writes
 }
 
+// deferElection makes a candidate's request for a vote, or a vote that it has received, wait for the pending writes. It returns false if
+// there are none.
+//
+// Raft lets the votes of the others elect a candidate that has synced neither its entries nor its term. After a power loss it could lead
+// the same term again with a shorter log, and the entries of the first time could replace committed ones of the second. A request precedes
+// the write of its term, so it waits only for earlier writes, and the candidate still syncs at the same time as the voters.
+func (l *logWriter) deferElection(m *pb.Message) bool { return l.deferResponses([]*pb.Message{m}) }
+
 // StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
 const StalledElections = 2
 
