@@ -85,6 +85,31 @@ func damageAndMend(t *testing.T, victim int) {
 	}
 }
 
+// TestOnlyIntactReplicaGetsTheLeadership damages the same blocks on two servers. Neither can repair the other, so they must not pass the
+// leadership back and forth.
+func TestOnlyIntactReplicaGetsTheLeadership(t *testing.T) {
+	for intact := range 3 {
+		c := newClusterOf(t, 3, func(config *engine.Config) {
+			config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 4<<10, 8<<10
+		})
+		c.create("S", 3)
+		for range 30 {
+			c.request(0, "S", strings.Repeat("x", 400))
+		}
+		c.run(300)
+		repaired := 0
+		for i, r := range c.rigs {
+			if i != intact {
+				damageGroup(t, r, "/msgs/")
+				r.logged = func(line event.LogLine) { repaired += strings.Count(line.Text, "has been repaired") }
+			}
+		}
+		if c.run(2000); repaired != 2 {
+			t.Errorf("with intact blocks on server %d only, %d replicas are repaired", intact, repaired)
+		}
+	}
+}
+
 // TestDamagedCatalogIsRepairedFromPeers damages the catalog's checkpoint on each server in turn, including the leader. The scrub finds the
 // damage, and the running server fetches the catalog from the leader and can then restart from it.
 func TestDamagedCatalogIsRepairedFromPeers(t *testing.T) {

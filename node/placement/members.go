@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"slices"
+
 	"weir/node/membership"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -142,9 +144,13 @@ func (c *Controller) settle(group ident.Group) {
 // Forget drops what is known of a group that this server has no more.
 func (c *Controller) Forget(group ident.Group) { delete(c.settled, group) }
 
-// HandOver gives the leadership of a group to another member, if one can have it.
+// HandOver gives the leadership of a group to another member, if one can have it. Equally current members take turns. Otherwise two
+// damaged replicas would pass it back and forth, and never to the one that can repair them.
 func (c *Controller) HandOver(group ident.Group) {
-	c.handOver(group, c.world.Replica(group).Members())
+	own := c.world.Replica(group)
+	members := own.Members()
+	next := 1 + slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == own.ID() })
+	c.handOver(group, slices.Concat(members[next:], members[:next]))
 }
 
 func (c *Controller) handOver(group ident.Group, among []replica.Member) {
