@@ -83,6 +83,9 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, peda
 		}
 		// The first backoff value is the ack wait of the first delivery.
 		c.AckWait = c.BackOff[0]
+		if err := c.raiseBackOff(pedantic); err != nil {
+			return err
+		}
 	}
 	if c.MaxAckPending == 0 {
 		if pedantic && stream.ConsumerLimits.MaxAckPending > 0 {
@@ -111,6 +114,21 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, peda
 	}
 	if c.AckPolicy == AckFlowControl && !pedantic {
 		c.FlowControl, c.IdleHeartbeat = true, flowAckHeartbeat
+	}
+	return nil
+}
+
+// raiseBackOff replaces steps of 0 after the first by the shortest wait. nats-server redelivers at once after such a step, whereas a wait
+// of 0 never ends in the replicated state. A first step of 0 turns off the ack wait in both.
+func (c *ConsumerConfig) raiseBackOff(pedantic bool) *Error {
+	for i := 1; i < len(c.BackOff); i++ {
+		if c.BackOff[i] != 0 {
+			continue
+		}
+		if pedantic {
+			return pedanticError("backoff values after the first must not be zero")
+		}
+		c.BackOff[i] = time.Nanosecond
 	}
 	return nil
 }

@@ -269,6 +269,20 @@ var orderDifferences = []difference{
 		},
 	},
 	{
+		what: "a later backoff step of 0 is stored as one nanosecond",
+		why:  "Both servers redeliver at once after it. In logs of Weir a wait of 0 has always meant that there is no timer.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","backoff":[1000000000,0]}}`,
+		reference: `"backoff":[1000000000,0]`, weir: `"backoff":[1000000000,1]`, // random steps are not 0
+	},
+	{
+		what: "a later backoff step of 0 is refused in pedantic mode",
+		why:  "It would be corrected, as above.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","pedantic":true,"config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"backoff":[1000000000,0]}}`,
+		reference: `"backoff":[1000000000,0]`, weir: "must not be zero",
+	},
+	{
 		what: "a pause ends at once the requests with no_wait that wait at max_ack_pending",
 		why: "Both servers answer such requests to a paused consumer with 404. The reference server does so only when something else " +
 			"wakes the consumer, such as another request.",
