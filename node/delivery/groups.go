@@ -95,7 +95,11 @@ func (p *puller) pumpGroup(state *consumer.State, available uint64) {
 	}
 	p.backlog = backlog{pending: state.NumPending(), queued: uint64(state.NumQueued()), unacked: uint64(state.NumAckPending())}
 	next := p.choose(true)
-	if next == nil || next.bounded && next.unsent > 0 {
+	if next == nil {
+		p.endNoWait() // the messages are not for any of these requests
+		return
+	}
+	if next.bounded && next.unsent > 0 {
 		return // How many bytes are left is known once these are sent, which pumps again.
 	}
 	if pins && p.pin.id == "" {

@@ -282,7 +282,7 @@ func (o *outbox) deliver(it *item, stored Stored) {
 		}
 		return
 	}
-	if it.request != nil && it.request.terms.pin != "" {
+	if it.request.terms.pin != "" && o.line.config.PriorityPolicy == jsapi.PriorityPinnedClient {
 		o.pinned = appendPin(o.pinned[:0], o.message.Header, it.request.terms.pin)
 		o.message.Header, o.line.pull.pin.served = o.pinned, true
 	}
