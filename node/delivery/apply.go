@@ -54,7 +54,7 @@ func (d *Desk) handoff(group ident.Group, e *effect.Effect) {
 		if e.Seq <= l.out.confirmed {
 			l.out.confirmed = 0 // the consumer was rewound, or its stream started over
 		}
-		l.pace.storedAt, l.pace.handedAt = e.Time, d.now
+		l.pace.handed(e.Seq, e.Time)
 	}
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
 	if l.push == nil {

@@ -45,7 +45,7 @@ func newLine(s *shared, k key, state *consumer.State) *line {
 	scope := s.world.ReplyScope(k.group)
 	l := &line{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now, delivered: s.now}
 	l.pull = puller{shared: s, line: l}
-	l.pace = pacer{shared: s, line: l}
+	l.pace = newPacer(l, state)
 	l.out = outbox{shared: s, line: l}
 	return l
 }
@@ -66,7 +66,7 @@ func (l *line) configure(state *consumer.State) {
 	if l.config.PriorityPolicy != jsapi.PriorityPinnedClient {
 		l.pull.pin = pin{}
 	}
-	l.pace.configure(state)
+	l.pace.configure()
 	if l.config.Push() {
 		l.configurePush()
 	}
@@ -133,7 +133,7 @@ func (l *line) pump() {
 	switch {
 	case len(l.proposals) == InFlightMax || l.exclusive() != nil:
 		return
-	case l.pace.waitUntil > l.now && !l.pace.redelivers():
+	case l.pace.waitUntil > l.now && !l.pace.inGap: // a gap is measured again, as another message may be next by now
 		return
 	case l.overdue || l.retryAt != 0 || l.out.len() > OutgoingMax || !l.out.giveBackRest():
 		return

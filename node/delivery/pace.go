@@ -15,6 +15,9 @@ const (
 	paceNanos = 20_000_000
 	// gapMin is the gap between messages, in nanoseconds, below which a replay does not wait.
 	gapMin = 1_000_000
+	// gapCheckNanos is how often a replay looks at the next message during a long gap. A reset or a removal changes that message without
+	// waking the line.
+	gapCheckNanos = 1_000_000_000
 )
 
 // pacer slows a consumer down: to a rate in bits per second, or to the gaps in which its messages were stored.
@@ -39,9 +42,17 @@ type pacer struct {
 	storedAt, handedAt int64
 }
 
-// configure makes the line follow the limits of its configuration. A replay covers what the stream holds when this
-// node begins to serve the consumer.
-func (p *pacer) configure(state *consumer.State) {
+// newPacer returns the pacer of a new line. A replay covers what the stream holds when this node begins to serve the consumer.
+func newPacer(l *line, state *consumer.State) pacer {
+	p := pacer{shared: l.shared, line: l}
+	if state.Config().ReplayPolicy == jsapi.ReplayOriginal {
+		p.replayTo = state.LastSeq()
+	}
+	return p
+}
+
+// configure makes the line follow the rate limit of its configuration.
+func (p *pacer) configure() {
 	before := p.rate
 	p.rate = 0
 	if bits := p.line.config.RateLimitBitsSec; bits > 0 && bits/8 < rateMax {
@@ -52,9 +63,6 @@ func (p *pacer) configure(state *consumer.State) {
 		unpaid := max(p.paidAt-p.now, 0) * before / 1_000_000_000
 		p.paidAt, p.waitUntil = 0, 0
 		p.pay(p.now, int(unpaid))
-	}
-	if p.line.config.ReplayPolicy == jsapi.ReplayOriginal && p.replayTo == 0 {
-		p.replayTo = state.LastSeq()
 	}
 }
 
@@ -97,13 +105,12 @@ func (p *pacer) pay(now int64, bytes int) {
 	}
 }
 
-// redelivers reports whether a line that waits for the next message of a replay has redeliveries, which do not wait.
-func (p *pacer) redelivers() bool {
-	if !p.inGap {
-		return false
+// handed records the first delivery of a message that was stored at a time. The last message of a replay ends it.
+func (p *pacer) handed(seq uint64, storedAt int64) {
+	p.storedAt, p.handedAt = storedAt, p.now
+	if seq >= p.replayTo {
+		p.replayTo = 0
 	}
-	state := p.line.state()
-	return state != nil && state.NumQueued() > 0
 }
 
 // replaying returns how many messages may be proposed now: most when the consumer is not replaying, 1 when the gap before
@@ -127,10 +134,11 @@ func (p *pacer) replaying(state *consumer.State, most int) int {
 		return most
 	}
 	gap := storedAt - p.storedAt
-	if p.storedAt == 0 || gap < gapMin || p.now >= after(p.handedAt, gap) {
+	first := p.storedAt == 0 || state.Delivered().Consumer == 0 // at this leader, or after a reset
+	if first || gap < gapMin || p.now >= after(p.handedAt, gap) {
 		return 1
 	}
-	p.wait(after(p.handedAt, gap))
+	p.wait(min(after(p.handedAt, gap), p.now+gapCheckNanos))
 	p.inGap = true
 	return 0
 }

@@ -26,6 +26,7 @@ import (
 //	pull ID INBOX         its input is the body
 //	ack ID SEQ            acknowledges a message
 //	nak ID SEQ            asks for the message that was delivered last again
+//	reset ID SEQ          resets a consumer to a sequence
 //	remove SEQ            removes a message from the stream
 //	tick DURATION
 //	cold on|off           whether messages have to be read first
@@ -104,6 +105,8 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 	case "nak":
 		w.entry = append(w.entry, command.Command{Kind: command.Nak, Consumer: number(d, 0), StreamSeq: number(d, 1),
 			ConsumerSeq: w.Consumer(0, number(d, 0)).Delivered().Consumer, Deliveries: 1})
+	case "reset":
+		w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: number(d, 0), StreamSeq: number(d, 1)})
 	case "remove":
 		w.remove(number(d, 0))
 	case "tick":

@@ -19,6 +19,7 @@ type fakeMessage struct {
 	subject, header string
 	time            int64
 	size            int
+	removed         bool
 }
 
 // fakeStream is a stream without deletions of any number of messages.
@@ -27,6 +28,9 @@ type fakeStream struct{ messages []fakeMessage }
 func (s *fakeStream) First() uint64 { return 1 }
 func (s *fakeStream) Last() uint64  { return uint64(len(s.messages)) }
 func (s *fakeStream) Next(_ []string, from uint64, _ int) (uint64, bool) {
+	for from <= s.Last() && s.messages[from-1].removed {
+		from++
+	}
 	return from, from <= s.Last()
 }
 func (s *fakeStream) Count(_ []string, from uint64) uint64 {
@@ -67,28 +71,30 @@ func (s *sent) text() string {
 
 // fakeWorld is a node with one stream: commands wait in entry until commit applies them.
 type fakeWorld struct {
-	desk      *Desk
-	now       int64
-	stream    fakeStream
-	states    []*consumer.State
-	entry     []command.Command
-	index     uint64
-	list      effect.List
-	listeners map[string]int // subject -> 1 for a plain subscription, 2 for one of the queue group "q"
-	refuses   bool
-	congested bool // all subscribers are behind
-	drops     bool
-	rest      int64
-	cold      bool
-	reads     []read
-	gone      map[uint64]bool // messages that were removed after they were handed out
-	watched   map[uint64][2]string
-	random    uint64
-	sent      []sent
-	deleted   []string
-	pins      []string // what was reported of pinned clients
-	retains   bool     // the stream has interest retention
-	settled   []uint64 // what it may have removed by now, in that case
+	desk             *Desk
+	now              int64
+	stream           fakeStream
+	states           []*consumer.State
+	entry            []command.Command
+	index            uint64
+	list             effect.List
+	listeners        map[string]int // subject -> 1 for a plain subscription, 2 for one of the queue group "q"
+	refuses          bool
+	congested        bool   // all subscribers are behind
+	slow             string // an inbox whose subscriber is behind
+	congestionChecks int
+	drops            bool
+	rest             int64
+	cold             bool
+	reads            []read
+	gone             map[uint64]bool // messages that were removed
+	watched          map[uint64][2]string
+	random           uint64
+	sent             []sent
+	deleted          []string
+	pins             []string // what was reported of pinned clients
+	retains          bool     // the stream has interest retention
+	settled          []uint64 // what it may have removed by now, in that case
 }
 
 type read struct{ seq, ticket uint64 }
@@ -250,6 +256,8 @@ func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
 		s.Ack(b, d)
 	case command.Nak:
 		s.Nak(b, d, c.Delay)
+	case command.Reset:
+		s.Reset(b, c.StreamSeq)
 	case command.DeleteConsumer:
 		w.deleteConsumer(b, s)
 	}
@@ -287,9 +295,9 @@ func (w *fakeWorld) publish(m fakeMessage) {
 	w.handOn()
 }
 
-// remove takes away a message that the consumers have handed out.
+// remove takes away a message. Count does not notice, so one that a consumer has yet to hand out must not be counted again.
 func (w *fakeWorld) remove(seq uint64) {
-	w.gone[seq] = true
+	w.gone[seq], w.stream.messages[seq-1].removed = true, true
 	b := w.batch()
 	for _, s := range w.states {
 		s.Removed(b, seq, true, consumer.Deleted)
