@@ -95,5 +95,6 @@ func (d *Desk) deliverEnded(group ident.Group, e *effect.Effect) {
 		}
 		l.pull.end(r, statusSizeExceeded)
 	}
+	l.out.retryHeld()
 	l.catchUp()
 }

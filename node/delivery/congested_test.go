@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"weir/model/jsapi"
@@ -38,5 +40,63 @@ func TestClientGetsBigMessagesAtItsOwnRate(t *testing.T) {
 		if w.desk.Deadline() != 0 {
 			t.Fatal("the desk waits for a client that is gone")
 		}
+	}
+}
+
+// TestCongestedWorkerDoesNotHoldUpOthers has a worker stop reading after it has asked for many messages.
+func TestCongestedWorkerDoesNotHoldUpOthers(t *testing.T) {
+	const messages, size = 600, UncheckedBytesMax / 2
+	for _, batch := range []int{1, 10, messages} {
+		w := newWorld()
+		w.slow, w.listeners["slow"], w.listeners["fast"] = "slow", 1, 1
+		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone, MaxDeliver: -1})
+		pull := func(inbox string, batch int) {
+			w.desk.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
+		}
+		pull("slow", messages/2)
+		for range messages {
+			w.publish(fakeMessage{subject: "a.b", size: size})
+		}
+		for range messages / batch {
+			pull("fast", batch)
+			w.commit()
+		}
+		got := map[string]int{}
+		for i, m := range w.sent {
+			if got[m.to]++; !strings.HasPrefix(m.reply, fmt.Sprintf("$JS.ACK.S.C.1.%d.", i+1)) {
+				t.Fatalf("batches of %d: message %d is %s", batch, i+1, m.text())
+			}
+		}
+		if got["slow"] > UncheckedBytesMax/size || len(w.sent) != messages {
+			t.Fatalf("batches of %d: of %d messages the workers got %v", batch, messages, got)
+		}
+
+		// The slow worker is still owed what it asked for, and no more.
+		w.slow, w.sent, w.listeners["fast"] = "", nil, 0
+		w.desk.Activity(testGroup, 1)
+		for range messages {
+			w.publish(fakeMessage{subject: "a.b", size: size})
+		}
+		w.tick(CongestedNanos)
+		if total := got["slow"] + len(w.sent); total != messages/2 {
+			t.Fatalf("batches of %d: the slow worker got %d messages in the end, of %d", batch, total, messages/2)
+		}
+	}
+}
+
+// TestSearchForAnotherWorkerIsBounded has every worker congested.
+func TestSearchForAnotherWorkerIsBounded(t *testing.T) {
+	w := newWorld()
+	w.desk.uncheckedMax, w.congested, w.listeners["in"] = 0, true, 1
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone, MaxDeliver: -1})
+	for range 10 * standInsMax {
+		w.desk.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("2")})
+		w.publish(fakeMessage{subject: "a.b", size: 1})
+	}
+	w.commit()
+	w.congestionChecks = 0
+	w.tick(CongestedNanos)
+	if len(w.sent) > 0 || w.congestionChecks != standInsMax {
+		t.Fatalf("%d messages were sent after %d checks", len(w.sent), w.congestionChecks)
 	}
 }

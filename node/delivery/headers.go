@@ -56,10 +56,9 @@ func (p *puller) mismeasured() bool {
 
 // refuseOversized ends a request because a message that has overtaken the measured one does not fit. The caller releases the message.
 func (p *puller) refuseOversized(r *request) {
-	r.unsent--
+	p.unassign(r)
 	if !r.ended && !r.lost {
 		p.remove(r)
-		r.left++
 		p.end(r, statusSizeExceeded)
 	}
 }

@@ -105,28 +105,6 @@ func (o *outbox) dismiss(why status) {
 	}
 }
 
-// hold pauses the line if the recipient of the next message is congested. A client that asked for more than its connection can buffer is
-// thus served at the rate at which it reads.
-func (o *outbox) hold(it *item) bool {
-	if o.unchecked < o.uncheckedMax {
-		return false
-	}
-	var to []byte
-	switch {
-	case it.request != nil:
-		to = it.request.inbox
-	case o.line.push != nil:
-		to = o.line.push.subject
-	}
-	if !o.world.Congested(o.line.key.group, to) {
-		o.unchecked = 0
-		return false
-	}
-	o.heldUntil = after(o.now, CongestedNanos)
-	o.line.arm(o.heldUntil)
-	return true
-}
-
 // drain sends what is at the head of the queue until something has to be read first, or a client does not keep up.
 func (o *outbox) drain() {
 	o.heldUntil = 0
@@ -346,19 +324,7 @@ func (o *outbox) miss(it *item) {
 	if o.line.config.AckPolicy == jsapi.AckNone {
 		o.skipped++
 	}
-	r := it.request
-	if r == nil {
-		return
+	if it.request != nil {
+		o.line.pull.unassign(it.request)
 	}
-	r.unsent--
-	if r.ended || r.lost {
-		return
-	}
-	r.left++
-	if r.left == 1 {
-		o.line.pull.waiting.push(r)
-	} else {
-		o.line.pull.waiting.wanted++ // it is still queued
-	}
-	o.line.rearm()
 }

@@ -118,7 +118,10 @@ func (p *watcher) pull(number int) {
 	p.w.desk.Pull(p.w.now, PullRequest{testGroup, 1, inbox, []byte(body + "}")})
 	// An excess request with heartbeats gets no status, though others may: its client notices the missing heartbeats.
 	told := slices.ContainsFunc(p.w.sent[before:], func(m sent) bool { return m.to == inbox })
-	c.over = beats && !told && !p.w.waits(inbox)
+	tookOver := slices.ContainsFunc(p.w.desk.lines[key{testGroup, 1}].out.items, func(it item) bool { // from a congested client
+		return it.request != nil && string(it.request.inbox) == inbox
+	})
+	c.over = beats && !told && !tookOver && !p.w.waits(inbox)
 }
 
 func (p *watcher) step(number int) {
@@ -162,7 +165,11 @@ func (p *watcher) step(number int) {
 			w.remove(w.reads[rapid.IntRange(0, n-1).Draw(p.t, "removed")].seq)
 		}
 	case 12:
-		w.congested = !w.congested
+		if rapid.Bool().Draw(p.t, "all") {
+			w.congested = !w.congested
+		} else {
+			w.slow = fmt.Sprintf("in%d", rapid.IntRange(max(number-6, 0), number+3).Draw(p.t, "slow"))
+		}
 	case 11:
 		w.desk.Flush(w.now) // proposed now, applied later
 		return
@@ -175,7 +182,7 @@ func (p *watcher) step(number int) {
 // finish lets everything come to rest with one more request that listens to the end, and checks that nothing is lost.
 func (p *watcher) finish(number int) {
 	w := p.w
-	w.cold, w.refuses, w.congested = false, false, false
+	w.cold, w.refuses, w.congested, w.slow = false, false, false, ""
 	last := func(left int) int { return left - 1 }
 	w.finishReads(last)
 	w.commit()

@@ -32,7 +32,9 @@ func (d *Desk) Pull(now int64, r PullRequest) {
 	}
 	if refusal := l.pull.admit(r.Reply, r.Body); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
+		return
 	}
+	l.out.retryHeld()
 }
 
 // postponed is a pull request that arrived reentrantly, while a message was being sent.
@@ -239,6 +241,11 @@ func (p *puller) assign(from *proposal) *request {
 	default:
 		r = p.nextUnbounded()
 	}
+	return p.take(r)
+}
+
+// take counts a message for a dequeued request, which may be nil, and queues it again if it wants more. It returns r.
+func (p *puller) take(r *request) *request {
 	if r == nil {
 		return nil
 	}
@@ -249,6 +256,20 @@ func (p *puller) assign(from *proposal) *request {
 		p.waiting.push(r)
 	}
 	return r
+}
+
+// unassign takes back a message that a request will not get, so that it may have another.
+func (p *puller) unassign(r *request) {
+	r.unsent--
+	r.left++ // also if the request has ended: its status has yet to be sent, and says how many messages are missing
+	switch {
+	case r.ended || r.lost:
+	case r.left == 1:
+		p.waiting.push(r)
+		p.line.rearm()
+	default:
+		p.waiting.wanted++ // it is still queued
+	}
 }
 
 // nextUnbounded dequeues the first request without max_bytes.
@@ -381,23 +402,14 @@ func (p *puller) substitute() *request {
 	if p.grouped() {
 		return nil // it was meant for this one
 	}
-	r := p.nextUnbounded()
-	if r == nil {
-		return nil
-	}
-	r.left--
-	r.unsent++
-	r.got = true
-	if r.left > 0 {
-		p.waiting.push(r)
-	}
-	return r
+	return p.take(p.nextUnbounded())
 }
 
 // sent accounts for a message sent to a request, and ends the request once it is satisfied.
 func (p *puller) sent(r *request, size int) {
 	p.line.active = p.now // however long the client waited, it gets the full inactive threshold to process the message
 	r.unsent--
+	r.unchecked += size
 	if r.heartbeatNanos > 0 {
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}

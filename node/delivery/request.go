@@ -13,7 +13,9 @@ type request struct {
 	bounded   bool
 	// atOnce, unless it is 0, bounds the messages of the next Deliver; see proposeScoped.
 	atOnce int
-	terms  terms
+	// unchecked counts the bytes sent since its client was last found to keep up.
+	unchecked int
+	terms     terms
 	// got says that at least one message was assigned.
 	got bool
 	// noWait ends the request when nothing is left to deliver; with expiresAt it first waits for something.

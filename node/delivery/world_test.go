@@ -152,7 +152,8 @@ func (w *fakeWorld) HasInterest(_ ident.Group, subject []byte) bool {
 func (w *fakeWorld) Rest(ident.Group) int64 { return w.rest }
 
 func (w *fakeWorld) Congested(_ ident.Group, to []byte) bool {
-	return w.congested && w.listeners[string(to)] != 0
+	w.congestionChecks++
+	return (w.congested || w.slow == string(to)) && w.listeners[string(to)] != 0
 }
 
 func (w *fakeWorld) Send(_ ident.Group, to []byte, m *Message) int {
