@@ -143,9 +143,14 @@ func (a *Archives) Shared() bool { return a.Tenants.Shared() }
 func (a *Archives) Random() uint64 { return a.Step.Random.Uint64() }
 
 // Publish implements backup.World.
-func (a *Archives) Publish(account string, m *backup.Message) {
+func (a *Archives) Publish(account string, m *backup.Message) bool {
 	to := []byte(m.Subject)
-	a.Tenants.Account(account).Publish(to, seam.Message{Subject: to, Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload})
+	return a.Tenants.Account(account).Publish(to, seam.Message{Subject: to, Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload}) > 0
+}
+
+// Congested implements backup.World.
+func (a *Archives) Congested(account, subject string) bool {
+	return a.Tenants.Account(account).Congested([]byte(subject))
 }
 
 // HasInterest implements backup.World.

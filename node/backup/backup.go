@@ -24,8 +24,10 @@ type World interface {
 	Now() event.Time
 	// Random returns a pseudo-random number.
 	Random() uint64
-	// Publish publishes a message of the server in the account. It keeps nothing of m.
-	Publish(account string, m *Message)
+	// Publish publishes a message of the server in the account. It keeps nothing of m, and reports false if nothing took it.
+	Publish(account string, m *Message) bool
+	// Congested reports whether the subscribers of the subject, or the servers on the way to them, are falling behind.
+	Congested(account, subject string) bool
 	// HasInterest reports whether any subscription in the account matches the subject.
 	HasInterest(account, subject string) bool
 	// Watch reports changes of literal interest in the subject to Desk.Interest, until Unwatch. It returns the current state.

@@ -25,7 +25,7 @@ const (
 const (
 	// interestNanos is the time allowed for the client to subscribe.
 	interestNanos = int64(2e9)
-	// ackNanos is the time allowed for an acknowledgement once the window is full.
+	// ackNanos is the time allowed for an acknowledgement while sending is blocked.
 	ackNanos = int64(5e9)
 	// pieceBytes is about how many bytes of messages one operation packs, readyBytesMax how many packed ones may wait for the
 	// client, beyond one chunk.
@@ -70,7 +70,7 @@ type sending struct {
 	sent, acked   int    // full chunks
 	began         int64
 	heard         bool  // the client has subscribed, or its time to do so is up
-	lastSent      int64 // monotone time
+	movedAt       int64 // monotone time at which a chunk was last sent or acknowledged
 }
 
 var errTooMany = errors.New("too many backups in progress")
@@ -138,14 +138,12 @@ var errNoInterest = errors.New("no interest")
 
 // pump sends as much as the window allows and requests more data.
 func (s *sending) pump() {
-	world := s.desk.world
-	for s.heard && len(s.ready) >= s.chunk && s.sent-s.acked < s.window {
+	for s.heard && len(s.ready) >= s.chunk && !s.blocked() {
 		s.sent++
-		s.lastSent = world.Now().Mono
-		world.Publish(s.order.Account, &Message{
-			Subject: s.order.Deliver, Payload: s.ready[:s.chunk],
-			Reply: s.ack + "." + strconv.Itoa(s.chunk) + "." + strconv.Itoa(s.sent),
-		})
+		s.movedAt = s.desk.world.Now().Mono
+		if !s.send(s.ready[:s.chunk], s.ack+"."+strconv.Itoa(s.chunk)+"."+strconv.Itoa(s.sent)) {
+			return
+		}
 		s.ready = s.ready[s.chunk:]
 	}
 	switch {
@@ -156,6 +154,30 @@ func (s *sending) pump() {
 		s.pack()
 	}
 }
+
+// blocked reports whether the next chunk has to wait for an acknowledgement. A window can exceed what the way to the client holds, so
+// during congestion it shrinks to one chunk.
+func (s *sending) blocked() bool {
+	return s.sent-s.acked >= s.window || s.sent > s.acked && s.desk.world.Congested(s.order.Account, s.order.Deliver)
+}
+
+// send sends a chunk and reports whether the backup goes on. It fails if the chunk is dropped, since the client would not notice the hole.
+func (s *sending) send(chunk []byte, reply string) bool {
+	world := s.desk.world
+	taken := world.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Reply: reply, Payload: chunk})
+	switch {
+	case !slices.Contains(s.desk.sending, s): // the chunk has ended the client's subscription
+	case taken:
+		return true
+	case !world.HasInterest(s.order.Account, s.order.Deliver):
+		s.fail("408 No Interest", errNoInterest)
+	default:
+		s.fail("500 "+errDropped.Error(), errDropped)
+	}
+	return false
+}
+
+var errDropped = errors.New("a chunk was dropped on its way to the client; start the backup again")
 
 // pack submits the next piece of the archive for packing.
 func (s *sending) pack() {
@@ -200,14 +222,15 @@ func oneLine(text string) string {
 func (s *sending) acknowledged() {
 	if s.acked < s.sent {
 		s.acked++
+		s.movedAt = s.desk.world.Now().Mono
 		s.pump()
 	}
 }
 
 // finish sends the rest, and the empty message that ends an archive.
 func (s *sending) finish() {
-	if len(s.ready) > 0 {
-		s.desk.world.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Payload: s.ready})
+	if len(s.ready) > 0 && !s.send(s.ready, "") {
+		return
 	}
 	var header []byte
 	if s.sent > 0 {
@@ -245,9 +268,9 @@ func (s *sending) tick() {
 	case !s.heard && now-s.began < interestNanos:
 	case !s.desk.world.HasInterest(s.order.Account, s.order.Deliver):
 		s.fail("408 No Interest", errNoInterest)
-	case s.sent-s.acked >= s.window && now-s.lastSent >= ackNanos:
+	case s.blocked() && now-s.movedAt >= ackNanos:
 		s.fail("408 No Flow Response", errors.New("no flow response"))
-	case !s.heard: // assume a wildcard subscription
+	default: // assume a wildcard subscription if none was heard of; or congestion may have ended
 		s.heard = true
 		s.pump()
 	}

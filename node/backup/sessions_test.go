@@ -16,12 +16,23 @@ type client struct {
 	received []Message
 	ordered  *event.Op
 	done     func(*event.Completion)
+
+	congested bool
+	drops     int // the number of the message that is dropped, from 1
+}
+
+func (c *client) Publish(_ string, m *Message) bool {
+	if c.drops--; c.drops == 0 {
+		return false
+	}
+	c.received = append(c.received, *m)
+	return true
 }
 
 func (c *client) Shared() bool                                    { return true }
 func (c *client) Now() event.Time                                 { return event.Time{Mono: c.now} }
 func (c *client) Random() uint64                                  { return 0 }
-func (c *client) Publish(_ string, m *Message)                    { c.received = append(c.received, *m) }
+func (c *client) Congested(_, _ string) bool                      { return c.congested }
 func (c *client) HasInterest(_, _ string) bool                    { return true }
 func (c *client) Watch(_, _ string, _ uint64) bool                { return true }
 func (c *client) Unwatch(uint64)                                  {}
