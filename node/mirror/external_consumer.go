@@ -200,6 +200,7 @@ func (c *Copier) failExternal(a *external, reason string) {
 // Deleted removes the durable consumers that a stream has at external origins. Call it before Lost. Like nats-server it tries once; an
 // origin that is unreachable keeps the consumer.
 func (c *Copier) Deleted(group ident.Group) {
+	delete(c.feeds.abandoned, group) // its own feeds go with it
 	for _, f := range c.followers[group] {
 		if a := f.external; a != nil && a.consumer != "" {
 			c.deleteConsumer(f, a.consumer)

@@ -17,6 +17,7 @@ import (
 type foreign struct {
 	subjects []string // of the messages with sequences first, first+1 and so on
 	first    uint64
+	payload  []byte // of each message
 	refuses  string // the error of the API; "silent" answers nothing
 	strict   bool   // an older server, which rejects the field "sourcing"
 	random   *rand.Rand
@@ -101,7 +102,7 @@ func (f *foreign) deliver() bool {
 		return true
 	}
 	f.send(c.deliver, &Delivery{
-		Subject: []byte(shown), Payload: []byte("x"), Reply: fmt.Appendf(nil, "$JS.ACK.O.C.1.%d.%d.%d.%d", seq, c.delivered, seq*10, last-seq-1),
+		Subject: []byte(shown), Payload: f.payload, Reply: fmt.Appendf(nil, "$JS.ACK.O.C.1.%d.%d.%d.%d", seq, c.delivered, seq*10, last-seq-1),
 	})
 	return true
 }

@@ -36,7 +36,8 @@ type feeds struct {
 	abandoned map[ident.Group][]string
 }
 
-// abandonedMax bounds the feeds of one origin that wait for their removal.
+// abandonedMax is the number of abandoned names of one origin at which those without a consumer are dropped. The others are bounded by the
+// origin's consumers, and must stay: a forgotten feed would keep messages for ever.
 const abandonedMax = 256
 
 // Feeds reports whether a stream is copied by the consumer now.
@@ -161,7 +162,11 @@ func (c *Copier) Abandoned(group ident.Group, by jsapi.CopyConsumer) {
 
 // abandon schedules the removal of a feed, unless it is used again.
 func (c *Copier) abandon(group ident.Group, name string) {
-	if names := c.feeds.abandoned[group]; len(names) < abandonedMax && !slices.Contains(names, name) {
+	origin := c.world.Stream(group)
+	if names := c.feeds.abandoned[group]; origin != nil && !slices.Contains(names, name) {
+		if len(names) >= abandonedMax {
+			names = slices.DeleteFunc(names, func(name string) bool { return origin.ConsumerByName(name) == nil })
+		}
 		c.feeds.abandoned[group] = append(names, name)
 	}
 	c.removeFeeds(group)
@@ -174,19 +179,19 @@ func (c *Copier) removeFeeds(group ident.Group) {
 		return
 	}
 	c.world.Current(func(ok bool) {
-		if c.world.Term(group) == 0 {
-			return // the next leader does it
+		if c.world.Term(group) == 0 || len(c.feeds.abandoned[group]) == 0 {
+			return // the next leader does it, or an earlier call has
 		}
 		origin, copiers := c.world.Stream(group), c.world.Copiers(group)
 		if !ok || !c.world.Takes(group) || !allHaveFeeds(origin, copiers) {
 			c.timers.Push(timer{at: c.world.Now() + retryMaxNanos, group: group, source: removal})
 			return
 		}
-		names := c.feeds.abandoned[group]
+		names, used := c.feeds.abandoned[group], usedFeeds(copiers, origin.Name())
 		delete(c.feeds.abandoned, group)
 		for _, name := range names {
 			state := origin.ConsumerByName(name)
-			if state == nil || !state.Config().Sourcing || uses(copiers, origin.Name(), name) {
+			if state == nil || !state.Config().Sourcing || used[name] {
 				continue
 			}
 			remove := command.DeleteConsumerArgs{Name: name, ID: state.ID()}.Command()
@@ -220,6 +225,12 @@ func allHaveFeeds(origin *stream.Machine, copiers []*jsapi.Copier) bool {
 	return feedsOf(copiers, origin.Name(), func(f jsapi.CopyConsumer) bool { return f.Own || origin.ConsumerByName(f.Name) != nil })
 }
 
-func uses(copiers []*jsapi.Copier, origin, name string) bool {
-	return !feedsOf(copiers, origin, func(f jsapi.CopyConsumer) bool { return f.Name != name })
+// usedFeeds returns the names of the feeds through which the copiers read the origin.
+func usedFeeds(copiers []*jsapi.Copier, origin string) map[string]bool {
+	used := map[string]bool{}
+	feedsOf(copiers, origin, func(f jsapi.CopyConsumer) bool {
+		used[f.Name] = true
+		return true
+	})
+	return used
 }
