@@ -155,8 +155,8 @@ type API struct {
 	config   Config
 	backend  Backend
 	counters map[string]*jsrpc.APIStats
-	// unconfirmed holds the deletions that were reported to the client as unconfirmed.
-	unconfirmed map[streamName]deletion
+	// unconfirmed holds the deletions of each account that were reported to the client as unconfirmed, in the order of their last report.
+	unconfirmed map[string][]deletion
 	// scans holds the queue of each account that has a scan in progress.
 	scans map[string]*scanQueue
 	// batches and lists limit the batched direct gets and the lists of streams in progress.
@@ -165,7 +165,7 @@ type API struct {
 
 // New returns an API on the backend.
 func New(config Config, backend Backend) *API {
-	a := &API{config: config, backend: backend, counters: make(map[string]*jsrpc.APIStats), unconfirmed: make(map[streamName]deletion)}
+	a := &API{config: config, backend: backend, counters: make(map[string]*jsrpc.APIStats), unconfirmed: make(map[string][]deletion)}
 	a.scans = make(map[string]*scanQueue)
 	a.Advisories = &advisory.Publisher{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
 	return a

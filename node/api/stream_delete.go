@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"weir/model/effect"
@@ -17,16 +18,13 @@ import (
 // silence would withhold what is known, so the response is an error that names the missing servers and the remedy. A retry waits for the
 // same deletion as long as this server leads the catalog; after that it gets "stream not found".
 
-// streamName names a stream in an account.
-type streamName struct{ account, stream string }
-
 // deletion is a committed deletion: the stream's entry and the catalog index at which it was removed.
 type deletion struct {
 	entry *meta.Stream
 	index uint64
 }
 
-// unconfirmedMax bounds the deletions that are remembered.
+// unconfirmedMax bounds the deletions that are remembered for an account. Beyond it the oldest is forgotten.
 const unconfirmedMax = 1024
 
 // streamDelete answers STREAM.DELETE.
@@ -59,28 +57,34 @@ func (c *call) streamDelete(body []byte) {
 
 // deletedBefore answers for a stream whose deletion was not confirmed when it was asked for.
 func (c *call) deletedBefore() bool {
-	d, known := c.api.unconfirmed[streamName{c.account, c.stream}]
-	if known {
-		c.deleted(d)
+	list := c.api.unconfirmed[c.account]
+	at := slices.IndexFunc(list, c.names)
+	if at >= 0 {
+		c.deleted(list[at])
 	}
-	return known
+	return at >= 0
 }
+
+// names reports whether the request is for a stream with the name of the deleted one.
+func (c *call) names(d deletion) bool { return d.entry.Name == c.stream }
 
 // deleted answers a deletion that is committed.
 func (c *call) deleted(d deletion) {
-	name, unconfirmed := streamName{c.account, c.stream}, c.api.unconfirmed
+	unconfirmed := c.api.unconfirmed
 	c.api.Ended(d.entry, d.index, func(missing []ident.Server) {
 		if len(missing) == 0 {
-			if unconfirmed[name] == d {
-				delete(unconfirmed, name)
+			unconfirmed[c.account] = slices.DeleteFunc(unconfirmed[c.account], func(o deletion) bool { return o == d })
+			if len(unconfirmed[c.account]) == 0 {
+				delete(unconfirmed, c.account)
 			}
 			c.respond(jsrpc.SuccessResponse{Response: c.response(), Success: true})
 			return
 		}
-		if len(unconfirmed) >= unconfirmedMax {
-			clear(unconfirmed)
+		list := slices.DeleteFunc(unconfirmed[c.account], c.names)
+		if len(list) >= unconfirmedMax {
+			list = slices.Delete(list, 0, 1)
 		}
-		unconfirmed[name] = d
+		unconfirmed[c.account] = append(list, d)
 		refused := *jsapi.CodeClusterNotAvail.Err()
 		refused.Description = fmt.Sprintf("the stream is deleted; until %s can be reached, or is removed from the cluster, "+
 			"clients there may still see it", c.api.namesOf(missing))
