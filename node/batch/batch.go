@@ -154,8 +154,10 @@ func (s *Stage) Take(now int64, of Owner, id []byte, m *seam.Message) Outcome {
 	}
 	bytes := len(m.Subject) + len(hdr) + len(m.Payload)
 	switch {
-	case s.size(seq, ends) > s.messagesMax(), len(b.members)+bytes > BytesMax:
+	case s.size(seq, ends) > s.messagesMax():
 		return s.abandon(b, Large, s.tooLarge())
+	case !ends && len(b.members)+bytes > BytesMax: // an end-of-batch marker is not stored
+		return s.abandon(b, Large, jsapi.CodeAtomicPublishTooLargeBatch.With(strconv.Itoa(BytesMax)+" bytes"))
 	case !Fits(s.shareOf(b.account).bytes, s.bytes, bytes, or(s.limits.Bytes, TotalBytesDefault)): // counts for every message: batches grow after they were opened
 		return s.abandon(b, Large, jsapi.CodeAtomicPublishTooManyInflight.Err())
 	}
