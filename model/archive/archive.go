@@ -30,10 +30,8 @@ const (
 const (
 	// NameBytesMax bounds the name of an entry, which is the subject of a message.
 	NameBytesMax = 64 << 10
-	// MessageBytesMax bounds header and payload of a message together.
+	// MessageBytesMax bounds header and payload of a message together, and likewise the state of the stream or of one consumer.
 	MessageBytesMax = 64 << 20
-	// DocumentBytesMax bounds the state of the stream, and that of one consumer.
-	DocumentBytesMax = 64 << 20
 	// settingBytesMax bounds the configuration of a consumer, and the positions in sources. No request can create larger ones.
 	settingBytesMax = 8 << 20
 )

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/model/effect"
+	"weir/model/jsapi"
 )
 
 // saturated returns a consumer without max_ack_pending that has delivered as much as a leader would propose.
@@ -51,5 +52,28 @@ func TestCaptureDoesNotListExhaustedMessages(t *testing.T) {
 	s.exhausted.clear()
 	if listed, all := len(c.progress.Exhausted), len(c.Progress().Exhausted); listed > 0 || all != exhausted {
 		t.Errorf("%d messages are listed at once and %d later, want 0 and %d", listed, all, exhausted)
+	}
+}
+
+func TestFailedMessagesBeyondTheirBoundCountAsPending(t *testing.T) {
+	config := explicit()
+	config.MaxAckPending, config.Metadata = 1, map[string]string{jsapi.MetadataDeadLetter: "dead"}
+	s, b := New(Params{ID: 1, Config: config}, denseLog{n: 2 * FailedMax}, 0), &Batch{Index: 1, Out: new(effect.List)}
+	for seq := uint64(1); seq <= FailedMax+1; seq++ {
+		s.Deliver(b, Request{Count: 2})
+		s.Term(b, Delivery{StreamSeq: seq, ConsumerSeq: seq, Deliveries: 1}, "")
+		if b.Out.Reset(); s.Deliverable() != (seq <= FailedMax) {
+			t.Fatalf("with %d failed messages the next is deliverable: %t", seq, s.Deliverable())
+		}
+	}
+	if s.Deliver(b, Request{Count: 1}); s.pending.live != FailedMax+1 {
+		t.Fatalf("%d messages are pending, want %d", s.pending.live, FailedMax+1)
+	}
+	b.Index++ // an entry wakes a consumer only once
+	b.Out.Reset()
+	first, _ := s.Failures().Next(0)
+	s.GiveUp(b, first, true)
+	if !s.Deliverable() || !slices.ContainsFunc(b.Out.Effects, func(e effect.Effect) bool { return e.Kind == effect.Wake }) {
+		t.Error("a dead letter does not resume delivery")
 	}
 }
