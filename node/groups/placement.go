@@ -64,6 +64,11 @@ func (w placementWorld) CanChange(id ident.Group) bool {
 // Wake implements placement.World.
 func (w placementWorld) Wake(id ident.Group) { w.gs.ticker.awaken(w.gs.byID[id]) }
 
+// Touch implements placement.World.
+func (w placementWorld) Touch(id ident.Group) {
+	w.gs.Propose(w.gs.byID[id], &command.Command{Kind: command.Tick, Count: w.gs.byID[id].Stream.TickLimit()}, nil)
+}
+
 // Change implements placement.World.
 func (w placementWorld) Change(id ident.Group, c replica.Change) {
 	_ = w.gs.byID[id].Replica.ChangeMembers(c, w.gs) // refused while another change is under way

@@ -20,6 +20,8 @@ type Group struct {
 	Have, Want []replica.Member
 	// Commit is the index up to which the log is committed.
 	Commit uint64
+	// Since is the index of an entry that was appended after Want was decided. A member that has it was alive then.
+	Since uint64
 	// Founding is non-nil only for the catalog's group.
 	Founding *Founding
 	// Progress returns a member's replication progress.
@@ -127,7 +129,8 @@ func (g *Group) removableFirst() *replica.Member {
 }
 
 // remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another
-// one is gone for good.
+// one is gone for good. A server that died silently can still seem online, and active in a group that was at rest, so each must also have
+// answered since the removal was asked for.
 func (g *Group) remove(leaving replica.Member) Step {
 	if leaving.Learner {
 		return Step{Remove, leaving}
@@ -138,7 +141,7 @@ func (g *Group) remove(leaving replica.Member) Step {
 			continue
 		}
 		voters++
-		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && g.Online(m.Server) {
+		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && p.Match >= g.Since && g.Online(m.Server) {
 			there++
 		}
 	}

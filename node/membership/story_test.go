@@ -21,6 +21,7 @@ import (
 //	want MEMBER...           what the catalog asks for
 //	away SERVER... | back SERVER...
 //	late ID... | ready ID... members that lag behind, and such that have caught up
+//	since INDEX              the wish is older than this entry
 //	next                     prints the next step
 //	go                       carries steps out until there is nothing to do, and prints them
 //	successor [SERVER]
@@ -77,6 +78,8 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		s.late = append(s.late, ids...)
 	case "ready":
 		s.late = slices.DeleteFunc(s.late, func(id uint64) bool { return slices.Contains(ids, id) })
+	case "since":
+		s.group.Since = ids[0]
 	case "next":
 		return show(s.group.Next())
 	case "go":

@@ -99,6 +99,7 @@ func (c *Controller) step(group ident.Group) {
 		return // the catalog knows no server yet
 	}
 	m := c.membership(group, want)
+	m.Since = c.callRoll(group, want)
 	switch step := m.Next(); step.Kind {
 	case membership.Wait:
 	case membership.Add:
@@ -112,6 +113,32 @@ func (c *Controller) step(group ident.Group) {
 	case membership.Done:
 		c.settle(group)
 	}
+}
+
+// rollCall is the entry by which the members of a group show that they were alive when want was known here.
+type rollCall struct {
+	want  []replica.Member
+	index uint64
+}
+
+// callRoll returns membership.Group.Since, and has that entry appended if a member has to leave.
+func (c *Controller) callRoll(group ident.Group, want []replica.Member) uint64 {
+	own, roll := c.world.Replica(group), c.rolls[group]
+	if !slices.ContainsFunc(own.Members(), func(m replica.Member) bool { return !m.Learner && !membership.Has(want, m.ID) }) {
+		delete(c.rolls, group)
+		return 0
+	}
+	if !slices.Equal(roll.want, want) {
+		roll = rollCall{want, own.LastIndex() + 1}
+		if group == catalog {
+			roll.index = own.Commit() // the wish is an entry of this very log
+		}
+		c.rolls[group] = roll
+	}
+	if own.LastIndex() < roll.index {
+		c.world.Touch(group)
+	}
+	return roll.index
 }
 
 // membership returns the planner's view of a group led here.
@@ -142,7 +169,10 @@ func (c *Controller) settle(group ident.Group) {
 }
 
 // Forget drops what is known of a group that this server has no more.
-func (c *Controller) Forget(group ident.Group) { delete(c.settled, group) }
+func (c *Controller) Forget(group ident.Group) {
+	delete(c.settled, group)
+	delete(c.rolls, group)
+}
 
 // HandOver gives the leadership of a group to another member, if one can have it. Equally current members take turns. Otherwise two
 // damaged replicas would pass it back and forth, and never to the one that can repair them.

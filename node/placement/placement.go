@@ -48,6 +48,8 @@ type World interface {
 	CanChange(group ident.Group) bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
 	Wake(group ident.Group)
+	// Touch appends an entry that changes nothing to the log of a stream that is led here.
+	Touch(group ident.Group)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
 	Change(group ident.Group, c replica.Change)
 	// Transfer starts a leadership transfer and reports whether it could.
@@ -100,6 +102,7 @@ type Controller struct {
 
 	reading     map[ident.Group]bool       // groups that wait for the catalog to be current
 	settled     map[ident.Group]settlement // the placements reported last
+	rolls       map[ident.Group]rollCall   // of the groups that are to lose a voter
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
 }
@@ -109,6 +112,7 @@ func New(world World, config Config, others *peers.Table, uplinks Uplinks) *Cont
 	return &Controller{
 		world: world, config: config, peers: others, uplinks: uplinks,
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, settled: map[ident.Group]settlement{},
+		rolls: map[ident.Group]rollCall{},
 	}
 }
 

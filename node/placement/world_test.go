@@ -29,6 +29,7 @@ type fakeGroup struct {
 	members []replica.Member
 	leader  ident.Server
 	since   int64
+	touched uint64 // entries after the first 100
 }
 
 // fakeServer is one server as its Controller sees it.
@@ -155,6 +156,8 @@ func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
 func (s *fakeServer) Wake(ident.Group) {}
 
+func (s *fakeServer) Touch(group ident.Group) { s.groups[group].touched++ }
+
 func (s *fakeServer) Change(group ident.Group, c replica.Change) {
 	g := s.groups[group]
 	g.members = slices.DeleteFunc(slices.Clone(g.members), func(m replica.Member) bool { return m.ID == c.Member.ID })
@@ -198,12 +201,12 @@ func (r fakeReplica) MembersSettled() bool { return true }
 
 func (r fakeReplica) Commit() uint64 { return 100 }
 
-func (r fakeReplica) LastIndex() uint64 { return 100 }
+func (r fakeReplica) LastIndex() uint64 { return 100 + r.touched }
 
 func (r fakeReplica) Progress(id uint64) (replica.Progress, bool) {
 	for _, m := range r.members {
 		if m.ID == id {
-			return replica.Progress{Match: 100, State: replica.Replicating, Active: !r.server.servers[m.Server-1].down}, true
+			return replica.Progress{Match: r.LastIndex(), State: replica.Replicating, Active: !r.server.servers[m.Server-1].down}, true
 		}
 	}
 	return replica.Progress{}, false
