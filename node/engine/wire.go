@@ -68,7 +68,7 @@ func (e *Engine) wire(now event.Time) {
 	*jetStream = seam.JetStream{Streams: e.ingest, Requests: dispatcher, Listeners: callbacks}
 	*dispatcher = requests.Dispatcher{
 		Step: step, Tenants: e.tenants, Groups: e.groups, Desk: e.supply.Desk, Broker: e.broker, API: e.api, Forwarder: e.forward,
-		Firing: e.copies.Firing, Clustered: e.clustered(), Linked: c.Linked,
+		Firing: e.copies.Firing, Clustered: e.clustered(), Linked: c.Linked, Domain: domain,
 	}
 	*back = backend.Backend{
 		Step: step, Tenants: e.tenants, Groups: e.groups, Peers: e.peers, Awaits: &e.awaits, Desk: e.supply.Desk, Mirrors: e.copies.Mirrors,

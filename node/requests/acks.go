@@ -2,9 +2,11 @@ package requests
 
 import (
 	"bytes"
+	"strings"
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/jsapi/jsack"
 	"weir/node/delivery"
 	"weir/node/forward"
@@ -15,7 +17,7 @@ import (
 // acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
 func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path forward.Path) bool {
 	ack, ok := d.acks.Parse(m.Subject)
-	if !ok {
+	if !ok || !d.inScope(account, &ack) {
 		return false
 	}
 	g := d.streamNamed(account.Name(), ack.Stream)
@@ -74,6 +76,26 @@ func (d *Dispatcher) acknowledge(account *groups.Account, m *seam.Message, path 
 	}
 	return true
 }
+
+// inScope reports whether an ack in the long form names this domain and account. With other tokens in their place, it would pass for
+// an ack of another stream when permissions and exports are checked.
+func (d *Dispatcher) inScope(account *groups.Account, ack *jsack.Reply) bool {
+	if ack.Domain == "" {
+		return true
+	}
+	own, known := d.scopes[account]
+	if !known {
+		own.domain, own.hash, _ = strings.Cut(strings.TrimSuffix(jsapi.ReplyScope(d.Domain, account.Name()), "."), ".")
+		if d.scopes == nil {
+			d.scopes = map[*groups.Account]scope{}
+		}
+		d.scopes[account] = own
+	}
+	return own == scope{ack.Domain, ack.AccountHash}
+}
+
+// scope holds the tokens of jsapi.ReplyScope.
+type scope struct{ domain, hash string }
 
 // isForeign reports whether an ack came over a leaf link for a stream and consumer of the same names in another system. The message's
 // timestamp tells them apart.

@@ -34,8 +34,11 @@ type Dispatcher struct {
 	Forwarder Forwarder
 	// Clustered is set if the server belongs to a cluster, and Linked if it may have leaf connections.
 	Clustered, Linked bool
+	// Domain is the JetStream domain, or "".
+	Domain string
 
-	acks jsack.Parser
+	acks   jsack.Parser
+	scopes map[*groups.Account]scope // filled on first use
 }
 
 // Requested implements seam.Requests.

@@ -82,3 +82,20 @@ func TestUnknownTargetsHaveNoResponders(t *testing.T) {
 		t.Errorf("%s was not accepted", ack)
 	}
 }
+
+// TestLongAckSubjectNamesThisAccount disguises an ack for S as one for the stream MINE, which is all that permissions may allow.
+func TestLongAckSubjectNamesThisAccount(t *testing.T) {
+	own := jsapi.ReplyScope("", "A")
+	for _, c := range []struct {
+		scope    string
+		accepted bool
+	}{
+		{own, true}, {"MINE.x.", false}, {"_.x.", false}, {jsapi.ReplyScope("MINE", "A"), false}, {jsapi.ReplyScope("", "B"), false},
+	} {
+		s, d, consumer, ack := start()
+		accepted := d.Requested(0, roomtest.Message(strings.Replace(ack, ".S.", "."+c.scope+"S.", 1), "r", ""))
+		if s.Sync(); accepted != c.accepted || (consumer.AckFloor().Stream == 1) != c.accepted {
+			t.Errorf("%s: accepted %v, ack floor %v", c.scope, accepted, consumer.AckFloor())
+		}
+	}
+}
