@@ -66,17 +66,25 @@ func (in *Ingest) Captured(stream ident.Group, m *seam.Message) bool {
 		in.Tenants.Generated(in.Groups.Get(m.Stream))
 	}
 	g := in.Groups.Get(stream)
-	if g != nil && m.Stream != 0 && !bytes.Equal(m.Subject, m.To) && captures(g.Entry.Config, m.Subject) {
-		// A delivery shows its stored subject, which a transform or an archive can make anything. Permissions were checked for the
-		// subject that it is sent to, so it must not pass for a publish to another subject of this stream.
-		own := *m
-		own.Subject = m.To
-		m = &own
+	if g == nil {
+		return false
 	}
-	if g != nil && m.Trace != nil {
+	if m = undisguised(g, m); m.Trace != nil {
 		return in.capturedTraced(g, m)
 	}
-	return g != nil && in.publish(g, m)
+	return in.publish(g, m)
+}
+
+// undisguised returns the message to store. A delivery shows its stored subject, which a transform, an archive or a leaf node can make
+// anything. Permissions and exports were checked for the subject that it is sent to, so it must not pass for a publish to another
+// subject of this stream. Only for a leaf node of the stream's own account was the shown subject checked too.
+func undisguised(g *groups.Group, m *seam.Message) *seam.Message {
+	if m.Stream == 0 && !m.Imported && !m.Exported || bytes.Equal(m.Subject, m.To) || !captures(g.Entry.Config, m.Subject) {
+		return m
+	}
+	own := *m
+	own.Subject = m.To
+	return &own
 }
 
 // captures reports whether a subject is one of a stream's own.

@@ -138,3 +138,23 @@ func TestPublishDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations per message", n)
 	}
 }
+
+// TestOtherAccountsCannotShowASubjectOfTheStream sends what a leaf node can: a delivery to "s" that shows another subject.
+func TestOtherAccountsCannotShowASubjectOfTheStream(t *testing.T) {
+	for _, c := range []struct {
+		exported, imported bool
+		shown, want        string
+	}{
+		{true, false, "private", "s"}, {false, true, "private", "s"}, {true, false, "foreign", "foreign"}, {false, false, "private", "private"},
+	} {
+		s, in := start(jsapi.StreamConfig{})
+		s.Stream.Entry.Config.Subjects = []string{"s", "private"}
+		m := roomtest.Message("s", "", "x")
+		m.Subject, m.Exported, m.Imported = []byte(c.shown), c.exported, c.imported
+		in.Captured(s.Stream.ID, m)
+		s.Sync()
+		if stored, _ := s.Stream.Stream.Get(1); stored.Subject != c.want {
+			t.Errorf("%+v: stored under %q", c, stored.Subject)
+		}
+	}
+}

@@ -135,7 +135,9 @@ func (h *shadow) Deliver(there *Sub, m *Message) bool {
 	if string(shown) == string(to) {
 		m.Subject = m.To
 	}
+	m.Exported = true
 	taken := h.pass(there, m)
+	m.Exported = false
 	h.by.buf = m.To
 	m.To, m.Subject, m.Origin = to, shown, origin
 	return taken

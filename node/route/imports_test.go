@@ -136,3 +136,18 @@ func TestSpokeGroupsDoNotSpanImports(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyImportersSeeAMessageAsExported(t *testing.T) {
+	names, err := subject.NewRenaming("a", "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	exporter, importer, exported := newTable(1), newTable(2), map[string]bool{}
+	importer.Import(StreamImport{From: exporter, Names: names})
+	in := &inbox{then: func(sub *Sub, m *Message) { exported[string(sub.Sid)] = m.Exported }}
+	in.sub(importer, "importer", "a", "")
+	in.sub(exporter, "exporter", "a", "q")
+	if send(exporter, "a"); len(exported) != 2 || !exported["importer"] || exported["exporter"] {
+		t.Errorf("exported: %v", exported)
+	}
+}

@@ -30,6 +30,8 @@ type Message struct {
 	Own bool
 	// Imported says that the message comes from another account, by the import of a service.
 	Imported bool
+	// Exported is set while a subscription of another account gets the message, by the import of a stream.
+	Exported bool
 	// Origin is the Link.Origin of the leaf connection on which the message entered the cluster, or empty. FromHub is its Link.Up.
 	Origin  []byte
 	FromHub bool
