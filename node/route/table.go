@@ -12,6 +12,7 @@ package route
 
 import (
 	"slices"
+	"strings"
 
 	"weir/model/subject"
 	"weir/node/msgtrace"
@@ -422,13 +423,14 @@ func (t *Table) Served(to []byte) bool {
 	return slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.Conn == 0 }) || result.groupNamed(HomeGroup) != nil
 }
 
-// OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns that start with a wildcard are
-// ignored, since they match everything.
+// OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns of nothing but wildcards are
+// ignored, since they observe everything. Streams and the server's other subscriptions always count.
 func (t *Table) OnlyOf(conn ident.Conn, to []byte) bool {
 	result, own := t.Match(to), false
 	others := func(s *Sub) bool {
 		own = own || s.Conn == conn && s.remote == nil
-		return (s.Conn != conn || s.remote != nil) && subject.LiteralPrefix(s.Pattern) > 0
+		served := s.Conn == 0 && s.remote == nil || s.Queue == HomeGroup
+		return served || (s.Conn != conn || s.remote != nil) && strings.Trim(s.Pattern, "*.>") != ""
 	}
 	if slices.ContainsFunc(result.Plain, others) || slices.ContainsFunc(result.Remotes, others) {
 		return false

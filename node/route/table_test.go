@@ -501,3 +501,24 @@ func TestManyWatchesOfOneSubjectAreNotifiedInBatches(t *testing.T) {
 		t.Errorf("%d calls", calls)
 	}
 }
+
+func TestOnlyObserversOfEverythingAreIgnored(t *testing.T) {
+	for _, c := range []struct {
+		other Sub
+		alone bool
+	}{
+		{Sub{Conn: 2, Pattern: ">"}, true},
+		{Sub{Conn: 2, Pattern: "*.>"}, true},
+		{Sub{Conn: 2, Pattern: "eu.*"}, false},
+		{Sub{Conn: 2, Pattern: "*.orders"}, false},
+		{Sub{Conn: 2, Pattern: "*.orders", Queue: "q"}, false},
+		{Sub{Pattern: "*.*", Home: true}, false}, // a stream
+	} {
+		table, in := newTable(1), &inbox{}
+		in.sub(table, "1", "eu.orders", "")
+		c.other.Receiver = in
+		if table.Subscribe(&c.other); table.OnlyOf(1, []byte("eu.orders")) != c.alone {
+			t.Errorf("next to %q of connection %d: alone is %v", c.other.Pattern, c.other.Conn, !c.alone)
+		}
+	}
+}
