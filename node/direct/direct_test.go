@@ -113,3 +113,13 @@ func TestUnusualRepliesOfRestrictedClientsAreLeftToTheEngine(t *testing.T) {
 		}
 	}
 }
+
+// TestHugeFanoutIsLeftToTheEngine guards memory: a parcel is only compared with max_pending once it is complete.
+func TestHugeFanoutIsLeftToTheEngine(t *testing.T) {
+	h, r := start()
+	h.connect(t, "SUB a 1\r\nSUB a 2\r\nSUB a q 3\r\n")
+	op := wire.Op{Kind: wire.KindPub, Subject: []byte("a"), Payload: make([]byte, MessageBytesMax/3+1)}
+	if n := r.Route(h.connect(t, ""), []wire.Op{op}); n != 0 || len(r.Parcels()) != 0 {
+		t.Errorf("routed %d operations into %d parcels", n, len(r.Parcels()))
+	}
+}

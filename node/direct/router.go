@@ -23,6 +23,9 @@ const (
 	DeliveriesMax = 4096
 	// BytesMax bounds their size in the same way.
 	BytesMax = 4 << 20
+	// MessageBytesMax bounds the size of all copies of one message. The engine handles a larger one, because it checks max_pending after
+	// each copy.
+	MessageBytesMax = 32 << 20
 )
 
 // Router routes messages of one publisher at a time. It is not safe for concurrent use.
@@ -96,6 +99,9 @@ func (r *Router) publish(op *wire.Op) bool {
 	}
 	found, direct, hit := r.finder.Find(r.from.Table(), op.Subject)
 	if !direct || found.Empty() && r.from.Direct().WantsNoResponders(op) || !r.allTake(found) {
+		return false
+	}
+	if size := len(op.Subject) + len(op.Reply) + len(op.Header) + len(op.Payload); int64(size)*int64(len(found.Plain)+len(found.Groups)) > MessageBytesMax {
 		return false
 	}
 	r.dispatch.Matches++
