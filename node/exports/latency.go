@@ -124,13 +124,24 @@ const (
 	sampledFlags = 1 // the sampled bit of trace flags
 )
 
+// tracedBytesMax bounds the tracing headers that are kept for one request, since ResponsesMax of them may wait. Each field counts
+// tracedFieldBytes besides its text.
+const (
+	tracedBytesMax   = 4 << 10
+	tracedFieldBytes = 64
+)
+
 // traceHeaders returns the distributed tracing headers of a request, or nil if they do not ask for sampling.
 func traceHeaders(hdr []byte) map[string][]string {
-	fields := map[string][]string{}
+	fields, room := map[string][]string{}, tracedBytesMax
 	for name, value := range header.Fields(hdr) {
+		size := tracedFieldBytes + len(name) + len(value)
+		if size > room {
+			continue
+		}
 		key := textproto.CanonicalMIMEHeaderKey(string(name))
 		if key == uberTrace || key == b3 || key == traceParent || key == traceState || strings.HasPrefix(key, b3Prefix) || strings.HasPrefix(key, uberContext) {
-			fields[key] = append(fields[key], string(value))
+			fields[key], room = append(fields[key], string(value)), room-size
 		}
 	}
 	first := func(name string) string {

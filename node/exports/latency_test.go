@@ -68,3 +68,15 @@ func TestTracedRequestsAreMeasured(t *testing.T) {
 		}
 	}
 }
+
+func TestKeptTraceHeadersAreBounded(t *testing.T) {
+	for _, baggage := range []string{"Uberctx-a: " + strings.Repeat("x", 1<<16) + "\r\n", strings.Repeat("Uberctx-a: x\r\n", 1<<12)} {
+		got, size := traceHeaders([]byte("NATS/1.0\r\n"+baggage+"Uber-Trace-Id: a:b:c:1\r\n\r\n")), 0
+		for _, value := range got["Uberctx-A"] {
+			size += tracedFieldBytes + len(value)
+		}
+		if size > tracedBytesMax {
+			t.Errorf("%.20q: %d bytes are kept", baggage, size)
+		}
+	}
+}
