@@ -136,6 +136,13 @@ func (v *service) Deliver(_ *route.Sub, m *route.Message) bool {
 		return false
 	}
 	defer s.leave()
+	if m.Imported && len(s.chain) == 1 {
+		// This is a response whose requester has named the import as its reply subject. It must not pass for a request of the responder,
+		// nor reveal who that is.
+		anonymous := *m
+		anonymous.From, anonymous.Own = 0, m.Own || m.From != 0
+		m = &anonymous
+	}
 	request := crossed(m)
 	request.Subject = v.names.AppendThere(nil, m.To)
 	if v.Mappings != nil {

@@ -208,3 +208,17 @@ func TestBranchingChainsAreBounded(t *testing.T) {
 		t.Errorf("%d copies arrived", len(end.got))
 	}
 }
+
+// TestResponderIsNotTakenForARequester names another import as the reply subject, so that the response becomes a request to it.
+func TestResponderIsNotTakenForARequester(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*"})
+	var replies, headers []string
+	s.listen(s.serves, "help.>", func(m *route.Message) {
+		replies, headers = append(replies, string(m.Reply)), append(headers, string(m.Header))
+	})
+	publish(s.asks, "ask.echo", "ask.bank", "pay")
+	publish(s.serves, replies[0], "", "pay")
+	if len(headers) != 2 || headers[1] != "" {
+		t.Errorf("the services get the headers %q", headers)
+	}
+}
