@@ -91,7 +91,7 @@ func (p *policy) guardsReply(to, reply []byte) bool {
 	switch {
 	case p.table.Served(to):
 		return true
-	case bytes.HasPrefix(reply, inboxPrefix), bytes.HasPrefix(reply, flowPrefix):
+	case bytes.HasPrefix(reply, inboxPrefix), p.leaf && bytes.HasPrefix(reply, flowPrefix): // the latter from a consumer behind the link
 		return false
 	case p.table.Served(reply): // the response would be stored, or executed as a request of the responder
 		return true
