@@ -29,6 +29,12 @@ func (s *Session) operate(op *wire.Op) {
 		s.Fail(wire.FailureAuthorization)
 		return
 	}
+	if s.timers.authAt != 0 && op.Kind != wire.KindConnect {
+		// A client that needs no credentials may skip CONNECT, but not the limit that is checked there.
+		if s.EnforceConnectionLimit(); s.reason != 0 {
+			return
+		}
+	}
 	s.timers.authAt = 0
 	switch op.Kind {
 	case wire.KindPub:
@@ -69,7 +75,7 @@ func (s *Session) active() {
 func (s *Session) handleConnect(args []byte) {
 	now := s.host.Now()
 	s.stats.LastActivityWall = now.Wall
-	said, err := s.login.decode(args)
+	said, err := s.login.decode(s.connect, args)
 	if s.connect = said; err != nil {
 		s.Close(wire.ProtocolViolation, "")
 		return

@@ -39,6 +39,8 @@ func TestHostileLeafHandshakes(t *testing.T) {
 		{"INFO " + strings.Repeat("x", leafHandshakeBytes+1), wire.MaxControlLineExceeded},
 		{"CONNECT {}\r\nCONNECT {}\r\n", wire.ProtocolViolation},
 		{"CONNECT {\"deny_pub\":[\"\"]}\r\n", wire.ProtocolViolation},
+		{"CONNECT {\"name\":\"" + strings.Repeat("x", descriptionBytesMax+1) + "\"}\r\n", wire.ProtocolViolation},
+		{"CONNECT {\"version\":\"" + strings.Repeat("x", descriptionBytesMax+1) + "\"}\r\n", wire.ProtocolViolation},
 		{"CONNECT {\"cluster\":\" 0.1\"}\r\n", wire.ProtocolViolation},
 		{"CONNECT {\"cluster\":\"" + strings.Repeat("x", nameBytesMax+1) + "\"}\r\n", wire.ProtocolViolation},
 	} {

@@ -36,6 +36,8 @@ const (
 	deniedMax = 1024
 	// nameBytesMax bounds the names in a handshake. The cluster name travels with each interest and message.
 	nameBytesMax = 256
+	// descriptionBytesMax bounds the name and version in a CONNECT. Monitoring remembers them for closed connections, also of strangers.
+	descriptionBytesMax = wire.DefaultControlLineBytes
 	// uplinkHandshakeNanos bounds the handshake of a dialed connection, which may include an auth callout at the other server.
 	uplinkHandshakeNanos = int64(10e9)
 	// The delays after errors that only an operator can resolve. They are those of nats-server.
@@ -150,6 +152,8 @@ func (l *leaf) checkConnect(c *wire.LeafConnect) (wire.Reason, string) {
 		return wire.ClusterNamesIdentical, textSameCluster
 	case len(c.DenyPub) > deniedMax || slices.ContainsFunc(c.DenyPub, func(pattern string) bool { return !subject.Valid(pattern) }):
 		return wire.ProtocolViolation, "too many or invalid denied subjects"
+	case len(c.Name)+len(c.Version) > descriptionBytesMax:
+		return wire.ProtocolViolation, "name or version too long"
 	case slices.Compare(version, oldest) < 0:
 		return wire.MinimumVersionRequired, fmt.Sprintf("%s %q", textOutdated, config.LeafNodes.MinVersion)
 	}

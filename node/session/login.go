@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+
 	"weir/node/auth"
 	"weir/transport/wire"
 )
@@ -14,6 +16,8 @@ type Login struct {
 	// judgement is the edge's decision until it is used, or nil.
 	judgement      *auth.Judgement
 	calloutAccount string
+	// ahead holds the options after the last CONNECT that was considered, until that is handled; otherwise nil.
+	ahead *wire.Connect
 }
 
 // Login returns the authentication state of the session.
@@ -28,6 +32,9 @@ func (l *Login) CalloutAccount() string { return l.calloutAccount }
 // authenticate determines the client's identity. It uses the edge's judgement if that was made for the same credentials and users.
 func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 	s := l.session
+	if l.ahead != nil && *l.ahead == s.connect {
+		l.ahead = nil
+	}
 	proof, j := l.proof(), l.judgement
 	if l.judgement = nil; !j.By(s.config.Auth, &s.connect, &proof) {
 		j = s.config.Auth.Consider(&s.connect, &proof)
@@ -51,11 +58,12 @@ func (l *Login) proof() auth.Proof {
 // stops the authentication timer, since the wait for the decision is not the client's fault.
 func (l *Login) Consider(args []byte) *auth.Judgement {
 	s := l.session
-	connect, err := l.decode(args)
+	// An earlier CONNECT may still wait in a backlog. Without its options the judgement would not fit, and the engine would decide again.
+	connect, err := l.decode(*cmp.Or(l.ahead, &s.connect), args)
 	if s.reason != 0 || err != nil {
 		return nil
 	}
-	s.timers.authAt = 0
+	s.timers.authAt, l.ahead = 0, &connect
 	proof := l.proof()
 	return s.config.Auth.Consider(&connect, &proof)
 }
@@ -70,10 +78,8 @@ func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
 	return users.Consider(&s.connect, &proof)
 }
 
-// decode returns the client's options with the arguments of a CONNECT applied.
-func (l *Login) decode(args []byte) (wire.Connect, error) {
-	s := l.session
-	connect := s.connect
+// decode returns the options with the arguments of a CONNECT applied.
+func (l *Login) decode(connect wire.Connect, args []byte) (wire.Connect, error) {
 	err := connect.Decode(args)
 	if err == nil {
 		takeCookies(&connect, l.cookies)
