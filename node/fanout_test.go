@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/route"
 	"weir/transport/wire"
@@ -127,5 +128,44 @@ func TestNoStepRoutesAllOfManyCostlyMessages(t *testing.T) {
 	}
 	if reading := readings(r.orders[2]); steps < 5 || !slices.Equal(reading, []event.Reading{event.Paused, event.Resumed}) {
 		t.Errorf("%d steps, orders for the publisher: %v", steps, reading)
+	}
+}
+
+// TestNoStepHandsAllDeliveriesToManySubscriptions pulls one batch into an inbox with very many subscriptions.
+func TestNoStepHandsAllDeliveriesToManySubscriptions(t *testing.T) {
+	for subscriptions, messages := range map[int]int{1000: 200, 2*route.FanoutMax + 5: 4} { // order-free: separate servers
+		r := newPendingRig(t, "", 0)
+		r.fill(1, `"ack_policy":"explicit"`)
+		r.send(1, strings.Repeat("PUB s.0 0\r\n\r\n", messages))
+		r.open(2, `"name":"many"`)
+		for i := range subscriptions {
+			r.send(2, "SUB wide "+itoa(i)+"\r\n")
+		}
+		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c0", "wide", itoa(messages))
+		total := 0
+		for range 100 {
+			n := strings.Count(r.read(2), "MSG s.0")
+			if total += n; n > 2*route.FanoutMax {
+				t.Fatalf("%d deliveries in one step", n)
+			}
+			r.now.Mono += 1e3
+			r.node.Step(event.Input{Kind: event.Woke})
+			r.settle()
+		}
+		if total != subscriptions*messages {
+			t.Errorf("%d deliveries, want %d", total, subscriptions*messages)
+		}
+	}
+}
+
+func TestPatternsOfTooManyShapesAreRefused(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"name":"many"`)
+	for i := 0; r.out[1].Len() == 0 && i < subject.ShapeLevelsMax; i++ {
+		r.send(1, "SUB "+strings.NewReplacer("0", "a.", "1", "*.").Replace(fmt.Sprintf("%08b%0100d", i, 0))+"b "+itoa(i)+"\r\n")
+	}
+	r.send(1, "SUB a.a a\r\nPUB a.a 0\r\n\r\n")
+	if got := r.read(1); !strings.HasPrefix(got, "-ERR 'maximum subscriptions exceeded: ") || !strings.Contains(got, "MSG a.a a") {
+		t.Errorf("got %q", got)
 	}
 }

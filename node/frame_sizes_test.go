@@ -123,7 +123,7 @@ func (c *cluster) across(subscriptions []wire.Op, message wire.Op) string {
 	c.run(5)
 	message.Kind, message.Subject = wire.KindPub, []byte("to")
 	c.rigs[0].operate(1, message)
-	c.run(40) // a large fanout takes several steps
+	c.run(100) // a large fanout takes several steps
 	return c.rigs[1].read(1)
 }
 

@@ -3,6 +3,7 @@ package subject
 import (
 	"bytes"
 	"maps"
+	"math"
 	"slices"
 
 	"weir/spec/assert"
@@ -17,6 +18,9 @@ type Sublist[V comparable] struct {
 	count   int
 	version uint64
 	scratch Scratch[V]
+	// counts selects the values that breadth tracks; nil for none.
+	counts  func(V) bool
+	breadth breadth
 }
 
 // Scratch is reusable working memory for lookups. The zero value is ready to use.
@@ -36,6 +40,8 @@ type level[V comparable] struct {
 	// star and tail are the children for "*" and ">".
 	star, tail *level[V]
 	values     values[V]
+	// counted is the number of values that Sublist.counts selects.
+	counted int
 }
 
 // NewSublist returns an empty sublist.
@@ -60,20 +66,34 @@ func (s *Sublist[V]) Insert(pattern string, value V) {
 		lo = hi + 1
 	}
 	at.values.add(value)
+	if s.counts != nil && s.counts(value) {
+		s.breadth.add(pattern, at.counted)
+		at.counted++
+	}
 	s.count++
 	s.version++
 }
 
-// Remove deletes one occurrence of the pair and reports whether there was one. The order of the remaining values is preserved.
-func (s *Sublist[V]) Remove(pattern string, value V) bool {
+// find returns the level of a pattern, or nil.
+func (s *Sublist[V]) find(pattern string) *level[V] {
 	at := s.root
 	for lo := 0; at != nil && lo <= len(pattern); {
 		hi := TokenEnd(pattern, lo)
 		at = at.child(pattern[lo:hi])
 		lo = hi + 1
 	}
+	return at
+}
+
+// Remove deletes one occurrence of the pair and reports whether there was one. The order of the remaining values is preserved.
+func (s *Sublist[V]) Remove(pattern string, value V) bool {
+	at := s.find(pattern)
 	if at == nil || !at.values.remove(value) {
 		return false
+	}
+	if s.counts != nil && s.counts(value) {
+		at.counted--
+		s.breadth.remove(pattern, at.counted)
 	}
 	s.count--
 	s.version++
@@ -86,7 +106,7 @@ func (s *Sublist[V]) Remove(pattern string, value V) bool {
 // and on the order of insertion. A subject with an empty token matches nothing. Match allocates only when dst or the
 // scratch space has to grow.
 func (s *Sublist[V]) Match(subject []byte, dst []V) []V {
-	dst, _ = s.MatchScope(subject, dst)
+	dst, _ = s.MatchScope(subject, dst, math.MaxInt)
 	return dst
 }
 
@@ -96,6 +116,10 @@ type Scope struct {
 	Family bool
 	// Stem, if not 0, is the length of a prefix after which no token makes a difference, as is typical of acks. See Extends.
 	Stem int
+	// Forks counts the levels that wildcards have made the lookup visit in addition.
+	Forks int
+	// Partial is set if the lookup stopped at its limit. Family and Stem are not set then.
+	Partial bool
 }
 
 // Extends reports whether the subject consists of stem, which ends with a dot, and one or more tokens, none of them empty.
@@ -103,13 +127,13 @@ func Extends(subject, stem []byte) bool {
 	return bytes.HasPrefix(subject, stem) && subject[len(subject)-1] != '.' && !bytes.Contains(subject[len(stem)-1:], []byte(".."))
 }
 
-// MatchScope is like Match, and also returns the scope of the result.
-func (s *Sublist[V]) MatchScope(subject []byte, dst []V) (values []V, scope Scope) {
-	return s.MatchWith(&s.scratch, subject, dst)
+// MatchScope is like Match, and also returns the scope of the result. It stops once the values in dst and the forks exceed limit.
+func (s *Sublist[V]) MatchScope(subject []byte, dst []V, limit int) (values []V, scope Scope) {
+	return s.MatchWith(&s.scratch, subject, dst, limit)
 }
 
 // MatchWith is MatchScope with scratch space of the caller. It only reads the sublist.
-func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (values []V, scope Scope) {
+func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V, limit int) (values []V, scope Scope) {
 	if len(subject) == 0 || hasEmptyToken(subject, 0) {
 		return dst, Scope{}
 	}
@@ -120,12 +144,15 @@ func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (va
 			scope.Stem = lo
 			break
 		}
+		if scope.Forks += len(frontier) - 1; len(dst)+scope.Forks > limit {
+			break
+		}
 		hi := TokenEnd(subject, lo)
 		token := subject[lo:hi]
 		last := hi == len(subject)
 		for _, at := range frontier {
 			if at.tail != nil {
-				dst = at.tail.values.appendTo(dst)
+				dst = at.tail.values.appendTo(dst, limit)
 			}
 			var literal *level[V]
 			if at.only != nil || at.literals != nil {
@@ -137,7 +164,7 @@ func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (va
 					continue
 				}
 				if last {
-					dst = child.values.appendTo(dst)
+					dst = child.values.appendTo(dst, limit)
 					continue
 				}
 				next = append(next, child)
@@ -147,6 +174,9 @@ func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V) (va
 		lo = hi + 1
 	}
 	scratch.frontier, scratch.next = frontier[:0], next[:0]
+	if len(dst)+scope.Forks > limit {
+		return dst, Scope{Forks: scope.Forks, Partial: true}
+	}
 	return dst, scope
 }
 
@@ -239,7 +269,7 @@ func (s *Sublist[V]) All() []V {
 		if stack = stack[:len(stack)-1]; l == nil {
 			continue
 		}
-		all, stack = l.values.appendTo(all), append(stack, l.only, l.star, l.tail)
+		all, stack = l.values.appendTo(all, math.MaxInt), append(stack, l.only, l.star, l.tail)
 		for _, token := range slices.Sorted(maps.Keys(l.literals)) {
 			stack = append(stack, l.literals[token])
 		}

@@ -1,5 +1,7 @@
 package subject
 
+import "slices"
+
 // indexedMin is the number of values at which a pattern gets an index.
 const indexedMin = 64
 
@@ -98,14 +100,15 @@ func (vs *values[V]) compact() {
 	vs.list = vs.list[:n]
 }
 
-// appendTo appends all to dst.
-func (vs *values[V]) appendTo(dst []V) []V {
-	if vs.index == nil || vs.index.gaps == 0 {
+// appendTo appends the values to dst, and stops once that has more than limit.
+func (vs *values[V]) appendTo(dst []V, limit int) []V {
+	if len(vs.list) <= limit-len(dst) && (vs.index == nil || vs.index.gaps == 0) {
 		return append(dst, vs.list...)
 	}
-	for i, value := range vs.list {
-		if !vs.index.gap[i] {
-			dst = append(dst, value)
+	dst = slices.Grow(dst, max(min(vs.len(), limit-len(dst)), 0))
+	for i := 0; i < len(vs.list) && len(dst) <= limit; i++ {
+		if vs.index == nil || !vs.index.gap[i] {
+			dst = append(dst, vs.list[i])
 		}
 	}
 	return dst

@@ -46,6 +46,7 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: route.NewTable(b.config.Random), jetStream: jetStream}
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
+	a.routes.Pace((*pacer)(a))
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.Join(name, a.routes)

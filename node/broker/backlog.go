@@ -47,7 +47,7 @@ func (c *client) handle(ops []wire.Op) int {
 		if now := c.session.Table(); now != table { // after CONNECT the client may be in another account
 			table, before = now, now.Work()
 		}
-		if c.backlog.fanout != nil || table != nil && table.Work()-before > routingMax {
+		if c.backlog.fanout != nil || table != nil && (table.Work()-before > routingMax || table.Crowded()) {
 			return i + 1
 		}
 	}

@@ -107,6 +107,9 @@ type Broker struct {
 	behind  []ident.Conn   // clients with a backlog, each once, in the order of their turns
 	swept   []*Account     // accounts whose tables hold subscriptions that have ended
 
+	backlogged []*Account // accounts in whose tables messages wait, in the order of their turns
+	steps      uint64
+
 	together bool            // another server has connected at least once, so INFO lists URLs
 	mail     mailbox.Mailbox // of clients that are sent to other servers
 	mailAt   int64           // monotonic time at which a client last appeared elsewhere
@@ -156,6 +159,7 @@ func (b *Broker) Step(in *event.Input) {
 
 // Finish emits this step's output for connections and for the host.
 func (b *Broker) Finish(out *event.Outputs) {
+	b.steps++
 	b.outbox.Flush(out)
 	out.Claims = append(out.Claims, b.claims...)
 	clear(b.claims)

@@ -16,11 +16,11 @@ func (a *Account) Send(to, hdr, payload []byte) {
 	a.Publish(to, route.Message{Subject: to, Header: hdr, Payload: payload})
 }
 
-// Publish routes a server message to the subject to, which may differ from m.Subject. It returns the number of receivers and does not
-// allocate.
+// Publish routes a server message to the subject to, which may differ from m.Subject. It returns the number of receivers, and does not
+// allocate unless the message has to wait; see route.Table.Send.
 func (a *Account) Publish(to []byte, m route.Message) int {
 	box := a.sending.Get(m)
-	taken := a.routes.Route(to, box)
+	taken := a.routes.Send(to, box)
 	a.sending.Put(box)
 	return taken
 }
@@ -45,10 +45,14 @@ func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest
 // wait.
 const congestedShare = 4
 
-// Congested reports whether all subscribers of a subject are falling behind. It is false if there are none.
+// Congested reports whether all subscribers of a subject are falling behind, which is false if there are none, or the account's
+// backlog is crowded.
 func (a *Account) Congested(subject []byte) bool {
 	b := a.broker
-	found := a.routes.Match(subject)
+	if a.routes.Crowded() {
+		return true
+	}
+	found := a.routes.Sample(subject)
 	keepsUp := func(sub *route.Sub) bool {
 		c := b.clients[sub.Conn]
 		return c == nil || c.session.PendingBytes() <= b.config.Sessions.PendingBytesMax/congestedShare
@@ -104,5 +108,8 @@ func (d *domainRequests) Deliver(_ *route.Sub, m *route.Message) bool {
 	}
 	d.localizing = true
 	defer func() { d.localizing = false }()
-	return d.routes.Route(local, &mapped) > 0
+	if m.Imported || d.broker.config.Sessions.Info.Domain == "API" { // the guards against cycles last only for this call
+		return d.routes.Route(local, &mapped) > 0
+	}
+	return d.routes.Send(local, &mapped) > 0
 }

@@ -12,6 +12,7 @@ import (
 type timers struct {
 	clients heap.Heap[deadline] // those of connections
 	behind  int64               // when the next part of a backlog is carried out; 0: there is none
+	drain   int64               // when the next messages that wait in a table are handed out; 0: none wait
 	sweep   int64               // when the next part of a table is swept; 0: none is
 }
 
@@ -29,7 +30,7 @@ func (d deadline) Before(o deadline) bool {
 // Deadline returns the monotone time at which Tick has something to do; 0: never.
 func (b *Broker) Deadline() int64 {
 	t := &b.timers
-	at := earlier(earlier(t.behind, t.sweep), b.services.Deadline())
+	at := earlier(earlier(t.behind, t.sweep), earlier(t.drain, b.services.Deadline()))
 	if t.clients.Len() > 0 {
 		at = earlier(at, t.clients.Top().at)
 	}
@@ -52,6 +53,9 @@ func (b *Broker) Tick() {
 	}
 	if t.behind != 0 && t.behind <= now {
 		b.drainBacklog()
+	}
+	if t.drain != 0 && t.drain <= now {
+		drainTable(b)
 	}
 	if t.sweep != 0 && t.sweep <= now {
 		b.sweep()

@@ -108,7 +108,7 @@ func (v *service) report(m *measurement, e *latencyEvent) {
 		e.Start -= jsapi.Time(m.requestor.RTT)
 	}
 	to := []byte(m.latency.Subject)
-	v.Routes.Route(to, &route.Message{Subject: to, Payload: jsapi.AppendJSON(nil, e)})
+	v.Routes.Send(to, &route.Message{Subject: to, Payload: jsapi.AppendJSON(nil, e)})
 }
 
 // The distributed tracing headers, in canonical form.

@@ -173,7 +173,7 @@ func (in *inbox) Deliver(_ *route.Sub, m *route.Message) bool {
 	}
 	measured := r.measured
 	r.measured = nil // only the first response is measured
-	delivered := r.to.Route(r.reply, &back) > 0
+	delivered := r.to.Send(r.reply, &back) > 0
 	if delivered {
 		v.reportSuccess(measured, m.From)
 	} else {

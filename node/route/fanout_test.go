@@ -11,6 +11,7 @@ func TestVeryManyQueueGroupsAreServedInParts(t *testing.T) {
 	c := meshedCluster(2, 1)
 	c.slow = map[int]bool{}
 	here, there := c.servers[0], c.servers[1]
+	there.table.Pace(&stepper{})
 	join := func(s *server, queue string) *Sub {
 		sub := &Sub{Conn: 1, Receiver: s, Pattern: "a", Queue: queue}
 		s.table.Subscribe(sub)
@@ -25,17 +26,18 @@ func TestVeryManyQueueGroupsAreServedInParts(t *testing.T) {
 		}
 	}
 	join(there, "")
-	leaves, link := join(here, "leaves"), &Sub{Conn: 9, Receiver: here, Pattern: "a", Queue: "linked", Link: true, Origin: "spoke"}
-	here.table.Subscribe(link)
+	leaves := join(here, "leaves")
+	here.table.Subscribe(&Sub{Conn: 9, Receiver: here, Pattern: "a", Queue: "linked", Link: true, Origin: "spoke"})
 
 	_, rest := here.table.RouteInParts([]byte("a"), &Message{Subject: []byte("a")})
-	if rest == nil || len(here.got) != 1 || here.got[0] != link {
-		t.Fatalf("%d local subscriptions are served in the first step, want only the link", len(here.got))
+	if rest == nil || len(here.got) > 0 {
+		t.Fatalf("%d local subscriptions are served in the step that sorts them", len(here.got))
 	}
 	here.table.Unsubscribe(leaves)
 	got := map[string]int{}
 	for more := true; more; {
 		more = rest.Continue()
+		more = there.table.Drain() || more
 		if n := len(here.got) + len(there.got); n > GroupsMax {
 			t.Fatalf("%d groups are served in one step", n)
 		}
@@ -48,5 +50,48 @@ func TestVeryManyQueueGroupsAreServedInParts(t *testing.T) {
 	}
 	if len(got) != groups+2 {
 		t.Errorf("%d groups and subscriptions got the message, want %d", len(got), groups+2)
+	}
+}
+
+// oneCopy is a link, which sends a message once for all subscriptions that take it.
+type oneCopy struct {
+	deferred      Deferred
+	taken, copies int
+}
+
+func (l *oneCopy) Deliver(_ *Sub, m *Message) bool {
+	if l.taken++; l.deferred.Run == nil {
+		l.deferred.Run = func() { l.copies, l.deferred.Run = l.copies+1, nil }
+		m.Defer(&l.deferred)
+	}
+	return true
+}
+
+func TestLinkSendsOneCopyOfAMessageInParts(t *testing.T) {
+	const groups = selectedMax
+	for linked := range 2 { // at the publisher's server, and at the other
+		c, link := meshedCluster(2, 1), &oneCopy{}
+		c.slow = map[int]bool{}
+		for i := range groups + 1 {
+			s := &Sub{Conn: 9, Receiver: link, Pattern: "a", Link: true, Origin: "spoke"}
+			if i > 0 {
+				s.Queue = fmt.Sprint("q", i)
+			}
+			c.servers[linked].table.Subscribe(s)
+		}
+		there := c.servers[1].table
+		there.Pace(&stepper{})
+		_, rest := c.servers[0].table.RouteInParts([]byte("a"), &Message{})
+		for _, slice := range []func() bool{rest.Continue, there.Drain} {
+			for more := true; more; {
+				before := link.taken
+				if more = slice(); link.taken-before > GroupsMax {
+					t.Fatalf("%d groups are served in one step", link.taken-before)
+				}
+			}
+		}
+		if link.copies != 1 || link.taken != groups+1 {
+			t.Errorf("server %d: %d copies for %d subscriptions", linked, link.copies, link.taken)
+		}
 	}
 }

@@ -80,9 +80,9 @@ func (f *finding) remember(t *Table, changes uint64, to []byte) {
 
 // find sets the result of a subject, and reports whether it is that of its family too.
 func (f *Finder) find(t *Table, at *finding, to []byte) (family bool) {
-	found, scope := t.subs.MatchWith(&f.scratch, to, f.matched[:0])
+	found, scope := t.subs.MatchWith(&f.scratch, to, f.matched[:0], DirectMax)
 	f.matched = found
-	if at.direct = len(found) <= DirectMax; at.direct {
+	if at.direct = !scope.Partial && scope.Forks <= quickMax; at.direct {
 		at.result.set(found)
 		at.direct = at.result.direct()
 	}

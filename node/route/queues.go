@@ -50,7 +50,7 @@ func (t *Table) relayHome(remotes []*Sub, m *Message) bool {
 // another server, which has chosen a spoke of this one.
 func (t *Table) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
 	weight := func(s *Sub) uint64 {
-		if s.table == nil || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
+		if s.gone() || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
 			return 0
 		}
 		return uint64(s.weight())

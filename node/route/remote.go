@@ -107,11 +107,16 @@ type peerInterest struct {
 type announced struct {
 	originKey
 	count, behind, slow uint64
+	// crowded is set while its messages from other servers meet a crowded backlog.
+	crowded bool
 }
 
 // shown returns the Interest that other servers see.
 func (a *announced) shown() Interest {
 	i := Interest{Pattern: a.pattern, Queue: a.queue, Origin: a.origin, Count: a.count, Behind: a.count > 0 && a.behind == a.count, Slow: a.slow > 0}
+	if a.crowded && a.count > 0 {
+		i.Behind, i.Slow = true, true
+	}
 	if a.queue == "" {
 		i.Count = min(i.Count, 1)
 	}
@@ -348,13 +353,25 @@ func (t *Table) choose(remotes []*Sub) *Sub {
 }
 
 // RouteLocal hands a message that came from another server to subscriptions of this one, except those at home: to those
-// outside of groups when plain is set, and to one member of each of the groups. It returns how many took it.
+// outside of groups when plain is set, and to one member of each of the groups. It returns how many took it, or 0 if it has to wait.
 func (t *Table) RouteLocal(in *Outgoing) int {
 	if t.tooDeep() {
 		return 0
 	}
-	result := t.Match(in.To)
+	before, taken := t.work, 0
+	if result := t.lookupNow(in.To); result != nil {
+		taken = t.handLocal(result, in)
+	} else {
+		t.postponeLocal(in)
+	}
+	t.backlog.charge(t.work - before)
+	return taken
+}
+
+// handLocal is RouteLocal for the matches of the subject.
+func (t *Table) handLocal(result *Result, in *Outgoing) int {
 	t.depth++
+	t.work += uint64(len(result.Plain) + len(in.Queues))
 	in.Message.To = in.To
 	outer := in.Message.deferred
 	taken := 0
@@ -367,13 +384,18 @@ func (t *Table) RouteLocal(in *Outgoing) int {
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := result.groupNamed(string(queue)); g != nil && (t.routeToGroup(g.Members, in.Message) || t.routeToLinks(g.Links, in.Message, true)) {
+		if g := result.groupNamed(string(queue)); g != nil && t.routeToLocalQueue(g, in.Message) {
 			taken++
 		}
 	}
 	in.Message.finish(outer)
 	t.depth--
 	return taken
+}
+
+// routeToLocalQueue is routeToQueue for a message from another server.
+func (t *Table) routeToLocalQueue(g *Group, m *Message) bool {
+	return t.routeToGroup(g.Members, m) || t.routeToLinks(g.Links, m, true)
 }
 
 // HomeGroup is the queue group in which Home subscriptions are announced to servers without JetStream, so that exactly one server gets each
@@ -386,7 +408,7 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 	if t.tooDeep() {
 		return 0
 	}
-	result := t.Match(to)
+	result := t.matchInternal(to)
 	t.depth++
 	m.To = to
 	taken := 0

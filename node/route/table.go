@@ -11,8 +11,8 @@
 package route
 
 import (
+	"math"
 	"slices"
-	"strings"
 
 	"weir/model/subject"
 	"weir/node/msgtrace"
@@ -142,9 +142,9 @@ type Table struct {
 	listened int
 	// ending are the subscriptions of holders that have ended and that are still in the sublist.
 	ending [][]*Sub
-	// parts allows the message to be handed out in parts; rest then holds the remainder.
-	parts bool
-	rest  *Fanout
+	// internal holds the internal subscriptions once more, so that any number of others does not slow down the search for them.
+	internal *subject.Sublist[*Sub]
+	backlog  backlog
 	// scratch are results for lookups made while results of the cache are in use, one per depth of Route.
 	scratch []*Result
 	depth   int
@@ -161,8 +161,13 @@ type Stats struct {
 
 // NewTable returns an empty table. Random decides between members of queue groups.
 func NewTable(random Random) *Table {
-	return &Table{random: random, subs: subject.NewSublist[*Sub]()}
+	t := &Table{random: random, subs: subject.NewSublist[*Sub](), internal: subject.NewSublist[*Sub]()}
+	t.subs.Count(func(s *Sub) bool { return s.Conn != 0 && !s.shadow }) // other servers and accounts must not use up the bounds
+	return t
 }
+
+// Fits reports whether a connection may subscribe to a valid pattern without making the search for matches too long; see subject.BreadthMax.
+func (t *Table) Fits(pattern string) bool { return t.subs.Fits(pattern) }
 
 // Len returns the number of subscriptions.
 func (t *Table) Len() int { return t.subs.Len() }
@@ -189,6 +194,9 @@ func (t *Table) Subscribe(s *Sub) {
 func (t *Table) insert(s *Sub) {
 	s.table = t
 	t.subs.Insert(s.Pattern, s)
+	if s.internal() {
+		t.internal.Insert(s.Pattern, s)
+	}
 	t.stats.Inserts++
 	t.cache.invalidate(s.Pattern)
 	t.changes.note(s.Pattern)
@@ -210,6 +218,9 @@ func (t *Table) remove(s *Sub) {
 	s.table = nil
 	removed := t.subs.Remove(s.Pattern, s)
 	assert.True(removed, "a subscription of the table is in its sublist")
+	if s.internal() {
+		t.internal.Remove(s.Pattern, s)
+	}
 	t.stats.Removes++
 	t.cache.invalidate(s.Pattern)
 	t.changes.note(s.Pattern)
@@ -220,7 +231,10 @@ func (t *Table) remove(s *Sub) {
 }
 
 // Match returns what matches the subject.
-func (t *Table) Match(to []byte) *Result {
+func (t *Table) Match(to []byte) *Result { return t.lookup(to, math.MaxInt) }
+
+// lookup is Match, but returns nil if the result is not cached and finding it takes more work than limit. t.matched then holds a part.
+func (t *Table) lookup(to []byte, limit int) *Result {
 	t.stats.Matches++
 	if t.cache.holdsStem(to) {
 		t.stats.Hits++
@@ -237,12 +251,14 @@ func (t *Table) Match(to []byte) *Result {
 		return &slot.result
 	}
 	var scope subject.Scope
-	t.matched, scope = t.subs.MatchScope(to, t.matched[:0])
-	t.work += uint64(len(t.matched))
+	t.matched, scope = t.subs.MatchScope(to, t.matched[:0], limit)
+	t.work += uint64(len(t.matched) + scope.Forks)
 	switch {
+	case scope.Partial:
+		return nil
 	case len(t.matched) > cachedResultMax:
 		result := t.spare()
-		result.set(t.divideGroups(t.matched))
+		result.set(t.matched)
 		return result
 	case t.depth == 0 && slot == nil && isUsefulStem(to, scope.Stem): // a subject that repeats gets a place of its own
 		slot = &t.cache.stem
@@ -283,6 +299,11 @@ func (r *Result) set(matched []*Sub) {
 	clear(r.named)
 	r.upstream = false
 	r.Plain, r.Groups, r.Peers, r.Remotes = r.Plain[:0], r.Groups[:0], r.Peers[:0], r.Remotes[:0]
+	r.add(matched)
+}
+
+// add sorts further matches into the result.
+func (r *Result) add(matched []*Sub) {
 	for i, s := range matched {
 		if len(r.Groups) == reserveMin {
 			r.reserve(len(matched) - i)
@@ -365,21 +386,20 @@ func (t *Table) Route(to []byte, m *Message) int {
 	if t.tooDeep() {
 		return 0
 	}
-	result := t.Match(to)
+	return t.hand(t.Match(to), to, m)
+}
+
+// hand is Route for the matches of the subject.
+func (t *Table) hand(result *Result, to []byte, m *Message) int {
 	if result.Empty() {
 		return 0
 	}
-	return t.hand(result, t.divide(result.Plain), to, m)
-}
-
-// hand is Route for the groups and servers of a result, and for the given plain subscriptions.
-func (t *Table) hand(result *Result, plain []*Sub, to []byte, m *Message) int {
 	t.depth++
-	t.work += uint64(len(plain))
+	t.work += uint64(len(result.Plain) + len(result.Groups) + len(result.Remotes))
 	m.To = to
 	outer := m.deferred
 	taken, base := 0, len(t.mesh.selected)
-	for _, s := range plain {
+	for _, s := range result.Plain {
 		if s.table != nil && !(s.Home && m.SkipHome) && m.receiver(s).Deliver(s, m) {
 			taken++
 		}
@@ -408,67 +428,11 @@ func (t *Table) routeToGroup(members []*Sub, m *Message) bool {
 		if at >= len(members) {
 			at -= len(members)
 		}
-		if s := members[at]; s.table != nil && m.receiver(s).Deliver(s, m) {
+		if s := members[at]; !s.gone() && m.receiver(s).Deliver(s, m) {
 			t.work += uint64(i)
 			return true
 		}
 	}
 	t.work += uint64(len(members))
 	return false
-}
-
-// Served reports whether a stream or an internal service receives the subject, here or, without local JetStream, on another server.
-func (t *Table) Served(to []byte) bool {
-	result := t.Match(to)
-	return slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.Conn == 0 }) || result.groupNamed(HomeGroup) != nil
-}
-
-// OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns of nothing but wildcards are
-// ignored, since they observe everything. Streams and the server's other subscriptions always count.
-func (t *Table) OnlyOf(conn ident.Conn, to []byte) bool {
-	result, own := t.Match(to), false
-	others := func(s *Sub) bool {
-		own = own || s.Conn == conn && s.remote == nil
-		served := s.Conn == 0 && s.remote == nil || s.Queue == HomeGroup
-		return served || (s.Conn != conn || s.remote != nil) && strings.Trim(s.Pattern, "*.>") != ""
-	}
-	if slices.ContainsFunc(result.Plain, others) || slices.ContainsFunc(result.Remotes, others) {
-		return false
-	}
-	for i := range result.Groups {
-		g := &result.Groups[i]
-		if slices.ContainsFunc(g.Members, others) || slices.ContainsFunc(g.Links, others) || slices.ContainsFunc(g.Remotes, others) {
-			return false
-		}
-	}
-	return own
-}
-
-// HasInterest reports whether any subscription matches the subject, here or at another server.
-func (t *Table) HasInterest(to []byte) bool {
-	result := t.Match(to)
-	return len(result.Groups)+len(result.Peers) > 0 || slices.ContainsFunc(result.Plain, func(s *Sub) bool {
-		return s.Through == nil || s.Through.Reaches(to)
-	})
-}
-
-// HasPlainInterest reports whether a subscription outside of any group matches the subject.
-func (t *Table) HasPlainInterest(to []byte) bool {
-	result := t.Match(to)
-	return len(result.Plain) > 0 || result.groupNamed(HubGroup) != nil || slices.ContainsFunc(result.Peers, func(p Peer) bool { return p.Plain })
-}
-
-// HasGroupInterest reports whether a member of the queue group matches the subject.
-func (t *Table) HasGroupInterest(to []byte, group string) bool {
-	return t.Match(to).groupNamed(group) != nil
-}
-
-// PlainOf returns the connection's first plain subscription that matches the subject, or nil. A no-responders status is sent to it.
-func (t *Table) PlainOf(conn ident.Conn, to []byte) *Sub {
-	for _, s := range t.Match(to).Plain {
-		if s.Conn == conn {
-			return s
-		}
-	}
-	return nil
 }

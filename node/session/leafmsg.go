@@ -165,19 +165,19 @@ type outgoing struct {
 
 // outgoingFor returns the entry for m under its current subject, and schedules a new one for sending.
 func (l *leaf) outgoingFor(m *route.Message) *outgoing {
-	var o *outgoing
-	for _, entry := range l.outgoing {
-		if entry.message == m && bytes.Equal(entry.to, m.To) {
-			return entry
-		}
-		if entry.message == nil {
-			o = entry
-		}
+	// The entry moves to the front: many may be in use, by messages that are handed out in slices.
+	at := slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == m && bytes.Equal(o.to, m.To) })
+	if at < 0 {
+		at = slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == nil })
 	}
-	if o == nil {
+	if at < 0 {
 		entry := &outgoing{}
 		entry.deferred.Run = func() { l.send(entry) }
-		o, l.outgoing = entry, append(l.outgoing, entry)
+		at, l.outgoing = len(l.outgoing), append(l.outgoing, entry)
+	}
+	o := l.outgoing[at]
+	if l.outgoing[0], l.outgoing[at] = o, l.outgoing[0]; o.message != nil {
+		return o
 	}
 	o.message, o.trace, o.to, o.reply, o.queues = m, m.Trace, append(o.to[:0], m.To...), append(o.reply[:0], m.Reply...), o.queues[:0]
 	if bytes.HasPrefix(m.Reply, ackPrefix) && !bytes.Equal(m.To, m.Subject) {

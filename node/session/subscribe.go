@@ -43,15 +43,21 @@ func (s *Session) subscribePermitted(op *wire.Op) {
 			s.sendErr("Invalid Subject")
 			return
 		}
-		s.addSub(op)
+		pattern := string(op.Subject)
+		if !s.table.Fits(pattern) {
+			// Clients close the connection on errors that they do not know, so this begins like that of max_subscriptions.
+			s.sendErr("maximum subscriptions exceeded: too many in this account could match one subject")
+			return
+		}
+		s.addSub(op, pattern)
 	}
 	s.acknowledge()
 }
 
 // addSub creates the subscription for a validated operation.
-func (s *Session) addSub(op *wire.Op) {
+func (s *Session) addSub(op *wire.Op, pattern string) {
 	sid := string(op.Sid)
-	sub := &route.Sub{Conn: s.params.ID, Receiver: s, Pattern: string(op.Subject), Queue: string(op.Queue), Sid: []byte(sid),
+	sub := &route.Sub{Conn: s.params.ID, Receiver: s, Pattern: pattern, Queue: string(op.Queue), Sid: []byte(sid),
 		Slot: len(s.subs)}
 	if s.bySid == nil {
 		s.bySid, s.holder = make(map[string]*route.Sub), &route.Holder{}
