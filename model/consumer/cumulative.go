@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"math"
+
 	"weir/model/command"
 	"weir/model/jsapi"
 )
@@ -14,13 +16,16 @@ type claim struct{ term, through uint64 }
 
 // Claim must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. It returns about how many other
 // messages of the consumer that settles. If those are more than most, it claims only a part: through is then below c.StreamSeq, and the
-// leader must acknowledge it first and call Claim again.
+// leader must acknowledge it first and call Claim again. It amends c if that contradicts what was delivered.
 func Claim(s *State, term uint64, c *command.Command, most int) (through uint64, others int) {
 	if s.claim.term != term {
 		s.claim = claim{term: term}
 	}
+	if !isCumulative(s, c) || c.Kind != command.AckCopied && !vet(s, c, most) {
+		return c.StreamSeq, 0
+	}
 	seq := c.StreamSeq
-	if !isCumulative(s, c) || seq <= s.claim.through {
+	if seq <= s.claim.through {
 		return seq, 0
 	}
 	if p := &s.pending; seq-s.claim.through > 1 {
@@ -38,17 +43,34 @@ func Claim(s *State, term uint64, c *command.Command, most int) (through uint64,
 	return seq, others
 }
 
-// isCumulative reports whether a command would settle the pending messages before its own too.
+// vet reports whether a client's cumulative acknowledgement takes effect, and makes sure that this is still so when it is applied.
+// Otherwise one could settle, undivided, what the leader took for claimed or did not count at all.
+func vet(s *State, c *command.Command, most int) bool {
+	p := &s.pending
+	if !s.mayBeDelivered(c.StreamSeq) {
+		if p.live > most && !s.exhausted.seqs.Contains(c.StreamSeq) {
+			c.StreamSeq = math.MaxInt64 // a Deliver in flight could otherwise reach the message first
+		}
+		return false
+	}
+	if s.rules.ack == jsapi.AckFlowControl {
+		// It has no effect once the floor has reached its consumer sequence, which must not happen while it has messages to settle.
+		if last := p.search(c.StreamSeq+1) - 1; last >= p.head {
+			c.ConsumerSeq = max(c.ConsumerSeq, p.entries[last].cseq)
+		}
+	}
+	return true
+}
+
+// isCumulative reports whether a command for a delivered message would settle the pending messages before its own too.
 func isCumulative(s *State, c *command.Command) bool {
 	switch {
 	case c.Kind == command.AckCopied:
 		return true
 	case c.Kind == command.Term && s.rules.deadLetters:
 		return false
-	case s.rules.ack == jsapi.AckAll, s.rules.ack == jsapi.AckFlowControl && c.ConsumerSeq > s.floor.Consumer:
-		return s.mayBeDelivered(c.StreamSeq)
 	}
-	return false
+	return s.rules.ack == jsapi.AckAll || s.rules.ack == jsapi.AckFlowControl && c.ConsumerSeq > s.floor.Consumer
 }
 
 // applying notes that an acknowledgement of seq is being applied. The claim ends with the last of them, which may have no effect.

@@ -1,0 +1,49 @@
+package stream
+
+import (
+	"testing"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+)
+
+// proposals collects commands that are not applied yet.
+type proposals []command.Command
+
+func (p *proposals) Propose(c *command.Command, _ func(*effect.Effect)) { *p = append(*p, *c) }
+func (p *proposals) EndEntry()                                          {}
+
+// The first answer names the last message with the consumer sequence of the first. The second is proposed before it is applied.
+func TestContradictoryFlowControlAcksAreDivided(t *testing.T) {
+	const messages = 4 * impliedMax
+	config := unlimited()
+	config.Name, config.Subjects = "S", []string{"s"}
+	m := New(Options{Config: config.Clone()})
+	apply := func(c command.Command) {
+		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, 1, 0), &c), &effect.List{})
+	}
+	flow := jsapi.ConsumerConfig{Name: "c", AckPolicy: jsapi.AckFlowControl}
+	apply(command.PutConsumerArgs{Name: "c", Config: flow.AppendJSON(nil)}.Command())
+	state := m.ConsumerByName("c")
+	for range messages {
+		apply(command.Command{Kind: command.Publish, Subject: []byte("s")})
+		apply(command.Command{Kind: command.Deliver, Consumer: state.ID(), Count: 1})
+	}
+	var proposed proposals
+	for _, consumerSeq := range []uint64{1, messages} {
+		ack := &command.Command{Kind: command.Ack, Consumer: state.ID(), StreamSeq: messages, ConsumerSeq: consumerSeq}
+		m.DivideAck(1, ack, &proposed)
+		proposed.Propose(ack, nil)
+	}
+	left := messages
+	for _, c := range proposed {
+		if apply(c); left-state.NumAckPending() > impliedMax+1 {
+			t.Fatalf("one command settles %d messages", left-state.NumAckPending())
+		}
+		left = state.NumAckPending()
+	}
+	if left > 0 {
+		t.Errorf("%d messages are left", left)
+	}
+}
