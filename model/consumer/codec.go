@@ -56,9 +56,9 @@ func (s *State) AppendState(dst []byte) []byte {
 }
 
 func (p *pendingSet) append(dst []byte) []byte {
-	const typicalEntryBytes = 12
+	const typicalEntryBytes = 16
 	dst = binary.AppendUvarint(slices.Grow(dst, p.live*typicalEntryBytes), uint64(p.live))
-	var before entry
+	before, tail, tailBytes := &entry{phase: gone}, [entryTailBytes]byte{}, 0
 	for i := p.head; i < len(p.entries); i++ {
 		e := &p.entries[i]
 		if e.phase == gone {
@@ -67,18 +67,36 @@ func (p *pendingSet) append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, e.seq-before.seq)
 		dst = binary.AppendUvarint(dst, e.cseq-before.cseq)
 		dst = binary.AppendVarint(dst, e.last-before.last)
-		dst = binary.AppendUvarint(dst, uint64(e.deliveries))
-		dst = append(dst, byte(e.phase))
-		if e.phase < queued {
-			wait := uint64(0)
-			if e.deadline != never {
-				wait = uint64(e.deadline-e.last) + 1
-			}
-			dst = binary.AppendUvarint(dst, wait)
+		// The rest is mostly the same as before. Copying an array and cutting it is the fastest way to repeat it.
+		if e.deliveries != before.deliveries || e.phase != before.phase || e.wait() != before.wait() {
+			tailBytes = len(e.appendTail(tail[:0]))
 		}
-		before = *e
+		n := len(dst)
+		dst = slices.Grow(dst, len(tail))[:n+tailBytes]
+		*(*[entryTailBytes]byte)(dst[n : n+len(tail)]) = tail
+		before = e
 	}
 	return dst
+}
+
+// entryTailBytes is the longest output of appendTail.
+const entryTailBytes = binary.MaxVarintLen32 + 1 + binary.MaxVarintLen64
+
+// appendTail appends the fields of an entry that are not deltas.
+func (e *entry) appendTail(dst []byte) []byte {
+	dst = append(binary.AppendUvarint(dst, uint64(e.deliveries)), byte(e.phase))
+	if e.phase < queued {
+		dst = binary.AppendUvarint(dst, e.wait())
+	}
+	return dst
+}
+
+// wait is the encoded form of the deadline.
+func (e *entry) wait() uint64 {
+	if e.deadline == never {
+		return 0
+	}
+	return uint64(e.deadline-e.last) + 1
 }
 
 func appendPosition(dst []byte, p Position) []byte {

@@ -8,6 +8,7 @@ import (
 	"weir/model/fields"
 	"weir/model/jsapi"
 	"weir/model/seqset"
+	"weir/spec/assert"
 )
 
 // Progress is the delivery state of a consumer in a portable form, as used in backups.
@@ -36,21 +37,36 @@ type Outstanding struct {
 	Deliveries uint64
 }
 
-// Capture is the Progress of a consumer at one moment. It shares nothing with the consumer. The exhausted messages, whose number has no
-// bound, are still a compact set.
+// Capture is the Progress of a consumer at one moment. It shares nothing that changes with the consumer. The pending and exhausted
+// messages are still in compact forms, which are quick to make.
 type Capture struct {
-	progress   Progress
-	exhausted  seqset.Set
-	maxDeliver uint64
+	progress  Progress
+	pending   []byte // as in a checkpoint
+	exhausted seqset.Set
+	rules     rules
 }
 
-// Progress lists the exhausted messages and returns the complete Progress.
+// Progress lists the messages and returns the complete Progress.
 func (c *Capture) Progress() Progress {
-	p := c.progress
+	p, r := c.progress, fields.NewReader(c.pending)
+	var pending pendingSet
+	pending.read(&r)
+	assert.True(r.Done(), "captured pending messages can be decoded", uint64(len(c.pending)))
+	p.Pending = slices.Grow(p.Pending, pending.live)
+	for _, e := range pending.entries {
+		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
+		if wait := c.rules.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
+			o.Time -= wait
+		}
+		p.Pending = append(p.Pending, o)
+		if e.phase == terminated {
+			p.Terminated = append(p.Terminated, e.seq)
+		}
+	}
 	p.Exhausted = slices.Grow(p.Exhausted, int(c.exhausted.Len()))
 	c.exhausted.Ranges(func(first, last uint64) bool {
 		for seq := first; seq <= last; seq++ {
-			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: c.maxDeliver})
+			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: c.rules.maxDeliver})
 		}
 		return true
 	})
@@ -60,29 +76,14 @@ func (c *Capture) Progress() Progress {
 // Capture records the consumer's Progress in O(pending).
 func (s *State) Capture() *Capture {
 	p := Progress{Delivered: s.delivered, AckFloor: s.floor}
-	p.Pending = slices.Grow(p.Pending, s.pending.live)
 	if s.unsent != 0 {
 		// Messages that may not have been sent are delivered again after a restore.
 		p.Delivered.Stream, p.AckFloor.Stream = s.unsent-1, s.unsent-1
 	}
-	for i := s.pending.head; i < len(s.pending.entries); i++ {
-		e := &s.pending.entries[i]
-		if e.phase == gone {
-			continue
-		}
-		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
-		if wait := s.rules.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
-			o.Time -= wait
-		}
-		p.Pending = append(p.Pending, o)
-		if e.phase == terminated {
-			p.Terminated = append(p.Terminated, e.seq)
-		}
-	}
 	if s.unsent == 0 && s.cursor != s.delivered.Stream+1 {
 		p.Selected, p.Next = s.skip.all(nil), s.cursor
 	}
-	return &Capture{progress: p, exhausted: s.exhausted.seqs.Clone(), maxDeliver: s.rules.maxDeliver}
+	return &Capture{progress: p, pending: s.pending.append(nil), exhausted: s.exhausted.seqs.Clone(), rules: s.rules}
 }
 
 // Resume gives a new consumer the Progress from an archive. That is untrusted: inconsistent values are dropped or clamped, erring towards

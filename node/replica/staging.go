@@ -14,6 +14,8 @@ const (
 	stagingPassesMax = 3
 	// sectionCost is the fixed cost of encoding a section, in bytes.
 	sectionCost = 256
+	// copiedSectionBytes is the size above which a section keeps the buffer that it was encoded in.
+	copiedSectionBytes = 256 << 10
 )
 
 // staging encodes the sections of a checkpoint in slices, while the machine keeps applying entries. A section that changes after it was
@@ -49,13 +51,17 @@ func (s *staging) encode(machine Sections, bytes *int) {
 	var data []byte
 	for ; len(s.left) > 0 && *bytes > 0; s.left = s.left[1:] {
 		id, exists := s.left[0], false
-		if data, exists = machine.AppendSection(data[:0], id); exists {
+		data, exists = machine.AppendSection(data[:0], id)
+		*bytes -= sectionCost + len(data)
+		switch {
+		case len(data) > copiedSectionBytes && 2*len(data) > cap(data):
+			s.encoded[id], data = data, nil
+		case exists:
 			s.encoded[id] = append([]byte{}, data...)
-		} else {
+		default:
 			assert.True(len(data) == 0, "a deleted section has no bytes", id)
 			s.encoded[id] = nil
 		}
-		*bytes -= sectionCost + len(data)
 	}
 }
 
