@@ -299,3 +299,70 @@ func TestBurstsOfSmallRemovalsAreSpreadOverSteps(t *testing.T) {
 		})
 	}
 }
+
+// The Deliver is still in flight when the acknowledgement of its message arrives.
+func TestPrematureAckSettlesNothingInOneStep(t *testing.T) {
+	const messages = 40_000
+	r := newPendingRig(t, "", messages)
+	r.fill(1, `"ack_policy":"all"`)
+	r.pub(1, "s.0", "", "")
+	r.node.StepAll(r.parse("PUB $JS.API.CONSUMER.MSG.NEXT.S.c0 out 1\r\n1\r\n"))
+	r.runUntil(fmt.Sprintf("PUB $JS.ACK.S.c0.1.%d.%[1]d.1.0 in 0\r\n\r\n", messages+1), pendingAre(messages+1))
+}
+
+func TestUpdateOfManyPendingMessagesIsCutIntoSlices(t *testing.T) {
+	const messages = 40_000
+	update := func(config string) string {
+		return apiCall("CONSUMER.CREATE.S.c0", `{"stream_name":"S","config":{"durable_name":"c0","max_ack_pending":-1,"ack_policy":"explicit",`+config+"}}")
+	}
+	r := newPendingRig(t, "", 0)
+	r.send(1, update(`"deliver_subject":"out"`))
+	for range messages / 200 {
+		r.send(1, strings.Repeat("PUB s.0 0\r\n\r\n", 200))
+		r.read(1)
+	}
+	before, _ := r.machine.Consumers()[0].Deadline()
+	r.runUntil(update(`"deliver_subject":"out","ack_wait":31000000000`), func(c *consumer.State) bool {
+		deadline, _ := c.Deadline()
+		return r.answered() && deadline == before+1e9
+	})
+	r.send(1, "UNSUB 2\r\n")
+	r.runUntil(update(`"deliver_subject":"elsewhere"`), func(c *consumer.State) bool { return c.NumQueued() == messages })
+}
+
+func TestRollupsOfMessagesThatManyConsumersHavePending(t *testing.T) {
+	const subjects, each, consumers = 100, 10, 100
+	rollups := func(n int, batch bool) (text string) {
+		for i := range n {
+			to, fields := "s."+itoa(i), "Nats-Rollup: sub"
+			if batch {
+				fields += "\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: " + itoa(i+1)
+			}
+			if i == n-1 {
+				if to += " in"; batch {
+					fields += "\r\nNats-Batch-Commit: 1"
+				}
+			}
+			text += withFields(to, fields)
+		}
+		return text
+	}
+	for _, c := range []struct {
+		name, request string
+		left          int
+	}{
+		{"a small batch", rollups(10, true), (subjects - 10) * each},
+		{"a large batch is refused", rollups(subjects, true), subjects * each},
+		{"a burst", rollups(subjects, false), 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, `,"allow_atomic":true`, 0)
+			for i := range subjects * each {
+				r.pub(1, "s."+itoa(i%subjects), "", "")
+			}
+			r.messages = 10 // rounds of pull requests
+			r.fill(consumers, `"ack_policy":"explicit"`)
+			r.runUntil(c.request, func(s *consumer.State) bool { return r.answered() && s.NumAckPending() == c.left })
+		})
+	}
+}

@@ -55,6 +55,9 @@ func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 		return
 	}
 	before := s.urgency()
+	if why == Deleted {
+		b.Implied++
+	}
 	b.reportRemoved(s.id, e, why)
 	s.raiseFloor(s.remainders.remove(&s.pending, e))
 	s.wake(b, before)
@@ -110,7 +113,9 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 		r.replace(s, b, why)
 	} else {
 		s.pending.intersect(removed, func(e *entry) {
-			b.Visits++
+			if b.Visits++; why != Limited {
+				b.Implied++
+			}
 			b.reportInBulk(s.id, e, why)
 			s.raiseFloor(s.remainders.remove(&s.pending, e))
 		})

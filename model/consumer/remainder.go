@@ -22,6 +22,8 @@ type remainder struct {
 	lost      seqset.Set // the pending messages in removed
 	exhausted hashedSet  // the exhausted messages in removed
 	skip      skipRemainder
+	// update is set if the command is no removal but an update.
+	update *update
 }
 
 // Remainders are the outcomes of the removals that a consumer expects, in order.
@@ -92,6 +94,9 @@ func (r *remainder) keep(e entry) {
 				e.phase = queued
 			}
 		}
+	}
+	if r.update != nil {
+		r.update.anticipate(&e)
 	}
 	r.pending.restore(e)
 }

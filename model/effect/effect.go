@@ -6,6 +6,7 @@ package effect
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/seqset"
@@ -213,7 +214,7 @@ func (l *List) Add(kind Kind) *Effect {
 		*e = Effect{Kind: kind}
 		return e
 	}
-	l.Effects = append(l.Effects, Effect{Kind: kind})
+	l.Effects = append(slices.Grow(l.Effects, len(l.Effects)), Effect{Kind: kind}) // effects are large, so double the capacity
 	return &l.Effects[len(l.Effects)-1]
 }
 

@@ -47,7 +47,11 @@ func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	}
 	subjects := &m.index.Subjects
 	id := subjects.Find(m.storedSubject(to))
-	return id != index.NoSubject && m.estimator.overflows(int(subjects.Seqs(id).Len()-1)*removalVisits)
+	if id == index.NoSubject {
+		return false
+	}
+	gone := subjects.Seqs(id)
+	return m.estimator.overflows(int(gone.Len()-1)*removalVisits + m.remover.ConsumerVisits(subjects.Text(id), gone))
 }
 
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
@@ -142,25 +146,29 @@ const (
 	memberVisits = 16
 	// removalVisits is what a message counts that a rollup removes.
 	removalVisits = 2
+	// batchConsumerVisitsMax bounds the consumers, and messages of theirs, that these rollups visit.
+	batchConsumerVisitsMax = 1 << 16
 )
 
 // BatchFits reports whether an atomic batch can be applied in one short step. Its first costly message does not count, because
 // PrepareEntry does that work beforehand.
 func (m *Machine) BatchFits(members command.Members) bool {
-	budget, prepared := batchVisitsMax, false
-	for to, hdr, _, ok := members.Next(); ok && budget >= 0; to, hdr, _, ok = members.Next() {
+	budget, consumerVisits, prepared := batchVisitsMax, 0, false
+	fits := func() bool { return budget >= 0 && consumerVisits <= batchConsumerVisitsMax }
+	for to, hdr, _, ok := members.Next(); ok && fits(); to, hdr, _, ok = members.Next() {
 		budget += memberVisits
 		if len(hdr) > 0 && !prepared && m.Costly(command.Publish, to, hdr) {
 			prepared = true
 		} else {
-			m.chargeMember(to, hdr, &budget)
+			consumerVisits += m.chargeMember(to, hdr, &budget)
 		}
 	}
-	return budget >= 0
+	return fits()
 }
 
-// chargeMember deducts the visits that storing a message needs. It stops counting once the budget is negative.
-func (m *Machine) chargeMember(to, hdr []byte, budget *int) {
+// chargeMember deducts the visits that storing a message needs, and returns those in the consumers. It stops counting once the budget is
+// negative.
+func (m *Machine) chargeMember(to, hdr []byte, budget *int) (consumerVisits int) {
 	to = m.storedSubject(to)
 	if len(header.Get(hdr, header.ExpectedLastSubjectSeq)) > 0 {
 		expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject)
@@ -172,17 +180,29 @@ func (m *Machine) chargeMember(to, hdr []byte, budget *int) {
 		}
 	}
 	if !m.config.AllowRollup || !header.EqualFold(header.Get(hdr, header.Rollup), header.RollupSubject) {
-		return // only the first message may roll up everything
+		return 0 // only the first message may roll up everything
 	}
-	removed := 0
-	count := func(_ string, seqs *seqset.Set) bool {
-		removed += int(seqs.Len())
+	subjects := &m.index.Subjects
+	if !subject.HasWildcard(to) {
+		id := subjects.Find(to)
+		if id == index.NoSubject {
+			return 0
+		}
+		*budget -= int(subjects.Seqs(id).Len()) * removalVisits
+		return m.remover.ConsumerVisits(subjects.Text(id), subjects.Seqs(id))
+	}
+	var gone seqset.Set
+	left := *budget
+	collect := func(_ string, seqs *seqset.Set) bool {
+		if left -= int(seqs.Len()) * removalVisits; left >= 0 {
+			gone.Unite(seqs)
+		}
 		return true
 	}
-	if !subject.HasWildcard(to) {
-		m.index.Subjects.Match(string(to), count)
-	} else if !m.index.Subjects.Step(subject.NewScan([]string{string(to)}), budget, count) {
+	if !subjects.Step(subject.NewScan([]string{string(to)}), budget, collect) || left < 0 {
 		*budget = -1
+		return 0
 	}
-	*budget -= removed * removalVisits
+	*budget -= int(gone.Len()) * removalVisits
+	return m.remover.ConsumerVisits("", &gone)
 }

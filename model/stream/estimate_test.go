@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"bytes"
+	"fmt"
 	"testing"
 
 	"weir/model/command"
@@ -45,5 +47,28 @@ func TestContradictoryFlowControlAcksAreDivided(t *testing.T) {
 	}
 	if left > 0 {
 		t.Errorf("%d messages are left", left)
+	}
+}
+
+func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
+	const consumers = 128
+	config := unlimited()
+	config.Name, config.Subjects, config.AllowRollup = "S", []string{"s"}, true
+	m := New(Options{Config: config.Clone()})
+	entry := command.AppendHeader(nil, 1, 0)
+	for i := range consumers {
+		c := jsapi.ConsumerConfig{Name: fmt.Sprint("c", i)}
+		entry = command.Append(entry, new(command.PutConsumerArgs{Name: c.Name, Config: c.AppendJSON(nil)}.Command()))
+	}
+	for range 3 {
+		entry = command.Append(entry, &command.Command{Kind: command.Publish, Subject: []byte("s")})
+	}
+	m.Apply(1, entry, &effect.List{})
+	rollup := command.AppendMember(nil, []byte("s"), []byte("NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"), nil)
+	for extra, want := range []bool{true, false} {
+		c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(rollup, batchConsumerVisitsMax/consumers+extra)}}
+		if got := m.BatchFits(c.Members()); got != want {
+			t.Errorf("a batch with %d rollups beyond the bound fits: %t", extra, got)
+		}
 	}
 }

@@ -105,6 +105,10 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			if selects && p.view != nil && m.consumers.ByName(args.Name) == nil {
 				p.tasks = append(p.tasks, p.view.StepLasts)
 			}
+			if args.Action != command.Pause { // which ignores the rest of the configuration
+				m.consumers.ExpectUpdate(args.Name, config)
+				p.tasks = append(p.tasks, m.consumers.StepExpected)
+			}
 		}
 	case command.PutStreamArgs:
 		if config, err := jsapi.ParseStreamConfig(args.Config); err == nil && args.Version > m.configVersion {

@@ -55,6 +55,9 @@ func randomRemovalCommand(random *rand.Rand, config jsapi.StreamConfig, m *Machi
 		} else if name == "c1" {
 			c.DeliverPolicy = jsapi.DeliverLastPerSubject
 		}
+		if c.AckWait <<= random.IntN(2); name == "c0" || name == "c2" {
+			c.DeliverSubject = fmt.Sprint("out.", random.IntN(2))
+		}
 		return command.PutConsumerArgs{Name: name, Config: c.AppendJSON(nil)}.Command()
 	case n < 8:
 		return command.DeleteConsumerArgs{Name: "c1"}.Command()

@@ -149,7 +149,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	s.indexDeadLetters(m)
 	before := m.view
 	before.leave(m)
-	m.view, m.next, m.filters = m.next, nil, nil
+	m.view, m.next, m.filters, m.nextFilters = m.next, nil, nil, nil
 	m.view.join(m)
 	if refiltered {
 		s.retention.Abandoned(before, owed)

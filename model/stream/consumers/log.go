@@ -12,16 +12,22 @@ var _ consumer.Log = (*member)(nil)
 
 // viewFor returns the view of the consumer's current filters or, during an update, of its new ones.
 func (m *member) viewFor(filters []string) *View {
-	if len(filters) > 0 && len(filters) == len(m.filters) && &filters[0] == &m.filters[0] {
+	if sameSlice(filters, m.filters) {
 		return m.view
+	}
+	if sameSlice(filters, m.nextFilters) { // an update asks for each pending message, and the lists can be long
+		return m.next
 	}
 	if slices.Equal(filters, m.view.filters) {
 		m.filters = filters
 		return m.view
 	}
 	assert.True(m.next != nil && slices.Equal(filters, m.next.filters), "a consumer asks for its own filters", m.id)
+	m.nextFilters = filters
 	return m.next
 }
+
+func sameSlice(a, b []string) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
 
 // First implements consumer.Log.
 func (m *member) First() uint64 { return max(m.set.index.First(), 1) }

@@ -2,6 +2,7 @@ package consumers
 
 import (
 	"weir/model/consumer"
+	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/index"
 )
@@ -24,6 +25,32 @@ func (s *Set) ExpectRemovals(sets ...*seqset.Set) {
 	s.expected = expectation{sets: sets, unseen: s.byID, allowance: s.index.Slice}
 }
 
+// RemovalCost estimates the consumers, and messages of theirs, that RemovedAll visits for a set.
+func (s *Set) RemovalCost(gone *seqset.Set) (visits int) {
+	for _, m := range s.byID {
+		visits += 1 + consumer.RemovalCost(m.state, gone)
+	}
+	return visits
+}
+
+// reportVisits is what a pending message counts that Removed terminates. Unlike RemovedAll, it sends an advisory for each.
+const reportVisits = 16
+
+// SubjectRemovalCost is like RemovalCost if Removed is called for each message. All have the subject text.
+func (s *Set) SubjectRemovalCost(text string, gone *seqset.Set) (visits int) {
+	if len(s.Views.byKey) == 0 {
+		return 0
+	}
+	for _, list := range [...][]*View{s.Views.whole, s.Views.route(text)} {
+		for _, v := range list {
+			for _, m := range v.members {
+				visits += reportVisits * consumer.RemovalCost(m.state, gone)
+			}
+		}
+	}
+	return visits
+}
+
 // ExpectReset is like ExpectRemovals for the reset of a consumer, which forgets the exhausted messages from seq on.
 func (s *Set) ExpectReset(id, seq uint64) {
 	if m := s.find(id); m != nil {
@@ -34,6 +61,15 @@ func (s *Set) ExpectReset(id, seq uint64) {
 		again.RemoveRange(0, min(seq-1, index.SeqMax))
 		s.ExpectRemovals(&again)
 		s.expected.unseen = []*member{m}
+	}
+}
+
+// ExpectUpdate is like ExpectRemovals for the update of a consumer, which may give all its pending messages new deadlines.
+func (s *Set) ExpectUpdate(name string, config *jsapi.ConsumerConfig) {
+	if m := s.findName(name); m != nil {
+		if rs := consumer.ExpectUpdate(m.state, config, s.index.Slice); rs != nil {
+			s.expected = expectation{prepared: []*consumer.Remainders{rs}}
+		}
 	}
 }
 

@@ -24,6 +24,8 @@ type member struct {
 	view *View
 	// filters is the slice with which view was last requested. Comparing its address avoids comparing strings.
 	filters []string
+	// nextFilters is the same for next.
+	nextFilters []string
 	// next is the view of the new configuration during an update.
 	next       *View
 	configHash uint64

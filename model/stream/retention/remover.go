@@ -48,12 +48,23 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		return
 	}
 	if why != consumer.Limited { // limits remove about as much as was published
-		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice)))
+		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice))) + r.consumers.Len()
 	}
 	r.index.RemoveAll(gone)
 	r.forgetAll(gone)
 	r.consumers.RemovedAll(gone, why)
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// ConsumerVisits estimates the work in the consumers for an unprepared removal. text is the subject of the messages, or "" if they differ.
+func (r *Remover) ConsumerVisits(text string, gone *seqset.Set) int {
+	switch {
+	case gone.Len() == 0:
+		return 0
+	case gone.Len() <= removeEachMax && text != "":
+		return r.consumers.SubjectRemovalCost(text, gone)
+	}
+	return r.consumers.RemovalCost(gone)
 }
 
 // forgetRangesMax is the number of ranges up to which a large removal is reported to storage range by range.
