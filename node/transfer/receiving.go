@@ -24,6 +24,8 @@ type receiving struct {
 	pin      uint64
 	manifest snapshot.Manifest
 	loader   event.Loader // of the Install in flight
+	// newest is the Stage whose answer counts. An earlier one may describe the snapshot of another sender.
+	newest event.Ticket
 	// missing are the parts to fetch; next is the one that is asked for next, from offset on.
 	missing []event.MissingPart
 	next    int
@@ -147,7 +149,7 @@ func (t *Transfers) receivingOf(group ident.Group) *receiving {
 }
 
 func (t *Transfers) askManifest(r *receiving) {
-	r.pin, r.missing, r.next, r.asked = 0, nil, 0, 0
+	r.pin, r.missing, r.next, r.asked, r.newest = 0, nil, 0, 0, 0
 	r.until = t.world.Now() + IdleNanos
 	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
 }
@@ -198,15 +200,17 @@ func (r *receiving) memory() []byte {
 	return data[:0]
 }
 
-func (t *Transfers) order(r *receiving, op event.Op) {
+func (t *Transfers) order(r *receiving, op event.Op) event.Ticket {
 	op.Group = r.group
-	t.stagings[t.world.Order(op)] = staging{r, op.Snapshot.Data}
+	ticket := t.world.Order(op)
+	t.stagings[ticket] = staging{r, op.Snapshot.Data}
+	return ticket
 }
 
 // stage asks storage which parts are still missing.
 func (t *Transfers) stage(r *receiving) {
 	r.missing, r.next, r.offset, r.asked = nil, 0, 0, 0
-	t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{Manifest: r.manifest, Verify: r.failures > 0 || r.repair}})
+	r.newest = t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{Manifest: r.manifest, Verify: r.failures > 0 || r.repair}})
 }
 
 // staged continues after a storage operation.
@@ -224,8 +228,8 @@ func (t *Transfers) staged(c *event.Completion) {
 	switch {
 	case c.Kind == event.Install:
 		t.installed(r, c)
-	case r.installing:
-		// This answers an earlier attempt. Acting on it would begin a second installation, or end the transfer under the first.
+	case r.installing || c.Kind == event.Stage && c.Ticket != r.newest:
+		// This answers an earlier attempt. Acting on it could ask for parts that the sender lacks, or disturb an installation.
 	case c.Kind == event.StagePart:
 		if c.Err != nil {
 			t.retry(r, c.Err)

@@ -178,10 +178,10 @@ func TestEveryRefusalHasAName(t *testing.T) {
 	}
 }
 
-// TestSnapshotIsInstalledOnce has two manifests arrive before the disk has answered for the first, as after a change of the sender. The
-// second answer, good or bad, must not disturb the installation that the first has begun.
-func TestSnapshotIsInstalledOnce(t *testing.T) {
-	for _, late := range []error{nil, errorNamed("io")} {
+// TestAnswersToEarlierAttemptsAreIgnored has two manifests arrive before the disk has answered for the first, as after a change of the
+// sender. Whatever that answer is, only the second leads to anything.
+func TestAnswersToEarlierAttemptsAreIgnored(t *testing.T) {
+	for _, first := range []event.Completion{{}, {Err: errorNamed("io")}, {Staged: event.Staged{Missing: []event.MissingPart{{Part: 5, Bytes: 9}}}}} {
 		s := newWorld().servers[1]
 		s.replicas[7] = &fakeReplica{fakeServer: s, leader: 1}
 		s.transfers.Offered(7, 1, &pb.Message{})
@@ -189,10 +189,13 @@ func TestSnapshotIsInstalledOnce(t *testing.T) {
 		r.manifest.Index = 100
 		s.transfers.stage(r)
 		s.transfers.stage(r)
-		s.transfers.Done(&event.Completion{Kind: event.Stage, Ticket: s.ops[0].Ticket})
-		s.transfers.Done(&event.Completion{Kind: event.Stage, Ticket: s.ops[1].Ticket, Err: late})
+		first.Kind, first.Ticket = event.Stage, s.ops[0].Ticket
+		if s.transfers.Done(&first); len(s.ops) != 2 || r.asked != 0 {
+			t.Fatalf("the answer %+v led to %d operations and %d requests", first, len(s.ops)-2, r.asked)
+		}
+		s.transfers.Done(&event.Completion{Kind: event.Stage, Ticket: s.ops[1].Ticket})
 		if len(s.ops) != 3 || s.ops[2].Kind != event.Install || !s.transfers.Installing(7) {
-			t.Errorf("after a late answer with the error %v, the disk was asked for %+v", late, s.ops[2:])
+			t.Errorf("the disk was asked for %+v, want one installation", s.ops[2:])
 		}
 	}
 }
