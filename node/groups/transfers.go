@@ -42,7 +42,7 @@ func (w transferWorld) Send(to ident.Server, f *peerwire.Frame) { w.gs.peers.Sen
 
 // Order implements transfer.World.
 func (w transferWorld) Order(op event.Op) event.Ticket {
-	if op.Kind != event.Unpin {
+	if op.Kind != event.Unpin && op.Kind != event.Unstage {
 		op.Ticket = w.gs.journal.Ticket()
 	}
 	w.gs.Order(op)

@@ -60,7 +60,7 @@ func (c *copyOf) forget(which func(seq uint64) bool) {
 // op carries out an operation on the group.
 func (c *copyOf) op(kind event.OpKind, order event.Snapshot) event.Completion {
 	done := c.s.Do([]event.Op{{Kind: kind, Ticket: 1, Group: theGroup, Snapshot: order}}, nil)
-	if kind == event.Unpin {
+	if kind == event.Unpin || kind == event.Unstage {
 		return event.Completion{}
 	}
 	return done[0]

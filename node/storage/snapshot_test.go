@@ -378,7 +378,9 @@ func TestOvertakenTransferIsGivenUp(t *testing.T) {
 	}
 	_, err = to.bring(from, p, false, nil)
 	must(t, err)
-	must(t, to.op(event.Unstage, event.Snapshot{}).Err)
+	to.op(event.Unstage, event.Snapshot{})
+	to.store(10)
+	must(t, to.save())
 	if n := left(); n > 0 {
 		t.Fatalf("%d files are left", n)
 	}

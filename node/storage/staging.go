@@ -236,6 +236,14 @@ func (g *groupFiles) leave() error {
 	return errors.Join(st.close(), g.blocks.Unpin(st.local))
 }
 
+// abandon leaves a snapshot like one that an earlier process was receiving.
+func (g *groupFiles) abandon() {
+	if g.staging != nil {
+		g.leftover = max(g.leftover, g.staging.manifest.Index, 1)
+	}
+	_ = g.leave() // the next Save removes the blocks that this could not
+}
+
 // unstage discards the staged data.
 func (s *Storage) unstage(g *groupFiles) error {
 	if err := g.leave(); err != nil {

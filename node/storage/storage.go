@@ -194,13 +194,16 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Unpin:
 		s.unpin(op.Snapshot.Pin)
 		return done
+	case event.Unstage:
+		s.files(op.Group).abandon()
+		return done
 	case event.Hold:
 		c.Pinned.Pin, c.Err = s.hold(op)
 	case event.Pack:
 		c.Data, c.Err = s.pack(op)
 	case event.Unpack:
 		op.Unpack.Batch, c.Err = op.Unpack.Reader.Read()
-	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Unstage, event.Install, event.Scrub:
+	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install, event.Scrub:
 		s.doSnapshot(op, &c)
 	default:
 		assert.Unreachable("kind of storage operation", uint64(op.Kind))
@@ -219,8 +222,6 @@ func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 		c.Staged, c.Err = s.stage(op)
 	case event.StagePart:
 		c.Staged, c.Err = s.stagePart(op)
-	case event.Unstage:
-		c.Err = s.unstage(s.files(op.Group))
 	case event.Install:
 		if c.Installed, c.Err = s.install(op); c.Err == nil && op.Snapshot.Loader != nil {
 			op.Snapshot.Loader.LoadBlocks(c.Installed)

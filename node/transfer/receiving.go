@@ -134,7 +134,7 @@ func (t *Transfers) Installing(group ident.Group) bool {
 // Forget cancels the fetch for a retired replica.
 func (t *Transfers) Forget(group ident.Group) {
 	if r := t.receivingOf(group); r != nil {
-		t.endReceiving(r, nil)
+		t.giveUp(r, nil) // the files go with the replica
 	}
 	delete(t.spared, group)
 }
@@ -295,6 +295,12 @@ func (t *Transfers) retry(r *receiving, err error) {
 
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
+	t.world.Order(event.Op{Kind: event.Unstage, Group: r.group})
+	t.giveUp(r, why)
+}
+
+// giveUp is endReceiving without a word to the storage.
+func (t *Transfers) giveUp(r *receiving, why []byte) {
 	t.remove(r)
 	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: why})
 }

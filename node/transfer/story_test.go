@@ -131,6 +131,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.in, other.in = nil, nil
 	case "forget":
 		delete(s.replicas, group)
+		s.staging = false
 		s.transfers.Forget(group)
 	default:
 		d.Fatalf(t, "unknown command %s", d.Cmd)

@@ -30,7 +30,7 @@ type World interface {
 	Online(server ident.Server) bool
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
 	Send(to ident.Server, f *peerwire.Frame)
-	// Order hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; an Unpin has none.
+	// Order hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
 	Order(op event.Op) event.Ticket
 	// Replica returns this server's replica of a group; nil without one.
 	Replica(group ident.Group) Replica

@@ -32,6 +32,7 @@ type fakeServer struct {
 	ops       []event.Op
 	tickets   event.Ticket
 	pins      int
+	staging   bool // its storage holds a snapshot open
 	down      bool
 	halted    bool               // its disk does nothing
 	fails     map[string][]error // of the next operations of a name
@@ -204,6 +205,9 @@ func (s *fakeServer) carryOut(op *event.Op) {
 	case event.Unpin:
 		s.pins--
 		return
+	case event.Unstage:
+		s.staging = false
+		return
 	case event.Pin:
 		if c.Err = s.failure("pin"); c.Err == nil {
 			s.pins++
@@ -215,6 +219,7 @@ func (s *fakeServer) carryOut(op *event.Op) {
 			c.Err = fmt.Errorf("part %d: %w", part, wal.ErrCorrupt)
 		}
 	case event.Stage:
+		s.staging = true
 		if c.Err = s.failure("stage"); c.Err == nil {
 			c.Staged.Missing = s.missing(r)
 		}
@@ -227,7 +232,7 @@ func (s *fakeServer) carryOut(op *event.Op) {
 			c.Err = fmt.Errorf("%w: %w", event.ErrUnusable, err)
 		} else if c.Err = s.failure("install"); c.Err == nil {
 			r.parts, r.staged, r.rotten = r.staged, map[uint64]uint64{}, map[uint64]bool{}
-			c.Installed = &event.Group{}
+			c.Installed, s.staging = &event.Group{}, false
 			c.Installed.Checkpoint.Index = op.Snapshot.Manifest.Index
 		}
 	}
@@ -294,6 +299,9 @@ func (w *fakeWorld) show() string {
 	for _, s := range w.servers {
 		if n, m := len(s.transfers.sendings), len(s.transfers.receivings); n+m+s.pins > 0 {
 			fmt.Fprintf(&out, "%d: sends %d, receives %d, pins %d\n", s.id, n, m, s.pins)
+		}
+		if s.staging && len(s.transfers.receivings) == 0 && s.replicas[7] != nil && !s.halted {
+			fmt.Fprintf(&out, "%d: has left a snapshot staged\n", s.id)
 		}
 	}
 	return out.String()
