@@ -24,11 +24,16 @@ type elections struct {
 	next int64 // time of the next check
 	well wellness.Record
 	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
+	// deposedAt is when a leader last lost its role without handing it over, or 0.
+	deposedAt int64
 }
 
 func newElections(machines int) elections {
 	return elections{well: wellness.New(machines), led: map[ident.Group]int64{}}
 }
+
+// DeposedSince reports whether a leader has lost its role against its will at or after a time.
+func (ch *Checker) DeposedSince(at int64) bool { return ch.elections.deposedAt >= max(at, 1) }
 
 // electionUnit returns the unit of the election bounds in nanoseconds.
 func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }

@@ -17,6 +17,7 @@ type lead struct {
 
 // replicaState is a replica's state after the previous step of its server.
 type replicaState struct {
+	leaving bool // it is handing its leadership over
 	group   ident.Group
 	gen     uint32
 	id      uint64
@@ -113,7 +114,7 @@ func (m *Monitor) stateOf(position int, r *replica.Replica) *replicaState {
 // differs reports whether the replica has changed since s was recorded.
 func (s *replicaState) differs(r *replica.Replica) bool {
 	return s.term != r.Term() || s.commit != r.Commit() || s.last != r.LastIndex() || s.leader != r.IsLeader() ||
-		s.applied != r.Machine().Applied() || !slices.Equal(s.members, r.Members())
+		s.leaving != r.Transferring() || s.applied != r.Machine().Applied() || !slices.Equal(s.members, r.Members())
 }
 
 // inspectReplica checks one replica: terms and commits do not go back, a term has one leader, and that leader has
@@ -127,6 +128,9 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	}
 	if term != s.term || leads != s.leader {
 		ch.trace.Add(trace.Role, m.Life(), uint64(group), fmt.Appendf(nil, "node %d group %d: leads %v in term %d", m.Index, group, leads, term))
+	}
+	if s.leader && !leads && !s.leaving {
+		ch.elections.deposedAt = ch.world.Now()
 	}
 	if leads && (!s.leader || s.term != term) {
 		ch.elected(m, r)
@@ -151,7 +155,7 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 				group, m.Index, at.index, ch.raft.commits[group])
 		}
 	}
-	s.last = r.LastIndex()
+	s.last, s.leaving = r.LastIndex(), r.Transferring()
 	s.term, s.commit, s.applied, s.leader, s.members = term, r.Commit(), now, leads, r.Members()
 }
 

@@ -96,7 +96,7 @@ func (p *Plan) solos() {
 
 // Undisturbed reports whether the plan has neither faults nor requested changes of leaders or replicas.
 func (p *Plan) Undisturbed() bool {
-	if !p.Faultless() || p.disksMayStall() {
+	if !p.Faultless() || p.DisksMayStall() {
 		return false
 	}
 	for i := range p.Ops {
@@ -108,9 +108,9 @@ func (p *Plan) Undisturbed() bool {
 	return true
 }
 
-// disksMayStall reports whether an ordinary sync can take so many election timeouts that a leader takes its disk for stalled. It then
+// DisksMayStall reports whether an ordinary sync can take so many election timeouts that a leader takes its disk for stalled. It then
 // hands over.
-func (p *Plan) disksMayStall() bool {
+func (p *Plan) DisksMayStall() bool {
 	// A write waits for the running sync and for its own. Together they exceed 20 means less than once in ten million times.
 	longest := 2*p.Disk.SyncMinMicros + 20*p.Disk.SyncMeanMicros
 	return p.Machines() > 1 && longest > replica.StalledElections*p.Cluster.TickMillis*int64(p.Cluster.ElectionTicks)*1000

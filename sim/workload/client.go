@@ -48,6 +48,7 @@ type call struct {
 	client  *client
 	token   uint64
 	subject string           // that was asked
+	at      int64            // when it was asked
 	delay   bool             // a pure delay: only the timeout ends it
 	done    func(m *message) // nil: no answer will come
 }
@@ -208,7 +209,7 @@ func (c *client) publishOnly(m *wire.Msg) {
 func (c *client) request(r request, done func(m *message)) {
 	l := c.load
 	l.tokens++
-	k := &call{client: c, token: l.tokens, subject: r.subject, done: done}
+	k := &call{client: c, token: l.tokens, subject: r.subject, at: l.world.Now(), done: done}
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
 	c.out = wire.AppendPub(c.out, &wire.Msg{

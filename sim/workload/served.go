@@ -33,5 +33,8 @@ func (l *Workload) served(k *call, m *message) {
 	if k.client.selfJudged {
 		return // these clients also publish without interest, and check the answer themselves
 	}
+	if l.plan.DisksMayStall() && l.world.Invariants.DeposedSince(k.at) {
+		return // a sync outlasted an election, and the leader that was overtaken refuses what it could not commit
+	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)
 }
