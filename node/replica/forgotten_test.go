@@ -30,6 +30,28 @@ func TestFollowerThatForgotStopsInsteadOfGoingOn(t *testing.T) {
 	}
 }
 
+// TestFollowerWithAReplacedEntryDoesNotCommitIt sends a follower the heartbeat that it would get after a restore from an older copy: a new
+// leader has replaced its last entry, and has its acknowledgement for the new one.
+func TestFollowerWithAReplacedEntryDoesNotCommitIt(t *testing.T) {
+	w := directed(t)
+	w.elect(1, 2)
+	w.work(1, 2, 3)
+	w.only(1)
+	old := w.host(1)
+	old.propose()
+	w.work(1)
+	w.only(2, 3)
+	w.elect(2, 3)
+	leader, applied := w.host(2).replica, old.replica.Applied()
+	beat, _ := BeatOf(leader, &pb.Message{
+		Type: pb.MsgHeartbeat.Enum(), From: new(leader.ID()), To: new(old.id), Term: new(leader.Term()), Commit: new(old.replica.LastIndex()),
+	})
+	old.replica.ReceiveBeat(2, &beat, old)
+	if err := old.replica.Broken(); !errors.Is(err, ErrForgotten) || old.replica.Applied() != applied {
+		t.Fatalf("the replica has applied %+v after %+v, and its error is %v", old.replica.Applied(), applied, err)
+	}
+}
+
 // TestRefusalOfWhatWasAcknowledgedIsNotAnswered has a follower repeatedly reject an append after an index that it acknowledged, as if it
 // had lost its log. The leader must not resend the append, which would loop forever.
 func TestRefusalOfWhatWasAcknowledgedIsNotAnswered(t *testing.T) {

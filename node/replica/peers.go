@@ -91,7 +91,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 // step passes a message of another replica to Raft, unless it violates Raft's assumptions.
 func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	r.members.noteSender(m.GetFrom(), server)
-	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit()) {
+	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndex && r.leader && !r.serving {
@@ -117,9 +117,17 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 // not continue under its id.
 var ErrForgotten = errors.New("the log lacks entries that were acknowledged")
 
-// failIfTruncated stops the replica, and returns true, if its log ends before an index that it acknowledged to the leader of term.
-func (r *Replica) failIfTruncated(term, acked uint64) bool {
-	if term < r.term || acked <= r.last || acked <= r.log.Last() {
+// failIfTruncated stops the replica, and returns true, if its log lacks an entry that it acknowledged to the leader of term. ackedTerm is
+// the term of that entry, or 0. A log that was restored from a copy may have another entry there, which a heartbeat would commit unseen.
+func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64) bool {
+	if term < r.term {
+		return false
+	}
+	if own, err := r.log.Term(acked); err == nil && ackedTerm != 0 && own != ackedTerm && !r.writer.resetting() {
+		r.Fail(fmt.Errorf("%w: its entry %d is of term %d, the leader has heard of one of term %d", ErrForgotten, acked, own, ackedTerm))
+		return true
+	}
+	if acked <= r.last || acked <= r.log.Last() {
 		return false
 	}
 	r.Fail(fmt.Errorf("%w: it ends at %d, the leader has heard of %d", ErrForgotten, r.last, acked))

@@ -102,7 +102,7 @@ func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) 
 	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID || r.Rescue.drops(server, m) {
 		return
 	}
-	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit)) {
+	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit), b.AckedTerm) {
 		return
 	}
 	r.step(server, m, sink)
@@ -133,6 +133,9 @@ func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
 		if p, ok := r.Progress(b.To); ok && p.Match > b.Commit {
 			b.Acked = p.Match
 		}
+	}
+	if !response {
+		b.AckedTerm, _ = r.log.Term(max(b.Acked, b.Commit)) // 0 if the entry is compacted
 	}
 	return b, true
 }

@@ -20,16 +20,19 @@ type Beat struct {
 	From, To, Term, Commit uint64
 	// Acked is the index that the receiver has acknowledged if that is above Commit, and otherwise 0.
 	Acked uint64
+	// AckedTerm is the term of the sender's entry at the greater of Acked and Commit, or 0 if that is unknown.
+	AckedTerm uint64
 	// Context is Raft's: eight bytes, or none.
 	Context []byte
 }
 
 // Flags of an encoded beat.
 const (
-	beatQuiesces = 1
-	beatResponds = 2
-	beatContext  = 4
-	beatAcked    = 8
+	beatQuiesces  = 1
+	beatResponds  = 2
+	beatContext   = 4
+	beatAcked     = 8
+	beatAckedTerm = 16
 )
 
 // Message converts b to a Raft message.
@@ -51,7 +54,7 @@ func (b *Beat) Message() *pb.Message {
 	return m
 }
 
-// AppendBeat encodes b: a byte of flags; Group, From, To, Term and Commit as uvarints; then Acked and Context, if set.
+// AppendBeat encodes b: a byte of flags; Group, From, To, Term and Commit as uvarints; then Acked, AckedTerm and Context, if set.
 func AppendBeat(dst []byte, b *Beat) []byte {
 	flags := byte(0)
 	if b.Quiesce {
@@ -66,12 +69,18 @@ func AppendBeat(dst []byte, b *Beat) []byte {
 	if b.Acked != 0 {
 		flags |= beatAcked
 	}
+	if b.AckedTerm != 0 {
+		flags |= beatAckedTerm
+	}
 	dst = append(dst, flags)
 	for _, n := range [...]uint64{uint64(b.Group), b.From, b.To, b.Term, b.Commit} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	if b.Acked != 0 {
 		dst = binary.AppendUvarint(dst, b.Acked)
+	}
+	if b.AckedTerm != 0 {
+		dst = binary.AppendUvarint(dst, b.AckedTerm)
 	}
 	if flags&beatContext != 0 {
 		dst = append(dst, b.Context...)
@@ -91,10 +100,13 @@ func NextBeat(data []byte, b *Beat) ([]byte, error) {
 	if flags&beatAcked != 0 {
 		b.Acked = r.Uvarint()
 	}
+	if flags&beatAckedTerm != 0 {
+		b.AckedTerm = r.Uvarint()
+	}
 	if flags&beatContext != 0 {
 		b.Context = r.Take(8)
 	}
-	bad := flags&^(beatQuiesces|beatResponds|beatContext|beatAcked) != 0 || !ValidID(b.From) || !ValidID(b.To) || b.Term == 0
+	bad := flags&^(beatQuiesces|beatResponds|beatContext|beatAcked|beatAckedTerm) != 0 || !ValidID(b.From) || !ValidID(b.To) || b.Term == 0
 	if r.Failed() || bad {
 		return nil, fmt.Errorf("%w: a heartbeat in %d bytes", ErrMessage, len(data))
 	}

@@ -86,7 +86,7 @@ func TestBeatsComeBackAsTheyWere(t *testing.T) {
 			b.Context = []byte("hgfedcba")
 		}
 		if rng.IntN(2) == 0 {
-			b.Acked = rng.Uint64()
+			b.Acked, b.AckedTerm = rng.Uint64(), rng.Uint64()
 		}
 		want = append(want, b)
 		data = AppendBeat(data, &b)
