@@ -382,6 +382,7 @@ func (s *Solo) purge(r *keyed.Rand) {
 		if a.Error != nil || refused != nil || a.Purged != purged && !s.repeated {
 			s.wrong("solo-purge", "step %d: the purge of %q below %d was answered with %d %+v, want %d %v", s.step, filter, seq, a.Purged, a.Error, purged, refused)
 		}
+		s.over = s.over || s.repeated && seq > s.model.Last+1 // the first may arrive when there are more messages below seq
 		s.proceed()
 	})
 }
@@ -393,6 +394,7 @@ func (s *Solo) remove(r *keyed.Rand) {
 		if (a.Error == nil) != (refused == nil) && !s.repeated {
 			s.wrong("solo-delete", "step %d: the deletion of %d was answered with %+v, want %v", s.step, seq, a.Error, refused)
 		}
+		s.over = s.over || s.repeated && seq > s.model.Last // the first may arrive when the message exists
 		s.proceed()
 	})
 }
