@@ -20,7 +20,7 @@ import (
 // Bounds in virtual nanoseconds on how long the run may take to come to rest after its faults have ended.
 const (
 	second = 1_000_000_000
-	// OperationsMax bounds the time until every client has carried out its operations.
+	// OperationsMax bounds the time until every client has carried out its operations, beside the time that its fetches ask to wait.
 	OperationsMax = 120 * second
 	// DrainMax bounds the time until every consumer has delivered and had acknowledged what it owes.
 	DrainMax = 180 * second
@@ -130,7 +130,7 @@ func (r *run) phases() []verdict.Finding {
 	r.world.Heal()
 	r.world.Retire(r.plan.Gone)
 	r.phase(1)
-	r.world.RunUntil(heal+OperationsMax, func() bool { return r.load.Done() || r.stopped() })
+	r.world.RunUntil(heal+OperationsMax+r.load.FetchNanos(), func() bool { return r.load.Done() || r.stopped() })
 	if f := r.trouble("operations", r.load.Done()); f != nil {
 		return f
 	}

@@ -25,6 +25,20 @@ func (c *client) fetch(consumer, n int, wait int64, done func()) {
 	c.pull(&p, func(m *message) { c.delivered(consumer, asked, m) }, func(*message) { done() })
 }
 
+// FetchNanos returns the longest time for which one client's remaining fetches may wait until they expire.
+func (l *Workload) FetchNanos() (longest int64) {
+	for _, c := range l.clients[:l.plan.Clients] {
+		millis := int64(0)
+		for _, i := range c.ops {
+			if op := &l.plan.Ops[i]; op.Kind == plan.OpFetch {
+				millis += op.Wait
+			}
+		}
+		longest = max(longest, millis*1_000_000)
+	}
+	return longest
+}
+
 // pull sends a pull request and passes the deliveries to each. done gets the message or status that ended the request, or nil.
 func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
 	l := c.load
