@@ -54,6 +54,7 @@ func (p *Plan) replicate() {
 		p.Queues[i].Replicas = 3
 	}
 	for i := range p.Solos {
-		p.Solos[i].Replicas = 3
+		s := &p.Solos[i]
+		s.AccountBytes, s.Replicas = s.AccountBytes/max(s.Replicas, 1)*3, 3 // an account is charged for each replica
 	}
 }
