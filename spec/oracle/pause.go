@@ -4,11 +4,9 @@ import "weir/model/jsapi"
 
 // Pause suspends deliveries until the given time, or resumes them if it is 0 or in the past. Nothing else is suspended.
 func (c *Consumer) Pause(now, until int64) {
-	config := c.Config.Clone()
-	config.PauseUntil = nil
+	config := c.Config.WithPause(nil)
 	if until != 0 {
-		at := jsapi.Time(until)
-		config.PauseUntil = &at
+		config = c.Config.WithPause(new(jsapi.Time(until)))
 	}
 	if !config.Equal(c.Config) {
 		c.Config, c.paused = config, until > now

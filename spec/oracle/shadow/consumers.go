@@ -40,7 +40,10 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 	switch {
 	case existing == nil && (c.Action == command.UpdateOnly || s.full(c, config) || s.stream.CheckConsumer(name, config) != nil):
 	case existing == nil:
-		s.stream.AddConsumer(name, config)
+		s.stream.AddConsumer(name, config.WithPause(nil))
+		if config.PauseUntil != nil {
+			s.stream.Consumer(name).Pause(s.clock, int64(*config.PauseUntil))
+		}
 		s.lastID++
 		s.names[s.lastID] = name
 	default:
