@@ -83,3 +83,27 @@ func TestDeletedStreamsLeaveNoSubscriptions(t *testing.T) {
 		t.Errorf("%d subscriptions before, %d after the streams are gone: %s", before, after, r.read(1))
 	}
 }
+
+// TestOnlyReplicaReplacesItsDamagedCheckpoint corrupts the checkpoint of a running stream, whose state is still whole in memory.
+func TestOnlyReplicaReplacesItsDamagedCheckpoint(t *testing.T) {
+	r := newRigAtRest(t)
+	if err := r.disk.Damage("data/groups/10/checkpoint/0000000000000001.ckpt", memfs.RotNoise, 64); err != nil {
+		t.Fatal(err)
+	}
+	noticed := false
+	r.logged = func(line event.LogLine) { noticed = noticed || strings.Contains(line.Text, "is damaged on the disk") }
+	for range 20 {
+		r.sleep(10e9)
+	}
+	r.open(3, `"headers":true`) // the first client has not answered its pings
+	r.pub(3, "s", "", "yyy")
+	if got := r.health(); !noticed || got != healthy {
+		t.Errorf("the damage was noticed: %v; health: %s", noticed, got)
+	}
+	r.restart()
+	r.open(2, `"headers":true`)
+	r.send(2, "SUB in.> 1\r\n")
+	if first, newest := r.get(2, "S", "1"), r.get(2, "S", "2"); !strings.Contains(first, "xxx") || !strings.Contains(newest, "yyy") {
+		t.Errorf("after a restart the first message is %.200q, the last %.200q", first, newest)
+	}
+}

@@ -127,6 +127,14 @@ func (x *Index) StateFailed(gone []uint64) {
 	}
 }
 
+// RenewState makes the next TakeState return every section.
+func (x *Index) RenewState() {
+	x.headSet = true
+	for _, b := range x.blocks {
+		b.dirty = true
+	}
+}
+
 // Gone returns the number of empty blocks whose removal TakeState has not reported yet.
 func (x *Index) Gone() int { return len(x.gone) }
 

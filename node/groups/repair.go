@@ -5,6 +5,7 @@ import (
 	"weir/node/event"
 	"weir/node/membership"
 	"weir/node/repair"
+	"weir/node/sections"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -56,10 +57,10 @@ func (w repairWorld) Shared(id ident.Group) bool {
 // Fetch implements repair.World.
 func (w repairWorld) Fetch(id ident.Group, from ident.Server) { w.gs.transfers.Repair(id, from) }
 
-// RenewCatalog implements repair.World.
-func (w repairWorld) RenewCatalog() {
-	w.gs.catalogGroup.Replica.Checkpoints.Renew(w.gs.catalog.AllSections())
-	w.gs.saver.wantSave(w.gs.catalogGroup)
+// Renew implements repair.World.
+func (w repairWorld) Renew(id ident.Group) {
+	sections.Renew(w.gs.byID[id].Replica, w.gs.byID[id].Index)
+	w.gs.saver.wantSave(w.gs.byID[id])
 }
 
 // Postpone implements repair.World.

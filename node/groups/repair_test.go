@@ -118,7 +118,7 @@ func TestCatalogIsRenewedFromMemory(t *testing.T) {
 	own.Checkpoints.Take() // nothing is left for an incremental checkpoint
 	own.Checkpoints.Saved()
 
-	repairWorld{s.Groups}.RenewCatalog()
+	repairWorld{s.Groups}.Renew(CatalogID)
 	s.flush()
 	at := slices.IndexFunc(s.out.Storage, func(op event.Op) bool { return op.Kind == event.Save && op.Group == CatalogID })
 	if at < 0 {

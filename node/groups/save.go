@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"errors"
 	"fmt"
 
 	"weir/disk/wal"
@@ -142,10 +143,9 @@ func (sv *saver) saved(c *event.Completion) {
 	}
 	g.saving = false
 	if c.Err != nil {
-		// Checkpoints are incremental, so the next one must include these sections again.
-		g.Replica.Checkpoints.Failed(sections.Machine(s.save.Update))
-		if g.Index != nil {
-			g.Index.StateFailed(sections.Gone(s.save.Update))
+		sections.Failed(&g.Replica.Checkpoints, g.Index, s.save.Update)
+		if errors.Is(c.Err, wal.ErrCorrupt) && g.Leads() { // perhaps no other replica can repair it
+			sections.Renew(g.Replica, g.Index)
 		}
 		g.moved = true
 		sv.reportSaveFailed(g, c.Err)

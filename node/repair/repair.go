@@ -2,7 +2,7 @@
 //
 // A replica with damaged files keeps its log, vote and in-memory state. It stays a member, does not lead, and fetches the damaged parts
 // from the leader. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
-// once a majority confirms it. If it leads with a damaged checkpoint, it writes a new one from memory.
+// once a majority confirms it. A leader with a damaged checkpoint writes a new one from memory.
 //
 // Damage is found by failed reads, by a background scan of all files (Scrub), and by comparing digests (Applied). Data that no other server
 // has is never discarded.
@@ -47,8 +47,8 @@ type World interface {
 	Shared(group ident.Group) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
 	Fetch(group ident.Group, from ident.Server)
-	// RenewCatalog schedules a checkpoint of the catalog that keeps nothing of the previous one. Repairer.Saved reports it.
-	RenewCatalog()
+	// Renew schedules a checkpoint of a group that keeps nothing of the previous one. Repairer.Saved reports it.
+	Renew(group ident.Group)
 	// Postpone suspends fetching for a group; Postponed reports whether it is suspended.
 	Postpone(group ident.Group, nanos int64)
 	Postponed(group ident.Group) bool
@@ -181,9 +181,10 @@ func (r *Repairer) Installed(group ident.Group, whole bool) {
 	}
 }
 
-// Saved records that a checkpoint is durable. whole means that it was written by World.RenewCatalog.
+// Saved records that a checkpoint is durable. whole means that it was written by World.Renew. That repairs the catalog; a
+// stream may have damaged blocks as well.
 func (r *Repairer) Saved(group ident.Group, whole bool) {
-	if h := r.groups[group]; whole && h.state == Repairing && h.note(repaired, nil) {
+	if h := r.groups[group]; whole && group == catalog && h.state == Repairing && h.note(repaired, nil) {
 		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.world.Name(group)))
 	}
 }
@@ -215,7 +216,7 @@ func (r *Repairer) fetch(group ident.Group) {
 	if r.world.Leads(group) {
 		if group == catalog && r.groups[group].state == Repairing {
 			// The other servers may need a snapshot themselves, and would then hand the leadership back for ever.
-			r.world.RenewCatalog()
+			r.world.Renew(catalog)
 		}
 		r.world.HandOver(group)
 		return

@@ -1,7 +1,10 @@
 package repair
 
 import (
+	"errors"
+
 	"weir/disk/msgstore"
+	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -69,6 +72,9 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 	s.ticket = 0
 	s.damage = s.damage || c.Err != nil
 	r.Failed(s.of, c.Err)
+	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.world.Leads(s.of) && !r.world.Shared(s.of) {
+		r.world.Renew(s.of) // the state is whole in memory, and nowhere else
+	}
 	if h := r.groups[s.of]; h != nil && s.last && !s.damage {
 		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered
 	}

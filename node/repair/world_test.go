@@ -117,7 +117,13 @@ func (s *fakeServer) Fetch(group ident.Group, from ident.Server) {
 	s.note("%d fetches %d from %d", s.id, group, from)
 }
 
-func (s *fakeServer) RenewCatalog() { s.note("%d writes the catalog anew", s.id) }
+func (s *fakeServer) Renew(group ident.Group) {
+	if group == catalog {
+		s.note("%d writes the catalog anew", s.id)
+		return
+	}
+	s.note("%d writes the checkpoint of group %d anew", s.id, group)
+}
 
 func (s *fakeServer) Postpone(group ident.Group, nanos int64) { s.postponed[group] = s.now + nanos }
 

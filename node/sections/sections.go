@@ -6,7 +6,10 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
+	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/replica"
 )
 
 // AppendIndex appends the changed and deleted sections of the message index.
@@ -20,6 +23,25 @@ func AppendIndex(x *msgstore.Index, put []checkpoint.Section, gone []uint64) ([]
 		put = append(put, checkpoint.Section{ID: id, Data: s.Data})
 	}
 	return put, gone
+}
+
+// Failed takes back an update that could not be saved, so that the next one includes its sections again. x is nil for the catalog.
+func Failed(c *replica.Checkpoints, x *msgstore.Index, u checkpoint.Update) {
+	c.Failed(Machine(u))
+	if x != nil {
+		x.StateFailed(Gone(u))
+	}
+}
+
+// Renew makes the next checkpoint of a replica independent of the previous one. x is nil for the catalog.
+func Renew(r *replica.Replica, x *msgstore.Index) {
+	switch m := r.Machine().(type) {
+	case *meta.Machine:
+		r.Checkpoints.Renew(m.AllSections())
+	case *stream.Machine:
+		r.Checkpoints.Renew(m.Sections(nil))
+		x.RenewState()
+	}
 }
 
 // Machine returns the state machine's part of an update.
