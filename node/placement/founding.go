@@ -180,7 +180,11 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 	if hello.Removed == c.config.Server && hello.Catalog == c.founder {
 		c.NoteRemoved()
 	}
-	if !f.Invitation.Offered || !c.config.JetStream || c.world.Replica(catalog) != nil || hello.Catalog == 0 {
+	if !f.Invitation.Offered || !c.config.JetStream || hello.Catalog == 0 {
+		return nil
+	}
+	if c.world.Replica(catalog) != nil {
+		c.Introduce() // the handshake of this session may have begun before the replica did
 		return nil
 	}
 	if f.Invitation.Founders > meta.ServersMax {
