@@ -3,6 +3,7 @@ package invariant
 import (
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	"weir/disk/wal"
 	"weir/model/command"
@@ -265,12 +266,13 @@ func (m *Monitor) logCreated(group ident.Group, data []byte) {
 // replicaOf returns the replica id in a log's metadata, or 0 if there is none.
 func replicaOf(data []byte) uint64 {
 	var birth struct {
-		Replica uint64 `json:"replica"`
+		Replica json.Number `json:"replica"` // the catalog writes it as a string
 	}
 	if json.Unmarshal(data, &birth) != nil {
 		return 0
 	}
-	return birth.Replica
+	id, _ := strconv.ParseUint(birth.Replica.String(), 10, 64)
+	return id
 }
 
 // checkEntry checks an entry that is being appended.
