@@ -60,6 +60,15 @@ func (f *FS) Undeceive() {
 	f.settle()
 }
 
+// KeepLosses makes the lost and misdirected writes to files under the name final, so that Undeceive no longer brings them back.
+func (f *FS) KeepLosses(under string) {
+	f.each(func(name string, c *content) {
+		if strings.HasPrefix(name, under) {
+			c.truth = nil
+		}
+	})
+}
+
 // each visits every file that readers see.
 func (f *FS) each(visit func(name string, c *content)) {
 	for _, name := range f.Files(".") {

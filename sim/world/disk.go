@@ -264,6 +264,7 @@ func (m *machine) crashImage(strategy memfs.Strategy) *memfs.FS {
 	if m.mayLose && m.monitor.MayForget(image) {
 		m.monitor.Forgot, m.Rotten = true, true
 		m.w.trace.Note("what the disk said is not so")
+		image.KeepLosses(Dir + "/wal") // or a later crash would put old frames behind those that the server writes from now on
 		return image
 	}
 	m.Disk.Undeceive()
