@@ -219,24 +219,30 @@ func (t *Tree[V]) rebalance() {
 
 func (at *branch[V]) len() int { return at.below.len() + at.leaves.len() }
 
-// drop removes child i.
+// drop removes child i. A child that becomes the first takes over the lower bound, and so does its own first child on every level.
 func (at *branch[V]) drop(i int) {
+	var bound []byte
 	if at.below.len() > 0 {
-		dropEntry(&at.below, i)
+		bound = at.below.appendKey(nil, i)
+		at.below.remove(i)
+	} else {
+		bound = at.leaves.appendKey(nil, i)
+		at.leaves.remove(i)
+	}
+	if i > 0 {
 		return
 	}
-	dropEntry(&at.leaves, i)
+	for ; at.below.len() > 0; at = at.below.values[0] {
+		setFirstKey(&at.below, bound)
+	}
+	setFirstKey(&at.leaves, bound)
 }
 
-// dropEntry removes entry i of a branch's page. The entry that becomes first takes over the lower bound.
-func dropEntry[T any](p *page[T], i int) {
-	bound := p.appendKey(nil, i)
-	p.remove(i)
-	if i == 0 {
-		value := p.values[0]
-		p.remove(0)
-		p.insert(0, bound, value)
-	}
+// setFirstKey replaces the first key of a branch's page with a lower one.
+func setFirstKey[T any](p *page[T], key []byte) {
+	value := p.values[0]
+	p.remove(0)
+	p.insert(0, key, value)
 }
 
 // mergeLeaves joins child i with a neighbour when both are small and reports whether it did.

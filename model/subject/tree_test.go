@@ -250,3 +250,25 @@ func BenchmarkTreeGetOfMillion(b *testing.B) {
 		tree.Get(keys[i*7919&(1<<20-1)])
 	}
 }
+
+// TestTreeKeepsSubjectsBelowAnEmptiedBranch removes the first branch of a tree of three levels, while its neighbour is too full for a
+// merge, and then fills the vacated range again.
+func TestTreeKeepsSubjectsBelowAnEmptiedBranch(t *testing.T) {
+	const branchKeys = pageMax * pageMax // ascending keys fill their pages
+	key := func(i int) []byte { return fmt.Appendf(nil, "k.%06d", i) }
+	var tree Tree[int]
+	for i := range 3 * branchKeys {
+		tree.Put(key(i), i)
+	}
+	for i := range branchKeys {
+		tree.Delete(key(i))
+	}
+	for i := range branchKeys {
+		tree.Put(key(i), i)
+	}
+	for i := range 3 * branchKeys {
+		if got := tree.Get(key(i)); got == nil || *got != i {
+			t.Fatalf("%s is lost", key(i))
+		}
+	}
+}
