@@ -13,6 +13,8 @@ type difference struct {
 	// script shows it: the last answer of the reference server contains reference, that of Weir contains weir. An empty reference means
 	// that the reference server does not say what Weir says, and the other way round.
 	script, reference, weir string
+	// racy says that the reference server shows it only sometimes, so that the script checks Weir alone.
+	racy bool
 	// avoid keeps random configurations of streams away from it; nil if nothing has to.
 	avoid func(stream object)
 	// ignore names members of JSON objects that are not compared because of it.
@@ -25,7 +27,7 @@ type difference struct {
 }
 
 // differences are all differences that are known. Whatever else random sequences find is a fault.
-var differences = slices.Concat(stateDifferences, orderDifferences)
+var differences = slices.Concat(stateDifferences, orderDifferences, rareDifferences)
 
 // stateDifferences concern what streams and consumers keep and report.
 var stateDifferences = []difference{
@@ -431,7 +433,7 @@ func TestDifferencesAreStillThere(t *testing.T) {
 				defer p.reference.close()
 				p.send(receiver, "SUB in in\r\n")
 				want, got := p.run(t, d.script)
-				if d.reference == "" && shows(want, d.weir) || d.reference != "" && (!shows(want, d.reference) || shows(got, d.reference)) || d.weir != "" && !shows(got, d.weir) {
+				if d.reference == "" && !d.racy && shows(want, d.weir) || d.reference != "" && (!shows(want, d.reference) || shows(got, d.reference)) || d.weir != "" && !shows(got, d.weir) {
 					t.Errorf("expected %q of the reference server and %q of Weir", d.reference, d.weir)
 				}
 			})

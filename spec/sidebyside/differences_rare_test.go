@@ -1,0 +1,130 @@
+package sidebyside
+
+import (
+	"slices"
+	"strings"
+
+	"weir/model/jsapi/jsack"
+)
+
+// rareDifferences are the rows of the table of differences that only thousands of random sequences show.
+var rareDifferences = []difference{
+	{
+		what: "a purge does not postpone redeliveries",
+		why:  "Any purge, also one that removes nothing, empties the reference server's queue of messages that are due again.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
+			pub s.a x
+			next S.c {"no_wait":true}
+			wait 40s
+			pub s.a x
+			api STREAM.PURGE.S {"filter":"s.b"}
+			next S.c {"no_wait":true}`,
+		reference: `$JS.ACK.S.c.1.2.2`, weir: `$JS.ACK.S.c.2.1.2`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			again := func(r jsack.Reply) bool { return r.Delivered > 1 }
+			return s.purgedSinceWait() && slices.ContainsFunc(ackReplies(got), again) && !slices.ContainsFunc(ackReplies(want), again)
+		},
+	},
+	{
+		what: "a message that reached max_deliver and survives a purge still counts as redelivered",
+		why:  "Any purge clears the reference server's counts of deliveries if nothing is pending.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			sub to
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","max_deliver":2}}
+			pub s.a x
+			wait 100s
+			api STREAM.PURGE.S {"keep":1}
+			api CONSUMER.INFO.S.c`,
+		reference: `"num_redelivered":0`, weir: `"num_redelivered":1`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return slices.ContainsFunc(s.steps, step.purges) && backlog(want, "max_deliver") == backlog(got, "max_deliver") &&
+				redelivered(want) < redelivered(got)
+		},
+	},
+	{
+		what: "with ack policy all, an acknowledgement counts also after that of a later delivery",
+		why:  "If the later delivery repeated an earlier message, the reference server ignores it, and delivers the message again.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"all"}}
+			pub s.a x
+			pub s.a x
+			next S.c {"no_wait":true,"batch":2}
+			pub $JS.ACK.S.c.1.1.1.1.0 -NAK
+			next S.c {"no_wait":true}
+			ack +ACK
+			pub $JS.ACK.S.c.1.2.2.1.0 +ACK
+			api CONSUMER.INFO.S.c`,
+		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.ackedCrosswise() && shows(want, `"ack_policy":"all"`) && backlog(want, "ack_policy") > backlog(got, "ack_policy")
+		},
+	},
+	{
+		what: "an update of a stream of all subjects is answered once",
+		why:  "Such a stream also stores the request. If that drops no_ack, the reference server acknowledges it like a message too.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":[">"],"no_ack":true}
+			api STREAM.UPDATE.S {"name":"S","subjects":["u.>"]}`,
+		reference: `"seq":`, weir: "stream_update_response",
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.capturedAll() && s.lastStepHas("STREAM.UPDATE") && len(want) == len(got)+1 && shows(want, `"seq":`)
+		},
+	},
+	{
+		what: "the deletion of a stream of all subjects is always reported",
+		why:  "The reference server omits the advisory about every other time.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":[">"],"no_ack":true}
+			api STREAM.DELETE.S`,
+		weir: "STREAM.DELETED.S", racy: true,
+		explains: func(s *sequence, want, got []delivery) bool {
+			return s.capturedAll() && s.lastStepHas("STREAM.DELETE") && len(want) == len(got)-1 && !shows(want, "STREAM.DELETED")
+		},
+	},
+}
+
+// capturedAll reports whether a stream was given all subjects.
+func (s *sequence) capturedAll() bool {
+	return slices.ContainsFunc(s.steps, func(p step) bool { return strings.Contains(p.text, `"subjects":["\u003e"]`) })
+}
+
+// purgedSinceWait reports whether a purge has followed the last wait.
+func (s *sequence) purgedSinceWait() bool {
+	for _, p := range slices.Backward(s.steps) {
+		if p.wait > 0 || p.purges() {
+			return p.purges()
+		}
+	}
+	return false
+}
+
+// ackedCrosswise reports whether an acknowledgement has named a later message, but an earlier delivery, than one before it.
+func (s *sequence) ackedCrosswise() bool {
+	var acks []jsack.Reply
+	for _, p := range s.steps {
+		subject, _, _ := strings.Cut(strings.TrimPrefix(p.text, "PUB "), " ")
+		r, ok := jsack.ParseReply(subject)
+		crosses := func(o jsack.Reply) bool {
+			return o.Consumer == r.Consumer && o.StreamSeq < r.StreamSeq && o.ConsumerSeq > r.ConsumerSeq
+		}
+		if ok && slices.ContainsFunc(acks, crosses) {
+			return true
+		}
+		if ok {
+			acks = append(acks, r)
+		}
+	}
+	return false
+}
+
+// redelivered adds up num_redelivered of those consumers in the replies that have max_deliver.
+func redelivered(replies []delivery) (sum float64) {
+	for _, d := range replies {
+		forgive(decoded(d.body), func(said object) {
+			if config, ok := said["config"].(object); ok && config["max_deliver"] != -1.0 {
+				count, _ := said["num_redelivered"].(float64)
+				sum += count
+			}
+		})
+	}
+	return sum
+}
