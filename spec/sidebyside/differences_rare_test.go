@@ -80,12 +80,32 @@ var rareDifferences = []difference{
 			return s.capturedAll() && s.lastStepHas("STREAM.DELETE") && len(want) == len(got)-1 && !shows(want, "STREAM.DELETED")
 		},
 	},
+	{
+		what: "the count of pending messages is exact while limits remove messages",
+		why: "When an atomic batch makes a limit remove a message, the reference server's consumer counts beside the stream, and is " +
+			"off by one in some runs of the same sequence.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"max_msgs":2,"allow_atomic":true}
+			sub to
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","max_ack_pending":1}}
+			pub s.a x
+			pub s.a x
+			pub s.a [Nats-Batch-Id: b][Nats-Batch-Sequence: 1][Nats-Batch-Commit: 1] x`,
+		weir: `.1" header`, racy: true,
+		explains: func(s *sequence, want, got []delivery) bool {
+			w, g := ackReplies(want), ackReplies(got)
+			limited := s.someStepHas(`"max_msgs":`) || s.someStepHas(`"max_bytes":`)
+			return limited && s.someStepHas("Nats-Batch-Commit") && len(want) == len(got) && len(w) == 1 && len(g) == 1 &&
+				w[0].StreamSeq == g[0].StreamSeq && w[0].Delivered == g[0].Delivered && (w[0].Pending == g[0].Pending+1 || w[0].Pending+1 == g[0].Pending)
+		},
+	},
+}
+
+func (s *sequence) someStepHas(text string) bool {
+	return slices.ContainsFunc(s.steps, func(p step) bool { return strings.Contains(p.text, text) })
 }
 
 // capturedAll reports whether a stream was given all subjects.
-func (s *sequence) capturedAll() bool {
-	return slices.ContainsFunc(s.steps, func(p step) bool { return strings.Contains(p.text, `"subjects":["\u003e"]`) })
-}
+func (s *sequence) capturedAll() bool { return s.someStepHas(`"subjects":["\u003e"]`) }
 
 // purgedSinceWait reports whether a purge has followed the last wait.
 func (s *sequence) purgedSinceWait() bool {
