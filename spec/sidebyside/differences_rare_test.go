@@ -82,8 +82,8 @@ var rareDifferences = []difference{
 	},
 	{
 		what: "the count of pending messages is exact while limits remove messages",
-		why: "When an atomic batch makes a limit remove a message, the reference server's consumer counts beside the stream, and is " +
-			"off by one in some runs of the same sequence.",
+		why: "When an atomic batch makes a limit remove a message, the reference server's consumer goes on while the batch is " +
+			"still being stored. Its count then differs between runs of the same sequence.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"max_msgs":2,"allow_atomic":true}
 			sub to
 			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","max_ack_pending":1}}
@@ -93,9 +93,14 @@ var rareDifferences = []difference{
 		weir: `.1" header`, racy: true,
 		explains: func(s *sequence, want, got []delivery) bool {
 			w, g := ackReplies(want), ackReplies(got)
-			limited := s.someStepHas(`"max_msgs":`) || s.someStepHas(`"max_bytes":`)
-			return limited && s.someStepHas("Nats-Batch-Commit") && len(want) == len(got) && len(w) == 1 && len(g) == 1 &&
-				w[0].StreamSeq == g[0].StreamSeq && w[0].Delivered == g[0].Delivered && (w[0].Pending == g[0].Pending+1 || w[0].Pending+1 == g[0].Pending)
+			limited := s.someStepHas(`"max_msgs`) || s.someStepHas(`"max_bytes":`)
+			during := s.lastStepHas("Nats-Batch-Commit")
+			alike := func(a, b jsack.Reply) bool {
+				near := during || max(a.Pending, b.Pending)-min(a.Pending, b.Pending) <= 1
+				return near && a.Consumer == b.Consumer && a.StreamSeq == b.StreamSeq && a.ConsumerSeq == b.ConsumerSeq && a.Delivered == b.Delivered
+			}
+			samePending := slices.EqualFunc(w, g, func(a, b jsack.Reply) bool { return a.Pending == b.Pending })
+			return limited && s.someStepHas("Nats-Batch-Commit") && len(want) == len(got) && slices.EqualFunc(w, g, alike) && !samePending
 		},
 	},
 }
