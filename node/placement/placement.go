@@ -48,7 +48,7 @@ type World interface {
 	CanChange(group ident.Group) bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
 	Wake(group ident.Group)
-	// Touch appends an entry that changes nothing to the log of a stream that is led here.
+	// Touch appends an entry to the log of a stream that is led here. The entry only does what time has made due.
 	Touch(group ident.Group)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
 	Change(group ident.Group, c replica.Change)
