@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"weir/transport/wire"
 )
@@ -62,7 +63,7 @@ func (j *Judgement) Costly() bool {
 	return user != nil && user.hash != nil && (j.proven == nil || *j.proven != sha256.Sum256([]byte(given)))
 }
 
-// Account returns the unverified account that the client's JWT names, or "" if the JWT is malformed.
+// Account returns the unverified account that the client's JWT names, or "" if the JWT or the account's key is malformed.
 func (j *Judgement) Account() string {
 	if j.by.trust == nil {
 		return ""
@@ -71,7 +72,11 @@ func (j *Judgement) Account() string {
 	if err != nil {
 		return ""
 	}
-	return cmp.Or(user.IssuerAccount, user.Issuer)
+	// Anybody can sign such a JWT, and the name becomes part of a subject in the system account, or of a URL.
+	if account := cmp.Or(user.IssuerAccount, user.Issuer); nkeys.IsValidPublicAccountKey(account) {
+		return account
+	}
+	return ""
 }
 
 // Decide verifies the credentials. It is safe to call concurrently with other uses of the Authenticator.
