@@ -47,6 +47,9 @@ type Identity struct {
 	EndNanos, AccountEndNanos int64
 	// Delegated is set if an auth callout service assigned the identity.
 	Delegated bool
+
+	// signed is the account as it was when the user was admitted; nil without operators.
+	signed *Account
 }
 
 // User is one configured user.
@@ -353,7 +356,7 @@ func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 	c, p := &j.connect, &j.proof
 	d := &a.policies[p.ConnType]
 	bare := c.User == "" && c.Password == "" && c.Token == "" && c.Nkey == ""
-	if !d.required || (bare && d.anonymous != nil) {
+	if !d.required || (bare && d.anonymous != nil && !d.maps) { // a mapped certificate is a credential too
 		return a.anonymous(p.ConnType)
 	}
 	user := a.user(d, j)

@@ -3,6 +3,7 @@ package auth
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/nats-io/jwt/v2"
@@ -25,6 +26,8 @@ type Callout struct {
 	Delegated []string
 	// Accounts are all accounts of the server, in which the service may place clients, with the limits of their clients or nil.
 	Accounts map[string]*Limits
+	// Defaults are the permissions, by account, of the clients to which the service gives none.
+	Defaults map[string]*Permissions
 }
 
 // Question is a pending auth callout request.
@@ -155,6 +158,9 @@ func (a *Authenticator) placeHere(q *Question, user *jwt.UserClaims) (Identity, 
 	if err != nil {
 		return Identity{}, errJWT
 	}
+	if permissions == nil {
+		permissions = q.Defaults[user.Audience]
+	}
 	limits := Limits{Subscriptions: user.Subs, PayloadBytes: user.Limits.Payload, Connections: -1}
 	if account != nil {
 		limits = Limits{lower(limits.Subscriptions, account.Subscriptions), lower(limits.PayloadBytes, account.PayloadBytes), account.Connections}
@@ -181,7 +187,7 @@ func (t *trust) place(q *Question, user *jwt.UserClaims) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	return identityOf(user, a, end)
+	return identityOf(user, a, q.Proof.ConnType, end)
 }
 
 // Keeps reports whether an identity assigned by callout survives a reload. The service is not asked again.
@@ -190,11 +196,26 @@ func (a *Authenticator) Keeps(identity *Identity) bool {
 	case !identity.Delegated:
 		return false
 	case a.trust != nil:
-		return a.trust.accounts[identity.Account] != nil
+		return a.trust.keeps(identity)
 	}
 	if a.callout == nil {
 		return false
 	}
 	_, there := a.callout.Accounts[identity.Account]
 	return there
+}
+
+// keeps reports whether the account still stands behind an identity: it has not withdrawn or changed the key that signed the user, has the
+// same default permissions, and does not end earlier.
+func (t *trust) keeps(identity *Identity) bool {
+	was, a := identity.signed, t.accounts[identity.Account]
+	if was == nil || a == nil || len(t.Pinned) > 0 && !slices.Contains(t.Pinned, identity.Account) {
+		return false
+	}
+	if end := endNanos(a.Claims.Expires); end != 0 && (identity.AccountEndNanos == 0 || end < identity.AccountEndNanos) {
+		return false
+	}
+	before, _ := was.Claims.SigningKeys.GetScope(identity.Issuer)
+	scope, known := a.Claims.SigningKeys.GetScope(identity.Issuer)
+	return (known || identity.Issuer == identity.Account) && reflect.DeepEqual(before, scope) && was.permissions.SameRules(a.permissions)
 }

@@ -60,7 +60,7 @@ func (t *template) expand(list jwt.StringList, strict bool) (jwt.StringList, err
 			out = append(out, entry)
 			continue
 		}
-		filled, err := t.fill(entry)
+		filled, err := t.fill(entry, strict)
 		if err != nil {
 			return nil, err
 		}
@@ -83,8 +83,9 @@ func (t *template) expand(list jwt.StringList, strict bool) (jwt.StringList, err
 	return out, nil
 }
 
-// fill returns an entry once for each combination of values of its functions.
-func (t *template) fill(entry string) ([]string, error) {
+// fill returns an entry once for each combination of values of its functions. A value that is no literal subject is left out; strictly,
+// it is an error, since a shorter deny list permits more.
+func (t *template) fill(entry string, strict bool) ([]string, error) {
 	before, rest, found := strings.Cut(entry, "{{")
 	if !found {
 		return []string{entry}, nil
@@ -97,7 +98,7 @@ func (t *template) fill(entry string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	tails, err := t.fill(rest)
+	tails, err := t.fill(rest, strict)
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +108,9 @@ func (t *template) fill(entry string) ([]string, error) {
 	var out []string
 	for _, value := range values {
 		if !plain(value) {
+			if strict {
+				return nil, fmt.Errorf("%w: a value for %q is no literal subject", errJWT, call)
+			}
 			continue
 		}
 		for _, tail := range tails {

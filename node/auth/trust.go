@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -77,6 +78,14 @@ var (
 // secondNanos converts the times of JWTs.
 const secondNanos = int64(time.Second)
 
+// endNanos converts the expiry time of a JWT. A time after the year 2262 does not fit, and becomes 0: never.
+func endNanos(expires int64) int64 {
+	if expires > math.MaxInt64/secondNanos {
+		return 0
+	}
+	return expires * secondNanos
+}
+
 // authenticate verifies the user JWT and returns its identity.
 func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	text := cmp.Or(c.JWT, t.Sentinel)
@@ -106,11 +115,7 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	identity, err := identityOf(user, a, end)
-	if err == nil && p.ConnType.Leaf() {
-		identity.Limits.Connections = a.Claims.Limits.LeafNodeConn // clients have a limit of their own
-	}
-	return identity, err
+	return identityOf(user, a, p.ConnType, end)
 }
 
 // validAt reports whether the claims are valid at the given time.
@@ -144,8 +149,6 @@ func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
 // check performs the remaining checks on a user. It returns the connection's expiry in unix nanoseconds, or 0.
 func (t *trust) check(user *jwt.UserClaims, a *Account, c *wire.Connect, p *Proof) (end int64, err error) {
 	switch {
-	case user.ProxyRequired:
-		return 0, errProxy
 	case user.BearerToken && a.Claims.Limits.DisallowBearer:
 		return 0, errBearer
 	case !user.BearerToken && !signed(user.Subject, p.Nonce, c.Sig):
@@ -160,6 +163,9 @@ func (t *trust) check(user *jwt.UserClaims, a *Account, c *wire.Connect, p *Proo
 
 // span checks how and when a user may connect, and returns until when it may stay, in unix nanoseconds; 0 for ever.
 func (t *trust) span(user *jwt.UserClaims, p *Proof) (end int64, err error) {
+	if user.ProxyRequired {
+		return 0, errProxy
+	}
 	if len(user.AllowedConnectionTypes) > 0 && !slices.ContainsFunc(user.AllowedConnectionTypes, func(name string) bool {
 		return strings.EqualFold(name, p.ConnType.String())
 	}) {
@@ -168,7 +174,7 @@ func (t *trust) span(user *jwt.UserClaims, p *Proof) (end int64, err error) {
 	if !validAt(user.Claims(), p.Wall) {
 		return 0, errUserTime
 	}
-	end = user.Expires * secondNanos
+	end = endNanos(user.Expires)
 	if len(user.Times) == 0 {
 		return end, nil
 	}
@@ -228,7 +234,7 @@ func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 }
 
 // identityOf builds the identity of a verified user.
-func identityOf(user *jwt.UserClaims, a *Account, end int64) (Identity, error) {
+func identityOf(user *jwt.UserClaims, a *Account, way ConnType, end int64) (Identity, error) {
 	permissions, err := permissionsOf(&user.Permissions)
 	if err != nil {
 		return Identity{}, errJWT
@@ -237,12 +243,16 @@ func identityOf(user *jwt.UserClaims, a *Account, end int64) (Identity, error) {
 		permissions = a.permissions
 	}
 	limits := &a.Claims.Limits
+	connections := limits.Conn
+	if way.Leaf() {
+		connections = limits.LeafNodeConn
+	}
 	return Identity{
 		User: user.Subject, Name: user.Name, Account: a.Claims.Subject, AccountTag: a.tag(), Permissions: permissions, Issuer: user.Issuer, Tags: user.Tags,
-		EndNanos: end, AccountEndNanos: a.Claims.Expires * secondNanos,
+		EndNanos: end, AccountEndNanos: endNanos(a.Claims.Expires), signed: a,
 		Limits: &Limits{
 			Subscriptions: lower(user.Subs, limits.Subs), PayloadBytes: lower(user.Limits.Payload, limits.Payload),
-			Connections: limits.Conn,
+			Connections: connections,
 		},
 	}, nil
 }

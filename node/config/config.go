@@ -260,6 +260,8 @@ type Account struct {
 	Name string
 	// Users are the account's users.
 	Users []User
+	// Permissions apply to users without their own, also to those that a callout admits; nil permits everything.
+	Permissions *Permissions `json:"-"`
 	// JetStream is nil if JetStream is disabled for the account.
 	JetStream *AccountJetStream
 	// Limits is nil if the account's connections are unlimited.

@@ -131,7 +131,9 @@ func accountStorage(c *Config) map[string]AccountJetStream {
 func accountUsers(c *Config) map[string]Account {
 	users := make(map[string]Account, len(c.Accounts))
 	for _, a := range c.Accounts {
-		users[a.Name] = Account{Users: a.Users, Limits: a.Limits, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings, Trace: a.Trace}
+		users[a.Name] = Account{
+			Users: a.Users, Permissions: a.Permissions, Limits: a.Limits, Exports: a.Exports, Imports: a.Imports, Mappings: a.Mappings, Trace: a.Trace,
+		}
 	}
 	return users
 }

@@ -229,11 +229,10 @@ func (c *Config) takeAccounts(v value) {
 			continue
 		}
 		a := Account{Name: pair.key}
-		var standard *Permissions
 		pair.block([]field{
 			{"users", func(v value) { a.Users = takeUsers(v) }},
 			{"jetstream", func(v value) { a.takeJetStream(v) }},
-			{"default_permissions", func(v value) { standard = takePermissions(v) }},
+			{"default_permissions", func(v value) { a.Permissions = takePermissions(v) }},
 			{"limits", func(v value) { a.takeLimits(v) }},
 			{"exports", func(v value) { a.takeExports(v) }},
 			{"imports", func(v value) { a.takeImports(v) }},
@@ -248,7 +247,7 @@ func (c *Config) takeAccounts(v value) {
 		})
 		for i := range a.Users {
 			if a.Users[i].Permissions == nil {
-				a.Users[i].Permissions = standard
+				a.Users[i].Permissions = a.Permissions
 			}
 		}
 		c.addAccount(pair, a)

@@ -41,7 +41,9 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.Question, address string) (
 	if err != nil {
 		return nil, err
 	}
+	h.mu.Lock()
 	timeout := time.Duration(h.options.Node.Engine.Limits.AuthTimeoutNanos)
+	h.mu.Unlock()
 	if timeout <= 0 {
 		timeout = CalloutTimeoutDefault
 	}

@@ -74,6 +74,9 @@ func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
 	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
 		return nil
 	}
+	if s.identity.Delegated && users.HasOperators() {
+		return nil // Reauthenticate closes it
+	}
 	proof := l.proof()
 	return users.Consider(&s.connect, &proof)
 }

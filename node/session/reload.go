@@ -17,6 +17,11 @@ func (s *Session) Reauthenticate() (removed []string) {
 	if s.params.Uplink != nil || s.config.Auth.Keeps(&s.identity) { // on a dialed connection the other server authenticates this one
 		return nil
 	}
+	if s.identity.Delegated && s.config.Auth.HasOperators() {
+		// The service is asked when the client returns. To ask it now would let a slow one hold up the update of the account.
+		s.Fail(wire.FailureAuthorization)
+		return nil
+	}
 	identity, ok := s.config.Auth.Anonymous(s.params.Way)
 	revoked := false
 	if s.connected {

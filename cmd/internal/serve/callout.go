@@ -18,10 +18,10 @@ func calloutConfig(c *config.Config) *auth.Callout {
 	}
 	made := &auth.Callout{
 		Account: o.Account, Issuer: o.Issuer, Key: o.Key, Users: o.Users, Delegated: o.Allowed,
-		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil},
+		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil}, Defaults: map[string]*auth.Permissions{},
 	}
 	for _, a := range c.Accounts {
-		made.Accounts[a.Name] = memberLimits(a.Limits)
+		made.Accounts[a.Name], made.Defaults[a.Name] = memberLimits(a.Limits), permissions(a.Permissions)
 	}
 	return made
 }

@@ -1,0 +1,100 @@
+package auth
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+
+	"weir/transport/wire"
+)
+
+// TestDistantExpiryIsNone uses times that do not fit into unix nanoseconds.
+func TestDistantExpiryIsNone(t *testing.T) {
+	const year2300, year9999 = 10_413_792_000, 253_402_300_799
+	for _, expires := range []int64{year2300, year9999} {
+		r := newRealm(t)
+		r.claims.Expires, r.tenant.Expires = expires, expires
+		if identity, err := r.connects(); err != nil || identity.EndNanos != 0 || identity.AccountEndNanos != 0 {
+			t.Errorf("%d: the user ends at %d, the account at %d: %v", expires, identity.EndNanos, identity.AccountEndNanos, err)
+		}
+	}
+}
+
+func TestRolesDoNotSkipWhatTheyDeny(t *testing.T) {
+	r := newRealm(t)
+	r.scoped(func(s *jwt.UserScope) { s.Template.Sub.Deny.Add("secret.{{tag(hide)}}") })
+	r.claims.Tags.Add("hide:a", "hide:b.*")
+	if identity, err := r.connects(); err == nil && identity.Permissions.MaySubscribe([]byte("secret.b.c"), nil) {
+		t.Error("a denied subject is permitted")
+	}
+}
+
+func TestCertificatesComeBeforeTheAnonymousUser(t *testing.T) {
+	users := []User{{Name: "guest", Account: "G"}, {Name: "a@b", Account: "A"}}
+	for name, config := range map[string]Config{
+		"no_auth_user":        {MapCertificates: true, Users: users, NoAuthUser: "guest"},
+		"only system account": {MapCertificates: true, Users: users[1:], Open: true},
+	} {
+		a := mustNew(t, config)
+		if identity, _ := a.Authenticate(&wire.Connect{}, &Proof{Certificate: &Certificate{Names: []string{"a@b"}}}); identity.Account != "A" {
+			t.Errorf("%s: a known certificate is %+v", name, identity)
+		}
+		if identity, ok := a.Authenticate(&wire.Connect{}, &Proof{Certificate: &Certificate{Names: []string{"x@y"}}}); ok {
+			t.Errorf("%s: an unknown certificate is %+v", name, identity)
+		}
+	}
+}
+
+// delegates has the account's callout service admit a client as the user r.claims.
+func (r *realm) delegates() (Identity, error) {
+	r.tenant.Authorization.AuthUsers.Add(r.user.public)
+	r.proof.Refusal, r.config.Accounts = nil, nil
+	if _, err := r.connects(); err != nil {
+		return Identity{}, err
+	}
+	a := mustNew(r.t.(*testing.T), Config{Trust: &r.config})
+	return a.place(&Question{Callout: Callout{Account: r.account.public}, Proof: r.proof, Operators: true}, r.claims)
+}
+
+func TestCalloutKeepsToTheClaims(t *testing.T) {
+	r := newRealm(t)
+	r.tenant.Limits.Conn, r.tenant.Limits.LeafNodeConn, r.proof.ConnType = -1, 0, LeafNode
+	if identity, err := r.delegates(); err != nil || identity.Limits.Connections != 0 {
+		t.Errorf("the limits of a leaf node are %+v: %v", identity.Limits, err)
+	}
+	r.claims.ProxyRequired = true // only in the answer: the client's own JWT has been encoded
+	if _, err := r.delegates(); !errors.Is(err, errProxy) {
+		t.Errorf("a user that needs a proxy: %v", err)
+	}
+}
+
+// TestAccountUpdatesReachDelegatedUsers changes the account of a connected client that a callout service has admitted.
+func TestAccountUpdatesReachDelegatedUsers(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(r *realm)
+		kept   bool
+	}{
+		"renamed":             {func(r *realm) { r.tenant.Name = "other" }, true},
+		"prolonged":           {func(r *realm) { r.tenant.Expires++ }, true},
+		"shortened":           {func(r *realm) { r.tenant.Expires-- }, false},
+		"key withdrawn":       {func(r *realm) { r.tenant.SigningKeys.Remove(r.signing.public) }, false},
+		"key given a role":    {func(r *realm) { r.role = r.signing; r.scoped(func(*jwt.UserScope) {}) }, false},
+		"default permissions": {func(r *realm) { r.tenant.DefaultPermissions.Pub.Deny.Add(">") }, false},
+		"not pinned":          {func(r *realm) { r.config.Pinned = []string{r.role.public} }, false},
+	} {
+		r := newRealm(t)
+		r.by(r.signing)
+		r.tenant.Expires = noon.Unix() + 100
+		identity, err := r.delegates()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.change(r)
+		r.config.Accounts = nil
+		_, _ = r.connects() // only to sign the account again
+		if kept := mustNew(t, Config{Trust: &r.config}).Keeps(&identity); kept != c.kept {
+			t.Errorf("%s: the client stays: %t", name, kept)
+		}
+	}
+}
