@@ -15,6 +15,8 @@ const (
 	ConnectionsMax = 8192
 	// SubscriptionsMax bounds the subscriptions in one response, across all of its connections.
 	SubscriptionsMax = 16384
+	// TextBytesMax bounds the texts that clients have chosen in one list of connections: once their names, and once their subscriptions.
+	TextBytesMax = 1 << 20
 )
 
 // Selection filters, sorts and pages connections, so that only one page has to be described in full. The source passes every connection to

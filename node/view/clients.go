@@ -86,7 +86,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 		}
 	}
 	var page []monitor.Connection
-	left := monitor.SubscriptionsMax
+	left, names, subjects := monitor.SubscriptionsMax, monitor.TextBytesMax, monitor.TextBytesMax
 	for _, chosen := range want.Select.Chosen() {
 		var shown monitor.Connection
 		var subs []*route.Sub
@@ -96,13 +96,43 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 		} else {
 			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
 		}
+		if names -= nameBytes(&shown); names < 0 {
+			shown.Name, shown.Lang, shown.Version, shown.Tags = "", "", "", nil
+			if t := shown.TLS; t != nil {
+				shown.TLS = &monitor.TLS{Version: t.Version, Cipher: t.Cipher, First: t.First}
+			}
+		}
 		if want.Subscriptions {
-			shown.List = showSubs(subs[:min(len(subs), left)])
+			shown.List = showSubs(fitting(subs[:min(len(subs), left)], &subjects))
 			left -= len(shown.List)
 		}
 		page = append(page, shown)
 	}
 	return page
+}
+
+// nameBytes returns the size of the texts with which a client has described itself.
+func nameBytes(c *monitor.Connection) int {
+	n := len(c.Name) + len(c.Lang) + len(c.Version)
+	for _, tag := range c.Tags {
+		n += len(tag)
+	}
+	if c.TLS != nil {
+		for _, p := range c.TLS.Peers {
+			n += len(p.Subject)
+		}
+	}
+	return n
+}
+
+// fitting returns the first subscriptions whose texts fit into the bytes that are left, and deducts them.
+func fitting(subs []*route.Sub, left *int) []*route.Sub {
+	for i, sub := range subs {
+		if *left -= len(sub.Pattern) + len(sub.Queue) + len(sub.Sid); *left < 0 {
+			return subs[:i]
+		}
+	}
+	return subs
 }
 
 // listens reports whether the client has a subscription that the selection asks for.
