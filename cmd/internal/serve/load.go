@@ -40,6 +40,9 @@ func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error)
 	s := settings{Config: config.Default(), file: f.File, loaded: time.Now(), kept: kept}
 	var warnings config.Problems
 	if f.File != "" {
+		if err := checkIncludes(f.File, nil); err != nil {
+			return s, nil, err
+		}
 		tree, digest, err := conf.ParseFileWithChecksDigest(f.File)
 		if err != nil {
 			return s, nil, err
@@ -99,6 +102,9 @@ func checkOnly(f *serveflags.Flags) error {
 	}
 	s, warnings, err := load(f, nil)
 	if err != nil {
+		return err
+	}
+	if _, err := auth.New(authConfig(&s)); err != nil {
 		return err
 	}
 	if wrong := warnings.WithoutAdvice(); len(wrong) > 0 {

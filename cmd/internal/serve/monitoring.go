@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -213,9 +214,11 @@ func (m *monitoring) Server() monitor.Server {
 	return s
 }
 
+// authRequired reports whether any credentials are configured. It runs while the engine waits, so it does not build the users.
 func authRequired(s *settings) bool {
-	a := authConfig(s)
-	return a.Trust != nil || a.Callout != nil || len(a.Users) > 0 || a.Token != ""
+	a := &s.Authorization
+	return s.trust != nil || a.Callout != nil || a.User != "" || a.Token != "" || len(a.Users) > 0 ||
+		slices.ContainsFunc(s.Accounts, func(a config.Account) bool { return len(a.Users) > 0 })
 }
 
 func (m *monitoring) attached() *host.Host {
