@@ -20,8 +20,8 @@
 //	delete   ids (8 each)
 //	commit   number (8), start of its update (8), frames of it (8), index (8), term (8), meta
 //
-// A commit counts only when its update starts where the commit before it ends and its number is the next: frames that a
-// torn Write left behind cannot pass for a later one. When more than half of a file is superseded, the live sections
+// A commit counts only when its update starts where the commit before it ends and its number is the next. What a torn
+// Write left behind is zeroed before another one begins. When more than half of a file is superseded, the live sections
 // go into a file of the next generation, which is written and synced under a temporary name, renamed, and made durable
 // before the old one is removed.
 //
@@ -33,6 +33,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -162,6 +163,7 @@ type file struct {
 	key        *record.Key
 	last       commit // the newest commit that counts
 	end        int64  // after it
+	torn       int64  // if above end, a torn update may have left frames up to here
 	sections   map[uint64]place
 	live       int64 // bytes of the frames of the sections
 }
@@ -217,6 +219,7 @@ func parse(data []byte, group ident.Group, generation uint64) (file, error) {
 	if later, ok := findLater(data, &f); ok {
 		return file{}, fmt.Errorf("bad bytes between offset %d and the update at %d: %w", f.end, later, ErrCorrupt)
 	}
+	f.torn = int64(len(bytes.TrimRight(data, "\x00")))
 	return f, nil
 }
 

@@ -131,14 +131,37 @@ func (s *Store) write(u *Update) error {
 	if err := s.open(); err != nil {
 		return err
 	}
+	if err := s.zeroTornTail(); err != nil {
+		return fmt.Errorf("zero the end of checkpoint %d: %w", s.generation, err)
+	}
 	w := writer{f: s.f, generation: s.generation, key: s.key, bufAt: s.end, buf: s.buf[:0]}
 	c := commit{number: s.last.number + 1}
 	if err := w.update(u, nil, &c); err != nil {
+		s.torn = w.at(len(w.buf))
 		return fmt.Errorf("append to checkpoint %d: %w", s.generation, err)
 	}
 	s.accept(c, w.bufAt, w.changes)
 	s.buf = w.buf
 	return nil
+}
+
+// zeroTornTail durably overwrites what a torn update left. Were the next update torn as well, frames of both could add up to a valid one.
+func (s *Store) zeroTornTail() error {
+	if s.torn <= s.end {
+		return nil
+	}
+	size, err := s.f.Size()
+	end := min(size, s.torn) // the disk may be full, so the file must not grow
+	for at := s.end; at < end && err == nil; at += flushBytes {
+		_, err = s.f.WriteAt(make([]byte, min(end-at, flushBytes)), at)
+	}
+	if err == nil && end > s.end {
+		err = s.f.Sync()
+	}
+	if err == nil {
+		s.torn = 0
+	}
+	return err
 }
 
 // open opens the file of the newest generation unless it is open.
