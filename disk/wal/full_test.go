@@ -1,10 +1,12 @@
 package wal
 
 import (
+	"errors"
 	"testing"
 
 	"weir/disk/memfs"
 	"weir/disk/record"
+	"weir/disk/vfs"
 )
 
 // TestFirstStartsOnAFullDiskLeaveNoDamage repeatedly opens a new log on a disk with room for only part of the initial writes. The failed
@@ -31,5 +33,22 @@ func TestFirstStartsOnAFullDiskLeaveNoDamage(t *testing.T) {
 				t.Fatalf("room for %d bytes, then %d more each time: after %d starts that failed the log is taken for damaged: %q", room, more, failed, found.Notes)
 			}
 		}
+	}
+}
+
+// TestLazyLogEndsWithASyncThatFindsTheDiskFull fails the sync after a refused append. It also covers earlier appends, which may be gone.
+func TestLazyLogEndsWithASyncThatFindsTheDiskFull(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	l, _, err := Open(fs, "wal", Options{SegmentBytes: 64 << 10, Lazy: true})
+	must(t, err)
+	must(t, l.Append([]Write{{Group: 1, Entries: []Entry{entry(1, "a")}}}))
+	for _, on := range []memfs.OpKind{memfs.OpWrite, memfs.OpSync} {
+		fs.Inject(memfs.Fault{On: on, Times: 1, Err: vfs.ErrNoSpace})
+		if err := l.Append([]Write{{Group: 1, Entries: []Entry{entry(2, "b")}}}); !errors.Is(err, vfs.ErrNoSpace) {
+			t.Fatalf("%s: got %v, want ErrNoSpace", on, err)
+		}
+	}
+	if err := l.Sync(); err == nil {
+		t.Error("the first append passes for durable")
 	}
 }

@@ -251,7 +251,10 @@ func (l *Log) zeroTornTail() error {
 		err = zero(l.f, l.off, min(size, l.torn))
 	}
 	if err == nil {
-		err = l.f.Sync()
+		if err = l.f.Sync(); err != nil && l.synced < l.off && !l.fresh {
+			// Even if it only lacked space, the sync may have dropped lazy appends, and another one would not say so.
+			l.err = fmt.Errorf("sync segment %d: %w", l.id, err)
+		}
 	}
 	if errors.Is(err, vfs.ErrReadForWrite) {
 		err = errors.Join(vfs.ErrNoSpace, err) // the log has not recovered from that yet, so the owner keeps retrying

@@ -296,3 +296,22 @@ func FuzzDecodeTable(f *testing.F) {
 		}
 	})
 }
+
+func TestEntriesMayFollowAMarkAboveTheLastIndex(t *testing.T) {
+	for _, mark := range []uint64{2, 3, 100} {
+		fs := memfs.New(memfs.Options{})
+		l, _, err := Open(fs, "wal", Options{SegmentBytes: 64 << 10})
+		must(t, err)
+		state := twin{}
+		for _, w := range []Write{
+			{Group: 1, Entries: []Entry{entry(1, "a")}},
+			{Group: 1, Compact: mark, Entries: []Entry{entry(mark+1, "b")}},
+		} {
+			must(t, l.Append([]Write{w}))
+			state.apply(w)
+		}
+		_, rec, err := Open(fs.Crash(memfs.LoseAll, 1), "wal", Options{})
+		must(t, err)
+		must(t, check(rec, []twin{state}, nil))
+	}
+}

@@ -328,6 +328,9 @@ func (f *found) keep(entries []Entry) {
 		if len(f.entries) > 0 && entries[0].Index > f.entries[0].Index {
 			n = int(entries[0].Index - f.entries[0].Index)
 		}
+		if n > len(f.entries) {
+			n = 0 // the same write has moved the compaction mark above all of them
+		}
 		f.entries = append(f.entries[:n], entries...)
 		f.owned = min(f.owned, n)
 	}
