@@ -73,6 +73,9 @@ func ParseFileName(name string) (BlockID, bool) {
 func (f *Files) Write(writes []BlockWrite) error {
 	for i := range writes {
 		w := &writes[i]
+		if w.Offset == 0 {
+			delete(f.spared, w.Block) // the pin was on a file that an earlier process left under this id
+		}
 		if w.Draft != nil {
 			f.takeDraft(w.Draft)
 			continue
@@ -328,11 +331,15 @@ func (f *Files) Rewrite(r *Rewrite) (Rewritten, error) {
 	}
 	done.copied.pack()
 	done.Size = len(out)
+	out = done.form.appendFooter(out, r.To, done.Size, &done.copied)
+	if err := f.Write([]BlockWrite{{Block: r.To, Bytes: out}}); err != nil {
+		// Nothing will refer to the copy. On a full disk it would hold up every checkpoint, even one that frees space.
+		return Rewritten{}, errors.Join(err, f.Discard(r.To))
+	}
 	// The index has seen the result of the previous rewrite, so later lists include that block if it is in use.
 	f.copies = append(f.copies[:0], r.To)
 	f.copied.note(r, &done)
-	out = done.form.appendFooter(out, r.To, done.Size, &done.copied)
-	return done, f.Write([]BlockWrite{{Block: r.To, Bytes: out}})
+	return done, nil
 }
 
 // missing distinguishes a missing block from other errors.

@@ -378,3 +378,51 @@ func TestSequencesBeginAnewInAnEmptyIndex(t *testing.T) {
 		t.Fatal("message 9 has come back")
 	}
 }
+
+// TestRefusedCopyIsGivenUp fills the disk with a rewrite. The index never uses the copy, so no checkpoint may have to wait for it.
+func TestRefusedCopyIsGivenUp(t *testing.T) {
+	s := newStore(IndexOptions{BlockBytes: 4096})
+	for s.last = 1; s.last <= 40; s.last++ {
+		m := Msg{Seq: s.last, Subject: []byte("s"), Payload: make([]byte, 200)}
+		s.index.Append(m)
+		if s.twin[m.Seq] = m; m.Seq%3 > 0 {
+			s.index.Forget(m.Seq)
+			delete(s.twin, m.Seq)
+		}
+	}
+	must(t, s.save())
+	used := s.fs.Used()
+	s.fs.SetCapacity(used + 600)
+	order, ok := s.index.TakeRewrite()
+	if !ok {
+		t.Fatal("no block to copy")
+	}
+	if _, err := s.files.Rewrite(&order); !errors.Is(err, vfs.ErrNoSpace) {
+		t.Fatalf("got %v, want ErrNoSpace", err)
+	}
+	if s.fs.Used() != used {
+		t.Errorf("the copy keeps %d bytes", s.fs.Used()-used)
+	}
+	must(t, s.save())
+	must(t, s.reopen())
+	must(t, s.check())
+}
+
+// TestUnpinKeepsABlockThatWasBegunAgain pins a file that an earlier process wrote after its last checkpoint. The index uses that id again.
+func TestUnpinKeepsABlockThatWasBegunAgain(t *testing.T) {
+	s := newStore(IndexOptions{BlockBytes: 4096})
+	m := Msg{Seq: 1, Subject: []byte("s")}
+	s.index.Append(m)
+	must(t, s.write())
+	pinned := s.index.Blocks(nil)
+	must(t, s.reopen())
+	s.files.Pin(pinned)
+	must(t, s.save())
+
+	s.index.Append(m)
+	s.last, s.twin[1] = 1, m
+	must(t, s.save())
+	must(t, s.files.Unpin(pinned))
+	must(t, s.reopen())
+	must(t, s.check())
+}
