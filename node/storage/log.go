@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/disk/wal"
+	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -32,7 +33,7 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err = s.writeDrafts(ops[:n], &m); err == nil {
 				err = s.appendWithReserve(&m)
 			}
-			if err == nil && s.options.Log.Lazy && holdsCatalog(ops[:n]) {
+			if err == nil && s.options.Log.Lazy && (holdsCatalog(ops[:n]) || holdsErasure(ops[:n])) {
 				err = s.log.Sync()
 			}
 			if err == nil && s.hasDraftsDir {
@@ -54,6 +55,28 @@ func holdsCatalog(ops []event.Op) bool {
 	return slices.ContainsFunc(ops, func(op event.Op) bool {
 		return slices.ContainsFunc(op.Writes, func(w wal.Write) bool { return w.Group == meta.Group && len(w.Entries) > 0 })
 	})
+}
+
+// holdsErasure reports whether operations append a deletion that overwrites its message. That too is durable in lazy mode: if a power
+// loss undid only the deletion, the message would come back as zeros.
+func holdsErasure(ops []event.Op) bool {
+	return slices.ContainsFunc(ops, func(op event.Op) bool {
+		return slices.ContainsFunc(op.Writes, func(w wal.Write) bool { return slices.ContainsFunc(w.Entries, erases) })
+	})
+}
+
+func erases(e wal.Entry) bool {
+	if e.Type != 0 || len(e.Data) == 0 {
+		return false
+	}
+	batch, err := command.Read(e.Data)
+	var c command.Command
+	for err == nil && batch.Next(&c) {
+		if args, ok := c.Args.(command.DeleteMsgArgs); ok && !args.NoErase {
+			return true
+		}
+	}
+	return false
 }
 
 // MergedBytesMax bounds the data of operations that are appended together.

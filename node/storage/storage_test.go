@@ -13,6 +13,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -306,6 +307,11 @@ func TestLazyModeForgetsMessagesOnly(t *testing.T) {
 	birth := wal.Write{Group: 16, HasHardState: true, HardState: wal.HardState{Term: 1}, Meta: []byte("m")}
 	change := entries(1, 1)
 	change[0].Type = 2
+	deletion := func(noErase bool) wal.Write {
+		batch := command.AppendPublish(command.AppendHeader(nil, 1, 1), []byte("s"), nil, nil)
+		batch = command.Append(batch, new(command.DeleteMsgArgs{Seq: 1, NoErase: noErase}.Command()))
+		return wal.Write{Group: 16, Entries: []wal.Entry{{Term: 1, Index: 1, Data: batch}}}
+	}
 	for name, c := range map[string]struct {
 		write  wal.Write
 		forget bool
@@ -316,6 +322,8 @@ func TestLazyModeForgetsMessagesOnly(t *testing.T) {
 		"members": {write: wal.Write{Group: 16, Entries: change}},
 		"end":     {write: wal.Write{Group: 16, Drop: true}},
 		"catalog": {write: wal.Write{Group: meta.Group, Entries: entries(1, 1)}},
+		"erase":   {write: deletion(false)},
+		"delete":  {write: deletion(true), forget: true},
 		"message": {write: wal.Write{Group: 16, Entries: entries(1, 1)}, forget: true},
 		"commit":  {write: wal.Write{Group: 16, HasHardState: true, HardState: wal.HardState{Term: 1, Commit: 1}}, forget: true},
 	} {
