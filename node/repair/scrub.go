@@ -20,6 +20,7 @@ type scrub struct {
 	ticket event.Ticket     // of the verification under way; 0: there is none
 	last   bool             // that verification is the last of its group
 	of     ident.Group      // that group
+	block  msgstore.BlockID // what it verifies, unless it is the last
 	// suspect is a group that is scanned without pauses because a peer reported damage; 0: none.
 	suspect ident.Group
 }
@@ -52,7 +53,7 @@ func (r *Repairer) Scrub() {
 		s.damage = false
 	}
 	order, more := r.world.NextBlock(next, s.after)
-	s.of, s.last = next, !more
+	s.of, s.block, s.last = next, order.Block, !more
 	if more {
 		s.after = order.Block
 	} else {
@@ -70,8 +71,11 @@ func (r *Repairer) Scrub() {
 func (r *Repairer) Scrubbed(c *event.Completion) {
 	s := &r.scrub
 	s.ticket = 0
-	s.damage = s.damage || c.Err != nil
-	r.Failed(s.of, c.Err)
+	// A checkpoint may have removed the file of a block that left the index before it was read.
+	if c.Err != nil && (s.last || r.hasBlock(s.of, s.block)) {
+		s.damage = true
+		r.Failed(s.of, c.Err)
+	}
 	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.world.Leads(s.of) && !r.world.Shared(s.of) {
 		r.world.Renew(s.of) // the state is whole in memory, and nowhere else
 	}
@@ -85,4 +89,13 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 	default:
 		s.suspect = 0
 	}
+}
+
+// hasBlock reports whether the replica of a group still uses a block.
+func (r *Repairer) hasBlock(group ident.Group, block msgstore.BlockID) bool {
+	if r.world.Replica(group) == nil {
+		return false
+	}
+	next, ok := r.world.NextBlock(group, block-1)
+	return ok && next.Block == block
 }
