@@ -172,8 +172,10 @@ func (gs *Groups) ServerDown(id ident.Server) {
 	gs.transfers.Lost(id)
 	for _, g := range gs.order {
 		gs.ticker.replaceLeader(g, id)
-	}
-	if gs.catalogGroup != nil && gs.catalogGroup.Leads() && !gs.placement.Settled(CatalogID) {
-		gs.ticker.awaken(gs.catalogGroup) // a server that was removed is not waited for any longer
+		// A leader without a majority must step down, or it would judge returning followers by what they once acknowledged. And the
+		// catalog stops waiting for a server that was removed.
+		if g.Leads() && (!gs.ticker.hasQuorum(g) || g == gs.catalogGroup && !gs.placement.Settled(CatalogID)) {
+			gs.ticker.awaken(g)
+		}
 	}
 }

@@ -78,11 +78,9 @@ func (t *ticker) tick() {
 			continue
 		}
 		t.groups.placement.Reconcile(g.ID)
-		if !t.tryQuiesce(g) {
-			if !g.awake {
-				g.awake = true
-				t.awake = append(t.awake, g)
-			}
+		if !t.tryQuiesce(g) && !g.awake {
+			g.awake = true
+			t.awake = append(t.awake, g)
 		}
 	}
 	clear(awake)
@@ -109,7 +107,7 @@ func (t *ticker) tryQuiesce(g *Group) bool {
 	if len(g.Replica.Members()) == 1 {
 		return true // no followers, so no heartbeats
 	}
-	if t.groups.now.Mono-g.lastActive < quiesceAfterTicks*t.groups.config.TickNanos || !g.Replica.CanQuiesce() {
+	if t.groups.now.Mono-g.lastActive < quiesceAfterTicks*t.groups.config.TickNanos || !g.Replica.CanQuiesce() || !t.hasQuorum(g) {
 		return false
 	}
 	g.Replica.Quiesce(t.groups)

@@ -21,7 +21,8 @@ func beyond(p *Plan) {
 	}
 }
 
-// Blackout makes the plan one in which servers sync at an interval, and all of them lose power at once. Nothing else goes wrong.
+// Blackout makes the plan one in which servers sync at an interval, and all of them, or all but one, lose power at once. Nothing else goes
+// wrong.
 func (p *Plan) Blackout() {
 	r := keyed.Key(p.Seed).Rand("blackout")
 	onlyPublishes(p)
@@ -40,6 +41,23 @@ func (p *Plan) Blackout() {
 		p.Faults = append(p.Faults, f)
 	}
 	p.HealMillis = max(p.HealMillis, at+8*unit)
+	if r.Chance(300) {
+		p.spare(r.Below(p.Nodes), at)
+	}
+}
+
+// spare takes one server out of the blackout. The others stay down until it has had time to give up its leaderships. Clients
+// pause, so that the groups are at rest with entries that are not synced yet.
+func (p *Plan) spare(node int, at int64) {
+	unit := p.ElectionMillis()
+	p.Cluster.LazyMillis = max(p.Cluster.LazyMillis, 12*unit)
+	p.Ops = slices.DeleteFunc(p.Ops, func(o Op) bool { return o.AtMillis > at-3*unit && o.AtMillis < at+6*unit })
+	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.On == Beyond && f.Nodes == 1<<node })
+	for i := range p.Faults {
+		if f := &p.Faults[i]; f.On == Beyond {
+			f.DurMillis = max(f.DurMillis, 4*unit)
+		}
+	}
 }
 
 // onlyPublishes leaves operations whose outcome can be judged though messages are lost in between: publishes and reads.

@@ -64,7 +64,7 @@ func (s *shrinker) size() int {
 
 // try keeps a candidate if it is valid and fails in the same way.
 func (s *shrinker) try(candidate *plan.Plan) bool {
-	if s.runs >= s.budget || candidate.Validate() != nil {
+	if s.runs >= s.budget || candidate.Validate() != nil || splitsBlackout(s.best, candidate) {
 		return false
 	}
 	s.runs++
@@ -73,6 +73,23 @@ func (s *shrinker) try(candidate *plan.Plan) bool {
 	}
 	s.best = candidate
 	return true
+}
+
+// splitsBlackout reports whether a candidate keeps only a part of a blackout. That is another scenario, which can fail for its own reasons:
+// a leader that survives stops all followers that have lost entries.
+func splitsBlackout(p, candidate *plan.Plan) bool {
+	left := blackedOut(candidate)
+	return left != 0 && left != blackedOut(p)
+}
+
+// blackedOut returns the servers that a blackout hits, as a bit set.
+func blackedOut(p *plan.Plan) (servers uint64) {
+	for i := range p.Faults {
+		if p.Faults[i].On == plan.Beyond {
+			servers |= p.Faults[i].Nodes
+		}
+	}
+	return servers
 }
 
 // isolate tries the main workload without the side workloads, and then the opposite. Most failures need only one workload, and all later

@@ -38,6 +38,20 @@ func TestOnlyWhatMattersIsLeft(t *testing.T) {
 	}
 }
 
+func TestBlackoutIsKeptWhole(t *testing.T) {
+	p := plan.Generate(2, plan.Options{Nodes: 3})
+	p.Blackout()
+	judge := func(p *plan.Plan) string {
+		if blackedOut(p) != 0 {
+			return "broken"
+		}
+		return ""
+	}
+	if small, _ := Shrink(p, "broken", 600, judge); blackedOut(small) != blackedOut(p) || len(small.Ops) != 0 {
+		t.Fatalf("servers %b of %b and %d operations are left", blackedOut(small), blackedOut(p), len(small.Ops))
+	}
+}
+
 // TestPublishersAreLeftOut shrinks against a judge that needs one message with a life time, and no batch.
 func TestPublishersAreLeftOut(t *testing.T) {
 	p := plan.Generate(2, plan.Options{})
