@@ -81,14 +81,21 @@ func (f Failures) FinalTimeouts(now int64, limit int) (seqs []uint64) {
 	if e := f.pending.nextDue(); e == nil || !f.rules.timedOutFinally(e, now) {
 		return nil
 	}
-	budget := TickMax
-	f.pending.deadlines.walk(0, now, func(h hint) bool {
+	// Taking the earliest timers leaves their hints at the top of the heap, where nextDue drops them once the letters are stored. Anywhere
+	// else they would pile up and use the budget of every later call.
+	timers := &f.pending.deadlines
+	taken := make([]hint, 0, 16)
+	for len(taken) < TickMax && len(seqs) < limit && timers.len() > 0 && timers.top().at <= now {
+		h := timers.top()
+		timers.pop()
+		taken = append(taken, h)
 		if e := f.pending.find(h.seq); e != nil && f.rules.timedOutFinally(e, now) {
 			seqs = append(seqs, h.seq)
 		}
-		budget--
-		return budget > 0 && len(seqs) < limit
-	})
+	}
+	for _, h := range taken {
+		timers.push(h)
+	}
 	slices.Sort(seqs)
 	return slices.Compact(seqs) // the heap may hold outdated hints too
 }

@@ -64,3 +64,24 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 		t.Error("the message without a dead letter is released")
 	}
 }
+
+func TestEachRoundFindsAsManyFinalTimeoutsAsItMay(t *testing.T) {
+	const messages, limit = 4 * TickMax, 256
+	config := explicit()
+	config.MaxAckPending, config.MaxDeliver, config.Metadata = -1, 1, map[string]string{jsapi.MetadataDeadLetter: "dead"}
+	s, b := New(Params{ID: 1, Config: config}, denseLog{n: messages}, 0), &Batch{Index: 1, Out: new(effect.List)}
+	for s.Deliverable() {
+		s.Deliver(b, Request{Count: DeliverMax})
+	}
+	b.Time += int64(config.AckWait)
+	for s.NumAckPending() > 0 {
+		seqs := s.Failures().FinalTimeouts(b.Time, limit)
+		if len(seqs) != limit {
+			t.Fatalf("%d of %d timeouts are found, want %d", len(seqs), s.NumAckPending(), limit)
+		}
+		for _, seq := range seqs {
+			f, _ := s.Failures().Of(seq, b.Time)
+			s.GiveUp(b, f, true)
+		}
+	}
+}

@@ -81,11 +81,3 @@ func (h *heap) down(i int) {
 	}
 	h.hints[i] = e
 }
-
-// walk visits the hints up to a time in the subtree at i, parents first. It returns false as soon as visit does.
-func (h *heap) walk(i int, until int64, visit func(hint) bool) bool {
-	if i >= len(h.hints) || h.hints[i].at > until {
-		return true
-	}
-	return visit(h.hints[i]) && h.walk(2*i+1, until, visit) && h.walk(2*i+2, until, visit)
-}
