@@ -46,7 +46,7 @@ type storedKeys struct {
 
 // readKeys opens the first intact key file.
 func (e Encryption) readKeys(fsys vfs.FS, dir, format string) (storedKeys, error) {
-	encrypted := format == formatEncrypted || format == format2Encrypted
+	encrypted := isEncrypted(format)
 	names, err := fsys.List(dir)
 	if err != nil {
 		return storedKeys{}, fmt.Errorf("list the data directory: %w", err)

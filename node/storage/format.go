@@ -15,14 +15,17 @@ const formatFile = "format"
 // The contents of formatFile. A server refuses a directory whose text it does not know, so every change that older servers would misread
 // needs a new one.
 const (
-	// format1 and format2 are upgraded when the directory is opened. The latter adds drafts and log entries of type EntryReference.
+	// Formats 1 to 3 are upgraded when the directory is opened. Format 2 adds drafts and log entries of type EntryReference, and format 3
+	// the command TickToFailure and a count to ticks.
 	format1          = "weir data 1\n"
 	format2          = "weir data 2\n"
 	format2Encrypted = "weir data 2, encrypted\n"
-	// formatPlain adds the command TickToFailure, and a count to ticks.
-	formatPlain = "weir data 3\n"
+	format3          = "weir data 3\n"
+	format3Encrypted = "weir data 3, encrypted\n"
+	// formatPlain adds gradual updates of consumers.
+	formatPlain = "weir data 4\n"
 	// formatEncrypted is formatPlain in the files of package cryptfs.
-	formatEncrypted = "weir data 3, encrypted\n"
+	formatEncrypted = "weir data 4, encrypted\n"
 )
 
 // ErrVersion is returned for a data directory with a layout that this server does not know.
@@ -36,12 +39,17 @@ func readFormat(fsys vfs.FS, dir string) (string, error) {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	}
 	switch text := string(data); {
-	case text == format1, text == format2, text == formatPlain, text == format2Encrypted, text == formatEncrypted:
+	case text == format1, text == format2, text == format3, text == formatPlain, isEncrypted(text):
 		return text, nil
-	case strings.HasPrefix(format1, text), strings.HasPrefix(format2, text), strings.HasPrefix(formatPlain, text):
+	case strings.HasPrefix(format1, text), strings.HasPrefix(format2, text), strings.HasPrefix(format3, text), strings.HasPrefix(formatPlain, text):
 		return "", nil
 	}
 	return "", fmt.Errorf("%w: %q, this server writes %q; use the version of Weir that last ran on it", ErrVersion, data, formatPlain)
+}
+
+// isEncrypted reports whether a format is a known one of an encrypted directory.
+func isEncrypted(format string) bool {
+	return format == format2Encrypted || format == format3Encrypted || format == formatEncrypted
 }
 
 // openFormat checks the format and the encryption key, and brings the directory to the format that the options ask for.
