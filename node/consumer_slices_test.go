@@ -7,6 +7,7 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
@@ -328,6 +329,48 @@ func TestUpdateOfManyPendingMessagesIsCutIntoSlices(t *testing.T) {
 	})
 	r.send(1, "UNSUB 2\r\n")
 	r.runUntil(update(`"deliver_subject":"elsewhere"`), func(c *consumer.State) bool { return c.NumQueued() == messages })
+	r.runUntil(update(`"deliver_subject":"nowhere","max_deliver":1`), pendingAre(0))
+}
+
+func TestUpdateOfManyQueuedMessagesIsCutIntoSlices(t *testing.T) {
+	const messages = 40_000
+	const ordered, deadLetters = `"metadata":{"` + jsapi.MetadataSubjectOrder + `":"true"},`, `"metadata":{"` + jsapi.MetadataDeadLetter + `":"s.dead"},`
+	for _, c := range []struct {
+		name, config, change string
+		restart              bool
+		left, advisories     int
+	}{
+		{"lower max_deliver", "", `"max_deliver":1`, false, 0, messages},
+		{"lower max_deliver and a restart", "", `"max_deliver":1`, true, 0, 0},
+		{"lower max_deliver with dead letters", `"filter_subjects":["s.0","s.1"],` + deadLetters, `"max_deliver":1`, false, 0, messages},
+		{"max_deliver that is not reached", "", `"max_deliver":2`, false, messages, 0},
+		{"new filter", "", `"filter_subject":"s.1"`, false, messages / 2, 0},
+		{"new filters that select nothing", "", `"filter_subjects":["s.2","s.3.*"]`, false, 0, 0},
+		{"new filter with order per subject", ordered, `"filter_subject":"s.1"`, false, messages / 2, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r, config := newPendingRig(t, "", messages), c.config+`"ack_policy":"explicit"`
+			r.fill(1, config)
+			r.timeOut()
+			r.runUntil("", func(s *consumer.State) bool { _, timers := s.Deadline(); return !timers })
+			r.send(1, "SUB $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.> 3\r\n")
+			r.runUntil(apiCall("CONSUMER.CREATE.S.c0", `{"stream_name":"S","config":{"durable_name":"c0","max_ack_pending":-1,`+
+				`"ack_wait":3600000000000,`+config+","+c.change+"}}"), func(*consumer.State) bool { return r.answered() })
+			if c.restart {
+				r.restart()
+				r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) { r.machine, _ = rep.Machine().(*stream.Machine) })
+				r.runUntil("", func(s *consumer.State) bool { return s.Config().MaxDeliver == 1 })
+				if s := r.machine.Consumers()[0]; s.NumAckPending() == 0 || s.Deliverable() {
+					t.Fatalf("%d messages are pending after the restart; deliverable: %t", s.NumAckPending(), s.Deliverable())
+				}
+			}
+			r.runUntil("", pendingAre(c.left))
+			got := r.read(1)
+			if n := strings.Count(got, "MSG $JS.EVENT"); strings.Contains(got, `"error"`) || !c.restart && n != c.advisories {
+				t.Errorf("%d advisories, want %d; the client has %.300q", n, c.advisories, got)
+			}
+		})
+	}
 }
 
 func TestRollupsOfMessagesThatManyConsumersHavePending(t *testing.T) {

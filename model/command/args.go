@@ -44,6 +44,8 @@ type PutConsumerArgs struct {
 	Config []byte
 	// AccountMax is the account's limit on consumers per stream, or 0.
 	AccountMax uint64
+	// Gradual makes an update leave the messages that it would give up, because they have reached max_deliver, to the following Ticks.
+	Gradual bool
 }
 
 // Command implements Args.
@@ -53,6 +55,9 @@ func (a PutConsumerArgs) append(b []byte) []byte {
 	b = append(b, byte(a.Action))
 	b = fields.AppendText(b, a.Name)
 	b = fields.AppendBytes(b, a.Config)
+	if a.Gradual {
+		return appendUvarints(b, a.AccountMax, 1)
+	}
 	return appendOptional(b, a.AccountMax)
 }
 
@@ -310,7 +315,9 @@ func (a EndRestoreArgs) append(b []byte) []byte {
 func readArgs(kind Kind, r *fields.Reader) Args {
 	switch kind {
 	case PutConsumer:
-		return PutConsumerArgs{Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r)}
+		return PutConsumerArgs{
+			Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r), Gradual: readOptional(r) != 0,
+		}
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
 	case RestoreConsumer:

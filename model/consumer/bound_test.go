@@ -77,3 +77,53 @@ func TestFailedMessagesBeyondTheirBoundCountAsPending(t *testing.T) {
 		t.Error("a dead letter does not resume delivery")
 	}
 }
+
+// TestGradualUpdateLeavesExhaustedMessagesToTick lowers max_deliver below the delivery count of all messages but the last.
+func TestGradualUpdateLeavesExhaustedMessagesToTick(t *testing.T) {
+	const messages = 3*GiveUpMax + 1
+	log, config := denseLog{n: messages}, explicit()
+	config.MaxAckPending = -1
+	s, b := New(Params{ID: 1, Config: config}, log, 0), &Batch{Index: 1, Out: new(effect.List), Gradual: true}
+	for _, count := range []uint64{messages, messages - 1} {
+		for range count {
+			s.Deliver(b, Request{Count: 1})
+		}
+		b.Time += int64(config.AckWait)
+		for s.Tick(b) > 0 {
+		}
+	}
+	lower := *config
+	lower.MaxDeliver = 2
+	b.Out.Reset()
+	s.Update(b, &lower)
+	if len(b.Out.Effects) > 0 || s.NumAckPending() != messages || s.NumQueued() != 1 {
+		t.Fatalf("%d effects, %d messages pending and %d queued", len(b.Out.Effects), s.NumAckPending(), s.NumQueued())
+	}
+	restored, err := RestoreState(s.AppendState(nil), log, Options{})
+	if err != nil || restored.Digest() != s.Digest() {
+		t.Fatalf("the checkpoint restores another state (%v)", err)
+	}
+	s = restored
+	for next := uint64(1); next < messages; {
+		if at, ok := s.Deadline(); !ok || at > b.Time {
+			t.Fatalf("no Tick is due for message %d", next)
+		}
+		b.Out.Reset()
+		s.Deliver(b, Request{Count: 10})
+		before := s.NumAckPending()
+		if s.Tick(b); before-s.NumAckPending() != GiveUpMax {
+			t.Fatalf("a Tick gives up %d messages", before-s.NumAckPending())
+		}
+		for _, e := range b.Out.Effects {
+			if e.Kind == effect.Handoff && e.Seq != messages || e.Kind == effect.MaxDeliveries && (e.Seq != next || e.Deliveries != 2) {
+				t.Fatalf("before message %d is given up: %+v", next, e)
+			}
+			if e.Kind == effect.MaxDeliveries {
+				next++
+			}
+		}
+	}
+	if s.NumAckPending() != 1 || s.AckFloor().Stream != messages-1 || !s.Owes(1) {
+		t.Errorf("%d messages are pending above %d; the first is owed: %t", s.NumAckPending(), s.AckFloor().Stream, s.Owes(1))
+	}
+}

@@ -34,6 +34,9 @@ const (
 	AckPendingMax = 200_000
 	// TickMax bounds the deadlines that one Tick acts on; the others follow in the next.
 	TickMax = 4096
+	// GiveUpMax bounds the messages that one Tick gives up after a gradual update. Each has an advisory, which costs more than a timeout. A
+	// leader makes an update gradual if more messages than that are pending.
+	GiveUpMax = 1024
 )
 
 // never is the deadline of an entry without a timer.
@@ -53,6 +56,8 @@ type Batch struct {
 	Retains bool
 	// ToFailure makes Tick stop at the first timeout that needs a dead letter.
 	ToFailure bool
+	// Gradual makes Update leave the messages that it would give up to the following Ticks, as if their last delivery had just timed out.
+	Gradual bool
 	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
 	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.

@@ -13,7 +13,7 @@ func (s *State) Deadline() (int64, bool) {
 }
 
 // Tick runs up to TickMax timers that are due. A message whose ack wait or NAK delay has elapsed is queued for redelivery, or given up if
-// it has reached max_deliver. It returns the number of these messages.
+// it has reached max_deliver. It returns how much of TickMax it has used.
 func (s *State) Tick(b *Batch) (ran uint64) {
 	before := s.urgency()
 	s.resume(b)
@@ -21,6 +21,9 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 		e := s.pending.nextDue()
 		if e == nil || e.deadline > b.Time || b.ToFailure && s.rules.timedOutFinally(e, b.Time) {
 			break
+		}
+		if e.postponed() {
+			ran += TickMax/GiveUpMax - 1
 		}
 		s.requeue(b, e)
 	}

@@ -13,7 +13,7 @@ type phase uint8
 const (
 	// waiting: the ack wait or backoff is running.
 	waiting phase = iota
-	// delayed: the delay of a NAK is running.
+	// delayed: the delay of a NAK is running, or a gradual update has left it for Tick to give up.
 	delayed
 	// queued: it is due for another delivery.
 	queued

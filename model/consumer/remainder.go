@@ -19,7 +19,7 @@ type remainder struct {
 	done   bool
 
 	pending   pendingSet
-	lost      seqset.Set // the pending messages in removed
+	lost      seqset.Set // the pending messages in removed, or those that update drops
 	exhausted hashedSet  // the exhausted messages in removed
 	skip      skipRemainder
 	// update is set if the command is no removal but an update.
@@ -75,7 +75,7 @@ func (r *remainder) step(budget *int) (done bool) {
 		*budget--
 		switch e := from.entries[r.next]; {
 		case e.phase == gone:
-		case r.removed.Contains(e.seq):
+		case r.removed.Contains(e.seq), r.update != nil && r.update.drops(&e):
 			r.lost.Add(e.seq)
 		default:
 			r.keep(e)
@@ -96,7 +96,7 @@ func (r *remainder) keep(e entry) {
 		}
 	}
 	if r.update != nil {
-		r.update.anticipate(&e)
+		r.update.anticipate(&e, r.pending.blocked(e.seq))
 	}
 	r.pending.restore(e)
 }

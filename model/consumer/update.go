@@ -8,30 +8,29 @@ import (
 )
 
 // Update replaces the configuration with one that passed CheckUpdate, keeping the position. Pending messages that new filters do not select
-// are not redelivered. A new deliver subject redelivers everything pending at once, as the old subscriber may be gone. It costs O(pending).
+// are not redelivered. A new deliver subject redelivers everything pending at once, as the old subscriber may be gone. Messages that would
+// be redelivered but have reached max_deliver are given up, or left to Tick if b.Gradual is set. Unless it was expected, it costs O(pending).
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
-	old, u := s.rules, newUpdate(s, config)
+	old, u := s.rules, newUpdate(s, config, b.Gradual)
 	s.config, s.rules = config, u.rules
 	s.configJSON = ""
-	anticipated := s.remainders.takeUpdate(&s.pending, u)
-	refiltered := !slices.Equal(old.filters, s.rules.filters)
-	if refiltered {
+	anticipated := u.takeRemainder(s)
+	if !slices.Equal(old.filters, s.rules.filters) {
 		s.refilter()
 	}
-	waitChanged := !old.waitsLike(&s.rules)
 	if old.pauseUntil != s.rules.pauseUntil {
 		s.pauseChanged(b)
 	}
 	if old.ordered != s.rules.ordered {
 		s.rebuildChains()
 	}
-	switch {
-	case u.simple:
-	case u.redirected:
-		s.requeueAll(b)
-	case refiltered || waitChanged || old.maxDeliver != s.rules.maxDeliver, old.ordered != s.rules.ordered, old.deadLetters != s.rules.deadLetters:
-		s.reapplyRules(b, waitChanged && !anticipated)
+	if (u.redirected || !old.requeuesLike(&s.rules)) && (!anticipated || u.incomplete) {
+		s.requeueAll(b, u)
+	}
+	if u.retimed && !u.redirected && !anticipated {
+		s.pending.retime(&s.rules)
+		b.Visits += uint64(s.pending.live)
 	}
 	s.wake(b, before)
 	s.check()
@@ -39,15 +38,21 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 
 // update is what a new configuration means for the pending messages.
 type update struct {
-	rules      rules
-	redirected bool
-	// simple is set as long as a redirection only queues the messages that anticipate has seen in log.
-	simple bool
-	log    Log
+	rules rules
+	// redirected is set for a new deliver subject, retimed for a new ack wait or backoff.
+	redirected, retimed bool
+	// gradual is Batch.Gradual.
+	gradual bool
+	// selects reports whether the new filters select a message. Only an expected update has it.
+	selects func(seq uint64) bool
+	// incomplete is set once anticipate has left a message to requeueAll.
+	incomplete bool
 }
 
-func newUpdate(s *State, config *jsapi.ConsumerConfig) *update {
-	return &update{rules: deriveRules(config), redirected: s.config.Push() && s.config.DeliverSubject != config.DeliverSubject}
+func newUpdate(s *State, config *jsapi.ConsumerConfig, gradual bool) *update {
+	u := &update{rules: deriveRules(config), redirected: s.config.Push() && s.config.DeliverSubject != config.DeliverSubject, gradual: gradual}
+	u.retimed = !s.rules.waitsLike(&u.rules)
+	return u
 }
 
 func (r *rules) waitsLike(o *rules) bool {
@@ -55,43 +60,99 @@ func (r *rules) waitsLike(o *rules) bool {
 }
 
 func (r *rules) requeuesLike(o *rules) bool {
-	return r.waitsLike(o) && r.maxDeliver == o.maxDeliver && r.ordered == o.ordered && slices.Equal(r.filters, o.filters)
+	return r.waitsLike(o) && r.maxDeliver == o.maxDeliver && r.ordered == o.ordered && r.deadLetters == o.deadLetters &&
+		slices.Equal(r.filters, o.filters)
 }
 
-// ExpectUpdate is like ExpectRemovals for an update to config. It returns nil if that would change at most few pending messages.
-func ExpectUpdate(s *State, config *jsapi.ConsumerConfig, few int) *Remainders {
-	u := newUpdate(s, config)
-	if s.pending.live <= few || !u.redirected && s.rules.waitsLike(&u.rules) {
+// requeues reports whether the update decides anew what becomes of a message.
+func (u *update) requeues(e *entry) bool {
+	return e.phase != gone && (e.phase >= queued || u.redirected)
+}
+
+// postpones reports whether a message that the update requeues is left for Tick to give up.
+func (u *update) postpones(e *entry) bool {
+	return u.gradual && !e.phase.failed() && u.rules.exhausted(uint64(e.deliveries))
+}
+
+// overdue returns the entry with a timer that has already run out. It is a delay, which a later ack wait does not change.
+func (e *entry) overdue() entry {
+	to := *e
+	to.phase, to.deadline = delayed, e.last
+	return to
+}
+
+// postponed reports whether the entry is a result of overdue. The delay of a NAK always ends after the last delivery.
+func (e *entry) postponed() bool { return e.phase == delayed && e.deadline == e.last }
+
+// ExpectedUpdate describes the update that the next command probably makes.
+type ExpectedUpdate struct {
+	// Config is the new configuration.
+	Config *jsapi.ConsumerConfig
+	// Gradual is what Batch.Gradual will be.
+	Gradual bool
+	// Selects reports whether the filters of Config select a message. It is first called by Remainders.Step.
+	Selects func(seq uint64) bool
+}
+
+// ExpectUpdate is like ExpectRemovals for an update. It returns nil if that would change at most few pending messages, or if it turns the
+// order per subject on or off.
+func ExpectUpdate(s *State, x ExpectedUpdate, few int) *Remainders {
+	u, changed := newUpdate(s, x.Config, x.Gradual), s.pending.queued
+	if u.redirected || u.retimed || u.rules.ordered { // held messages are not counted
+		changed = s.pending.live
+	}
+	if changed <= few || !u.redirected && s.rules.requeuesLike(&u.rules) || s.rules.ordered != u.rules.ordered {
 		return nil
 	}
-	u.log, u.simple = s.log, u.redirected && !u.rules.ordered && slices.Equal(s.rules.filters, u.rules.filters)
+	u.selects = x.Selects
 	rs := ExpectRemovals(s, []*seqset.Set{{}})
 	rs.list[0].update = u
 	return rs
 }
 
-// anticipate changes a copy of an entry as the update will. The exceptions among the queued ones are left to requeueAll.
-func (u *update) anticipate(e *entry) {
-	switch {
-	case u.redirected && e.phase < queued:
-		e.phase, e.deadline = queued, never
-	case e.phase == waiting:
-		e.deadline = u.rules.deadline(e.last, uint64(e.deliveries))
-	}
-	u.simple = u.simple && e.phase == queued && !u.rules.exhausted(uint64(e.deliveries)) && u.log.Matches(u.rules.filters, e.seq)
+// drops reports whether the update ends a message without any effect, because the filters no longer select it.
+func (u *update) drops(e *entry) bool {
+	return u.requeues(e) && !e.phase.failed() && !u.rules.exhausted(uint64(e.deliveries)) && !u.selects(e.seq)
 }
 
-// takeUpdate replaces p with the copy that anticipates u, and reports whether there is one. It sets u.simple, and drops all other work.
-func (rs *Remainders) takeUpdate(p *pendingSet, u *update) bool {
-	defer rs.Drop()
-	if len(rs.list) == 0 {
+// anticipate changes a copy of an entry that is not dropped as the update will. blocked is set if an older message of its subject remains.
+// Giving a message up has effects, and is left to requeueAll.
+func (u *update) anticipate(e *entry, blocked bool) {
+	switch {
+	case !u.requeues(e):
+		if u.retimed && e.phase == waiting {
+			e.deadline = u.rules.deadline(e.last, uint64(e.deliveries))
+		}
+	case u.postpones(e):
+		*e = e.overdue()
+	case e.phase.failed():
+		u.incomplete = u.incomplete || !u.rules.deadLetters
+	case u.rules.exhausted(uint64(e.deliveries)):
+		u.incomplete = true
+	case blocked:
+		e.phase, e.deadline = held, never
+	default:
+		e.phase, e.deadline = queued, never
+	}
+}
+
+// takeRemainder replaces the pending set with the copy that anticipates u, and reports whether there is one. It sets u.incomplete, and
+// drops all other work.
+func (u *update) takeRemainder(s *State) bool {
+	defer s.remainders.Drop()
+	if len(s.remainders.list) == 0 {
 		return false
 	}
-	r := rs.list[0]
-	if r.update == nil || !r.done || r.basis != p.hash || r.update.redirected != u.redirected || !r.update.rules.requeuesLike(&u.rules) {
+	r := s.remainders.list[0]
+	if x := r.update; x == nil || !r.done || r.basis != s.pending.hash ||
+		x.redirected != u.redirected || x.gradual != u.gradual || !x.rules.requeuesLike(&u.rules) {
 		return false
 	}
-	*p, u.simple = r.pending, r.update.simple
+	first := s.pending.first()
+	s.pending, u.incomplete = r.pending, r.update.incomplete
+	if first != nil {
+		s.raiseFloor(r.lost.Contains(first.seq))
+	}
 	return true
 }
 
@@ -105,27 +166,17 @@ func (s *State) refilter() {
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
 }
 
-// requeueAll queues every pending message for redelivery.
-func (s *State) requeueAll(b *Batch) {
+// requeueAll applies the new rules to the messages that wait for redelivery or, after a redirection, to all pending ones.
+func (s *State) requeueAll(b *Batch, u *update) {
 	for i := s.pending.head; i < len(s.pending.entries); i++ {
-		if e := &s.pending.entries[i]; e.phase != gone {
-			if e.phase < queued {
-				b.Visits++
-			}
+		e := &s.pending.entries[i]
+		if !u.requeues(e) {
+			continue
+		}
+		if b.Visits++; u.postpones(e) {
+			s.pending.update(e, e.overdue())
+		} else {
 			s.requeue(b, e)
 		}
-	}
-}
-
-// reapplyRules applies changed rules to every pending message.
-func (s *State) reapplyRules(b *Batch, waitChanged bool) {
-	for i := s.pending.head; i < len(s.pending.entries); i++ {
-		if e := &s.pending.entries[i]; e.phase >= queued && e.phase != gone {
-			s.requeue(b, e)
-		}
-	}
-	if waitChanged {
-		s.pending.retime(&s.rules)
-		b.Visits += uint64(s.pending.live)
 	}
 }

@@ -105,8 +105,8 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			if selects && p.view != nil && m.consumers.ByName(args.Name) == nil {
 				p.tasks = append(p.tasks, p.view.StepLasts)
 			}
-			if args.Action != command.Pause { // which ignores the rest of the configuration
-				m.consumers.ExpectUpdate(args.Name, config)
+			if args.Action != command.Pause && p.view != nil { // a pause ignores the rest of the configuration
+				m.consumers.ExpectUpdate(args, config, p.view)
 				p.tasks = append(p.tasks, m.consumers.StepExpected)
 			}
 		}

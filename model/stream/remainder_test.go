@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"testing"
@@ -15,6 +16,15 @@ import (
 // TestPreparedRemovalsLeaveConsumersTheSame applies random entries to a replica that prepares them and to one that does not. The
 // consumers have pending messages in all phases, exhausted ones and selected ones.
 func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
+	comparePrepared(t, randomRemovalCommand)
+}
+
+// TestPreparedUpdatesLeaveConsumersTheSame does the same with frequent updates of everything that concerns pending messages.
+func TestPreparedUpdatesLeaveConsumersTheSame(t *testing.T) {
+	comparePrepared(t, randomUpdateCommand)
+}
+
+func comparePrepared(t *testing.T, draw func(*rand.Rand, jsapi.StreamConfig, *Machine) command.Command) {
 	for seed := range uint64(60) {
 		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
 		config.Name, config.Subjects, config.AllowRollup = "S", []string{"s.>"}, true
@@ -22,7 +32,7 @@ func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
 		for index := uint64(1); index <= 300; index++ {
 			entry := command.AppendHeader(nil, int64(index), 0)
 			for range 1 + random.IntN(2) {
-				entry = command.Append(entry, new(randomRemovalCommand(random, config, plain)))
+				entry = command.Append(entry, new(draw(random, config, plain)))
 			}
 			for !prepared.PrepareEntry(entry) {
 				prepared.Work()
@@ -78,4 +88,35 @@ func randomRemovalCommand(random *rand.Rand, config jsapi.StreamConfig, m *Machi
 		return command.Command{Kind: command.Publish, Subject: []byte(to), Header: header.Append(nil, header.Rollup, header.RollupSubject)}
 	}
 	return command.Command{Kind: command.Publish, Subject: []byte(to)}
+}
+
+// randomUpdateCommand changes one or two settings of a consumer in every fourth command.
+func randomUpdateCommand(random *rand.Rand, config jsapi.StreamConfig, m *Machine) command.Command {
+	old := m.ConsumerByName(fmt.Sprint("c", random.IntN(4)))
+	if old == nil || random.IntN(4) > 0 {
+		return randomRemovalCommand(random, config, m)
+	}
+	c := *old.Config()
+	c.Metadata = maps.Clone(c.Metadata)
+	for range 1 + random.IntN(2) {
+		switch random.IntN(8) {
+		case 0, 1:
+			c.FilterSubject = []string{"", "s.0.*", "s.*.1", "s.1.2"}[random.IntN(4)]
+		case 2, 3:
+			c.MaxDeliver = []int{-1, 1, 2, 3}[random.IntN(4)]
+		case 4:
+			c.AckWait = 10 << random.IntN(3)
+		case 5:
+			if c.Push() {
+				c.DeliverSubject += "x"
+			}
+		case 6:
+			c.Metadata[jsapi.MetadataDeadLetter] = []string{"", "s.dead"}[random.IntN(2)]
+		case 7:
+			c.Metadata[jsapi.MetadataSubjectOrder] = fmt.Sprint(random.IntN(2) == 0)
+		}
+	}
+	// A rejected create is prepared like an update, and the next command of its entry may find that work.
+	action := []command.Action{command.Upsert, command.Upsert, command.CreateOnly}[random.IntN(3)]
+	return command.PutConsumerArgs{Name: c.Name, Action: action, Config: c.AppendJSON(nil), Gradual: random.IntN(2) == 0}.Command()
 }

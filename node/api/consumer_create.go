@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsrpc"
@@ -163,20 +164,23 @@ var actions = [...]command.Action{
 // stream may have. It calls ended once the command is applied, has failed, or is left to another server.
 func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 	config := &c.create.Config
-	put := command.PutConsumerArgs{
-		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
-	}.Command()
 	if c.forwarded(entry.Group) {
 		ended()
 		return
 	}
+	put := command.PutConsumerArgs{
+		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
+	}
 	var reset *command.Command
 	if s, ok := c.backend.Stream(entry.Group); ok {
-		if old := s.ConsumerByName(c.consumer); old != nil && resumes(config, old.Config()) {
+		old := s.ConsumerByName(c.consumer)
+		if old != nil && resumes(config, old.Config()) {
 			reset = &command.Command{Kind: command.Reset, Consumer: old.ID()}
 		}
+		// Any of the pending messages may have reached max_deliver, and each would have an advisory.
+		put.Gradual = old != nil && config.MaxDeliver > 0 && old.NumAckPending() > consumer.GiveUpMax
 	}
-	c.backend.Propose(entry.Group, &put, func(r *effect.Effect) {
+	c.backend.Propose(entry.Group, new(put.Command()), func(r *effect.Effect) {
 		ended()
 		switch {
 		case r.Err != nil:

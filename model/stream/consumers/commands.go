@@ -90,6 +90,7 @@ func (s *Set) put(c command.PutConsumerArgs) {
 	case c.Action == command.CreateOnly:
 		s.entry.Reject(jsapi.CodeConsumerAlreadyExists.Err())
 	default:
+		s.entry.Gradual = c.Gradual
 		s.update(existing, config)
 	}
 }

@@ -1,6 +1,7 @@
 package consumers
 
 import (
+	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/seqset"
@@ -64,10 +65,12 @@ func (s *Set) ExpectReset(id, seq uint64) {
 	}
 }
 
-// ExpectUpdate is like ExpectRemovals for the update of a consumer, which may give all its pending messages new deadlines.
-func (s *Set) ExpectUpdate(name string, config *jsapi.ConsumerConfig) {
-	if m := s.findName(name); m != nil {
-		if rs := consumer.ExpectUpdate(m.state, config, s.index.Slice); rs != nil {
+// ExpectUpdate is like ExpectRemovals for the update of a consumer, which may change all its pending messages. config is that of c, and
+// view has its filters. The view must be complete before StepExpected is called.
+func (s *Set) ExpectUpdate(c command.PutConsumerArgs, config *jsapi.ConsumerConfig, view *View) {
+	if m := s.findName(c.Name); m != nil {
+		x := consumer.ExpectedUpdate{Config: config, Gradual: c.Gradual, Selects: func(seq uint64) bool { return view.Seqs().Contains(seq) }}
+		if rs := consumer.ExpectUpdate(m.state, x, s.index.Slice); rs != nil {
 			s.expected = expectation{prepared: []*consumer.Remainders{rs}}
 		}
 	}

@@ -25,6 +25,9 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 	if config.AckPolicy == jsapi.AckFlowControl {
 		return "a consumer is acknowledged by flow control"
 	}
+	if c.Gradual {
+		return "a consumer is updated gradually"
+	}
 	name := c.Name
 	existing := s.stream.Consumer(name)
 	if c.Action == command.Pause {
