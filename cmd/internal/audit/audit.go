@@ -76,7 +76,7 @@ func open(o Options) (*session, error) {
 	s := &session{options: o, log: tap.NewLog()}
 	var err error
 	if s.admin, err = s.connect(o.Servers...); err != nil {
-		return nil, fmt.Errorf("connect to the servers: %w", err)
+		return nil, fmt.Errorf("connect to the servers that --server names: %w", err)
 	}
 	for _, address := range slices.Concat(o.Servers, slices.Sorted(slices.Values(s.admin.Conn().DiscoveredServers()))) {
 		if err := s.addServer(address); err != nil {

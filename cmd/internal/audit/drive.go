@@ -80,7 +80,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		if err := s.addClients(ctx, w, 1+i*o.Load.Clients); err != nil {
 			return nil, err
 		}
-		s.say("%d clients use stream %s (%d replicas) through %d servers", len(w.clients), w.config.Name, w.config.Replicas, len(s.servers))
+		s.say("%d clients use stream %s (replicas: %d, servers: %d)", len(w.clients), w.config.Name, w.config.Replicas, len(s.servers))
 		workloads = append(workloads, w)
 		s.options.Faults.Streams = append(s.options.Faults.Streams, w.config.Name)
 	}
