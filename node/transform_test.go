@@ -43,3 +43,16 @@ func TestStoredMessagesArePublishedAgain(t *testing.T) {
 		t.Fatalf("headers only: %q", got)
 	}
 }
+
+// TestTransformsOfASourceDoNotForgeHeaders hides a header field in the argument of a function. The destination is a part of the
+// Nats-Stream-Source header of each copy.
+func TestTransformsOfASourceDoNotForgeHeaders(t *testing.T) {
+	_, ask := newMirrored(t)
+	ask("$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`)
+	ask("o.a", "x")
+	created := ask("$JS.API.STREAM.CREATE.S", `{"name":"S","allow_direct":true,"sources":[{"name":"O",`+
+		`"subject_transforms":[{"src":"o.*","dest":"s.{{split(1,-\r\nForged:yes\r\nRest:)}}"}]}]}`)
+	if !strings.Contains(created, "invalid mapping destination") {
+		t.Errorf("the stream is created, and holds %q", ask("$JS.API.DIRECT.GET.S", `{"seq":1}`))
+	}
+}

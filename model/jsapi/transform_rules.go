@@ -20,6 +20,10 @@ func (s *StreamSource) checkTransforms(codes transformCodes, overlaps func(all *
 		if _, err := subject.NewMapping(t.Source, t.Destination); err != nil {
 			return codes.destination.With(err.Error())
 		}
+		// A function may have any arguments, but the destination becomes a part of the Nats-Stream-Source header.
+		if strings.ContainsAny(t.Destination, "\r\n") {
+			return codes.destination.With("invalid mapping destination: invalid transform")
+		}
 	}
 	if len(s.SubjectTransforms) < 2 {
 		return nil
