@@ -88,7 +88,7 @@ type Config struct {
 	NoAuthUser string
 	// Open lets clients without credentials into the global account although there are users.
 	Open bool
-	// DefaultPermissions apply to users without their own; nil means everything.
+	// DefaultPermissions apply to clients of the global account without their own; nil means everything.
 	DefaultPermissions *Permissions
 	// MapCertificates finds users by their certificates alone.
 	MapCertificates bool
@@ -178,7 +178,7 @@ func New(config Config) (*Authenticator, error) {
 		if identity.Account == "" {
 			identity.Account = GlobalAccount
 		}
-		if identity.Permissions == nil {
+		if identity.Permissions == nil && identity.Account == GlobalAccount {
 			identity.Permissions = config.DefaultPermissions
 		}
 		a.users[user.Name] = &account{

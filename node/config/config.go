@@ -210,7 +210,7 @@ type Authorization struct {
 	Token string
 	// Users are the users of the global account.
 	Users []User
-	// Permissions apply to User, and to Users without their own; nil permits everything.
+	// Permissions apply to all clients of the global account without their own; nil permits everything.
 	Permissions *Permissions
 	// Callout delegates authentication to a service if it is not nil.
 	Callout *Callout

@@ -196,9 +196,7 @@ func authConfig(s *settings) auth.Config {
 	}
 	a.LeafNodes, a.MapLeafNodes = leafconfig.Users(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.Callout, a.Zone = calloutConfig(c), zone
-	if len(c.Accounts) == 0 {
-		a.DefaultPermissions = permissions(c.Authorization.Permissions)
-	}
+	a.DefaultPermissions = permissions(c.Authorization.Permissions)
 	return a
 }
 
