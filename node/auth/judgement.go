@@ -91,6 +91,9 @@ func (j *Judgement) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
 		j.proof.Address == p.Address && j.proof.Certificate == p.Certificate
 }
 
+// Outdates reports whether j is made by other users than an earlier judgement, as it is after a reload.
+func (j *Judgement) Outdates(earlier *Judgement) bool { return j != nil && j.by != earlier.by }
+
 // Conclude returns the identity, or false with an optional reason for the log. It caches the digest of a valid password, so that reconnects
 // skip bcrypt.
 func (j *Judgement) Conclude() (identity Identity, ok bool, refusal error) {

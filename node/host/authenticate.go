@@ -66,8 +66,24 @@ func (js *authSlots) end() {
 	close(next)
 }
 
+// RejudgementsMax bounds how often reloads make one login start again.
+const RejudgementsMax = 2
+
 // authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
 func (h *Host) authenticate(id ident.Conn, args []byte) *auth.Judgement {
+	j := h.judge(id, args)
+	// The engine discards a judgement that a reload has overtaken, and cannot wait for a callout itself.
+	for i := 0; i < RejudgementsMax && j != nil; i++ {
+		if current, _ := h.consider(id, args); !current.Outdates(j) {
+			break
+		}
+		j = h.judge(id, args)
+	}
+	return j
+}
+
+// judge is one attempt of authenticate.
+func (h *Host) judge(id ident.Conn, args []byte) *auth.Judgement {
 	j, address := h.consider(id, args)
 	if j == nil || !j.Costly() {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/node/host"
 )
 
 // TestCalloutFollowsTheConfiguration has a service admit a client without permissions of its own, after a reload of the timeout.
@@ -40,5 +41,30 @@ func TestCalloutFollowsTheConfiguration(t *testing.T) {
 	}
 	if s := <-seconds; s <= 60 {
 		t.Errorf("the service has %d seconds", s)
+	}
+}
+
+// TestLoginOutlastsAReload reloads the configuration while the service considers a client, as often as a login starts again.
+func TestLoginOutlastsAReload(t *testing.T) {
+	t.Chdir(t.TempDir())
+	issuer := must(nkeys.CreateAccount())
+	const text = `accounts { AUTH { users: [ {user: s, password: s} ] }, A {}, %s {} }
+		authorization { timeout: 60, auth_callout { issuer: %q, account: AUTH, auth_users: [s] } }`
+	p := startServer(t, fmt.Sprintf(text, "B", must(issuer.PublicKey())), nil)
+	service, asked := connect(t, p, nats.UserInfo("s", "s")), 0
+	must(service.Subscribe(auth.CalloutSubject, func(m *nats.Msg) {
+		if asked++; asked <= host.RejudgementsMax {
+			writeFile(t, "server.conf", fmt.Sprintf(text, fmt.Sprint("B", asked), must(issuer.PublicKey())))
+			must(0, p.reload())
+		}
+		request := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		user, response := jwt.NewUserClaims(request.UserNkey), jwt.NewAuthorizationResponseClaims(request.UserNkey)
+		user.Audience = "A"
+		response.Audience, response.Jwt = request.Server.ID, must(user.Encode(issuer))
+		must(0, m.Respond([]byte(must(response.Encode(issuer)))))
+	}))
+	must(0, service.Flush())
+	if !admits(t, p) {
+		t.Error("the client is refused")
 	}
 }
