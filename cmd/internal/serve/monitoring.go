@@ -35,6 +35,9 @@ import (
 // headerMax is how long a client of the monitoring port may take to send its request.
 const headerMax = 5 * time.Second
 
+// exchangeMax is how long a client of the monitoring port may take to read an answer, or to begin its next request.
+const exchangeMax = time.Minute
+
 // monitoring serves the monitoring port. It answers before the host is attached, with what is known then.
 type monitoring struct {
 	process  *process
@@ -67,7 +70,10 @@ func startMonitoring(p *process) (*monitoring, error) {
 		m.listener = tls.NewListener(m.listener, &tls.Config{GetConfigForClient: m.tlsConfig})
 	}
 	p.log.Info("Starting " + httpScheme(p.Monitoring.TLS) + " monitor on " + listening(address, m.listener.Addr()))
-	m.server = &http.Server{Handler: m, ReadHeaderTimeout: headerMax, ErrorLog: slog.NewLogLogger(p.sink, slog.LevelWarn)}
+	m.server = &http.Server{
+		Handler: m, ReadTimeout: headerMax, WriteTimeout: exchangeMax, IdleTimeout: exchangeMax,
+		ErrorLog: slog.NewLogLogger(p.sink, slog.LevelWarn),
+	}
 	go func() {
 		if err := m.server.Serve(m.listener); !errors.Is(err, http.ErrServerClosed) {
 			p.log.Error("Monitoring port: " + err.Error())
