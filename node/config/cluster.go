@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"weir/node/auth"
 )
 
 // Cluster is the cluster block.
@@ -92,7 +94,11 @@ func takeCompression(v value) {
 func (c *Cluster) takeAuthorization(v value) {
 	v.block([]field{
 		{"user username", func(v value) { v.text(&c.User) }},
-		{"password pass", func(v value) { v.secret(&c.Password) }},
+		{"password pass", func(v value) {
+			if v.secret(&c.Password); auth.IsBcrypt(c.Password) {
+				v.advise("the password of the cluster is compared as plain text: this bcrypt hash is itself the password")
+			}
+		}},
 		{"timeout", func(v value) { v.seconds(&c.TimeoutNanos) }},
 		{"users", func(v value) { v.problem("Cluster authorization does not allow multiple users") }},
 		{"token", func(v value) { v.problem("Cluster authorization does not support tokens") }},
