@@ -61,11 +61,11 @@ func Handle(path string, query url.Values, source Source) (a Answer) {
 			a.Fault = fmt.Sprintf("monitoring: %s?%s: %v", path, query.Encode(), fault)
 		}
 	}()
-	return answer(path, query, source)
+	return answer(path, query, source, func(body any) ([]byte, error) { return json.MarshalIndent(body, "", "  ") })
 }
 
 // answer is Handle without panic recovery.
-func answer(path string, query url.Values, source Source) Answer {
+func answer(path string, query url.Values, source Source, encode func(any) ([]byte, error)) Answer {
 	r := &request{query: query, source: source}
 	var body any
 	var err error
@@ -106,7 +106,7 @@ func answer(path string, query url.Values, source Source) Answer {
 	if err != nil {
 		return text(statusBadRequest, err.Error())
 	}
-	encoded, err := json.MarshalIndent(body, "", "  ")
+	encoded, err := encode(body)
 	assert.True(err == nil, "a document of plain fields encodes")
 	return Answer{Status: statusOK, ContentType: "application/json", Body: encoded}
 }

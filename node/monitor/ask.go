@@ -118,7 +118,7 @@ func ask(q Question, source Source) (Reply, bool) {
 	}
 	path, known := paths[q.What]
 	assert.True(known, "a question is one of those that there are")
-	a := answer(path, query, source)
+	a := answer(path, query, source, json.Marshal)
 	if q.What == "HEALTHZ" && a.ContentType == "application/json" {
 		return Reply{Data: withStatus(a)}, true
 	}
@@ -141,15 +141,15 @@ func (q *Question) part(body []byte, source Source) Reply {
 		Account   json.RawMessage   `json:"account_detail"`
 	}
 	if q.Account == "" || q.What != "JSZ" && q.What != "INFO" {
-		return Reply{Data: compact(body)}
+		return Reply{Data: body}
 	}
 	err := json.Unmarshal(body, &doc)
 	assert.True(err == nil, "a document is JSON")
 	switch {
 	case q.What == "INFO":
-		return Reply{Data: compact(doc.Account)}
+		return Reply{Data: doc.Account}
 	case len(doc.JetStream) == 1:
-		return Reply{Data: compact(doc.JetStream[0])}
+		return Reply{Data: doc.JetStream[0]}
 	}
 	if slices.ContainsFunc(source.Snapshot(Want{}).Tenants, func(t Tenant) bool { return t.Name == q.Account }) {
 		return failed(fmt.Sprintf("account %q not jetstream enabled", q.Account))
@@ -250,11 +250,4 @@ func withStatus(a Answer) []byte {
 	data, encodeErr := json.Marshal(&doc)
 	assert.True(err == nil && encodeErr == nil, "a document that was encoded can be decoded")
 	return data
-}
-
-func compact(body []byte) []byte {
-	var out bytes.Buffer
-	err := json.Compact(&out, body)
-	assert.True(err == nil, "a document is JSON")
-	return out.Bytes()
 }

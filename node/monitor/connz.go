@@ -317,6 +317,8 @@ func (r *request) subsz() (*subsz, error) {
 			doc.List = append(doc.List, d)
 		}
 	}
-	doc.Total = page.Total
+	if doc.Total = page.Total; page.Cut {
+		doc.Limit = len(doc.List) // the next page begins at offset + limit
+	}
 	return doc, nil
 }

@@ -75,7 +75,7 @@ func (r *request) gatewayz() *gatewayz {
 // leafz lists the leaf node connections. The option subs adds their subjects, and acc selects an account.
 func (r *request) leafz() *leafz {
 	subs, only := r.query.Get("subs") != "" && r.query.Get("subs") != "0" && r.query.Get("subs") != "false", r.query.Get("acc")
-	n := r.source.Snapshot(Want{Links: true, Subscriptions: subs})
+	n := r.source.Snapshot(Want{Links: true, Subscriptions: subs, Account: only})
 	doc := &leafz{ServerID: r.source.Server().ID, Now: jsapi.Time(n.NowNanos), Leafs: []leaf{}}
 	for i := range n.Links {
 		c := &n.Links[i]

@@ -15,7 +15,7 @@ const (
 	ConnectionsMax = 8192
 	// SubscriptionsMax bounds the subscriptions in one response, across all of its connections.
 	SubscriptionsMax = 16384
-	// TextBytesMax bounds the texts that clients have chosen in one list of connections: once their names, and once their subscriptions.
+	// TextBytesMax bounds the texts that clients have chosen in one response, as encoded: once their names, and once their subscriptions.
 	TextBytesMax = 1 << 20
 )
 
@@ -88,6 +88,8 @@ type SubscriptionPage struct {
 	Offset, Limit int
 	// Total counts the subscriptions on all pages.
 	Total int
+	// Cut reports that the page ends early, at TextBytesMax.
+	Cut bool
 }
 
 // Page returns one page of a list under a total order. It uses quickselect instead of sorting the whole list, and reorders the list.

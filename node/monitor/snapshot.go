@@ -34,7 +34,7 @@ type Want struct {
 	Usage bool
 	// Streams and Consumers ask for a list of each account's streams, and of each stream's consumers. They imply Usage.
 	Streams, Consumers bool
-	// Account restricts the list of streams to one account, unless it is empty.
+	// Account restricts the lists of streams and of links to one account, unless it is empty.
 	Account string
 	// UnhealthyOnly omits healthy streams.
 	UnhealthyOnly bool

@@ -27,21 +27,24 @@ func (v *View) sessions() (all []*session.Session) {
 }
 
 // links describes the connections to leaf nodes and hubs.
-func (v *View) links(subscriptions bool) (links []monitor.Connection) {
+func (v *View) links(want monitor.Want) (links []monitor.Connection) {
 	v.world.EachSession(func(s *session.Session) { // sorted below
-		if !s.Way().Leaf() || !s.Connected() {
+		if !s.Way().Leaf() || !s.Connected() || want.Account != "" && want.Account != s.Identity().Account {
 			return
 		}
 		shown := showConnection(s)
 		status := s.LeafStatus()
 		shown.Hub, shown.Isolated, shown.Compression = status.Spoke, status.Isolated, status.Compression.String()
 		shown.WebSocket = s.Way() == auth.LeafWebSocket
-		if subscriptions {
-			shown.List = showSubs(s.Subs()[:min(len(s.Subs()), monitor.SubscriptionsMax)])
-		}
 		links = append(links, shown)
 	})
 	slices.SortFunc(links, func(a, b monitor.Connection) int { return cmp.Compare(a.ID, b.ID) })
+	left, subjects := monitor.SubscriptionsMax, monitor.TextBytesMax
+	for i := 0; i < len(links) && want.Subscriptions; i++ {
+		subs := v.world.Session(links[i].ID).Subs()
+		links[i].List = showSubs(fitting(subs[:min(len(subs), left)], &subjects))
+		left -= len(links[i].List)
+	}
 	return links
 }
 
@@ -96,7 +99,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 		} else {
 			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
 		}
-		if names -= nameBytes(&shown); names < 0 {
+		if !namesFit(&shown, &names) {
 			shown.Name, shown.Lang, shown.Version, shown.Tags = "", "", "", nil
 			if t := shown.TLS; t != nil {
 				shown.TLS = &monitor.TLS{Version: t.Version, Cipher: t.Cipher, First: t.First}
@@ -111,24 +114,37 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 	return page
 }
 
-// nameBytes returns the size of the texts with which a client has described itself.
-func nameBytes(c *monitor.Connection) int {
-	n := len(c.Name) + len(c.Lang) + len(c.Version)
-	for _, tag := range c.Tags {
-		n += len(tag)
-	}
+// namesFit is fits for the texts with which a client has described itself.
+func namesFit(c *monitor.Connection, left *int) bool {
 	if c.TLS != nil {
 		for _, p := range c.TLS.Peers {
-			n += len(p.Subject)
+			fits(left, p.Subject)
 		}
 	}
-	return n
+	return fits(left, c.Tags...) && fits(left, c.Name, c.Lang, c.Version)
+}
+
+// fits deducts the most that texts can take in JSON from the bytes that are left, and reports whether those were enough.
+func fits[T subject.Text](left *int, texts ...T) bool {
+	for _, text := range texts {
+		if *left -= len(text); *left < 0 {
+			break
+		}
+		escaped := 0
+		for i := range len(text) {
+			if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+				escaped++
+			}
+		}
+		*left -= escaped * (len(`\u0000`) - 1)
+	}
+	return *left >= 0
 }
 
 // fitting returns the first subscriptions whose texts fit into the bytes that are left, and deducts them.
 func fitting(subs []*route.Sub, left *int) []*route.Sub {
 	for i, sub := range subs {
-		if *left -= len(sub.Pattern) + len(sub.Queue) + len(sub.Sid); *left < 0 {
+		if !fits(left, sub.Pattern, sub.Queue) || !fits(left, sub.Sid) {
 			return subs[:i]
 		}
 	}
@@ -150,6 +166,7 @@ func (v *View) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connec
 	if p.Test != "" {
 		return v.matching(p)
 	}
+	left := monitor.TextBytesMax
 	for _, s := range v.sessions() {
 		if p.Account != "" && p.Account != s.Identity().Account {
 			continue
@@ -159,7 +176,8 @@ func (v *View) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connec
 		p.Total += len(subs)
 		if to := from + min(p.Limit, len(subs)-from); from < to {
 			p.Limit -= to - from
-			page = append(page, showHolder(s, subs[from:to]))
+			page = append(page, showHolder(s, fitting(subs[from:to], &left)))
+			p.Cut = left < 0
 		}
 	}
 	return page
@@ -189,6 +207,9 @@ func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection)
 	shown := monitor.Page(matching, p.Offset, p.Limit, func(a, b *route.Sub) int {
 		return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.Slot, b.Slot))
 	})
+	left := monitor.TextBytesMax
+	shown = fitting(shown, &left)
+	p.Cut = left < 0
 	for len(shown) > 0 {
 		n := slices.IndexFunc(shown, func(sub *route.Sub) bool { return sub.Conn != shown[0].Conn })
 		if n < 0 {
@@ -246,11 +267,15 @@ func showSubs(subs []*route.Sub) []monitor.Subscription {
 	return list
 }
 
-// remoteInterest lists the subjects that other servers have announced, up to monitor.SubscriptionsMax.
+// remoteInterest lists the subjects that other servers have announced, up to monitor.SubscriptionsMax and monitor.TextBytesMax.
 func remoteInterest(accounts []Account) map[ident.Server][]monitor.RemoteInterest {
 	found, left := map[ident.Server][]monitor.RemoteInterest{}, monitor.SubscriptionsMax
+	subjects := monitor.TextBytesMax
 	for _, a := range accounts {
 		for server, sub := range a.Routes.Remotes {
+			if !fits(&subjects, sub.Pattern, sub.Queue) {
+				return found
+			}
 			found[server] = append(found[server], monitor.RemoteInterest{Account: a.Name, Subject: sub.Pattern, Queue: sub.Queue})
 			if left--; left == 0 {
 				return found

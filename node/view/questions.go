@@ -96,7 +96,12 @@ func (q *questions) Deliver(sub *route.Sub, m *route.Message) bool {
 		if reply.Fault != "" {
 			v.world.Log(event.Error, reply.Fault)
 		}
-		v.publish(sub.Handler, m.Reply, v.envelope(&question, &reply))
+		if reply.Code == 0 && question.What != "STATSZ" {
+			// The encoder would scan the data again, which takes several times as long as encoding it did.
+			v.world.Publish(sub.Handler, m.Reply, v.Sign(slices.Concat([]byte(`"data":`), reply.Data)))
+		} else {
+			v.publish(sub.Handler, m.Reply, v.envelope(&question, &reply))
+		}
 	}
 	return true
 }

@@ -48,7 +48,7 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 		v.all(&s, want)
 	}
 	if want.Links {
-		s.Links = v.links(want.Subscriptions)
+		s.Links = v.links(want)
 	}
 	for i := range accounts {
 		table := accounts[i].Routes
