@@ -100,6 +100,11 @@ func (r *Remover) forget(first, last uint64) {
 func (r *Remover) erase(seq uint64) {
 	for i := len(r.entry.Out.Effects) - 1; i >= 0; i-- {
 		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.LastSeq {
+			if e.Seq < seq { // the range ends with the message; those before it need no overwriting
+				e.LastSeq = seq - 1
+				e = r.entry.Emit(effect.Forget)
+				e.Seq, e.LastSeq = seq, seq
+			}
 			e.Erase = true
 			return
 		}

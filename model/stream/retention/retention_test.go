@@ -145,3 +145,21 @@ func TestInterestKeepsAMessageUntilItsLastConsumerIsDone(t *testing.T) {
 		t.Error("only messages on a are still wanted")
 	}
 }
+
+// Storage overwrites erased messages one by one, so adjacent messages that expire in the same entry must not be erased with them.
+func TestOnlyTheDeletedMessageIsErased(t *testing.T) {
+	f := newFixture(jsapi.StreamConfig{MaxAge: 10 * time.Second}, "aaabccc")
+	f.expiry.Tick(13 * second)
+	f.Delete(command.DeleteMsgArgs{Seq: 4}, f.config)
+	f.Purge(command.PurgeArgs{Filter: "c"}, f.config)
+	f.expect(t, ".......")
+	var erased seqset.Set
+	for _, e := range f.entry.Out.Effects {
+		if e.Erase {
+			erased.AddRange(e.Seq, e.LastSeq)
+		}
+	}
+	if erased.Len() != 1 || !erased.Contains(4) {
+		t.Errorf("%d messages are erased, want only message 4", erased.Len())
+	}
+}
