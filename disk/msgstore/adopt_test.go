@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
 )
 
 // stateOf returns what a checkpoint would say of a block.
@@ -142,8 +143,9 @@ func TestScrubLooksAtWhatIsWritten(t *testing.T) {
 // TestEraseClearsBothPlaces erases a message just after its block was rewritten, at both its old and its new location.
 func TestEraseClearsBothPlaces(t *testing.T) {
 	secret := bytes.Repeat([]byte{50}, 50)
-	for _, old := range []bool{true, false} {
-		files := NewFiles(memfs.New(memfs.Options{}), "s", 0)
+	for _, c := range []struct{ old, full bool }{{true, false}, {false, false}, {true, true}, {false, true}} {
+		old, fs := c.old, memfs.New(memfs.Options{})
+		files := NewFiles(fs, "s", 0)
 		x := NewIndex(IndexOptions{BlockBytes: 4096})
 		for seq := uint64(1); seq <= 100; seq++ {
 			x.Append(Msg{Seq: seq, Subject: []byte("s"), Payload: bytes.Repeat([]byte{byte(seq)}, 50)})
@@ -169,13 +171,19 @@ func TestEraseClearsBothPlaces(t *testing.T) {
 			x.Rewritten(done)
 			loc, _ = x.Lookup(50)
 		}
-		must(t, files.Erase(loc))
+		if c.full {
+			fs.Inject(memfs.Fault{On: memfs.OpWrite, Err: vfs.ErrNoSpace})
+		}
+		if err := files.Erase(loc); vfs.Retriable(err) != c.full || err != nil && !c.full {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		fs.Heal()
 		must(t, files.Sync())
 		for _, id := range []BlockID{done.To, order.From[0].Block} {
 			data, err := readWhole(files, id)
 			must(t, err)
 			if bytes.Contains(data, secret) {
-				t.Errorf("old place %t: block %d still holds the message", old, id)
+				t.Errorf("%+v: block %d still holds the message", c, id)
 			}
 		}
 	}

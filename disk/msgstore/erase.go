@@ -50,7 +50,7 @@ func (f *Files) Erase(loc Loc) error {
 		if size, err := f.sizeAt(other); err == nil {
 			other.Size = size
 			if err := f.erase(other); err != nil && !errors.Is(err, ErrCorrupt) {
-				return err
+				return errors.Join(err, f.erase(loc)) // on a full disk both writes are kept for later
 			}
 		}
 	}
