@@ -43,6 +43,11 @@ func readFormat(fsys vfs.FS, dir string) (string, error) {
 		return text, nil
 	case strings.HasPrefix(format1, text), strings.HasPrefix(format2, text), strings.HasPrefix(format3, text), strings.HasPrefix(formatPlain, text):
 		return "", nil
+	case strings.Trim(text, "\x00") == "":
+		// A power loss may keep the size of a new file without its content. The log is made only after the file is durable.
+		if _, err := fsys.List(path.Join(dir, logDir)); errors.Is(err, fs.ErrNotExist) {
+			return "", nil
+		}
 	}
 	return "", fmt.Errorf("%w: %q, this server writes %q; use the version of Weir that last ran on it", ErrVersion, data, formatPlain)
 }

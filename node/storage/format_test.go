@@ -32,3 +32,21 @@ func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 		}
 	}
 }
+
+// A file system may make the size of a new file durable before its content. Next to a log, zeros are damage and may hide any version.
+func TestFormatOfZerosIsAcceptedOnlyFromAFirstStart(t *testing.T) {
+	for _, first := range []bool{true, false} {
+		fs := memfs.New(memfs.Options{})
+		s := &Storage{fs: fs, dir: "data"}
+		if first {
+			must(t, errors.Join(vfs.MakeDir(fs, "data"), s.identify()))
+		} else {
+			s, _ = open(t, fs)
+			must(t, s.Close())
+		}
+		must(t, s.writeDurably("data/format", make([]byte, len(formatPlain))))
+		if _, _, err := Open(fs, "data", Options{}); first && err != nil || !first && !errors.Is(err, ErrVersion) {
+			t.Errorf("first start %t: %v", first, err)
+		}
+	}
+}
