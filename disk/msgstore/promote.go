@@ -17,6 +17,7 @@ type draftFile struct {
 	DraftID
 	path     string
 	promoted bool // it is at the path of its block
+	doubtful bool // a checkpoint that failed, and may be durable all the same, covers it
 }
 
 // takeDraft takes ownership of the file of an ended draft, and promotes it to a block if the draft is confirmed.
@@ -68,6 +69,9 @@ func (f *Files) unshare(id BlockID) error {
 		return nil
 	}
 	data, err := vfs.ReadFile(f.fs, f.path(id))
+	if err == nil && d.doubtful {
+		return f.duplicate(d, data)
+	}
 	if err == nil {
 		err = f.demote(d)
 	}
@@ -77,6 +81,19 @@ func (f *Files) unshare(id BlockID) error {
 	}
 	f.unwritten = append(f.unwritten, BlockWrite{Block: id, Bytes: data})
 	f.noteHeader(&f.unwritten[len(f.unwritten)-1])
+	return nil
+}
+
+// duplicate gives the log a durable copy of a promoted draft, and leaves the block in place for a checkpoint that may refer to it.
+func (f *Files) duplicate(d *draftFile, data []byte) error {
+	err := vfs.Replace(f.fs, d.path, func(file vfs.File) error {
+		_, err := file.WriteAt(data, 0)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("copy the draft of block %d: %v", d.Block, err) // not wrapped: no write is kept for later, even on a full disk
+	}
+	d.promoted = false
 	return nil
 }
 
@@ -112,6 +129,15 @@ func (f *Files) RecoverDraft(id DraftID, name string, promoted bool) error {
 	}
 	f.drafts = append(f.drafts, d)
 	return nil
+}
+
+// DoubtDrafts records that a checkpoint at the given log index has failed. A restart may find it or the one before.
+func (f *Files) DoubtDrafts(index uint64) {
+	for i := range f.drafts {
+		if d := &f.drafts[i]; d.LastEntry <= index {
+			d.doubtful = true
+		}
+	}
 }
 
 // ReleaseDrafts records that a checkpoint at the given log index is durable. Of the drafts that it covers, the promoted ones become

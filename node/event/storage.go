@@ -159,6 +159,8 @@ type Completion struct {
 	Err error
 	// Short, after a Persist or Probe, means that the disk is full and the log is using the space reserved for deletions.
 	Short bool
+	// Unerased, after a successful Save, is the first failure of an Erase of the group since the one before.
+	Unerased error
 	// Message is the result of a Fetch. The slices belong to the receiver.
 	Message msgstore.Msg
 	// Rewritten says where the messages of a Rewrite are now.

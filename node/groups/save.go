@@ -156,7 +156,7 @@ func (sv *saver) saved(c *event.Completion) {
 	}
 	g.saveFailed, g.LastSave.Wall, g.LastSave.Nanos = nil, sv.groups.wall, sv.groups.now.Mono-s.began
 	g.Replica.Checkpoints.Saved()
-	sv.groups.repairs.Saved(g.ID, s.save.Update.Whole)
+	sv.groups.repairs.Saved(g.ID, s.save.Update.Whole, c.Unerased)
 	sv.groups.transfers.Saved(g.ID)
 	sv.wantRewrite(g)
 	// Only now is it safe to drop the entries that the checkpoint covers.

@@ -182,8 +182,11 @@ func (r *Repairer) Installed(group ident.Group, whole bool) {
 }
 
 // Saved records that a checkpoint is durable. whole means that it was written by World.Renew. That repairs the catalog; a
-// stream may have damaged blocks as well.
-func (r *Repairer) Saved(group ident.Group, whole bool) {
+// stream may have damaged blocks as well. unerased is the failure of an erase before it, or nil.
+func (r *Repairer) Saved(group ident.Group, whole bool, unerased error) {
+	if unerased != nil {
+		r.world.Log(event.Warn, fmt.Sprintf("A deleted message of %s may not have been erased: %v", r.world.Name(group), unerased))
+	}
 	if h := r.groups[group]; whole && group == catalog && h.state == Repairing && h.note(repaired, nil) {
 		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.world.Name(group)))
 	}

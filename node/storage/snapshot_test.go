@@ -9,6 +9,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
+	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
@@ -384,4 +385,31 @@ func TestOvertakenTransferIsGivenUp(t *testing.T) {
 	if n := left(); n > 0 {
 		t.Fatalf("%d files are left", n)
 	}
+}
+
+// TestLeftoverBlockIsNotInstalledOnceBegunAgain stages a snapshot that reuses files of an earlier process. The replica then applies the
+// first of their messages again, and its index writes over them.
+func TestLeftoverBlockIsNotInstalledOnceBegunAgain(t *testing.T) {
+	from, to := newCopy(t, 1), newCopy(t, 2)
+	from.store(40)
+	must(t, from.save())
+	to.store(40)
+	must(t, do(t, to.s, event.Op{Kind: event.Keep, Group: theGroup, Blocks: to.index.TakeWrites(nil)}))
+	to.restart()
+	p := from.pin()
+	_, err := to.bring(from, p, false, nil)
+	must(t, err)
+
+	to.index = msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 2048, Group: theGroup, Secrets: record.NewSource(record.Seed{1})})
+	to.index.Append(messageAt(1))
+	must(t, do(t, to.s, event.Op{Kind: event.Keep, Group: theGroup, Blocks: to.index.TakeWrites(nil)}))
+	if err = to.install(p).Err; errors.Is(err, event.ErrNotStaged) {
+		_, err = to.bring(from, p, false, nil)
+		err = errors.Join(err, to.install(p).Err)
+	}
+	must(t, err)
+	found := to.restart()
+	must(t, found.Damage)
+	to.adopt(&found, from)
+	to.check(&found)
 }

@@ -244,6 +244,14 @@ func (g *groupFiles) abandon() {
 	_ = g.leave() // the next Save removes the blocks that this could not
 }
 
+// beginBlock precedes the first write of a block. An earlier process may have left a file with its id. If the staged snapshot counts on
+// that file, its blocks have to be looked for again.
+func (g *groupFiles) beginBlock(id msgstore.BlockID) {
+	if g.staging != nil && slices.Contains(g.staging.local, id) {
+		g.abandon()
+	}
+}
+
 // unstage discards the staged data.
 func (s *Storage) unstage(g *groupFiles) error {
 	if err := g.leave(); err != nil {

@@ -100,6 +100,7 @@ type groupFiles struct {
 	leftover    uint64   // index of a snapshot that an earlier process was receiving, at least 1; 0: none
 	half        bool     // a snapshot is installed in part
 	counted     int      // files that were open after the group's last use
+	unerased    error    // of the first erase that failed since the last Save
 }
 
 const logDir = "wal"
@@ -184,9 +185,13 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Fetch:
 		c.Message, c.Err = s.files(op.Group).blocks.Read(op.Loc)
 	case event.Save:
-		c.Err = s.saveWithReserve(op)
+		if c.Err = s.saveWithReserve(op); c.Err == nil {
+			g := s.files(op.Group)
+			c.Unerased, g.unerased = g.unerased, nil
+		}
 	case event.Rewrite:
 		if c.Err = event.ErrHalfInstalled; !s.files(op.Group).half {
+			s.files(op.Group).beginBlock(op.Block.To)
 			c.Rewritten, c.Err = s.files(op.Group).blocks.Rewrite(&op.Block)
 		}
 	case event.Drop:
@@ -244,15 +249,21 @@ func (s *Storage) scrub(op *event.Op) error {
 // next Save, which needs the ranges to be durable.
 func (s *Storage) keep(op *event.Op) {
 	if g := s.files(op.Group); !g.half {
+		for i := range op.Blocks {
+			if w := &op.Blocks[i]; w.Offset == 0 {
+				g.beginBlock(w.Block)
+			}
+		}
 		_ = g.blocks.Write(op.Blocks)
 	}
 }
 
-// erase overwrites a message. A failure shows at the next Save, as that of a keep; a message that is damaged already has
-// nothing left to be overwritten with care for.
+// erase overwrites a message. The files retain a write that a full disk refused; the next Save reports any other failure.
 func (s *Storage) erase(op *event.Op) {
 	if g := s.files(op.Group); !g.half {
-		_ = g.blocks.Erase(op.Loc)
+		if err := g.blocks.Erase(op.Loc); err != nil && !vfs.Retriable(err) && g.unerased == nil {
+			g.unerased = fmt.Errorf("message %d: %w", op.Loc.Seq, err)
+		}
 	}
 }
 
@@ -266,6 +277,7 @@ func (s *Storage) save(op *event.Op) error {
 		return err
 	}
 	if err := g.checkpoints.Write(op.Save.Update); err != nil {
+		g.blocks.DoubtDrafts(op.Save.Update.Index)
 		return fmt.Errorf("write checkpoint at index %d: %w", op.Save.Update.Index, err)
 	}
 	g.blocks.ReleaseDrafts(op.Save.Update.Index)
