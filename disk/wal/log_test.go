@@ -315,3 +315,26 @@ func TestEntriesMayFollowAMarkAboveTheLastIndex(t *testing.T) {
 		must(t, check(rec, []twin{state}, nil))
 	}
 }
+
+func TestGroupMayBeginAgainAfterRecordNumbersWrap(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	l, _, err := Open(fs, "wal", Options{SegmentBytes: 64 << 10})
+	must(t, err)
+	l.created = 1<<24 - 1
+	state := twin{}
+	for _, w := range []Write{
+		{Group: 1, Entries: []Entry{entry(1, "a")}},
+		{Group: 2, Entries: []Entry{entry(1, "b")}},
+		{Group: 1, Drop: true},
+		{Group: 1, Entries: []Entry{entry(1, "c")}},
+	} {
+		must(t, l.Append([]Write{w}))
+		state.apply(w)
+	}
+	_, rec, err := Open(fs.Crash(memfs.LoseAll, 1), "wal", Options{})
+	must(t, err)
+	if len(rec.Damaged) > 0 {
+		t.Fatal(rec.Damaged[0].Err)
+	}
+	must(t, check(rec, []twin{state}, nil))
+}

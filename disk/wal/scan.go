@@ -286,7 +286,8 @@ func (r *recovery) record(w *Write, number recordNumber, at record.Place) {
 	if f == nil {
 		f = &found{group: group{id: w.Group}}
 		r.groups[w.Group] = f
-		if number.first && number.n > r.gone[w.Group] {
+		// The numbers wrap after 1<<24 groups, so a much smaller one is later as well.
+		if ended := r.gone[w.Group]; number.first && (number.n > ended || int64(number.n-ended) > 0) {
 			f.records = number.n - 1
 		}
 	}
