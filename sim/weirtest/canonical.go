@@ -3,6 +3,7 @@ package weirtest
 import (
 	"bytes"
 	"slices"
+	"strconv"
 
 	"weir/transport/wire"
 )
@@ -54,4 +55,15 @@ func sortSubscriptions(ops []wire.Op) {
 		})
 		ops = ops[min(n+1, len(ops)):]
 	}
+}
+
+// firstOpLen returns the length of the first operation in a server's output, with its payload. It is len(data) if that is incomplete.
+func firstOpLen(data []byte) int {
+	line, _, _ := bytes.Cut(data, []byte("\r\n"))
+	n := len(line) + 2
+	if bytes.HasPrefix(line, []byte("MSG ")) || bytes.HasPrefix(line, []byte("HMSG ")) {
+		size, _ := strconv.ParseUint(string(line[bytes.LastIndexByte(line, ' ')+1:]), 10, 30)
+		n += int(size) + 2
+	}
+	return min(n, len(data))
 }

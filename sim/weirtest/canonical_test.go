@@ -29,3 +29,15 @@ func TestDeletionsOfConsumersComeLast(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputIsCutAfterEachOperation(t *testing.T) {
+	ops := []string{"PING\r\n", "MSG a 1 8\r\nPING\r\n\r\n\r\n", "HMSG a 1 r 12 13\r\nNATS/1.0\r\n\r\nx\r\n", "MSG a 1 0\r\n\r\n", "MSG a 1 9\r\nhalf"}
+	data := []byte(strings.Join(ops, ""))
+	for _, want := range ops {
+		n := firstOpLen(data)
+		if got := string(data[:n]); got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+		data = data[n:]
+	}
+}

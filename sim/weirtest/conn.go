@@ -299,14 +299,26 @@ func (w *wires) Send(out []event.ConnOut) {
 			continue
 		}
 		l.toClient = max(l.toClient, s.c.now+s.c.latency(l, "to client", s.c.now))
-		if len(o.Bytes) > 0 {
-			s.push(sched.Event{At: l.toClient, Kind: evToClient, Conn: uint64(l.id), Bytes: o.Bytes})
-		}
+		s.sendToClient(l, o.Bytes)
 		if o.Close {
 			l.refused = true
 			s.push(sched.Event{At: l.toClient, Kind: evToClient, Conn: uint64(l.id)})
 			s.push(sched.Event{At: l.toClient + 1, Kind: evDropped, Conn: uint64(l.id), N: uint64(o.Reason)})
 		}
+	}
+}
+
+// sendToClient schedules the arrival of bytes. In virtual time each message arrives at an instant of its own, when the client has done all
+// that the one before caused: whether nats.go pulls again after a status, for example, depends on how far its last pull has got.
+func (s *server) sendToClient(l *conn, data []byte) {
+	for len(data) > 0 {
+		at, n := l.toClient, len(data)
+		if s.c.virtual {
+			n = firstOpLen(data)
+			l.toClient += 2 // the clients' next instant; see Cluster.run
+		}
+		s.push(sched.Event{At: at, Kind: evToClient, Conn: uint64(l.id), Bytes: data[:n]})
+		data = data[n:]
 	}
 }
 
