@@ -8,7 +8,6 @@ import (
 	"weir/node/replica/raftwire"
 	"weir/node/timers"
 	"weir/spec/ident"
-	"weir/transport/peerwire"
 )
 
 // quiesceAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
@@ -118,7 +117,7 @@ func (t *ticker) tryQuiesce(g *Group) bool {
 func (t *ticker) pingPeers() {
 	patience := t.groups.config.electionNanos()
 	for _, p := range t.groups.peers.All() {
-		t.groups.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(t.groups.now.Mono)})
+		t.groups.peers.Ping(p, t.groups.now.Mono, patience, len(t.awake) > 0)
 		if p.FallsSilent(t.groups.now.Mono, patience) {
 			t.wakeGroupsOn(p.ID)
 		}

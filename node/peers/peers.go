@@ -35,6 +35,9 @@ type Peer struct {
 	Interest Interest
 	Catalog  Catalog
 
+	// busyNanos and pingedNanos are when Ping was last called by a busy server, and when it last sent a ping.
+	busyNanos, pingedNanos int64
+
 	// frames is this step's output for it; beats are coalesced heartbeats, sent last.
 	frames, beats []byte
 	filled        [][]byte        // output of this step that precedes frames
@@ -103,7 +106,7 @@ func (t *Table) Get(id ident.Server) *Peer { return t.byID[id] }
 func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer {
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
-		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono,
+		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono,
 		Interest: Interest{Untold: math.MaxInt},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
@@ -140,6 +143,22 @@ func (p *Peer) FallsSilent(mono, patienceNanos int64) bool {
 	}
 	p.Silent = true
 	return true
+}
+
+// restNanos is how long a server has to be idle before it pings less often.
+const restNanos = int64(30e9)
+
+// Ping pings a server; the owner calls it on every tick. Pings are all that an idle cluster sends, so a server that has not been busy for
+// a while skips those that come within a quarter of the time after which its peer would take it for silent.
+func (t *Table) Ping(p *Peer, mono, patienceNanos int64, busy bool) {
+	if busy {
+		p.busyNanos = mono
+	}
+	if mono-p.busyNanos > restNanos && mono-p.pingedNanos < patienceNanos/4 {
+		return
+	}
+	p.pingedNanos = mono
+	t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(mono)})
 }
 
 // Frames returns where encoded frames for a server are appended in this step. Without a session with it they are lost.
