@@ -373,6 +373,36 @@ func TestUpdateOfManyQueuedMessagesIsCutIntoSlices(t *testing.T) {
 	}
 }
 
+func TestExtensionsAreSwitchedOnlyWithFewPendingMessages(t *testing.T) {
+	const ordered, deadLetters = `"` + jsapi.MetadataSubjectOrder + `":"true"`, `"` + jsapi.MetadataDeadLetter + `":"s.dead"`
+	const config, messages = `"filter_subjects":["s.0","s.1"],"ack_policy":"explicit","metadata":`, 1200
+	for _, c := range []struct {
+		name, before, after string
+		refused             bool
+	}{
+		{"order on", "", ordered, true},
+		{"order off", ordered, "", true},
+		{"dead letters off", deadLetters, "", true},
+		{"dead letters on", ordered, ordered + "," + deadLetters, false},
+		{"another dead-letter subject", deadLetters, strings.Replace(deadLetters, "s.dead", "s.other", 1), false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, "", messages)
+			r.fill(1, config+"{"+c.before+"}")
+			update := apiCall("CONSUMER.CREATE.S.c0", `{"stream_name":"S","config":{"durable_name":"c0",`+config+"{"+c.after+"}}}")
+			for _, pending := range []int{consumer.SwitchPendingMax + 1, consumer.SwitchPendingMax} {
+				r.runUntil(apiCall("STREAM.PURGE.S", `{"keep":`+itoa(pending)+"}"), pendingAre(pending))
+				r.read(1)
+				r.runUntil(update, func(*consumer.State) bool { return r.answered() })
+				refused := c.refused && pending > consumer.SwitchPendingMax
+				if got := r.read(1); strings.Contains(got, `"error"`) != refused || strings.Contains(got, "lower max_ack_pending") != refused {
+					t.Errorf("with %d pending messages the answer is %q", pending, got)
+				}
+			}
+		})
+	}
+}
+
 func TestRollupsOfMessagesThatManyConsumersHavePending(t *testing.T) {
 	const subjects, each, consumers = 100, 10, 100
 	rollups := func(n int, batch bool) (text string) {

@@ -37,6 +37,9 @@ const (
 	// GiveUpMax bounds the messages that one Tick gives up after a gradual update. Each has an advisory, which costs more than a timeout. A
 	// leader makes an update gradual if more messages than that are pending.
 	GiveUpMax = 1024
+	// SwitchPendingMax is the number of unacknowledged messages above which the leader refuses the updates that are not cut into slices; see
+	// RefuseSwitch.
+	SwitchPendingMax = 1024
 )
 
 // never is the deadline of an entry without a timer.

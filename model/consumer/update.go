@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"fmt"
 	"slices"
 
 	"weir/model/jsapi"
@@ -34,6 +35,25 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	}
 	s.wake(b, before)
 	s.check()
+}
+
+// RefuseSwitch returns an error if an update would take too long, because it turns the order per subject on or off or removes the dead-letter
+// subject while many messages are pending. Only the leader asks, when it proposes the update. That suffices, since the few Delivers in flight
+// are all that can add pending messages before it is applied.
+func RefuseSwitch(s *State, config *jsapi.ConsumerConfig) *jsapi.Error {
+	var change string
+	switch {
+	case s.pending.live <= SwitchPendingMax:
+		return nil
+	case s.rules.ordered != config.OrdersPerSubject():
+		change = jsapi.MetadataSubjectOrder + " can not be changed"
+	case s.rules.deadLetters && config.DeadLetterSubject() == "":
+		change = jsapi.MetadataDeadLetter + " can not be removed"
+	default:
+		return nil
+	}
+	return jsapi.CodeConsumerCreate.With(fmt.Sprintf("%s while %d messages are unacknowledged; "+
+		"lower max_ack_pending to %d and wait until no more than that are left, or reset the consumer", change, s.pending.live, SwitchPendingMax))
 }
 
 // update is what a new configuration means for the pending messages.

@@ -174,6 +174,13 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 	var reset *command.Command
 	if s, ok := c.backend.Stream(entry.Group); ok {
 		old := s.ConsumerByName(c.consumer)
+		if old != nil && put.Action != command.CreateOnly {
+			if err := consumer.RefuseSwitch(old, config); err != nil {
+				ended()
+				c.refuse(err)
+				return
+			}
+		}
 		if old != nil && resumes(config, old.Config()) {
 			reset = &command.Command{Kind: command.Reset, Consumer: old.ID()}
 		}
