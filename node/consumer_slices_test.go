@@ -373,6 +373,63 @@ func TestUpdateOfManyQueuedMessagesIsCutIntoSlices(t *testing.T) {
 	}
 }
 
+func TestNewLeaderGoesOnGivingUpMessages(t *testing.T) {
+	const messages = 10_000
+	const config = `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1,"ack_wait":2000000000`
+	for _, how := range []string{"crash", "step-down"} {
+		t.Run(how, func(t *testing.T) {
+			c := newCluster(t, 3)
+			c.create("S", 3)
+			leader := int(c.leaderOf("S")[1] - '1')
+			other := (leader + 1) % 3
+			r := c.rigs[other]
+			state := func() (s *consumer.State) {
+				r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) {
+					if m, ok := rep.Machine().(*stream.Machine); ok {
+						s = m.ConsumerByName("c")
+					}
+				})
+				return s
+			}
+			r.open(1, `"headers":true`)
+			r.send(1, "SUB out 1\r\nSUB $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.> 2\r\n")
+			c.expect(other, "$JS.API.CONSUMER.CREATE.S.c", config+"}}", `"created"`)
+			for range messages / 200 {
+				r.send(1, strings.Repeat("PUB S 0\r\n\r\n", 200))
+				r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c", "out", "200")
+				c.settle()
+			}
+			if c.run(40); state().NumQueued() != messages {
+				t.Fatalf("%d messages wait for redelivery", state().NumQueued())
+			}
+			r.read(1)
+			c.expect(other, "$JS.API.CONSUMER.CREATE.S.c", config+`,"max_deliver":1}}`, `"max_deliver":1`)
+			if c.run(3); how == "crash" {
+				c.kill(leader)
+			} else {
+				c.expect(other, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+			}
+			if left := state().NumAckPending(); left == 0 || left == messages {
+				t.Fatalf("the leader changes with %d messages left", left)
+			}
+			for range 60 {
+				r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c", "out", `{"batch":100,"expires":1000000000}`)
+				c.run(1)
+			}
+			if s := state(); s.NumAckPending() != 0 || s.Delivered().Consumer != messages || s.AckFloor().Stream != messages {
+				t.Errorf("%d messages are pending after %d deliveries; the ack floor is %d", s.NumAckPending(), s.Delivered().Consumer, s.AckFloor().Stream)
+			}
+			got := r.read(1)
+			if n := strings.Count(got, "MSG $JS.EVENT"); n != messages || strings.Contains(got, "$JS.ACK") || !strings.Contains(got, "408 Request Timeout") {
+				t.Errorf("%d advisories, want %d, and pull requests that get nothing; the client has %.300q", n, messages, got)
+			}
+			if now := c.leaderOf("S"); now == "n"+itoa(leader+1) {
+				t.Errorf("%s still leads", now)
+			}
+		})
+	}
+}
+
 func TestExtensionsAreSwitchedOnlyWithFewPendingMessages(t *testing.T) {
 	const ordered, deadLetters = `"` + jsapi.MetadataSubjectOrder + `":"true"`, `"` + jsapi.MetadataDeadLetter + `":"s.dead"`
 	const config, messages = `"filter_subjects":["s.0","s.1"],"ack_policy":"explicit","metadata":`, 1200
