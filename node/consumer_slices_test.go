@@ -22,7 +22,8 @@ const consumerWorkMax = 5 * stream.SliceDefault
 // pendingRig is a server with one stream, whose consumers have received all messages and acknowledged none.
 type pendingRig struct {
 	slicedRig
-	messages int
+	messages  int
+	afterStep func() // is called by runUntil, unless it is nil
 }
 
 // newPendingRig publishes to s.0 and s.1 in turn. config continues the configuration of the stream.
@@ -84,6 +85,9 @@ func (r *pendingRig) runUntil(text string, done func(*consumer.State) bool) {
 		r.node.StepAll(inputs)
 		if after := r.machine.Visits() + r.effects; after > before+consumerWorkMax {
 			r.t.Fatalf("step %d has %d visits and effects, want at most %d", step, after-before, consumerWorkMax)
+		}
+		if r.afterStep != nil {
+			r.afterStep()
 		}
 		inputs = []event.Input{{Kind: event.Woke}}
 		for _, c := range r.node.Storage().Do(r.ops, nil) {

@@ -36,6 +36,10 @@ func (s *State) Stored(b *Batch, seq uint64) {
 	if seq < s.cursor {
 		return // the consumer starts at a later sequence
 	}
+	if s.numPending > 0 && !s.rules.overflow { // the urgency cannot rise; this runs for every consumer and message
+		s.numPending++
+		return
+	}
 	before := s.urgency()
 	s.numPending++
 	s.wake(b, before)

@@ -7,6 +7,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/seqset"
+	"weir/model/stream/consumers"
 	"weir/model/stream/counter"
 	"weir/model/stream/index"
 	"weir/model/stream/query"
@@ -52,6 +53,32 @@ func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	}
 	gone := subjects.Seqs(id)
 	return m.estimator.overflows(int(gone.Len()-1)*removalVisits + m.remover.ConsumerVisits(subjects.Text(id), gone))
+}
+
+// EntryWork is the sum of EstimateWork at which an entry should end.
+const EntryWork = consumers.SliceLoad
+
+// EstimateWork estimates the work that a command causes in the consumers. count is the number of messages that it stores or delivers,
+// and storing the size of those that are proposed and not yet applied.
+func (m *Machine) EstimateWork(kind command.Kind, consumerID, count, storing uint64) int {
+	if !m.consumers.Many() {
+		return 0
+	}
+	coming := storing / m.Size(1, 0, 0) // at most
+	switch kind {
+	case command.Publish, command.PublishBatch, command.PublishFast, command.Copy, command.CopySource, command.Fire, command.DeadLetter:
+		return int(max(count, 1)) * m.consumers.StoreLoad(m.mayEvict(coming, storing))
+	case command.Deliver:
+		return m.consumers.DeliverLoad(consumerID, count, coming)
+	}
+	return m.consumers.RemovalLoad(kind)
+}
+
+// mayEvict reports whether a message may displace another, once that many messages and bytes have been added.
+func (m *Machine) mayEvict(msgs, bytes uint64) bool {
+	c := m.config
+	return c.MaxMsgsPerSubject > 0 || c.MaxMsgs > 0 && m.index.Len()+msgs >= uint64(c.MaxMsgs) ||
+		c.MaxBytes > 0 && m.index.Bytes()+bytes >= uint64(c.MaxBytes)
 }
 
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.

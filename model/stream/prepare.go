@@ -87,7 +87,7 @@ func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
 
 // sliceSpent reports whether the last entries have used up a slice. Entries that are short on their own, such as the parts of a divided
 // acknowledgement, may be committed together.
-func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 }
+func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 || m.consumers.Spent() }
 
 // prepareCommand lists the tasks for a command. It leaves malformed commands to Apply.
 func (m *Machine) prepareCommand(c *command.Command) {
@@ -178,6 +178,7 @@ func (m *Machine) HasWork() bool {
 
 // Work does one slice of preparing the next entry, or else of releasing the memory of removed messages.
 func (m *Machine) Work() {
+	m.consumers.Rest()
 	if m.spent = 0; len(m.prepared.tasks) > 0 {
 		m.prepared.run(m.index.Slice)
 	} else {

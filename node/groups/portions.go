@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"weir/model/command"
 	"weir/node/portions"
 	"weir/node/replica"
 )
@@ -15,7 +14,7 @@ func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 			}
 			return gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry))
 		}
-		config.StartsEntry = func(kind command.Kind, to, hdr []byte) bool { return g.Stream.StartsEntry(kind, to, hdr) }
+		config.Estimator = func() replica.Estimator { return g.Stream }
 		config.Prepares = func(entry []byte) bool {
 			return gs.proposals.slicer.Prepares(g.ID, g.Stream, entry) && !gs.stopping && !gs.transfers.Holds(g.ID)
 		}

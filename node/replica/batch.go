@@ -36,6 +36,7 @@ type Batch struct {
 	stores     int  // number of commands from Publish and ProposeFor
 	publishers groupcommit.Publishers
 	storing    uint64 // sum of Published.Size
+	work       int    // sum of Estimator.EstimateWork
 	pause      int64  // see Proposals.MarkSlow
 	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
 }

@@ -47,6 +47,15 @@ type Sections interface {
 	Restored() error
 }
 
+// Estimator tells a leader what the commands that it is about to propose will cost.
+type Estimator interface {
+	// StartsEntry reports whether a command must be the first of its entry. It is not called for a Publish without a header.
+	StartsEntry(kind command.Kind, subject, header []byte) bool
+	// EstimateWork returns the work of a command, of which an entry holds up to stream.EntryWork. count is the number of messages of an atomic
+	// batch, or else the Count of the command. storing is Proposals.Storing.
+	EstimateWork(kind command.Kind, consumer, count, storing uint64) int
+}
+
 // Journal is the write-ahead log of a replica.
 type Journal interface {
 	// Persist adds a write to the next append to the log. The journal passes the ticket to Persisted once the write is durable.
@@ -114,8 +123,8 @@ type Config struct {
 	Postpones func(data []byte) bool
 	// Prepares is like Postpones for an entry that needs long preparation. It is in effect regardless of Shares.
 	Prepares func(data []byte) bool
-	// StartsEntry reports whether a command must be the first of its entry. It is not called for a Publish without a header.
-	StartsEntry func(kind command.Kind, subject, header []byte) bool
+	// Estimator returns the current judge of where entries should end.
+	Estimator func() Estimator
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
 	BatchBytes int
 	// Shares reports whether accounts compete for the server at the moment. If not, Postpones and BatchBytes are ignored.

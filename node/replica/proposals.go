@@ -8,6 +8,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica/groupcommit"
 	"weir/spec/assert"
@@ -92,7 +93,9 @@ func (p *Proposals) Publish(m *Published) {
 	if len(m.Header) > 0 {
 		p.closeBefore(command.Publish, m.Subject, m.Header)
 	}
+	work := p.makeRoom(command.Publish, 0, 1)
 	b := p.batchFor(len(m.Subject) + len(m.Header) + len(m.Payload))
+	b.work += work
 	before := b.bytes()
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
@@ -124,15 +127,18 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
 	p.closeBefore(c.Kind, c.Subject, c.Header)
+	count := c.Count
 	if c.Kind == command.PublishBatch {
 		members := c.Members()
-		for subject, header, _, ok := members.Next(); ok && p.open != nil; subject, header, _, ok = members.Next() {
-			if len(header) > 0 {
+		for subject, header, _, ok := members.Next(); ok; subject, header, _, ok = members.Next() {
+			if count++; len(header) > 0 {
 				p.closeBefore(command.Publish, subject, header)
 			}
 		}
 	}
+	work := p.makeRoom(c.Kind, c.Consumer, count)
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
+	b.work += work
 	before := b.bytes()
 	b.data = command.Append(b.data, c)
 	b.addOrigin(reply, done)
@@ -291,9 +297,20 @@ func (p *Proposals) close() {
 
 // closeBefore closes the open batch if the next command must start an entry.
 func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
-	if p.open != nil && !p.attach && p.config.StartsEntry != nil && p.config.StartsEntry(kind, subject, header) {
+	if p.open != nil && !p.attach && p.config.Estimator != nil && p.config.Estimator().StartsEntry(kind, subject, header) {
 		p.close()
 	}
+}
+
+// makeRoom closes the open batch if the work of the next command would overfill it. It returns the work of the command.
+func (p *Proposals) makeRoom(kind command.Kind, consumer, count uint64) (work int) {
+	if p.config.Estimator != nil {
+		work = p.config.Estimator().EstimateWork(kind, consumer, count, p.storing)
+	}
+	if p.open != nil && work > 0 && p.open.work+work > stream.EntryWork {
+		p.EndEntry()
+	}
+	return work
 }
 
 // due reports whether there are batches to propose now. appending is the ticket of the newest append in flight, or 0.

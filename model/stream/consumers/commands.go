@@ -36,7 +36,9 @@ func (s *Set) Apply(c *command.Command) {
 	delivery := consumer.Delivery{StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Deliveries: c.Deliveries}
 	switch c.Kind {
 	case command.Deliver:
+		before := state.Delivered().Consumer
 		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes, Span: c.Span})
+		s.Views.load += int(state.Delivered().Consumer-before) * handoffLoad
 	case command.Ack:
 		state.Ack(s.entry, delivery)
 	case command.Nak:

@@ -25,11 +25,13 @@ func (s *Set) Stored(seq uint64, text string) {
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
+			s.Views.load += viewLoad + len(v.members)
 			for _, m := range v.members {
 				s.modify(m).Stored(s.entry, seq)
 			}
 		}
 	}
+	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
 	s.orderEffects(before)
 }
 
@@ -47,17 +49,20 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
+			s.Views.load += viewLoad + len(v.members)
 			for _, m := range v.members {
 				s.modify(m).Removed(s.entry, seq, true, why)
 			}
 		}
 	}
 	// A consumer whose filters changed may have the message pending although they no longer select it.
+	s.Views.load += len(s.refiltered)
 	for _, m := range s.refiltered {
-		if m.view.kind != wholeStream && !slices.Contains(routed, m.view) {
+		if m.view.kind != wholeStream && !s.Views.wasRouted(m.view) {
 			s.modify(m).Removed(s.entry, seq, false, why)
 		}
 	}
+	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
 	s.orderEffects(before)
 }
 
@@ -77,6 +82,7 @@ func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 		}
 	}
 	s.entry.Expected = s.takeExpected(gone)
+	s.Views.load += len(s.byID) * reportLoad // each counts its messages anew
 	for _, m := range s.byID {
 		s.modify(m).RemovedAll(s.entry, gone, why)
 	}

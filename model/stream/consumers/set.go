@@ -32,6 +32,8 @@ type member struct {
 	// refiltered is set once the filters have changed. Messages that they no longer select may then be pending.
 	refiltered bool
 	timer      timer
+	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
+	dirtyIn uint64
 }
 
 func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
@@ -64,6 +66,8 @@ type Set struct {
 	deadLettering []*member
 	deadlines     deadlines
 	expected      expectation
+	// acking is the number of members whose ack policy is not "none".
+	acking int
 	// lastID is the last consumer ID assigned. IDs are never reused.
 	lastID uint64
 }
@@ -161,7 +165,10 @@ func (s *Set) DigestAttributes(h uint64) uint64 {
 
 // modify marks a consumer's checkpoint section as dirty and returns its state. Every change of a consumer must go through it.
 func (s *Set) modify(m *member) *consumer.State {
-	s.dirty.Add(section.Consumer | m.id)
+	if round := s.dirty.Round(); m.dirtyIn != round { // a map access would cost more than the rest of most visits
+		m.dirtyIn = round
+		s.dirty.Add(section.Consumer | m.id)
+	}
 	s.deadlines.invalidate(m)
 	return m.state
 }
@@ -195,6 +202,7 @@ func (s *Set) insert(m *member) {
 	s.byName = slices.Insert(s.byName, at, m)
 	s.deadlines.invalidate(m)
 	s.indexDeadLetters(m)
+	s.countAcking(m, 1)
 	if m.refiltered {
 		s.markRefiltered(m)
 	}
@@ -221,6 +229,7 @@ func (s *Set) remove(m *member) {
 	s.refiltered = without(s.refiltered, m)
 	s.deadLettering = without(s.deadLettering, m)
 	s.deadlines.remove(m)
+	s.countAcking(m, -1)
 }
 
 // with adds m to a list that is sorted by ID, unless it is present.

@@ -134,6 +134,8 @@ type Views struct {
 	routedVersion uint64
 	scratch       []byte
 	marks         uint64 // counts lookups in routes, to drop duplicates from a result
+	// load is the work for the views and their consumers since the last Set.Rest.
+	load int
 }
 
 func newViews(x *index.Index) Views {
@@ -191,7 +193,10 @@ func (vs *Views) Observe(text []byte) {
 
 // Owed reports whether any consumer has yet to deliver or settle the message at seq, whose subject is text.
 func (vs *Views) Owed(seq uint64, text string) bool {
-	owes := func(v *View) bool { return v.owes(seq) }
+	owes := func(v *View) bool {
+		vs.load += viewLoad
+		return v.owes(seq)
+	}
 	return slices.ContainsFunc(vs.whole, owes) || slices.ContainsFunc(vs.route(text), owes)
 }
 
@@ -297,3 +302,6 @@ func (vs *Views) route(text string) []*View {
 	vs.routed, vs.routedText, vs.routedVersion = unique, text, vs.routes.Version()
 	return unique
 }
+
+// wasRouted reports whether the last call of route returned v.
+func (vs *Views) wasRouted(v *View) bool { return v.mark == vs.marks }

@@ -67,6 +67,7 @@ type Dirty struct {
 	ids map[uint64]struct{}
 	// recent is the last ID added for each kind. It saves a map access, as consecutive publishes touch the same sections.
 	recent [kinds]uint64
+	resets uint64
 }
 
 // NewDirty returns an empty set.
@@ -98,4 +99,8 @@ func (d *Dirty) Append(dst []uint64) []uint64 {
 func (d *Dirty) Reset() {
 	clear(d.ids)
 	d.recent = [kinds]uint64{}
+	d.resets++
 }
+
+// Round returns a number that changes with each Reset and is never 0. A section need not be added twice in one round.
+func (d *Dirty) Round() uint64 { return d.resets + 1 }
