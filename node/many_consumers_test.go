@@ -2,11 +2,17 @@ package node_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/node/event"
+	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // runMoving is runUntil for a stream whose messages visit all its consumers. It also checks the visits of each step.
@@ -64,4 +70,75 @@ func TestBurstsForManyConsumersAreSpreadOverSteps(t *testing.T) {
 		r.runMoving(burst, pendingAre(kept))
 		r.runMoving(burst, pendingAre(0))
 	})
+}
+
+// Each message changes all consumers, so no pass of the checkpoint would leave fewer of them to encode than the one before.
+func TestEntriesWaitForTheLastPassOfACheckpoint(t *testing.T) {
+	const consumers = 6
+	r := newPendingRig(t, "", 30_000) // each consumer fills a slice
+	r.fill(consumers, `"ack_policy":"explicit"`)
+	saved := uint64(0)
+	r.submitted = func(ops []event.Op) {
+		for _, op := range ops {
+			if op.Kind == event.Save && op.Group != meta.Group {
+				saved = op.Save.Update.Index
+			}
+		}
+	}
+	r.now.Mono += 11e9 // an idle stream is checkpointed
+	r.step(nil)
+	var applied []uint64
+	for saved == 0 && len(applied) < 1000 {
+		r.step(r.parse("PUB s.0 0\r\n\r\n"))
+		applied = append(applied, r.machine.Applied())
+	}
+	// One step for each consumer, or else the last one has encoded several.
+	if at := slices.Index(applied, saved); at <= 0 || len(applied)-at < consumers-1 {
+		t.Fatalf("the checkpoint is of index %d; the steps have applied %d", saved, applied)
+	}
+	want := uint64(r.messages + len(applied))
+	r.runUntil("", func(s *consumer.State) bool { return s.LastSeq() == want })
+	r.restart()
+	r.node.Engine().EachReplica(func(_ ident.Group, rep *replica.Replica) { r.machine, _ = rep.Machine().(*stream.Machine) })
+	r.runUntil("", func(s *consumer.State) bool {
+		return s.NumPending() == uint64(len(applied)) && s.NumAckPending() == r.messages
+	})
+}
+
+// step runs one step with the results of the last one's storage operations.
+func (r *pendingRig) step(inputs []event.Input) {
+	inputs = append(inputs, event.Input{Kind: event.Woke})
+	for _, c := range r.node.Storage().Do(r.ops, nil) {
+		inputs = append(inputs, event.Input{Kind: event.Done, Done: c})
+	}
+	r.ops = nil
+	r.now.Mono, r.now.Wall = r.now.Mono+1e6, r.now.Wall+1e6
+	r.node.StepAll(inputs)
+}
+
+func TestBackupRecordsManyConsumersInSlices(t *testing.T) {
+	const consumers, messages = 10, 40_000
+	r := newPendingRig(t, "", messages)
+	r.fill(consumers, `"ack_policy":"explicit"`)
+	for _, c := range []struct {
+		name, meanwhile string
+	}{{"in an idle stream", ""}, {"before a purge", apiCall("STREAM.PURGE.S", "")}} {
+		packed, before := 0, r.machine.Visits()
+		r.submitted = func(ops []event.Op) {
+			for _, op := range ops {
+				for i := 0; op.Kind == event.Pack && i < len(op.Pack.Consumers); i++ {
+					if packed++; len(op.Pack.Consumers[i].Capture.Progress().Pending) != messages {
+						t.Errorf("%s: consumer %d lacks pending messages", c.name, i)
+					}
+					op.Pack.Consumers[i].Capture = nil // packing them takes long
+				}
+			}
+		}
+		r.runUntil(apiCall("STREAM.SNAPSHOT.S", `{"deliver_subject":"out"}`)+c.meanwhile, func(s *consumer.State) bool {
+			return packed == consumers && (c.meanwhile == "" || s.NumAckPending() == 0)
+		})
+		if work := r.machine.Visits() - before; work <= consumerWorkMax {
+			t.Errorf("%s: %d visits would fit into one step", c.name, work)
+		}
+	}
 }

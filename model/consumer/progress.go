@@ -3,6 +3,7 @@ package consumer
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 
 	"weir/model/fields"
@@ -41,16 +42,23 @@ type Outstanding struct {
 // messages are still in compact forms, which are quick to make.
 type Capture struct {
 	progress  Progress
-	pending   []byte // as in a checkpoint
+	pending   []byte // in parts, each as in a checkpoint
 	exhausted seqset.Set
 	rules     rules
+
+	// source is the consumer until the Capture is complete, and next the position in its pending entries at which Step continues.
+	source *State
+	next   int
 }
 
 // Progress lists the messages and returns the complete Progress.
 func (c *Capture) Progress() Progress {
+	assert.True(c.source == nil, "a capture is complete before it is read")
 	p, r := c.progress, fields.NewReader(c.pending)
 	var pending pendingSet
-	pending.read(&r)
+	for r.Len() > 0 && !r.Failed() {
+		pending.read(&r)
+	}
 	assert.True(r.Done(), "captured pending messages can be decoded", uint64(len(c.pending)))
 	p.Pending = slices.Grow(p.Pending, pending.live)
 	for _, e := range pending.entries {
@@ -75,6 +83,28 @@ func (c *Capture) Progress() Progress {
 
 // Capture records the consumer's Progress in O(pending).
 func (s *State) Capture() *Capture {
+	c := BeginCapture(s)
+	c.Step(new(math.MaxInt))
+	return c
+}
+
+// BeginCapture returns a Capture that Step completes. The consumer must not change until then.
+func BeginCapture(s *State) *Capture { return &Capture{source: s, next: s.pending.head} }
+
+// Step records about budget messages, deducts them, and reports whether the Capture is complete.
+func (c *Capture) Step(budget *int) (done bool) {
+	s := c.source
+	part := pendingSet{entries: s.pending.entries[c.next:]}
+	part.entries = part.entries[:min(len(part.entries), max(*budget, 0))]
+	for i := range part.entries {
+		if part.entries[i].phase != gone {
+			part.live++
+		}
+	}
+	c.pending, c.next = part.append(c.pending), c.next+len(part.entries)
+	if *budget -= len(part.entries); c.next < len(s.pending.entries) {
+		return false
+	}
 	p := Progress{Delivered: s.delivered, AckFloor: s.floor}
 	if s.unsent != 0 {
 		// Messages that may not have been sent are delivered again after a restore.
@@ -83,7 +113,9 @@ func (s *State) Capture() *Capture {
 	if s.unsent == 0 && s.cursor != s.delivered.Stream+1 {
 		p.Selected, p.Next = s.skip.all(nil), s.cursor
 	}
-	return &Capture{progress: p, pending: s.pending.append(nil), exhausted: s.exhausted.seqs.Clone(), rules: s.rules}
+	*budget -= len(p.Selected)
+	c.progress, c.exhausted, c.rules, c.source = p, s.exhausted.seqs.Clone(), s.rules, nil
+	return true
 }
 
 // Resume gives a new consumer the Progress from an archive. That is untrusted: inconsistent values are dropped or clamped, erring towards

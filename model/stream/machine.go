@@ -155,6 +155,9 @@ func (m *Machine) setConfig(config *jsapi.StreamConfig, version uint64) error {
 func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(index == m.applied+1, "applied index follows the one before", index, m.applied)
 	assert.True(m.loader == nil, "no section waits for Restored", index)
+	for m.consumers.Capturing() { // not every entry can wait
+		m.consumers.Capture().Step()
+	}
 	m.applied = index
 	m.dirty.Add(section.Head)
 	if len(entry) > 0 {

@@ -26,6 +26,14 @@ func (m *Machine) PrepareFilters(filters []string) (step func(budget int) bool, 
 	return func(budget int) bool { return v.Fill(min(budget, max(m.index.Slice, sliceMin))) }, func() { views.Release(v) }
 }
 
+// CaptureConsumers records the consumers as they are now, and does the first slice of that. Until the result is complete, PrepareEntry makes
+// entries wait, and Work helps.
+func (m *Machine) CaptureConsumers() *consumers.Captures {
+	c := m.consumers.Capture()
+	c.Step()
+	return c
+}
+
 // preparation is the work that precedes the next log entry.
 type preparation struct {
 	begun bool
@@ -71,7 +79,7 @@ func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
 
 // PrepareEntry reports whether the next log entry can be applied quickly. If not, calls of Work make it so. Apply releases the results.
 func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
-	if m.sliceSpent() {
+	if m.sliceSpent() || m.consumers.Capturing() {
 		return false
 	}
 	if p := &m.prepared; !p.begun && m.large() {
@@ -173,15 +181,18 @@ const sliceMin = 2
 
 // HasWork reports whether Work should be called.
 func (m *Machine) HasWork() bool {
-	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.sliceSpent()
+	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.sliceSpent() || m.consumers.Capturing()
 }
 
-// Work does one slice of preparing the next entry, or else of releasing the memory of removed messages.
+// Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages.
 func (m *Machine) Work() {
 	m.consumers.Rest()
-	if m.spent = 0; len(m.prepared.tasks) > 0 {
+	switch m.spent = 0; {
+	case m.consumers.Capturing():
+		m.consumers.Capture().Step()
+	case len(m.prepared.tasks) > 0:
 		m.prepared.run(m.index.Slice)
-	} else {
+	default:
 		m.index.Tidy(m.index.Slice)
 	}
 }

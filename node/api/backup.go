@@ -34,8 +34,10 @@ func (c *call) snapshot(body []byte) {
 			ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
 		}
 		if !request.NoConsumers {
-			for _, state := range s.Consumers() {
-				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: state.Capture()})
+			captures := s.CaptureConsumers()
+			order.Capture = captures.Step
+			for i, state := range s.Consumers() {
+				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: captures.All[i]})
 			}
 		}
 		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/model/stream/consumers"
 	"weir/model/stream/index"
 	"weir/node/api/msgget"
 )
@@ -28,6 +29,8 @@ type Stream interface {
 	SourceSeqs() map[string]uint64
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State
+	// CaptureConsumers starts to record the progress of these consumers.
+	CaptureConsumers() *consumers.Captures
 	// ConsumerByName returns the state of the consumer, nil when there is none.
 	ConsumerByName(name string) *consumer.State
 }

@@ -59,6 +59,7 @@ type Desk struct {
 	receiving []*receiving
 	last      uint64 // the last session
 	tickAt    int64  // the Tick that was asked for; 0: none
+	captureAt int64  // the same for backups whose consumers are still being recorded
 }
 
 // NewDesk returns a Desk without sessions.
@@ -74,8 +75,27 @@ func (d *Desk) arm() {
 	}
 }
 
-// Tick ends the sessions whose client has timed out.
+// captureNanos is the pause between two slices of Backup.Capture.
+const captureNanos = int64(1e6)
+
+// captureLater has a later step continue the backups that have not packed anything yet.
+func (d *Desk) captureLater() {
+	if d.captureAt == 0 {
+		d.captureAt = d.world.Now().Mono + captureNanos
+		d.world.WakeAt(d.captureAt)
+	}
+}
+
+// Tick continues to record the consumers of backups, and ends the sessions whose client has timed out.
 func (d *Desk) Tick() {
+	if d.captureAt != 0 && d.captureAt <= d.world.Now().Mono {
+		d.captureAt = 0
+		for _, s := range slices.Clone(d.sending) {
+			if s.first && s.ack != "" {
+				s.pump()
+			}
+		}
+	}
 	if d.tickAt == 0 || d.tickAt > d.world.Now().Mono {
 		return
 	}

@@ -43,6 +43,8 @@ type Backup struct {
 	State jsapi.StreamState
 	// Consumers are the consumers to include.
 	Consumers []archive.Consumer
+	// Capture, unless it is nil, does one slice of recording their progress, and reports whether that is complete.
+	Capture func() (done bool)
 	// Deliver is the subject to which chunks go.
 	Deliver string
 	// ChunkBytes and WindowBytes are the requested sizes; 0 selects the defaults.
@@ -185,10 +187,14 @@ func (s *sending) pack() {
 		s.fail("500 the stream has moved", errors.New("the stream has moved"))
 		return
 	}
+	if s.order.Capture != nil && !s.order.Capture() {
+		s.desk.captureLater()
+		return
+	}
 	order := &event.Packing{Pin: s.pin, First: s.first, Now: s.desk.world.Now().Wall}
 	if s.first {
 		order.Entries, order.Consumers = archive.AppendStart(nil, &s.order.State, order.Now), s.order.Consumers
-		s.order.Consumers = nil
+		s.order.Consumers, s.order.Capture = nil, nil
 	}
 	taken, more := s.order.View.Take(pieceBytes)
 	order.Locs, order.Messages, order.Last = taken.Locs, taken.Messages, !more

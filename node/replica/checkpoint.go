@@ -48,6 +48,9 @@ func (c *Checkpoints) LastEntryBytes() int { return c.lastBytes }
 // Stage encodes about that many bytes of the next checkpoint ahead, and reports whether Take should follow. It is optional.
 func (c *Checkpoints) Stage(bytes int) (done bool) { return c.staging.step(c.applier.machine, bytes) }
 
+// Closing reports whether Stage is in its last pass. Whatever entries change from then on, Take has to encode in one piece.
+func (c *Checkpoints) Closing() bool { return c.staging.inLastPass() }
+
 // Renew makes the next Take return the whole state. ids are all sections of the machine.
 func (c *Checkpoints) Renew(ids []uint64) {
 	c.applier.machine.MarkDirty(ids)

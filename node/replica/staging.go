@@ -19,7 +19,7 @@ const (
 )
 
 // staging encodes the sections of a checkpoint in slices, while the machine keeps applying entries. A section that changes after it was
-// encoded is dirty again, so a later pass replaces it.
+// encoded is dirty again, so a later pass replaces it. If the owner holds entries back during the last pass, nothing is left for finish.
 type staging struct {
 	left    []uint64          // sections of the current pass that have yet to be encoded
 	encoded map[uint64][]byte // nil for a deleted section
@@ -35,6 +35,9 @@ func (s *staging) step(machine Sections, bytes int) (done bool) {
 	}
 	return false
 }
+
+// inLastPass reports whether the last pass has begun and is not complete.
+func (s *staging) inLastPass() bool { return s.passes >= stagingPassesMax && len(s.left) > 0 }
 
 // beginPass takes over the machine's dirty sections and reports whether any section has to be encoded.
 func (s *staging) beginPass(machine Sections) bool {

@@ -33,6 +33,7 @@ type Slicer struct {
 	Config
 	queue   []ident.Group // without duplicates, in the order of their turns
 	staging bool          // this step has left a checkpoint unfinished
+	closing ident.Group   // the stream whose entries wait for the end of that checkpoint, or 0
 }
 
 func (s *Slicer) budget() int { return cmp.Or(s.Budget, stream.SliceDefault) }
@@ -44,9 +45,9 @@ func (s *Slicer) Note(group ident.Group, m *stream.Machine, x *msgstore.Index) {
 	}
 }
 
-// Prepares reports whether a stream's next entry must wait for preparation, and queues the stream if so.
+// Prepares reports whether a stream's next entry must wait for preparation or for a checkpoint, and queues the stream if so.
 func (s *Slicer) Prepares(group ident.Group, m *stream.Machine, entry []byte) bool {
-	ready := m.PrepareEntry(entry)
+	ready := group != s.closing && m.PrepareEntry(entry)
 	if !ready {
 		s.add(group)
 	}
@@ -61,6 +62,9 @@ func (s *Slicer) add(group ident.Group) {
 
 // Next must be called once per step, before Stage. It dequeues the stream whose turn it is, or returns 0.
 func (s *Slicer) Next() (group ident.Group) {
+	if !s.staging {
+		s.closing = 0 // the checkpoint may have been abandoned
+	}
 	if s.staging = false; len(s.queue) > 0 {
 		group, s.queue = s.queue[0], s.queue[1:]
 	}
@@ -78,11 +82,14 @@ func (s *Slicer) Work(r *replica.Replica, m *stream.Machine, x *msgstore.Index) 
 
 // Stage encodes one slice of a checkpoint, and reports whether the checkpoint should be taken now. x is nil for the catalog.
 func (s *Slicer) Stage(r *replica.Replica, x *msgstore.Index) (done bool) {
-	if x == nil {
+	if s.closing = 0; x == nil {
 		s.staging = !r.Checkpoints.Stage(catalogSliceBytes)
 		return !s.staging
 	}
 	s.staging = !x.StageState(s.budget()) || !r.Checkpoints.Stage(bytesPerVisit*s.budget())
+	if r.Checkpoints.Closing() {
+		s.closing = r.Group() // one message can change all consumers, and there may be many large ones
+	}
 	return !s.staging
 }
 

@@ -66,6 +66,7 @@ type Set struct {
 	deadLettering []*member
 	deadlines     deadlines
 	expected      expectation
+	capturing     *Captures // nil unless they are incomplete
 	// acking is the number of members whose ack policy is not "none".
 	acking int
 	// lastID is the last consumer ID assigned. IDs are never reused.
