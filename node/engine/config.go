@@ -82,8 +82,9 @@ type Config struct {
 	// Rest, if not nil, returns how many nanoseconds long requests of an account have to wait because of these measurements. Like the
 	// clock it is an input from the real world; the simulator leaves it out.
 	Rest func(account string) int64
-	// Process adds process information to system account responses. It may be nil.
-	Process view.Process
+	// Delegate, if not nil, takes the monitoring requests on $SYS, and reports false if too many are waiting. The answers come back as
+	// event.Answer. Without it the engine answers at once, with what it knows itself, and does not broadcast statistics.
+	Delegate func(view.Query) bool
 	// Server is the identity of the data directory; not 0 with JetStream.
 	Server ident.Server
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see groups.Config. A standalone server refuses to start then.

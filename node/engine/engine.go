@@ -9,6 +9,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 
 	"weir/node/api"
@@ -63,7 +64,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	e := &Engine{config: config, started: now.Wall}
 	e.wire(now)
 	e.openAccounts()
-	if config.Process != nil {
+	if config.Delegate != nil {
 		e.step.Timers.Set(now.Mono+1e9, timers.Statistics, 0)
 	}
 	if !config.JetStream.Enabled {
@@ -92,11 +93,8 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.view.TellEnd("LAMEDUCK")
 		e.broker.Step(in)
 	case event.Answer:
-		body := in.Frames
-		if in.N != 0 {
-			body = e.view.Sign(body)
-		}
-		e.tenants.Account(e.config.SystemAccount).Send([]byte(in.Text), nil, body)
+		r := in.Request
+		e.tenants.Account(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
 	case event.Ask:
 		if a := e.broker.Account(in.Request.Account); a != nil { // a reload may have removed the account
 			a.Ask(in.Request)

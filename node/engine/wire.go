@@ -117,7 +117,7 @@ func (s server) Self() view.Self {
 			Features:    monitor.FeatureFlags{AckV2: c.JetStream.ScopedReplies},
 			TLSRequired: info.TLSRequired, TLSVerify: info.TLSVerify, TLSTimeoutNanos: tlsTimeoutNanos,
 		},
-		Process: c.Process, ID: c.Server, Cluster: c.Cluster.Name, Domain: c.JetStream.Domain, Enabled: c.JetStream.Enabled, Tags: c.Cluster.Tags,
+		Delegate: c.Delegate, ID: c.Server, Cluster: c.Cluster.Name, Domain: c.JetStream.Domain, Enabled: c.JetStream.Enabled, Tags: c.Cluster.Tags,
 	}
 }
 

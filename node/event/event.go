@@ -64,8 +64,7 @@ const (
 	PeerDown
 	// Reloaded applies a configuration reload: Reload. Clients that are no longer authorized are closed.
 	Reloaded
-	// Answer publishes Frames to the subject Text of the system account. When N is not 0, Frames are the fields of a JSON object to which
-	// a description of the server is added.
+	// Answer publishes the body of Request, in the system account if it names none.
 	Answer
 	// Ask publishes Request.
 	Ask
@@ -103,7 +102,7 @@ type Input struct {
 	Reload *Reload
 	// Text is a remote address, "host:port".
 	Text string
-	// Request is a request from the host to clients or other servers. The engine does not retain it.
+	// Request is a message from the host to clients or other servers. The engine does not retain it.
 	Request *Request
 	// Failure is why the parser refused the bytes.
 	Failure wire.Failure

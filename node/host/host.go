@@ -27,6 +27,7 @@ import (
 	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/node/host/remotes"
+	"weir/node/monitor"
 	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
@@ -50,6 +51,9 @@ type Options struct {
 	LeafNodes *LeafNodes
 	// Claims, if not nil, answers system requests about account JWTs and the process. Each call has its own goroutine.
 	Claims func(event.Claims)
+	// Monitor, if not nil, is the source for monitoring requests on $SYS, which are then answered outside of the lock. It should take its
+	// snapshots with Host.Snapshot.
+	Monitor monitor.Source
 	// FindAccount, if not nil, resolves the account in a client's JWT and loads it. It may take seconds and is called concurrently.
 	FindAccount func(account string)
 	// Callout signs auth callout requests; nil disables them.
@@ -98,6 +102,7 @@ type Host struct {
 	authSlots *authSlots
 	lookups   *authSlots // limits concurrent account lookups
 	requests  requests
+	queries   queries
 	turns     turns
 
 	log    worker       // write-ahead log
@@ -121,6 +126,7 @@ func New(options Options) (*Host, error) {
 		options:   options,
 		started:   time.Now(),
 		conns:     map[ident.Conn]*connection{},
+		queries:   queries{},
 		quit:      make(chan struct{}),
 		authSlots: newAuthSlots(authSlotsMax()),
 		lookups:   newAuthSlots(lookupsMax),
@@ -147,6 +153,9 @@ func New(options Options) (*Host, error) {
 		return nil, errors.Join(err, h.closeListeners())
 	}
 	h.measureAccounts(&h.options.Node.Engine)
+	if options.Monitor != nil {
+		h.options.Node.Engine.Delegate = h.takeQuery
+	}
 	env := node.Env{Clock: (*clock)(h), Network: (*network)(h), Worker: (*submitter)(h), Disk: options.Disk, Log: h.logLine, Claims: h.takeClaims}
 	if err := h.openNode(env); err != nil {
 		h.mesh.Stop()

@@ -7,7 +7,7 @@ import (
 	"weir/node/monitor"
 )
 
-// Measure adds queue lengths and sync times to a snapshot. It does not take the engine lock, so the engine may call it.
+// Measure adds queue lengths and sync times to a snapshot.
 func (h *Host) Measure(s *monitor.Snapshot) {
 	s.Queues = append(s.Queues, h.log.measure("Writes of the log"), h.store.measure("Operations of the storage"))
 	h.log.mu.Lock()

@@ -37,16 +37,6 @@ type Change struct {
 	Trace TraceOptions
 }
 
-// Answer publishes an answer in the system account.
-func (h *Host) Answer(to string, body []byte) {
-	h.step(event.Input{Kind: event.Answer, Text: to, Frames: body})
-}
-
-// AnswerSigned publishes a JSON object with a description of this server and one more field.
-func (h *Host) AnswerSigned(to, name string, value []byte) {
-	h.step(event.Input{Kind: event.Answer, Text: to, Frames: append([]byte(`"`+name+`":`), value...), N: 1})
-}
-
 // Reload applies a change. When it returns, clients that are no longer authorized have been sent an error.
 func (h *Host) Reload(change Change) {
 	if users := change.Clients.Users; users != nil {

@@ -215,6 +215,7 @@ func Seconds(nanos int64) json.Number {
 
 var errStopSort = errors.New("sort by stop only valid on closed connections")
 var errSubjectAlone = errors.New("filter by subject only valid with account filtering")
+var errLongFilter = errors.New("filter by subject is too long")
 var errReasonSort = errors.New("sort by reason only valid on closed connections")
 
 // root returns the HTML index of the endpoints.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/jsapi"
 	"weir/spec/assert"
 )
 
@@ -33,9 +34,34 @@ type Reply struct {
 	Fault string
 }
 
+// Fields returns the members of the JSON object that answers the question, apart from the description of the server; see Signed.
+func (r *Reply) Fields(q *Question) []byte {
+	switch {
+	case r.Code != 0:
+		fields := jsapi.AppendJSON([]byte(`"error":`), &jsapi.Error{Code: r.Code, Description: r.Error})
+		if r.Data == nil {
+			return fields
+		}
+		return slices.Concat([]byte(`"data":`), r.Data, []byte(","), fields)
+	case q.What == "STATSZ":
+		return slices.Concat([]byte(`"statsz":`), r.Data)
+	}
+	return slices.Concat([]byte(`"data":`), r.Data)
+}
+
+// Signed returns a JSON object with the description of a server and further members. An encoder would scan them again, which takes
+// several times as long as encoding them did.
+func Signed(server, fields []byte) []byte {
+	return slices.Concat([]byte(`{"server":`), server, []byte(","), fields, []byte("}"))
+}
+
+// Busy is the reply to a question that cannot be queued.
+func Busy() Reply { return Reply{Code: codeBusy, Error: "too many monitoring requests are waiting"} }
+
 // The codes of errors in replies.
 const (
 	codeBadBody = 400
+	codeBusy    = 429
 	codeFailed  = 500
 )
 

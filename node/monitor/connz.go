@@ -171,6 +171,9 @@ func (r *request) connz() (*connz, error) {
 	if filter != "" && q.account == "" {
 		return nil, errSubjectAlone
 	}
+	if len(filter) > FilterBytesMax {
+		return nil, errLongFilter
+	}
 	selection := &Selection{
 		Subject: filter, Account: q.account, User: q.user, ID: q.cid, Nothing: q.mqtt != "", Offset: q.offset, Limit: q.limit, sort: q.sort,
 	}

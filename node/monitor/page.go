@@ -19,6 +19,9 @@ const (
 	TextBytesMax = 1 << 20
 )
 
+// FilterBytesMax bounds the subject by which connections are filtered. It is compared with every subscription of an account.
+const FilterBytesMax = 4096
+
 // Selection filters, sorts and pages connections, so that only one page has to be described in full. The source passes every connection to
 // Consider, in any order, and then describes those that Chosen returns.
 type Selection struct {

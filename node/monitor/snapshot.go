@@ -40,6 +40,16 @@ type Want struct {
 	UnhealthyOnly bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
+	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.
+	Pacer Pacer
+}
+
+// Pacer shares the engine between the collection of a snapshot and the server's other work.
+type Pacer interface {
+	// Yield lets the engine run if it has waited for long enough, and reports whether it did.
+	Yield() bool
+	// Aside lets the engine run during work, which must not touch it.
+	Aside(work func())
 }
 
 // Server describes the configuration and the process. Times and durations are in nanoseconds, sizes in bytes.

@@ -12,23 +12,29 @@ import (
 	"weir/spec/ident"
 )
 
-// The engine is blocked while connections are listed, and there may be tens of thousands. Only those on the requested page are described in
-// full.
+// There may be tens of thousands of connections. Only those on the requested page are described in full.
 
-// sessions returns all connections in the order of their ids.
-func (v *View) sessions() (all []*session.Session) {
-	v.world.EachSession(func(s *session.Session) {
+// eachClient visits the connections other than links, in the order of their ids.
+func (v *survey) eachClient(visit func(*session.Session)) {
+	var ids []ident.Conn
+	v.eachSession(func(s *session.Session) {
 		if !s.Way().Leaf() {
-			all = append(all, s)
+			ids = append(ids, s.ID())
 		}
 	})
-	slices.SortFunc(all, func(a, b *session.Session) int { return cmp.Compare(a.ID(), b.ID()) })
-	return all
+	v.aside(func() { slices.Sort(ids) })
+	for _, id := range ids {
+		if s := v.world.Session(id); s != nil {
+			visit(s)
+			v.yield()
+		}
+	}
 }
 
 // links describes the connections to leaf nodes and hubs.
-func (v *View) links(want monitor.Want) (links []monitor.Connection) {
-	v.world.EachSession(func(s *session.Session) { // sorted below
+func (v *survey) links() (links []monitor.Connection) {
+	want := &v.want
+	v.eachSession(func(s *session.Session) { // sorted below
 		if !s.Way().Leaf() || !s.Connected() || want.Account != "" && want.Account != s.Identity().Account {
 			return
 		}
@@ -38,26 +44,30 @@ func (v *View) links(want monitor.Want) (links []monitor.Connection) {
 		shown.WebSocket = s.Way() == auth.LeafWebSocket
 		links = append(links, shown)
 	})
-	slices.SortFunc(links, func(a, b monitor.Connection) int { return cmp.Compare(a.ID, b.ID) })
+	v.aside(func() { slices.SortFunc(links, func(a, b monitor.Connection) int { return cmp.Compare(a.ID, b.ID) }) })
 	left, subjects := monitor.SubscriptionsMax, monitor.TextBytesMax
 	for i := 0; i < len(links) && want.Subscriptions; i++ {
-		subs := v.world.Session(links[i].ID).Subs()
-		links[i].List = showSubs(fitting(subs[:min(len(subs), left)], &subjects))
-		left -= len(links[i].List)
+		if s := v.world.Session(links[i].ID); s != nil {
+			subs := s.Subs()
+			links[i].List = showSubs(fitting(subs[:min(len(subs), left)], &subjects))
+			left -= len(links[i].List)
+			v.yield()
+		}
 	}
 	return links
 }
 
 // all describes all connections. It is for tests.
-func (v *View) all(s *monitor.Snapshot, want monitor.Want) {
+func (v *survey) all(s *monitor.Snapshot) {
+	want := v.want
 	if want.Connections {
-		for _, c := range v.sessions() {
+		v.eachClient(func(c *session.Session) {
 			shown := showConnection(c)
 			if want.Subscriptions {
 				shown.List = showSubs(c.Subs())
 			}
 			s.Connections = append(s.Connections, shown)
-		}
+		})
 	}
 	if want.Closed {
 		for _, c := range v.closed.last(want) {
@@ -68,13 +78,14 @@ func (v *View) all(s *monitor.Snapshot, want monitor.Want) {
 }
 
 // selected describes the connections on the page of a selection.
-func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
+func (v *survey) selected(now int64) []monitor.Connection {
 	const open = -1
+	want := v.want
 	want.Select.Begin(now)
 	if want.Connections {
 		var c monitor.Connection
-		v.world.EachSession(func(s *session.Session) { // the selection sorts
-			if s.Way().Leaf() && !s.Connected() || !listens(s, want.Select) {
+		v.eachSession(func(s *session.Session) { // the selection sorts
+			if s.Way().Leaf() && !s.Connected() || !v.listens(s) {
 				return
 			}
 			summarize(s, &c)
@@ -88,16 +99,22 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 			want.Select.Consider(&closed[i].Connection, i)
 		}
 	}
+	var all []monitor.Candidate
 	var page []monitor.Connection
+	v.aside(func() {
+		all = want.Select.Chosen()
+		page = slices.Grow(page, len(all))
+	})
 	left, names, subjects := monitor.SubscriptionsMax, monitor.TextBytesMax, monitor.TextBytesMax
-	for _, chosen := range want.Select.Chosen() {
+	for _, chosen := range all {
 		var shown monitor.Connection
 		var subs []*route.Sub
-		if chosen.At == open {
-			s := v.world.Session(chosen.ID)
+		if chosen.At != open {
+			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
+		} else if s := v.world.Session(chosen.ID); s != nil {
 			shown, subs = showConnection(s), s.Subs()
 		} else {
-			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
+			continue
 		}
 		if !namesFit(&shown, &names) {
 			shown.Name, shown.Lang, shown.Version, shown.Tags = "", "", "", nil
@@ -110,6 +127,7 @@ func (v *View) selected(want monitor.Want, now int64) []monitor.Connection {
 			left -= len(shown.List)
 		}
 		page = append(page, shown)
+		v.yield()
 	}
 	return page
 }
@@ -151,25 +169,39 @@ func fitting(subs []*route.Sub, left *int) []*route.Sub {
 	return subs
 }
 
+// subsAtOnce is how many subscriptions are examined between two yields.
+const subsAtOnce = 256
+
 // listens reports whether the client has a subscription that the selection asks for.
-func listens(s *session.Session, selected *monitor.Selection) bool {
+func (v *survey) listens(s *session.Session) bool {
+	selected := v.want.Select
 	if selected.Subject == "" {
 		return true
 	}
-	return selected.Account == s.Identity().Account && slices.ContainsFunc(s.Subs(), func(sub *route.Sub) bool {
-		return subject.Overlaps(sub.Pattern, selected.Subject)
-	})
+	if selected.Account != s.Identity().Account {
+		return false
+	}
+	// From the end, because the last subscription takes the place of one that is removed.
+	for i := len(s.Subs()) - 1; i >= 0; i = min(i, len(s.Subs())) - 1 {
+		if subject.Overlaps(s.Subs()[i].Pattern, selected.Subject) {
+			return true
+		}
+		if i%subsAtOnce == subsAtOnce-1 && v.yield() && v.world.Session(s.ID()) == nil {
+			return false
+		}
+	}
+	return false
 }
 
 // subscriptions describes the subscriptions of clients that are on the page.
-func (v *View) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connection) {
+func (v *survey) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connection) {
 	if p.Test != "" {
 		return v.matching(p)
 	}
 	left := monitor.TextBytesMax
-	for _, s := range v.sessions() {
+	v.eachClient(func(s *session.Session) {
 		if p.Account != "" && p.Account != s.Identity().Account {
-			continue
+			return
 		}
 		subs := s.Subs()
 		from := min(max(p.Offset-p.Total, 0), len(subs))
@@ -179,33 +211,54 @@ func (v *View) subscriptions(p *monitor.SubscriptionPage) (page []monitor.Connec
 			page = append(page, showHolder(s, fitting(subs[from:to], &left)))
 			p.Cut = left < 0
 		}
-	}
+	})
 	return page
 }
 
-// matching is like subscriptions, filtered by subject through the accounts' tables.
-func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection) {
-	var matching []*route.Sub
-	add := func(subs []*route.Sub) {
-		for _, sub := range subs {
-			if sub.Conn != 0 {
-				matching = append(matching, sub)
-			}
-		}
-	}
+// match is a subscription with its place in the list, which can be compared while the engine runs.
+type match struct {
+	conn ident.Conn
+	slot int
+	sub  *route.Sub
+}
+
+// matches returns the subscriptions of clients that receive the subject of a page.
+func (v *survey) matches(p *monitor.SubscriptionPage) (matches []match) {
 	for _, a := range v.world.Accounts() {
 		if p.Account != "" && p.Account != a.Name {
 			continue
 		}
 		found := a.Routes.Match([]byte(p.Test))
-		add(found.Plain)
+		subs := slices.Clone(found.Plain) // the table reuses its result
 		for i := range found.Groups {
-			add(found.Groups[i].Members)
+			subs = append(subs, found.Groups[i].Members...)
+		}
+		if len(subs) > subsAtOnce {
+			v.aside(func() { matches = slices.Grow(matches, len(subs)) })
+		}
+		for i, sub := range subs {
+			if sub.Conn != 0 {
+				matches = append(matches, match{sub.Conn, int(sub.Slot), sub})
+			}
+			if i%subsAtOnce == 0 {
+				v.yield()
+			}
 		}
 	}
-	p.Total = len(matching)
-	shown := monitor.Page(matching, p.Offset, p.Limit, func(a, b *route.Sub) int {
-		return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.Slot, b.Slot))
+	return matches
+}
+
+// matching is like subscriptions, filtered by subject through the accounts' tables.
+func (v *survey) matching(p *monitor.SubscriptionPage) (page []monitor.Connection) {
+	matches := v.matches(p)
+	p.Total = len(matches)
+	var shown []*route.Sub
+	v.aside(func() {
+		for _, m := range monitor.Page(matches, p.Offset, p.Limit, func(a, b match) int {
+			return cmp.Or(cmp.Compare(a.conn, b.conn), cmp.Compare(a.slot, b.slot))
+		}) {
+			shown = append(shown, m.sub)
+		}
 	})
 	left := monitor.TextBytesMax
 	shown = fitting(shown, &left)
@@ -215,8 +268,11 @@ func (v *View) matching(p *monitor.SubscriptionPage) (page []monitor.Connection)
 		if n < 0 {
 			n = len(shown)
 		}
-		page = append(page, showHolder(v.world.Session(shown[0].Conn), shown[:n]))
+		if s := v.world.Session(shown[0].Conn); s != nil {
+			page = append(page, showHolder(s, shown[:n]))
+		}
 		shown = shown[n:]
+		v.yield()
 	}
 	return page
 }
@@ -258,7 +314,7 @@ func showConnection(s *session.Session) monitor.Connection {
 }
 
 func showSubs(subs []*route.Sub) []monitor.Subscription {
-	var list []monitor.Subscription
+	list := slices.Grow([]monitor.Subscription(nil), len(subs))
 	for _, sub := range subs {
 		list = append(list, monitor.Subscription{
 			Subject: sub.Pattern, Queue: sub.Queue, SID: string(sub.Sid), Msgs: sub.Delivered, Max: sub.Max,

@@ -1,6 +1,8 @@
 package view
 
 import (
+	"slices"
+
 	"weir/node/monitor"
 	"weir/node/route"
 	"weir/node/session"
@@ -56,7 +58,7 @@ func (c *closedClients) remember(shown closedClient) {
 		for i := range c.list[:old] {
 			c.listed -= len(c.list[i].subs)
 		}
-		c.list = append(c.list[:0], c.list[old:]...)
+		c.list = slices.Clone(c.list[old:]) // not in place: a survey may hold the old list
 		c.bare = max(c.bare-old, 0)
 	}
 	c.list = append(c.list, shown)

@@ -145,11 +145,11 @@ func (v *View) tellActiveAccounts() {
 // TellStatistics tells how the server does.
 func (v *View) TellStatistics() {
 	v.tellActiveAccounts()
-	v.tell("$SYS.SERVER."+v.world.Self().Server.ID+".STATSZ", func() any {
-		question := monitor.Question{What: "STATSZ"}
-		reply, _ := monitor.Ask(question, (*source)(v))
-		return v.envelope(&question, &reply)
-	})
+	self := v.world.Self().Server
+	to := "$SYS.SERVER." + self.ID + ".STATSZ"
+	if at, routes := v.world.System(); routes.HasInterest([]byte(to)) {
+		v.ask(at, Query{Question: monitor.Question{What: "STATSZ"}, ReplyAccount: self.SystemAccount, Reply: to})
+	}
 }
 
 // TellEnd announces that the server enters lame duck mode (LAMEDUCK) or shuts down (SHUTDOWN).

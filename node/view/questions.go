@@ -2,10 +2,8 @@ package view
 
 import (
 	"encoding/json"
-	"slices"
 	"strings"
 
-	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/route"
@@ -79,7 +77,8 @@ func (q *questions) Deliver(sub *route.Sub, m *route.Message) bool {
 	if subject == pingSubject {
 		question.What = "STATSZ"
 	}
-	if account := v.world.Accounts()[sub.Handler].Name; account != self.Server.SystemAccount {
+	account := v.world.Accounts()[sub.Handler].Name
+	if account != self.Server.SystemAccount {
 		question.Account = account
 	} else if rest, ok := strings.CutPrefix(subject, accountPrefix); ok {
 		if of := rest[:strings.LastIndexByte(rest, '.')]; of != "PING" {
@@ -92,42 +91,24 @@ func (q *questions) Deliver(sub *route.Sub, m *route.Message) bool {
 		}
 		return true
 	}
-	if reply, meant := monitor.Ask(question, (*source)(v)); meant {
-		if reply.Fault != "" {
-			v.world.Log(event.Error, reply.Fault)
-		}
-		if reply.Code == 0 && question.What != "STATSZ" {
-			// The encoder would scan the data again, which takes several times as long as encoding it did.
-			v.world.Publish(sub.Handler, m.Reply, v.Sign(slices.Concat([]byte(`"data":`), reply.Data)))
-		} else {
-			v.publish(sub.Handler, m.Reply, v.envelope(&question, &reply))
-		}
-	}
+	v.ask(sub.Handler, Query{Question: question, ReplyAccount: account, Reply: string(m.Reply)})
 	return true
 }
 
-// envelope puts the answer to a question into the document that clients get.
-func (v *View) envelope(q *monitor.Question, r *monitor.Reply) any {
-	if q.What == "STATSZ" && r.Code == 0 {
-		return &struct {
-			Server serverInfo      `json:"server"`
-			Stats  json.RawMessage `json:"statsz"`
-		}{v.signature(), r.Data}
+// ask has a query answered, in the account with the given place in World.Accounts.
+func (v *View) ask(account uint64, q Query) {
+	reply, answered := monitor.Busy(), false
+	if delegate := v.world.Self().Delegate; delegate != nil {
+		answered = !delegate(q)
+	} else {
+		reply, answered = monitor.Ask(q.Question, (*source)(v))
 	}
-	var failed *jsapi.Error
-	if r.Code != 0 {
-		failed = &jsapi.Error{Code: r.Code, Description: r.Error}
+	if reply.Fault != "" {
+		v.world.Log(event.Error, reply.Fault)
 	}
-	return &struct {
-		Server serverInfo      `json:"server"`
-		Data   json.RawMessage `json:"data,omitempty"`
-		Error  *jsapi.Error    `json:"error,omitempty"`
-	}{v.signature(), r.Data, failed}
-}
-
-// Sign returns a JSON object with the fields, and a description of this server as "server".
-func (v *View) Sign(fields []byte) []byte {
-	return slices.Concat([]byte(`{"server":`), v.ServerInfo(), []byte(","), fields, []byte("}"))
+	if answered {
+		v.world.Publish(account, []byte(q.Reply), monitor.Signed(v.ServerInfo(), reply.Fields(&q.Question)))
+	}
 }
 
 // ServerInfo returns the JSON description of this server that its events and responses carry.
@@ -148,19 +129,9 @@ func (v *View) publish(account uint64, to []byte, document any) {
 type source View
 
 // Server implements monitor.Source.
-func (s *source) Server() monitor.Server {
-	self := s.world.Self()
-	if self.Process != nil {
-		return self.Process.Server()
-	}
-	return self.Server
-}
+func (s *source) Server() monitor.Server { return s.world.Self().Server }
 
 // Snapshot implements monitor.Source.
 func (s *source) Snapshot(want monitor.Want) monitor.Snapshot {
-	shown := (*View)(s).Snapshot(s.world.Now(), want)
-	if p := s.world.Self().Process; p != nil {
-		p.Complete(&shown)
-	}
-	return shown
+	return (*View)(s).Snapshot(s.world.Now(), want)
 }

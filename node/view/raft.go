@@ -14,7 +14,7 @@ func (v *View) Committed(nanos int64) { v.commits.Add(nanos) }
 
 // raftGroups describes the Raft groups of an account, or the catalog's, which belongs to the system account. A server on its own
 // has none.
-func (v *View) raftGroups(account string) (shown []monitor.RaftGroup) {
+func (v *survey) raftGroups(account string) (shown []monitor.RaftGroup) {
 	self := v.world.Self()
 	if self.Cluster == "" || v.world.JetStream() == nil {
 		return nil
@@ -37,9 +37,7 @@ func (v *View) raftGroups(account string) (shown []monitor.RaftGroup) {
 		add(meta.Group, nil)
 		return shown
 	}
-	for _, entry := range v.world.Catalog().Streams(account) {
-		add(entry.Group, entry)
-	}
+	v.eachStream(account, func(entry *meta.Stream) { add(entry.Group, entry) })
 	return shown
 }
 

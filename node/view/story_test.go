@@ -9,7 +9,6 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/model/jsapi"
-	"weir/node/monitor"
 	"weir/node/route"
 	"weir/spec/ident"
 )
@@ -99,7 +98,7 @@ func showMembers(c *jsapi.ClusterInfo) string {
 }
 
 func health(v *View, stream string) string {
-	shown, _ := v.Streams("A", "", 10, monitor.Want{Streams: true})
+	shown := v.Streams("A")
 	for i := range shown {
 		if s := &shown[i]; s.Info.Config.Name == stream {
 			var all []string

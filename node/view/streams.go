@@ -1,10 +1,6 @@
 package view
 
 import (
-	"cmp"
-	"math"
-	"slices"
-
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/api"
@@ -13,30 +9,30 @@ import (
 )
 
 // jetStream describes what is stored.
-func (v *View) jetStream(j *JetStream, accounts []Account, want monitor.Want) *monitor.JetStream {
+func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream {
 	total := v.world.Requests("")
 	shown := j.Configured
 	shown.APITotal, shown.APIErrors, shown.APILevel = total.Total, total.Errors, jsapi.APILevel
 	shown.Failure, shown.Recovering = j.trouble(), j.Recovering
-	if !want.Usage && !want.Streams {
+	if !v.want.Usage && !v.want.Streams {
 		return &shown
 	}
-	catalog := v.world.Catalog()
 	for i := range accounts {
 		a := &accounts[i]
 		if a.Limits == nil {
 			continue
 		}
-		account := v.account(a, &shown, want)
+		account := v.account(a, &shown)
 		shown.Memory += account.Memory
 		shown.Storage += account.Storage
-		memory, storage := catalog.Reserved(a.Name)
+		memory, storage := v.world.Catalog().Reserved(a.Name)
 		shown.ReservedMemory += memory
 		shown.ReservedStorage += storage
 		shown.Accounts = append(shown.Accounts, account)
+		v.yield()
 	}
 	if self := v.world.Self(); self.Cluster != "" {
-		here := catalog.Load(self.ID)
+		here := v.world.Catalog().Load(self.ID)
 		shown.ReservedMemory, shown.ReservedStorage = uint64(here.Memory), uint64(here.Store)
 		if v.world.Group(meta.Group).Replica != nil {
 			shown.HAAssets++ // the catalog
@@ -46,60 +42,62 @@ func (v *View) jetStream(j *JetStream, accounts []Account, want monitor.Want) *m
 }
 
 // account describes the streams of an account and adds them to the totals.
-func (v *View) account(a *Account, shown *monitor.JetStream, want monitor.Want) monitor.Account {
+func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
 	requests := v.world.Requests(a.Name)
 	account := monitor.Account{
 		Name: a.Name, ReservedMemory: a.Limits.Account.MaxMemory, ReservedStorage: a.Limits.Account.MaxStore,
 		APITotal: requests.Total, APIErrors: requests.Errors,
 	}
-	for _, entry := range v.world.Catalog().Streams(a.Name) {
+	v.eachStream(a.Name, func(entry *meta.Stream) {
 		g := v.world.Group(entry.Group)
 		if g == nil {
 			shown.Recovering++
-			continue
+			return
 		}
 		if g.Replica == nil && g.Damaged == nil {
-			continue // it is on other servers
+			return // it is on other servers
 		}
 		shown.Streams++
 		if g.Damaged == nil {
 			v.addUsage(g, shown, &account)
 		}
-	}
-	if want.Streams && (want.Account == "" || want.Account == a.Name) {
-		account.Streams, _ = v.Streams(a.Name, "", math.MaxInt, want)
+	})
+	if v.want.Streams && (v.want.Account == "" || v.want.Account == a.Name) {
+		account.Streams = v.streams(a.Name)
 	}
 	return account
 }
 
-// Streams describes the local streams among the next most streams of an account whose names sort after the given one. last is the cursor
-// for the next call, or "" at the end.
-func (v *View) Streams(account, after string, most int, want monitor.Want) (shown []monitor.Stream, last string) {
-	entries := v.world.Catalog().Streams(account)
-	from, found := slices.BinarySearchFunc(entries, after, func(s *meta.Stream, name string) int { return cmp.Compare(s.Name, name) })
-	if found {
-		from++
-	}
-	entries = entries[from:]
-	if len(entries) > most {
-		entries = entries[:most]
-		last = entries[most-1].Name
-	}
-	for _, entry := range entries {
+// Streams describes the streams of an account that have a replica here.
+func (v *View) Streams(account string) []monitor.Stream { return (&survey{View: v}).streams(account) }
+
+func (v *survey) streams(account string) []monitor.Stream {
+	var shown []*monitor.Stream // the descriptions are large, so growing a list of them would take long
+	v.eachStream(account, func(entry *meta.Stream) {
 		g := v.world.Group(entry.Group)
 		switch {
 		case g == nil || g.Replica == nil && g.Damaged == nil: // not recovered yet, or on other servers
 		case g.Damaged != nil:
-			shown = append(shown, monitor.Stream{
+			shown = append(shown, &monitor.Stream{
 				Info: jsapi.StreamInfo{Config: *entry.Config, Created: jsapi.Time(entry.Created)}, Failure: v.notServed(g),
 			})
 		default:
-			if s, ok := v.stream(g, want); ok {
+			if s := v.stream(g); s != nil {
 				shown = append(shown, s)
 			}
 		}
+	})
+	if len(shown) == 0 {
+		return nil
 	}
-	return shown, last
+	var list []monitor.Stream
+	v.aside(func() {
+		list = make([]monitor.Stream, len(shown))
+		for i, s := range shown {
+			list[i] = *s
+		}
+	})
+	return list
 }
 
 // addUsage adds a stream to the totals.
@@ -124,32 +122,50 @@ func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Acc
 	}
 }
 
-// stream describes a served stream. ok is false if want selects only unhealthy streams and this one is healthy.
-func (v *View) stream(g *Group, want monitor.Want) (s monitor.Stream, ok bool) {
-	s = monitor.Stream{Led: g.Leads, Damage: g.damage(), Unsaved: g.unsaved()}
+// stream describes a served stream. It returns nil for a healthy one if only the others are wanted.
+func (v *survey) stream(g *Group) *monitor.Stream {
+	id, damage, unsaved, behind := ident.Group(g.id()), g.damage(), g.unsaved(), ""
 	clustered := v.world.Self().Cluster != ""
 	if clustered {
-		s.Behind, s.RaftGroup = v.behind(g), groupName(g.id(), g.Entry)
+		behind = v.behind(g)
 	}
-	if want.UnhealthyOnly && s.Damage == "" && s.Unsaved == "" && s.Behind == "" {
-		return s, false
+	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && behind == "" {
+		return nil
 	}
-	s.Info = jsapi.StreamInfo{
-		Config: *g.Stream.Config(), Created: jsapi.Time(g.Entry.Created), State: g.Stream.State(), TimeStamp: v.now(),
-		Cluster: v.Members(ident.Group(g.id())),
+	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, Behind: behind, Info: jsapi.StreamInfo{
+		Config: *g.Stream.Config(), Created: jsapi.Time(g.Entry.Created), State: g.Stream.State(), TimeStamp: v.now(), Cluster: v.Members(id),
+	}}
+	if clustered {
+		s.RaftGroup = groupName(g.id(), g.Entry)
 	}
-	v.world.Complete(ident.Group(g.id()), &s.Info)
-	if want.Consumers {
-		for _, c := range g.Stream.Consumers() {
-			if info, ok := g.Stream.ConsumerInfo(c.Name()); ok {
-				info.TimeStamp, info.Config = v.now(), c.Config()
-				v.world.CompleteConsumer(ident.Group(g.id()), c.ID(), &info)
-				if clustered {
-					info.Cluster = api.ConsumerMembers(s.Info.Cluster, g.Entry, c.Config())
-				}
-				s.Consumers = append(s.Consumers, info)
+	v.world.Complete(id, &s.Info)
+	if v.want.Consumers {
+		s.Consumers = v.consumers(g, s.Info.Cluster)
+	}
+	return s
+}
+
+// consumers describes the consumers of a served stream with the given members.
+func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.ConsumerInfo {
+	id, all, clustered := ident.Group(g.id()), g.Stream.Consumers(), v.world.Self().Cluster != ""
+	shown := make([]jsapi.ConsumerInfo, 0, len(all))
+	for _, before := range all {
+		if v.yield() {
+			if g = v.world.Group(id); g == nil || g.Replica == nil || g.Damaged != nil {
+				break
 			}
 		}
+		info, ok := g.Stream.ConsumerInfo(before.Name())
+		if !ok {
+			continue
+		}
+		c := g.Stream.ConsumerByName(info.Name)
+		info.TimeStamp, info.Config = v.now(), c.Config()
+		v.world.CompleteConsumer(id, c.ID(), &info)
+		if clustered {
+			info.Cluster = api.ConsumerMembers(members, g.Entry, c.Config())
+		}
+		shown = append(shown, info)
 	}
-	return s, true
+	return shown
 }

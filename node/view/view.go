@@ -24,7 +24,11 @@ func New(world World) *View { return &View{world: world} }
 
 // Snapshot collects the monitoring data selected by want.
 func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
-	s := monitor.Snapshot{NowNanos: now.Wall}
+	return (&survey{View: v, want: want}).snapshot(now)
+}
+
+func (v *survey) snapshot(now event.Time) monitor.Snapshot {
+	s, want := monitor.Snapshot{NowNanos: now.Wall}, &v.want
 	s.Traffic = monitor.Traffic{
 		SlowConsumers: v.closed.slow, StaleConnections: v.closed.stale,
 		TotalConnections: v.closed.opened, OpenConnections: int(v.closed.opened - v.closed.ended),
@@ -39,17 +43,6 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 		s.Traffic.OutMsgs += t.OutMsgs
 		s.Traffic.OutBytes += t.OutBytes
 	}
-	switch {
-	case want.List != nil:
-		s.Connections = v.subscriptions(want.List)
-	case want.Select != nil:
-		s.Connections = v.selected(want, now.Wall)
-	default:
-		v.all(&s, want)
-	}
-	if want.Links {
-		s.Links = v.links(want)
-	}
 	for i := range accounts {
 		table := accounts[i].Routes
 		routes := table.Stats()
@@ -62,8 +55,19 @@ func (v *View) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 		s.Subscriptions.Matches += routes.Matches
 		s.Subscriptions.Hits += routes.Hits
 	}
+	switch {
+	case want.List != nil:
+		s.Connections = v.subscriptions(want.List)
+	case want.Select != nil:
+		s.Connections = v.selected(now.Wall)
+	default:
+		v.all(&s)
+	}
+	if want.Links {
+		s.Links = v.links()
+	}
 	if j := v.world.JetStream(); j != nil {
-		s.JetStream = v.jetStream(j, accounts, want)
+		s.JetStream = v.jetStream(j, accounts)
 	}
 	if c := v.world.Cluster(); c != nil {
 		s.Cluster = v.cluster(c)

@@ -40,7 +40,7 @@ type Clients interface {
 	Routes(account string) (uint64, *route.Table)
 	// Accounts returns all accounts; their places do not change.
 	Accounts() []Account
-	// EachSession calls visit with every open connection, in no order.
+	// EachSession calls visit with every open connection, in no order. The engine may run during visit.
 	EachSession(visit func(*session.Session))
 	// Session returns an open connection, or nil.
 	Session(id ident.Conn) *session.Session
@@ -71,8 +71,8 @@ type Streams interface {
 type Self struct {
 	// Server is the description that clients get when the process has none of its own.
 	Server monitor.Server
-	// Process, when it is not nil, knows more than the engine.
-	Process Process
+	// Delegate, if not nil, has a query answered outside of the engine. It reports false if too many are waiting.
+	Delegate func(Query) bool
 	// ID is the identity of the data directory.
 	ID ident.Server
 	// Cluster is the name of the cluster, "" without one.
@@ -83,12 +83,11 @@ type Self struct {
 	Tags    []string
 }
 
-// Process supplies information about the process that the engine does not have.
-type Process interface {
-	// Server describes the server.
-	Server() monitor.Server
-	// Complete adds to a snapshot what the engine does not know.
-	Complete(*monitor.Snapshot)
+// Query is a monitoring request on $SYS with the address of its answer. Its body is valid only during the call that receives it.
+type Query struct {
+	monitor.Question
+	// ReplyAccount and Reply are the account and the subject in which the answer is published.
+	ReplyAccount, Reply string
 }
 
 // Account is an account with its clients.

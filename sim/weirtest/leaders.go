@@ -1,7 +1,6 @@
 package weirtest
 
 import (
-	"math"
 	"slices"
 
 	"weir/model/meta"
@@ -39,7 +38,7 @@ func (s *server) watch() {
 	}
 	known := s.led
 	s.led = nil
-	streams, _ := e.View().Streams(account, "", math.MaxInt, monitor.Want{})
+	streams := e.View().Streams(account)
 	for i := range streams {
 		if !streams[i].Led {
 			continue

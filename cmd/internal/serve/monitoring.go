@@ -24,8 +24,6 @@ import (
 	"weir/cmd/internal/tlsconfig"
 	"weir/model/jsapi"
 	"weir/node/config"
-	"weir/node/engine"
-	"weir/node/event"
 	"weir/node/exports"
 	"weir/node/host"
 	"weir/node/monitor"
@@ -220,7 +218,7 @@ func (m *monitoring) Server() monitor.Server {
 	return s
 }
 
-// authRequired reports whether any credentials are configured. It runs while the engine waits, so it does not build the users.
+// authRequired reports whether any credentials are configured. It runs for every request, so it does not build the users.
 func authRequired(s *settings) bool {
 	a := &s.Authorization
 	return s.trust != nil || a.Callout != nil || a.User != "" || a.Token != "" || len(a.Users) > 0 ||
@@ -245,44 +243,14 @@ func (m *monitoring) Snapshot(want monitor.Want) monitor.Snapshot {
 	}
 	want.ClosedMax = m.process.MaxClosedClients
 	want.Closed = want.Closed && want.ClosedMax > 0
-	first := want
-	if want.Streams && !want.UnhealthyOnly {
-		first.Streams, first.Usage = false, true
-	}
-	var s monitor.Snapshot
-	h.View(func(e *engine.Engine, now event.Time) { s = e.Snapshot(now, first) })
-	if want.Streams && !first.Streams && s.JetStream != nil {
-		showStreams(h, s.JetStream.Accounts, want)
-	}
-	m.Complete(&s)
+	s := h.Snapshot(want)
+	h.Measure(&s)
+	m.complete(&s)
 	return s
 }
 
-// streamsAtOnce is how many streams are described at a time, since clients are not served meanwhile.
-const streamsAtOnce = 256
-
-// showStreams lists the streams of accounts, some at a time.
-func showStreams(h *host.Host, accounts []monitor.Account, want monitor.Want) {
-	for i := range accounts {
-		a := &accounts[i]
-		if want.Account != "" && want.Account != a.Name {
-			continue
-		}
-		for last, more := "", true; more; more = last != "" {
-			h.View(func(e *engine.Engine, _ event.Time) {
-				var some []monitor.Stream
-				some, last = e.View().Streams(a.Name, last, streamsAtOnce, want)
-				a.Streams = append(a.Streams, some...)
-			})
-		}
-	}
-}
-
-// Complete implements engine.Process.
-func (m *monitoring) Complete(s *monitor.Snapshot) {
-	if h := m.attached(); h != nil {
-		h.Measure(s)
-	}
+// complete adds the configuration that the engine does not know.
+func (m *monitoring) complete(s *monitor.Snapshot) {
 	j := s.JetStream
 	if j == nil {
 		return

@@ -153,7 +153,7 @@ func (p *process) start(caught chan os.Signal) (err error) {
 	if err = p.startProfiler(); err != nil {
 		return errors.Join(err, p.monitor.close())
 	}
-	options.Node.Engine.Process = p.monitor
+	options.Monitor = p.monitor
 	options.Node.Engine.Panicked = func(fault *replica.Fault) {
 		p.log.Error(fmt.Sprintf("A state machine has panicked: %v\n%s", fault, debug.Stack()))
 	}
