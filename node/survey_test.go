@@ -98,3 +98,17 @@ func TestFilterOfConnectionsIsBounded(t *testing.T) {
 		}
 	}
 }
+
+// TestNewStreamDoesNotFailTheHealthCheck asks after every step of a create.
+func TestNewStreamDoesNotFailTheHealthCheck(t *testing.T) {
+	r := newRig(t, nil)
+	r.now.Wall += 1e9
+	r.now.Mono += 1e9
+	r.open(1, `"name":"n"`)
+	r.roundsMax = 2
+	for r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`); len(r.ops) > 0; r.settle() {
+		if a := monitor.Handle("/healthz", nil, source{r}); a.Status != 200 {
+			t.Fatalf("%d %s", a.Status, a.Body)
+		}
+	}
+}

@@ -209,3 +209,39 @@ func TestUptimeHasNoLeadingZeroUnits(t *testing.T) {
 		}
 	}
 }
+
+// altered is a source whose snapshots are changed.
+type altered struct {
+	fixed
+	change func(*Snapshot)
+}
+
+func (a altered) Snapshot(w Want) Snapshot {
+	s := a.fixed.Snapshot(w)
+	a.change(&s)
+	return s
+}
+
+// TestHealthOfANamedStreamIsUnknownWithoutTheCatalog expects neither "ok" nor "not found" from a server that cannot know.
+func TestHealthOfANamedStreamIsUnknownWithoutTheCatalog(t *testing.T) {
+	for _, source := range []Source{
+		altered{fixed{jetStream: true}, func(s *Snapshot) { s.JetStream = &JetStream{Recovering: 1} }},
+		altered{fixed{jetStream: true}, func(s *Snapshot) { s.JetStream.Recovering, s.JetStream.Accounts[0].Streams = 1, nil }},
+		altered{fixed{jetStream: true, clustered: true, leaderless: true}, func(s *Snapshot) { s.JetStream.Accounts[0].Streams = nil }},
+	} {
+		for _, stream := range []string{"", "ORDERS"} {
+			if a := Handle("/healthz", url.Values{"account": {"$G"}, "stream": {stream}}, source); a.Status != statusUnavailable {
+				t.Errorf("stream %q: %d %s", stream, a.Status, a.Body)
+			}
+		}
+	}
+}
+
+func TestLeafNodesAreNotCountedAsClients(t *testing.T) {
+	source := altered{change: func(s *Snapshot) { s.Traffic.OpenConnections, s.Tenants[1].Leafs = 3, 1 }}
+	for _, what := range []string{"VARZ", "STATSZ"} {
+		if reply, _ := Ask(Question{What: what}, source); !strings.Contains(string(reply.Data), `"connections":2,`) {
+			t.Errorf("%s: %s", what, reply.Data)
+		}
+	}
+}

@@ -57,9 +57,9 @@ func (r *request) healthz() Answer {
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoAccount.Error()})
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
-	case !h.serverOnly:
+	case !h.serverOnly && !h.enabledOnly:
 		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
-		if snapshot.JetStream != nil && !h.enabledOnly {
+		if snapshot.JetStream != nil {
 			doc.check(&snapshot, &h)
 		}
 	}
@@ -73,14 +73,18 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	case j.Failure != "":
 		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: "JetStream meta layer write error: " + j.Failure})
 		return
-	case q.account != "":
-		d.checkNamed(j, q)
-		return
 	case s.Cluster != nil && (!d.checkMeta(s.Cluster.Meta) || q.metaOnly):
 		return
 	}
 	if j.Recovering > 0 {
 		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
+	}
+	if q.account != "" {
+		// Only now: without a current catalog, and during recovery, a stream that is not found may well exist.
+		if j.Recovering == 0 {
+			d.checkNamed(j, q)
+		}
+		return
 	}
 	for i := range j.Accounts {
 		for k := range j.Accounts[i].Streams {

@@ -28,12 +28,12 @@ func (r *request) statsz() *statsz {
 	sent, received := volume{n.Traffic.OutMsgs, n.Traffic.OutBytes}, volume{n.Traffic.InMsgs, n.Traffic.InBytes}
 	doc := &statsz{
 		Start: jsapi.Time(s.StartNanos), Mem: s.MemoryBytes, Cores: s.Cores, CPU: s.CPU,
-		Connections: n.Traffic.OpenConnections, TotalConnections: n.Traffic.TotalConnections, Subscriptions: n.Subscriptions.Count,
+		Connections: n.Traffic.OpenConnections - n.leafs(), TotalConnections: n.Traffic.TotalConnections, Subscriptions: n.Subscriptions.Count,
 		Sent: sent, SentToClients: sent, Received: received, FromClients: received, SlowConsumers: n.Traffic.SlowConsumers, Routes: s.routeStats(),
 		ActiveServers: n.activeServers(), MaxProcs: s.MaxProcs,
 	}
 	for i := range n.Tenants {
-		if n.Tenants[i].Connections > 0 {
+		if n.Tenants[i].Connections+n.Tenants[i].Leafs > 0 {
 			doc.ActiveAccounts++
 		}
 	}

@@ -201,7 +201,7 @@ func (j *JetStream) stats() jetStreamStats {
 }
 
 func (r *request) varz() *varz {
-	s, n := r.source.Server(), r.source.Snapshot(Want{Links: true, Usage: true})
+	s, n := r.source.Server(), r.source.Snapshot(Want{Usage: true})
 	v := &varz{}
 	v.options = varzOptions{
 		ServerID: s.ID, ServerName: s.Name, Version: s.Version, Proto: 1, GitCommit: s.GitCommit, Go: s.GoVersion,
@@ -219,7 +219,7 @@ func (r *request) varz() *varz {
 	}
 	v.traffic = varzTraffic{
 		Routes: len(s.Routes), Remotes: s.remotes(),
-		Leafnodes: len(n.Links), Connections: n.Traffic.OpenConnections - len(n.Links), TotalConnections: n.Traffic.TotalConnections,
+		Leafnodes: n.leafs(), Connections: n.Traffic.OpenConnections - n.leafs(), TotalConnections: n.Traffic.TotalConnections,
 		InMsgs: n.Traffic.InMsgs, InBytes: n.Traffic.InBytes, InClientMsgs: n.Traffic.InMsgs, InClientBytes: n.Traffic.InBytes,
 		OutMsgs: n.Traffic.OutMsgs, OutBytes: n.Traffic.OutBytes, OutClientMsgs: n.Traffic.OutMsgs, OutClientBytes: n.Traffic.OutBytes,
 		SlowConsumers: n.Traffic.SlowConsumers, StaleConnections: n.Traffic.StaleConnections,
@@ -239,6 +239,14 @@ func (r *request) varz() *varz {
 		v.options.JetStream = varzJetStream{Config: j.config(), Stats: &stats, Meta: n.meta(), Limits: &limits}
 	}
 	return v
+}
+
+// leafs counts the connections to leaf nodes and hubs.
+func (s *Snapshot) leafs() (n int) {
+	for i := range s.Tenants {
+		n += s.Tenants[i].Leafs
+	}
+	return n
 }
 
 // FeatureFlags are the flags of nats-server that clients can observe. ReplyV2 is always off.

@@ -114,8 +114,8 @@ func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Acc
 	if g.Leads {
 		shown.StreamsLed++
 		shown.ConsumersLed += state.Consumers
-	} else if g.Replica.Broken() == nil && v.world.Self().Cluster == "" {
-		shown.Recovering++
+	} else if self := v.world.Self(); g.Replica.Broken() == nil && self.Cluster == "" && g.Entry.Created <= self.Server.StartNanos {
+		shown.Recovering++ // a new stream does not count, or any client could make the health check fail
 	}
 	if len(g.Replica.Members()) > 1 {
 		shown.HAAssets += 1 + state.Consumers
