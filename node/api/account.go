@@ -11,7 +11,7 @@ import (
 
 // accountInfo answers INFO.
 func (c *call) accountInfo([]byte) {
-	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		if err != nil {
 			c.refuse(err)
 			return

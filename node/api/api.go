@@ -51,8 +51,8 @@ type State interface {
 // Groups reads and changes replicated state.
 type Groups interface {
 	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
-	// reason for which that cannot be known.
-	Barrier(group ident.Group, then func(*jsapi.Error))
+	// reason for which that cannot be known. bytes is the size of the account's request that waits; account is "" for the server's own reads.
+	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
 	// Consult calls done with whether this node leads the group and a majority of it answers.
 	Consult(group ident.Group, done func(bool))
 	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome

@@ -148,7 +148,7 @@ func (a *API) streamInfo(group ident.Group, version uint64, done func(*jsapi.Str
 		done(nil, jsapi.CodeClusterNotAvail.Err()) // this node's catalog is behind
 		return
 	}
-	a.backend.Barrier(group, func(err *jsapi.Error) {
+	a.backend.Barrier(group, "", 0, func(err *jsapi.Error) {
 		s, ok := a.backend.Stream(group)
 		switch {
 		case a.backend.Catalog().ByGroup(group) == nil:
@@ -192,7 +192,7 @@ func (a *API) checkConsumerLimits(group ident.Group, body []byte, done func(*jsa
 		done(jsapi.CodeBadRequest.Err())
 		return
 	}
-	a.backend.Barrier(group, func(err *jsapi.Error) {
+	a.backend.Barrier(group, "", 0, func(err *jsapi.Error) {
 		s, ok := a.backend.Stream(group)
 		switch {
 		case err != nil:

@@ -187,7 +187,7 @@ func (c *call) lookup(then func(*meta.Stream)) {
 		then(entry)
 		return
 	}
-	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		if err != nil {
 			c.refuse(err)
 			return
@@ -209,7 +209,7 @@ func (c *call) lookup(then func(*meta.Stream)) {
 
 // current runs then with the state of the entry's group once it is current, or refuses.
 func (c *call) current(entry *meta.Stream, then func(Stream)) {
-	c.backend.Barrier(entry.Group, func(err *jsapi.Error) {
+	c.backend.Barrier(entry.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		if transient(err) && c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
 			c.backend.Forward(c.kept) // this node has lost the stream meanwhile
 			return

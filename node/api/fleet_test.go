@@ -83,7 +83,7 @@ func (n *node) Stream(group ident.Group) (Stream, bool) {
 	return n.world.Stream(group)
 }
 
-func (n *node) Barrier(group ident.Group, then func(*jsapi.Error)) {
+func (n *node) Barrier(group ident.Group, _ string, _ int, then func(*jsapi.Error)) {
 	n.later(func() {
 		if n.leads(group) != uint64(n.id) && !n.follows {
 			then(jsapi.CodeClusterNotAvail.Err())

@@ -132,7 +132,7 @@ func (c *call) directGet(r *Request) Outcome {
 
 // getFromMirror answers a direct get for the origin of a mirror, after making sure that this system has no other stream of that name.
 func (c *call) getFromMirror(mirror *meta.Stream, r *Request) {
-	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		switch s, ok := c.backend.Stream(mirror.Group); {
 		case err == nil && c.backend.Catalog().DirectReader(c.account, c.stream) != mirror:
 			c.backend.Forward(r)

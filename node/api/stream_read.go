@@ -84,7 +84,7 @@ func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsrpc.S
 
 // selected runs then with the streams of the account that may hold the subject, all for an empty one, ascending by name.
 func (c *call) selected(filter string, then func([]*meta.Stream)) {
-	c.backend.Barrier(meta.Group, func(err *jsapi.Error) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		if err != nil {
 			c.refuse(err)
 			return

@@ -125,7 +125,9 @@ func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharge
 
 func (w *world) Consult(_ ident.Group, done func(bool)) { done(true) }
 
-func (w *world) Barrier(_ ident.Group, then func(*jsapi.Error)) { w.later(func() { then(nil) }) }
+func (w *world) Barrier(_ ident.Group, _ string, _ int, then func(*jsapi.Error)) {
+	w.later(func() { then(nil) })
+}
 
 func (w *world) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	batch := command.Append(command.AppendHeader(nil, w.now, 1), c)

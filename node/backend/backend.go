@@ -56,7 +56,8 @@ type Backend struct {
 	// Server is the identity of this server.
 	Server ident.Server
 
-	subject []byte // scratch
+	waiting map[string]*int // by account, the size of the requests that wait at a barrier
+	subject []byte          // scratch
 }
 
 // Now implements api.State.
@@ -103,7 +104,7 @@ func (b *Backend) Limits(account string) (*jsapi.Limits, bool) {
 }
 
 // Barrier implements api.Groups.
-func (b *Backend) Barrier(id ident.Group, then func(*jsapi.Error)) {
+func (b *Backend) Barrier(id ident.Group, account string, bytes int, then func(*jsapi.Error)) {
 	g := b.Groups.Get(id)
 	switch {
 	case g == nil:
@@ -113,7 +114,14 @@ func (b *Backend) Barrier(id ident.Group, then func(*jsapi.Error)) {
 	case g.Replica == nil:
 		then(jsapi.CodeClusterNotAvail.Err())
 	default:
+		held, size := b.heldBy(account), waitingSize(id, bytes)
+		if account != "" && *held > 0 && *held+size > WaitingBytesMax {
+			then(jsapi.CodeInsufficientResources.Err())
+			return
+		}
+		*held += size
 		b.Groups.Barrier(g, func(ok bool) {
+			*held -= size
 			if !ok {
 				then(jsapi.CodeClusterNotAvail.Err())
 				return

@@ -28,7 +28,7 @@ func TestBarrierWaitsForEarlierProposals(t *testing.T) {
 	s, b := start()
 	seen := uint64(0)
 	b.Propose(s.Stream.ID, &command.Command{Kind: command.Publish, Subject: []byte("s")}, func(*effect.Effect) {})
-	b.Barrier(s.Stream.ID, func(*jsapi.Error) { seen = s.Stream.Stream.State().Msgs })
+	b.Barrier(s.Stream.ID, "A", 0, func(*jsapi.Error) { seen = s.Stream.Stream.State().Msgs })
 	s.Sync()
 	if seen != 1 {
 		t.Errorf("the read saw %d messages, want 1", seen)

@@ -17,7 +17,7 @@ import (
 
 // Node is the part of the server that a Get uses. Package api documents the methods.
 type Node interface {
-	Barrier(group ident.Group, then func(*jsapi.Error))
+	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
 	Fetch(group ident.Group, seq uint64, done func(Message, Reading))
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
