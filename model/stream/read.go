@@ -85,6 +85,12 @@ func (m *Machine) Consumer(id uint64) *consumer.State { return m.consumers.ByID(
 // ConsumerByName returns the read-only state of the named consumer, or nil.
 func (m *Machine) ConsumerByName(name string) *consumer.State { return m.consumers.ByName(name) }
 
+// ConsumerConfigBytes returns the size of the named consumer's encoded configuration, or 0.
+func (m *Machine) ConsumerConfigBytes(name string) int { return m.consumers.ConfigBytes(name) }
+
+// LargeConsumerConfigBytes returns the total size of the consumers' encoded configurations that have at least the given size.
+func (m *Machine) LargeConsumerConfigBytes(least int) int { return m.consumers.LargeConfigBytes(least) }
+
 // ConsumerInfo returns the info of the named consumer and whether it exists. It omits the timestamp and the fields that only the leader
 // knows: waiting requests and bound subscriptions.
 func (m *Machine) ConsumerInfo(name string) (jsapi.ConsumerInfo, bool) {

@@ -147,6 +147,9 @@ func (b *Backend) Propose(id ident.Group, c *command.Command, done func(*effect.
 	if refused == nil {
 		refused = b.Groups.Refuses(g)
 	}
+	if refused == nil {
+		refused = b.exceedsShare(g, c)
+	}
 	if refused != nil {
 		done(&effect.Effect{Kind: effect.Result, Err: refused})
 		return

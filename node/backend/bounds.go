@@ -1,7 +1,12 @@
 package backend
 
 import (
+	"bytes"
+
+	"weir/model/command"
+	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/groups"
 	"weir/spec/ident"
 )
 
@@ -17,11 +22,11 @@ const (
 )
 
 // waitingSize returns how much a request of the given size counts while it waits for a group.
-func waitingSize(group ident.Group, bytes int) int {
+func waitingSize(group ident.Group, size int) int {
 	if group == meta.Group {
-		return max(bytes, catalogReadBytes)
+		return max(size, catalogReadBytes)
 	}
-	return max(bytes, streamReadBytes)
+	return max(size, streamReadBytes)
 }
 
 // heldBy returns the counter of an account's waiting requests.
@@ -35,4 +40,77 @@ func (b *Backend) heldBy(account string) *int {
 		b.waiting[account] = held
 	}
 	return held
+}
+
+// ConfigBytesMax bounds the large configurations of streams and consumers that one of several accounts has on a server. They stay in memory
+// and count towards no storage limit. Smaller ones take less than their stream or consumer does anyway, and the account's limits on the
+// numbers of those bound them.
+const (
+	ConfigBytesMax   = 32 << 20
+	largeConfigBytes = 8 << 10
+)
+
+// exceedsShare returns an error if a command would give one of several accounts too much of what all of them share. The leader decides
+// this, so that logs replay unchanged; commands that are not applied yet are not counted.
+func (b *Backend) exceedsShare(g *groups.Group, c *command.Command) *jsapi.Error {
+	if !b.Tenants.Shared() {
+		return nil
+	}
+	switch args := c.Args.(type) {
+	case command.CreateStreamArgs:
+		catalog := b.Catalog()
+		if catalog.Stream(args.Account, args.Name) != nil {
+			return nil // nothing is added
+		}
+		if crowdsOut(len(catalog.Streams(args.Account)), len(catalog.All())) {
+			return jsapi.CodeMaximumStreamsLimit.Err()
+		}
+		return b.checkConfig(args.Account, 0, len(args.Proposal))
+	case command.UpdateStreamArgs:
+		// A proposal is a little larger than its configuration, so an unchanged one would seem to grow.
+		if old := b.Catalog().Stream(args.Account, args.Name); old != nil && !bytes.Contains(args.Proposal, old.JSON) {
+			return b.checkConfig(args.Account, len(old.JSON), len(args.Proposal))
+		}
+	case command.PutConsumerArgs:
+		return b.checkConsumer(g, args.Name, args.Config)
+	case command.RestoreConsumerArgs:
+		return b.checkConsumer(g, args.Name, args.Config)
+	}
+	return nil
+}
+
+// crowdsOut reports whether an account with own of all streams has nine tenths of the room that the others leave in the catalog.
+func crowdsOut(own, all int) bool { return own >= 9*(meta.StreamsMax-all) }
+
+func (b *Backend) checkConsumer(g *groups.Group, name string, config []byte) *jsapi.Error {
+	if g.Stream == nil || g.Account == nil {
+		return nil
+	}
+	return b.checkConfig(g.Account.Name(), g.Stream.ConsumerConfigBytes(name), len(config))
+}
+
+// checkConfig returns an error if a configuration of the account may not change from one size to another.
+func (b *Backend) checkConfig(account string, from, to int) *jsapi.Error {
+	if to < largeConfigBytes || to <= from {
+		return nil
+	}
+	total := to
+	if from >= largeConfigBytes {
+		total -= from
+	}
+	for _, entry := range b.Catalog().All() { // with the streams that are being restored
+		if entry.Account != account {
+			continue
+		}
+		if size := max(len(entry.JSON), len(entry.InitialJSON)); size >= largeConfigBytes { // the catalog keeps both
+			total += size
+		}
+		if g := b.Groups.Get(entry.Group); g != nil && g.Stream != nil && !g.Health.Stopped() {
+			total += g.Stream.LargeConsumerConfigBytes(largeConfigBytes)
+		}
+	}
+	if total > ConfigBytesMax {
+		return jsapi.CodeAccountResourcesExceeded.Err()
+	}
+	return nil
 }

@@ -43,3 +43,16 @@ func TestOneAccountLeavesReadsOfTheCatalogToOthers(t *testing.T) {
 		t.Errorf("the other account gets %v", got)
 	}
 }
+
+func TestNoAccountFillsTheCatalog(t *testing.T) {
+	all := 0
+	for _, want := range []int{90_000, 9_000, 900} {
+		own := 0
+		for ; !crowdsOut(own, all); all++ {
+			own++
+		}
+		if own != want {
+			t.Errorf("an account gets %d streams, want %d", own, want)
+		}
+	}
+}

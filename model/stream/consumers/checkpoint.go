@@ -7,7 +7,6 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/fields"
-	"weir/model/stream/digest"
 	"weir/model/stream/section"
 	"weir/model/subject"
 )
@@ -75,7 +74,7 @@ func (l *Loader) Finish(s *Set) error {
 		if slices.ContainsFunc(state.Filters(), func(f string) bool { return !subject.Valid(f) }) {
 			return fmt.Errorf("%w: consumer %d has invalid filters", section.ErrMalformed, c.id)
 		}
-		m.configHash = digest.Text(state.Config().AppendJSON(nil))
+		m.noteConfig(state.Config())
 		m.view = s.Views.Acquire(state.Config().Filters())
 		m.view.join(m)
 		s.insert(m)

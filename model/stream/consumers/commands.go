@@ -7,7 +7,6 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/digest"
 	"weir/model/stream/section"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -117,7 +116,8 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 		return
 	}
 	s.lastID++
-	m := &member{set: s, id: s.lastID, name: name, configHash: digest.Text(config.AppendJSON(nil))}
+	m := &member{set: s, id: s.lastID, name: name}
+	m.noteConfig(config)
 	m.view = s.Views.Acquire(config.Filters())
 	m.view.join(m)
 	m.state = consumer.New(consumer.Params{ID: m.id, Name: name, Config: config, Options: s.options()}, m, s.entry.Time)
@@ -158,7 +158,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 		s.retention.Abandoned(before, owed)
 	}
 	s.Views.Release(before)
-	m.configHash = digest.Text(config.AppendJSON(nil))
+	m.noteConfig(config)
 	updated := s.entry.Emit(effect.ConsumerUpdated)
 	updated.Consumer, updated.Name = m.id, m.name
 	s.entry.Result().Consumer = m.id

@@ -27,8 +27,10 @@ type member struct {
 	// nextFilters is the same for next.
 	nextFilters []string
 	// next is the view of the new configuration during an update.
-	next       *View
-	configHash uint64
+	next *View
+	// configHash and configBytes are the hash and the size of the encoded configuration.
+	configHash  uint64
+	configBytes int
 	// refiltered is set once the filters have changed. Messages that they no longer select may then be pending.
 	refiltered bool
 	timer      timer
@@ -37,6 +39,11 @@ type member struct {
 }
 
 func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
+
+func (m *member) noteConfig(config *jsapi.ConsumerConfig) {
+	encoded := config.AppendJSON(nil)
+	m.configHash, m.configBytes = digest.Text(encoded), len(encoded)
+}
 
 // Retention is told when consumers stop needing messages.
 type Retention interface {
@@ -114,6 +121,24 @@ func (s *Set) ByName(name string) *consumer.State {
 		return m.state
 	}
 	return nil
+}
+
+// ConfigBytes returns the size of a consumer's encoded configuration, or 0.
+func (s *Set) ConfigBytes(name string) int {
+	if m := s.findName(name); m != nil {
+		return m.configBytes
+	}
+	return 0
+}
+
+// LargeConfigBytes returns the total size of the encoded configurations that have at least the given size.
+func (s *Set) LargeConfigBytes(least int) (total int) {
+	for _, m := range s.byID {
+		if m.configBytes >= least {
+			total += m.configBytes
+		}
+	}
+	return total
 }
 
 // Deadline returns when Tick should be called next, or 0 if no consumer has a timer.
