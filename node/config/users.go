@@ -23,7 +23,11 @@ func (c *Config) userOptions() []field {
 		{"accounts", func(v value) { c.takeAccounts(v) }},
 		{"no_auth_user", func(v value) { v.text(&c.NoAuthUser) }},
 		{"mappings maps", func(v value) { c.Mappings = takeMappings(v, GlobalAccount) }},
-		{"system_account system", func(v value) { v.text(&c.SystemAccount) }},
+		{"system_account system", func(v value) {
+			if v.text(&c.SystemAccount); c.SystemAccount != "" {
+				v.checkAccountName(c.SystemAccount)
+			}
+		}},
 		{"no_system_account no_system no_sys_acc", func(v value) {
 			none := false
 			v.boolean(&none)
@@ -264,13 +268,24 @@ func (a *Account) takeLimits(v value) {
 	})
 }
 
+// checkAccountName reports whether a name can be a part of subjects, as it is in events, requests on $SYS and account_token_position.
+func (v value) checkAccountName(name string) bool {
+	if !subject.ValidLiteral(name) {
+		v.problem("%q is not a valid account name", name)
+		return false
+	}
+	if strings.Contains(name, ".") {
+		v.advise("account %q has a dot in its name: subscriptions to $SYS.ACCOUNT.* miss its events, and $SYS.REQ.ACCOUNT cannot name it", name)
+	}
+	return true
+}
+
 func (c *Config) addAccount(v value, a Account) {
 	if a.Name == GlobalAccount {
 		v.problem("%q is a Reserved Account", a.Name)
 		return
 	}
-	if a.Name == "" || strings.ContainsAny(a.Name, " \t") {
-		v.problem("%q is not a valid account name", a.Name)
+	if !v.checkAccountName(a.Name) {
 		return
 	}
 	if slices.ContainsFunc(c.Accounts, func(b Account) bool { return b.Name == a.Name }) {
