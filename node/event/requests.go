@@ -18,5 +18,5 @@ type Request struct {
 	Header, Body []byte
 }
 
-// Replies is the inbox prefix for requests made by servers. The server id and a number follow it.
+// Replies is the inbox prefix for requests made by servers. The server id and a random token follow it.
 const Replies = "$SYS._INBOX."

@@ -1,7 +1,7 @@
 package host
 
 import (
-	"fmt"
+	"crypto/rand"
 	"strings"
 	"sync"
 	"time"
@@ -12,7 +12,6 @@ import (
 // requests tracks the pending NATS requests of the host itself.
 type requests struct {
 	mu      sync.Mutex
-	next    uint64
 	waiting map[string]chan []byte // by reply subject
 }
 
@@ -23,8 +22,8 @@ func (h *Host) request(r *event.Request, most int) (answers <-chan []byte, end f
 	if q.waiting == nil {
 		q.waiting = map[string]chan []byte{}
 	}
-	q.next++
-	r.Reply = fmt.Sprintf("%s%s.%d", event.Replies, h.options.Node.Engine.ServerID, q.next)
+	// The first response decides a callout, so a client that could guess the subject could turn others away.
+	r.Reply = event.Replies + h.options.Node.Engine.ServerID + "." + rand.Text()
 	q.waiting[r.Reply] = arrived
 	q.mu.Unlock()
 	h.step(event.Input{Kind: event.Ask, Request: r})
