@@ -74,3 +74,25 @@ func TestFailedEraseIsReportedByTheNextSave(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedEraseIsRepeatedByTheNextSave(t *testing.T) {
+	c := newCopy(t, 1)
+	c.store(2)
+	must(t, c.save())
+	c.restart()
+	loc, _ := c.index.Lookup(1)
+	holds := func() bool {
+		block, err := vfs.ReadFile(c.fs, "data/groups/10/msgs/"+msgstore.FileName(loc.Block))
+		must(t, err)
+		return bytes.Contains(block, messageAt(1).Payload)
+	}
+	c.fs.Inject(memfs.Fault{On: memfs.OpRead, Err: vfs.ErrIO})
+	c.s.Do([]event.Op{{Kind: event.Erase, Group: theGroup, Loc: loc}}, nil)
+	c.fs.Heal()
+	if !holds() {
+		t.Fatal("the erase did not fail")
+	}
+	if must(t, c.save()); holds() {
+		t.Error("the message is still there")
+	}
+}

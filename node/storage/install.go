@@ -130,7 +130,7 @@ func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging) (*ev
 		return nil, err
 	}
 	old := g.blocks
-	g.blocks = fresh
+	g.blocks, g.toErase = fresh, nil // other messages may be at those places now
 	return installed, old.Close()
 }
 

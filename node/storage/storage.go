@@ -101,6 +101,8 @@ type groupFiles struct {
 	half        bool     // a snapshot is installed in part
 	counted     int      // files that were open after the group's last use
 	unerased    error    // of the first erase that failed since the last Save
+	// toErase holds the messages whose erase has failed, for the next Save to try again.
+	toErase []msgstore.Loc
 }
 
 const logDir = "wal"
@@ -180,11 +182,12 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 		s.keep(op)
 		return done
 	case event.Erase:
-		s.erase(op)
+		s.files(op.Group).erase(op.Loc)
 		return done
 	case event.Fetch:
 		c.Message, c.Err = s.files(op.Group).blocks.Read(op.Loc)
 	case event.Save:
+		s.files(op.Group).eraseAgain()
 		if c.Err = s.saveWithReserve(op); c.Err == nil {
 			g := s.files(op.Group)
 			c.Unerased, g.unerased = g.unerased, nil
@@ -258,11 +261,41 @@ func (s *Storage) keep(op *event.Op) {
 	}
 }
 
+// erasesKept bounds the failed erases of a group that are tried again.
+const erasesKept = 1024
+
 // erase overwrites a message. The files retain a write that a full disk refused; the next Save reports any other failure.
-func (s *Storage) erase(op *event.Op) {
-	if g := s.files(op.Group); !g.half {
-		if err := g.blocks.Erase(op.Loc); err != nil && !vfs.Retriable(err) && g.unerased == nil {
-			g.unerased = fmt.Errorf("message %d: %w", op.Loc.Seq, err)
+func (g *groupFiles) erase(loc msgstore.Loc) {
+	if !g.half {
+		g.noteErase(loc, g.blocks.Erase(loc))
+	}
+}
+
+func (g *groupFiles) noteErase(loc msgstore.Loc, err error) {
+	if err == nil || vfs.Retriable(err) {
+		return
+	}
+	if g.unerased == nil {
+		g.unerased = fmt.Errorf("message %d: %w", loc.Seq, err)
+	}
+	if !lasting(err) && len(g.toErase) < erasesKept {
+		g.toErase = append(g.toErase, loc)
+	}
+}
+
+// lasting reports whether a block is missing or has wrong bytes, as opposed to a failure of the disk that may pass.
+func lasting(err error) bool {
+	return errors.Is(err, msgstore.ErrCorrupt) && !errors.Is(err, vfs.ErrIO)
+}
+
+// eraseAgain repeats the erases that have failed.
+func (g *groupFiles) eraseAgain() {
+	again := g.toErase
+	g.toErase = nil
+	for i := 0; i < len(again) && !g.half; i++ {
+		// A block that has been removed meanwhile needs no erase.
+		if err := g.blocks.Erase(again[i]); !lasting(err) {
+			g.noteErase(again[i], err)
 		}
 	}
 }
