@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/model/header"
 )
 
 // TestStoredMessagesArePublishedAgain checks that each stored message is republished exactly once, that duplicates and rejected messages
@@ -54,5 +56,26 @@ func TestTransformsOfASourceDoNotForgeHeaders(t *testing.T) {
 		`"subject_transforms":[{"src":"o.*","dest":"s.{{split(1,-\r\nForged:yes\r\nRest:)}}"}]}]}`)
 	if !strings.Contains(created, "invalid mapping destination") {
 		t.Errorf("the stream is created, and holds %q", ask("$JS.API.DIRECT.GET.S", `{"seq":1}`))
+	}
+}
+
+// TestSpacesInATransformDoNotShiftTheSourceHeader adds up two counters. The sum tells them apart by the subject in Nats-Stream-Source.
+func TestSpacesInATransformDoNotShiftTheSourceHeader(t *testing.T) {
+	r, ask := newMirrored(t)
+	ask("$JS.API.STREAM.CREATE.O", `{"name":"O","subjects":["o.*"],"allow_msg_counter":true}`)
+	ask("$JS.API.STREAM.CREATE.S", `{"name":"S","allow_direct":true,"allow_msg_counter":true,"sources":[{"name":"O",`+
+		`"subject_transforms":[{"src":"o.*","dest":"s.{{partition(1, 1)}}"}]}]}`)
+	for _, to := range []string{"o.a", "o.b"} {
+		const headers = "NATS/1.0\r\nNats-Incr: 5\r\n\r\n"
+		r.send(1, fmt.Sprintf("HPUB %s in.x %d %d\r\n%s\r\n", to, len(headers), len(headers), headers))
+	}
+	got := ask("$JS.API.DIRECT.GET.S", `{"last_by_subj":"s.0"}`)
+	if !strings.Contains(got, `{"val":"10"}`) {
+		t.Errorf("the sum is %q", got)
+	}
+	// A restore finds the position in the source by this name.
+	_, field, _ := strings.Cut(got, header.StreamSource+": ")
+	if name, seq, _ := header.ParseSource([]byte(field)); string(name) != "O o.* s.{{partition(1, 1)}}" || seq != 2 {
+		t.Errorf("the source is %q at %d", name, seq)
 	}
 }

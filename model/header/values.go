@@ -47,6 +47,9 @@ func EqualFold(text []byte, lower string) bool {
 	return true
 }
 
+// SourceSpace stands for a space in the transform of a Nats-Stream-Source field, as in "{{partition(3, 1)}}".
+const SourceSpace = "\v"
+
 // ParseSource parses a Nats-Stream-Source field, "<stream> <sequence> <filter> <transform> <original subject>". It returns the source's
 // index name and the sequence.
 func ParseSource(field []byte) (name []byte, seq uint64, ok bool) {
@@ -55,5 +58,6 @@ func ParseSource(field []byte) (name []byte, seq uint64, ok bool) {
 		return nil, 0, false
 	}
 	seq = ParseSequence(parts[1])
-	return bytes.Join([][]byte{parts[0], parts[2], parts[3]}, []byte(" ")), seq, true
+	transform := bytes.ReplaceAll(parts[3], []byte(SourceSpace), []byte(" "))
+	return bytes.Join([][]byte{parts[0], parts[2], transform}, []byte(" ")), seq, true
 }

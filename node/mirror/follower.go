@@ -32,10 +32,12 @@ const (
 type follower struct {
 	group ident.Group
 	// source is the index name of the source, "" for a mirror; config is its configuration, and mappings are its subject transforms.
-	source   string
-	config   *jsapi.StreamSource
-	mappings []*subject.Mapping
-	ended    bool // permanently stopped
+	source string
+	config *jsapi.StreamSource
+	// selection is the filter and the transform of a source as Nats-Stream-Source shows them.
+	selection string
+	mappings  []*subject.Mapping
+	ended     bool // permanently stopped
 	// token identifies the open request, 0: none; to is the server that it was sent to.
 	token uint64
 	to    ident.Server

@@ -19,6 +19,9 @@ func newFollower(group ident.Group, source string, config *jsapi.StreamSource) *
 	if source == "" {
 		return f // a mirror renames messages when they are applied
 	}
+	_, selection, _ := strings.Cut(source, " ")
+	filter, transform, _ := strings.Cut(selection, " ")
+	f.selection = filter + " " + strings.ReplaceAll(transform, " ", header.SourceSpace)
 	for _, t := range config.SubjectTransforms {
 		mapping, err := subject.NewMapping(t.Source, t.Destination)
 		assert.True(err == nil, "subject transforms of a source are valid", uint64(group))
@@ -70,12 +73,12 @@ func (f *follower) failure(reason string) *jsapi.Error {
 // (stream, sequence, filter, transform, subject, identity), unless the headers would become too large.
 // The command is valid until the next call.
 func (f *follower) convertSourced(m *command.Command) {
-	name, selection, _ := strings.Cut(f.source, " ")
+	name, _, _ := strings.Cut(f.source, " ")
 	m.Header = header.Delete(m.Header, header.StreamSource)
 	b := append(f.scratch[:0], f.source...)
 	b = append(append(header.AppendOpen(b, m.Header), header.StreamSource+": "...), name...)
 	b = strconv.AppendUint(append(b, ' '), m.Origin.Seq, 10)
-	b = append(append(b, ' '), selection...)
+	b = append(append(b, ' '), f.selection...)
 	b = append(append(b, ' '), m.Subject...)
 	b = append(append(b, ' '), f.identity...)
 	f.scratch = header.AppendEnd(append(b, "\r\n"...))

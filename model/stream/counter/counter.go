@@ -114,6 +114,14 @@ func (s sourceTotals) merge(u *Update) (*big.Int, bool) {
 	if s[stream] == nil {
 		s[stream] = map[string]string{}
 	}
+	if len(origin) >= 5 && strings.Contains(origin[3], header.SourceSpace) {
+		// Earlier versions left the spaces in a transform, and so kept the total under its second word. It must not be added again.
+		word := strings.Split(origin[3], header.SourceSpace)[1]
+		if kept, ok := s[stream][word]; ok && s[stream][subject] == "" {
+			delete(s[stream], word)
+			s[stream][subject] = kept
+		}
+	}
 	before, ok := new(big.Int).SetString(s[stream][subject], 10)
 	if !ok {
 		before = new(big.Int) // a new source, or an invalid total from an archive
