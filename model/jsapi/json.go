@@ -8,12 +8,20 @@ import (
 	"io"
 	"slices"
 
+	"weir/model/jsapi/longlist"
 	"weir/spec/assert"
 )
 
 // Decode parses a request body into v as nats-server does. The body may hold several JSON values, each overwriting the previous one; an
 // empty body leaves v unchanged. Unknown fields are an error only if strict is set. Errors have CodeInvalidJSON.
 func Decode(body []byte, v any, strict bool) *Error {
+	if h, ok := v.(longlist.Holder); ok && longlist.Decode(body, h, func(rest []byte) bool { return decode(rest, v, strict) == nil }) {
+		return nil
+	}
+	return decode(body, v, strict)
+}
+
+func decode(body []byte, v any, strict bool) *Error {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
 	for {
@@ -38,6 +46,27 @@ func Decode(body []byte, v any, strict bool) *Error {
 	}
 }
 
+// Unmarshal is like json.Unmarshal for a zero value that holds a configuration, and faster if that has many subjects or filters.
+func Unmarshal(data []byte, v longlist.Holder) error {
+	if longlist.Decode(data, v, func(rest []byte) bool { return json.Unmarshal(rest, v) == nil }) {
+		return nil
+	}
+	return json.Unmarshal(data, v)
+}
+
+// LongList implements longlist.Holder. c may be nil.
+func (c *StreamConfig) LongList() (name string, list *[]string) {
+	if c != nil {
+		list = &c.Subjects
+	}
+	return "subjects", list
+}
+
+// LongList implements longlist.Holder.
+func (c *ConsumerConfig) LongList() (name string, list *[]string) {
+	return "filter_subjects", &c.FilterSubjects
+}
+
 // AppendJSON appends the JSON of v, which must be an API type: encoding those cannot fail. Map keys are sorted, so equal values produce
 // equal bytes.
 func AppendJSON(dst []byte, v any) []byte {
@@ -56,7 +85,7 @@ func (c *ConsumerConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, 
 // corruption.
 func ParseStreamConfig(data []byte) (*StreamConfig, error) {
 	config := new(StreamConfig)
-	if err := json.Unmarshal(data, config); err != nil {
+	if err := Unmarshal(data, config); err != nil {
 		return nil, fmt.Errorf("stream configuration of %d bytes: %w", len(data), err)
 	}
 	if slices.Contains(config.Sources, nil) {
@@ -68,7 +97,7 @@ func ParseStreamConfig(data []byte) (*StreamConfig, error) {
 // ParseConsumerConfig is like ParseStreamConfig for a consumer.
 func ParseConsumerConfig(data []byte) (*ConsumerConfig, error) {
 	config := new(ConsumerConfig)
-	if err := json.Unmarshal(data, config); err != nil {
+	if err := Unmarshal(data, config); err != nil {
 		return nil, fmt.Errorf("consumer configuration of %d bytes: %w", len(data), err)
 	}
 	return config, nil

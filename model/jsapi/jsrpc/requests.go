@@ -77,6 +77,9 @@ type ConsumerCreateRequest struct {
 	Pedantic bool                 `json:"pedantic,omitempty"`
 }
 
+// LongList implements longlist.Holder.
+func (r *ConsumerCreateRequest) LongList() (name string, list *[]string) { return r.Config.LongList() }
+
 // ResetRequest is the body of CONSUMER.RESET; 0 goes back to the ack floor.
 type ResetRequest struct {
 	Seq uint64 `json:"seq,omitempty"`
