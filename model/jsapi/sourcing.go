@@ -59,6 +59,17 @@ type Copier struct {
 
 // Consumer returns the consumer through which the stream copies one of its origins.
 func (c *Copier) Consumer(origin *StreamSource) CopyConsumer {
+	namesakes := 0
+	for _, other := range c.Config.Sources {
+		if other.Name == origin.Name {
+			namesakes++
+		}
+	}
+	return c.ConsumerAmong(origin, namesakes)
+}
+
+// ConsumerAmong is Consumer for a caller that knows how many of the sources have the name of origin.
+func (c *Copier) ConsumerAmong(origin *StreamSource, namesakes int) CopyConsumer {
 	if origin.Consumer != nil {
 		return CopyConsumer{Name: origin.Consumer.Name, Own: true}
 	}
@@ -70,13 +81,7 @@ func (c *Copier) Consumer(origin *StreamSource) CopyConsumer {
 	if c.Config.Mirror != nil {
 		return CopyConsumer{Name: "JS_MIRROR_" + id}
 	}
-	same := 0
-	for _, other := range c.Config.Sources {
-		if other.Name == origin.Name {
-			same++
-		}
-	}
-	if same > 1 {
+	if namesakes > 1 {
 		id += " " + origin.IndexName()
 	}
 	return CopyConsumer{Name: "JS_SRC_" + shortHash(id)}

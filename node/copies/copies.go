@@ -223,14 +223,17 @@ func (w *World) ConfigChanged(g *groups.Group, now *meta.Stream) {
 	if now == nil {
 		w.Mirrors.Deleted(g.ID)
 	}
-	copier := w.copier(g.Entry)
+	copier, named := w.copier(g.Entry), make(map[string]int)
+	for _, source := range g.Entry.Config.Sources {
+		named[source.Name]++
+	}
 	for _, source := range g.Entry.Config.Origins() {
-		origin, used := w.Groups.Catalog().Stream(g.Entry.Account, source.Name), copier.Consumer(source)
+		origin := w.Groups.Catalog().Stream(g.Entry.Account, source.Name)
 		if origin == nil {
 			continue
 		}
 		if at := w.Groups.Get(origin.Group); at != nil && at.Stream != nil {
-			w.Mirrors.Abandoned(origin.Group, used)
+			w.Mirrors.Abandoned(origin.Group, copier.ConsumerAmong(source, named[source.Name]))
 		}
 	}
 }

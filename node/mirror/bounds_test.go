@@ -56,6 +56,10 @@ func fedWorld(t *testing.T, feeds int) *fakeWorld {
 		config.Sources = append(config.Sources, &jsapi.StreamSource{Name: "O", FilterSubject: fmt.Sprint("s", i)})
 	}
 	w.create(config, 1)
+	if w.settle(); len(w.byName("O").machine.Consumers()) > 32 {
+		t.Errorf("%d sources have begun at once", len(w.byName("O").machine.Consumers()))
+	}
+	w.tick(1e8)
 	if w.settle(); len(w.byName("O").machine.Consumers()) != feeds {
 		t.Fatalf("the origin has %d of %d feeds", len(w.byName("O").machine.Consumers()), feeds)
 	}

@@ -115,6 +115,12 @@ func New(world World, config Config) *Copier {
 	}
 }
 
+// stagger returns how long the work on a source waits if it follows that on so many others. All sources of a stream would fill a long step.
+func stagger(others int) (nanos int64) {
+	const together, apartNanos = 32, 2e6
+	return int64(others/together) * apartNanos
+}
+
 // Configure starts or stops copying into a stream according to its configuration. Call it when this server becomes the leader and after
 // each update.
 func (c *Copier) Configure(group ident.Group) {
@@ -123,10 +129,7 @@ func (c *Copier) Configure(group ident.Group) {
 		return
 	}
 	c.removeFeeds(group)
-	before := make(map[string]*follower)
-	for _, f := range c.followers[group] {
-		before[f.source] = f
-	}
+	before := c.bySource(group)
 	var all, begin []*follower
 	seen := make(map[string]bool)
 	config := c.world.Stream(group).Config()
@@ -142,7 +145,7 @@ func (c *Copier) Configure(group ident.Group) {
 		f := before[source]
 		delete(before, source)
 		if f == nil {
-			f = newFollower(group, source, origin)
+			f = newFollower(group, source)
 			begin = append(begin, f)
 		}
 		f.config = origin
@@ -157,8 +160,14 @@ func (c *Copier) Configure(group ident.Group) {
 	if c.followers[group] = all; len(all) == 0 {
 		delete(c.followers, group)
 	}
+	others := 0
 	for _, f := range begin {
-		c.request(f)
+		if delay := stagger(others); delay == 0 {
+			c.request(f)
+		} else {
+			c.setAlarm(f, delay)
+		}
+		others += 1 + len(f.config.SubjectTransforms)/16 // a request indexes their filters
 	}
 }
 

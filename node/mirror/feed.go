@@ -34,6 +34,9 @@ type feeds struct {
 	used map[feedKey]int64
 	// abandoned holds the names of unused feeds by origin. The origin's leader removes them.
 	abandoned map[ident.Group][]string
+	// burst counts the feeds that were abandoned at the time burstAt.
+	burst   int
+	burstAt int64
 }
 
 // abandonedMax is the number of abandoned names of one origin at which those without a consumer are dropped. The others are bounded by the
@@ -59,10 +62,10 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 		c.respond(q, &response{unknown: true}) // the two servers' catalogs differ
 		return nil, false
 	}
-	wanted := copier.Consumer(source)
-	if !wanted.Own && origin.Config().Retention == jsapi.LimitsRetention {
+	if source.Consumer == nil && origin.Config().Retention == jsapi.LimitsRetention {
 		return nil, true
 	}
+	wanted := copier.Consumer(source)
 	state = origin.ConsumerByName(wanted.Name)
 	switch {
 	case state == nil && wanted.Own:
@@ -169,7 +172,15 @@ func (c *Copier) abandon(group ident.Group, name string) {
 		}
 		c.feeds.abandoned[group] = append(names, name)
 	}
-	c.removeFeeds(group)
+	if now := c.world.Now(); now != c.feeds.burstAt {
+		c.feeds.burst, c.feeds.burstAt = 0, now
+	}
+	if delay := stagger(c.feeds.burst); delay == 0 {
+		c.removeFeeds(group)
+	} else {
+		c.timers.Push(timer{at: c.world.Now() + delay, group: group, source: removal})
+	}
+	c.feeds.burst++
 }
 
 // removeFeeds deletes the unused feeds of a stream led here. It reads the catalog behind a barrier, because a stale one could miss a new

@@ -31,7 +31,7 @@ const (
 // follower copies one origin into a stream led here. It is waiting for a response, for its proposals or for its alarm, or it has stopped.
 type follower struct {
 	group ident.Group
-	// source is the index name of the source, "" for a mirror; config is its configuration, and mappings are its subject transforms.
+	// source is the index name of the source, "" for a mirror; config is its configuration, and mappings the result of transforms.
 	source string
 	config *jsapi.StreamSource
 	// selection is the filter and the transform of a source as Nats-Stream-Source shows them.
@@ -323,7 +323,7 @@ func (c *Copier) Info(group ident.Group) *jsapi.StreamSourceInfo {
 	if mirror == nil || mirror.Config().Mirror == nil {
 		return nil
 	}
-	return c.describe(group, "", mirror.Config().Mirror)
+	return c.describe(c.bySource(group)[""], mirror.Config().Mirror)
 }
 
 // Sources returns the progress of each source of a stream, or nil if it has none.
@@ -331,24 +331,33 @@ func (c *Copier) Sources(group ident.Group) (list []*jsapi.StreamSourceInfo) {
 	if c.world.Stream(group) == nil {
 		return nil
 	}
+	followers := c.bySource(group)
 	for _, source := range c.world.Stream(group).Config().Sources {
-		list = append(list, c.describe(group, source.IndexName(), source))
+		list = append(list, c.describe(followers[source.IndexName()], source))
 	}
 	return list
 }
 
-func (c *Copier) describe(group ident.Group, source string, config *jsapi.StreamSource) *jsapi.StreamSourceInfo {
+// bySource indexes the followers of a stream.
+func (c *Copier) bySource(group ident.Group) map[string]*follower {
+	followers := make(map[string]*follower, len(c.followers[group]))
+	for _, f := range c.followers[group] {
+		followers[f.source] = f
+	}
+	return followers
+}
+
+// describe returns the progress of a mirror or source. f is nil if it is not copied here.
+func (c *Copier) describe(f *follower, config *jsapi.StreamSource) *jsapi.StreamSourceInfo {
 	info := &jsapi.StreamSourceInfo{
 		Name: config.Name, FilterSubject: config.FilterSubject, SubjectTransforms: config.SubjectTransforms, External: config.External,
 		Active: -1,
 	}
-	at := slices.IndexFunc(c.followers[group], func(f *follower) bool { return f.source == source })
-	if at < 0 {
+	if f == nil {
 		return info
 	}
-	f := c.followers[group][at]
-	if source != "" {
-		info.Seq = f.copied(c.world.Stream(group)).Through
+	if f.source != "" {
+		info.Seq = f.copied(c.world.Stream(f.group)).Through
 	}
 	info.Lag, info.Error = f.lag, f.err
 	heard := f.heard

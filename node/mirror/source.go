@@ -14,22 +14,26 @@ import (
 	"weir/spec/ident"
 )
 
-func newFollower(group ident.Group, source string, config *jsapi.StreamSource) *follower {
-	f := &follower{group: group, source: source, config: config}
-	if source == "" {
-		return f // a mirror renames messages when they are applied
-	}
+func newFollower(group ident.Group, source string) *follower {
 	_, selection, _ := strings.Cut(source, " ")
 	filter, transform, _ := strings.Cut(selection, " ")
-	f.selection = filter + " " + strings.ReplaceAll(transform, " ", header.SourceSpace)
-	for _, t := range config.SubjectTransforms {
+	return &follower{group: group, source: source, selection: filter + " " + strings.ReplaceAll(transform, " ", header.SourceSpace)}
+}
+
+// transforms compiles the subject transforms of a source on first use. A mirror renames messages when they are applied instead.
+func (f *follower) transforms() []*subject.Mapping {
+	if f.mappings != nil || f.source == "" {
+		return f.mappings
+	}
+	f.mappings = []*subject.Mapping{}
+	for _, t := range f.config.SubjectTransforms {
 		mapping, err := subject.NewMapping(t.Source, t.Destination)
-		assert.True(err == nil, "subject transforms of a source are valid", uint64(group))
+		assert.True(err == nil, "subject transforms of a source are valid", uint64(f.group))
 		if mapping != nil {
 			f.mappings = append(f.mappings, mapping)
 		}
 	}
-	return f
+	return f.mappings
 }
 
 // copied returns the stream's position in this origin.
@@ -86,7 +90,7 @@ func (f *follower) convertSourced(m *command.Command) {
 	if hdr := f.scratch[len(f.source):]; len(hdr) <= math.MaxUint16 {
 		m.Header = hdr
 	}
-	for _, mapping := range f.mappings {
+	for _, mapping := range f.transforms() {
 		if to, applies := mapping.Append(nil, m.Subject, uint32(m.Origin.Seq)*0x9e3779b1); applies {
 			m.Subject = to
 			return

@@ -57,12 +57,15 @@ type source struct {
 
 // Sources holds the position in each source of a stream. Sources are identified by jsapi.StreamSource.IndexName.
 type Sources struct {
-	list  []source // oldest first
-	dirty *section.Dirty
+	list []source // oldest first
+	// at holds the position of each name in list, plus dropped: the number of sources that were cut off its front since reindex.
+	at      map[string]int
+	dropped int
+	dirty   *section.Dirty
 }
 
 // NewSources returns an empty set.
-func NewSources(dirty *section.Dirty) Sources { return Sources{dirty: dirty} }
+func NewSources(dirty *section.Dirty) Sources { return Sources{at: map[string]int{}, dirty: dirty} }
 
 // Len returns the number of sources, including retired ones.
 func (t *Sources) Len() int { return len(t.list) }
@@ -82,12 +85,24 @@ func (t *Sources) Set(name []byte, p Position) {
 }
 
 func (t *Sources) find(name []byte) *source {
-	for i := range t.list {
-		if t.list[i].name == string(name) {
-			return &t.list[i]
-		}
+	if i, known := t.at[string(name)]; known {
+		return &t.list[i-t.dropped]
 	}
 	return nil
+}
+
+// reindex builds at from list.
+func (t *Sources) reindex() {
+	t.at, t.dropped = make(map[string]int, len(t.list)), 0
+	for i, s := range slices.Backward(t.list) {
+		t.at[s.name] = i
+	}
+}
+
+// add appends a source that find has not found.
+func (t *Sources) add(name string) {
+	t.at[name] = t.dropped + len(t.list)
+	t.list = append(t.list, source{name: name})
 }
 
 // Configure adds the configured sources that are new, and drops the oldest retired ones beyond the bound.
@@ -97,7 +112,7 @@ func (t *Sources) Configure(configured []*jsapi.StreamSource) {
 		name := s.IndexName()
 		names[name] = true
 		if t.find([]byte(name)) == nil {
-			t.list = append(t.list, source{name: name})
+			t.add(name)
 			t.dirty.Add(section.Sources)
 		}
 	}
@@ -110,6 +125,7 @@ func (t *Sources) Configure(configured []*jsapi.StreamSource) {
 		t.dirty.Add(section.Sources)
 		return true
 	})
+	t.reindex()
 }
 
 // Resume records that a restored archive holds a source's messages up to a sequence. The incarnation remains unknown, as the source
@@ -117,10 +133,10 @@ func (t *Sources) Configure(configured []*jsapi.StreamSource) {
 func (t *Sources) Resume(name []byte, through uint64) {
 	s := t.find(name)
 	if s == nil {
-		if len(t.list) >= retiredMax {
-			t.list = slices.Delete(t.list, 0, 1)
+		if t.add(string(name)); len(t.list) > retiredMax {
+			delete(t.at, t.list[0].name)
+			t.list, t.dropped = slices.Delete(t.list, 0, 1), t.dropped+1
 		}
-		t.list = append(t.list, source{name: string(name)})
 		s = &t.list[len(t.list)-1]
 	}
 	s.Through = max(s.Through, min(through, index.SeqMax))
@@ -150,4 +166,5 @@ func (t *Sources) ReadSection(r *fields.Reader) {
 	for range r.Count() {
 		t.list = append(t.list, source{name: string(r.Bytes()), Position: ReadPosition(r)})
 	}
+	t.reindex()
 }
