@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/node/backend"
+	"weir/node/event"
 	"weir/spec/ident"
 )
 
@@ -20,6 +21,11 @@ func TestLargeConfigurationsOfAnAccountAreBounded(t *testing.T) {
 		t.Helper()
 		r.now.Mono += 250e6 // large requests wait for the account's turn
 		r.pub(id, "$JS.API."+to, "in", body)
+		for step := 0; !strings.Contains(r.out[id].String(), "MSG in") && step < 100; step++ { // and take several steps
+			r.now.Mono += 10e6
+			r.node.Step(event.Input{Kind: event.Woke})
+			r.settle()
+		}
 		got := r.read(id)
 		refused := strings.Contains(got, `"err_code":10002`)
 		if !refused && !strings.Contains(got, `"created"`) {

@@ -360,3 +360,30 @@ func (c *Command) ArgsSize() int {
 	}
 	return len(c.Args.append(nil))
 }
+
+// LargeConfigBytes is the size from which a configuration is decoded and indexed in slices, before its command is applied.
+const LargeConfigBytes = 8 << 10
+
+// HasLargeConfig reports whether the command holds such a configuration. It should then be the first of its entry, because only that one
+// is prepared.
+func (c *Command) HasLargeConfig() bool {
+	var config []byte
+	switch args := c.Args.(type) {
+	case PutConsumerArgs:
+		config = args.Config
+	case PutStreamArgs:
+		config = args.Config
+	case CreateStreamArgs:
+		config = args.Proposal
+	case UpdateStreamArgs:
+		config = args.Proposal
+	}
+	return len(config) >= LargeConfigBytes
+}
+
+// BeginsWithLargeConfig reports whether the first command of a log entry has a large configuration.
+func BeginsWithLargeConfig(entry []byte) bool {
+	var c Command
+	r, err := Read(entry)
+	return err == nil && r.Next(&c) && c.HasLargeConfig()
+}

@@ -88,6 +88,16 @@ type Position struct {
 	Last int64
 }
 
+// Info returns the position as the API shows it.
+func (at Position) Info() jsapi.SequenceInfo {
+	info := jsapi.SequenceInfo{Consumer: at.Consumer, Stream: at.Stream}
+	if at.Last != 0 {
+		last := jsapi.Time(at.Last)
+		info.Last = &last
+	}
+	return info
+}
+
 // State is the state of one consumer.
 type State struct {
 	id      uint64

@@ -18,6 +18,11 @@ const (
 // other consumers are left to the stream. stream is the stream's normalized configuration. If pedantic is set, values that
 // would be corrected are rejected instead. Metadata is converted to its stored form. After an error the content of c is unspecified.
 func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, pedantic bool) *Error {
+	return c.NormalizeWith(stream, limits, pedantic, c.FilterCheck())
+}
+
+// NormalizeWith is like Normalize. filters is the result of FilterCheck.
+func (c *ConsumerConfig) NormalizeWith(stream *StreamConfig, limits *Limits, pedantic bool, filters *ListCheck) *Error {
 	level := c.requiredLevel() // as the client wrote it, before any correction
 	if err := c.clearNegatives(pedantic); err != nil {
 		return err
@@ -26,8 +31,9 @@ func (c *ConsumerConfig) Normalize(stream *StreamConfig, limits *Limits, pedanti
 		return err
 	}
 	for _, check := range []func(*StreamConfig, *Limits) *Error{
-		c.checkNames, c.checkListBounds, c.checkAcks, c.checkPush, c.checkPull, c.checkStreamLimits, c.checkFilters, c.checkStart,
-		c.checkMisc, c.checkPriority, c.checkNameLength, c.checkExtensions,
+		c.checkNames, c.checkListBounds, c.checkAcks, c.checkPush, c.checkPull, c.checkStreamLimits, c.checkFilters,
+		func(*StreamConfig, *Limits) *Error { return filters.result() },
+		c.checkStart, c.checkMisc, c.checkPriority, c.checkNameLength, c.checkExtensions,
 	} {
 		if err := check(stream, limits); err != nil {
 			return err

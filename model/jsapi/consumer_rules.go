@@ -148,17 +148,25 @@ func (c *ConsumerConfig) checkFilters(*StreamConfig, *Limits) *Error {
 			return CodeConsumerEmptyFilter.Err()
 		}
 	}
-	all, budget := comparePatterns(c.FilterSubjects)
-	for _, filter := range c.FilterSubjects {
-		if !ValidPattern(filter) {
-			return invalidStream("invalid subject")
-		}
-		if all.Covers(filter, true) {
-			return CodeConsumerOverlappingSubjectFilters.Err()
-		}
-		if all.Steps > budget {
-			return invalidStream("too many filters with wildcards")
-		}
+	return nil
+}
+
+// FilterCheck is like StreamConfig.SubjectCheck for the list of filters.
+func (c *ConsumerConfig) FilterCheck() *ListCheck {
+	if !c.FiltersFit() {
+		return newListCheck(nil, nil)
+	}
+	return newListCheck(c.FilterSubjects, checkListedFilter)
+}
+
+func checkListedFilter(l *ListCheck, filter string, _ []string) *Error {
+	switch {
+	case !ValidPattern(filter):
+		return invalidStream("invalid subject")
+	case l.all.Covers(filter, true):
+		return CodeConsumerOverlappingSubjectFilters.Err()
+	case l.tooCostly():
+		return invalidStream("too many filters with wildcards")
 	}
 	return nil
 }

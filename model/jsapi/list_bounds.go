@@ -3,12 +3,11 @@ package jsapi
 import (
 	"bytes"
 	"fmt"
-
-	"weir/model/subject"
+	"strings"
 )
 
-// Bounds on the lists in configurations. nats-server has none. A configuration is decoded and indexed in one step on every server, which
-// takes 5 to 10 ms at these sizes.
+// Bounds on the lists in configurations. nats-server has none. Long lists are checked and indexed in slices, but a configuration is
+// decoded and encoded in one piece.
 const (
 	// SubjectsMax bounds the subjects of a stream, FiltersMax the filters of a consumer.
 	SubjectsMax = 4096
@@ -17,10 +16,10 @@ const (
 	SubjectTokensMax = 4 * SubjectsMax
 	FilterTokensMax  = 4 * FiltersMax
 	PatternBytesMax  = 256 << 10
-	// ShortListMax bounds placement tags, backoff steps and priority groups.
+	// ShortListMax bounds placement tags, backoff steps, priority groups and the keys of metadata.
 	ShortListMax = 1024
 	// RequestValuesMax bounds the strings and objects in the JSON of a request.
-	RequestValuesMax = 32 << 10
+	RequestValuesMax = 16 << 10
 )
 
 // CheckRequestSize rejects a request body with more than RequestValuesMax strings and objects. It counts delimiters, also those inside
@@ -37,7 +36,10 @@ func (c *StreamConfig) checkListBounds(*Limits, bool) *Error {
 	if c.Placement != nil && len(c.Placement.Tags) > ShortListMax {
 		return invalidStream("a placement can have at most %d tags", ShortListMax)
 	}
-	if !patternsFit(c.Subjects, SubjectsMax, SubjectTokensMax) {
+	if !metadataFits(c.Metadata) {
+		return invalidStream("metadata can have at most %d keys", ShortListMax)
+	}
+	if !c.SubjectsFit() {
 		return invalidStream("a stream can have at most %d subjects, with %d tokens and %d bytes in all; use wildcards",
 			SubjectsMax, SubjectTokensMax, PatternBytesMax)
 	}
@@ -49,17 +51,41 @@ func (c *ConsumerConfig) checkListBounds(*StreamConfig, *Limits) *Error {
 	if max(len(c.BackOff), len(c.PriorityGroups)) > ShortListMax {
 		return invalidConsumer("a consumer can have at most %d backoff steps and as many priority groups", ShortListMax)
 	}
-	if !patternsFit(c.FilterSubjects, FiltersMax, FilterTokensMax) {
+	if !metadataFits(c.Metadata) {
+		return invalidConsumer("metadata can have at most %d keys", ShortListMax)
+	}
+	if !c.FiltersFit() {
 		return invalidConsumer("a consumer can have at most %d filters, with %d tokens and %d bytes in all; use wildcards",
 			FiltersMax, FilterTokensMax, PatternBytesMax)
 	}
 	return nil
 }
 
+// SubjectsFit reports whether the subjects are within their bounds.
+func (c *StreamConfig) SubjectsFit() bool {
+	return patternsFit(c.Subjects, SubjectsMax, SubjectTokensMax)
+}
+
+// FiltersFit reports whether the list of filters is within its bounds.
+func (c *ConsumerConfig) FiltersFit() bool {
+	return patternsFit(c.FilterSubjects, FiltersMax, FilterTokensMax)
+}
+
+// metadataFits leaves out the keys that the server adds, so that a client can send back what it was shown.
+func metadataFits(metadata map[string]string) bool {
+	keys := len(metadata)
+	for _, own := range [...]string{MetadataRequiredLevel, MetadataServerVersion, MetadataServerLevel} {
+		if _, there := metadata[own]; there {
+			keys--
+		}
+	}
+	return keys <= ShortListMax
+}
+
 func patternsFit(patterns []string, countMax, tokensMax int) bool {
 	tokens, size := 0, 0
 	for _, pattern := range patterns {
-		tokens, size = tokens+subject.TokenCount(pattern), size+len(pattern)
+		tokens, size = tokens+strings.Count(pattern, ".")+1, size+len(pattern)
 	}
 	return len(patterns) <= countMax && tokens <= tokensMax && size <= PatternBytesMax
 }

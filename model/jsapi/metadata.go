@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -43,6 +44,10 @@ func responseMetadata(metadata map[string]string) map[string]string {
 	return shown
 }
 
+func sameMetadata(a, b map[string]string) bool {
+	return maps.Equal(comparedMetadata(a), comparedMetadata(b))
+}
+
 func comparedMetadata(metadata map[string]string) map[string]string {
 	compared := maps.Clone(metadata)
 	maps.DeleteFunc(compared, func(key, _ string) bool { return strings.HasPrefix(key, reservedPrefix) })
@@ -66,8 +71,9 @@ func (c *ConsumerConfig) ForResponse() *ConsumerConfig {
 // Equal reports whether two normalized configurations are the same, reserved metadata aside.
 func (c *StreamConfig) Equal(other *StreamConfig) bool {
 	a, b := *c, *other
-	a.Metadata, b.Metadata = comparedMetadata(a.Metadata), comparedMetadata(b.Metadata)
-	return string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
+	a.Metadata, b.Metadata, a.Subjects, b.Subjects = nil, nil, nil, nil // these are compared faster than they are encoded
+	return slices.Equal(c.Subjects, other.Subjects) && sameMetadata(c.Metadata, other.Metadata) &&
+		string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
 }
 
 // WithPause returns a shallow copy of a normalized configuration with pause_until replaced; nil clears it.
@@ -84,6 +90,7 @@ func (c *ConsumerConfig) WithPause(until *Time) *ConsumerConfig {
 // Equal reports whether two normalized configurations are the same, reserved metadata aside.
 func (c *ConsumerConfig) Equal(other *ConsumerConfig) bool {
 	a, b := *c, *other
-	a.Metadata, b.Metadata = comparedMetadata(a.Metadata), comparedMetadata(b.Metadata)
-	return string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
+	a.Metadata, b.Metadata, a.FilterSubjects, b.FilterSubjects = nil, nil, nil, nil
+	return slices.Equal(c.FilterSubjects, other.FilterSubjects) && sameMetadata(c.Metadata, other.Metadata) &&
+		string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
 }

@@ -55,6 +55,11 @@ type ConsumerLimits struct {
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
+// Changes reports whether l sets a limit that differs from the old one.
+func (l ConsumerLimits) Changes(old ConsumerLimits) bool {
+	return l.InactiveThreshold > 0 && l.InactiveThreshold != old.InactiveThreshold || l.MaxAckPending > 0 && l.MaxAckPending != old.MaxAckPending
+}
+
 // Placement restricts the servers that may hold a stream's replicas.
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`

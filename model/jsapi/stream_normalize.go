@@ -27,15 +27,17 @@ func ValidName(name string) bool {
 // other streams are left to the catalog. If pedantic is set, values that would be corrected are rejected instead. Metadata
 // is converted to its stored form. After an error the content of c is unspecified.
 func (c *StreamConfig) Normalize(limits *Limits, pedantic bool) *Error {
-	return c.NormalizeWith(limits, pedantic, func(*StreamConfig) *Error { return nil })
+	return c.NormalizeWith(limits, pedantic, c.SubjectCheck(), func(*StreamConfig) *Error { return nil })
 }
 
-// NormalizeWith is like Normalize, and calls others at the point where nats-server checks a stream against its origins.
-func (c *StreamConfig) NormalizeWith(limits *Limits, pedantic bool, others func(*StreamConfig) *Error) *Error {
+// NormalizeWith is like Normalize, and calls others at the point where nats-server checks a stream against its origins. subjects is the
+// result of SubjectCheck.
+func (c *StreamConfig) NormalizeWith(limits *Limits, pedantic bool, subjects *ListCheck, others func(*StreamConfig) *Error) *Error {
 	checks := []func(*Limits, bool) *Error{
 		c.checkNames, c.checkListBounds, c.checkCopyBounds, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
 		c.checkSchedulesAndPersist, c.checkMirror, c.checkSources, func(*Limits, bool) *Error { return others(c) },
-		c.normalizeSubjects, c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkReplicasPlaceable,
+		func(*Limits, bool) *Error { return subjects.result() }, c.defaultSubjects,
+		c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkReplicasPlaceable,
 	}
 	for _, check := range checks {
 		if err := check(limits, pedantic); err != nil {

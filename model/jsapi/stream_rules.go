@@ -158,33 +158,36 @@ func (c *StreamConfig) checkSources(*Limits, bool) *Error {
 	return nil
 }
 
-// normalizeSubjects defaults the subjects to the name, unless the stream is a mirror or has sources, and checks each of them and all pairs.
-func (c *StreamConfig) normalizeSubjects(*Limits, bool) *Error {
-	if len(c.Subjects) == 0 {
-		if c.Mirror == nil && len(c.Sources) == 0 {
-			c.Subjects = []string{c.Name}
-		}
-		return nil
+// defaultSubjects defaults the subjects to the name, unless the stream is a mirror or has sources.
+func (c *StreamConfig) defaultSubjects(*Limits, bool) *Error {
+	if len(c.Subjects) == 0 && c.Mirror == nil && len(c.Sources) == 0 {
+		c.Subjects = []string{c.Name}
 	}
-	all, budget := comparePatterns(c.Subjects)
-	for i, name := range c.Subjects {
-		if !ValidPattern(name) {
-			return invalidStream("invalid subject")
-		}
-		if err := c.checkReserved(name); err != nil {
-			return err
-		}
-		overlaps := all.Overlaps(name, true)
-		if all.Steps > budget {
-			return invalidStream("too many subjects with wildcards")
-		}
-		if !overlaps {
-			continue
-		}
-		for _, later := range c.Subjects[i+1:] { // only to name the other subject; runs at most once
-			if subject.Overlaps(later, name) {
-				return invalidStream("subject %q overlaps with %q", name, later)
-			}
+	return nil
+}
+
+// SubjectCheck returns the check of each subject and of all pairs. It has no work if there are too many, since Normalize refuses that first.
+func (c *StreamConfig) SubjectCheck() *ListCheck {
+	if !c.SubjectsFit() {
+		return newListCheck(nil, nil)
+	}
+	return newListCheck(c.Subjects, c.checkSubject)
+}
+
+func (c *StreamConfig) checkSubject(l *ListCheck, name string, later []string) *Error {
+	if !ValidPattern(name) {
+		return invalidStream("invalid subject")
+	}
+	if err := c.checkReserved(name); err != nil {
+		return err
+	}
+	overlaps := l.all.Overlaps(name, true)
+	if l.tooCostly() {
+		return invalidStream("too many subjects with wildcards")
+	}
+	for i := 0; overlaps && i < len(later); i++ { // only to name the other subject; runs at most once
+		if subject.Overlaps(later[i], name) {
+			return invalidStream("subject %q overlaps with %q", name, later[i])
 		}
 	}
 	return nil
@@ -196,7 +199,7 @@ func (c *StreamConfig) checkReserved(name string) *Error {
 		if !c.NoAck {
 			return invalidStream("capturing all subjects requires no-ack to be true")
 		}
-		if c.Replicas != 1 {
+		if c.Replicas > 1 {
 			return invalidStream("capturing all subjects requires replicas of 1")
 		}
 	}

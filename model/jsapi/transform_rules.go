@@ -12,7 +12,6 @@ type transformCodes struct{ source, destination, overlap Code }
 
 // checkTransforms validates the subject transforms of a mirror or source. overlaps reports whether a filter conflicts with the others.
 func (s *StreamSource) checkTransforms(codes transformCodes, overlaps func(all *subject.Patterns, source string) bool) *Error {
-	filters := s.Filters()
 	for _, t := range s.SubjectTransforms {
 		if t.Source != "" && !subject.Valid(t.Source) {
 			return codes.source.With("invalid subject " + t.Source)
@@ -28,13 +27,12 @@ func (s *StreamSource) checkTransforms(codes transformCodes, overlaps func(all *
 	if len(s.SubjectTransforms) < 2 {
 		return nil
 	}
-	all, budget := comparePatterns(filters)
-	for _, filter := range filters {
-		if overlaps(all, filter) || all.Steps > budget {
+	return newListCheck(s.Filters(), func(l *ListCheck, filter string, _ []string) *Error {
+		if overlaps(&l.all, filter) || l.tooCostly() {
 			return codes.overlap.Err()
 		}
-	}
-	return nil
+		return nil
+	}).result()
 }
 
 // Filters returns the patterns that select the messages to copy, or nil for all messages.

@@ -12,7 +12,7 @@ import (
 
 // create adds a stream. It is idempotent for an identical configuration.
 func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ident.Group, created bool, refused *jsapi.Error) {
-	p := parseProposal(c.Proposal)
+	p := m.proposalOf(c.Proposal)
 	id := key{c.Account, c.Name}
 	if refused := m.CheckOrigin(id.account, p.Config, false); refused != nil {
 		return 0, false, refused
@@ -31,7 +31,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group id
 	}
 	stream := &Stream{
 		Account: id.account, Name: id.name, Group: m.nextGroup, Created: m.lastTime, Version: 1,
-		Config: p.Config, JSON: p.Config.AppendJSON(nil),
+		Config: p.Config, JSON: p.configJSON(),
 	}
 	stream.InitialJSON = stream.JSON
 	if refused := m.planner.placeNew(stream, p); refused != nil {
@@ -44,7 +44,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group id
 }
 
 func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
-	p := parseProposal(c.Proposal)
+	p := m.proposalOf(c.Proposal)
 	old := m.Stream(c.Account, c.Name)
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
@@ -63,7 +63,7 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 		return 0, refused
 	}
 	stream := *old
-	stream.Config, stream.JSON = p.Config, p.Config.AppendJSON(nil)
+	stream.Config, stream.JSON = p.Config, p.configJSON()
 	stream.Version = m.nextVersion(old)
 	if refused := m.planner.replan(&stream, old, p); refused != nil {
 		return 0, refused

@@ -21,7 +21,7 @@ func costlySubjects(t *testing.T, steps int) (*Machine, *jsapi.StreamConfig) {
 	}
 	measure := func() int {
 		search := comparison{left: math.MaxInt}
-		search.overlap(&wanted(config.Subjects).root, &m.claimsOf("A").root)
+		search.overlap(Want(config.Subjects).root(), &m.claimsOf("A").root)
 		return math.MaxInt - search.left
 	}
 	for i := range steps - measure() { // one step each
@@ -37,7 +37,7 @@ func costlySubjects(t *testing.T, steps int) (*Machine, *jsapi.StreamConfig) {
 func TestComparisonsAroundTheirBounds(t *testing.T) {
 	for _, steps := range []int{comparedMax - 1, comparedMax, appliedComparedMax - 1, appliedComparedMax} {
 		m, config := costlySubjects(t, steps)
-		if err := m.CheckSubjects("A", config); (err == nil) != (steps < comparedMax) || err != nil && !jsapi.CodeStreamInvalidConfig.Is(err) {
+		if err := m.CheckSubjects("A", config.Name, Want(config.Subjects)); (err == nil) != (steps < comparedMax) || err != nil && !jsapi.CodeStreamInvalidConfig.Is(err) {
 			t.Errorf("%d steps before the proposal: %v", steps, err)
 		}
 		err := result(t, apply(m, 1, Create("A", config, limitsOf(jsapi.Unlimited())))).Err

@@ -12,7 +12,7 @@ func TestIndexingAllocatesOncePerToken(t *testing.T) {
 	const tokens, fixed = 100, 2
 	patterns := []string{"a" + strings.Repeat(".a", tokens-1)}
 	for name, build := range map[string]func(){
-		"claims":   func() { wanted(patterns) },
+		"claims":   func() { Want(patterns).root() },
 		"patterns": func() { subject.NewPatterns(patterns) },
 	} {
 		if n := testing.AllocsPerRun(10, build); n > tokens+fixed {

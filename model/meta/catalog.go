@@ -70,6 +70,7 @@ func (m *Machine) insert(s *Stream) {
 	assert.True(!found && m.byGroup[s.Group] == nil, "stream is new in the catalog", uint64(s.Group))
 	m.order = slices.Insert(m.order, at, s)
 	m.track(s)
+	m.changeClaims(s, (*claims).add)
 }
 
 func (m *Machine) remove(s *Stream) {
@@ -79,6 +80,7 @@ func (m *Machine) remove(s *Stream) {
 	delete(m.byName, key{s.Account, s.Name})
 	delete(m.byGroup, s.Group)
 	m.untrack(s)
+	m.changeClaims(s, (*claims).drop)
 }
 
 // replace substitutes a new version of a stream for the old one.
@@ -88,6 +90,10 @@ func (m *Machine) replace(old, next *Stream) {
 	m.untrack(old)
 	m.order[at] = next
 	m.track(next)
+	if !slices.Equal(old.Config.Subjects, next.Config.Subjects) {
+		m.changeClaims(old, (*claims).drop)
+		m.changeClaims(next, (*claims).add)
+	}
 }
 
 func (m *Machine) track(s *Stream) {
@@ -100,9 +106,6 @@ func (m *Machine) track(s *Stream) {
 	m.sum += hashStream(s)
 	m.quotas.count(s, 1)
 	m.planner.count(s, 1)
-	for _, pattern := range s.Config.Subjects {
-		m.claimsOf(s.Account).add(pattern, s.Group)
-	}
 	m.copiers.add(s, s.Config.Origins())
 	m.directMirrors.add(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))
@@ -115,9 +118,6 @@ func (m *Machine) untrack(s *Stream) {
 	m.sum -= hashStream(s)
 	m.quotas.count(s, -1)
 	m.planner.count(s, -1)
-	for _, pattern := range s.Config.Subjects {
-		m.claimsOf(s.Account).drop(pattern, s.Group)
-	}
 	m.copiers.remove(s, s.Config.Origins())
 	m.directMirrors.remove(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))

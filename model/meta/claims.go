@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"math"
+
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -127,35 +129,52 @@ func (m *Machine) claimsOf(account string) *claims {
 
 // taken reports whether one of the patterns overlaps the subjects of a group other than self, or ruling that out is too expensive.
 // The result does not depend on map order: without an overlap, the search takes the same number of steps in any order.
-func (c *claims) taken(patterns []string, self ident.Group) bool {
+func (c *claims) taken(wanted *Wanted, self ident.Group) bool {
 	search := comparison{self: self, left: appliedComparedMax}
-	return search.overlap(&wanted(patterns).root, &c.root) || search.left <= 0
+	return search.overlap(wanted.root(), &c.root) || search.left <= 0
 }
 
-func wanted(patterns []string) *claims {
-	c := new(claims)
-	for _, pattern := range patterns {
-		c.add(pattern, 1)
+// Wanted holds the subjects of a configuration for a comparison with those of other streams.
+type Wanted struct {
+	tree    claims
+	missing []string // from the tree
+}
+
+// Want returns the subjects without indexing them. A comparison does what calls of Step have not.
+func Want(subjects []string) *Wanted { return &Wanted{missing: subjects} }
+
+// Step does about budget units of indexing (see subject.Cost), and reports whether that is complete.
+func (w *Wanted) Step(budget int) (done bool) {
+	for _, pattern := range subject.Take(&w.missing, &budget) {
+		w.tree.add(pattern, 1)
 	}
-	return c
+	return len(w.missing) == 0
+}
+
+func (w *Wanted) root() *claim {
+	w.Step(math.MaxInt)
+	return &w.tree.root
 }
 
 // checkOverlap rejects subjects that overlap those of another stream in the account.
-func (m *Machine) checkOverlap(account string, group ident.Group, config *jsapi.StreamConfig) *jsapi.Error {
-	if m.claimsOf(account).taken(config.Subjects, group) {
+func (m *Machine) checkOverlap(account string, group ident.Group, p *proposal) *jsapi.Error {
+	if m.updateClaims(math.MaxInt); p.taken == nil {
+		p.taken = new(m.claimsOf(account).taken(Want(p.Config.Subjects), group))
+	}
+	if *p.taken {
 		return jsapi.CodeStreamSubjectOverlap.Err()
 	}
 	return nil
 }
 
 // CheckSubjects rejects subjects whose overlap check is too expensive. Call it before proposing a configuration: Apply cannot tell that
-// case from an overlap.
-func (m *Machine) CheckSubjects(account string, config *jsapi.StreamConfig) *jsapi.Error {
+// case from an overlap. Subjects that Work has yet to claim are not considered, like those that are proposed at the same time.
+func (m *Machine) CheckSubjects(account, stream string, wanted *Wanted) *jsapi.Error {
 	search := comparison{left: comparedMax}
-	if own := m.Stream(account, config.Name); own != nil {
+	if own := m.Stream(account, stream); own != nil {
 		search.self = own.Group
 	}
-	if search.overlap(&wanted(config.Subjects).root, &m.claimsOf(account).root); search.left > 0 {
+	if search.overlap(wanted.root(), &m.claimsOf(account).root); search.left > 0 {
 		return nil
 	}
 	return jsapi.CodeStreamInvalidConfig.With("too many subjects with wildcards to compare with those of other streams")

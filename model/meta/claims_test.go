@@ -33,7 +33,7 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 			for other, owner := range plain { // order-free: any overlap is one
 				want = want || owner != ident.Group(group) && subject.Overlaps(other, p)
 			}
-			if got := c.taken([]string{p}, ident.Group(group)); got != want {
+			if got := c.taken(Want([]string{p}), ident.Group(group)); got != want {
 				t.Fatalf("%q for group %d beside %v: taken %v, want %v", p, group, plain, got, want)
 			}
 			switch {
@@ -44,7 +44,7 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 				c.add(p, ident.Group(group))
 				plain[p] = ident.Group(group)
 			}
-			if c.taken([]string{">"}, 0) != (len(plain) > 0) {
+			if c.taken(Want([]string{">"}), 0) != (len(plain) > 0) {
 				t.Fatalf("%d patterns, but > is taken: %v", len(plain), len(plain) == 0)
 			}
 		}
@@ -72,7 +72,7 @@ func TestComparingManySubjectsIsCheap(t *testing.T) {
 		{"l.%d", "l.*.%d"}, {"l.*.%d", "l.%d"}, {"l.%d.x", "l.*.y%d"}, {"a.%d", "b.%d"}, {"a%d.x", "b%d.>"}, {"a.%d", "a.x%d.*"},
 	} {
 		search := comparison{left: math.MaxInt}
-		if search.overlap(&wanted(list(c.wanted)).root, &wanted(list(c.claimed)).root) {
+		if search.overlap(Want(list(c.wanted)).root(), Want(list(c.claimed)).root()) {
 			t.Errorf("%s overlaps with %s", c.wanted, c.claimed)
 		}
 		if work := math.MaxInt - search.left; work > 4*many {
@@ -83,10 +83,10 @@ func TestComparingManySubjectsIsCheap(t *testing.T) {
 	for _, pattern := range list("*.%d.a") {
 		m.claimsOf("A").add(pattern, 7)
 	}
-	if err := m.CheckSubjects("A", &jsapi.StreamConfig{Name: "S", Subjects: list("x%d.*.b")}); !jsapi.CodeStreamInvalidConfig.Is(err) {
+	if err := m.CheckSubjects("A", "S", Want(list("x%d.*.b"))); !jsapi.CodeStreamInvalidConfig.Is(err) {
 		t.Errorf("subjects that take long to compare: %v", err)
 	}
-	if err := m.CheckSubjects("A", &jsapi.StreamConfig{Name: "S", Subjects: list("x.%d.*")}); err != nil {
+	if err := m.CheckSubjects("A", "S", Want(list("x.%d.*"))); err != nil {
 		t.Errorf("subjects that are compared at once: %v", err)
 	}
 }
@@ -101,7 +101,7 @@ func TestAppliedComparisonIsBounded(t *testing.T) {
 			c.add(fmt.Sprintf("a%d.*.x", i), 2)
 			patterns = append(patterns, fmt.Sprintf("*.b%d.y", i))
 		}
-		if got := c.taken(patterns, 3); got != refused {
+		if got := c.taken(Want(patterns), 3); got != refused {
 			t.Errorf("%d patterns on each side: refused %v", n, got)
 		}
 	}

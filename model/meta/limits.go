@@ -11,7 +11,7 @@ import (
 // last otherwise.
 func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
 	if p.Limits.Clustered {
-		if refused := m.checkOverlap(id.account, 0, p.Config); refused != nil {
+		if refused := m.checkOverlap(id.account, 0, p); refused != nil {
 			return refused
 		}
 	}
@@ -25,7 +25,7 @@ func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
 	if p.Limits.Clustered {
 		return nil
 	}
-	return m.checkOverlap(id.account, 0, p.Config)
+	return m.checkOverlap(id.account, 0, p)
 }
 
 // checkUpdate validates an update against the limits and the other streams. Reservations are checked only if they grow or change tier.
@@ -39,7 +39,7 @@ func (m *Machine) checkUpdate(old *Stream, p *proposal) *jsapi.Error {
 	if refused := m.planner.checkServers(old, p, more); refused != nil {
 		return refused
 	}
-	return m.checkOverlap(old.Account, old.Group, p.Config)
+	return m.checkOverlap(old.Account, old.Group, p)
 }
 
 // checkReservation rejects a stream whose max_bytes does not fit the limits. old is its current version, or nil. serverBytes is the

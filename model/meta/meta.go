@@ -54,6 +54,9 @@ type Machine struct {
 	directMirrors copiers
 	// restoring counts the streams that are being restored.
 	restoring int
+	// claiming holds the changes that claims still lacks, oldest first.
+	claiming []claimChange
+	prepared preparation
 }
 
 // New returns an empty catalog.
@@ -89,6 +92,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(index == m.applied+1, "entries are applied in order", index, m.applied)
 	m.applied = index
 	m.markDirty(headSection)
+	defer func() { m.prepared = preparation{} }()
 	if len(entry) == 0 {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"weir/model/command"
 	"weir/model/jsapi"
@@ -34,6 +35,23 @@ type proposal struct {
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
 	Rescue  bool   `json:"rescue,omitempty"`  // RemoveServer: all servers that are offline are lost
+
+	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
+	taken *bool
+	// json, if not nil, is the canonical form of encoded, a shallow copy of Config.
+	json    []byte
+	encoded jsapi.StreamConfig
+}
+
+// LongList implements longlist.Holder.
+func (p *proposal) LongList() (name string, list *[]string) { return p.Config.LongList() }
+
+// configJSON returns the canonical form of Config. The checks of a command can change its flags.
+func (p *proposal) configJSON() []byte {
+	if p.json == nil || !reflect.DeepEqual(&p.encoded, p.Config) {
+		p.json, p.encoded = p.Config.AppendJSON(nil), *p.Config
+	}
+	return p.json
 }
 
 // registration is the JSON argument of RegisterServer.
@@ -145,7 +163,7 @@ func CheckForwarded(c *command.Command) (err error) {
 
 func parseProposal(data []byte) *proposal {
 	var p proposal
-	err := json.Unmarshal(data, &p)
+	err := jsapi.Unmarshal(data, &p)
 	assert.True(err == nil, "a proposal in the meta log can be read", uint64(len(data)))
 	return &p
 }

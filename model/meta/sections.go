@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 
 	"weir/model/fields"
@@ -153,7 +154,7 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	if m.byGroup[ident.Group(id)] != nil || m.byName[key{s.Account, s.Name}] != nil {
 		return fmt.Errorf("%w: group %d is there twice", ErrSection, id)
 	}
-	if m.checkOverlap(s.Account, ident.Group(id), s.Config) != nil {
+	if m.checkOverlap(s.Account, ident.Group(id), &proposal{Config: s.Config}) != nil {
 		return fmt.Errorf("%w: group %d captures subjects of another stream", ErrSection, id)
 	}
 	m.insert(s)
@@ -236,6 +237,7 @@ func (m *Machine) Restored() error {
 			}
 		}
 	}
+	m.updateClaims(math.MaxInt)
 	m.MarkClean()
 	return nil
 }

@@ -227,7 +227,7 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 		return
 	}
 	old := m.config
-	config, err := jsapi.ParseStreamConfig(c.Config)
+	config, err := m.prepared.streamConfig(c)
 	assert.True(err == nil, "configuration of a stream in the log is well-formed", m.applied, uint64(len(c.Config)))
 	assert.True(config.Storage == old.Storage, "storage type of a stream does not change", c.Version)
 	err = m.setConfig(config, c.Version)

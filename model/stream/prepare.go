@@ -39,6 +39,9 @@ type preparation struct {
 	begun bool
 	tasks []retention.Task // unfinished, in order
 	view  *consumers.View  // or nil
+	// config is the decoded configuration of a PutStream, or nil. version is its version.
+	config  *jsapi.StreamConfig
+	version uint64
 }
 
 // Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
@@ -82,15 +85,33 @@ func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
 	if m.sliceSpent() || m.consumers.Capturing() {
 		return false
 	}
-	if p := &m.prepared; !p.begun && m.large() {
+	if p := &m.prepared; !p.begun && (m.large() || len(entry) >= command.LargeConfigBytes) {
 		p.begun = true
-		if r, err := command.Read(entry); err == nil && r.Next(&m.cmd) {
+		switch r, err := command.Read(entry); {
+		case err != nil || !r.Next(&m.cmd):
+		case m.cmd.HasLargeConfig():
+			c := m.cmd
+			p.tasks = []retention.Task{alone(func() { m.prepareCommand(&c) })}
+		case m.large():
 			m.prepareCommand(&m.cmd)
 			p.run(int(m.index.Few())) // enough for most commands, which then need not wait for another step
 		}
 		m.cmd = command.Command{}
 	}
 	return len(m.prepared.tasks) == 0
+}
+
+// alone returns a task that does work and ends the slice.
+func alone(work func()) retention.Task {
+	done := false
+	return func(int) bool {
+		if done {
+			return true
+		}
+		work()
+		done = true
+		return false
+	}
 }
 
 // sliceSpent reports whether the last entries have used up a slice. Entries that are short on their own, such as the parts of a divided
@@ -107,21 +128,9 @@ func (m *Machine) prepareCommand(c *command.Command) {
 		}
 		m.preparePurge(args)
 	case command.PutConsumerArgs:
-		if config, err := jsapi.ParseConsumerConfig(args.Config); err == nil {
-			m.prepareView(config.Filters())
-			selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && m.config.MaxMsgsPerSubject != 1
-			if selects && p.view != nil && m.consumers.ByName(args.Name) == nil {
-				p.tasks = append(p.tasks, p.view.StepLasts)
-			}
-			if args.Action != command.Pause && p.view != nil { // a pause ignores the rest of the configuration
-				m.consumers.ExpectUpdate(args, config, p.view)
-				p.tasks = append(p.tasks, m.consumers.StepExpected)
-			}
-		}
+		p.addConsumer(m, args)
 	case command.PutStreamArgs:
-		if config, err := jsapi.ParseStreamConfig(args.Config); err == nil && args.Version > m.configVersion {
-			p.tasks = m.remover.PrepareLimits(m.config, config.WhileRestoring())
-		}
+		p.addStream(m, args)
 	default:
 		switch c.Kind {
 		case command.Reset:
@@ -133,6 +142,47 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			m.prepareMessage(c.Subject, c.Header)
 		}
 	}
+}
+
+// addConsumer lists the tasks for a consumer's configuration.
+func (p *preparation) addConsumer(m *Machine, args command.PutConsumerArgs) {
+	config, err := jsapi.ParseConsumerConfig(args.Config)
+	if err != nil || !m.prepareView(config.Filters()) {
+		return
+	}
+	m.consumers.ExpectConfig(args.Config, config)
+	selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && m.config.MaxMsgsPerSubject != 1
+	if selects && m.consumers.ByName(args.Name) == nil {
+		p.tasks = append(p.tasks, p.view.StepLasts)
+	}
+	if args.Action != command.Pause { // a pause ignores the rest of the configuration
+		m.consumers.ExpectUpdate(args, config, p.view)
+		p.tasks = append(p.tasks, m.consumers.StepConfig, m.consumers.StepExpected)
+	}
+}
+
+// addStream lists the tasks for the stream's configuration.
+func (p *preparation) addStream(m *Machine, args command.PutStreamArgs) {
+	if args.Version <= m.configVersion {
+		return
+	}
+	config, err := jsapi.ParseStreamConfig(args.Config)
+	if err != nil {
+		return
+	}
+	p.config, p.version = config, args.Version
+	if m.index.Len() > 0 {
+		p.tasks = append(p.tasks, m.index.Scope.Expect(config.Subjects))
+	}
+	p.tasks = append(p.tasks, m.remover.PrepareLimits(m.config, config.WhileRestoring())...)
+}
+
+// streamConfig returns the configuration of a command, which may have been decoded already.
+func (p *preparation) streamConfig(c command.PutStreamArgs) (*jsapi.StreamConfig, error) {
+	if p.config != nil && p.version == c.Version {
+		return p.config, nil
+	}
+	return jsapi.ParseStreamConfig(c.Config)
 }
 
 // prepareBatch lists the tasks for an atomic batch. The index plans one removal ahead, so only the first costly message is prepared.
@@ -161,12 +211,13 @@ func (m *Machine) preparePurge(args command.PurgeArgs) {
 	m.prepared.tasks = append(m.prepared.tasks, m.remover.PreparePurge(args))
 }
 
-func (m *Machine) prepareView(filters []string) {
+func (m *Machine) prepareView(filters []string) (valid bool) {
 	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
 	if p := &m.prepared; !slices.ContainsFunc(filters, invalid) {
 		p.view = m.consumers.Views.Prepare(filters)
 		p.tasks = append(p.tasks, p.view.Fill)
 	}
+	return m.prepared.view != nil
 }
 
 // run continues the tasks until one has spent the budget.
@@ -181,10 +232,11 @@ const sliceMin = 2
 
 // HasWork reports whether Work should be called.
 func (m *Machine) HasWork() bool {
-	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.sliceSpent() || m.consumers.Capturing()
+	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.consumers.Views.Untidy() || m.sliceSpent() || m.consumers.Capturing()
 }
 
-// Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages.
+// Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages and
+// filters.
 func (m *Machine) Work() {
 	m.consumers.Rest()
 	switch m.spent = 0; {
@@ -192,6 +244,8 @@ func (m *Machine) Work() {
 		m.consumers.Capture().Step()
 	case len(m.prepared.tasks) > 0:
 		m.prepared.run(m.index.Slice)
+	case m.consumers.Views.Untidy():
+		m.consumers.Views.Tidy(m.index.Slice)
 	default:
 		m.index.Tidy(m.index.Slice)
 	}

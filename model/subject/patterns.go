@@ -48,6 +48,14 @@ func (p *Patterns) Add(pattern string) {
 	p.count++
 }
 
+// AddSome moves Valid patterns from the front of a list to the set until the budget is spent (see Take), and reports whether none is left.
+func (p *Patterns) AddSome(list *[]string, budget *int) (done bool) {
+	for _, pattern := range Take(list, budget) {
+		p.Add(pattern)
+	}
+	return len(*list) == 0
+}
+
 func (n *patternNode) grow(token string) *patternNode {
 	next := n.child(token)
 	if next != nil {

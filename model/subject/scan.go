@@ -21,6 +21,8 @@ type Scan struct {
 type scanPart struct {
 	pattern []byte
 	all     *Patterns
+	// unindexed are the patterns that have yet to be added to all.
+	unindexed []string
 }
 
 // scanAlone is the number of patterns with a common prefix up to which each is looked up alone.
@@ -28,27 +30,31 @@ const scanAlone = 4
 
 // NewScan returns a scan for the patterns. An invalid pattern is treated as a literal.
 func NewScan(patterns []string) *Scan {
-	s := &Scan{}
-	var sparse []string
+	s := &Scan{parts: make([]scanPart, 0, len(patterns))}
+	type prefixed struct{ prefix, pattern string }
+	var sparse []prefixed
 	for _, pattern := range patterns {
 		if pattern != "" && Valid(pattern) && literalAfterWildcard(pattern) {
-			sparse = append(sparse, pattern)
+			sparse = append(sparse, prefixed{pattern[:LiteralPrefix(pattern)], pattern})
 		} else if pattern != "" {
 			s.parts = append(s.parts, scanPart{pattern: []byte(pattern)})
 		}
 	}
-	prefix := func(pattern string) string { return pattern[:LiteralPrefix(pattern)] }
-	slices.SortFunc(sparse, func(a, b string) int { return strings.Compare(prefix(a), prefix(b)) })
+	slices.SortFunc(sparse, func(a, b prefixed) int { return strings.Compare(a.prefix, b.prefix) })
 	for len(sparse) > 0 {
-		n, common := 1, prefix(sparse[0])
-		for n < len(sparse) && strings.HasPrefix(prefix(sparse[n]), common) {
+		n, common := 1, sparse[0].prefix
+		for n < len(sparse) && strings.HasPrefix(sparse[n].prefix, common) {
 			n++
 		}
 		if n > scanAlone {
-			s.parts = append(s.parts, scanPart{pattern: []byte(common + ">"), all: NewPatterns(sparse[:n])})
+			part := scanPart{pattern: []byte(common + ">"), all: new(Patterns), unindexed: make([]string, n)}
+			for i, p := range sparse[:n] {
+				part.unindexed[i] = p.pattern
+			}
+			s.parts = append(s.parts, part)
 		} else {
-			for _, pattern := range sparse[:n] {
-				s.parts = append(s.parts, scanPart{pattern: []byte(pattern)})
+			for _, p := range sparse[:n] {
+				s.parts = append(s.parts, scanPart{pattern: []byte(p.pattern)})
 			}
 		}
 		sparse = sparse[n:]
@@ -73,6 +79,11 @@ func literalAfterWildcard(pattern string) bool {
 func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bool) (done bool) {
 	for len(s.parts) > 0 {
 		part := &s.parts[0]
+		if len(part.unindexed) > 0 {
+			if part.all.AddSome(&part.unindexed, budget); *budget <= 0 {
+				return false
+			}
+		}
 		wanted := visit
 		if part.all != nil {
 			wanted = func(subject []byte, v *V) bool {

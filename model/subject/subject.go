@@ -201,7 +201,7 @@ func hasEmptyToken[T Text](s T, lo int) bool {
 }
 
 func isBlank(b byte) bool {
-	return b == ' ' || b == '\t' || b == '\n' || b == '\f' || b == '\r'
+	return b <= ' ' && (b == ' ' || b == '\t' || b == '\n' || b == '\f' || b == '\r')
 }
 
 // SplitList splits a list of subjects that are separated by spaces. Unlike strings.Fields it leaves other white space alone, some of

@@ -58,6 +58,8 @@ type Groups interface {
 	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
 	// is unknown. The effect is valid only during the call.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
+	Routed(r Routed, done func())
 	// Fetch reads the bytes of a message.
 	Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading))
 	// Later calls then in a later step, so that long work can yield between slices. bytes is the memory held until then. It reports false
@@ -220,13 +222,14 @@ func (a *API) Handle(r *Request) Outcome {
 	if len(r.Body) < largeBytes {
 		return a.handle(c, r)
 	}
-	ready := a.backend.Turn(r.Account)
-	a.backend.Charge(r.Account, int64(len(r.Body))*readNanos)
-	if ready {
+	nanos := int64(len(r.Body)) * readNanos
+	if a.backend.Turn(r.Account) {
+		a.backend.Charge(r.Account, nanos)
 		return a.handle(c, r)
 	}
 	kept := r.copied()
 	if !a.backend.Later(r.Account, c.bytes, func() {
+		a.backend.Charge(c.account, nanos)
 		if a.handle(c, kept) == NoResponders {
 			c.status("503")
 		}

@@ -211,7 +211,7 @@ func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done 
 		c.current(entry, func(s Stream) { done(checkConsumerLimits(config, s)) })
 		return
 	}
-	if !limitsChange(config, entry.Config) {
+	if !config.ConsumerLimits.Changes(entry.Config.ConsumerLimits) {
 		done(nil)
 		return
 	}

@@ -15,7 +15,7 @@ import (
 
 // snapshot answers STREAM.SNAPSHOT: the configuration and the state of the stream, after which its archive is sent.
 func (c *call) snapshot(body []byte) {
-	if emptyBody(body) {
+	if jsrpc.EmptyBody(body) {
 		c.refuse(jsapi.CodeBadRequest.Err())
 		return
 	}

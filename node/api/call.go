@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"strconv"
 
 	"weir/model/command"
 	"weir/model/effect"
@@ -58,7 +57,7 @@ func (c *call) begin(r *Request) {
 
 // admit checks the API level that the request needs and whether the account may use JetStream.
 func (c *call) admit(r *Request) bool {
-	if !levelServed(r.Header) {
+	if !jsrpc.LevelServed(r.Header) {
 		c.refuse(jsapi.CodeRequiredApiLevel.Err())
 		return false
 	}
@@ -75,19 +74,6 @@ func (c *call) admit(r *Request) bool {
 	}
 	c.limits = limits
 	return true
-}
-
-// levelServed reports whether the API level that a request asks for is served (ADR-44).
-func levelServed(hdr []byte) bool {
-	if len(hdr) == 0 {
-		return true
-	}
-	wanted := header.Get(hdr, header.RequiredAPILevel)
-	if len(wanted) == 0 {
-		return true
-	}
-	level, err := strconv.Atoi(string(wanted))
-	return err == nil && level <= jsapi.APILevel
 }
 
 // response returns the common fields of a successful response.
@@ -150,7 +136,7 @@ func (c *call) decodeOptional(body []byte, v any) bool {
 
 // decodeRequired is decode for a request that must not be empty.
 func (c *call) decodeRequired(body []byte, v any) bool {
-	if emptyBody(body) {
+	if jsrpc.EmptyBody(body) {
 		c.refuse(jsapi.CodeBadRequest.Err())
 		return false
 	}
@@ -159,18 +145,11 @@ func (c *call) decodeRequired(body []byte, v any) bool {
 
 // requireEmpty refuses a request with a body.
 func (c *call) requireEmpty(body []byte) bool {
-	if !emptyBody(body) {
+	if !jsrpc.EmptyBody(body) {
 		c.refuse(jsapi.CodeNotEmptyRequest.Err())
 		return false
 	}
 	return true
-}
-
-// emptyBody reports whether a body is empty or an empty JSON object.
-func emptyBody(body []byte) bool {
-	const blanks = " \t\r\n"
-	rest, isObject := bytes.CutPrefix(bytes.TrimLeft(body, blanks), []byte("{"))
-	return len(body) == 0 || isObject && string(bytes.Trim(rest, blanks)) == "}"
 }
 
 // withStream runs then with the stream of the request once its state is current, or refuses. A stream that is not in the

@@ -28,8 +28,6 @@ type Cluster interface {
 	StepDown(group ident.Group, to string, done func(*jsapi.Error))
 	// Ended calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
 	Ended(group ident.Group, index uint64, done func(known bool))
-	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
-	Routed(r Routed, done func())
 	// LeasesEnd calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
 	LeasesEnd(done func())
 	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. AnswerRescue answers AskRescue.

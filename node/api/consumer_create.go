@@ -28,6 +28,13 @@ func (c *call) consumerCreate([]byte) {
 		c.refuse(jsapi.CodeStreamReplicasNotSupported.Err())
 		return
 	}
+	filters := config.FilterCheck()
+	check(c, config.FiltersFit(), func() { normalizeConsumer(c, filters) }, filters.Step)
+}
+
+// normalizeConsumer checks the configuration against the stream and its consumers, and then proposes it.
+func normalizeConsumer(c *call, filters *jsapi.ListCheck) {
+	config := &c.create.Config
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.adaptCopying(s.Config())
 		if identity := jsapi.Identity(entry.Created); copies(config) && c.expected != "" && c.expected != identity {
@@ -44,7 +51,7 @@ func (c *call) consumerCreate([]byte) {
 		}
 		limits, err := c.limits.For(s.Config().Replicas)
 		if err == nil {
-			c.limits, err = limits, config.Normalize(s.Config(), limits, c.create.Pedantic)
+			c.limits, err = limits, config.NormalizeWith(s.Config(), limits, c.create.Pedantic, filters)
 		}
 		if err != nil {
 			c.refuse(err)

@@ -23,7 +23,7 @@ func (c *call) reset(r *Request) Outcome {
 	if state == nil {
 		return Ignored
 	}
-	if !levelServed(r.Header) {
+	if !jsrpc.LevelServed(r.Header) {
 		c.refuseReset(jsapi.CodeRequiredApiLevel.Err())
 		return Handled
 	}

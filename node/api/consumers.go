@@ -20,57 +20,21 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 		Name:           state.Name(),
 		Created:        jsapi.Time(state.Created()),
 		Config:         state.Config(),
-		Delivered:      sequenceInfo(state.Delivered()),
-		AckFloor:       sequenceInfo(state.AckFloor()),
+		Delivered:      state.Delivered().Info(),
+		AckFloor:       state.AckFloor().Info(),
 		NumAckPending:  state.NumAckPending(),
 		NumRedelivered: state.NumRedelivered(),
 		NumPending:     state.NumPending(),
 		TimeStamp:      jsapi.Time(c.backend.Now()),
 	}
 	if c.api.clustered() {
-		info.Cluster = ConsumerMembers(c.api.members(entry.Group), entry, state.Config())
+		info.Cluster = jsrpc.ConsumerMembers(c.api.members(entry.Group), entry.Config, state.Config())
 	}
 	if until := state.Config().PauseUntil; until != nil && int64(*until) > c.backend.Now() {
 		info.Paused, info.PauseRemaining = true, time.Duration(int64(*until)-c.backend.Now())
 	}
 	info.PriorityGroups = state.Config().GroupStates(c.backend.Pin(entry.Group, state.ID()))
 	info.NumWaiting, info.PushBound = c.backend.Activity(entry.Group, state.ID())
-	return info
-}
-
-// ConsumerMembers derives a consumer's cluster info from that of its stream, whose group it shares. Clients compare the member count with
-// num_replicas, so only that many are shown: the leader first, then current members.
-func ConsumerMembers(stream *jsapi.ClusterInfo, entry *meta.Stream, config *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
-	replicas := config.Replicas
-	if replicas == 0 && (config.Durable != "" || entry.Config.Retention != jsapi.LimitsRetention) {
-		replicas = entry.Config.Replicas
-	}
-	if replicas <= 1 {
-		return &jsapi.ClusterInfo{Name: stream.Name, Leader: stream.Leader}
-	}
-	shown := *stream
-	if others := replicas - 1; others < len(stream.Replicas) {
-		shown.Replicas = slices.Clone(stream.Replicas)
-		slices.SortStableFunc(shown.Replicas, func(a, b *jsapi.PeerInfo) int {
-			switch {
-			case a.Current == b.Current:
-				return 0
-			case a.Current:
-				return -1
-			}
-			return 1
-		})
-		shown.Replicas = shown.Replicas[:others]
-	}
-	return &shown
-}
-
-func sequenceInfo(at consumer.Position) jsapi.SequenceInfo {
-	info := jsapi.SequenceInfo{Consumer: at.Consumer, Stream: at.Stream}
-	if at.Last != 0 {
-		last := jsapi.Time(at.Last)
-		info.Last = &last
-	}
 	return info
 }
 
@@ -169,7 +133,7 @@ func (c *call) next(r *Request) Outcome {
 	if r.Reply == "" {
 		return Handled
 	}
-	if !levelServed(r.Header) {
+	if !jsrpc.LevelServed(r.Header) {
 		c.status(jspull.StatusRequiredAPILevel)
 		return Handled
 	}

@@ -147,7 +147,7 @@ func (c *call) getFromMirror(mirror *meta.Stream, r *Request) {
 func (c *call) getDirectly(entry *meta.Stream, r *Request) {
 	switch {
 	case r.Reply == "":
-	case !levelServed(r.Header):
+	case !jsrpc.LevelServed(r.Header):
 		c.status(jspull.StatusRequiredAPILevel)
 	case c.tail != "":
 		c.get(entry).DirectLast(c.tail, r.Body)

@@ -38,11 +38,15 @@ func (c *call) restore(body []byte) {
 		return
 	}
 	normalized := jsrpc.StreamConfigRequest{StreamConfig: request.Config}
-	if err := c.normalize(&normalized); err != nil {
+	c.normalize(&normalized, func(err *jsapi.Error) { proposeRestore(c, &normalized.StreamConfig, err) })
+}
+
+// proposeRestore continues restore. err is the result of normalize.
+func proposeRestore(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+	if err != nil {
 		c.refuse(err)
 		return
 	}
-	config = &normalized.StreamConfig
 	token := jsapi.EventID(c.backend.Random(), c.backend.Random())
 	proposal := c.view(nil).Create(c.account, config.ForRestore(token), c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {

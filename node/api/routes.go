@@ -17,7 +17,7 @@ const routedWaitNanos = int64(1e9)
 // routed calls done once all servers that can be reached route by the present configuration of a stream.
 func (a *API) routed(entry *meta.Stream, done func()) {
 	if !a.clustered() {
-		done()
+		a.backend.Routed(Routed{Group: entry.Group}, done)
 		return
 	}
 	body := encodeChange(entry.Group, a.backend.Catalog().Applied())

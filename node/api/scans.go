@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"slices"
 	"strconv"
 
@@ -20,6 +21,8 @@ const (
 	subjectNanos = 200
 	// fillBudget is the slice of a scan that encodes nothing. It takes about as long.
 	fillBudget = 3 * scanBudget
+	// checkNanos is the additional charge, per byte of the request, for each step of checking its configuration.
+	checkNanos = 4
 	// fewSubjects is the number of subjects up to which a command needs no preparation.
 	fewSubjects = 1024
 	// scansMax and scanBytesMax bound the requests in the queue of an account, and their size.
@@ -200,4 +203,36 @@ func (p *preparation) step() (done bool) {
 	c.backend.Charge(c.account, fewSubjects*subjectNanos)
 	p.propose(p.release)
 	return true
+}
+
+// checking checks a long list of subjects or filters, a slice in each step, and then continues its request.
+type checking struct {
+	call   *call
+	checks []func(budget int) (done bool)
+	then   func()
+}
+
+// check calls then once the checks are complete: at once if the request is small, or if its list does not fit the bounds
+// and will be refused unread.
+func check(c *call, fits bool, then func(), checks ...func(budget int) (done bool)) {
+	if fits && c.bytes >= largeBytes {
+		c.scan(&checking{c, checks, then})
+		return
+	}
+	for _, step := range checks {
+		step(math.MaxInt)
+	}
+	then()
+}
+
+func (k *checking) abandon() {}
+
+func (k *checking) step() (done bool) {
+	k.call.backend.Charge(k.call.account, int64(k.call.bytes)*checkNanos)
+	if done = len(k.checks) == 0; done {
+		k.then()
+	} else if k.checks[0](scanBudget) {
+		k.checks = k.checks[1:]
+	}
+	return done
 }

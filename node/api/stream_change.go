@@ -2,7 +2,6 @@ package api
 
 import (
 	"strings"
-	"time"
 
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -31,7 +30,12 @@ func (c *call) streamCreate(body []byte) {
 		c.refuse(err)
 		return
 	}
-	if err := c.normalize(&request); err != nil {
+	c.normalize(&request, func(err *jsapi.Error) { proposeCreate(c, config, err) })
+}
+
+// proposeCreate continues streamCreate. err is the result of normalize.
+func proposeCreate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+	if err != nil {
 		c.refuse(err)
 		return
 	}
@@ -45,17 +49,30 @@ func (c *call) streamCreate(body []byte) {
 	})
 }
 
-// normalize runs the checks of a configuration that can precede the catalog's decision, and fills in its defaults.
-func (c *call) normalize(request *jsrpc.StreamConfigRequest) (err *jsapi.Error) {
-	if c.limits, err = c.limits.For(request.Replicas); err != nil {
-		return err
+// normalize runs the checks of a configuration that can precede the catalog's decision, fills in its defaults, and calls then.
+func (c *call) normalize(request *jsrpc.StreamConfigRequest, then func(*jsapi.Error)) {
+	subjects, wanted, fits := request.SubjectCheck(), meta.Want(nil), request.SubjectsFit()
+	if fits {
+		wanted = meta.Want(request.Subjects)
 	}
-	return request.NormalizeWith(c.limits, request.Pedantic, func(config *jsapi.StreamConfig) *jsapi.Error {
-		if err := c.backend.Catalog().CheckSubjects(c.account, config); err != nil {
-			return err
+	var costly *jsapi.Error
+	compare := func(int) bool {
+		costly = c.backend.Catalog().CheckSubjects(c.account, request.Name, wanted)
+		return true
+	}
+	others := func(config *jsapi.StreamConfig) *jsapi.Error {
+		if costly != nil {
+			return costly
 		}
 		return c.backend.Catalog().CheckOrigin(c.account, config, request.Pedantic)
-	})
+	}
+	check(c, fits, func() {
+		var err *jsapi.Error
+		if c.limits, err = c.limits.For(request.Replicas); err == nil {
+			err = request.NormalizeWith(c.limits, request.Pedantic, subjects, others)
+		}
+		then(err)
+	}, subjects.Step, wanted.Step, compare)
 }
 
 // created answers a create once the stream's group serves.
@@ -86,11 +103,13 @@ func (c *call) created(group ident.Group, isNew bool) {
 // streamUpdate answers STREAM.UPDATE. The catalog decides, then the stream's group takes the configuration over.
 func (c *call) streamUpdate(body []byte) {
 	var request jsrpc.StreamConfigRequest
-	if !c.decode(body, &request) {
-		return
+	if c.decode(body, &request) {
+		c.normalize(&request, func(err *jsapi.Error) { proposeUpdate(c, &request.StreamConfig, err) })
 	}
-	config := &request.StreamConfig
-	err := c.normalize(&request)
+}
+
+// proposeUpdate continues streamUpdate. err is the result of normalize.
+func proposeUpdate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
 	unplaceable := jsapi.CodeStreamReplicasNotSupported.Is(err) // this one is reported after a missing stream
 	switch {
 	case err != nil && !unplaceable:
@@ -154,7 +173,7 @@ func (c *call) updated(group ident.Group) {
 // checkConsumerLimits refuses new limits for consumers that existing consumers exceed.
 func checkConsumerLimits(config *jsapi.StreamConfig, s Stream) *jsapi.Error {
 	limits := config.ConsumerLimits
-	if !limitsChange(config, s.Config()) {
+	if !limits.Changes(s.Config().ConsumerLimits) {
 		return nil
 	}
 	var violators []string
@@ -170,13 +189,3 @@ func checkConsumerLimits(config *jsapi.StreamConfig, s Stream) *jsapi.Error {
 	}
 	return jsapi.CodeStreamUpdate.With("change to limits violates consumers: " + strings.Join(violators, ", "))
 }
-
-// limitsChange reports whether a configuration sets consumer limits that differ from the previous ones.
-func limitsChange(config, before *jsapi.StreamConfig) bool {
-	old, limits := before.ConsumerLimits, config.ConsumerLimits
-	return newLimit(limits.InactiveThreshold, old.InactiveThreshold) ||
-		newLimit(time.Duration(limits.MaxAckPending), time.Duration(old.MaxAckPending))
-}
-
-// newLimit reports whether a limit is set and differs from before.
-func newLimit(limit, old time.Duration) bool { return limit > 0 && limit != old }

@@ -119,6 +119,8 @@ func (w *world) Later(_ string, _ int, then func()) bool {
 	return true
 }
 
+func (w *world) Routed(_ Routed, done func()) { done() }
+
 func (w *world) Turn(string) bool { return !w.busy }
 
 func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharged, nanos) }

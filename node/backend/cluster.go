@@ -109,10 +109,13 @@ func (b *Backend) routesBy(r *api.Routed) bool {
 		return false
 	}
 	g := b.Groups.Get(r.Group)
+	if g != nil && g.Account != nil && g.Account.Capturing(g.ID) {
+		return false
+	}
 	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
 }
 
-// Routed implements api.Cluster. On timeout done is not called; the caller has its own deadline.
+// Routed implements api.Groups. On timeout done is not called; the caller has its own deadline.
 func (b *Backend) Routed(r api.Routed, done func()) {
 	b.Awaits.Add(b.Step.Mono+waitRoutedNanos, func() bool { return b.routesBy(&r) }, func(met bool) {
 		if met {

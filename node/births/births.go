@@ -2,8 +2,10 @@
 package births
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"weir/disk/wal"
 	"weir/model/jsapi"
@@ -78,10 +80,27 @@ func Of(entry *meta.Stream, server ident.Server, found *event.Group) (Initial, e
 	if len(b.Members) == 0 {
 		b.Members = []replica.Member{{ID: aloneID, Server: server}}
 	}
-	config, err := jsapi.ParseStreamConfig(b.Config)
-	if err != nil {
-		return Initial{}, fmt.Errorf("first configuration of the stream: %w", err)
+	config := entry.Config
+	if !bytes.Equal(entry.InitialJSON, entry.JSON) {
+		var err error
+		if config, err = jsapi.ParseStreamConfig(b.Config); err != nil {
+			return Initial{}, fmt.Errorf("first configuration of the stream: %w", err)
+		}
 	}
+	// Marshal would scan the configuration once more, which is slow if it is large.
+	b.Config = nil
 	data, err := json.Marshal(&b)
+	head, tail, _ := bytes.Cut(data, []byte(`"config":null`))
+	data = slices.Concat(head, []byte(`"config":`), entry.InitialJSON, tail)
 	return Initial{config, 1, mine, b.Members, data, found != nil}, err
+}
+
+// Ahead reports whether a log belongs to a newer replica than the one that the catalog places on a server. Replica ids only increase.
+func Ahead(entry *meta.Stream, server ident.Server, found *event.Group) bool {
+	mine, here := entry.On(server)
+	if !here || found == nil || len(found.Log.Meta) == 0 {
+		return false
+	}
+	var b Birth
+	return json.Unmarshal(found.Log.Meta, &b) == nil && b.Created == entry.Created && b.Replica > mine.ID
 }

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/subject"
 	"weir/node/interest"
 	"weir/node/route"
 	"weir/node/seam"
@@ -18,6 +20,7 @@ type intake struct {
 	listeners map[uint64]listener      // by token
 	watches   map[uint64]watch         // by token
 	changed   []*route.Watch           // scratch
+	capturing []ident.Group            // streams whose Capture may be incomplete, without duplicates
 }
 
 func newIntake(exchange *interest.Exchange) intake {
@@ -56,6 +59,9 @@ func (i *intake) Unwatch(token uint64) {
 type capture struct {
 	account *Account
 	subs    []*route.Sub
+	// subjects are those of the last Capture. Until that is complete, subs lacks the missing ones, and begins with a surplus of former ones.
+	subjects, missing []string
+	surplus           int
 	// name is the stream's while this server leads it, "" otherwise.
 	name string
 	// replies holds the patterns from AdvertiseReplies.
@@ -72,33 +78,92 @@ func (a *Account) captureOf(stream ident.Group) *capture {
 	return c
 }
 
-// Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects.
+// A change of a stream's subjects that costs up to captureAtOnce is made in one step, and a larger one in slices of captureSlice. See
+// subject.Cost; a subscription takes more than twice as long as that estimate.
+const (
+	captureAtOnce = 2048
+	captureSlice  = 1024
+)
+
+// Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects. It keeps the slice. A large
+// change is left to the following Ticks.
 func (a *Account) Capture(stream ident.Group, subjects []string) {
 	c := a.captureOf(stream)
-	if slices.EqualFunc(c.subs, subjects, func(sub *route.Sub, pattern string) bool { return sub.Pattern == pattern }) {
+	if slices.Equal(c.subjects, subjects) {
 		a.broker.forgetUnused(stream, c)
 		return // most updates keep the subjects, of which there can be thousands
 	}
-	// Subjects that stay keep their subscriptions, so that other servers see no change in them.
-	former, unused := c.subs, make(map[string]*route.Sub, len(c.subs))
-	for _, sub := range former {
+	if c.plan(subjects) <= captureAtOnce {
+		a.FinishCapture(stream)
+	} else if !slices.Contains(a.broker.capturing, stream) {
+		a.broker.capturing = append(a.broker.capturing, stream)
+	}
+}
+
+// plan finds what has to change for the subjects, and returns the cost of that. Subjects that stay keep their subscriptions, so that other
+// servers see no change in them.
+func (c *capture) plan(subjects []string) (cost int) {
+	unused := make(map[string]*route.Sub, len(c.subs))
+	for _, sub := range c.subs {
 		unused[sub.Pattern] = sub
 	}
-	c.subs = nil
+	var kept, surplus []*route.Sub
+	c.subjects, c.missing = subjects, nil
 	for _, pattern := range subjects {
-		sub := unused[pattern]
-		if delete(unused, pattern); sub == nil {
-			sub = &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
-			a.takeHome(sub, c.led())
+		if sub := unused[pattern]; sub != nil {
+			delete(unused, pattern)
+			kept = append(kept, sub)
+		} else {
+			c.missing = append(c.missing, pattern)
 		}
+	}
+	for _, sub := range c.subs {
+		if unused[sub.Pattern] != nil {
+			surplus, cost = append(surplus, sub), cost+subject.Cost(sub.Pattern)
+		}
+	}
+	c.subs, c.surplus = append(surplus, kept...), len(surplus)
+	return cost + subject.Cost(c.missing...)
+}
+
+// advance does about budget units of the planned change.
+func (c *capture) advance(stream ident.Group, budget int) {
+	a := c.account
+	for _, pattern := range subject.Take(&c.missing, &budget) {
+		sub := &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
+		a.takeHome(sub, c.led())
 		c.subs = append(c.subs, sub)
 	}
-	for _, sub := range former { // last, so that there is no gap where old and new subjects overlap
-		if unused[sub.Pattern] != nil {
-			a.leaveHome(sub, c.led())
-		}
+	for ; budget > 0 && c.surplus > 0; c.surplus-- { // last, so that there is no gap where old and new subjects overlap
+		budget -= subject.Cost(c.subs[0].Pattern)
+		a.leaveHome(c.subs[0], c.led())
+		c.subs[0], c.subs = nil, c.subs[1:]
 	}
 	a.broker.forgetUnused(stream, c)
+}
+
+// Capturing reports whether the last Capture of a stream is incomplete.
+func (a *Account) Capturing(stream ident.Group) bool {
+	c := a.broker.captures[stream]
+	return c != nil && len(c.missing)+c.surplus > 0
+}
+
+// FinishCapture completes the last Capture of a stream.
+func (a *Account) FinishCapture(stream ident.Group) {
+	if c := a.broker.captures[stream]; c != nil {
+		c.advance(stream, math.MaxInt)
+	}
+}
+
+// continueCapture does one slice of an incomplete Capture. The streams take turns.
+func (i *intake) continueCapture() {
+	stream := i.capturing[0]
+	i.capturing = i.capturing[1:]
+	if c := i.captures[stream]; c != nil {
+		if c.advance(stream, captureSlice); c.account.Capturing(stream) {
+			i.capturing = append(i.capturing, stream)
+		}
+	}
 }
 
 // AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release.
@@ -157,12 +222,13 @@ func (i *intake) Release(stream ident.Group) {
 	for _, sub := range c.subs {
 		c.account.leaveHome(sub, c.led())
 	}
+	c.subjects, c.missing, c.surplus = nil, nil, 0
 	c.subs, c.replies = nil, c.account.readvertise(c.replies, nil)
 	i.forgetUnused(stream, c)
 }
 
 func (i *intake) forgetUnused(stream ident.Group, c *capture) {
-	if len(c.subs)+len(c.replies) == 0 && c.name == "" {
+	if len(c.subs)+len(c.missing)+len(c.replies) == 0 && c.name == "" {
 		delete(i.captures, stream)
 	}
 }

@@ -29,6 +29,9 @@ func (d deadline) Before(o deadline) bool {
 
 // Deadline returns the monotone time at which Tick has something to do; 0: never.
 func (b *Broker) Deadline() int64 {
+	if len(b.capturing) > 0 {
+		return b.now()
+	}
 	t := &b.timers
 	at := earlier(earlier(t.behind, t.sweep), earlier(t.drain, b.services.Deadline()))
 	if t.clients.Len() > 0 {
@@ -59,6 +62,9 @@ func (b *Broker) Tick() {
 	}
 	if t.sweep != 0 && t.sweep <= now {
 		b.sweep()
+	}
+	if len(b.capturing) > 0 {
+		b.continueCapture()
 	}
 	b.services.Tick(now)
 	if b.mail.Forward() {

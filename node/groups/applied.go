@@ -5,6 +5,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/node/replica"
+	"weir/node/slicer"
 )
 
 // Applied implements replica.Sink. It executes the effects of one applied entry in order, so that a message is stored before it is
@@ -20,6 +21,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	if g.ID == CatalogID {
 		// Start and stop groups first: a caller that is told of its new stream must find it.
 		gs.lifecycle.catalogApplied(effects)
+		gs.proposals.slicer.Note(r, nil)
 		gs.resolve(g, batch, effects)
 		gs.repairs.Applied(g.ID, r.Machine().Applied())
 		if r.Serving() {
@@ -55,7 +57,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 			gs.world.Effect(g, batch, f)
 		}
 	}
-	gs.proposals.slicer.Note(g.ID, g.Stream, g.Index)
+	gs.proposals.slicer.Note(r, g.Index)
 	gs.world.Applied(g, stored, changed)
 	if stored || changed {
 		gs.usage.reportUse(g)
@@ -102,6 +104,10 @@ func (l *lifecycle) capture(g *Group) {
 		return
 	}
 	g.Account.Capture(g.ID, config.Subjects)
+	if !l.opened || g.released || slicer.Replays(g.Replica) && g.Stream.Applied() > 0 {
+		g.Account.FinishCapture(g.ID) // clients already rely on these subjects
+	}
+	g.released = false
 	g.Account.AdvertiseReplies(g.ID, config.Name)
 }
 

@@ -161,7 +161,7 @@ func (l *lifecycle) startHere(g *Group) {
 	if g.kept != nil {
 		found, g.kept = g.kept, nil
 	}
-	if l.ahead(g.Entry, found) {
+	if births.Ahead(g.Entry, l.groups.config.Server, found) {
 		// The local catalog is stale; startHere runs again once it learns of the replica that owns this log. Starting the older replica
 		// would drop the log, and with it votes and acknowledgements.
 		if g.Account != nil {
@@ -189,16 +189,6 @@ func (l *lifecycle) startHere(g *Group) {
 		l.groups.world.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left untouched: %v",
 			g.Entry.Account, g.Entry.Name, err))
 	}
-}
-
-// ahead reports whether a log belongs to a newer replica than the one that the catalog places here. Replica ids only increase.
-func (l *lifecycle) ahead(entry *meta.Stream, found *event.Group) bool {
-	mine, here := entry.On(l.groups.config.Server)
-	if !here || found == nil || len(found.Log.Meta) == 0 {
-		return false
-	}
-	var b births.Birth
-	return json.Unmarshal(found.Log.Meta, &b) == nil && b.Created == entry.Created && b.Replica > mine.ID
 }
 
 func (l *lifecycle) startStream(g *Group, found *event.Group) error {

@@ -14,7 +14,7 @@ func (l *lifecycle) dropReplica(g *Group) {
 	l.groups.world.Release(g)
 	l.groups.resign(g)
 	l.endReplica(g)
-	g.Replica, g.Stream, g.Index = nil, nil, nil
+	g.Replica, g.Stream, g.Index, g.released = nil, nil, nil, true
 	l.groups.repairs.Watch(g.ID)
 	l.groups.usage.noteUse(g)
 	l.groups.world.GivenUp(g)

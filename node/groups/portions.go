@@ -15,9 +15,12 @@ func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 			return gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry))
 		}
 		config.Estimator = func() replica.Estimator { return g.Stream }
-		config.Prepares = func(entry []byte) bool {
-			return gs.proposals.slicer.Prepares(g.ID, g.Stream, entry) && !gs.stopping && !gs.transfers.Holds(g.ID)
+	}
+	config.Prepares = func(entry []byte) bool {
+		if g.ID == CatalogID && !gs.lifecycle.opened {
+			return false // clients may rely on these streams already
 		}
+		return gs.proposals.slicer.Prepares(g.Replica, entry) && !gs.stopping && !gs.transfers.Holds(g.ID)
 	}
 }
 
@@ -26,8 +29,9 @@ func (p *proposals) applyPostponed() {
 	behind := p.portions.Take()
 	if g := p.groups.byID[p.slicer.Next()]; g != nil && g.Replica != nil {
 		p.groups.world.WorkFor(g.Account)
-		p.slicer.Work(g.Replica, g.Stream, g.Index)
-		p.groups.saver.touch(g)
+		if p.slicer.Work(g.Replica, g.Index); g.Index != nil {
+			p.groups.saver.touch(g)
+		}
 		behind = append(behind, g.ID)
 	}
 	for _, id := range behind {

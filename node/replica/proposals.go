@@ -126,6 +126,9 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 }
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
+	if c.HasLargeConfig() {
+		p.EndEntry()
+	}
 	p.closeBefore(c.Kind, c.Subject, c.Header)
 	count := c.Count
 	if c.Kind == command.PublishBatch {

@@ -71,6 +71,12 @@ func (c *Clients) Leafs() int { return 0 }
 // Capture implements seam.Account.
 func (c *Clients) Capture(ident.Group, []string) {}
 
+// Capturing implements seam.Account.
+func (c *Clients) Capturing(ident.Group) bool { return false }
+
+// FinishCapture implements seam.Account.
+func (c *Clients) FinishCapture(ident.Group) {}
+
 // AdvertiseReplies implements seam.Account.
 func (c *Clients) AdvertiseReplies(ident.Group, string) {}
 

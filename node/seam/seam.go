@@ -65,6 +65,9 @@ type Account interface {
 	Capture(stream ident.Group, subjects []string)
 	AdvertiseReplies(stream ident.Group, name string)
 	Lead(stream ident.Group, name string)
+	// A Capture that changes many subjects takes several steps, during which Capturing is true. FinishCapture completes it at once.
+	Capturing(stream ident.Group) bool
+	FinishCapture(stream ident.Group)
 
 	// Listen subscribes to a pattern. Watch starts a watch and returns the current interest. Tokens must be unique.
 	Listen(token uint64, pattern string)

@@ -1,5 +1,5 @@
-// Package slicer schedules the long work of streams: preparing a costly entry, releasing the memory of removed messages, and encoding a
-// checkpoint. One step does a slice for one stream and a slice of one checkpoint, however many are waiting.
+// Package slicer schedules the long work of groups: preparing a costly entry, releasing the memory of removed messages, and encoding a
+// checkpoint. One step does a slice for one group and a slice of one checkpoint, however many are waiting.
 //
 // None of this work changes what a reader of the stream sees, so it can be interrupted or abandoned at any time.
 package slicer
@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"weir/disk/msgstore"
+	"weir/model/command"
 	"weir/model/stream"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -28,6 +29,16 @@ const bytesPerVisit = 32
 // catalogSliceBytes is the size of a slice of the catalog's checkpoint, which holds about 200 streams.
 const catalogSliceBytes = 128 << 10
 
+// Machine is the state machine of a stream or of the catalog.
+type Machine interface {
+	// PrepareEntry reports whether the next log entry can be applied quickly. If not, calls of Work make it so.
+	PrepareEntry(entry []byte) (ready bool)
+	// HasWork reports whether Work should be called.
+	HasWork() bool
+	// Work does one slice.
+	Work()
+}
+
 // Slicer holds the waiting work of one server. The zero value is ready to use.
 type Slicer struct {
 	Config
@@ -38,21 +49,27 @@ type Slicer struct {
 
 func (s *Slicer) budget() int { return cmp.Or(s.Budget, stream.SliceDefault) }
 
-// Note queues a stream if its state machine or its message index has work.
-func (s *Slicer) Note(group ident.Group, m *stream.Machine, x *msgstore.Index) {
-	if m.HasWork() || x.Untidy() {
-		s.add(group)
+// Note queues a group if its state machine or its message index has work. x is nil for the catalog.
+func (s *Slicer) Note(r *replica.Replica, x *msgstore.Index) {
+	if r.Machine().(Machine).HasWork() || x != nil && x.Untidy() {
+		s.add(r.Group())
 	}
 }
 
-// Prepares reports whether a stream's next entry must wait for preparation or for a checkpoint, and queues the stream if so.
-func (s *Slicer) Prepares(group ident.Group, m *stream.Machine, entry []byte) bool {
-	ready := group != s.closing && m.PrepareEntry(entry)
+// Prepares reports whether a group's next entry must wait for preparation or for a checkpoint, and queues the group if so.
+func (s *Slicer) Prepares(r *replica.Replica, entry []byte) bool {
+	if Replays(r) && command.BeginsWithLargeConfig(entry) {
+		return false // its subjects may have been confirmed to clients
+	}
+	ready := r.Group() != s.closing && r.Machine().(Machine).PrepareEntry(entry)
 	if !ready {
-		s.add(group)
+		s.add(r.Group())
 	}
 	return !ready
 }
+
+// Replays reports whether r, which may be nil, leads and has yet to apply the entries of earlier terms.
+func Replays(r *replica.Replica) bool { return r != nil && r.IsLeader() && !r.Serving() }
 
 func (s *Slicer) add(group ident.Group) {
 	if !slices.Contains(s.queue, group) {
@@ -60,7 +77,7 @@ func (s *Slicer) add(group ident.Group) {
 	}
 }
 
-// Next must be called once per step, before Stage. It dequeues the stream whose turn it is, or returns 0.
+// Next must be called once per step, before Stage. It dequeues the group whose turn it is, or returns 0.
 func (s *Slicer) Next() (group ident.Group) {
 	if !s.staging {
 		s.closing = 0 // the checkpoint may have been abandoned
@@ -71,12 +88,14 @@ func (s *Slicer) Next() (group ident.Group) {
 	return group
 }
 
-// Work does one slice for the stream that Next returned, and queues it again if work remains.
-func (s *Slicer) Work(r *replica.Replica, m *stream.Machine, x *msgstore.Index) {
+// Work does one slice for the group that Next returned, and queues it again if work remains.
+func (s *Slicer) Work(r *replica.Replica, x *msgstore.Index) {
 	if r.Broken() == nil {
-		r.Guard(m.Work)
-		x.Tidy(s.budget())
-		s.Note(r.Group(), m, x)
+		r.Guard(r.Machine().(Machine).Work)
+		if x != nil {
+			x.Tidy(s.budget())
+		}
+		s.Note(r, x)
 	}
 }
 

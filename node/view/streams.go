@@ -2,8 +2,8 @@ package view
 
 import (
 	"weir/model/jsapi"
+	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
-	"weir/node/api"
 	"weir/node/monitor"
 	"weir/spec/ident"
 )
@@ -163,7 +163,7 @@ func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.Consume
 		info.TimeStamp, info.Config = v.now(), c.Config()
 		v.world.CompleteConsumer(id, c.ID(), &info)
 		if clustered {
-			info.Cluster = api.ConsumerMembers(members, g.Entry, c.Config())
+			info.Cluster = jsrpc.ConsumerMembers(members, g.Entry.Config, c.Config())
 		}
 		shown = append(shown, info)
 	}

@@ -8,7 +8,6 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream/section"
-	"weir/model/subject"
 	"weir/spec/assert"
 )
 
@@ -17,6 +16,7 @@ func (s *Set) Apply(c *command.Command) {
 	switch c.Kind {
 	case command.PutConsumer:
 		s.put(c.Args.(command.PutConsumerArgs))
+		s.decoded = decodedConfig{}
 		return
 	case command.RestoreConsumer:
 		s.restore(c.Args.(command.RestoreConsumerArgs))
@@ -69,7 +69,7 @@ func (s *Set) rejectMissing(c *command.Command) {
 }
 
 func (s *Set) put(c command.PutConsumerArgs) {
-	config, err := jsapi.ParseConsumerConfig(c.Config)
+	config, err := s.decode(c.Config)
 	assert.True(err == nil, "configuration of a consumer in the log is well-formed", s.entry.Index, uint64(len(c.Config)))
 	existing := s.findName(c.Name)
 	switch {
@@ -235,7 +235,7 @@ func (s *Set) checkWorkQueue(name string, config *jsapi.ConsumerConfig) *jsapi.E
 	if !isNew && slices.Equal(filters, s.findName(name).state.Filters()) {
 		return nil
 	}
-	wanted, budget := subject.NewPatterns(filters), overlapStepsMin+overlapStepsEach*len(s.byID)
+	wanted, budget := s.indexFilters(filters), overlapStepsMin+overlapStepsEach*len(s.byID)
 	conflicts := func(filter string) bool { return wanted.Overlaps(filter, false) || wanted.Steps > budget }
 	for _, m := range s.byID {
 		other := m.state.Config()

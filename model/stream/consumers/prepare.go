@@ -1,11 +1,16 @@
 package consumers
 
 import (
+	"bytes"
+	"math"
+	"slices"
+
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/seqset"
 	"weir/model/stream/index"
+	"weir/model/subject"
 )
 
 // expectation is the work that precedes a removal from many or large consumers. It does not affect the replicated state.
@@ -74,6 +79,42 @@ func (s *Set) ExpectUpdate(c command.PutConsumerArgs, config *jsapi.ConsumerConf
 			s.expected = expectation{prepared: []*consumer.Remainders{rs}}
 		}
 	}
+}
+
+// decodedConfig is what has been derived from the configuration of the next PutConsumer.
+type decodedConfig struct {
+	encoded []byte
+	config  *jsapi.ConsumerConfig
+	// filters has those of config, except unindexed, for the comparison with the other consumers of a work queue.
+	filters   *subject.Patterns
+	unindexed []string
+}
+
+// ExpectConfig spares the next command the decoding of its configuration, whose filters must be valid. StepConfig prepares more.
+func (s *Set) ExpectConfig(encoded []byte, config *jsapi.ConsumerConfig) {
+	s.decoded = decodedConfig{encoded: encoded, config: config, filters: new(subject.Patterns), unindexed: config.Filters()}
+}
+
+// StepConfig does one slice of indexing the expected filters if the stream is a work queue, and reports whether the work is complete.
+func (s *Set) StepConfig(budget int) (done bool) {
+	return s.config.Retention != jsapi.WorkQueueRetention || s.decoded.filters.AddSome(&s.decoded.unindexed, &budget)
+}
+
+// decode returns the configuration of a command.
+func (s *Set) decode(encoded []byte) (*jsapi.ConsumerConfig, error) {
+	if d := &s.decoded; d.config != nil && bytes.Equal(d.encoded, encoded) {
+		return d.config, nil
+	}
+	return jsapi.ParseConsumerConfig(encoded)
+}
+
+// indexFilters returns the set of the filters of a command.
+func (s *Set) indexFilters(filters []string) *subject.Patterns {
+	if d := &s.decoded; d.config != nil && slices.Equal(d.config.Filters(), filters) {
+		d.filters.AddSome(&d.unindexed, new(math.MaxInt))
+		return d.filters
+	}
+	return subject.NewPatterns(filters)
 }
 
 // StepExpected visits about budget messages and consumers, and reports whether the work is complete.

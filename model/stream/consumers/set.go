@@ -73,6 +73,7 @@ type Set struct {
 	deadLettering []*member
 	deadlines     deadlines
 	expected      expectation
+	decoded       decodedConfig
 	capturing     *Captures // nil unless they are incomplete
 	// acking is the number of members whose ack policy is not "none".
 	acking int

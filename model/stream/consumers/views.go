@@ -14,12 +14,15 @@ import (
 // View is the set of messages that a list of subject filters selects. Consumers with equal filters share one. It makes finding and
 // counting matches exact and logarithmic, whatever else the stream holds.
 type View struct {
+	views   *Views
 	index   *index.Index
 	key     string
 	filters []string
 	kind    viewKind
 	// own holds the sequences if kind is ownSet.
 	own seqset.Set
+	// unrouted are the last filters of a wide view, which Fill has yet to add to Views.routes. The search begins after that.
+	unrouted []string
 	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
 	unscanned *subject.Scan
 	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
@@ -68,6 +71,9 @@ func (v *View) Seqs() *seqset.Set {
 // Fill visits about budget subjects and reports whether the view is complete. Messages that are stored or removed between two calls reach
 // the view as they reach a complete one.
 func (v *View) Fill(budget int) (done bool) {
+	if len(v.unrouted) > 0 && !v.addRoutes(&budget) {
+		return false
+	}
 	if v.unscanned != nil && v.index.Subjects.Step(v.unscanned, &budget, func(_ string, seqs *seqset.Set) bool {
 		v.own.Unite(seqs)
 		return true
@@ -75,6 +81,26 @@ func (v *View) Fill(budget int) (done bool) {
 		v.unscanned = nil
 	}
 	return v.unscanned == nil
+}
+
+// wide reports whether the view has so many filters that its routes are added and removed in slices.
+func (v *View) wide() bool { return len(v.filters) > 1 && subject.Cost(v.filters...) > v.index.Slice/2 }
+
+// addRoutes does one slice of routing subjects to a wide view, and reports whether budget is left for the search.
+func (v *View) addRoutes(budget *int) (done bool) {
+	// Retired routes go first, so that they cannot pile up on a replica that never calls Tidy.
+	if v.views.tidy(budget); *budget <= 0 {
+		return false
+	}
+	for _, filter := range subject.Take(&v.unrouted, budget) {
+		v.views.routes.Insert(filter, v)
+	}
+	if len(v.unrouted) > 0 {
+		return false
+	}
+	v.unscanned = subject.NewScan(v.filters)
+	*budget -= len(v.filters)
+	return *budget > 0
 }
 
 // StepLasts does one slice of selecting the last message of each subject of a complete view, for a consumer that is about to be created.
@@ -128,6 +154,8 @@ type Views struct {
 	whole []*View
 	// routes maps subjects to all other views. A view appears once for each matching filter.
 	routes *subject.Sublist[*View]
+	// retired holds the routes of wide views that were dropped, until Tidy removes them.
+	retired []retiredRoutes
 	// routed caches the result of route for routedText, and is valid while routes has routedVersion.
 	routed        []*View
 	routedText    string
@@ -136,6 +164,12 @@ type Views struct {
 	marks         uint64 // counts lookups in routes, to drop duplicates from a result
 	// load is the work for the views and their consumers since the last Set.Rest.
 	load int
+}
+
+// retiredRoutes are the filters for which a view without users is still in Views.routes.
+type retiredRoutes struct {
+	view    *View
+	filters []string
 }
 
 func newViews(x *index.Index) Views {
@@ -156,7 +190,7 @@ func (vs *Views) Prepare(filters []string) *View {
 	key := strings.Join(filters, " ")
 	v := vs.byKey[key]
 	if v == nil {
-		v = &View{index: vs.index, key: key, filters: filters}
+		v = &View{views: vs, index: vs.index, key: key, filters: filters}
 		vs.build(v)
 		vs.byKey[key] = v
 	}
@@ -230,6 +264,10 @@ func (vs *Views) build(v *View) {
 		vs.whole = append(vs.whole, v)
 		return
 	}
+	if v.wide() {
+		v.unrouted = v.filters
+		return
+	}
 	for _, filter := range v.filters {
 		vs.routes.Insert(filter, v)
 	}
@@ -244,11 +282,35 @@ func (vs *Views) drop(v *View) {
 		vs.whole = slices.Delete(vs.whole, slices.Index(vs.whole, v), slices.Index(vs.whole, v)+1)
 		return
 	}
-	for _, filter := range v.filters {
+	if v.wide() {
+		vs.retired = append(vs.retired, retiredRoutes{v, v.filters[:len(v.filters)-len(v.unrouted)]})
+		vs.routedText = "" // the cached result may have the view
+	} else {
+		vs.removeRoutes(v, v.filters)
+	}
+	v.own.Clear()
+}
+
+func (vs *Views) removeRoutes(v *View, filters []string) {
+	for _, filter := range filters {
 		removed := vs.routes.Remove(filter, v)
 		assert.True(removed, "route of a view exists")
 	}
-	v.own.Clear()
+}
+
+// Untidy reports whether Tidy has work.
+func (vs *Views) Untidy() bool { return len(vs.retired) > 0 }
+
+// Tidy does one slice of removing the routes of dropped views.
+func (vs *Views) Tidy(budget int) { vs.tidy(&budget) }
+
+func (vs *Views) tidy(budget *int) {
+	for *budget > 0 && len(vs.retired) > 0 {
+		r := &vs.retired[0]
+		if vs.removeRoutes(r.view, subject.Take(&r.filters, budget)); len(r.filters) == 0 {
+			vs.retired = slices.Delete(vs.retired, 0, 1)
+		}
+	}
 }
 
 func (vs *Views) kindOf(filters []string) viewKind {
@@ -294,6 +356,9 @@ func (vs *Views) route(text string) []*View {
 	unique := matched[:0]
 	vs.marks++
 	for _, v := range matched {
+		if v.users == 0 {
+			continue // retired
+		}
 		if v.mark != vs.marks {
 			v.mark = vs.marks
 			unique = append(unique, v)

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"math"
 	"slices"
 
 	"weir/model/seqset"
@@ -12,10 +13,27 @@ import (
 // selects the whole stream and need not be evaluated.
 type Scope struct {
 	configured  []string
-	patterns    *subject.Sublist[int] // built on first use, which keeps that work out of the step that creates the stream
+	patterns    *patternSet // of configured
+	expected    *patternSet // from Expect, or nil
 	initialized bool
 	// strays is set if messages may exist outside the configured subjects, for example after an update or a subject transform.
 	strays bool
+}
+
+// patternSet indexes a list of subjects on first use, which keeps that work out of the step that creates the stream.
+type patternSet struct {
+	list, unindexed []string
+	indexed         subject.Patterns
+}
+
+// Expect announces the subjects of the next configuration. Each call of step indexes some of them, and reports whether that is complete.
+func (s *Scope) Expect(subjects []string) (step func(budget int) bool) {
+	if slices.Equal(subjects, s.configured) {
+		return func(int) bool { return true }
+	}
+	next := &patternSet{list: subjects, unindexed: subjects}
+	s.expected = next
+	return func(budget int) bool { return next.indexed.AddSome(&next.unindexed, &budget) }
 }
 
 func (s *Scope) configure(configured []string, stored *Subjects) {
@@ -23,7 +41,10 @@ func (s *Scope) configure(configured []string, stored *Subjects) {
 		return
 	}
 	old := *s
-	*s = Scope{configured: configured, initialized: true}
+	*s = Scope{configured: configured, patterns: old.expected, initialized: true}
+	if s.patterns == nil || !slices.Equal(s.patterns.list, configured) {
+		s.patterns = &patternSet{list: configured, unindexed: configured}
+	}
 	if stored.Len() <= scopeScanMax {
 		stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
 		return
@@ -41,13 +62,10 @@ const scopeScanMax = 16 << 10
 
 // Contains reports whether a subject matches the configured subjects.
 func (s *Scope) Contains(text []byte) bool {
-	if s.patterns == nil {
-		s.patterns = subject.NewSublist[int]()
-		for i, pattern := range s.configured {
-			s.patterns.Insert(pattern, i)
-		}
+	if p := s.patterns; len(p.unindexed) > 0 {
+		p.indexed.AddSome(&p.unindexed, new(math.MaxInt))
 	}
-	return s.patterns.HasMatch(text)
+	return s.patterns.indexed.Matches(text)
 }
 
 // Observe must be called for each new subject. It reports whether this is the first one outside the configured subjects, which
