@@ -9,6 +9,7 @@ import (
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/route"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -167,5 +168,71 @@ func TestPatternsOfTooManyShapesAreRefused(t *testing.T) {
 	r.send(1, "SUB a.a a\r\nPUB a.a 0\r\n\r\n")
 	if got := r.read(1); !strings.HasPrefix(got, "-ERR 'maximum subscriptions exceeded: ") || !strings.Contains(got, "MSG a.a a") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// stepUntil wakes the server until a client has been sent a text, and returns the most messages that another client got in one step.
+func (r *rig) stepUntil(waiter ident.Conn, text string, watched ident.Conn) (most int) {
+	r.t.Helper()
+	for seen, step := 0, 0; step < 1000; step++ {
+		got := r.out[watched].String()
+		if most, seen = max(most, strings.Count(got[seen:], "MSG ")), len(got); strings.Contains(r.out[waiter].String(), text) {
+			return most
+		}
+		r.now.Mono += 1e3
+		r.node.Step(event.Input{Kind: event.Woke})
+		r.settle()
+	}
+	r.t.Fatalf("the client has %.200q, want %q", r.read(waiter), text)
+	return 0
+}
+
+// subscribeMany subscribes n times with the same arguments.
+func (r *rig) subscribeMany(id ident.Conn, args string, n int) {
+	for i := range n {
+		r.send(id, "SUB "+args+" "+itoa(i)+"\r\n")
+	}
+}
+
+func TestNoStepHandsMessagesToVeryManySubscriptionsOfAnotherAccount(t *testing.T) {
+	for _, c := range []struct {
+		name, publisher, subscriber, to, pattern string
+		subscriptions, messages, stepMax         int
+	}{
+		{"a service", "b", "a", "orders", "orders", 2*route.FanoutMax + 5, 2, route.FanoutMax},
+		{"a burst for a service", "b", "a", "orders", "orders", 3000, 30, 2 * route.FanoutMax},
+		{"a stream", "a", "b", "push.x", "from.a.x", route.FanoutMax + 5, 2, route.FanoutMax / 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := sharingAccounts(t)
+			r.open(1, `"headers":true,"no_responders":true,"user":"`+c.publisher+`"`)
+			r.open(2, `"user":"`+c.subscriber+`"`)
+			r.subscribeMany(2, c.pattern, c.subscriptions)
+			text := "SUB in 1\r\n"
+			for i := range c.messages {
+				text += fmt.Sprintf("PUB %s in 3\r\n#%d\r\n", c.to, 10+i)
+			}
+			r.send(1, text+"PING\r\n")
+			if most := r.stepUntil(1, "PONG", 2); most > c.stepMax || r.read(1) != "PONG\r\n" {
+				t.Errorf("%d messages in one step, or the publisher is answered", most)
+			}
+			got := strings.Split(r.read(2), "#")[1:]
+			if len(got) != c.subscriptions*c.messages || !slices.IsSortedFunc(got, func(a, b string) int { return strings.Compare(a[:2], b[:2]) }) {
+				t.Errorf("%d messages, want %d in order", len(got), c.subscriptions*c.messages)
+			}
+		})
+	}
+}
+
+func TestRequestThatVeryManySubscriptionsRefuseHasNoResponders(t *testing.T) {
+	for _, args := range []string{"a", "a q"} {
+		r := newRig(t, nil)
+		r.open(1, `"headers":true,"no_responders":true,"echo":false`)
+		r.subscribeMany(1, args, route.FanoutMax+5)
+		r.send(1, "SUB in in\r\nPUB a in 0\r\n\r\nPING\r\n")
+		r.stepUntil(1, "PONG", 1)
+		if got := r.read(1); !strings.HasPrefix(got, "HMSG in in") || strings.Count(got, "NATS/1.0 503") != 1 {
+			t.Errorf("SUB %s: got %q", args, got)
+		}
 	}
 }

@@ -109,7 +109,8 @@ func (d *domainRequests) Deliver(_ *route.Sub, m *route.Message) bool {
 	d.localizing = true
 	defer func() { d.localizing = false }()
 	if m.Imported || d.broker.config.Sessions.Info.Domain == "API" { // the guards against cycles last only for this call
-		return d.routes.Route(local, &mapped) > 0
+		taken, _ := d.routes.Cross(local, &mapped)
+		return taken > 0
 	}
 	return d.routes.Send(local, &mapped) > 0
 }

@@ -196,7 +196,8 @@ func (v *service) withRequestInfo(m *route.Message, hdr []byte) []byte {
 func (v *service) forward(m, request *route.Message) bool {
 	if m.Trace != nil && m.Trace.Only {
 		request.Reply = nil // no response will come
-		return v.Routes.Route(request.Subject, request) > 0
+		taken, _ := v.Routes.Cross(request.Subject, request)
+		return taken > 0
 	}
 	measured := v.measure(m)
 	var r *response
@@ -207,14 +208,23 @@ func (v *service) forward(m, request *route.Message) bool {
 	} else {
 		v.reportFailure(measured, 400, "Bad Request")
 	}
-	if v.Routes.Route(request.Subject, request) > 0 {
-		return true
+	taken, rest := v.Routes.Cross(request.Subject, request)
+	switch {
+	case taken > 0 || r == nil:
+	case rest != nil:
+		rest.Untaken = func() { v.unavailable(r) }
+	default:
+		v.unavailable(r)
 	}
-	if r != nil {
+	return taken > 0
+}
+
+// unavailable closes the return path of a request that nothing has taken, unless it is closed already.
+func (v *service) unavailable(r *response) {
+	if v.owner.pending[r.subject] == r {
 		v.forget(r)
-		v.reportFailure(measured, 503, "Service Unavailable")
+		v.reportFailure(r.measured, 503, "Service Unavailable")
 	}
-	return false
 }
 
 // forwardTraced is forward for a traced message. The trace ends at the account boundary unless the export allows tracing.

@@ -56,7 +56,10 @@ func (t *Table) Send(to []byte, m *Message) int {
 	}
 	before, taken := t.work, 0
 	if result := t.lookupNow(to); result != nil {
-		taken = t.hand(result, to, m)
+		var rest *Fanout
+		if taken, rest = t.handInParts(result, to, m); rest != nil && t.postpone(rest, 0) {
+			taken = max(taken, 1)
+		}
 	} else if t.HasInterest(to) && t.postpone(t.keep(to, m), 0) {
 		taken = 1
 	}
@@ -88,8 +91,8 @@ func (b *backlog) charge(work uint64) {
 
 // postpone queues a message that holds extra bytes beside its content. It reports false if the message is dropped instead.
 func (t *Table) postpone(f *Fanout, extra int) bool {
-	b, m := &t.backlog, &f.message
-	f.bytes = keptBytes + extra + len(m.To) + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+	b := &t.backlog
+	f.bytes = f.size() + extra
 	if b.bytes >= BacklogBytesMax {
 		if !b.overflowed {
 			b.overflowed = true
@@ -102,6 +105,16 @@ func (t *Table) postpone(f *Fanout, extra int) bool {
 		b.pacer.Backlogged()
 	}
 	return true
+}
+
+// size returns the memory of a waiting message, with its copies for other tables.
+func (f *Fanout) size() int {
+	m := &f.message
+	size := keptBytes + len(m.To) + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
+	for _, rest := range f.rests {
+		size += rest.size()
+	}
+	return size
 }
 
 // Drain hands out a slice of the backlog and reports whether messages still wait.
@@ -127,7 +140,7 @@ func (t *Table) Drain() (more bool) {
 
 // resume hands out a message that has waited, or a slice of it, and reports whether there is more.
 func (f *Fanout) resume() (more bool) {
-	if f.queued != nil { // it has begun
+	if f.matched {
 		return f.Continue()
 	}
 	t, m := f.table, &f.message
@@ -139,7 +152,10 @@ func (f *Fanout) resume() (more bool) {
 	case f.arrival != nil:
 		t.handLocal(result, &f.arrival.Outgoing)
 	default:
+		base := m.allowRests(t)
 		t.hand(result, m.To, m)
+		f.matched, f.rests = true, t.rests.take(base)
+		more = len(f.rests) > 0
 	}
 	t.depth = 0
 	return more

@@ -95,3 +95,52 @@ func TestLinkSendsOneCopyOfAMessageInParts(t *testing.T) {
 		}
 	}
 }
+
+// picky refuses messages for all subscriptions but one.
+type picky struct {
+	takes           *Sub
+	offered, copies int
+}
+
+func (p *picky) Deliver(s *Sub, _ *Message) bool {
+	if p.offered++; s == p.takes {
+		p.copies++
+	}
+	return s == p.takes
+}
+
+func TestLargeQueueGroupIsOfferedAMessageInParts(t *testing.T) {
+	const members = 3 * GroupsMax
+	for _, taker := range []string{"nobody", "client", "server", "link"} {
+		c, p := meshedCluster(2, 1), &picky{}
+		c.slow = map[int]bool{}
+		here, there := c.servers[0].table, c.servers[1]
+		for i := range 2 * members {
+			s := &Sub{Conn: 1, Receiver: p, Pattern: "a", Queue: "q"}
+			if i >= members {
+				s.Link, s.Origin = true, "spoke"
+			}
+			if here.Subscribe(s); taker == "client" && i == 7 || taker == "link" && i == members+7 {
+				p.takes = s
+			}
+		}
+		if taker == "client" || taker == "server" {
+			there.subscribe("a", "q", false)
+		}
+		_, rest := here.RouteInParts([]byte("a"), &Message{})
+		untaken, offered := 0, p.offered
+		rest.Untaken = func() { untaken++ }
+		for more := true; more; offered += p.offered {
+			p.offered = 0
+			if more = rest.Continue(); p.offered > GroupsMax {
+				t.Fatalf("%s: %d members are asked in one step", taker, p.offered)
+			}
+		}
+		if p.copies+len(there.got)+untaken != 1 || (untaken == 1) != (taker == "nobody") || (len(there.got) == 1) != (taker == "server") {
+			t.Errorf("%s: taken %d times here and %d times there, reported as untaken %d times", taker, p.copies, len(there.got), untaken)
+		}
+		if taker == "nobody" && offered != 2*members {
+			t.Errorf("%d members were asked, want %d", offered, 2*members)
+		}
+	}
+}

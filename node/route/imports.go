@@ -115,6 +115,9 @@ func (t *Table) unlisten(s *Sub) {
 	}
 }
 
+// shadowWork is what passing a message to another account adds to the work of delivering it.
+const shadowWork = 2
+
 // shadow forwards messages to a subscription in the importing table.
 type shadow struct {
 	of *Sub
@@ -127,6 +130,7 @@ func (h *shadow) Deliver(there *Sub, m *Message) bool {
 	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
 		return false
 	}
+	h.by.From.work += shadowWork
 	to, shown, origin := m.To, m.Subject, m.Origin
 	m.LeaveAccount()
 	buf := h.by.buf

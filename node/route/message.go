@@ -44,6 +44,10 @@ type Message struct {
 	// groupSet indexes Groups once Names has needed it.
 	groupSet map[string]bool
 	deferred *Deferred
+	// root is the table in which the message was published, if that takes what Cross puts off. Cross does so at the latest when the Work
+	// of root has reached rootWorkMax.
+	root        *Table
+	rootWorkMax uint64
 	// Trace records the path of the message; nil unless it is traced. See Tracer.
 	Trace *msgtrace.Trace
 }

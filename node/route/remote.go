@@ -408,9 +408,9 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 	if t.tooDeep() {
 		return 0
 	}
-	result := t.matchInternal(to)
+	result, root := t.matchInternal(to), m.root
 	t.depth++
-	m.To = to
+	m.To, m.root = to, nil // the message may be a copy that has outlived its routing
 	taken := 0
 	for _, s := range result.Plain {
 		// The first server has already applied the service imports and served its hubs.
@@ -418,6 +418,7 @@ func (t *Table) RouteHome(to []byte, m *Message) int {
 			taken++
 		}
 	}
+	m.root = root
 	t.depth--
 	return taken
 }

@@ -145,6 +145,7 @@ type Table struct {
 	// internal holds the internal subscriptions once more, so that any number of others does not slow down the search for them.
 	internal *subject.Sublist[*Sub]
 	backlog  backlog
+	rests    restStack
 	// scratch are results for lookups made while results of the cache are in use, one per depth of Route.
 	scratch []*Result
 	depth   int
@@ -172,8 +173,12 @@ func (t *Table) Fits(pattern string) bool { return t.subs.Fits(pattern) }
 // Len returns the number of subscriptions.
 func (t *Table) Len() int { return t.subs.Len() }
 
-// Work counts the subscriptions that were found for messages, beside the cache, and those to which messages were handed.
+// Work counts the subscriptions that were found for messages, beside the cache, and those to which messages were handed. It includes
+// the work in other tables for messages that were published in this one.
 func (t *Table) Work() uint64 { return t.work }
+
+// Charge adds the work of a receiver to Work.
+func (t *Table) Charge(work int) { t.work += uint64(work) }
 
 // Count adds lookups of a Finder to the counts.
 func (t *Table) Count(matches, hits uint64) {

@@ -84,12 +84,20 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
 	taken := p.route(m)
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
-	if !taken && len(op.Reply) > 0 && s.connect.NoResponders && s.reason == 0 {
-		p.sendNoResponders(op)
+	switch {
+	case taken || len(op.Reply) == 0 || !s.connect.NoResponders:
+	case p.rest != nil:
+		to, reply := bytes.Clone(op.Subject), bytes.Clone(op.Reply)
+		p.rest.Untaken = func() {
+			p.sendNoResponders(to, reply)
+			s.checkPending()
+		}
+	default:
+		p.sendNoResponders(op.Subject, op.Reply)
 	}
 }
 
-// route routes a permitted message and reports whether it had a receiver. Streams and the API are subscriptions like those of clients.
+// route routes a permitted message and reports whether it has had a receiver so far. Streams and the API are subscriptions like those of clients.
 func (p *publisher) route(m *route.Message) bool {
 	to := m.Subject
 	if m.To != nil {
@@ -97,7 +105,7 @@ func (p *publisher) route(m *route.Message) bool {
 	}
 	taken, rest := p.session.table.RouteInParts(to, m)
 	p.rest = rest
-	return taken > 0 || rest != nil
+	return taken > 0
 }
 
 // reserved reports whether only servers publish to the subject; the system account shares some with them.
@@ -118,10 +126,13 @@ func reservedReply(reply []byte) bool {
 }
 
 // sendNoResponders sends status 503 to the client's subscription for the reply subject, if it has one.
-func (p *publisher) sendNoResponders(op *wire.Op) {
+func (p *publisher) sendNoResponders(to, reply []byte) {
 	s := p.session
-	if sub := s.table.PlainOf(s.params.ID, op.Reply); sub != nil {
+	if s.reason != 0 {
+		return
+	}
+	if sub := s.table.PlainOf(s.params.ID, reply); sub != nil {
 		s.begin()
-		s.out = wire.AppendNoResponders(s.out, op.Reply, sub.Sid, op.Subject)
+		s.out = wire.AppendNoResponders(s.out, reply, sub.Sid, to)
 	}
 }
