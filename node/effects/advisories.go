@@ -37,10 +37,7 @@ func (d *Dispatcher) advise(g *groups.Group, f *effect.Effect) {
 			return d.deliveryEvent(event, g, f, name)
 		})
 	case effect.Terminated:
-		d.Tenants.PublishEvent(g.Account, jsevent.SubjectConsumerTerminated+tail, func(event jsevent.Event) any {
-			event.Type = jsevent.TypeTerminated
-			return d.deliveryEvent(event, g, f, name)
-		})
+		d.adviseTerminated(g.Account, termination{jsevent.SubjectConsumerTerminated + tail, d.deliveryEvent(jsevent.Event{}, g, f, name)})
 	case effect.PauseChanged:
 		d.Tenants.PublishEvent(g.Account, jsevent.SubjectConsumerPause+tail, func(event jsevent.Event) any {
 			event.Type = jsevent.TypePause

@@ -44,7 +44,7 @@ type View interface {
 	Committed(nanos int64)
 }
 
-// Dispatcher implements groups.Observer. It has no state of its own. All fields must be set before use.
+// Dispatcher implements groups.Observer. It keeps no state between entries. All exported fields must be set before use.
 type Dispatcher struct {
 	Step       *step.Context
 	Tenants    *tenants.Table
@@ -60,6 +60,10 @@ type Dispatcher struct {
 	View       View
 	// Domain is the JetStream domain, or "".
 	Domain string
+
+	// terminated counts the messages that the present entry has terminated, and held are their advisories that have to wait.
+	terminated int
+	held       []termination
 }
 
 // Effect implements groups.Observer.
@@ -116,6 +120,9 @@ func (d *Dispatcher) Applied(g *groups.Group, stored, changed bool) {
 		d.Copies.Mirrors.Changed(g.ID)
 	}
 	d.Ingest.RecountFast(g)
+	if d.terminated = 0; d.held != nil {
+		d.postponeHeld(g.Account)
+	}
 }
 
 // Undone implements groups.Observer. Publishers get a no-responders status and can safely retry.

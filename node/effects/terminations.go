@@ -1,0 +1,64 @@
+package effects
+
+import (
+	"weir/model/jsapi/jsevent"
+	"weir/node/groups"
+)
+
+// One entry, such as an atomic batch of rollups, can terminate thousands of unacknowledged messages. Their advisories cost far more than
+// the removals, so most are published in later steps.
+
+const (
+	// terminationsPerSlice advisories take about a millisecond.
+	terminationsPerSlice = 200
+	terminationNanos     = 5000
+	// terminationBytes is about the memory of an advisory that waits.
+	terminationBytes = 256
+)
+
+// termination is the advisory for a terminated message, without its ID and time.
+type termination struct {
+	subject string
+	event   jsevent.DeliveryEvent
+}
+
+// adviseTerminated publishes an advisory of the present entry, or holds it for a later step.
+func (d *Dispatcher) adviseTerminated(a *groups.Account, t termination) {
+	if d.terminated++; d.terminated <= terminationsPerSlice {
+		d.publishTerminations(a, t)
+		return
+	}
+	if !a.HasInterest([]byte(t.subject)) {
+		return
+	}
+	if d.held == nil {
+		d.held = make([]termination, 0, terminationsPerSlice)
+	}
+	if d.held = append(d.held, t); len(d.held) == terminationsPerSlice {
+		d.postponeHeld(a)
+	}
+}
+
+// postponeHeld publishes the held advisories in a turn of the account, or now if too much waits already.
+func (d *Dispatcher) postponeHeld(a *groups.Account) {
+	held := d.held
+	d.held = nil
+	publish := func() {
+		d.Tenants.Turns.Charge(a.Name(), d.Step.Mono, int64(len(held))*terminationNanos)
+		d.publishTerminations(a, held...)
+	}
+	if !d.Tenants.Later(a.Name(), terminationsPerSlice*terminationBytes, publish) {
+		publish()
+	}
+}
+
+func (d *Dispatcher) publishTerminations(a *groups.Account, all ...termination) {
+	for _, t := range all {
+		d.Tenants.PublishEvent(a, t.subject, func(event jsevent.Event) any {
+			body := t.event
+			body.Event = event
+			body.Type = jsevent.TypeTerminated
+			return body
+		})
+	}
+}
