@@ -79,12 +79,24 @@ func (r *pendingRig) answered() bool { return strings.Contains(r.out[1].String()
 // runUntil sends protocol text and runs the server until done is true of every consumer. It checks the work of each step.
 func (r *pendingRig) runUntil(text string, done func(*consumer.State) bool) {
 	r.t.Helper()
+	r.runWithin(consumerWorkMax, text, func() bool {
+		finished := true
+		for _, c := range r.machine.Consumers() {
+			finished = finished && done(c)
+		}
+		return finished
+	})
+}
+
+// runWithin is runUntil with another bound on the work. It calls done after each step.
+func (r *pendingRig) runWithin(workMax uint64, text string, done func() bool) {
+	r.t.Helper()
 	inputs := r.parse(text)
 	for step := range 100_000 {
 		before := r.machine.Visits() + r.effects
 		r.node.StepAll(inputs)
-		if after := r.machine.Visits() + r.effects; after > before+consumerWorkMax {
-			r.t.Fatalf("step %d has %d visits and effects, want at most %d", step, after-before, consumerWorkMax)
+		if after := r.machine.Visits() + r.effects; after > before+workMax {
+			r.t.Fatalf("step %d has %d visits and effects, want at most %d", step, after-before, workMax)
 		}
 		if r.afterStep != nil {
 			r.afterStep()
@@ -95,11 +107,7 @@ func (r *pendingRig) runUntil(text string, done func(*consumer.State) bool) {
 		}
 		r.ops = nil
 		r.now.Mono, r.now.Wall = r.now.Mono+1e6, r.now.Wall+1e6
-		finished := len(inputs) == 1
-		for _, c := range r.machine.Consumers() {
-			finished = finished && done(c)
-		}
-		if finished {
+		if done() && len(inputs) == 1 {
 			return
 		}
 	}

@@ -128,3 +128,98 @@ func TestLongWorkIsCutIntoSlices(t *testing.T) {
 		})
 	}
 }
+
+// deliverAll adds consumers and delivers the messages that the stream has.
+func (r *pendingRig) deliverAll(consumers int) {
+	r.messages = 199 // too few for fill to publish any, but it may pull that often
+	r.fill(consumers, `"ack_policy":"explicit"`)
+}
+
+// stageBatch sends an atomic batch except for its last message, which it returns. # stands for the position of a message.
+func (r *pendingRig) stageBatch(id string, members int, to, fields string) (commit string) {
+	for i := range members {
+		member := fields + "\r\nNats-Batch-Id: " + id + "\r\nNats-Batch-Sequence: " + itoa(i+1)
+		member, subject := strings.ReplaceAll(member, "#", itoa(i)), strings.ReplaceAll(to, "#", itoa(i))
+		if i == members-1 {
+			return withFields(subject+" in", member+"\r\nNats-Batch-Commit: 1")
+		}
+		r.send(1, withFields(subject, member))
+	}
+	return ""
+}
+
+// batchWorkMax bounds the visits and effects of a step with an atomic batch at its bounds.
+const batchWorkMax = 50_000
+
+// TestFullAtomicBatchesTakeOneShortStepEach commits several batches of 1,000 messages at once. Each has subjects of its own, with some
+// messages.
+func TestFullAtomicBatchesTakeOneShortStepEach(t *testing.T) {
+	const batches, members, rollup = 4, 1000, "Nats-Rollup: sub"
+	const expect = "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: "
+	for _, c := range []struct {
+		name, to, fields   string
+		history, consumers int
+		refused            bool
+	}{
+		{"rollups of unacknowledged messages", "s.@.#.x", rollup, 2, 2, false},
+		{"rollups with too many advisories", "s.@.#.x", rollup, 2, 3, true},
+		{"rollups of histories", "s.@.#.x", rollup, 6, 0, false},
+		{"rollups of long histories", "s.@.#.x", rollup, 8, 0, true},
+		{"wildcard rollups", "s.@.#.*", rollup, 1, 0, false},
+		{"wildcard rollups with advisories", "s.@.#.*", rollup, 1, 2, true},
+		{"searches", "s.@.#.y", expect + "s.@.#.*.z", 1, 0, false},
+		{"wildcards that are not searched", "s.@.*.x", "A: b", 2, 0, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, `,"allow_atomic":true`, 0)
+			for range c.history {
+				for i := 0; i < members; i += 50 {
+					var text strings.Builder
+					for j := range 50 * batches {
+						fmt.Fprintf(&text, "PUB s.%d.%d.x 0\r\n\r\n", j%batches, i+j/batches)
+					}
+					r.send(1, text.String())
+				}
+			}
+			r.deliverAll(c.consumers)
+			commits := ""
+			for b := range batches {
+				commits += r.stageBatch(itoa(b), members, strings.ReplaceAll(c.to, "@", itoa(b)), strings.ReplaceAll(c.fields, "@", itoa(b)))
+			}
+			r.read(1)
+			last, effects := r.machine.State().LastSeq, r.effects
+			r.runWithin(batchWorkMax, commits, func() bool {
+				before := last
+				if last = r.machine.State().LastSeq; last > before+members {
+					t.Fatalf("%d messages are stored in one step", last-before)
+				}
+				return strings.Count(r.out[1].String(), "MSG in") == batches
+			})
+			// Each message is stored and may cause advisories. The removals of a batch share one effect.
+			if got, most := int(r.effects-effects), batches*(members*(1+c.history*c.consumers)+10); got > most {
+				t.Errorf("%d effects, want at most %d", got, most)
+			}
+			if got := r.read(1); c.refused && strings.Count(got, "smaller batches") != batches || !c.refused && strings.Contains(got, `"error"`) {
+				t.Errorf("the answers are %q", got)
+			}
+		})
+	}
+}
+
+func TestAdvisoriesOfAnAtomicBatchArePublishedInSlices(t *testing.T) {
+	const members, consumers, stepMax = 1000, 2, 500
+	r := newPendingRig(t, `,"allow_atomic":true`, 0)
+	for i := range members {
+		r.pub(1, "s."+itoa(i), "", "")
+	}
+	r.deliverAll(consumers)
+	r.send(1, "SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.> 3\r\n")
+	advisories := 0
+	r.runWithin(batchWorkMax, r.stageBatch("b", members, "s.#", "Nats-Rollup: sub"), func() bool {
+		n := strings.Count(r.read(1), "advisory.v1.terminated")
+		if advisories += n; n > stepMax {
+			t.Fatalf("%d advisories in one step", n)
+		}
+		return advisories == members*consumers
+	})
+}

@@ -32,6 +32,15 @@ func (m *Members) Next() (subject, header, payload []byte, ok bool) {
 	return subject, header, payload, !m.fields.Failed()
 }
 
+// Len counts the messages that Next has yet to return.
+func (m *Members) Len() (n int) {
+	rest := *m
+	for _, _, _, ok := rest.Next(); ok; _, _, _, ok = rest.Next() {
+		n++
+	}
+	return n
+}
+
 // Done reports whether every message has been read and none was malformed.
 func (m *Members) Done() bool { return m.fields.Done() }
 

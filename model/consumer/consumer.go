@@ -69,6 +69,7 @@ type Batch struct {
 	// replicas.
 	Visits uint64
 	// Implied counts the messages that the entry has settled or removed without naming them, as cumulative acks and rollups do.
+	// It includes the work of large atomic batches.
 	Implied int
 
 	bulkReports int // see BulkReportsMax

@@ -218,6 +218,9 @@ func (l *List) Add(kind Kind) *Effect {
 	return &l.Effects[len(l.Effects)-1]
 }
 
+// Grow makes room for n effects, and a few that may follow them.
+func (l *List) Grow(n int) { l.Effects = slices.Grow(l.Effects, n+n/8) }
+
 // keptMax is the largest capacity that Reset keeps although it was hardly used.
 const keptMax = 1 << 15
 

@@ -19,6 +19,7 @@ import (
 // estimator is the scratch state of the estimates.
 type estimator struct {
 	subject []byte
+	gone    seqset.Set
 	// incrDigits is the length of the longest increment so far. It stands in for increments that are proposed and not yet applied.
 	incrDigits int
 	// implied is the cost of the cumulative acknowledgements and rollups since the last one that started an entry.
@@ -27,6 +28,13 @@ type estimator struct {
 
 // impliedMax bounds the messages that the commands of one entry settle or remove without naming them: about a millisecond of work.
 const impliedMax = 4096
+
+// What other work counts against impliedMax.
+const (
+	impliedRemoval = 2  // a message that a rollup removes
+	impliedReport  = 16 // an advisory that it sends
+	impliedMember  = 4  // a message of an atomic batch
+)
 
 // overflows adds the cost of a command, and reports whether that has to start an entry.
 func (e *estimator) overflows(cost int) bool {
@@ -52,7 +60,8 @@ func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 		return false
 	}
 	gone := subjects.Seqs(id)
-	return m.estimator.overflows(int(gone.Len()-1)*removalVisits + m.remover.ConsumerVisits(subjects.Text(id), gone))
+	visits, reports := m.remover.ConsumerVisits(gone)
+	return m.estimator.overflows(int(gone.Len()-1)*impliedRemoval + visits + reports*impliedReport)
 }
 
 // EntryWork is the sum of EstimateWork at which an entry should end.
@@ -113,15 +122,35 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 	if len(hdr) == 0 || subjects.Len() <= shortScan {
 		return 0
 	}
-	expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject)
-	if subject.HasWildcard(expected) && !m.writer.checker.ExpectsCheaply(string(expected), shortScan) {
+	if pattern := (incoming{to, hdr}).expectedPattern(m); pattern != "" && !m.writer.checker.ExpectsCheaply(pattern, shortScan) {
 		return subjects.Len()
 	}
+	if to = m.storedSubject(to); !subject.HasWildcard(to) || len(header.Get(hdr, header.Rollup)) == 0 {
+		return 0
+	}
 	budget, everything := shortScan, func(string, *seqset.Set) bool { return true }
-	if subject.HasWildcard(to) && !subjects.Step(subject.NewScan([]string{string(to)}), &budget, everything) {
+	if !subjects.Step(subject.NewScan([]string{string(to)}), &budget, everything) {
 		return subjects.Len()
 	}
 	return 0
+}
+
+// incoming is the subject, as published, and the header of a message that is not stored yet.
+type incoming struct{ to, hdr []byte }
+
+// expectedPattern returns the subject whose last sequence a message expects, if that has wildcards, and otherwise "".
+func (in incoming) expectedPattern(m *Machine) string {
+	if len(header.Get(in.hdr, header.ExpectedLastSubjectSeq)) == 0 {
+		return ""
+	}
+	expected := header.Get(in.hdr, header.ExpectedLastSubjectSeqSubject)
+	if len(expected) == 0 {
+		expected = m.storedSubject(in.to)
+	}
+	if !subject.HasWildcard(expected) {
+		return ""
+	}
+	return string(expected)
 }
 
 // TickLimit returns the Count with which the next Tick stays short, however many consumers have timeouts.
@@ -166,70 +195,92 @@ func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
 	}
 }
 
+// The work of an atomic batch beyond storing its messages is counted in visits, each about a tenth of a microsecond. Examining a subject, a
+// message or a consumer is one visit.
 const (
-	// batchVisitsMax bounds the subjects and messages that the searches and rollups of an atomic batch visit in the step that applies it.
-	batchVisitsMax = 1 << 14
-	// memberVisits is what each message of the batch adds to that bound, so that a full batch can use narrow patterns and short histories.
-	memberVisits = 16
-	// removalVisits is what a message counts that a rollup removes.
-	removalVisits = 2
-	// batchConsumerVisitsMax bounds the consumers, and messages of theirs, that these rollups visit.
-	batchConsumerVisitsMax = 1 << 16
+	// batchVisitsMax bounds the work of the searches and rollups of a batch, in the step that applies it.
+	batchVisitsMax = 4096 * reportVisits
+	// memberVisits is what each message adds to that bound, so that all may roll up a short history.
+	memberVisits = 2 * removalVisits
+
+	searchVisits  = 12 // starting a search for a pattern
+	removalVisits = 4  // removing a message
+	subjectVisits = 8  // removing a subject that a pattern matches
+	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
 )
 
-// BatchFits reports whether an atomic batch can be applied in one short step. Its first costly message does not count, because
-// PrepareEntry does that work beforehand.
-func (m *Machine) BatchFits(members command.Members) bool {
-	budget, consumerVisits, prepared := batchVisitsMax, 0, false
-	fits := func() bool { return budget >= 0 && consumerVisits <= batchConsumerVisitsMax }
-	for to, hdr, _, ok := members.Next(); ok && fits(); to, hdr, _, ok = members.Next() {
-		budget += memberVisits
-		if len(hdr) > 0 && !prepared && m.Costly(command.Publish, to, hdr) {
-			prepared = true
-		} else {
-			consumerVisits += m.chargeMember(to, hdr, &budget)
-		}
-	}
-	return fits()
+// BatchEstimate is the cost of an atomic batch.
+type BatchEstimate struct {
+	// Fits is set if the batch can be applied in one short step, and StartsEntry if it should then be the first command of its entry.
+	Fits, StartsEntry bool
+	// Visits is the work of its searches and rollups, and at least that of the estimate. Counting stops once the batch does not fit.
+	Visits int
+	// Scanned is the ScanLength of its first costly message. That does not count as Visits, because PrepareEntry does the work beforehand.
+	Scanned int
 }
 
-// chargeMember deducts the visits that storing a message needs, and returns those in the consumers. It stops counting once the budget is
-// negative.
-func (m *Machine) chargeMember(to, hdr []byte, budget *int) (consumerVisits int) {
-	to = m.storedSubject(to)
-	if len(header.Get(hdr, header.ExpectedLastSubjectSeq)) > 0 {
-		expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject)
-		if len(expected) == 0 {
-			expected = to
+// EstimateBatch must be called once for each atomic batch that the leader is about to propose.
+func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
+	count, budget, prepared := 0, batchVisitsMax, false
+	for to, hdr, _, ok := members.Next(); ok && budget >= 0; to, hdr, _, ok = members.Next() {
+		if count, budget = count+1, budget+memberVisits; len(hdr) == 0 {
+			continue
 		}
-		if subject.HasWildcard(expected) {
-			*budget -= query.NewestCost(m.index, string(expected), *budget)
+		member := incoming{to, hdr}
+		if prepared || !m.large() {
+			budget -= member.searchCost(m, budget)
+		} else if costly, searched := member.costlyInBatch(m); costly {
+			prepared, e.Scanned = true, m.ScanLength(to, hdr)
+			continue
+		} else {
+			budget -= searched
 		}
+		member.chargeRollup(m, &budget)
 	}
-	if !m.config.AllowRollup || !header.EqualFold(header.Get(hdr, header.Rollup), header.RollupSubject) {
-		return 0 // only the first message may roll up everything
+	e.Fits, e.Visits = budget >= 0, batchVisitsMax+count*memberVisits-budget
+	e.StartsEntry = e.Fits && (m.estimator.overflows(count*impliedMember+e.Visits/removalVisits*impliedRemoval) || prepared)
+	return e
+}
+
+// costlyInBatch reports whether a message of a batch in a large stream needs PrepareEntry, and the visits that it took to find that out.
+// Unlike Costly it uses no cache, so the leader and all replicas agree.
+func (in incoming) costlyInBatch(m *Machine) (costly bool, searched int) {
+	searched = in.searchCost(m, shortScan)
+	return searched > shortScan || m.largeRollup(in.to, in.hdr) != "", searched
+}
+
+// searchCost returns the visits that checking the expected sequence of a message needs. It stops counting above most.
+func (in incoming) searchCost(m *Machine, most int) int {
+	if pattern := in.expectedPattern(m); pattern != "" {
+		return searchVisits + query.NewestCost(m.index, pattern, most)
 	}
-	subjects := &m.index.Subjects
-	if !subject.HasWildcard(to) {
-		id := subjects.Find(to)
-		if id == index.NoSubject {
-			return 0
+	return 0
+}
+
+// chargeRollup deducts the visits that the rollup of a message needs. It stops counting once the budget is negative.
+func (in incoming) chargeRollup(m *Machine, budget *int) {
+	if !m.config.AllowRollup || !header.EqualFold(header.Get(in.hdr, header.Rollup), header.RollupSubject) {
+		return // only the first message may roll up everything
+	}
+	subjects, gone := &m.index.Subjects, &m.estimator.gone
+	if to := m.storedSubject(in.to); subject.HasWildcard(to) {
+		defer gone.Clear()
+		*budget -= searchVisits
+		collect := func(_ string, seqs *seqset.Set) bool {
+			if *budget -= subjectVisits + int(seqs.Len())*removalVisits; *budget >= 0 {
+				gone.Unite(seqs)
+			}
+			return true
 		}
-		*budget -= int(subjects.Seqs(id).Len()) * removalVisits
-		return m.remover.ConsumerVisits(subjects.Text(id), subjects.Seqs(id))
-	}
-	var gone seqset.Set
-	left := *budget
-	collect := func(_ string, seqs *seqset.Set) bool {
-		if left -= int(seqs.Len()) * removalVisits; left >= 0 {
-			gone.Unite(seqs)
+		if !subjects.Step(subject.NewScan([]string{string(to)}), budget, collect) {
+			*budget = -1
 		}
-		return true
+	} else if id := subjects.Find(to); id != index.NoSubject {
+		gone = subjects.Seqs(id)
+		*budget -= int(gone.Len()) * removalVisits
 	}
-	if !subjects.Step(subject.NewScan([]string{string(to)}), budget, collect) || left < 0 {
-		*budget = -1
-		return 0
+	if *budget >= 0 {
+		visits, reports := m.remover.ConsumerVisits(gone)
+		*budget -= visits + reports*reportVisits
 	}
-	*budget -= int(gone.Len()) * removalVisits
-	return m.remover.ConsumerVisits("", &gone)
 }

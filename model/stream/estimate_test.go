@@ -65,9 +65,10 @@ func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
 	}
 	m.Apply(1, entry, &effect.List{})
 	rollup := command.AppendMember(nil, []byte("s"), []byte("NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"), nil)
+	const most = batchVisitsMax / (consumers + 3*removalVisits - memberVisits)
 	for extra, want := range []bool{true, false} {
-		c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(rollup, batchConsumerVisitsMax/consumers+extra)}}
-		if got := m.BatchFits(c.Members()); got != want {
+		c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(rollup, most+extra)}}
+		if got := m.EstimateBatch(c.Members()).Fits; got != want {
 			t.Errorf("a batch with %d rollups beyond the bound fits: %t", extra, got)
 		}
 	}

@@ -137,7 +137,7 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			m.consumers.ExpectReset(c.Consumer, c.StreamSeq)
 			p.tasks = append(p.tasks, m.consumers.StepExpected)
 		case command.PublishBatch:
-			m.prepareBatch(c.Members())
+			p.tasks = append(p.tasks, m.prepareBatch(c.Members()))
 		default:
 			m.prepareMessage(c.Subject, c.Header)
 		}
@@ -185,19 +185,28 @@ func (p *preparation) streamConfig(c command.PutStreamArgs) (*jsapi.StreamConfig
 	return jsapi.ParseStreamConfig(c.Config)
 }
 
-// prepareBatch lists the tasks for an atomic batch. The index plans one removal ahead, so only the first costly message is prepared.
-func (m *Machine) prepareBatch(members command.Members) {
-	for to, hdr, _, ok := members.Next(); ok; to, hdr, _, ok = members.Next() {
-		if m.Costly(command.Publish, to, hdr) {
-			m.prepareMessage(to, hdr)
-			return
+// prepareBatch returns a task that finds the first costly message of an atomic batch and lists the tasks for it. The others are not
+// prepared, because the index plans only one removal ahead.
+func (m *Machine) prepareBatch(members command.Members) retention.Task {
+	return func(budget int) (done bool) {
+		for budget > 0 {
+			to, hdr, _, ok := members.Next()
+			if !ok {
+				return true
+			}
+			costly, searched := incoming{to, hdr}.costlyInBatch(m)
+			if budget -= searched; costly {
+				m.prepareMessage(to, hdr)
+				return true
+			}
 		}
+		return false
 	}
 }
 
 func (m *Machine) prepareMessage(to, hdr []byte) {
-	if expected := header.Get(hdr, header.ExpectedLastSubjectSeqSubject); subject.HasWildcard(expected) {
-		m.prepared.tasks = append(m.prepared.tasks, m.writer.checker.PrepareExpected(string(expected)))
+	if pattern := (incoming{to, hdr}).expectedPattern(m); pattern != "" {
+		m.prepared.tasks = append(m.prepared.tasks, m.writer.checker.PrepareExpected(pattern))
 	}
 	if filter := m.largeRollup(to, hdr); filter != "" {
 		m.preparePurge(command.PurgeArgs{Filter: filter})
@@ -238,6 +247,10 @@ func (m *Machine) HasWork() bool {
 // Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages and
 // filters.
 func (m *Machine) Work() {
+	if m.spent > m.index.Slice { // the step that has applied so much may be this one, and should do no more
+		m.spent = m.index.Slice
+		return
+	}
 	m.consumers.Rest()
 	switch m.spent = 0; {
 	case m.consumers.Capturing():

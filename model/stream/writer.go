@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"slices"
+
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -76,17 +78,40 @@ func (w *writer) acknowledgeDuplicate(seq uint64) {
 
 // publishAtomic stores all messages of an atomic batch, or none. All are checked before the first is stored.
 func (w *writer) publishAtomic(c *command.Command) {
+	before := w.index.Subjects.Visits()
 	if err := w.stage(c); err != nil {
 		w.entry.Reject(err)
 	} else {
+		w.entry.Out.Grow(w.likelyEffects())
+		w.remover.Gather()
 		for i := range w.staged {
 			w.storeIfWanted(&w.staged[i])
 		}
+		w.remover.EndGathering()
 		e := w.entry.Result()
 		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Atomic.ID)
 	}
+	// Several large batches may be committed together, and must not be applied in one step.
+	if after := w.index.Subjects.Visits() + uint64(len(w.staged)*impliedMember); after > before+w.index.Few() {
+		w.entry.Implied += int(after - before)
+	}
 	clear(w.staged) // do not keep the entry alive
 	w.staged = w.staged[:0]
+}
+
+// likelyEffects guesses the number of effects of the staged batch. Effects are large, and growing their list costs more than they do.
+func (w *writer) likelyEffects() int {
+	const reportsPerRollup = batchVisitsMax / reportVisits / 1000 // as in a full batch at its bound
+	rollups := 0
+	for i := range w.staged {
+		if len(w.staged[i].Fields.Rollup) > 0 {
+			rollups++
+		}
+	}
+	if rollups == 0 {
+		return len(w.staged)
+	}
+	return len(w.staged) + min(w.consumers.AckPending(), rollups*reportsPerRollup)
 }
 
 // stage checks the messages of an atomic batch in order and collects them in w.staged. It stops at the first error.
@@ -97,15 +122,17 @@ func (w *writer) stage(c *command.Command) *jsapi.Error {
 	if !w.config.AllowAtomic {
 		return jsapi.CodeAtomicPublishDisabled.Err()
 	}
-	var before admit.Batch
 	r := c.Members()
+	count := r.Len()
+	before := admit.NewBatch(count)
+	w.staged = slices.Grow(w.staged, count) // growing step by step would cost more than the checks
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
-		p := admit.Message{Silent: true}
-		w.prepare(&p, subject, header.StripStatus(hdr), payload)
-		if err := w.checker.Atomic(&p, &before); err != nil {
+		w.staged = append(w.staged, admit.Message{Silent: true})
+		p := &w.staged[len(w.staged)-1]
+		w.prepare(p, subject, header.StripStatus(hdr), payload)
+		if err := w.checker.Atomic(p, &before); err != nil {
 			return err
 		}
-		w.staged = append(w.staged, p)
 	}
 	if !r.Done() || len(w.staged) == 0 {
 		return jsapi.CodeAtomicPublishIncompleteBatch.Err()

@@ -38,6 +38,9 @@ const noResponders = "NATS/1.0 503\r\n\r\n"
 // RouteHome delivers a forwarded client message to the local streams and API, and returns the number of receivers.
 func (a *Account) RouteHome(m *route.Message) int { return a.routes.RouteHome(m.To, m) }
 
+// Charge counts work for the present message like that of routing it, so that the client's next messages may wait for another step.
+func (a *Account) Charge(work int) { a.routes.Charge(work) }
+
 // HasInterest reports whether a subject has subscribers, here or on another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
 

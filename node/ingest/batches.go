@@ -45,17 +45,7 @@ func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) 
 	case outcome.Refused != nil:
 		in.pubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
-		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
-		whole, scanned, refused := costOfBatch(g, &c)
-		if refused == nil {
-			refused = in.Groups.RefusesSize(g, whole) // so far each message was checked alone
-		}
-		if refused != nil {
-			in.pubAckError(g, m.Reply, refused)
-			return true
-		}
-		in.Groups.ProposeFor(g, &c, m.Reply, whole)
-		g.PaceScan(in.Groups, scanned)
+		in.commit(g, &command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}, m.Reply)
 	case len(m.Reply) > 0 && !config.NoAck:
 		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
@@ -64,17 +54,27 @@ func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) 
 
 var errBatchScans = jsapi.CodeStreamGeneralError.With("the rollups and expected wildcard subjects of the batch concern too many messages; use smaller batches")
 
-// costOfBatch returns the size of the messages of a PublishBatch in the stream, and the number of subjects that they scan.
-func costOfBatch(g *groups.Group, c *command.Command) (size uint64, scanned int, refused *jsapi.Error) {
-	if !g.Stream.BatchFits(c.Members()) {
-		return 0, 0, errBatchScans
+// commit proposes a complete atomic batch, unless it is too costly or too large.
+func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
+	estimate := g.Stream.EstimateBatch(c.Members())
+	g.Account.Charge(estimate.Visits) // one read can commit many batches
+	if !estimate.Fits {
+		in.pubAckError(g, reply, errBatchScans)
+		return
 	}
-	r := c.Members()
+	size, r := uint64(0), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.StoredSize(subject, hdr, payload)
-		scanned += g.Stream.ScanLength(subject, hdr)
 	}
-	return size, scanned, nil
+	if refused := in.Groups.RefusesSize(g, size); refused != nil { // so far each message was checked alone
+		in.pubAckError(g, reply, refused)
+		return
+	}
+	if estimate.StartsEntry {
+		g.Replica.Proposals.EndEntry()
+	}
+	in.Groups.ProposeFor(g, c, reply, size)
+	g.PaceScan(in.Groups, estimate.Scanned)
 }
 
 // publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.

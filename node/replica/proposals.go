@@ -133,11 +133,7 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 	count := c.Count
 	if c.Kind == command.PublishBatch {
 		members := c.Members()
-		for subject, header, _, ok := members.Next(); ok; subject, header, _, ok = members.Next() {
-			if count++; len(header) > 0 {
-				p.closeBefore(command.Publish, subject, header)
-			}
-		}
+		count = uint64(members.Len())
 	}
 	work := p.makeRoom(c.Kind, c.Consumer, count)
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))

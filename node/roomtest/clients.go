@@ -62,6 +62,9 @@ func (c *Clients) SendNoResponders(reply []byte) {
 // RouteHome implements seam.Account.
 func (c *Clients) RouteHome(m *seam.Message) int { return c.Publish(m.Subject, *m) }
 
+// Charge implements seam.Account.
+func (*Clients) Charge(int) {}
+
 // Name implements seam.Account.
 func (c *Clients) Name() string { return "A" }
 

@@ -59,6 +59,9 @@ type Account interface {
 	Publish(to []byte, m Message) int
 	// RouteHome routes a forwarded client message to the local streams and API only, and returns the number of receivers.
 	RouteHome(m *Message) int
+	// Charge counts work for the present message, in subscriptions that could be served meanwhile. A client that has caused much waits for
+	// a later step.
+	Charge(work int)
 
 	// Capture replaces the subjects of a stream. AdvertiseReplies asks leaf nodes for the acks of its consumers. Lead marks it as
 	// led by this server.

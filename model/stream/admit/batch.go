@@ -26,6 +26,9 @@ type Batch struct {
 	single bool
 }
 
+// NewBatch returns an empty batch with room for a number of messages.
+func NewBatch(messages int) Batch { return Batch{subjects: make(map[string]int, messages)} }
+
 // written returns the number of messages on a subject.
 func (b *Batch) written(subject []byte) uint64 {
 	if i, ok := b.subjects[string(subject)]; ok {

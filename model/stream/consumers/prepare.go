@@ -39,22 +39,18 @@ func (s *Set) RemovalCost(gone *seqset.Set) (visits int) {
 	return visits
 }
 
-// reportVisits is what a pending message counts that Removed terminates. Unlike RemovedAll, it sends an advisory for each.
-const reportVisits = 16
-
-// SubjectRemovalCost is like RemovalCost if Removed is called for each message. All have the subject text.
-func (s *Set) SubjectRemovalCost(text string, gone *seqset.Set) (visits int) {
-	if len(s.Views.byKey) == 0 {
-		return 0
-	}
+// RemovalReports estimates the consumers for which Removed terminates a message with the subject text.
+func (s *Set) RemovalReports(seq uint64, text string) (reports int) {
+	var gone seqset.Set
+	gone.Add(seq)
 	for _, list := range [...][]*View{s.Views.whole, s.Views.route(text)} {
 		for _, v := range list {
 			for _, m := range v.members {
-				visits += reportVisits * consumer.RemovalCost(m.state, gone)
+				reports += consumer.RemovalCost(m.state, &gone)
 			}
 		}
 	}
-	return visits
+	return reports
 }
 
 // ExpectReset is like ExpectRemovals for the reset of a consumer, which forgets the exhausted messages from seq on.

@@ -99,6 +99,14 @@ func (s *Set) Configure(config *jsapi.StreamConfig) {
 // Len returns the number of consumers.
 func (s *Set) Len() int { return len(s.byID) }
 
+// AckPending returns the unacknowledged messages of all consumers together.
+func (s *Set) AckPending() (n int) {
+	for _, m := range s.byID {
+		n += m.state.NumAckPending()
+	}
+	return n
+}
+
 // All returns the consumers in a new slice, sorted by name. The states are read-only.
 func (s *Set) All() []*consumer.State {
 	states := make([]*consumer.State, len(s.byName))

@@ -23,6 +23,9 @@ type Remover struct {
 	entry     *consumer.Batch
 	excess    seqset.Set // scratch space
 	surplus   *surplus   // from PrepareLimits, or nil
+	// gathered holds the removed messages of which storage has yet to be told, while gathering is set.
+	gathered  seqset.Set
+	gathering bool
 }
 
 // NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
@@ -34,7 +37,11 @@ func NewRemover(x *index.Index, set *consumers.Set, entry *consumer.Batch) *Remo
 func (r *Remover) remove(seq uint64, why consumer.Removal) {
 	text := r.index.Subject(seq)
 	r.index.Remove(seq)
-	r.forget(seq, seq)
+	if r.gathering {
+		r.gathered.Add(seq)
+	} else {
+		r.forget(seq, seq)
+	}
 	r.consumers.Removed(seq, text, why)
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
@@ -51,20 +58,35 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice))) + r.consumers.Len()
 	}
 	r.index.RemoveAll(gone)
-	r.forgetAll(gone)
+	if r.gathering && gone.Len() <= r.index.Few() {
+		r.gathered.Unite(gone)
+	} else {
+		r.forgetAll(gone)
+	}
 	r.consumers.RemovedAll(gone, why)
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
 
-// ConsumerVisits estimates the work in the consumers for an unprepared removal. text is the subject of the messages, or "" if they differ.
-func (r *Remover) ConsumerVisits(text string, gone *seqset.Set) int {
-	switch {
-	case gone.Len() == 0:
-		return 0
-	case gone.Len() <= removeEachMax && text != "":
-		return r.consumers.SubjectRemovalCost(text, gone)
+// ConsumerVisits estimates the work in the consumers for an unprepared removal. A large one visits consumers and messages of theirs. A
+// small one reports each unacknowledged message in an advisory.
+func (r *Remover) ConsumerVisits(gone *seqset.Set) (visits, reports int) {
+	if gone.Len() > removeEachMax {
+		return r.consumers.RemovalCost(gone), 0
 	}
-	return r.consumers.RemovalCost(gone)
+	for seq, ok := gone.First(); ok && r.consumers.Len() > 0; seq, ok = gone.Next(seq + 1) {
+		reports += r.consumers.RemovalReports(seq, r.index.Subject(seq))
+	}
+	return 0, reports
+}
+
+// Gather makes the small removals until EndGathering one for storage, which can then drop the messages in slices.
+func (r *Remover) Gather() { r.gathering = true }
+
+// EndGathering tells storage of the removals since Gather.
+func (r *Remover) EndGathering() {
+	r.forgetAll(&r.gathered)
+	r.gathered.Clear()
+	r.gathering = false
 }
 
 // forgetRangesMax is the number of ranges up to which a large removal is reported to storage range by range.
