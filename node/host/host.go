@@ -201,8 +201,14 @@ func (h *Host) Addr() net.Addr { return h.listener.Addr() }
 
 // View runs f with the engine, which f may read and must not keep.
 func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
-	h.mu.Lock()
-	h.stepLocked(0) // report written bytes: direct routing alone never steps the engine
+	// A step reports the written bytes: direct routing alone never steps the engine. It has its own goroutine because monitoring recovers
+	// from panics, and one of the engine must end the process instead of leaving mu locked.
+	stepped := make(chan struct{})
+	go func() {
+		h.wake()
+		close(stepped)
+	}()
+	<-stepped
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.routers.settle()

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -78,5 +80,21 @@ func TestWaitingMonitoringRequestsAreBoundedInBytes(t *testing.T) {
 		if h.takeQuery(q) != step.taken {
 			t.Errorf("request %d: taken is not %t", i, step.taken)
 		}
+	}
+}
+
+// TestMonitoringDoesNotRecoverFromAPanicOfTheEngine runs itself in a second process, where the step before a snapshot panics.
+func TestMonitoringDoesNotRecoverFromAPanicOfTheEngine(t *testing.T) {
+	const variable = "WEIR_TEST_PANICKING_STEP"
+	if os.Getenv(variable) != "" {
+		source := &heldSource{host: &Host{}, released: make(chan struct{})} // it has no node to step
+		close(source.released)
+		monitor.Ask(monitor.Question{What: "VARZ"}, source)
+		return
+	}
+	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), variable+"=1")
+	if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "StepAll") {
+		t.Errorf("the process ends with %v:\n%s", err, out)
 	}
 }
