@@ -142,13 +142,14 @@ func (v *View) tellActiveAccounts() {
 	}
 }
 
-// TellStatistics tells how the server does.
+// TellStatistics tells how the server does. It needs Self.Delegate.
 func (v *View) TellStatistics() {
 	v.tellActiveAccounts()
-	self := v.world.Self().Server
-	to := "$SYS.SERVER." + self.ID + ".STATSZ"
-	if at, routes := v.world.System(); routes.HasInterest([]byte(to)) {
-		v.ask(at, Query{Question: monitor.Question{What: "STATSZ"}, ReplyAccount: self.SystemAccount, Reply: to})
+	self := v.world.Self()
+	to := "$SYS.SERVER." + self.Server.ID + ".STATSZ"
+	if _, routes := v.world.System(); routes.HasInterest([]byte(to)) {
+		// If too many requests wait, this turn is left out: subscribers would take an error for statistics that are all zero.
+		self.Delegate(Query{Question: monitor.Question{What: "STATSZ"}, ReplyAccount: self.Server.SystemAccount, Reply: to})
 	}
 }
 
