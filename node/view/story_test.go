@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/model/jsapi"
+	"weir/node/monitor"
 	"weir/node/route"
 	"weir/spec/ident"
 )
@@ -23,6 +24,7 @@ import (
 //	wrong STREAM WHAT          its input is why: damaged, unreadable, mending, unsaved, contradicted
 //	members STREAM             prints what clients are told about the members of the group
 //	health STREAM              prints what monitoring says is wrong with it, and what to do
+//	unhealthy                  prints the streams that fail the health check of the server
 //	ask ACCOUNT SUBJECT        prints the answers to a question of another server's client
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -71,6 +73,12 @@ func run(v *View, w *world, d *datadriven.TestData) string {
 		return showMembers(v.Members(ident.Group(w.group(word(0)).id())))
 	case "health":
 		return health(v, word(0))
+	case "unhealthy":
+		var names []string
+		for _, s := range v.Snapshot(w.now, monitor.Want{Streams: true, UnhealthyOnly: true}).JetStream.Accounts[0].Streams {
+			names = append(names, s.Info.Config.Name)
+		}
+		return strings.Join(names, " ")
 	case "ask":
 		w.inbox = nil
 		for i := range w.accounts {

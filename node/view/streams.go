@@ -114,12 +114,21 @@ func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Acc
 	if g.Leads {
 		shown.StreamsLed++
 		shown.ConsumersLed += state.Consumers
-	} else if self := v.world.Self(); g.Replica.Broken() == nil && self.Cluster == "" && g.Entry.Created <= self.Server.StartNanos {
-		shown.Recovering++ // a new stream does not count, or any client could make the health check fail
+	} else if g.Replica.Broken() == nil && v.world.Self().Cluster == "" && !v.isNew(g) {
+		shown.Recovering++
 	}
 	if len(g.Replica.Members()) > 1 {
 		shown.HAAssets += 1 + state.Consumers
 	}
+}
+
+// firstElectionNanos is how long after its creation a stream may lack a leader without failing the health check of the whole server.
+const firstElectionNanos = 5e9
+
+// isNew reports whether a stream was just created, after this server had started. That it has no leader yet says nothing about the server,
+// and any client could otherwise make its probes fail.
+func (v *View) isNew(g *Group) bool {
+	return g.Entry.Created > v.world.Self().Server.StartNanos && v.world.Wall()-g.Entry.Created < firstElectionNanos
 }
 
 // stream describes a served stream. It returns nil for a healthy one if only the others are wanted.
@@ -129,7 +138,7 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 	if clustered {
 		behind = v.behind(g)
 	}
-	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && behind == "" {
+	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && (behind == "" || behind == leaderUnknown && v.isNew(g)) {
 		return nil
 	}
 	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, Behind: behind, Info: jsapi.StreamInfo{

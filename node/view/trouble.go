@@ -67,11 +67,13 @@ func (g *Group) unsaved() string {
 	return fmt.Sprintf("a checkpoint could not be written (%v); the data is safe in the log, and the checkpoint will be retried", g.SaveFailed)
 }
 
+// leaderUnknown is all that can be said of a group without a leader while a majority of its servers is reachable.
+const leaderUnknown = "group leader unknown"
+
 // leaderless says why a group that has no known leader may have none.
 func (v *View) leaderless(g *Group) string {
-	const unknown = "group leader unknown"
 	if g.Entry == nil {
-		return unknown
+		return leaderUnknown
 	}
 	holders := v.holders(g)
 	var away []string
@@ -81,10 +83,10 @@ func (v *View) leaderless(g *Group) string {
 		}
 	}
 	if len(away) <= (len(holders)-1)/2 {
-		return unknown
+		return leaderUnknown
 	}
 	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories, "+
-		"or delete the stream if those are lost", unknown, len(away), len(holders), strings.Join(away, ", "))
+		"or delete the stream if those are lost", leaderUnknown, len(away), len(holders), strings.Join(away, ", "))
 }
 
 // holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
