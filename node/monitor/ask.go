@@ -107,13 +107,15 @@ func (f *filters) match(source Source) bool {
 			return false
 		}
 	}
-	now := source.Snapshot(Want{})
 	domain, cluster := "", ""
-	if now.JetStream != nil {
-		domain = now.JetStream.Domain
-	}
-	if now.Cluster != nil {
-		cluster = now.Cluster.Name
+	if f.Domain != "" || f.Cluster != "" { // even the least snapshot visits every account
+		now := source.Snapshot(Want{})
+		if now.JetStream != nil {
+			domain = now.JetStream.Domain
+		}
+		if now.Cluster != nil {
+			cluster = now.Cluster.Name
+		}
 	}
 	return matches(s.Name, f.Name) && matches(s.Host, f.Host) && matches(cluster, f.Cluster) && (f.Domain == "" || f.Domain == domain)
 }
