@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"weir/node/auth"
+	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/spec/ident"
@@ -86,6 +88,50 @@ func TestListsOfMonitoringSurviveChangesWhileTheyAreCollected(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// TestListOfAnAccountLeavesOutAClientThatLogsInElsewhere has a CONNECT arrive during each pause in turn. Until then the connection counts as
+// the user for clients without credentials, whose account may ask for the list.
+func TestListOfAnAccountLeavesOutAClientThatLogsInElsewhere(t *testing.T) {
+	for at, reached := 1, true; reached; at++ {
+		r := newRig(t, func(c *engine.Config) {
+			c.Accounts = []engine.Account{{Name: "A"}, {Name: "B"}}
+			var err error
+			if c.Auth, err = auth.New(auth.Config{NoAuthUser: "a", Users: []auth.User{{Name: "a", Account: "A"}, {Name: "b", Account: "B"}}}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		r.parsers[1], r.out[1] = wire.NewParser(wire.Limits{ControlLineBytes: 4096}), &strings.Builder{}
+		r.node.Step(event.Input{Kind: event.Opened, Conn: 1, Text: "127.0.0.1:5000"})
+		s := &interrupted{source: source{r}, meanwhile: func(pause int) {
+			if pause == at {
+				r.send(1, "CONNECT {\"user\":\"b\",\"name\":\"secret\"}\r\nSUB secret 1\r\n")
+			}
+		}}
+		reply, _ := monitor.Ask(monitor.Question{What: "CONNZ", Account: "A", Body: []byte(`{"subscriptions":true,"auth":true}`)}, s)
+		if reached = s.pauses >= at; reply.Code != 0 || strings.Contains(string(reply.Data), "secret") {
+			t.Fatalf("login in pause %d: %s%s", at, reply.Data, reply.Error)
+		}
+	}
+}
+
+// TestMatchesOfATestSubjectLeaveOutThoseThatHaveEnded has enough subscriptions to be collected in slices. Half of them belong to a client
+// that has gone.
+func TestMatchesOfATestSubjectLeaveOutThoseThatHaveEnded(t *testing.T) {
+	const each = 3000
+	r := newRig(t, nil)
+	for id := ident.Conn(1); id <= 2; id++ {
+		r.open(id, `"name":"n"`)
+		for i := range each / 2 {
+			r.send(id, fmt.Sprintf("SUB a.* p%d\r\nSUB a.> group q%[1]d\r\n", i))
+		}
+	}
+	r.node.Step(event.Input{Kind: event.Closed, Conn: 1, Reason: wire.ClientClosed})
+	page := &monitor.SubscriptionPage{Test: "a.b", Limit: 1}
+	s := &interrupted{source: source{r}, meanwhile: func(int) {}}
+	if shown := s.Snapshot(monitor.Want{List: page}).Connections; page.Total != each || len(shown) != 1 || shown[0].ID != 2 {
+		t.Errorf("%d matches, want %d; the page is %+v", page.Total, each, shown)
 	}
 }
 

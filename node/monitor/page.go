@@ -55,10 +55,13 @@ type Candidate struct {
 // Begin sets the current time, in unix nanoseconds.
 func (s *Selection) Begin(now int64) { s.now = now }
 
+// Covers reports whether the connections of an account are asked for.
+func (s *Selection) Covers(account string) bool { return s.Account == "" || s.Account == account }
+
 // Consider offers a connection. Only the fields for filtering and sorting have to be set: ID, Account, User, Reason, Subscriptions, the
 // times and the counters.
 func (s *Selection) Consider(c *Connection, at int) {
-	if s.Account != "" && s.Account != c.Account {
+	if !s.Covers(c.Account) {
 		return
 	}
 	s.Total++

@@ -37,6 +37,13 @@ func (t *Table) matchSome(to []byte, limit int) []*Sub {
 	return t.matched
 }
 
+// AppendMatches appends all matches to dst, including those that have ended. It only copies pointers, so that the caller can look at the
+// subscriptions in slices.
+func (t *Table) AppendMatches(dst []*Sub, to []byte) []*Sub { return t.subs.Match(to, dst) }
+
+// OfConnection reports whether the subscription belongs to a connection of this server and has not ended.
+func (s *Sub) OfConnection() bool { return s.Conn != 0 && !s.gone() }
+
 // Sample is like Match, but returns only about a thousand of the matches if there are more.
 func (t *Table) Sample(to []byte) *Result {
 	result := t.lookup(to, cachedResultMax)

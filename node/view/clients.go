@@ -111,10 +111,10 @@ func (v *survey) selected(now int64) []monitor.Connection {
 		var subs []*route.Sub
 		if chosen.At != open {
 			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
-		} else if s := v.world.Session(chosen.ID); s != nil {
+		} else if s := v.world.Session(chosen.ID); s != nil && want.Select.Covers(s.Identity().Account) {
 			shown, subs = showConnection(s), s.Subs()
 		} else {
-			continue
+			continue // it has gone, or its CONNECT has taken it to an account that the asker must not see
 		}
 		if !namesFit(&shown, &names) {
 			shown.Name, shown.Lang, shown.Version, shown.Tags = "", "", "", nil
@@ -178,7 +178,7 @@ func (v *survey) listens(s *session.Session) bool {
 	if selected.Subject == "" {
 		return true
 	}
-	if selected.Account != s.Identity().Account {
+	if !selected.Covers(s.Identity().Account) {
 		return false
 	}
 	// From the end, because the last subscription takes the place of one that is removed.
@@ -228,17 +228,16 @@ func (v *survey) matches(p *monitor.SubscriptionPage) (matches []match) {
 		if p.Account != "" && p.Account != a.Name {
 			continue
 		}
-		found := a.Routes.Match([]byte(p.Test))
-		subs := slices.Clone(found.Plain) // the table reuses its result
-		for i := range found.Groups {
-			subs = append(subs, found.Groups[i].Members...)
+		var subs []*route.Sub
+		if most := a.Routes.Len(); most > subsAtOnce {
+			v.aside(func() { subs = slices.Grow(subs, most) })
 		}
-		if len(subs) > subsAtOnce {
+		if subs = a.Routes.AppendMatches(subs, []byte(p.Test)); len(subs) > subsAtOnce {
 			v.aside(func() { matches = slices.Grow(matches, len(subs)) })
 		}
 		for i, sub := range subs {
-			if sub.Conn != 0 {
-				matches = append(matches, match{sub.Conn, int(sub.Slot), sub})
+			if sub.OfConnection() && !sub.Link {
+				matches = append(matches, match{sub.Conn, sub.Slot, sub})
 			}
 			if i%subsAtOnce == 0 {
 				v.yield()
