@@ -66,6 +66,7 @@ test:
 
 race:
 	$(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
+	$(GO) test -race -run MonitoringWhile ./cmd/internal/serve
 
 sim: build
 	bin/weir sim --nodes $(NODES) --seeds $(SEEDS) --from $(FROM) $(ARGS)
