@@ -69,7 +69,7 @@ const (
 	// Ask publishes Request.
 	Ask
 	// FromPeer carries frames from another server: Peer, Frames. Except for datagram kinds, frames arrive in order and without gaps until
-	// PeerDown.
+	// PeerDown. The transport has verified their checksums.
 	FromPeer
 )
 

@@ -250,7 +250,7 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 func (t *Table) next(p *Peer, frames []byte) (whole bool, rest []byte, err error) {
 	frame, rest, err := peerwire.Split(frames)
 	if err == nil {
-		err = peerwire.Parse(frame, &t.frame)
+		err = peerwire.ParseVerified(frame, &t.frame)
 	}
 	if err != nil || t.frame.Kind != peerwire.Piece {
 		return err == nil, rest, err

@@ -145,13 +145,18 @@ func Verify(frame []byte) error {
 	return nil
 }
 
-// Parse reads a whole frame into f.
+// Parse verifies a whole frame and reads it into f.
 func Parse(frame []byte, f *Frame) error {
+	if err := ParseVerified(frame, f); err != nil {
+		return err
+	}
+	return Verify(frame)
+}
+
+// ParseVerified is Parse for a frame whose checksum has been verified already.
+func ParseVerified(frame []byte, f *Frame) error {
 	if len(frame) < HeadBytes+2 {
 		return fmt.Errorf("%w: %d bytes", ErrMalformed, len(frame))
-	}
-	if err := Verify(frame); err != nil {
-		return err
 	}
 	kind := KindOf(frame)
 	if kind == 0 || kind > kindMax && kind != Known {

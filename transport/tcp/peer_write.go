@@ -153,6 +153,9 @@ func (p *PeerConn) writeBlocked(taken [][]byte) {
 	}
 }
 
+// joinedBelowBytes is the size of a full TLS record. A buffer of that size is worth a write of its own, which saves copying it.
+const joinedBelowBytes = 16 << 10
+
 // writeChunk writes the start of the buffers in one call, so that TLS records are large. It does not extend the deadline of a closing
 // connection.
 func (p *PeerConn) writeChunk(buffers [][]byte) (int, error) {
@@ -165,7 +168,7 @@ func (p *PeerConn) writeChunk(buffers [][]byte) (int, error) {
 	}
 	p.mu.Unlock()
 	chunk := buffers[0]
-	if len(buffers) > 1 && len(chunk) < ChunkBytesMax {
+	if len(buffers) > 1 && len(chunk) < joinedBelowBytes {
 		p.joined = p.joined[:0]
 		for _, b := range buffers {
 			p.joined = append(p.joined, b[:min(len(b), ChunkBytesMax-len(p.joined))]...)
