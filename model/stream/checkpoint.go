@@ -85,12 +85,13 @@ func (m *Machine) appendHead(dst []byte) []byte {
 	dst = m.mirror.Append(dst)
 	dst = m.interest.AppendHead(dst)
 	dst = m.expiry.AppendHead(dst)
-	return binary.LittleEndian.AppendUint64(dst, m.checkpointDigest())
+	return binary.LittleEndian.AppendUint64(dst, m.Digest())
 }
 
 // loader holds the decoded sections that cannot be used until all have arrived.
 type loader struct {
 	hasHead   bool
+	version   byte   // of the head
 	digest    uint64 // according to the head
 	index     *index.Loader
 	window    dedup.Loader
@@ -161,7 +162,7 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 	if version >= section.VersionTTL {
 		m.expiry.ReadHead(r)
 	}
-	l.digest, l.hasHead = r.Fixed64(), true
+	l.version, l.digest, l.hasHead = version, r.Fixed64(), true
 	return nil
 }
 
@@ -184,7 +185,11 @@ func (m *Machine) Restored() error {
 	}
 	m.loader = nil
 	m.dirty.Reset()
-	if got := m.checkpointDigest(); got != l.digest {
+	got := m.Digest()
+	if l.version < section.VersionDigest {
+		got = m.partialDigest()
+	}
+	if got != l.digest {
 		return fmt.Errorf("%w: digest %#x, the head has %#x", ErrMalformed, got, l.digest)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 
@@ -19,9 +20,9 @@ func newMirror(t *testing.T) *Machine {
 }
 
 // TestOldHeadsAreRead derives older heads by dropping zero bytes: the max_age cursor for version 3, also the number of sweeps for version
-// 2, and also the mirror's position for version 1.
+// 2, and also the mirror's position for version 1. All have the partial digest.
 func TestOldHeadsAreRead(t *testing.T) {
-	for version, lacks := range map[byte]int{1: 4, 2: 2, 3: 1} { // order-free: the versions are independent
+	for version, lacks := range map[byte]int{1: 4, 2: 2, 3: 1, 4: 0} { // order-free: the versions are independent
 		restoreOldHead(t, version, lacks)
 	}
 }
@@ -38,13 +39,13 @@ func restoreOldHead(t *testing.T, version byte, lacks int) {
 	for _, id := range m.Sections(nil) {
 		data, _ := m.AppendSection(nil, id)
 		data[0] = version
-		if id == section.Rows {
+		if id == section.Rows && version < section.VersionTTL {
 			data[len(data)-1] /= 4 // sizes had one flag bit, not three
 		}
 		if id == section.Head {
 			const digestBytes = 8
 			at := len(data) - digestBytes
-			data = append(data[:at-lacks:at-lacks], data[at:]...)
+			data = binary.LittleEndian.AppendUint64(data[:at-lacks], m.partialDigest())
 		}
 		if err := restored.RestoreSection(id, data); err != nil {
 			t.Fatal(err)

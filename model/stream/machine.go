@@ -272,15 +272,14 @@ func (m *Machine) Deadline() (earliest int64) {
 }
 
 // Digest returns a hash of the logical state. It is equal on all replicas that have applied the same index. Its cost is proportional
-// to the number of consumers.
+// to the number of consumers. Checkpoints store it, so new state must leave it unchanged as long as that state is empty.
 func (m *Machine) Digest() uint64 {
-	h := digest.Mix(m.checkpointDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
+	h := digest.Mix(m.partialDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
 	return m.consumers.DigestAttributes(m.index.Scope.Digest(h))
 }
 
-// checkpointDigest is the part of the digest that checkpoints store. New state must leave it unchanged as long as that state is empty;
-// state that older checkpoints already have can only be added to Digest.
-func (m *Machine) checkpointDigest() uint64 {
+// partialDigest is the part of the digest that checkpoints stored before section.VersionDigest.
+func (m *Machine) partialDigest() uint64 {
 	h := digest.Mix(m.applied, uint64(m.clock))
 	h = digest.Mix(h, digest.Text(m.account)^digest.Text(m.name)<<1)
 	h = digest.Mix(h, m.incarnation)

@@ -535,3 +535,17 @@ func (w *world) checkViews(t *rapid.T) {
 		w.m.consumers.Views.Release(v)
 	}
 }
+
+func TestNoDamagedBitOfTheHeadChangesTheState(t *testing.T) {
+	config := jsapi.StreamConfig{Name: "S", Subjects: []string{"a"}}
+	m := New(options(&config))
+	m.Apply(1, nil, new(effect.List))
+	head, _ := m.AppendSection(nil, section.Head)
+	for bit := range 8 * len(head) {
+		damaged, twin := slices.Clone(head), New(options(&config))
+		damaged[bit/8] ^= 1 << (bit % 8)
+		if twin.RestoreSection(section.Head, damaged) == nil && twin.Restored() == nil && twin.Digest() != m.Digest() {
+			t.Errorf("bit %d of byte %d is accepted and changes the state", bit%8, bit/8)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"weir/disk/vfs"
@@ -15,18 +16,23 @@ const formatFile = "format"
 // The contents of formatFile. A server refuses a directory whose text it does not know, so every change that older servers would misread
 // needs a new one.
 const (
-	// Formats 1 to 3 are upgraded when the directory is opened. Format 2 adds drafts and log entries of type EntryReference, and format 3
-	// the command TickToFailure and a count to ticks.
+	// Formats 1 to 4 are upgraded when the directory is opened. Format 2 adds drafts and log entries of type EntryReference, format 3
+	// the command TickToFailure and a count to ticks, and format 4 gradual updates of consumers.
 	format1          = "weir data 1\n"
 	format2          = "weir data 2\n"
 	format2Encrypted = "weir data 2, encrypted\n"
 	format3          = "weir data 3\n"
 	format3Encrypted = "weir data 3, encrypted\n"
-	// formatPlain adds gradual updates of consumers.
-	formatPlain = "weir data 4\n"
+	format4          = "weir data 4\n"
+	format4Encrypted = "weir data 4, encrypted\n"
+	// formatPlain adds checkpoints of streams with section.VersionDigest.
+	formatPlain = "weir data 5\n"
 	// formatEncrypted is formatPlain in the files of package cryptfs.
-	formatEncrypted = "weir data 4, encrypted\n"
+	formatEncrypted = "weir data 5, encrypted\n"
 )
+
+// plainFormats are the known formats of a directory that is not encrypted.
+var plainFormats = []string{format1, format2, format3, format4, formatPlain}
 
 // ErrVersion is returned for a data directory with a layout that this server does not know.
 var ErrVersion = errors.New("unknown version of the data directory")
@@ -39,9 +45,9 @@ func readFormat(fsys vfs.FS, dir string) (string, error) {
 		return "", fmt.Errorf("read %s: %w", name, err)
 	}
 	switch text := string(data); {
-	case text == format1, text == format2, text == format3, text == formatPlain, isEncrypted(text):
+	case slices.Contains(plainFormats, text), isEncrypted(text):
 		return text, nil
-	case strings.HasPrefix(format1, text), strings.HasPrefix(format2, text), strings.HasPrefix(format3, text), strings.HasPrefix(formatPlain, text):
+	case slices.ContainsFunc(plainFormats, func(format string) bool { return strings.HasPrefix(format, text) }):
 		return "", nil
 	case strings.Trim(text, "\x00") == "":
 		// A power loss may keep the size of a new file without its content. The log is made only after the file is durable.
@@ -54,7 +60,7 @@ func readFormat(fsys vfs.FS, dir string) (string, error) {
 
 // isEncrypted reports whether a format is a known one of an encrypted directory.
 func isEncrypted(format string) bool {
-	return format == format2Encrypted || format == format3Encrypted || format == formatEncrypted
+	return format == format2Encrypted || format == format3Encrypted || format == format4Encrypted || format == formatEncrypted
 }
 
 // openFormat checks the format and the encryption key, and brings the directory to the format that the options ask for.

@@ -13,6 +13,7 @@ func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 	for _, c := range []struct{ format, keyBefore, key string }{
 		{format1, "", ""}, {format1, "", "key"}, {format2, "", ""}, {format2, "", "key"}, {format2Encrypted, "key", "key"},
 		{format3, "", ""}, {format3, "", "key"}, {format3Encrypted, "key", "key"},
+		{format4, "", ""}, {format4, "", "key"}, {format4Encrypted, "key", "key"},
 	} {
 		fs := memfs.New(memfs.Options{})
 		s, _, err := Open(fs, "data", Options{Encryption: Encryption{Key: c.keyBefore, Iterations: 1}})

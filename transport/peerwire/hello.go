@@ -10,7 +10,7 @@ import (
 )
 
 // Version is the version of the protocol. Servers of different versions refuse each other.
-const Version = 9
+const Version = 10
 
 // HelloBytesMax bounds the introduction of a server, which is read before the other side is trusted.
 const HelloBytesMax = 64 << 10

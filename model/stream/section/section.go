@@ -45,9 +45,10 @@ const (
 	VersionMirror = 2 // added the position of a mirror to the head
 	VersionSweeps = 3 // added retention sweeps to the head
 	VersionTTL    = 4 // added the max_age cursor to the head, and TTLs and tombstones to rows
+	VersionDigest = 5 // the digest in the head covers the whole state
 
 	// Version is the version that is written.
-	Version = VersionTTL
+	Version = VersionDigest
 )
 
 // ErrMalformed is returned for sections that cannot be decoded or that contradict each other. Sections are checksummed on disk and
