@@ -65,7 +65,8 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	gs.usage.noteUse(g)
 	gs.repairs.Applied(g.ID, r.Machine().Applied())
 	if batch != nil {
-		g.ticking = false // any proposed Tick was in this batch or an earlier one
+		g.ticking = false // the Tick may be in a later batch, but another one does no harm
+		g.Account.portion.Count(effects.Effects)
 	}
 	if g.Leads() {
 		gs.serve(g)
@@ -75,11 +76,8 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 
 // resolve delivers the results of a catalog entry to the waiting callers.
 func (gs *Groups) resolve(g *Group, batch *replica.Batch, effects *effect.List) {
-	if batch == nil {
-		return
-	}
 	for i := range effects.Effects {
-		if f := &effects.Effects[i]; f.Kind == effect.Result {
+		if f := &effects.Effects[i]; batch != nil && f.Kind == effect.Result {
 			gs.world.Effect(g, batch, f)
 		}
 	}

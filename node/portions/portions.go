@@ -1,25 +1,45 @@
 // Package portions limits the log entries that one step applies per account.
 //
 // An asynchronous publisher fills log entries as fast as it can send, and applying megabytes of small messages takes tens of milliseconds.
-// Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between.
+// Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between. A second
+// budget limits the messages that the entries make the server send, since one append may complete a large delivery in each of many streams.
 package portions
 
-import "weir/spec/ident"
+import (
+	"slices"
+
+	"weir/model/effect"
+	"weir/spec/ident"
+)
 
 // Bytes is how many bytes of entries a step applies for an account: about half a millisecond of work for small messages. Batches should
 // not be larger, as an entry is applied in one piece.
 const Bytes = 8 << 10
 
+// Sends is the number of deliveries beyond which a step applies no further entry for an account: about 2 ms of work.
+const Sends = 1024
+
+// advisorySends is how many deliveries an advisory counts.
+const advisorySends = 3
+
 // Account is one account's use of the current step's budget. The zero value is ready to use.
 type Account struct {
 	step  uint64
 	bytes int
+
+	sendsStep uint64
+	sends     int
+	queued    bool // a group has had to wait because of sends
 }
 
 // Portions tracks the budgets of one server. The zero value is ready to use.
 type Portions struct {
 	step   uint64
 	behind []ident.Group
+
+	queue   []ident.Group // groups that wait for their account's Sends
+	inQueue map[ident.Group]bool
+	taken   bool // Take has been called in this step
 }
 
 // Postpones reports whether a group's next entry must wait for a later step. An account's first entry in a step is always applied.
@@ -35,15 +55,48 @@ func (p *Portions) Postpones(a *Account, group ident.Group, bytes int) bool {
 	return false
 }
 
+// Exhausted reports whether a group's next entry must wait for a later step, because its account has sent enough in this one.
+func (p *Portions) Exhausted(a *Account, group ident.Group) bool {
+	if a.sendsStep != p.step && (p.taken || !a.queued) { // the groups that wait have the first claim
+		a.sendsStep, a.sends, a.queued = p.step, 0, false
+	}
+	if a.sends <= Sends {
+		return false
+	}
+	if p.inQueue == nil {
+		p.inQueue = make(map[ident.Group]bool)
+	}
+	if a.queued = true; !p.inQueue[group] {
+		p.queue, p.inQueue[group] = append(p.queue, group), true
+	}
+	return true
+}
+
+// Count charges the account for the effects of an entry that this server has proposed.
+func (a *Account) Count(effects []effect.Effect) {
+	for i := range effects {
+		switch effects[i].Kind {
+		case effect.Handoff:
+			a.sends++
+		case effect.Terminated, effect.MaxDeliveries:
+			a.sends += advisorySends
+		}
+	}
+}
+
 // Behind reports whether a group has an entry that waits for the next step.
-func (p *Portions) Behind() bool { return len(p.behind) > 0 }
+func (p *Portions) Behind() bool { return len(p.behind) > 0 || len(p.queue) > 0 }
 
 // Take removes and returns the waiting groups, possibly with duplicates.
 func (p *Portions) Take() []ident.Group {
 	behind := p.behind
-	p.behind = nil
+	if len(p.queue) > 0 { // the first goes last, or a group that always has entries would keep the others waiting
+		behind = slices.Concat(behind, p.queue[1:], p.queue[:1])
+		clear(p.inQueue)
+	}
+	p.behind, p.queue, p.taken = nil, p.queue[:0], true
 	return behind
 }
 
 // EndStep resets the budgets.
-func (p *Portions) EndStep() { p.step++ }
+func (p *Portions) EndStep() { p.step, p.taken = p.step+1, false }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"weir/model/effect"
 	"weir/spec/ident"
 )
 
@@ -46,5 +47,33 @@ func TestLargeEntriesAreAppliedAlone(t *testing.T) {
 		}
 		p.Take()
 		p.EndStep()
+	}
+}
+
+// TestGroupsThatSendMuchTakeTurns has groups that never run out of entries, and one whose entries arrive before Take in every step.
+func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
+	var p Portions
+	var busy, other Account
+	served, entries := map[ident.Group]int{}, 0
+	advance := func(g ident.Group) {
+		for ; !p.Exhausted(&busy, g); entries++ {
+			served[g]++
+			busy.Count(slices.Repeat([]effect.Effect{{Kind: effect.Handoff}}, Sends+1))
+		}
+	}
+	advance(1)
+	advance(2)
+	for step := 1; step <= 30; step++ {
+		advance(3)
+		for _, g := range p.Take() {
+			advance(g)
+		}
+		if entries != step || len(p.queue) != 3 || !p.Behind() || p.Exhausted(&other, 4) {
+			t.Fatalf("after step %d, %d entries are applied and the groups %d wait", step, entries, p.queue)
+		}
+		p.EndStep()
+	}
+	if min(served[1], served[2], served[3]) < 9 {
+		t.Errorf("entries by group: %v, want about 10 each", served)
 	}
 }
