@@ -11,6 +11,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/portions"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -140,5 +141,90 @@ func TestBackupRecordsManyConsumersInSlices(t *testing.T) {
 		if work := r.machine.Visits() - before; work <= consumerWorkMax {
 			t.Errorf("%s: %d visits would fit into one step", c.name, work)
 		}
+	}
+}
+
+// publishPending publishes a message that many times, and delivers all to each consumer.
+func (r *pendingRig) publishPending(message string, times int) {
+	r.messages = 0
+	for range times / 100 {
+		r.send(1, strings.Repeat(message, 100))
+	}
+	for _, c := range r.machine.Consumers() {
+		r.runUntil(fmt.Sprintf("PUB $JS.API.CONSUMER.MSG.NEXT.S.%s out %d\r\n%d\r\n", c.Name(), len(itoa(times)), times),
+			func(*consumer.State) bool { return c.NumAckPending() == times })
+		r.read(1)
+	}
+}
+
+func TestLimitsRemoveWhatManyConsumersHavePendingInSlices(t *testing.T) {
+	const consumers, messages, plain = 50, 1500, "PUB s.0 0\r\n\r\n" // more than one page of the index
+	sized := func(bytes int) string { return "PUB s.1 " + itoa(bytes) + "\r\n" + strings.Repeat("x", bytes) + "\r\n" }
+	for _, c := range []struct {
+		name, stream, message, then string
+		seconds                     int64
+	}{
+		{"max_age", `,"max_age":50000000000`, plain, "", 60},
+		{"max_age behind a publish", `,"max_age":50000000000`, plain, plain, 60},
+		{"TTL", `,"allow_msg_ttl":true`, withFields("s.0", "Nats-TTL: 50"), "", 60},
+		{"TTL with a marker", `,"allow_msg_ttl":true,"subject_delete_marker_ttl":9000000000`, withFields("s.0", "Nats-TTL: 50"), "", 60},
+		{"a large message", `,"max_bytes":50000`, plain, sized(49_950), 0},
+		{"medium messages behind a publish", `,"max_bytes":50000`, plain, plain + sized(25_000) + sized(25_000), 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, c.stream, 0)
+			r.fill(consumers, `"ack_policy":"explicit"`)
+			r.publishPending(c.message, messages)
+			r.now.Mono, r.now.Wall = r.now.Mono+c.seconds*1e9, r.now.Wall+c.seconds*1e9
+			r.runUntil(c.then, pendingAre(0))
+		})
+	}
+}
+
+func TestAdvisoriesOfEvictionsAreSpreadOverSteps(t *testing.T) {
+	const consumers, kept, advisory = 100, 50, "MSG $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED"
+	const sentMax = 600
+	r, burst := newPendingRig(t, `,"max_msgs":`+itoa(kept), 0), strings.Repeat("PUB s.0 0\r\n\r\n", kept)
+	r.fill(consumers, `"ack_policy":"explicit"`)
+	for i := range consumers {
+		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c"+itoa(i), "out", itoa(kept))
+	}
+	r.runUntil(burst, pendingAre(kept))
+	r.send(1, "SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.> 3\r\n")
+	total := 0
+	r.afterStep = func() {
+		sent := strings.Count(r.read(1), advisory)
+		if total += sent; sent > sentMax {
+			t.Fatalf("a step sends %d advisories, want at most %d", sent, sentMax)
+		}
+	}
+	r.runUntil(burst, func(*consumer.State) bool { return total == kept*consumers })
+}
+
+// pullsOfManyStreams creates streams with messages and a consumer, and returns a request for all messages of each.
+func (r *pendingRig) pullsOfManyStreams(streams, messages int) (pulls string) {
+	for i := range streams {
+		name := "T" + itoa(i)
+		r.pub(1, "$JS.API.STREAM.CREATE."+name, "", `{"name":"`+name+`"}`)
+		r.pub(1, "$JS.API.CONSUMER.CREATE."+name+".c", "", `{"stream_name":"`+name+`","config":{"durable_name":"c","ack_policy":"explicit"}}`)
+		r.send(1, strings.Repeat("PUB "+name+" 0\r\n\r\n", messages))
+		pulls += fmt.Sprintf("PUB $JS.API.CONSUMER.MSG.NEXT.%s.c out %d\r\n%d\r\n", name, len(itoa(messages)), messages)
+	}
+	return pulls
+}
+
+func TestDeliveriesOfManyStreamsAreSpreadOverSteps(t *testing.T) {
+	const streams, messages = 20, 500
+	r, total := newPendingRig(t, "", 0), 0
+	inputs := r.parse(r.pullsOfManyStreams(streams, messages))
+	for range streams {
+		r.step(inputs)
+		sent := strings.Count(r.read(1), "MSG T")
+		if inputs, total = nil, total+sent; sent > portions.Sends+messages {
+			t.Fatalf("a step delivers %d messages", sent)
+		}
+	}
+	if total != streams*messages {
+		t.Errorf("%d messages are delivered, want %d", total, streams*messages)
 	}
 }

@@ -32,18 +32,23 @@ func (r Removal) reason() string {
 }
 
 // Stored notifies the consumer of a new message that its filters select. The stream calls it in sequence order, after updating the log.
-func (s *State) Stored(b *Batch, seq uint64) {
+// The result reports whether CountStored can take its place, until the consumer changes in another way.
+func (s *State) Stored(b *Batch, seq uint64) (onlyCounts bool) {
 	if seq < s.cursor {
-		return // the consumer starts at a later sequence
+		return false // the consumer starts at a later sequence
 	}
 	if s.numPending > 0 && !s.rules.overflow { // the urgency cannot rise; this runs for every consumer and message
 		s.numPending++
-		return
+		return true
 	}
 	before := s.urgency()
 	s.numPending++
 	s.wake(b, before)
+	return s.woken == b.Index // it is woken only once per entry
 }
+
+// CountStored is Stored for several messages.
+func CountStored(s *State, messages uint64) { s.numPending += messages }
 
 // Removed notifies the consumer that a message has left the log. matched is set if the filters selected it. A pending message is
 // terminated.
@@ -144,3 +149,6 @@ func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
 	out := b.Out.Add(effect.Terminated)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
 }
+
+// Terminates reports whether Removed would terminate a message.
+func Terminates(s *State, seq uint64) bool { return s.pending.find(seq) != nil }

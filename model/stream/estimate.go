@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"iter"
+
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -67,20 +69,33 @@ func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 // EntryWork is the sum of EstimateWork at which an entry should end.
 const EntryWork = consumers.SliceLoad
 
-// EstimateWork estimates the work that a command causes in the consumers. count is the number of messages that it stores or delivers,
-// and storing the size of those that are proposed and not yet applied.
-func (m *Machine) EstimateWork(kind command.Kind, consumerID, count, storing uint64) int {
+// Proposal describes a command that is about to be proposed.
+type Proposal struct {
+	Kind     command.Kind
+	Consumer uint64
+	// Count is the number of messages that it stores or delivers, and Bytes the size of those that it stores.
+	Count, Bytes uint64
+}
+
+// EstimateWork estimates the work that a command causes in the consumers. storing is the size of the messages that are proposed and not
+// yet applied.
+func (m *Machine) EstimateWork(c Proposal, storing uint64) int {
 	if !m.consumers.Many() {
 		return 0
 	}
 	coming := storing / m.Size(1, 0, 0) // at most
-	switch kind {
+	switch c.Kind {
 	case command.Publish, command.PublishBatch, command.PublishFast, command.Copy, command.CopySource, command.Fire, command.DeadLetter:
-		return int(max(count, 1)) * m.consumers.StoreLoad(m.mayEvict(coming, storing))
+		count, evicts := max(c.Count, 1), m.mayEvict(coming, storing+c.Bytes)
+		work := int(count) * m.consumers.StoreLoad(evicts)
+		if evicts && m.config.MaxBytes > 0 { // a large message displaces many small ones
+			work += m.consumers.BulkLoad(max(c.Bytes/m.index.OldSize(), count) - count)
+		}
+		return work
 	case command.Deliver:
-		return m.consumers.DeliverLoad(consumerID, count, coming)
+		return m.consumers.DeliverLoad(c.Consumer, c.Count, coming)
 	}
-	return m.consumers.RemovalLoad(kind)
+	return m.consumers.RemovalLoad(c.Kind)
 }
 
 // mayEvict reports whether a message may displace another, once that many messages and bytes have been added.
@@ -209,10 +224,15 @@ const (
 	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
 )
 
+// batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch.
+const batchTerminationsMax = batchVisitsMax / reportVisits
+
 // BatchEstimate is the cost of an atomic batch.
 type BatchEstimate struct {
 	// Fits is set if the batch can be applied in one short step, and StartsEntry if it should then be the first command of its entry.
 	Fits, StartsEntry bool
+	// Evicts is set if it does not fit because of the messages that limits would remove.
+	Evicts bool
 	// Visits is the work of its searches and rollups, and at least that of the estimate. Counting stops once the batch does not fit.
 	Visits int
 	// Scanned is the ScanLength of its first costly message. That does not count as Visits, because PrepareEntry does the work beforehand.
@@ -221,8 +241,8 @@ type BatchEstimate struct {
 
 // EstimateBatch must be called once for each atomic batch that the leader is about to propose.
 func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
-	count, budget, prepared := 0, batchVisitsMax, false
-	for to, hdr, _, ok := members.Next(); ok && budget >= 0; to, hdr, _, ok = members.Next() {
+	count, budget, prepared, rest := 0, batchVisitsMax, false, members
+	for to, hdr, _, ok := rest.Next(); ok && budget >= 0; to, hdr, _, ok = rest.Next() {
 		if count, budget = count+1, budget+memberVisits; len(hdr) == 0 {
 			continue
 		}
@@ -237,9 +257,22 @@ func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
 		}
 		member.chargeRollup(m, &budget)
 	}
-	e.Fits, e.Visits = budget >= 0, batchVisitsMax+count*memberVisits-budget
+	e.Evicts = budget >= 0 && count*m.consumers.Len() > batchTerminationsMax &&
+		m.remover.TerminatesMore(batchTerminationsMax, storedMembers(m, members), m.config)
+	e.Fits, e.Visits = budget >= 0 && !e.Evicts, batchVisitsMax+count*memberVisits-budget
 	e.StartsEntry = e.Fits && (m.estimator.overflows(count*impliedMember+e.Visits/removalVisits*impliedRemoval) || prepared)
 	return e
+}
+
+// storedMembers yields the subjects under which the messages of a batch are stored, and their sizes.
+func storedMembers(m *Machine, members command.Members) iter.Seq2[[]byte, uint64] {
+	return func(yield func([]byte, uint64) bool) {
+		for to, hdr, payload, ok := members.Next(); ok; to, hdr, payload, ok = members.Next() {
+			if to = m.storedSubject(to); !yield(to, m.Size(len(to), len(hdr), len(payload))) {
+				return
+			}
+		}
+	}
 }
 
 // costlyInBatch reports whether a message of a batch in a large stream needs PrepareEntry, and the visits that it took to find that out.

@@ -73,3 +73,48 @@ func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
 		}
 	}
 }
+
+func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
+	const consumers, messages, most = 128, 200, batchTerminationsMax / 128
+	for name, limit := range map[string]func(*jsapi.StreamConfig){
+		"max_msgs": func(c *jsapi.StreamConfig) { c.MaxMsgs = messages },
+		"max_bytes": func(c *jsapi.StreamConfig) {
+			c.MaxBytes = messages * int64(New(Options{Config: c.Clone()}).Size(1, 0, 0))
+		},
+		"max_msgs_per_subject": func(c *jsapi.StreamConfig) { c.MaxMsgsPerSubject = messages },
+	} {
+		config := unlimited()
+		config.Name, config.Subjects = "S", []string{"s"}
+		limit(&config)
+		m := New(Options{Config: config.Clone()})
+		apply := func(times int, c func(i int) command.Command) {
+			entry := command.AppendHeader(nil, 1, 0)
+			for i := range times {
+				entry = command.Append(entry, new(c(i)))
+			}
+			m.Apply(m.Applied()+1, entry, &effect.List{})
+		}
+		check := func(when string, count int, want bool) {
+			c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(command.AppendMember(nil, []byte("s"), nil, nil), count)}}
+			if e := m.EstimateBatch(c.Members()); e.Fits != want || e.Evicts == want {
+				t.Errorf("%s, %s: a batch of %d has the estimate %+v", name, when, count, e)
+			}
+		}
+		apply(consumers, func(i int) command.Command {
+			c := jsapi.ConsumerConfig{Name: fmt.Sprint("c", i), AckPolicy: jsapi.AckExplicit, MaxAckPending: -1}
+			return command.PutConsumerArgs{Name: c.Name, Config: c.AppendJSON(nil)}.Command()
+		})
+		apply(messages, func(int) command.Command { return command.Command{Kind: command.Publish, Subject: []byte("s")} })
+		check("before the deliveries", 1000, true)
+		apply(consumers, func(i int) command.Command {
+			return command.Command{Kind: command.Deliver, Consumer: uint64(i + 1), Count: messages}
+		})
+		check("at the bound", most, true)
+		check("beyond the bound", most+1, false)
+		check("beyond the stream", 1000, false)
+		apply(consumers, func(i int) command.Command {
+			return command.Command{Kind: command.Ack, Consumer: uint64(i + 1), StreamSeq: 2}
+		})
+		check("after acks", most+1, true)
+	}
+}

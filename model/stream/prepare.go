@@ -47,6 +47,9 @@ type preparation struct {
 // Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
 // be the first command of its entry, because only that one is prepared.
 func (m *Machine) Costly(kind command.Kind, to, hdr []byte) bool {
+	if kind == command.Tick || kind == command.TickToFailure {
+		return m.consumers.Many() && m.large() && m.expiry.Deadline() != 0
+	}
 	if len(hdr) == 0 {
 		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && m.large()
 	}
@@ -91,9 +94,9 @@ func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
 		case err != nil || !r.Next(&m.cmd):
 		case m.cmd.HasLargeConfig():
 			c := m.cmd
-			p.tasks = []retention.Task{alone(func() { m.prepareCommand(&c) })}
+			p.tasks = []retention.Task{alone(func() { m.prepareCommand(&c, m.clock) })}
 		case m.large():
-			m.prepareCommand(&m.cmd)
+			m.prepareCommand(&m.cmd, max(m.clock, r.Time()))
 			p.run(int(m.index.Few())) // enough for most commands, which then need not wait for another step
 		}
 		m.cmd = command.Command{}
@@ -118,8 +121,8 @@ func alone(work func()) retention.Task {
 // acknowledgement, may be committed together.
 func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 || m.consumers.Spent() }
 
-// prepareCommand lists the tasks for a command. It leaves malformed commands to Apply.
-func (m *Machine) prepareCommand(c *command.Command) {
+// prepareCommand lists the tasks for a command of an entry with the time now. It leaves malformed commands to Apply.
+func (m *Machine) prepareCommand(c *command.Command, now int64) {
 	p := &m.prepared
 	switch args := c.Args.(type) {
 	case command.PurgeArgs:
@@ -138,8 +141,15 @@ func (m *Machine) prepareCommand(c *command.Command) {
 			p.tasks = append(p.tasks, m.consumers.StepExpected)
 		case command.PublishBatch:
 			p.tasks = append(p.tasks, m.prepareBatch(c.Members()))
+		case command.Tick, command.TickToFailure:
+			if m.Costly(c.Kind, nil, nil) {
+				p.add(m.expiry.PrepareTick(now))
+			}
 		default:
-			m.prepareMessage(c.Subject, c.Header)
+			// The index plans only one removal ahead.
+			if m.prepareMessage(c.Subject, c.Header); len(c.Subject) > 0 && m.largeRollup(c.Subject, c.Header) == "" {
+				p.add(m.remover.PrepareEviction(m.StoredSize(c.Subject, c.Header, c.Payload), m.config))
+			}
 		}
 	}
 }
@@ -227,6 +237,13 @@ func (m *Machine) prepareView(filters []string) (valid bool) {
 		p.tasks = append(p.tasks, p.view.Fill)
 	}
 	return m.prepared.view != nil
+}
+
+// add appends a task, unless it is nil.
+func (p *preparation) add(task retention.Task) {
+	if task != nil {
+		p.tasks = append(p.tasks, task)
+	}
 }
 
 // run continues the tasks until one has spent the budget.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+	"time"
 
 	"weir/model/command"
 	"weir/model/effect"
@@ -24,6 +25,56 @@ func TestPreparedUpdatesLeaveConsumersTheSame(t *testing.T) {
 	comparePrepared(t, randomUpdateCommand)
 }
 
+// TestPreparedLimitsLeaveConsumersTheSame does the same for expiry and for messages that evict many others.
+func TestPreparedLimitsLeaveConsumersTheSame(t *testing.T) {
+	waited := map[command.Kind]int{}
+	for seed := range uint64(20) {
+		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
+		config.Name, config.Subjects, config.AllowRollup, config.AllowMsgTTL = "S", []string{"s.>"}, true, true
+		config.MaxBytes, config.MaxAge, config.SubjectDeleteMarkerTTL = 3000, 4*time.Second, time.Duration(seed%2)*time.Second
+		config.FirstSeq = 900 // the messages span two pages of the index
+		plain, prepared := New(Options{Config: config.Clone(), Slice: 2}), New(Options{Config: config.Clone(), Slice: 2})
+		for index, now := uint64(1), int64(1); index <= 600; index++ {
+			var c command.Command
+			switch n := random.IntN(100); {
+			case index <= 3:
+				c = putConsumer(fmt.Sprint("more", index), "s.>")
+			case n < 10:
+				c = command.Command{Kind: command.Deliver, Consumer: 1 + random.Uint64N(3), Count: 50}
+			case n < 12:
+				c = command.Command{Kind: command.Publish, Subject: []byte("s.0.0"), Payload: make([]byte, random.IntN(3100))}
+			case n < 15:
+				c, now = command.Command{Kind: command.Tick}, now+random.Int64N(3e9)
+			case n < 40:
+				c = command.Command{Kind: command.Publish, Subject: []byte("s.1.1"), Header: header.Append(nil, header.TTL, "1s")}
+			default:
+				c = randomRemovalCommand(random, config, plain)
+			}
+			entry := command.Append(command.AppendHeader(nil, now, 0), &c)
+			if prepared.Work(); !prepared.PrepareEntry(entry) && len(c.Header) == 0 {
+				waited[c.Kind]++
+			}
+			if !applyAlike(plain, prepared, entry) {
+				t.Fatalf("seed %d: the replicas differ after entry %d", seed, index)
+			}
+		}
+	}
+	if waited[command.Tick] == 0 || waited[command.Publish] == 0 {
+		t.Errorf("%d ticks and %d publishes were prepared, want some of each", waited[command.Tick], waited[command.Publish])
+	}
+}
+
+// applyAlike applies an entry to two replicas, of which the second prepares it, and reports whether they agree.
+func applyAlike(plain, prepared *Machine, entry []byte) bool {
+	for !prepared.PrepareEntry(entry) {
+		prepared.Work()
+	}
+	var want, got effect.List
+	plain.Apply(plain.Applied()+1, entry, &want)
+	prepared.Apply(prepared.Applied()+1, entry, &got)
+	return plain.Digest() == prepared.Digest() && reflect.DeepEqual(want.Effects, got.Effects)
+}
+
 func comparePrepared(t *testing.T, draw func(*rand.Rand, jsapi.StreamConfig, *Machine) command.Command) {
 	for seed := range uint64(60) {
 		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
@@ -34,14 +85,8 @@ func comparePrepared(t *testing.T, draw func(*rand.Rand, jsapi.StreamConfig, *Ma
 			for range 1 + random.IntN(2) {
 				entry = command.Append(entry, new(draw(random, config, plain)))
 			}
-			for !prepared.PrepareEntry(entry) {
-				prepared.Work()
-			}
-			var want, got effect.List
-			plain.Apply(index, entry, &want)
-			prepared.Apply(index, entry, &got)
-			if plain.Digest() != prepared.Digest() || !reflect.DeepEqual(want.Effects, got.Effects) {
-				t.Fatalf("seed %d: the replicas differ after entry %d: effects %v, want %v", seed, index, got.Effects, want.Effects)
+			if !applyAlike(plain, prepared, entry) {
+				t.Fatalf("seed %d: the replicas differ after entry %d", seed, index)
 			}
 		}
 	}

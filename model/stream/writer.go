@@ -84,9 +84,11 @@ func (w *writer) publishAtomic(c *command.Command) {
 	} else {
 		w.entry.Out.Grow(w.likelyEffects())
 		w.remover.Gather()
+		w.consumers.BeginBatch()
 		for i := range w.staged {
 			w.storeIfWanted(&w.staged[i])
 		}
+		w.consumers.EndBatch()
 		w.remover.EndGathering()
 		e := w.entry.Result()
 		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Atomic.ID)

@@ -54,10 +54,17 @@ func (in *Ingest) publishInBatch(g *groups.Group, m *seam.Message, size uint64) 
 
 var errBatchScans = jsapi.CodeStreamGeneralError.With("the rollups and expected wildcard subjects of the batch concern too many messages; use smaller batches")
 
+var errBatchEvicts = jsapi.CodeStreamGeneralError.With("to make room for the batch, the limits of the stream would remove too many messages " +
+	"that consumers have not acknowledged; use smaller batches")
+
 // commit proposes a complete atomic batch, unless it is too costly or too large.
 func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
 	estimate := g.Stream.EstimateBatch(c.Members())
 	g.Account.Charge(estimate.Visits) // one read can commit many batches
+	if estimate.Evicts {
+		in.pubAckError(g, reply, errBatchEvicts)
+		return
+	}
 	if !estimate.Fits {
 		in.pubAckError(g, reply, errBatchScans)
 		return

@@ -7,6 +7,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/stream"
 	"weir/node/buffers"
 	"weir/node/event"
 	"weir/node/replica/groupcommit"
@@ -51,9 +52,8 @@ type Sections interface {
 type Estimator interface {
 	// StartsEntry reports whether a command must be the first of its entry. It is not called for a Publish without a header.
 	StartsEntry(kind command.Kind, subject, header []byte) bool
-	// EstimateWork returns the work of a command, of which an entry holds up to stream.EntryWork. count is the number of messages of an atomic
-	// batch, or else the Count of the command. storing is Proposals.Storing.
-	EstimateWork(kind command.Kind, consumer, count, storing uint64) int
+	// EstimateWork returns the work of a command, of which an entry holds up to stream.EntryWork. storing is Proposals.Storing.
+	EstimateWork(c stream.Proposal, storing uint64) int
 }
 
 // Journal is the write-ahead log of a replica.

@@ -93,7 +93,7 @@ func (p *Proposals) Publish(m *Published) {
 	if len(m.Header) > 0 {
 		p.closeBefore(command.Publish, m.Subject, m.Header)
 	}
-	work := p.makeRoom(command.Publish, 0, 1)
+	work := p.makeRoom(stream.Proposal{Kind: command.Publish, Bytes: m.Size})
 	b := p.batchFor(len(m.Subject) + len(m.Header) + len(m.Payload))
 	b.work += work
 	before := b.bytes()
@@ -135,7 +135,7 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 		members := c.Members()
 		count = uint64(members.Len())
 	}
-	work := p.makeRoom(c.Kind, c.Consumer, count)
+	work := p.makeRoom(stream.Proposal{Kind: c.Kind, Consumer: c.Consumer, Count: count, Bytes: uint64(len(c.Header) + len(c.Payload))})
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
 	b.work += work
 	before := b.bytes()
@@ -302,9 +302,9 @@ func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
 }
 
 // makeRoom closes the open batch if the work of the next command would overfill it. It returns the work of the command.
-func (p *Proposals) makeRoom(kind command.Kind, consumer, count uint64) (work int) {
+func (p *Proposals) makeRoom(c stream.Proposal) (work int) {
 	if p.config.Estimator != nil {
-		work = p.config.Estimator().EstimateWork(kind, consumer, count, p.storing)
+		work = p.config.Estimator().EstimateWork(c, p.storing)
 	}
 	if p.open != nil && work > 0 && p.open.work+work > stream.EntryWork {
 		p.EndEntry()

@@ -13,8 +13,13 @@ import (
 const (
 	// viewLoad is the load of adding a message to a view or removing it.
 	viewLoad = 3
-	// reportLoad is the load of an effect of a visit, such as the termination of a pending message.
+	// bulkLoad is the load of taking a message from a consumer as part of a larger removal.
+	bulkLoad = 8
+	// reportLoad is the load of an effect of a visit, such as waking the consumer.
 	reportLoad = 32
+	// terminateLoad is the load of taking a pending message from a consumer with an advisory. One that has a subscriber costs several times
+	// that, but most removed messages are not pending at all.
+	terminateLoad = 64
 	// handoffLoad is the load of delivering a message.
 	handoffLoad = 160
 	// SliceLoad is about a millisecond of work.
@@ -37,9 +42,14 @@ func (s *Set) Rest() { s.Views.load = 0 }
 func (s *Set) StoreLoad(evicts bool) int {
 	load := s.visitAllLoad()
 	if evicts {
-		load += s.visitAllLoad() + s.acking*reportLoad
+		load += s.visitAllLoad() + s.acking*terminateLoad
 	}
 	return load
+}
+
+// BulkLoad estimates the load of removing that many messages at once, as if all consumers with acks had them pending.
+func (s *Set) BulkLoad(messages uint64) int {
+	return int(min(messages, SliceLoad)) * s.acking * bulkLoad
 }
 
 // DeliverLoad estimates the load of a Deliver. coming is the number of messages that may be stored before it.
@@ -56,7 +66,7 @@ func (s *Set) DeliverLoad(id, count, coming uint64) int {
 func (s *Set) RemovalLoad(kind command.Kind) int {
 	switch kind {
 	case command.DeleteMsg:
-		return s.visitAllLoad() + s.acking*reportLoad
+		return s.visitAllLoad() + s.acking*terminateLoad
 	case command.Ack, command.Term, command.AckCopied:
 		if s.config.Retention == jsapi.InterestRetention { // all may be asked whether they owe the message, and then be told that it is gone
 			return 2 * s.visitAllLoad()

@@ -25,14 +25,46 @@ func (s *Set) Stored(seq uint64, text string) {
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
-			s.Views.load += viewLoad + len(v.members)
-			for _, m := range v.members {
-				s.modify(m).Stored(s.entry, seq)
-			}
+			s.tellStored(v, seq)
 		}
 	}
 	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
 	s.orderEffects(before)
+}
+
+// tellStored notifies the consumers of a view of a new message.
+func (s *Set) tellStored(v *View, seq uint64) {
+	if s.Views.load += viewLoad; v.counting {
+		v.untold++
+		return
+	}
+	s.Views.load += len(v.members)
+	counting := s.batching
+	for _, m := range v.members {
+		counting = s.modify(m).Stored(s.entry, seq) && counting
+	}
+	if counting {
+		v.counting, s.counting = true, append(s.counting, v)
+	}
+}
+
+// BeginBatch lets Stored count messages by view, instead of visiting all consumers for each. Until EndBatch only the methods in this file
+// may change the consumers, and their numbers of pending messages must not be read.
+func (s *Set) BeginBatch() { s.batching = true }
+
+// EndBatch passes the messages that views have counted on to their consumers. A removal implies it.
+func (s *Set) EndBatch() {
+	if !s.batching {
+		return
+	}
+	for _, v := range s.counting {
+		for i := 0; v.untold > 0 && i < len(v.members); i++ {
+			consumer.CountStored(s.modify(v.members[i]), v.untold)
+		}
+		v.counting, v.untold = false, 0
+	}
+	clear(s.counting)
+	s.counting, s.batching = s.counting[:0], false
 }
 
 // Removed notifies the views and consumers of the removal of a message with the subject text.
@@ -40,6 +72,7 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	if len(s.Views.byKey) == 0 {
 		return
 	}
+	s.EndBatch()
 	routed := s.Views.route(text)
 	for _, v := range routed {
 		if v.kind == ownSet {
@@ -76,20 +109,23 @@ func (s *Set) orderEffects(from int) {
 
 // RemovedAll is like Removed for many messages. It visits each consumer once.
 func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
+	s.EndBatch()
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		if v.kind == ownSet {
 			v.own.Subtract(gone)
 		}
 	}
 	s.entry.Expected = s.takeExpected(gone)
-	s.Views.load += len(s.byID) * reportLoad // each counts its messages anew
+	before := s.entry.Visits
 	for _, m := range s.byID {
 		s.modify(m).RemovedAll(s.entry, gone, why)
 	}
+	s.Views.load += len(s.byID)*reportLoad + int(s.entry.Visits-before)*bulkLoad // each also counts its messages anew
 }
 
 // Purged notifies the views and consumers that everything below the index's first sequence is gone.
 func (s *Set) Purged() {
+	s.EndBatch()
 	first := max(s.index.First(), 1)
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		if s.index.Len() == 0 {

@@ -53,6 +53,20 @@ func (s *Set) RemovalReports(seq uint64, text string) (reports int) {
 	return reports
 }
 
+// Terminations returns the number of consumers that select the subject text and have the message at seq pending.
+func (s *Set) Terminations(seq uint64, text string) (n int) {
+	for _, list := range [...][]*View{s.Views.whole, s.Views.route(text)} {
+		for _, v := range list {
+			for _, m := range v.members {
+				if consumer.Terminates(m.state, seq) {
+					n++
+				}
+			}
+		}
+	}
+	return n
+}
+
 // ExpectReset is like ExpectRemovals for the reset of a consumer, which forgets the exhausted messages from seq on.
 func (s *Set) ExpectReset(id, seq uint64) {
 	if m := s.find(id); m != nil {

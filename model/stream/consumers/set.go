@@ -75,6 +75,9 @@ type Set struct {
 	expected      expectation
 	decoded       decodedConfig
 	capturing     *Captures // nil unless they are incomplete
+	// batching is set between BeginBatch and EndBatch. counting are the views whose members need only the number of further messages.
+	batching bool
+	counting []*View
 	// acking is the number of members whose ack policy is not "none".
 	acking int
 	// lastID is the last consumer ID assigned. IDs are never reused.

@@ -3,6 +3,7 @@ package consumers
 import (
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"testing"
@@ -74,6 +75,42 @@ func TestEveryKindOfViewFollowsTheIndex(t *testing.T) {
 	f.index.RemoveAll(new(f.index.Below(4)))
 	f.Purged()
 	check("purged", 1, 0, 0, 1)
+}
+
+// A batch must leave the same state and effects as its messages one by one, with fewer visits.
+func TestBatchCountsMessagesByView(t *testing.T) {
+	const consumers, messages = 100, 100
+	run := func(batch bool) *fixture {
+		f := newFixture(jsapi.LimitsRetention)
+		for i := range consumers {
+			f.upsert(strconv.Itoa(i), [][]string{nil, {"s.a"}, {"*.b"}}[i%3]...)
+		}
+		late := jsapi.ConsumerConfig{DeliverPolicy: jsapi.DeliverByStartSequence, OptStartSeq: 5}
+		f.run(command.PutConsumerArgs{Name: "late", Config: late.AppendJSON(nil)})
+		if f.entry.Index++; batch {
+			f.BeginBatch()
+		}
+		for range messages / 2 {
+			f.store("s.a", "s.b")
+		}
+		f.index.Remove(messages)
+		f.Removed(messages, "s.b", consumer.Limited)
+		f.store("s.a", "s.a")
+		f.EndBatch()
+		return f
+	}
+	want, got := run(false), run(true)
+	for i, m := range got.byID {
+		if m.state.NumPending() != want.byID[i].state.NumPending() {
+			t.Errorf("consumer %s has %d pending, want %d", m.name, m.state.NumPending(), want.byID[i].state.NumPending())
+		}
+	}
+	if got.Digest() != want.Digest() || !reflect.DeepEqual(got.entry.Out.Effects, want.entry.Out.Effects) {
+		t.Error("the batch leaves another state or other effects")
+	}
+	if saved := want.Views.load - got.Views.load; saved < consumers*messages/2 {
+		t.Errorf("the batch saves only %d visits", saved)
+	}
 }
 
 func TestViewsAreSharedAndReleased(t *testing.T) {

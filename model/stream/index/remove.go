@@ -86,6 +86,14 @@ func (x *Index) Below(bound uint64) seqset.Set {
 	return set
 }
 
+// OldSize guesses how many bytes each of the oldest messages occupies: the first one's size, or the average if that is less. It is not 0.
+func (x *Index) OldSize() uint64 {
+	if x.Len() == 0 {
+		return memoryRecordBytes
+	}
+	return min(x.Accounted(len(x.Subject(x.first)), x.Size(x.first)), x.bytes/x.Len())
+}
+
 // Excess replaces the content of into with the oldest messages that must be removed so that at most msgs messages and bytes bytes
 // remain. The index must not be empty.
 func (x *Index) Excess(msgs, bytes uint64, into *seqset.Set) {

@@ -3,6 +3,7 @@ package index
 import (
 	"math"
 	"math/bits"
+	"slices"
 	"time"
 
 	"weir/model/deadline"
@@ -85,6 +86,34 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 			x.expiries.note(t, top.number, p, p.firstExpiry())
 		}
 	}
+}
+
+// ExpiringPages predicts the first pages that ExpireTTLs visits, in order. It examines up to most pages.
+func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
+	var taken []pageExpiry
+	for len(taken) < most {
+		top, ok := x.expiries.next(&x.pages)
+		if !ok || top.at > now {
+			break
+		}
+		taken = append(taken, x.expiries.pages.Pop())
+	}
+	var exact heap.Heap[pageExpiry]
+	for _, e := range taken {
+		x.expiries.pages.Push(e)
+		if at := x.pages.pages[e.number].firstExpiry(); at != 0 && at <= now {
+			exact.Push(pageExpiry{at, e.number})
+		}
+	}
+	for exact.Len() > 0 {
+		numbers = append(numbers, exact.Pop().number)
+	}
+	return slices.Compact(numbers) // a page may be queued twice
+}
+
+// Expired replaces the content of into with up to limit messages whose TTL has expired, from a result of ExpiringPages.
+func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
+	x.pages.pages[page].collectExpired(page, now, limit, into)
 }
 
 func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {

@@ -62,20 +62,25 @@ func (e *Expiry) Tick(now int64) {
 
 // expireAged examines up to ExpireMax messages that are older than max_age.
 func (e *Expiry) expireAged(now int64) {
-	age := int64(e.config.MaxAge)
-	if age == 0 {
-		return
+	if e.config.MaxAge != 0 {
+		e.cursor = e.findAged(now)
+		e.removeExpired()
 	}
+}
+
+// findAged puts the messages that expireAged removes into e.expired, and returns the next cursor.
+func (e *Expiry) findAged(now int64) (cursor uint64) {
 	e.expired.Clear()
-	seq, ok := e.index.Live().Next(e.cursor)
-	for n := 0; n < ExpireMax && ok && deadline.After(e.index.Time(seq), age) <= now; n++ {
+	cursor = e.cursor
+	seq, ok := e.index.Live().Next(cursor)
+	for n := 0; n < ExpireMax && ok && deadline.After(e.index.Time(seq), int64(e.config.MaxAge)) <= now; n++ {
 		if e.index.TTL(seq) != index.NeverExpires {
 			e.expired.Add(seq)
 		}
-		e.cursor = seq + 1
-		seq, ok = e.index.Live().Next(e.cursor)
+		cursor = seq + 1
+		seq, ok = e.index.Live().Next(cursor)
 	}
-	e.removeExpired()
+	return cursor
 }
 
 // ageDeadline returns when the next message reaches max_age, or 0.
@@ -94,17 +99,7 @@ func (e *Expiry) ageDeadline() int64 {
 // removeExpired removes the messages in e.expired. The last message of a subject is replaced by a delete marker, so that consumers
 // learn of the deletion, unless it is a tombstone itself.
 func (e *Expiry) removeExpired() {
-	e.marked = e.marked[:0]
-	if e.config.SubjectDeleteMarkerTTL > 0 && !e.config.Sealed {
-		for seq, ok := e.expired.First(); ok; seq, ok = e.expired.Next(seq + 1) {
-			if last, _ := e.sameSubject(seq).Last(); last == seq && !e.index.Size(seq).Tombstone() {
-				e.marked = append(e.marked, seq)
-			}
-		}
-		for _, seq := range e.marked {
-			e.expired.Remove(seq)
-		}
-	}
+	e.separateMarked()
 	e.remover.removeAll(&e.expired, consumer.Limited)
 	// Subjects that keep older messages with longer TTLs get no marker. Their expired messages go before any marker is stored, or
 	// limits would evict a live message in their place.
@@ -120,6 +115,21 @@ func (e *Expiry) removeExpired() {
 			e.remover.remove(seq, consumer.Limited)
 		default: // the marker's rollup removes the message
 			e.markers.StoreMarker([]byte(e.index.Subject(seq)), e.markerHeader())
+		}
+	}
+}
+
+// separateMarked moves the messages that may need a marker from e.expired to e.marked.
+func (e *Expiry) separateMarked() {
+	e.marked = e.marked[:0]
+	if e.config.SubjectDeleteMarkerTTL > 0 && !e.config.Sealed {
+		for seq, ok := e.expired.First(); ok; seq, ok = e.expired.Next(seq + 1) {
+			if last, _ := e.sameSubject(seq).Last(); last == seq && !e.index.Size(seq).Tombstone() {
+				e.marked = append(e.marked, seq)
+			}
+		}
+		for _, seq := range e.marked {
+			e.expired.Remove(seq)
 		}
 	}
 }

@@ -47,6 +47,62 @@ func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) 
 	}))
 }
 
+// PrepareEviction returns the work that can precede storing a message of that size, or nil if there is little.
+func (r *Remover) PrepareEviction(size uint64, config *jsapi.StreamConfig) Task {
+	most := totalLimits(config)
+	if size > most.bytes || r.index.Bytes() <= most.bytes-size {
+		return nil
+	}
+	r.index.Excess(most.msgs-1, most.bytes-size, &r.excess)
+	if r.excess.Len() <= removeEachMax {
+		return nil
+	}
+	return r.planIfCostly(new(r.excess.Clone()))
+}
+
+// predictedPages is for how many pages of the index expiring TTLs are predicted. Each copies the pending messages once more.
+const predictedPages = 8
+
+// PrepareTick returns the work that can precede Tick, or nil if there is little.
+func (e *Expiry) PrepareTick(now int64) Task {
+	var parts []*seqset.Set
+	var aged seqset.Set
+	predict := func() {
+		if e.separateMarked(); e.expired.Len() > removeEachMax {
+			parts = append(parts, new(e.expired.Clone()))
+		}
+	}
+	if e.config.MaxAge != 0 {
+		e.findAged(now)
+		aged = e.expired.Clone()
+		predict()
+	}
+	limit := ExpireMax
+	for _, page := range e.index.ExpiringPages(now, predictedPages) {
+		e.index.Expired(page, now, limit, &e.expired)
+		e.expired.Subtract(&aged)
+		limit -= int(e.expired.Len())
+		predict()
+	}
+	return e.remover.planIfCostly(parts...)
+}
+
+// unplannedSlices is how many slices of visits a removal by a limit may cost without a plan. A plan copies all that a consumer has
+// pending, which is wasteful for the small removals of a stream that runs at its limit.
+const unplannedSlices = 4
+
+// planIfCostly is like plan for known parts. It returns nil if the consumers lose little.
+func (r *Remover) planIfCostly(parts ...*seqset.Set) Task {
+	visits := 0
+	for _, part := range parts {
+		visits += r.consumers.RemovalCost(part) - r.consumers.Len() // a plan does not save the visit of the consumer itself
+	}
+	if visits <= unplannedSlices*r.index.Slice {
+		return nil
+	}
+	return r.plan(func() []*seqset.Set { return parts })
+}
+
 // plan returns a task that plans a removal. In its first slice it calls predict, which returns the parts of which the consumers are
 // notified one after the other.
 func (r *Remover) plan(predict func() []*seqset.Set) Task {
