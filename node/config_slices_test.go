@@ -2,10 +2,12 @@ package node_test
 
 import (
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -20,40 +22,55 @@ func allocations() uint64 {
 	return stats.Mallocs
 }
 
-// askInSteps has client 1 of the first server send a request, and returns the answer at the step in which it arrives. It checks the work
-// of each step of each server.
-func (c *cluster) askInSteps(request string) string {
-	c.t.Helper()
-	step := func(r *rig, inputs ...event.Input) {
-		before := allocations()
-		r.node.StepAll(inputs)
-		if n := allocations() - before; n > stepAllocationsMax {
-			c.t.Errorf("%.40q: a step of %s allocates %d times, want at most %d", request, r.config.ServerName, n, stepAllocationsMax)
+// boundedStep steps a server, and checks the work of that step.
+func (c *cluster) boundedStep(r *rig, what string, inputs ...event.Input) {
+	before := allocations()
+	r.node.StepAll(inputs)
+	if n := allocations() - before; n > stepAllocationsMax {
+		c.t.Errorf("%.40q: a step of %s allocates %d times, want at most %d", what, r.config.ServerName, n, stepAllocationsMax)
+	}
+}
+
+// boundedRound lets some time pass on each running server, and then delivers the frames between them. It returns those frames.
+func (c *cluster) boundedRound(what string, nanos int64) []transit {
+	for i, r := range c.rigs {
+		if c.down[i] {
+			continue
+		}
+		inputs := append(r.written, event.Input{Kind: event.Woke})
+		for _, done := range r.node.Storage().Do(r.ops, nil) {
+			inputs = append(inputs, event.Input{Kind: event.Done, Done: done})
+		}
+		r.written, r.ops = nil, nil
+		r.now.Mono, r.now.Wall = r.now.Mono+nanos, r.now.Wall+nanos
+		c.boundedStep(r, what, inputs...)
+	}
+	queue := c.queue
+	c.queue = nil
+	for _, q := range queue {
+		if !c.down[q.from] && !c.down[q.to] {
+			c.boundedStep(c.rigs[q.to], what, event.Input{Kind: event.FromPeer, Peer: ident.Server(101 + q.from), Frames: q.frames})
 		}
 	}
-	asked := c.rigs[0]
-	ops, _, err := asked.parsers[1].Feed([]byte(request), nil)
+	return queue
+}
+
+// sendInOneStep has client 1 of the first server send a request.
+func (c *cluster) sendInOneStep(request string) {
+	ops, _, err := c.rigs[0].parsers[1].Feed([]byte(request), nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	step(asked, event.Input{Kind: event.Ops, Conn: 1, Ops: ops})
-	for round := 0; asked.out[1].Len() == 0 && round < 1000; round++ {
-		for _, r := range c.rigs {
-			inputs := append(r.written, event.Input{Kind: event.Woke})
-			for _, done := range r.node.Storage().Do(r.ops, nil) {
-				inputs = append(inputs, event.Input{Kind: event.Done, Done: done})
-			}
-			r.written, r.ops = nil, nil
-			r.now.Mono, r.now.Wall = r.now.Mono+1e6, r.now.Wall+1e6
-			step(r, inputs...)
-		}
-		queue := c.queue
-		c.queue = nil
-		for _, q := range queue {
-			step(c.rigs[q.to], event.Input{Kind: event.FromPeer, Peer: ident.Server(101 + q.from), Frames: q.frames})
-		}
+	c.boundedStep(c.rigs[0], request, event.Input{Kind: event.Ops, Conn: 1, Ops: ops})
+}
+
+// askInSteps sends a request, and returns the answer at the step in which it arrives. It checks the work of each step of each server.
+func (c *cluster) askInSteps(request string) string {
+	c.sendInOneStep(request)
+	for round := 0; c.rigs[0].out[1].Len() == 0 && round < 1000; round++ {
+		c.boundedRound(request, 1e6)
 	}
-	return asked.read(1)
+	return c.rigs[0].read(1)
 }
 
 // TestConfigurationsAtTheirBoundsAreCutIntoSlices also checks that a change is in effect when it is answered.
@@ -135,5 +152,62 @@ func TestMetadataKeysAroundTheirBound(t *testing.T) {
 				t.Errorf("%.30q with %d keys too many: %.200q", request, n, got)
 			}
 		}
+	}
+}
+
+// Steps that are far apart, as on an overloaded server, must not cost the response.
+func TestSlowCaptureIsStillAnswered(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true,"no_responders":true`)
+	r.send(1, "SUB in 1\r\n")
+	r.send(1, apiCall("STREAM.CREATE.S", `{"name":"S","subjects":`+list(jsapi.SubjectsMax, "a.%d.b.c")+"}"))
+	for step := 0; !strings.Contains(r.out[1].String(), "MSG") && step < 100; step++ {
+		r.now.Mono += 200e6
+		r.node.Step(event.Input{Kind: event.Woke})
+		r.settle()
+	}
+	if got := r.read(1); !strings.Contains(got, `"created"`) {
+		t.Fatalf("got %.200q", got)
+	}
+	r.send(1, "PUB a.4095.b.c in 0\r\n\r\n")
+	if got, _ := r.awaitAnswer(); !strings.Contains(got, `"seq":1`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// A new replica begins with the first configuration of its stream. Its server must not go back to the subjects of that.
+func TestServerKeepsTheSubjectsWhileItsNewReplicaCatchesUp(t *testing.T) {
+	c := newCluster(t, 3)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["old"]}`, `"created"`)
+	c.expect(0, "$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["new"]}`, `"created"`)
+	c.mute = meta.FirstGroup
+	c.request(0, "$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["new"],"num_replicas":3}`)
+	for i := range c.rigs {
+		c.expect(i, "new", "x", `"seq":`+itoa(i+1))
+		c.expect(i, "old", "x", "NATS/1.0 503")
+	}
+}
+
+func TestNewLeaderPreparesTheLargeConfigurationOfAnEarlierTerm(t *testing.T) {
+	subjects, filters := list(jsapi.SubjectsMax, "a.%d.x.*"), list(jsapi.FiltersMax, "s.%d.x.*")
+	for _, q := range []struct{ request, info string }{
+		{apiCall("STREAM.CREATE.T", `{"name":"T","num_replicas":3,"subjects":`+subjects+"}"), "STREAM.INFO.T"},
+		{apiCall("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","filter_subjects":`+filters+"}}"), "CONSUMER.INFO.S.c"},
+	} {
+		c := newCluster(t, 3)
+		c.create("S", 3)
+		c.rigs[0].open(1, `"headers":true`)
+		c.sendInOneStep(q.request)
+		leader := -1
+		for round := 0; leader < 0 && round < 1000; round++ { // until both followers have the entry
+			if large := slices.DeleteFunc(c.boundedRound(q.request, 1e6), func(q transit) bool { return len(q.frames) < len(subjects) }); len(large) == 2 {
+				leader = large[0].from
+			}
+		}
+		c.down[leader] = true
+		for range 500 {
+			c.boundedRound(q.request, 20e6)
+		}
+		c.expect((leader+1)%3, "$JS.API."+q.info, "", `"created"`)
 	}
 }

@@ -115,17 +115,29 @@ func (b *Backend) routesBy(r *api.Routed) bool {
 	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
 }
 
-// Routed implements api.Groups. On timeout done is not called; the caller has its own deadline.
+// Routed implements api.Groups. On timeout done is not called. That takes a replica or catalog that lags, so the caller is a cluster's
+// server, which has its own deadline.
 func (b *Backend) Routed(r api.Routed, done func()) {
-	b.Awaits.Add(b.Step.Mono+waitRoutedNanos, func() bool { return b.routesBy(&r) }, func(met bool) {
-		if met {
-			done()
+	routes, deadline := func() bool { return b.routesBy(&r) }, b.Step.Mono+waitRoutedNanos
+	b.Awaits.Add(b.Step.Mono+waitCaptureNanos, routes, func(met bool) {
+		// One long step is better than a response that is lost, or sent while subjects are missing.
+		if g := b.Groups.Get(r.Group); !met && g != nil && g.Account != nil {
+			g.Account.FinishCapture(g.ID)
 		}
+		b.Awaits.Add(deadline, routes, func(met bool) {
+			if met {
+				done()
+			}
+		})
 	})
 }
 
-// waitRoutedNanos is the timeout of Routed.
-const waitRoutedNanos = int64(2e9)
+const (
+	// waitRoutedNanos is the timeout of Routed.
+	waitRoutedNanos = int64(2e9)
+	// waitCaptureNanos is how long Routed waits for a capture in slices. It is half of what the server that asks allows.
+	waitCaptureNanos = int64(500e6)
+)
 
 // Ask implements api.Cluster.
 func (b *Backend) Ask(q *api.Question, done func([]byte)) { b.Forwarder.Ask(q, done) }

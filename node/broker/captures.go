@@ -155,12 +155,13 @@ func (a *Account) FinishCapture(stream ident.Group) {
 	}
 }
 
-// continueCapture does one slice of an incomplete Capture. The streams take turns.
+// continueCapture does one slice of an incomplete Capture. The streams take turns. Slices grow while several wait, so that they keep up
+// with the catalog.
 func (i *intake) continueCapture() {
-	stream := i.capturing[0]
+	stream, budget := i.capturing[0], captureSlice*min(len(i.capturing), 4)
 	i.capturing = i.capturing[1:]
 	if c := i.captures[stream]; c != nil {
-		if c.advance(stream, captureSlice); c.account.Capturing(stream) {
+		if c.advance(stream, budget); c.account.Capturing(stream) {
 			i.capturing = append(i.capturing, stream)
 		}
 	}

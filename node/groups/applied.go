@@ -93,19 +93,18 @@ func (gs *Groups) Undone(r *replica.Replica, batch *replica.Batch) {
 // capture subscribes the stream to its subjects on this server, even if it has no replica here. A stream that is being restored captures
 // nothing.
 func (l *lifecycle) capture(g *Group) {
-	config := g.Entry.Config
-	if g.Stream != nil {
-		config = g.Stream.Config()
+	config, version := g.Entry.Config, g.Entry.Version
+	if g.Stream != nil && g.Stream.ConfigVersion() >= g.captured { // a new replica starts with the first configuration
+		config, version = g.Stream.Config(), g.Stream.ConfigVersion()
 	}
-	if config.Restoring() {
+	if g.captured = version; config.Restoring() {
 		l.groups.world.Release(g)
 		return
 	}
 	g.Account.Capture(g.ID, config.Subjects)
-	if !l.opened || g.released || slicer.Replays(g.Replica) && g.Stream.Applied() > 0 {
+	if !l.opened || slicer.Replays(g.Replica) && g.Stream.Applied() > 0 {
 		g.Account.FinishCapture(g.ID) // clients already rely on these subjects
 	}
-	g.released = false
 	g.Account.AdvertiseReplies(g.ID, config.Name)
 }
 

@@ -9,12 +9,11 @@ import (
 	"weir/spec/ident"
 )
 
-// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files.
+// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (l *lifecycle) dropReplica(g *Group) {
-	l.groups.world.Release(g)
 	l.groups.resign(g)
 	l.endReplica(g)
-	g.Replica, g.Stream, g.Index, g.released = nil, nil, nil, true
+	g.Replica, g.Stream, g.Index = nil, nil, nil
 	l.groups.repairs.Watch(g.ID)
 	l.groups.usage.noteUse(g)
 	l.groups.world.GivenUp(g)

@@ -52,7 +52,7 @@ type Group struct {
 
 	use       groupUse // the storage that it uses
 	serving   bool     // this server leads the group and has announced it
-	released  bool     // its subjects were released with its replica, and are not captured again yet
+	captured  uint64   // the configuration version whose subjects are captured
 	following uint64   // the configuration version that is proposed to the stream
 	newest    clock.Floor
 

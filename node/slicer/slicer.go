@@ -68,8 +68,11 @@ func (s *Slicer) Prepares(r *replica.Replica, entry []byte) bool {
 	return !ready
 }
 
-// Replays reports whether r, which may be nil, leads and has yet to apply the entries of earlier terms.
-func Replays(r *replica.Replica) bool { return r != nil && r.IsLeader() && !r.Serving() }
+// Replays reports whether r, which may be nil, is the only replica and has yet to apply the entries from before a restart. The new leader
+// of a larger group is no further behind than a follower, so it takes its time as a follower does.
+func Replays(r *replica.Replica) bool {
+	return r != nil && r.IsLeader() && !r.Serving() && len(r.Members()) == 1
+}
 
 func (s *Slicer) add(group ident.Group) {
 	if !slices.Contains(s.queue, group) {
