@@ -59,8 +59,8 @@ func (c *claims) drop(pattern string, group ident.Group) {
 
 // Bounds on the steps of an overlap check, which is quadratic with many wildcards.
 const (
-	// comparedMax applies before a configuration is proposed.
-	comparedMax = 1 << 18
+	// comparedMax applies before a configuration is proposed. So many steps take about 3 ms.
+	comparedMax = 1 << 17
 	// appliedComparedMax applies to log entries, whose proposers did not see each other's subjects. Lowering it would change the outcome of
 	// entries in existing logs.
 	appliedComparedMax = 1 << 20
