@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jssize"
 	"weir/node/delivery"
 	"weir/node/event"
 )
@@ -55,8 +56,46 @@ func TestRequestWithTooManyValuesIsNotDecoded(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB in 1\r\n")
-	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jsapi.RequestValuesMax)+`{}]}`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jssize.ValuesMax)+`{}]}`)
 	if got, _ := r.awaitAnswer(); !strings.Contains(got, "strings and objects") {
+		t.Errorf("got %.200q", got)
+	}
+}
+
+// TestRequestsAroundTheirBoundInBytes covers each way in which a body is decoded.
+func TestRequestsAroundTheirBoundInBytes(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	for _, c := range []struct{ to, body, want string }{
+		{"STREAM.CREATE.S", `{"name":"S","allow_direct":true}`, `"created"`},
+		{"CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{}}`, `"created"`},
+		{"STREAM.INFO.S", `{}`, `"created"`},
+		{"CONSUMER.UNPIN.S.c", `{}`, "group not specified"},
+		{"CONSUMER.RESET.S.c", `{}`, `"reset_seq"`},
+		{"CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`, "404"},
+		{"DIRECT.GET.S", `{"seq":1}`, "404"},
+	} {
+		for more, want := range []string{c.want, "a request can have at most " + itoa(jssize.BytesMax) + " bytes"} {
+			r.pub(1, "$JS.API."+c.to, "in", c.body+strings.Repeat(" ", jssize.BytesMax-len(c.body)+more))
+			got, _ := r.awaitAnswer()
+			if got == "PING\r\n" {
+				got, _ = r.awaitAnswer()
+			}
+			if !strings.Contains(got, want) {
+				t.Errorf("%s with %d bytes too many: %.200q", c.to, more, got)
+			}
+		}
+	}
+}
+
+func TestRestoreMayListAnyNumberOfDeletedMessages(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	deleted := strings.Repeat("1234567,", jssize.BytesMax/8)
+	r.pub(1, "$JS.API.STREAM.RESTORE.S", "in", `{"config":{"name":"S"},"state":{"deleted":[`+deleted+`1]}}`)
+	if got, _ := r.awaitAnswer(); !strings.Contains(got, `"deliver_subject":"$`) {
 		t.Errorf("got %.200q", got)
 	}
 }

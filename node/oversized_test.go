@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/jsapi/jssize"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/quota"
@@ -12,8 +13,8 @@ import (
 	"weir/transport/wire"
 )
 
-// TestOversizedRequestsAreRefused sends requests that max_payload allows and that are too large for the log of a stream or of the
-// catalog. Each gets an error of its own, and nothing is changed.
+// TestOversizedRequestsAreRefused sends requests that max_payload allows and that are too large for a configuration, or for the log
+// of a stream or of the catalog. Each gets an error of its own, and nothing is changed.
 func TestOversizedRequestsAreRefused(t *testing.T) {
 	r := newRig(t, func(config *engine.Config) { config.Limits.PayloadBytes = 2 * quota.ProposalBytesMax })
 	r.open(1, `"headers":true`)
@@ -22,12 +23,15 @@ func TestOversizedRequestsAreRefused(t *testing.T) {
 	r.pub(1, "$JS.API.STREAM.CREATE.S", "in.x", `{"name":"S","subjects":["s.>"]}`)
 	r.pub(1, "$JS.API.CONSUMER.CREATE.S.C", "in.x", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
 	r.read(1)
-	long := strings.Repeat("x", quota.ProposalBytesMax)
+	long, huge := strings.Repeat("x", jssize.BytesMax-100), strings.Repeat("x", quota.ProposalBytesMax)
 	for _, c := range []struct{ what, to, body, code string }{
 		{"a new stream", "STREAM.CREATE.T", `{"name":"T","subjects":["t.` + long + `"]}`, `"err_code":10052`},
 		{"a changed stream", "STREAM.UPDATE.S", `{"name":"S","subjects":["s.>","t.` + long + `"]}`, `"err_code":10052`},
 		{"a new consumer", "CONSUMER.CREATE.S.D", `{"stream_name":"S","config":{"name":"D","filter_subjects":["s.a","s.` + long + `"]}}`, `"err_code":10012`},
-		{"a purge", "STREAM.PURGE.S", `{"filter":"s.` + long + `"}`, `"err_code":10025`},
+		{"a huge stream", "STREAM.CREATE.T", `{"name":"T","subjects":["t.` + huge + `"]}`, `"err_code":10025`},
+		{"a huge change", "STREAM.UPDATE.S", `{"name":"S","subjects":["s.>","t.` + huge + `"]}`, `"err_code":10025`},
+		{"a huge consumer", "CONSUMER.CREATE.S.D", `{"stream_name":"S","config":{"filter_subjects":["s.` + huge + `"]}}`, `"err_code":10025`},
+		{"a purge", "STREAM.PURGE.S", `{"filter":"s.` + huge + `"}`, `"err_code":10025`},
 	} {
 		r.now.Mono += 60e9 // the account has paid for the request before: requests this large take turns
 		r.pub(1, "$JS.API."+c.to, "in.x", c.body)

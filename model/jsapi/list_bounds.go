@@ -1,9 +1,9 @@
 package jsapi
 
 import (
-	"bytes"
-	"fmt"
 	"strings"
+
+	"weir/model/jsapi/jssize"
 )
 
 // Bounds on the lists in configurations. nats-server has none. Long lists are checked and indexed in slices, but a configuration is
@@ -18,18 +18,7 @@ const (
 	PatternBytesMax  = 256 << 10
 	// ShortListMax bounds placement tags, backoff steps, priority groups and the keys of metadata.
 	ShortListMax = 1024
-	// RequestValuesMax bounds the strings and objects in the JSON of a request.
-	RequestValuesMax = 16 << 10
 )
-
-// CheckRequestSize rejects a request body with more than RequestValuesMax strings and objects. It counts delimiters, also those inside
-// strings, which is far cheaper than decoding.
-func CheckRequestSize(body []byte) *Error {
-	if bytes.Count(body, []byte(`"`))/2+bytes.Count(body, []byte("{")) > RequestValuesMax {
-		return CodeInvalidJSON.With(fmt.Sprintf("a request can have at most %d strings and objects", RequestValuesMax))
-	}
-	return nil
-}
 
 // checkListBounds runs before the checks whose cost depends on the lists.
 func (c *StreamConfig) checkListBounds(*Limits, bool) *Error {
@@ -57,6 +46,17 @@ func (c *ConsumerConfig) checkListBounds(*StreamConfig, *Limits) *Error {
 	if !c.FiltersFit() {
 		return invalidConsumer("a consumer can have at most %d filters, with %d tokens and %d bytes in all; use wildcards",
 			FiltersMax, FilterTokensMax, PatternBytesMax)
+	}
+	return nil
+}
+
+// checkRestorable refuses a configuration that could not be sent back in an update or a restore. Defaults and escapes can make it much
+// longer than it was in its request.
+func (c *StreamConfig) checkRestorable(*Limits, bool) *Error {
+	const stateBytes, stateValues = 4 << 10, 256 // room for the rest of a restore request
+	if text := c.AppendJSON(nil); len(text) > jssize.BytesMax-stateBytes || jssize.Values(text) > jssize.ValuesMax-stateValues {
+		return invalidStream("with its defaults, a configuration can have at most %d bytes and %d values in JSON",
+			jssize.BytesMax-stateBytes, jssize.ValuesMax-stateValues)
 	}
 	return nil
 }

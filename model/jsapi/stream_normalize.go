@@ -37,7 +37,7 @@ func (c *StreamConfig) NormalizeWith(limits *Limits, pedantic bool, subjects *Li
 		c.checkNames, c.checkListBounds, c.checkCopyBounds, c.normalizeLimits, c.normalizeWindow, c.checkRollupAndDiscard, c.normalizeMarkers,
 		c.checkSchedulesAndPersist, c.checkMirror, c.checkSources, func(*Limits, bool) *Error { return others(c) },
 		func(*Limits, bool) *Error { return subjects.result() }, c.defaultSubjects,
-		c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkReplicasPlaceable,
+		c.checkAccountBytes, c.checkSubjectTransform, c.normalizeRepublish, c.checkPlacement, c.checkRestorable, c.checkReplicasPlaceable,
 	}
 	for _, check := range checks {
 		if err := check(limits, pedantic); err != nil {

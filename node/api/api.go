@@ -16,6 +16,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
 	"weir/model/jsapi/jsrpc"
+	"weir/model/jsapi/jssize"
 	"weir/model/meta"
 	"weir/node/api/advisory"
 	"weir/node/api/msgget"
@@ -222,7 +223,14 @@ func (a *API) Handle(r *Request) Outcome {
 	if len(r.Body) < largeBytes {
 		return a.handle(c, r)
 	}
-	nanos := int64(len(r.Body)) * readNanos
+	body, err := jssize.Bound(r.Body)
+	if err != nil {
+		turnAway(c, "400 Bad Request - ", jsapi.CodeInvalidJSON.With(err.Error()))
+		return Handled
+	}
+	r = new(*r)
+	r.Body, c.bytes = body, len(r.Header)+len(body)
+	nanos := int64(len(body)) * readNanos
 	if a.backend.Turn(r.Account) {
 		a.backend.Charge(r.Account, nanos)
 		return a.handle(c, r)
@@ -240,12 +248,15 @@ func (a *API) Handle(r *Request) Outcome {
 }
 
 // overloaded refuses the request because the account has too much work queued.
-func (c *call) overloaded() {
+func (c *call) overloaded() { turnAway(c, "503 ", jsapi.CodeInsufficientResources.Err()) }
+
+// turnAway refuses a request of any kind. Those that have no response in JSON get a status that begins with prefix.
+func turnAway(c *call, prefix string, err *jsapi.Error) {
 	if c.endpoint.failed == nil {
-		c.status("503 " + jsapi.CodeInsufficientResources.Err().Description)
+		c.status(prefix + err.Description)
 		return
 	}
-	c.refuse(jsapi.CodeInsufficientResources.Err())
+	c.refuse(err)
 }
 
 func (a *API) handle(c *call, r *Request) Outcome {

@@ -115,10 +115,7 @@ func (c *call) sendBody(body []byte, audited bool) {
 
 // decode reads the body into v, or refuses.
 func (c *call) decode(body []byte, v any) bool {
-	err := jsapi.CheckRequestSize(body)
-	if err == nil {
-		err = jsapi.Decode(body, v, c.api.config.Strict)
-	}
+	err := jsapi.Decode(body, v, c.api.config.Strict)
 	if err != nil {
 		c.refuse(err)
 	}

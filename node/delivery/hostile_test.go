@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jssize"
 )
 
 // newPulled returns a world with one pull consumer, and a function that sends it a request.
@@ -100,8 +101,18 @@ func TestNoWaitRequestsDoNotLinger(t *testing.T) {
 	}
 }
 
+func TestOversizedRequestDoesNotWait(t *testing.T) {
+	w := newWorld()
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit})
+	w.listeners["inbox"] = 1
+	w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(`{"group":"` + strings.Repeat("x", 1<<20) + `"}`)})
+	if l := w.desk.find(testGroup, 1); l != nil && len(l.pull.waiting.all()) > 0 {
+		t.Error("the request waits")
+	}
+}
+
 func TestWaitingRequestsKeepNoLongTexts(t *testing.T) {
-	long := strings.Repeat("x", 1<<20)
+	long := strings.Repeat("x", jssize.BytesMax-100)
 	for _, c := range []struct {
 		policy jsapi.PriorityPolicy
 		body   string

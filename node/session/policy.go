@@ -10,6 +10,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/jssize"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/msgtrace"
@@ -172,7 +173,8 @@ func usesOf(to, body []byte) (u uses) {
 	if !isAPI {
 		return u
 	}
-	if jsapi.CheckRequestSize(body) != nil {
+	body, tooLarge := jssize.Bound(body)
+	if tooLarge != nil {
 		return uses{publish: []string{">"}} // too expensive to decode, and a server of another domain might accept it
 	}
 	var request struct {

@@ -68,8 +68,14 @@ func ParseBody(body []byte) Body {
 	return Body{}
 }
 
-// nakDelay parses the optional delay after -NAK, a JSON object or a Go duration. A malformed delay counts as 0.
+// delayBytesMax bounds the text of a delay, so that decoding it is cheap.
+const delayBytesMax = 4 << 10
+
+// nakDelay parses the optional delay after -NAK, a JSON object or a Go duration. A malformed or oversized one counts as 0.
 func nakDelay(arg []byte) int64 {
+	if len(arg) > delayBytesMax {
+		return 0
+	}
 	arg = bytes.TrimSpace(arg)
 	if len(arg) == 0 {
 		return 0

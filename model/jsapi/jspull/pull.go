@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/model/jsapi/jssize"
 )
 
 // Request is the body of CONSUMER.MSG.NEXT (ADR-13, ADR-42).
@@ -64,6 +65,10 @@ const priorityMax = 9
 // Parse parses the body of CONSUMER.MSG.NEXT: a batch size or a JSON object. Anything else, and a batch size below one, requests one
 // message. A non-empty status rejects the request.
 func Parse(body []byte) (r Request, status string) {
+	body, tooLarge := jssize.Bound(body)
+	if tooLarge != nil {
+		return Request{}, statusBadPull + tooLarge.Error()
+	}
 	body = bytes.TrimSpace(body)
 	switch {
 	case len(body) == 0:
