@@ -27,10 +27,17 @@ const (
 // Mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
 type Mailbox struct {
 	inboxes []*inbox
+	kept    map[inboxKey]bool
 	letters []heldMessage
 	bytes   int
 	// changed is set if remote interest has changed since the last Forward. forwarding keeps a forwarded message from being captured again.
 	changed, forwarding bool
+}
+
+// inboxKey identifies an inbox, however many subscriptions it had.
+type inboxKey struct {
+	table   *route.Table
+	pattern string
 }
 
 // inbox is a subscription that a client had.
@@ -51,9 +58,14 @@ type heldMessage struct {
 
 // Keep takes over a departing client's subscription if it is an inbox.
 func (m *Mailbox) Keep(table *route.Table, pattern string) {
-	if !strings.HasPrefix(pattern, InboxPrefix) {
+	key := inboxKey{table, pattern}
+	if !strings.HasPrefix(pattern, InboxPrefix) || m.kept[key] {
 		return
 	}
+	if m.kept == nil {
+		m.kept = map[inboxKey]bool{}
+	}
+	m.kept[key] = true
 	box := &inbox{mailbox: m, table: table}
 	box.sub = &route.Sub{Receiver: box, Pattern: pattern}
 	table.Subscribe(box.sub)
@@ -103,9 +115,9 @@ func copied(m *route.Message) route.Message {
 	}
 }
 
-// elsewhere reports whether another server has interest in a subject.
+// elsewhere reports whether another server has interest in a subject. One with many subscriptions is no inbox, and too costly to forward.
 func elsewhere(t *route.Table, to []byte) bool {
-	return t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(ident.Server) bool { return true })
+	return t.Narrow(to) && t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(ident.Server) bool { return true })
 }
 
 // InterestChanged reports that another server's subscriptions have changed.

@@ -47,3 +47,44 @@ func TestOnlyInboxesAreKept(t *testing.T) {
 		t.Error("an ordinary subscription was kept")
 	}
 }
+
+// refuser is a subscriber that takes nothing.
+type refuser struct{}
+
+func (refuser) Deliver(*route.Sub, *route.Message) bool { return false }
+
+func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
+	var m Mailbox
+	var sent forwarded
+	table, reply := route.NewTable(nil), []byte("_INBOX.a")
+	table.Join(&sent)
+	for range 100 {
+		m.Keep(table, string(reply))
+	}
+	table.Route(reply, &route.Message{Subject: reply})
+	table.SetInterest(2, &route.Interest{Pattern: string(reply), Count: 1})
+	m.InterestChanged()
+	if m.Forward(); sent != 1 {
+		t.Errorf("the reply is sent %d times", sent)
+	}
+}
+
+func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
+	const replies, subscriptions = 100, 10_000
+	var m Mailbox
+	table, reply := route.NewTable(nil), []byte("_INBOX.a")
+	table.Join(new(forwarded))
+	m.Keep(table, string(reply))
+	for range replies {
+		table.Route(reply, &route.Message{Subject: reply})
+	}
+	for range subscriptions {
+		table.Subscribe(&route.Sub{Conn: 1, Receiver: refuser{}, Pattern: string(reply)})
+	}
+	table.SetInterest(2, &route.Interest{Pattern: string(reply), Count: 1})
+	m.InterestChanged()
+	before := table.Work()
+	if m.Forward(); table.Work()-before > subscriptions {
+		t.Errorf("%d subscriptions are visited", table.Work()-before)
+	}
+}

@@ -44,6 +44,14 @@ func (t *Table) AppendMatches(dst []*Sub, to []byte) []*Sub { return t.subs.Matc
 // OfConnection reports whether the subscription belongs to a connection of this server and has not ended.
 func (s *Sub) OfConnection() bool { return s.Conn != 0 && !s.gone() }
 
+// Narrow reports whether the subject has only a few matches, as an inbox has.
+func (t *Table) Narrow(to []byte) bool {
+	var scope subject.Scope
+	t.matched, scope = t.subs.MatchScope(to, t.matched[:0], quickMax)
+	t.work += uint64(len(t.matched) + scope.Forks)
+	return !scope.Partial
+}
+
 // Sample is like Match, but returns only about a thousand of the matches if there are more.
 func (t *Table) Sample(to []byte) *Result {
 	result := t.lookup(to, cachedResultMax)
@@ -69,6 +77,7 @@ func (t *Table) Captured(to []byte) bool {
 // OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns of nothing but wildcards are
 // ignored, since they observe everything. Streams and the server's other subscriptions always count.
 func (t *Table) OnlyOf(conn ident.Conn, to []byte) (own bool) {
+	observer := "" // equal patterns follow each other, and comparing is cheaper than trimming
 	for _, s := range t.matchSome(to, math.MaxInt) {
 		switch {
 		case s.gone():
@@ -76,8 +85,11 @@ func (t *Table) OnlyOf(conn ident.Conn, to []byte) (own bool) {
 			return false
 		case s.Conn == conn && s.remote == nil:
 			own = true
+		case s.Pattern == observer:
 		case strings.Trim(s.Pattern, "*.>") != "":
 			return false
+		default:
+			observer = s.Pattern
 		}
 	}
 	return own
