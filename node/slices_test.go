@@ -223,3 +223,96 @@ func TestAdvisoriesOfAnAtomicBatchArePublishedInSlices(t *testing.T) {
 		return advisories == members*consumers
 	})
 }
+
+// sparseRollups is the subject of rollups that each examine all subjects s.*.x, and match none.
+const sparseRollups = "s.*.y#"
+
+func TestBatchIsJudgedWithTheMessagesAheadOfIt(t *testing.T) {
+	var ahead strings.Builder
+	for i := range 2000 {
+		fmt.Fprintf(&ahead, "PUB s.%d.x 0\r\n\r\n", i)
+	}
+	const search = "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: "
+	for _, c := range []struct {
+		name, ahead, to, fields string
+		members, stored         int
+	}{
+		{"rollups", ahead.String(), sparseRollups, "Nats-Rollup: sub", 100, 2001},
+		{"searches", ahead.String(), "s.z#", search + sparseRollups, 100, 2001},
+		{"narrow rollups", ahead.String(), "s.z#.*", "Nats-Rollup: sub", 100, 2101},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, `,"allow_atomic":true`, 0)
+			commit := r.stageBatch("b", c.members, c.to, c.fields)
+			r.read(1)
+			r.runWithin(batchWorkMax, c.ahead+commit+"PUB s.last in 0\r\n\r\n", func() bool { return strings.Count(r.out[1].String(), "MSG in") == 2 })
+			first, second, _ := strings.Cut(r.read(1)[1:], "MSG in")
+			refused := c.stored == strings.Count(c.ahead, "PUB")+1
+			if strings.Contains(first, "smaller batches") != refused || !strings.Contains(second, `"seq":`+itoa(c.stored)+"}") {
+				t.Errorf("the answers are %q and %q", first, second)
+			}
+		})
+	}
+}
+
+func TestBatchIsJudgedWithItsOwnSubjects(t *testing.T) {
+	const members = 1000
+	r := newPendingRig(t, `,"allow_atomic":true`, 0)
+	commit := ""
+	for i := range members {
+		r.send(1, commit)
+		to, fields := "s."+itoa(i)+".x", "Nats-Batch-Id: b\r\nNats-Batch-Sequence: "+itoa(i+1)
+		if i >= members/2 {
+			to, fields = strings.ReplaceAll(sparseRollups, "#", itoa(i)), fields+"\r\nNats-Rollup: sub"
+		}
+		if i == members-1 {
+			to, fields = to+" in", fields+"\r\nNats-Batch-Commit: 1"
+		}
+		commit = withFields(to, fields)
+	}
+	if r.runWithin(batchWorkMax, commit, r.answered); !strings.Contains(r.read(1), "smaller batches") {
+		t.Error("the batch is not refused")
+	}
+}
+
+// Commits that another server forwards cannot be held back like those of a client, so the queue of the stream has to spread the estimates.
+func TestBurstOfCostlyBatchesIsJudgedInSeveralSteps(t *testing.T) {
+	const batches = 40
+	for _, storage := range []string{"file", "memory"} {
+		r := newPendingRig(t, `,"allow_atomic":true,"storage":"`+storage+`"`, 0)
+		for i := range 3000 {
+			r.pub(1, "s."+itoa(i)+".x", "", "")
+		}
+		commits := ""
+		for b := range batches {
+			commits += r.stageBatch(itoa(b), 10, sparseRollups, "Nats-Rollup: sub")
+		}
+		r.read(1)
+		refused := 0
+		r.runWithin(batchWorkMax, commits, func() bool {
+			n := strings.Count(r.read(1), "smaller batches")
+			if refused += n; n > 2 {
+				t.Fatalf("%s: %d batches are refused in one step", storage, n)
+			}
+			return refused == batches
+		})
+		if paused := readings(r.orders[1]); len(paused) > 0 {
+			t.Errorf("%s: the estimates were made while the commits were read", storage)
+		}
+	}
+}
+
+// The second rollup is too large unless it is prepared. The messages ahead make the first one costly, which is then prepared instead.
+func TestMessagesAheadOfABatchCannotTakeAwayItsPreparation(t *testing.T) {
+	r := newPendingRig(t, `,"allow_atomic":true`, 20_000)
+	r.fill(0, "")
+	for range stream.SliceDefault {
+		r.pub(1, "s.a", "", "")
+	}
+	const fields = "Nats-Rollup: sub\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: "
+	r.send(1, withFields("s.a", fields+"1"))
+	r.runWithin(batchWorkMax, "PUB s.a 0\r\n\r\n"+withFields("s.0 in", fields+"2\r\nNats-Batch-Commit: 1"), r.answered)
+	if got := r.read(1); !strings.Contains(got, "smaller batches") {
+		t.Errorf("the answer is %q", got)
+	}
+}

@@ -1,8 +1,6 @@
 package stream
 
 import (
-	"iter"
-
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -12,7 +10,6 @@ import (
 	"weir/model/stream/consumers"
 	"weir/model/stream/counter"
 	"weir/model/stream/index"
-	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
@@ -207,113 +204,5 @@ func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
 			part.Kind = command.Ack
 		}
 		p.Propose(&part, nil)
-	}
-}
-
-// The work of an atomic batch beyond storing its messages is counted in visits, each about a tenth of a microsecond. Examining a subject, a
-// message or a consumer is one visit.
-const (
-	// batchVisitsMax bounds the work of the searches and rollups of a batch, in the step that applies it.
-	batchVisitsMax = 4096 * reportVisits
-	// memberVisits is what each message adds to that bound, so that all may roll up a short history.
-	memberVisits = 2 * removalVisits
-
-	searchVisits  = 12 // starting a search for a pattern
-	removalVisits = 4  // removing a message
-	subjectVisits = 8  // removing a subject that a pattern matches
-	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
-)
-
-// batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch.
-const batchTerminationsMax = batchVisitsMax / reportVisits
-
-// BatchEstimate is the cost of an atomic batch.
-type BatchEstimate struct {
-	// Fits is set if the batch can be applied in one short step, and StartsEntry if it should then be the first command of its entry.
-	Fits, StartsEntry bool
-	// Evicts is set if it does not fit because of the messages that limits would remove.
-	Evicts bool
-	// Visits is the work of its searches and rollups, and at least that of the estimate. Counting stops once the batch does not fit.
-	Visits int
-	// Scanned is the ScanLength of its first costly message. That does not count as Visits, because PrepareEntry does the work beforehand.
-	Scanned int
-}
-
-// EstimateBatch must be called once for each atomic batch that the leader is about to propose.
-func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
-	count, budget, prepared, rest := 0, batchVisitsMax, false, members
-	for to, hdr, _, ok := rest.Next(); ok && budget >= 0; to, hdr, _, ok = rest.Next() {
-		if count, budget = count+1, budget+memberVisits; len(hdr) == 0 {
-			continue
-		}
-		member := incoming{to, hdr}
-		if prepared || !m.large() {
-			budget -= member.searchCost(m, budget)
-		} else if costly, searched := member.costlyInBatch(m); costly {
-			prepared, e.Scanned = true, m.ScanLength(to, hdr)
-			continue
-		} else {
-			budget -= searched
-		}
-		member.chargeRollup(m, &budget)
-	}
-	e.Evicts = budget >= 0 && count*m.consumers.Len() > batchTerminationsMax &&
-		m.remover.TerminatesMore(batchTerminationsMax, storedMembers(m, members), m.config)
-	e.Fits, e.Visits = budget >= 0 && !e.Evicts, batchVisitsMax+count*memberVisits-budget
-	e.StartsEntry = e.Fits && (m.estimator.overflows(count*impliedMember+e.Visits/removalVisits*impliedRemoval) || prepared)
-	return e
-}
-
-// storedMembers yields the subjects under which the messages of a batch are stored, and their sizes.
-func storedMembers(m *Machine, members command.Members) iter.Seq2[[]byte, uint64] {
-	return func(yield func([]byte, uint64) bool) {
-		for to, hdr, payload, ok := members.Next(); ok; to, hdr, payload, ok = members.Next() {
-			if to = m.storedSubject(to); !yield(to, m.Size(len(to), len(hdr), len(payload))) {
-				return
-			}
-		}
-	}
-}
-
-// costlyInBatch reports whether a message of a batch in a large stream needs PrepareEntry, and the visits that it took to find that out.
-// Unlike Costly it uses no cache, so the leader and all replicas agree.
-func (in incoming) costlyInBatch(m *Machine) (costly bool, searched int) {
-	searched = in.searchCost(m, shortScan)
-	return searched > shortScan || m.largeRollup(in.to, in.hdr) != "", searched
-}
-
-// searchCost returns the visits that checking the expected sequence of a message needs. It stops counting above most.
-func (in incoming) searchCost(m *Machine, most int) int {
-	if pattern := in.expectedPattern(m); pattern != "" {
-		return searchVisits + query.NewestCost(m.index, pattern, most)
-	}
-	return 0
-}
-
-// chargeRollup deducts the visits that the rollup of a message needs. It stops counting once the budget is negative.
-func (in incoming) chargeRollup(m *Machine, budget *int) {
-	if !m.config.AllowRollup || !header.EqualFold(header.Get(in.hdr, header.Rollup), header.RollupSubject) {
-		return // only the first message may roll up everything
-	}
-	subjects, gone := &m.index.Subjects, &m.estimator.gone
-	if to := m.storedSubject(in.to); subject.HasWildcard(to) {
-		defer gone.Clear()
-		*budget -= searchVisits
-		collect := func(_ string, seqs *seqset.Set) bool {
-			if *budget -= subjectVisits + int(seqs.Len())*removalVisits; *budget >= 0 {
-				gone.Unite(seqs)
-			}
-			return true
-		}
-		if !subjects.Step(subject.NewScan([]string{string(to)}), budget, collect) {
-			*budget = -1
-		}
-	} else if id := subjects.Find(to); id != index.NoSubject {
-		gone = subjects.Seqs(id)
-		*budget -= int(gone.Len()) * removalVisits
-	}
-	if *budget >= 0 {
-		visits, reports := m.remover.ConsumerVisits(gone)
-		*budget -= visits + reports*reportVisits
 	}
 }

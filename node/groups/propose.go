@@ -142,12 +142,12 @@ func (g *Group) ProposeCopy(gs *Groups, c *command.Command, done func(*effect.Ef
 	}
 }
 
-// scanPauseNanos is the pause for each subject that a command scans: about three times what the scan takes.
-const scanPauseNanos = 300
+// ScanPauseNanos is the pause for each subject that a command scans: about three times what the scan takes.
+const ScanPauseNanos = 300
 
 // PaceScan leaves time for other accounts after the command proposed last, which scans that many subjects.
 func (g *Group) PaceScan(gs *Groups, subjects int) {
 	if subjects > 0 && gs.world.Shared() && !gs.stopping {
-		g.Replica.Proposals.MarkSlow(int64(subjects) * scanPauseNanos)
+		g.Replica.Proposals.MarkSlow(int64(subjects) * ScanPauseNanos)
 	}
 }

@@ -1,6 +1,8 @@
 package ingest
 
 import (
+	"cmp"
+
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
@@ -22,7 +24,7 @@ func (in *Ingest) Answer(g *groups.Group, batch *replica.Batch, result *effect.E
 		return
 	}
 	if result.Err != nil {
-		in.pubAckError(g, reply, result.Err)
+		in.pubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
 		return
 	}
 	ack := jsapi.PubAck{

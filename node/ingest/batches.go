@@ -5,8 +5,10 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/jsapi/jsevent"
+	"weir/model/stream"
 	"weir/node/batch"
 	"weir/node/groups"
+	"weir/node/replica"
 	"weir/node/seam"
 	"weir/node/timers"
 	"weir/spec/ident"
@@ -57,18 +59,16 @@ var errBatchScans = jsapi.CodeStreamGeneralError.With("the rollups and expected 
 var errBatchEvicts = jsapi.CodeStreamGeneralError.With("to make room for the batch, the limits of the stream would remove too many messages " +
 	"that consumers have not acknowledged; use smaller batches")
 
+// tooCostly returns the error for a batch that does not fit.
+func tooCostly(e stream.BatchEstimate) *jsapi.Error {
+	if e.Evicts {
+		return errBatchEvicts
+	}
+	return errBatchScans
+}
+
 // commit proposes a complete atomic batch, unless it is too costly or too large.
 func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
-	estimate := g.Stream.EstimateBatch(c.Members())
-	g.Account.Charge(estimate.Visits) // one read can commit many batches
-	if estimate.Evicts {
-		in.pubAckError(g, reply, errBatchEvicts)
-		return
-	}
-	if !estimate.Fits {
-		in.pubAckError(g, reply, errBatchScans)
-		return
-	}
 	size, r := uint64(0), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.StoredSize(subject, hdr, payload)
@@ -77,11 +77,39 @@ func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
 		in.pubAckError(g, reply, refused)
 		return
 	}
-	if estimate.StartsEntry {
+	// One rollup or search costs as much as in a single message. Several can multiply the cost of the messages ahead of them, so they are
+	// judged when these have been applied.
+	estimate := stream.BatchEstimate{Fits: true}
+	unapplied, several := g.Stream.BatchTolerance(c.Members())
+	if !several {
+		estimate = g.Stream.EstimateBatch(c.Members())
+		g.Account.Charge(estimate.Visits) // one read can commit many batches
+	}
+	if !estimate.Fits {
+		in.pubAckError(g, reply, tooCostly(estimate))
+		return
+	}
+	if several || g.Stream.BatchStartsEntry(estimate) {
 		g.Replica.Proposals.EndEntry()
 	}
 	in.Groups.ProposeFor(g, c, reply, size)
+	if several {
+		g.Replica.Proposals.JudgeLater(unapplied, func(members command.Members) replica.Verdict { return in.judge(g, members) })
+	}
 	g.PaceScan(in.Groups, estimate.Scanned)
+}
+
+// judge decides about an atomic batch whose turn has come.
+func (in *Ingest) judge(g *groups.Group, members command.Members) replica.Verdict {
+	e := g.Stream.EstimateBatch(members)
+	if !e.Fits {
+		return replica.Verdict{Refused: tooCostly(e), Visits: e.Visits}
+	}
+	v := replica.Verdict{Fragile: e.Fragile, Visits: e.Visits}
+	if in.Tenants.Shared() {
+		v.PauseNanos = int64(e.Scanned) * groups.ScanPauseNanos
+	}
+	return v
 }
 
 // publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.

@@ -117,7 +117,7 @@ func copied(m *route.Message) route.Message {
 
 // elsewhere reports whether another server has interest in a subject. One with many subscriptions is no inbox, and too costly to forward.
 func elsewhere(t *route.Table, to []byte) bool {
-	return t.Narrow(to) && t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(ident.Server) bool { return true })
+	return route.Narrow(t, to) && t.Match(to).KeepsUp(func(*route.Sub) bool { return false }, func(ident.Server) bool { return true })
 }
 
 // InterestChanged reports that another server's subscriptions have changed.

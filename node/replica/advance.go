@@ -41,7 +41,7 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	}
 	r.Wake(sink)
 	now.Wall = max(now.Wall, r.applier.machine.LastTime()+1) // an earlier leader's clock may have been ahead
-	proposed := r.Proposals.submit(now, r.node.Step)
+	proposed := r.Proposals.submit(now, leaving, r.node.Step)
 	r.Advance(sink)
 	r.continueTransfer(sink)
 	return reading || proposed

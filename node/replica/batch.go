@@ -7,6 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/node/replica/groupcommit"
 )
 
@@ -39,6 +40,12 @@ type Batch struct {
 	work       int    // sum of Estimator.EstimateWork
 	pause      int64  // see Proposals.MarkSlow
 	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
+
+	members int // number of messages in atomic batches
+	// judge is set until the entry has been judged, for which at most tolerated others may be unapplied; see Proposals.JudgeLater.
+	judge     func(command.Members) Verdict
+	tolerated int
+	refused   *jsapi.Error
 }
 
 // Len returns the number of commands.

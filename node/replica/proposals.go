@@ -73,6 +73,7 @@ type Proposals struct {
 	storing     uint64
 	pausedUntil int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
 	pauses      int64       // sum of the pauses of the batches that are not yet proposed
+	judged      int         // work of judgeNext since it last caused a pause
 	lastBytes   int         // size of the last closed batch
 	message     *pb.Message // reused for every proposal
 }
@@ -137,7 +138,9 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 	}
 	work := p.makeRoom(stream.Proposal{Kind: c.Kind, Consumer: c.Consumer, Count: count, Bytes: uint64(len(c.Header) + len(c.Payload))})
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
-	b.work += work
+	if b.work += work; c.Kind == command.PublishBatch {
+		b.members += int(count)
+	}
 	before := b.bytes()
 	b.data = command.Append(b.data, c)
 	b.addOrigin(reply, done)
@@ -332,7 +335,8 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 }
 
 // submit timestamps the batches that are not yet proposed and passes them to Raft's step function. It reports whether Raft accepted any.
-func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
+// With hurry none waits for earlier ones to be applied.
+func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) error) bool {
 	p.time = max(now.Wall, p.time+1)
 	p.close()
 	if p.message == nil {
@@ -342,6 +346,9 @@ func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
 	before, commands := p.proposed, 0
 	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
 		b := p.closed[p.proposed]
+		if b.judge != nil && !p.judgeNext(b, hurry) {
+			break
+		}
 		bytes, commands = bytes+len(b.data), commands+b.messages
 		command.SetTime(b.data, p.time)
 		p.message.Entries[0].Data = b.data
@@ -367,28 +374,6 @@ func (p *Proposals) submit(now event.Time, step func(*pb.Message) error) bool {
 	}
 	p.pacer.Proposed(commands, now.Mono)
 	return true
-}
-
-// withhold returns only the header of b, to be proposed in place of its data. This avoids the copy that Raft makes of every
-// proposal. restoreWithheld completes the entry before anything reads it.
-func (p *Proposals) withhold(b *Batch) []byte {
-	p.withheld = append(p.withheld, b)
-	b.withheld = b.data
-	return b.data[:command.HeaderSize]
-}
-
-// restoreWithheld attaches the withheld data to the entries that Raft hands out for appending.
-func (p *Proposals) restoreWithheld(entries []*pb.Entry) {
-	restored := 0
-	for _, e := range entries {
-		if restored < len(p.withheld) && p.withheld[restored].matches(e) {
-			b := p.withheld[restored]
-			e.Data, b.withheld = b.withheld, nil
-			restored++
-		}
-	}
-	assert.True(restored == len(p.withheld), "Raft hands out all new entries at once", uint64(restored), uint64(len(p.withheld)))
-	p.withheld = slices.Delete(p.withheld, 0, restored)
 }
 
 // resolve removes and returns the batch of e, an applied entry of this leader's current term. It returns nil if e has no batch.

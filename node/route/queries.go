@@ -45,7 +45,7 @@ func (t *Table) AppendMatches(dst []*Sub, to []byte) []*Sub { return t.subs.Matc
 func (s *Sub) OfConnection() bool { return s.Conn != 0 && !s.gone() }
 
 // Narrow reports whether the subject has only a few matches, as an inbox has.
-func (t *Table) Narrow(to []byte) bool {
+func Narrow(t *Table, to []byte) bool {
 	var scope subject.Scope
 	t.matched, scope = t.subs.MatchScope(to, t.matched[:0], quickMax)
 	t.work += uint64(len(t.matched) + scope.Forks)

@@ -1,0 +1,185 @@
+package stream
+
+import (
+	"iter"
+
+	"weir/model/command"
+	"weir/model/header"
+	"weir/model/seqset"
+	"weir/model/stream/index"
+	"weir/model/stream/query"
+	"weir/model/subject"
+)
+
+// The work of an atomic batch beyond storing its messages is counted in visits, each about a tenth of a microsecond. Examining a subject, a
+// message or a consumer is one visit.
+const (
+	// batchVisitsMax bounds the work of the searches and rollups of a batch, in the step that applies it.
+	batchVisitsMax = 4096 * reportVisits
+	// memberVisits is what each message adds to that bound, so that all may roll up a short history.
+	memberVisits = 2 * removalVisits
+
+	searchVisits  = 12 // starting a search for a pattern
+	removalVisits = 4  // removing a message
+	subjectVisits = 8  // removing a subject that a pattern matches
+	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
+)
+
+// batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch.
+const batchTerminationsMax = batchVisitsMax / reportVisits
+
+// unseenVisits is the work that messages may add to a batch if they are applied after it was estimated.
+const unseenVisits = 8192
+
+// BatchTolerance reports whether an atomic batch has several rollups or searches, whose cost depends on the contents of the stream. If so,
+// its estimate holds only while at most unapplied messages precede it that are not applied yet.
+func (m *Machine) BatchTolerance(members command.Members) (unapplied int, several bool) {
+	dependent, searches := 0, 0
+	for to, hdr, _, ok := members.Next(); ok; to, hdr, _, ok = members.Next() {
+		member := incoming{to, hdr}
+		if !member.depends(m) {
+			continue
+		}
+		if dependent++; member.expectedPattern(m) != "" || subject.HasWildcard(m.storedSubject(to)) {
+			searches++
+		}
+	}
+	return unseenVisits / (searches + removalVisits), dependent > 1
+}
+
+// depends reports whether a message is a rollup or needs a search.
+func (in incoming) depends(m *Machine) bool {
+	return len(in.hdr) > 0 && (m.config.AllowRollup && len(header.Get(in.hdr, header.Rollup)) > 0 || in.expectedPattern(m) != "")
+}
+
+// BatchEstimate is the cost of an atomic batch.
+type BatchEstimate struct {
+	// Fits is set if the batch can be applied in one short step.
+	Fits bool
+	// Evicts is set if it does not fit because of the messages that limits would remove.
+	Evicts bool
+	// Fragile is set if the estimate relies on preparing a message other than the first rollup or search. Any message that is not applied yet could
+	// make an earlier one costly, which would then be prepared instead.
+	Fragile bool
+	// Visits is the work of its searches and rollups, and at least that of the estimate. Counting stops once the batch does not fit.
+	Visits int
+	// Scanned is the ScanLength of its first costly message. That does not count as Visits, because PrepareEntry does the work beforehand.
+	Scanned int
+
+	messages int
+	prepared bool
+}
+
+// EstimateBatch returns the cost of applying an atomic batch to the stream as it is now.
+func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
+	budget, dependent, own, rest := batchVisitsMax, 0, ownSubjects{unread: members}, members
+	for to, hdr, _, ok := rest.Next(); ok && budget >= 0; to, hdr, _, ok = rest.Next() {
+		member := incoming{to, hdr}
+		if e.messages, budget = e.messages+1, budget+memberVisits; !member.depends(m) {
+			continue
+		}
+		if dependent++; e.prepared || !m.large() {
+			budget -= member.searchCost(m, budget)
+		} else if costly, searched := member.costlyInBatch(m); costly {
+			e.prepared, e.Fragile, e.Scanned = true, dependent > 1, m.ScanLength(to, hdr)
+			continue
+		} else {
+			budget -= searched
+		}
+		if pattern := member.chargeRollup(m, &budget); pattern != "" {
+			own.read(m, e.messages-1)
+			own.chargeRollup(m, pattern, &budget)
+		}
+	}
+	e.Evicts = budget >= 0 && e.messages*m.consumers.Len() > batchTerminationsMax &&
+		m.remover.TerminatesMore(batchTerminationsMax, storedMembers(m, members), m.config)
+	e.Fits, e.Visits = budget >= 0 && !e.Evicts, batchVisitsMax+e.messages*memberVisits-budget
+	return e
+}
+
+// storedMembers yields the subjects under which the messages of a batch are stored, and their sizes.
+func storedMembers(m *Machine, members command.Members) iter.Seq2[[]byte, uint64] {
+	return func(yield func([]byte, uint64) bool) {
+		for to, hdr, payload, ok := members.Next(); ok; to, hdr, payload, ok = members.Next() {
+			if to = m.storedSubject(to); !yield(to, m.Size(len(to), len(hdr), len(payload))) {
+				return
+			}
+		}
+	}
+}
+
+// BatchStartsEntry is StartsEntry for an atomic batch that fits.
+func (m *Machine) BatchStartsEntry(e BatchEstimate) bool {
+	return m.estimator.overflows(e.messages*impliedMember+e.Visits/removalVisits*impliedRemoval) || e.prepared
+}
+
+// ownSubjects holds the subjects of the first messages of a batch. They are stored by the time a later wildcard rollup searches the stream.
+type ownSubjects struct {
+	tree   subject.Tree[struct{}]
+	count  int
+	unread command.Members
+}
+
+// read adds subjects until it has those of count messages.
+func (o *ownSubjects) read(m *Machine, count int) {
+	for ; o.count < count; o.count++ {
+		to, _, _, _ := o.unread.Next()
+		o.tree.Put(m.storedSubject(to), struct{}{})
+	}
+}
+
+// chargeRollup deducts the visits that these subjects add to the rollup of a pattern.
+func (o *ownSubjects) chargeRollup(m *Machine, pattern string, budget *int) {
+	matches := 0
+	if !o.tree.Step(subject.NewScan([]string{pattern}), budget, func([]byte, *struct{}) bool { matches++; return true }) {
+		*budget = -1
+	}
+	if matches > 0 {
+		*budget -= matches*(subjectVisits+removalVisits) + m.consumers.Len()
+	}
+}
+
+// costlyInBatch reports whether a message of a batch in a large stream needs PrepareEntry, and the visits that it took to find that out.
+// Unlike Costly it uses no cache, so the leader and all replicas agree.
+func (in incoming) costlyInBatch(m *Machine) (costly bool, searched int) {
+	searched = in.searchCost(m, shortScan)
+	return searched > shortScan || m.largeRollup(in.to, in.hdr) != "", searched
+}
+
+// searchCost returns the visits that checking the expected sequence of a message needs. It stops counting above most.
+func (in incoming) searchCost(m *Machine, most int) int {
+	if pattern := in.expectedPattern(m); pattern != "" {
+		return searchVisits + query.NewestCost(m.index, pattern, most)
+	}
+	return 0
+}
+
+// chargeRollup deducts the visits that the rollup of a message needs. It stops counting once the budget is negative. It returns
+// the subject of the rollup if that has wildcards.
+func (in incoming) chargeRollup(m *Machine, budget *int) (pattern string) {
+	if !m.config.AllowRollup || !header.EqualFold(header.Get(in.hdr, header.Rollup), header.RollupSubject) {
+		return "" // only the first message may roll up everything
+	}
+	subjects, gone := &m.index.Subjects, &m.estimator.gone
+	if to := m.storedSubject(in.to); subject.HasWildcard(to) {
+		defer gone.Clear()
+		pattern, *budget = string(to), *budget-searchVisits
+		collect := func(_ string, seqs *seqset.Set) bool {
+			if *budget -= subjectVisits + int(seqs.Len())*removalVisits; *budget >= 0 {
+				gone.Unite(seqs)
+			}
+			return true
+		}
+		if !subjects.Step(subject.NewScan([]string{pattern}), budget, collect) {
+			*budget = -1
+		}
+	} else if id := subjects.Find(to); id != index.NoSubject {
+		gone = subjects.Seqs(id)
+		*budget -= int(gone.Len()) * removalVisits
+	}
+	if *budget >= 0 {
+		visits, reports := m.remover.ConsumerVisits(gone)
+		*budget -= visits + reports*reportVisits
+	}
+	return pattern
+}
