@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"math"
+
 	"weir/model/effect"
 	"weir/model/seqset"
 	"weir/spec/assert"
@@ -49,6 +51,28 @@ func (s *State) Stored(b *Batch, seq uint64) (onlyCounts bool) {
 
 // CountStored is Stored for several messages.
 func CountStored(s *State, messages uint64) { s.numPending += messages }
+
+// Recount takes the place of Removed for messages below FirstHeld, and makes up for calls in which matched was left out.
+func Recount(s *State, b *Batch) {
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.wake(b, 0) // the wrong count may have hidden a rise of the urgency
+}
+
+// FirstHeld returns a sequence below which a removal changes only the number of messages that the consumer has yet to deliver.
+func FirstHeld(s *State) uint64 {
+	if s.skip.live > 0 || s.exhausted.seqs.Len() > 0 {
+		return 0
+	}
+	return FirstPending(s)
+}
+
+// FirstPending returns the lowest sequence that is not acknowledged, or math.MaxInt64 if there is none.
+func FirstPending(s *State) uint64 {
+	if s.pending.live == 0 {
+		return math.MaxInt64
+	}
+	return s.pending.first().seq
+}
 
 // Removed notifies the consumer that a message has left the log. matched is set if the filters selected it. A pending message is
 // terminated.
@@ -146,6 +170,9 @@ const BulkReportsMax = 1000
 
 // reportRemoved emits the termination of a message that was pending at the consumer id and has left the stream.
 func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
+	if b.Quiet {
+		return
+	}
 	out := b.Out.Add(effect.Terminated)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries, out.Reason = id, e.seq, e.cseq, uint64(e.deliveries), why.reason()
 }

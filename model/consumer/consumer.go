@@ -61,6 +61,8 @@ type Batch struct {
 	ToFailure bool
 	// Gradual makes Update leave the messages that it would give up to the following Ticks, as if their last delivery had just timed out.
 	Gradual bool
+	// Quiet makes Removed terminate messages without advisories.
+	Quiet bool
 	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Settled []uint64
 	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.

@@ -25,8 +25,9 @@ const (
 	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
 )
 
-// batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch.
-const batchTerminationsMax = batchVisitsMax / reportVisits
+// batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch. Only
+// the first of them get an advisory, which is most of the cost.
+const batchTerminationsMax = 32 << 10
 
 // unseenVisits is the work that messages may add to a batch if they are applied after it was estimated.
 const unseenVisits = 8192
@@ -91,7 +92,7 @@ func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
 			own.chargeRollup(m, pattern, &budget)
 		}
 	}
-	e.Evicts = budget >= 0 && e.messages*m.consumers.Len() > batchTerminationsMax &&
+	e.Evicts = budget >= 0 && m.consumers.Many() && m.consumers.AckPending() > batchTerminationsMax &&
 		m.remover.TerminatesMore(batchTerminationsMax, storedMembers(m, members), m.config)
 	e.Fits, e.Visits = budget >= 0 && !e.Evicts, batchVisitsMax+e.messages*memberVisits-budget
 	return e

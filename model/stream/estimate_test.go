@@ -75,7 +75,7 @@ func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
 }
 
 func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
-	const consumers, messages, most = 128, 200, batchTerminationsMax / 128
+	const consumers, messages, most = 128, 300, batchTerminationsMax / 128
 	for name, limit := range map[string]func(*jsapi.StreamConfig){
 		"max_msgs": func(c *jsapi.StreamConfig) { c.MaxMsgs = messages },
 		"max_bytes": func(c *jsapi.StreamConfig) {
@@ -112,6 +112,10 @@ func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
 		check("at the bound", most, true)
 		check("beyond the bound", most+1, false)
 		check("beyond the stream", 1000, false)
+		large := command.Command{Atomic: command.Atomic{Members: command.AppendMember(nil, []byte("s"), nil, make([]byte, max(config.MaxBytes-50, 0)))}}
+		if e := m.EstimateBatch(large.Members()); e.Evicts != (config.MaxBytes > 0) {
+			t.Errorf("%s: a batch of one large message has the estimate %+v", name, e)
+		}
 		apply(consumers, func(i int) command.Command {
 			return command.Command{Kind: command.Ack, Consumer: uint64(i + 1), StreamSeq: 2}
 		})

@@ -39,32 +39,13 @@ func (s *Set) tellStored(v *View, seq uint64) {
 		return
 	}
 	s.Views.load += len(v.members)
-	counting := s.batching
+	counting := s.batch.open
 	for _, m := range v.members {
 		counting = s.modify(m).Stored(s.entry, seq) && counting
 	}
 	if counting {
-		v.counting, s.counting = true, append(s.counting, v)
+		v.counting, s.batch.counting = true, append(s.batch.counting, v)
 	}
-}
-
-// BeginBatch lets Stored count messages by view, instead of visiting all consumers for each. Until EndBatch only the methods in this file
-// may change the consumers, and their numbers of pending messages must not be read.
-func (s *Set) BeginBatch() { s.batching = true }
-
-// EndBatch passes the messages that views have counted on to their consumers. A removal implies it.
-func (s *Set) EndBatch() {
-	if !s.batching {
-		return
-	}
-	for _, v := range s.counting {
-		for i := 0; v.untold > 0 && i < len(v.members); i++ {
-			consumer.CountStored(s.modify(v.members[i]), v.untold)
-		}
-		v.counting, v.untold = false, 0
-	}
-	clear(s.counting)
-	s.counting, s.batching = s.counting[:0], false
 }
 
 // Removed notifies the views and consumers of the removal of a message with the subject text.
@@ -72,7 +53,8 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	if len(s.Views.byKey) == 0 {
 		return
 	}
-	s.EndBatch()
+	s.beforeRemoval()
+	s.entry.Quiet = why == consumer.Limited && s.batch.reports >= batchReportsMax
 	routed := s.Views.route(text)
 	for _, v := range routed {
 		if v.kind == ownSet {
@@ -83,17 +65,23 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
 			s.Views.load += viewLoad + len(v.members)
+			s.batch.visits += len(v.members)
 			for _, m := range v.members {
-				s.modify(m).Removed(s.entry, seq, true, why)
+				if m.held <= seq {
+					s.modify(m).Removed(s.entry, seq, !s.batch.uncounted, why)
+				}
 			}
 		}
 	}
 	// A consumer whose filters changed may have the message pending although they no longer select it.
 	s.Views.load += len(s.refiltered)
 	for _, m := range s.refiltered {
-		if m.view.kind != wholeStream && !s.Views.wasRouted(m.view) {
+		if m.held <= seq && m.view.kind != wholeStream && !s.Views.wasRouted(m.view) {
 			s.modify(m).Removed(s.entry, seq, false, why)
 		}
+	}
+	if s.entry.Quiet = false; s.batch.open && why == consumer.Limited {
+		s.batch.reports += len(s.entry.Out.Effects) - before
 	}
 	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
 	s.orderEffects(before)
@@ -109,7 +97,8 @@ func (s *Set) orderEffects(from int) {
 
 // RemovedAll is like Removed for many messages. It visits each consumer once.
 func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
-	s.EndBatch()
+	s.beforeRemoval()
+	s.batch.visits += len(s.byID) * reportLoad
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		if v.kind == ownSet {
 			v.own.Subtract(gone)
@@ -117,15 +106,18 @@ func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 	}
 	s.entry.Expected = s.takeExpected(gone)
 	before := s.entry.Visits
+	last, _ := gone.Last()
 	for _, m := range s.byID {
-		s.modify(m).RemovedAll(s.entry, gone, why)
+		if m.held <= last {
+			s.modify(m).RemovedAll(s.entry, gone, why)
+		}
 	}
 	s.Views.load += len(s.byID)*reportLoad + int(s.entry.Visits-before)*bulkLoad // each also counts its messages anew
 }
 
 // Purged notifies the views and consumers that everything below the index's first sequence is gone.
 func (s *Set) Purged() {
-	s.EndBatch()
+	s.catchUp()
 	first := max(s.index.First(), 1)
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		if s.index.Len() == 0 {

@@ -36,6 +36,8 @@ type member struct {
 	timer      timer
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
+	// held is consumer.FirstHeld while batch.uncounted is set, and otherwise 0.
+	held uint64
 }
 
 func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
@@ -75,9 +77,7 @@ type Set struct {
 	expected      expectation
 	decoded       decodedConfig
 	capturing     *Captures // nil unless they are incomplete
-	// batching is set between BeginBatch and EndBatch. counting are the views whose members need only the number of further messages.
-	batching bool
-	counting []*View
+	batch         batch
 	// acking is the number of members whose ack policy is not "none".
 	acking int
 	// lastID is the last consumer ID assigned. IDs are never reused.

@@ -113,6 +113,74 @@ func TestBatchCountsMessagesByView(t *testing.T) {
 	}
 }
 
+// Removals in a batch must leave the same state and advisories as outside of one, without changing every consumer each time.
+func TestBatchRemovesWithoutCounting(t *testing.T) {
+	const consumers, messages = 30, 300
+	run := func(batch bool) *fixture {
+		f, random := newFixture(jsapi.LimitsRetention), rand.New(rand.NewPCG(1, 2))
+		for range messages / 2 {
+			f.store("s.a", "s.b")
+		}
+		for i := range consumers {
+			f.upsert(strconv.Itoa(i), [][]string{nil, {"s.a"}, {"*.b"}}[i%3]...)
+			f.Apply(&command.Command{Kind: command.Deliver, Consumer: uint64(i + 1), Count: uint64(i / 3 * 15)})
+		}
+		lasts := jsapi.ConsumerConfig{DeliverPolicy: jsapi.DeliverLastPerSubject, FilterSubject: "s.*"}
+		f.run(command.PutConsumerArgs{Name: "lasts", Config: lasts.AppendJSON(nil)})
+		f.upsert("16", "s.b")
+		if f.entry.Index++; batch {
+			f.BeginBatch()
+		}
+		for i := range messages {
+			f.store([]string{"s.a", "s.b"}[random.IntN(2)])
+			first := f.index.First()
+			if text := f.index.Subject(first); i%100 != 99 {
+				f.index.Remove(first)
+				f.Removed(first, text, consumer.Limited)
+				continue
+			}
+			gone := f.index.Below(first + 3)
+			f.index.RemoveAll(&gone)
+			f.RemovedAll(&gone, consumer.Limited)
+		}
+		if f.batch.uncounted != batch {
+			t.Errorf("in a batch: %t, but uncounted: %t", batch, f.batch.uncounted)
+		}
+		f.EndBatch()
+		f.entry.Out.Effects = slices.DeleteFunc(f.entry.Out.Effects, func(e effect.Effect) bool { return e.Kind != effect.Terminated })
+		return f
+	}
+	want, got := run(false), run(true)
+	for i, m := range got.byID {
+		if m.state.NumPending() != want.byID[i].state.NumPending() || m.held != 0 {
+			t.Errorf("consumer %s has %d pending, want %d", m.name, m.state.NumPending(), want.byID[i].state.NumPending())
+		}
+	}
+	if got.Digest() != want.Digest() || !reflect.DeepEqual(got.entry.Out.Effects, want.entry.Out.Effects) {
+		t.Error("the batch leaves another state or other advisories")
+	}
+}
+
+func TestBatchAroundItsBoundOnAdvisories(t *testing.T) {
+	const consumers, messages = 16, batchReportsMax/16 + 1
+	f := newFixture(jsapi.LimitsRetention)
+	f.store(slices.Repeat([]string{"s.a"}, messages)...)
+	for i := range consumers {
+		f.upsert(strconv.Itoa(i))
+		f.Apply(&command.Command{Kind: command.Deliver, Consumer: uint64(i + 1), Count: messages})
+	}
+	f.BeginBatch()
+	for seq := uint64(1); seq <= messages; seq++ {
+		f.index.Remove(seq)
+		f.Removed(seq, "s.a", consumer.Limited)
+	}
+	f.EndBatch()
+	reports := slices.DeleteFunc(f.entry.Out.Effects, func(e effect.Effect) bool { return e.Kind != effect.Terminated })
+	if len(reports) != batchReportsMax || f.AckPending() != 0 || f.entry.Quiet {
+		t.Errorf("%d advisories, and %d messages are left pending", len(reports), f.AckPending())
+	}
+}
+
 func TestViewsAreSharedAndReleased(t *testing.T) {
 	f := newFixture(jsapi.InterestRetention)
 	f.upsert("x", "s.a")

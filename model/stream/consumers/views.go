@@ -34,7 +34,7 @@ type View struct {
 	// asked is the position in members at which the last call of owes stopped.
 	asked int
 	mark  uint64 // value of Views.marks when route last returned the view
-	// counting is set if the view is in Set.counting. untold is the number of new messages of which its members do not know yet.
+	// counting is set if the view is in batch.counting. untold is the number of new messages of which its members do not know yet.
 	counting bool
 	untold   uint64
 }

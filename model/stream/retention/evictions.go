@@ -9,7 +9,7 @@ import (
 )
 
 // TerminatesMore predicts whether the limits terminate more than most pending messages to make room for a batch, whose subjects and sizes
-// messages yields. The messages of a batch evict others one by one, so neither a plan nor consumer.BulkReportsMax helps.
+// messages yields. The messages of a batch evict others one by one, so a plan does not help.
 func (r *Remover) TerminatesMore(most int, messages iter.Seq2[[]byte, uint64], config *jsapi.StreamConfig) bool {
 	gone, count := r.predictEvictions(messages, config)
 	if gone.Len() == 0 || r.consumers.RemovalCost(&gone)-r.consumers.Len() <= most {
@@ -19,6 +19,10 @@ func (r *Remover) TerminatesMore(most int, messages iter.Seq2[[]byte, uint64], c
 	for left := count * removeEachMax; ok && left > 0 && most >= 0; left-- { // any others go in bulk
 		most -= r.consumers.Terminations(seq, r.index.Subject(seq))
 		seq, ok = gone.Next(seq + 1)
+	}
+	if ok {
+		gone.RemoveRange(0, seq-1)
+		most -= r.consumers.RemovalCost(&gone) - r.consumers.Len()
 	}
 	return most < 0
 }
