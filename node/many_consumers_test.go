@@ -181,6 +181,39 @@ func TestLimitsRemoveWhatManyConsumersHavePendingInSlices(t *testing.T) {
 	}
 }
 
+func TestDeleteMarkersForManyConsumersAreSpreadOverSteps(t *testing.T) {
+	const consumers, markers = 200, `,"allow_msg_ttl":true,"subject_delete_marker_ttl":40000000000`
+	for _, c := range []struct {
+		name, stream, field string
+		messages, pending   int
+	}{
+		{"max_age", `,"max_age":50000000000`, "A: b", 4000, 0},
+		{"TTL", "", "Nats-TTL: 50", 4000, 0},
+		{"pending", "", "Nats-TTL: 50", 200, 200},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newPendingRig(t, markers+c.stream, 0)
+			for i := range c.messages {
+				r.send(1, withFields("s."+itoa(i), c.field))
+			}
+			for i := range consumers {
+				r.pub(1, "$JS.API.CONSUMER.CREATE.S.c"+itoa(i), "",
+					`{"stream_name":"S","config":{"durable_name":"c`+itoa(i)+`","ack_policy":"explicit","ack_wait":3600000000000}}`)
+				if c.pending > 0 {
+					r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c"+itoa(i), "out", itoa(c.pending))
+				}
+			}
+			r.runUntil("", pendingAre(c.pending))
+			r.now.Mono, r.now.Wall = r.now.Mono+60e9, r.now.Wall+60e9
+			start := r.now.Mono
+			r.runMoving("", func(s *consumer.State) bool { return s.LastSeq() == uint64(2*c.messages) && s.NumAckPending() == 0 })
+			if steps := (r.now.Mono - start) / 1e6; steps > 250 {
+				t.Errorf("expiry takes %d steps of a millisecond", steps)
+			}
+		})
+	}
+}
+
 func TestAdvisoriesOfEvictionsAreSpreadOverSteps(t *testing.T) {
 	const consumers, kept, advisory = 100, 50, "MSG $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED"
 	const sentMax = 600

@@ -56,8 +56,8 @@ const (
 	Term Kind = 8
 	// Release undoes a delivery that no client received, so that it does not count: as Ack.
 	Release Kind = 9
-	// Tick runs the timers that are due at the batch's time: Count. Unless that is 0, the consumers take turns by their deadlines, and
-	// no further turn begins once Count of their timers have run.
+	// Tick runs the timers that are due at the batch's time: Count, Span. Unless Count is 0, the consumers take turns by their deadlines, and
+	// no further turn begins once Count of their timers have run. Unless Span is 0, it limits expiry; see retention.Expiry.Tick.
 	Tick Kind = 10
 	// Purge removes many messages: PurgeArgs.
 	Purge Kind = 11
@@ -85,7 +85,7 @@ const (
 	// and Payload. It also applies to a message whose last delivery has timed out, without a Tick.
 	DeadLetter Kind = 23
 	// TickToFailure is like Tick, but the timers of a consumer with a dead-letter subject stop at the timeout of a last delivery, which is
-	// left to a DeadLetter: Count.
+	// left to a DeadLetter: Count, Span.
 	TickToFailure Kind = 24
 
 	// FollowSource points a stream at an incarnation of one of its sources: FollowSourceArgs.
@@ -138,6 +138,7 @@ type Command struct {
 	// MaxBytes bounds the bytes to hand out; 0: no bound.
 	MaxBytes uint64
 	// Span is how many sequences a Deliver may pass in search of matches; 0, as in older logs, means consumer.ScanMax.
+	// In a Tick it limits expiry.
 	Span uint64
 	// Delay is the delay of a Nak in nanoseconds.
 	Delay int64
@@ -260,6 +261,9 @@ func appendBody(b []byte, c *Command) []byte {
 	case DeadLetter:
 		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
 	case Tick, TickToFailure:
+		if c.Span != 0 {
+			return appendUvarints(b, c.Count, c.Span)
+		}
 		return appendOptional(b, c.Count)
 	case FormCatalog:
 		return b

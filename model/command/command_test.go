@@ -33,6 +33,8 @@ func drawCommand(t *rapid.T) Command {
 	case Term:
 		delivery()
 		c.Reason = text.Draw(t, "reason")
+	case Tick, TickToFailure:
+		c.Count, c.Span = number.Draw(t, "count"), number.Draw(t, "span")
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = number.Draw(t, "consumer"), number.Draw(t, "seq")
 	case Copy:

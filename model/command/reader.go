@@ -89,7 +89,7 @@ func (c *Command) readBody(f *fields.Reader) {
 	case DeadLetter:
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, TickToFailure:
-		c.Count = readOptional(f)
+		c.Count, c.Span = readOptional(f), readOptional(f)
 	case FormCatalog:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()

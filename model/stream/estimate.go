@@ -1,6 +1,9 @@
 package stream
 
 import (
+	"cmp"
+	"time"
+
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -10,6 +13,7 @@ import (
 	"weir/model/stream/consumers"
 	"weir/model/stream/counter"
 	"weir/model/stream/index"
+	"weir/model/stream/retention"
 	"weir/model/subject"
 )
 
@@ -23,6 +27,8 @@ type estimator struct {
 	incrDigits int
 	// implied is the cost of the cumulative acknowledgements and rollups since the last one that started an entry.
 	implied int
+	// ticksBehind is the number of Ticks in a row that had a Span and left expired messages.
+	ticksBehind int
 }
 
 // impliedMax bounds the messages that the commands of one entry settle or remove without naming them: about a millisecond of work.
@@ -44,10 +50,10 @@ func (e *estimator) overflows(cost int) bool {
 	return true
 }
 
-// StartsEntry reports whether a command that is about to be proposed should be the first of its entry: it is costly, or it is a rollup and
-// those before it have used up the entry.
+// StartsEntry reports whether a command that is about to be proposed should be the first of its entry: it is costly, one of several Ticks,
+// or a rollup and those before it have used up the entry.
 func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
-	if m.Costly(kind, to, hdr) {
+	if m.Costly(kind, to, hdr) || m.estimator.ticksBehind > 0 && (kind == command.Tick || kind == command.TickToFailure) {
 		return true
 	}
 	if !m.config.AllowRollup && m.config.Mirror == nil || len(header.Get(hdr, header.Rollup)) == 0 {
@@ -165,8 +171,25 @@ func (in incoming) expectedPattern(m *Machine) string {
 	return string(expected)
 }
 
-// TickLimit returns the Count with which the next Tick stays short, however many consumers have timeouts.
-func (m *Machine) TickLimit() uint64 { return m.consumers.TickLimit() }
+// ticksMax bounds the Ticks that are proposed together. The stream's other commands wait behind them.
+const ticksMax = 256
+
+// NextTick returns a Tick or TickToFailure that stays short, however many consumers have timeouts or lose expired messages, and how often
+// it should be proposed. That number doubles while expiry falls behind.
+func (m *Machine) NextTick(kind command.Kind, now int64) (tick command.Command, times int) {
+	tick = command.Command{Kind: kind, Count: m.consumers.TickLimit()}
+	if !m.expiry.Piecemeal() {
+		return tick, 1
+	}
+	shortestLife := min(cmp.Or(m.config.MaxAge, time.Second), time.Second)
+	load := m.consumers.MarkerLoad(now - int64(shortestLife))
+	span := uint64(max(EntryWork/load*min(m.index.Slice, SliceDefault)/SliceDefault, 1))
+	if m.index.Len() <= span/retention.PageSpan {
+		return tick, 1
+	}
+	tick.Span = span
+	return tick, min(1+m.estimator.ticksBehind, ticksMax)
+}
 
 // consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
 const consumersPerVisit = 32

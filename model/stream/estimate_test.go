@@ -74,6 +74,33 @@ func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
 	}
 }
 
+// TTLs that are far apart expire a few pages at a time, and ever more Ticks are proposed together until none is left.
+func TestTicksMultiplyWhileExpiryIsBehind(t *testing.T) {
+	const pages, ttl = 3 * ticksMax, "NATS/1.0\r\nNats-TTL: 1\r\n\r\n"
+	config := unlimited()
+	config.Name, config.Subjects, config.AllowMsgTTL = "S", []string{"s"}, true
+	m := New(Options{Config: config.Clone(), Slice: 2})
+	apply := func(now int64, c command.Command) {
+		m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, now, 0), &c), &effect.List{})
+	}
+	for range pages {
+		apply(1, command.Command{Kind: command.Publish, Subject: []byte("s"), Header: []byte(ttl)})
+		m.index.Skip(m.index.Last()+1024, 1)
+	}
+	for want := 1; m.Deadline() != 0; want = min(2*want, ticksMax) {
+		tick, times := m.NextTick(command.Tick, 2e9)
+		if times != want || times > 1 && !m.StartsEntry(tick.Kind, nil, nil) {
+			t.Fatalf("%d Ticks are proposed, want %d in entries of their own", times, want)
+		}
+		for range times {
+			before := m.index.Len()
+			if apply(2e9, tick); m.index.Len() != max(before, 1)-1 || !m.sliceSpent() {
+				t.Fatalf("a Tick leaves %d of %d messages, or does not end the slice", m.index.Len(), before)
+			}
+		}
+	}
+}
+
 func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
 	const consumers, messages, most = 128, 300, batchTerminationsMax / 128
 	for name, limit := range map[string]func(*jsapi.StreamConfig){

@@ -196,7 +196,7 @@ func (m *Machine) applyCommand() {
 		m.consumers.Apply(c)
 	case command.Tick, command.TickToFailure:
 		m.entry.ToFailure = c.Kind == command.TickToFailure
-		m.tick(c.Count)
+		m.tick(c.Count, c.Span)
 	case command.Purge:
 		m.remover.Purge(c.Args.(command.PurgeArgs), m.config)
 	case command.DeleteMsg:
@@ -247,10 +247,18 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	m.entry.Result().ConfigVersion = c.Version
 }
 
-// tick runs the timers that are due by the machine's clock. limit is the Count of the command.
-func (m *Machine) tick(limit uint64) {
+// tick runs the timers that are due by the machine's clock. limit and span are the Count and Span of the command.
+func (m *Machine) tick(limit, span uint64) {
 	now := m.clock
-	m.expiry.Tick(now)
+	m.expiry.Tick(now, span)
+	if at := m.expiry.Deadline(); span != 0 && at != 0 && at <= now {
+		m.estimator.ticksBehind++
+	} else {
+		m.estimator.ticksBehind = 0
+	}
+	if span != 0 { // several may be committed together
+		m.spent += m.index.Slice
+	}
 	if at := m.window.Deadline(); at != 0 && at <= now {
 		m.window.Evict(now, retention.ExpireMax)
 	}

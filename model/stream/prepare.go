@@ -143,7 +143,7 @@ func (m *Machine) prepareCommand(c *command.Command, now int64) {
 			p.tasks = append(p.tasks, m.prepareBatch(c.Members()))
 		case command.Tick, command.TickToFailure:
 			if m.Costly(c.Kind, nil, nil) {
-				p.add(m.expiry.PrepareTick(now))
+				p.add(m.expiry.PrepareTick(now, c.Span))
 			}
 		default:
 			// The index plans only one removal ahead.

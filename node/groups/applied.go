@@ -65,7 +65,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	gs.usage.noteUse(g)
 	gs.repairs.Applied(g.ID, r.Machine().Applied())
 	if batch != nil {
-		g.ticking = false // the Tick may be in a later batch, but another one does no harm
+		g.ticking = max(g.ticking-1, 0) // the Ticks may be in later batches, but further ones do no harm
 		g.Account.portion.Count(effects.Effects)
 	}
 	if g.Leads() {
@@ -146,7 +146,7 @@ func (gs *Groups) resign(g *Group) {
 		return
 	}
 	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
-	g.serving, g.ticking, g.following = false, false, 0
+	g.serving, g.ticking, g.following = false, 0, 0
 	gs.leaders.Resigned(g.ID)
 	if g.ID != CatalogID {
 		gs.usage.noteUse(g)

@@ -19,7 +19,7 @@ const retryNanos = int64(1e9)
 // armGroup sets the timer for the group's next deadline, unless an earlier timer is already set.
 func (p *proposals) armGroup(g *Group) {
 	deadline := int64(0)
-	if !g.ticking {
+	if g.ticking == 0 {
 		deadline = g.Replica.Machine().Deadline()
 	}
 	if g.Stream != nil && g.Leads() {
@@ -50,15 +50,17 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 		p.groups.timers.Set(g.armed, timers.GroupDeadline, uint64(g.ID))
 		return
 	}
-	tick := command.Command{Kind: command.Tick}
+	tick, times := command.Command{Kind: command.Tick}, 1
 	if g.Stream != nil {
-		tick.Kind, tick.Count = p.groups.world.Fire(g), g.Stream.TickLimit()
+		tick, times = g.Stream.NextTick(p.groups.world.Fire(g), p.groups.Time(g))
 	}
 	deadline := g.Replica.Machine().Deadline()
-	if g.ticking || deadline == 0 || deadline > p.groups.Time(g) {
+	if g.ticking > 0 || deadline == 0 || deadline > p.groups.Time(g) {
 		p.armGroup(g)
 		return
 	}
-	g.ticking, g.lastTick = true, p.groups.now.Mono
-	p.groups.Propose(g, &tick, nil)
+	g.ticking, g.lastTick = times, p.groups.now.Mono
+	for range times {
+		p.groups.Propose(g, &tick, nil)
+	}
 }

@@ -33,7 +33,7 @@ type Group struct {
 	lazy     bool  // a timer is set for lazy proposals
 	gatherAt int64 // monotonic time of the group commit timer; 0: none
 	armed    int64 // monotonic time of the deadline timer; 0: none
-	ticking  bool  // a Tick is proposed and not yet applied
+	ticking  int   // about the number of Ticks that are proposed and not yet applied
 	lastTick int64 // monotone time at which the last Tick was proposed
 
 	cached       int          // bytes of Index in memory that saver.cached counts

@@ -66,7 +66,8 @@ func (w placementWorld) Wake(id ident.Group) { w.gs.ticker.awaken(w.gs.byID[id])
 
 // Touch implements placement.World.
 func (w placementWorld) Touch(id ident.Group) {
-	w.gs.Propose(w.gs.byID[id], &command.Command{Kind: command.Tick, Count: w.gs.byID[id].Stream.TickLimit()}, nil)
+	tick, _ := w.gs.byID[id].Stream.NextTick(command.Tick, w.gs.Time(w.gs.byID[id]))
+	w.gs.Propose(w.gs.byID[id], &tick, nil)
 }
 
 // Change implements placement.World.

@@ -25,7 +25,7 @@ const (
 	format3Encrypted = "weir data 3, encrypted\n"
 	format4          = "weir data 4\n"
 	format4Encrypted = "weir data 4, encrypted\n"
-	// formatPlain adds checkpoints of streams with section.VersionDigest.
+	// formatPlain adds checkpoints of streams with section.VersionDigest, and a limit on expiry to ticks.
 	formatPlain = "weir data 5\n"
 	// formatEncrypted is formatPlain in the files of package cryptfs.
 	formatEncrypted = "weir data 5, encrypted\n"

@@ -52,12 +52,12 @@ func (m *Message) ends() int64 {
 }
 
 // expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the
-// earliest expiry first.
-func (s *Stream) expire(now int64) {
+// earliest expiry first. Each of the two ends when it has used up the span, of which a group takes 16 after what its messages take.
+func (s *Stream) expire(now int64, span uint64) {
 	if age := int64(s.Config.MaxAge); age > 0 {
-		s.end(now, func(m Message) bool { return m.Time+age <= now && m.Life >= 0 })
+		s.end(now, span, func(m Message) bool { return m.Time+age <= now && m.Life >= 0 })
 	}
-	for {
+	for span > 0 {
 		var first *Message
 		for i := range s.Messages {
 			if m := &s.Messages[i]; m.ends() <= now && (first == nil || m.ends() < first.ends()) {
@@ -68,14 +68,27 @@ func (s *Stream) expire(now int64) {
 			return
 		}
 		group := first.Seq / 1024
-		s.end(now, func(m Message) bool { return m.Seq/1024 == group && m.ends() <= now })
+		span = s.end(now, span, func(m Message) bool { return m.Seq/1024 == group && m.ends() <= now })
+		span -= min(span, 16)
 	}
 }
 
 // end removes expired messages. With delete markers enabled, a marker replaces the last message of a subject, unless that was itself a
-// marker or a key purge.
-func (s *Stream) end(now int64, over func(m Message) bool) {
+// marker or a key purge. Each newest message of a subject that is neither takes one of the span, and those behind its end stay. end
+// returns the rest of the span.
+func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint64 {
 	life := s.Config.SubjectDeleteMarkerTTL.Truncate(time.Second)
+	upTo := uint64(0)
+	for _, m := range s.Messages {
+		if span == 0 || !expired(m) {
+			continue
+		}
+		newer := func(other Message) bool { return other.Subject == m.Subject && other.Seq > m.Seq }
+		if upTo = m.Seq; life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, newer) && !marksDeletion(m.Header) {
+			span--
+		}
+	}
+	over := func(m Message) bool { return m.Seq <= upTo && expired(m) }
 	var marked []Message
 	for _, m := range s.Messages {
 		lasting := func(other Message) bool { return other.Subject == m.Subject && (other.Seq > m.Seq || !over(other)) }
@@ -95,6 +108,7 @@ func (s *Stream) end(now int64, over func(m Message) bool) {
 			Header: fmt.Sprintf("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", life),
 		})
 	}
+	return span
 }
 
 // marksDeletion reports whether a header is that of a marker or a key purge. Unlike with other fields, every occurrence counts.

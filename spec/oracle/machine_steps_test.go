@@ -340,14 +340,14 @@ func (r *machineRun) tick() {
 	r.flush()
 	r.now += int64(oneOf(r.t, "wait", 6*time.Second, 0, time.Second))
 	r.oracle.Clock = r.now
-	limit := oneOf[uint64](r.t, "limit", 0, 0, 1, 3)
+	limit, span := oneOf[uint64](r.t, "limit", 0, 0, 1, 3), oneOf[uint64](r.t, "span", 0, 0, 1, 2, 18)
 	if r.extended && oneOf(r.t, "to failure", true, false) {
-		r.oracle.TickUpTo(r.now, true, limit)
-		r.do(command.Command{Kind: command.TickToFailure, Count: limit}, fmt.Sprint("tick to failure, limit ", limit), "")
+		r.oracle.TickUpTo(r.now, true, limit, span)
+		r.do(command.Command{Kind: command.TickToFailure, Count: limit, Span: span}, fmt.Sprint("tick to failure, limit ", limit, ", span ", span), "")
 		oneOf(r.t, "then", r.deadLetters, r.flush)()
 	} else {
-		r.oracle.TickUpTo(r.now, false, limit)
-		r.do(command.Command{Kind: command.Tick, Count: limit}, fmt.Sprint("tick, limit ", limit), "")
+		r.oracle.TickUpTo(r.now, false, limit, span)
+		r.do(command.Command{Kind: command.Tick, Count: limit, Span: span}, fmt.Sprint("tick, limit ", limit, ", span ", span), "")
 	}
 	r.flush()
 }

@@ -3,6 +3,7 @@ package oracle
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"weir/model/jsapi"
@@ -31,12 +32,12 @@ func (s *Stream) enforceLimits() {
 }
 
 // Tick acts on all deadlines that have passed: messages older than max_age go, ack waits and delays end.
-func (s *Stream) Tick(now int64) { s.TickUpTo(now, false, 0) }
+func (s *Stream) Tick(now int64) { s.TickUpTo(now, false, 0, 0) }
 
 // TickUpTo is like Tick. With toFailure, each consumer stops at the first timeout that needs a dead letter. With a limit other than 0,
-// the consumers take turns in the order of their deadlines until that many messages have timed out.
-func (s *Stream) TickUpTo(now int64, toFailure bool, limit uint64) {
-	s.expire(now)
+// the consumers take turns in the order of their deadlines until that many messages have timed out. A span other than 0 limits expiry.
+func (s *Stream) TickUpTo(now int64, toFailure bool, limit, span uint64) {
+	s.expire(now, cmp.Or(span, math.MaxUint64))
 	for _, b := range s.Fast {
 		if b.Until <= now {
 			s.closeFast(b)

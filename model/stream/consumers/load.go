@@ -2,6 +2,7 @@ package consumers
 
 import (
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/jsapi"
 )
 
@@ -22,6 +23,8 @@ const (
 	terminateLoad = 64
 	// handoffLoad is the load of delivering a message.
 	handoffLoad = 160
+	// markerLoad is the load of replacing a message by a delete marker in the stream itself.
+	markerLoad = 150
 	// SliceLoad is about a millisecond of work.
 	SliceLoad = 100_000
 	// fewConsumers is the number of consumers up to which their load is not limited.
@@ -50,6 +53,17 @@ func (s *Set) StoreLoad(evicts bool) int {
 // BulkLoad estimates the load of removing that many messages at once, as if all consumers with acks had them pending.
 func (s *Set) BulkLoad(messages uint64) int {
 	return int(min(messages, SliceLoad)) * s.acking * bulkLoad
+}
+
+// MarkerLoad estimates the load of replacing a message by a delete marker. The message is from the time stored or earlier.
+func (s *Set) MarkerLoad(stored int64) int {
+	load := markerLoad + 2*s.visitAllLoad()
+	for _, m := range s.byID {
+		if seq, ok := s.index.Live().Next(consumer.FirstPending(m.state)); ok && s.index.Time(seq) <= stored {
+			load += terminateLoad
+		}
+	}
+	return load
 }
 
 // DeliverLoad estimates the load of a Deliver. coming is the number of messages that may be stored before it.

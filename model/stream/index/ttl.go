@@ -65,7 +65,8 @@ func (x *Index) TTLDeadline() int64 {
 
 // ExpireTTLs finds up to limit messages whose TTL has expired. For one page at a time, in the order of each page's first expiry, it
 // replaces the content of expired and calls remove. remove must remove these messages, and may change the index in other ways.
-func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove func()) {
+// If it returns false, it may have left some, and the search ends.
+func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove func() (more bool)) {
 	t := &x.pages
 	for limit > 0 {
 		top, ok := x.expiries.next(t)
@@ -79,7 +80,9 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 		if p.due = 0; p.firstExpiry() == top.at {
 			p.collectExpired(top.number, now, limit, expired)
 			limit -= int(expired.Len())
-			remove()
+			if !remove() {
+				limit = 0
+			}
 		}
 		if t.pages[top.number] == p { // otherwise the page has been freed
 			p.due = 0

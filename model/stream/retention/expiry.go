@@ -1,7 +1,9 @@
 package retention
 
 import (
+	"cmp"
 	"encoding/binary"
+	"math"
 	"time"
 
 	"weir/model/consumer"
@@ -17,6 +19,9 @@ import (
 // ExpireMax bounds the messages that one Tick expires by age, and those that it expires by TTL. While more are due, the deadline
 // stays in the past and the leader proposes another Tick.
 const ExpireMax = 4096
+
+// PageSpan is how much of a Tick's span each page of the index takes in which TTLs expire. It is part of the log format.
+const PageSpan = 16
 
 // Markers stores subject delete markers.
 type Markers interface {
@@ -34,6 +39,9 @@ type Expiry struct {
 	cursor uint64
 	// marker caches the result of markerHeader.
 	marker []byte
+
+	// span is what is left of the span of the running Tick.
+	span uint64
 
 	// Scratch space: the messages that are expiring, and those among them that may need a marker.
 	expired seqset.Set
@@ -54,16 +62,40 @@ func (e *Expiry) Restarted() { e.cursor = 0 }
 // Deadline returns when Tick should be called next, or 0 if no message will expire.
 func (e *Expiry) Deadline() int64 { return deadline.Earliest(e.ageDeadline(), e.index.TTLDeadline()) }
 
-// Tick removes messages that have expired by now.
-func (e *Expiry) Tick(now int64) {
+// Piecemeal reports whether messages may expire in many separate removals, each of which visits the consumers.
+func (e *Expiry) Piecemeal() bool {
+	return e.index.TTLDeadline() != 0 || e.config.MaxAge != 0 && e.config.SubjectDeleteMarkerTTL > 0
+}
+
+// Tick removes messages that have expired by now. Unless span is 0, expiry by age and by TTL each end when they have used that much:
+// one for each message that may need a marker, and PageSpan after each page of TTLs.
+func (e *Expiry) Tick(now int64, span uint64) {
+	span = cmp.Or(span, math.MaxUint64)
+	e.span = span
 	e.expireAged(now)
-	e.index.ExpireTTLs(now, ExpireMax, &e.expired, e.removeExpired)
+	e.span = span
+	e.index.ExpireTTLs(now, ExpireMax, &e.expired, e.removePage)
+}
+
+// removePage removes the messages in e.expired, and reports whether the span allows for another page.
+func (e *Expiry) removePage() (more bool) {
+	e.separateMarked()
+	e.removeExpired()
+	return e.endPage()
+}
+
+func (e *Expiry) endPage() (more bool) {
+	e.span -= min(e.span, PageSpan)
+	return e.span > 0
 }
 
 // expireAged examines up to ExpireMax messages that are older than max_age.
 func (e *Expiry) expireAged(now int64) {
 	if e.config.MaxAge != 0 {
 		e.cursor = e.findAged(now)
+		if e.separateMarked(); e.span == 0 {
+			e.cursor = e.marked[len(e.marked)-1] + 1
+		}
 		e.removeExpired()
 	}
 }
@@ -96,10 +128,9 @@ func (e *Expiry) ageDeadline() int64 {
 	return deadline.After(e.index.Time(seq), age)
 }
 
-// removeExpired removes the messages in e.expired. The last message of a subject is replaced by a delete marker, so that consumers
-// learn of the deletion, unless it is a tombstone itself.
+// removeExpired removes the messages in e.expired and e.marked. The last message of a subject is replaced by a delete marker, so that
+// consumers learn of the deletion, unless it is a tombstone itself.
 func (e *Expiry) removeExpired() {
-	e.separateMarked()
 	e.remover.removeAll(&e.expired, consumer.Limited)
 	// Subjects that keep older messages with longer TTLs get no marker. Their expired messages go before any marker is stored, or
 	// limits would evict a live message in their place.
@@ -119,13 +150,17 @@ func (e *Expiry) removeExpired() {
 	}
 }
 
-// separateMarked moves the messages that may need a marker from e.expired to e.marked.
+// separateMarked moves the messages that may need a marker from e.expired to e.marked. If they use up the span, it drops the
+// messages that follow.
 func (e *Expiry) separateMarked() {
 	e.marked = e.marked[:0]
 	if e.config.SubjectDeleteMarkerTTL > 0 && !e.config.Sealed {
 		for seq, ok := e.expired.First(); ok; seq, ok = e.expired.Next(seq + 1) {
 			if last, _ := e.sameSubject(seq).Last(); last == seq && !e.index.Size(seq).Tombstone() {
 				e.marked = append(e.marked, seq)
+				if e.span--; e.span == 0 {
+					e.expired.RemoveRange(seq, index.SeqMax)
+				}
 			}
 		}
 		for _, seq := range e.marked {

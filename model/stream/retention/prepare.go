@@ -1,6 +1,8 @@
 package retention
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"weir/model/command"
@@ -64,7 +66,8 @@ func (r *Remover) PrepareEviction(size uint64, config *jsapi.StreamConfig) Task 
 const predictedPages = 8
 
 // PrepareTick returns the work that can precede Tick, or nil if there is little.
-func (e *Expiry) PrepareTick(now int64) Task {
+func (e *Expiry) PrepareTick(now int64, span uint64) Task {
+	span = cmp.Or(span, math.MaxUint64)
 	var parts []*seqset.Set
 	var aged seqset.Set
 	predict := func() {
@@ -73,16 +76,23 @@ func (e *Expiry) PrepareTick(now int64) Task {
 		}
 	}
 	if e.config.MaxAge != 0 {
+		e.span = span
 		e.findAged(now)
-		aged = e.expired.Clone()
 		predict()
+		aged = e.expired.Clone()
+		for _, seq := range e.marked {
+			aged.Add(seq)
+		}
 	}
+	e.span = span
 	limit := ExpireMax
 	for _, page := range e.index.ExpiringPages(now, predictedPages) {
 		e.index.Expired(page, now, limit, &e.expired)
 		e.expired.Subtract(&aged)
 		limit -= int(e.expired.Len())
-		predict()
+		if predict(); !e.endPage() {
+			break
+		}
 	}
 	return e.remover.planIfCostly(parts...)
 }

@@ -116,9 +116,9 @@ func TestMessagesExpireExactlyAtTheirDeadlines(t *testing.T) {
 		if got := f.expiry.Deadline(); got != step.at*second {
 			t.Fatalf("deadline %v, want %ds", time.Duration(got), step.at)
 		}
-		f.expiry.Tick(step.at*second - 1)
+		f.expiry.Tick(step.at*second-1, 0)
 		f.expect(t, before)
-		f.expiry.Tick(step.at * second)
+		f.expiry.Tick(step.at*second, 0)
 		f.expect(t, step.want)
 		before = step.want
 	}
@@ -149,7 +149,7 @@ func TestInterestKeepsAMessageUntilItsLastConsumerIsDone(t *testing.T) {
 // Storage overwrites erased messages one by one, so adjacent messages that expire in the same entry must not be erased with them.
 func TestOnlyTheDeletedMessageIsErased(t *testing.T) {
 	f := newFixture(jsapi.StreamConfig{MaxAge: 10 * time.Second}, "aaabccc")
-	f.expiry.Tick(13 * second)
+	f.expiry.Tick(13*second, 0)
 	f.Delete(command.DeleteMsgArgs{Seq: 4}, f.config)
 	f.Purge(command.PurgeArgs{Filter: "c"}, f.config)
 	f.expect(t, ".......")

@@ -101,7 +101,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	case command.PublishFast:
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
 	case command.Tick, command.TickToFailure:
-		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count)
+		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count, c.Span)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
 		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
