@@ -45,6 +45,16 @@ func (p *Publishers) Add(id ident.Conn) {
 	}
 }
 
+// remove removes a client and reports whether it was in the set.
+func (p *Publishers) remove(id ident.Conn) bool {
+	i, last := slices.Index(*p, id), len(*p)-1
+	if i >= 0 {
+		(*p)[i] = (*p)[last]
+		*p = (*p)[:last]
+	}
+	return i >= 0
+}
+
 // Backlog describes the unfinished work of a leader.
 type Backlog struct {
 	// Large is set if enough bytes are waiting to justify an append of their own.
@@ -69,7 +79,9 @@ type Pacer struct {
 
 	// With a single voter:
 	awaited    Publishers // acknowledged by the last append, and have not published since
-	missing    int        // len(awaited) at the last call of sampleReturns
+	overdue    Publishers // the same for earlier appends
+	appends    int        // that have been synced
+	returned   int64      // publishers that have returned since the last call of sampleReturns
 	returnedAt int64      // when the last of them returned, or else when they were acknowledged
 	gapNanos   int64      // moving average of the time between two returning publishers
 

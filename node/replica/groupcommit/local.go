@@ -14,7 +14,16 @@ import (
 //
 // If n publishers return one gap apart and n gaps take less time than a sync, the disk is the bottleneck and waiting clearly wins.
 // Otherwise the processors are. Waiting still wins while publishers return in quick succession, because each append costs processor
-// time and thread switches too. But one slow publisher could set the pace for all, so waits that time out have a budget.
+// time and thread switches too, as much as four messages. Many publishers can afford a second append, so that the processors do not idle
+// during a sync: they take turns in two halves, of which one is synced while the other returns. One slow publisher could set the pace
+// for all, so waits that time out have a budget.
+
+const (
+	// splitMin is the smallest number of publishers that take turns in two halves.
+	splitMin = 32
+	// forgetEvery is the number of appends after which overdue publishers are assumed to have left.
+	forgetEvery = 16
+)
 
 // MaySync reports whether the single voter of a group should propose its backlog now.
 func (p *Pacer) MaySync(b Backlog, now int64) bool {
@@ -42,12 +51,14 @@ func (p *Pacer) MaySync(b Backlog, now int64) bool {
 // waitUntil returns how long to wait for the next publisher, at most one sync, or 0.
 func (p *Pacer) waitUntil(publishers int, now int64) int64 {
 	present, missing, sync := int64(max(publishers, 1)), int64(len(p.awaited)), p.disk.syncNanos
-	switch {
+	switch all := present + missing + int64(len(p.overdue)); {
 	case missing == 0 || present == publishersMax || missing == publishersMax:
 		return 0
 	case (present+missing)*p.gapNanos < sync:
 		// The wait costs the publishers that are present no more than it can save the missing ones.
 		return p.returnedAt + min(missing*sync/present, sync)
+	case all >= splitMin && 2*present >= all:
+		return 0
 	case 2*p.gapNanos < sync && p.mayWaste(now):
 		return p.returnedAt + sync
 	}
@@ -56,21 +67,23 @@ func (p *Pacer) waitUntil(publishers int, now int64) int64 {
 
 // Published records that a client has published.
 func (p *Pacer) Published(from ident.Conn) {
-	if i := slices.Index(p.awaited, from); i >= 0 {
-		last := len(p.awaited) - 1
-		p.awaited[i] = p.awaited[last]
-		p.awaited = p.awaited[:last]
+	if p.awaited.remove(from) || p.overdue.remove(from) {
+		p.returned++
 	}
 }
 
-// Synced records that an append of the group is durable. Publishers of earlier appends are no longer awaited.
+// Synced records that an append of the group is durable. Publishers of earlier appends are now overdue.
 func (p *Pacer) Synced() {
 	now := p.disk.syncedAt
 	p.sampleReturns(now)
-	if p.missing > 0 { // they stayed away for a whole sync
+	if len(p.awaited) > 0 { // they stayed away for a whole sync
 		p.sampleGap(now - p.returnedAt)
 	}
-	p.awaited, p.missing, p.returnedAt = p.awaited[:0], 0, now
+	if p.appends++; p.appends%forgetEvery == 0 {
+		p.overdue = p.overdue[:0]
+	}
+	p.overdue = append(p.overdue, p.awaited[:min(len(p.awaited), publishersMax-len(p.overdue))]...)
+	p.awaited, p.returnedAt = p.awaited[:0], now
 }
 
 // Acknowledged starts waiting for the acknowledged publishers, except for those that already have a message in the open batch.
@@ -78,20 +91,16 @@ func (p *Pacer) Acknowledged(acknowledged, open Publishers) {
 	for _, id := range acknowledged {
 		if len(p.awaited) < publishersMax && !slices.Contains(open, id) {
 			p.awaited = append(p.awaited, id)
-			p.missing++
 		}
 	}
 }
 
 // sampleReturns updates the average gap with the publishers that have returned since the last call.
 func (p *Pacer) sampleReturns(now int64) {
-	returned := p.missing - len(p.awaited)
-	if returned <= 0 {
-		return
+	if p.returned > 0 {
+		p.sampleGap((now - p.returnedAt) / p.returned)
+		p.returned, p.returnedAt = 0, now
 	}
-	p.missing = len(p.awaited)
-	p.sampleGap((now - p.returnedAt) / int64(returned))
-	p.returnedAt = now
 }
 
 // sampleGap adds a gap to the average. It is capped at one sync, so that one pause of a client does not distort many rounds.

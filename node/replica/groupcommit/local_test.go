@@ -1,6 +1,7 @@
 package groupcommit
 
 import (
+	"slices"
 	"testing"
 
 	"weir/spec/ident"
@@ -115,6 +116,55 @@ func TestAppendWaitsOnlyForPublishersInQuickSuccession(t *testing.T) {
 	comeBack(r, 1, 1)
 	if !r.MaySync(r.Backlog, 1) {
 		t.Error("an append waits that takes less time than that")
+	}
+}
+
+// closedLoop runs n synchronous publishers on one processor, which needs gap for each, and a disk that needs 1 ms for a sync. It
+// returns the sizes of the last appends.
+func closedLoop(n int, gap int64) (sizes []int) {
+	r := soleVoter(0)
+	var returning, open, syncing Publishers
+	for id := range n {
+		returning.Add(ident.Conn(id + 1))
+	}
+	returnsAt, syncedAt := gap, int64(0)
+	for now := int64(0); now < 1e9; now += 10e3 {
+		if len(syncing) > 0 && now >= syncedAt {
+			r.Appending, r.disk.syncedAt = 0, now
+			r.Synced()
+			r.Acknowledged(syncing, open)
+			if len(returning) == 0 {
+				returnsAt = now + gap
+			}
+			returning, syncing = append(returning, syncing...), nil
+		}
+		if len(returning) > 0 && now >= returnsAt {
+			comeBack(r, returning[0], returning[0])
+			open, returning, returnsAt = append(open, returning[0]), returning[1:], now+gap
+		}
+		if len(open) > 0 && r.MaySync(r.Backlog, now) {
+			sizes, syncing, open, syncedAt = append(sizes, len(open)), open, nil, now+r.disk.syncNanos
+			r.Backlog = Backlog{Appending: 1}
+			r.disk.NoteBegun(1)
+		}
+	}
+	return sizes[len(sizes)-4:]
+}
+
+func TestPublishersSplitInHalvesIfTheProcessorIsTheLimit(t *testing.T) {
+	for _, c := range []struct {
+		publishers int
+		gap        int64
+		want       int
+	}{
+		{publishers: 32, gap: 20e3, want: 32},
+		{publishers: 32, gap: 100e3, want: 16},
+		{publishers: 64, gap: 100e3, want: 32},
+		{publishers: 16, gap: 100e3, want: 16},
+	} {
+		if got := closedLoop(c.publishers, c.gap); slices.Min(got) != c.want || slices.Max(got) != c.want {
+			t.Errorf("%d publishers, %d us apart: appends of %v, want %d each", c.publishers, c.gap/1e3, got, c.want)
+		}
 	}
 }
 
