@@ -159,6 +159,7 @@ func TestPublishesThatScanAreAppliedOneByOne(t *testing.T) {
 			a.send(a.from, withFields("s.*.z"+itoa(i), "Nats-Rollup: sub\r\nNats-Batch-Id: b\r\nNats-Batch-Sequence: "+itoa(i+1)))
 		}
 		a.send(a.from, withFields("s.a _INBOX.hostile.x", "Nats-Batch-Id: b\r\nNats-Batch-Commit: 1\r\nNats-Batch-Sequence: "+itoa(burst+1)))
+		a.sleep(1e9) // the batch is judged when its turn comes
 		if got := a.read(a.from); !strings.Contains(got, "wildcard") {
 			t.Errorf("%s: an atomic batch of them gets %q", storage, got)
 		}
