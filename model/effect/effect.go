@@ -204,6 +204,8 @@ type Effect struct {
 type List struct {
 	// Effects are in the order in which they arose. They are valid until Reset.
 	Effects []Effect
+	// Commands is the number of commands that a stream has applied, with or without effects.
+	Commands int
 }
 
 // Add appends a zeroed effect of the kind and returns it for filling in. The pointer is valid until the next Add.
@@ -229,5 +231,5 @@ func (l *List) Reset() {
 	if cap(l.Effects) > max(keptMax, 64*len(l.Effects)) {
 		l.Effects = nil
 	}
-	l.Effects = l.Effects[:0]
+	l.Effects, l.Commands = l.Effects[:0], 0
 }

@@ -32,9 +32,14 @@ const batchTerminationsMax = 32 << 10
 // unseenVisits is the work that messages may add to a batch if they are applied after it was estimated.
 const unseenVisits = 8192
 
-// BatchTolerance reports whether an atomic batch has several rollups or searches, whose cost depends on the contents of the stream. If so,
-// its estimate holds only while at most unapplied messages precede it that are not applied yet.
-func (m *Machine) BatchTolerance(members command.Members) (unapplied int, several bool) {
+// BatchTolerance reports whether the cost of an atomic batch depends much on the commands ahead of it: it has several rollups or searches,
+// or it may evict what many consumers are about to be sent. If so, its estimate holds only while at most unapplied commands precede it
+// that are not applied yet. storing is the size of the batch and of the messages ahead of it.
+func (m *Machine) BatchTolerance(members command.Members, storing uint64) (unapplied int, depends bool) {
+	coming := storing / m.Size(1, 0, 0) // at most
+	if m.consumers.Many() && uint64(m.consumers.Acking())*(m.index.Len()+coming) > batchTerminationsMax && m.mayEvict(coming, storing) {
+		return 0, true
+	}
 	dependent, searches := 0, 0
 	for to, hdr, _, ok := members.Next(); ok; to, hdr, _, ok = members.Next() {
 		member := incoming{to, hdr}

@@ -175,6 +175,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()
+		out.Commands++
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	m.spent += m.entry.Implied * m.ackCost()

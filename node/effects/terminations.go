@@ -39,17 +39,14 @@ func (d *Dispatcher) adviseTerminated(a *groups.Account, t termination) {
 	}
 }
 
-// postponeHeld publishes the held advisories in a turn of the account, or now if too much waits already.
+// postponeHeld publishes the held advisories in a turn of the account. They are dropped if too much waits already.
 func (d *Dispatcher) postponeHeld(a *groups.Account) {
 	held := d.held
 	d.held = nil
-	publish := func() {
+	d.Tenants.Later(a.Name(), terminationsPerSlice*terminationBytes, func() {
 		d.Tenants.Turns.Charge(a.Name(), d.Step.Mono, int64(len(held))*terminationNanos)
 		d.publishTerminations(a, held...)
-	}
-	if !d.Tenants.Later(a.Name(), terminationsPerSlice*terminationBytes, publish) {
-		publish()
-	}
+	})
 }
 
 func (d *Dispatcher) publishTerminations(a *groups.Account, all ...termination) {

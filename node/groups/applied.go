@@ -64,9 +64,9 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	}
 	gs.usage.noteUse(g)
 	gs.repairs.Applied(g.ID, r.Machine().Applied())
+	g.Account.portion.Count(effects, batch != nil)
 	if batch != nil {
 		g.ticking = max(g.ticking-1, 0) // the Ticks may be in later batches, but further ones do no harm
-		g.Account.portion.Count(effects.Effects)
 	}
 	if g.Leads() {
 		gs.serve(g)

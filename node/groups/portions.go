@@ -20,7 +20,7 @@ func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 		if g.ID == CatalogID && !gs.lifecycle.opened {
 			return false // clients may rely on these streams already
 		}
-		waits := g.Account != nil && g.Replica.Serving() && gs.proposals.portions.Exhausted(&g.Account.portion, g.ID)
+		waits := g.Account != nil && (g.Replica.Serving() || !g.Replica.IsLeader()) && gs.proposals.portions.Exhausted(&g.Account.portion, g.ID)
 		return (waits || gs.proposals.slicer.Prepares(g.Replica, entry)) && !gs.stopping && !gs.transfers.Holds(g.ID)
 	}
 }

@@ -77,11 +77,11 @@ func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
 		in.pubAckError(g, reply, refused)
 		return
 	}
-	// One rollup or search costs as much as in a single message. Several can multiply the cost of the messages ahead of them, so they are
-	// judged when these have been applied.
+	// One rollup or search costs as much as in a single message. Several can multiply the cost of the messages ahead of them, and evictions
+	// that of deliveries, so these are judged when their turn comes.
 	estimate := stream.BatchEstimate{Fits: true}
-	unapplied, several := g.Stream.BatchTolerance(c.Members())
-	if !several {
+	unapplied, later := g.Stream.BatchTolerance(c.Members(), g.Replica.Proposals.Storing()+size)
+	if !later {
 		estimate = g.Stream.EstimateBatch(c.Members())
 		g.Account.Charge(estimate.Visits) // one read can commit many batches
 	}
@@ -89,11 +89,11 @@ func (in *Ingest) commit(g *groups.Group, c *command.Command, reply []byte) {
 		in.pubAckError(g, reply, tooCostly(estimate))
 		return
 	}
-	if several || g.Stream.BatchStartsEntry(estimate) {
+	if later || g.Stream.BatchStartsEntry(estimate) {
 		g.Replica.Proposals.EndEntry()
 	}
 	in.Groups.ProposeFor(g, c, reply, size)
-	if several {
+	if later {
 		g.Replica.Proposals.JudgeLater(unapplied, func(members command.Members) replica.Verdict { return in.judge(g, members) })
 	}
 	g.PaceScan(in.Groups, estimate.Scanned)

@@ -1,8 +1,9 @@
 // Package portions limits the log entries that one step applies per account.
 //
 // An asynchronous publisher fills log entries as fast as it can send, and applying megabytes of small messages takes tens of milliseconds.
-// Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between. A second
-// budget limits the messages that the entries make the server send, since one append may complete a large delivery in each of many streams.
+// Each step therefore has a budget per account; the rest is applied in later steps, with other accounts served in between. A second,
+// larger budget also holds for an account that is alone. It limits the commands, and the messages that they make the server send, since
+// one append may complete a large delivery in each of many streams.
 package portions
 
 import (
@@ -16,11 +17,15 @@ import (
 // not be larger, as an entry is applied in one piece.
 const Bytes = 8 << 10
 
-// Sends is the number of deliveries beyond which a step applies no further entry for an account: about 2 ms of work.
+// Sends is the number of deliveries beyond which a step applies no further entry for an account: about 2 ms of work. It allows for more
+// commands than one step reads from a client (wire.BatchMax), so that a flood does not pile up.
 const Sends = 1024
 
-// advisorySends is how many deliveries an advisory counts.
-const advisorySends = 3
+// An advisory counts as several deliveries, and several commands count as one.
+const (
+	advisorySends   = 3
+	commandsPerSend = 2
+)
 
 // Account is one account's use of the current step's budget. The zero value is ready to use.
 type Account struct {
@@ -45,7 +50,7 @@ type Portions struct {
 // Postpones reports whether a group's next entry must wait for a later step. An account's first entry in a step is always applied.
 func (p *Portions) Postpones(a *Account, group ident.Group, bytes int) bool {
 	if a.step != p.step {
-		*a = Account{step: p.step}
+		a.step, a.bytes = p.step, 0
 	}
 	if a.bytes > 0 && a.bytes+bytes > Bytes {
 		p.behind = append(p.behind, group)
@@ -55,7 +60,7 @@ func (p *Portions) Postpones(a *Account, group ident.Group, bytes int) bool {
 	return false
 }
 
-// Exhausted reports whether a group's next entry must wait for a later step, because its account has sent enough in this one.
+// Exhausted reports whether a group's next entry must wait for a later step, because its account has done enough in this one.
 func (p *Portions) Exhausted(a *Account, group ident.Group) bool {
 	if a.sendsStep != p.step && (p.taken || !a.queued) { // the groups that wait have the first claim
 		a.sendsStep, a.sends, a.queued = p.step, 0, false
@@ -72,10 +77,11 @@ func (p *Portions) Exhausted(a *Account, group ident.Group) bool {
 	return true
 }
 
-// Count charges the account for the effects of an entry that this server has proposed.
-func (a *Account) Count(effects []effect.Effect) {
-	for i := range effects {
-		switch effects[i].Kind {
+// Count charges the account for an applied entry. Only its proposer sends anything.
+func (a *Account) Count(applied *effect.List, proposer bool) {
+	a.sends += applied.Commands / commandsPerSend
+	for i := 0; proposer && i < len(applied.Effects); i++ {
+		switch applied.Effects[i].Kind {
 		case effect.Handoff:
 			a.sends++
 		case effect.Terminated, effect.MaxDeliveries:

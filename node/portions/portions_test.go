@@ -58,7 +58,7 @@ func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
 	advance := func(g ident.Group) {
 		for ; !p.Exhausted(&busy, g); entries++ {
 			served[g]++
-			busy.Count(slices.Repeat([]effect.Effect{{Kind: effect.Handoff}}, Sends+1))
+			busy.Count(&effect.List{Effects: slices.Repeat([]effect.Effect{{Kind: effect.Handoff}}, Sends+1)}, true)
 		}
 	}
 	advance(1)

@@ -19,6 +19,8 @@ import (
 const (
 	// BatchBytesMax is the default of Config.BatchBytes.
 	BatchBytesMax = 1 << 20
+	// BatchCommandsMax bounds the commands of an entry, which is applied in one step.
+	BatchCommandsMax = 1024
 	// ApartBytesDefault is the default of Config.ApartBytes.
 	ApartBytesDefault = 32 << 10
 	// WaitingBytesMax bounds the commands of one group that are accepted and not yet applied; see Proposals.Full.
@@ -255,7 +257,7 @@ func (p *Proposals) batchFor(bytes int) *Batch {
 	single := bytes >= cmp.Or(p.config.ApartBytes, ApartBytesDefault)
 	if b := p.open; b != nil {
 		costlyGrowth := len(b.data)+bytes+commandBytes > cap(b.data) && bytes >= mediumBytesMin && len(b.data) >= overlapBytesMin
-		if !single && !b.single && len(b.data) < p.config.batchBytes() && !costlyGrowth {
+		if !single && !b.single && len(b.data) < p.config.batchBytes() && b.Len() < BatchCommandsMax && !costlyGrowth {
 			return b
 		}
 		p.close()

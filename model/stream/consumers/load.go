@@ -55,9 +55,13 @@ func (s *Set) BulkLoad(messages uint64) int {
 	return int(min(messages, SliceLoad)) * s.acking * bulkLoad
 }
 
+// Acking returns the number of consumers that can have messages pending.
+func (s *Set) Acking() int { return s.acking }
+
 // MarkerLoad estimates the load of replacing a message by a delete marker. The message is from the time stored or earlier.
 func (s *Set) MarkerLoad(stored int64) int {
-	load := markerLoad + 2*s.visitAllLoad()
+	// Deliveries in flight can make the message pending for any consumer with acks.
+	load := markerLoad + 2*s.visitAllLoad() + s.acking*terminateLoad/4
 	for _, m := range s.byID {
 		if seq, ok := s.index.Live().Next(consumer.FirstPending(m.state)); ok && s.index.Time(seq) <= stored {
 			load += terminateLoad
