@@ -13,7 +13,7 @@ import (
 // any fault.
 func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 	requests := 0
-	for seed := range uint64(4) {
+	for seed := range uint64(10) {
 		for _, r := range handOver(t, seed, nil) {
 			requests++
 			if r.Outcome == history.Unknown || r.Code == refusedByNobody {
