@@ -32,17 +32,7 @@ func run(args []string) int {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 		return serve.Run(args)
 	}
-	root := &cobra.Command{
-		Use:           "weir",
-		Short:         "A JetStream server whose acknowledgements can be trusted",
-		Long:          "Weir is a JetStream server: NATS clients and the nats command line talk to it.\nWithout a command, weir takes the flags of serve.",
-		SilenceUsage:  true,
-		SilenceErrors: true,
-	}
-	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), versionCommand())
-	root.AddCommand(tools()...)
-	root.AddCommand(helpTopics()...)
+	root := rootCommand()
 	root.SetArgs(args)
 	err := root.Execute()
 	var code exitCode
@@ -54,6 +44,21 @@ func run(args []string) int {
 		return 1
 	}
 	return 0
+}
+
+func rootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:           "weir",
+		Short:         "A JetStream server whose acknowledgements can be trusted",
+		Long:          "Weir is a JetStream server: NATS clients and the nats command line talk to it.\nWithout a command, weir takes the flags of serve.",
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	root.CompletionOptions.HiddenDefaultCmd = true
+	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), versionCommand())
+	root.AddCommand(tools()...)
+	root.AddCommand(helpTopics()...)
+	return root
 }
 
 // serveCommand leaves flag parsing to the server, which unlike the tools accepts one or two dashes.

@@ -65,6 +65,13 @@ func Parse(args []string) (*Flags, error) {
 	return f, nil
 }
 
+// FlagSet returns the flags of the server, for those who list them.
+func FlagSet() *flag.FlagSet {
+	set := flag.NewFlagSet("weir", flag.ContinueOnError)
+	new(Flags).register(set)
+	return set
+}
+
 func (f *Flags) register(set *flag.FlagSet) {
 	for name := range strings.FieldsSeq("c config") {
 		set.StringVar(&f.File, name, "", "")

@@ -1,0 +1,82 @@
+// Package compat compares what Weir offers to other programs with what earlier releases offered.
+//
+// A release records its [Facts] in testdata/RELEASE: api.txt for the offered Go packages, which the tests of this package check, and
+// commands.txt for the command line, which those of cmd/weir check. Facts may be added, but never removed or changed.
+package compat
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Facts maps each thing that a program can name, such as a function or a flag, to what the program may assume about it.
+// In a description, the types of this module stand in ‹brackets›, by the name under which they are defined.
+type Facts map[string]string
+
+// Parse reads what [Facts.String] wrote.
+func Parse(text string) Facts {
+	facts := Facts{}
+	for line := range strings.Lines(text) {
+		name, description, _ := strings.Cut(strings.TrimRight(line, "\r\n"), "\t")
+		facts[name] = description
+	}
+	return facts
+}
+
+// String returns one line for each fact, sorted by name.
+func (f Facts) String() string {
+	var b strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		fmt.Fprintf(&b, "%s\t%s\n", name, f[name])
+	}
+	return b.String()
+}
+
+var definedType = regexp.MustCompile(`‹[^›]*›`)
+
+// Breaks describes each recorded fact that no longer holds.
+//
+// A type may be defined under another name now, provided that the same type replaces it everywhere. For a type that programs can
+// name, the fact about that name says which one this must be, so the name has to remain as an alias.
+func Breaks(recorded, current Facts) []string {
+	var declarations, uses []string
+	for _, name := range slices.Sorted(maps.Keys(recorded)) {
+		if strings.HasPrefix(recorded[name], "type ") {
+			declarations = append(declarations, name)
+		} else {
+			uses = append(uses, name)
+		}
+	}
+	var breaks []string
+	successors := map[string]string{}
+	for _, name := range slices.Concat(declarations, uses) {
+		now, exists := current[name]
+		if !exists {
+			breaks = append(breaks, name+" is gone")
+		} else if !matches(recorded[name], now, successors) {
+			breaks = append(breaks, fmt.Sprintf("%s was %s and is now %s", name, recorded[name], now))
+		}
+	}
+	return breaks
+}
+
+// matches reports whether two descriptions are equal once each type is replaced by its successor. It notes the successors of types
+// that it meets for the first time.
+func matches(was, now string, successors map[string]string) bool {
+	if definedType.ReplaceAllString(was, "‹›") != definedType.ReplaceAllString(now, "‹›") {
+		return false
+	}
+	newTypes := definedType.FindAllString(now, -1)
+	for i, old := range definedType.FindAllString(was, -1) {
+		if successors[old] == "" {
+			successors[old] = newTypes[i]
+		}
+		if successors[old] != newTypes[i] {
+			return false
+		}
+	}
+	return true
+}
