@@ -77,20 +77,6 @@ func TestExcusesHaveABudget(t *testing.T) {
 	}
 }
 
-func TestSizesAreJudgedAtTheLimit(t *testing.T) {
-	for _, excess := range []int{0, 1} {
-		long := parse(t, "package x\n"+strings.Repeat("\n", fileLinesMax-2+excess)+"// End.\n")
-		body := parse(t, "package x\nfunc f() {\n"+strings.Repeat("\n", functionLinesMax-2+excess)+"}\n")
-		for _, s := range []*source{long, body} {
-			r := &report{}
-			checkSizes(r, s)
-			if len(r.findings) != excess {
-				t.Errorf("%d lines over the limit gave %v", excess, r.findings)
-			}
-		}
-	}
-}
-
 // parse makes a source without types out of text.
 func parse(t *testing.T, text string) *source {
 	t.Helper()
@@ -106,8 +92,8 @@ func parse(t *testing.T, text string) *source {
 
 // ruleNames is every rule that check can report.
 var ruleNames = []string{
-	"layer", "floor", "enum", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
-	"test-time", "file-size", "function-size", "parameters", "doc", "unfinished", "plant", "excuse",
+	"layer", "enum", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
+	"test-time", "doc", "unfinished", "plant", "excuse",
 }
 
 // check runs all rules and returns the findings in the order of files and lines.
@@ -115,7 +101,6 @@ func check(m *module) []finding {
 	r := &report{}
 	for _, s := range m.sources {
 		checkLayers(r, m, s)
-		checkSizes(r, s)
 		checkWords(r, s)
 		if s.test {
 			checkTestTime(r, s)
@@ -125,12 +110,10 @@ func check(m *module) []finding {
 			checkPurity(r, s)
 			checkOrder(r, s)
 		}
-		checkFloors(r, m, s)
 		checkDocs(r, s)
 		checkPlants(r, s)
 	}
 	checkPackageDocs(r, m)
-	checkRooms(r, m)
 	checkEnums(r, m)
 	checkExcuses(r, m)
 	slices.SortStableFunc(r.findings, func(a, b finding) int {

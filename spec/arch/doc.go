@@ -1,6 +1,5 @@
 // Package arch is the architecture of Weir as a test: what may import what, which parts of the language and of the
-// standard library are kept out of the deterministic packages, how large files and functions may grow, and that
-// everything exported is documented.
+// standard library are kept out of the deterministic packages, and that everything exported is documented.
 //
 // It promises that each finding names file and line, the rule, and the fix. It does not judge meaning: a rule that
 // needs a reader (names, comments that say why) is not here.

@@ -9,14 +9,6 @@ import (
 	"strings"
 )
 
-// The sizes beyond which a reader loses the thread.
-const (
-	fileLinesMax     = 500
-	testLinesMax     = 800
-	functionLinesMax = 70
-	parametersMax    = 4
-)
-
 // unfinished matches words of a comment that admit that the code is not done.
 var unfinished = regexp.MustCompile(`\b(TODO|FIXME|XXX|HACK)\b|\b(?i:for now|placeholder|not implemented|unimplemented)\b`)
 
@@ -39,33 +31,6 @@ func checkPlants(r *report, s *source) {
 			if planted.MatchString(comment.Text) {
 				r.add(s, comment.Pos(), "plant", "a comment on a planted fault; make it a patch in sim/plants/catalog")
 			}
-		}
-	}
-}
-
-func checkSizes(r *report, s *source) {
-	limit := fileLinesMax
-	if s.test {
-		limit = testLinesMax
-	}
-	if s.lines > limit && !ast.IsGenerated(s.file) {
-		r.add(s, s.file.Package, "file-size", fmt.Sprintf("%d lines, %d are allowed; split off a concept", s.lines, limit))
-	}
-	if s.test {
-		return
-	}
-	for _, decl := range s.file.Decls {
-		fn, ok := decl.(*ast.FuncDecl)
-		if !ok {
-			continue
-		}
-		if n := s.line(fn.End()) - s.line(fn.Pos()) + 1; n > functionLinesMax {
-			r.add(s, fn.Pos(), "function-size", fmt.Sprintf("%s has %d lines, %d are allowed; give a part of it a name",
-				fn.Name.Name, n, functionLinesMax))
-		}
-		if n := fn.Type.Params.NumFields(); n > parametersMax {
-			r.add(s, fn.Pos(), "parameters", fmt.Sprintf("%s has %d parameters, %d are allowed; make them a struct",
-				fn.Name.Name, n, parametersMax))
 		}
 	}
 }

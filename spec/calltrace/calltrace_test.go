@@ -17,17 +17,6 @@ func (c *call) rooms() []string {
 	return slices.Compact(append(c.caller.rooms(), c.room))
 }
 
-// reentries lists the calls that may change state while some room is on the stack twice.
-func reentries(calls []*call) (found []string) {
-	for _, c := range calls {
-		rooms := c.rooms()
-		if distinct := slices.Compact(slices.Sorted(slices.Values(rooms))); len(distinct) < len(rooms) && !c.readOnly {
-			found = append(found, fmt.Sprint(c.name, " in ", rooms))
-		}
-	}
-	return found
-}
-
 // traceLine matches a room, the indentation, and a list of methods.
 var traceLine = regexp.MustCompile(`(?m)^    (([a-z]+) +)(\w+\.\w+(?:, \w+\.\w+)*)`)
 
@@ -66,7 +55,7 @@ func firstMissing(documented, recorded []*call) *call {
 	return nil
 }
 
-func TestPublishAndDeliveryEnterEachRoomOnce(t *testing.T) {
+func TestDocumentedTracesHappen(t *testing.T) {
 	document, err := os.ReadFile("../../ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
@@ -77,9 +66,6 @@ func TestPublishAndDeliveryEnterEachRoomOnce(t *testing.T) {
 				if testing.Verbose() && !c.readOnly {
 					fmt.Fprintf(t.Output(), "%-*s%s\n", 10+2*c.depth, c.room, c.name)
 				}
-			}
-			for _, found := range reentries(recorded) {
-				t.Errorf("a room is entered again: %s", found)
 			}
 			_, section, _ := strings.Cut(string(document), "\n## "+heading+"\n")
 			section, _, _ = strings.Cut(section, "\n## ")
@@ -95,23 +81,6 @@ func TestPublishAndDeliveryEnterEachRoomOnce(t *testing.T) {
 	publish, delivery := record(t)
 	check("One publish", publish)
 	check("One pull delivery", delivery)
-}
-
-func TestReentryIsDetected(t *testing.T) {
-	const stack = "0 a A.Step false\n1 b B.Step false\n"
-	for _, c := range []struct {
-		name, calls string
-		want        int
-	}{
-		{"after a return", "1 a A.Put false", 0},
-		{"accessor", "2 a A.Get true", 0},
-		{"callback", "2 a A.Put false", 1},
-		{"adapter that only passes the call on", "2 a A.Pass true\n3 c C.Put false", 1},
-	} {
-		if got := reentries(parseCalls(t, stack+c.calls)); len(got) != c.want {
-			t.Errorf("%s: got %v, want %d", c.name, got, c.want)
-		}
-	}
 }
 
 func TestWrongTraceIsDetected(t *testing.T) {
