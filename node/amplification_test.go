@@ -8,8 +8,8 @@ import (
 
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/node/backup"
 	"weir/node/event"
+	"weir/node/jetstream"
 	"weir/spec/hostile"
 )
 
@@ -179,7 +179,7 @@ func TestRestoreKeepsTheLimitOfConsumers(t *testing.T) {
 func TestOneAccountLeavesBackupsAndRestoresToOthers(t *testing.T) {
 	a := newAttack(t)
 	a.ask("STREAM.CREATE.S", `{"name":"S"}`)
-	for i := range backup.SessionsMax {
+	for i := range jetstream.BackupSessionsMax {
 		a.ask("STREAM.SNAPSHOT.S", `{"deliver_subject":"nobody"}`)
 		a.ask("STREAM.RESTORE.R"+itoa(i), `{"config":{}}`)
 	}

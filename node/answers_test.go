@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/jsapi/jsrpc"
+	"weir/model/jsapi"
 	"weir/spec/ident"
 )
 
@@ -14,7 +14,7 @@ func TestConsumerShowsAsManyReplicasAsItAsksFor(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
 	for _, replicas := range []int{0, 1, 2, 3} {
-		var info jsrpc.ConsumerCreateResponse
+		var info jsapi.ConsumerCreateResponse
 		name := fmt.Sprintf("c%d", replicas)
 		c.ask(0, "$JS.API.CONSUMER.CREATE.S."+name,
 			fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"num_replicas":%d}}`, name, replicas), &info)

@@ -12,7 +12,6 @@ import (
 	"weir/model/archive"
 	"weir/model/consumer"
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsrpc"
 	"weir/node/event"
 )
 
@@ -71,7 +70,7 @@ func TestForgedArchivesAreHarmless(t *testing.T) {
 				random.IntN(2) == 0, random.IntN(6) == 0, random.IntN(3) == 0, []int64{0, 1e9, 3600e9, math.MaxInt64}[random.IntN(4)],
 				[]string{"limits", "limits", "interest", "workqueue"}[random.IntN(4)], []string{"file", "memory"}[random.IntN(2)])
 			a.pub(user, "$JS.API.STREAM.RESTORE.S", "_INBOX.hostile.1", `{"config":`+config+`}`)
-			var begun jsrpc.RestoreResponse
+			var begun jsapi.RestoreResponse
 			for _, m := range a.messages(user) {
 				_ = json.Unmarshal(m.payload, &begun)
 			}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsrpc"
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
@@ -37,7 +36,7 @@ func (c *cluster) leaderOf(stream string) string {
 		if c.down[i] {
 			continue
 		}
-		var info jsrpc.StreamInfoResponse
+		var info jsapi.StreamInfoResponse
 		c.ask(i, "$JS.API.STREAM.INFO."+stream, "", &info)
 		if info.Cluster == nil || info.Cluster.Leader == "" || leader != "" && leader != info.Cluster.Leader {
 			c.t.Fatalf("n%d says that %+v leads, another said %q", i+1, info.Cluster, leader)
@@ -49,14 +48,14 @@ func (c *cluster) leaderOf(stream string) string {
 
 func (c *cluster) create(stream string, replicas int) {
 	c.t.Helper()
-	var created jsrpc.StreamCreateResponse
+	var created jsapi.StreamCreateResponse
 	c.ask(0, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"num_replicas":%d}`, stream, replicas), &created)
 }
 
 func TestLeadershipGoesWhereARequestThroughAnyServerSendsIt(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
-	var done jsrpc.SuccessResponse
+	var done jsapi.SuccessResponse
 	for i := range 6 {
 		to := fmt.Sprintf("n%d", i%3+1)
 		if c.leaderOf("S") == to {
@@ -79,7 +78,7 @@ func TestRequestsDuringAnElectionAreAnsweredAfterIt(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
 	lead := int(c.leaderOf("S")[1] - '1')
-	var info jsrpc.StreamInfoResponse
+	var info jsapi.StreamInfoResponse
 	through := (lead + 1) % 3
 	c.ask(through, "$JS.API.STREAM.INFO.S", "", &info) // the client is there
 	c.kill(lead)
@@ -123,10 +122,10 @@ func TestAccountUsageIsTheSameThroughEveryServer(t *testing.T) {
 			c.request(1, fmt.Sprintf("S%d", i), "hello")
 		}
 	}
-	var one jsrpc.StreamInfoResponse
+	var one jsapi.StreamInfoResponse
 	c.ask(0, "$JS.API.STREAM.INFO.S0", "", &one)
 	for i := range c.rigs {
-		var info jsrpc.AccountInfoResponse
+		var info jsapi.AccountInfoResponse
 		c.ask(i, "$JS.API.INFO", "", &info)
 		if info.Streams != 3 || info.Store != 6*one.State.Bytes || one.State.Msgs != 3 {
 			t.Errorf("through n%d: %d streams, %d bytes; one has %+v", i+1, info.Streams, info.Store, one.State)
@@ -141,7 +140,7 @@ func TestListsThroughEveryServerShowEveryStream(t *testing.T) {
 		c.request(i%3, fmt.Sprintf("S%d", i), "hello")
 	}
 	for i := range c.rigs {
-		var list jsrpc.StreamListResponse
+		var list jsapi.StreamListResponse
 		c.ask(i, "$JS.API.STREAM.LIST", "", &list)
 		if len(list.Streams) != 5 || len(list.Missing) > 0 {
 			t.Fatalf("through n%d: %d streams, missing %v", i+1, len(list.Streams), list.Missing)
@@ -159,9 +158,9 @@ func TestUpdateIsAnsweredWithWhatItChanged(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
 	for i := range 6 {
-		var done jsrpc.SuccessResponse
+		var done jsapi.SuccessResponse
 		c.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", &done)
-		var updated jsrpc.StreamUpdateResponse
+		var updated jsapi.StreamUpdateResponse
 		c.ask(i%3, "$JS.API.STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","num_replicas":3,"description":"no %d"}`, i), &updated)
 		if want := fmt.Sprintf("no %d", i); updated.Config.Description != want {
 			t.Errorf("update to %q is answered with %q", want, updated.Config.Description)
@@ -268,13 +267,13 @@ func TestAReplicaThatIsTakenOffItsServerMovesWithItsMessages(t *testing.T) {
 		c.request(0, "S", "hello")
 	}
 	from := c.leaderOf("S")
-	var done jsrpc.SuccessResponse
+	var done jsapi.SuccessResponse
 	c.ask(0, "$JS.API.STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, from), &done)
 	c.run(100)
 	if to := c.leaderOf("S"); to == from {
 		t.Errorf("%s still leads", from)
 	}
-	var info jsrpc.StreamInfoResponse
+	var info jsapi.StreamInfoResponse
 	c.ask(1, "$JS.API.STREAM.INFO.S", "", &info)
 	if info.State.Msgs != 10 || len(info.Cluster.Replicas) != 0 {
 		t.Errorf("state %+v, cluster %+v", info.State, info.Cluster)
@@ -335,10 +334,10 @@ func TestALeaderThatIsTakenOffItsServerHandsOver(t *testing.T) {
 	}
 	for range 4 {
 		from := c.leaderOf("S")
-		var done jsrpc.SuccessResponse
+		var done jsapi.SuccessResponse
 		c.ask(0, "$JS.API.STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, from), &done)
 		c.run(100)
-		var info jsrpc.StreamInfoResponse
+		var info jsapi.StreamInfoResponse
 		c.ask(1, "$JS.API.STREAM.INFO.S", "", &info)
 		if info.Cluster.Leader == from || len(info.Cluster.Replicas) != 2 || info.State.Msgs != 10 {
 			t.Fatalf("without %s: state %+v, cluster %+v", from, info.State, info.Cluster)
@@ -382,9 +381,9 @@ func TestListDoesNotWaitForAStreamThatIsDeleted(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 1)
 	c.create("T", 1)
-	var done jsrpc.SuccessResponse
+	var done jsapi.SuccessResponse
 	c.ask(0, "$JS.API.STREAM.DELETE.S", "", &done)
-	var list jsrpc.StreamListResponse
+	var list jsapi.StreamListResponse
 	c.ask(1, "$JS.API.STREAM.LIST", "", &list)
 	if len(list.Streams) != 1 || len(list.Missing) > 0 {
 		t.Errorf("%d streams, missing %v", len(list.Streams), list.Missing)

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"weir/node/backend"
 	"weir/node/event"
+	"weir/node/jetstream"
 	"weir/spec/ident"
 )
 
@@ -43,7 +43,7 @@ func TestLargeConfigurationsOfAnAccountAreBounded(t *testing.T) {
 		return accepted(id, "STREAM."+verb+"."+name, config("name", name, size))
 	}
 	stream(own, "CREATE", "S", size)
-	made, most := 0, backend.ConfigBytesMax/size-1
+	made, most := 0, jetstream.ConfigBytesMax/size-1
 	for made <= most && consumer(fmt.Sprint("C", made), size) {
 		made++
 	}

@@ -11,7 +11,7 @@ import (
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/portions"
+	"weir/node/internal/fairshare"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -243,7 +243,7 @@ func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
 		r.fill(1, `"ack_policy":"all"`)
 		before := r.machine.Applied()
 		r.runUntil(ofEach.String(), pendingAre(1))
-		if entries := r.machine.Applied() - before; entries > 5000*16/portions.Bytes {
+		if entries := r.machine.Applied() - before; entries > 5000*16/fairshare.ApplyBytes {
 			t.Errorf("%d entries", entries)
 		}
 	})

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
-	"weir/node/exports"
 	"weir/spec/ident"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"weir/model/subject"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/route"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -18,7 +18,7 @@ import (
 // gets only later messages.
 func TestNoStepHandsAMessageToVeryManySubscriptions(t *testing.T) {
 	r := newRig(t, nil)
-	const many = 2*route.FanoutMax + 5
+	const many = 2*subs.FanoutMax + 5
 	r.open(1, `"name":"many"`)
 	for i := range many {
 		r.send(1, "SUB a "+itoa(i)+"\r\n")
@@ -45,7 +45,7 @@ func TestNoStepHandsAMessageToVeryManySubscriptions(t *testing.T) {
 				order = append(order, lines[i+1])
 			}
 		}
-		if n := len(lines) / 2; n > 2*route.FanoutMax {
+		if n := len(lines) / 2; n > 2*subs.FanoutMax {
 			t.Fatalf("%d messages in one step", n)
 		}
 		r.pub(3, "c", "", "x")
@@ -112,7 +112,7 @@ func TestNoStepRoutesAllOfManyCostlyMessages(t *testing.T) {
 	for total := 0; total < subscriptions*messages; steps++ {
 		lines := strings.Split(r.read(1), "\r\n")
 		received := len(lines) / 2
-		if received > 2*route.FanoutMax+subscriptions || steps > 0 && received == 0 {
+		if received > 2*subs.FanoutMax+subscriptions || steps > 0 && received == 0 {
 			t.Fatalf("%d messages in step %d", received, steps)
 		}
 		for i := 0; i+1 < len(lines); i += 2 {
@@ -134,7 +134,7 @@ func TestNoStepRoutesAllOfManyCostlyMessages(t *testing.T) {
 
 // TestNoStepHandsAllDeliveriesToManySubscriptions pulls one batch into an inbox with very many subscriptions.
 func TestNoStepHandsAllDeliveriesToManySubscriptions(t *testing.T) {
-	for subscriptions, messages := range map[int]int{1000: 200, 2*route.FanoutMax + 5: 4} { // order-free: separate servers
+	for subscriptions, messages := range map[int]int{1000: 200, 2*subs.FanoutMax + 5: 4} { // order-free: separate servers
 		r := newPendingRig(t, "", 0)
 		r.fill(1, `"ack_policy":"explicit"`)
 		r.send(1, strings.Repeat("PUB s.0 0\r\n\r\n", messages))
@@ -146,7 +146,7 @@ func TestNoStepHandsAllDeliveriesToManySubscriptions(t *testing.T) {
 		total := 0
 		for range 100 {
 			n := strings.Count(r.read(2), "MSG s.0")
-			if total += n; n > 2*route.FanoutMax {
+			if total += n; n > 2*subs.FanoutMax {
 				t.Fatalf("%d deliveries in one step", n)
 			}
 			r.now.Mono += 1e3
@@ -199,9 +199,9 @@ func TestNoStepHandsMessagesToVeryManySubscriptionsOfAnotherAccount(t *testing.T
 		name, publisher, subscriber, to, pattern string
 		subscriptions, messages, stepMax         int
 	}{
-		{"a service", "b", "a", "orders", "orders", 2*route.FanoutMax + 5, 2, route.FanoutMax},
-		{"a burst for a service", "b", "a", "orders", "orders", 3000, 30, 2 * route.FanoutMax},
-		{"a stream", "a", "b", "push.x", "from.a.x", route.FanoutMax + 5, 2, route.FanoutMax / 2},
+		{"a service", "b", "a", "orders", "orders", 2*subs.FanoutMax + 5, 2, subs.FanoutMax},
+		{"a burst for a service", "b", "a", "orders", "orders", 3000, 30, 2 * subs.FanoutMax},
+		{"a stream", "a", "b", "push.x", "from.a.x", subs.FanoutMax + 5, 2, subs.FanoutMax / 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := sharingAccounts(t)
@@ -228,7 +228,7 @@ func TestRequestThatVeryManySubscriptionsRefuseHasNoResponders(t *testing.T) {
 	for _, args := range []string{"a", "a q"} {
 		r := newRig(t, nil)
 		r.open(1, `"headers":true,"no_responders":true,"echo":false`)
-		r.subscribeMany(1, args, route.FanoutMax+5)
+		r.subscribeMany(1, args, subs.FanoutMax+5)
 		r.send(1, "SUB in in\r\nPUB a in 0\r\n\r\nPING\r\n")
 		r.stepUntil(1, "PONG", 1)
 		if got := r.read(1); !strings.HasPrefix(got, "HMSG in in") || strings.Count(got, "NATS/1.0 503") != 1 {

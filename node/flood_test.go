@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"weir/node/event"
-	"weir/node/journal"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/transport/wire"
 )
@@ -34,7 +34,7 @@ func TestFloodOfManyStreamsKeepsAppendsSmall(t *testing.T) {
 		ops := r.ops
 		r.ops = nil
 		for i := range ops {
-			if bytes := entryBytes(&ops[i]); bytes > journal.StepBytesMax+replica.ProposedBytesMax+2*size {
+			if bytes := entryBytes(&ops[i]); bytes > multiraft.StepBytesMax+replica.ProposedBytesMax+2*size {
 				t.Fatalf("an append of %d bytes", bytes)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/ingest"
+	"weir/node/jetstream"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -45,7 +45,7 @@ var fillings = []filling{
 	{"publish at the leader", peerwire.FrameBytesMax, func(c *cluster, size int) { c.storeLarge(2, 0, size) }},
 	{"forwarded publish", peerwire.FrameBytesMax, func(c *cluster, size int) { c.storeLarge(1, 1, size) }},
 	// The size is mirrored at the bound, so that the first seed draws a message that is accepted.
-	{"replicated entry", ingest.StoredBytesMax, func(c *cluster, size int) { c.storeLarge(2, 1, 2*ingest.StoredBytesMax-size) }},
+	{"replicated entry", jetstream.StoredBytesMax, func(c *cluster, size int) { c.storeLarge(2, 1, 2*jetstream.StoredBytesMax-size) }},
 	{"API response", peerwire.FrameBytesMax, func(c *cluster, size int) {
 		leader := c.storeLarge(1, 0, size/4*3) // the response has it in base64
 		if got := c.request(1-leader, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`); len(got) < size && !strings.Contains(got, `"err_code"`) {
@@ -157,7 +157,7 @@ func (c *cluster) storeLarge(replicas, away, size int) (leader int) {
 		r.operate(id, wire.Op{Kind: wire.KindPub, Subject: []byte("S"), Reply: []byte("_INBOX.q.1"), Payload: make([]byte, size)})
 	})
 	want := `"seq":1}`
-	if len("S")+size > ingest.StoredBytesMax {
+	if len("S")+size > jetstream.StoredBytesMax {
 		want = `"err_code":10054`
 	}
 	if !strings.Contains(got, want) {

@@ -8,7 +8,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/engine"
-	"weir/node/journal"
+	"weir/node/multiraft"
 	"weir/node/storage"
 )
 
@@ -40,7 +40,7 @@ func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
 		t.Errorf("the server whose disk is full says %s", got)
 	}
 	own := r.replica(meta.FirstGroup)
-	if kept := (own.LastIndex() - own.Applied().Index) * size; kept > journal.StalledBytesMax+2*journal.StalledBytesMax/8 || kept < journal.StalledBytesMax/2 {
+	if kept := (own.LastIndex() - own.Applied().Index) * size; kept > multiraft.StalledBytesMax+2*multiraft.StalledBytesMax/8 || kept < multiraft.StalledBytesMax/2 {
 		t.Errorf("it keeps %d bytes in memory", kept)
 	}
 	r.disk.SetCapacity(0)

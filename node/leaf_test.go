@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/exports"
 	"weir/transport/wire"
 )
 

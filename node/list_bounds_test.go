@@ -6,9 +6,8 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jssize"
-	"weir/node/delivery"
 	"weir/node/event"
+	"weir/node/jetstream"
 )
 
 // TestListsOfConfigurationsAreBounded sends each list at its bound, and with one element more.
@@ -56,7 +55,7 @@ func TestRequestWithTooManyValuesIsNotDecoded(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB in 1\r\n")
-	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jssize.ValuesMax)+`{}]}`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","sources":[`+strings.Repeat("{},", jsapi.RequestValuesMax)+`{}]}`)
 	if got, _ := r.awaitAnswer(); !strings.Contains(got, "strings and objects") {
 		t.Errorf("got %.200q", got)
 	}
@@ -76,8 +75,8 @@ func TestRequestsAroundTheirBoundInBytes(t *testing.T) {
 		{"CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`, "404"},
 		{"DIRECT.GET.S", `{"seq":1}`, "404"},
 	} {
-		for more, want := range []string{c.want, "a request can have at most " + itoa(jssize.BytesMax) + " bytes"} {
-			r.pub(1, "$JS.API."+c.to, "in", c.body+strings.Repeat(" ", jssize.BytesMax-len(c.body)+more))
+		for more, want := range []string{c.want, "a request can have at most " + itoa(jsapi.RequestBytesMax) + " bytes"} {
+			r.pub(1, "$JS.API."+c.to, "in", c.body+strings.Repeat(" ", jsapi.RequestBytesMax-len(c.body)+more))
 			got, _ := r.awaitAnswer()
 			if got == "PING\r\n" {
 				got, _ = r.awaitAnswer()
@@ -93,7 +92,7 @@ func TestRestoreMayListAnyNumberOfDeletedMessages(t *testing.T) {
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB in 1\r\n")
-	deleted := strings.Repeat("1234567,", jssize.BytesMax/8)
+	deleted := strings.Repeat("1234567,", jsapi.RequestBytesMax/8)
 	r.pub(1, "$JS.API.STREAM.RESTORE.S", "in", `{"config":{"name":"S"},"state":{"deleted":[`+deleted+`1]}}`)
 	if got, _ := r.awaitAnswer(); !strings.Contains(got, `"deliver_subject":"$`) {
 		t.Errorf("got %.200q", got)
@@ -146,9 +145,9 @@ func TestWaitingPullsAroundTheirDefaultBound(t *testing.T) {
 	r.pub(1, "$JS.API.STREAM.CREATE.S", "", `{"name":"S"}`)
 	r.pub(1, "$JS.API.CONSUMER.CREATE.S.c", "", `{"stream_name":"S","config":{}}`)
 	r.send(1, "SUB in.* 1\r\n")
-	for n := 1; n <= delivery.WaitingDefaultMax+1; n++ {
+	for n := 1; n <= jetstream.WaitingDefaultMax+1; n++ {
 		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.c", "in."+itoa(n), "1")
-		if got := r.read(1); strings.Contains(got, "409 Exceeded MaxWaiting") != (n > delivery.WaitingDefaultMax) {
+		if got := r.read(1); strings.Contains(got, "409 Exceeded MaxWaiting") != (n > jetstream.WaitingDefaultMax) {
 			t.Fatalf("request %d: %q", n, got)
 		}
 	}

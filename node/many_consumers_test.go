@@ -11,7 +11,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
-	"weir/node/portions"
+	"weir/node/internal/fairshare"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -253,7 +253,7 @@ func TestDeliveriesOfManyStreamsAreSpreadOverSteps(t *testing.T) {
 	for range streams {
 		r.step(inputs)
 		sent := strings.Count(r.read(1), "MSG T")
-		if inputs, total = nil, total+sent; sent > portions.Sends+messages {
+		if inputs, total = nil, total+sent; sent > fairshare.ApplySends+messages {
 			t.Fatalf("a step delivers %d messages", sent)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsrpc"
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
@@ -34,9 +33,9 @@ func (r *rig) asker(id ident.Conn) func(subject, body string) string {
 	}
 }
 
-func infoOf(t *testing.T, answer string) *jsrpc.StreamInfoResponse {
+func infoOf(t *testing.T, answer string) *jsapi.StreamInfoResponse {
 	t.Helper()
-	info := new(jsrpc.StreamInfoResponse)
+	info := new(jsapi.StreamInfoResponse)
 	at := strings.Index(answer, "{")
 	if at < 0 || json.Unmarshal([]byte(answer[at:]), info) != nil || info.Error != nil {
 		t.Fatalf("info: %s", answer)
@@ -155,7 +154,7 @@ func TestIdleMirrorsCostNoFrames(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("O", 3)
 	for i := range 4 {
-		var created jsrpc.StreamCreateResponse
+		var created jsapi.StreamCreateResponse
 		name := fmt.Sprintf("M%d", i)
 		c.ask(0, "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"mirror":{"name":"O"},"num_replicas":%d}`, name, 1+2*(i%2)), &created)
 	}
@@ -172,7 +171,7 @@ func TestIdleMirrorsCostNoFrames(t *testing.T) {
 		}
 	}
 	held()
-	var created jsrpc.StreamCreateResponse
+	var created jsapi.StreamCreateResponse
 	c.ask(0, "$JS.API.STREAM.CREATE.F", `{"name":"F","mirror":{"name":"O","filter_subject":"none"}}`, &created)
 	if alternates := infoOf(t, c.request(0, "$JS.API.STREAM.INFO.O", "")).Alternates; len(alternates) != 6 ||
 		alternates[0] != (jsapi.StreamAlternate{Name: "O", Cluster: "C"}) || alternates[4].Name != "M3" {
@@ -215,7 +214,7 @@ func TestIdleMirrorsCostNoFrames(t *testing.T) {
 func TestMirrorFollowsThroughLossOfEitherLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("O", 3)
-	var created jsrpc.StreamCreateResponse
+	var created jsapi.StreamCreateResponse
 	c.ask(0, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"},"num_replicas":3,"allow_direct":true}`, &created)
 	sent := 0
 	for i := range c.rigs {

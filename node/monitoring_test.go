@@ -11,7 +11,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
-	"weir/node/view"
+	"weir/node/monitor/collector"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -34,7 +34,7 @@ func TestSubscriptionsOfClosedConnectionsAreBounded(t *testing.T) {
 	r := newRig(t, nil)
 	const step, steps = 200, 50
 	const each = step * steps
-	const conns = view.ClosedSubsMax/each + 2
+	const conns = collector.ClosedSubsMax/each + 2
 	for id := ident.Conn(1); id <= conns; id++ {
 		r.open(id, `"name":"n"`)
 		for i := range steps {

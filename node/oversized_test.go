@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/jsapi/jssize"
+	"weir/model/jsapi"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/quota"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -16,14 +16,14 @@ import (
 // TestOversizedRequestsAreRefused sends requests that max_payload allows and that are too large for a configuration, or for the log
 // of a stream or of the catalog. Each gets an error of its own, and nothing is changed.
 func TestOversizedRequestsAreRefused(t *testing.T) {
-	r := newRig(t, func(config *engine.Config) { config.Limits.PayloadBytes = 2 * quota.ProposalBytesMax })
+	r := newRig(t, func(config *engine.Config) { config.Limits.PayloadBytes = 2 * multiraft.ProposalBytesMax })
 	r.open(1, `"headers":true`)
-	r.parsers[1] = wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 2 * quota.ProposalBytesMax})
+	r.parsers[1] = wire.NewParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 2 * multiraft.ProposalBytesMax})
 	r.send(1, "SUB in.> 1\r\n")
 	r.pub(1, "$JS.API.STREAM.CREATE.S", "in.x", `{"name":"S","subjects":["s.>"]}`)
 	r.pub(1, "$JS.API.CONSUMER.CREATE.S.C", "in.x", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
 	r.read(1)
-	long, huge := strings.Repeat("x", jssize.BytesMax-100), strings.Repeat("x", quota.ProposalBytesMax)
+	long, huge := strings.Repeat("x", jsapi.RequestBytesMax-100), strings.Repeat("x", multiraft.ProposalBytesMax)
 	for _, c := range []struct{ what, to, body, code string }{
 		{"a new stream", "STREAM.CREATE.T", `{"name":"T","subjects":["t.` + long + `"]}`, `"err_code":10052`},
 		{"a changed stream", "STREAM.UPDATE.S", `{"name":"S","subjects":["s.>","t.` + long + `"]}`, `"err_code":10052`},

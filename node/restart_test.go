@@ -10,7 +10,7 @@ import (
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/groups"
+	"weir/node/multiraft"
 )
 
 func TestConsumersInMemoryEndWithTheProcess(t *testing.T) {
@@ -122,7 +122,7 @@ func TestShutdownSavesWhatIsSlowToReplay(t *testing.T) {
 		r.pub(1, "$JS.API.STREAM.CREATE."+name, "in.x", `{"name":"`+name+`","subjects":["`+name+`"]}`)
 	}
 	r.pub(1, "SMALL", "", "1")
-	r.pub(1, "LARGE", "", strings.Repeat("x", groups.ReplayBytesMin))
+	r.pub(1, "LARGE", "", strings.Repeat("x", multiraft.ReplayBytesMin))
 	r.node.Step(event.Input{Kind: event.Shutdown})
 	saves := 0
 	for _, op := range r.ops {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/jsapi/jsrpc"
+	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
@@ -15,7 +15,7 @@ import (
 // waits for that server, up to a timeout, and messages that it still relays for a removed subject are not stored.
 func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 	c := newCluster(t, 3)
-	var created jsrpc.StreamCreateResponse
+	var created jsapi.StreamCreateResponse
 	c.ask(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["one"]}`, &created)
 	behind := 0
 	for c.rigs[behind].replica(meta.Group).Serving() || created.Cluster.Leader == c.rigs[behind].config.ServerName {
@@ -60,7 +60,7 @@ func TestUpdateOfSubjectsIsAnsweredOnceAllRouteByIt(t *testing.T) {
 // The next leader knows the new configuration but has not applied it yet.
 func TestMessageWaitsForALeaderWhileItsSubjectIsGivenUp(t *testing.T) {
 	c := newCluster(t, 3)
-	var created jsrpc.StreamCreateResponse
+	var created jsapi.StreamCreateResponse
 	name, leader := "", -1
 	for n := 0; leader < 0 || c.rigs[leader].replica(meta.Group).Serving(); n++ {
 		name = fmt.Sprint("S", n)

@@ -6,9 +6,9 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/exports"
 )
 
 func TestAccountsAndWhatTheyShareCanChange(t *testing.T) {

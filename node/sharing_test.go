@@ -6,8 +6,8 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
-	"weir/node/exports"
 )
 
 // sharingAccounts are A, which has streams, and B, which uses them under names of its own.

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/audit"
+	"weir/cmd/internal/livecheck"
 )
 
 const checkHelp = `Checks a running NATS server or cluster, of any make, for lost messages, stale reads, lost updates, duplicates and lost jobs.
@@ -36,13 +36,13 @@ const checkExamples = `  weir check --server localhost:4222
 
 // checkFlags are the flags of weir check.
 type checkFlags struct {
-	audit.Options
+	livecheck.Options
 	creds, ca, cert, key string
 	proxy, page          string
 }
 
 func checkCommand() *cobra.Command {
-	o := &checkFlags{Options: audit.Options{Out: os.Stderr}}
+	o := &checkFlags{Options: livecheck.Options{Out: os.Stderr}}
 	c := &cobra.Command{
 		Use:     "check --server URL",
 		Short:   "Check a live NATS server or cluster for lost messages and stale reads",
@@ -71,7 +71,7 @@ func checkCommand() *cobra.Command {
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the pictures, written if there are violations")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
-	f.StringSliceVar(&o.Load.Workloads, "workloads", audit.Workloads, "what the clients use")
+	f.StringSliceVar(&o.Load.Workloads, "workloads", livecheck.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
 	f.IntVar(&o.Load.Keys, "keys", 3, "subjects of each workload")
 	f.IntVar(&o.Load.Rate, "rate", 500, "requests per second of all clients together, at most")
@@ -92,21 +92,21 @@ func checkCommand() *cobra.Command {
 }
 
 func (o *checkFlags) validate() error {
-	unknown := func(w string) bool { return !slices.Contains(audit.Workloads, w) }
+	unknown := func(w string) bool { return !slices.Contains(livecheck.Workloads, w) }
 	switch {
 	case len(o.Servers) == 0:
 		return errors.New("--server is missing: say which server to check, such as nats://localhost:4222")
 	case o.Load.Clients < 1 || o.Load.Keys < 1 || o.Load.Rate < 1:
 		return errors.New("--clients, --keys and --rate must be at least 1")
 	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
-		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(audit.Workloads, ", "))
+		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(livecheck.Workloads, ", "))
 	case o.Faults.HealCommand != "" && o.Faults.Command == "":
 		return errors.New("--heal needs --fault")
 	}
 	return nil
 }
 
-func (o *checkFlags) run() (*audit.Report, error) {
+func (o *checkFlags) run() (*livecheck.Report, error) {
 	if err := errors.Join(o.validate(), o.loadTLS()); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (o *checkFlags) run() (*audit.Report, error) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // The first signal heals and judges; a second one ends the process.
 	if o.proxy == "" {
-		return audit.Run(ctx, o.Options)
+		return livecheck.Run(ctx, o.Options)
 	}
 	listener, err := net.Listen("tcp", o.proxy)
 	if err != nil {
@@ -127,7 +127,7 @@ func (o *checkFlags) run() (*audit.Report, error) {
 	if o.cert != "" && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return nil, errors.Join(errors.New("--proxy lends --tlscert to all its clients, so it must listen on a loopback address"), listener.Close())
 	}
-	return audit.Record(ctx, o.Options, listener)
+	return livecheck.Record(ctx, o.Options, listener)
 }
 
 func (o *checkFlags) loadTLS() error {
@@ -155,7 +155,7 @@ func (o *checkFlags) loadTLS() error {
 }
 
 // concludeCheck prints the report, draws its violations in the named page, and returns the exit code.
-func concludeCheck(report *audit.Report, page string) error {
+func concludeCheck(report *livecheck.Report, page string) error {
 	fmt.Print(report)
 	if len(report.Violations) == 0 {
 		if report.Incomplete {

@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/local"
+	"weir/cmd/internal/cluster"
 )
 
 // clusterCommand runs several servers for a person to play with.
 func clusterCommand() *cobra.Command {
-	o := local.Options{Out: os.Stdout}
+	o := cluster.Options{Out: os.Stdout}
 	c := &cobra.Command{
 		Use:   "cluster [-- flags of each server]",
 		Short: "Run a local cluster for development",
@@ -30,7 +30,7 @@ func clusterCommand() *cobra.Command {
 				return errors.New("--dir is empty")
 			}
 			o.Command, o.Args = []string{self, "serve"}, args
-			return local.Run(o)
+			return cluster.Run(o)
 		},
 	}
 	f := c.Flags()

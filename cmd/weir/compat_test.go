@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"weir/cmd/internal/serveflags"
+	"weir/cmd/internal/serve"
 	"weir/spec/compat"
 )
 
@@ -22,7 +22,7 @@ const releasesDir = "../../spec/compat/testdata"
 func commandLine(root *cobra.Command) compat.Facts {
 	facts := compat.Facts{}
 	describeCommand(facts, root.Name(), root)
-	serveflags.FlagSet().VisitAll(func(f *flag.Flag) {
+	serve.FlagSet().VisitAll(func(f *flag.Flag) {
 		kind := "value"
 		if b, ok := f.Value.(interface{ IsBoolFlag() bool }); ok && b.IsBoolFlag() {
 			kind = "bool"

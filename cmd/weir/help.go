@@ -3,13 +3,13 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/manual"
+	"weir/docs"
 )
 
 // helpTopics returns the pages of the manual in the form that cobra lists as additional help topics: commands that can not be run.
 func helpTopics() []*cobra.Command {
 	var topics []*cobra.Command
-	for _, page := range manual.Pages() {
+	for _, page := range docs.Pages() {
 		topics = append(topics, &cobra.Command{Use: page.Topic, Short: page.Title, Long: page.Text})
 	}
 	return topics

@@ -9,12 +9,12 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/imports"
+	"weir/cmd/internal/migrate"
 )
 
 // importCommand copies the streams of a running server into this one.
 func importCommand() *cobra.Command {
-	o := imports.Options{Out: os.Stdout}
+	o := migrate.Options{Out: os.Stdout}
 	from, to, fromCreds, toCreds := "", "", "", ""
 	c := &cobra.Command{
 		Use:   "import --from URL",
@@ -36,7 +36,7 @@ func importCommand() *cobra.Command {
 				return err
 			}
 			defer o.To.Close()
-			return imports.Run(ctx, &o)
+			return migrate.Run(ctx, &o)
 		},
 	}
 	flags := c.Flags()

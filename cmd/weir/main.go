@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
-	"weir/cmd/internal/serveflags"
 )
 
 // rootContext is the base context of all commands. Signals cancel it for commands that ask for that.
@@ -74,7 +73,7 @@ func serveCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Print(serveflags.Usage) })
+	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Print(serve.Usage) })
 	return c
 }
 

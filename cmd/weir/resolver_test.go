@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/accountfiles"
+	"weir/cmd/internal/serve/resolver"
 )
 
 // TestPushedAccountsReachAllServers pushes an account to a cluster, and another one while a server of it is away.
@@ -161,7 +161,7 @@ func TestCacheAsksTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		if kind == "full" {
-			if err := accountfiles.Store(filepath.Join(dir, "jwt"), account.public, operator.signs(t, jwt.NewAccountClaims(account.public))); err != nil {
+			if err := resolver.Store(filepath.Join(dir, "jwt"), account.public, operator.signs(t, jwt.NewAccountClaims(account.public))); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -27,7 +27,7 @@ import (
 // Each line is "[until] COMMAND ARGUMENTS [-> ANSWER]"; see scriptCommands. With "until" the command is polled, for state that
 // spreads between servers. A script sees the examples of the manual and the files of its own txtar archive.
 
-const examplesDir = "../internal/manual/examples"
+const examplesDir = "../../docs/examples"
 
 func TestScripts(t *testing.T) {
 	t.Setenv("SERVER_NAME", "nats-0") // for the Helm chart's configuration

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/campaign"
-	"weir/cmd/internal/machine"
-	"weir/cmd/weir/simdriver"
+	"weir/cmd/internal/simulate"
+	"weir/cmd/internal/simulate/campaign"
+	"weir/cmd/internal/sysinfo"
 )
 
 // Runs keep little and produce much garbage, so the heap may grow far between collections. The ballast counts as live but is never
@@ -26,12 +26,12 @@ func tuneForSimulation() []byte {
 	debug.SetGCPercent(simGCPercent)
 	runtime.MemProfileRate = 0 // the profile is unused, and its stack table would grow with the seeds
 	ballast := make([]byte, simBallastBytes)
-	machine.UseHugePages(simHugePageBytes)
+	sysinfo.UseHugePages(simHugePageBytes)
 	return ballast
 }
 
 func simCommand() *cobra.Command {
-	o := &simdriver.Options{}
+	o := &simulate.Options{}
 	var swarm string
 	c := &cobra.Command{
 		Use:   "sim",
@@ -53,7 +53,7 @@ func simCommand() *cobra.Command {
 			if o.Campaign != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = 0
 			}
-			if code := simdriver.Main(*o, os.Stdout); code != 0 {
+			if code := simulate.Main(*o, os.Stdout); code != 0 {
 				return exitCode(code)
 			}
 			return nil
@@ -83,7 +83,7 @@ func simCommand() *cobra.Command {
 }
 
 // addSearchFlags adds the flags of campaigns, exhaustive search and shrinking, and the hidden command that campaigns start.
-func addSearchFlags(c *cobra.Command, o *simdriver.Options) {
+func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags := c.Flags()
 	flags.StringVar(&o.Campaign, "campaign", "", "run or resume a coverage-guided campaign in this `directory`, which gets a report.html")
 	flags.DurationVar(&o.Duration, "duration", 0, "with --campaign: stop after this time (default: at Ctrl-C, or after --seeds runs)")
@@ -92,7 +92,7 @@ func addSearchFlags(c *cobra.Command, o *simdriver.Options) {
 	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the plan that catches it; with --plant known, print the sizes for all")
 	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink")
 	c.AddCommand(&cobra.Command{
-		Use:    simdriver.WorkerCommand,
+		Use:    simulate.WorkerCommand,
 		Short:  "Run the plans of a campaign from the standard input",
 		Hidden: true,
 		RunE: func(*cobra.Command, []string) error {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/nemesis"
-	"weir/cmd/internal/siege"
+	"weir/cmd/internal/testbed/nemesis"
+	"weir/cmd/internal/testbed/noisy"
 	"weir/cmd/internal/torture"
 )
 
@@ -102,14 +102,14 @@ func attackCommand() *cobra.Command {
 		Short:  "Be hostile clients of servers until the standard input ends",
 		Hidden: true,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return siege.Run(rootContext, args, os.Stdin, os.Stdout)
+			return noisy.Run(rootContext, args, os.Stdin, os.Stdout)
 		},
 	}
 }
 
 // withHostileClients runs servers under hostile clients, and prints what the clients of another account noticed.
 func withHostileClients(ctx context.Context, o torture.Options) error {
-	report, err := siege.Compare(ctx, siege.Options{Cluster: o.Cluster, Duration: o.Duration, Seed: o.Nemesis.Seed, Out: o.Out, Attack: o.Nemesis.Attack})
+	report, err := noisy.Compare(ctx, noisy.Options{Cluster: o.Cluster, Duration: o.Duration, Seed: o.Nemesis.Seed, Out: o.Out, Attack: o.Nemesis.Attack})
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/torture"
-	"weir/cmd/internal/trial"
 )
 
 const programHelp = `With a PROGRAM, that is the only client. It finds the servers in NATS_URL, and faults aim at the streams that it creates. After
@@ -33,7 +32,7 @@ func programArgs(c *cobra.Command, args []string) error {
 
 // withProgram runs a program of the user against a cluster under faults.
 func withProgram(ctx context.Context, o torture.Options, program []string) error {
-	code, err := trial.Run(ctx, trial.Options{Program: program, Cluster: o.Cluster, Nemesis: o.Nemesis, Duration: o.Duration, Out: os.Stderr})
+	code, err := torture.RunProgram(ctx, torture.ProgramOptions{Program: program, Cluster: o.Cluster, Nemesis: o.Nemesis, Duration: o.Duration, Out: os.Stderr})
 	if err == nil && code != 0 {
 		return exitCode(code)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"weir/model/effect"
-	"weir/model/jsapi/jsack"
+	"weir/model/jsapi"
 )
 
 // sampleState is a consumer with pending messages in every phase.
@@ -101,14 +101,14 @@ func TestDigestCoversEveryPart(t *testing.T) {
 
 func TestAckReplySizeIsThatOfTheReply(t *testing.T) {
 	s := New(Params{ID: 1, Name: "consumer", Config: explicit(), Options: Options{Stream: "stream"}}, denseLog{n: 5}, 1)
-	for _, r := range []jsack.Reply{
+	for _, r := range []jsapi.AckReply{
 		{Delivered: 1, StreamSeq: 9, ConsumerSeq: 10, TimeNanos: 0, Pending: 0},
 		{Delivered: 99, StreamSeq: 1 << 63, ConsumerSeq: 100, TimeNanos: 1_700_000_000_123_456_789, Pending: 12345},
 		{Delivered: 1, StreamSeq: 1, ConsumerSeq: 1, TimeNanos: -5, Pending: 1},
 	} {
 		full := r
 		full.Stream, full.Consumer = "stream", "consumer"
-		if got, want := s.replySize(&r), len(jsack.AppendReply(nil, &full)); got != want {
+		if got, want := s.replySize(&r), len(jsapi.AppendAckReply(nil, &full)); got != want {
 			t.Errorf("%+v: size %d, want %d", r, got, want)
 		}
 	}

@@ -4,7 +4,7 @@
 // It is deterministic. It never skips an undelivered message, whatever is deleted, purged or rolled up; it never exceeds max_deliver; and
 // it never redelivers an acknowledged message. Operations cost O(log pending) unless documented otherwise.
 //
-// Pull requests, subscriptions, heartbeats and flow control are soft state of the leader (node/delivery). Time comes only from the log, and
+// Pull requests, subscriptions, heartbeats and flow control are soft state of the leader (node/jetstream/internal/delivery). Time comes only from the log, and
 // configurations must already be normalized.
 package consumer
 

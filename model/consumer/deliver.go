@@ -3,7 +3,6 @@ package consumer
 import (
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsack"
 	"weir/spec/assert"
 )
 
@@ -154,7 +153,7 @@ func (s *State) emitHandoff(d *delivery, h handoff) bool {
 	meta, exists := s.log.Meta(h.seq)
 	assert.True(exists, "a message that is handed out exists", h.seq)
 	if d.req.MaxBytes > 0 {
-		reply := jsack.Reply{Delivered: h.deliveries, StreamSeq: h.seq, ConsumerSeq: s.delivered.Consumer + 1,
+		reply := jsapi.AckReply{Delivered: h.deliveries, StreamSeq: h.seq, ConsumerSeq: s.delivered.Consumer + 1,
 			TimeNanos: meta.Time, Pending: h.pending}
 		size := uint64(len(meta.Subject) + meta.Size + s.replySize(&reply))
 		if size > d.req.MaxBytes-d.bytes {
@@ -173,8 +172,8 @@ func (s *State) emitHandoff(d *delivery, h handoff) bool {
 // ackReplyFixed is the length of the parts of an ack reply that do not vary: "$JS.ACK." and six dots.
 const ackReplyFixed = len("$JS.ACK.") + 6
 
-// replySize is the length of the ack reply subject of a delivery, in the form that jsack.AppendReply writes.
-func (s *State) replySize(r *jsack.Reply) int {
+// replySize is the length of the ack reply subject of a delivery, in the form that jsapi.AppendAckReply writes.
+func (s *State) replySize(r *jsapi.AckReply) int {
 	size := ackReplyFixed + len(s.options.Stream) + len(s.name)
 	size += digits(r.Delivered) + digits(r.StreamSeq) + digits(r.ConsumerSeq) + digits(r.Pending)
 	if r.TimeNanos < 0 {

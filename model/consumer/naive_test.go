@@ -6,7 +6,6 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsack"
 )
 
 // naiveEntry is a pending message of the naive twin.
@@ -119,7 +118,7 @@ func (n *naive) hand(seq, deliveries, left uint64, req Request) (uint64, bool) {
 	if deliveries == 1 && !slices.ContainsFunc(n.pending, func(e naiveEntry) bool { return e.seq == seq }) {
 		pending--
 	}
-	reply := jsack.AppendReply(nil, &jsack.Reply{Stream: "S", Consumer: "C", Delivered: deliveries, StreamSeq: seq,
+	reply := jsapi.AppendAckReply(nil, &jsapi.AckReply{Stream: "S", Consumer: "C", Delivered: deliveries, StreamSeq: seq,
 		ConsumerSeq: n.delivered.Consumer + 1, TimeNanos: m.time, Pending: pending})
 	size := uint64(len(reply) + len(m.subject) + m.size)
 	if req.MaxBytes > 0 && size > left {

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
-
-	"weir/model/jsapi/jsack"
 )
 
 func TestEveryErrorCodeHasOneDescription(t *testing.T) {
@@ -66,10 +64,10 @@ func TestPubAckJSON(t *testing.T) {
 
 func TestHotEncodersDoNotAllocate(t *testing.T) {
 	dst := make([]byte, 0, 256)
-	reply := jsack.Reply{Stream: "S", Consumer: "C", Delivered: 1, StreamSeq: 2, ConsumerSeq: 3, TimeNanos: 4, Pending: 5}
+	reply := AckReply{Stream: "S", Consumer: "C", Delivered: 1, StreamSeq: 2, ConsumerSeq: 3, TimeNanos: 4, Pending: 5}
 	got := testing.AllocsPerRun(100, func() {
 		dst = AppendPubAck(dst[:0], PubAck{Stream: "ORDERS", Seq: 1 << 60})
-		dst = jsack.AppendReply(dst[:0], &reply)
+		dst = AppendAckReply(dst[:0], &reply)
 	})
 	if got != 0 {
 		t.Fatalf("%v allocations", got)

@@ -2,8 +2,6 @@ package jsapi
 
 import (
 	"strings"
-
-	"weir/model/jsapi/jssize"
 )
 
 // Bounds on the lists in configurations. nats-server has none. Long lists are checked and indexed in slices, but a configuration is
@@ -54,9 +52,9 @@ func (c *ConsumerConfig) checkListBounds(*StreamConfig, *Limits) *Error {
 // longer than it was in its request.
 func (c *StreamConfig) checkRestorable(*Limits, bool) *Error {
 	const stateBytes, stateValues = 4 << 10, 256 // room for the rest of a restore request
-	if text := c.AppendJSON(nil); len(text) > jssize.BytesMax-stateBytes || jssize.Values(text) > jssize.ValuesMax-stateValues {
+	if text := c.AppendJSON(nil); len(text) > RequestBytesMax-stateBytes || CountValues(text) > RequestValuesMax-stateValues {
 		return invalidStream("with its defaults, a configuration can have at most %d bytes and %d values in JSON",
-			jssize.BytesMax-stateBytes, jssize.ValuesMax-stateValues)
+			RequestBytesMax-stateBytes, RequestValuesMax-stateValues)
 	}
 	return nil
 }

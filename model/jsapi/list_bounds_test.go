@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"weir/model/jsapi/jssize"
 )
 
 func TestAcceptedConfigurationFitsIntoARequest(t *testing.T) {
@@ -14,7 +12,7 @@ func TestAcceptedConfigurationFitsIntoARequest(t *testing.T) {
 	for i := range SubjectsMax {
 		largest.Subjects = append(largest.Subjects, fmt.Sprintf("%062d.>", i))
 	}
-	escaped := StreamConfig{Metadata: map[string]string{"k": strings.Repeat("\x01", jssize.BytesMax/6)}}
+	escaped := StreamConfig{Metadata: map[string]string{"k": strings.Repeat("\x01", RequestBytesMax/6)}}
 	var defaulted StreamConfig // each transform gets an empty destination
 	for i := range 4 {
 		source := &StreamSource{Name: fmt.Sprint("O", i)}

@@ -4,8 +4,8 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
-	"weir/model/stream/dedup"
+	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/dedup"
 )
 
 // A stream that is restored from an archive receives its messages as Copy commands, and then its consumers as RestoreConsumer

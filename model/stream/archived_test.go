@@ -12,7 +12,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
+	"weir/model/stream/internal/admit"
 	"weir/sim/plants"
 )
 

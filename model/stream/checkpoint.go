@@ -8,11 +8,11 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
-	"weir/model/stream/consumers"
-	"weir/model/stream/dedup"
-	"weir/model/stream/index"
-	"weir/model/stream/origin"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/dedup"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/section"
+	"weir/model/stream/internal/source"
 	"weir/spec/assert"
 )
 
@@ -95,7 +95,7 @@ type loader struct {
 	digest    uint64 // according to the head
 	index     *index.Loader
 	window    dedup.Loader
-	consumers consumers.Loader
+	consumers consumerset.Loader
 }
 
 // RestoreSection decodes a section into a machine that has applied nothing. Sections may arrive in any order, and Restored must follow
@@ -104,7 +104,7 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	assert.True(m.applied == 0 || m.loader != nil, "sections are restored into a new machine", m.applied)
 	if m.loader == nil {
 		m.loader = &loader{index: index.NewLoader(m.index)}
-		m.sources = origin.NewSources(m.dirty) // New added those of a configuration that may be newer than the checkpoint
+		m.sources = source.NewSources(m.dirty) // New added those of a configuration that may be newer than the checkpoint
 	}
 	r := fields.NewReader(data)
 	version := r.Byte()
@@ -154,7 +154,7 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 	l.window.ReadHead(r)
 	l.consumers.ReadHead(r)
 	if version >= section.VersionMirror {
-		m.mirror = origin.ReadPosition(r)
+		m.mirror = source.ReadPosition(r)
 	}
 	if version >= section.VersionSweeps {
 		m.interest.ReadHead(r)

@@ -8,7 +8,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/section"
 )
 
 // TestDataOfAnEarlierReleaseIsUnderstood reads logs and checkpoints that together have every kind of section. Loading a checkpoint and

@@ -8,7 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/section"
 	"weir/model/subject"
 )
 

@@ -8,7 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/counter"
+	"weir/model/stream/internal/counter"
 )
 
 // TestTotalsAreBounded adds oversized increments, and grows a total to its bound.

@@ -3,7 +3,7 @@ package stream
 import (
 	"weir/model/command"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
+	"weir/model/stream/internal/admit"
 )
 
 // FailedMessage is a message that waits for its dead letter. The leader reads it and proposes a DeadLetter command.

@@ -10,10 +10,10 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/seqset"
-	"weir/model/stream/consumers"
-	"weir/model/stream/counter"
-	"weir/model/stream/index"
-	"weir/model/stream/retention"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/counter"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/retention"
 	"weir/model/subject"
 )
 
@@ -70,7 +70,7 @@ func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 }
 
 // EntryWork is the sum of EstimateWork at which an entry should end.
-const EntryWork = consumers.SliceLoad
+const EntryWork = consumerset.SliceLoad
 
 // Proposal describes a command that is about to be proposed.
 type Proposal struct {

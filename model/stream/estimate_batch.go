@@ -6,7 +6,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/seqset"
-	"weir/model/stream/index"
+	"weir/model/stream/internal/index"
 	"weir/model/stream/query"
 	"weir/model/subject"
 )

@@ -7,7 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
-	"weir/model/stream/admit"
+	"weir/model/stream/internal/admit"
 )
 
 // TestAddedFieldsFitTheBlock publishes headers of every size near the largest, to which the stream adds fields.

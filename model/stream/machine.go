@@ -29,16 +29,16 @@ import (
 	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
-	"weir/model/stream/consumers"
-	"weir/model/stream/dedup"
-	"weir/model/stream/digest"
-	"weir/model/stream/fastbatch"
-	"weir/model/stream/index"
-	"weir/model/stream/origin"
+	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/dedup"
+	"weir/model/stream/internal/digest"
+	"weir/model/stream/internal/fastbatch"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/retention"
+	"weir/model/stream/internal/section"
+	"weir/model/stream/internal/source"
 	"weir/model/stream/query"
-	"weir/model/stream/retention"
-	"weir/model/stream/section"
 	"weir/model/subject"
 	"weir/spec/assert"
 )
@@ -80,14 +80,14 @@ type Machine struct {
 
 	index     *index.Index
 	window    *dedup.Window
-	consumers *consumers.Set
+	consumers *consumerset.Set
 	remover   *retention.Remover
 	interest  *retention.Interest
 	expiry    *retention.Expiry
 	fast      *fastbatch.Table
 	writer    writer
-	mirror    origin.Position
-	sources   origin.Sources
+	mirror    source.Position
+	sources   source.Sources
 
 	estimator estimator
 	prepared  preparation
@@ -113,7 +113,7 @@ func New(o Options) *Machine {
 	m.index.Slice = cmp.Or(o.Slice, SliceDefault)
 	m.Reader = query.NewReader(m.index)
 	m.window = dedup.New(m.dirty)
-	m.consumers = consumers.New(o.Name, m.index, &m.entry, m.dirty)
+	m.consumers = consumerset.New(o.Name, m.index, &m.entry, m.dirty)
 	m.remover = retention.NewRemover(m.index, m.consumers, &m.entry)
 	m.interest = retention.NewInterest(m.remover)
 	m.writer = writer{
@@ -122,7 +122,7 @@ func New(o Options) *Machine {
 	}
 	m.expiry = retention.NewExpiry(m.remover, &m.writer)
 	m.fast = fastbatch.New(&m.entry, m.dirty)
-	m.sources = origin.NewSources(m.dirty)
+	m.sources = source.NewSources(m.dirty)
 	err := m.setConfig(o.Config, o.ConfigVersion)
 	assert.True(err == nil, "configuration of a new stream is valid")
 	m.sources.Configure(m.config.Sources)
@@ -235,7 +235,7 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	assert.True(err == nil, "configuration of a stream in the log is valid", c.Version)
 	m.sources.Configure(m.config.Sources)
 	if config.Mirror == nil { // a mirror can be promoted to an ordinary stream
-		m.mirror = origin.Position{}
+		m.mirror = source.Position{}
 	}
 	if config.Retention != old.Retention {
 		m.interest.PolicyChanged()
@@ -297,7 +297,7 @@ func (m *Machine) partialDigest() uint64 {
 	h = m.index.Digest(h)
 	h = digest.Mix(h, m.window.Digest())
 	h = digest.Mix(h, digest.Text(m.window.LastID))
-	if m.mirror != (origin.Position{}) {
+	if m.mirror != (source.Position{}) {
 		h = digest.Mix(h, m.mirror.Hash())
 	}
 	h = m.sources.Digest(h)

@@ -15,7 +15,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/seqset"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/section"
 	"weir/model/subject"
 )
 

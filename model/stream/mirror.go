@@ -3,7 +3,7 @@ package stream
 import (
 	"weir/model/command"
 	"weir/model/jsapi"
-	"weir/model/stream/origin"
+	"weir/model/stream/internal/source"
 )
 
 // A mirror stores the messages of its origin under their original sequences and timestamps. A stream with sources stores their
@@ -35,7 +35,7 @@ func (m *Machine) SourceSeqs() map[string]uint64 {
 
 // follow points a mirror at an incarnation of its origin.
 func (m *Machine) follow(c command.FollowArgs) {
-	next := origin.Position{Incarnation: c.Incarnation, Through: c.After}
+	next := source.Position{Incarnation: c.Incarnation, Through: c.After}
 	recreated := m.mirror.Incarnation != 0
 	// Messages of two incarnations are never mixed: a mirror must be purged before it follows a recreated origin.
 	if m.config.Mirror == nil || !m.mirror.CanSwitch(c.Previous, next) || recreated && m.index.Len() > 0 {
@@ -61,7 +61,7 @@ func (m *Machine) copy(c *command.Command) {
 		m.restoreMessage(c)
 		return
 	}
-	if m.config.Mirror == nil || !m.mirror.CanAdvance(origin.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
+	if m.config.Mirror == nil || !m.mirror.CanAdvance(source.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}
@@ -76,7 +76,7 @@ func (m *Machine) copy(c *command.Command) {
 
 // followSource points the stream at an incarnation of a source. During a restore it records the archive's position in the source.
 func (m *Machine) followSource(c command.FollowSourceArgs) {
-	next := origin.Position{Incarnation: c.Incarnation, Through: c.After}
+	next := source.Position{Incarnation: c.Incarnation, Through: c.After}
 	switch position, known := m.sources.Get([]byte(c.Source)); {
 	case m.config.Restoring():
 		m.sources.Resume([]byte(c.Source), next.Through)
@@ -92,7 +92,7 @@ func (m *Machine) followSource(c command.FollowSourceArgs) {
 // copySource stores the next message of a source. A command without a subject only advances the position.
 func (m *Machine) copySource(c *command.Command) {
 	position, known := m.sources.Get(c.Origin.Source)
-	if !known || !position.CanAdvance(origin.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
+	if !known || !position.CanAdvance(source.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}

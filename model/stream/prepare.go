@@ -6,9 +6,9 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/consumers"
-	"weir/model/stream/index"
-	"weir/model/stream/retention"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/retention"
 	"weir/model/subject"
 )
 
@@ -28,7 +28,7 @@ func (m *Machine) PrepareFilters(filters []string) (step func(budget int) bool, 
 
 // CaptureConsumers records the consumers as they are now, and does the first slice of that. Until the result is complete, PrepareEntry makes
 // entries wait, and Work helps.
-func (m *Machine) CaptureConsumers() *consumers.Captures {
+func (m *Machine) CaptureConsumers() *consumerset.Captures {
 	c := m.consumers.Capture()
 	c.Step()
 	return c
@@ -37,8 +37,8 @@ func (m *Machine) CaptureConsumers() *consumers.Captures {
 // preparation is the work that precedes the next log entry.
 type preparation struct {
 	begun bool
-	tasks []retention.Task // unfinished, in order
-	view  *consumers.View  // or nil
+	tasks []retention.Task  // unfinished, in order
+	view  *consumerset.View // or nil
 	// config is the decoded configuration of a PutStream, or nil. version is its version.
 	config  *jsapi.StreamConfig
 	version uint64

@@ -3,9 +3,9 @@ package stream
 import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
-	"weir/model/stream/dedup"
-	"weir/model/stream/index"
-	"weir/model/stream/origin"
+	"weir/model/stream/internal/dedup"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/source"
 )
 
 // Types that the machine's read methods take and return.
@@ -15,7 +15,7 @@ type (
 	// SubjectCount is the number of messages on one subject.
 	SubjectCount = jsapi.SubjectCount
 	// Copied is how far a mirror's origin or a source has been copied.
-	Copied = origin.Position
+	Copied = source.Position
 )
 
 // Applying describes the command being applied, for the report of a panic. It reveals no subjects or payloads.

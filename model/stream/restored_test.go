@@ -13,7 +13,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/section"
 )
 
 // TestRestoredMachineGoesOnLikeTheOriginal checks that a machine restored from a checkpoint at any point produces the same effects and

@@ -8,7 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/retention"
+	"weir/model/stream/internal/retention"
 )
 
 // queue is a machine with interest retention whose clock advances with each entry.

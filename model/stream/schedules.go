@@ -8,8 +8,8 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/schedule"
-	"weir/model/stream/admit"
-	"weir/model/stream/timetable"
+	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/timetable"
 )
 
 // A schedule is a message that publishes copies of itself at certain times (ADR-51). The machine knows when it is due, but not its

@@ -11,8 +11,8 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/internal/section"
 	"weir/model/stream/query"
-	"weir/model/stream/section"
 	"weir/sim/plants"
 )
 

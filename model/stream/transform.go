@@ -5,7 +5,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
+	"weir/model/stream/internal/admit"
 	"weir/model/subject"
 )
 

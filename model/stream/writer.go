@@ -8,13 +8,13 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/stream/admit"
-	"weir/model/stream/consumers"
-	"weir/model/stream/counter"
-	"weir/model/stream/dedup"
-	"weir/model/stream/fastbatch"
-	"weir/model/stream/index"
-	"weir/model/stream/retention"
+	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/counter"
+	"weir/model/stream/internal/dedup"
+	"weir/model/stream/internal/fastbatch"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/retention"
 )
 
 // writer is the path of every message into the stream: it transforms the subject, has the message checked, appends it to the index,
@@ -27,7 +27,7 @@ type writer struct {
 
 	index     *index.Index
 	window    *dedup.Window
-	consumers *consumers.Set
+	consumers *consumerset.Set
 	remover   *retention.Remover
 	interest  *retention.Interest
 	entry     *consumer.Batch

@@ -1,12 +1,12 @@
 package broker
 
 import (
-	"weir/node/buffers"
-	"weir/node/exports"
-	"weir/node/msgtrace"
-	"weir/node/route"
-	"weir/node/seam"
-	"weir/node/session"
+	"weir/node/broker/bridge"
+	"weir/node/broker/exports"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
+	"weir/node/internal/buffers"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -17,14 +17,14 @@ type Account struct {
 	broker *Broker
 	name   string
 	number uint64
-	routes *route.Table
+	routes *subs.Table
 	// mappings rewrite published subjects; nil if there are none.
 	mappings *exports.Mappings
 	// mapped holds their source subjects, which are advertised to links.
 	mapped []string
 	// jetStream is set if the account may have streams. api holds the subscriptions of the JetStream API.
 	jetStream bool
-	api       []*route.Sub
+	api       []*subs.Sub
 	// localizing says that a request which named the domain is being routed without it.
 	localizing bool
 	// asks is set once the host has made a request in the account and its inbox is subscribed.
@@ -37,20 +37,20 @@ type Account struct {
 	// limited is set once a connection limit has been checked; from then on the counts are shared with the cluster.
 	limited bool
 	// sending holds the messages that the server is publishing; a receiver may publish in turn.
-	sending buffers.Boxes[route.Message]
+	sending buffers.Boxes[subs.Message]
 }
 
 // Add adds an account. If the broker is already open, Serve must follow.
 func (b *Broker) Add(name string, jetStream bool) *Account {
 	assert.True(b.named[name] == nil, "names of accounts are unique", uint64(len(b.accounts)))
-	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: route.NewTable(b.config.Random), jetStream: jetStream}
+	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: subs.NewTable(b.config.Random), jetStream: jetStream}
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
 	a.routes.Pace((*pacer)(a))
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.Join(name, a.routes)
-		a.routes.Relay = func(stream ident.Group, m *route.Message) bool { return b.world.Relay(name, stream, m) }
+		a.routes.Relay = func(stream ident.Group, m *subs.Message) bool { return b.world.Relay(name, stream, m) }
 	}
 	if b.config.Linked {
 		a.routes.Outline()
@@ -91,7 +91,7 @@ func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
 	for _, pattern := range b.apiSubjects(a) {
-		sub := &route.Sub{Receiver: seam.RequestReceiver{To: b.world.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
+		sub := &subs.Sub{Receiver: bridge.RequestReceiver{To: b.world.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
 		sub.Unannounced = pattern != b.domainSubjects() && (pattern != "$JS.API.>" || !b.config.Sessions.LeafNodes.SharedAPI[a.name])
 		if pattern == b.domainSubjects() {
@@ -132,7 +132,7 @@ func (a *Account) Name() string { return a.name }
 func (a *Account) Number() uint64 { return a.number }
 
 // Routes returns the subscriptions, for monitoring.
-func (a *Account) Routes() *route.Table { return a.routes }
+func (a *Account) Routes() *subs.Table { return a.routes }
 
 // Leafs returns how many links to leaf nodes and hubs the account has.
 func (a *Account) Leafs() int { return a.leafs }

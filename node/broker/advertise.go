@@ -3,7 +3,7 @@ package broker
 import (
 	"slices"
 
-	"weir/node/peers"
+	"weir/node/internal/peers"
 )
 
 // advertise sends clients the cluster's URLs if they have changed. With no_advertise it sends none.

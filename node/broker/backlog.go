@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"weir/node/auth"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/route"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -14,14 +14,14 @@ import (
 // processed in order, in slices between which other clients are served. The connection is not read meanwhile, so a backlog never exceeds
 // one read.
 type backlog struct {
-	fanout *route.Fanout // a message that has not reached all of its subscriptions; nil without one
+	fanout *subs.Fanout  // a message that has not reached all of its subscriptions; nil without one
 	inputs []event.Input // later inputs, with copied operations
 }
 
 func (b *backlog) waits() bool { return b.fanout != nil || len(b.inputs) > 0 }
 
 // routingMax is the number of subscriptions that one client's messages may touch in one step: about four milliseconds of work.
-const routingMax = 2 * route.FanoutMax
+const routingMax = 2 * subs.FanoutMax
 
 // handle carries out operations of a client, and returns how many: the others have to wait.
 func (b *Broker) handle(c *client, ops []wire.Op, judgement *auth.Judgement) int {

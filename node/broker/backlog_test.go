@@ -5,15 +5,15 @@ import (
 	"strings"
 	"testing"
 
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/route"
 	"weir/transport/wire"
 )
 
 // crowd is subscriptions that count their messages.
 type crowd struct{ got []string }
 
-func (c *crowd) Deliver(_ *route.Sub, m *route.Message) bool {
+func (c *crowd) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	c.got = append(c.got, string(m.Payload))
 	return true
 }
@@ -21,8 +21,8 @@ func (c *crowd) Deliver(_ *route.Sub, m *route.Message) bool {
 // gather subscribes a crowd that is too large for one step.
 func (s *stage) gather(account, subject string) *crowd {
 	c := &crowd{}
-	for range route.FanoutMax + 1 {
-		s.broker.named[account].routes.Subscribe(&route.Sub{Conn: 99, Receiver: c, Pattern: subject})
+	for range subs.FanoutMax + 1 {
+		s.broker.named[account].routes.Subscribe(&subs.Sub{Conn: 99, Receiver: c, Pattern: subject})
 	}
 	return c
 }
@@ -45,14 +45,14 @@ func TestMessagesToManyKeepTheirOrder(t *testing.T) {
 	s.send(alice, "PUB all 1\r\n1\r\nPUB next 1\r\nx\r\nPUB all 1\r\n2\r\n")
 	s.broker.Step(&event.Input{Kind: event.Closed, Conn: alice.id, Reason: wire.ClientClosed})
 	s.finish()
-	if len(crowd.got) > route.FanoutMax || strings.Join(s.log, "\n") != "alice is not read" {
+	if len(crowd.got) > subs.FanoutMax || strings.Join(s.log, "\n") != "alice is not read" {
 		t.Errorf("in the first step %d subscriptions got the message, and %q", len(crowd.got), s.log)
 	}
 	s.send(bob, "PUB all 1\r\n3\r\n") // others are served meanwhile
 	s.drainBacklog()
 	count, turned := map[string]int{}, 0
 	for i, body := range crowd.got {
-		if count[body]++; body == "2" && count["1"] <= route.FanoutMax {
+		if count[body]++; body == "2" && count["1"] <= subs.FanoutMax {
 			t.Fatalf("message 2 is number %d, before all of message 1 had arrived", i)
 		}
 		if i > 0 && crowd.got[i-1] != body {
@@ -60,7 +60,7 @@ func TestMessagesToManyKeepTheirOrder(t *testing.T) {
 		}
 	}
 	for _, body := range []string{"1", "2", "3"} {
-		if count[body] != route.FanoutMax+1 {
+		if count[body] != subs.FanoutMax+1 {
 			t.Errorf("message %s came to %d subscriptions", body, count[body])
 		}
 	}

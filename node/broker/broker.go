@@ -1,21 +1,19 @@
 // Package broker implements core NATS. It manages connections and accounts, tracks local and remote subscriptions, and delivers published
 // messages. It works without JetStream.
 //
-// It exchanges messages with JetStream only through package seam.
+// It exchanges messages with JetStream only through package bridge.
 //
 // Each subscription receives the messages of one publisher in order, even when a fanout takes several steps. The broker does no I/O; see
 // package event.
 package broker
 
 import (
+	"weir/node/broker/bridge"
+	"weir/node/broker/exports"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/exports"
-	"weir/node/interest"
-	"weir/node/mailbox"
-	"weir/node/peers"
-	"weir/node/route"
-	"weir/node/seam"
-	"weir/node/session"
+	"weir/node/internal/peers"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -42,7 +40,7 @@ type Config struct {
 	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
 	// Random chooses members of queue groups, and destinations of mappings.
-	Random route.Random
+	Random subs.Random
 }
 
 // World connects a broker to the other rooms.
@@ -51,7 +49,7 @@ type World struct {
 	Scheduler
 	Cluster
 	Monitor
-	*seam.JetStream
+	*bridge.JetStream
 }
 
 // Step is the context of the current step.
@@ -73,7 +71,7 @@ type Cluster interface {
 	// Settled calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
 	Settled(server ident.Server, done func())
 	// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it knows no such stream.
-	Relay(account string, stream ident.Group, m *seam.Message) bool
+	Relay(account string, stream ident.Group, m *bridge.Message) bool
 }
 
 // Monitor records connections and answers system requests.
@@ -110,9 +108,9 @@ type Broker struct {
 	backlogged []*Account // accounts in whose tables messages wait, in the order of their turns
 	steps      uint64
 
-	together bool            // another server has connected at least once, so INFO lists URLs
-	mail     mailbox.Mailbox // of clients that are sent to other servers
-	mailAt   int64           // monotonic time at which a client last appeared elsewhere
+	together bool    // another server has connected at least once, so INFO lists URLs
+	mail     Mailbox // of clients that are sent to other servers
+	mailAt   int64   // monotonic time at which a client last appeared elsewhere
 
 	intake
 }
@@ -122,7 +120,7 @@ func New(world World, table *peers.Table, config Config) *Broker {
 	b := &Broker{
 		config: config, world: world, peers: table, named: map[string]*Account{}, clients: map[ident.Conn]*client{},
 	}
-	b.intake = newIntake(interest.New((*host)(b), table))
+	b.intake = newIntake(newExchange((*host)(b), table))
 	b.services = exports.NewServices((*host)(b))
 	b.tellURLs()
 	return b

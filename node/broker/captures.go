@@ -7,30 +7,29 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
-	"weir/node/interest"
-	"weir/node/route"
-	"weir/node/seam"
+	"weir/node/broker/bridge"
+	"weir/node/broker/subs"
 	"weir/spec/ident"
 )
 
 // intake holds JetStream's subscriptions and watches.
 type intake struct {
-	interest  *interest.Exchange
+	interest  *Exchange
 	captures  map[ident.Group]*capture // by stream
 	listeners map[uint64]listener      // by token
 	watches   map[uint64]watch         // by token
-	changed   []*route.Watch           // scratch
+	changed   []*subs.Watch            // scratch
 	capturing []ident.Group            // streams whose Capture may be incomplete, without duplicates
 }
 
-func newIntake(exchange *interest.Exchange) intake {
+func newIntake(exchange *Exchange) intake {
 	return intake{interest: exchange, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
 }
 
 // listener is a subscription of JetStream itself.
 type listener struct {
-	routes *route.Table
-	sub    *route.Sub
+	routes *subs.Table
+	sub    *subs.Sub
 }
 
 // Unlisten ends a listener, if it is there.
@@ -43,8 +42,8 @@ func (i *intake) Unlisten(token uint64) {
 
 // watch is a subject whose interest JetStream has to know.
 type watch struct {
-	routes *route.Table
-	watch  *route.Watch
+	routes *subs.Table
+	watch  *subs.Watch
 }
 
 // Unwatch ends a watch, if it is there.
@@ -58,7 +57,7 @@ func (i *intake) Unwatch(token uint64) {
 // capture holds the subscriptions of one stream, which may have no replica here.
 type capture struct {
 	account *Account
-	subs    []*route.Sub
+	subs    []*subs.Sub
 	// subjects are those of the last Capture. Until that is complete, subs lacks the missing ones, and begins with a surplus of former ones.
 	subjects, missing []string
 	surplus           int
@@ -103,11 +102,11 @@ func (a *Account) Capture(stream ident.Group, subjects []string) {
 // plan finds what has to change for the subjects, and returns the cost of that. Subjects that stay keep their subscriptions, so that other
 // servers see no change in them.
 func (c *capture) plan(subjects []string) (cost int) {
-	unused := make(map[string]*route.Sub, len(c.subs))
+	unused := make(map[string]*subs.Sub, len(c.subs))
 	for _, sub := range c.subs {
 		unused[sub.Pattern] = sub
 	}
-	var kept, surplus []*route.Sub
+	var kept, surplus []*subs.Sub
 	c.subjects, c.missing = subjects, nil
 	for _, pattern := range subjects {
 		if sub := unused[pattern]; sub != nil {
@@ -130,7 +129,7 @@ func (c *capture) plan(subjects []string) (cost int) {
 func (c *capture) advance(stream ident.Group, budget int) {
 	a := c.account
 	for _, pattern := range subject.Take(&c.missing, &budget) {
-		sub := &route.Sub{Receiver: seam.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
+		sub := &subs.Sub{Receiver: bridge.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
 		a.takeHome(sub, c.led())
 		c.subs = append(c.subs, sub)
 	}
@@ -178,22 +177,22 @@ func (a *Account) AdvertiseReplies(stream ident.Group, name string) {
 }
 
 // takeHome subscribes JetStream to messages published on this server or on servers without JetStream. led is 1 for a stream led here.
-func (a *Account) takeHome(sub *route.Sub, led int) {
+func (a *Account) takeHome(sub *subs.Sub, led int) {
 	a.routes.Subscribe(sub)
-	a.eachHome(sub, interest.Home{Count: 1, Led: led}, a.broker.interest.ChangeHome)
+	a.eachHome(sub, Home{Count: 1, Led: led}, a.broker.interest.ChangeHome)
 }
 
 // leaveHome undoes takeHome.
-func (a *Account) leaveHome(sub *route.Sub, led int) {
-	a.eachHome(sub, interest.Home{Count: -1, Led: -led}, a.broker.interest.ChangeHome)
+func (a *Account) leaveHome(sub *subs.Sub, led int) {
+	a.eachHome(sub, Home{Count: -1, Led: -led}, a.broker.interest.ChangeHome)
 	a.routes.Unsubscribe(sub)
 }
 
 // eachHome calls change for the pattern of a JetStream subscription, and for the patterns in other accounts that reach it through
 // stream imports.
-func (a *Account) eachHome(sub *route.Sub, by interest.Home, change func(account, pattern string, by interest.Home)) {
+func (a *Account) eachHome(sub *subs.Sub, by Home, change func(account, pattern string, by Home)) {
 	own := by
-	if _, isStream := sub.Receiver.(seam.StreamReceiver); isStream {
+	if _, isStream := sub.Receiver.(bridge.StreamReceiver); isStream {
 		own.Streams = int64(by.Count) * int64(sub.Handler)
 	}
 	change(a.name, sub.Pattern, own)
@@ -208,7 +207,7 @@ func (i *intake) countImportedHomes(by int) {
 		c := i.captures[stream]
 		for _, sub := range c.subs {
 			for account, pattern := range c.account.routes.Imported(sub) {
-				i.interest.ChangeHome(account, pattern, interest.Home{Count: by, Led: by * c.led()})
+				i.interest.ChangeHome(account, pattern, Home{Count: by, Led: by * c.led()})
 			}
 		}
 	}
@@ -259,12 +258,12 @@ func (c *capture) led() int {
 }
 
 // eachLed calls change for each subject that should go to the stream's leader: its own subjects and its $JS subjects.
-func (c *capture) eachLed(by int, change func(account, pattern string, by interest.Home)) {
+func (c *capture) eachLed(by int, change func(account, pattern string, by Home)) {
 	for _, sub := range c.subs {
-		c.account.eachHome(sub, interest.Home{Led: by}, change)
+		c.account.eachHome(sub, Home{Led: by}, change)
 	}
 	for _, s := range leaderSubjects {
-		change(c.account.name, s.before+c.name+s.after, interest.Home{Count: by, Led: by})
+		change(c.account.name, s.before+c.name+s.after, Home{Count: by, Led: by})
 	}
 }
 
@@ -275,17 +274,17 @@ var leaderSubjects = [...]struct{ before, after string }{
 	{"$JS.ACK.", ".>"}, {"$JS.FC.", ".>"},
 }
 
-// Homes implements interest.World. It lists JetStream's local subscriptions.
-func (h *host) Homes(add func(account, pattern string, by interest.Home)) {
+// Homes implements interest.exchangeEnv. It lists JetStream's local subscriptions.
+func (h *host) Homes(add func(account, pattern string, by Home)) {
 	for _, a := range h.accounts {
 		for _, sub := range a.api {
-			add(a.name, sub.Pattern, interest.Home{Count: 1})
+			add(a.name, sub.Pattern, Home{Count: 1})
 		}
 	}
 	for _, stream := range slices.Sorted(maps.Keys(h.captures)) {
 		c := h.captures[stream]
 		for _, sub := range c.subs {
-			c.account.eachHome(sub, interest.Home{Count: 1}, add)
+			c.account.eachHome(sub, Home{Count: 1}, add)
 		}
 		if c.name != "" {
 			c.eachLed(1, add)

@@ -1,18 +1,18 @@
 package broker
 
 import (
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/route"
 )
 
 // claimsMax bounds the requests about accounts within a step.
 const claimsMax = 64
 
-// claimRequests is the route.Receiver for requests that the host answers.
+// claimRequests is the subs.Receiver for requests that the host answers.
 type claimRequests Broker
 
-// Deliver implements route.Receiver.
-func (r *claimRequests) Deliver(_ *route.Sub, m *route.Message) bool {
+// Deliver implements subs.Receiver.
+func (r *claimRequests) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	if !m.FromClient() || len(r.claims) >= claimsMax {
 		return false
 	}
@@ -34,18 +34,18 @@ func (b *Broker) serveClaims(a *Account) {
 		patterns = append(patterns, "$SYS.REQ.CLAIMS.*", "$SYS.REQ.ACCOUNT.*.CLAIMS.*", "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	}
 	for _, pattern := range patterns {
-		a.routes.Subscribe(&route.Sub{Receiver: (*claimRequests)(b), Pattern: pattern, Handler: a.number})
+		a.routes.Subscribe(&subs.Sub{Receiver: (*claimRequests)(b), Pattern: pattern, Handler: a.number})
 	}
 }
 
 // answersMax bounds the responses to the host's requests in one step.
 const answersMax = 4096
 
-// answers is the route.Receiver for responses to the host's requests.
+// answers is the subs.Receiver for responses to the host's requests.
 type answers Broker
 
-// Deliver implements route.Receiver.
-func (r *answers) Deliver(_ *route.Sub, m *route.Message) bool {
+// Deliver implements subs.Receiver.
+func (r *answers) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	if !m.FromClient() || len(r.claims) >= claimsMax+answersMax {
 		return false
 	}
@@ -59,8 +59,8 @@ func (a *Account) Ask(r *event.Request) {
 	if !a.asks { // subscribe lazily, since most servers never ask
 		a.asks = true
 		pattern := event.Replies + b.config.Sessions.Info.ServerID + ".*"
-		a.routes.Subscribe(&route.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number, NoImports: true})
+		a.routes.Subscribe(&subs.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number, NoImports: true})
 	}
 	to := []byte(r.Subject)
-	a.Publish(to, route.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})
+	a.Publish(to, subs.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})
 }

@@ -3,8 +3,8 @@ package broker
 import (
 	"fmt"
 
+	"weir/node/broker/session"
 	"weir/node/event"
-	"weir/node/session"
 	"weir/transport/wire"
 )
 

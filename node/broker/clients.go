@@ -5,10 +5,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/advisory"
 	"weir/node/auth"
+	"weir/node/broker/session"
 	"weir/node/event"
-	"weir/node/session"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -142,7 +142,7 @@ func (b *Broker) arm(id ident.Conn, c *client) {
 // ids returns the connections, in order.
 func (b *Broker) ids() []ident.Conn { return slices.Sorted(maps.Keys(b.clients)) }
 
-// Direct returns the session of a client whose messages may go to other clients without the engine (package direct); nil if they may not.
+// Direct returns the session of a client whose messages may go to other clients without the engine (package fastpath); nil if they may not.
 // It changes nothing.
 func Direct(b *Broker, id ident.Conn) *session.Session {
 	c := b.clients[id]
@@ -176,15 +176,15 @@ func (b *Broker) AccountOf(id ident.Conn) string {
 }
 
 // Describer returns a function that describes a client for audits, also when it is gone; nil for no client of this server.
-func (b *Broker) Describer(id ident.Conn) func() *jsevent.ClientInfo {
+func (b *Broker) Describer(id ident.Conn) func() *advisory.ClientInfo {
 	c := b.clients[id]
 	if c == nil {
 		return nil
 	}
-	return func() *jsevent.ClientInfo { return describe(c.session, &b.config.Sessions.Info) }
+	return func() *advisory.ClientInfo { return describe(c.session, &b.config.Sessions.Info) }
 }
 
-func describe(s *session.Session, server *wire.Info) *jsevent.ClientInfo {
+func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {
 	info := session.Describe(s)
 	info.Server, info.Cluster = server.ServerName, server.Cluster
 	return info

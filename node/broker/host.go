@@ -1,11 +1,10 @@
 package broker
 
 import (
+	"weir/node/broker/exports"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/exports"
-	"weir/node/interest"
-	"weir/node/route"
-	"weir/node/session"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -14,16 +13,16 @@ import (
 type host Broker
 
 var (
-	_ session.Host   = (*host)(nil)
-	_ exports.Host   = (*host)(nil)
-	_ interest.World = (*host)(nil)
+	_ session.Host = (*host)(nil)
+	_ exports.Host = (*host)(nil)
+	_ exchangeEnv  = (*host)(nil)
 )
 
 // Now implements session.Host and exports.Host.
 func (h *host) Now() event.Time { return h.world.Now() }
 
 // Table implements session.Host.
-func (h *host) Table(account string) *route.Table {
+func (h *host) Table(account string) *subs.Table {
 	a := h.named[account]
 	assert.True(a != nil, "every client is in an account of the server")
 	return a.routes
@@ -48,7 +47,7 @@ func (h *host) Members(account string, leaf bool, change int) int {
 // Traffic implements session.Host.
 func (h *host) Traffic(account string) *session.Traffic { return &h.named[account].traffic }
 
-// Sweep implements session.Host and interest.World.
+// Sweep implements session.Host and interest.exchangeEnv.
 func (h *host) Sweep(account string) { (*Broker)(h).sweepLater(h.named[account]) }
 
 // Rename implements session.Host.
@@ -69,21 +68,21 @@ func (h *host) Session(id ident.Conn) *session.Session { return (*Broker)(h).Ses
 // Outbox implements session.Host.
 func (h *host) Outbox() *session.Outbox { return &h.outbox }
 
-// Stall implements interest.World.
+// Stall implements interest.exchangeEnv.
 func (h *host) Stall(publisher ident.Conn) {
 	if c := h.clients[publisher]; c != nil {
 		c.session.Stall()
 	}
 }
 
-// Settled implements interest.World.
+// Settled implements interest.exchangeEnv.
 func (h *host) Settled(server ident.Server, done func()) { h.world.Settled(server, done) }
 
-// Changed implements interest.World.
+// Changed implements interest.exchangeEnv.
 func (h *host) Changed() { h.mail.InterestChanged() }
 
-// NoResponders implements interest.World.
+// NoResponders implements interest.exchangeEnv.
 func (h *host) NoResponders(account string, reply []byte) { h.named[account].SendNoResponders(reply) }
 
-// Log implements interest.World.
+// Log implements interest.exchangeEnv.
 func (h *host) Log(level event.Level, text string) { h.world.Log(level, text) }

@@ -8,10 +8,9 @@ import (
 	"testing"
 
 	"weir/model/subject"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/interest"
-	"weir/node/peers"
-	"weir/node/route"
+	"weir/node/internal/peers"
 	"weir/transport/peerwire"
 )
 
@@ -110,7 +109,7 @@ func TestReceiversElsewhereSeeTheSubjectOfTheMessage(t *testing.T) {
 	w.linkAll()
 	b := w.open(1, "a")
 	w.send(b, "SUB inbox.* 1\r\n")
-	w.servers[0].broker.named["A"].Publish([]byte("inbox.1"), route.Message{Subject: []byte("orders"), Reply: []byte("ack")})
+	w.servers[0].broker.named["A"].Publish([]byte("inbox.1"), subs.Message{Subject: []byte("orders"), Reply: []byte("ack")})
 	w.settle(0)
 	b.expect(t, "MSG orders 1 ack 0\r\n\r\n")
 }
@@ -170,7 +169,7 @@ func TestServersKnowOfClientsElsewhereThatFallBehind(t *testing.T) {
 	w.send(b, "SUB x 1\r\nSUB y 2\r\n")
 	keepsUp := func(to string) bool {
 		e := w.servers[2]
-		return e.broker.named["A"].routes.Match([]byte(to)).KeepsUp(func(*route.Sub) bool { return true }, e.peers.KeepsUp)
+		return e.broker.named["A"].routes.Match([]byte(to)).KeepsUp(func(*subs.Sub) bool { return true }, e.peers.KeepsUp)
 	}
 	b.slow = true
 	const size = 1 << 20
@@ -224,14 +223,14 @@ func TestPeerInterestIsBounded(t *testing.T) {
 	w := newNetwork(t, 1)
 	e := w.servers[0]
 	p := e.peers.Begin(7, &peerwire.Hello{}, 0)
-	p.Interest.Count = interest.Max
+	p.Interest.Count = InterestMax
 	f := peerwire.Frame{
 		Kind: peerwire.Interest, Account: []byte("A"), Subject: []byte("x"), Interest: peerwire.InterestState{Count: 1},
 	}
-	for i := range interest.Reserve { // other accounts have used up the total
+	for i := range InterestReserve { // other accounts have used up the total
 		own := f
 		own.Subject = fmt.Appendf(nil, "own.%d", i)
-		if err := e.broker.Learn(p, &own); err != nil || p.Interest.Count != interest.Max+i+1 {
+		if err := e.broker.Learn(p, &own); err != nil || p.Interest.Count != InterestMax+i+1 {
 			t.Fatalf("interest %d of the account's reserve is ignored: %v", i, err)
 		}
 	}
@@ -352,16 +351,16 @@ func randomSubject(random *rand.Rand, pattern bool) string {
 }
 
 // neighbours are two servers of which one has a client for x that takes what it gets.
-func neighbours(t testing.TB) (w *network, message *route.Message) {
+func neighbours(t testing.TB) (w *network, message *subs.Message) {
 	w = newNetwork(t, 2)
 	w.linkAll()
 	b := w.open(1, "a")
 	w.send(b, "SUB x 1\r\n")
-	return w, &route.Message{Subject: []byte("x"), Payload: make([]byte, 128)}
+	return w, &subs.Message{Subject: []byte("x"), Payload: make([]byte, 128)}
 }
 
 // pass has the first server route the message and the second one take it, without any frame but the message's.
-func (w *network) pass(m *route.Message, f *peerwire.Frame) {
+func (w *network) pass(m *subs.Message, f *peerwire.Frame) {
 	first, second := w.servers[0], w.servers[1]
 	first.broker.named["A"].routes.Route(m.Subject, m)
 	frames := first.peers.Frames(serverID(1))

@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"slices"
 
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/route"
 )
 
-// pacer is an account as the route.Pacer of its table.
+// pacer is an account as the subs.Pacer of its table.
 type pacer Account
 
-// Step implements route.Pacer.
+// Step implements subs.Pacer.
 func (p *pacer) Step() uint64 { return p.broker.steps }
 
-// Backlogged implements route.Pacer.
+// Backlogged implements subs.Pacer.
 func (p *pacer) Backlogged() {
 	b := p.broker
 	if b.backlogged = append(b.backlogged, (*Account)(p)); b.timers.drain == 0 {
@@ -22,10 +22,10 @@ func (p *pacer) Backlogged() {
 	}
 }
 
-// Overflowed implements route.Pacer.
+// Overflowed implements subs.Pacer.
 func (p *pacer) Overflowed() {
 	p.broker.world.Log(event.Warn, fmt.Sprintf("Dropping messages of account %q: %d MiB wait to be handed to very many subscriptions",
-		p.name, route.BacklogBytesMax>>20))
+		p.name, subs.BacklogBytesMax>>20))
 }
 
 // drainTable hands out a slice of the messages that wait in one account's table. Accounts take turns.

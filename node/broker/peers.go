@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"weir/node/peers"
+	"weir/node/internal/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/node/exports"
+	"weir/node/broker/exports"
 	"weir/spec/ident"
 )
 

@@ -4,11 +4,11 @@ import (
 	"math/rand/v2"
 
 	"weir/node/auth"
+	"weir/node/broker/bridge"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/peers"
-	"weir/node/route"
-	"weir/node/seam"
-	"weir/node/session"
+	"weir/node/internal/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -34,7 +34,7 @@ type settling struct {
 func newServer(w *network, at int, url string, authenticator *auth.Authenticator) *server {
 	s := &server{network: w, settling: map[uint64]settling{}, hello: peerwire.Hello{ID: serverID(at), ClientURLs: []string{url}}}
 	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
-	s.broker = New(World{s, s, s, s, &seam.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
+	s.broker = New(World{s, s, s, s, &bridge.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N", ServerName: "n", Proto: 1, Headers: true, Cluster: "C"}, Auth: authenticator,
 			Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 64 << 20,
@@ -122,12 +122,12 @@ func (s *server) Settled(id ident.Server, done func()) {
 
 // Serve subscribes each server to the discovery subject.
 func (s *server) Serve(a *Account) {
-	a.routes.Subscribe(&route.Sub{Receiver: (*finder)(s), Pattern: "find.servers"})
+	a.routes.Subscribe(&subs.Sub{Receiver: (*finder)(s), Pattern: "find.servers"})
 }
 
 type finder server
 
-func (f *finder) Deliver(_ *route.Sub, m *route.Message) bool {
+func (f *finder) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	f.broker.named["SYS"].Send(m.Reply, nil, []byte(f.hello.ClientURLs[0]))
 	return true
 }
@@ -137,13 +137,13 @@ func (s *server) Admit(string)    {}
 func (s *server) Log(level event.Level, text string) {
 	s.logs = append(s.logs, event.LogLine{Level: level, Text: text})
 }
-func (s *server) Opened()                                   {}
-func (s *server) Connected(*session.Session)                {}
-func (s *server) Closed(*session.Session) bool              { return false }
-func (s *server) Captured(ident.Group, *route.Message) bool { return false }
-func (s *server) Requested(uint64, *route.Message) bool     { return false }
-func (s *server) Heard(uint64, *route.Message) bool         { return false }
-func (s *server) InterestChanged(uint64, bool)              {}
-func (s *server) ServerInfo() []byte                        { return []byte("{}") }
+func (s *server) Opened()                                  {}
+func (s *server) Connected(*session.Session)               {}
+func (s *server) Closed(*session.Session) bool             { return false }
+func (s *server) Captured(ident.Group, *subs.Message) bool { return false }
+func (s *server) Requested(uint64, *subs.Message) bool     { return false }
+func (s *server) Heard(uint64, *subs.Message) bool         { return false }
+func (s *server) InterestChanged(uint64, bool)             {}
+func (s *server) ServerInfo() []byte                       { return []byte("{}") }
 
-func (s *server) Relay(string, ident.Group, *route.Message) bool { return false }
+func (s *server) Relay(string, ident.Group, *subs.Message) bool { return false }

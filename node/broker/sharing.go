@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsevent"
+	"weir/model/jsapi/advisory"
 	"weir/model/subject"
-	"weir/node/exports"
-	"weir/node/msgtrace"
-	"weir/node/route"
+	"weir/node/broker/exports"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -25,7 +25,7 @@ func (h *host) Describe(client ident.Conn, share bool) []byte {
 	}
 	info := describe(c.session, &h.config.Sessions.Info)
 	if !share {
-		info = &jsevent.ClientInfo{Account: info.Account, RTT: info.RTT}
+		info = &advisory.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}
 	return jsapi.AppendJSON(nil, info)
 }
@@ -36,7 +36,7 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	b.countImportedHomes(-1)
 	defer b.countImportedHomes(1)
 	b.config.Shared, b.renames = shared, false
-	listened := make([][]*route.Sub, len(b.accounts))
+	listened := make([][]*subs.Sub, len(b.accounts))
 	for i, a := range b.accounts {
 		a.mappings, a.routes.Tracing.Sampling = nil, msgtrace.Sampling{}
 		listened[i] = a.routes.Unimport()
@@ -53,11 +53,11 @@ func (b *Broker) Reshare(shared []exports.Account) {
 			a.routes.Relisten(sub)
 		}
 	}
-	b.eachSubscription((*route.Table).Relisten)
+	b.eachSubscription((*subs.Table).Relisten)
 }
 
 // eachSubscription visits all subscriptions except those of the JetStream API.
-func (b *Broker) eachSubscription(do func(*route.Table, *route.Sub)) {
+func (b *Broker) eachSubscription(do func(*subs.Table, *subs.Sub)) {
 	for _, id := range b.ids() {
 		s := b.clients[id].session
 		for _, sub := range s.Subs() {
@@ -104,7 +104,7 @@ func (b *Broker) importServices() {
 // importStreams sets up stream imports for subsequent subscriptions.
 func (b *Broker) importStreams() {
 	b.imports(exports.Stream, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
-		a.routes.Import(route.StreamImport{Exporter: from.name, From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
+		a.routes.Import(subs.StreamImport{Exporter: from.name, From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
 	})
 }
 

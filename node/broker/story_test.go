@@ -8,15 +8,15 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"weir/node/broker/exports"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/exports"
-	"weir/node/route"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
 
-// TestStories runs the files of testdata. Each command is a step of the server, and prints all of its output. Commands:
+// TestStories runs the files of testdata/stories. Each command is a step of the server, and prints all of its output. Commands:
 //
 //	accounts NAME[:streams]...          begins with a new server
 //	add NAME[:streams] | grant NAME     a reload adds an account, or lets it have streams
@@ -37,7 +37,7 @@ import (
 //	tick DURATION | lameduck | part | parted
 //	limit CONNECTIONS                   a reload allows so many
 func TestStories(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		var s *stage
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd == "accounts" {
@@ -113,7 +113,7 @@ func (s *stage) runJetStream(d *datadriven.TestData) bool {
 	case "resign":
 		s.broker.Resign(ident.Group(number(d, 0)))
 	case "watch":
-		s.say("interested %v", a.Watch(&route.Watch{Token: number(d, 0), Subject: word(d, 2), Group: word(d, 3)}))
+		s.say("interested %v", a.Watch(&subs.Watch{Token: number(d, 0), Subject: word(d, 2), Group: word(d, 3)}))
 	case "unwatch":
 		s.broker.Unwatch(number(d, 0))
 	case "listen":
@@ -125,7 +125,7 @@ func (s *stage) runJetStream(d *datadriven.TestData) bool {
 		if n, err := strconv.Atoi(times); err == nil {
 			text = strings.Repeat(text, n)
 		}
-		m := route.Message{Subject: []byte(word(d, 1)), Payload: []byte(text)}
+		m := subs.Message{Subject: []byte(word(d, 1)), Payload: []byte(text)}
 		if len(d.CmdArgs) > 3 {
 			m.Stream = ident.Group(number(d, 3))
 		}

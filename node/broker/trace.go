@@ -1,6 +1,6 @@
 package broker
 
-import "weir/node/msgtrace"
+import "weir/node/broker/msgtrace"
 
 // reportTrace publishes the report of a finished trace.
 func (a *Account) reportTrace(t *msgtrace.Trace) {
@@ -13,5 +13,5 @@ func (a *Account) reportTrace(t *msgtrace.Trace) {
 	}
 }
 
-// Traces implements route.Tracer.
+// Traces implements subs.Tracer.
 func (*domainRequests) Traces() {}

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"weir/node/auth"
+	"weir/node/broker/bridge"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
 	"weir/node/event"
-	"weir/node/peers"
-	"weir/node/route"
-	"weir/node/seam"
-	"weir/node/session"
+	"weir/node/internal/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -55,7 +55,7 @@ func newStage(t testing.TB, accounts []string) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.broker = New(World{s, s, s, s, &seam.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
+	s.broker = New(World{s, s, s, s, &bridge.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N1", ServerName: "n1", Headers: true, JetStream: true, Domain: "hub", Cluster: "c"},
 			Auth: authenticator, Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 4000,
@@ -179,7 +179,7 @@ func (s *stage) carry(to ident.Server, frames []byte) {
 		frames = rest
 		switch f.Kind {
 		case peerwire.Interest:
-			if key := string(f.Account) + " " + string(f.Subject); to == 3 && string(f.Queue) == route.HomeGroup {
+			if key := string(f.Account) + " " + string(f.Subject); to == 3 && string(f.Queue) == subs.HomeGroup {
 				if s.homes[key] = f.Interest.Marks != 0; f.Interest.Count == 0 {
 					delete(s.homes, key)
 				}
@@ -216,19 +216,19 @@ func (s *stage) Closed(c *session.Session) bool {
 	return c.Closed() == wire.SlowConsumerPendingBytes
 }
 
-func (s *stage) Captured(stream ident.Group, m *route.Message) bool {
+func (s *stage) Captured(stream ident.Group, m *subs.Message) bool {
 	if !s.silent {
 		s.say("stream %d <- %s %q reply %s", stream, m.Subject, m.Payload, m.Reply)
 	}
 	return !s.refuses
 }
 
-func (s *stage) Requested(account uint64, m *route.Message) bool {
+func (s *stage) Requested(account uint64, m *subs.Message) bool {
 	s.say("JetStream of %s <- %s %q reply %s", s.broker.accounts[account].Name(), m.Subject, m.Payload, m.Reply)
 	return !s.refuses
 }
 
-func (s *stage) Heard(token uint64, m *route.Message) bool {
+func (s *stage) Heard(token uint64, m *subs.Message) bool {
 	s.say("listener %d <- %s %q", token, m.Subject, m.Payload)
 	return true
 }
@@ -239,4 +239,4 @@ func (s *stage) InterestChanged(token uint64, interested bool) {
 
 func (s *stage) ServerInfo() []byte { return []byte("{}") }
 
-func (s *stage) Relay(string, ident.Group, *route.Message) bool { return false }
+func (s *stage) Relay(string, ident.Group, *subs.Message) bool { return false }

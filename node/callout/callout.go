@@ -1,118 +1,13 @@
-// Package callout talks to the services that authenticate clients in place of the server's configuration (ADR-26): it encodes the request
-// about a client and verifies the response. Package auth decides what the response permits.
+// Package callout keeps the names that offered packages had in their signatures.
+//
+// Deprecated: use weir/node/auth/callout.
 package callout
 
-import (
-	"bytes"
-	"errors"
-	"fmt"
-	"time"
+import "weir/node/auth/callout"
 
-	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
-
-	"weir/model/header"
-	"weir/node/auth"
+type (
+	// Server is the server's side of the authorization callout.
+	Server = callout.Server
+	// Request is one request to the authorization service.
+	Request = callout.Request
 )
-
-// audience is the JWT audience of authorization requests.
-const audience = "nats-authorization-request"
-
-// Server identifies the requesting server.
-type Server struct {
-	// ID is how the server describes itself.
-	ID jwt.ServerID
-	// Key is the pair whose public key is ID.ID; it signs requests. Curve encrypts them for services that have a key, too.
-	Key, Curve nkeys.KeyPair
-}
-
-// Request is a question on its way.
-type Request struct {
-	server   *Server
-	question *auth.Question
-	user     string // the key that the answer has to be about
-	// Header is a header block or empty; Body is the payload for the service.
-	Header, Body []byte
-}
-
-// Ask writes the request. User is a new public key, so that an answer fits no other request; the client has the given time, in unix
-// nanoseconds, to be let in.
-func (s *Server) Ask(q *auth.Question, client *jwt.ClientInformation, user string, until int64) (*Request, error) {
-	claims := jwt.NewAuthorizationRequestClaims(q.Issuer)
-	claims.Audience, claims.UserNkey, claims.Server, claims.Expires = audience, user, s.ID, until/int64(time.Second)
-	claims.ClientInformation = *client
-	c := &q.Connect
-	claims.ConnectOptions = jwt.ConnectOptions{
-		JWT: c.JWT, Nkey: c.Nkey, SignedNonce: c.Sig, Token: c.Token, Username: c.User, Password: c.Password,
-		Name: c.Name, Lang: c.Lang, Version: c.Version, Protocol: c.Protocol,
-	}
-	if c.Sig != "" {
-		claims.ClientInformation.Nonce = q.Proof.Nonce
-	}
-	r := &Request{server: s, question: q, user: user}
-	if q.Key != "" {
-		public, err := s.Curve.PublicKey()
-		if err != nil {
-			return nil, err
-		}
-		claims.Server.XKey = public
-		r.Header = fmt.Appendf(nil, "NATS/1.0\r\n%s: %s\r\n\r\n", header.ServerXKey, public)
-	}
-	text, err := claims.Encode(s.Key)
-	if err != nil {
-		return nil, err
-	}
-	r.Body = []byte(text)
-	if q.Key != "" {
-		r.Body, err = s.Curve.Seal(r.Body, q.Key)
-	}
-	return r, err
-}
-
-// jwtStart begins every JWT; encrypted answers begin otherwise.
-const jwtStart = "eyJ"
-
-// Read checks an answer and returns the user that the service has signed. The error is for the operator.
-func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
-	if len(answer) == 0 {
-		return nil, errors.New("the service gives no reason")
-	}
-	sealed := r.question.Key != "" && !bytes.HasPrefix(answer, []byte(jwtStart))
-	if sealed {
-		var err error
-		if answer, err = r.server.Curve.Open(answer, r.question.Key); err != nil {
-			return nil, fmt.Errorf("the answer cannot be decrypted: %w", err)
-		}
-	}
-	response, err := jwt.DecodeAuthorizationResponseClaims(string(answer))
-	if err != nil {
-		return nil, fmt.Errorf("the answer cannot be read: %w", err)
-	}
-	results := jwt.CreateValidationResults()
-	response.Validate(results)
-	switch {
-	case len(results.Issues) > 0:
-		return nil, fmt.Errorf("the answer is not valid: %w", results.Issues[0])
-	case response.Subject != r.user:
-		return nil, errors.New("the answer is about another client")
-	case response.Audience != r.server.ID.ID:
-		return nil, errors.New("the answer is for another server")
-	case !sealed && !r.question.Signs(response.Issuer), response.IssuerAccount != "" && response.IssuerAccount != r.question.Issuer:
-		return nil, errors.New("the key that signed the answer is unknown")
-	case response.Error != "":
-		return nil, fmt.Errorf("the service refuses the client: %s", response.Error)
-	}
-	user, err := jwt.DecodeUserClaims(response.Jwt)
-	if err != nil {
-		return nil, fmt.Errorf("the user cannot be read: %w", err)
-	}
-	results = jwt.CreateValidationResults()
-	user.Validate(results)
-	switch {
-	case len(results.Issues) > 0:
-		return nil, fmt.Errorf("the user is not valid: %w", results.Issues[0])
-	case user.Subject != r.user:
-		return nil, errors.New("the user is another client")
-	}
-	return user, nil
-}

@@ -1,6 +1,6 @@
 // Package config defines the options of a server and their defaults, reads them from a parsed configuration file, and validates them.
 //
-// Unknown and unsupported options are rejected with file, line and column. The package reads no files, environment or command line; the
+// Unknown and unsupported options are rejected with file, line and column. The package fetch no files, environment or command line; the
 // caller parses the file and passes the tree.
 package config
 
@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"weir/disk/cryptfs"
-	"weir/node/exports"
-	"weir/node/msgtrace"
+	"weir/node/broker/exports"
+	"weir/node/broker/msgtrace"
 )
 
 // Dynamic is a limit that is derived from the machine at startup, or no limit where an option documents that.

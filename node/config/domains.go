@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"weir/node/exports"
+	"weir/node/broker/exports"
 )
 
 // domain reads the name of a JetStream domain.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"weir/model/subject"
-	"weir/node/exports"
-	"weir/node/msgtrace"
+	"weir/node/broker/exports"
+	"weir/node/broker/msgtrace"
 )
 
 // sharedItem records the position of an export, import or mapping, which can be validated only once all accounts are known.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/node/exports"
-	"weir/node/groups"
+	"weir/node/broker/exports"
+	"weir/node/multiraft"
 )
 
 // globalAccount is the account of every client of a server without accounts.
@@ -49,9 +49,9 @@ func (e *Engine) openAccounts() {
 	e.broker.Open()
 }
 
-func (e *Engine) addAccount(c Account) *groups.Account {
+func (e *Engine) addAccount(c Account) *multiraft.Account {
 	limits := e.storageLimits(c.Name, c.JetStream)
-	a := &groups.Account{Account: e.broker.Add(c.Name, limits != nil)}
+	a := &multiraft.Account{Account: e.broker.Add(c.Name, limits != nil)}
 	a.SetLimits(limits)
 	e.tenants.Add(a)
 	return a

@@ -7,16 +7,14 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
-	"weir/node/batch"
 	"weir/node/broker"
+	"weir/node/broker/exports"
+	"weir/node/broker/session"
 	"weir/node/event"
-	"weir/node/exports"
-	"weir/node/groups"
-	"weir/node/reads"
+	"weir/node/jetstream"
+	"weir/node/monitor/collector"
+	"weir/node/multiraft"
 	"weir/node/replica"
-	"weir/node/session"
-	"weir/node/slicer"
-	"weir/node/view"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -84,10 +82,10 @@ type Config struct {
 	Rest func(account string) int64
 	// Delegate, if not nil, takes the monitoring requests on $SYS, and reports false if too many are waiting. The answers come back as
 	// event.Answer. Without it the engine answers at once, with what it knows itself, and does not broadcast statistics.
-	Delegate func(view.Query) bool
+	Delegate func(collector.Query) bool
 	// Server is the identity of the data directory; not 0 with JetStream.
 	Server ident.Server
-	// Hidden, if not nil, is log damage that may have destroyed whole groups; see groups.Config. A standalone server refuses to start then.
+	// Hidden, if not nil, is log damage that may have destroyed whole groups; see multiraft.Config. A standalone server refuses to start then.
 	Hidden error
 	// Cluster configures clustering. The zero value means a standalone server.
 	Cluster Cluster
@@ -162,7 +160,7 @@ type JetStream struct {
 	// Limits are the server's limits for streams and consumers.
 	Limits jsapi.Limits
 	// Batches bound the batches of publishers.
-	Batches batch.Limits
+	Batches jetstream.BatchLimits
 	// Strict refuses requests with unknown JSON fields.
 	Strict bool
 	// Domain is the name under which the API can be reached as well, "" for none: a subject token.
@@ -176,17 +174,17 @@ type JetStream struct {
 	UniqueTag string
 	// CacheBytes bounds the message bytes that are kept in memory for reading; 0 means CacheBytesDefault.
 	CacheBytes int
-	// Reads is the number of messages that are read from the disk at a time; 0 means reads.Max.
+	// Reads is the number of messages that are read from the disk at a time; 0 means multiraft.FetchesMax.
 	Reads int
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed; 0 means
 	// CheckpointBytesDefault.
 	CheckpointBytes int
 	// BlockBytes is the size of a message block; 0 means the default of disk/msgstore.
 	BlockBytes int
-	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means journal.PrewriteBytesDefault.
 	DraftBytes int
 	// Slices sets the size and pace of the slices of long work.
-	Slices slicer.Config
+	Slices multiraft.SliceConfig
 	// SyncIntervalNanos is shown by monitoring; 0: every acknowledgement waits for the disk.
 	SyncIntervalNanos int64
 }
@@ -198,14 +196,14 @@ const (
 )
 
 // groups is the configuration of the groups.
-func (c *Config) groups() groups.Config {
-	return groups.Config{
+func (c *Config) groups() multiraft.Config {
+	return multiraft.Config{
 		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot,
 		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, UniqueTag: c.JetStream.UniqueTag,
 		TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
-		ReadsMax:        cmp.Or(c.JetStream.Reads, reads.Max),
+		ReadsMax:        cmp.Or(c.JetStream.Reads, multiraft.FetchesMax),
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices,
 		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,

@@ -12,22 +12,13 @@ import (
 	"cmp"
 	"fmt"
 
-	"weir/node/api"
-	"weir/node/archives"
-	"weir/node/await"
 	"weir/node/broker"
-	"weir/node/copies"
 	"weir/node/event"
-	"weir/node/forward"
-	"weir/node/groups"
-	"weir/node/ingest"
-	"weir/node/journal"
-	"weir/node/peers"
-	"weir/node/step"
-	"weir/node/supply"
-	"weir/node/tenants"
-	"weir/node/timers"
-	"weir/node/view"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/jetstream"
+	"weir/node/monitor/collector"
+	"weir/node/multiraft"
 	"weir/spec/assert"
 )
 
@@ -38,20 +29,20 @@ type Engine struct {
 	stepAgain bool  // work is left over, so another step is needed immediately
 
 	step    step.Context
-	awaits  await.List
-	tenants *tenants.Table
+	awaits  step.Awaits
+	tenants *multiraft.AccountTable
 	peers   *peers.Table
 	broker  *broker.Broker
-	view    *view.View
+	view    *collector.View
 
-	groups   *groups.Groups
-	journal  *journal.Journal
-	api      *api.API
-	ingest   *ingest.Ingest
-	forward  *forward.Forwarder
-	supply   *supply.Supply
-	copies   *copies.World
-	archives *archives.Archives
+	groups   *multiraft.Groups
+	journal  *multiraft.Journal
+	api      *jetstream.API
+	ingest   *jetstream.Ingest
+	forward  *jetstream.Forwarder
+	supply   *jetstream.Supply
+	copies   *jetstream.Copies
+	archives *jetstream.Archives
 }
 
 // New starts an engine from the recovered groups and writes its first outputs to out. Streams are served once those operations have
@@ -65,7 +56,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	e.wire(now)
 	e.openAccounts()
 	if config.Delegate != nil {
-		e.step.Timers.Set(now.Mono+1e9, timers.Statistics, 0)
+		e.step.Timers.Set(now.Mono+1e9, step.TimerStatistics, 0)
 	}
 	if !config.JetStream.Enabled {
 		return e, nil
@@ -77,7 +68,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	return e, nil
 }
 
-// Ready reports whether all recovered groups are served; see groups.Groups.Ready.
+// Ready reports whether all recovered groups are served; see multiraft.Groups.Ready.
 func (e *Engine) Ready() bool { return e.groups.Ready() }
 
 // Step handles one input. Finish emits the outputs, so that inputs that arrive together are proposed, persisted and answered together.
@@ -159,7 +150,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.peers.Flush(out)
 	e.broker.Finish(out)
 	e.step.Flush(out)
-	out.WakeAt = timers.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.copies.Mirrors.Deadline(), e.groups.Deadline(), e.supply.Desk.Deadline())
+	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.copies.Mirrors.Deadline(), e.groups.Deadline(), e.supply.Desk.Deadline())
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}

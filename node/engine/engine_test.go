@@ -25,7 +25,7 @@ var now = event.Time{Mono: 1, Wall: 1e18}
 // A dependency that wire omits would only be noticed when a rare path dereferences it.
 func TestRoomsAreFullyWired(t *testing.T) {
 	e := start(t)
-	for _, room := range []any{&e.ingest.Parts, &e.forward.Parts, &e.supply.Parts, &e.copies.Parts, &e.archives.Parts, e.forward.Requests} {
+	for _, room := range []any{&e.ingest.IngestDeps, &e.forward.Parts, &e.supply.SupplyDeps, &e.copies.CopiesDeps, &e.archives.ArchivesDeps, e.forward.Requests} {
 		for field, v := range reflect.ValueOf(room).Elem().Fields() {
 			if (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
 				t.Errorf("%T.%s is nil", room, field.Name)

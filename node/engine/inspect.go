@@ -3,10 +3,10 @@ package engine
 import (
 	"weir/node/broker"
 	"weir/node/event"
-	"weir/node/groups"
 	"weir/node/monitor"
+	"weir/node/monitor/collector"
+	"weir/node/multiraft"
 	"weir/node/replica"
-	"weir/node/view"
 	"weir/spec/ident"
 )
 
@@ -18,7 +18,7 @@ func (e *Engine) EachReplica(visit func(group ident.Group, r *replica.Replica)) 
 	}
 }
 
-// Asleep is an invariant check for the simulator; see groups.Groups.Asleep.
+// Asleep is an invariant check for the simulator; see multiraft.Groups.Asleep.
 func (e *Engine) Asleep() (ident.Group, bool) { return e.groups.Asleep() }
 
 // Serves reports whether the server serves a group as its leader.
@@ -33,7 +33,7 @@ func (e *Engine) Misled() (ident.Group, bool) {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {
 			return g.ID, true
 		}
-		if g.ID != groups.CatalogID && e.supply.Desk.Serves(g.ID) && !g.Serving() {
+		if g.ID != multiraft.CatalogID && e.supply.Desk.Serves(g.ID) && !g.Serving() {
 			return g.ID, true
 		}
 	}
@@ -46,7 +46,7 @@ func (e *Engine) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
 }
 
 // View returns the monitoring view of the server.
-func (e *Engine) View() *view.View { return e.view }
+func (e *Engine) View() *collector.View { return e.view }
 
 // Broker returns the broker, which serves the clients.
 func (e *Engine) Broker() *broker.Broker { return e.broker }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"weir/node/event"
-	"weir/node/groups"
-	"weir/node/peers"
+	"weir/node/internal/peers"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -123,7 +123,7 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 }
 
 // accountOf returns the account that caused a frame, or nil.
-func (e *Engine) accountOf(f *peerwire.Frame) *groups.Account {
+func (e *Engine) accountOf(f *peerwire.Frame) *multiraft.Account {
 	a := e.tenants.Account(string(f.Account))
 	if g := e.groups.Get(f.Group); a == nil && g != nil {
 		return g.Account

@@ -1,6 +1,6 @@
 package engine
 
-import "weir/node/timers"
+import "weir/node/internal/step"
 
 // statisticsNanos is the interval of the STATSZ broadcast.
 const statisticsNanos = int64(10e9)
@@ -13,18 +13,18 @@ func (e *Engine) fire() {
 			break
 		}
 		switch t.Kind {
-		case timers.Ask:
+		case step.TimerAsk:
 			e.forward.Retry()
-		case timers.Slice:
+		case step.TimerSlice:
 			e.tenants.RunSlice(t.At)
-		case timers.Batches:
+		case step.TimerBatches:
 			e.ingest.AbandonIdle()
-		case timers.Archives:
+		case step.TimerArchives:
 			e.archives.Tick()
-		case timers.Statistics:
+		case step.TimerStatistics:
 			e.view.TellStatistics()
-			e.step.Timers.Set(e.step.Mono+statisticsNanos, timers.Statistics, 0)
-		case timers.Unreadable:
+			e.step.Timers.Set(e.step.Mono+statisticsNanos, step.TimerStatistics, 0)
+		case step.TimerUnreadable:
 			e.supply.RetryReads()
 		default:
 			e.groups.Fire(t)

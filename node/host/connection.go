@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"weir/node/broker"
-	"weir/node/direct"
+	"weir/node/broker/fastpath"
 	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/tcp"
@@ -158,10 +158,10 @@ func (c *connection) Closed(id ident.Conn, reason wire.Reason) { (*clients)(c.ho
 // Greet implements tcp.Handler.
 func (c *connection) Greet(id ident.Conn) { (*clients)(c.host).Greet(id) }
 
-// router is a direct.Router with its lock.
+// router is a fastpath.Router with its lock.
 type router struct {
 	mu sync.Mutex
-	*direct.Router
+	*fastpath.Router
 }
 
 // routers holds one router per CPU, so that connections share their subject caches.
@@ -170,7 +170,7 @@ type routers []*router
 func newRouters(buffer func() []byte) routers {
 	rs := make(routers, runtime.GOMAXPROCS(0))
 	for i := range rs {
-		rs[i] = &router{Router: direct.New(rand.NewPCG(rand.Uint64(), rand.Uint64()), buffer)}
+		rs[i] = &router{Router: fastpath.New(rand.NewPCG(rand.Uint64(), rand.Uint64()), buffer)}
 	}
 	return rs
 }

@@ -19,7 +19,7 @@ import (
 
 	"weir/node"
 	"weir/node/auth"
-	"weir/node/callout"
+	"weir/node/auth/callout"
 	"weir/node/engine"
 )
 
@@ -44,7 +44,7 @@ func checks() (outside int64, inside map[string]int64) {
 		has := func(part string) bool { return strings.Contains(text, part) }
 		switch {
 		case !has("/bcrypt.") && !has("/nkeys.") && !has("/jwt/v2."):
-		case has("weir/node/session.") || has("weir/node/broker.") || has("weir/node/engine."):
+		case has("weir/node/broker/session.") || has("weir/node/broker.") || has("weir/node/engine."):
 			inside[text] += records[i].AllocObjects
 		case has("weir/node/auth.(*Judgement).Decide"):
 			outside += records[i].AllocObjects

@@ -22,7 +22,7 @@ import (
 	"weir/disk/vfs"
 	"weir/node"
 	"weir/node/auth"
-	"weir/node/callout"
+	"weir/node/auth/callout"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host/cluster"

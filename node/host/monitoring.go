@@ -8,7 +8,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
-	"weir/node/view"
+	"weir/node/monitor/collector"
 )
 
 // snapshotSlice is how long the collection of a snapshot holds the lock at a time.
@@ -59,14 +59,14 @@ const (
 type queries map[string]*queryLine
 
 type queryLine struct {
-	waiting []view.Query
+	waiting []collector.Query
 	bytes   int
 }
 
-func queryBytes(q *view.Query) int { return len(q.Body) + len(q.Reply) + len(q.Account) }
+func queryBytes(q *collector.Query) int { return len(q.Body) + len(q.Reply) + len(q.Account) }
 
 // takeQuery queues a monitoring request, or reports false. The engine calls it.
-func (h *Host) takeQuery(q view.Query) bool {
+func (h *Host) takeQuery(q collector.Query) bool {
 	line := h.queries[q.ReplyAccount]
 	if line == nil {
 		line = &queryLine{}
@@ -89,7 +89,7 @@ func (h *Host) answerQueries(account string) {
 	for line := h.queries[account]; len(line.waiting) > 0 && !h.ended; {
 		h.awaitTurn(account)
 		q := line.waiting[0]
-		line.waiting[0] = view.Query{}
+		line.waiting[0] = collector.Query{}
 		line.waiting, line.bytes = line.waiting[1:], line.bytes-queryBytes(&q)
 		h.mu.Unlock()
 		begin := time.Now()
@@ -103,7 +103,7 @@ func (h *Host) answerQueries(account string) {
 	delete(h.queries, account)
 }
 
-func (h *Host) answerQuery(q *view.Query) {
+func (h *Host) answerQuery(q *collector.Query) {
 	reply, meant := monitor.Ask(q.Question, h.options.Monitor)
 	if reply.Fault != "" {
 		h.options.Log.Error(reply.Fault)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"weir/node/monitor"
-	"weir/node/view"
+	"weir/node/monitor/collector"
 )
 
 // heldSource answers only once it is released.
@@ -76,7 +76,7 @@ func TestWaitingMonitoringRequestsAreBoundedInBytes(t *testing.T) {
 		bytes   int
 		taken   bool
 	}{{"A", queryBytesMax - 1, true}, {"A", 2, false}, {"A", 1, true}, {"B", queryBytesMax + 1, true}, {"B", 1, false}} {
-		q := view.Query{Question: monitor.Question{Body: make([]byte, step.bytes)}, ReplyAccount: step.account}
+		q := collector.Query{Question: monitor.Question{Body: make([]byte, step.bytes)}, ReplyAccount: step.account}
 		if h.takeQuery(q) != step.taken {
 			t.Errorf("request %d: taken is not %t", i, step.taken)
 		}

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/exports"
 	"weir/node/host/cluster"
 	"weir/node/host/remotes"
 	"weir/transport/tcp"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"weir/node/engine"
-	"weir/node/shares"
+	"weir/node/internal/fairshare"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -13,7 +13,7 @@ import (
 // turns throttles accounts that use much engine time, so that others are served promptly. It is inactive while all clients share one
 // account. Host.mu guards it.
 type turns struct {
-	shares   shares.Shares
+	shares   fairshare.Usage
 	account  string // the account being charged, or ""
 	since    int64
 	admitted bool                   // the current work had to wait for its turn
@@ -25,7 +25,7 @@ const (
 	restMax = 10 * time.Millisecond
 	// sharedOpsMax bounds a client's operations per step while other accounts are active.
 	sharedOpsMax = 64
-	// yieldAlone and yieldClustered are shares.Yield. They leave an account at least a sixth of the engine's time. In a cluster a third of
+	// yieldAlone and yieldClustered are fairshare.Yield. They leave an account at least a sixth of the engine's time. In a cluster a third of
 	// that is admitted, because replicas and remote interest repeat the work on other servers.
 	yieldAlone     = 4
 	yieldClustered = 16

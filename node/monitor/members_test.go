@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"weir/spec/members"
+	"weir/spec/jsonfields"
 )
 
 // Features that this server lacks, and so does not report.
@@ -83,7 +83,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		}},
 	} {
 		t.Run(reflect.TypeOf(pair.want).Name(), func(t *testing.T) {
-			missing, stale := members.Missing(pair.want, pair.got, pair.known)
+			missing, stale := jsonfields.Missing(pair.want, pair.got, pair.known)
 			for _, path := range missing {
 				t.Errorf("%T has no member %s", pair.got, path)
 			}

@@ -8,7 +8,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/replica/raftlog"
+	"weir/node/replica/internal/raftlog"
 	"weir/spec/assert"
 )
 

@@ -8,7 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/node/replica/groupcommit"
+	"weir/node/replica/internal/groupcommit"
 )
 
 // Origin identifies the receiver of a command's result: either Done, or the subscribers of Batch.Reply, or neither.

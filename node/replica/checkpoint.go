@@ -6,7 +6,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/replica/raftlog"
+	"weir/node/replica/internal/raftlog"
 	"weir/node/replica/raftwire"
 	"weir/spec/assert"
 )

@@ -8,9 +8,9 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/stream"
-	"weir/node/buffers"
 	"weir/node/event"
-	"weir/node/replica/groupcommit"
+	"weir/node/internal/buffers"
+	"weir/node/replica/internal/groupcommit"
 	"weir/spec/ident"
 )
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -173,4 +174,9 @@ func (r *Replica) adviseCandidate(m *pb.Message, sink Sink) {
 	}
 	r.send(&pb.Message{Type: pb.MsgApp.Enum(), To: m.From, From: new(r.config.ID), Term: new(r.term),
 		Index: new(applied), LogTerm: new(term), Commit: new(applied)}, sink)
+}
+
+// HasMember reports whether the member with the Raft id is among the members.
+func HasMember(members []Member, id uint64) bool {
+	return slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
 }

@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"weir/node/undone"
 	"weir/spec/ident"
 )
 
@@ -134,13 +133,13 @@ func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64) bool {
 	return true
 }
 
-// contradictsCommitted reports whether m shows that a majority has lost committed entries; see package undone. A follower that
+// contradictsCommitted reports whether m shows that a majority has lost committed entries; see package replica. A follower that
 // still has them stops, and a leader that lacks them does not count the follower's acknowledgement.
 func (r *Replica) contradictsCommitted(m *pb.Message, sink Sink) bool {
 	if m.GetTerm() < r.term {
 		return false
 	}
-	l := undone.Log{Terms: r.log, Applied: r.applier.raftIndex, AppliedTerm: r.applier.term, Last: r.last}
+	l := divergenceLog{Terms: r.log, Applied: r.applier.raftIndex, AppliedTerm: r.applier.term, Last: r.last}
 	if !r.leader {
 		if r.writer.resetting() {
 			return false // the log still has the entries that the snapshot replaces
@@ -177,6 +176,6 @@ func (r *Replica) send(m *pb.Message, sink Sink) {
 	if m.GetType() == pb.MsgTimeoutNow {
 		r.transfer.grace = r.config.ElectionTicks
 	}
-	undone.Sign(m, r.log)
+	signOfDivergence(m, r.log)
 	sink.Send(r, to, m)
 }

@@ -10,7 +10,7 @@ import (
 	"weir/model/effect"
 	"weir/model/stream"
 	"weir/node/event"
-	"weir/node/replica/groupcommit"
+	"weir/node/replica/internal/groupcommit"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/node/replica/raftlog"
+	"weir/node/replica/internal/raftlog"
 	"weir/spec/assert"
 )
 

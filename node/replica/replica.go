@@ -33,8 +33,8 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
-	"weir/node/replica/groupcommit"
-	"weir/node/replica/raftlog"
+	"weir/node/replica/internal/groupcommit"
+	"weir/node/replica/internal/raftlog"
 	"weir/node/replica/raftwire"
 	"weir/spec/assert"
 	"weir/spec/ident"

@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"weir/node/undone"
 )
 
 // TestReplicaThatKnowsMoreThanMostStops: a new leader's log conflicts with an applied entry, so its voters must have lost that entry.
@@ -32,7 +30,7 @@ func TestReplicaThatKnowsMoreThanMostStops(t *testing.T) {
 			m := message(last, term)
 			m.From, m.To, m.Term, m.Commit = new(uint64(3)), new(uint64(2)), new(term+1), new(uint64(0))
 			follower.replica.step(3, m, follower)
-			if err := follower.replica.Broken(); !errors.Is(err, undone.Err) {
+			if err := follower.replica.Broken(); !errors.Is(err, ErrLogDiverged) {
 				t.Errorf("the replica goes on: %v", err)
 			}
 		})

@@ -13,7 +13,7 @@ import (
 	"html"
 	"strings"
 
-	"weir/sim/recording"
+	"weir/sim/explorer/recording"
 	"weir/spec/assert"
 )
 

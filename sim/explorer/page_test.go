@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"weir/sim"
+	"weir/sim/explorer/recording"
 	"weir/sim/plan"
-	"weir/sim/recording"
 )
 
 // decoded takes the recording out of a page as the page itself does.

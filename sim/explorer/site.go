@@ -3,11 +3,11 @@ package explorer
 import (
 	"encoding/json"
 
-	"weir/sim/recording"
+	"weir/sim/explorer/recording"
 	"weir/spec/assert"
 )
 
-// Names of the files that a site needs besides those of Site: the simulator (cmd/internal/simworker for js/wasm, compressed by gzip), and the
+// Names of the files that a site needs besides those of Site: the simulator (cmd/internal/simulate/worker for js/wasm, compressed by gzip), and the
 // script of Go's distribution that starts it.
 const (
 	SimulatorFile = "simulator.bin"

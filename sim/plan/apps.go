@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Sourcing is a stream, the origin, that another stream copies while it is written.
@@ -62,7 +62,7 @@ func (s *Sourcing) validate() error {
 
 var retentions = []string{"limits", "interest", "workqueue"}
 
-// addApps adds each application of package apps to a share of the plans.
+// addApps adds each application of package scenario to a share of the plans.
 func addApps(p *Plan) {
 	p.Jobs, p.Backup = drawJobs(p), drawBackup(p)
 	if r, ok := drawApp(p, "sourcing", 120); ok {

@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Batches is a stream to which one client publishes batches while faults go on.

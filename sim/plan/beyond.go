@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Beyond marks faults that exceed the durability promise: a majority loses its newest acknowledged writes at once. The

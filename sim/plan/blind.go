@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // blindOf is the share of cluster plans, per mille, in which the catalog is temporarily damaged on a majority of the servers or on all.

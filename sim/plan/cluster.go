@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // allClusterFaults and allClusterOps extend the groups of a single server.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Counters is a counter stream. The n-th addition adds 4^n, so the base-4 digits of a total show how often each was applied.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // deceits is the share of plans, per mille, in which a disk falsely reports log operations as done.

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // fastClocks is the share of cluster plans, per mille, whose only fault is one server's wrong clock.

@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // fullOf is the share of cluster plans, per mille, in which disks fill up. A write that does not fit must be kept, refused or retried,
 // never treated as done.

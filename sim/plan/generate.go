@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Options steer the generator.

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // growns is the share of cluster plans, per mille, that start with a single server that has streams before the others join.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Jobs is a work queue whose workers share one consumer with dead letters and NAK back-off.

@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // knobs draws the settings of the servers, the network and the disks.
 func (p *Plan) knobs(r *keyed.Rand) {

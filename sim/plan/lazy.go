@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // lazies is the share of cluster plans, per mille, in which servers run in lazy mode and lose power one at a time.

@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Lives is a stream whose messages have TTLs. Each has a subject of its own, on which a marker takes its place.

@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Medley is a stream with random configuration, consumers and requests. Its client ignores most answers; the oracle checks

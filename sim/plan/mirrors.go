@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Mirror is a mirror of a stream of the run.

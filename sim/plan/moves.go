@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Move is a stream whose messages another stream takes over: a work queue, or a stream with interest retention.

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Some cluster plans have occasions: leader changes observed by a dedicated set of clients, one reader and one writer per server. Ordinary

@@ -105,7 +105,7 @@ type Node struct {
 	BlockBytes      int `json:"block_bytes"`
 	SegmentBytes    int `json:"segment_bytes"`
 	CacheBytes      int `json:"cache_bytes"`
-	// DraftBytes is the size of an append from which its payloads are written only once; 0 means drafts.BytesDefault.
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means journal.PrewriteBytesDefault.
 	DraftBytes int `json:"draft_bytes,omitempty"`
 	// Slice is the budget of a slice of long work on the first server; others have multiples. 0 is the production default.
 	Slice int `json:"slice,omitempty"`

@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Queue is a stream whose consumers decide how long its messages stay. Only the administrator uses it.

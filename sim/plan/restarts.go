@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // Shares of plans, per mille, in which servers restart with another configuration, and on a copy of their data directory.
 const (

@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // returns is the share of cluster plans, per mille, in which a server repeatedly leaves and returns while streams are deleted and
 // recreated. Its disk and the messages in flight to it then refer to deleted streams.

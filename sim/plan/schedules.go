@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Schedules is a stream with scheduled messages. Each schedule has a subject of its own, and publishes to another one.

@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Script is the plan of a side stream whose client derives each action from a random key. Steps can be removed independently.

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // shrunks is the share of cluster plans, per mille, in which streams are scaled below three replicas while a server is permanently lost.

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // silences is the share of cluster plans, per mille, in which the catalog leader goes silent while the catalog is idle. The followers must

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"weir/node/replica"
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // Solo is a stream with a single client, which can therefore predict every answer, also across updates of the configuration.

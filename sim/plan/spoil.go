@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // spoils is the share of cluster plans, per mille, in which one server's in-memory catalog is corrupted. The majority must detect that, and
 // the server must repair itself without a restart, whichever server leads.

@@ -3,7 +3,7 @@ package plan
 import (
 	"slices"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // spoiledStreams is the share of suitable plans, per mille, in which one server's in-memory stream state is corrupted. The other two must

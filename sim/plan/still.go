@@ -1,6 +1,6 @@
 package plan
 
-import "weir/sim/keyed"
+import "weir/sim/internal/keyed"
 
 // stills is the share of cluster plans, per mille, without faults. Random draws would rarely produce one, yet only they can check that
 // every request is served, whichever server leads.

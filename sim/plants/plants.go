@@ -57,7 +57,7 @@ type Plant struct {
 	Nodes int
 	// Seed is known to catch it; -1 if none is.
 	Seed int64
-	// Scope is a scope in which the exhaustive search of package sim/exhaust finds it; "" if there is none.
+	// Scope is a scope in which the exhaustive search of package sim/modelcheck finds it; "" if there is none.
 	Scope string
 	// With names plants whose edits are active together with this one.
 	With []string

@@ -1,7 +1,7 @@
 package shrink
 
 import (
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 	"weir/sim/plan"
 )
 

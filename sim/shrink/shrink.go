@@ -8,7 +8,7 @@ package shrink
 import (
 	"math/bits"
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 	"weir/sim/plan"
 )
 

@@ -1,8 +1,8 @@
 package verdict
 
 import (
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
@@ -21,7 +21,7 @@ func batches(p *plan.Plan, o *workload.Observations) []Finding {
 		found = append(found, Finding{Class: class, Detail: p.Batches.Name + ": " + sprintf(format, args...)})
 	}
 	type attempt struct{ batch, number int }
-	stored := map[attempt][]sidestreams.StoredMember{}
+	stored := map[attempt][]scenario.StoredMember{}
 	for _, m := range final.Members {
 		key := attempt{m.Batch, m.Attempt}
 		stored[key] = append(stored[key], m)

@@ -3,8 +3,8 @@ package verdict
 import (
 	"math/big"
 
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
@@ -29,9 +29,9 @@ func counters(p *plan.Plan, o *workload.Observations) []Finding {
 		switch {
 		case first > 1 || second > 1:
 			add("counted-twice", "addition %d was made %d and %d times", i, first, second)
-		case seen == sidestreams.AdditionMade && first == 0:
+		case seen == scenario.AdditionMade && first == 0:
 			add("count-lost", "addition %d was acknowledged, and is not in the total", i)
-		case seen == sidestreams.AdditionRefused && first+second > 0, p.Counters.Adds[i].Spoiled && first+second > 0:
+		case seen == scenario.AdditionRefused && first+second > 0, p.Counters.Adds[i].Spoiled && first+second > 0:
 			add("count-refused", "addition %d was refused, and is in the total", i)
 		case p.Counters.Adds[i].Batch && first != second, !p.Counters.Adds[i].Batch && second > 0:
 			add("count-halved", "addition %d is in one of the totals alone", i)

@@ -1,8 +1,8 @@
 package verdict
 
 import (
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
@@ -26,19 +26,19 @@ func lives(p *plan.Plan, o *workload.Observations) []Finding {
 	for i, seen := range final.Seen {
 		life := int64(p.Lives.Messages[i].Seconds) * 1_000_000_000
 		least, most = least+uint64(seen.Final), most+uint64(seen.Final)
-		if clock.jump && life > 0 && seen.Final == sidestreams.LifeNone && seen.SentAt != 0 {
-			most += uint64(sidestreams.LifeMarked)
+		if clock.jump && life > 0 && seen.Final == scenario.LifeNone && seen.SentAt != 0 {
+			most += uint64(scenario.LifeMarked)
 			if seen.AckedAt != 0 {
-				least += uint64(sidestreams.LifeStored)
+				least += uint64(scenario.LifeStored)
 			}
 		}
 		switch {
 		case seen.AckedAt == 0:
-		case seen.Final == sidestreams.LifeNone && (timed || life == 0), life == 0 && seen.Final != sidestreams.LifeStored:
+		case seen.Final == scenario.LifeNone && (timed || life == 0), life == 0 && seen.Final != scenario.LifeStored:
 			add(seen.FinalAt, "life-lost", "message %d, for %d s, has left nothing that it should", i, life/1_000_000_000)
 		case timed && life > 0 && seen.GoneAt != 0 && seen.GoneAt < clock.earliest(seen.SentAt+life):
 			add(seen.GoneAt, "life-short", "message %d ended %d ms before its time", i, (seen.SentAt+life-seen.GoneAt)/1_000_000)
-		case timed && life > 0 && seen.Final == sidestreams.LifeStored && seen.FinalAt > clock.latest(seen.AckedAt+life):
+		case timed && life > 0 && seen.Final == scenario.LifeStored && seen.FinalAt > clock.latest(seen.AckedAt+life):
 			add(seen.FinalAt, "life-overdue", "message %d is there %d ms after its end", i, (seen.FinalAt-seen.AckedAt-life)/1_000_000)
 		}
 	}

@@ -4,15 +4,15 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 )
 
 // queue checks a stream with interest or work queue retention. A message stays until every matching consumer has acknowledged it and is
 // then removed; one that reached max_deliver stays. A message that matches no consumer stays in a work queue but not in an interest stream.
 //
 // Without clocks that step, a consumer that is paused delivers nothing that is asked for meanwhile.
-func queue(q *sidestreams.Queue, clock clocks) []Finding {
+func queue(q *scenario.Queue, clock clocks) []Finding {
 	j := &queueJudge{Queue: q}
 	for _, d := range q.Deliveries[0] {
 		if !clock.jump && q.Paused > 0 && d.Asked > q.Paused && d.At < clock.earliest(q.PausedUntil) {
@@ -34,7 +34,7 @@ func queue(q *sidestreams.Queue, clock clocks) []Finding {
 }
 
 type queueJudge struct {
-	*sidestreams.Queue
+	*scenario.Queue
 	found []Finding
 }
 
@@ -65,7 +65,7 @@ func (j *queueJudge) deliveries(i int) {
 	}
 }
 
-func wants(c *plan.QueueConsumer, m *sidestreams.QueueMessage) bool {
+func wants(c *plan.QueueConsumer, m *scenario.QueueMessage) bool {
 	return c.Key < 0 || c.Key == m.Key
 }
 
@@ -119,7 +119,7 @@ func (j *queueJudge) goes(number int, from int64, done func(*plan.QueueConsumer)
 	return wanted || !j.Spec.Work
 }
 
-func (j *queueJudge) peek(p sidestreams.QueuePeek) {
+func (j *queueJudge) peek(p scenario.QueuePeek) {
 	if !p.Found && j.stays(p.Number, p.Return) {
 		j.fail("queue-lost", p.Return, "message %d was not there, though a consumer has not acknowledged it", p.Number)
 	}

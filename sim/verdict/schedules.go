@@ -1,8 +1,8 @@
 package verdict
 
 import (
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/workload"
 )
 
@@ -39,7 +39,7 @@ func schedules(p *plan.Plan, o *workload.Observations) []Finding {
 			next = fired.Next
 		}
 		missing := len(seen.Fired) == 0 || spec.Repeats
-		if late := final.At - clock.latest(max(next, seen.AckedAt)); timed && seen.AckedAt != 0 && missing && late > sidestreams.ScheduleOverdue {
+		if late := final.At - clock.latest(max(next, seen.AckedAt)); timed && seen.AckedAt != 0 && missing && late > scenario.ScheduleOverdue {
 			add(final.At, "schedule-overdue", "schedule %d has not published for %d ms", i, late/1_000_000)
 		}
 	}

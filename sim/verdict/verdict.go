@@ -7,7 +7,7 @@ package verdict
 import (
 	"weir/linearizability/check"
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 	"weir/sim/workload"
 )
@@ -89,7 +89,7 @@ func unserved(p *plan.Plan, o *workload.Observations) []Finding {
 		return nil
 	}
 	for i := range o.History.Records {
-		if r := &o.History.Records[i]; r.Code == answers.NoResponders {
+		if r := &o.History.Records[i]; r.Code == response.NoResponders {
 			return []Finding{{Class: "unserved", At: r.Return, Detail: sprintf("a publish on %s was told that nobody takes it", r.Subject)}}
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 	"weir/sim/workload"
 	"weir/sim/world"
@@ -18,7 +18,7 @@ func scene() (*plan.Plan, *workload.Observations) {
 	}
 	o := &workload.Observations{
 		Finals:    []*workload.Final{{First: 1, Count: 3}},
-		Consumers: []*workload.ConsumerState{{Delivered: answers.SeqPair{Consumer: 3, Stream: 3}, AckFloor: answers.SeqPair{Consumer: 3, Stream: 3}}},
+		Consumers: []*workload.ConsumerState{{Delivered: response.SeqPair{Consumer: 3, Stream: 3}, AckFloor: response.SeqPair{Consumer: 3, Stream: 3}}},
 	}
 	o.Finals[0].Last = 3
 	w := &workload.Watch{Filter: "s.>", All: true, Created: 1, Initial: 3}
@@ -128,7 +128,7 @@ func TestEachGuaranteeIsEnforced(t *testing.T) {
 		}},
 		{"ack floor passes a message", "consumer-floor", func(_ *plan.Plan, o *workload.Observations) {
 			o.States = append(o.States, workload.ConsumerState{Call: 2_021, Return: 2_022,
-				Delivered: answers.SeqPair{Consumer: 2, Stream: 2}, AckFloor: answers.SeqPair{Consumer: 2, Stream: 2}})
+				Delivered: response.SeqPair{Consumer: 2, Stream: 2}, AckFloor: response.SeqPair{Consumer: 2, Stream: 2}})
 		}},
 		{"watch skips a message", "watch", func(_ *plan.Plan, o *workload.Observations) {
 			w := o.Watches[0]

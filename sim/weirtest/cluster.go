@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"weir/sim/keyed"
-	"weir/sim/mesh"
-	"weir/sim/sched"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/spec/ident"
 )
 
@@ -56,7 +56,7 @@ type Cluster struct {
 	skipped   time.Duration // added to the real clock by Advance
 	queue     *sched.Queue
 	servers   []*server
-	mesh      *mesh.Mesh           // nil for a single server
+	mesh      *network.Mesh        // nil for a single server
 	byID      map[ident.Server]int // servers by the identity on their disks
 	nextConn  ident.Conn
 	delivered []delivery // for clients, after the turn
@@ -98,7 +98,7 @@ func Start(t T, opts ...Option) *Cluster {
 		c.servers = append(c.servers, newServer(c, i))
 	}
 	if len(c.servers) > 1 {
-		c.mesh = mesh.New(c.network(), c.key, (*peers)(c))
+		c.mesh = network.New(c.network(), c.key, (*peers)(c))
 	}
 	if err := c.listen(); err != nil {
 		t.Fatalf("weirtest: %v", err)

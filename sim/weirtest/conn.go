@@ -13,7 +13,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/event"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )

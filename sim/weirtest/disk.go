@@ -4,7 +4,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/node/event"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 )
 
 // The lanes of a disk, which work beside each other as in production.

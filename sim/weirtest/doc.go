@@ -16,5 +16,5 @@
 //
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //
-// Package faultgen generates faults for property tests, and cmd/internal/audit is a test of a larger program to learn from.
+// Package faultgen generates faults for property tests, and cmd/internal/livecheck is a test of a larger program to learn from.
 package weirtest

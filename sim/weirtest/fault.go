@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"weir/sim/keyed"
-	"weir/sim/sched"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/sched"
 )
 
 // Kind is a kind of fault.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"weir/node/event"
-	"weir/sim/mesh"
-	"weir/sim/sched"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/spec/ident"
 )
 
@@ -126,7 +126,7 @@ func (c *Cluster) watch() {
 func (c *Cluster) handle(e *sched.Event) {
 	s := c.servers[e.Node]
 	switch e.Kind {
-	case mesh.Connect:
+	case network.Connect:
 		c.mesh.Handle(e)
 		return
 	case evFault, evFaultEnd:
@@ -135,7 +135,7 @@ func (c *Cluster) handle(e *sched.Event) {
 	case evToClient:
 		c.toClient(s, e)
 		return
-	case mesh.Opened, mesh.Broken, mesh.Deliver, mesh.Suspect:
+	case network.Opened, network.Broken, network.Deliver, network.Suspect:
 	default:
 		if s.node == nil || e.Gen != s.life {
 			return
@@ -146,7 +146,7 @@ func (c *Cluster) handle(e *sched.Event) {
 		return
 	}
 	switch e.Kind {
-	case mesh.Opened, mesh.Broken, mesh.Deliver, mesh.Suspect:
+	case network.Opened, network.Broken, network.Deliver, network.Suspect:
 		c.mesh.Handle(e)
 	case evOpened:
 		s.open(s.conns[ident.Conn(e.Conn)])

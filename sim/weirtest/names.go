@@ -4,7 +4,7 @@ import (
 	"sync"
 	_ "unsafe" // for go:linkname
 
-	"weir/sim/keyed"
+	"weir/sim/internal/keyed"
 )
 
 // nats.go names inboxes and consumers with the randomly seeded generator of github.com/nats-io/nuid. This mirrors its state, whose layout

@@ -2,8 +2,8 @@ package weirtest
 
 import (
 	"weir/node/event"
-	"weir/sim/mesh"
-	"weir/sim/sched"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -24,16 +24,16 @@ func (w *wires) SendPeers(out []event.PeerOut) {
 	}
 }
 
-// peers adapts a cluster to mesh.Host.
+// peers adapts a cluster to network.Host.
 type peers Cluster
 
-// Now implements mesh.Host.
+// Now implements network.Host.
 func (p *peers) Now() int64 { return p.now }
 
-// Push implements mesh.Host.
+// Push implements network.Host.
 func (p *peers) Push(e sched.Event) { p.queue.Push(e) }
 
-// Running implements mesh.Host.
+// Running implements network.Host.
 func (p *peers) Running(server int) uint32 {
 	if s := p.servers[server]; s.node != nil {
 		return s.life
@@ -41,31 +41,31 @@ func (p *peers) Running(server int) uint32 {
 	return 0
 }
 
-// Hello implements mesh.Host.
+// Hello implements network.Host.
 func (p *peers) Hello(server int) *peerwire.Hello {
 	hello := p.servers[server].node.Engine().Hello()
 	return &hello
 }
 
-// Up implements mesh.Host.
+// Up implements network.Host.
 func (p *peers) Up(server int, peer *peerwire.Hello) {
 	p.servers[server].step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
 }
 
-// Down implements mesh.Host.
+// Down implements network.Host.
 func (p *peers) Down(server int, peer ident.Server) {
 	p.servers[server].step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 
-// Frames implements mesh.Host.
+// Frames implements network.Host.
 func (p *peers) Frames(server int, peer ident.Server, frames []byte) {
 	p.servers[server].step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
 }
 
 // network models the links between servers: data center latency, no loss. Delays ignore the content of frames, because the
 // Go scheduler decides which of two concurrent requests gets which inbox.
-func (c *Cluster) network() mesh.Config {
-	config := mesh.Config{Nodes: len(c.servers), Ordered: true, IgnoreContent: true}
+func (c *Cluster) network() network.Config {
+	config := network.Config{Nodes: len(c.servers), Ordered: true, IgnoreContent: true}
 	if c.virtual {
 		config.LatencyMinNanos, config.LatencyMeanNanos = latencyMin, latencyMean
 	}

@@ -15,7 +15,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )

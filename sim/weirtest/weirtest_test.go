@@ -174,7 +174,7 @@ func TestFaultsOfASchedule(t *testing.T) {
 
 // TestManualShowsATestThatPasses compares the manual with the test in orders_test.go.
 func TestManualShowsATestThatPasses(t *testing.T) {
-	manual, err := os.ReadFile("../../cmd/internal/manual/pages/testing.md")
+	manual, err := os.ReadFile("../../docs/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
-	"weir/sim/sidestreams"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 )
 
 // retryAfter is how long the administrator waits before it repeats a request.
@@ -58,7 +58,7 @@ func (l *Workload) createStream(i int) {
 
 func refused(m *message) bool {
 	var answer struct {
-		Error *answers.Error `json:"error"`
+		Error *response.Error `json:"error"`
 	}
 	return json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil
 }
@@ -186,12 +186,12 @@ func (l *Workload) consumerInfoSubject(i int) string {
 // consumerState reads CONSUMER.INFO; nil when it is an error or nothing.
 func (l *Workload) consumerState(i int, call int64, m *message) *ConsumerState {
 	var answer struct {
-		Error       *answers.Error  `json:"error"`
-		Delivered   answers.SeqPair `json:"delivered"`
-		AckFloor    answers.SeqPair `json:"ack_floor"`
-		AckPending  uint64          `json:"num_ack_pending"`
-		Redelivered uint64          `json:"num_redelivered"`
-		Pending     uint64          `json:"num_pending"`
+		Error       *response.Error  `json:"error"`
+		Delivered   response.SeqPair `json:"delivered"`
+		AckFloor    response.SeqPair `json:"ack_floor"`
+		AckPending  uint64           `json:"num_ack_pending"`
+		Redelivered uint64           `json:"num_redelivered"`
+		Pending     uint64           `json:"num_pending"`
 	}
 	if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil {
 		return nil
@@ -214,7 +214,7 @@ func (l *Workload) readBack(i int, done *bool) {
 	}
 	c := l.admin()
 	c.whenReady(func() {
-		c.info(i, func(state *answers.StreamState) {
+		c.info(i, func(state *response.StreamState) {
 			switch {
 			case state.Down != "" && l.world.Rotten():
 				l.Finals[i] = &Final{Down: state.Down}
@@ -230,7 +230,7 @@ func (l *Workload) readBack(i int, done *bool) {
 
 // readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in plans
 // for Porcupine, whose search is slow with overlapping operations.
-func (l *Workload) readAll(stream int, state *answers.StreamState, done func()) {
+func (l *Workload) readAll(stream int, state *response.StreamState, done func()) {
 	c := l.admin()
 	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}
 	final.Last = state.Last
@@ -249,9 +249,9 @@ func (l *Workload) readAll(stream int, state *answers.StreamState, done func()) 
 		done()
 	}
 	if l.plan.Porcupine {
-		sidestreams.InTurn(reads, finish)
+		scenario.InTurn(reads, finish)
 	} else {
-		sidestreams.Together(reads, finish)
+		scenario.Together(reads, finish)
 	}
 }
 

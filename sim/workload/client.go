@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/world"
 	"weir/spec/assert"
 	"weir/transport/wire"
@@ -182,7 +182,7 @@ func (c *client) flush() {
 
 // message hands a delivery to the call or the subscription that waits for it.
 func (c *client) message(op *wire.Op) {
-	m := &message{subject: op.Subject, reply: op.Reply, header: op.Header, payload: op.Payload, status: answers.Status(op.Header)}
+	m := &message{subject: op.Subject, reply: op.Reply, header: op.Header, payload: op.Payload, status: response.Status(op.Header)}
 	if string(op.Sid) != "in" {
 		if f := c.streams[string(op.Sid)]; f != nil {
 			f(m)

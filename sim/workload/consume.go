@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/trace"
 	"weir/transport/wire"
 )
@@ -21,7 +21,7 @@ func (c *client) fetch(consumer, n int, wait int64, done func()) {
 	l := c.load
 	spec := &l.plan.Consumers[consumer]
 	asked := l.world.Now()
-	p := sidestreams.Pull{Consumer: l.plan.Streams[spec.Stream].Name + "." + spec.Name, Inbox: "_F.f", Batch: n, ExpiresNanos: wait * 1_000_000}
+	p := scenario.Pull{Consumer: l.plan.Streams[spec.Stream].Name + "." + spec.Name, Inbox: "_F.f", Batch: n, ExpiresNanos: wait * 1_000_000}
 	c.pull(&p, func(m *message) { c.delivered(consumer, asked, m) }, func(*message) { done() })
 }
 
@@ -40,7 +40,7 @@ func (l *Workload) FetchNanos() (longest int64) {
 }
 
 // pull sends a pull request and passes the deliveries to each. done gets the message or status that ended the request, or nil.
-func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
+func (c *client) pull(p *scenario.Pull, each, done func(*message)) {
 	l := c.load
 	l.tokens++
 	k := &call{client: c, token: l.tokens}
@@ -72,7 +72,7 @@ func (c *client) pull(p *sidestreams.Pull, each, done func(*message)) {
 // delivered records a delivery and answers it.
 func (c *client) delivered(consumer int, asked int64, m *message) {
 	l := c.load
-	meta, ok := answers.ParseDelivery(m.reply)
+	meta, ok := response.ParseDelivery(m.reply)
 	if !ok {
 		return
 	}
@@ -88,27 +88,27 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 	roll := l.world.Key().Below(1000, "answer", uint64(consumer), meta.StreamSeq, meta.Count)
 	switch {
 	case l.steady:
-		c.answer(response{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: true})
+		c.answer(reaction{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: true})
 	case roll < spec.VanishPerMille:
 		if roll%3 == 0 {
-			c.answer(response{delivery: index, kind: Progressed, reply: reply, body: "+WPI", confirm: true, wait: spec.AckWaitMillis * 1_000_000})
+			c.answer(reaction{delivery: index, kind: Progressed, reply: reply, body: "+WPI", confirm: true, wait: spec.AckWaitMillis * 1_000_000})
 		}
 	case roll < spec.VanishPerMille+spec.NakPerMille:
-		r := response{delivery: index, kind: Nacked, reply: reply, body: "-NAK", confirm: roll%3 == 0}
+		r := reaction{delivery: index, kind: Nacked, reply: reply, body: "-NAK", confirm: roll%3 == 0}
 		if roll%2 == 0 {
 			r.wait = int64(1+roll%20) * 20_000_000
 			r.body = fmt.Sprintf(`-NAK {"delay":%d}`, r.wait)
 		}
 		c.answer(r)
 	case roll < spec.VanishPerMille+spec.NakPerMille+spec.TermPerMille:
-		c.answer(response{delivery: index, kind: Ended, reply: reply, body: "+TERM", confirm: roll%3 == 0})
+		c.answer(reaction{delivery: index, kind: Ended, reply: reply, body: "+TERM", confirm: roll%3 == 0})
 	default:
-		c.answer(response{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: roll%2 == 0})
+		c.answer(reaction{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: roll%2 == 0})
 	}
 }
 
-// response is how a client answers a delivery.
-type response struct {
+// reaction is how a client answers a delivery.
+type reaction struct {
 	delivery    int // its index
 	kind        AckKind
 	reply, body string
@@ -117,7 +117,7 @@ type response struct {
 }
 
 // answer answers a delivery, waiting for the confirmation in the background.
-func (c *client) answer(r response) {
+func (c *client) answer(r reaction) {
 	l := c.load
 	at := len(l.Acks)
 	l.Acks = append(l.Acks, Ack{
@@ -165,8 +165,8 @@ func (c *client) watch(op *plan.Op) {
 	c.request(ask, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error   *answers.Error `json:"error"`
-			Pending uint64         `json:"num_pending"`
+			Error   *response.Error `json:"error"`
+			Pending uint64          `json:"num_pending"`
 		}
 		if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil {
 			c.unsubscribe(sid)
@@ -230,13 +230,13 @@ func (c *client) watched(w *Watch, m *message) {
 		return
 	}
 	if m.status == 100 {
-		last, err := strconv.ParseUint(answers.Field(m.header, "Nats-Last-Consumer"), 10, 64)
+		last, err := strconv.ParseUint(response.Field(m.header, "Nats-Last-Consumer"), 10, 64)
 		if err == nil && c.gap(w, last, true) {
 			c.giveUp(w)
 			return
 		}
 		reply := m.reply
-		if stalled := answers.Field(m.header, "Nats-Consumer-Stalled"); stalled != "" {
+		if stalled := response.Field(m.header, "Nats-Consumer-Stalled"); stalled != "" {
 			reply = []byte(stalled)
 		}
 		if len(reply) > 0 {
@@ -244,7 +244,7 @@ func (c *client) watched(w *Watch, m *message) {
 		}
 		return
 	}
-	meta, ok := answers.ParseDelivery(m.reply)
+	meta, ok := response.ParseDelivery(m.reply)
 	if !ok {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
-	"weir/sim/copies"
+	"weir/sim/internal/scenario"
 )
 
 // readGathered reads back a stream with sources. It calls again if the stream has not caught up with its first source.
@@ -12,7 +12,7 @@ func (l *Workload) readGathered(i int, info *mirrorState, done, again func()) {
 	final := &MirrorFinal{Last: info.State.Last}
 	l.readMirrorAll(i, info, final, func() {
 		first := l.plan.Streams[l.plan.Mirrors[i].Stream].Name
-		final.Gathered = make([]copies.Gathered, len(final.Messages))
+		final.Gathered = make([]scenario.Gathered, len(final.Messages))
 		var ofFirst []history.Message
 		for at := range final.Messages {
 			m := final.Messages[at]

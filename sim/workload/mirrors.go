@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
-	"weir/sim/copies"
-	"weir/sim/sidestreams"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 )
 
 // MirrorFinal is the read-back of a mirror.
@@ -23,8 +22,8 @@ type MirrorFinal struct {
 	Behind string
 	// Gathered lists the origin of each message, in order, for a stream with several sources. Messages then holds those of the first
 	// source, with origin sequences and without times.
-	Gathered []copies.Gathered
-	origins  map[uint64]copies.Gathered // by the sequence in the stream that has the sources
+	Gathered []scenario.Gathered
+	origins  map[uint64]scenario.Gathered // by the sequence in the stream that has the sources
 }
 
 // startMirrors lets the administrator create the mirrors at their times, and ask their leaders to step down.
@@ -93,11 +92,11 @@ func (l *Workload) ReadMirrors(done *bool) {
 
 // mirrorState is the answer to STREAM.INFO for a mirror.
 type mirrorState struct {
-	Error  *answers.Error      `json:"error"`
-	State  answers.StreamState `json:"state"`
+	Error  *response.Error      `json:"error"`
+	State  response.StreamState `json:"state"`
 	Mirror struct {
-		Lag   uint64         `json:"lag"`
-		Error *answers.Error `json:"error"`
+		Lag   uint64          `json:"lag"`
+		Error *response.Error `json:"error"`
 	} `json:"mirror"`
 }
 
@@ -155,7 +154,7 @@ func (l *Workload) readMirrorAll(i int, info *mirrorState, final *MirrorFinal, d
 	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 		reads = append(reads, func(done func()) { l.readMirrorSeq(i, seq, final, done) })
 	}
-	sidestreams.Together(reads, func() {
+	scenario.Together(reads, func() {
 		slices.SortFunc(final.Messages, func(a, b history.Message) int { return cmp.Compare(a.Seq, b.Seq) })
 		l.Mirrors[i] = final
 		done()
@@ -173,15 +172,15 @@ func (l *Workload) readMirrorSeq(i int, seq uint64, final *MirrorFinal, done fun
 		case m.status != 0: // it cannot be read
 		default:
 			msg := history.Message{
-				Subject: answers.Field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: answers.Field(m.header, "Nats-Msg-Id"),
+				Subject: response.Field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: response.Field(m.header, "Nats-Msg-Id"),
 			}
-			msg.Seq, _ = strconv.ParseUint(answers.Field(m.header, "Nats-Sequence"), 10, 64)
-			if at, err := time.Parse(time.RFC3339Nano, answers.Field(m.header, "Nats-Time-Stamp")); err == nil {
+			msg.Seq, _ = strconv.ParseUint(response.Field(m.header, "Nats-Sequence"), 10, 64)
+			if at, err := time.Parse(time.RFC3339Nano, response.Field(m.header, "Nats-Time-Stamp")); err == nil {
 				msg.Time = at.UnixNano()
 			}
-			if origin := copies.OriginOf(answers.Field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
+			if origin := scenario.OriginOf(response.Field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
 				if final.origins == nil {
-					final.origins = map[uint64]copies.Gathered{}
+					final.origins = map[uint64]scenario.Gathered{}
 				}
 				final.origins[msg.Seq] = origin
 			}

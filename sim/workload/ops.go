@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 	"weir/sim/trace"
 )
@@ -57,7 +57,7 @@ func (c *client) read(op *plan.Op) {
 	case op.Kind == plan.OpInfo && form != 0:
 		c.countSubjects(op)
 	case op.Kind == plan.OpInfo:
-		c.info(op.Stream, func(*answers.StreamState) { c.finished() })
+		c.info(op.Stream, func(*response.StreamState) { c.finished() })
 	case op.Kind == plan.OpSeq && form == 1:
 		c.getBatch(op)
 	case op.Kind == plan.OpSeq && form == 2:
@@ -153,15 +153,15 @@ func expect(newest uint64, delta int) history.Expected {
 // published parses a PubAck. It returns nil if the outcome is unknown or no stream took the message; the publish may then be retried.
 func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 	var ack struct {
-		Error     *answers.Error `json:"error"`
-		Stream    string         `json:"stream"`
-		Seq       uint64         `json:"seq"`
-		Duplicate bool           `json:"duplicate"`
+		Error     *response.Error `json:"error"`
+		Stream    string          `json:"stream"`
+		Seq       uint64          `json:"seq"`
+		Duplicate bool            `json:"duplicate"`
 	}
-	if m != nil && m.status == answers.NoResponders {
+	if m != nil && m.status == response.NoResponders {
 		// No stream stored it, regardless of its expectation.
 		r := c.end(i, history.Rejected)
-		r.Code, r.ExpectLast, r.ExpectSubject = answers.NoResponders, history.Expected{}, history.Expected{}
+		r.Code, r.ExpectLast, r.ExpectSubject = response.NoResponders, history.Expected{}, history.Expected{}
 		return nil
 	}
 	if m == nil || m.status != 0 || json.Unmarshal(m.payload, &ack) != nil {
@@ -231,13 +231,13 @@ func (c *client) getSeq(stream int, seq uint64, done func()) {
 	})
 }
 
-func (c *client) info(stream int, done func(*answers.StreamState)) {
+func (c *client) info(stream int, done func(*response.StreamState)) {
 	name := c.load.plan.Streams[stream].Name
 	i := c.begin(history.Record{Kind: history.Info, Stream: name})
 	c.request(request{subject: "$JS.API.STREAM.INFO." + name}, func(m *message) {
 		var answer struct {
-			Error  *answers.Error      `json:"error"`
-			State  answers.StreamState `json:"state"`
+			Error  *response.Error      `json:"error"`
+			State  response.StreamState `json:"state"`
 			Config struct {
 				Description string `json:"description"`
 			} `json:"config"`
@@ -248,7 +248,7 @@ func (c *client) info(stream int, done func(*answers.StreamState)) {
 			if answer.Error != nil {
 				down = answer.Error.Description
 			}
-			done(&answers.StreamState{Down: down})
+			done(&response.StreamState{Down: down})
 			return
 		}
 		r := c.end(i, history.OK)
@@ -272,8 +272,8 @@ func (c *client) purge(op *plan.Op) {
 	c.request(request{subject: "$JS.API.STREAM.PURGE." + stream.Name, body: []byte("{" + body + "}")}, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error  *answers.Error `json:"error"`
-			Purged uint64         `json:"purged"`
+			Error  *response.Error `json:"error"`
+			Purged uint64          `json:"purged"`
 		}
 		switch {
 		case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:
@@ -295,7 +295,7 @@ func (c *client) deleteMsg(op *plan.Op) {
 	c.request(request{subject: "$JS.API.STREAM.MSG.DELETE." + name, body: fmt.Appendf(nil, `{"seq":%d}`, seq)}, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error *answers.Error `json:"error"`
+			Error *response.Error `json:"error"`
 		}
 		switch {
 		case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:

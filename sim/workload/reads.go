@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/world"
 	"weir/transport/wire"
 )
@@ -72,9 +72,9 @@ func (c *client) collect(stream int, body string, done func(messages []found, co
 			}
 			return
 		}
-		f := found{subject: answers.Field(m.header, "Nats-Subject"), msgID: answers.Field(m.header, "Nats-Msg-Id"), value: valueOf(m.payload)}
-		f.seq, _ = strconv.ParseUint(answers.Field(m.header, "Nats-Sequence"), 10, 64)
-		if at, err := time.Parse(time.RFC3339Nano, answers.Field(m.header, "Nats-Time-Stamp")); err == nil {
+		f := found{subject: response.Field(m.header, "Nats-Subject"), msgID: response.Field(m.header, "Nats-Msg-Id"), value: valueOf(m.payload)}
+		f.seq, _ = strconv.ParseUint(response.Field(m.header, "Nats-Sequence"), 10, 64)
+		if at, err := time.Parse(time.RFC3339Nano, response.Field(m.header, "Nats-Time-Stamp")); err == nil {
 			f.time = at.UnixNano()
 		}
 		messages = append(messages, f)
@@ -117,7 +117,7 @@ func (c *client) getKeys(op *plan.Op) {
 		panic("workload: a list of patterns can not be encoded: " + err.Error())
 	}
 	read := func(done func()) { c.view(op, string(body), done) }
-	sidestreams.Together(append([]func(func()){read}, c.overwrites(op)...), c.finished)
+	scenario.Together(append([]func(func()){read}, c.overwrites(op)...), c.finished)
 }
 
 // view asks for the last messages of all keys, and records what was answered.
@@ -239,7 +239,7 @@ func (c *client) countSubjects(op *plan.Op) {
 	c.request(request{subject: "$JS.API.STREAM.INFO." + name, body: []byte(`{"subjects_filter":">"}`)}, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error *answers.Error `json:"error"`
+			Error *response.Error `json:"error"`
 			State struct {
 				Messages uint64            `json:"messages"`
 				Count    int               `json:"num_subjects"`

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"weir/sim/answers"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 )
 
 // Reborn is a mirrored stream that is deleted and created again. It is abandoned after an unanswered request, which could
@@ -36,11 +36,11 @@ func (b *Reborn) Name() string { return b.spec.Name }
 func (b *Reborn) mirror() string { return "M" + b.spec.Name }
 
 // ask sends a request and passes the answer to next, unless the outcome is unknown.
-func (b *Reborn) ask(subject, body string, next func(*answers.Result)) {
+func (b *Reborn) ask(subject, body string, next func(*response.Result)) {
 	c := b.load.admin()
 	c.whenReady(func() {
 		c.request(request{subject: subject, body: []byte(body)}, func(m *message) {
-			var a answers.Result
+			var a response.Result
 			if m == nil || m.status != 0 || json.Unmarshal(m.payload, &a) != nil || a.Error != nil {
 				b.GivenUp = true
 				return
@@ -54,14 +54,14 @@ func (b *Reborn) begin() {
 	b.create(func() {
 		body := fmt.Sprintf(`{"name":%q,"mirror":{"name":%q},"storage":"file","allow_direct":true,"num_replicas":%d}`,
 			b.mirror(), b.Name(), max(b.spec.Replicas, 1))
-		b.ask("$JS.API.STREAM.CREATE."+b.mirror(), body, func(*answers.Result) { b.publish(b.spec.Count, b.rebirth) })
+		b.ask("$JS.API.STREAM.CREATE."+b.mirror(), body, func(*response.Result) { b.publish(b.spec.Count, b.rebirth) })
 	})
 }
 
 // create creates an incarnation of the stream.
 func (b *Reborn) create(then func()) {
 	body := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"storage":"file","num_replicas":%d}`, b.Name(), b.Name(), max(b.spec.Replicas, 1))
-	b.ask("$JS.API.STREAM.CREATE."+b.Name(), body, func(*answers.Result) {
+	b.ask("$JS.API.STREAM.CREATE."+b.Name(), body, func(*response.Result) {
 		b.Life, b.Sent = b.Life+1, 0
 		then()
 	})
@@ -72,14 +72,14 @@ func (b *Reborn) publish(count int, then func()) {
 		then()
 		return
 	}
-	b.ask(b.Name()+".x", strconv.Itoa(b.Life), func(*answers.Result) {
+	b.ask(b.Name()+".x", strconv.Itoa(b.Life), func(*response.Result) {
 		b.Sent++
 		b.publish(count, then)
 	})
 }
 
 func (b *Reborn) rebirth() {
-	b.ask("$JS.API.STREAM.DELETE."+b.Name(), "", func(*answers.Result) {
+	b.ask("$JS.API.STREAM.DELETE."+b.Name(), "", func(*response.Result) {
 		b.create(func() { b.publish(b.spec.Count+1, b.purge) })
 	})
 }
@@ -94,7 +94,7 @@ func (b *Reborn) purge() {
 		var info mirrorState
 		switch err := json.Unmarshal(m.payload, &info); {
 		case err == nil && info.Mirror.Error != nil && strings.Contains(info.Mirror.Error.Description, "was recreated"):
-			b.ask("$JS.API.STREAM.PURGE."+b.mirror(), "", func(*answers.Result) { b.Purged = true })
+			b.ask("$JS.API.STREAM.PURGE."+b.mirror(), "", func(*response.Result) { b.Purged = true })
 		case err == nil && info.Error == nil && info.State.Last >= uint64(b.Sent):
 			b.Purged = true
 		case b.load.world.Rotten():
@@ -143,7 +143,7 @@ func (b *Reborn) readAll(info *mirrorState, done func()) {
 	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 		reads = append(reads, func(done func()) { b.readSeq(seq, done) })
 	}
-	sidestreams.InTurn(reads, func() {
+	scenario.InTurn(reads, func() {
 		b.Read = true
 		done()
 	})

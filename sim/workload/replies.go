@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 )
 
 // valueOf is the ID that a publish wrote into its payload; 0 when the bytes are no value of the workload, or not whole.
@@ -36,21 +36,21 @@ func (c *client) gotDirect(stream int, i int, m *message) {
 		c.end(i, history.OK)
 		return
 	}
-	seq, err := strconv.ParseUint(answers.Field(m.header, "Nats-Sequence"), 10, 64)
+	seq, err := strconv.ParseUint(response.Field(m.header, "Nats-Sequence"), 10, 64)
 	if err != nil {
 		c.end(i, history.Unknown)
 		return
 	}
 	r := c.end(i, history.OK)
 	r.Seq, r.Value = seq, valueOf(m.payload)
-	r.MsgID = answers.Field(m.header, "Nats-Msg-Id")
+	r.MsgID = response.Field(m.header, "Nats-Msg-Id")
 	if r.Kind == history.GetSeq {
-		r.Subject = answers.Field(m.header, "Nats-Subject")
+		r.Subject = response.Field(m.header, "Nats-Subject")
 	}
-	if at, err := time.Parse(time.RFC3339Nano, answers.Field(m.header, "Nats-Time-Stamp")); err == nil {
+	if at, err := time.Parse(time.RFC3339Nano, response.Field(m.header, "Nats-Time-Stamp")); err == nil {
 		r.Time = at.UnixNano()
 	}
-	c.load.see(stream, answers.Field(m.header, "Nats-Subject"), seq)
+	c.load.see(stream, response.Field(m.header, "Nats-Subject"), seq)
 }
 
 // notFound is the error code of a message that is not there.
@@ -59,7 +59,7 @@ const notFound = 10037
 // gotStored records the answer of STREAM.MSG.GET.
 func (c *client) gotStored(stream int, i int, m *message) {
 	var answer struct {
-		Error   *answers.Error `json:"error"`
+		Error   *response.Error `json:"error"`
 		Message struct {
 			Subject string    `json:"subject"`
 			Seq     uint64    `json:"seq"`
@@ -83,3 +83,6 @@ func (c *client) gotStored(stream int, i int, m *message) {
 	r.Seq, r.Value, r.Time = answer.Message.Seq, valueOf(answer.Message.Data), answer.Message.Time.UnixNano()
 	c.load.see(stream, answer.Message.Subject, r.Seq)
 }
+
+// SeqPair is a position of a consumer, as its info reports it.
+type SeqPair = response.SeqPair

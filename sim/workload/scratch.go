@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 )
 
@@ -27,16 +27,16 @@ func (c *client) scratch(op *plan.Op) {
 }
 
 // ask sends a request and passes the answer to next. The scratch ends if the outcome is unknown.
-func (s *scratch) ask(subject, body string, next func(*answers.Result)) {
+func (s *scratch) ask(subject, body string, next func(*response.Result)) {
 	s.askThrough(s.client, subject, body, next)
 }
 
 // askThrough is ask over the connection of another client, and so through another server.
-func (s *scratch) askThrough(other *client, subject, body string, next func(*answers.Result)) {
+func (s *scratch) askThrough(other *client, subject, body string, next func(*response.Result)) {
 	c := s.client
 	other.whenReady(func() {
 		other.request(request{subject: subject, body: []byte(body)}, func(m *message) {
-			var a answers.Result
+			var a response.Result
 			if m == nil || m.status != 0 || json.Unmarshal(m.payload, &a) != nil || a.Error != nil && !a.Error.Definite() {
 				c.finished()
 				return
@@ -47,7 +47,7 @@ func (s *scratch) askThrough(other *client, subject, body string, next func(*ans
 }
 
 // check notes a wrong answer; it reports whether the answer is right.
-func (s *scratch) check(ok bool, what string, a *answers.Result) bool {
+func (s *scratch) check(ok bool, what string, a *response.Result) bool {
 	if ok {
 		return true
 	}
@@ -60,8 +60,8 @@ func (s *scratch) check(ok bool, what string, a *answers.Result) bool {
 
 func (s *scratch) create() {
 	s.life, s.sent, s.subject = s.life+1, 0, s.name+".x"
-	s.ask("$JS.API.STREAM.CREATE."+s.name, s.config(s.name+".>"), func(a *answers.Result) {
-		if a.Error != nil && a.Error.ErrCode == answers.NoPeers {
+	s.ask("$JS.API.STREAM.CREATE."+s.name, s.config(s.name+".>"), func(a *response.Result) {
+		if a.Error != nil && a.Error.ErrCode == response.NoPeers {
 			s.client.finished() // there are not enough servers at the moment
 			return
 		}
@@ -85,7 +85,7 @@ func (s *scratch) config(subject string) string {
 // move changes the stream's subject. Once confirmed, the change must be in effect on every server.
 func (s *scratch) move() {
 	s.subject = s.name + "-MOVED.x"
-	s.ask("$JS.API.STREAM.UPDATE."+s.name, s.config(s.subject), func(a *answers.Result) {
+	s.ask("$JS.API.STREAM.UPDATE."+s.name, s.config(s.subject), func(a *response.Result) {
 		if s.check(a.Error == nil, "update", a) {
 			s.publish()
 		}
@@ -102,7 +102,7 @@ func (s *scratch) publish() {
 		// A change confirmed to one client must be visible to all.
 		through = l.clients[(through.index+1+s.sent)%l.plan.Clients]
 	}
-	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *answers.Result) {
+	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *response.Result) {
 		s.sent++
 		if s.check(a.Error == nil && a.Seq == uint64(s.sent), "publish", a) {
 			s.publish()
@@ -111,7 +111,7 @@ func (s *scratch) publish() {
 }
 
 func (s *scratch) info() {
-	s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answers.Result) {
+	s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *response.Result) {
 		if s.check(a.Error == nil && a.State.Messages == uint64(s.sent) && a.State.Last == uint64(s.sent), "info", a) {
 			s.listAll()
 		}
@@ -121,7 +121,7 @@ func (s *scratch) info() {
 // listAll adds a consumer, and expects it and the stream in the listings.
 func (s *scratch) listAll() {
 	config := fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"c%d","ack_policy":"explicit"}}`, s.name, s.life)
-	s.ask(fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.c%d", s.name, s.life), config, func(a *answers.Result) {
+	s.ask(fmt.Sprintf("$JS.API.CONSUMER.CREATE.%s.c%d", s.name, s.life), config, func(a *response.Result) {
 		if s.check(a.Error == nil, "consumer create", a) {
 			s.list("CONSUMER."+s.listing()+"."+s.name, "", 1, func() { s.listStreams(1, s.remove) })
 		}
@@ -136,7 +136,7 @@ func (s *scratch) listStreams(total int, next func()) {
 }
 
 func (s *scratch) list(call, body string, total int, next func()) {
-	s.ask("$JS.API."+call, body, func(a *answers.Result) {
+	s.ask("$JS.API."+call, body, func(a *response.Result) {
 		if s.check(a.Error == nil && a.Total == total, fmt.Sprintf("%s (total %d, want %d)", call, a.Total, total), a) {
 			next()
 		}
@@ -144,12 +144,12 @@ func (s *scratch) list(call, body string, total int, next func()) {
 }
 
 func (s *scratch) remove() {
-	s.ask("$JS.API.STREAM.DELETE."+s.name, "", func(a *answers.Result) {
+	s.ask("$JS.API.STREAM.DELETE."+s.name, "", func(a *response.Result) {
 		if !s.check(a.Error == nil && a.Success, "delete", a) {
 			return
 		}
 		s.client.load.world.Invariants.StreamDeleted(s.name)
-		s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *answers.Result) {
+		s.ask("$JS.API.STREAM.INFO."+s.name, "", func(a *response.Result) {
 			if !s.check(a.Error != nil && a.Error.ErrCode == streamNotFound, "info after delete", a) {
 				return
 			}

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 )
 
 // Without faults no request may fail as temporarily unavailable: leadership and its changes must be invisible to clients. A stream whose
@@ -21,7 +21,7 @@ func (l *Workload) served(k *call, m *message) {
 	if m == nil || !l.faultless || !l.ready || k.subject == "" {
 		return
 	}
-	if m.status != answers.NoResponders && (!bytes.Contains(m.payload, unavailable) || bytes.Contains(m.payload, full)) {
+	if m.status != response.NoResponders && (!bytes.Contains(m.payload, unavailable) || bytes.Contains(m.payload, full)) {
 		return
 	}
 	if strings.HasPrefix(k.subject, "$JS.ACK.") {

@@ -1,10 +1,8 @@
 package workload
 
 import (
-	"weir/sim/apps"
-	"weir/sim/copies"
-	"weir/sim/keyed"
-	"weir/sim/sidestreams"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/scenario"
 	"weir/transport/wire"
 )
 
@@ -12,41 +10,41 @@ import (
 func (l *Workload) startSideStreams() {
 	admin := sideClient{l.admin()}
 	for i := range l.plan.Queues {
-		l.Queues = append(l.Queues, sidestreams.StartQueue(admin, &l.plan.Queues[i]))
+		l.Queues = append(l.Queues, scenario.StartQueue(admin, &l.plan.Queues[i]))
 	}
-	l.Batches = sidestreams.StartBatches(admin, l.plan.Batches)
+	l.Batches = scenario.StartBatches(admin, l.plan.Batches)
 	for i, c := range l.soloClients {
-		l.awaited = append(l.awaited, sidestreams.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
+		l.awaited = append(l.awaited, scenario.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
 	}
-	l.Lives = sidestreams.StartLives(admin, l.plan.Lives)
-	l.Move = copies.StartMove(l.plan.Move, &copies.Load{
+	l.Lives = scenario.StartLives(admin, l.plan.Lives)
+	l.Move = scenario.StartMove(l.plan.Move, &scenario.Load{
 		Ask: func(subject string, header, body []byte, done func(status int, payload []byte)) {
 			l.ask(request{subject: subject, header: header, body: body}, func(m *message) { done(m.status, m.payload) })
 		},
-		Once:  func(subject string) { admin.Once(sidestreams.Request{Subject: subject}, func(*sidestreams.Answer) {}) },
+		Once:  func(subject string) { admin.Once(scenario.Request{Subject: subject}, func(*scenario.Answer) {}) },
 		Later: l.later, At: l.at, Rotten: l.world.Rotten,
 	})
-	l.Schedules = sidestreams.StartSchedules(admin, l.plan.Schedules)
-	l.Counters = sidestreams.StartCounters(admin, l.plan.Counters)
-	l.awaited = append(l.awaited, apps.StartJobs(admin, l.plan.Jobs), apps.StartBackup(admin, l.plan.Backup))
-	sidestreams.StartMedley(admin, l.plan.Medley)
+	l.Schedules = scenario.StartSchedules(admin, l.plan.Schedules)
+	l.Counters = scenario.StartCounters(admin, l.plan.Counters)
+	l.awaited = append(l.awaited, scenario.StartJobs(admin, l.plan.Jobs), scenario.StartBackup(admin, l.plan.Backup))
+	scenario.StartMedley(admin, l.plan.Medley)
 	if l.plan.Pipeline != nil {
-		l.awaited = append(l.awaited, sidestreams.StartPipeline(l.connect(), l.plan))
+		l.awaited = append(l.awaited, scenario.StartPipeline(l.connect(), l.plan))
 	}
 	if l.plan.Bounds != nil {
-		l.awaited = append(l.awaited, sidestreams.StartBounds(l.connect(), l.plan))
+		l.awaited = append(l.awaited, scenario.StartBounds(l.connect(), l.plan))
 	}
 	if l.plan.PubSub != nil {
-		sidestreams.StartPubSub([]sidestreams.Client{l.connect(), l.connect(), l.connect()}, l.plan)
+		scenario.StartPubSub([]scenario.Client{l.connect(), l.connect(), l.connect()}, l.plan)
 	}
 	if s := l.plan.Sourcing; s != nil {
-		l.awaited = append(l.awaited, apps.StartSourcing(l.connectAs(s.Account()), l.connect(), l.plan))
+		l.awaited = append(l.awaited, scenario.StartSourcing(l.connectAs(s.Account()), l.connect(), l.plan))
 	}
 	if l.plan.Objects != nil {
-		l.awaited = append(l.awaited, apps.StartObjects(l.connect(), l.plan))
+		l.awaited = append(l.awaited, scenario.StartObjects(l.connect(), l.plan))
 	}
 	if l.plan.Async != nil {
-		l.awaited = append(l.awaited, apps.StartAsync(l.connect(), l.plan.Async, l.world.Crashes))
+		l.awaited = append(l.awaited, scenario.StartAsync(l.connect(), l.plan.Async, l.world.Crashes))
 	}
 }
 
@@ -63,7 +61,7 @@ func (l *Workload) connectAs(user string) sideClient {
 
 // readSideStreams reads back the side streams other than queues, then calls done.
 func (l *Workload) readSideStreams(done func()) {
-	sidestreams.InTurn([]func(func()){l.Batches.Read, l.Lives.Read, l.Schedules.Read, l.Counters.Read, l.Move.Read}, done)
+	scenario.InTurn([]func(func()){l.Batches.Read, l.Lives.Read, l.Schedules.Read, l.Counters.Read, l.Move.Read}, done)
 }
 
 // awaitQueues sets done once all queues are drained and all awaited side streams have ended.
@@ -89,10 +87,10 @@ func (l *Workload) ReadQueues(done *bool) {
 	for _, q := range l.Queues {
 		reads = append(reads, q.ReadBack)
 	}
-	sidestreams.InTurn(reads, func() { *done = true })
+	scenario.InTurn(reads, func() { *done = true })
 }
 
-// sideClient implements sidestreams.Client.
+// sideClient implements scenario.Client.
 type sideClient struct{ *client }
 
 func (s sideClient) Now() int64              { return s.load.world.Now() }
@@ -106,31 +104,31 @@ func (s sideClient) WhenReady(f func())      { s.whenReady(f) }
 
 func (s sideClient) Wrong(class, format string, args ...any) { s.load.wrong(class, format, args...) }
 
-func (s sideClient) Ask(r sidestreams.Request, done func(*sidestreams.Answer)) {
+func (s sideClient) Ask(r scenario.Request, done func(*scenario.Answer)) {
 	s.ask(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
 }
 
-func (s sideClient) Once(r sidestreams.Request, done func(*sidestreams.Answer)) {
+func (s sideClient) Once(r scenario.Request, done func(*scenario.Answer)) {
 	s.whenReady(func() {
 		s.request(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
 	})
 }
 
-func (s sideClient) Publish(r sidestreams.Request) {
+func (s sideClient) Publish(r scenario.Request) {
 	s.whenReady(func() {
 		s.publishOnly(&wire.Msg{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})
 	})
 }
 
-func (s sideClient) Respond(to *sidestreams.Answer, body string) {
+func (s sideClient) Respond(to *scenario.Answer, body string) {
 	s.out = wire.AppendPub(s.out, &wire.Msg{Subject: to.Reply, Payload: []byte(body)})
 }
 
-func (s sideClient) Subscribe(sid, subject string, each func(*sidestreams.Answer)) {
+func (s sideClient) Subscribe(sid, subject string, each func(*scenario.Answer)) {
 	s.QueueSubscribe(sid, subject, "", each)
 }
 
-func (s sideClient) QueueSubscribe(sid, subject, queue string, each func(*sidestreams.Answer)) {
+func (s sideClient) QueueSubscribe(sid, subject, queue string, each func(*scenario.Answer)) {
 	if s.streams[sid] == nil {
 		s.streams[sid] = func(m *message) { each(answerOf(m)) }
 		s.out = wire.AppendSub(s.out, []byte(subject), []byte(queue), []byte(sid))
@@ -154,15 +152,15 @@ func (s sideClient) Connection() uint64 {
 	return s.dials
 }
 
-func (s sideClient) Pull(p sidestreams.Pull, done func(*sidestreams.Answer)) {
+func (s sideClient) Pull(p scenario.Pull, done func(*scenario.Answer)) {
 	s.whenReady(func() {
 		s.pull(&p, func(m *message) { p.Each(answerOf(m)) }, func(m *message) { done(answerOf(m)) })
 	})
 }
 
-func answerOf(m *message) *sidestreams.Answer {
+func answerOf(m *message) *scenario.Answer {
 	if m == nil {
 		return nil
 	}
-	return &sidestreams.Answer{Status: m.status, Reply: m.reply, Header: m.header, Payload: m.payload}
+	return &scenario.Answer{Status: m.status, Reply: m.reply, Header: m.header, Payload: m.payload}
 }

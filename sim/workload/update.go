@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 	"weir/sim/world"
 	"weir/transport/wire"
@@ -46,7 +46,7 @@ func (c *client) update(op *plan.Op) {
 	c.request(ask, func(m *message) {
 		defer c.finished()
 		var answer struct {
-			Error *answers.Error `json:"error"`
+			Error *response.Error `json:"error"`
 		}
 		if m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil || answer.Error != nil && !answer.Error.Definite() {
 			return
@@ -100,8 +100,8 @@ func (l *Workload) repair(names []string, done *bool) {
 		ask := request{subject: "$JS.API.SERVER.REMOVE", body: fmt.Appendf(nil, `{"peer":%q}`, names[0])}
 		l.system.request(ask, func(m *message) {
 			var answer struct {
-				Error   *answers.Error `json:"error"`
-				Success bool           `json:"success"`
+				Error   *response.Error `json:"error"`
+				Success bool            `json:"success"`
 			}
 			switch {
 			case m == nil || m.status != 0 || json.Unmarshal(m.payload, &answer) != nil:

@@ -11,10 +11,9 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
-	"weir/sim/answers"
-	"weir/sim/copies"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
-	"weir/sim/sidestreams"
 	"weir/sim/trace"
 	"weir/sim/world"
 )
@@ -23,7 +22,7 @@ import (
 const (
 	second = 1_000_000_000
 	// answerMax is how long a client waits for an answer before it gives the operation up.
-	answerMax = sidestreams.AnswerMax
+	answerMax = scenario.AnswerMax
 	// redialMin is how long it waits before it dials again.
 	redialMin = second / 100
 )
@@ -50,19 +49,19 @@ type Observations struct {
 	// Mirrors are the read-backs of the mirrors, by index; nil when one was not available.
 	Mirrors []*MirrorFinal
 	// Batches is the stream with batches; nil without one.
-	Batches *sidestreams.Batches
+	Batches *scenario.Batches
 	// Lives is the stream with TTLs; nil without one.
-	Lives *sidestreams.Lives
+	Lives *scenario.Lives
 	// Move is the plan's move; nil without one.
-	Move *copies.Moving
+	Move *scenario.Moving
 	// Schedules is the stream with schedules, nil without one.
-	Schedules *sidestreams.Schedules
+	Schedules *scenario.Schedules
 	// Counters is the counter stream; nil without one.
-	Counters *sidestreams.Counters
+	Counters *scenario.Counters
 	// Rebirths holds the outcomes of the plan's rebirths, by index.
 	Rebirths []*Reborn
 	// Queues holds the outcomes of the plan's queues, by index.
-	Queues []*sidestreams.Queue
+	Queues []*scenario.Queue
 	// Consumers are the last states of the plan's consumers, by index; nil when not available. States are those that
 	// clients saw on the way.
 	Consumers []*ConsumerState
@@ -160,7 +159,7 @@ type ConsumerState struct {
 	// Consumer is the index of the consumer; Call and Return are when it was asked for and answered.
 	Consumer                int
 	Call, Return            int64
-	Delivered, AckFloor     answers.SeqPair
+	Delivered, AckFloor     response.SeqPair
 	AckPending, Redelivered uint64
 	Pending                 uint64
 }

@@ -3,19 +3,19 @@ package workload
 import (
 	"testing"
 
-	"weir/sim/answers"
+	"weir/sim/internal/response"
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
 )
 
 func TestRepliesAreRead(t *testing.T) {
-	m, ok := answers.ParseDelivery([]byte("$JS.ACK.ORDERS.c0.2.7.9.1767225600000000001.3"))
-	if want := (answers.Delivery{Count: 2, StreamSeq: 7, ConsumerSeq: 9, Pending: 3, Time: 1767225600000000001}); !ok || m != want {
+	m, ok := response.ParseDelivery([]byte("$JS.ACK.ORDERS.c0.2.7.9.1767225600000000001.3"))
+	if want := (response.Delivery{Count: 2, StreamSeq: 7, ConsumerSeq: 9, Pending: 3, Time: 1767225600000000001}); !ok || m != want {
 		t.Fatalf("%+v, %v", m, ok)
 	}
 	for _, wrong := range []string{"", "$JS.ACK.S.c.1.1.1.1", "$JS.ACK.S.c.1.x.1.1.1", "a.b.c.d.1.1.1.1.1"} {
-		if _, ok := answers.ParseDelivery([]byte(wrong)); ok {
+		if _, ok := response.ParseDelivery([]byte(wrong)); ok {
 			t.Errorf("%q was read", wrong)
 		}
 	}
@@ -33,22 +33,22 @@ func TestValuesThatWereChangedAreNotValues(t *testing.T) {
 
 func TestHeadersAreRead(t *testing.T) {
 	header := []byte("NATS/1.0 404 Message Not Found\r\nNats-Sequence: 12\r\nNats-Subject:a.b\r\n\r\n")
-	if answers.Status(header) != 404 || answers.Field(header, "Nats-Sequence") != "12" || answers.Field(header, "Nats-Subject") != "a.b" || answers.Field(header, "X") != "" {
+	if response.Status(header) != 404 || response.Field(header, "Nats-Sequence") != "12" || response.Field(header, "Nats-Subject") != "a.b" || response.Field(header, "X") != "" {
 		t.Fatal("a header was misread")
 	}
-	if answers.Status([]byte("NATS/1.0\r\nA: 1\r\n\r\n")) != 0 || answers.Status(nil) != 0 {
+	if response.Status([]byte("NATS/1.0\r\nA: 1\r\n\r\n")) != 0 || response.Status(nil) != 0 {
 		t.Fatal("a header without status has one")
 	}
 }
 
 func TestAnswersThatDoNotDecideLeaveTheOutcomeUnknown(t *testing.T) {
 	for _, c := range []struct {
-		e    answers.Error
+		e    response.Error
 		want bool
 	}{
-		{answers.Error{Code: 400, ErrCode: 10071}, true}, {answers.Error{Code: 404, ErrCode: 10037}, true},
-		{answers.Error{Code: 503, ErrCode: 10077}, true}, {answers.Error{Code: 503, ErrCode: 10008}, false},
-		{answers.Error{Code: 500, ErrCode: 10118}, false},
+		{response.Error{Code: 400, ErrCode: 10071}, true}, {response.Error{Code: 404, ErrCode: 10037}, true},
+		{response.Error{Code: 503, ErrCode: 10077}, true}, {response.Error{Code: 503, ErrCode: 10008}, false},
+		{response.Error{Code: 500, ErrCode: 10118}, false},
 	} {
 		if c.e.Definite() != c.want {
 			t.Errorf("error %d decides: %v", c.e.ErrCode, !c.want)

@@ -5,7 +5,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/storage"
-	"weir/sim/invariant"
+	"weir/sim/internal/invariant"
 )
 
 // FaultBlind damages the catalog on more servers than the cluster tolerates. Servers must not mistake the damage for absence: they keep

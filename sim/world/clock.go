@@ -2,7 +2,7 @@ package world
 
 import (
 	"weir/node/event"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 )
 
 // clock adapts a machine to node.Clock.

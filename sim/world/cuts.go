@@ -1,8 +1,8 @@
 package world
 
 import (
+	"weir/sim/internal/sched"
 	"weir/sim/plan"
-	"weir/sim/sched"
 )
 
 // direction is one way between two machines.

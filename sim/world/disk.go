@@ -7,7 +7,7 @@ import (
 	"weir/disk/memfs"
 	"weir/node/event"
 	"weir/node/storage"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 	"weir/sim/trace"
 )
 

@@ -8,9 +8,9 @@ import (
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
-	"weir/sim/invariant"
+	"weir/sim/internal/invariant"
+	"weir/sim/internal/sched"
 	"weir/sim/plan"
-	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/spec/ident"
 )

@@ -2,7 +2,7 @@ package world
 
 import (
 	"weir/disk/memfs"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 )
 
 // In lazy mode a server acknowledges writes before syncing them, and syncs at an interval. A power loss drops its entries since the last

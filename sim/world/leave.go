@@ -3,7 +3,7 @@ package world
 import (
 	"weir/disk/memfs"
 	"weir/node/event"
-	"weir/sim/sched"
+	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/spec/ident"
 	"weir/transport/wire"

@@ -12,16 +12,15 @@ import (
 	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/exports"
+	"weir/node/multiraft"
 	"weir/node/replica"
-	"weir/node/slicer"
 	"weir/node/storage"
-	"weir/sim/invariant"
+	"weir/sim/internal/invariant"
+	"weir/sim/internal/sched"
 	"weir/sim/plan"
-	"weir/sim/readers"
-	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -36,7 +35,7 @@ type machine struct {
 	w       *World
 	monitor *invariant.Monitor
 
-	readers *readers.Readers
+	readers *readerPool
 	bootAt  int64
 	wakeAt  int64 // world time of the timer that is armed, 0: none
 	wakes   uint64
@@ -141,7 +140,7 @@ func (m *machine) boot(again uint64) {
 		m.restartAfter(1_000_000, 0)
 	case err == nil:
 		m.Node, m.unread = n, 0
-		m.readers = readers.New(readers.Server{Node: n, Now: m.time, Send: (*network)(m).Send, Key: w.key, Life: m.Life()})
+		m.readers = newReaderPool(readerServer{Node: n, Now: m.time, Send: (*nic)(m).Send, Key: w.key, Life: m.Life()})
 		w.trace.Add(trace.Boot, m.Life(), 0, nil)
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
 		m.monitor.Started()
@@ -182,7 +181,7 @@ func (m *machine) env() node.Env {
 		tag = fmt.Sprintf("%d: ", m.Index)
 	}
 	return node.Env{
-		Clock: (*clock)(m), Network: (*network)(m), Worker: (*submitter)(m), Disk: m.Disk,
+		Clock: (*clock)(m), Network: (*nic)(m), Worker: (*submitter)(m), Disk: m.Disk,
 		Log: func(line event.LogLine) {
 			m.w.trace.Add(trace.Log, uint64(line.Level), 0, []byte(tag+line.Text))
 			m.monitor.Logged(line.Text)
@@ -222,7 +221,7 @@ func (m *machine) config() node.Config {
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
 				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
 				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
-				Slices: slicer.Config{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
+				Slices: multiraft.SliceConfig{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
 			},
 			Seed:    w.key.Draw("node", m.Life()),
 			Boot:    uint64(m.Gen),

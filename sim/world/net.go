@@ -2,8 +2,8 @@ package world
 
 import (
 	"weir/node/event"
-	"weir/sim/mesh"
-	"weir/sim/sched"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/spec/ident"
@@ -181,7 +181,7 @@ func (m *machine) feed(e *sched.Event) {
 			m.step(event.Input{Kind: event.Refused, Conn: l.ID, Failure: failure})
 		}
 	}
-	mesh.Poison(e.Bytes)
+	network.Poison(e.Bytes)
 	if m.readers.Busy() {
 		m.pushLife(sched.Event{At: w.now + int64(w.key.Below(readersNanos, "readers", e.Conn, l.sends)), Kind: evReaders})
 	}
@@ -218,14 +218,14 @@ func (w *World) toClient(e *sched.Event) {
 		return
 	}
 	w.clients.Receive(l, e.Bytes)
-	mesh.Poison(e.Bytes)
+	network.Poison(e.Bytes)
 }
 
 // network adapts a machine to node.Network.
-type network machine
+type nic machine
 
 // Send implements node.Network.
-func (n *network) Send(out []event.ConnOut) {
+func (n *nic) Send(out []event.ConnOut) {
 	m := (*machine)(n)
 	w := m.w
 	for i := range out {
@@ -275,13 +275,13 @@ const spareMax = 64
 
 func (m *machine) recycle(b []byte) {
 	if cap(b) > 0 && len(m.spare) < spareMax {
-		mesh.Poison(b)
+		network.Poison(b)
 		m.spare = append(m.spare, b[:0])
 	}
 }
 
 // Spare implements node.Network.
-func (n *network) Spare(dst [][]byte) [][]byte {
+func (n *nic) Spare(dst [][]byte) [][]byte {
 	m := (*machine)(n)
 	dst = append(dst, m.spare...)
 	clear(m.spare)

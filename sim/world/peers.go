@@ -2,15 +2,15 @@ package world
 
 import (
 	"weir/node/event"
-	"weir/sim/mesh"
-	"weir/sim/sched"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 // SendPeers implements node.Network.
-func (n *network) SendPeers(out []event.PeerOut) {
+func (n *nic) SendPeers(out []event.PeerOut) {
 	m := (*machine)(n)
 	for i := range out {
 		o := &out[i]
@@ -49,21 +49,21 @@ func (m *machine) hello() *peerwire.Hello {
 	return &h
 }
 
-// peers adapts the world to mesh.Host.
+// peers adapts the world to network.Host.
 type peers World
 
-// Now implements mesh.Host.
+// Now implements network.Host.
 func (p *peers) Now() int64 { return p.now }
 
-// Push implements mesh.Host.
+// Push implements network.Host.
 func (p *peers) Push(e sched.Event) {
-	if e.Kind == mesh.Deliver {
+	if e.Kind == network.Deliver {
 		p.Watcher.Passes(int(e.Gen), int(e.Node), e.At, e.Bytes)
 	}
 	p.queue.Push(e)
 }
 
-// Running implements mesh.Host.
+// Running implements network.Host.
 func (p *peers) Running(node int) uint32 {
 	if m := p.machines[node]; m.Node != nil {
 		return m.Gen
@@ -71,28 +71,28 @@ func (p *peers) Running(node int) uint32 {
 	return 0
 }
 
-// Hello implements mesh.Host.
+// Hello implements network.Host.
 func (p *peers) Hello(node int) *peerwire.Hello {
 	hello := p.machines[node].hello()
 	p.machines[node].monitor.CheckFounder(hello)
 	return hello
 }
 
-// Up implements mesh.Host.
+// Up implements network.Host.
 func (p *peers) Up(node int, peer *peerwire.Hello) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerUp, m.Life(), uint64(p.servers[peer.ID]), nil)
 	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
 }
 
-// Down implements mesh.Host.
+// Down implements network.Host.
 func (p *peers) Down(node int, peer ident.Server) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerDown, m.Life(), uint64(p.servers[peer]), nil)
 	m.step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 
-// Frames implements mesh.Host.
+// Frames implements network.Host.
 func (p *peers) Frames(node int, peer ident.Server, frames []byte) {
 	m := p.machines[node]
 	p.trace.Add(trace.FromPeer, m.Life(), uint64(p.servers[peer]), nil)
@@ -102,9 +102,9 @@ func (p *peers) Frames(node int, peer ident.Server, frames []byte) {
 }
 
 // meshConfig returns the plan's settings for the network between servers.
-func (w *World) meshConfig() mesh.Config {
+func (w *World) meshConfig() network.Config {
 	p := &w.plan.Cluster
-	return mesh.Config{
+	return network.Config{
 		Nodes:           len(w.machines),
 		LatencyMinNanos: p.LatencyMinMicros * 1000, LatencyMeanNanos: p.LatencyMeanMicros * 1000,
 		LossPerMille: p.LossPerMille, DupPerMille: p.DupPerMille, ResetPerMille: p.ResetPerMille,

@@ -1,5 +1,5 @@
 // Package world simulates the environment of servers: virtual time, machines with faulty disks and clocks, client connections, and the
-// network of a cluster (package mesh).
+// network of a cluster (package network).
 //
 // It runs the same node.New as production on simulated implementations of the node's interfaces, and injects the faults of a plan. A run is
 // a pure function of its plan: there are no goroutines or real clocks, and every random draw is keyed by its content. Clients are in
@@ -9,14 +9,13 @@ package world
 import (
 	"weir/disk/memfs"
 	"weir/node/event"
-	"weir/sim/invariant"
-	"weir/sim/keyed"
-	"weir/sim/mesh"
+	"weir/sim/internal/invariant"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
 	"weir/sim/plan"
-	"weir/sim/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
-	"weir/sim/wellness"
 	"weir/spec/ident"
 )
 
@@ -85,7 +84,7 @@ type World struct {
 	nextID  ident.Conn
 
 	machines []*machine
-	mesh     *mesh.Mesh           // nil for a single server
+	mesh     *network.Mesh        // nil for a single server
 	servers  map[ident.Server]int // machine index of every identity seen so far
 	struck   map[int][]*machine   // targets, by fault number
 	cuts     map[int]*cutState    // faults between servers that are in progress, by number
@@ -116,7 +115,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 		w.machines[i].absent = i >= max(p.Nodes, 1)
 	}
 	if len(w.machines) > 1 {
-		w.mesh = mesh.New(w.meshConfig(), key, (*peers)(w))
+		w.mesh = network.New(w.meshConfig(), key, (*peers)(w))
 	}
 	for i := range p.Faults {
 		w.queue.Push(sched.Event{At: p.Faults[i].AtMillis * 1_000_000, Kind: evFault, N: uint64(i)})
@@ -256,13 +255,13 @@ func (w *World) handle(e *sched.Event) {
 			return
 		}
 		m.handle(e)
-	case mesh.Opened, mesh.Broken, mesh.Deliver:
+	case network.Opened, network.Broken, network.Deliver:
 		if m.Paused {
 			m.held = append(m.held, *e)
 			return
 		}
 		w.mesh.Handle(e)
-	case mesh.Connect, mesh.Suspect:
+	case network.Connect, network.Suspect:
 		w.mesh.Handle(e)
 	case evToClient, evLost:
 		w.toClient(e)
@@ -319,7 +318,7 @@ func (m *machine) handle(e *sched.Event) {
 }
 
 // RecordHealth implements invariant.World.
-func (w *World) RecordHealth(health *wellness.Record) {
+func (w *World) RecordHealth(health *invariant.HealthHistory) {
 	health.Now = w.now
 	for i, m := range w.machines {
 		life := uint64(m.Gen)

@@ -92,7 +92,7 @@ func parse(t *testing.T, text string) *source {
 
 // ruleNames is every rule that check can report.
 var ruleNames = []string{
-	"layer", "enum", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
+	"layer", "subsystem", "enum", "dependency", "package-name", "forbidden-import", "forbidden-name", "concurrency", "map-order", "float",
 	"test-time", "doc", "unfinished", "plant", "excuse",
 }
 
@@ -110,7 +110,8 @@ func check(m *module) []finding {
 			checkPurity(r, s)
 			checkOrder(r, s)
 		}
-		checkDocs(r, s)
+		checkSubsystems(r, m, s)
+		checkDocs(r, m, s)
 		checkPlants(r, s)
 	}
 	checkPackageDocs(r, m)

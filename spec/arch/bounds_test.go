@@ -19,6 +19,11 @@ const untriedBounds = "testdata/bounds.txt"
 // in untriedBounds. Bugs gather at bounds, and random sizes rarely hit one. A use does not prove that the sizes around it are tried.
 func checkBounds(t *testing.T, m *module) {
 	bounds, used, listed := namedBounds(m), usedNames(m), listedBounds(t)
+	// A subsystem repeats the bounds of its private parts for tests. Such a constant is no bound of its own.
+	for alias, original := range aliasedBounds(m) { // order-free: sets
+		bounds = slices.DeleteFunc(bounds, func(name string) bool { return name == alias })
+		used[original] = used[original] || used[alias]
+	}
 	for _, name := range bounds {
 		switch {
 		case !used[name] && !listed[name]:
@@ -53,6 +58,27 @@ func namedBounds(m *module) (bounds []string) {
 		}
 	}
 	return bounds
+}
+
+// aliasedBounds maps each constant that is declared as a bound of another package to that bound, both as "directory.name".
+func aliasedBounds(m *module) map[string]string {
+	aliases := map[string]string{}
+	for _, s := range m.sources {
+		for n := range ast.Preorder(s.file) {
+			spec, ok := n.(*ast.ValueSpec)
+			if s.test || !ok || len(spec.Values) != 1 {
+				continue
+			}
+			value, ok := spec.Values[0].(*ast.SelectorExpr)
+			if !ok || !strings.HasSuffix(value.Sel.Name, "Max") {
+				continue
+			}
+			if c, ok := s.info.Uses[value.Sel].(*types.Const); ok && strings.Contains(c.Pkg().Path(), s.dir+"/internal/") {
+				aliases[s.dir+"."+spec.Names[0].Name] = strings.TrimPrefix(c.Pkg().Path(), m.path+"/") + "." + c.Name()
+			}
+		}
+	}
+	return aliases
 }
 
 // usedNames returns the names in tests, in the simulator and in the hostile clients, as "directory.name". Tests are loaded without

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"slices"
 	"strings"
@@ -66,14 +67,14 @@ func checkTestTime(r *report, s *source) {
 	})
 }
 
-func checkDocs(r *report, s *source) {
+func checkDocs(r *report, m *module, s *source) {
 	if s.file.Name.Name == "main" || ast.IsGenerated(s.file) {
 		return
 	}
 	for _, decl := range s.file.Decls {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
-			if decl.Name.IsExported() && decl.Doc == nil && exportedReceiver(decl) {
+			if decl.Name.IsExported() && decl.Doc == nil && exportedReceiver(decl) && !m.implementsInterface(s, decl) {
 				undocumented(r, s, decl.Pos(), decl.Name.Name)
 			}
 		case *ast.GenDecl:
@@ -100,6 +101,19 @@ func checkSpecs(r *report, s *source, decl *ast.GenDecl) {
 			}
 		}
 	}
+}
+
+// implementsInterface reports whether a method belongs to an interface of the module that its receiver implements. The interface states
+// the contract then.
+func (m *module) implementsInterface(s *source, decl *ast.FuncDecl) bool {
+	fn, ok := s.info.Defs[decl.Name].(*types.Func)
+	if !ok || fn.Signature().Recv() == nil {
+		return false
+	}
+	receiver := fn.Signature().Recv().Type()
+	return slices.ContainsFunc(m.interfaces[fn.Name()], func(i *types.Interface) bool {
+		return types.Implements(receiver, i) || types.Implements(types.NewPointer(receiver), i)
+	})
 }
 
 func exportedReceiver(fn *ast.FuncDecl) bool {

@@ -17,7 +17,8 @@ var layers = map[string][]string{
 	"spec":            {"model", "disk", "transport", "node"},
 	"linearizability": {"model", "disk", "transport", "node", "spec"},
 	"sim":             {"model", "disk", "transport", "node", "spec", "linearizability"},
-	"cmd":             {"model", "disk", "transport", "node", "spec", "linearizability", "sim"},
+	"cmd":             {"model", "disk", "transport", "node", "spec", "linearizability", "sim", "docs"},
+	"docs":            {},
 }
 
 // leaves import nothing of this module, and every package may import them.
@@ -53,7 +54,7 @@ func checkLayers(r *report, m *module, s *source) {
 	own := top(s.dir)
 	if _, known := layers[own]; !known {
 		r.add(s, s.file.Package, "layer", "directory "+strconv.Quote(own)+" is not part of the tree; move the code under model, "+
-			"disk, transport, node, spec, linearizability, sim or cmd")
+			"disk, transport, node, spec, linearizability, sim, docs or cmd")
 		return
 	}
 	if slices.Contains(vagueNames, path.Base(s.dir)) {

@@ -34,6 +34,8 @@ type module struct {
 	path    string // module path, the prefix of its import paths
 	sources []*source
 	broken  []string // errors of loading and type checking
+	// interfaces are the named interfaces of the module, by the name of each of their methods.
+	interfaces map[string][]*types.Interface
 }
 
 // finding is one breach of a rule.
@@ -87,7 +89,7 @@ func load(t *testing.T, root string) *module {
 	if err != nil {
 		t.Fatalf("load packages: %v", err)
 	}
-	m := &module{}
+	m := &module{interfaces: map[string][]*types.Interface{}}
 	for _, p := range loaded {
 		if p.Module != nil {
 			m.path = p.Module.Path
@@ -95,6 +97,7 @@ func load(t *testing.T, root string) *module {
 		for _, e := range p.Errors {
 			m.broken = append(m.broken, e.Error())
 		}
+		m.addInterfaces(p.Types.Scope())
 		for i, file := range p.Syntax {
 			m.add(t, root, p.CompiledGoFiles[i], &source{file: file, fset: fset, info: p.TypesInfo})
 		}
@@ -102,6 +105,20 @@ func load(t *testing.T, root string) *module {
 	m.addTests(t, root, fset)
 	slices.SortFunc(m.sources, func(a, b *source) int { return strings.Compare(a.name, b.name) })
 	return m
+}
+
+func (m *module) addInterfaces(scope *types.Scope) {
+	for _, name := range scope.Names() {
+		declared, isType := scope.Lookup(name).(*types.TypeName)
+		if !isType {
+			continue
+		}
+		if i, ok := declared.Type().Underlying().(*types.Interface); ok {
+			for method := range i.Methods() {
+				m.interfaces[method.Name()] = append(m.interfaces[method.Name()], i)
+			}
+		}
+	}
 }
 
 // addTests parses every test file of the module, whatever its build constraints.

@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsrpc"
 )
 
 // on has the helpers of this package talk to another connection.
@@ -29,7 +28,7 @@ func backUp(t *testing.T, nc *nats.Conn, name string) (data []byte) {
 	}
 	defer func() { _ = sub.Unsubscribe() }()
 	on(nc, func() {
-		mustCall(t, "STREAM.SNAPSHOT."+name, jsrpc.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: 4096, WindowSize: 8192}, nil)
+		mustCall(t, "STREAM.SNAPSHOT."+name, jsapi.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: 4096, WindowSize: 8192}, nil)
 	})
 	for {
 		m, err := sub.NextMsg(requestTimeout)
@@ -54,9 +53,9 @@ func backUp(t *testing.T, nc *nats.Conn, name string) (data []byte) {
 // bringBack restores a stream from its archive and returns the error of the server, nil when there is none.
 func bringBack(t *testing.T, nc *nats.Conn, config *jsapi.StreamConfig, data []byte) (refused *jsapi.Error) {
 	t.Helper()
-	var begun jsrpc.RestoreResponse
+	var begun jsapi.RestoreResponse
 	on(nc, func() {
-		refused = call(t, "STREAM.RESTORE."+config.Name, jsrpc.RestoreRequest{Config: *config}, &begun)
+		refused = call(t, "STREAM.RESTORE."+config.Name, jsapi.RestoreRequest{Config: *config}, &begun)
 	})
 	for refused == nil {
 		n := min(len(data), 5000)
@@ -71,7 +70,7 @@ func bringBack(t *testing.T, nc *nats.Conn, config *jsapi.StreamConfig, data []b
 			Type  string       `json:"type"`
 			Error *jsapi.Error `json:"error"`
 		}
-		if err := json.Unmarshal(answer.Data, &end); err != nil || end.Type != jsrpc.TypeStreamCreate {
+		if err := json.Unmarshal(answer.Data, &end); err != nil || end.Type != jsapi.TypeStreamCreate {
 			t.Fatalf("the restore ends with %s: %v", answer.Data, err)
 		}
 		return end.Error

@@ -9,7 +9,6 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsack"
 	"weir/spec/oracle"
 )
 
@@ -124,7 +123,7 @@ func (r *consumerRun) fetch() {
 			got = append(got, status)
 			break
 		}
-		reply, ok := jsack.ParseReply(msg.Reply)
+		reply, ok := jsapi.ParseAckReply(msg.Reply)
 		if !ok {
 			r.t.Fatalf("ack reply %q", msg.Reply)
 		}
@@ -187,10 +186,10 @@ func (r *consumerRun) ack() {
 		r.fatal("acknowledge %s with %q: %v", d.reply, body, err)
 	}
 	r.trace = append(r.trace, fmt.Sprintf("%q for %d/%d of %s", body, d.seq, d.cseq, d.consumer))
-	switch kind := jsack.ParseBody([]byte(body)); kind.Kind {
-	case jsack.Ack, jsack.Term:
+	switch kind := jsapi.ParseAckBody([]byte(body)); kind.Kind {
+	case jsapi.AckAck, jsapi.AckTerm:
 		c.Ack(d.seq)
-	case jsack.Nak:
+	case jsapi.AckNak:
 		c.Nak(r.now, d.seq, d.cseq, 0)
 	}
 }

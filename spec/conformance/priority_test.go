@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsack"
 )
 
 // priorityRun is one consumer with a priority policy and its stream.
@@ -70,7 +69,7 @@ func (r *priorityRun) got(sub *nats.Subscription, want ...string) {
 		}
 		text := strings.TrimSpace(msg.Header.Get("Status") + " " + msg.Header.Get("Description"))
 		if text == "" {
-			reply, _ := jsack.ParseReply(msg.Reply)
+			reply, _ := jsapi.ParseAckReply(msg.Reply)
 			text = fmt.Sprint("message ", reply.StreamSeq)
 		}
 		if id := msg.Header.Get("Nats-Pin-Id"); id != "" {

@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jspull"
-	"weir/model/jsapi/jsrpc"
 )
 
 // endpoint is a request of the JetStream API.
@@ -29,25 +27,25 @@ type endpoint struct {
 // endpoints are all requests that the users of an account can make.
 var endpoints = []endpoint{
 	{"INFO", 0, nil, nil},
-	{"STREAM.CREATE.", 1, jsrpc.StreamConfigRequest{}, validStream},
-	{"STREAM.UPDATE.", 1, jsrpc.StreamConfigRequest{}, validStream},
-	{"STREAM.INFO.", 1, jsrpc.StreamInfoRequest{}, nil},
-	{"STREAM.NAMES", 0, jsrpc.StreamsRequest{}, nil},
-	{"STREAM.LIST", 0, jsrpc.StreamsRequest{}, nil},
-	{"STREAM.PURGE.", 1, jsrpc.PurgeRequest{}, nil},
-	{"STREAM.MSG.GET.", 1, jsrpc.MsgGetRequest{}, nil},
-	{"STREAM.MSG.DELETE.", 1, jsrpc.MsgDeleteRequest{}, nil},
-	{"DIRECT.GET.", 1, jsrpc.MsgGetRequest{}, nil},
-	{"CONSUMER.CREATE.", 2, jsrpc.ConsumerCreateRequest{}, validConsumer},
-	{"CONSUMER.DURABLE.CREATE.", 2, jsrpc.ConsumerCreateRequest{}, validConsumer},
+	{"STREAM.CREATE.", 1, jsapi.StreamConfigRequest{}, validStream},
+	{"STREAM.UPDATE.", 1, jsapi.StreamConfigRequest{}, validStream},
+	{"STREAM.INFO.", 1, jsapi.StreamInfoRequest{}, nil},
+	{"STREAM.NAMES", 0, jsapi.StreamsRequest{}, nil},
+	{"STREAM.LIST", 0, jsapi.StreamsRequest{}, nil},
+	{"STREAM.PURGE.", 1, jsapi.PurgeRequest{}, nil},
+	{"STREAM.MSG.GET.", 1, jsapi.MsgGetRequest{}, nil},
+	{"STREAM.MSG.DELETE.", 1, jsapi.MsgDeleteRequest{}, nil},
+	{"DIRECT.GET.", 1, jsapi.MsgGetRequest{}, nil},
+	{"CONSUMER.CREATE.", 2, jsapi.ConsumerCreateRequest{}, validConsumer},
+	{"CONSUMER.DURABLE.CREATE.", 2, jsapi.ConsumerCreateRequest{}, validConsumer},
 	{"CONSUMER.INFO.", 2, nil, nil},
-	{"CONSUMER.NAMES.", 1, jsrpc.Paged{}, nil},
-	{"CONSUMER.LIST.", 1, jsrpc.Paged{}, nil},
-	{"CONSUMER.MSG.NEXT.", 2, jspull.Request{}, nil},
-	{"CONSUMER.RESET.", 2, jsrpc.ResetRequest{}, nil},
+	{"CONSUMER.NAMES.", 1, jsapi.Paged{}, nil},
+	{"CONSUMER.LIST.", 1, jsapi.Paged{}, nil},
+	{"CONSUMER.MSG.NEXT.", 2, jsapi.PullRequest{}, nil},
+	{"CONSUMER.RESET.", 2, jsapi.ResetRequest{}, nil},
 	{"STREAM.DELETE.", 1, nil, nil},
-	{"STREAM.SNAPSHOT.", 1, jspull.Request{}, nil},
-	{"STREAM.RESTORE.", 1, jsrpc.StreamConfigRequest{}, nil},
+	{"STREAM.SNAPSHOT.", 1, jsapi.PullRequest{}, nil},
+	{"STREAM.RESTORE.", 1, jsapi.StreamConfigRequest{}, nil},
 	{"STREAM.LEADER.STEPDOWN.", 1, jsapi.Placement{}, nil},
 	{"STREAM.PEER.REMOVE.", 1, jsapi.Placement{}, nil},
 	{"STREAM.PEER.EVACUATE.", 1, jsapi.Placement{}, nil},
@@ -57,7 +55,7 @@ var endpoints = []endpoint{
 	{"CONSUMER.PEER.REMOVE.", 2, jsapi.Placement{}, nil},
 	{"CONSUMER.PEER.EVACUATE.", 2, jsapi.Placement{}, nil},
 	{"CONSUMER.PAUSE.", 2, jsapi.ConsumerConfig{}, nil},
-	{"CONSUMER.UNPIN.", 2, jspull.Request{}, nil},
+	{"CONSUMER.UNPIN.", 2, jsapi.PullRequest{}, nil},
 }
 
 // common is how many of the endpoints, from the first on, neither delete anything nor need a cluster.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 
+	"weir/node/broker/exports"
 	"weir/node/config"
-	"weir/node/exports"
 )
 
 // target is a system under test with the clients of a scenario.

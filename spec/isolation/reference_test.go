@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"weir/node/exports"
+	"weir/node/broker/exports"
 )
 
 // reference is a reference server with in-process clients.

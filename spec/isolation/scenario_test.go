@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"weir/node/auth"
-	"weir/node/exports"
+	"weir/node/broker/exports"
 )
 
 // Account names are also subject tokens, so that account_token_position can match.

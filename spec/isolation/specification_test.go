@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"weir/node/auth"
-	"weir/node/exports"
+	"weir/node/broker/exports"
 )
 
 // covers reports whether every subject that matches inner also matches outer.

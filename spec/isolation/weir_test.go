@@ -7,10 +7,10 @@ import (
 
 	"weir/node/auth"
 	"weir/node/broker"
+	"weir/node/broker/brokertest"
+	"weir/node/broker/exports"
+	"weir/node/broker/session"
 	"weir/node/event"
-	"weir/node/exports"
-	"weir/node/peers"
-	"weir/node/session"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -31,7 +31,7 @@ type cluster struct {
 type member struct {
 	broker.Monitor // nil: these scenarios call only the methods below
 	broker         *broker.Broker
-	peers          *peers.Table
+	peers          *brokertest.Peers
 }
 
 func (*member) Now() event.Time            { return event.Time{Mono: 1, Wall: 1e18} }
@@ -41,7 +41,7 @@ func (*member) Admit(string)               {}
 func (*member) Opened()                    {}
 func (*member) Connected(*session.Session) {}
 
-func (m *member) receive(p *peers.Peer, f *peerwire.Frame) error {
+func (m *member) receive(p *brokertest.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Interest:
 		return m.broker.Learn(p, f)
@@ -63,7 +63,7 @@ func startWeir(t *testing.T, s *scenario, accounts []exports.Account, random *ra
 	}
 	for range s.servers {
 		m := &member{}
-		m.peers = peers.New(peers.Config{Log: m.Log, Buffer: func() []byte { return nil }, Take: m.receive})
+		m.peers = brokertest.NewPeers(brokertest.PeersConfig{Log: m.Log, Buffer: func() []byte { return nil }, Take: m.receive})
 		m.broker = broker.New(broker.World{Step: m, Scheduler: m, Monitor: m}, m.peers, config)
 		for _, name := range names {
 			m.broker.Add(name, false)

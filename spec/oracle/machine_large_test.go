@@ -15,7 +15,6 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/stream/query"
-	"weir/model/stream/retention"
 )
 
 // setFlag changes a flag for the duration of a test.
@@ -58,7 +57,7 @@ func TestSweepsAgreeWithOracle(t *testing.T) {
 		r := newMachineRun(t, &jsapi.StreamConfig{Name: "S", Subjects: []string{"S.>"}, Retention: jsapi.InterestRetention})
 		r.addConsumer("c1", oneOf(t, "wide", "S.*.*", "S.>"), jsapi.DeliverAll)
 		r.addConsumer("c2", oneOf(t, "narrow", "S.*.b", "S.a.>"), jsapi.DeliverAll)
-		r.flood(retention.SweepMax+500, oneOf(t, "keys", 1_000_000, 5), false)
+		r.flood(stream.SweepMax+500, oneOf(t, "keys", 1_000_000, 5), false)
 		r.addConsumer("c3", "S.*.c", jsapi.DeliverNew) // with many subjects its view is built in steps
 		r.flush()
 		r.oracle.DeleteConsumer("c1")

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"weir/model/jsapi/jsack"
+	"weir/model/jsapi"
 )
 
 // orderDifferences are the rows of the table of differences that mostly concern who gets a message, and when.
@@ -262,7 +262,7 @@ var orderDifferences = []difference{
 		reference: "", weir: `$JS.ACK.S.c.2.1.2`,
 		explains: func(s *sequence, want, got []delivery) bool {
 			g := ackReplies(got)
-			other := func(r jsack.Reply) bool {
+			other := func(r jsapi.AckReply) bool {
 				return r.Delivered == 1 || !s.lastStepHas("CONSUMER.CREATE."+r.Stream+"."+r.Consumer)
 			}
 			return (s.lastStepHas("ack_wait") || s.lastStepHas("backoff")) && len(want) == 0 && len(g) == len(got) && !slices.ContainsFunc(g, other)
@@ -306,13 +306,13 @@ func (s *sequence) lastStepHas(text string) bool {
 }
 
 // ackReplies returns the ack reply subjects of the deliveries, by consumer and consumer sequence.
-func ackReplies(all []delivery) (replies []jsack.Reply) {
+func ackReplies(all []delivery) (replies []jsapi.AckReply) {
 	for _, d := range all {
-		if r, ok := jsack.ParseReply(d.reply); ok {
+		if r, ok := jsapi.ParseAckReply(d.reply); ok {
 			replies = append(replies, r)
 		}
 	}
-	slices.SortFunc(replies, func(a, b jsack.Reply) int {
+	slices.SortFunc(replies, func(a, b jsapi.AckReply) int {
 		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.ConsumerSeq, b.ConsumerSeq))
 	})
 	return replies

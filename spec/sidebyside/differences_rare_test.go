@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"weir/model/jsapi/jsack"
+	"weir/model/jsapi"
 )
 
 // rareDifferences are the rows of the table of differences that only thousands of random sequences show.
@@ -22,7 +22,7 @@ var rareDifferences = []difference{
 			next S.c {"no_wait":true}`,
 		reference: `$JS.ACK.S.c.1.2.2`, weir: `$JS.ACK.S.c.2.1.2`,
 		explains: func(s *sequence, want, got []delivery) bool {
-			again := func(r jsack.Reply) bool { return r.Delivered > 1 }
+			again := func(r jsapi.AckReply) bool { return r.Delivered > 1 }
 			return s.purgedSinceWait() && slices.ContainsFunc(ackReplies(got), again) && !slices.ContainsFunc(ackReplies(want), again)
 		},
 	},
@@ -95,11 +95,11 @@ var rareDifferences = []difference{
 			w, g := ackReplies(want), ackReplies(got)
 			limited := s.someStepHas(`"max_msgs`) || s.someStepHas(`"max_bytes":`)
 			during := s.lastStepHas("Nats-Batch-Commit")
-			alike := func(a, b jsack.Reply) bool {
+			alike := func(a, b jsapi.AckReply) bool {
 				near := during || max(a.Pending, b.Pending)-min(a.Pending, b.Pending) <= 1
 				return near && a.Consumer == b.Consumer && a.StreamSeq == b.StreamSeq && a.ConsumerSeq == b.ConsumerSeq && a.Delivered == b.Delivered
 			}
-			samePending := slices.EqualFunc(w, g, func(a, b jsack.Reply) bool { return a.Pending == b.Pending })
+			samePending := slices.EqualFunc(w, g, func(a, b jsapi.AckReply) bool { return a.Pending == b.Pending })
 			return limited && s.someStepHas("Nats-Batch-Commit") && len(want) == len(got) && slices.EqualFunc(w, g, alike) && !samePending
 		},
 	},
@@ -124,11 +124,11 @@ func (s *sequence) purgedSinceWait() bool {
 
 // ackedCrosswise reports whether an acknowledgement has named a later message, but an earlier delivery, than one before it.
 func (s *sequence) ackedCrosswise() bool {
-	var acks []jsack.Reply
+	var acks []jsapi.AckReply
 	for _, p := range s.steps {
 		subject, _, _ := strings.Cut(strings.TrimPrefix(p.text, "PUB "), " ")
-		r, ok := jsack.ParseReply(subject)
-		crosses := func(o jsack.Reply) bool {
+		r, ok := jsapi.ParseAckReply(subject)
+		crosses := func(o jsapi.AckReply) bool {
 			return o.Consumer == r.Consumer && o.StreamSeq < r.StreamSeq && o.ConsumerSeq > r.ConsumerSeq
 		}
 		if ok && slices.ContainsFunc(acks, crosses) {

@@ -7,9 +7,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsevent"
-	"weir/model/jsapi/jsrpc"
-	"weir/spec/members"
+	"weir/model/jsapi/advisory"
+	"weir/spec/jsonfields"
 )
 
 // clientKnown are the members of a client in an advisory that Weir does not have.
@@ -29,46 +28,46 @@ func TestAnswersHaveAllMembers(t *testing.T) {
 		{want: server.StreamConfig{}, got: jsapi.StreamConfig{}},
 		{want: server.ConsumerConfig{}, got: jsapi.ConsumerConfig{}},
 		{want: server.PubAck{}, got: jsapi.PubAck{}},
-		{want: server.JSApiAccountInfoResponse{}, got: jsrpc.AccountInfoResponse{}},
-		{want: server.JSApiStreamCreateResponse{}, got: jsrpc.StreamCreateResponse{}},
-		{want: server.JSApiStreamUpdateResponse{}, got: jsrpc.StreamUpdateResponse{}},
-		{want: server.JSApiStreamInfoResponse{}, got: jsrpc.StreamInfoResponse{}},
-		{want: server.JSApiStreamNamesResponse{}, got: jsrpc.StreamNamesResponse{}},
-		{want: server.JSApiStreamListResponse{}, got: jsrpc.StreamListResponse{}},
-		{want: server.JSApiStreamDeleteResponse{}, got: jsrpc.SuccessResponse{}},
-		{want: server.JSApiStreamPurgeResponse{}, got: jsrpc.PurgeResponse{}},
-		{want: server.JSApiMsgGetResponse{}, got: jsrpc.MsgGetResponse{}},
-		{want: server.JSApiStreamSnapshotResponse{}, got: jsrpc.SnapshotResponse{}},
-		{want: server.JSApiStreamRestoreResponse{}, got: jsrpc.RestoreResponse{}},
-		{want: server.JSApiConsumerCreateResponse{}, got: jsrpc.ConsumerCreateResponse{}},
-		{want: server.JSApiConsumerNamesResponse{}, got: jsrpc.ConsumerNamesResponse{}},
-		{want: server.JSApiConsumerListResponse{}, got: jsrpc.ConsumerListResponse{}},
-		{want: server.JSApiConsumerPauseResponse{}, got: jsrpc.PauseResponse{}},
-		{want: server.JSApiConsumerResetResponse{}, got: jsrpc.ResetResponse{}},
-		{want: server.JSAPIAudit{}, got: jsevent.APIAudit{}, known: clientKnown},
-		{want: server.JSStreamActionAdvisory{}, got: jsevent.StreamAction{}},
-		{want: server.JSConsumerActionAdvisory{}, got: jsevent.ConsumerActionEvent{}},
-		{want: server.JSConsumerPauseAdvisory{}, got: jsevent.PauseEvent{}},
-		{want: server.JSConsumerAckMetric{}, got: jsevent.ConsumerAckEvent{}},
-		{want: server.JSConsumerDeliveryExceededAdvisory{}, got: jsevent.MaxDeliverEvent{}},
-		{want: server.JSConsumerDeliveryNakAdvisory{}, got: jsevent.DeliveryEvent{}},
-		{want: server.JSConsumerDeliveryTerminatedAdvisory{}, got: jsevent.DeliveryEvent{}},
-		{want: server.JSSnapshotCreateAdvisory{}, got: jsevent.SnapshotCreateEvent{}, known: clientKnown},
-		{want: server.JSSnapshotCompleteAdvisory{}, got: jsevent.SnapshotCompleteEvent{}, known: clientKnown},
-		{want: server.JSRestoreCreateAdvisory{}, got: jsevent.RestoreCreateEvent{}, known: clientKnown},
-		{want: server.JSRestoreCompleteAdvisory{}, got: jsevent.RestoreCompleteEvent{}, known: clientKnown},
-		{want: server.JSStreamBatchAbandonedAdvisory{}, got: jsevent.BatchAbandonedEvent{}, known: map[string]string{"account": "the reference server never sets it"}},
-		{want: server.JSConsumerGroupPinnedAdvisory{}, got: jsevent.PinEvent{}},
-		{want: server.JSConsumerGroupUnpinnedAdvisory{}, got: jsevent.PinEvent{}},
-		{want: server.JSStreamLeaderElectedAdvisory{}, got: jsevent.GroupEvent{}},
-		{want: server.JSStreamQuorumLostAdvisory{}, got: jsevent.GroupEvent{}},
-		{want: server.JSConsumerLeaderElectedAdvisory{}, got: jsevent.GroupEvent{}},
-		{want: server.JSConsumerQuorumLostAdvisory{}, got: jsevent.GroupEvent{}},
-		{want: server.JSDomainLeaderElectedAdvisory{}, got: jsevent.DomainLeaderEvent{}},
-		{want: server.JSServerRemovedAdvisory{}, got: jsevent.ServerRemovedEvent{}},
+		{want: server.JSApiAccountInfoResponse{}, got: jsapi.AccountInfoResponse{}},
+		{want: server.JSApiStreamCreateResponse{}, got: jsapi.StreamCreateResponse{}},
+		{want: server.JSApiStreamUpdateResponse{}, got: jsapi.StreamUpdateResponse{}},
+		{want: server.JSApiStreamInfoResponse{}, got: jsapi.StreamInfoResponse{}},
+		{want: server.JSApiStreamNamesResponse{}, got: jsapi.StreamNamesResponse{}},
+		{want: server.JSApiStreamListResponse{}, got: jsapi.StreamListResponse{}},
+		{want: server.JSApiStreamDeleteResponse{}, got: jsapi.SuccessResponse{}},
+		{want: server.JSApiStreamPurgeResponse{}, got: jsapi.PurgeResponse{}},
+		{want: server.JSApiMsgGetResponse{}, got: jsapi.MsgGetResponse{}},
+		{want: server.JSApiStreamSnapshotResponse{}, got: jsapi.SnapshotResponse{}},
+		{want: server.JSApiStreamRestoreResponse{}, got: jsapi.RestoreResponse{}},
+		{want: server.JSApiConsumerCreateResponse{}, got: jsapi.ConsumerCreateResponse{}},
+		{want: server.JSApiConsumerNamesResponse{}, got: jsapi.ConsumerNamesResponse{}},
+		{want: server.JSApiConsumerListResponse{}, got: jsapi.ConsumerListResponse{}},
+		{want: server.JSApiConsumerPauseResponse{}, got: jsapi.PauseResponse{}},
+		{want: server.JSApiConsumerResetResponse{}, got: jsapi.ResetResponse{}},
+		{want: server.JSAPIAudit{}, got: advisory.APIAudit{}, known: clientKnown},
+		{want: server.JSStreamActionAdvisory{}, got: advisory.StreamAction{}},
+		{want: server.JSConsumerActionAdvisory{}, got: advisory.ConsumerActionEvent{}},
+		{want: server.JSConsumerPauseAdvisory{}, got: advisory.PauseEvent{}},
+		{want: server.JSConsumerAckMetric{}, got: advisory.ConsumerAckEvent{}},
+		{want: server.JSConsumerDeliveryExceededAdvisory{}, got: advisory.MaxDeliverEvent{}},
+		{want: server.JSConsumerDeliveryNakAdvisory{}, got: advisory.DeliveryEvent{}},
+		{want: server.JSConsumerDeliveryTerminatedAdvisory{}, got: advisory.DeliveryEvent{}},
+		{want: server.JSSnapshotCreateAdvisory{}, got: advisory.SnapshotCreateEvent{}, known: clientKnown},
+		{want: server.JSSnapshotCompleteAdvisory{}, got: advisory.SnapshotCompleteEvent{}, known: clientKnown},
+		{want: server.JSRestoreCreateAdvisory{}, got: advisory.RestoreCreateEvent{}, known: clientKnown},
+		{want: server.JSRestoreCompleteAdvisory{}, got: advisory.RestoreCompleteEvent{}, known: clientKnown},
+		{want: server.JSStreamBatchAbandonedAdvisory{}, got: advisory.BatchAbandonedEvent{}, known: map[string]string{"account": "the reference server never sets it"}},
+		{want: server.JSConsumerGroupPinnedAdvisory{}, got: advisory.PinEvent{}},
+		{want: server.JSConsumerGroupUnpinnedAdvisory{}, got: advisory.PinEvent{}},
+		{want: server.JSStreamLeaderElectedAdvisory{}, got: advisory.GroupEvent{}},
+		{want: server.JSStreamQuorumLostAdvisory{}, got: advisory.GroupEvent{}},
+		{want: server.JSConsumerLeaderElectedAdvisory{}, got: advisory.GroupEvent{}},
+		{want: server.JSConsumerQuorumLostAdvisory{}, got: advisory.GroupEvent{}},
+		{want: server.JSDomainLeaderElectedAdvisory{}, got: advisory.DomainLeaderEvent{}},
+		{want: server.JSServerRemovedAdvisory{}, got: advisory.ServerRemovedEvent{}},
 	} {
 		t.Run(reflect.TypeOf(pair.want).Name(), func(t *testing.T) {
-			missing, stale := members.Missing(pair.want, pair.got, pair.known)
+			missing, stale := jsonfields.Missing(pair.want, pair.got, pair.known)
 			for _, path := range missing {
 				t.Errorf("%T has no member %s", pair.got, path)
 			}

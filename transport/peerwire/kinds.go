@@ -54,7 +54,7 @@ const (
 	// Taken returns flow control credit: TakenBytes.
 	Taken Kind = 20
 	// Follow requests messages from the leader of a stream, for a mirror or source: Token, Group, Mirror, Filters,
-	// Payload (encoded by node/mirror).
+	// Payload (encoded by node/jetstream/internal/mirror).
 	Follow Kind = 21
 	// Copies answers a Follow: Token, Group, OK (if not, retry later or elsewhere), Reason, Mirror, Payload (a batch of Copy commands).
 	Copies Kind = 22
@@ -108,7 +108,7 @@ type Frame struct {
 	Payload []byte
 	// MsgSubject is the subject that subscribers see, if it differs from Subject.
 	MsgSubject []byte
-	// MsgFlags are options of a message, defined by node/interest.
+	// MsgFlags are options of a message, defined by node/broker.
 	MsgFlags uint64
 	// Queue is the queue group of a subscription.
 	Queue []byte

@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/model/jsapi"
-	"weir/model/jsapi/jsrpc"
 )
 
 const (
@@ -90,7 +89,7 @@ func driveArchive(t *trial) (sample, error) {
 			return err
 		}
 		defer func() { _ = sub.Unsubscribe() }()
-		request := jsrpc.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes}
+		request := jsapi.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes}
 		if err := t.api(nc, "STREAM.SNAPSHOT."+streamName, request, &begun); err != nil {
 			return err
 		}
@@ -136,7 +135,7 @@ func (t *trial) restoreFrom(nc *nats.Conn, file io.ReadSeeker, config, state jso
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	var begun jsrpc.RestoreResponse
+	var begun jsapi.RestoreResponse
 	if err := t.api(nc, "STREAM.RESTORE."+streamName, map[string]any{"config": config, "state": state}, &begun); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/machine"
+	"weir/cmd/internal/sysinfo"
 )
 
 const (
@@ -212,7 +212,7 @@ func driveKVGet(t *trial) (sample, error) {
 // it held when it was empty.
 func driveRestart(t *trial) (sample, error) {
 	time.Sleep(settle)
-	empty := machine.ResidentBytes(t.nodes[0].cmd.Process.Pid)
+	empty := sysinfo.ResidentBytes(t.nodes[0].cmd.Process.Pid)
 	if _, err := t.loaded(t.Stored); err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func driveRestart(t *trial) (sample, error) {
 		return nil, fmt.Errorf("after SIGTERM: %w", err)
 	}
 	time.Sleep(settle)
-	each := float64(max(machine.ResidentBytes(t.nodes[0].cmd.Process.Pid)-empty, 0)) / float64(t.Stored)
+	each := float64(max(sysinfo.ResidentBytes(t.nodes[0].cmd.Process.Pid)-empty, 0)) / float64(t.Stored)
 	return sample{
 		{work: restartStopped, unit: "ms", value: stopped.Seconds() * 1e3},
 		{work: restartKilled, unit: "ms", value: killed.Seconds() * 1e3},

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"weir/cmd/internal/accountfiles"
+	"weir/cmd/internal/serve/resolver"
 	"weir/node/auth"
 	"weir/node/event"
 )
@@ -129,7 +129,7 @@ func newer(a *auth.Account, now *settings) bool {
 	if now.Trust.Dir == "" {
 		return true
 	}
-	text, err := accountfiles.Deleted(now.Trust.Dir, a.Claims.Subject)
+	text, err := resolver.Deleted(now.Trust.Dir, a.Claims.Subject)
 	if err != nil {
 		return errors.Is(err, os.ErrNotExist)
 	}

@@ -3,7 +3,7 @@ package serve
 import (
 	"time"
 
-	"weir/node/exports"
+	"weir/node/broker/exports"
 )
 
 // activationCheckInterval is how often activation tokens are checked. Their expiry has a resolution of one second.

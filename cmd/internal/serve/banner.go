@@ -7,7 +7,6 @@ import (
 	"runtime/debug"
 	"strconv"
 
-	"weir/cmd/internal/leafconfig"
 	"weir/model/jsapi"
 	"weir/node/config"
 )
@@ -152,6 +151,6 @@ func sizeText(n int64) string {
 // announceLeafNodes writes where leaf nodes are accepted.
 func (p *process) announceLeafNodes() {
 	if addr := p.host.LeafAddr(); addr != nil {
-		p.log.Info("Listening for leafnode connections on " + listening(leafconfig.ListenHost(&p.Config), addr))
+		p.log.Info("Listening for leafnode connections on " + listening(leafListenHost(&p.Config), addr))
 	}
 }

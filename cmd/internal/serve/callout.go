@@ -6,7 +6,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
-	"weir/node/callout"
+	"weir/node/auth/callout"
 	"weir/node/config"
 )
 

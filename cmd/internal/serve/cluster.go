@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"weir/cmd/internal/tlsconfig"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/host/cluster"
@@ -95,7 +94,7 @@ func hostCluster(c *config.Config) (*cluster.Options, error) {
 	}
 	made.Timeout += time.Duration(k.TLS.TimeoutNanos)
 	var err error
-	made.ServerTLS, made.ClientTLS, err = tlsconfig.Cluster(k.TLS)
+	made.ServerTLS, made.ClientTLS, err = clusterTLS(k.TLS)
 	return made, err
 }
 

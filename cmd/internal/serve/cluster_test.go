@@ -16,8 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"weir/cmd/internal/leafconfig"
-	"weir/cmd/internal/tlsconfig"
 	"weir/node/config"
 )
 
@@ -60,7 +58,7 @@ func TestAdvertisedAddressesGetTheListeningPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		urls, leaf := clusterConfig(&c), leafconfig.Engine(&c)
+		urls, leaf := clusterConfig(&c), leafEngineConfig(&c)
 		for i, got := range []string{routes.Advertise, urls.ClientURLs[0], urls.WebURLs[0], net.JoinHostPort(leaf.Host, strconv.Itoa(leaf.Port))} {
 			if got != want {
 				t.Errorf("listener %d advertises %q as %q, want %q", i, address, got, want)
@@ -117,7 +115,7 @@ func TestFilesOfTLSAreChecked(t *testing.T) {
 	} {
 		k := *good
 		change(&k)
-		server, client, err := tlsconfig.Cluster(&k)
+		server, client, err := clusterTLS(&k)
 		if name == "" {
 			if err != nil || server.ClientAuth != tls.RequireAndVerifyClientCert || client.InsecureSkipVerify || client.MinVersion != tls.VersionTLS13 {
 				t.Errorf("good files give %+v, %+v, %v", server, client, err)

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"weir/cmd/internal/profiling"
+	"weir/cmd/internal/serve/profiling"
 	"weir/node/event"
 	"weir/node/monitor"
 )

@@ -10,11 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 
-	"weir/cmd/internal/serveflags"
-	"weir/cmd/internal/tlsconfig"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/config"
-	"weir/node/exports"
 	"weir/transport/tcp"
 )
 
@@ -36,7 +34,7 @@ type settings struct {
 
 // load reads the configuration file, if any, and applies the flags on top. Warnings do not prevent a start. kept carries over settings.kept
 // from the previous load.
-func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error) {
+func load(f *Flags, kept []string) (settings, config.Problems, error) {
 	s := settings{Config: config.Default(), file: f.File, loaded: time.Now(), kept: kept}
 	var warnings config.Problems
 	if f.File != "" {
@@ -77,26 +75,26 @@ func load(f *serveflags.Flags, kept []string) (settings, config.Problems, error)
 	for _, line := range unusable {
 		warnings = append(warnings, config.Problem{Text: line})
 	}
-	if s.guard, err = tlsconfig.Guard(s.TLS); err != nil {
+	if s.guard, err = listenerTLS(s.TLS); err != nil {
 		return s, warnings, err
 	}
 	if s.guard != nil {
 		s.guard.Optional = s.AllowNonTLS
 	}
-	if s.web, err = tlsconfig.Guard(s.WebSocket.TLS); err != nil {
+	if s.web, err = listenerTLS(s.WebSocket.TLS); err != nil {
 		return s, warnings, fmt.Errorf("websocket: %w", err)
 	}
 	if s.web != nil {
 		s.web.First = true
 	}
-	if s.leafs, err = tlsconfig.Guard(s.LeafNodes.TLS); err != nil {
+	if s.leafs, err = listenerTLS(s.LeafNodes.TLS); err != nil {
 		return s, warnings, fmt.Errorf("leafnodes: %w", err)
 	}
 	return s, warnings, nil
 }
 
 // checkOnly is the -t flag: it says whether a configuration could be served, and counts warnings as errors unless they are advice.
-func checkOnly(f *serveflags.Flags) error {
+func checkOnly(f *Flags) error {
 	if f.File == "" {
 		return errors.New("must specify [-c, --config] option to check configuration file syntax")
 	}

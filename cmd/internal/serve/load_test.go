@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"weir/cmd/internal/serveflags"
 )
 
 func TestFlagsOverrideTheFile(t *testing.T) {
@@ -15,7 +13,7 @@ func TestFlagsOverrideTheFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := serveflags.Parse([]string{"-c", file, "-p", "-1", "-sd", "/flag", "-m", "8222"})
+	f, err := ParseFlags([]string{"-c", file, "-p", "-1", "-sd", "/flag", "-m", "8222"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,12 +45,12 @@ func TestCheckCountsWarningsAsErrors(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := checkOnly(&serveflags.Flags{File: file})
+		err := checkOnly(&Flags{File: file})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
-	if checkOnly(&serveflags.Flags{}) == nil {
+	if checkOnly(&Flags{}) == nil {
 		t.Error("-t without -c is no error")
 	}
 }

@@ -12,9 +12,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/accountfiles"
-	"weir/cmd/internal/accountserver"
-	"weir/cmd/internal/tlsconfig"
+	"weir/cmd/internal/serve/resolver"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
@@ -150,10 +148,10 @@ func (p *process) keepSystemAccount() error {
 	}
 	for i, a := range p.trust.Accounts {
 		text := p.trust.Texts[i]
-		if a.Claims.Subject != p.SystemAccount || accountfiles.Holds(p.Trust.Dir, a.Claims.Subject, text) {
+		if a.Claims.Subject != p.SystemAccount || resolver.Holds(p.Trust.Dir, a.Claims.Subject, text) {
 			continue
 		}
-		if err := accountfiles.Store(p.Trust.Dir, a.Claims.Subject, text); err != nil {
+		if err := resolver.Store(p.Trust.Dir, a.Claims.Subject, text); err != nil {
 			return fmt.Errorf("resolver: %w", err)
 		}
 	}
@@ -184,13 +182,13 @@ func lookupDue(now *settings, account string, asked time.Time) bool {
 func fetchFrom(t *config.Trust, account string) (string, error) {
 	var protection *tls.Config
 	if t.TLS != nil {
-		made, err := tlsconfig.Client(t.TLS)
+		made, err := clientTLS(t.TLS)
 		if err != nil {
 			return "", fmt.Errorf("resolver_tls: %w", err)
 		}
 		protection = made
 	}
-	return accountserver.New(t.URL, protection).Fetch(account)
+	return resolver.NewServer(t.URL, protection).Fetch(account)
 }
 
 var errNoServerKnows = errors.New("no other server knows it")

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/accountfiles"
+	"weir/cmd/internal/serve/resolver"
 )
 
 func connect(t *testing.T, p *process, options ...nats.Option) *nats.Conn {
@@ -29,7 +29,7 @@ func TestStrangersDoNotChooseWhatIsLookedUp(t *testing.T) {
 	t.Chdir(t.TempDir())
 	operator, system, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
 	key := must(system.PublicKey())
-	if err := accountfiles.Store("jwt", key, must(jwt.NewAccountClaims(key).Encode(operator))); err != nil {
+	if err := resolver.Store("jwt", key, must(jwt.NewAccountClaims(key).Encode(operator))); err != nil {
 		t.Fatal(err)
 	}
 	const text = "trusted_keys: %q\nsystem_account: %q\nresolver { type: full, dir: jwt, timeout: \"1ms\" }"

@@ -17,16 +17,14 @@ import (
 	"sync"
 	"time"
 
-	"weir/cmd/internal/leafconfig"
-	"weir/cmd/internal/machine"
-	"weir/cmd/internal/metrics"
-	"weir/cmd/internal/profiling"
-	"weir/cmd/internal/tlsconfig"
+	"weir/cmd/internal/serve/metrics"
+	"weir/cmd/internal/serve/profiling"
+	"weir/cmd/internal/sysinfo"
 	"weir/model/jsapi"
 	"weir/node/config"
-	"weir/node/exports"
 	"weir/node/host"
 	"weir/node/monitor"
+	"weir/node/monitor/collector"
 	"weir/transport/tcp"
 )
 
@@ -185,12 +183,12 @@ func (m *monitoring) Server() monitor.Server {
 		WriteDeadlineNanos: c.WriteDeadlineNanos, StartNanos: p.started.UnixNano(), ConfigNanos: c.loaded.UnixNano(),
 		ConfigDigest: c.digest, Tags: c.ServerTags, Metadata: c.ServerMetadata, SystemAccount: c.SystemAccount,
 		Features:    monitor.FeatureFlags{AckV2: c.JetStream.ScopedReplies},
-		MemoryBytes: machine.ResidentBytes(os.Getpid()), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
-		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: tlsconfig.Expiry(c.guard),
+		MemoryBytes: sysinfo.ResidentBytes(os.Getpid()), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
+		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: certificateExpiry(c.guard),
 	}
 	s.Trust = c.trust
-	s.Sharing = func(account string) monitor.Sharing { return exports.Describe(c.shared, account) }
-	s.Leaf = leafconfig.Monitor(&c.Config, m.attached())
+	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
+	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
 	s.WebSocket = shownWeb(c, m.attached())
 	shown := protection(&c.Config)
 	s.TLSRequired, s.TLSVerify = shown.Required, shown.Verify
@@ -282,7 +280,7 @@ func (u *usage) percent() float64 {
 	if !u.at.IsZero() && now.Sub(u.at) < usageEach {
 		return u.last
 	}
-	used, err := machine.CPUTime()
+	used, err := sysinfo.CPUTime()
 	if err != nil {
 		return u.last
 	}

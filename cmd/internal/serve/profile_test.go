@@ -3,13 +3,11 @@ package serve
 import (
 	"runtime"
 	"testing"
-
-	"weir/cmd/internal/serveflags"
 )
 
 func TestMemoryProfilesTakeSamples(t *testing.T) {
 	for _, mode := range []string{"mem", "heap", "allocs"} {
-		stop, err := startProfile(&serveflags.Flags{Profile: mode, ProfileDir: t.TempDir()})
+		stop, err := startProfile(&Flags{Profile: mode, ProfileDir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

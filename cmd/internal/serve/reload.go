@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"weir/cmd/internal/leafconfig"
-	"weir/cmd/internal/profiling"
+	"weir/cmd/internal/serve/profiling"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/config"
@@ -40,7 +39,7 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
-	if change.LeafNodes, err = leafconfig.Host(&next.Config, next.leafs, next.trust); err != nil {
+	if change.LeafNodes, err = leafHostConfig(&next.Config, next.leafs, next.trust); err != nil {
 		return err
 	}
 	if change.Cluster, err = hostCluster(&next.Config); err != nil {
@@ -106,7 +105,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		dir, _ := storeDir(&next.JetStream)
 		c.JetStream = new(jetStream(&next.JetStream, dir))
 	}
-	c.Clients.LeafNodes = leafconfig.Engine(&next.Config)
+	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
 	if !users {
 		return c, nil
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/accountfiles"
-	"weir/cmd/internal/logfile"
-	"weir/cmd/internal/serveflags"
+	"weir/cmd/internal/serve/logfile"
+	"weir/cmd/internal/serve/resolver"
 )
 
 // must returns a result that only a broken machine fails to produce.
@@ -39,7 +38,7 @@ func writeFile(t *testing.T, name, text string) {
 func startServer(t *testing.T, text string, caught chan os.Signal) *process {
 	t.Helper()
 	writeFile(t, "server.conf", text)
-	flags := must(serveflags.Parse([]string{"-c", "server.conf", "-a", "127.0.0.1", "-p", "-1"}))
+	flags := must(ParseFlags([]string{"-c", "server.conf", "-a", "127.0.0.1", "-p", "-1"}))
 	s, _, err := load(flags, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +77,7 @@ func TestReloadAppliesTheOperatorsFile(t *testing.T) {
 	writeFile(t, "operator.jwt", must(claims.Encode(operator)))
 	for stored, issuer := range map[nkeys.KeyPair]nkeys.KeyPair{system: operator, account: signer} {
 		key := must(stored.PublicKey())
-		if err := accountfiles.Store("jwt", key, must(jwt.NewAccountClaims(key).Encode(issuer))); err != nil {
+		if err := resolver.Store("jwt", key, must(jwt.NewAccountClaims(key).Encode(issuer))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,12 +12,12 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/accountfiles"
+	"weir/cmd/internal/serve/resolver"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/exports"
 )
 
 // A full resolver stores account JWTs in a directory, one file each. Operator tools push them with requests in the system account, and they
@@ -193,7 +193,7 @@ func (p *process) pushAccount(tokens []string, text string) (account string, err
 	if r.Limit > 0 && len(trust.Accounts) >= r.Limit && !slices.ContainsFunc(trust.Accounts, func(o *auth.Account) bool { return o.Claims.Subject == account }) {
 		return account, fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", r.Limit)
 	}
-	if r.Dir != "" && accountfiles.Holds(r.Dir, account, text) {
+	if r.Dir != "" && resolver.Holds(r.Dir, account, text) {
 		return account, nil
 	}
 	if err := p.keep(account, text); err != nil {
@@ -233,9 +233,9 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 		}
 	}
 	for _, entry := range list {
-		err := accountfiles.Delete(now.Trust.Dir, entry.(string))
+		err := resolver.Delete(now.Trust.Dir, entry.(string))
 		if err == nil && now.Trust.HardDelete {
-			err = accountfiles.Purge(now.Trust.Dir, entry.(string))
+			err = resolver.Purge(now.Trust.Dir, entry.(string))
 		}
 		if err != nil {
 			return refused(err.Error())
@@ -277,7 +277,7 @@ func (p *process) retrust() error {
 func (p *process) keep(account, text string) error {
 	now := p.current.Load()
 	if now.Trust.Dir != "" {
-		return accountfiles.Store(now.Trust.Dir, account, text)
+		return resolver.Store(now.Trust.Dir, account, text)
 	}
 	next := *now
 	next.kept = append(slices.DeleteFunc(slices.Clone(now.kept), isOf(account)), text)

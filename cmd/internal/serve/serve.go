@@ -22,10 +22,8 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/pkg/profile"
 
-	"weir/cmd/internal/leafconfig"
-	"weir/cmd/internal/logfile"
-	"weir/cmd/internal/machine"
-	"weir/cmd/internal/serveflags"
+	"weir/cmd/internal/serve/logfile"
+	"weir/cmd/internal/sysinfo"
 	"weir/disk/osfs"
 	"weir/node/config"
 	"weir/node/engine"
@@ -36,16 +34,16 @@ import (
 
 // Run is the server command: it reads the command line and serves until a signal ends it. The result is the exit code.
 func Run(args []string) int {
-	f, err := serveflags.Parse(args)
-	var wrong serveflags.UsageError
+	f, err := ParseFlags(args)
+	var wrong UsageError
 	switch {
 	case errors.As(err, &wrong):
-		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, serveflags.Usage)
+		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, Usage)
 		return 2
 	case err != nil:
 		return failed(err)
 	case f.Help:
-		fmt.Print(serveflags.Usage)
+		fmt.Print(Usage)
 		return 0
 	case f.Version:
 		fmt.Println(VersionLine())
@@ -89,7 +87,7 @@ type process struct {
 	// reloading is held while current is replaced.
 	reloading sync.Mutex
 	lookups   lookups
-	flags     *serveflags.Flags
+	flags     *Flags
 	self      identity
 	log       *slog.Logger
 	sink      *logfile.Logger
@@ -101,7 +99,7 @@ type process struct {
 	ports     string // name of the ports file
 }
 
-func run(s *settings, f *serveflags.Flags) int {
+func run(s *settings, f *Flags) int {
 	sink, err := logfile.New(&s.Config)
 	if err != nil {
 		return failed(err)
@@ -180,7 +178,7 @@ func (p *process) start(caught chan os.Signal) (err error) {
 		debug.FreeOSMemory()
 		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
 	}
-	machine.TuneGC()
+	sysinfo.TuneGC()
 	p.served = make(chan error, 1)
 	go func() { p.served <- p.host.Run() }()
 	p.log.Info("Listening for client connections on " + listening(p.Host, p.host.Addr()))
@@ -281,7 +279,7 @@ func (p *process) options() (host.Options, error) {
 	if o.Web, err = hostWeb(p.settings); err != nil {
 		return o, err
 	}
-	if o.LeafNodes, err = leafconfig.Host(&p.Config, p.leafs, p.trust); err != nil {
+	if o.LeafNodes, err = leafHostConfig(&p.Config, p.leafs, p.trust); err != nil {
 		return o, err
 	}
 	if o.Cluster, err = hostCluster(&p.Config); err != nil {
@@ -328,7 +326,7 @@ var profiles = map[string]func(*profile.Profile){
 }
 
 // startProfile starts profiling and returns a function that stops it and writes the profile.
-func startProfile(f *serveflags.Flags) (func(), error) {
+func startProfile(f *Flags) (func(), error) {
 	if _, err := strconv.Atoi(f.Profile); f.Profile == "" || err == nil { // a number is the port where profiles are served
 		return func() {}, nil
 	}

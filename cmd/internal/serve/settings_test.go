@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"weir/cmd/internal/serveflags"
 	"weir/node/config"
 )
 
@@ -29,7 +28,7 @@ func TestCheckRefusesUsersThatAStartRefuses(t *testing.T) {
 	const account = "\naccounts { A { users: [ {user: a, password: a} ] } }"
 	for _, text := range []string{"authorization { password: p }", "authorization { token: t }" + account, "authorization { user: a, password: b }" + account} {
 		writeFile(t, "a.conf", text)
-		if checkOnly(&serveflags.Flags{File: "a.conf"}) == nil {
+		if checkOnly(&Flags{File: "a.conf"}) == nil {
 			t.Errorf("valid: %s", text)
 		}
 	}

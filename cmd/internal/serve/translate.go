@@ -10,15 +10,14 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/leafconfig"
-	"weir/cmd/internal/machine"
+	"weir/cmd/internal/sysinfo"
 	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
-	"weir/node/batch"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/jetstream"
 	"weir/node/storage"
 	"weir/spec/ident"
 )
@@ -52,8 +51,8 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Limits:        clientLimits(&s.Config),
 		Protection:    protection(&s.Config),
 		WebSockets:    webSocketEndpoint(&s.Config),
-		LeafNodes:     leafconfig.Engine(&s.Config),
-		Linked:        leafconfig.Enabled(&s.Config),
+		LeafNodes:     leafEngineConfig(&s.Config),
+		Linked:        leafEnabled(&s.Config),
 		Claims:        resolves(&s.Config),
 		SystemAccount: s.SystemAccount,
 		Shared:        s.shared,
@@ -96,10 +95,10 @@ func advertised(address string, listening int) string {
 
 func jetStream(j *config.JetStream, dir string) engine.JetStream {
 	if j.MaxMemoryBytes == config.Dynamic {
-		j.MaxMemoryBytes = machine.MemoryLimit()
+		j.MaxMemoryBytes = sysinfo.MemoryLimit()
 	}
 	if j.MaxFileBytes == config.Dynamic {
-		j.MaxFileBytes = machine.DiskLimit(dir)
+		j.MaxFileBytes = sysinfo.DiskLimit(dir)
 	}
 	if j.SyncAlways {
 		j.SyncIntervalNanos = 0
@@ -121,7 +120,7 @@ func jetStream(j *config.JetStream, dir string) engine.JetStream {
 			ServerMaxStore:      max(j.MaxFileBytes, jsapi.NoCapacity),
 			Account:             jsapi.Unlimited(),
 		},
-		Batches: batch.Limits{
+		Batches: jetstream.BatchLimits{
 			PerStream: int(j.Limits.BatchesPerStream), Total: int(j.Limits.Batches), Messages: int(j.Limits.BatchMessages),
 			IdleNanos: j.Limits.BatchTimeoutNanos,
 		},
@@ -194,7 +193,7 @@ func authConfig(s *settings) auth.Config {
 			a.WebSockets = &auth.Override{User: w.User, Password: w.Password, Token: w.Token, NoAuthUser: w.NoAuthUser}
 		}
 	}
-	a.LeafNodes, a.MapLeafNodes = leafconfig.Users(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
+	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.Callout, a.Zone = calloutConfig(c), zone
 	a.DefaultPermissions = permissions(c.Authorization.Permissions)
 	return a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"weir/cmd/internal/accountfiles"
+	"weir/cmd/internal/serve/resolver"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/config"
@@ -50,7 +50,7 @@ func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable [
 func loadAccounts(c *config.Config, keys, kept []string) (t *auth.TrustConfig, unusable []string, err error) {
 	t = &auth.TrustConfig{Keys: keys, Pinned: c.Trust.Pinned, Sentinel: c.Trust.Sentinel, Zone: zone}
 	named := c.SystemAccount == config.DefaultSystemAccount || c.SystemAccount == ""
-	stored, left, err := accountfiles.Read(c.Trust.Dir, t.Keys)
+	stored, left, err := resolver.Read(c.Trust.Dir, t.Keys)
 	if err != nil {
 		return nil, nil, err
 	}

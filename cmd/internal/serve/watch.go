@@ -8,7 +8,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/view"
+	"weir/node/monitor/collector"
 )
 
 // A cluster without a majority refuses stream changes. When that lasts longer than an election, it is logged with the missing servers. The
@@ -30,7 +30,7 @@ type watch struct {
 }
 
 // look compares the cluster with the last logged state and returns a log message, or "" if there is nothing new.
-func (w *watch) look(now time.Time, m *view.Majority) (level slog.Level, news string) {
+func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, news string) {
 	if m.Leader != "" {
 		changed := m.Leader != w.leader || w.told
 		w.leader, w.since, w.told = m.Leader, time.Time{}, false
@@ -62,7 +62,7 @@ func (p *process) watchCluster(end <-chan struct{}) {
 	each := time.NewTicker(watchEach)
 	defer each.Stop()
 	for {
-		var m view.Majority
+		var m collector.Majority
 		p.host.View(func(e *engine.Engine, _ event.Time) { m = e.View().Majority() })
 		if level, news := w.look(time.Now(), &m); news != "" {
 			p.log.Log(nilContext, level, news)

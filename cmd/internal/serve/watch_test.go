@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"weir/node/view"
+	"weir/node/monitor/collector"
 )
 
 func TestLostQuorumIsLoggedOnce(t *testing.T) {
@@ -12,20 +12,20 @@ func TestLostQuorumIsLoggedOnce(t *testing.T) {
 	start := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {
 		second int
-		seen   view.Majority
+		seen   collector.Majority
 		news   string
 	}{
-		{0, view.Majority{There: 1}, ""},
-		{3, view.Majority{There: 1}, "JetStream cluster no metadata leader, changes of streams wait for a majority; 1 of 3 servers are reachable"},
-		{4, view.Majority{There: 2}, ""},
-		{5, view.Majority{Leader: "b", Voters: 3, There: 3}, "JetStream cluster new metadata leader: b/C"},
-		{6, view.Majority{Leader: "b", Voters: 3, There: 3}, ""},
-		{7, view.Majority{Voters: 3, There: 2, Away: []string{"b"}}, ""},
-		{8, view.Majority{Leader: "c", Voters: 3, There: 2, Away: []string{"b"}}, "JetStream cluster new metadata leader: c/C"},
-		{9, view.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}}, ""},
-		{12, view.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}},
+		{0, collector.Majority{There: 1}, ""},
+		{3, collector.Majority{There: 1}, "JetStream cluster no metadata leader, changes of streams wait for a majority; 1 of 3 servers are reachable"},
+		{4, collector.Majority{There: 2}, ""},
+		{5, collector.Majority{Leader: "b", Voters: 3, There: 3}, "JetStream cluster new metadata leader: b/C"},
+		{6, collector.Majority{Leader: "b", Voters: 3, There: 3}, ""},
+		{7, collector.Majority{Voters: 3, There: 2, Away: []string{"b"}}, ""},
+		{8, collector.Majority{Leader: "c", Voters: 3, There: 2, Away: []string{"b"}}, "JetStream cluster new metadata leader: c/C"},
+		{9, collector.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}}, ""},
+		{12, collector.Majority{Voters: 3, There: 1, Away: []string{"b", "c"}},
 			"JetStream cluster no metadata leader, changes of streams wait for a majority; 2 of 3 servers are unreachable: b, c"},
-		{13, view.Majority{Leader: "c", Voters: 3, There: 2}, "JetStream cluster new metadata leader: c/C"},
+		{13, collector.Majority{Leader: "c", Voters: 3, There: 2}, "JetStream cluster new metadata leader: c/C"},
 	} {
 		if _, news := w.look(start.Add(time.Duration(step.second)*time.Second), &step.seen); news != step.news {
 			t.Errorf("after %d s: %q, want %q", step.second, news, step.news)

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"weir/cmd/internal/tlsconfig"
 	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/node/event"
@@ -87,7 +86,7 @@ func shownWeb(s *settings, h *host.Host) monitor.WebSocket {
 	if h != nil {
 		shown.Port = h.WebAddr().(*net.TCPAddr).Port
 	}
-	if end := tlsconfig.Expiry(s.web); end != 0 {
+	if end := certificateExpiry(s.web); end != 0 {
 		at := jsapi.Time(end)
 		shown.CertificateEnd = &at
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
-	"weir/sim/answers"
 	"weir/sim/plan"
 	"weir/sim/workload"
 )
@@ -201,8 +200,8 @@ func (c *client) consumerState(index int) (*jetstream.ConsumerInfo, bool) {
 	}
 	c.run.log.state(workload.ConsumerState{
 		Consumer: index, Call: call, Return: c.run.log.now(),
-		Delivered:  answers.SeqPair{Consumer: info.Delivered.Consumer, Stream: info.Delivered.Stream},
-		AckFloor:   answers.SeqPair{Consumer: info.AckFloor.Consumer, Stream: info.AckFloor.Stream},
+		Delivered:  workload.SeqPair{Consumer: info.Delivered.Consumer, Stream: info.Delivered.Stream},
+		AckFloor:   workload.SeqPair{Consumer: info.AckFloor.Consumer, Stream: info.AckFloor.Stream},
 		AckPending: uint64(info.NumAckPending), Redelivered: uint64(info.NumRedelivered), Pending: info.NumPending,
 	})
 	return &info, true

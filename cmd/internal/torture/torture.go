@@ -25,8 +25,8 @@ import (
 	"sync"
 	"time"
 
-	"weir/cmd/internal/nemesis"
 	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/testbed/nemesis"
 	"weir/sim/workload"
 )
 

@@ -10,22 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"weir/cmd/internal/nemesis"
-	"weir/cmd/internal/serve"
 	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/testbed/nemesis"
 	"weir/linearizability/history"
 	"weir/sim/workload"
 )
-
-// asServer makes the test binary behave as a server.
-const asServer = "WEIR_TEST_AS_SERVER"
-
-func TestMain(m *testing.M) {
-	if os.Getenv(asServer) != "" {
-		os.Exit(serve.Run(os.Args[1:]))
-	}
-	os.Exit(m.Run())
-}
 
 func freePorts(t *testing.T) int {
 	t.Helper()
@@ -54,7 +43,7 @@ func TestClusterSurvivesAShortTorture(t *testing.T) {
 		Duration: 6 * time.Second, Out: lines{t},
 		Cluster: testbed.Options{
 			Nodes: 3, Dir: t.TempDir(), Network: "off", Port: freePorts(t),
-			Command: []string{os.Args[0]}, Env: []string{asServer + "=1"},
+			Command: []string{os.Args[0], "server"},
 		},
 		Nemesis: nemesis.Options{
 			Seed: 1, Quiet: 300 * time.Millisecond, Hold: 700 * time.Millisecond,

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/stream/index"
-	"weir/model/stream/section"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/section"
 	"weir/model/subject"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/seqset"
-	"weir/model/stream/index"
+	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
 

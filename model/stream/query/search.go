@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"weir/model/seqset"
-	"weir/model/stream/index"
+	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
 

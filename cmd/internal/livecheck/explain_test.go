@@ -1,0 +1,39 @@
+package livecheck
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"weir/linearizability/history"
+	"weir/linearizability/witness"
+)
+
+func TestLostMessageAndStaleRead(t *testing.T) {
+	const ms = int64(time.Millisecond)
+	write := witness.Op{Server: "n1", Record: history.Record{
+		Client: 7, Kind: history.Publish, Outcome: history.OK, Stream: "KV_B", Subject: "$KV.B.<a", Call: 30 * ms, Return: 40 * ms, Seq: 2,
+	}}
+	read := write
+	read.Server, read.Client, read.Kind, read.Call, read.Return, read.Seq = "n2", 8, history.GetLast, 80*ms, 113*ms, 1
+	found := witness.Find([]*witness.Op{&write, &read}, witness.Stream{Final: &history.Final{Last: 1}})
+	groups := Groups(found, time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC))
+	want := `lost message (1):
+  At 12:03:07.040 client 7 (through n1) wrote key <a of bucket B as message 2. The message was acknowledged, and it is gone.
+      12:03:07.030000 to 12:03:07.040000  client 7 (through n1): wrote key <a of bucket B as message 2
+stale read (1):
+  At 12:03:07.113 client 8 (through n2) read key <a of bucket B and saw message 1, 40ms after message 2 had been acknowledged to client 7.
+      12:03:07.030000 to 12:03:07.040000  client 7 (through n1): wrote key <a of bucket B as message 2
+      12:03:07.080000 to 12:03:07.113000  client 8 (through n2): read key <a of bucket B and saw message 1
+`
+	if len(groups) != 2 || groups[0].String()+groups[1].String() != want {
+		t.Errorf("got\n%v\nwant\n%s", groups, want)
+	}
+	var page strings.Builder
+	if err := WriteHTML(&page, "", groups, nil); err != nil {
+		t.Fatal(err)
+	}
+	if want := `margin-left: 66%; width: 34%">read key &lt;a`; !strings.Contains(page.String(), want) {
+		t.Errorf("the page lacks %q:\n%s", want, &page)
+	}
+}

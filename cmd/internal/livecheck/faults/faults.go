@@ -1,0 +1,144 @@
+// Package faults kills, pauses and partitions externally started NATS servers, in local processes or containers, and restores them
+// afterwards.
+package faults
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// Options select faults.
+type Options struct {
+	// Kill, Pause and Partition enable the built-in faults.
+	Kill, Pause, Partition bool
+	// PowerCut enables a power failure of all servers, which must be local processes.
+	PowerCut bool
+	// Containers maps the names of servers to their containers. If it is empty, the servers are local processes.
+	Containers map[string]string
+	// Engine is the program that manages the containers: docker, or one with the same commands.
+	Engine string
+	// Command and HealCommand are a further fault, as shell commands. $LEADER is the name of the server to break.
+	Command, HealCommand string
+}
+
+// Server identifies a server.
+type Server struct {
+	// Name is its server_name, Address the IP address and port that clients connect to.
+	Name, Address string
+}
+
+// Heal undoes a fault.
+type Heal func() error
+
+// Fault is one way to break a server.
+type Fault struct {
+	// Name is a verb, such as "kill".
+	Name string
+	// Begin breaks the server.
+	Begin func(Server) (Heal, error)
+}
+
+// platform implements the built-in faults.
+type platform interface {
+	kill(Server) (Heal, error)
+	pause(Server) (Heal, error)
+	partition(Server) (Heal, error)
+}
+
+// commandMax bounds the time of one external command.
+const commandMax = time.Minute
+
+// Prepare returns the selected faults. It fails, before anything is broken, if one of the servers cannot be located.
+func Prepare(o Options, servers []Server) ([]Fault, error) {
+	var faults []Fault
+	if o.Command != "" {
+		faults = append(faults, Fault{"break", func(s Server) (Heal, error) {
+			return func() error { return shell(o.HealCommand, s) }, shell(o.Command, s)
+		}})
+	}
+	if o.PowerCut && len(o.Containers) > 0 {
+		return nil, errors.New("--power-cut works for processes on this machine, not with --container")
+	}
+	if !o.Kill && !o.Pause && !o.Partition && !o.PowerCut {
+		return faults, nil
+	}
+	locate := newProcesses
+	if len(o.Containers) > 0 {
+		locate = newContainers
+	}
+	p, err := locate(o, servers)
+	if err != nil {
+		return nil, err
+	}
+	if o.Kill {
+		faults = append(faults, Fault{"kill", p.kill})
+	}
+	if o.Pause {
+		faults = append(faults, Fault{"pause", p.pause})
+	}
+	if o.Partition {
+		faults = append(faults, Fault{"partition", p.partition})
+	}
+	if o.PowerCut {
+		faults = append(faults, Fault{"cut the power of the cluster of", func(Server) (Heal, error) { return powerCut(servers) }})
+	}
+	if o.Pause && o.Partition && len(o.Containers) == 0 { // No client could ask a container that is cut off.
+		faults = append(faults, Fault{"pause and partition", func(s Server) (Heal, error) { return pauseCutOff(p, s) }})
+	}
+	return faults, nil
+}
+
+// unawareFor is how long a server stays cut off after it has resumed.
+const unawareFor = time.Second
+
+// pauseCutOff pauses a server and lets it resume behind a partition. A leader then serves clients without knowing that it was replaced.
+func pauseCutOff(p platform, s Server) (Heal, error) {
+	resume, err := p.pause(s)
+	if err != nil {
+		return nil, err
+	}
+	reconnect, err := p.partition(s)
+	if err != nil {
+		return nil, errors.Join(err, resume())
+	}
+	return func() error {
+		err := resume()
+		time.Sleep(unawareFor)
+		return errors.Join(err, reconnect())
+	}, nil
+}
+
+// shell runs a command of the user. Its output is not captured, because it may start a server that outlives this process.
+func shell(command string, s Server) error {
+	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	defer cancel()
+	c := exec.CommandContext(ctx, "sh", "-c", command)
+	c.Env, c.Stdout, c.Stderr = append(os.Environ(), "LEADER="+s.Name), os.Stderr, os.Stderr
+	if err := c.Run(); err != nil {
+		return fmt.Errorf("%s: %w", command, err)
+	}
+	return nil
+}
+
+// output runs a program and returns its standard output.
+func output(program string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), commandMax)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, program, args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, bytes.TrimSpace(exit.Stderr))
+	}
+	return out, err
+}
+
+// run runs a program and discards its standard output.
+func run(program string, args ...string) error {
+	_, err := output(program, args...)
+	return err
+}

@@ -1,0 +1,125 @@
+// Package resolver keeps the JWTs of accounts in the directory of a full resolver, one file for each.
+//
+// It promises that a file is the old or the new one whole, also after a power cut, and that what it can not use stays where it is.
+package resolver
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nkeys"
+
+	"weir/disk/osfs"
+	"weir/node/auth"
+)
+
+// The names of files begin with the key of the account and end with jwtSuffix, or deletedSuffix once it was deleted: it stays deleted when
+// another server still has it.
+const (
+	jwtSuffix     = ".jwt"
+	deletedSuffix = jwtSuffix + ".deleted"
+)
+
+// Unusable is an account that is left out, and the line that says why.
+type Unusable struct{ Key, Why string }
+
+// Read returns the JWTs in a directory, in the order of the keys. An account whose JWT is damaged, or not signed by one of the operators any
+// more, is left out: the server has to start for all others.
+func Read(dir string, operators []string) (texts []string, unusable []Unusable, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil, nil
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("resolver: %w", err)
+	}
+	for _, e := range entries {
+		key, ends := strings.CutSuffix(e.Name(), jwtSuffix)
+		if !ends || !nkeys.IsValidPublicAccountKey(key) {
+			continue
+		}
+		name := filepath.Join(dir, e.Name())
+		text, err := readOne(name, key, operators)
+		if err != nil {
+			unusable = append(unusable, Unusable{key, fmt.Sprintf("resolver: account %s is left out: %s: %v", key, name, err)})
+			continue
+		}
+		texts = append(texts, text)
+	}
+	return texts, unusable, nil
+}
+
+func readOne(name, key string, operators []string) (string, error) {
+	data, err := os.ReadFile(name)
+	if err != nil {
+		return "", err
+	}
+	text := strings.TrimSpace(string(data))
+	a, err := auth.DecodeAccount(text)
+	switch {
+	case err != nil:
+		return "", err
+	case a.Claims.Subject != key:
+		return "", errors.New("it is the JWT of another account than the one that it is named after")
+	case !slices.Contains(operators, a.Claims.Issuer):
+		return "", errors.New("it is not signed by a trusted operator")
+	}
+	return text, nil
+}
+
+// Holds reports whether the file of an account has just that JWT.
+func Holds(dir, account, text string) bool {
+	data, err := os.ReadFile(filepath.Join(dir, account+jwtSuffix))
+	return err == nil && strings.TrimSpace(string(data)) == text
+}
+
+// Store replaces the file of an account.
+func Store(dir, account, text string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, "."+account)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), filepath.Join(dir, account+jwtSuffix))
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return osfs.SyncDir(dir)
+}
+
+// Delete marks the file of an account as deleted, if there is one.
+func Delete(dir, account string) error {
+	name := filepath.Join(dir, account)
+	err := os.Rename(name+jwtSuffix, name+deletedSuffix)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return osfs.SyncDir(dir) // or a power cut brings the account back
+}
+
+// Purge removes the file that Delete has left, if there is one.
+func Purge(dir, account string) error {
+	if err := os.Remove(filepath.Join(dir, account+deletedSuffix)); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Deleted returns the JWT of an account that was deleted; an error like os.ErrNotExist when it was not.
+func Deleted(dir, account string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(dir, account+deletedSuffix))
+	return strings.TrimSpace(string(data)), err
+}

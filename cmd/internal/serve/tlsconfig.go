@@ -1,0 +1,168 @@
+package serve
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"weir/node/config"
+	"weir/transport/tcp"
+)
+
+// This file turns the tls blocks of a configuration into crypto/tls settings, reading the files that they name.
+
+// listenerTLS returns the TLS settings of a listener, or nil if t is nil.
+func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
+	if t == nil {
+		return nil, nil
+	}
+	settings, err := serverTLS(t)
+	if err != nil {
+		return nil, err
+	}
+	settings.ClientAuth = tls.NoClientCert
+	if t.Verify {
+		settings.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	if settings.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
+		return nil, err
+	}
+	if settings.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
+		return nil, err
+	}
+	return &tcp.Guard{
+		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
+		PerSecond: t.RateLimit,
+	}, nil
+}
+
+// serverTLS reads the files of a tls block for the side that accepts.
+func serverTLS(t *config.TLS) (*tls.Config, error) {
+	pairs, err := certificates(t)
+	if err != nil {
+		return nil, err
+	}
+	made := &tls.Config{Certificates: pairs, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12}
+	if t.MinVersion == "1.3" {
+		made.MinVersion = tls.VersionTLS13
+	}
+	if t.CAFile == "" {
+		return made, nil // the authorities of the machine
+	}
+	made.ClientCAs, err = certificatePool(t.CAFile)
+	return made, err
+}
+
+// certificates loads the server's own certificates, the default first.
+func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
+	for _, files := range append([]config.KeyPair{{CertFile: t.CertFile, KeyFile: t.KeyFile}}, t.MoreCerts...) {
+		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
+		}
+		pairs = append(pairs, pair)
+	}
+	return pairs, nil
+}
+
+// certificatePool reads the authorities of certificates from a file.
+func certificatePool(file string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("authorities of certificates: %w", err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("failed to parse root certificate from %q", file)
+	}
+	return pool, nil
+}
+
+// cipherSuites finds cipher suites by their names; nil, all that are safe, without any.
+func cipherSuites(names []string, insecure bool) (ids []uint16, err error) {
+	for _, name := range names {
+		named := func(s *tls.CipherSuite) bool { return s.Name == name }
+		if i := slices.IndexFunc(tls.CipherSuites(), named); i >= 0 {
+			ids = append(ids, tls.CipherSuites()[i].ID)
+			continue
+		}
+		i := slices.IndexFunc(tls.InsecureCipherSuites(), named)
+		switch {
+		case i < 0:
+			return nil, fmt.Errorf("unrecognized cipher %s", name)
+		case !insecure:
+			return nil, fmt.Errorf("insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: %s", name)
+		}
+		ids = append(ids, tls.InsecureCipherSuites()[i].ID)
+	}
+	return ids, nil
+}
+
+// curves finds key exchanges by their names; nil, those that package tls prefers, without any.
+func curves(names []string) (ids []tls.CurveID, err error) {
+	known := []tls.CurveID{tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024, tls.X25519, tls.CurveP256, tls.CurveP384,
+		tls.CurveP521}
+	for _, name := range names {
+		i := slices.IndexFunc(known, func(id tls.CurveID) bool { return id.String() == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unrecognized curve preference %s", name)
+		}
+		ids = append(ids, known[i])
+	}
+	return ids, nil
+}
+
+// certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
+func certificateExpiry(g *tcp.Guard) int64 {
+	if g == nil {
+		return 0
+	}
+	leaf, err := x509.ParseCertificate(g.Config.Certificates[0].Certificate[0])
+	if err != nil {
+		return 0 // it was parsed when it was loaded
+	}
+	return leaf.NotAfter.UnixNano()
+}
+
+// clientTLS returns the TLS settings of an outgoing connection. The client certificate is optional.
+func clientTLS(t *config.TLS) (*tls.Config, error) {
+	made := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Insecure}
+	if t.MinVersion == "1.3" {
+		made.MinVersion = tls.VersionTLS13
+	}
+	var err error
+	if made.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
+		return nil, err
+	}
+	if made.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
+		return nil, err
+	}
+	if t.CertFile != "" {
+		if made.Certificates, err = certificates(t); err != nil {
+			return nil, err
+		}
+	}
+	if t.CAFile != "" {
+		pool, err := certificatePool(t.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		made.RootCAs = pool
+	}
+	return made, nil
+}
+
+// clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and
+// check the other's.
+func clusterTLS(t *config.TLS) (server, client *tls.Config, err error) {
+	if server, err = serverTLS(t); err != nil {
+		return nil, nil, fmt.Errorf("cluster: %w", err)
+	}
+	client = &tls.Config{
+		Certificates: server.Certificates, RootCAs: server.ClientCAs, MinVersion: server.MinVersion, InsecureSkipVerify: t.Insecure,
+	}
+	return server, client, nil
+}

@@ -1,0 +1,109 @@
+package simulate
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"weir/sim/explorer"
+	"weir/sim/explorer/recording"
+)
+
+// readHeaderMax bounds how long a browser may take to ask.
+const readHeaderMax = 10 * time.Second
+
+// publish writes the explorer to the folder of the options, or serves it until the process ends. It shows the recording; nil: the lessons.
+func publish(o *Options, r *recording.Recording, stdout io.Writer) error {
+	fmt.Fprintln(stdout, "building the simulator for the browser")
+	code, starter, err := buildSimulator()
+	if err != nil {
+		return fmt.Errorf("building the simulator for the browser needs Go and a checkout of Weir: %w", err)
+	}
+	files := explorer.Site(r)
+	files[explorer.SimulatorFile], files[explorer.StarterFile] = code, starter
+	if o.Site != "" {
+		if err := writeSite(o.Site, files); err != nil {
+			return err
+		}
+		fmt.Fprintf(stdout, "wrote %s; any web server can publish this folder\n", filepath.Join(o.Site, "index.html"))
+	}
+	if o.Serve == "" {
+		return nil
+	}
+	listener, err := net.Listen("tcp", o.Serve)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "open http://%s/ in a browser; Ctrl-C ends\n", listener.Addr())
+	server := http.Server{Handler: siteHandler(files), ReadHeaderTimeout: readHeaderMax}
+	return server.Serve(listener)
+}
+
+func writeSite(dir string, files map[string][]byte) error {
+	err := os.MkdirAll(dir, 0o755)
+	for name, data := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), data, 0o644))
+	}
+	return err
+}
+
+// siteHandler serves the files by their names.
+func siteHandler(files map[string][]byte) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name := strings.TrimPrefix(r.URL.Path, "/")
+		if name == "" {
+			name = "index.html"
+		}
+		data, found := files[name]
+		if !found {
+			http.NotFound(w, r)
+			return
+		}
+		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(data))
+	})
+}
+
+// buildSimulator builds the simulator with all planted faults for browsers, and returns it, compressed, with the script that starts it.
+func buildSimulator() (code, starter []byte, err error) {
+	root, overlay, err := plantedSource()
+	if err != nil {
+		return nil, nil, err
+	}
+	binary := filepath.Join(root, "bin", "simulator.wasm")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-overlay", overlay, "-o", binary, "./cmd/internal/simulate/worker")
+	build.Dir, build.Env = root, append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
+	if text, err := build.CombinedOutput(); err != nil {
+		return nil, nil, fmt.Errorf("go build: %w\n%s", err, text)
+	}
+	goRoot, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return nil, nil, fmt.Errorf("go env: %w", err)
+	}
+	starter, err = os.ReadFile(filepath.Join(strings.TrimSpace(string(goRoot)), "lib", "wasm", explorer.StarterFile))
+	if err != nil {
+		return nil, nil, err
+	}
+	built, err := os.ReadFile(binary)
+	if err != nil {
+		return nil, nil, err
+	}
+	var packed bytes.Buffer
+	w, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, err = w.Write(built)
+	if err = errors.Join(err, w.Close()); err != nil {
+		return nil, nil, err
+	}
+	return packed.Bytes(), starter, nil
+}

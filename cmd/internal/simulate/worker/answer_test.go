@@ -1,0 +1,36 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"weir/sim"
+	"weir/sim/explorer/recording"
+	"weir/sim/plan"
+)
+
+func TestAnswerIsTheRecordingOfThePlan(t *testing.T) {
+	p := plan.Generate(3, plan.Options{Nodes: 3, Swarm: true})
+	data, err := answer(p.Encode())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := new(recording.Recording)
+	if err := json.Unmarshal(data, r); err != nil {
+		t.Fatal(err)
+	}
+	if want := fmt.Sprintf("%016x", sim.Run(p, sim.Options{}).Hash); r.Hash != want {
+		t.Errorf("the recording has the hash %s, the run has %s", r.Hash, want)
+	}
+}
+
+func TestAnswerRefusesWhatCanNotBeRun(t *testing.T) {
+	p := plan.Generate(3, plan.Options{Nodes: 3, Swarm: true})
+	p.Plant = "no-such-fault"
+	for _, request := range [][]byte{[]byte("{"), []byte("{}"), p.Encode()} {
+		if _, err := answer(request); err == nil {
+			t.Errorf("%.40s was run", request)
+		}
+	}
+}

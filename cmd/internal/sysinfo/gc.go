@@ -1,0 +1,39 @@
+package sysinfo
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+)
+
+// By default Go lets the heap double between two collections, assuming that the cost of one grows with the heap. Payloads contain
+// no pointers and cost almost nothing to collect, so a heap that consists of them can do with less headroom.
+const (
+	headroomBytesMin = 32 << 20
+	headroomPerScan  = 8 // bytes of headroom for each byte that the collector has to scan
+	gcPercentStep    = 25
+)
+
+// TuneGC adapts the garbage collector's headroom to the heap after every collection. It does nothing if GOGC is set.
+func TuneGC() {
+	if os.Getenv("GOGC") == "" {
+		retuneGC(100)
+	}
+}
+
+func retuneGC(current int) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}}
+	metrics.Read(samples)
+	percent := gcPercent(samples[0].Value.Uint64(), samples[1].Value.Uint64())
+	if percent != current {
+		debug.SetGCPercent(percent)
+	}
+	runtime.AddCleanup(new(*byte), retuneGC, percent) // runs after the next collection
+}
+
+// gcPercent returns the GOGC value for a live heap of which scanned bytes contain pointers. It is rounded up so that it rarely changes.
+func gcPercent(live, scanned uint64) int {
+	percent := 100 * max(headroomBytesMin, headroomPerScan*scanned) / max(live, 1)
+	return int(min((percent/gcPercentStep+1)*gcPercentStep, 100))
+}

@@ -1,0 +1,63 @@
+// Package docs holds the manual for users: short pages in Markdown, which `weir help TOPIC` prints and which the README links to.
+package docs
+
+import (
+	"embed"
+	"fmt"
+	"io/fs"
+	"strings"
+)
+
+//go:embed *.md examples/*.conf
+var pages embed.FS
+
+// Page is one page of the manual.
+type Page struct {
+	// Topic is the name by which users ask for the page: its file name without ".md".
+	Topic string
+	// Title is its heading.
+	Title string
+	// Text is the whole page, heading included.
+	Text string
+}
+
+// Pages returns all pages, ordered by topic.
+func Pages() []Page {
+	files, err := fs.Glob(pages, "*.md")
+	if err != nil {
+		panic(err) // The pattern is well formed.
+	}
+	var all []Page
+	for _, file := range files {
+		text, err := pages.ReadFile(file)
+		if err != nil {
+			panic(err)
+		}
+		if file == "examples.md" {
+			text = appendExamples(text)
+		}
+		heading, _, _ := strings.Cut(string(text), "\n")
+		all = append(all, Page{
+			Topic: strings.TrimSuffix(file, ".md"),
+			Title: strings.TrimPrefix(heading, "# "),
+			Text:  string(text),
+		})
+	}
+	return all
+}
+
+// appendExamples appends each example configuration to a page, as a section with a code block.
+func appendExamples(page []byte) []byte {
+	files, err := pages.ReadDir("examples")
+	if err != nil {
+		panic(err)
+	}
+	for _, file := range files {
+		text, err := pages.ReadFile("examples/" + file.Name())
+		if err != nil {
+			panic(err)
+		}
+		page = fmt.Appendf(page, "\n## %s\n\n```\n%s```\n", file.Name(), text)
+	}
+	return page
+}

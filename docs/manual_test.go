@@ -1,0 +1,36 @@
+package docs
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// topicReference finds `weir help TOPIC` in documents.
+var topicReference = regexp.MustCompile("weir help ([a-z]+)")
+
+func TestPagesHaveTitlesAndReferToPagesThatExist(t *testing.T) {
+	topics := map[string]bool{}
+	for _, page := range Pages() {
+		topics[page.Topic] = true
+		if !strings.HasPrefix(page.Text, "# "+page.Title+"\n") || page.Title == "" {
+			t.Errorf("%s begins with %.40q, want a heading", page.Topic, page.Text)
+		}
+	}
+	readme, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	texts := map[string]string{"README.md": string(readme)}
+	for _, page := range Pages() {
+		texts[page.Topic] = page.Text
+	}
+	for name, text := range texts {
+		for _, reference := range topicReference.FindAllStringSubmatch(text, -1) {
+			if !topics[reference[1]] {
+				t.Errorf("%s refers to `%s`: there is no such page", name, reference[0])
+			}
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package jsapi
+
+import "bytes"
+
+// AckParser parses reply subjects like ParseReply. It remembers the names in the last one, so a run of acks for one consumer does not
+// allocate. The zero value is ready to use.
+type AckParser struct {
+	prefix []byte   // the subject up to the end of the consumer's name
+	names  AckReply // the names in prefix
+}
+
+// Parse returns the same as ParseReply. The result does not alias subject.
+func (p *AckParser) Parse(subject []byte) (r AckReply, ok bool) {
+	var n [5]uint64
+	if rest, found := bytes.CutPrefix(subject, p.prefix); found && len(p.prefix) > 0 && parseNumbers(rest, n[:]) {
+		return AckReply{
+			Stream: p.names.Stream, Consumer: p.names.Consumer, Domain: p.names.Domain, AccountHash: p.names.AccountHash,
+			Delivered: n[0], StreamSeq: n[1], ConsumerSeq: n[2], TimeNanos: int64(n[3]), Pending: n[4],
+		}, true
+	}
+	if r, ok = ParseAckReply(string(subject)); ok {
+		end := len(ackPrefix) + len(r.Stream) + 1 + len(r.Consumer)
+		if r.Domain != "" {
+			end += len(r.Domain) + 1 + len(r.AccountHash) + 1
+		}
+		p.prefix, p.names = append(p.prefix[:0], subject[:end]...), r
+	}
+	return r, ok
+}
+
+// safeDigitsMax is the number of digits that cannot overflow a uint64.
+const safeDigitsMax = 19
+
+// parseNumbers reports whether text is exactly len(numbers) short decimal numbers, each after a dot, and stores them.
+func parseNumbers(text []byte, numbers []uint64) bool {
+	for i := range numbers {
+		if len(text) == 0 || text[0] != '.' {
+			return false
+		}
+		text = text[1:]
+		value, digits := uint64(0), 0
+		for ; digits < len(text) && text[digits]-'0' <= 9; digits++ {
+			value = value*10 + uint64(text[digits]-'0')
+		}
+		if digits == 0 || digits > safeDigitsMax {
+			return false
+		}
+		numbers[i], text = value, text[digits:]
+	}
+	return len(text) == 0
+}

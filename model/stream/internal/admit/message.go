@@ -1,0 +1,117 @@
+package admit
+
+import (
+	"weir/model/header"
+	"weir/model/stream/internal/dedup"
+	"weir/model/stream/internal/index"
+)
+
+// Message is a message on its way into a stream. Checks may replace its header and payload, but never modify them in place.
+type Message struct {
+	Subject, Header, Payload []byte
+	// Fields are parsed from Header.
+	Fields Fields
+	// Now is the log time at which the message arrives, in Unix nanoseconds.
+	Now int64
+	// Key is the message's key in the duplicate window. The checks set it, and Keyed, if the message has an ID and the stream
+	// deduplicates.
+	Key   dedup.Key
+	Keyed bool
+	// Unwanted is set if the stream has interest retention and no consumer selects the message. It then uses up a sequence without
+	// being stored, so it needs no room.
+	Unwanted bool
+	// Silent is set if the message gets no result of its own: it is part of a batch, or a delete marker.
+	Silent bool
+}
+
+// SetHeader sets Header and Fields.
+func (p *Message) SetHeader(hdr []byte) {
+	if p.Header = hdr; len(hdr) > 0 {
+		p.Fields = parseFields(hdr)
+	}
+}
+
+// Size returns the size of the message as the index records it.
+func (p *Message) Size() index.Size {
+	size := index.SizeOf(len(p.Header), len(p.Payload))
+	if p.Fields.tombstone {
+		size = size.AsTombstone()
+	}
+	return size
+}
+
+// Fields are the header fields that control how a message is stored. A missing field is empty, and the first of repeated fields
+// counts. The values alias the header.
+type Fields struct {
+	MsgID, Rollup, StreamSource       []byte
+	Schedule, ScheduleNext, Scheduler []byte
+
+	expectedStream, expectedLastMsgID                   []byte
+	expectedLastSeq, expectedSubjectSeq, expectedFilter []byte
+	ttl, incr, batchID                                  []byte
+	// requestInfo and scheduleZone are set if the field is present, even without a value.
+	requestInfo, scheduleZone bool
+	// tombstone is set for a delete marker and for a key-value purge. Any occurrence of their fields counts, not only the first; existing
+	// logs replay by that rule.
+	tombstone bool
+}
+
+// parseFields extracts the fields from a header in one pass.
+func parseFields(hdr []byte) (f Fields) {
+	for name, value := range header.Fields(hdr) {
+		if len(name) < len("Nats-") || string(name[:len("Nats-")]) != "Nats-" {
+			f.tombstone = f.tombstone || string(name) == header.KVOperation && string(value) == header.KVPurge
+			continue
+		}
+		if field := f.slot(name); field != nil {
+			if *field == nil {
+				*field = value
+			}
+			continue
+		}
+		switch string(name) {
+		case header.MarkerReason:
+			f.tombstone = f.tombstone || len(value) > 0
+		case header.RequestInfo:
+			f.requestInfo = true
+		case header.ScheduleTimeZone:
+			f.scheduleZone = true
+		}
+	}
+	return f
+}
+
+// slot returns where the value of a field is kept, or nil if it is not.
+func (f *Fields) slot(name []byte) *[]byte {
+	switch string(name) {
+	case header.MsgID:
+		return &f.MsgID
+	case header.ExpectedStream:
+		return &f.expectedStream
+	case header.ExpectedLastMsgID:
+		return &f.expectedLastMsgID
+	case header.ExpectedLastSeq:
+		return &f.expectedLastSeq
+	case header.ExpectedLastSubjectSeq:
+		return &f.expectedSubjectSeq
+	case header.ExpectedLastSubjectSeqSubject:
+		return &f.expectedFilter
+	case header.Rollup:
+		return &f.Rollup
+	case header.TTL:
+		return &f.ttl
+	case header.Incr:
+		return &f.incr
+	case header.BatchID:
+		return &f.batchID
+	case header.StreamSource:
+		return &f.StreamSource
+	case header.Schedule:
+		return &f.Schedule
+	case header.ScheduleNext:
+		return &f.ScheduleNext
+	case header.Scheduler:
+		return &f.Scheduler
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package consumerset
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/fields"
+	"weir/model/stream/internal/section"
+	"weir/model/subject"
+)
+
+// Sections appends the IDs of the consumers' checkpoint sections in ascending order.
+func (s *Set) Sections(dst []uint64) []uint64 {
+	for _, m := range s.byID {
+		dst = append(dst, section.Consumer|m.id)
+	}
+	return dst
+}
+
+// AppendHead appends the set's part of the head section.
+func (s *Set) AppendHead(dst []byte) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, s.lastID), uint64(len(s.byID)))
+}
+
+// AppendSection appends a consumer and reports whether it exists. The layout is the refiltered flag, followed by the state.
+func (s *Set) AppendSection(dst []byte, id uint64) ([]byte, bool) {
+	m := s.find(id)
+	if m == nil {
+		return dst, false
+	}
+	return m.state.AppendState(fields.AppendBool(dst, m.refiltered)), true
+}
+
+// Loader keeps the consumers' sections until the index is loaded. The zero value is ready to use.
+type Loader struct {
+	lastID, count uint64
+	sections      []encoded
+}
+
+type encoded struct {
+	id   uint64
+	data []byte
+}
+
+// ReadHead decodes the output of AppendHead.
+func (l *Loader) ReadHead(r *fields.Reader) { l.lastID, l.count = r.Uvarint(), r.Uvarint() }
+
+// ReadSection copies the output of AppendSection.
+func (l *Loader) ReadSection(r *fields.Reader, id uint64) {
+	l.sections = append(l.sections, encoded{id, slices.Clone(r.Rest())})
+}
+
+// Finish decodes the consumers into the empty set s, whose index must be complete.
+func (l *Loader) Finish(s *Set) error {
+	s.lastID = l.lastID
+	if uint64(len(l.sections)) != l.count {
+		return fmt.Errorf("%w: %d consumers, the head has %d", section.ErrMalformed, len(l.sections), l.count)
+	}
+	for _, c := range l.sections {
+		if len(c.data) == 0 {
+			return fmt.Errorf("%w: consumer %d is empty", section.ErrMalformed, c.id)
+		}
+		m := &member{set: s, id: c.id, refiltered: c.data[0] != 0}
+		state, err := consumer.RestoreState(c.data[1:], m, s.options())
+		if err != nil {
+			return fmt.Errorf("restore consumer %d: %w", c.id, err)
+		}
+		m.state, m.name = state, state.Name()
+		if state.ID() != c.id || c.id > s.lastID || s.findName(m.name) != nil || s.find(c.id) != nil {
+			return fmt.Errorf("%w: consumer %d is %d, of %d", section.ErrMalformed, c.id, state.ID(), s.lastID)
+		}
+		if slices.ContainsFunc(state.Filters(), func(f string) bool { return !subject.Valid(f) }) {
+			return fmt.Errorf("%w: consumer %d has invalid filters", section.ErrMalformed, c.id)
+		}
+		m.noteConfig(state.Config())
+		m.view = s.Views.Acquire(state.Config().Filters())
+		m.view.join(m)
+		s.insert(m)
+	}
+	return nil
+}

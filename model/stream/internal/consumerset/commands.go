@@ -1,0 +1,263 @@
+package consumerset
+
+import (
+	"slices"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/stream/internal/section"
+	"weir/spec/assert"
+)
+
+// Apply applies a command that concerns one consumer.
+func (s *Set) Apply(c *command.Command) {
+	switch c.Kind {
+	case command.PutConsumer:
+		s.put(c.Args.(command.PutConsumerArgs))
+		s.decoded = decodedConfig{}
+		return
+	case command.RestoreConsumer:
+		s.restore(c.Args.(command.RestoreConsumerArgs))
+		return
+	case command.DeleteConsumer:
+		s.delete(c.Args.(command.DeleteConsumerArgs))
+		return
+	}
+	m := s.find(c.Consumer)
+	if m == nil { // deleted after the command was proposed
+		s.rejectMissing(c)
+		return
+	}
+	state := s.modify(m)
+	s.entry.Retains = s.config.Retention != jsapi.LimitsRetention
+	delivery := consumer.Delivery{StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Deliveries: c.Deliveries}
+	switch c.Kind {
+	case command.Deliver:
+		before := state.Delivered().Consumer
+		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes, Span: c.Span})
+		s.Views.load += int(state.Delivered().Consumer-before) * handoffLoad
+	case command.Ack:
+		state.Ack(s.entry, delivery)
+	case command.Nak:
+		state.Nak(s.entry, delivery, c.Delay)
+	case command.Progress:
+		state.Progress(s.entry, delivery)
+	case command.Term:
+		state.Term(s.entry, delivery, string(c.Reason))
+	case command.Release:
+		state.Release(s.entry, delivery)
+	case command.Reset:
+		s.reset(c, m)
+	case command.AckCopied:
+		state.AckCopied(s.entry, c.StreamSeq)
+	default:
+		assert.Unreachable("kind of a consumer command", uint64(c.Kind))
+	}
+	s.retention.RemoveSettled()
+}
+
+// rejectMissing answers a command for a consumer that does not exist.
+func (s *Set) rejectMissing(c *command.Command) {
+	if c.Kind == command.Deliver {
+		f := s.entry.Emit(effect.Delivered)
+		f.Consumer, f.Token, f.Stop = c.Consumer, c.Token, effect.StopGone
+	}
+	f := s.entry.Result()
+	f.Consumer, f.Err = c.Consumer, jsapi.CodeConsumerNotFound.Err()
+}
+
+func (s *Set) put(c command.PutConsumerArgs) {
+	config, err := s.decode(c.Config)
+	assert.True(err == nil, "configuration of a consumer in the log is well-formed", s.entry.Index, uint64(len(c.Config)))
+	existing := s.findName(c.Name)
+	switch {
+	case existing == nil:
+	case c.Action == command.Pause:
+		config = existing.state.Config().WithPause(config.PauseUntil)
+	default:
+		config = config.WithPause(existing.state.Config().PauseUntil) // only Pause changes it
+	}
+	switch {
+	case existing == nil && c.Action == command.Pause:
+		s.entry.Reject(jsapi.CodeConsumerNotFound.Err())
+	case existing == nil && c.Action == command.UpdateOnly:
+		s.entry.Reject(jsapi.CodeConsumerDoesNotExist.Err())
+	case existing == nil:
+		s.create(c.Name, config, c.AccountMax)
+	case existing.state.Config().Equal(config): // creating is idempotent
+		s.entry.Result().Consumer = existing.id
+	case c.Action == command.CreateOnly:
+		s.entry.Reject(jsapi.CodeConsumerAlreadyExists.Err())
+	default:
+		s.entry.Gradual = c.Gradual
+		s.update(existing, config)
+	}
+}
+
+func (s *Set) options() consumer.Options {
+	return consumer.Options{Stream: s.stream}
+}
+
+// create adds a consumer if the limits allow it. The account's limit travels in the command, because concurrent requests would all
+// pass a check made before proposing.
+func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint64) {
+	if accountMax > 0 && uint64(len(s.byID)) >= accountMax {
+		s.entry.Reject(jsapi.CodeMaximumConsumersLimit.Err())
+		return
+	}
+	if limit := s.config.MaxConsumers; limit > 0 && !config.Direct && !config.Sourcing && s.counted() >= limit {
+		s.entry.Reject(jsapi.CodeMaximumConsumersLimit.Err())
+		return
+	}
+	if err := s.checkWorkQueue(name, config); err != nil {
+		s.entry.Reject(err)
+		return
+	}
+	s.lastID++
+	m := &member{set: s, id: s.lastID, name: name}
+	m.noteConfig(config)
+	m.view = s.Views.Acquire(config.Filters())
+	m.view.join(m)
+	m.state = consumer.New(consumer.Params{ID: m.id, Name: name, Config: config, Options: s.options()}, m, s.entry.Time)
+	s.insert(m)
+	s.dirty.Add(section.Consumer | m.id)
+	created := s.entry.Emit(effect.ConsumerCreated)
+	created.Consumer, created.Name = m.id, name
+	if m.state.Paused() {
+		m.state.ReportPause(s.entry)
+	}
+	r := s.entry.Result()
+	r.Consumer, r.Changed = m.id, true
+}
+
+func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
+	if err := s.checkWorkQueue(m.name, config); err != nil {
+		s.entry.Reject(err)
+		return
+	}
+	if err := config.CheckUpdate(m.state.Config()); err != nil {
+		s.entry.Reject(err)
+		return
+	}
+	refiltered := !slices.Equal(config.Filters(), m.view.filters)
+	if refiltered {
+		s.markRefiltered(m)
+	}
+	owed := m.state.LowestOwed()
+	// During the update the consumer queries both its old and its new filters.
+	m.next = s.Views.Acquire(config.Filters())
+	s.modify(m).Update(s.entry, config)
+	s.indexDeadLetters(m)
+	before := m.view
+	before.leave(m)
+	m.view, m.next, m.filters, m.nextFilters = m.next, nil, nil, nil
+	m.view.join(m)
+	if refiltered {
+		s.retention.Abandoned(before, owed)
+	}
+	s.Views.Release(before)
+	m.noteConfig(config)
+	updated := s.entry.Emit(effect.ConsumerUpdated)
+	updated.Consumer, updated.Name = m.id, m.name
+	s.entry.Result().Consumer = m.id
+}
+
+func (s *Set) reset(c *command.Command, m *member) {
+	owed := m.state.LowestOwed()
+	seq, err := m.state.Reset(s.entry, c.StreamSeq)
+	if err != nil {
+		s.entry.Reject(err)
+		return
+	}
+	s.retention.Abandoned(m.view, owed)
+	r := s.entry.Result()
+	r.Consumer, r.Seq = c.Consumer, seq
+}
+
+func (s *Set) delete(c command.DeleteConsumerArgs) {
+	m := s.findName(c.Name)
+	if m == nil || c.ID != 0 && c.ID != m.id {
+		s.entry.Reject(jsapi.CodeConsumerNotFound.Err())
+		return
+	}
+	m.view.leave(m)
+	s.remove(m)
+	s.retention.Abandoned(m.view, m.state.LowestOwed())
+	s.Views.Release(m.view)
+	s.dirty.Add(section.Consumer | m.id)
+	deleted := s.entry.Emit(effect.ConsumerDeleted)
+	deleted.Consumer, deleted.Name = m.id, m.name
+	s.entry.Result().Consumer = m.id
+}
+
+// restore adds a consumer from an archive, with the progress that it had there.
+func (s *Set) restore(c command.RestoreConsumerArgs) {
+	config, err := jsapi.ParseConsumerConfig(c.Config)
+	progress, malformed := consumer.ParseProgress(c.Progress)
+	switch {
+	case !s.config.Restoring() || err != nil || malformed != nil:
+		s.entry.Reject(jsapi.CodeBadRequest.Err())
+		return
+	case s.findName(c.Name) != nil: // a retry
+		s.entry.Result().Consumer = s.findName(c.Name).id
+		return
+	}
+	before := len(s.entry.Out.Effects)
+	s.create(c.Name, config, 0)
+	if m := s.findName(c.Name); m != nil {
+		if s.modify(m).Resume(&progress) {
+			s.markRefiltered(m)
+		}
+		for i := range s.entry.Out.Effects[before:] {
+			if f := &s.entry.Out.Effects[before+i]; f.Kind == effect.Result {
+				f.Count = uint64(m.state.NumAckPending())
+			}
+		}
+	}
+}
+
+// checkWorkQueue enforces that each message of a work queue belongs to at most one consumer. The checks are in the same order as in
+// nats-server.
+func (s *Set) checkWorkQueue(name string, config *jsapi.ConsumerConfig) *jsapi.Error {
+	exempt := func(c *jsapi.ConsumerConfig) bool { return c.Direct || c.Sourcing }
+	if s.config.Retention != jsapi.WorkQueueRetention || exempt(config) {
+		return nil
+	}
+	filters, isNew := config.Filters(), s.findName(name) == nil
+	if isNew && config.AckPolicy != jsapi.AckExplicit && config.AckPolicy != jsapi.AckFlowControl {
+		return jsapi.CodeConsumerWQRequiresExplicitAck.Err()
+	}
+	if isNew && config.DeliverPolicy != jsapi.DeliverAll {
+		return jsapi.CodeConsumerWQConsumerNotDeliverAll.Err()
+	}
+	if !isNew && slices.Equal(filters, s.findName(name).state.Filters()) {
+		return nil
+	}
+	wanted, budget := s.indexFilters(filters), overlapStepsMin+overlapStepsEach*len(s.byID)
+	conflicts := func(filter string) bool { return wanted.Overlaps(filter, false) || wanted.Steps > budget }
+	for _, m := range s.byID {
+		other := m.state.Config()
+		if m.name == name || exempt(other) {
+			continue
+		}
+		if isNew && config.FilterSubject == "" && len(config.FilterSubjects) == 0 {
+			return jsapi.CodeConsumerWQMultipleUnfiltered.Err()
+		}
+		// A consumer without filters selects every subject.
+		if theirs := m.state.Filters(); len(filters) == 0 || len(theirs) == 0 || slices.ContainsFunc(theirs, conflicts) {
+			if wanted.Steps > budget {
+				return jsapi.CodeConsumerCreate.With("too many filters to compare with those of the work queue's other consumers")
+			}
+			return jsapi.CodeConsumerWQConsumerNotUnique.Err()
+		}
+	}
+	return nil
+}
+
+// The budget for comparing filters in a work queue, in subject.Patterns.Steps: a base, and an allowance for each consumer.
+const (
+	overlapStepsMin  = 1 << 19
+	overlapStepsEach = 16
+)

@@ -1,0 +1,85 @@
+package consumerset
+
+import (
+	"math"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/spec/assert"
+)
+
+var _ consumer.Log = (*member)(nil)
+
+// viewFor returns the view of the consumer's current filters or, during an update, of its new ones.
+func (m *member) viewFor(filters []string) *View {
+	if sameSlice(filters, m.filters) {
+		return m.view
+	}
+	if sameSlice(filters, m.nextFilters) { // an update asks for each pending message, and the lists can be long
+		return m.next
+	}
+	if slices.Equal(filters, m.view.filters) {
+		m.filters = filters
+		return m.view
+	}
+	assert.True(m.next != nil && slices.Equal(filters, m.next.filters), "a consumer asks for its own filters", m.id)
+	m.nextFilters = filters
+	return m.next
+}
+
+func sameSlice(a, b []string) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
+
+// First implements consumer.Log.
+func (m *member) First() uint64 { return max(m.set.index.First(), 1) }
+
+// Last implements consumer.Log.
+func (m *member) Last() uint64 { return m.set.index.Last() }
+
+// Next implements consumer.Log. A view finds the next match directly, so no budget is needed.
+func (m *member) Next(filters []string, from uint64, _ int) (seq uint64, found bool) {
+	seq, found = m.viewFor(filters).Seqs().Next(from)
+	if !found {
+		return max(from, m.Last()+1), false
+	}
+	return seq, true
+}
+
+// Count implements consumer.Log.
+func (m *member) Count(filters []string, from uint64) uint64 {
+	return m.viewFor(filters).Seqs().CountRange(from, ^uint64(0))
+}
+
+// LastSeqs implements consumer.Log. Its cost is proportional to the number of subjects at most.
+func (m *member) LastSeqs(filters []string) []uint64 {
+	view := m.viewFor(filters)
+	lasts := view.findLasts()
+	view.DropLasts()
+	lasts.Step(math.MaxInt)
+	return lasts.Seqs()
+}
+
+// OnePerSubject implements consumer.Log. The limit alone does not suffice, as messages stored before it was set may remain.
+func (m *member) OnePerSubject() bool {
+	x := m.set.index
+	return m.set.config.MaxMsgsPerSubject == 1 && x.Len() == uint64(x.Subjects.Len())
+}
+
+// LastMatch implements consumer.Log.
+func (m *member) LastMatch(filters []string) uint64 {
+	seq, _ := m.viewFor(filters).Seqs().Last()
+	return seq
+}
+
+// Matches implements consumer.Log.
+func (m *member) Matches(filters []string, seq uint64) bool {
+	return m.viewFor(filters).Seqs().Contains(seq)
+}
+
+// Meta implements consumer.Log.
+func (m *member) Meta(seq uint64) (consumer.Meta, bool) {
+	meta, ok := m.set.index.Get(seq)
+	return consumer.Meta{Time: meta.Time, Subject: meta.Subject, Size: meta.Size}, ok
+}
+
+// SeqAtTime implements consumer.Log.
+func (m *member) SeqAtTime(unixNanos int64) uint64 { return m.set.index.SeqAtTime(unixNanos) }

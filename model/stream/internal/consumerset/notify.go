@@ -1,0 +1,140 @@
+package consumerset
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/seqset"
+)
+
+// The methods in this file are called after the index has changed.
+
+// Stored notifies the views and consumers of a new message with the subject text.
+func (s *Set) Stored(seq uint64, text string) {
+	if len(s.Views.byKey) == 0 {
+		return
+	}
+	routed := s.Views.route(text)
+	for _, v := range routed {
+		if v.kind == ownSet {
+			v.own.Add(seq)
+		}
+	}
+	before := len(s.entry.Out.Effects)
+	for _, list := range [...][]*View{s.Views.whole, routed} {
+		for _, v := range list {
+			s.tellStored(v, seq)
+		}
+	}
+	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
+	s.orderEffects(before)
+}
+
+// tellStored notifies the consumers of a view of a new message.
+func (s *Set) tellStored(v *View, seq uint64) {
+	if s.Views.load += viewLoad; v.counting {
+		v.untold++
+		return
+	}
+	s.Views.load += len(v.members)
+	counting := s.batch.open
+	for _, m := range v.members {
+		counting = s.modify(m).Stored(s.entry, seq) && counting
+	}
+	if counting {
+		v.counting, s.batch.counting = true, append(s.batch.counting, v)
+	}
+}
+
+// Removed notifies the views and consumers of the removal of a message with the subject text.
+func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
+	if len(s.Views.byKey) == 0 {
+		return
+	}
+	s.beforeRemoval()
+	s.entry.Quiet = why == consumer.Limited && s.batch.reports >= batchReportsMax
+	routed := s.Views.route(text)
+	for _, v := range routed {
+		if v.kind == ownSet {
+			v.own.Remove(seq)
+		}
+	}
+	before := len(s.entry.Out.Effects)
+	for _, list := range [...][]*View{s.Views.whole, routed} {
+		for _, v := range list {
+			s.Views.load += viewLoad + len(v.members)
+			s.batch.visits += len(v.members)
+			for _, m := range v.members {
+				if m.held <= seq {
+					s.modify(m).Removed(s.entry, seq, !s.batch.uncounted, why)
+				}
+			}
+		}
+	}
+	// A consumer whose filters changed may have the message pending although they no longer select it.
+	s.Views.load += len(s.refiltered)
+	for _, m := range s.refiltered {
+		if m.held <= seq && m.view.kind != wholeStream && !s.Views.wasRouted(m.view) {
+			s.modify(m).Removed(s.entry, seq, false, why)
+		}
+	}
+	if s.entry.Quiet = false; s.batch.open && why == consumer.Limited {
+		s.batch.reports += len(s.entry.Out.Effects) - before
+	}
+	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
+	s.orderEffects(before)
+}
+
+// orderEffects sorts the effects from an offset on by consumer. The order of the views depends on when they were built, which differs
+// on a replica that loaded a checkpoint.
+func (s *Set) orderEffects(from int) {
+	if added := s.entry.Out.Effects[from:]; len(added) > 1 {
+		slices.SortStableFunc(added, func(a, b effect.Effect) int { return cmp.Compare(a.Consumer, b.Consumer) })
+	}
+}
+
+// RemovedAll is like Removed for many messages. It visits each consumer once.
+func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
+	s.beforeRemoval()
+	s.batch.visits += len(s.byID) * reportLoad
+	for _, v := range s.Views.byKey { // order-free: each view changes on its own
+		if v.kind == ownSet {
+			v.own.Subtract(gone)
+		}
+	}
+	s.entry.Expected = s.takeExpected(gone)
+	before := s.entry.Visits
+	last, _ := gone.Last()
+	for _, m := range s.byID {
+		if m.held <= last {
+			s.modify(m).RemovedAll(s.entry, gone, why)
+		}
+	}
+	s.Views.load += len(s.byID)*reportLoad + int(s.entry.Visits-before)*bulkLoad // each also counts its messages anew
+}
+
+// Purged notifies the views and consumers that everything below the index's first sequence is gone.
+func (s *Set) Purged() {
+	s.catchUp()
+	first := max(s.index.First(), 1)
+	for _, v := range s.Views.byKey { // order-free: each view changes on its own
+		if s.index.Len() == 0 {
+			v.own.Clear()
+		} else if v.kind == ownSet {
+			v.own.RemoveRange(0, first-1)
+		}
+	}
+	s.entry.Expected = s.takeExpected(nil)
+	for _, m := range s.byID {
+		s.modify(m).Purged(s.entry, first)
+	}
+}
+
+// Restarted moves all consumers to the start of an index that was restarted.
+func (s *Set) Restarted() {
+	for _, m := range s.byID {
+		s.modify(m).Restart(s.entry, s.index.First())
+	}
+}

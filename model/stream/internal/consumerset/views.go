@@ -1,0 +1,375 @@
+package consumerset
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"weir/model/seqset"
+	"weir/model/stream/internal/index"
+	"weir/model/subject"
+	"weir/spec/assert"
+)
+
+// View is the set of messages that a list of subject filters selects. Consumers with equal filters share one. It makes finding and
+// counting matches exact and logarithmic, whatever else the stream holds.
+type View struct {
+	views   *Views
+	index   *index.Index
+	key     string
+	filters []string
+	kind    viewKind
+	// own holds the sequences if kind is ownSet.
+	own seqset.Set
+	// unrouted are the last filters of a wide view, which Fill has yet to add to Views.routes. The search begins after that.
+	unrouted []string
+	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
+	unscanned *subject.Scan
+	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
+	lasts      *index.Lasts
+	lastsState uint64
+	// users is the reference count. members are the consumers among the users, sorted by ID.
+	users   int
+	members []*member
+	// asked is the position in members at which the last call of owes stopped.
+	asked int
+	mark  uint64 // value of Views.marks when route last returned the view
+	// counting is set if the view is in batch.counting. untold is the number of new messages of which its members do not know yet.
+	counting bool
+	untold   uint64
+}
+
+//go:generate go tool stringer -type=viewKind -output=enum_string.go
+
+// viewKind says where the sequences of a view are kept.
+type viewKind uint8
+
+const (
+	wholeStream viewKind = iota // the filters select everything: the index's live set
+	oneSubject                  // there is one literal filter: the index's set for that subject
+	ownSet                      // otherwise: View.own
+)
+
+// Key returns the view's filters, separated by spaces.
+func (v *View) Key() string { return v.key }
+
+// Seqs returns the messages of the view. The set is read-only, and valid until the index changes.
+func (v *View) Seqs() *seqset.Set {
+	switch v.kind {
+	case wholeStream:
+		return v.index.Live()
+	case ownSet:
+		return &v.own
+	case oneSubject:
+		if id := v.index.Subjects.Find([]byte(v.filters[0])); id != index.NoSubject {
+			return v.index.Subjects.Seqs(id)
+		}
+		return new(seqset.Set)
+	default:
+		assert.Unreachable("kind of a view", uint64(v.kind))
+		return nil
+	}
+}
+
+// Fill visits about budget subjects and reports whether the view is complete. Messages that are stored or removed between two calls reach
+// the view as they reach a complete one.
+func (v *View) Fill(budget int) (done bool) {
+	if len(v.unrouted) > 0 && !v.addRoutes(&budget) {
+		return false
+	}
+	if v.unscanned != nil && v.index.Subjects.Step(v.unscanned, &budget, func(_ string, seqs *seqset.Set) bool {
+		v.own.Unite(seqs)
+		return true
+	}) {
+		v.unscanned = nil
+	}
+	return v.unscanned == nil
+}
+
+// wide reports whether the view has so many filters that its routes are added and removed in slices.
+func (v *View) wide() bool { return len(v.filters) > 1 && subject.Cost(v.filters...) > v.index.Slice/2 }
+
+// addRoutes does one slice of routing subjects to a wide view, and reports whether budget is left for the search.
+func (v *View) addRoutes(budget *int) (done bool) {
+	// Retired routes go first, so that they cannot pile up on a replica that never calls Tidy.
+	if v.views.tidy(budget); *budget <= 0 {
+		return false
+	}
+	for _, filter := range subject.Take(&v.unrouted, budget) {
+		v.views.routes.Insert(filter, v)
+	}
+	if len(v.unrouted) > 0 {
+		return false
+	}
+	v.unscanned = subject.NewScan(v.filters)
+	*budget -= len(v.filters)
+	return *budget > 0
+}
+
+// StepLasts does one slice of selecting the last message of each subject of a complete view, for a consumer that is about to be created.
+func (v *View) StepLasts(budget int) (done bool) { return v.findLasts().Step(budget) }
+
+// DropLasts discards the work of StepLasts.
+func (v *View) DropLasts() { v.lasts = nil }
+
+func (v *View) findLasts() *index.Lasts {
+	if state := v.index.Digest(0); v.lasts == nil || v.lastsState != state {
+		v.lasts, v.lastsState = v.index.NewLasts(v.filters, v.Seqs()), state
+	}
+	return v.lasts
+}
+
+// Retain adds a reference to the view. It must be paired with Views.Release.
+func (v *View) Retain() { v.users++ }
+
+func (v *View) join(m *member) {
+	at, found := slices.BinarySearchFunc(v.members, m, (*member).compare)
+	assert.True(!found, "consumer joins a view once", m.id)
+	v.members = slices.Insert(v.members, at, m)
+}
+
+func (v *View) leave(m *member) {
+	at, found := slices.BinarySearchFunc(v.members, m, (*member).compare)
+	assert.True(found, "leaving consumer is a member", m.id)
+	v.members = slices.Delete(v.members, at, at+1)
+}
+
+// owes reports whether a consumer of the view owes one of its messages. The search resumes where the previous one stopped, so that
+// while consumers acknowledge a message in turn, each is asked about once.
+func (v *View) owes(seq uint64) bool {
+	for range v.members {
+		if v.asked >= len(v.members) {
+			v.asked = 0
+		}
+		if v.members[v.asked].state.Owes(seq) {
+			return true
+		}
+		v.asked++
+	}
+	return false
+}
+
+// Views holds the views of a stream that are in use.
+type Views struct {
+	index *index.Index
+	byKey map[string]*View
+	// whole holds the views of kind wholeStream, oldest first.
+	whole []*View
+	// routes maps subjects to all other views. A view appears once for each matching filter.
+	routes *subject.Sublist[*View]
+	// retired holds the routes of wide views that were dropped, until Tidy removes them.
+	retired []retiredRoutes
+	// routed caches the result of route for routedText, and is valid while routes has routedVersion.
+	routed        []*View
+	routedText    string
+	routedVersion uint64
+	scratch       []byte
+	marks         uint64 // counts lookups in routes, to drop duplicates from a result
+	// load is the work for the views and their consumers since the last Set.Rest.
+	load int
+}
+
+// retiredRoutes are the filters for which a view without users is still in Views.routes.
+type retiredRoutes struct {
+	view    *View
+	filters []string
+}
+
+func newViews(x *index.Index) Views {
+	return Views{index: x, byKey: make(map[string]*View), routes: subject.NewSublist[*View]()}
+}
+
+// Acquire returns the view of the filters, and must be paired with Release. Building a new view takes time proportional to the number
+// of messages that it selects.
+func (vs *Views) Acquire(filters []string) *View {
+	v := vs.Prepare(filters)
+	v.Fill(math.MaxInt)
+	return v
+}
+
+// Prepare is like Acquire, but the view must not be read. The caller fills it in steps, so that a later Acquire finds it complete. A view
+// without consumers has no effect on the replicated state, so one replica can prepare it on its own.
+func (vs *Views) Prepare(filters []string) *View {
+	key := strings.Join(filters, " ")
+	v := vs.byKey[key]
+	if v == nil {
+		v = &View{views: vs, index: vs.index, key: key, filters: filters}
+		vs.build(v)
+		vs.byKey[key] = v
+	}
+	v.users++
+	return v
+}
+
+// Indexed returns the read-only set of the messages that a filter selects, or nil if no complete view has it.
+func (vs *Views) Indexed(filter string) *seqset.Set {
+	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.unscanned == nil {
+		return v.Seqs()
+	}
+	return nil
+}
+
+// Release drops a reference to a view.
+func (vs *Views) Release(v *View) {
+	assert.True(v.users > 0, "released view has users", uint64(v.users))
+	v.users--
+	if v.users > 0 {
+		return
+	}
+	assert.True(len(v.members) == 0, "view without users has no members", uint64(len(v.members)))
+	vs.drop(v)
+	delete(vs.byKey, v.key)
+}
+
+// Observe must be called for each new subject before the views are used for it.
+func (vs *Views) Observe(text []byte) {
+	if vs.index.Scope.Observe(text) {
+		vs.recheck(vs.index.Subjects.Last(text))
+	}
+}
+
+// Owed reports whether any consumer has yet to deliver or settle the message at seq, whose subject is text.
+func (vs *Views) Owed(seq uint64, text string) bool {
+	owes := func(v *View) bool {
+		vs.load += viewLoad
+		return v.owes(seq)
+	}
+	return slices.ContainsFunc(vs.whole, owes) || slices.ContainsFunc(vs.route(text), owes)
+}
+
+// LowestCursor returns the lowest cursor among the consumers of v and of the whole stream. The messages of v from there on are
+// certainly owed. Without such consumers it returns the sequence after the last.
+func (vs *Views) LowestCursor(v *View) uint64 {
+	lowest := vs.index.Last() + 1
+	for _, other := range append([]*View{v}, vs.whole...) {
+		for _, m := range other.members {
+			lowest = min(lowest, m.state.Cursor())
+		}
+	}
+	return lowest
+}
+
+// Intern returns a subject as a string, without allocating if the subject is known.
+func (vs *Views) Intern(text []byte) string {
+	if routed := vs.routedText; routed == string(text) {
+		return routed
+	}
+	if id := vs.index.Subjects.Find(text); id != index.NoSubject {
+		return vs.index.Subjects.Text(id)
+	}
+	return string(text)
+}
+
+// build chooses the kind of a view and, if necessary, starts the search for its sequences.
+func (vs *Views) build(v *View) {
+	v.kind = vs.kindOf(v.filters)
+	if v.kind == wholeStream {
+		vs.whole = append(vs.whole, v)
+		return
+	}
+	if v.wide() {
+		v.unrouted = v.filters
+		return
+	}
+	for _, filter := range v.filters {
+		vs.routes.Insert(filter, v)
+	}
+	if v.kind == ownSet {
+		v.unscanned = subject.NewScan(v.filters)
+	}
+}
+
+// drop undoes build.
+func (vs *Views) drop(v *View) {
+	if v.kind == wholeStream {
+		vs.whole = slices.Delete(vs.whole, slices.Index(vs.whole, v), slices.Index(vs.whole, v)+1)
+		return
+	}
+	if v.wide() {
+		vs.retired = append(vs.retired, retiredRoutes{v, v.filters[:len(v.filters)-len(v.unrouted)]})
+		vs.routedText = "" // the cached result may have the view
+	} else {
+		vs.removeRoutes(v, v.filters)
+	}
+	v.own.Clear()
+}
+
+func (vs *Views) removeRoutes(v *View, filters []string) {
+	for _, filter := range filters {
+		removed := vs.routes.Remove(filter, v)
+		assert.True(removed, "route of a view exists")
+	}
+}
+
+// Untidy reports whether Tidy has work.
+func (vs *Views) Untidy() bool { return len(vs.retired) > 0 }
+
+// Tidy does one slice of removing the routes of dropped views.
+func (vs *Views) Tidy(budget int) { vs.tidy(&budget) }
+
+func (vs *Views) tidy(budget *int) {
+	for *budget > 0 && len(vs.retired) > 0 {
+		r := &vs.retired[0]
+		if vs.removeRoutes(r.view, subject.Take(&r.filters, budget)); len(r.filters) == 0 {
+			vs.retired = slices.Delete(vs.retired, 0, 1)
+		}
+	}
+}
+
+func (vs *Views) kindOf(filters []string) viewKind {
+	if len(filters) == 0 {
+		return wholeStream
+	}
+	for _, filter := range filters {
+		if filter == ">" || len(filters) == 1 && vs.index.Scope.SelectsAll(filter) {
+			return wholeStream
+		}
+	}
+	if len(filters) == 1 && !subject.HasWildcard(filters[0]) {
+		return oneSubject
+	}
+	return ownSet
+}
+
+// recheck rebuilds the views that no longer select the whole stream. They have selected every message so far, so no search is needed.
+// newest is a message of which the views have not been notified yet, or 0.
+func (vs *Views) recheck(newest uint64) {
+	for _, v := range slices.Clone(vs.whole) {
+		if vs.kindOf(v.filters) != wholeStream {
+			vs.drop(v)
+			vs.build(v)
+			if v.kind == ownSet {
+				v.own, v.unscanned = vs.index.Live().Clone(), nil
+				v.own.Remove(newest)
+			}
+		}
+	}
+}
+
+// route returns the views that select a subject, except those of kind wholeStream. The result is valid until the next call.
+func (vs *Views) route(text string) []*View {
+	if vs.routes.Len() == 0 {
+		return nil
+	}
+	if vs.routedVersion == vs.routes.Version() && vs.routedText == text {
+		return vs.routed
+	}
+	vs.scratch = append(vs.scratch[:0], text...)
+	matched := vs.routes.Match(vs.scratch, vs.routed[:0])
+	unique := matched[:0]
+	vs.marks++
+	for _, v := range matched {
+		if v.users == 0 {
+			continue // retired
+		}
+		if v.mark != vs.marks {
+			v.mark = vs.marks
+			unique = append(unique, v)
+		}
+	}
+	vs.routed, vs.routedText, vs.routedVersion = unique, text, vs.routes.Version()
+	return unique
+}
+
+// wasRouted reports whether the last call of route returned v.
+func (vs *Views) wasRouted(v *View) bool { return v.mark == vs.marks }

@@ -1,0 +1,202 @@
+// Package dedup implements the duplicate window of a stream: the IDs (Nats-Msg-Id) of recently stored messages.
+//
+// Times are Unix nanoseconds from the replicated log and never decrease.
+package dedup
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"time"
+
+	"weir/model/deadline"
+	"weir/model/stream/internal/digest"
+	"weir/model/stream/internal/section"
+	"weir/spec/assert"
+)
+
+const (
+	// EntriesMax bounds the IDs that a stream remembers. Beyond it a publish with an ID is rejected, rather than accepted without
+	// deduplication.
+	EntriesMax = 1 << 24
+	// chunkLen is the number of entries in one chunk of the queue, and in one checkpoint section.
+	chunkLen = 1024
+	// evictMax bounds the expired entries that one insertion evicts. It exceeds one so that the window shrinks while in use, and is
+	// small so that no single publish pays for an earlier burst.
+	evictMax = 16
+	// shrinkMin is the size below which the index is not rebuilt to release memory.
+	shrinkMin = 4096
+)
+
+// Key is the first half of the SHA-256 of a message ID. It has a fixed size however long the ID is, and a publisher cannot forge
+// the key of somebody else's ID.
+type Key [16]byte
+
+// KeyOf returns the key of a message ID.
+func KeyOf(id []byte) Key {
+	sum := sha256.Sum256(id)
+	return Key(sum[:16])
+}
+
+// record is one remembered message ID.
+type record struct {
+	key  Key
+	seq  uint64
+	time int64
+}
+
+func (e *record) hash(ordinal uint64) uint64 {
+	lo, hi := binary.LittleEndian.Uint64(e.key[:8]), binary.LittleEndian.Uint64(e.key[8:])
+	return digest.Mix(digest.Mix(lo, hi), digest.Mix(ordinal, digest.Mix(e.seq, uint64(e.time))))
+}
+
+// Window remembers message IDs for a configured duration.
+//
+// Entries form a queue in insertion order, which is also time order, and are numbered by consecutive ordinals. They are evicted
+// lazily: the queue may hold expired entries, which lookups ignore.
+type Window struct {
+	// Capacity bounds the number of entries. It is EntriesMax except in tests.
+	Capacity uint64
+	// LastID is the ID of the last stored message, or empty if it had none. It is kept even if the window is disabled.
+	LastID string
+
+	duration int64
+	// chunks[i] holds the ordinals from (firstChunk+i)*chunkLen.
+	chunks     [][]record
+	firstChunk uint64
+	// The queue holds the ordinals [first, next).
+	first, next uint64
+	// index maps a key to its newest ordinal.
+	index map[Key]uint64
+	// indexMax is the peak size of index since it was built. Go maps never shrink.
+	indexMax int
+	// sum is the digest of the entries.
+	sum   uint64
+	dirty *section.Dirty
+}
+
+// New returns an empty window. It is disabled until SetDuration is called.
+func New(dirty *section.Dirty) *Window {
+	return &Window{index: make(map[Key]uint64), Capacity: EntriesMax, dirty: dirty}
+}
+
+// SetDuration sets for how long IDs are remembered. A duration of 0 disables the window and empties it.
+func (w *Window) SetDuration(duration time.Duration, now int64) {
+	// Evict first: a longer duration must not revive IDs that have already expired.
+	w.Evict(now, EntriesMax)
+	w.duration = int64(duration)
+	if duration == 0 {
+		w.dirty.AddAll(w.Sections(nil))
+		w.first = w.next
+		w.chunks, w.index, w.indexMax, w.sum = nil, make(map[Key]uint64), 0, 0
+	}
+}
+
+// Enabled reports whether the stream deduplicates.
+func (w *Window) Enabled() bool { return w.duration > 0 }
+
+// Len returns the number of entries, including expired ones that are not evicted yet.
+func (w *Window) Len() uint64 { return w.next - w.first }
+
+func (w *Window) at(ordinal uint64) *record {
+	return &w.chunks[ordinal/chunkLen-w.firstChunk][ordinal%chunkLen]
+}
+
+// Find returns the sequence of the message that was stored with the key, if it is still within the window.
+func (w *Window) Find(key Key, now int64) (seq uint64, ok bool) {
+	ordinal, ok := w.index[key]
+	if !ok {
+		return 0, false
+	}
+	entry := w.at(ordinal)
+	if now-entry.time >= w.duration {
+		return 0, false
+	}
+	return entry.seq, true
+}
+
+// Full reports whether there is no room for one more entry after the reserved ones.
+func (w *Window) Full(now int64, reserved int) bool {
+	if w.Len()+uint64(reserved) < w.Capacity {
+		return false
+	}
+	// A full window gets no insertions, which normally do the evicting. Without this it would stay full until its newest ID expires.
+	w.Evict(now, evictMax)
+	return w.Len()+uint64(reserved) >= w.Capacity
+}
+
+// Insert records that the message with the key was stored at seq, and evicts a few expired entries.
+func (w *Window) Insert(key Key, seq uint64, now int64) {
+	w.Evict(now, evictMax)
+	w.put(record{key: key, seq: seq, time: now})
+}
+
+func (w *Window) put(entry record) {
+	ordinal := w.next
+	if w.Len() == 0 {
+		w.chunks, w.firstChunk = w.chunks[:0], ordinal/chunkLen
+	}
+	if ordinal/chunkLen-w.firstChunk == uint64(len(w.chunks)) {
+		// Most windows stay small, so the first chunk of a stream grows as needed.
+		w.chunks = append(w.chunks, make([]record, ordinal%chunkLen, min(ordinal+1, chunkLen)))
+	}
+	w.next++
+	last := &w.chunks[len(w.chunks)-1]
+	*last = append(*last, entry)
+	w.index[entry.key] = ordinal
+	w.indexMax = max(w.indexMax, len(w.index))
+	w.sum += entry.hash(ordinal)
+	w.dirty.Add(section.Dedup | ordinal/chunkLen)
+}
+
+// Evict removes up to limit expired entries, oldest first, and returns how many it removed.
+func (w *Window) Evict(now int64, limit int) int {
+	count := 0
+	for ; count < limit && w.first < w.next; count++ {
+		entry := w.at(w.first)
+		if now-entry.time < w.duration {
+			break
+		}
+		w.sum -= entry.hash(w.first)
+		// A later publish may have stored the id again: then the index points to the newer entry.
+		if w.index[entry.key] == w.first {
+			delete(w.index, entry.key)
+		}
+		w.first++
+		if w.first%chunkLen == 0 {
+			w.dirty.Add(section.Dedup | w.firstChunk)
+			w.chunks[0] = nil
+			w.chunks = w.chunks[1:]
+			w.firstChunk++
+		}
+	}
+	if w.Len() == 0 && len(w.chunks) > 0 {
+		w.dirty.Add(section.Dedup | w.firstChunk)
+		w.chunks = nil
+	}
+	w.shrinkIndex()
+	return count
+}
+
+// shrinkIndex rebuilds the index once it is much smaller than its peak. The cost is amortized over the evictions since then.
+func (w *Window) shrinkIndex() {
+	if w.indexMax < shrinkMin || len(w.index) > w.indexMax/8 {
+		return
+	}
+	rebuilt := make(map[Key]uint64, len(w.index))
+	for ordinal := w.first; ordinal < w.next; ordinal++ {
+		rebuilt[w.at(ordinal).key] = ordinal
+	}
+	assert.True(len(rebuilt) == len(w.index), "rebuilt index holds the same keys", uint64(len(rebuilt)))
+	w.index, w.indexMax = rebuilt, len(rebuilt)
+}
+
+// Deadline returns when the newest entry expires, so that an idle stream can release the memory. It is 0 for an empty window.
+func (w *Window) Deadline() int64 {
+	if w.Len() == 0 {
+		return 0
+	}
+	return deadline.After(w.at(w.next-1).time, w.duration)
+}
+
+// Digest returns a hash of the entries.
+func (w *Window) Digest() uint64 { return digest.Mix(w.sum, digest.Mix(w.first, w.next)) }

@@ -1,0 +1,195 @@
+package index
+
+import (
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"weir/model/deadline"
+	"weir/model/header"
+	"weir/model/heap"
+	"weir/model/seqset"
+	"weir/model/stream/internal/digest"
+)
+
+// TTL is the time to live of a message in seconds (Nats-TTL).
+type TTL uint32
+
+// Special values of TTL.
+const (
+	NoTTL        TTL = 0                  // only max_age applies
+	TTLMax       TTL = math.MaxUint32 - 1 // longer TTLs are shortened to this
+	NeverExpires TTL = math.MaxUint32     // not even max_age applies
+)
+
+// TTLOf converts a duration to a TTL, rounding down.
+func TTLOf(d time.Duration) TTL { return TTL(min(int64(d/time.Second), int64(TTLMax))) }
+
+// ParseTTL parses a Nats-TTL header: "never", a duration of at least one second, or a number of seconds. As in nats-server, "0" is
+// a duration that is too short, while other spellings of zero mean NoTTL.
+func ParseTTL(text []byte) (ttl TTL, valid bool) {
+	if len(text) == 0 {
+		return NoTTL, true
+	}
+	if header.EqualFold(text, "never") {
+		return NeverExpires, true
+	}
+	if d, err := time.ParseDuration(string(text)); err == nil {
+		return TTLOf(d), d >= time.Second
+	}
+	n := header.ParseSequence(text)
+	return TTL(min(n, uint64(TTLMax))), n <= math.MaxInt64
+}
+
+// expiresAt returns when a message with the timestamp from expires, or 0 if it does not.
+func expiresAt(from int64, ttl TTL) int64 {
+	if ttl == NoTTL || ttl == NeverExpires {
+		return 0
+	}
+	return deadline.After(from, int64(ttl)*int64(time.Second))
+}
+
+func hashTTL(seq uint64, ttl TTL) uint64 {
+	if ttl == NoTTL {
+		return 0
+	}
+	return digest.Mix(seq, uint64(ttl))
+}
+
+// TTLDeadline returns a time before which no TTL expires, or 0 if none will.
+func (x *Index) TTLDeadline() int64 {
+	next, _ := x.expiries.next(&x.pages)
+	return next.at
+}
+
+// ExpireTTLs finds up to limit messages whose TTL has expired. For one page at a time, in the order of each page's first expiry, it
+// replaces the content of expired and calls remove. remove must remove these messages, and may change the index in other ways.
+// If it returns false, it may have left some, and the search ends.
+func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove func() (more bool)) {
+	t := &x.pages
+	for limit > 0 {
+		top, ok := x.expiries.next(t)
+		if !ok || top.at > now {
+			return
+		}
+		x.expiries.pages.Pop()
+		p := t.pages[top.number]
+		// A page whose bound is too early is only requeued. A replica that loaded a checkpoint has exact bounds, and all replicas
+		// must expire pages in the same order.
+		if p.due = 0; p.firstExpiry() == top.at {
+			p.collectExpired(top.number, now, limit, expired)
+			limit -= int(expired.Len())
+			if !remove() {
+				limit = 0
+			}
+		}
+		if t.pages[top.number] == p { // otherwise the page has been freed
+			p.due = 0
+			x.expiries.note(t, top.number, p, p.firstExpiry())
+		}
+	}
+}
+
+// ExpiringPages predicts the first pages that ExpireTTLs visits, in order. It examines up to most pages.
+func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
+	var taken []pageExpiry
+	for len(taken) < most {
+		top, ok := x.expiries.next(&x.pages)
+		if !ok || top.at > now {
+			break
+		}
+		taken = append(taken, x.expiries.pages.Pop())
+	}
+	var exact heap.Heap[pageExpiry]
+	for _, e := range taken {
+		x.expiries.pages.Push(e)
+		if at := x.pages.pages[e.number].firstExpiry(); at != 0 && at <= now {
+			exact.Push(pageExpiry{at, e.number})
+		}
+	}
+	for exact.Len() > 0 {
+		numbers = append(numbers, exact.Pop().number)
+	}
+	return slices.Compact(numbers) // a page may be queued twice
+}
+
+// Expired replaces the content of into with up to limit messages whose TTL has expired, from a result of ExpiringPages.
+func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
+	x.pages.pages[page].collectExpired(page, now, limit, into)
+}
+
+func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
+	expired.Clear()
+	for i := 0; i < p.end && expired.Len() < uint64(limit); i++ {
+		at := expiresAt(p.row(i).time, p.ttl(i))
+		if p.bits[i/64]&(1<<(i%64)) != 0 && at != 0 && at <= now {
+			expired.Add(number*pageRows + uint64(i))
+		}
+	}
+}
+
+// firstExpiry returns when the first TTL in the page expires, or 0 if none does.
+func (p *page) firstExpiry() int64 {
+	first := int64(0)
+	for i, word := range p.bits {
+		for ; word != 0; word &= word - 1 {
+			index := i*64 + bits.TrailingZeros64(word)
+			if at := expiresAt(p.row(index).time, p.ttl(index)); at != 0 && (first == 0 || at < first) {
+				first = at
+			}
+		}
+	}
+	return first
+}
+
+// pageExpiry is a lower bound on the first expiry in a page.
+type pageExpiry struct {
+	at     int64
+	number uint64
+}
+
+// Before orders by time, then by page.
+func (p pageExpiry) Before(o pageExpiry) bool {
+	return p.at < o.at || p.at == o.at && p.number < o.number
+}
+
+// expiryQueue orders the pages that have TTLs, so that expiry never scans the stream. An entry is stale, and is dropped lazily, if
+// its page is gone or has another due time.
+type expiryQueue struct {
+	pages heap.Heap[pageExpiry]
+}
+
+// note records that a message in the page expires at a time.
+func (q *expiryQueue) note(t *pageTable, number uint64, p *page, at int64) {
+	if at == 0 || p.due != 0 && p.due <= at {
+		return
+	}
+	p.due = at
+	q.pages.Push(pageExpiry{at, number})
+	if q.pages.Len() > 2*len(t.pages)+64 {
+		q.rebuild(t)
+	}
+}
+
+// rebuild drops stale entries. The cost is amortized over the insertions since the last rebuild.
+func (q *expiryQueue) rebuild(t *pageTable) {
+	q.pages = heap.Heap[pageExpiry]{}
+	for number, p := range t.pages { // order-free: a heap has one order
+		if p.due != 0 {
+			q.pages.Push(pageExpiry{p.due, number})
+		}
+	}
+}
+
+// next returns the earliest entry that is not stale.
+func (q *expiryQueue) next(t *pageTable) (pageExpiry, bool) {
+	for q.pages.Len() > 0 {
+		top := q.pages.Top()
+		if p := t.pages[top.number]; p != nil && p.due == top.at {
+			return top, true
+		}
+		q.pages.Pop()
+	}
+	return pageExpiry{}, false
+}

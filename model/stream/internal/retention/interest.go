@@ -1,0 +1,201 @@
+package retention
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/fields"
+	"weir/model/jsapi"
+	"weir/model/seqset"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/digest"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/section"
+	"weir/model/subject"
+)
+
+const (
+	// SweepMax bounds the messages that one step of sweeping examines.
+	SweepMax = 8192
+	// SweepsQueuedMax bounds the queued sweeps. Beyond it they are merged into one over the whole stream.
+	SweepsQueuedMax = 64
+)
+
+// Interest implements the retention policies "interest" and "workqueue".
+//
+// A consumer owes a message that it has yet to deliver or to settle. That follows from its state (consumer.State.Owes), so there are no
+// reference counts: an acknowledgement removes the message, in the same entry, if no other consumer owes it.
+//
+// Deleting or changing a consumer can orphan any number of messages. A sweep finds them in bounded steps, continued by Ticks.
+type Interest struct {
+	index   *index.Index
+	views   *consumerset.Views
+	remover *Remover
+	entry   *consumer.Batch
+	config  *jsapi.StreamConfig
+	// sweeps is the queue of sweeps. The first is in progress.
+	sweeps []sweep
+	// loaded holds the sweeps of a checkpoint between ReadHead and FinishLoad.
+	loaded  []loadedSweep
+	orphans seqset.Set // scratch space
+}
+
+// sweep is a range [from, to] of a view that may hold orphaned messages.
+type sweep struct {
+	view     *consumerset.View
+	from, to uint64
+}
+
+type loadedSweep struct {
+	filters  string
+	from, to uint64
+}
+
+// NewInterest returns the policy of a stream and connects the consumers to it. Configure must be called before it is used.
+func NewInterest(r *Remover) *Interest {
+	in := &Interest{index: r.index, views: &r.consumers.Views, remover: r, entry: r.entry}
+	r.consumers.SetRetention(in)
+	return in
+}
+
+// Configure sets the stream's configuration. PolicyChanged must follow if an update changed the retention policy.
+func (in *Interest) Configure(config *jsapi.StreamConfig) { in.config = config }
+
+// Wanted reports whether a new message with this subject and sequence is to be stored. With interest retention it is only if a
+// consumer will deliver it.
+func (in *Interest) Wanted(text []byte, seq uint64) bool {
+	if in.config.Retention != jsapi.InterestRetention {
+		return true
+	}
+	if in.index.Subjects.Find(text) == index.NoSubject {
+		in.views.Observe(text)
+	}
+	return in.views.Owed(seq, in.views.Intern(text))
+}
+
+// RemoveSettled implements consumerset.Retention. It removes the settled messages that no other consumer owes.
+func (in *Interest) RemoveSettled() {
+	if len(in.entry.Settled) == 0 {
+		return
+	}
+	gone := &in.orphans
+	gone.Clear()
+	for _, seq := range in.entry.Settled {
+		if in.index.Live().Contains(seq) && !in.views.Owed(seq, in.index.Subject(seq)) {
+			gone.Add(seq)
+		}
+	}
+	in.entry.Settled = in.entry.Settled[:0]
+	in.remover.removeAll(gone, consumer.Limited)
+}
+
+// Abandoned implements consumerset.Retention. It queues a sweep and takes one step.
+func (in *Interest) Abandoned(v *consumerset.View, from uint64) {
+	if in.config.Retention != jsapi.InterestRetention { // a work queue keeps the messages for a future consumer
+		return
+	}
+	if in.remover.consumers.Len() == 0 {
+		in.dropSweeps()
+		in.remover.PurgeBelow(in.index.Last() + 1)
+		return
+	}
+	s := sweep{view: v, from: max(from, in.index.First()), to: in.views.LowestCursor(v) - 1}
+	if s.from > s.to {
+		return
+	}
+	if len(in.sweeps) >= SweepsQueuedMax {
+		for _, queued := range in.sweeps {
+			s.from, s.to = min(s.from, queued.from), max(s.to, queued.to)
+		}
+		in.dropSweeps()
+		s.view = in.views.Acquire(nil)
+	} else {
+		v.Retain()
+	}
+	in.sweeps = append(in.sweeps, s)
+	in.Sweep()
+}
+
+// Sweeps returns the number of queued sweeps.
+func (in *Interest) Sweeps() int { return len(in.sweeps) }
+
+// Sweep continues the queued sweeps for up to SweepMax messages.
+func (in *Interest) Sweep() {
+	if len(in.sweeps) == 0 {
+		return
+	}
+	gone := &in.orphans
+	gone.Clear()
+	for budget := SweepMax; budget > 0 && len(in.sweeps) > 0; budget-- {
+		s := &in.sweeps[0]
+		seq, ok := s.view.Seqs().Next(s.from)
+		if !ok || seq > s.to {
+			in.views.Release(s.view)
+			in.sweeps = slices.Delete(in.sweeps, 0, 1)
+			continue
+		}
+		s.from = seq + 1
+		if !in.views.Owed(seq, in.index.Subject(seq)) {
+			gone.Add(seq)
+		}
+	}
+	in.remover.removeAll(gone, consumer.Limited)
+}
+
+func (in *Interest) dropSweeps() {
+	for _, s := range in.sweeps {
+		in.views.Release(s.view)
+	}
+	in.sweeps = nil
+}
+
+// PolicyChanged cancels the sweeps of the previous retention policy, and starts removing the messages that the new one does not keep.
+func (in *Interest) PolicyChanged() {
+	in.dropSweeps()
+	if in.index.Len() == 0 {
+		return
+	}
+	all := in.views.Acquire(nil)
+	in.Abandoned(all, in.index.First())
+	in.views.Release(all)
+}
+
+// Digest folds the queued sweeps into the hash h.
+func (in *Interest) Digest(h uint64) uint64 {
+	for _, s := range in.sweeps {
+		h = digest.Mix(h, digest.Mix(digest.Text(s.view.Key()), digest.Mix(s.from, s.to)))
+	}
+	return h
+}
+
+// AppendHead appends the queued sweeps to the head section.
+func (in *Interest) AppendHead(dst []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(in.sweeps)))
+	for _, s := range in.sweeps {
+		dst = fields.AppendText(dst, s.view.Key())
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.from), s.to)
+	}
+	return dst
+}
+
+// ReadHead decodes the output of AppendHead.
+func (in *Interest) ReadHead(r *fields.Reader) {
+	for range r.Count() {
+		in.loaded = append(in.loaded, loadedSweep{filters: string(r.Bytes()), from: r.Uvarint(), to: r.Uvarint()})
+	}
+}
+
+// FinishLoad builds the views of the sweeps that ReadHead decoded. The index must be complete.
+func (in *Interest) FinishLoad() error {
+	for _, s := range in.loaded {
+		filters := subject.SplitList(s.filters)
+		if slices.ContainsFunc(filters, func(f string) bool { return !subject.Valid(f) }) {
+			return fmt.Errorf("%w: invalid filters of a sweep", section.ErrMalformed)
+		}
+		in.sweeps = append(in.sweeps, sweep{view: in.views.Acquire(filters), from: s.from, to: s.to})
+	}
+	in.loaded = nil
+	return nil
+}

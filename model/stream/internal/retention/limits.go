@@ -1,0 +1,85 @@
+package retention
+
+import (
+	"math"
+
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/model/stream/internal/index"
+)
+
+// EnforceLimits removes the oldest messages that exceed a limit, after a message was stored on the subject with an ID.
+func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
+	if limit := config.MaxMsgsPerSubject; limit > 0 {
+		for seqs := r.index.Subjects.Seqs(subjectID); seqs.Len() > uint64(limit); {
+			seq, _ := seqs.First()
+			r.remove(seq, consumer.Limited)
+		}
+	}
+	r.enforceTotals(config)
+}
+
+// EnforceNewLimits trims the stream after a change of its configuration.
+//
+// The per-subject limit removes old messages under either discard policy, as a key-value bucket expects when its history is
+// shortened. With discard_new_per_subject it only rejects new messages; unlike nats-server, it then deletes nothing that was
+// acknowledged.
+func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
+	if limit := newSubjectLimit(old, config); limit > 0 {
+		s := r.surplus
+		if s == nil || s.limit != limit || s.totals != totalLimits(config) || s.state != r.index.Digest(0) {
+			s = newSurplus(r.index, limit, totalLimits(config))
+		}
+		s.step(math.MaxInt)
+		r.removeSurplus(s)
+	}
+	r.enforceTotals(config)
+}
+
+// newSubjectLimit returns the per-subject limit that a change of the configuration has to enforce, or 0.
+func newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
+	limit := config.MaxMsgsPerSubject
+	// Visiting every subject is expensive, and unnecessary if a limit that is at least as strict was enforced before.
+	enforced := old.MaxMsgsPerSubject > 0 && old.MaxMsgsPerSubject <= limit && !old.DiscardNewPerSubject
+	if limit > 0 && !config.DiscardNewPerSubject && !enforced {
+		return uint64(limit)
+	}
+	return 0
+}
+
+// enforceTotals removes the oldest messages beyond max_msgs and max_bytes.
+func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
+	if r.findExcess(config) {
+		r.removeAll(&r.excess, consumer.Limited)
+	}
+}
+
+// findExcess reports whether enforceTotals has messages to remove. If so, it puts them into r.excess.
+func (r *Remover) findExcess(config *jsapi.StreamConfig) bool {
+	most := totalLimits(config)
+	if !most.exceededBy(r.index) {
+		return false
+	}
+	r.index.Excess(most.msgs, most.bytes, &r.excess)
+	return true
+}
+
+// totals are a number of messages and their size.
+type totals struct{ msgs, bytes uint64 }
+
+func (t totals) exceededBy(x *index.Index) bool { return x.Len() > t.msgs || x.Bytes() > t.bytes }
+
+// totalLimits returns the limits beyond which the oldest messages are removed.
+func totalLimits(config *jsapi.StreamConfig) totals {
+	msgs, bytes := uint64(math.MaxUint64), uint64(math.MaxUint64)
+	if config.Discard != jsapi.DiscardOld {
+		return totals{msgs, bytes}
+	}
+	if config.MaxMsgs > 0 {
+		msgs = uint64(config.MaxMsgs)
+	}
+	if config.MaxBytes > 0 {
+		bytes = uint64(config.MaxBytes)
+	}
+	return totals{msgs, bytes}
+}

@@ -1,0 +1,134 @@
+// Package retention decides which messages leave a stream, and removes them.
+//
+// Remover carries out removals, purges, rollups and size limits. Expiry removes messages by age and TTL, and Interest those that
+// consumers no longer need. Time always comes from the log, so every replica removes the same messages in the same entry.
+package retention
+
+import (
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/seqset"
+	"weir/model/stream/internal/consumerset"
+	"weir/model/stream/internal/index"
+	"weir/spec/assert"
+)
+
+// removeEachMax is the number of messages up to which single removals are cheaper than one in bulk.
+const removeEachMax = 2
+
+// Remover removes messages from the index, notifies the consumers, and emits the effects for storage.
+type Remover struct {
+	index     *index.Index
+	consumers *consumerset.Set
+	entry     *consumer.Batch
+	excess    seqset.Set // scratch space
+	surplus   *surplus   // from PrepareLimits, or nil
+	// gathered holds the removed messages of which storage has yet to be told, while gathering is set.
+	gathered  seqset.Set
+	gathering bool
+}
+
+// NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
+func NewRemover(x *index.Index, set *consumerset.Set, entry *consumer.Batch) *Remover {
+	return &Remover{index: x, consumers: set, entry: entry}
+}
+
+// remove removes one message.
+func (r *Remover) remove(seq uint64, why consumer.Removal) {
+	text := r.index.Subject(seq)
+	r.index.Remove(seq)
+	if r.gathering {
+		r.gathered.Add(seq)
+	} else {
+		r.forget(seq, seq)
+	}
+	r.consumers.Removed(seq, text, why)
+	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// removeAll removes many messages. Its cost is the sum of the numbers of messages and consumers, not their product.
+func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
+	if gone.Len() <= removeEachMax {
+		for seq, ok := gone.First(); ok; seq, ok = gone.Next(seq + 1) {
+			r.remove(seq, why)
+		}
+		return
+	}
+	if why != consumer.Limited { // limits remove about as much as was published
+		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice))) + r.consumers.Len()
+	}
+	r.index.RemoveAll(gone)
+	if r.gathering && gone.Len() <= r.index.Few() {
+		r.gathered.Unite(gone)
+	} else {
+		r.forgetAll(gone)
+	}
+	r.consumers.RemovedAll(gone, why)
+	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
+}
+
+// ConsumerVisits estimates the work in the consumers for an unprepared removal. A large one visits consumers and messages of theirs. A
+// small one reports each unacknowledged message in an advisory.
+func (r *Remover) ConsumerVisits(gone *seqset.Set) (visits, reports int) {
+	if gone.Len() > removeEachMax {
+		return r.consumers.RemovalCost(gone), 0
+	}
+	for seq, ok := gone.First(); ok && r.consumers.Len() > 0; seq, ok = gone.Next(seq + 1) {
+		reports += r.consumers.RemovalReports(seq, r.index.Subject(seq))
+	}
+	return 0, reports
+}
+
+// Gather makes the small removals until EndGathering one for storage, which can then drop the messages in slices.
+func (r *Remover) Gather() { r.gathering = true }
+
+// EndGathering tells storage of the removals since Gather.
+func (r *Remover) EndGathering() {
+	r.forgetAll(&r.gathered)
+	r.gathered.Clear()
+	r.gathering = false
+}
+
+// forgetRangesMax is the number of ranges up to which a large removal is reported to storage range by range.
+const forgetRangesMax = 4
+
+// forgetAll tells storage that a set of messages is gone.
+func (r *Remover) forgetAll(gone *seqset.Set) {
+	ranges := 0
+	gone.Ranges(func(_, _ uint64) bool { ranges++; return ranges <= forgetRangesMax })
+	if ranges > forgetRangesMax && gone.Len() > r.index.Few() {
+		r.entry.Emit(effect.ForgetSet).Seqs = new(gone.Clone())
+		return
+	}
+	gone.Ranges(func(first, last uint64) bool {
+		r.forget(first, last)
+		return true
+	})
+}
+
+// forget tells storage that the messages [first, last] are gone. It extends the previous effect if the ranges are adjacent.
+func (r *Remover) forget(first, last uint64) {
+	if n := len(r.entry.Out.Effects); n > 0 {
+		if e := &r.entry.Out.Effects[n-1]; e.Kind == effect.Forget && e.LastSeq+1 == first {
+			e.LastSeq = last
+			return
+		}
+	}
+	e := r.entry.Emit(effect.Forget)
+	e.Seq, e.LastSeq = first, last
+}
+
+// erase tells storage to overwrite the bytes of a message that was just removed.
+func (r *Remover) erase(seq uint64) {
+	for i := len(r.entry.Out.Effects) - 1; i >= 0; i-- {
+		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.LastSeq {
+			if e.Seq < seq { // the range ends with the message; those before it need no overwriting
+				e.LastSeq = seq - 1
+				e = r.entry.Emit(effect.Forget)
+				e.Seq, e.LastSeq = seq, seq
+			}
+			e.Erase = true
+			return
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package retention
+
+import (
+	"weir/model/consumer"
+	"weir/model/seqset"
+	"weir/model/stream/internal/index"
+)
+
+// surplus is a search for the messages that a new per-subject limit removes, and for those that then still exceed the total limits.
+type surplus struct {
+	index  *index.Index
+	state  uint64 // digest of the index, which must not change during the search
+	limit  uint64
+	totals totals
+
+	left seqset.Set // IDs of the subjects that have yet to be visited
+	seqs seqset.Set // messages beyond limit
+
+	// The other messages are counted from the newest down to at, until they exceed totals. oldest receives the rest.
+	at     uint64
+	kept   totals
+	oldest seqset.Set
+}
+
+func newSurplus(x *index.Index, limit uint64, most totals) *surplus {
+	return &surplus{index: x, state: x.Digest(0), limit: limit, totals: most, left: x.Subjects.IDs(), at: x.Last()}
+}
+
+// step does one slice of the search and reports whether it is complete.
+func (s *surplus) step(budget int) (done bool) {
+	if !s.left.Drain(&budget, s.visitSubject) {
+		return false
+	}
+	// If no subject is over its limit, enforceTotals finds the oldest messages faster.
+	return s.seqs.Len() == 0 || !s.totals.exceededBy(s.index) || s.findOldest(budget)
+}
+
+func (s *surplus) visitSubject(id uint64) (cost int) {
+	seqs := s.index.Subjects.Seqs(uint32(id))
+	if seqs.Len() > s.limit+removeEachMax {
+		oldest := seqs.Clone()
+		oldest.RemoveRange(seqs.Select(seqs.Len()-s.limit+1), index.SeqMax)
+		s.seqs.Unite(&oldest)
+		return 2 * index.SetCost(seqs)
+	}
+	seq, _ := seqs.First()
+	for left := seqs.Len(); left > s.limit; left-- {
+		s.seqs.Add(seq)
+		seq, _ = seqs.Next(seq + 1)
+	}
+	return 1
+}
+
+func (s *surplus) findOldest(budget int) (done bool) {
+	for x := s.index; budget > 0; budget-- {
+		seq, ok := x.Live().Prev(s.at)
+		if !ok {
+			return true
+		}
+		if s.at = seq - 1; s.seqs.Contains(seq) {
+			continue
+		}
+		s.kept.msgs++
+		s.kept.bytes += x.Accounted(len(x.Subject(seq)), x.Size(seq))
+		if s.kept.msgs > s.totals.msgs || s.kept.bytes > s.totals.bytes {
+			s.oldest, s.at = x.Below(seq+1), 0
+			s.oldest.Subtract(&s.seqs)
+		}
+	}
+	return false
+}
+
+// all returns a new set of everything that a complete search has found.
+func (s *surplus) all() *seqset.Set {
+	all := s.seqs.Clone()
+	all.Unite(&s.oldest)
+	return &all
+}
+
+// removeSurplus removes the result of a complete search. The index does so in one piece, because it plans only one removal ahead.
+func (r *Remover) removeSurplus(s *surplus) {
+	if s.oldest.Len() == 0 {
+		r.removeAll(&s.seqs, consumer.Limited)
+		return
+	}
+	all := s.all()
+	r.index.RemoveAll(all)
+	r.forgetAll(all)
+	r.consumers.RemovedAll(&s.seqs, consumer.Limited)
+	r.consumers.RemovedAll(&s.oldest, consumer.Limited)
+}

@@ -1,0 +1,170 @@
+// Package source tracks how far a stream has copied other streams: the origin of a mirror, or its sources.
+//
+// A position is replicated, and advances in the same log entry that stores the message. Each copy names the position that it
+// continues, so one that is proposed twice, or by a deposed leader, is rejected. Nothing is copied twice or skipped.
+package source
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"weir/model/fields"
+	"weir/model/jsapi"
+	"weir/model/stream/internal/digest"
+	"weir/model/stream/internal/index"
+	"weir/model/stream/internal/section"
+)
+
+// Position is how far one origin has been copied.
+type Position struct {
+	// Incarnation identifies the origin among the streams that have had its name. It is 0 before copying starts.
+	Incarnation uint64
+	// Through is the origin's sequence up to which every wanted message has been copied.
+	Through uint64
+}
+
+// CanSwitch reports whether a request to leave the incarnation previous and continue at next is valid and current.
+func (p Position) CanSwitch(previous uint64, next Position) bool {
+	return previous == p.Incarnation && next.Incarnation != 0 && next.Incarnation != previous && next.Through <= index.SeqMax
+}
+
+// CanAdvance reports whether a copy that continues the position from, up to seq, is valid and current.
+func (p Position) CanAdvance(from Position, seq uint64) bool {
+	return from == p && seq > from.Through && seq <= index.SeqMax
+}
+
+// Hash returns the position's contribution to a digest.
+func (p Position) Hash() uint64 { return digest.Mix(p.Incarnation, p.Through) }
+
+// Append appends the position to a checkpoint section.
+func (p Position) Append(dst []byte) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, p.Incarnation), p.Through)
+}
+
+// ReadPosition decodes the output of Position.Append.
+func ReadPosition(r *fields.Reader) Position {
+	return Position{Incarnation: r.Uvarint(), Through: r.Uvarint()}
+}
+
+// retiredMax bounds the sources that are remembered after their removal from the configuration. Such a source resumes at its old
+// position if it is added again.
+const retiredMax = 1024
+
+type source struct {
+	name string
+	Position
+}
+
+// Sources holds the position in each source of a stream. Sources are identified by jsapi.StreamSource.IndexName.
+type Sources struct {
+	list []source // oldest first
+	// at holds the position of each name in list, plus dropped: the number of sources that were cut off its front since reindex.
+	at      map[string]int
+	dropped int
+	dirty   *section.Dirty
+}
+
+// NewSources returns an empty set.
+func NewSources(dirty *section.Dirty) Sources { return Sources{at: map[string]int{}, dirty: dirty} }
+
+// Len returns the number of sources, including retired ones.
+func (t *Sources) Len() int { return len(t.list) }
+
+// Get returns the position in a source and whether the source is known.
+func (t *Sources) Get(name []byte) (Position, bool) {
+	if s := t.find(name); s != nil {
+		return s.Position, true
+	}
+	return Position{}, false
+}
+
+// Set changes the position in a known source.
+func (t *Sources) Set(name []byte, p Position) {
+	t.find(name).Position = p
+	t.dirty.Add(section.Sources)
+}
+
+func (t *Sources) find(name []byte) *source {
+	if i, known := t.at[string(name)]; known {
+		return &t.list[i-t.dropped]
+	}
+	return nil
+}
+
+// reindex builds at from list.
+func (t *Sources) reindex() {
+	t.at, t.dropped = make(map[string]int, len(t.list)), 0
+	for i, s := range slices.Backward(t.list) {
+		t.at[s.name] = i
+	}
+}
+
+// add appends a source that find has not found.
+func (t *Sources) add(name string) {
+	t.at[name] = t.dropped + len(t.list)
+	t.list = append(t.list, source{name: name})
+}
+
+// Configure adds the configured sources that are new, and drops the oldest retired ones beyond the bound.
+func (t *Sources) Configure(configured []*jsapi.StreamSource) {
+	names := make(map[string]bool, len(configured))
+	for _, s := range configured {
+		name := s.IndexName()
+		names[name] = true
+		if t.find([]byte(name)) == nil {
+			t.add(name)
+			t.dirty.Add(section.Sources)
+		}
+	}
+	surplus := len(t.list) - len(names) - retiredMax
+	t.list = slices.DeleteFunc(t.list, func(s source) bool {
+		if surplus <= 0 || names[s.name] {
+			return false
+		}
+		surplus--
+		t.dirty.Add(section.Sources)
+		return true
+	})
+	t.reindex()
+}
+
+// Resume records that a restored archive holds a source's messages up to a sequence. The incarnation remains unknown, as the source
+// may have been recreated since. An archive can name any number of sources, so the oldest are dropped beyond the bound.
+func (t *Sources) Resume(name []byte, through uint64) {
+	s := t.find(name)
+	if s == nil {
+		if t.add(string(name)); len(t.list) > retiredMax {
+			delete(t.at, t.list[0].name)
+			t.list, t.dropped = slices.Delete(t.list, 0, 1), t.dropped+1
+		}
+		s = &t.list[len(t.list)-1]
+	}
+	s.Through = max(s.Through, min(through, index.SeqMax))
+	t.dirty.Add(section.Sources)
+}
+
+// Digest folds the positions into the hash h.
+func (t *Sources) Digest(h uint64) uint64 {
+	for _, s := range t.list {
+		h = digest.Mix(h, digest.Mix(digest.Text(s.name), s.Hash()))
+	}
+	return h
+}
+
+// AppendSection appends the checkpoint section and reports whether it exists. The layout is the count, and each name and position.
+func (t *Sources) AppendSection(dst []byte) ([]byte, bool) {
+	dst = binary.AppendUvarint(dst, uint64(len(t.list)))
+	for _, s := range t.list {
+		dst = s.Append(fields.AppendText(dst, s.name))
+	}
+	return dst, len(t.list) > 0
+}
+
+// ReadSection replaces the sources with the decoded output of AppendSection. Malformed input fails r.
+func (t *Sources) ReadSection(r *fields.Reader) {
+	t.list = nil
+	for range r.Count() {
+		t.list = append(t.list, source{name: string(r.Bytes()), Position: ReadPosition(r)})
+	}
+	t.reindex()
+}

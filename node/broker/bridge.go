@@ -1,0 +1,119 @@
+package broker
+
+import (
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/broker/subs"
+)
+
+var (
+	_ bridge.Account = (*Account)(nil)
+	_ bridge.Broker  = (*Broker)(nil)
+)
+
+// Send publishes a message of the server itself.
+func (a *Account) Send(to, hdr, payload []byte) {
+	a.Publish(to, subs.Message{Subject: to, Header: hdr, Payload: payload})
+}
+
+// Publish routes a server message to the subject to, which may differ from m.Subject. It returns the number of receivers, and does not
+// allocate unless the message has to wait; see subs.Table.Send.
+func (a *Account) Publish(to []byte, m subs.Message) int {
+	box := a.sending.Get(m)
+	taken := a.routes.Send(to, box)
+	a.sending.Put(box)
+	return taken
+}
+
+// SendNoResponders sends a 503 status to reply, unless reply is empty.
+func (a *Account) SendNoResponders(reply []byte) {
+	if len(reply) > 0 {
+		a.Send(reply, []byte(noResponders), nil)
+	}
+}
+
+// noResponders is the header of a no-responders status.
+const noResponders = "NATS/1.0 503\r\n\r\n"
+
+// RouteHome delivers a forwarded client message to the local streams and API, and returns the number of receivers.
+func (a *Account) RouteHome(m *subs.Message) int { return a.routes.RouteHome(m.To, m) }
+
+// Charge counts work for the present message like that of routing it, so that the client's next messages may wait for another step.
+func (a *Account) Charge(work int) { a.routes.Charge(work) }
+
+// HasInterest reports whether a subject has subscribers, here or on another server.
+func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
+
+// Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. The rest is kept for messages that cannot
+// wait.
+const congestedShare = 4
+
+// Congested reports whether all subscribers of a subject are falling behind, which is false if there are none, or the account's
+// backlog is crowded.
+func (a *Account) Congested(subject []byte) bool {
+	b := a.broker
+	if a.routes.Crowded() {
+		return true
+	}
+	found := a.routes.Sample(subject)
+	keepsUp := func(sub *subs.Sub) bool {
+		c := b.clients[sub.Conn]
+		return c == nil || c.session.PendingBytes() <= b.config.Sessions.PendingBytesMax/congestedShare
+	}
+	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.KeepsUp)
+}
+
+// Listen routes messages that match pattern to JetStream.Heard. The token must be unique.
+func (a *Account) Listen(token uint64, pattern string) {
+	sub := &subs.Sub{Receiver: bridge.ListenReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: token}
+	a.routes.Subscribe(sub)
+	a.broker.listeners[token] = listener{a.routes, sub}
+}
+
+// Watch reports changes of interest in a subject to JetStream.InterestChanged, and returns the current state. w.Token must be unique.
+func (a *Account) Watch(w *subs.Watch) bool {
+	a.routes.Watch(w)
+	a.broker.watches[w.Token] = watch{a.routes, w}
+	return w.Interested()
+}
+
+// TellInterest calls JetStream.InterestChanged for the watched subjects that have gained or lost interest since the last call. It reports
+// whether there are more than it tells at once.
+func (b *Broker) TellInterest() (more bool) {
+	b.changed = b.changed[:0]
+	for _, a := range b.accounts {
+		left := false
+		b.changed, left = a.routes.Changed(b.changed)
+		more = more || left
+	}
+	for _, w := range b.changed {
+		if _, watched := b.watches[w.Token]; watched { // an earlier callback may have cancelled this watch
+			b.world.InterestChanged(w.Token, w.Interested())
+		}
+	}
+	return more
+}
+
+// domainRequests is the subs.Receiver for API requests with this server's domain prefix.
+type domainRequests Account
+
+// Deliver routes the message again under the subject that it has without a domain. Buckets have their subjects there too:
+// $JS.<domain>.API.$KV.> stands for $KV.>, and $OBJ likewise.
+func (d *domainRequests) Deliver(_ *subs.Sub, m *subs.Message) bool {
+	if d.localizing || !m.FromClient() {
+		return false // in a domain named API the local subject looks as if it named the domain, too
+	}
+	local, _ := jsapi.AppendLocal(nil, m.To)
+	mapped := *m
+	mapped.Reroute()
+	if mapped.Subject = local; m.Trace != nil {
+		m.Trace.Mapping(local)
+	}
+	d.localizing = true
+	defer func() { d.localizing = false }()
+	if m.Imported || d.broker.config.Sessions.Info.Domain == "API" { // the guards against cycles last only for this call
+		taken, _ := d.routes.Cross(local, &mapped)
+		return taken > 0
+	}
+	return d.routes.Send(local, &mapped) > 0
+}

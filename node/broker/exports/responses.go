@@ -1,0 +1,193 @@
+package exports
+
+import (
+	"bytes"
+	"cmp"
+	"container/list"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
+	"weir/spec/assert"
+)
+
+// ReplyPrefix begins the reply subjects that a service sees in place of those of clients in other accounts.
+const ReplyPrefix = "_R_."
+
+const (
+	// ResponsesMax bounds the open responses of one import. Beyond it the oldest request loses its response.
+	ResponsesMax = 16384
+	// DefaultThresholdNanos is the response threshold of an export that sets none.
+	DefaultThresholdNanos = int64(120e9)
+	// expiryIntervalNanos is the shortest time between two searches for expired responses.
+	expiryIntervalNanos = int64(100e6)
+)
+
+var ackPrefix = []byte("$JS.ACK.")
+
+// response is the return path of one request.
+type response struct {
+	service *service
+	kind    Responses
+	// Messages to subject in the account from are forwarded to reply in the account to.
+	from, to *subs.Table
+	subject  string
+	reply    []byte
+	usedAt   int64 // monotonic
+	// measured is the latency measurement until the first response; nil if the request is not sampled.
+	measured *measurement
+	element  *list.Element // of service.open
+}
+
+// token returns n random bytes, at most 32, in hexadecimal. Hashing hides the state of the generator.
+func (s *Services) token(n int) string {
+	var seed [16]byte
+	binary.LittleEndian.PutUint64(seed[:], s.host.Random())
+	binary.LittleEndian.PutUint64(seed[8:], s.host.Random())
+	sum := sha256.Sum256(seed[:])
+	return hex.EncodeToString(sum[:n])
+}
+
+// listen subscribes to this server's reply subjects in an account. Responses may come from clients of other servers.
+func (s *Services) listen(t *subs.Table) {
+	if !s.listening[t] {
+		s.listening[t] = true
+		in := &inbox{owner: s, routes: t}
+		t.Subscribe(&subs.Sub{Receiver: in, Pattern: s.prefix + ">", NoImports: true, Through: in})
+	}
+}
+
+// expect opens a return path from one account to a reply subject in the other.
+func (v *service) expect(from, to *subs.Table, reply []byte) *response {
+	s := v.owner
+	now := s.host.Now().Mono
+	v.expire(now)
+	if v.open.Len() >= ResponsesMax {
+		v.forget(v.oldest())
+	}
+	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, subject: s.prefix + s.token(12), reply: bytes.Clone(reply), usedAt: now}
+	assert.True(s.pending[r.subject] == nil, "reply subjects of services are unique")
+	r.element = v.open.PushBack(r)
+	s.pending[r.subject] = r
+	v.scheduleExpiry(now)
+	return r
+}
+
+func (v *service) oldest() *response { return v.open.Front().Value.(*response) }
+
+// thresholdNanos returns the response threshold. The upper bound keeps deadlines from overflowing.
+func (v *service) thresholdNanos() int64 {
+	return min(cmp.Or(v.Export.ThresholdNanos, DefaultThresholdNanos), 1<<60)
+}
+
+// expire closes the responses that have been idle for the threshold.
+func (v *service) expire(now int64) {
+	for v.open.Len() > 0 && now-v.oldest().usedAt >= v.thresholdNanos() {
+		r := v.oldest()
+		v.forget(r)
+		v.reportFailure(r.measured, 504, "Service Timeout")
+	}
+}
+
+func (v *service) forget(r *response) {
+	if v.owner.pending[r.subject] == r {
+		v.open.Remove(r.element)
+		delete(v.owner.pending, r.subject)
+	}
+}
+
+// scheduleExpiry makes Tick visit the import when its oldest response expires.
+func (v *service) scheduleExpiry(now int64) {
+	if v.expiring || v.open.Len() == 0 {
+		return
+	}
+	s := v.owner
+	v.expiring, s.expiring = true, append(s.expiring, v)
+	if at := max(v.oldest().usedAt+v.thresholdNanos(), now+expiryIntervalNanos); s.expireAt == 0 || at < s.expireAt {
+		s.expireAt = at
+	}
+}
+
+// Deadline returns the monotonic time at which Tick has work, or 0.
+func (s *Services) Deadline() int64 { return s.expireAt }
+
+// Tick closes the responses whose threshold has passed at the monotonic time now, and reports the timeouts of sampled requests.
+func (s *Services) Tick(now int64) {
+	if s.expireAt == 0 || now < s.expireAt {
+		return
+	}
+	due := s.expiring
+	s.expiring, s.expireAt = nil, 0
+	for _, v := range due {
+		v.expire(now)
+		v.expiring = false
+		v.scheduleExpiry(now)
+	}
+}
+
+// inbox receives the responses that are published in one account.
+type inbox struct {
+	owner  *Services
+	routes *subs.Table
+}
+
+// lookup returns the open response of a reply subject, or nil. Only the account that got the request may respond, even if another
+// one has learned the subject.
+func (in *inbox) lookup(subject []byte) *response {
+	if r := in.owner.pending[string(subject)]; r != nil && r.from == in.routes {
+		return r
+	}
+	return nil
+}
+
+// Reaches implements subs.Passage.
+func (in *inbox) Reaches(to []byte) bool {
+	r := in.lookup(to)
+	return r != nil && r.to.HasInterest(r.reply)
+}
+
+// Deliver implements subs.Receiver. It forwards a response to the requester.
+func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
+	r, now := in.lookup(m.To), in.owner.host.Now().Mono
+	if r == nil {
+		return false
+	}
+	v := r.service
+	if v.expire(now); in.lookup(m.To) == nil {
+		return false
+	}
+	back := crossed(m)
+	if m.Trace != nil {
+		back.Trace, back.Header = nil, msgtrace.Disable(m.Header) // the requester's account has not allowed tracing
+	}
+	if bytes.Equal(m.Subject, m.To) {
+		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
+	}
+	var next *response
+	if len(m.Reply) > 0 && !bytes.HasPrefix(m.Reply, ackPrefix) {
+		// The response is itself a request, and needs a return path in the other direction.
+		next = v.expect(r.to, r.from, m.Reply)
+		back.Reply = []byte(next.subject)
+	}
+	measured := r.measured
+	r.measured = nil // only the first response is measured
+	delivered := r.to.Send(r.reply, &back) > 0
+	if delivered {
+		v.reportSuccess(measured, m.From)
+	} else {
+		v.reportFailure(measured, 408, "Request Timeout")
+	}
+	if !delivered && next != nil {
+		v.forget(next)
+	}
+	switch {
+	case !delivered, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
+		v.forget(r)
+	case in.owner.pending[r.subject] == r:
+		r.usedAt = now
+		v.open.MoveToBack(r.element)
+	}
+	return delivered
+}

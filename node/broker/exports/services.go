@@ -1,0 +1,252 @@
+package exports
+
+import (
+	"container/list"
+	"encoding/json"
+	"slices"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/subject"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
+	"weir/node/event"
+	"weir/spec/ident"
+)
+
+// CrossingsMax bounds the chained service imports that one request passes. Chains that branch at every account would otherwise
+// multiply it exponentially.
+const CrossingsMax = 1024
+
+// Host is the part of the server that Services needs.
+type Host interface {
+	// Now returns the current time.
+	Now() event.Time
+	// Random returns a number that clients cannot predict.
+	Random() uint64
+	// Describe returns a client's description in JSON, with all details if share is set; nil if the client is not connected here.
+	Describe(client ident.Conn, share bool) []byte
+}
+
+// Services forwards requests through service imports and routes the responses back. It is not safe for concurrent use.
+type Services struct {
+	host Host
+	// prefix begins the reply subjects that this server generates.
+	prefix string
+	// pending holds the open responses by their generated reply subjects.
+	pending map[string]*response
+	// listening holds the tables in which this server subscribes to responses.
+	listening map[*subs.Table]bool
+	imports   []*service
+	// expiring holds the imports that may have open responses; expireAt is the monotonic time of their next check, or 0.
+	expiring []*service
+	expireAt int64
+	// chain holds the imports that the current request is passing, and crossings counts all that it has entered.
+	chain     []*service
+	crossings int
+}
+
+// Provider is the exporting side of a service import.
+type Provider struct {
+	// Account is the name of the account, and Routes holds its subscriptions.
+	Account string
+	Routes  *subs.Table
+	// Export is the export that authorizes the import.
+	Export Export
+	// Mappings are the account's subject mappings, or nil.
+	Mappings *Mappings
+}
+
+// service is one service import. It subscribes to requests in the importing account.
+type service struct {
+	Provider
+	owner    *Services
+	importer *subs.Table
+	sub      *subs.Sub
+	names    *subject.Renaming
+	share    bool
+	// open holds at most ResponsesMax open responses, the least recently used first.
+	open     list.List
+	expiring bool // it is in Services.expiring
+}
+
+// NewServices returns a Services without imports.
+func NewServices(host Host) *Services {
+	s := &Services{host: host, pending: map[string]*response{}, listening: map[*subs.Table]bool{}}
+	s.prefix = ReplyPrefix + s.token(4) + "."
+	return s
+}
+
+// Import adds a service import that has passed Check. With share, the service sees the details of the requesting client.
+func (s *Services) Import(importer *subs.Table, names *subject.Renaming, share bool, by Provider) {
+	s.listen(importer)
+	s.listen(by.Routes)
+	v := &service{Provider: by, owner: s, importer: importer, names: names, share: share}
+	v.sub = &subs.Sub{Receiver: v, Pattern: names.Here(), Home: true, NoImports: true, Through: v}
+	importer.Subscribe(v.sub)
+	s.imports = append(s.imports, v)
+}
+
+// Clear removes all imports. Responses to earlier requests are still delivered.
+func (s *Services) Clear() {
+	for _, v := range s.imports {
+		v.importer.Unsubscribe(v.sub)
+	}
+	s.imports = nil
+}
+
+// enter appends an import to the chain, unless the request has passed it already or has passed too many. Check rejects cycles of
+// imports, but mappings can still close one.
+func (s *Services) enter(v *service) bool {
+	if len(s.chain) == 0 {
+		s.crossings = 0
+	}
+	if s.crossings++; s.crossings > CrossingsMax || slices.Contains(s.chain, v) {
+		return false
+	}
+	s.chain = append(s.chain, v)
+	return true
+}
+
+func (s *Services) leave() { s.chain = slices.Delete(s.chain, len(s.chain)-1, len(s.chain)) }
+
+// Reaches implements subs.Passage.
+func (v *service) Reaches(to []byte) bool {
+	if !v.owner.enter(v) {
+		return false
+	}
+	defer v.owner.leave()
+	return v.Routes.HasInterest(v.names.AppendThere(nil, to))
+}
+
+// Traces implements subs.Tracer.
+func (*service) Traces() {}
+
+// Deliver implements subs.Receiver. It publishes the request in the exporting account.
+func (v *service) Deliver(_ *subs.Sub, m *subs.Message) bool {
+	s := v.owner
+	if outer := s.chain; !m.Imported && len(outer) > 0 {
+		// The server sends a request of its own while it handles another one. That starts a new chain.
+		crossings := s.crossings
+		s.chain = nil
+		defer func() { s.chain, s.crossings = outer, crossings }()
+	}
+	if !s.enter(v) {
+		return false
+	}
+	defer s.leave()
+	if m.Imported && len(s.chain) == 1 {
+		// This is a response whose requester has named the import as its reply subject. It must not pass for a request of the responder,
+		// nor reveal who that is.
+		anonymous := *m
+		anonymous.From, anonymous.Own = 0, m.Own || m.From != 0
+		m = &anonymous
+	}
+	request := crossed(m)
+	request.Subject = v.names.AppendThere(nil, m.To)
+	if v.Mappings != nil {
+		if to, mapped := v.Mappings.Append(nil, request.Subject, s.host.Random()); mapped {
+			request.Subject = to
+		}
+		if len(request.Subject) == 0 {
+			return true // the mapping drops it
+		}
+	}
+	request.Header = v.withRequestInfo(m, request.Header)
+	if m.Trace != nil {
+		return v.forwardTraced(m, &request)
+	}
+	return v.forward(m, &request)
+}
+
+// crossed returns a copy of a message for another account.
+func crossed(m *subs.Message) subs.Message {
+	c := *m
+	c.Imported = true
+	c.Reroute()
+	c.LeaveAccount()
+	if m.Trace == nil && msgtrace.HasDest(m.Header) {
+		c.Header = msgtrace.Disable(m.Header)
+	}
+	return c
+}
+
+// withRequestInfo returns the header of a request with Nats-Request-Info set by this server. Services trust that field, so a
+// value that the publisher has supplied never passes.
+func (v *service) withRequestInfo(m *subs.Message, hdr []byte) []byte {
+	var info []byte
+	if chain := v.owner.chain; len(chain) > 1 {
+		var client advisory.ClientInfo
+		if json.Unmarshal(header.Get(hdr, header.RequestInfo), &client) == nil {
+			client.Service = chain[len(chain)-2].Account
+			info = jsapi.AppendJSON(nil, &client)
+		}
+	} else if m.From != 0 {
+		info = v.owner.host.Describe(m.From, v.share)
+	}
+	hdr = header.Without(hdr, header.RequestInfo)
+	if len(info) == 0 {
+		return hdr
+	}
+	return header.Append(hdr, header.RequestInfo, string(info))
+}
+
+// forward routes request, the copy of m for the exporting account, with a generated reply subject.
+func (v *service) forward(m, request *subs.Message) bool {
+	if m.Trace != nil && m.Trace.Only {
+		request.Reply = nil // no response will come
+		taken, _ := v.Routes.Cross(request.Subject, request)
+		return taken > 0
+	}
+	measured := v.measure(m)
+	var r *response
+	if len(m.Reply) > 0 {
+		r = v.expect(v.Routes, v.importer, m.Reply)
+		r.measured = measured
+		request.Reply = []byte(r.subject)
+	} else {
+		v.reportFailure(measured, 400, "Bad Request")
+	}
+	taken, rest := v.Routes.Cross(request.Subject, request)
+	switch {
+	case taken > 0 || r == nil:
+	case rest != nil:
+		rest.Untaken = func() { v.unavailable(r) }
+	default:
+		v.unavailable(r)
+	}
+	return taken > 0
+}
+
+// unavailable closes the return path of a request that nothing has taken, unless it is closed already.
+func (v *service) unavailable(r *response) {
+	if v.owner.pending[r.subject] == r {
+		v.forget(r)
+		v.reportFailure(r.measured, 503, "Service Unavailable")
+	}
+}
+
+// forwardTraced is forward for a traced message. The trace ends at the account boundary unless the export allows tracing.
+func (v *service) forwardTraced(m, request *subs.Message) bool {
+	t := m.Trace
+	t.ServiceImport(v.Account, m.To, request.Subject)
+	if !v.Export.AllowTrace {
+		request.Trace, request.Header = nil, msgtrace.Disable(request.Header)
+		return !t.Only && v.forward(m, request)
+	}
+	// Other servers publish their reports in the exporting account. The requester must not choose a subject there, so the reports
+	// travel back like responses.
+	reports := v.expect(v.Routes, v.importer, []byte(t.Dest))
+	reports.kind = Streamed
+	dest, hops := t.Dest, t.Hops()
+	t.Dest, request.Header = reports.subject, header.Set(request.Header, header.TraceDest, reports.subject)
+	if !t.Only {
+		request.Header = header.Delete(request.Header, header.TraceOnly) // beside traceparent it had no effect
+	}
+	taken := v.forward(m, request)
+	if t.Dest = dest; t.Hops() == hops {
+		v.forget(reports)
+	}
+	return taken
+}

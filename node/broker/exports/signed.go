@@ -1,0 +1,103 @@
+package exports
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+
+	"weir/model/subject"
+	"weir/node/auth"
+	"weir/node/broker/msgtrace"
+)
+
+// FromJWT converts the exports, imports and mappings of an account JWT. Activation tokens are verified against accounts, indexed by public
+// key, at the time wall in unix nanoseconds.
+func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
+	c := a.Claims
+	shared := Account{Name: c.Subject}
+	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
+		shared.Trace = msgtrace.Sampling{Dest: string(t.Destination), Percent: cmp.Or(t.Sampling, 100)}
+	}
+	for _, e := range c.Exports {
+		made := Export{
+			Kind: kindOf(e.Type), Subject: string(e.Subject), TokenPosition: int(e.AccountTokenPosition), ThresholdNanos: int64(e.ResponseThreshold),
+			AllowTrace: e.AllowTrace,
+		}
+		if e.TokenReq {
+			made.Accounts = []string{}
+		}
+		switch e.ResponseType {
+		case jwt.ResponseTypeStream:
+			made.Responses = Streamed
+		case jwt.ResponseTypeChunked:
+			made.Responses = Chunked
+		}
+		if e.Latency != nil {
+			made.Latency = &Latency{Subject: string(e.Latency.Results), Percent: int(e.Latency.Sampling)} // 0 is "headers"
+		}
+		shared.Exports = append(shared.Exports, made)
+	}
+	for _, i := range c.Imports {
+		made := Import{
+			Kind: kindOf(i.Type), Account: i.Account, Subject: string(i.Subject), To: string(i.LocalSubject), Share: i.Share,
+			AllowTrace: i.AllowTrace,
+		}
+		switch old := string(i.GetTo()); {
+		case made.To != "" || old == "":
+		case made.Kind == Stream:
+			made.To = old + "." + made.Subject // JWT version 1: To is a prefix
+		default:
+			made.Subject, made.To = old, made.Subject // JWT version 1: To is the exporter's subject
+		}
+		token, err := jwt.DecodeActivationClaims(i.Token)
+		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {
+			made.Activated, made.ExpiresAt = true, token.Expires
+		}
+		shared.Imports = append(shared.Imports, made)
+	}
+	for _, from := range slices.Sorted(maps.Keys(c.Mappings)) {
+		m := Mapping{Subject: string(from)}
+		for _, to := range c.Mappings[from] {
+			m.Destinations = append(m.Destinations, Destination{Subject: string(to.Subject), Weight: int(to.GetWeight()), Cluster: to.Cluster})
+		}
+		shared.Mappings = append(shared.Mappings, m)
+	}
+	return shared
+}
+
+func kindOf(t jwt.ExportType) Kind {
+	if t == jwt.Service {
+		return Service
+	}
+	return Stream
+}
+
+// activates reports whether the exporter has signed the token for this import, and the token is neither expired nor revoked.
+func activates(token *jwt.ActivationClaims, i *Import, from *auth.Account, wall int64) bool {
+	if from == nil || kindOf(token.ImportType) != i.Kind {
+		return false
+	}
+	signer := token.Issuer
+	if token.IssuerAccount != "" && token.IssuerAccount != from.Claims.Subject || signer != from.Claims.Subject && !from.Claims.SigningKeys.Contains(signer) {
+		return false
+	}
+	now := time.Unix(0, wall).Unix()
+	if token.Expires != 0 && token.Expires <= now || token.NotBefore > now || !subject.Subset(i.Subject, string(token.ImportSubject)) {
+		return false
+	}
+	for _, e := range from.Claims.Exports {
+		if kindOf(e.Type) == i.Kind && subject.Subset(i.Subject, string(e.Subject)) && e.IsClaimRevoked(token) {
+			return false
+		}
+	}
+	return true
+}
+
+// Expired reports whether the activation token of any import has expired at wall, in unix nanoseconds.
+func Expired(all []Account, wall int64) bool {
+	expired := func(i Import) bool { return i.ExpiresAt != 0 && i.ExpiresAt <= time.Unix(0, wall).Unix() }
+	return slices.ContainsFunc(all, func(a Account) bool { return slices.ContainsFunc(a.Imports, expired) })
+}

@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"math"
+
+	"weir/node/broker/subs"
+	"weir/node/internal/peers"
+	"weir/spec/ident"
+)
+
+// The connection limits of an account apply to the whole cluster. Each server announces its connections as the members of a queue
+// group that no client can name, so the counts share the ordering and the lifetime of other interest.
+const connectionsGroup = " connections"
+
+// connectionPatterns distinguishes the counts of clients and of leaf nodes.
+var connectionPatterns = [...]string{"$SYS.CONNECTIONS.CLIENT", "$SYS.CONNECTIONS.LEAF"}
+
+// connectionCountsMax bounds the counts that are kept for one server.
+const connectionCountsMax = 1 << 17
+
+// connectionKey names one count of another server.
+type connectionKey struct{ account, pattern string }
+
+// ShareConnections announces the local number of an account's clients, or of its leaf nodes, and returns the number at the other
+// servers. Connections that arrive at two servers within one round trip do not see each other.
+func (x *Exchange) ShareConnections(account string, leaf bool, local int) (remote int) {
+	a, kind := x.named[account], 0
+	if a == nil {
+		return 0 // not clustered
+	}
+	if leaf {
+		kind = 1
+	}
+	changed := a.connections[kind] != local
+	a.connections[kind] = local
+	for _, p := range x.peers.All() {
+		if changed {
+			a.announceConnections(p.ID, kind)
+		}
+		remote += x.connections[p.ID][connectionKey{account, connectionPatterns[kind]}]
+	}
+	return remote
+}
+
+func (a *account) announceConnections(to ident.Server, kind int) {
+	a.announce(to, &subs.Interest{Pattern: connectionPatterns[kind], Queue: connectionsGroup, Count: uint64(a.connections[kind])})
+}
+
+// TellConnections announces all shared counts to a server whose session has begun.
+func (x *Exchange) TellConnections(p *peers.Peer) {
+	for _, a := range x.accounts {
+		for kind, n := range a.connections {
+			if n > 0 {
+				a.announceConnections(p.ID, kind)
+			}
+		}
+	}
+}
+
+// learnConnections records a count of another server.
+func (x *Exchange) learnConnections(from ident.Server, key connectionKey, count uint64) {
+	if x.connections[from] == nil {
+		x.connections[from] = map[connectionKey]int{}
+	}
+	counts := x.connections[from]
+	if delete(counts, key); count > 0 && len(counts) < connectionCountsMax {
+		counts[key] = int(min(count, math.MaxInt32))
+	}
+}

@@ -1,0 +1,93 @@
+package broker
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"weir/node/broker/subs"
+	"weir/node/internal/peers"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// Clients of a server without JetStream still need streams and the API. JetStream servers announce those subjects to it as members of one
+// queue group, so exactly one gets each message and handles it as if it had been published there. The stream's leader has priority, which
+// keeps a publisher's messages in order and behind its subscriptions; without a leader another server answers with an error. No state is
+// kept unless such a server is connected.
+//
+// A stream's own subjects also name its group, so that publishes can take the relay, which keeps their order across leader changes.
+
+// Home counts subscriptions of JetStream to one pattern, and those of them whose stream is led here. Invariant: Led <= Count.
+type Home struct {
+	Count, Led int
+	// Streams is the sum of the groups of those subscriptions that are a stream's own. If Count is 1, it names that stream.
+	Streams int64
+}
+
+// homes holds the subjects announced to servers without JetStream.
+type homes struct {
+	coreServers []ident.Server   // those servers, in the order of their sessions
+	taken       map[homeKey]Home // nil if there are none
+}
+
+// homeKey is a pattern in an account.
+type homeKey struct{ account, pattern string }
+
+func (k homeKey) compare(o homeKey) int {
+	return cmp.Or(cmp.Compare(k.account, o.account), cmp.Compare(k.pattern, o.pattern))
+}
+
+func (h Home) shown(k homeKey) subs.Interest {
+	i := subs.Interest{Pattern: k.pattern, Queue: subs.HomeGroup, Count: uint64(min(h.Count, 1)), First: h.Led > 0}
+	if h.Count == 1 {
+		i.Stream = ident.Group(h.Streams)
+	}
+	return i
+}
+
+// TellHomes announces JetStream's subjects to a newly connected server without JetStream.
+func (x *Exchange) TellHomes(p *peers.Peer) {
+	h := &x.homes
+	if h.taken == nil {
+		h.taken = map[homeKey]Home{}
+		x.world.Homes(x.ChangeHome)
+	}
+	h.coreServers = append(h.coreServers, p.ID)
+	for _, k := range slices.SortedFunc(maps.Keys(h.taken), homeKey.compare) {
+		shown := h.taken[k].shown(k)
+		x.named[k.account].announce(p.ID, &shown)
+	}
+}
+
+// leave undoes TellHomes.
+func (x *Exchange) leave(id ident.Server) {
+	h := &x.homes
+	h.coreServers = slices.DeleteFunc(h.coreServers, func(server ident.Server) bool { return server == id })
+	if len(h.coreServers) == 0 {
+		h.taken = nil
+	}
+}
+
+// ChangeHome adjusts the counts of a JetStream subject and announces the change.
+func (x *Exchange) ChangeHome(account, pattern string, by Home) {
+	h := &x.homes
+	if h.taken == nil {
+		return
+	}
+	k := homeKey{account, pattern}
+	before := h.taken[k]
+	after := Home{before.Count + by.Count, before.Led + by.Led, before.Streams + by.Streams}
+	assert.True(after.Led >= 0 && after.Led <= after.Count, "0 <= led here <= taken", uint64(after.Led), uint64(after.Count))
+	h.taken[k] = after
+	if after.Count == 0 {
+		delete(h.taken, k)
+	}
+	shown := after.shown(k)
+	if shown == before.shown(k) {
+		return
+	}
+	for _, server := range h.coreServers {
+		x.named[account].announce(server, &shown)
+	}
+}

@@ -1,0 +1,165 @@
+package broker
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"weir/model/subject"
+	"weir/node/broker/subs"
+	"weir/spec/ident"
+)
+
+// This file holds replies for clients that are moving to another server during a shutdown.
+//
+// A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
+// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
+// interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
+
+// InboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
+const InboxPrefix = "_INBOX."
+
+// MailboxMessagesMax and BytesMax bound a mailbox. Further messages are dropped.
+const (
+	MailboxMessagesMax = 10_000
+	MailboxBytesMax    = 64 << 20
+)
+
+// Mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
+type Mailbox struct {
+	inboxes []*inbox
+	kept    map[inboxKey]bool
+	letters []heldMessage
+	bytes   int
+	// changed is set if remote interest has changed since the last Forward. forwarding keeps a forwarded message from being captured again.
+	changed, forwarding bool
+}
+
+// inboxKey identifies an inbox, however many subscriptions it had.
+type inboxKey struct {
+	table   *subs.Table
+	pattern string
+}
+
+// inbox is a subscription that a client had.
+type inbox struct {
+	mailbox *Mailbox
+	table   *subs.Table
+	sub     *subs.Sub
+	// arrived says that another server has interest in the pattern.
+	arrived bool
+}
+
+// heldMessage is a held message.
+type heldMessage struct {
+	table   *subs.Table
+	to      []byte
+	message subs.Message
+}
+
+// Keep takes over a departing client's subscription if it is an inbox.
+func (m *Mailbox) Keep(table *subs.Table, pattern string) {
+	key := inboxKey{table, pattern}
+	if !strings.HasPrefix(pattern, InboxPrefix) || m.kept[key] {
+		return
+	}
+	if m.kept == nil {
+		m.kept = map[inboxKey]bool{}
+	}
+	m.kept[key] = true
+	box := &inbox{mailbox: m, table: table}
+	box.sub = &subs.Sub{Receiver: box, Pattern: pattern}
+	table.Subscribe(box.sub)
+	m.inboxes = append(m.inboxes, box)
+}
+
+// Deliver implements subs.Receiver.
+func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
+	m := i.mailbox
+	if m.forwarding {
+		return false
+	}
+	to := msg.Subject
+	if !subject.HasWildcard(i.sub.Pattern) {
+		to = []byte(i.sub.Pattern) // a delivery shows the stored subject, not the inbox
+	} else if !subject.Matches(string(to), i.sub.Pattern) {
+		return false
+	}
+	l := heldMessage{i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
+	if elsewhere(i.table, to) {
+		return len(msg.Reply) == 0 && m.send(&l)
+	}
+	if len(m.letters) >= MailboxMessagesMax || m.bytes+l.bytes() > MailboxBytesMax {
+		return false
+	}
+	l.to, l.message = bytes.Clone(to), copied(msg)
+	m.letters = append(m.letters, l)
+	m.bytes += l.bytes()
+	return true
+}
+
+func (l *heldMessage) bytes() int {
+	return len(l.to) + len(l.message.Subject) + len(l.message.Reply) + len(l.message.Header) + len(l.message.Payload)
+}
+
+// send sends a message on to other servers.
+func (m *Mailbox) send(l *heldMessage) bool {
+	m.forwarding = true
+	taken := l.table.Route(l.to, &l.message)
+	m.forwarding = false
+	return taken > 0
+}
+
+func copied(m *subs.Message) subs.Message {
+	return subs.Message{
+		Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+	}
+}
+
+// elsewhere reports whether another server has interest in a subject. One with many subscriptions is no inbox, and too costly to forward.
+func elsewhere(t *subs.Table, to []byte) bool {
+	return subs.Narrow(t, to) && t.Match(to).KeepsUp(func(*subs.Sub) bool { return false }, func(ident.Server) bool { return true })
+}
+
+// InterestChanged reports that another server's subscriptions have changed.
+func (m *Mailbox) InterestChanged() { m.changed = len(m.inboxes) > 0 }
+
+// Forward sends the held messages that now have remote interest. It reports whether interest had changed since the last call.
+func (m *Mailbox) Forward() bool {
+	if !m.changed {
+		return false
+	}
+	m.changed = false
+	left := m.letters[:0]
+	m.bytes = 0
+	for _, l := range m.letters {
+		if elsewhere(l.table, l.to) {
+			m.send(&l)
+			continue
+		}
+		left = append(left, l)
+		m.bytes += l.bytes()
+	}
+	clear(m.letters[len(left):])
+	m.letters = left
+	for _, i := range m.inboxes {
+		i.arrived = i.arrived || elsewhere(i.table, []byte(example(i.sub.Pattern)))
+	}
+	return true
+}
+
+// Arrived reports whether all clients have arrived at other servers.
+func (m *Mailbox) Arrived() bool {
+	return !slices.ContainsFunc(m.inboxes, func(i *inbox) bool { return !i.arrived })
+}
+
+// example is a subject that matches a pattern.
+func example(pattern string) string {
+	tokens := strings.Split(pattern, ".")
+	for i, token := range tokens {
+		if token == "*" || token == ">" {
+			tokens[i] = "0"
+		}
+	}
+	return strings.Join(tokens, ".")
+}

@@ -1,0 +1,90 @@
+package broker
+
+import (
+	"testing"
+
+	"weir/node/broker/subs"
+	"weir/spec/ident"
+)
+
+// forwarded is a subs.Mesh that counts the messages for other servers.
+type forwarded int
+
+func (*forwarded) Announce(*subs.Interest) {}
+
+func (f *forwarded) Forward(ident.Server, *subs.Outgoing) bool {
+	*f++
+	return true
+}
+
+func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
+	var m Mailbox
+	var sent forwarded
+	table := subs.NewTable(nil)
+	table.Join(&sent)
+	m.Keep(table, "_INBOX.a.*")
+	reply := []byte("_INBOX.a.1")
+	for range MailboxMessagesMax + 1 {
+		table.Route(reply, &subs.Message{Subject: reply})
+	}
+	clear(reply) // the mailbox must have copied it
+	for _, step := range []struct {
+		pattern string
+		want    forwarded
+	}{{"_INBOX.other.*", 0}, {"_INBOX.a.*", MailboxMessagesMax}, {"_INBOX.>", MailboxMessagesMax}} {
+		table.SetInterest(2, &subs.Interest{Pattern: step.pattern, Count: 1})
+		m.InterestChanged()
+		if m.Forward(); sent != step.want || m.Arrived() != (step.want > 0) {
+			t.Errorf("after interest in %s: sent %d, want %d; arrived: %v", step.pattern, sent, step.want, m.Arrived())
+		}
+	}
+}
+
+func TestOnlyInboxesAreKept(t *testing.T) {
+	var m Mailbox
+	table := subs.NewTable(nil)
+	if m.Keep(table, "orders.>"); table.Len() != 0 || !m.Arrived() {
+		t.Error("an ordinary subscription was kept")
+	}
+}
+
+// refuser is a subscriber that takes nothing.
+type refuser struct{}
+
+func (refuser) Deliver(*subs.Sub, *subs.Message) bool { return false }
+
+func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
+	var m Mailbox
+	var sent forwarded
+	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
+	table.Join(&sent)
+	for range 100 {
+		m.Keep(table, string(reply))
+	}
+	table.Route(reply, &subs.Message{Subject: reply})
+	table.SetInterest(2, &subs.Interest{Pattern: string(reply), Count: 1})
+	m.InterestChanged()
+	if m.Forward(); sent != 1 {
+		t.Errorf("the reply is sent %d times", sent)
+	}
+}
+
+func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
+	const replies, subscriptions = 100, 10_000
+	var m Mailbox
+	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
+	table.Join(new(forwarded))
+	m.Keep(table, string(reply))
+	for range replies {
+		table.Route(reply, &subs.Message{Subject: reply})
+	}
+	for range subscriptions {
+		table.Subscribe(&subs.Sub{Conn: 1, Receiver: refuser{}, Pattern: string(reply)})
+	}
+	table.SetInterest(2, &subs.Interest{Pattern: string(reply), Count: 1})
+	m.InterestChanged()
+	before := table.Work()
+	if m.Forward(); table.Work()-before > subscriptions {
+		t.Errorf("%d subscriptions are visited", table.Work()-before)
+	}
+}

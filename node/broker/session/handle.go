@@ -1,0 +1,175 @@
+package session
+
+import (
+	"weir/node/broker/subs"
+	"weir/spec/assert"
+	"weir/transport/wire"
+)
+
+// Handle executes one operation. It neither modifies nor retains op's slices. All responses, including errors, count as pending bytes.
+//
+// If a message has too many subscribers for one step, Handle returns the rest of its fanout. The caller must complete that before
+// it passes in the next operation.
+func (s *Session) Handle(op *wire.Op) (rest *subs.Fanout) {
+	if s.reason != 0 {
+		return nil
+	}
+	s.operate(op)
+	s.checkPending()
+	rest, s.publisher.rest = s.publisher.rest, nil
+	return rest
+}
+
+func (s *Session) operate(op *wire.Op) {
+	if s.leaf != nil {
+		s.leaf.handle(op)
+		return
+	}
+	if !s.admitted && op.Kind != wire.KindConnect {
+		s.Fail(wire.FailureAuthorization)
+		return
+	}
+	if s.timers.authAt != 0 && op.Kind != wire.KindConnect {
+		// A client that needs no credentials may skip CONNECT, but not the limit that is checked there.
+		if s.EnforceConnectionLimit(); s.reason != 0 {
+			return
+		}
+	}
+	s.timers.authAt = 0
+	switch op.Kind {
+	case wire.KindPub:
+		s.active()
+		s.publisher.publish(op)
+	case wire.KindSub:
+		s.active()
+		s.subscribe(op)
+	case wire.KindUnsub:
+		s.active()
+		s.unsubscribe(op)
+	case wire.KindPing:
+		s.ping()
+	case wire.KindPong:
+		s.timers.pong(s.host.Now().Mono)
+	case wire.KindConnect:
+		s.handleConnect(op.Args)
+	case wire.KindInfo:
+		if _, err := wire.DecodeInfo(op.Args); err != nil {
+			s.Close(wire.ProtocolViolation, "")
+		}
+	case wire.KindErr:
+		s.Close(wire.ParseError, "")
+	case wire.KindOK:
+	default:
+		assert.Unreachable("operation that no client sends", uint64(op.Kind))
+	}
+}
+
+// active records client activity.
+func (s *Session) active() {
+	now := s.host.Now()
+	s.stats.LastActivityWall = now.Wall
+	s.timers.lastIn = now.Mono
+}
+
+// handleConnect authenticates the client. A repeated CONNECT authenticates again and drops all subscriptions.
+func (s *Session) handleConnect(args []byte) {
+	now := s.host.Now()
+	s.stats.LastActivityWall = now.Wall
+	said, err := s.login.decode(s.connect, args)
+	if s.connect = said; err != nil {
+		s.Close(wire.ProtocolViolation, "")
+		return
+	}
+	s.timers.connected(now.Mono, s.config.pingInterval(&s.params), s.params.Random)
+	s.dropSubs()
+	s.headers = s.config.Info.Headers && s.connect.Headers
+	identity, ok, _ := s.login.authenticate()
+	if !ok || s.connect.Account != "" || s.connect.NewAccount {
+		s.Fail(wire.FailureAuthorization)
+		return
+	}
+	s.leave()
+	if s.leaf != nil {
+		s.leaf.closeStale(&identity)
+	}
+	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
+		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
+		return
+	}
+	s.bind(identity)
+	s.setLimits()
+	s.connected = true
+	if s.leaf == nil && (s.connect.Protocol < 0 || s.connect.Protocol > 1) {
+		s.Close(wire.BadClientProtocolVersion, "invalid client protocol")
+		return
+	}
+	if s.connect.NoResponders && !s.headers {
+		s.Close(wire.NoRespondersRequiresHeaders, "no responders requires headers support")
+		return
+	}
+	s.begin()
+	s.orders.Gate, s.orders.Admit = false, true
+	if s.leaf == nil {
+		s.acknowledge()
+	}
+}
+
+// ping answers PING. The first PONG after CONNECT is followed by an INFO that names the client's account.
+func (s *Session) ping() {
+	s.begin()
+	s.out = wire.AppendPong(s.out)
+	s.timers.lastIn = s.host.Now().Mono
+	if s.connected && !s.greeted && s.leaf == nil {
+		s.greeted = true
+		if s.connect.Protocol >= 1 {
+			info := s.info()
+			info.ConnectInfo = true
+			info.RemoteAccount = s.identity.Account
+			info.IsSystemAccount = s.identity.Account == s.config.SystemAccount
+			s.out = wire.AppendInfo(s.out, &info)
+		}
+	}
+}
+
+// Deliver sends a message to the client. It implements subs.Receiver.
+func (s *Session) Deliver(sub *subs.Sub, m *subs.Message) bool {
+	if m.Trace != nil {
+		return s.deliverTraced(sub, m)
+	}
+	if s.reason != 0 || (m.From == s.params.ID && !s.connect.Echo) {
+		return false
+	}
+	if s.policy.filtered && !s.policy.mayDeliver(m, sub.Queue) {
+		return false
+	}
+	assert.True(sub.Max == 0 || sub.Delivered < sub.Max, "deliveries < max of an active subscription", sub.Delivered, sub.Max)
+	sub.Delivered++
+	s.begin()
+	msg := wire.Msg{Subject: m.Subject, Sid: sub.Sid, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
+	s.out = wire.AppendMsg(s.out, &msg, s.headers)
+	bytes := len(m.Payload)
+	if s.headers {
+		bytes += len(m.Header)
+	}
+	if sub.Delivered == sub.Max {
+		s.removeSub(sub)
+	}
+	if s.sent(m, bytes); m.Routed && s.reason == 0 {
+		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
+	}
+	return true
+}
+
+// sent accounts for a message that has been queued, and applies backpressure to its publisher.
+func (s *Session) sent(m *subs.Message, bytes int) {
+	s.stats.out(bytes)
+	s.traffic.out(bytes)
+	now := s.host.Now()
+	s.stats.LastActivityWall = now.Wall
+	if s.policy.replies != nil && len(m.Reply) > 0 {
+		s.policy.replies.Grant(m.Reply, now.Mono)
+	}
+	if s.checkPending(); s.reason == 0 {
+		s.slowDown(m.From)
+	}
+}

@@ -1,0 +1,263 @@
+package session
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/model/subject"
+	"weir/node/auth"
+	"weir/node/broker/subs"
+	"weir/node/event"
+	"weir/transport/wire"
+)
+
+// A leaf connection joins one account of this server with one account of another system. Each side announces its interest and sends each
+// message once. This file holds the state and the exchange of interest, leafconnect.go the handshake, leafmsg.go the messages.
+
+const (
+	// leafHandshakeBytes bounds control lines before authentication, leafControlLineBytes afterwards, when they list queue groups.
+	leafHandshakeBytes   = 64 << 10
+	leafControlLineBytes = 1 << 20
+	// leafSubjectBytes bounds a subject plus its queue group or reply subject, unless clients may send longer lines.
+	leafSubjectBytes = 16 << 10
+	// leafSendLineBytes bounds the subjects and queue groups of an outgoing message; nats-server closes the link at 64 KiB.
+	// spokeGroupBytes of that are reserved for the groups of spoke clusters, so that clients cannot crowd out streams.
+	leafSendLineBytes = 63 << 10
+	spokeGroupBytes   = 4 << 10
+	// dropWarningNanos is the shortest time between two warnings about what a link cannot carry.
+	dropWarningNanos = int64(10e9)
+	// initialInterestBytes is how much of the initial interest is queued at a time, initialInterestBatch how often that is checked.
+	initialInterestBytes = 1 << 20
+	initialInterestBatch = 256
+)
+
+// Subjects that do not cross a link. Other systems address JetStream by its domain.
+var (
+	jetStreamSubjects   = []string{"$JS.API.>", "$KV.>", "$OBJ.>"}
+	systemSubjects      = []string{"$SYS.>"}
+	localSubjects       = slices.Concat(jetStreamSubjects, systemSubjects)
+	localSystemSubjects = slices.Concat(jetStreamSubjects, []string{"$SYS.REQ.USER.>", "$JSC.>", "$NRG.>"})
+)
+
+// leaf is the state of a session whose other side is a leaf node or a hub.
+type leaf struct {
+	session *Session
+	// uplink is nil if the other server dialed.
+	uplink *event.Uplink
+	link   subs.Link
+	// origin is link.Origin, in the form that messages carry.
+	origin []byte
+	remote remoteServer
+	// greeted is set after the other server's first INFO, linked once the handshake is complete.
+	greeted, linked bool
+	// overflowed is set once interest was dropped because of max_pending.
+	overflowed bool
+	// compression is the setting with which the connection began, mode the current outcome.
+	compression wire.Compression
+	mode        wire.CompressionMode
+
+	// granted holds the permissions that the dialed server gives this one; nil allows everything.
+	granted *auth.Permissions
+	// local never crosses the link; denyOut is not sent and denyIn not accepted.
+	local, denyOut, denyIn []string
+	// lastOutAllowed caches what local, denyOut and granted say about the subject lastOut.
+	lastOut        []byte
+	lastOutAllowed bool
+	// payloadBytesMax is the max_payload of a dialed server. It is 0 for a server that has dialed, which does not announce its limit.
+	payloadBytesMax int
+	// nextWarning is the monotonic time before which drops are not logged.
+	nextWarning int64
+	// loopSubject is unique to this server and account.
+	loopSubject string
+	// homeGroup is the name of subs.HomeGroup on the wire; empty unless this server is part of a spoke cluster.
+	homeGroup string
+	// groupSuffix is a token derived from the origin of a leaf node; see localGroup. It is empty for a hub.
+	groupSuffix string
+
+	// outgoing holds one reusable entry for each message that is being routed; routing can nest.
+	outgoing []*outgoing
+}
+
+// remoteServer is the other server's description of itself.
+type remoteServer struct {
+	id, name, cluster, account string
+	protocol                   int
+}
+
+// LeafStatus describes a leaf connection for monitoring.
+type LeafStatus struct {
+	// Spoke is set if the other side is the hub, Isolated if it is not sent the interest of other leaf connections.
+	Spoke, Isolated bool
+	Compression     wire.CompressionMode
+}
+
+// LeafStatus describes the session, which must be a leaf connection.
+func (s *Session) LeafStatus() LeafStatus {
+	return LeafStatus{Spoke: s.leaf.link.Up, Isolated: s.leaf.link.Isolated, Compression: s.leaf.mode}
+}
+
+// BecomeLeaf turns a WebSocket session into a leaf connection, because its HTTP request asked for that. It precedes Secured.
+func (s *Session) BecomeLeaf() {
+	if s.reason != 0 || !s.handshaking {
+		return
+	}
+	s.leave() // it may have been admitted as an anonymous client
+	s.params.Way, s.admitted, s.identity = auth.LeafWebSocket, false, auth.Identity{}
+	s.begin()
+	openLeaf(s)
+	s.setLimits()
+}
+
+func openLeaf(s *Session) {
+	l := &leaf{session: s, uplink: s.params.Uplink, compression: s.config.LeafNodes.Compression}
+	l.link = subs.Link{Conn: s.params.ID, Self: s.config.Server, Isolated: s.config.LeafNodes.Isolate, Announce: l.announce}
+	s.leaf, s.connect = l, wire.Connect{}
+	u := l.uplink
+	if u == nil {
+		s.orders.Gate = true
+		return
+	}
+	l.link.Up, l.link.Isolated = !u.Hub, l.link.Isolated || u.Isolate
+	l.compression, l.mode = u.Compression, u.Negotiated
+	l.denyOut, l.denyIn = u.DenyExports, u.DenyImports
+	s.bind(auth.Identity{Account: u.Account})
+}
+
+// order returns the pending orders for the edge.
+func (l *leaf) order() *event.LeafOrder {
+	s := l.session
+	if s.begin(); s.orders.Leaf == nil {
+		s.orders.Leaf = &event.LeafOrder{}
+	}
+	return s.orders.Leaf
+}
+
+// handle executes an operation of the other server.
+func (l *leaf) handle(op *wire.Op) {
+	s := l.session
+	switch {
+	case op.Kind == wire.KindPub && l.linked:
+		s.active()
+		l.publish(op)
+	case op.Kind == wire.KindConnect:
+		l.handleConnect(op.Args)
+	case op.Kind == wire.KindInfo:
+		l.handleInfo(op.Args)
+	case !s.admitted:
+		s.Fail(wire.FailureAuthorization)
+	case op.Kind == wire.KindErr:
+		l.handleError(op.Args)
+	case op.Kind == wire.KindPing:
+		s.ping()
+	case op.Kind == wire.KindOK:
+	case !l.linked:
+		s.Close(wire.ProtocolViolation, "Authorization Violation")
+	case op.Kind == wire.KindPong:
+		s.timers.pong(s.host.Now().Mono)
+		l.adaptCompression()
+		l.announceInitial()
+	case op.Kind == wire.KindSub:
+		l.subscribe(op)
+	case op.Kind == wire.KindUnsub:
+		if sub := s.bySid[string(op.Sid)]; sub != nil {
+			s.removeSub(sub)
+		}
+	}
+}
+
+// adaptCompression follows the round-trip time with the level of s2_auto.
+func (l *leaf) adaptCompression() {
+	if l.mode.IsLevel() && l.compression.Offer() == wire.CompressionAuto {
+		if level := l.compression.LevelFor(l.session.timers.roundTrip); level != l.mode {
+			l.mode, l.order().Compress = level, level
+		}
+	}
+}
+
+// announceInitial sends the next part of the interest that existed before the link. The PONG that follows a part triggers the next.
+func (l *leaf) announceInitial() {
+	s := l.session
+	for s.table.Tell(&l.link, initialInterestBatch) {
+		if s.PendingBytes() >= min(initialInterestBytes, s.config.PendingBytesMax/behindShare) {
+			s.MeasureRoundTrip()
+			return
+		}
+	}
+}
+
+// announce sends the number of subscriptions to a pattern, unless no message for them could cross the link.
+func (l *leaf) announce(pattern, queue string, count uint64) {
+	s := l.session
+	if s.reason != 0 || !strings.HasPrefix(pattern, subs.LoopPrefix) && !l.mayReceiveAny(pattern) {
+		return
+	}
+	if queue == subs.HomeGroup {
+		queue = l.homeGroup
+	}
+	if !l.fits("a subscription", len(pattern)+len(queue), leafSendLineBytes) {
+		return
+	}
+	// Closing the session here would change the table that is calling. The next checkPending does it.
+	if l.overflowed = l.overflowed || s.PendingBytes() > s.config.PendingBytesMax; l.overflowed {
+		return
+	}
+	s.begin()
+	s.out = wire.AppendLeafSub(s.out, pattern, queue, min(count, subs.WeightMax))
+}
+
+func (l *leaf) mayReceiveAny(pattern string) bool {
+	covers := func(denied string) bool { return subject.Subset(pattern, denied) }
+	theirs := l.session.policy.permissions
+	return !slices.ContainsFunc(l.local, covers) && !slices.ContainsFunc(l.denyIn, covers) &&
+		(l.granted == nil || l.granted.MaySubscribeAny(pattern)) && (theirs == nil || theirs.MayPublishAny(pattern))
+}
+
+// subscribe records interest of the other server. Unlike a client, it may subscribe to more than its permissions allow, because it
+// speaks for clients that do not know them. Deliver checks each message instead.
+func (l *leaf) subscribe(op *wire.Op) {
+	s := l.session
+	old, p := s.bySid[string(op.Sid)], s.policy.permissions
+	switch {
+	case string(op.Subject) == l.loopSubject:
+		l.order().BackoffNanos = misconfiguredBackoffNanos
+		l.refuse(wire.ProtocolViolation, fmt.Sprintf("%s for leafnode account=%q. Delaying attempt to reconnect for 30s", textLoop, s.identity.Account))
+	case old != nil:
+		s.table.SetMembers(old, uint32(op.Max))
+	case l.tooLong(len(op.Sid)) || !subject.Valid(op.Subject):
+		s.sendErr("Invalid Subscription")
+	case p == nil || isLoopSubject(op) || p.MaySubscribeAny(string(op.Subject)):
+		s.subscribePermitted(op)
+	}
+}
+
+// localGroup returns the name that a queue group of the other server has on this side. Groups of spoke clusters are kept apart by origin,
+// so a leaf node that joins the group of another one gets copies, and takes no messages away from its streams.
+func (l *leaf) localGroup(queue string) string {
+	if strings.HasPrefix(queue, subs.SpokeGroupPrefix) {
+		return queue + l.groupSuffix
+	}
+	return queue
+}
+
+// fits reports whether size is within a limit of the other server, and warns if not. A negative limit is none. The other server would
+// close the link, so sending regardless would let one client interrupt the whole account.
+func (l *leaf) fits(what string, size, limit int) bool {
+	if size <= limit || limit < 0 {
+		return true
+	}
+	if now := l.session.host.Now().Mono; now >= l.nextWarning {
+		l.nextWarning = now + dropWarningNanos
+		l.order().Warning = fmt.Sprintf("Leafnode connection drops %s: %d bytes exceed the limit of %d", what, size, limit)
+	}
+	return false
+}
+
+func (l *leaf) tooLong(nameBytes int) bool {
+	return nameBytes > max(leafSubjectBytes, l.session.config.Limits.ControlLineBytes)
+}
+
+func isLoopSubject(op *wire.Op) bool {
+	return bytes.HasPrefix(op.Subject, []byte(subs.LoopPrefix)) && !subject.HasWildcard(op.Subject)
+}

@@ -1,0 +1,229 @@
+package session
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strings"
+
+	"weir/model/subject"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
+	"weir/transport/wire"
+)
+
+// gatewayRouteBytes is the length of "_GR_.<cluster>.<server>.", which a supercluster puts before reply subjects.
+const gatewayRouteBytes = 19
+
+// publish handles a message from the other server.
+func (l *leaf) publish(op *wire.Op) {
+	s := l.session
+	s.stats.in(len(op.Header) + len(op.Payload))
+	if l.tooLong(len(op.Subject)+len(op.Reply)) || l.blocks(op.Subject, l.denyIn) {
+		return
+	}
+	s.traffic.in(len(op.Header) + len(op.Payload))
+	if len(op.Header) > 0 {
+		if r := msgtrace.Parse(op.Header, s.table.Tracing.Dest); !r.IsZero() {
+			if !r.External && r.Dest != "" && l.blocks([]byte(r.Dest), l.denyIn) {
+				r.Dest = "" // the report would be a publish that the link does not admit
+			}
+			s.publisher.publishTraced(*op, r, l.accept)
+			return
+		}
+	}
+	l.accept(op, nil)
+}
+
+// accept maps a message, checks the other server's permissions and routes it. The trace is nil unless the message is traced.
+func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
+	s, m := l.session, &l.session.publisher.message
+	defer func() { *m = subs.Message{} }()
+	m.From, m.To, m.Reply, m.Payload, m.Trace = s.params.ID, op.Subject, op.Reply, op.Payload, t
+	m.Origin, m.FromHub, m.Near, m.Chosen, m.Groups = l.origin, l.link.Up, l.link.Up, true, op.Args
+	m.SkipHome = l.homeGroup != "" && !m.Names(l.homeGroup)
+	// Permissions apply to the subject on the wire, which is the one that the other server checks.
+	if !s.policy.mayPublish(m.To) {
+		s.publisher.reject(t, violation(m.To))
+		return
+	}
+	if to, changed := s.host.Rename(s, m.To); changed {
+		if t != nil {
+			t.Mapping(to)
+		}
+		if len(to) == 0 || m.SkipHome {
+			return // dropped by the mapping, or mapped for the whole cluster by another server
+		}
+		if s.policy.denies(to) {
+			s.publisher.reject(t, violation(to))
+			return
+		}
+		m.To = to
+		m.Reroute()
+	}
+	if len(m.Reply) > gatewayRouteBytes && bytes.HasPrefix(m.Reply, gatewayReplyPrefix) {
+		m.Reply = m.Reply[gatewayRouteBytes:] // clients may not publish to the prefixed form; the hub announces the plain one as well
+	}
+	m.Subject = m.To
+	if at := shownAt(m.Reply); at > 0 {
+		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
+		if !s.policy.mayShow(m.To, m.Subject) || l.blocks(m.Subject, l.denyIn) && s.table.Captured(m.To) {
+			s.publisher.reject(t, violation(m.Subject))
+			return
+		}
+	}
+	if refused := s.policy.checkIndirect(m.To, m.Reply, op.Header, op.Payload); refused != "" {
+		s.publisher.reject(t, refused)
+		return
+	}
+	if bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply) && s.table.Captured(m.To) {
+		m.Reply = nil // the response of a stream or an imported service could acknowledge a message in the leaf node's name
+	}
+	m.Header = s.policy.markLimited(m.To, op.Header)
+	s.publisher.route(m)
+}
+
+// shownAt returns where the "@" before the subject is in the reply of a message of a consumer, -1 without one: behind nine tokens.
+func shownAt(reply []byte) int {
+	if !bytes.HasPrefix(reply, ackPrefix) {
+		return -1
+	}
+	dots := 0
+	for i, c := range reply {
+		if c == '.' {
+			dots++
+		}
+		if c == '@' && dots >= 8 && i+1 < len(reply) {
+			return i
+		}
+	}
+	return -1
+}
+
+// blocks reports whether a subject is local or matches one of the denied patterns.
+func (l *leaf) blocks(to []byte, denied []string) bool {
+	matches := func(pattern string) bool { return subject.Matches(to, pattern) }
+	return len(to) > 0 && to[0] == '$' && slices.ContainsFunc(l.local, matches) || slices.ContainsFunc(denied, matches)
+}
+
+// maySend reports whether deny lists and the permissions of both sides let a message cross for a queue group, or for none.
+func (l *leaf) maySend(m *subs.Message, queue string) bool {
+	// The other server controls the number of rules and of subscriptions, so the rules are not checked again for each subscription.
+	if !bytes.Equal(m.To, l.lastOut) {
+		l.lastOut = append(l.lastOut[:0], m.To...)
+		l.lastOutAllowed = !l.blocks(m.To, l.denyOut) && (l.granted == nil || l.granted.MayPublish(m.To))
+	}
+	if !l.lastOutAllowed {
+		return false
+	}
+	p := &l.session.policy
+	return p.permissions == nil || p.permissions.MaySubscribe(m.To, []byte(queue)) && p.mayDeliver(m, queue)
+}
+
+// Traces implements subs.Tracer.
+func (*leaf) Traces() {}
+
+// Deliver implements subs.Receiver. The message is sent once for all matching subscriptions, when routing is complete.
+func (l *leaf) Deliver(sub *subs.Sub, m *subs.Message) bool {
+	s := l.session
+	if s.reason != 0 || m.From == s.params.ID || bytes.Equal(m.Origin, l.origin) {
+		return false
+	}
+	if !l.maySend(m, sub.Queue) {
+		if m.Trace != nil {
+			m.Trace.Egress(msgtrace.Egress{Conn: s.traceConn(), Account: s.identity.Account, Error: msgtrace.PublishDenied})
+		}
+		return false
+	}
+	if o := l.outgoingFor(m); sub.Queue != "" {
+		queue, limit := sub.Queue, leafSendLineBytes-spokeGroupBytes
+		if strings.HasPrefix(queue, subs.SpokeGroupPrefix) {
+			queue, limit = strings.TrimSuffix(queue, l.groupSuffix), leafSendLineBytes
+		}
+		if !l.fits("queue groups of a message", len(o.to)+len(o.reply)+len(o.queues)+len(queue), limit) {
+			return false
+		}
+		o.queues = append(append(o.queues, ' '), queue...)
+	}
+	if sub.Delivered++; m.Routed {
+		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
+	}
+	return true
+}
+
+// outgoing is a message that is about to cross the link. Stream imports change the subject and the trace of a message while it is
+// delivered, so those are copied.
+type outgoing struct {
+	deferred subs.Deferred
+	// message is nil while the entry is free.
+	message   *subs.Message
+	trace     *msgtrace.Trace
+	to, reply []byte
+	// queues holds the chosen queue groups, each preceded by a space.
+	queues []byte
+}
+
+// outgoingFor returns the entry for m under its current subject, and schedules a new one for sending.
+func (l *leaf) outgoingFor(m *subs.Message) *outgoing {
+	// The entry moves to the front: many may be in use, by messages that are handed out in slices.
+	at := slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == m && bytes.Equal(o.to, m.To) })
+	if at < 0 {
+		at = slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == nil })
+	}
+	if at < 0 {
+		entry := &outgoing{}
+		entry.deferred.Run = func() { l.send(entry) }
+		at, l.outgoing = len(l.outgoing), append(l.outgoing, entry)
+	}
+	o := l.outgoing[at]
+	if l.outgoing[0], l.outgoing[at] = o, l.outgoing[0]; o.message != nil {
+		return o
+	}
+	o.message, o.trace, o.to, o.reply, o.queues = m, m.Trace, append(o.to[:0], m.To...), append(o.reply[:0], m.Reply...), o.queues[:0]
+	if bytes.HasPrefix(m.Reply, ackPrefix) && !bytes.Equal(m.To, m.Subject) {
+		o.reply = append(append(o.reply, '@'), m.Subject...)
+	}
+	m.Defer(&o.deferred)
+	return o
+}
+
+// send encodes an entry and frees it.
+func (l *leaf) send(o *outgoing) {
+	s, m, t := l.session, o.message, o.trace
+	o.message, o.trace = nil, nil
+	msg := wire.Msg{Subject: o.to, Reply: o.reply, Payload: m.Payload}
+	if s.headers {
+		msg.Header = m.Header
+	}
+	if s.reason != 0 || t != nil && !l.continueTrace(t, &msg) {
+		return
+	}
+	if t == nil && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
+		msg.Header = msgtrace.Disable(msg.Header) // the other server would report to a destination that was not checked here
+	}
+	// Header fields that this server has added can take a message beyond the limit, even if both sides have the same.
+	if !l.fits("a message beyond max_payload", len(msg.Header)+len(msg.Payload), cmp.Or(l.payloadBytesMax, s.config.Limits.PayloadBytes)) ||
+		!l.fits("a message with long subjects", len(o.to)+len(o.reply), leafSendLineBytes) {
+		return
+	}
+	s.begin()
+	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
+	s.sent(m, len(msg.Header)+len(msg.Payload))
+}
+
+// continueTrace records that a traced message crosses the link, and reports whether it may. A service import has already replaced
+// the destination with a reply subject, so a client of another account cannot choose where the other server publishes.
+func (l *leaf) continueTrace(t *msgtrace.Trace, msg *wire.Msg) bool {
+	s := l.session
+	e := msgtrace.Egress{Conn: s.traceConn(), Account: s.identity.Account}
+	switch {
+	case l.remote.protocol >= leafProtocol && s.headers:
+		e.Hop, msg.Header = t.NextHop(msg.Header)
+	case t.Only:
+		e.Error = msgtrace.OnlyUnsupported // the other server would deliver it
+	default:
+		e.Error = msgtrace.Unsupported
+	}
+	t.Egress(e)
+	return e.Error != msgtrace.OnlyUnsupported
+}

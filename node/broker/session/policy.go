@@ -1,0 +1,276 @@
+package session
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/subject"
+	"weir/node/auth"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
+	"weir/spec/ident"
+)
+
+// A publish can make the server publish in turn: a response, a consumer's deliveries, a stream's republished messages. That is only allowed
+// on subjects that the client may publish to, or on inboxes that it may subscribe to. Unrestricted clients skip these checks.
+
+// policy enforces the permissions of one connection.
+type policy struct {
+	host  Host
+	conn  ident.Conn
+	table *subs.Table
+	// permissions is nil if everything is allowed.
+	permissions *auth.Permissions
+	// system is set for connections of the system account.
+	system bool
+	// leaf is set if the other side is a server, which makes requests for its clients.
+	leaf bool
+	// filtered is set once a subscription overlaps a deny rule, so that each delivery must be checked.
+	filtered bool
+	// replies holds the reply subjects that the client may publish to; nil without allow_responses.
+	replies *auth.Replies
+	// local is scratch space for a subject without its domain.
+	local []byte
+}
+
+// setPermissions replaces the permissions. Replies that were granted stay valid as long as responses are allowed at all.
+func (p *policy) setPermissions(permissions *auth.Permissions, active []*subs.Sub) {
+	p.permissions = permissions
+	switch {
+	case permissions == nil || permissions.Responses() == nil:
+		p.replies = nil
+	case p.replies == nil:
+		p.replies = auth.NewReplies(*permissions.Responses())
+	}
+	p.filtered = permissions != nil && slices.ContainsFunc(active, func(sub *subs.Sub) bool { return permissions.Filters([]byte(sub.Pattern)) })
+}
+
+// mayDeliver reports whether the client may receive m: neither the subject it is routed to nor the one it shows may be denied.
+func (p *policy) mayDeliver(m *subs.Message, queue string) bool {
+	return p.permissions.MayDeliver(m.To, queue) && (bytes.Equal(m.To, m.Subject) || p.permissions.MayDeliver(m.Subject, queue))
+}
+
+// inboxPrefix starts the first token of inboxes, including custom ones such as _INBOX_app.
+var inboxPrefix = []byte("_INBOX")
+
+// checkIndirect returns the permission violation that the server would commit on behalf of the message, or "".
+func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
+	if p.permissions == nil {
+		return ""
+	}
+	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) && !bytes.HasPrefix(to, ackPrefix) {
+		reply = nil // a delivery from a consumer behind a leaf connection
+	}
+	if len(reply) > 0 && !p.mayBeSent(reply) && p.guardsReply(to, reply) && !p.table.OnlyOf(p.conn, reply) {
+		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
+	}
+	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // Scheduler cancels the named schedule
+		if target := header.Get(hdr, name); len(target) > 0 && !p.mayCause(target) {
+			return violation(target)
+		}
+	}
+	if dest := []byte(msgtrace.Parse(hdr, "").Dest); len(dest) > 0 && !p.mayCause(dest) {
+		return violation(dest)
+	}
+	// A schedule can copy the last message of its source to a subject that the client reads.
+	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
+		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
+	}
+	return p.checkUses(usesOf(to, payload))
+}
+
+// guardsReply reports whether a request needs permission for its reply subject. Requests between clients usually do not, as responders
+// have permissions of their own.
+func (p *policy) guardsReply(to, reply []byte) bool {
+	switch {
+	case p.table.Served(to):
+		return true
+	case bytes.HasPrefix(reply, inboxPrefix), p.leaf && bytes.HasPrefix(reply, flowPrefix): // the latter from a consumer behind the link
+		return false
+	case p.table.Served(reply): // the response would be stored, or executed as a request of the responder
+		return true
+	}
+	// A client that may respond could answer its own request, and so publish anywhere. It may pass on a request that it was sent.
+	return p.replies != nil && !p.leaf && !p.replies.Holds(reply)
+}
+
+// uses lists the subjects that the body of an API request makes the server publish and subscribe to.
+type uses struct{ publish, subscribe []string }
+
+func (p *policy) checkUses(u uses) string {
+	for _, target := range u.publish {
+		if !p.mayBeSent([]byte(target)) {
+			return violation([]byte(target))
+		}
+	}
+	for _, source := range u.subscribe {
+		if !p.permissions.MaySubscribe([]byte(source), nil) {
+			return "Permissions Violation for Subscription to " + strconv.Quote(source)
+		}
+	}
+	return ""
+}
+
+// markLimited returns the header, with a mark on a restore request from a client that may not publish everywhere. The deliver subjects of
+// an archive's consumers can only be checked by the server that reads it.
+func (p *policy) markLimited(to, hdr []byte) []byte {
+	if p.permissions == nil || !bytes.HasPrefix(to, []byte("$JS.")) || !bytes.Contains(to, []byte(".STREAM.RESTORE.")) || p.permissions.MayPublishAll([]byte(">")) {
+		return hdr
+	}
+	return header.Set(hdr, header.LimitedClient, "true")
+}
+
+func violation(to []byte) string {
+	return "Permissions Violation for Publish to " + strconv.Quote(string(to))
+}
+
+// mayBeSent reports whether the server may publish to a subject or pattern at the client's request.
+func (p *policy) mayBeSent(to []byte) bool {
+	return bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil) || p.mayCause(to)
+}
+
+// mayCause reports whether the client may publish to a subject or a whole pattern, including its form without a domain.
+func (p *policy) mayCause(to []byte) bool {
+	return !reserved(to, p.system) && (p.permissions == nil || p.permissions.MayPublishAll(to) && !p.deniedByDomain(to))
+}
+
+// deniedByDomain reports whether a subject has a domain prefix and its local form is denied.
+func (p *policy) deniedByDomain(to []byte) bool {
+	local, aliased := jsapi.AppendLocal(p.local[:0], to)
+	p.local = local[:0]
+	return aliased && p.permissions.Denies(local)
+}
+
+// isAPIRequest reports whether a subject belongs to the JetStream API, with or without a domain.
+func (p *policy) isAPIRequest(to []byte) bool {
+	local, aliased := jsapi.AppendLocal(p.local[:0], to)
+	if p.local = local[:0]; aliased {
+		to = local
+	}
+	return bytes.HasPrefix(to, []byte("$JS.API."))
+}
+
+// usesOf decodes a message if it is an API request.
+func usesOf(to, body []byte) (u uses) {
+	if len(body) == 0 || !bytes.HasPrefix(to, []byte("$JS.")) {
+		return u
+	}
+	local, _ := jsapi.AppendLocal(nil, to)
+	if len(local) == 0 {
+		local = to
+	}
+	call, isAPI := bytes.CutPrefix(local, []byte("$JS.API."))
+	for _, read := range [...]string{"DIRECT.GET.", "CONSUMER.MSG.NEXT.", "STREAM.MSG.GET."} {
+		isAPI = isAPI && !bytes.HasPrefix(call, []byte(read))
+	}
+	if !isAPI {
+		return u
+	}
+	body, tooLarge := jsapi.CheckRequestSize(body)
+	if tooLarge != nil {
+		return uses{publish: []string{">"}} // too expensive to decode, and a server of another domain might accept it
+	}
+	var request struct {
+		Deliver string `json:"deliver_subject"` // of a snapshot
+		Config  struct {
+			Deliver  string            `json:"deliver_subject"`
+			Metadata map[string]string `json:"metadata"`
+			publishing
+		} `json:"config"`
+		publishing
+	}
+	// Decode like the API does: a body may hold several JSON values, and later fields override earlier ones. Whatever can be decoded of a
+	// malformed body is checked as well.
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	for mistyped := (*json.UnmarshalTypeError)(nil); ; {
+		if err := decoder.Decode(&request); err != nil && !errors.As(err, &mistyped) {
+			break
+		}
+	}
+	for _, target := range [...]string{request.Deliver, request.Config.Deliver, request.Config.Metadata[jsapi.MetadataDeadLetter]} {
+		if target != "" {
+			u.publish = append(u.publish, target)
+		}
+	}
+	u.add(&request.publishing)
+	u.add(&request.Config.publishing)
+	return u
+}
+
+// publishing holds the fields of a stream configuration that make the server publish.
+type publishing struct {
+	Republish struct {
+		Destination string `json:"dest"`
+	} `json:"republish"`
+	Mirror  *origin   `json:"mirror"`
+	Sources []*origin `json:"sources"`
+}
+
+// origin is a mirror or source. External is set for another account or domain. Origins and their consumers are pointers, as in the API,
+// so that a later null discards them here too.
+type origin struct {
+	Name     string `json:"name"`
+	External struct {
+		API     string `json:"api"`
+		Deliver string `json:"deliver"`
+	} `json:"external"`
+	Consumer *struct {
+		Name    string `json:"name"`
+		Deliver string `json:"deliver_subject"`
+	} `json:"consumer"`
+}
+
+func (u *uses) add(p *publishing) {
+	if to := p.Republish.Destination; to != "" {
+		u.publish = append(u.publish, subject.DestinationPattern(to))
+	}
+	for _, o := range append(p.Sources, p.Mirror) {
+		if o == nil {
+			continue
+		}
+		if api := strings.TrimSuffix(o.External.API, "."); api != "" && o.Consumer != nil {
+			u.subscribe = append(u.subscribe, o.Consumer.Deliver)
+			u.publish = append(u.publish, api+".CONSUMER.RESET."+o.Name+"."+o.Consumer.Name)
+		} else if api != "" {
+			u.publish = append(u.publish, api+".CONSUMER.CREATE."+o.Name+".>")
+		}
+		// The deliveries may stay in this account, because the named domain can be the local one.
+		if deliver := strings.TrimSuffix(o.External.Deliver, "."); deliver != "" {
+			u.publish = append(u.publish, deliver+".*")
+		}
+	}
+}
+
+// mayPublish reports whether permissions and reserved prefixes allow the subject.
+func (p *policy) mayPublish(to []byte) bool {
+	if (to[0] == '_' || to[0] == '$') && reserved(to, p.system) {
+		return false
+	}
+	if p.permissions == nil {
+		return true
+	}
+	if to[0] == '$' && p.deniedByDomain(to) {
+		return false
+	}
+	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.host.Now().Mono)
+}
+
+// denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.
+func (p *policy) denies(to []byte) bool {
+	return reserved(to, p.system) || p.permissions != nil && (p.permissions.Denies(to) || p.deniedByDomain(to))
+}
+
+// mayShow reports whether a leaf node may send a message to one subject that shows another. A stream that captures the message stores it
+// under the shown subject, which therefore needs permission too.
+func (p *policy) mayShow(to, shown []byte) bool {
+	if subject.Valid(shown) && (p.permissions == nil || p.mayCause(shown)) {
+		return true
+	}
+	return !p.table.Captured(to)
+}

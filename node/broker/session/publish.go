@@ -1,0 +1,138 @@
+package session
+
+import (
+	"bytes"
+	"strconv"
+
+	"weir/model/subject"
+	"weir/node/broker/msgtrace"
+	"weir/node/broker/subs"
+	"weir/transport/wire"
+)
+
+// Prefixes reserved for servers; see reserved and reservedReply.
+var (
+	gatewayReplyPrefix    = []byte("_GR_.")
+	oldGatewayReplyPrefix = []byte("$GR.")
+	raftPrefix            = []byte("$NRG.")
+	serviceReplyPrefix    = []byte("_R_.")
+	ackPrefix             = []byte("$JS.ACK.")
+	flowPrefix            = []byte("$JS.FC.")
+)
+
+// publisher takes the messages that a connection sends through mapping, permission checks and routing.
+type publisher struct {
+	session *Session
+	// message is reused, so that publishing does not allocate.
+	message subs.Message
+	// rest is the unfinished fanout of the current operation, or nil.
+	rest *subs.Fanout
+}
+
+// publish checks a message and routes it.
+func (p *publisher) publish(op *wire.Op) {
+	s := p.session
+	if op.Header != nil && !s.headers {
+		s.Close(wire.ProtocolViolation, "")
+		return
+	}
+	if s.connect.Pedantic && !subject.ValidLiteral(op.Subject) {
+		s.sendErr("Invalid Publish Subject")
+	}
+	s.stats.in(len(op.Header) + len(op.Payload))
+	s.traffic.in(len(op.Header) + len(op.Payload))
+	if len(op.Header) > 0 {
+		if r := s.table.Tracing.Sample(op.Header); !r.IsZero() {
+			p.publishTraced(*op, r, p.accept)
+			return
+		}
+	}
+	p.accept(op, nil)
+}
+
+// accept maps a message, checks the client's permissions and routes it. The trace is nil unless the message is traced.
+func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
+	s := p.session
+	// Permissions apply to the subject after mapping.
+	if to, changed := s.host.Rename(s, op.Subject); changed {
+		if t != nil {
+			t.Mapping(to)
+		}
+		if len(to) == 0 {
+			s.acknowledge()
+			return
+		}
+		renamed := *op
+		renamed.Subject, op = to, &renamed
+	}
+	if !s.policy.mayPublish(op.Subject) {
+		p.reject(t, "Permissions Violation for Publish to "+strconv.Quote(string(op.Subject)))
+		return
+	}
+	if len(op.Reply) > 0 && reservedReply(op.Reply) {
+		p.reject(t, "Permissions Violation for Publish with Reply of "+strconv.Quote(string(op.Reply)))
+		return
+	}
+	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
+		p.reject(t, refused)
+		return
+	}
+	s.acknowledge()
+	// Set single fields: building and clearing the whole struct is a tenth of the cost of a publish without subscribers.
+	m := &p.message
+	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
+	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
+	taken := p.route(m)
+	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
+	switch {
+	case taken || len(op.Reply) == 0 || !s.connect.NoResponders:
+	case p.rest != nil:
+		to, reply := bytes.Clone(op.Subject), bytes.Clone(op.Reply)
+		p.rest.Untaken = func() {
+			p.sendNoResponders(to, reply)
+			s.checkPending()
+		}
+	default:
+		p.sendNoResponders(op.Subject, op.Reply)
+	}
+}
+
+// route routes a permitted message and reports whether it has had a receiver so far. Streams and the API are subscriptions like those of clients.
+func (p *publisher) route(m *subs.Message) bool {
+	to := m.Subject
+	if m.To != nil {
+		to = m.To // a consumer delivery shows another subject than it is routed to
+	}
+	taken, rest := p.session.table.RouteInParts(to, m)
+	p.rest = rest
+	return taken > 0
+}
+
+// reserved reports whether only servers publish to the subject; the system account shares some with them.
+func reserved(to []byte, system bool) bool {
+	switch to[0] {
+	case '_':
+		return bytes.HasPrefix(to, gatewayReplyPrefix)
+	case '$':
+		return bytes.HasPrefix(to, oldGatewayReplyPrefix) || !system && bytes.HasPrefix(to, raftPrefix)
+	}
+	return false
+}
+
+// reservedReply reports whether only servers use the reply subject.
+func reservedReply(reply []byte) bool {
+	return bytes.HasPrefix(reply, serviceReplyPrefix) || bytes.HasPrefix(reply, gatewayReplyPrefix) ||
+		bytes.HasPrefix(reply, oldGatewayReplyPrefix) || (bytes.HasPrefix(reply, ackPrefix) && len(reply) > len(ackPrefix))
+}
+
+// sendNoResponders sends status 503 to the client's subscription for the reply subject, if it has one.
+func (p *publisher) sendNoResponders(to, reply []byte) {
+	s := p.session
+	if s.reason != 0 {
+		return
+	}
+	if sub := s.table.PlainOf(s.params.ID, reply); sub != nil {
+		s.begin()
+		s.out = wire.AppendNoResponders(s.out, reply, sub.Sid, to)
+	}
+}

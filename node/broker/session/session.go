@@ -1,0 +1,359 @@
+// Package session holds the protocol state of one client or leaf connection: handshake, subscriptions, permissions, limits and timers.
+//
+// A session answers operations in order, byte for byte as NATS clients expect, and depends only on the operations, the configuration and
+// the host's time. It uses no socket or timer: the host takes its output with Take and calls Tick at the Deadline.
+//
+// The host routes published messages. To a session, streams and the API are ordinary subscriptions.
+package session
+
+import (
+	"weir/node/auth"
+	"weir/node/broker/subs"
+	"weir/node/event"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/transport/wire"
+)
+
+// Host is the engine as a session sees it.
+type Host interface {
+	// Now returns the time of the current step.
+	Now() event.Time
+	// Table returns the subscriptions of an account.
+	Table(account string) *subs.Table
+	// Members adjusts an account's count of clients, or of leaf connections, and returns the result.
+	Members(account string, leaf bool, change int) int
+	// Traffic returns the counters of an account.
+	Traffic(account string) *Traffic
+	// Sweep schedules subs.Table.Sweep for an account until nothing is left to remove.
+	Sweep(account string)
+	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
+	Rename(s *Session, to []byte) (renamed []byte, changed bool)
+	// Outbox returns the outbox that all sessions share.
+	Outbox() *Outbox
+	// Session returns the session of a connection, or nil.
+	Session(id ident.Conn) *Session
+}
+
+// Session is the state of one client connection.
+type Session struct {
+	params Params
+	config *Config
+	host   Host
+
+	connect   wire.Connect
+	identity  auth.Identity
+	connected bool // CONNECT was accepted
+	// admitted is set once the identity is known and operations other than CONNECT are accepted.
+	admitted bool
+	// headers is set if both sides support headers.
+	headers bool
+	// greeted is set after the first PONG and its INFO.
+	greeted bool
+	// handshaking is set until Secured is called, silent until the first INFO is sent.
+	handshaking, silent bool
+	// tls is nil for a plain connection.
+	tls   *event.TLS
+	login Login
+
+	table *subs.Table
+	// member is set while the connection counts towards its account.
+	member bool
+	// subs holds each subscription at the index Slot; bySid indexes them by sid.
+	subs  []*subs.Sub
+	bySid map[string]*subs.Sub
+	// holder ends them together; nil without subscriptions.
+	holder *subs.Holder
+	// traffic points to the account's counters.
+	traffic   *Traffic
+	policy    policy
+	publisher publisher
+	// limits are the parser limits of this connection.
+	limits wire.Limits
+	// refusal is a detail for the log about why the connection was refused, or nil.
+	refusal error
+	lagging lagging
+
+	// out holds the bytes for Take. ready is set while the session is in the Outbox.
+	out   []byte
+	ready bool
+	// flightBytes were taken and have not been reported as flushed.
+	flightBytes int
+	orders      event.ConnOut
+	reason      wire.Reason
+	// lastSubs holds the subscriptions at the time of closing.
+	lastSubs []*subs.Sub
+
+	timers timers
+	stats  Stats
+	direct Direct
+	// leaf is set when the other side is a server: see leaf.go.
+	leaf *leaf
+}
+
+// New opens a session and queues INFO, unless the connection begins silently or was dialed.
+func New(params Params, config *Config, host Host) *Session {
+	assert.True(params.ID != 0, "a connection has an id")
+	assert.True(config.PingIntervalNanos > 0, "ping interval > 0")
+	now := host.Now()
+	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
+	s.login.session, s.publisher.session, s.direct.session = s, s, s
+	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
+	s.handshaking, s.silent = params.Start != event.Plain, params.Start == event.TLSFirst
+	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
+	if s.handshaking {
+		s.timers.authAt = 0
+	}
+	if params.Way.Leaf() {
+		openLeaf(s)
+	} else if identity, ok := config.Auth.Anonymous(params.Way); ok {
+		s.bind(identity)
+	} else {
+		s.orders.Gate = true
+	}
+	s.setLimits()
+	s.begin()
+	if !s.silent && params.Uplink == nil {
+		info := s.info()
+		s.appendInfo(&info)
+	}
+	return s
+}
+
+// ID identifies the connection.
+func (s *Session) ID() ident.Conn { return s.params.ID }
+
+// Address returns the client's address without port.
+func (s *Session) Address() string { return s.params.Address }
+
+// Port returns the client's port.
+func (s *Session) Port() int { return s.params.Port }
+
+// Connect returns the client's CONNECT options, or the defaults. The caller must not modify them.
+func (s *Session) Connect() *wire.Connect { return &s.connect }
+
+// Connected reports whether a CONNECT was accepted.
+func (s *Session) Connected() bool { return s.connected }
+
+// Identity returns the authenticated identity, or the zero value.
+func (s *Session) Identity() auth.Identity { return s.identity }
+
+// Table returns the subscriptions of the client's account, or nil before authentication.
+func (s *Session) Table() *subs.Table { return s.table }
+
+// Headers reports whether the client supports headers.
+func (s *Session) Headers() bool { return s.headers }
+
+// Subs returns the subscriptions in a deterministic order. The caller must not modify them.
+func (s *Session) Subs() []*subs.Sub { return s.subs }
+
+// LastSubs returns the subscriptions at the time of closing, for monitoring. The caller must not modify them.
+func (s *Session) LastSubs() []*subs.Sub { return s.lastSubs }
+
+// PendingBytes counts bytes that wait to be sent, here and at the host.
+func (s *Session) PendingBytes() int { return len(s.out) + s.flightBytes }
+
+// Closed returns the reason for closing, or 0. A closed session ignores all input.
+func (s *Session) Closed() wire.Reason { return s.reason }
+
+// SetConfig replaces the configuration after a reload.
+func (s *Session) SetConfig(config *Config) {
+	if s.reason != 0 {
+		return
+	}
+	s.config = config
+	s.begin()
+	s.setLimits()
+	if s.leaf != nil {
+		s.leaf.reconfigure()
+	}
+}
+
+// setLimits sends the parser the stricter of the server's and the user's limits.
+func (s *Session) setLimits() {
+	old := s.limits
+	s.limits = s.config.Limits
+	if l := s.identity.Limits; l != nil && l.PayloadBytes >= 0 && (s.limits.PayloadBytes < 0 || l.PayloadBytes < int64(s.limits.PayloadBytes)) {
+		s.limits.PayloadBytes = int(l.PayloadBytes)
+	}
+	if s.leaf != nil {
+		if s.limits.ControlLineBytes = leafHandshakeBytes; s.admitted {
+			s.limits.ControlLineBytes = leafControlLineBytes
+		}
+		if l := s.leaf; l.linked && l.uplink == nil && s.limits.PayloadBytes != old.PayloadBytes {
+			l.sendInfo(l.info()) // the leaf node drops what exceeds the limit it knows
+		}
+	}
+	s.orders.Limits = s.limits
+}
+
+// Refusal returns a detail for the log about why the connection was refused, or nil.
+func (s *Session) Refusal() error { return s.refusal }
+
+// Take returns the output since Ready. The host owns the bytes and reports their progress with Flushed.
+func (s *Session) Take() event.ConnOut {
+	out := s.orders
+	out.Conn = s.params.ID
+	if s.reason != 0 {
+		out.Close, out.Reason = true, s.reason
+	}
+	if !out.Abort && len(s.out) > 0 {
+		out.Bytes = s.out
+		s.flightBytes += len(s.out)
+	}
+	s.out, s.orders, s.ready = nil, event.ConnOut{}, false
+	return out
+}
+
+// Flushed reports that n of the bytes taken have been sent.
+func (s *Session) Flushed(n int) {
+	assert.True(n <= s.flightBytes, "bytes flushed <= bytes taken", uint64(n), uint64(s.flightBytes))
+	s.flightBytes -= n
+	s.lagging.catchUp(s.table, s.PendingBytes(), s.config.PendingBytesMax)
+	s.checkPending() // see Parcel.Arrive
+}
+
+// Disconnected ends the session because the connection is gone.
+func (s *Session) Disconnected(reason wire.Reason) {
+	if s.reason == 0 {
+		s.end(reason)
+	}
+}
+
+// Close ends the session. A non-empty text is sent as -ERR first.
+func (s *Session) Close(reason wire.Reason, text string) {
+	if s.reason != 0 {
+		return
+	}
+	if text != "" {
+		if s.params.Way == auth.WebSocket {
+			s.Greet() // output is held until the upgrade, after which the client expects INFO first
+		}
+		s.sendErr(text)
+	}
+	s.begin()
+	s.end(reason)
+}
+
+// Part drops the subscriptions of a client that is being moved to another server. Its requests are still executed.
+func (s *Session) Part() {
+	s.lastSubs = s.dropSubs()
+}
+
+// Fail ends the session after a protocol error.
+func (s *Session) Fail(failure wire.Failure) { s.Close(failure.Reason(), failure.Text()) }
+
+// end records the reason and releases subscriptions and account membership.
+func (s *Session) end(reason wire.Reason) {
+	assert.True(reason != 0, "a session ends for a reason")
+	s.reason = reason
+	if s.leaf != nil && s.leaf.linked {
+		s.table.Unlink(&s.leaf.link)
+	}
+	s.lastSubs = s.dropSubs()
+	s.leave()
+}
+
+// leave takes the client out of its account.
+func (s *Session) leave() {
+	if s.member {
+		s.host.Members(s.identity.Account, s.leaf != nil, -1)
+		s.member = false
+	}
+}
+
+// bind sets the identity and joins its account.
+func (s *Session) bind(identity auth.Identity) {
+	assert.True(len(s.subs) == 0, "an identity changes without subscriptions", uint64(len(s.subs)))
+	s.leave()
+	s.host.Members(identity.Account, s.leaf != nil, 1)
+	s.member = true
+	s.identity = identity
+	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
+	s.timers.expireWith(&identity, s.host.Now())
+	s.policy = policy{host: s.host, conn: s.params.ID, table: s.table, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount}
+	s.policy.setPermissions(identity.Permissions, nil)
+	s.admitted = true
+}
+
+// begin must precede any output. It registers with the outbox and obtains a buffer, once per Take.
+func (s *Session) begin() {
+	if s.ready {
+		return
+	}
+	s.ready = true
+	s.out = s.host.Outbox().add(s)
+}
+
+func (s *Session) sendErr(text string) {
+	s.begin()
+	s.out = wire.AppendErr(s.out, text)
+}
+
+// acknowledge sends +OK to a verbose client.
+func (s *Session) acknowledge() {
+	if s.connect.Verbose {
+		s.begin()
+		s.out = wire.AppendOK(s.out)
+	}
+}
+
+// checkPending closes a slow consumer.
+func (s *Session) checkPending() {
+	if (s.PendingBytes() > s.config.PendingBytesMax || s.leaf != nil && s.leaf.overflowed) && s.reason == 0 {
+		s.begin()
+		s.out = s.out[:0]
+		s.orders.Abort = true
+		s.end(wire.SlowConsumerPendingBytes)
+	}
+}
+
+// info returns the INFO for this client.
+func (s *Session) info() wire.Info {
+	info := s.config.Info
+	info.ClientID = s.params.ID
+	info.ClientIP = s.params.Address
+	info.MaxPayload = s.limits.PayloadBytes
+	if s.config.Auth.Signs() && !s.connected {
+		info.Nonce = s.params.Nonce
+	}
+	info.AuthRequired = s.config.Auth.Required(s.params.Way)
+	if s.params.Way == auth.WebSocket {
+		door := &s.config.WebSockets
+		info.Host, info.Port, info.ConnectURLs = door.Host, door.Port, s.config.WebURLs
+		info.TLSRequired, info.TLSAvailable, info.TLSVerify = door.Protected, door.Protected, door.Verify
+	}
+	return info
+}
+
+// Way returns the connection type.
+func (s *Session) Way() auth.ConnType { return s.params.Way }
+
+// SendInfo sends an updated INFO if the client supports that. It does nothing before the first PONG, which is followed by a current one.
+func (s *Session) SendInfo() { s.sendInfo(false) }
+
+// LameDuck is SendInfo with the request to move to another server.
+func (s *Session) LameDuck() { s.sendInfo(true) }
+
+func (s *Session) sendInfo(lameDuck bool) {
+	if l := s.leaf; l != nil && l.linked && l.uplink == nil && s.reason == 0 {
+		l.sendInfo(l.info())
+	}
+	if s.reason != 0 || !s.greeted || s.connect.Protocol < 1 || s.leaf != nil {
+		return
+	}
+	info := s.info()
+	info.LameDuck = lameDuck
+	s.begin()
+	s.out = wire.AppendInfo(s.out, &info)
+	s.checkPending()
+}
+
+// appendInfo appends INFO for this connection.
+func (s *Session) appendInfo(info *wire.Info) {
+	if s.leaf == nil {
+		s.out = wire.AppendInfo(s.out, info)
+		return
+	}
+	s.out = wire.AppendLeafInfo(s.out, s.leaf.info())
+}

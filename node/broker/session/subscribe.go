@@ -1,0 +1,118 @@
+package session
+
+import (
+	"bytes"
+	"strconv"
+
+	"weir/model/subject"
+	"weir/node/broker/subs"
+	"weir/spec/assert"
+	"weir/transport/wire"
+)
+
+// systemQueue is the queue group that servers use among themselves.
+const systemQueue = "_sys_"
+
+// subscribe adds a subscription. A sid that is in use keeps its subscription.
+func (s *Session) subscribe(op *wire.Op) {
+	p := s.identity.Permissions
+	forServers := string(op.Queue) == systemQueue || bytes.HasPrefix(op.Queue, []byte(subs.SpokeGroupPrefix))
+	if forServers || (p != nil && !p.MaySubscribe(op.Subject, op.Queue)) {
+		text := "Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject))
+		if op.Queue != nil {
+			text += " using queue " + strconv.Quote(string(op.Queue))
+		}
+		s.sendErr(text)
+		return
+	}
+	if limit := s.config.SubTokensMax; limit > 0 && subject.TokenCount(op.Subject) > limit {
+		s.sendErr("Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject)) + ", too many tokens")
+		return
+	}
+	s.subscribePermitted(op)
+}
+
+// subscribePermitted is subscribe after the check of permissions.
+func (s *Session) subscribePermitted(op *wire.Op) {
+	if most := s.config.subscriptionsMax(s.identity.Limits); most >= 0 && int64(len(s.subs)) >= most {
+		s.sendErr("maximum subscriptions exceeded")
+		return
+	}
+	if s.bySid[string(op.Sid)] == nil {
+		if !subject.Valid(op.Subject) || subject.TokenCount(op.Subject) > subject.TokensMax {
+			s.sendErr("Invalid Subject")
+			return
+		}
+		pattern := string(op.Subject)
+		if !s.table.Fits(pattern) {
+			// Clients close the connection on errors that they do not know, so this begins like that of max_subscriptions.
+			s.sendErr("maximum subscriptions exceeded: too many in this account could match one subject")
+			return
+		}
+		s.addSub(op, pattern)
+	}
+	s.acknowledge()
+}
+
+// addSub creates the subscription for a validated operation.
+func (s *Session) addSub(op *wire.Op, pattern string) {
+	sid := string(op.Sid)
+	sub := &subs.Sub{Conn: s.params.ID, Receiver: s, Pattern: pattern, Queue: string(op.Queue), Sid: []byte(sid),
+		Slot: len(s.subs)}
+	if s.bySid == nil {
+		s.bySid, s.holder = make(map[string]*subs.Sub), &subs.Holder{}
+	}
+	sub.Holder = s.holder
+	if s.leaf != nil {
+		sub.Receiver, sub.Queue = s.leaf, s.leaf.localGroup(sub.Queue)
+		sub.Link, sub.Members, sub.Origin = true, uint32(op.Max), s.leaf.link.Origin
+		sub.Home, sub.Upstream = s.leaf.link.Up, s.leaf.link.Up
+	}
+	s.bySid[sid] = sub
+	s.subs = append(s.subs, sub)
+	if p := s.identity.Permissions; p != nil && p.Filters(op.Subject) {
+		s.policy.filtered = true
+	}
+	s.table.Subscribe(sub)
+}
+
+// unsubscribe removes a subscription, now or after a total number of messages.
+func (s *Session) unsubscribe(op *wire.Op) {
+	s.acknowledge()
+	sub := s.bySid[string(op.Sid)]
+	if sub == nil {
+		return
+	}
+	if most := uint64(op.Max); most > sub.Delivered {
+		sub.Max = most
+		return
+	}
+	s.removeSub(sub)
+}
+
+// removeSub ends a subscription of this session.
+func (s *Session) removeSub(sub *subs.Sub) {
+	last := len(s.subs) - 1
+	assert.True(sub.Slot <= last && s.subs[sub.Slot] == sub, "a subscription is in its slot", uint64(sub.Slot), uint64(last))
+	moved := s.subs[last]
+	s.subs[sub.Slot], s.subs[last] = moved, nil
+	moved.Slot = sub.Slot
+	s.subs = s.subs[:last]
+	delete(s.bySid, string(sub.Sid))
+	lagged := sub.Lag() != subs.KeepsUp
+	s.table.Unsubscribe(sub)
+	if lagged {
+		s.lagging.forget()
+	}
+}
+
+// dropSubs ends and returns all subscriptions. A large number stays in the table, inactive, until the host sweeps it.
+func (s *Session) dropSubs() []*subs.Sub {
+	assert.True(len(s.bySid) == len(s.subs), "each subscription has a sid", uint64(len(s.bySid)), uint64(len(s.subs)))
+	ended := s.subs
+	if len(ended) > 0 && s.table.End(s.holder, ended) {
+		s.host.Sweep(s.identity.Account)
+	}
+	s.subs, s.bySid, s.holder, s.lagging = nil, nil, nil, lagging{}
+	return ended
+}

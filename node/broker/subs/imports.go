@@ -1,0 +1,170 @@
+package subs
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"weir/model/subject"
+)
+
+// Forwarder is a receiver that forwards messages to another table, where the real interest is.
+type Forwarder interface {
+	// Reaches reports whether a message on the subject would have a receiver.
+	Reaches(to []byte) bool
+}
+
+// StreamImport makes subjects of another table visible in this one.
+type StreamImport struct {
+	// Exporter is the name of the exporting account and From its table, which may be the importer's own.
+	Exporter string
+	From     *Table
+	// Names translates between the subjects of the two tables.
+	Names *subject.Renaming
+	// Importer is the name of the importing account. AllowTrace lets the exporter's traces show its subscriptions.
+	Importer   string
+	AllowTrace bool
+}
+
+// imported is an active StreamImport.
+type imported struct {
+	StreamImport
+	buf []byte // scratch for local subjects
+}
+
+// Import adds a stream import. It applies to later subscriptions, and to earlier ones after Relisten.
+func (t *Table) Import(i StreamImport) { t.imports = append(t.imports, &imported{StreamImport: i}) }
+
+// Unimport ends all imports, and returns the subscriptions that listened to them.
+func (t *Table) Unimport() []*Sub {
+	listening := make([]*Sub, 0, len(t.shadows))
+	for s := range t.shadows { // order-free: sorted below
+		listening = append(listening, s)
+	}
+	slices.SortFunc(listening, func(a, b *Sub) int { return t.shadows[a][0].Slot - t.shadows[b][0].Slot })
+	for _, s := range listening {
+		t.unlisten(s)
+	}
+	t.imports = nil
+	return listening
+}
+
+// Relisten applies new imports to an existing subscription.
+func (t *Table) Relisten(s *Sub) {
+	if s.table == t && len(t.shadows[s]) == 0 {
+		t.listen(s)
+	}
+}
+
+// listen adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
+// consumers.
+func (t *Table) listen(s *Sub) {
+	if s.remote != nil || s.shadow || s.NoImports {
+		return
+	}
+	for _, i := range t.imports {
+		here, listens := subject.Intersection(s.Pattern, i.Names.Here())
+		if !listens {
+			continue
+		}
+		there := &Sub{
+			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: i.queueThere(s.Queue),
+			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: t.listened,
+		}
+		if t.shadows == nil {
+			t.shadows = map[*Sub][]*Sub{}
+		}
+		t.shadows[s] = append(t.shadows[s], there)
+		t.listened++
+		i.From.insert(there)
+	}
+}
+
+// queueThere returns the queue group of a shadow. Groups span imports, except those of spoke clusters: a leaf node of the importer must
+// not compete with the streams of another account.
+func (i *imported) queueThere(queue string) string {
+	if !strings.HasPrefix(queue, SpokeGroupPrefix) {
+		return queue
+	}
+	importer := sha256.Sum256([]byte(i.Importer))
+	return fmt.Sprintf("%s.%x", queue, importer[:8])
+}
+
+// Imported yields the exporting account and the pattern there for each stream import that a subscription listens to.
+func (t *Table) Imported(s *Sub) iter.Seq2[string, string] {
+	return func(yield func(account, pattern string) bool) {
+		for _, there := range t.shadows[s] {
+			if !yield(there.Receiver.(*shadow).by.Exporter, there.Pattern) {
+				return
+			}
+		}
+	}
+}
+
+// unlisten removes a subscription's shadows.
+func (t *Table) unlisten(s *Sub) {
+	if len(t.shadows) == 0 {
+		return
+	}
+	shadows := t.shadows[s]
+	delete(t.shadows, s)
+	for _, there := range shadows {
+		there.table.remove(there)
+	}
+}
+
+// shadowWork is what passing a message to another account adds to the work of delivering it.
+const shadowWork = 2
+
+// shadow forwards messages to a subscription in the importing table.
+type shadow struct {
+	of *Sub
+	by *imported
+}
+
+// Deliver implements Receiver. It translates the subject for the importing account, except that consumer deliveries keep their stored
+// subject. Messages that arrived through a service import are not exported again.
+func (h *shadow) Deliver(there *Sub, m *Message) bool {
+	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
+		return false
+	}
+	h.by.From.work += shadowWork
+	to, shown, origin := m.To, m.Subject, m.Origin
+	m.LeaveAccount()
+	buf := h.by.buf
+	h.by.buf = nil // the receiver may route another message
+	m.To = h.by.Names.AppendHere(buf[:0], to)
+	if string(shown) == string(to) {
+		m.Subject = m.To
+	}
+	m.Exported = true
+	taken := h.pass(there, m)
+	m.Exported = false
+	h.by.buf = m.To
+	m.To, m.Subject, m.Origin = to, shown, origin
+	return taken
+}
+
+// Traces implements Tracer.
+func (*shadow) Traces() {}
+
+// pass hands a renamed message to the importer's subscription.
+func (h *shadow) pass(there *Sub, m *Message) bool {
+	t := m.Trace
+	if t == nil {
+		return h.of.Receiver.Deliver(h.of, m)
+	}
+	t.StreamExport(h.by.Importer, m.To)
+	// A leaf node would publish its report in the importing account, on a subject of the publisher's choice.
+	if h.by.AllowTrace && !h.of.Link {
+		t.Pattern = there.Pattern
+		defer func() { t.Pattern = "" }()
+		return m.receiver(h.of).Deliver(h.of, m)
+	}
+	m.Trace = nil
+	taken := t.Only || h.of.Receiver.Deliver(h.of, m)
+	m.Trace = t
+	return taken
+}

@@ -1,0 +1,116 @@
+package subs
+
+import (
+	"bytes"
+	"strings"
+
+	"weir/node/broker/msgtrace"
+	"weir/spec/ident"
+)
+
+// Message is a message being routed. Receivers must not modify or retain it.
+type Message struct {
+	// From is the publishing connection, 0 when the server itself publishes.
+	From ident.Conn
+	// To is the subject routed to. The table sets it.
+	To []byte
+	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
+	Subject []byte
+	// Reply is the reply subject; empty without one.
+	Reply []byte
+	// Header is the header block with its final blank line; empty without one.
+	Header []byte
+	// Payload is the body.
+	Payload []byte
+	// Routed says that the message came from another server.
+	Routed bool
+	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
+	Stream ident.Group
+	// Own marks a request that the server makes on its own behalf, like a client.
+	Own bool
+	// Imported says that the message comes from another account, by the import of a service.
+	Imported bool
+	// Exported is set while a subscription of another account gets the message, by the import of a stream.
+	Exported bool
+	// Origin is the Link.Origin of the leaf connection on which the message entered the cluster, or empty. FromHub is its Link.Up.
+	Origin  []byte
+	FromHub bool
+	// Near keeps the message from subscriptions on other servers, to which the hub sends their own copies. SkipHome keeps it from Home
+	// subscriptions, for which the hub has chosen another copy.
+	Near, SkipHome bool
+	// Chosen limits queue delivery to Groups, the space-separated names that the far end of a link has chosen.
+	Chosen bool
+	Groups []byte
+	// groupSet indexes Groups once Names has needed it.
+	groupSet map[string]bool
+	deferred *Deferred
+	// root is the table in which the message was published, if that takes what Cross puts off. Cross does so at the latest when the Work
+	// of root has reached rootWorkMax.
+	root        *Table
+	rootWorkMax uint64
+	// Trace records the path of the message; nil unless it is traced. See Tracer.
+	Trace *msgtrace.Trace
+}
+
+// FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
+// executing them would bypass permissions.
+func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
+
+// groupScanBytesMax is the length up to which Groups is scanned for each matching group. A leaf node controls both the length and the
+// number of groups, so scanning a long list would take quadratic time.
+const groupScanBytesMax = 512
+
+// Names reports whether the message is for a member of the queue group.
+func (m *Message) Names(group string) bool {
+	if !m.Chosen {
+		return true
+	}
+	if len(m.Groups) > groupScanBytesMax {
+		if m.groupSet == nil {
+			m.groupSet = map[string]bool{}
+			for name := range strings.SplitSeq(string(m.Groups), " ") {
+				m.groupSet[name] = true
+			}
+		}
+		return m.groupSet[group]
+	}
+	for rest := m.Groups; len(rest) > 0; {
+		name, after, _ := bytes.Cut(rest, []byte{' '})
+		if string(name) == group {
+			return true
+		}
+		rest = after
+	}
+	return false
+}
+
+// Reroute lifts the limits that the far end of a link has set on the receivers. They do not apply once the message has another subject
+// or account, whose subscriptions that server did not consider.
+func (m *Message) Reroute() { m.Near, m.SkipHome, m.Chosen, m.Groups = false, false, false, nil }
+
+// LeaveAccount lets a message return to the spoke it came from, where it is new to the other account. A hub's message still does not
+// return, or imports on both sides could circulate it.
+func (m *Message) LeaveAccount() {
+	if !m.FromHub {
+		m.Origin = nil
+	}
+}
+
+// Deferred is work that waits until a message has been offered to all of its subscriptions. A link uses it to send one copy for all.
+type Deferred struct {
+	// Run does the work. The Deferred may be reused from then on.
+	Run  func()
+	next *Deferred
+}
+
+// Defer schedules d. It may only be called from Receiver.Deliver.
+func (m *Message) Defer(d *Deferred) { d.next, m.deferred = m.deferred, d }
+
+// finish runs the work that was deferred after outer, which belongs to an enclosing call of Route.
+func (m *Message) finish(outer *Deferred) {
+	for m.deferred != outer {
+		d := m.deferred
+		m.deferred, d.next = d.next, nil
+		d.Run()
+	}
+}

@@ -1,0 +1,25 @@
+package subs
+
+// Tracer is a Receiver whose Deliver records its part of Message.Trace and honours Trace.Only.
+type Tracer interface {
+	Receiver
+	// Traces marks the implementation. It is never called.
+	Traces()
+}
+
+// receiver returns the receiver of a subscription for this message. A trace-only message reaches only Tracers, so a receiver that
+// knows nothing of tracing cannot act on one.
+func (m *Message) receiver(s *Sub) Receiver {
+	if m.Trace != nil && m.Trace.Only {
+		if _, traces := s.Receiver.(Tracer); !traces {
+			return discard{}
+		}
+	}
+	return s.Receiver
+}
+
+// discard accepts every message and drops it.
+type discard struct{}
+
+// Deliver implements Receiver.
+func (discard) Deliver(*Sub, *Message) bool { return true }

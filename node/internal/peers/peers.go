@@ -1,0 +1,262 @@
+// Package peers keeps one record per connected server: its handshake, its liveness, the frames queued for it in this step, and its flow
+// control window.
+//
+// Frames to a server are sent in order, and the bytes in flight to a slow server are bounded. The package does not interpret frames.
+package peers
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Peer is another server while there is a session with it.
+type Peer struct {
+	// ID identifies it. It does not change.
+	ID ident.Server
+	// Hello is its latest handshake.
+	Hello *peerwire.Hello
+	// ClientURLs are where clients reach it, WebURLs where they do by WebSocket, as it said when the session began.
+	ClientURLs, WebURLs []string
+	// LeafURLs are where leaf nodes reach it.
+	LeafURLs []string
+	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
+	HeardNanos int64
+	Silent     bool
+	// RTTNanos is the round-trip time of the last ping, for monitoring.
+	RTTNanos int64
+	// Interest is owned by package broker, Catalog by package placement.
+	Interest Interest
+	Catalog  Catalog
+
+	// busyNanos and pingedNanos are when Ping was last called by a busy server, and when it last sent a ping.
+	busyNanos, pingedNanos int64
+
+	// frames is this step's output for it; beats are coalesced heartbeats, sent last.
+	frames, beats []byte
+	filled        [][]byte        // output of this step that precedes frames
+	ready         bool            // in Table.ready
+	pieces        peerwire.Joiner // reassembles a large frame
+	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
+	untrusted bool
+	ended     bool // the session is over
+	flow      flow
+}
+
+// Interest is the state of subscription propagation with a peer.
+type Interest struct {
+	// Count is how many different interests the peer has, over all accounts.
+	Count int
+	// ToldAccounts is the number of accounts whose interest has been sent; Untold the number of subjects left in the next one.
+	ToldAccounts, Untold int
+	// Overflowed is set once the warning about too many remote subscriptions has been logged.
+	Overflowed bool
+}
+
+// Catalog is the state of a peer's admission to the catalog.
+type Catalog struct {
+	// Foreign is set once the warning that the peer belongs to another catalog has been logged.
+	Foreign bool
+	// Inviting says that the peer is to be invited once a majority of the catalog has answered.
+	Inviting bool
+	// ToldRemoved says that the peer was told that the catalog has removed it.
+	ToldRemoved bool
+}
+
+// Config configures a Table.
+type Config struct {
+	// Log writes a line for the operator.
+	Log func(level event.Level, text string)
+	// Buffer returns an empty output buffer, possibly nil.
+	Buffer func() []byte
+	// Take handles a received frame and must not retain it. An error ends the session.
+	Take func(p *Peer, f *peerwire.Frame) error
+}
+
+// Table has the record of each server. It is not safe for concurrent use.
+type Table struct {
+	config Config
+	all    []*Peer // ascending by ID
+	byID   map[ident.Server]*Peer
+	ready  []*Peer // those with output of this step, each once
+	lost   []byte  // sink for frames to disconnected servers
+	frame  peerwire.Frame
+	// heard holds the monotonic time of the last frame from each disconnected server.
+	heard map[ident.Server]int64
+}
+
+// New returns a table without sessions.
+func New(config Config) *Table {
+	return &Table{config: config, byID: map[ident.Server]*Peer{}, heard: map[ident.Server]int64{}}
+}
+
+// All returns the servers with a session, ascending by ID. The slice is valid until a session begins or ends.
+func (t *Table) All() []*Peer { return t.all }
+
+// Get returns the server if there is a session with it, or nil.
+func (t *Table) Get(id ident.Server) *Peer { return t.byID[id] }
+
+// Begin begins a session. There must be none with the server.
+func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer {
+	p := &Peer{
+		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
+		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono,
+		Interest: Interest{Untold: math.MaxInt},
+	}
+	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
+	t.all = slices.Insert(t.all, at, p)
+	t.byID[id] = p
+	return p
+}
+
+// End ends the session with a server. Frames that have not left are lost.
+func (t *Table) End(p *Peer) {
+	delete(t.byID, p.ID)
+	p.ended = true
+	t.all = slices.DeleteFunc(slices.Clone(t.all), func(o *Peer) bool { return o == p })
+	p.frames, p.filled = nil, nil
+	if len(t.heard) >= meta.ServersMax {
+		clear(t.heard)
+	}
+	t.heard[p.ID] = p.HeardNanos
+}
+
+// Heard returns the monotonic time of the last frame from a server, and whether there ever was one.
+func (t *Table) Heard(id ident.Server) (mono int64, ever bool) {
+	if p := t.byID[id]; p != nil {
+		return p.HeardNanos, true
+	}
+	mono, ever = t.heard[id]
+	return mono, ever
+}
+
+// FallsSilent marks the peer Silent after patienceNanos without a frame, and reports whether that has just happened.
+func (p *Peer) FallsSilent(mono, patienceNanos int64) bool {
+	if p.Silent || mono-p.HeardNanos <= patienceNanos {
+		return false
+	}
+	p.Silent = true
+	return true
+}
+
+// restNanos is how long a server has to be idle before it pings less often.
+const restNanos = int64(30e9)
+
+// Ping pings a server; the owner calls it on every tick. Pings are all that an idle cluster sends, so a server that has not been busy for
+// a while skips those that come within a quarter of the time after which its peer would take it for silent.
+func (t *Table) Ping(p *Peer, mono, patienceNanos int64, busy bool) {
+	if busy {
+		p.busyNanos = mono
+	}
+	if mono-p.busyNanos > restNanos && mono-p.pingedNanos < patienceNanos/4 {
+		return
+	}
+	p.pingedNanos = mono
+	t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(mono)})
+}
+
+// Frames returns where encoded frames for a server are appended in this step. Without a session with it they are lost.
+func (t *Table) Frames(to ident.Server) *[]byte {
+	p := t.byID[to]
+	if p == nil {
+		t.lost = t.lost[:0]
+		return &t.lost
+	}
+	if !p.ready {
+		p.ready, p.frames = true, t.config.Buffer()
+		t.ready = append(t.ready, p)
+	}
+	return &p.frames
+}
+
+// Beats returns where heartbeats for a server are appended in this step, as package replica encodes them. They leave in one frame
+// behind all others.
+func (t *Table) Beats(to ident.Server) *[]byte {
+	frames := t.Frames(to)
+	if p := t.byID[to]; p != nil {
+		return &p.beats
+	}
+	return frames
+}
+
+// Send queues a frame for a server. An oversized frame is dropped; sizes that clients control are checked earlier, where an error can be
+// returned.
+func (t *Table) Send(to ident.Server, f *peerwire.Frame) { t.SendWith(to, f, nil) }
+
+// bufferBytes is the size from which a buffer takes no more frames. Growing it further would copy large payloads again and again.
+const bufferBytes = 32 << 10
+
+// SendWith is like Send, but encodes the payload in place; see peerwire.AppendWith. The caller makes sure that it fits a frame.
+func (t *Table) SendWith(to ident.Server, f *peerwire.Frame, payload func(dst []byte) []byte) {
+	if !peerwire.Fits(f) {
+		t.config.Log(event.Error, fmt.Sprintf("Dropped a frame for server %s: too large to send", to.Short()))
+		return
+	}
+	out := t.Frames(to)
+	if len(*out) >= bufferBytes {
+		p := t.byID[to]
+		p.filled, p.frames = append(p.filled, p.frames), t.config.Buffer()
+	}
+	*out = peerwire.AppendWith(*out, f, payload)
+}
+
+// Flush emits this step's frames.
+func (t *Table) Flush(out *event.Outputs) {
+	for i, p := range t.ready {
+		t.ready[i] = nil
+		if len(p.beats) > 0 {
+			p.frames = peerwire.Append(p.frames, &peerwire.Frame{Kind: peerwire.Beat, Payload: p.beats})
+			p.beats = p.beats[:0]
+		}
+		p.ready = false
+		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
+			for _, frames := range p.filled {
+				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})
+			}
+			out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: p.frames, Close: p.untrusted})
+		}
+		p.frames, p.filled = nil, nil
+	}
+	t.ready = t.ready[:0]
+}
+
+// Receive passes each frame to Config.Take. A malformed or rejected frame ends the session, because later frames would follow a gap.
+func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
+	if p.untrusted {
+		return
+	}
+	p.HeardNanos, p.Silent = mono, false
+	for len(frames) > 0 && !p.untrusted && !p.ended {
+		whole, rest, err := t.next(p, frames)
+		frames = rest
+		if err == nil && whole {
+			err = t.config.Take(p, &t.frame)
+		}
+		if err != nil {
+			t.config.Log(event.Error, fmt.Sprintf("Closing the session with server %q: %v", p.Hello.Name, err))
+			p.untrusted = true
+			t.Frames(p.ID) // so that Flush emits the close
+		}
+	}
+}
+
+// next reads the first of the frames. It reports false for a piece of a frame whose other pieces have yet to come.
+func (t *Table) next(p *Peer, frames []byte) (whole bool, rest []byte, err error) {
+	frame, rest, err := peerwire.Split(frames)
+	if err == nil {
+		err = peerwire.ParseVerified(frame, &t.frame)
+	}
+	if err != nil || t.frame.Kind != peerwire.Piece {
+		return err == nil, rest, err
+	}
+	if frame, err = p.pieces.Join(&t.frame); frame == nil || err != nil {
+		return false, rest, err
+	}
+	return true, rest, peerwire.Parse(frame, &t.frame)
+}

@@ -1,0 +1,38 @@
+// Package step holds the context in which all rooms of a server run: the time of the current step, the timers, the random numbers
+// and the log lines. Sharing it saves each room a call back into the engine.
+package step
+
+import (
+	"weir/node/event"
+)
+
+// Context is the context of the current step. It is not safe for concurrent use.
+type Context struct {
+	// Mono is the monotonic time in nanoseconds. Wall is the cluster time in Unix nanoseconds; see package clock.
+	Mono, Wall int64
+	Random     Random
+	Timers     Timers
+
+	localWall int64
+	logs      []event.LogLine
+}
+
+// Begin sets the time of a step from the local clock and the cluster time.
+func (c *Context) Begin(now event.Time, wall int64) {
+	c.Mono, c.localWall, c.Wall = now.Mono, now.Wall, wall
+}
+
+// Now returns the time of the step by the local clock.
+func (c *Context) Now() event.Time { return event.Time{Mono: c.Mono, Wall: c.localWall} }
+
+// Log adds a line to the server log.
+func (c *Context) Log(level event.Level, text string) {
+	c.logs = append(c.logs, event.LogLine{Level: level, Text: text})
+}
+
+// Flush emits the log lines of the step.
+func (c *Context) Flush(out *event.Outputs) {
+	out.Logs = append(out.Logs, c.logs...)
+	clear(c.logs)
+	c.logs = c.logs[:0]
+}

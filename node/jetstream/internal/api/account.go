@@ -1,0 +1,119 @@
+package api
+
+import (
+	"encoding/json"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
+)
+
+// accountInfo answers INFO.
+func (c *call) accountInfo([]byte) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
+		if err != nil {
+			c.refuse(err)
+			return
+		}
+		c.gatherUsage(func(of map[ident.Group]usage) {
+			c.answer(func() (any, *jsapi.Error) {
+				stats := c.api.account(c.account, of)
+				return jsapi.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
+			})
+		})
+	})
+}
+
+// gatherUsage asks the leaders of the account's streams for their usage and calls done with it, keyed by group.
+func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
+	var of map[ident.Group]usage // fallback for streams whose leader does not answer
+	if !c.api.guarded(c.subject, func() { of = c.api.usageHere(c.account) }) {
+		c.refuse(defect())
+		return
+	}
+	add := func(list []usage) {
+		for _, u := range list {
+			if known, ok := of[u.Group]; !ok || known.Index <= u.Index {
+				of[u.Group] = u
+			}
+		}
+	}
+	if !c.api.clustered() {
+		done(of)
+		return
+	}
+	servers := c.backend.Servers()
+	waiting := len(servers)
+	for _, server := range servers {
+		q := &Question{What: AskUsage, Server: server, Account: c.account, WaitNanos: usageWaitNanos}
+		c.backend.Ask(q, func(answer []byte) {
+			var list []usage
+			if answer != nil && json.Unmarshal(answer, &list) == nil {
+				add(list)
+			}
+			if waiting--; waiting == 0 {
+				done(of)
+			}
+		})
+	}
+}
+
+// usageHere returns the usage of the account's streams that have a replica on this node, from locally applied state.
+func (a *API) usageHere(account string) map[ident.Group]usage {
+	of := map[ident.Group]usage{}
+	for _, entry := range a.backend.Catalog().Streams(account) {
+		if s, ok := a.backend.Stream(entry.Group); ok {
+			state := s.State()
+			of[entry.Group] = usage{entry.Group, s.Applied(), state.Bytes, state.Consumers}
+		}
+	}
+	return of
+}
+
+// account returns the JetStream usage and limits of the account. Each replica of a stream counts.
+func (a *API) account(account string, of map[ident.Group]usage) jsapi.AccountStats {
+	stats := jsapi.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
+	if limits, ok := a.backend.Limits(account); ok {
+		stats.Limits = limits.Account
+	}
+	catalog := a.backend.Catalog()
+	if stats.Limits.Tiers != nil {
+		stats.Tiers = a.tiers(account, of, stats.Limits.Tiers)
+		stats.Limits = jsapi.AccountLimits{}
+	}
+	stats.ReservedMemory, stats.ReservedStore = catalog.Reserved(account)
+	for _, entry := range catalog.Streams(account) {
+		stats.Streams++
+		u := of[entry.Group]
+		stats.Consumers += u.Consumers
+		bytes := u.Bytes * uint64(max(entry.Config.Replicas, 1))
+		if entry.Config.Storage == jsapi.MemoryStorage {
+			stats.Memory += bytes
+		} else {
+			stats.Store += bytes
+		}
+	}
+	return stats
+}
+
+// tiers returns the same for each tier of an account that has some. What a stream holds counts for each replica here.
+func (a *API) tiers(account string, of map[ident.Group]usage, limits map[string]jsapi.AccountLimits) map[string]jsapi.Tier {
+	tiers := make(map[string]jsapi.Tier, len(limits))
+	for name, l := range limits { // order-free: each by itself
+		tiers[name] = jsapi.Tier{Limits: l}
+	}
+	for _, entry := range a.backend.Catalog().Streams(account) {
+		name, u := jsapi.TierName(entry.Config.Replicas), of[entry.Group]
+		t := tiers[name]
+		t.Streams++
+		t.Consumers += u.Consumers
+		bytes, reserved := u.Bytes*uint64(max(entry.Config.Replicas, 1)), uint64(max(entry.Config.MaxBytes, 0))
+		if entry.Config.Storage == jsapi.MemoryStorage {
+			t.Memory, t.ReservedMemory = t.Memory+bytes, t.ReservedMemory+reserved
+		} else {
+			t.Store, t.ReservedStore = t.Store+bytes, t.ReservedStore+reserved
+		}
+		tiers[name] = t
+	}
+	return tiers
+}

@@ -1,0 +1,294 @@
+// Package api answers requests on $JS.API: it reads the request, checks it in the order of the reference server, and
+// answers from the state of the catalog and the streams, or proposes a command whose result completes the answer.
+//
+// A change is answered only after it is committed and applied, reads wait for a barrier of their group, and unsupported requests get an
+// explicit error. The package keeps no replicated state: it reads what it needs through Backend each time. Pull requests are only routed to
+// their consumer, not served here.
+//
+// Its subpackages read stored messages (msgget), move leaders and replicas (admin), and publish events (advisory).
+//
+// Everything runs in the steps of one engine; callbacks may be called at once or in a later step, each exactly once.
+package api
+
+import (
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/meta"
+	"weir/node/internal/fairshare"
+	"weir/node/jetstream/internal/api/msgget"
+	"weir/node/jetstream/internal/backup"
+	"weir/spec/ident"
+)
+
+// State gives access to the node's current state.
+type State interface {
+	// Now is the wall clock in unix nanoseconds.
+	Now() int64
+	// Random returns an unpredictable number, for names and ids.
+	Random() uint64
+	// Catalog is the applied state of the catalog.
+	Catalog() *meta.Machine
+	// Stream is the applied state of the stream of the group; false when this node does not hold it or cannot use it.
+	Stream(group ident.Group) (Stream, bool)
+	// Activity says how many pull requests wait at a consumer and whether the deliver subject of a push consumer has
+	// interest.
+	Activity(group ident.Group, consumer uint64) (waiting int, bound bool)
+	// Pin returns a consumer's pinned client ("" for none) and when it was pinned. Unpin makes the consumer pin another one.
+	Pin(group ident.Group, consumer uint64) (pinID string, since jsapi.Time)
+	Unpin(group ident.Group, consumer uint64, priorityGroup string)
+	// Mirror returns the mirror status of the group's stream, or nil if it is not a mirror.
+	Mirror(group ident.Group) *jsapi.StreamSourceInfo
+	// Sources returns the status of each source of the group's stream.
+	Sources(group ident.Group) []*jsapi.StreamSourceInfo
+	// Limits are the limits of the account; false when JetStream is not enabled for it.
+	Limits(account string) (*jsapi.Limits, bool)
+}
+
+// Groups reads and changes replicated state.
+type Groups interface {
+	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
+	// reason for which that cannot be known. bytes is the size of the account's request that waits; account is "" for the server's own reads.
+	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
+	// Consult calls done with whether this node leads the group and a majority of it answers.
+	Consult(group ident.Group, done func(bool))
+	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
+	// is unknown. The effect is valid only during the call.
+	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
+	Routed(r Routed, done func())
+	// Fetch reads the bytes of a message.
+	Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading))
+	// Later calls then in a later step, so that long work can yield between slices. bytes is the memory held until then. It reports false
+	// if the account has too much work queued; the caller must then refuse the request.
+	Later(account string, bytes int, then func()) bool
+	// Turn reports whether long work for an account may be done now: it has not had more than its share of the server's time.
+	Turn(account string) bool
+	// Charge bills the account for about nanos nanoseconds of work in this step.
+	Charge(account string, nanos int64)
+}
+
+// Broker carries messages to clients.
+type Broker interface {
+	// Reply publishes a message of the server in the account. It owns header and body.
+	Reply(account, subject string, header, body []byte)
+	// HasInterest reports whether the subject has a subscriber in the account.
+	HasInterest(account, subject string) bool
+	// Pull hands a pull request to the delivery of its consumer. The request is valid during the call.
+	Pull(group ident.Group, consumer uint64, r *Request)
+}
+
+// Archives carries streams to and from clients.
+type Archives interface {
+	// Backup sends the stream as it is now. The order lacks the View, which the callee takes, and Current.
+	Backup(order *backup.Backup)
+	// Restore starts receiving an archive and returns the subject to which the client must send it.
+	Restore(order *backup.Restore) (deliver string, err error)
+	// HasRoom returns an error if the group's stream has no room for further messages of the given size.
+	HasRoom(group ident.Group, bytes int) *jsapi.Error
+}
+
+// Backend is everything the package needs from its node.
+type Backend struct {
+	State
+	Groups
+	Broker
+	// Archives carries streams to and from clients.
+	Archives
+	// Cluster is nil on a standalone server.
+	Cluster
+}
+
+// Request is a message published to an API subject.
+type Request struct {
+	// Account is the account of the requester.
+	Account string
+	// Subject begins with $JS.API., whatever prefix the client used.
+	Subject string
+	// Reply is where the answer goes; requests without one are carried out and not answered.
+	Reply string
+	// Header and Body are valid during Handle only.
+	Header, Body []byte
+	// Client describes the requester for the audit; nil leaves it out.
+	Client func() *advisory.ClientInfo
+}
+
+//go:generate go tool stringer -type=Outcome,form -output=enum_string.go
+
+// Outcome describes how a request was handled.
+type Outcome uint8
+
+// The outcomes.
+const (
+	// Handled: the request is answered now or later, or asks for no answer.
+	Handled Outcome = iota
+	// Ignored: the request is dropped silently.
+	Ignored
+	// NoResponders: the requester gets a no-responders status.
+	NoResponders
+)
+
+// Config is the fixed part of an API.
+type Config struct {
+	// ServerName, ServerID and Domain appear in responses.
+	ServerName, ServerID, Domain string
+	// Cluster is the name of the cluster, "" for a standalone server.
+	Cluster string
+	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ, "" for no such rule.
+	UniqueTag string
+	// Strict refuses unknown JSON fields.
+	Strict bool
+	// SystemAccount cannot have streams; its requests on any API subject get an error that says so.
+	SystemAccount string
+	// PendingBytes is the default and the cap of the bytes of one batch of a direct get.
+	PendingBytes int
+	// Panicked is called when a request on the subject fails with a panic, before the stack is unwound.
+	Panicked func(subject string, cause any)
+}
+
+// API answers requests. It is not safe for concurrent use.
+type API struct {
+	// Advisories publishes the events of JetStream.
+	Advisories *Advisories
+
+	config   Config
+	backend  Backend
+	counters map[string]*jsapi.APIStats
+	// unconfirmed holds the deletions of each account that were reported to the client as unconfirmed, in the order of their last report.
+	unconfirmed map[string][]deletion
+	// scans holds the queue of each account that has a scan in progress.
+	scans map[string]*scanQueue
+	// batches and lists limit the batched direct gets and the lists of streams in progress.
+	batches, lists fairshare.Gate
+}
+
+// New returns an API on the backend.
+func New(config Config, backend Backend) *API {
+	a := &API{config: config, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
+	a.scans = make(map[string]*scanQueue)
+	a.Advisories = &Advisories{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
+	return a
+}
+
+// SetPendingBytes changes Config.PendingBytes for batches that begin from now on.
+func (a *API) SetPendingBytes(n int) { a.config.PendingBytes = n }
+
+// Stats returns the number of requests of the account that were answered, and of those that were refused.
+func (a *API) Stats(account string) jsapi.APIStats {
+	return *a.stats(account)
+}
+
+func (a *API) stats(account string) *jsapi.APIStats {
+	s := a.counters[account]
+	if s == nil {
+		s = &jsapi.APIStats{Level: jsapi.APILevel}
+		a.counters[account] = s
+	}
+	return s
+}
+
+// Total returns the sums of all accounts.
+func (a *API) Total() jsapi.APIStats {
+	total := jsapi.APIStats{Level: jsapi.APILevel}
+	for _, s := range a.counters { // order-free: sums
+		total.Total += s.Total
+		total.Errors += s.Errors
+	}
+	return total
+}
+
+// largeBytes is the size at which a request is charged to its account and must wait for the account's turn.
+const largeBytes = 8 << 10
+
+// Estimated costs of decoding and validating one request byte, building a minimal response, encoding one response byte, and querying one
+// stream for a list.
+const (
+	listedNanos = 10_000
+	readNanos   = 100
+	answerNanos = 20_000
+	writeNanos  = 30
+)
+
+// Handle answers the request, now or later. In a cluster it should be called on the leader of the request's Target.
+func (a *API) Handle(r *Request) Outcome {
+	e, args, ok := a.endpoint(r)
+	if !ok {
+		return Ignored
+	}
+	c := a.call(e, args, r)
+	if len(r.Body) < largeBytes {
+		return a.handle(c, r)
+	}
+	body, err := jsapi.CheckRequestSize(r.Body)
+	if err != nil {
+		turnAway(c, "400 Bad Request - ", jsapi.CodeInvalidJSON.With(err.Error()))
+		return Handled
+	}
+	r = new(*r)
+	r.Body, c.bytes = body, len(r.Header)+len(body)
+	nanos := int64(len(body)) * readNanos
+	if a.backend.Turn(r.Account) {
+		a.backend.Charge(r.Account, nanos)
+		return a.handle(c, r)
+	}
+	kept := r.copied()
+	if !a.backend.Later(r.Account, c.bytes, func() {
+		a.backend.Charge(c.account, nanos)
+		if a.handle(c, kept) == NoResponders {
+			c.status("503")
+		}
+	}) {
+		c.overloaded()
+	}
+	return Handled
+}
+
+// overloaded refuses the request because the account has too much work queued.
+func (c *call) overloaded() { turnAway(c, "503 ", jsapi.CodeInsufficientResources.Err()) }
+
+// turnAway refuses a request of any kind. Those that have no response in JSON get a status that begins with prefix.
+func turnAway(c *call, prefix string, err *jsapi.Error) {
+	if c.endpoint.failed == nil {
+		c.status(prefix + err.Description)
+		return
+	}
+	c.refuse(err)
+}
+
+func (a *API) handle(c *call, r *Request) Outcome {
+	e := c.endpoint
+	if e.direct != nil {
+		return e.direct(c, r)
+	}
+	if a.clustered() && (e.catalog || c.stream != "") {
+		c.kept = r.copied()
+	}
+	c.begin(r)
+	if e.bodyFirst == nil || e.bodyFirst(c, r.Body) {
+		if c.admit(r) {
+			e.run(c, r.Body)
+		}
+	}
+	return Handled
+}
+
+// endpoint returns the endpoint for the request, or false if there are no responders.
+func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
+	e, args, ok := find(r.Subject)
+	system := a.config.SystemAccount != "" && r.Account == a.config.SystemAccount
+	switch {
+	case ok && e.system && a.clustered():
+		return e, args, system
+	case system && (!ok || e.kind != jsapi.TypeAccountInfo):
+		return &systemEndpoint, arguments{}, true
+	}
+	return e, args, ok && !e.system
+}
+
+func (a *API) call(e *endpoint, args arguments, r *Request) *call {
+	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
+	c.bytes = len(r.Header) + len(r.Body)
+	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
+	return c
+}

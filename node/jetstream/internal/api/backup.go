@@ -1,0 +1,88 @@
+package api
+
+import (
+	"errors"
+	"slices"
+
+	"weir/model/archive"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/meta"
+	"weir/model/subject"
+	"weir/node/jetstream/internal/backup"
+)
+
+// snapshot answers STREAM.SNAPSHOT: the configuration and the state of the stream, after which its archive is sent.
+func (c *call) snapshot(body []byte) {
+	if jsapi.EmptyBody(body) {
+		c.refuse(jsapi.CodeBadRequest.Err())
+		return
+	}
+	body = slices.Clone(body) // errors in it are reported after those of the lookup, which may wait
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		var request jsapi.SnapshotRequest
+		if !c.decode(body, &request) {
+			return
+		}
+		if !jsapi.ValidPattern(request.DeliverSubject) || subject.HasWildcard(request.DeliverSubject) {
+			c.refuse(jsapi.CodeSnapshotDeliverSubjectInvalid.Err())
+			return
+		}
+		order := &backup.Backup{
+			Account: c.account, Stream: entry.Name, Group: entry.Group, State: s.State(), Deliver: request.DeliverSubject,
+			ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
+		}
+		if !request.NoConsumers {
+			captures := s.CaptureConsumers()
+			order.Capture = captures.Step
+			for i, state := range s.Consumers() {
+				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: captures.All[i]})
+			}
+		}
+		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()
+		config, start := s.Config(), jsapi.Time(c.backend.Now())
+		order.Began = func(err error) {
+			if err != nil {
+				c.refuse(jsapi.CodeStreamSnapshot.With(err.Error()))
+				return
+			}
+			state := order.State
+			state.SourceSeqs = nil
+			c.respond(jsapi.SnapshotResponse{Response: c.response(), Config: config, State: &state})
+			c.advise(advisory.SubjectSnapshotCreate, func(client *advisory.ClientInfo) any {
+				return advisory.SnapshotCreateEvent{
+					Event: c.api.Advisories.Event(advisory.TypeSnapshotCreate), Stream: entry.Name, State: state, Client: client, Domain: c.api.config.Domain,
+				}
+			})
+		}
+		order.Ended = func(why error) { c.snapshotEnded(start, why) }
+		c.backend.Backup(order)
+	})
+}
+
+func (c *call) snapshotEnded(start jsapi.Time, why error) {
+	c.advise(advisory.SubjectSnapshotComplete, func(client *advisory.ClientInfo) any {
+		event := advisory.SnapshotCompleteEvent{
+			Event: c.api.Advisories.Event(advisory.TypeSnapshotComplete), Stream: c.stream, Start: start, Client: client, Domain: c.api.config.Domain,
+		}
+		event.End = event.Time
+		if why != nil {
+			event.Error = why.Error()
+		}
+		return event
+	})
+}
+
+// advise publishes an advisory about the request's stream, if the subject has a subscriber.
+func (c *call) advise(to string, build func(*advisory.ClientInfo) any) {
+	if to += c.stream; !c.backend.HasInterest(c.account, to) {
+		return
+	}
+	var client *advisory.ClientInfo
+	if c.client != nil {
+		client = c.client()
+	}
+	c.backend.Reply(c.account, to, nil, jsapi.AppendJSON(nil, build(client)))
+}
+
+var errRestoreEnded = errors.New("the stream was removed before it was complete")

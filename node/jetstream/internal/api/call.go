@@ -1,0 +1,253 @@
+package api
+
+import (
+	"bytes"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/meta"
+	"weir/node/jetstream/internal/api/msgget"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// call is the state of one request in progress.
+type call struct {
+	api      *API
+	backend  *Backend
+	endpoint *endpoint
+
+	account, subject, reply string
+	stream, consumer, tail  string
+	bytes                   int // size of the header and body, which are kept while the request waits
+
+	// limits are the limits of the account, once admitted.
+	limits *jsapi.Limits
+	// create is the decoded body of a consumer create, nil for other requests.
+	create *jsapi.ConsumerCreateRequest
+	// body is the request body for the audit advisory. It is kept only if the advisory has a subscriber.
+	body    string
+	audited bool
+	// limited is set if the client has publish restrictions. Only restores use it.
+	limited bool
+	// expected is the stream identity that the request requires; identity is returned in the response header. Both are "" if unused.
+	expected, identity string
+	client             func() *advisory.ClientInfo
+	// missing, if set, is called by lookup when the stream does not exist. It reports whether it answered the request.
+	missing func() bool
+	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
+	kept *Request
+	// listing is set while the request has a place in API.lists.
+	listing bool
+	// answered guards against two answers.
+	answered bool
+}
+
+// begin copies the data for the audit advisory while the request is still valid.
+func (c *call) begin(r *Request) {
+	c.client = r.Client
+	if c.backend.HasInterest(c.account, advisory.SubjectAPIAudit) {
+		c.audited, c.body = true, string(r.Body)
+	}
+}
+
+// admit checks the API level that the request needs and whether the account may use JetStream.
+func (c *call) admit(r *Request) bool {
+	if !jsapi.LevelServed(r.Header) {
+		c.refuse(jsapi.CodeRequiredApiLevel.Err())
+		return false
+	}
+	c.limited = header.Has(r.Header, header.LimitedClient)
+	c.expected = string(header.Get(r.Header, header.StreamIdentity))
+	if c.endpoint.system {
+		return true
+	}
+	limits, enabled := c.backend.Limits(c.account)
+	if !enabled {
+		// Not counted in the API statistics: the account does not have JetStream.
+		c.send(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: jsapi.CodeNotEnabledForAccount.Err()}), c.audited)
+		return false
+	}
+	c.limits = limits
+	return true
+}
+
+// response returns the common fields of a successful response.
+func (c *call) response() jsapi.Response { return jsapi.Response{Type: c.endpoint.kind} }
+
+// refuse answers with an error.
+func (c *call) refuse(err *jsapi.Error) {
+	c.api.stats(c.account).Total++
+	c.api.stats(c.account).Errors++
+	c.send(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: err}), c.audited)
+}
+
+// respond answers with a response.
+func (c *call) respond(v any) {
+	c.api.stats(c.account).Total++
+	c.send(v, c.audited)
+}
+
+// respondQuietly answers with a response that is neither counted nor audited.
+func (c *call) respondQuietly(v any) { c.send(v, false) }
+
+func (c *call) send(v any, audited bool) { c.sendBody(jsapi.AppendJSON(nil, v), audited) }
+
+func (c *call) sendBody(body []byte, audited bool) {
+	assert.True(!c.answered, "a request is answered once")
+	c.answered = true
+	if audited {
+		c.audit(body)
+	}
+	if c.reply != "" {
+		var hdr []byte
+		if c.identity != "" {
+			hdr = header.Append(nil, header.StreamIdentity, c.identity)
+		}
+		c.backend.Reply(c.account, c.reply, hdr, body)
+	}
+	c.endList()
+}
+
+// decode reads the body into v, or refuses.
+func (c *call) decode(body []byte, v any) bool {
+	err := jsapi.Decode(body, v, c.api.config.Strict)
+	if err != nil {
+		c.refuse(err)
+	}
+	return err == nil
+}
+
+// decodeOptional reads the body into v if it looks like JSON; anything else counts as no body.
+func (c *call) decodeOptional(body []byte, v any) bool {
+	trimmed := bytes.TrimLeft(body, " \t\r\n")
+	if len(trimmed) == 0 || trimmed[0] != '{' && trimmed[0] != '[' {
+		return true
+	}
+	return c.decode(body, v)
+}
+
+// decodeRequired is decode for a request that must not be empty.
+func (c *call) decodeRequired(body []byte, v any) bool {
+	if jsapi.EmptyBody(body) {
+		c.refuse(jsapi.CodeBadRequest.Err())
+		return false
+	}
+	return c.decode(body, v)
+}
+
+// requireEmpty refuses a request with a body.
+func (c *call) requireEmpty(body []byte) bool {
+	if !jsapi.EmptyBody(body) {
+		c.refuse(jsapi.CodeNotEmptyRequest.Err())
+		return false
+	}
+	return true
+}
+
+// withStream runs then with the stream of the request once its state is current, or refuses. A stream that is not in the
+// catalog is looked for again behind a barrier of the catalog before it counts as missing.
+func (c *call) withStream(then func(*meta.Stream, Stream)) {
+	c.lookup(func(entry *meta.Stream) {
+		c.current(entry, func(s Stream) { then(entry, s) })
+	})
+}
+
+// lookup runs then with the catalog's entry of the stream, or refuses.
+func (c *call) lookup(then func(*meta.Stream)) {
+	if entry := c.backend.Catalog().Stream(c.account, c.stream); entry != nil {
+		then(entry)
+		return
+	}
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
+		if err != nil {
+			c.refuse(err)
+			return
+		}
+		entry := c.backend.Catalog().Stream(c.account, c.stream)
+		if entry == nil {
+			if c.missing == nil || !c.missing() {
+				c.refuse(jsapi.CodeStreamNotFound.Err())
+			}
+			return
+		}
+		if c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
+			c.backend.Forward(c.kept)
+			return
+		}
+		then(entry)
+	})
+}
+
+// current runs then with the state of the entry's group once it is current, or refuses.
+func (c *call) current(entry *meta.Stream, then func(Stream)) {
+	c.backend.Barrier(entry.Group, c.account, c.bytes, func(err *jsapi.Error) {
+		if transient(err) && c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
+			c.backend.Forward(c.kept) // this node has lost the stream meanwhile
+			return
+		}
+		if err != nil {
+			c.refuse(c.orGone(entry, err))
+			return
+		}
+		s, ok := c.backend.Stream(entry.Group)
+		if !ok {
+			c.refuse(c.orGone(entry, jsapi.CodeStreamOffline.Err()))
+			return
+		}
+		then(s)
+	})
+}
+
+// propose proposes a command to the group responsible for the request. If leadership moved while the request waited, nothing has been
+// changed yet, so the request is forwarded and starts over on the new leader.
+func (c *call) propose(group ident.Group, command *command.Command, done func(*effect.Effect)) {
+	if !c.forwarded(group) {
+		c.backend.Propose(group, command, done)
+	}
+}
+
+// forwarded hands the request to the leader of the group if that is no longer this server, and reports whether it did.
+func (c *call) forwarded(group ident.Group) bool {
+	if c.kept == nil || c.backend.Takes(group) {
+		return false
+	}
+	c.backend.Forward(c.kept)
+	return true
+}
+
+// orGone replaces an error of a group that ended with its stream.
+func (c *call) orGone(entry *meta.Stream, err *jsapi.Error) *jsapi.Error {
+	if c.backend.Catalog().ByGroup(entry.Group) == nil {
+		return jsapi.CodeStreamNotFound.Err()
+	}
+	return err
+}
+
+// page cuts a list of total elements at the offset that a client asked for: offset is clamped, [lo, hi) is the page.
+func page(total, offset, limit int) (p jsapi.Page, lo, hi int) {
+	lo = min(max(offset, 0), total)
+	return jsapi.Page{Total: total, Offset: lo, Limit: limit}, lo, min(total, lo+limit)
+}
+
+// status answers with a status line and nothing else.
+func (c *call) status(line string) {
+	if c.reply != "" {
+		c.backend.Reply(c.account, c.reply, msgget.StatusHeader(line), nil)
+	}
+}
+
+// view returns this server's view of the cluster for a proposal about a stream; entry may be nil.
+func (c *call) view(entry *meta.Stream) *meta.View {
+	if !c.api.clustered() {
+		return new(meta.View)
+	}
+	v := &meta.View{Online: c.backend.Servers(), Cluster: c.api.config.Cluster, UniqueTag: c.api.config.UniqueTag}
+	if entry != nil {
+		v.Leader = c.backend.Leader(entry.Group)
+	}
+	return v
+}

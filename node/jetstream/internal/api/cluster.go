@@ -1,0 +1,141 @@
+package api
+
+import (
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
+)
+
+// Cluster gives access to the other servers. A standalone server has none.
+type Cluster interface {
+	// Members describes the replicas of the group as they are known here: the leader, "" when none is known, and the other
+	// members, ascending by name. Groups of one replica have neither name nor members besides the leader.
+	Members(group ident.Group) *jsapi.ClusterInfo
+	// Leads reports whether this node leads the group and serves it.
+	Leads(group ident.Group) bool
+	// Takes reports whether this node leads the group and accepts proposals, which it does not during a leadership transfer.
+	Takes(group ident.Group) bool
+	// Leader is the id of the server that leads the group, 0 when none is known.
+	Leader(group ident.Group) ident.Server
+	// Servers are the ids of the servers with JetStream that can be reached now, this one included, ascending.
+	Servers() []ident.Server
+	// Ask sends the question to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the
+	// recipient cannot answer or is lost. It calls done with the result of API.Answer, or nil on timeout. Ask takes ownership of q.
+	Ask(q *Question, done func(answer []byte))
+	// StepDown transfers leadership of a group led here to the named server, or to the most up-to-date follower if the name is empty. It
+	// calls done with nil once this node is no longer the leader, or with an error.
+	StepDown(group ident.Group, to string, done func(*jsapi.Error))
+	// Ended calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
+	Ended(group ident.Group, index uint64, done func(known bool))
+	// LeasesEnd calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
+	LeasesEnd(done func())
+	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. AnswerRescue answers AskRescue.
+	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse))
+	AnswerRescue(body []byte, done func(answer []byte))
+	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
+	Forward(r *Request)
+}
+
+// Question is a request from one server's API to another's.
+type Question struct {
+	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore, AskRescue.
+	What string
+	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
+	Group  ident.Group
+	Server ident.Server
+	// Account is the account that the question is about and counts against. It is empty for the server's own questions.
+	Account string
+	// Version is the minimum configuration version that the answer must reflect.
+	Version uint64
+	// Body holds the arguments of the question.
+	Body []byte
+	// WaitNanos is how long to wait for an answer.
+	WaitNanos int64
+}
+
+// The questions.
+const (
+	// AskInfo asks for a jsapi.StreamInfo. Body is the configuration version that the asking server has, as a uvarint.
+	AskInfo = "info"
+	// AskLimits asks whether the existing consumers satisfy the consumer limits of the configuration in Body.
+	AskLimits = "limits"
+	// AskEnded asks whether a server knows, even after a restart, that a group was deleted; see encodeChange.
+	AskEnded = "ended"
+	// AskUsage asks for the usage of the streams of an account that the server leads.
+	AskUsage = "usage"
+	// AskMajority asks the leader of a group whether a majority of it answers now.
+	AskMajority = "majority"
+	// AskRouted asks a server to answer once it routes by the configuration of a stream in Version; see encodeChange.
+	AskRouted = "routed"
+	// AskRestore asks the leader of a stream under restore to propose the commands in Body.
+	AskRestore = "restore"
+	// AskRescue asks a server to take part in a rescue; see package rescue.
+	AskRescue = "rescue"
+)
+
+// Timeouts for answers from other servers. Clients wait five seconds.
+const (
+	createWaitNanos = int64(4_800e6)
+	listWaitNanos   = int64(4_000e6)
+	usageWaitNanos  = int64(2_000e6)
+)
+
+// clustered reports whether other servers take part.
+func (a *API) clustered() bool { return a.config.Cluster != "" }
+
+// Target returns the group whose leader answers the request, or false if it needs no leader. The client's server uses it to route
+// the request.
+func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
+	e, args, ok := find(subject)
+	switch {
+	case account == a.config.SystemAccount && account != "":
+		return meta.Group, !ok || e.kind != jsapi.TypeMetaRescue // a rescue is for a catalog without a leader
+	case !ok || e.system:
+		return 0, false
+	case e.catalog:
+		return meta.Group, true
+	}
+	entry := a.backend.Catalog().DirectReader(account, args.stream)
+	if entry != nil && (entry.Name == args.stream || e.words == directGetWords) {
+		return entry.Group, true
+	}
+	return meta.Group, true
+}
+
+// Unavailable answers a request whose group has no known leader.
+func (a *API) Unavailable(r *Request) Outcome {
+	e, args, ok := a.endpoint(r)
+	if !ok {
+		return Ignored
+	}
+	if e.direct != nil {
+		return NoResponders
+	}
+	c := a.call(e, args, r)
+	c.begin(r)
+	c.refuse(c.unavailable())
+	return Handled
+}
+
+// unavailable returns the error for a request that cannot be served: the catalog or the stream has no known leader, or all of the stream's
+// servers are offline.
+func (c *call) unavailable() *jsapi.Error {
+	entry := c.backend.Catalog().Stream(c.account, c.stream)
+	if c.endpoint.catalog || entry == nil {
+		return jsapi.CodeClusterNotAvail.Err()
+	}
+	members := c.backend.Members(entry.Group)
+	for _, m := range members.Replicas {
+		if !m.Offline {
+			return jsapi.CodeClusterNotAvail.Err()
+		}
+	}
+	return jsapi.CodeStreamOffline.Err()
+}
+
+// copied returns a deep copy of the request.
+func (r *Request) copied() *Request {
+	kept := *r
+	kept.Header, kept.Body = append([]byte(nil), r.Header...), append([]byte(nil), r.Body...)
+	return &kept
+}

@@ -1,0 +1,228 @@
+package api
+
+import (
+	"strings"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+)
+
+// decodeConsumer reads the body of a consumer create; the reference server does so before anything else.
+func (c *call) decodeConsumer(body []byte) bool {
+	c.create = new(jsapi.ConsumerCreateRequest)
+	return c.decode(body, c.create)
+}
+
+// consumerCreate answers the CONSUMER.CREATE family.
+func (c *call) consumerCreate([]byte) {
+	config := &c.create.Config
+	if err := c.matchSubject(); err != nil {
+		c.refuse(err)
+		return
+	}
+	if config.Replicas > 1 && !c.limits.Clustered {
+		c.refuse(jsapi.CodeStreamReplicasNotSupported.Err())
+		return
+	}
+	filters := config.FilterCheck()
+	check(c, config.FiltersFit(), func() { normalizeConsumer(c, filters) }, filters.Step)
+}
+
+// normalizeConsumer checks the configuration against the stream and its consumers, and then proposes it.
+func normalizeConsumer(c *call, filters *jsapi.ListCheck) {
+	config := &c.create.Config
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		c.adaptCopying(s.Config())
+		if identity := jsapi.Identity(entry.Created); copies(config) && c.expected != "" && c.expected != identity {
+			c.refuse(jsapi.CodeConsumerStreamIdentityMismatch.With(identity))
+			return
+		}
+		var old *jsapi.ConsumerConfig
+		if state := s.ConsumerByName(consumerName(config)); state != nil {
+			old = state.Config()
+			config.PauseUntil = old.PauseUntil
+			if resumes(config, old) {
+				config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = old.DeliverPolicy, old.OptStartSeq, old.OptStartTime
+			}
+		}
+		limits, err := c.limits.For(s.Config().Replicas)
+		if err == nil {
+			c.limits, err = limits, config.NormalizeWith(s.Config(), limits, c.create.Pedantic, filters)
+		}
+		if err != nil {
+			c.refuse(err)
+			return
+		}
+		config.FillInactiveThreshold(old)
+		c.consumer = consumerName(config)
+		for c.consumer == "" {
+			// The configuration of a consumer that the server names has no name.
+			if name := jsapi.ConsumerName(c.backend.Random()); s.ConsumerByName(name) == nil {
+				c.consumer = name
+			}
+		}
+		if err := c.checkLive(entry, s); err != nil {
+			c.refuse(err)
+			return
+		}
+		put := func(ended func()) { c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), ended) }
+		if s.State().NumSubjects > fewSubjects && scansSubjects(config) {
+			c.scan(&preparation{call: c, stream: s, filters: config.Filters(), propose: put})
+			return
+		}
+		put(func() {})
+	})
+}
+
+// copies reports whether the consumer serves a mirror or source, which must be able to detect that its origin was recreated.
+func copies(config *jsapi.ConsumerConfig) bool { return config.Direct || config.Sourcing }
+
+// resumes reports whether a mirror or source reconnects to its durable consumer. That restarts at its ack floor, whatever start is requested.
+func resumes(config, old *jsapi.ConsumerConfig) bool {
+	return config.Sourcing && old.Sourcing && config.Durable != ""
+}
+
+// adaptCopying adapts the consumer of a mirror or source to the origin's retention. On an interest or work queue stream it must be durable
+// and use acks; on other streams it gets a unique name each time.
+func (c *call) adaptCopying(stream *jsapi.StreamConfig) {
+	config := &c.create.Config
+	switch {
+	case !config.Direct || !config.Sourcing || config.Name == "":
+	case stream.Retention == jsapi.LimitsRetention:
+		config.Name += "-" + jsapi.ConsumerName(c.backend.Random())
+	default:
+		config.Direct, config.Durable, config.AckPolicy = false, config.Name, jsapi.AckFlowControl
+		config.AckWait, config.MaxDeliver, config.InactiveThreshold = 0, 0, 0
+	}
+}
+
+func consumerName(config *jsapi.ConsumerConfig) string {
+	if config.Durable != "" {
+		return config.Durable
+	}
+	return config.Name
+}
+
+// matchSubject checks the body of a create against its subject, which has three forms: legacy ephemeral (stream), legacy durable (DURABLE,
+// stream, name), and current (stream, name, filter).
+func (c *call) matchSubject() *jsapi.Error {
+	config := &c.create.Config
+	durable := strings.HasPrefix(c.endpoint.words, "CONSUMER.DURABLE.")
+	name := c.consumer
+	if c.stream != c.create.Stream {
+		return jsapi.CodeStreamMismatch.Err()
+	}
+	legacy := name == ""
+	if legacy {
+		name = config.Name
+	}
+	if strings.ContainsAny(name, `\/`) {
+		return jsapi.CodeConsumerNameContainsPathSeparators.Err()
+	}
+	switch {
+	case durable && config.Durable == "":
+		return jsapi.CodeConsumerDurableNameNotSet.Err()
+	case !legacy && config.Durable != "" && config.Durable != name:
+		return jsapi.CodeConsumerDurableNameNotMatchSubject.Err()
+	case legacy && config.Durable != "":
+		return jsapi.CodeConsumerEphemeralWithDurableName.Err()
+	}
+	config.Name = name
+	if c.tail != "" {
+		if len(config.FilterSubjects) > 0 {
+			return jsapi.CodeConsumerMultipleFiltersNotAllowed.Err()
+		}
+		if config.FilterSubject != c.tail {
+			return jsapi.CodeConsumerCreateFilterSubjectMismatch.Err()
+		}
+	}
+	return nil
+}
+
+// checkLive runs the checks that depend on soft state: a bound push consumer cannot change its deliver subject, and an account may allow
+// fewer consumers than the stream. The state machine runs all other checks.
+func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
+	config := &c.create.Config
+	old := s.ConsumerByName(c.consumer)
+	if old != nil && config.Push() && old.Config().Push() && config.DeliverSubject != old.Config().DeliverSubject {
+		if _, bound := c.backend.Activity(entry.Group, old.ID()); bound {
+			return jsapi.CodeConsumerNameExist.Err()
+		}
+	}
+	if old == nil && c.create.Action != jsapi.ActionUpdate {
+		if limit := c.limits.ConsumersMax(s.Config()); limit > 0 && s.State().Consumers >= limit {
+			return jsapi.CodeMaximumConsumersLimit.Err()
+		}
+	}
+	return nil
+}
+
+var actions = [...]command.Action{
+	jsapi.ActionCreateOrUpdate: command.Upsert,
+	jsapi.ActionCreate:         command.CreateOnly,
+	jsapi.ActionUpdate:         command.UpdateOnly,
+}
+
+// putConsumer proposes the normalised configuration and answers with the consumer as it is then. most is how many consumers the
+// stream may have. It calls ended once the command is applied, has failed, or is left to another server.
+func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
+	config := &c.create.Config
+	if c.forwarded(entry.Group) {
+		ended()
+		return
+	}
+	put := command.PutConsumerArgs{
+		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
+	}
+	var reset *command.Command
+	if s, ok := c.backend.Stream(entry.Group); ok {
+		old := s.ConsumerByName(c.consumer)
+		if old != nil && put.Action != command.CreateOnly {
+			if err := consumer.RefuseSwitch(old, config); err != nil {
+				ended()
+				c.refuse(err)
+				return
+			}
+		}
+		if old != nil && resumes(config, old.Config()) {
+			reset = &command.Command{Kind: command.Reset, Consumer: old.ID()}
+		}
+		// Any of the pending messages may have reached max_deliver, and each would have an advisory.
+		put.Gradual = old != nil && config.MaxDeliver > 0 && old.NumAckPending() > consumer.GiveUpMax
+	}
+	c.backend.Propose(entry.Group, new(put.Command()), func(r *effect.Effect) {
+		ended()
+		switch {
+		case r.Err != nil:
+			c.refuse(c.orGone(entry, r.Err))
+		case reset != nil:
+			// If the reset fails, the copy sees a gap in the consumer sequence and asks again.
+			c.backend.Propose(entry.Group, reset, func(*effect.Effect) { c.respondCreated(entry) })
+		default:
+			c.respondCreated(entry)
+		}
+	})
+}
+
+// respondCreated answers a create or update with the current state of the consumer.
+func (c *call) respondCreated(entry *meta.Stream) {
+	s, ok := c.backend.Stream(entry.Group)
+	if !ok {
+		c.refuse(c.orGone(entry, jsapi.CodeConsumerOffline.Err()))
+		return
+	}
+	state := s.ConsumerByName(c.consumer)
+	if state == nil {
+		c.refuse(jsapi.CodeConsumerNotFound.Err())
+		return
+	}
+	info := c.describeConsumer(entry, state)
+	info.Config = info.Config.ForResponse()
+	if copies(&c.create.Config) {
+		c.identity = jsapi.Identity(entry.Created)
+	}
+	c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
+}

@@ -1,0 +1,140 @@
+package api
+
+import (
+	"slices"
+	"time"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+)
+
+// describeConsumer returns the consumer info for create and info responses. Lists use it too, except for the metadata.
+func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsapi.ConsumerInfo {
+	info := &jsapi.ConsumerInfo{
+		Stream:         entry.Name,
+		Name:           state.Name(),
+		Created:        jsapi.Time(state.Created()),
+		Config:         state.Config(),
+		Delivered:      state.Delivered().Info(),
+		AckFloor:       state.AckFloor().Info(),
+		NumAckPending:  state.NumAckPending(),
+		NumRedelivered: state.NumRedelivered(),
+		NumPending:     state.NumPending(),
+		TimeStamp:      jsapi.Time(c.backend.Now()),
+	}
+	if c.api.clustered() {
+		info.Cluster = jsapi.ConsumerMembers(c.api.members(entry.Group), entry.Config, state.Config())
+	}
+	if until := state.Config().PauseUntil; until != nil && int64(*until) > c.backend.Now() {
+		info.Paused, info.PauseRemaining = true, time.Duration(int64(*until)-c.backend.Now())
+	}
+	info.PriorityGroups = state.Config().GroupStates(c.backend.Pin(entry.Group, state.ID()))
+	info.NumWaiting, info.PushBound = c.backend.Activity(entry.Group, state.ID())
+	return info
+}
+
+// consumerInfo answers CONSUMER.INFO.
+func (c *call) consumerInfo([]byte) {
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		c.answer(func() (any, *jsapi.Error) {
+			state := s.ConsumerByName(c.consumer)
+			if state == nil {
+				return nil, jsapi.CodeConsumerNotFound.Err()
+			}
+			info := c.describeConsumer(entry, state)
+			info.Config = info.Config.ForResponse()
+			return jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info}, nil
+		})
+	})
+}
+
+// consumerNames answers CONSUMER.NAMES.
+func (c *call) consumerNames(body []byte) {
+	var request jsapi.Paged
+	if !c.decodeOptional(body, &request) {
+		return
+	}
+	c.withStream(func(_ *meta.Stream, s Stream) {
+		c.answer(func() (any, *jsapi.Error) {
+			states := s.Consumers()
+			response := jsapi.ConsumerNamesResponse{Response: c.response(), Consumers: []string{}}
+			var lo, hi int
+			response.Page, lo, hi = page(len(states), request.Offset, jsapi.NamesPageMax)
+			for _, state := range states[lo:hi] {
+				response.Consumers = append(response.Consumers, state.Name())
+			}
+			return response, nil
+		})
+	})
+}
+
+// consumerList answers CONSUMER.LIST.
+func (c *call) consumerList(body []byte) {
+	var request jsapi.Paged
+	if !c.decodeOptional(body, &request) {
+		return
+	}
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		response := &jsapi.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
+		var states []*consumer.State
+		if !c.api.guarded(c.subject, func() { states = s.Consumers() }) {
+			c.refuse(defect())
+			return
+		}
+		var lo, hi int
+		response.Page, lo, hi = page(len(states), request.Offset, jsapi.ListPageMax)
+		states = slices.Clone(states[lo:hi])
+		l := listing{call: c, response: response, field: "consumers", page: &response.Page, count: len(states), item: func(i int) any {
+			if s.ConsumerByName(states[i].Name()) != states[i] {
+				return nil // deleted meanwhile
+			}
+			return c.describeConsumer(entry, states[i])
+		}}
+		l.start()
+	})
+}
+
+// consumerDelete answers CONSUMER.DELETE.
+func (c *call) consumerDelete(body []byte) {
+	if !c.requireEmpty(body) {
+		return
+	}
+	c.lookup(func(entry *meta.Stream) {
+		del := command.DeleteConsumerArgs{Name: c.consumer}.Command()
+		c.propose(entry.Group, &del, func(r *effect.Effect) {
+			if r.Err != nil {
+				c.refuse(c.orGone(entry, r.Err))
+				return
+			}
+			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+		})
+	})
+}
+
+// next directs a pull request to its consumer. A consumer that does not exist has no responders.
+func (c *call) next(r *Request) Outcome {
+	entry := c.backend.Catalog().Stream(c.account, c.stream)
+	if entry == nil {
+		return NoResponders
+	}
+	s, ok := c.backend.Stream(entry.Group)
+	if !ok {
+		return NoResponders
+	}
+	state := s.ConsumerByName(c.consumer)
+	if state == nil {
+		return NoResponders
+	}
+	if r.Reply == "" {
+		return Handled
+	}
+	if !jsapi.LevelServed(r.Header) {
+		c.status(jsapi.StatusRequiredAPILevel)
+		return Handled
+	}
+	c.backend.Pull(entry.Group, state.ID(), r)
+	return Handled
+}

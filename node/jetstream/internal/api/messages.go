@@ -1,0 +1,175 @@
+package api
+
+import (
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/model/subject"
+	"weir/node/jetstream/internal/api/msgget"
+)
+
+// streamPurge answers STREAM.PURGE.
+func (c *call) streamPurge(body []byte) {
+	var request jsapi.PurgeRequest
+	if !c.decodeOptional(body, &request) {
+		return
+	}
+	if request.Sequence > 0 && request.Keep > 0 {
+		c.refuse(jsapi.CodeBadRequest.Err())
+		return
+	}
+	if request.Filter != "" && !subject.Valid(request.Filter) {
+		// Such a filter matches no subject; the machine knows valid patterns only.
+		c.withStream(func(*meta.Stream, Stream) { c.respond(jsapi.PurgeResponse{Response: c.response(), Success: true}) })
+		return
+	}
+	c.lookup(func(entry *meta.Stream) {
+		purge := func(ended func()) { c.purge(entry, &request, ended) }
+		searches := subject.HasWildcard(request.Filter) && jsapi.ValidPattern(request.Filter)
+		if s, ok := c.backend.Stream(entry.Group); ok && searches && s.State().NumSubjects > fillBudget {
+			c.scan(&preparation{call: c, stream: s, filters: []string{request.Filter}, propose: purge})
+			return
+		}
+		c.inTurn(func() { purge(func() {}) })
+	})
+}
+
+// purgeNanos is the estimated cost of a filtered purge of moderate size. Charging it keeps a burst of purges from being applied in one
+// step.
+const purgeNanos = int64(1e6)
+
+// purge proposes a purge. It calls ended once that is applied, has failed, or is left to another server.
+func (c *call) purge(entry *meta.Stream, request *jsapi.PurgeRequest, ended func()) {
+	if request.Filter != "" {
+		c.backend.Charge(c.account, purgeNanos)
+	}
+	purge := command.PurgeArgs{
+		Filter: request.Filter, Below: request.Sequence, Keep: request.Keep,
+	}.Command()
+	if c.forwarded(entry.Group) {
+		ended()
+		return
+	}
+	c.backend.Propose(entry.Group, &purge, func(r *effect.Effect) {
+		ended()
+		if r.Err != nil {
+			c.refuse(c.orGone(entry, r.Err))
+			return
+		}
+		c.respond(jsapi.PurgeResponse{Response: c.response(), Success: true, Purged: r.Count})
+	})
+}
+
+// msgDelete answers STREAM.MSG.DELETE. The bytes are overwritten unless the request says that they need not be; the
+// message is gone either way.
+func (c *call) msgDelete(body []byte) {
+	var request jsapi.MsgDeleteRequest
+	if !c.decodeRequired(body, &request) {
+		return
+	}
+	c.lookup(func(entry *meta.Stream) {
+		del := command.DeleteMsgArgs{Seq: request.Seq, NoErase: request.NoErase}.Command()
+		c.propose(entry.Group, &del, func(r *effect.Effect) {
+			if r.Err != nil {
+				c.refuse(c.orGone(entry, r.Err))
+				return
+			}
+			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+		})
+	})
+}
+
+// msgGet answers STREAM.MSG.GET.
+func (c *call) msgGet(body []byte) {
+	var r jsapi.MsgGetRequest
+	if !c.decodeRequired(body, &r) {
+		return
+	}
+	if r.Batch > 0 || r.MaxBytes > 0 || r.Seq == 0 && r.LastFor == "" && r.NextFor == "" && r.StartTime == nil ||
+		msgget.Conflicting(&r) {
+		c.refuse(jsapi.CodeBadRequest.Err())
+		return
+	}
+	c.inTurn(func() { c.getOne(&r) })
+}
+
+// getOne answers STREAM.MSG.GET with the message that the request selects.
+func (c *call) getOne(r *jsapi.MsgGetRequest) {
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		c.get(entry).One(s, r, func(known stream.Meta, m msgget.Message, err *jsapi.Error) {
+			if err != nil {
+				c.refuse(err)
+				return
+			}
+			stored := &jsapi.StoredMsg{Subject: known.Subject, Seq: known.Seq, Data: m.Payload, Time: jsapi.Time(known.Time)}
+			if !r.NoHeaders {
+				stored.Header = m.Header
+			}
+			if size := len(m.Header) + len(m.Payload); size >= largeBytes {
+				c.backend.Charge(c.account, int64(size)*writeNanos)
+			}
+			c.respondQuietly(jsapi.MsgGetResponse{Response: c.response(), Message: stored})
+		})
+	})
+}
+
+// directGet answers DIRECT.GET. Only streams that allow it respond.
+func (c *call) directGet(r *Request) Outcome {
+	switch entry := c.backend.Catalog().DirectReader(c.account, c.stream); {
+	case entry != nil && entry.Name == c.stream && entry.Config.AllowDirect:
+		c.getDirectly(entry, r)
+	case entry != nil && entry.MirrorsDirectly(c.stream):
+		c.getFromMirror(entry, r.copied())
+	default:
+		return NoResponders
+	}
+	return Handled
+}
+
+// getFromMirror answers a direct get for the origin of a mirror, after making sure that this system has no other stream of that name.
+func (c *call) getFromMirror(mirror *meta.Stream, r *Request) {
+	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
+		switch s, ok := c.backend.Stream(mirror.Group); {
+		case err == nil && c.backend.Catalog().DirectReader(c.account, c.stream) != mirror:
+			c.backend.Forward(r)
+		case err != nil || !ok || s.State().LastSeq == 0: // a mirror that has copied nothing cannot tell what is missing
+			c.status("503")
+		default:
+			c.getDirectly(mirror, r)
+		}
+	})
+}
+
+func (c *call) getDirectly(entry *meta.Stream, r *Request) {
+	switch {
+	case r.Reply == "":
+	case !jsapi.LevelServed(r.Header):
+		c.status(jsapi.StatusRequiredAPILevel)
+	case c.tail != "":
+		c.get(entry).DirectLast(c.tail, r.Body)
+	default:
+		c.get(entry).Direct(r.Body)
+	}
+}
+
+// get prepares a read of the messages of a stream.
+func (c *call) get(entry *meta.Stream) *msgget.Get {
+	return &msgget.Get{
+		Node: c.backend, Source: source{c}, Batches: &c.api.batches,
+		Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes, RequestBytes: c.bytes,
+	}
+}
+
+// source implements msgget.Source.
+type source struct{ c *call }
+
+func (s source) Panicked(cause any) { s.c.api.config.Panicked(s.c.subject, cause) }
+
+func (s source) Stream(entry *meta.Stream) (msgget.Stream, *jsapi.Error) {
+	if state, ok := s.c.backend.Stream(entry.Group); ok {
+		return state, nil
+	}
+	return nil, s.c.orGone(entry, jsapi.CodeStreamOffline.Err())
+}

@@ -1,0 +1,131 @@
+package msgget
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/stream"
+	"weir/model/subject"
+)
+
+// headerRoom is the expected size of the fields that a direct get adds.
+const headerRoom = 192
+
+// Direct answers DIRECT.GET.stream. It does not keep body.
+func (g *Get) Direct(body []byte) {
+	var request jsapi.MsgGetRequest
+	switch {
+	case len(body) == 0:
+		g.status(jsapi.StatusEmptyRequest)
+	case json.Unmarshal(body, &request) != nil:
+		g.status(jsapi.StatusMalformedRequest)
+	case request.Seq == 0 && request.LastFor == "" && request.NextFor == "" && len(request.MultiLast) == 0 &&
+		request.StartTime == nil:
+		g.status(jsapi.StatusEmptyRequest)
+	case Conflicting(&request) || request.LastFor != "" && (request.Batch > 0 || len(request.MultiLast) > 0) ||
+		request.NextFor != "" && len(request.MultiLast) > 0 || request.UpToSeq > 0 && request.UpToTime != nil:
+		g.status(jsapi.StatusBadRequest)
+	default:
+		g.direct(&request)
+	}
+}
+
+// DirectLast answers DIRECT.GET.stream.subject with the last message on the subject. It does not keep body.
+func (g *Get) DirectLast(subject string, body []byte) {
+	var request jsapi.MsgGetRequest
+	if len(body) > 0 && json.Unmarshal(body, &request) != nil {
+		g.status(jsapi.StatusMalformedRequest)
+		return
+	}
+	if request.LastFor != "" || request.NextFor != "" || len(request.MultiLast) > 0 || request.Seq != 0 ||
+		request.Batch != 0 || request.StartTime != nil || request.UpToSeq != 0 || request.UpToTime != nil {
+		g.status(jsapi.StatusBadRequest)
+		return
+	}
+	request.LastFor = subject
+	g.direct(&request)
+}
+
+// direct answers a valid direct get behind a barrier of the stream.
+func (g *Get) direct(r *jsapi.MsgGetRequest) {
+	g.Node.Barrier(g.Entry.Group, g.Entry.Account, g.RequestBytes, func(err *jsapi.Error) {
+		s, missing := g.Source.Stream(g.Entry)
+		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
+			err = missing
+		}
+		switch {
+		case err != nil:
+			g.status("500 " + err.Description)
+		case len(r.MultiLast) > 0:
+			g.enter(func(s Stream) { g.directMulti(s, r) })
+		case r.Batch > 0:
+			g.enter(func(s Stream) { g.directBatch(s, r) })
+		case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
+			g.inTurn(func(s Stream) { g.directOne(s, r) })
+		default:
+			g.directOne(s, r)
+		}
+	})
+}
+
+// directOne answers with one message.
+func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
+	g.One(s, r, func(known stream.Meta, m Message, err *jsapi.Error) {
+		switch {
+		case err == nil && r.NoHeaders:
+			g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, m.Payload)
+		case err == nil:
+			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerRoom), m.Header, g.Entry.Name, &known)
+			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
+		case jsapi.CodeNoMessageFound.Is(err):
+			g.status(jsapi.StatusMessageNotFound)
+		case err == errUnreadable:
+			g.status(statusUnreadable)
+		case jsapi.CodeStreamGeneralError.Is(err):
+			g.status(statusDefect)
+		default:
+			g.status("500 " + err.Description)
+		}
+	})
+}
+
+// originFields are the header fields that only the server may set in a response. Clients use the first field of a name, ignoring case.
+var originFields = [...]string{
+	header.Stream, header.Subject, header.Sequence, header.TimeStamp, header.NumPending, header.LastSequence, header.UpToSequence,
+}
+
+// AppendOrigin appends the stored header and the fields that identify the message's origin, leaving the block open. Publisher-supplied
+// fields of the same names are dropped: they could spoof another revision of a key.
+func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
+	dst = header.AppendOpen(dst, header.Without(stored, originFields[:]...))
+	dst = header.AppendField(dst, header.Stream, name)
+	dst = header.AppendField(dst, header.Subject, known.Subject)
+	dst = header.AppendUintField(dst, header.Sequence, known.Seq)
+	var stamp [len("2006-01-02T15:04:05.999999999Z07:00")]byte
+	return header.AppendField(dst, header.TimeStamp, string(jsapi.AppendTime(stamp[:0], jsapi.Time(known.Time))))
+}
+
+// status ends the request with a status line.
+func (g *Get) status(line string) {
+	g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil)
+	g.leave()
+}
+
+// StatusHeader returns the header block for a status line such as "404 Message Not Found".
+func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }
+
+// statusUnreadable is the status for a stored message that cannot be read.
+const statusUnreadable = "500 Message Can Not Be Read"
+
+// appendStatus appends the first line of a block for a status such as "404 Message Not Found", or "503" for no responders.
+func appendStatus(dst []byte, line string) []byte {
+	number, description, _ := strings.Cut(line, " ")
+	code, err := strconv.Atoi(number)
+	if err != nil {
+		code = 500
+	}
+	return header.AppendStatusStart(dst, code, description)
+}

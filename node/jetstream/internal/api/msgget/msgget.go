@@ -1,0 +1,180 @@
+// Package msgget reads stored messages for STREAM.MSG.GET and DIRECT.GET: a single message, a batch, or the last message of
+// each of many subjects.
+//
+// Long searches and large answers are spread over several engine steps and charged to the account. A message that cannot be
+// read is reported as an error, never as absent.
+package msgget
+
+import (
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/model/stream/query"
+	"weir/node/internal/fairshare"
+	"weir/spec/ident"
+)
+
+// Node is the part of the server that a Get uses. Package api documents the methods.
+type Node interface {
+	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
+	Fetch(group ident.Group, seq uint64, done func(Message, Reading))
+	Later(account string, bytes int, then func()) bool
+	Turn(account string) bool
+	Charge(account string, nanos int64)
+	Reply(account, subject string, header, body []byte)
+	HasInterest(account, subject string) bool
+}
+
+// Source gives access to the applied state of streams.
+type Source interface {
+	// Stream returns the state of a stream, or the reason why it is not available. It is valid during the current step.
+	Stream(entry *meta.Stream) (Stream, *jsapi.Error)
+	// Panicked reports a panic during a read of that state, while its stack is still there.
+	Panicked(cause any)
+}
+
+// Get is one request. Set its fields and call one of its methods.
+type Get struct {
+	Node   Node
+	Source Source
+	// Batches limits the batches in progress. All requests of a server share it.
+	Batches *fairshare.Gate
+	// Entry is the stream to read.
+	Entry *meta.Stream
+	// ReplyTo is the subject for the answers to a direct get.
+	ReplyTo string
+	// BytesMax is the default and the limit for the size of a batch.
+	BytesMax int
+	// RequestBytes is the size of the request, which stays in memory until it is answered.
+	RequestBytes int
+
+	attempts int  // how often a message was removed while it was being read
+	running  bool // the request has passed Batches
+}
+
+//go:generate go tool stringer -type=Reading -output=enum_string.go
+
+// Reading is the outcome of a Fetch.
+type Reading uint8
+
+// The outcomes of a Fetch. A message that cannot be read is not absent, and is never answered as if it were.
+const (
+	// ReadOK: the message is given.
+	ReadOK Reading = iota
+	// ReadGone: it was removed meanwhile.
+	ReadGone
+	// ReadFailed: it is stored and cannot be read.
+	ReadFailed
+)
+
+// Message is a stored message. Its slices are immutable.
+type Message struct {
+	Header, Payload []byte
+}
+
+// Stream finds the messages of a stream. Patterns have to be valid.
+type Stream interface {
+	// State is the state without Subjects and Deleted.
+	State() jsapi.StreamState
+	// Get returns what is known of a message besides its bytes.
+	Get(seq uint64) (stream.Meta, bool)
+	// Search continues a search for one message and reports whether it is complete.
+	Search(s *query.Search, budget int) bool
+	// NextBySubject returns the first message at or after seq that matches the pattern.
+	NextBySubject(pattern string, seq uint64) (stream.Meta, bool)
+	// SeqAtTime returns the first sequence stored at or after the time, one more than the last when there is none.
+	SeqAtTime(unixNanos int64) uint64
+	// CountFrom returns the number of messages at or after seq that match the pattern.
+	CountFrom(pattern string, seq uint64) uint64
+	// SearchLast continues a search for the last messages of many subjects and reports whether it is complete.
+	SearchLast(s *query.LastSearch, budget int) bool
+}
+
+// attemptsMax bounds how often a get looks for its message again.
+const attemptsMax = 100
+
+// again reports whether to repeat a search whose result was removed while being read. Another message may match now, so "not found" would
+// be wrong.
+func (g *Get) again() bool {
+	g.attempts++
+	return g.attempts <= attemptsMax
+}
+
+// statusDefect answers a request whose read panicked.
+const statusDefect = "500 Internal Error, See The Log Of The Server"
+
+// Conflicting reports whether the members that select one message exclude each other.
+func Conflicting(r *jsapi.MsgGetRequest) bool {
+	return r.Seq > 0 && (r.LastFor != "" || r.StartTime != nil) || r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
+}
+
+// Defect returns the error for a request whose read panicked.
+func Defect() *jsapi.Error {
+	return jsapi.CodeStreamGeneralError.With("internal error, see the log of the server")
+}
+
+// guarded runs read, which must not change shared state, and reports whether it returned without a panic.
+func (g *Get) guarded(read func()) (ok bool) {
+	defer func() {
+		if !ok {
+			g.Source.Panicked(recover())
+		}
+	}()
+	read()
+	return true
+}
+
+// enter starts a batch once the account has room for another one and it is the account's turn.
+func (g *Get) enter(start func(Stream)) {
+	if !g.Batches.Enter(g.Entry.Account, g.RequestBytes, func() {
+		g.running = true
+		g.Node.Charge(g.Entry.Account, messageNanos) // or a backlog of empty batches would run in one step
+		g.inTurn(start)
+	}) {
+		g.overloaded()
+	}
+}
+
+// leave makes room for the next batch. It does nothing for other requests.
+func (g *Get) leave() {
+	if g.running {
+		g.running = false
+		g.Batches.Leave(g.Entry.Account)
+	}
+}
+
+// inTurn continues a direct get at once if it is the account's turn, and otherwise later.
+func (g *Get) inTurn(then func(Stream)) {
+	if !g.Node.Turn(g.Entry.Account) {
+		g.later(then)
+	} else if s, ok := g.stream(); ok {
+		then(s)
+	}
+}
+
+// later continues a direct get in a later step, or ends it with a status if the account has too much waiting or the stream
+// is gone by then.
+func (g *Get) later(then func(Stream)) {
+	bytes := g.RequestBytes
+	if g.running {
+		bytes = 0 // already bounded by Batches
+	}
+	if !g.Node.Later(g.Entry.Account, bytes, func() {
+		if s, ok := g.stream(); ok {
+			then(s)
+		}
+	}) {
+		g.overloaded()
+	}
+}
+
+func (g *Get) overloaded() { g.status("503 " + jsapi.CodeInsufficientResources.Err().Description) }
+
+// stream returns the state of the stream, or ends a direct get with a status.
+func (g *Get) stream() (Stream, bool) {
+	s, err := g.Source.Stream(g.Entry)
+	if err != nil {
+		g.status("500 " + err.Description)
+	}
+	return s, err == nil
+}

@@ -1,0 +1,99 @@
+package msgget
+
+import (
+	"weir/model/jsapi"
+	"weir/model/stream"
+	"weir/model/stream/query"
+	"weir/model/subject"
+)
+
+var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
+
+// One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
+// caller has passed a barrier of the stream. The search for a pattern may continue in later steps.
+func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, Message, *jsapi.Error)) {
+	(&pick{get: g, request: r, then: then}).begin(s)
+}
+
+// pick is the state of a call of One.
+type pick struct {
+	get     *Get
+	request *jsapi.MsgGetRequest
+	search  *query.Search // nil when seq selects the message
+	seq     uint64
+	then    func(stream.Meta, Message, *jsapi.Error)
+}
+
+func (p *pick) fail(err *jsapi.Error) { p.then(stream.Meta{}, Message{}, err) }
+
+// resume calls step with the present state of the stream.
+func (p *pick) resume(step func(Stream)) {
+	if s, err := p.get.Source.Stream(p.get.Entry); err != nil {
+		p.fail(err)
+	} else {
+		step(s)
+	}
+}
+
+func (p *pick) begin(s Stream) {
+	r := p.request
+	p.seq = r.Seq
+	if r.StartTime != nil && !p.get.guarded(func() { p.seq = s.SeqAtTime(int64(*r.StartTime)) }) {
+		p.fail(Defect())
+		return
+	}
+	switch pattern := r.NextFor + r.LastFor; { // a valid request has one of them at most
+	case pattern == "":
+	case !subject.Valid(pattern):
+		p.fail(jsapi.CodeNoMessageFound.Err())
+		return
+	case r.NextFor != "":
+		p.search = query.FirstOf(pattern, p.seq)
+	default:
+		p.search = query.NewestOf(pattern)
+	}
+	p.look(s)
+}
+
+// look does one step of the search.
+func (p *pick) look(s Stream) {
+	var known stream.Meta
+	found, done, before := false, true, 0
+	if !p.get.guarded(func() {
+		if p.search != nil {
+			before, done = p.search.Looked(), s.Search(p.search, SearchBudget)
+			p.seq = p.search.Result()
+		}
+		if done {
+			known, found = s.Get(p.seq)
+		}
+	}) {
+		p.fail(Defect())
+		return
+	}
+	if p.search != nil {
+		p.get.Node.Charge(p.get.Entry.Account, int64(p.search.Looked()-before)*foundNanos)
+	}
+	switch {
+	case done && found:
+		p.read(known)
+	case done:
+		p.fail(jsapi.CodeNoMessageFound.Err())
+	case !p.get.Node.Later(p.get.Entry.Account, p.get.RequestBytes, func() { p.resume(p.look) }):
+		p.fail(jsapi.CodeInsufficientResources.Err())
+	}
+}
+
+func (p *pick) read(known stream.Meta) {
+	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m Message, read Reading) {
+		switch {
+		case read == ReadOK:
+			p.then(known, m, nil)
+		case read == ReadGone && p.get.again():
+			// No new barrier is needed: the applied state only gets newer.
+			p.resume(p.begin)
+		default:
+			p.fail(errUnreadable)
+		}
+	})
+}

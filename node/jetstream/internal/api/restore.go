@@ -1,0 +1,245 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/meta"
+	"weir/node/jetstream/internal/backup"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// The catalog leader coordinates a restore. It first creates the stream as hidden; the stream's leader applies the uploaded data; then the
+// catalog makes the stream visible. After any failure or a change of catalog leader, the stream is removed.
+
+// restore answers STREAM.RESTORE with the subject to which the archive is to be sent.
+func (c *call) restore(body []byte) {
+	var request jsapi.RestoreRequest
+	if !c.decodeRequired(body, &request) {
+		return
+	}
+	config := &request.Config
+	if config.Name == "" {
+		config.Name = c.stream
+	}
+	switch {
+	case config.Name != c.stream:
+		c.refuse(jsapi.CodeStreamMismatch.Err())
+		return
+	case strings.ContainsAny(config.Name, `\/`):
+		c.refuse(jsapi.CodeStreamNameContainsPathSeparators.Err())
+		return
+	}
+	normalized := jsapi.StreamConfigRequest{StreamConfig: request.Config}
+	c.normalize(&normalized, func(err *jsapi.Error) { proposeRestore(c, &normalized.StreamConfig, err) })
+}
+
+// proposeRestore continues restore. err is the result of normalize.
+func proposeRestore(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+	if err != nil {
+		c.refuse(err)
+		return
+	}
+	token := jsapi.EventID(c.backend.Random(), c.backend.Random())
+	proposal := c.view(nil).Create(c.account, config.ForRestore(token), c.limits)
+	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
+		switch {
+		case jsapi.CodeStreamNameExist.Is(r.Err):
+			c.refuse(jsapi.CodeStreamNameExistRestoreFailed.Err())
+		case r.Err != nil:
+			c.refuse(r.Err)
+		default:
+			(&restoration{call: c, group: r.Group}).receive(config)
+		}
+	})
+}
+
+// restoration is a restore whose stream has been created.
+type restoration struct {
+	call      *call
+	group     ident.Group
+	start     jsapi.Time
+	consumers int // read from the archive so far
+	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
+	bytes int64
+	reply string
+}
+
+// receive starts receiving the archive, once the stream's group is serving.
+func (r *restoration) receive(config *jsapi.StreamConfig) {
+	c, group := r.call, r.group
+	entry := c.backend.Catalog().ByGroup(group)
+	if entry == nil {
+		c.refuse(jsapi.CodeStreamRestore.With(errRestoreEnded.Error()))
+		return
+	}
+	c.info(entry, 0, createWaitNanos, func(_ *jsapi.StreamInfo, err *jsapi.Error) {
+		if err != nil {
+			r.giveUp()
+			c.refuse(c.orGone(entry, err))
+			return
+		}
+		r.start = jsapi.Time(c.backend.Now())
+		deliver, failed := c.backend.Restore(&backup.Restore{
+			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources,
+			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
+				r.consumers++
+				if most := c.limits.ConsumersMax(config); most > 0 && r.consumers > most {
+					return jsapi.CodeMaximumConsumersLimit.Err()
+				}
+				if c.limited && (consumer.Push() || consumer.DeadLetterSubject() != "") {
+					return jsapi.CodeStreamRestore.With("it delivers to a subject, and you may not publish to every subject")
+				}
+				return consumer.Normalize(config, c.limits, false)
+			},
+			Apply:  r.carry,
+			Refuse: func(why error, reply string) { r.answer(reply, nil, why) },
+			End: func(why error, bytes int64, reply string) {
+				r.bytes, r.reply = bytes, reply
+				r.complete(why)
+			},
+		})
+		if failed != nil {
+			r.giveUp()
+			c.refuse(jsapi.CodeStreamRestore.With(failed.Error()))
+			return
+		}
+		c.respond(jsapi.RestoreResponse{Response: c.response(), DeliverSubject: deliver})
+		c.advise(advisory.SubjectRestoreCreate, func(client *advisory.ClientInfo) any {
+			return advisory.RestoreCreateEvent{
+				Event: c.api.Advisories.Event(advisory.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
+			}
+		})
+	})
+}
+
+// giveUp removes an incomplete stream. If that fails, the catalog leader removes it later.
+func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]ident.Group{r.group}) }
+
+// carryWaitNanos is how long the leader of a stream may take to apply commands of an archive.
+const carryWaitNanos = int64(10e9)
+
+// carry sends a batch of commands to the stream's leader to be applied.
+func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
+	c, group := r.call, r.group
+	q := &Question{What: AskRestore, Account: c.account, Group: group, Body: batch, WaitNanos: carryWaitNanos}
+	answered := func(answer []byte) {
+		var got asked
+		if answer == nil || json.Unmarshal(answer, &got) != nil {
+			got.Error = jsapi.CodeClusterNotAvail.Err()
+		}
+		done(got.Error)
+	}
+	if !c.api.clustered() || c.backend.Leads(group) {
+		c.api.Answer(q, answered)
+		return
+	}
+	c.backend.Ask(q, answered)
+}
+
+// answerRestore answers AskRestore. Commands that were applied before change nothing.
+func (a *API) answerRestore(q *Question, done func(*jsapi.Error)) {
+	s, ok := a.backend.Stream(q.Group)
+	if !ok {
+		done(jsapi.CodeClusterNotAvail.Err())
+		return
+	}
+	if refused := a.backend.HasRoom(q.Group, len(q.Body)); refused != nil {
+		done(refused)
+		return
+	}
+	reader, err := command.Read(q.Body)
+	if err != nil || !s.Config().Restoring() {
+		done(jsapi.CodeBadRequest.Err())
+		return
+	}
+	open := 1
+	var refused *jsapi.Error
+	applied := func(r *effect.Effect) {
+		if refused == nil {
+			refused = r.Err
+		}
+		if open--; open == 0 {
+			done(refused)
+		}
+	}
+	var next command.Command
+	for reader.Next(&next) {
+		if next.Kind != command.Copy && next.Kind != command.FollowSource && next.Kind != command.RestoreConsumer {
+			refused = jsapi.CodeBadRequest.Err()
+			break
+		}
+		open++
+		a.backend.Propose(q.Group, &next, applied)
+	}
+	applied(&effect.Effect{})
+}
+
+// complete makes the stream visible, or removes it after an error, and answers the client.
+func (r *restoration) complete(why error) {
+	c := r.call
+	if why != nil {
+		r.giveUp()
+		r.ended(nil, why)
+		return
+	}
+	appear := meta.EndRestore(r.group, true)
+	c.backend.Propose(meta.Group, &appear, func(result *effect.Effect) {
+		entry := c.backend.Catalog().ByGroup(r.group)
+		if result.Err != nil || entry == nil {
+			r.ended(nil, errRestoreEnded)
+			return
+		}
+		c.info(entry, entry.Version, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
+			if err != nil {
+				r.ended(nil, errors.New(c.orGone(entry, err).Description))
+				return
+			}
+			c.api.Advisories.Stream(entry, advisory.SubjectStreamCreated, advisory.AdvisoryCreate)
+			info.Config, info.Domain = info.Config.ForResponse(), ""
+			if !c.api.clustered() {
+				info.Cluster = nil
+			}
+			c.api.routed(entry, func() { r.ended(info, nil) })
+		})
+	})
+}
+
+func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
+	c := r.call
+	c.advise(advisory.SubjectRestoreComplete, func(client *advisory.ClientInfo) any {
+		event := advisory.RestoreCompleteEvent{
+			Event: c.api.Advisories.Event(advisory.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
+			Domain: c.api.config.Domain,
+		}
+		event.End = event.Time
+		return event
+	})
+	if r.reply != "" {
+		r.answer(r.reply, info, why)
+	}
+}
+
+// answer answers the last chunk of an archive.
+func (r *restoration) answer(reply string, info *jsapi.StreamInfo, why error) {
+	assert.True(info != nil || why != nil, "a restore has a stream or an error")
+	response := jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.TypeStreamCreate}, StreamInfo: info}
+	if why != nil {
+		response.Error = jsapi.CodeStreamRestore.With(why.Error())
+	}
+	r.call.backend.Reply(r.call.account, reply, nil, jsapi.AppendJSON(nil, response))
+}
+
+// RemoveUnfinished removes the streams whose restore was led by another server, or before a restart.
+func (a *API) RemoveUnfinished(groups []ident.Group) {
+	for _, group := range groups {
+		remove := meta.EndRestore(group, false)
+		a.backend.Propose(meta.Group, &remove, func(*effect.Effect) {})
+	}
+}

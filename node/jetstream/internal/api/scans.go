@@ -1,0 +1,237 @@
+package api
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/model/subject"
+)
+
+// Some requests have to visit the subjects of a stream, of which there can be millions. They do so in slices, one for each turn of their
+// account. A scan holds memory and follows the changes of its stream, so an account runs one at a time.
+
+const (
+	// scanBudget is the number of subjects in a slice, and subjectNanos about how long each takes.
+	scanBudget   = 4096
+	subjectNanos = 200
+	// fillBudget is the slice of a scan that encodes nothing. It takes about as long.
+	fillBudget = 3 * scanBudget
+	// checkNanos is the additional charge, per byte of the request, for each step of checking its configuration.
+	checkNanos = 4
+	// fewSubjects is the number of subjects up to which a command needs no preparation.
+	fewSubjects = 1024
+	// scansMax and scanBytesMax bound the requests in the queue of an account, and their size.
+	scansMax     = 4096
+	scanBytesMax = 16 << 20
+	// subjectsBytesMax is the size after which a page of subjects ends early.
+	subjectsBytesMax = 16 << 20
+)
+
+// scanner is the work of one such request.
+type scanner interface {
+	// step does one slice. It reports true when the scanner has answered the request or passed it on.
+	step() (done bool)
+	// abandon releases what an unfinished scanner holds.
+	abandon()
+}
+
+// scanQueue holds the scans of one account. The first one is in progress.
+type scanQueue struct {
+	api     *API
+	account string
+	scans   []queuedScan
+	bytes   int
+}
+
+type queuedScan struct {
+	scanner
+	call *call
+}
+
+// scan runs s after the earlier scans of the account, or refuses the request.
+func (c *call) scan(s scanner) {
+	q, running := c.api.scans[c.account]
+	if !running {
+		q = &scanQueue{api: c.api, account: c.account}
+		c.api.scans[c.account] = q
+	} else if len(q.scans) >= scansMax || q.bytes+c.bytes > scanBytesMax {
+		c.overloaded()
+		return
+	}
+	q.scans, q.bytes = append(q.scans, queuedScan{s, c}), q.bytes+c.bytes
+	switch {
+	case running:
+	case c.backend.Turn(c.account):
+		q.step()
+	default:
+		q.schedule()
+	}
+}
+
+func (q *scanQueue) step() {
+	if q.scans[0].step() {
+		q.pop()
+	} else {
+		q.api.backend.Charge(q.account, scanBudget*subjectNanos)
+	}
+	q.schedule()
+}
+
+// schedule asks for the next turn. If the account has too much waiting, the scans fail.
+func (q *scanQueue) schedule() {
+	for len(q.scans) > 0 {
+		if q.api.backend.Later(q.account, 0, q.step) {
+			return
+		}
+		q.scans[0].abandon()
+		q.scans[0].call.overloaded()
+		q.pop()
+	}
+	delete(q.api.scans, q.account)
+}
+
+func (q *scanQueue) pop() {
+	q.bytes -= q.scans[0].call.bytes
+	q.scans[0] = queuedScan{}
+	q.scans = q.scans[1:]
+}
+
+// subjectsInfo answers STREAM.INFO with a subjects filter. The state and the counts in the answer are those of its first step.
+type subjectsInfo struct {
+	call    *call
+	entry   *meta.Stream
+	stream  Stream
+	request *jsapi.StreamInfoRequest
+
+	response jsapi.StreamInfoResponse
+	census   *stream.Census
+	members  []byte // of the JSON object of subjects, each followed by a comma
+	listed   int
+}
+
+func (s *subjectsInfo) abandon() {
+	if s.census != nil {
+		s.census.Close()
+	}
+}
+
+func (s *subjectsInfo) step() (done bool) {
+	c := s.call
+	if s.census != nil && !c.wanted() {
+		s.abandon()
+		return true
+	}
+	before := s.listed
+	if !c.api.guarded(c.subject, func() { done = s.count() }) {
+		s.abandon()
+		c.refuse(defect())
+		return true
+	}
+	if !done {
+		return false
+	}
+	c.backend.Charge(c.account, answerNanos+int64(s.listed-before+len(s.response.State.Deleted)+len(s.response.Config.Subjects))*subjectNanos)
+	if total := s.census.Total(); total > 0 {
+		s.response.Page = jsapi.Page{Total: total, Offset: max(s.request.Offset, 0), Limit: jsapi.SubjectsPageMax}
+	}
+	if len(s.census.Page) > 0 {
+		s.response.Limit = s.listed
+	}
+	if s.listed == 0 {
+		c.respond(s.response)
+		return true
+	}
+	s.members[len(s.members)-1] = '}'
+	c.respondWith(s.response, `"num_subjects":`+strconv.Itoa(s.response.State.NumSubjects), s.members)
+	return true
+}
+
+// count counts and encodes one slice, and reports whether that was the last.
+func (s *subjectsInfo) count() (done bool) {
+	if s.census == nil {
+		s.response = s.call.streamInfoResponse(s.entry, s.stream, s.request)
+		s.census = s.stream.BeginCensus(s.request.SubjectsFilter, max(s.request.Offset, 0), jsapi.SubjectsPageMax)
+		s.members = []byte(`,"subjects":{`)
+	}
+	done = s.census.Step(scanBudget)
+	end := min(len(s.members)+8*turnBytes, subjectsBytesMax)
+	for ; len(s.census.Page) > 0 && len(s.members) < end; s.listed++ {
+		s.members = append(jsapi.SubjectCounts(s.census.Page[:1]).AppendMembers(s.members), ',')
+		s.census.Page = s.census.Page[1:]
+	}
+	return done && (len(s.census.Page) == 0 || len(s.members) >= subjectsBytesMax)
+}
+
+// scansSubjects reports whether creating a consumer may visit many subjects of its stream.
+func scansSubjects(config *jsapi.ConsumerConfig) bool {
+	filters := config.Filters()
+	return slices.ContainsFunc(filters, subject.HasWildcard[string]) || len(filters) == 0 && config.DeliverPolicy == jsapi.DeliverLastPerSubject
+}
+
+// preparation indexes the messages that the filters of a consumer or a purge select, and then proposes the command.
+type preparation struct {
+	call    *call
+	stream  Stream
+	filters []string
+	// propose must call ended once the index is no longer needed.
+	propose func(ended func())
+
+	fill    func(budget int) bool
+	release func()
+}
+
+func (p *preparation) abandon() {
+	if p.release != nil {
+		p.release()
+	}
+}
+
+func (p *preparation) step() (done bool) {
+	c := p.call
+	if p.fill == nil {
+		p.fill, p.release = p.stream.PrepareFilters(p.filters)
+	}
+	if !p.fill(fillBudget) {
+		return false
+	}
+	// The charge keeps a burst of such requests from being applied in one step.
+	c.backend.Charge(c.account, fewSubjects*subjectNanos)
+	p.propose(p.release)
+	return true
+}
+
+// checking checks a long list of subjects or filters, a slice in each step, and then continues its request.
+type checking struct {
+	call   *call
+	checks []func(budget int) (done bool)
+	then   func()
+}
+
+// check calls then once the checks are complete: at once if the request is small, or if its list does not fit the bounds
+// and will be refused unread.
+func check(c *call, fits bool, then func(), checks ...func(budget int) (done bool)) {
+	if fits && c.bytes >= largeBytes {
+		c.scan(&checking{c, checks, then})
+		return
+	}
+	for _, step := range checks {
+		step(math.MaxInt)
+	}
+	then()
+}
+
+func (k *checking) abandon() {}
+
+func (k *checking) step() (done bool) {
+	k.call.backend.Charge(k.call.account, int64(k.call.bytes)*checkNanos)
+	if done = len(k.checks) == 0; done {
+		k.then()
+	} else if k.checks[0](scanBudget) {
+		k.checks = k.checks[1:]
+	}
+	return done
+}

@@ -1,0 +1,36 @@
+package api
+
+import (
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/model/stream"
+	"weir/node/jetstream/internal/api/msgget"
+)
+
+// Stream is the reading side of a stream's state machine, as stream.Machine documents it. All of it is applied state at
+// one index.
+type Stream interface {
+	msgget.Stream
+	// Config is the current configuration; it is not changed.
+	Config() *jsapi.StreamConfig
+	// ConfigVersion is the catalog's version number of Config.
+	ConfigVersion() uint64
+	// Applied is the index of the last applied entry of the stream's group.
+	Applied() uint64
+	// Deleted returns, ascending, up to limit sequences between the first and the last that have no message.
+	Deleted(limit int) []uint64
+	// BeginCensus starts to count the messages of the subjects that match a filter.
+	BeginCensus(filter string, offset, limit int) *stream.Census
+	// PrepareFilters starts to index the messages that the filters of a future command select.
+	PrepareFilters(filters []string) (step func(budget int) bool, release func())
+	// SourceSeqs returns the last sequence copied from each source, keyed by index name.
+	SourceSeqs() map[string]uint64
+	// Consumers returns the states of all consumers, ascending by name.
+	Consumers() []*consumer.State
+	// CaptureConsumers starts to record the progress of these consumers.
+	CaptureConsumers() *stream.Captures
+	// ConsumerByName returns the state of the consumer, nil when there is none.
+	ConsumerByName(name string) *consumer.State
+}
+
+var _ Stream = (*stream.Machine)(nil)

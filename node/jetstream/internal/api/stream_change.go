@@ -1,0 +1,190 @@
+package api
+
+import (
+	"strings"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/model/meta"
+	"weir/spec/ident"
+)
+
+// streamCreate answers STREAM.CREATE. A stream that exists with the same configuration is answered as if it were new.
+func (c *call) streamCreate(body []byte) {
+	var request jsapi.StreamConfigRequest
+	if !c.decode(body, &request) {
+		return
+	}
+	config := &request.StreamConfig
+	if config.Name != c.stream {
+		c.refuse(jsapi.CodeStreamMismatch.Err())
+		return
+	}
+	if strings.ContainsAny(config.Name, `\/`) {
+		c.refuse(jsapi.CodeStreamNameContainsPathSeparators.Err())
+		return
+	}
+	if err := config.CheckCreate(); err != nil {
+		c.refuse(err)
+		return
+	}
+	c.normalize(&request, func(err *jsapi.Error) { proposeCreate(c, config, err) })
+}
+
+// proposeCreate continues streamCreate. err is the result of normalize.
+func proposeCreate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+	if err != nil {
+		c.refuse(err)
+		return
+	}
+	proposal := c.view(nil).Create(c.account, config, c.limits)
+	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
+		if r.Err != nil {
+			c.refuse(r.Err)
+			return
+		}
+		c.created(r.Group, r.Changed)
+	})
+}
+
+// normalize runs the checks of a configuration that can precede the catalog's decision, fills in its defaults, and calls then.
+func (c *call) normalize(request *jsapi.StreamConfigRequest, then func(*jsapi.Error)) {
+	subjects, wanted, fits := request.SubjectCheck(), meta.Want(nil), request.SubjectsFit()
+	if fits {
+		wanted = meta.Want(request.Subjects)
+	}
+	var costly *jsapi.Error
+	compare := func(int) bool {
+		costly = c.backend.Catalog().CheckSubjects(c.account, request.Name, wanted)
+		return true
+	}
+	others := func(config *jsapi.StreamConfig) *jsapi.Error {
+		if costly != nil {
+			return costly
+		}
+		return c.backend.Catalog().CheckOrigin(c.account, config, request.Pedantic)
+	}
+	check(c, fits, func() {
+		var err *jsapi.Error
+		if c.limits, err = c.limits.For(request.Replicas); err == nil {
+			err = request.NormalizeWith(c.limits, request.Pedantic, subjects, others)
+		}
+		then(err)
+	}, subjects.Step, wanted.Step, compare)
+}
+
+// created answers a create once the stream's group serves.
+func (c *call) created(group ident.Group, isNew bool) {
+	entry := c.backend.Catalog().ByGroup(group)
+	if entry == nil {
+		c.refuse(jsapi.CodeStreamNotFound.Err())
+		return
+	}
+	c.info(entry, 0, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
+		if err != nil {
+			c.refuse(c.orGone(entry, err))
+			return
+		}
+		if isNew {
+			c.api.Advisories.Stream(entry, advisory.SubjectStreamCreated, advisory.AdvisoryCreate)
+		}
+		info.Config, info.Domain = info.Config.ForResponse(), ""
+		if !c.api.clustered() {
+			info.Cluster, isNew = nil, true // a standalone server also reports an existing, identical stream as created
+		}
+		c.api.routed(entry, func() {
+			c.respond(jsapi.StreamCreateResponse{Response: c.response(), StreamInfo: info, DidCreate: isNew})
+		})
+	})
+}
+
+// streamUpdate answers STREAM.UPDATE. The catalog decides, then the stream's group takes the configuration over.
+func (c *call) streamUpdate(body []byte) {
+	var request jsapi.StreamConfigRequest
+	if c.decode(body, &request) {
+		c.normalize(&request, func(err *jsapi.Error) { proposeUpdate(c, &request.StreamConfig, err) })
+	}
+}
+
+// proposeUpdate continues streamUpdate. err is the result of normalize.
+func proposeUpdate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+	unplaceable := jsapi.CodeStreamReplicasNotSupported.Is(err) // this one is reported after a missing stream
+	switch {
+	case err != nil && !unplaceable:
+		c.refuse(err)
+		return
+	case config.Name != c.stream:
+		c.refuse(jsapi.CodeStreamMismatch.Err())
+		return
+	}
+	c.lookup(func(entry *meta.Stream) {
+		if unplaceable {
+			c.refuse(err)
+			return
+		}
+		if err := config.CheckUpdate(entry.Config); err != nil {
+			c.refuse(err)
+			return
+		}
+		c.checkLimits(entry, config, func(err *jsapi.Error) {
+			if err != nil {
+				c.refuse(err)
+				return
+			}
+			proposal := c.view(entry).Update(c.account, config, c.limits)
+			c.propose(meta.Group, &proposal, func(r *effect.Effect) {
+				if r.Err != nil {
+					c.refuse(r.Err)
+					return
+				}
+				c.updated(r.Group)
+			})
+		})
+	})
+}
+
+// updated answers an update once the stream's group has taken the configuration over.
+func (c *call) updated(group ident.Group) {
+	entry := c.backend.Catalog().ByGroup(group)
+	if entry == nil {
+		c.refuse(jsapi.CodeStreamNotFound.Err())
+		return
+	}
+	c.info(entry, entry.Version, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
+		if err != nil {
+			c.refuse(c.orGone(entry, err))
+			return
+		}
+		c.api.Advisories.Stream(entry, advisory.SubjectStreamUpdated, advisory.AdvisoryModify)
+		info.Config = info.Config.ForResponse()
+		if !c.api.clustered() {
+			info.Cluster = nil
+		} else {
+			info.Domain = ""
+		}
+		c.api.routed(entry, func() {
+			c.respond(jsapi.StreamUpdateResponse{Response: c.response(), StreamInfo: info})
+		})
+	})
+}
+
+// checkConsumerLimits refuses new limits for consumers that existing consumers exceed.
+func checkConsumerLimits(config *jsapi.StreamConfig, s Stream) *jsapi.Error {
+	limits := config.ConsumerLimits
+	if !limits.Changes(s.Config().ConsumerLimits) {
+		return nil
+	}
+	var violators []string
+	for _, state := range s.Consumers() {
+		existing := state.Config()
+		if limits.InactiveThreshold > 0 && existing.InactiveThreshold > limits.InactiveThreshold ||
+			limits.MaxAckPending > 0 && existing.MaxAckPending > limits.MaxAckPending {
+			violators = append(violators, state.Name())
+		}
+	}
+	if len(violators) == 0 {
+		return nil
+	}
+	return jsapi.CodeStreamUpdate.With("change to limits violates consumers: " + strings.Join(violators, ", "))
+}

@@ -1,0 +1,433 @@
+package delivery
+
+import (
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+// PullRequest is a message that asks for messages of a consumer.
+type PullRequest struct {
+	// Group and Consumer identify the consumer.
+	Group    ident.Group
+	Consumer uint64
+	// Reply is where messages go. Without one the request is ignored.
+	Reply string
+	// Body is the body of CONSUMER.MSG.NEXT, or what follows +NXT in an acknowledgement. Nothing is kept of it.
+	Body []byte
+}
+
+// Pull takes a pull request.
+func (d *Desk) Pull(now int64, r PullRequest) {
+	d.now = now
+	l := d.find(r.Group, r.Consumer)
+	if l == nil || r.Reply == "" {
+		return
+	}
+	if d.sending > 0 {
+		d.postponed = append(d.postponed, postponed{l.key, r.Reply, string(r.Body)})
+		return
+	}
+	if refusal := l.pull.admit(r.Reply, r.Body); refusal != "" {
+		d.sendText(r.Group, []byte(r.Reply), refusal)
+		return
+	}
+	l.out.retryHeld()
+}
+
+// postponed is a pull request that arrived reentrantly, while a message was being sent.
+type postponed struct {
+	key         key
+	reply, body string
+}
+
+// puller holds the waiting requests of a pull consumer and assigns messages to them.
+type puller struct {
+	*shared
+	line *line
+
+	// waiting are the requests that may still be assigned messages.
+	waiting queue
+	// swept is the position in waiting at which dropUninterested continues.
+	swept int
+	// pin is the pinned client, with the priority policy pinned_client.
+	pin pin
+	// backlog is the state of the consumer before the next message of a priority group.
+	backlog backlog
+	// measured is the next message of a headers_only consumer, for requests with max_bytes.
+	measured measurement
+}
+
+// admit queues a request, or returns the status that refuses it.
+func (p *puller) admit(reply string, body []byte) (refusal string) {
+	if p.line.config.Push() {
+		return statuses[statusPushBased].text
+	}
+	parsed, refusal := jsapi.ParsePullRequest(body)
+	if refusal == "" {
+		refusal = parsed.Check(p.line.config)
+	}
+	if refusal != "" {
+		return refusal
+	}
+	if refusal = p.admitPinned(&parsed); refusal != "" {
+		return refusal
+	}
+	p.line.active = p.now
+	if parsed.NoWait {
+		if s := p.refuseNoWait(&parsed); s != statusNone {
+			return statuses[s].text
+		}
+	}
+	r := p.claim(reply)
+	r.terms = termsOf(&parsed)
+	r.left, r.bytesLeft, r.bounded, r.noWait = parsed.Batch, parsed.MaxBytes, parsed.MaxBytes > 0, parsed.NoWait
+	if parsed.Expires < 0 {
+		p.end(r, statusRequestTimeout)
+		return ""
+	}
+	if p.full() {
+		p.recycle(r)
+		if parsed.IdleHeartbeat > 0 {
+			return "" // The client notices the missing heartbeats. An answer would make it ask again at once.
+		}
+		return statuses[statusMaxWaiting].text
+	}
+	if parsed.Expires > 0 {
+		r.expiresAt = after(p.now, int64(parsed.Expires))
+	}
+	if parsed.IdleHeartbeat > 0 {
+		r.heartbeatNanos = max(int64(parsed.IdleHeartbeat), heartbeatNanosMin)
+		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+	}
+	p.waiting.push(r)
+	p.line.arm(r.expiresAt)
+	p.line.arm(r.heartbeatAt)
+	p.line.mark()
+	return ""
+}
+
+// refuseNoWait checks a no_wait request against the available messages and the requests queued ahead of it.
+func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
+	state := p.line.state()
+	if state == nil {
+		return statusConsumerDeleted
+	}
+	pending := state.NumPending() + uint64(state.NumQueued())
+	if pending == 0 {
+		if r.Expires == 0 {
+			return statusNoMessages
+		}
+		return statusNone
+	}
+	if pending >= p.waiting.wanted {
+		return statusNone
+	}
+	p.dropUninterested(p.waiting.len())
+	if pending < p.waiting.wanted {
+		return statusRequestsPending
+	}
+	return statusNone
+}
+
+// full reports whether the consumer has as many waiting requests as it may have, after forgetting those that are over.
+func (p *puller) full() bool {
+	most := p.line.config.MaxWaiting
+	if most <= 0 {
+		most = WaitingDefaultMax
+	}
+	most = min(most, WaitingMax)
+	if p.waiting.len() < most {
+		return false
+	}
+	if len(p.line.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
+		p.expire()
+	}
+	p.dropUninterested(p.waiting.len())
+	return p.waiting.len() >= most
+}
+
+// pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
+// max_bytes needs its own.
+func (p *puller) pump(state *consumer.State, expected bool) {
+	if state.Paused() {
+		if len(p.line.proposals) == 0 {
+			p.endNoWait()
+		}
+		return
+	}
+	available := uint64(state.NumQueued())
+	if !state.AtMaxAckPending() {
+		available += state.NumPending()
+	}
+	if expected {
+		available++
+	}
+	if available == 0 {
+		if nothingLeft(state) && len(p.line.proposals) == 0 {
+			p.endNoWait()
+		}
+		return
+	}
+	if p.grouped() {
+		p.pumpGroup(state, available)
+		return
+	}
+	promised := p.line.promised()
+	if uint64(promised) >= available {
+		return
+	}
+	p.dropUninterested(int(min(available, DeliverBatchMax)))
+	if p.waiting.len() == 0 {
+		return
+	}
+	if head := p.waiting.all()[0]; head.bounded {
+		if head.unsent > 0 || promised > 0 {
+			return // Its turn, and how many bytes are left, is known once these are sent, which pumps again.
+		}
+		count := 1
+		if p.waiting.len() == 1 {
+			count = head.left
+		}
+		if count = p.line.allowed(state, count); count > 0 {
+			p.proposeAlone(head, count)
+		}
+		return
+	}
+	if count := p.line.allowed(state, p.sharedCount(promised)); count > 0 {
+		p.line.propose(nil, count, 0)
+	}
+}
+
+// proposeAlone proposes a Deliver for one request.
+func (p *puller) proposeAlone(r *request, count int) {
+	switch {
+	case r.bounded && p.line.config.HeadersOnly:
+		p.proposeHeaders(r)
+	case r.bounded && p.line.scopeBytes > 0:
+		p.proposeScoped(r, count)
+	default:
+		p.line.propose(r, count, r.bytesLeft)
+	}
+}
+
+// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take before it is the turn of one
+// with max_bytes.
+func (p *puller) sharedCount(promised int) int {
+	most := DeliverBatchMax + promised
+	total := 0
+	all := p.waiting.all()
+	for i, r := range all[:min(len(all), most)] { // each can take one at least
+		if r.bounded {
+			return i - promised
+		}
+		total = min(total+min(r.left, most), most)
+	}
+	return total - promised
+}
+
+// assign deals the next message of a proposal out to a request, nil when there is none to take it.
+func (p *puller) assign(from *proposal) *request {
+	r := from.exclusive
+	switch {
+	case r != nil && (r.ended || r.lost || r.left == 0):
+		return nil
+	case r != nil:
+		p.remove(r)
+	case p.grouped():
+		r = p.nextInGroup()
+	default:
+		r = p.nextUnbounded()
+	}
+	return p.take(r)
+}
+
+// take counts a message for a dequeued request, which may be nil, and queues it again if it wants more. It returns r.
+func (p *puller) take(r *request) *request {
+	if r == nil {
+		return nil
+	}
+	r.left--
+	r.unsent++
+	r.got = true
+	if r.left > 0 {
+		p.waiting.push(r)
+	}
+	return r
+}
+
+// unassign takes back a message that a request will not get, so that it may have another.
+func (p *puller) unassign(r *request) {
+	r.unsent--
+	r.left++ // also if the request has ended: its status has yet to be sent, and says how many messages are missing
+	switch {
+	case r.ended || r.lost:
+	case r.left == 1:
+		p.waiting.push(r)
+		p.line.rearm()
+	default:
+		p.waiting.wanted++ // it is still queued
+	}
+}
+
+// nextUnbounded dequeues the first request without max_bytes.
+func (p *puller) nextUnbounded() *request {
+	for i, r := range p.waiting.all() {
+		if r.bounded {
+			continue
+		}
+		if i == 0 {
+			return p.waiting.pop()
+		}
+		p.remove(r)
+		return r
+	}
+	return nil
+}
+
+func (p *puller) remove(r *request) {
+	if p.waiting.len() > 0 && p.waiting.all()[0] == r {
+		p.waiting.pop()
+		return
+	}
+	p.waiting.filter(func(o *request) bool { return o != r })
+}
+
+// end terminates a dequeued request. The status is sent after its outstanding messages.
+func (p *puller) end(r *request, s status) {
+	r.ended = true
+	if queued := p.line.out.len(); queued == 0 || queued >= queuedMax && r.unsent == 0 {
+		p.sendStatus(r, s)
+		p.recycle(r)
+		return
+	}
+	p.line.out.push(item{request: r, status: s})
+}
+
+// expire ends the requests whose time is over.
+func (p *puller) expire() {
+	p.waiting.filter(func(r *request) bool {
+		if r.expiresAt == 0 || p.now < r.expiresAt {
+			return true
+		}
+		p.line.active = max(p.line.active, r.expiresAt)
+		p.end(r, statusRequestTimeout)
+		return false
+	})
+}
+
+// endNoWait ends the requests that do not want to wait for more.
+func (p *puller) endNoWait() {
+	p.waiting.filter(func(r *request) bool {
+		if !r.impatient() {
+			return true
+		}
+		p.line.active = p.now
+		p.end(r, statusNoMessages)
+		return false
+	})
+}
+
+// dropUninterested drops those of the first n requests whose inbox has no subscriber. It checks at most sweepMax per call and continues
+// from there on the next.
+func (p *puller) dropUninterested(n int) {
+	all := p.waiting.all()
+	all = all[:min(n, len(all))]
+	if len(all) > sweepMax {
+		from := p.swept % len(all)
+		p.swept = from + sweepMax
+		all = all[from:min(from+sweepMax, len(all))]
+	}
+	lost := false
+	for _, r := range all {
+		if !p.world.HasInterest(p.line.key.group, r.inbox) {
+			r.lost, lost = true, true
+		}
+	}
+	if !lost {
+		return
+	}
+	p.waiting.filter(func(r *request) bool {
+		if r.lost && r.unsent == 0 && p.line.exclusive() != r {
+			p.recycle(r)
+			return false
+		}
+		return !r.lost
+	})
+}
+
+// dismiss ends every waiting request at once.
+func (p *puller) dismiss(s status) {
+	p.waiting.filter(func(r *request) bool {
+		r.ended = true
+		p.sendStatus(r, s)
+		return false
+	})
+}
+
+// heartbeat sends due heartbeats to idle requests. A no_wait request that is still blocked by max_ack_pending is ended instead: it has
+// waited long enough for an ack.
+func (p *puller) heartbeat() {
+	if len(p.line.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
+		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
+	}) {
+		p.endNoWait()
+	}
+	for _, r := range p.waiting.all() {
+		if r.heartbeatAt == 0 || p.now < r.heartbeatAt {
+			continue
+		}
+		// Heartbeats need no input from the client, so pausing its connection would not slow them down.
+		r.heartbeatAt = after(p.now, max(r.heartbeatNanos, p.world.Rest(p.line.key.group)))
+		if p.world.HasInterest(p.line.key.group, r.inbox) {
+			p.line.out.sendHeartbeat(r.inbox, nil)
+		}
+	}
+}
+
+// abandon takes a message back from a request whose inbox has no subscriber, and ends the request.
+func (p *puller) abandon(r *request) {
+	r.unsent--
+	if !r.lost {
+		r.lost = true
+		p.remove(r)
+	}
+}
+
+// substitute returns the next request that can take over the message of an abandoned one. Requests with max_bytes are skipped: the message
+// was not measured for them.
+func (p *puller) substitute() *request {
+	if p.grouped() {
+		return nil // it was meant for this one
+	}
+	return p.take(p.nextUnbounded())
+}
+
+// sent accounts for a message sent to a request, and ends the request once it is satisfied.
+func (p *puller) sent(r *request, size int) {
+	p.line.active = p.now // however long the client waited, it gets the full inactive threshold to process the message
+	r.unsent--
+	r.unchecked += size
+	if r.heartbeatNanos > 0 {
+		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+	}
+	if r.bounded {
+		r.bytesLeft = max(r.bytesLeft-size, 0)
+		if r.bytesLeft == 0 && r.left > 0 {
+			p.remove(r) // before left changes: the queue subtracts it from its sum
+			r.left = 0
+		}
+	}
+	if r.left > 0 || r.unsent > 0 || r.ended {
+		return
+	}
+	r.ended = true
+	if r.bounded && r.bytesLeft > 0 {
+		p.sendStatus(r, statusBatchCompleted)
+	}
+	if p.line.exclusive() != r {
+		p.recycle(r)
+	}
+}

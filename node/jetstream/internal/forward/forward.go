@@ -1,0 +1,225 @@
+// Package forward carries JetStream traffic between the server of a client and the leader of a group: publishes and requests one way,
+// responses the other, and queries of one server to another.
+//
+// It encodes and validates the frames. Package forward keeps forwarded messages in order, and package inquiry retries queries.
+package forward
+
+import (
+	"bytes"
+	"fmt"
+
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/node/broker/bridge"
+	"weir/node/internal/buffers"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/jetstream/internal/api"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Streams stores forwarded messages.
+type Streams interface {
+	// StoreForwarded proposes a message to a stream that is led here. It returns false for no-responders.
+	StoreForwarded(g *multiraft.Group, m *bridge.Message) bool
+}
+
+// Requests executes forwarded requests.
+type Requests interface {
+	// Dispatch handles a message on a $JS subject. It returns false for no-responders.
+	Dispatch(a *multiraft.Account, m *bridge.Message, path Path) bool
+}
+
+// API is the part of the JetStream API that a Forwarder uses.
+type API interface {
+	// Answer answers a query, or calls done with nil if this server cannot.
+	Answer(q *api.Question, done func(answer []byte))
+	// Unavailable answers a request whose group has no leader.
+	Unavailable(r *api.Request) api.Outcome
+}
+
+// Parts are the dependencies of a Forwarder.
+type Parts struct {
+	Step     *step.Context
+	Tenants  *multiraft.AccountTable
+	Groups   *multiraft.Groups
+	Peers    *peers.Table
+	Awaits   *step.Awaits
+	Broker   bridge.Broker
+	Streams  Streams
+	Requests Requests
+	API      API
+	// Server is the identity of this server. Clustered is set if it belongs to a cluster, and JetStream if it runs JetStream.
+	Server               ident.Server
+	Clustered, JetStream bool
+}
+
+// Forwarder is the forwarding state of one server. It is not safe for concurrent use.
+type Forwarder struct {
+	Parts
+	// Relay and Inquiries hold the messages and the queries that wait for other servers.
+	Relay     *Relay
+	Inquiries *Queries
+
+	origins    map[origin]ident.Server // the senders of forwarded requests
+	askArmed   bool                    // the retry timer is set
+	returnedAt int64                   // monotonic time at which a message was last returned to its sender
+
+	// Scratch space, so that forwarding a message allocates nothing.
+	frame    peerwire.Frame
+	account  []byte
+	outgoing buffers.Boxes[Message]
+	incoming buffers.Boxes[bridge.Message]
+}
+
+// New returns a Forwarder with nothing queued.
+func New(parts Parts) *Forwarder {
+	fw := &Forwarder{Parts: parts, origins: map[origin]ident.Server{}}
+	fw.Relay, fw.Inquiries = NewRelay(fw), NewQueries(inquiryWorld{&fw.Parts}, parts.Server)
+	return fw
+}
+
+// Path describes how a request reached this server.
+type Path struct {
+	// Taken is the group for which the request was accepted as leader, so that it is not forwarded again; 0 if none.
+	Taken ident.Group
+	// Client describes the client; it may be nil.
+	Client func() *advisory.ClientInfo
+}
+
+// Local reports whether a message for the group can be proposed here without overtaking earlier ones.
+func (fw *Forwarder) Local(g *multiraft.Group) bool {
+	return !fw.Clustered || fw.Groups.Accepts(g) && !fw.Relay.Busy(g.ID)
+}
+
+// Publish forwards a message to the leader of a stream. It returns false if the stream has neither a leader nor a quorum.
+func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
+	if fw.Groups.Leader(g.ID) == 0 && !fw.mayBeLed(g) {
+		return false
+	}
+	fw.send(g.ID, g.Account, m, Message{})
+	return true
+}
+
+// PublishRemote is Publish on a server without JetStream, which knows a stream only from the announcements of its leaders. It returns false
+// if there has been none.
+func (fw *Forwarder) PublishRemote(a *multiraft.Account, stream ident.Group, m *bridge.Message) bool {
+	_, known := fw.Groups.AnnouncedLeader(stream)
+	if known {
+		fw.send(stream, a, m, Message{})
+	}
+	return known
+}
+
+var auditSubject = []byte(advisory.SubjectAPIAudit)
+
+// Request hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
+func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path) bool {
+	if path.Taken == g.ID || fw.Local(g) {
+		return false
+	}
+	out := Message{Request: true}
+	if path.Client != nil && a.HasInterest(auditSubject) {
+		out.Client = jsapi.AppendJSON(nil, path.Client())
+	}
+	fw.send(g.ID, a, m, out)
+	return true
+}
+
+// send forwards a client's message to the group's leader, or queues it until there is one.
+func (fw *Forwarder) send(group ident.Group, a *multiraft.Account, m *bridge.Message, out Message) {
+	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
+	if !out.Request && !bytes.Equal(m.To, m.Subject) {
+		out.Subject, out.MsgSubject = m.To, m.Subject
+	}
+	box := fw.outgoing.Get(out)
+	fw.Relay.Send(fw.Step.Mono, group, box)
+	fw.outgoing.Put(box)
+	fw.armRelay()
+}
+
+// armRelay sets the retry timer if messages are waiting for a leader.
+func (fw *Forwarder) armRelay() {
+	if fw.Relay.Waiting() > 0 {
+		fw.armAsks()
+	}
+}
+
+// mayBeLed reports whether a majority of the stream's servers is online, so that a leader can be expected soon.
+func (fw *Forwarder) mayBeLed(g *multiraft.Group) bool {
+	there := 0
+	for _, r := range g.Entry.Replicas {
+		if fw.Groups.Online(r.Server) {
+			there++
+		}
+	}
+	return there > len(g.Entry.Replicas)/2
+}
+
+// HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
+func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
+	g, a := fw.Groups.Get(f.Group), fw.Tenants.Account(string(f.Account))
+	m := fw.incoming.Get(bridge.Message{
+		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
+	})
+	defer fw.incoming.Put(m)
+	var term uint64
+	if g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g) {
+		term = g.Replica.Term()
+	}
+	switch {
+	case !fw.Relay.Accepts(p.ID, f.Group, term):
+		fw.returnForwarded(p, f)
+	case f.Kind == peerwire.Request:
+		fw.noteOrigin(p.ID, f)
+		if !fw.Requests.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
+			sendNoResponders(a, string(f.Reply))
+		}
+	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Streams.StoreForwarded(g, m):
+		sendNoResponders(a, string(f.Reply))
+	}
+}
+
+// shownSubject returns the subject that the receivers of a forwarded message see.
+func shownSubject(routed, shown []byte) []byte {
+	if len(shown) > 0 {
+		return shown
+	}
+	return routed
+}
+
+// returnForwarded returns a forwarded message to its sender.
+func (fw *Forwarder) returnForwarded(p *peers.Peer, f *peerwire.Frame) {
+	back := *f
+	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(f.Kind)
+	fw.returnedAt = fw.Step.Mono
+	fw.Peers.Send(p.ID, &back)
+}
+
+// HandleReturned handles a forwarded message that the other server has returned.
+func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
+	m := Message{
+		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
+		MsgSubject: f.MsgSubject, Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
+	}
+	switch {
+	case f.ReturnedKind == 0: // a server of an earlier version has refused it
+		sendNoResponders(fw.Tenants.Account(m.Account), string(m.Reply))
+	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
+		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
+	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
+		fw.Refuse(f.Group, &m)
+	default:
+		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)
+		fw.armRelay()
+	}
+	return nil
+}
+
+// quietNanos is how long a stopping server waits after the last misdirected message, since others may not know the new leaders yet.
+const quietNanos = int64(30e6)
+
+// Quiet reports whether other servers have stopped forwarding messages for groups that this one no longer leads.
+func (fw *Forwarder) Quiet(now int64) bool { return now-fw.returnedAt >= quietNanos }

@@ -1,0 +1,114 @@
+package forward
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/multiraft"
+	"weir/node/multiraft/multirafttest"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// fixture is a Forwarder with one peer. It records the messages and requests that are executed locally.
+type fixture struct {
+	*multirafttest.Server
+	fw       *Forwarder
+	peer     *peers.Peer
+	executed []string
+}
+
+func start() *fixture {
+	s := multirafttest.New(jsapi.StreamConfig{})
+	x := &fixture{Server: s, peer: s.Peers.Begin(2, &peerwire.Hello{}, 1)}
+	x.fw = New(Parts{
+		Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Peers: s.Peers, Awaits: &step.Awaits{}, Broker: s.Clients, Streams: x, Requests: x,
+		Server: multirafttest.ID, Clustered: true, JetStream: true,
+	})
+	return x
+}
+
+func (x *fixture) StoreForwarded(_ *multiraft.Group, m *bridge.Message) bool {
+	x.executed = append(x.executed, string(m.Payload))
+	return true
+}
+
+func (x *fixture) Dispatch(_ *multiraft.Account, m *bridge.Message, _ Path) bool {
+	return x.StoreForwarded(nil, m)
+}
+
+func (x *fixture) receive(kind peerwire.Kind, group ident.Group, account, payload string) {
+	x.fw.HandleForwarded(x.peer, &peerwire.Frame{Kind: kind, Group: group, Account: []byte(account), Reply: []byte("r"), Payload: []byte(payload)})
+}
+
+// sent returns the one frame that was sent since the last call.
+func (x *fixture) sent(t *testing.T, kind peerwire.Kind) *peerwire.Frame {
+	t.Helper()
+	var out event.Outputs
+	var f peerwire.Frame
+	if x.Peers.Flush(&out); len(out.Peers) != 1 || peerwire.Parse(out.Peers[0].Frames, &f) != nil || f.Kind != kind {
+		t.Fatalf("sent %v, want one %v frame", out.Peers, kind)
+	}
+	return &f
+}
+
+func TestReturnedMessageIsNotOvertakenBeforeTheBarrier(t *testing.T) {
+	x := start()
+	x.receive(peerwire.Publish, x.Stream.ID, "unknown", "returned")
+	x.sent(t, peerwire.NotLeader)
+	x.receive(peerwire.Publish, x.Stream.ID, "A", "would overtake")
+	x.sent(t, peerwire.NotLeader)
+
+	x.fw.Settle(x.peer.ID, x.Stream.ID) // produces the frame that the peer would send
+	x.fw.HandleQuery(x.peer.ID, x.sent(t, peerwire.Ask))
+	x.sent(t, peerwire.Answer)
+	x.receive(peerwire.Publish, x.Stream.ID, "A", "accepted")
+	if !slices.Equal(x.executed, []string{"accepted"}) {
+		t.Errorf("executed %q", x.executed)
+	}
+}
+
+func TestPeerCannotPublishToTheCatalog(t *testing.T) {
+	x := start()
+	x.receive(peerwire.Publish, multiraft.CatalogID, "A", "x")
+	x.Clients.Expect(t, "r 503")
+}
+
+func TestCatalogResponseWaitsUntilTheClientCanReadItsWrite(t *testing.T) {
+	x := start()
+	x.receive(peerwire.Request, multiraft.CatalogID, "A", "create")
+	x.fw.Reply(x.Stream.Account, "r", nil, []byte("created"))
+	reply := x.sent(t, peerwire.Reply)
+
+	reply.Index++ // as seen by a server that is one entry behind
+	x.fw.HandleReply(reply)
+	x.fw.Awaits.Check(x.Step.Mono)
+	x.Clients.Expect(t)
+	x.Groups.Propose(x.Groups.CatalogGroup(), &command.Command{Kind: command.Tick}, nil)
+	x.Sync()
+	x.fw.Awaits.Check(x.Step.Mono)
+	x.Clients.Expect(t, "r created")
+}
+
+func TestOnlyForwardedFramesCanBeReturned(t *testing.T) {
+	x := start()
+	x.fw.Pass(x.peer.ID, 99, &Message{Account: "A", Reply: []byte("r")})
+	back := x.Clients.Passed[0]
+	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(back.Kind)
+	if err := x.fw.HandleReturned(x.peer, &back); err != nil {
+		t.Error(err)
+	}
+	x.Clients.Expect(t, "r 503") // there is no group 99
+
+	back.ReturnedKind = uint64(peerwire.Raft)
+	if err := x.fw.HandleReturned(x.peer, &back); !errors.Is(err, peerwire.ErrMalformed) {
+		t.Errorf("got %v for a returned Raft frame", err)
+	}
+}

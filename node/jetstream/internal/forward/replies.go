@@ -1,0 +1,73 @@
+package forward
+
+import (
+	"bytes"
+
+	"weir/node/multiraft"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// origin identifies a forwarded request by its reply subject.
+type origin struct{ account, reply string }
+
+// originsMax bounds the unanswered forwarded requests that are tracked. Replies to untracked ones are routed like any message.
+const originsMax = 10_000
+
+// directGets is the prefix of requests whose response can have several messages. They are forwarded to the catalog leader if the client's
+// server does not know the stream yet.
+const directGets = "$JS.API.DIRECT.GET."
+
+// noteOrigin records which server forwarded a catalog request. Direct gets are excluded: their first message would wait for the catalog and
+// be overtaken by the rest.
+func (fw *Forwarder) noteOrigin(from ident.Server, f *peerwire.Frame) {
+	if f.Group == multiraft.CatalogID && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
+		if len(fw.origins) >= originsMax {
+			clear(fw.origins)
+		}
+		fw.origins[origin{string(f.Account), string(f.Reply)}] = from
+	}
+}
+
+// Reply sends an API response. The response to a forwarded catalog request returns to its server with the applied catalog index, so that
+// the client can read its own write there.
+func (fw *Forwarder) Reply(a *multiraft.Account, subject string, hdr, body []byte) {
+	key := origin{a.Name(), subject}
+	from, ok := fw.origins[key]
+	if !ok || fw.Peers.Get(from) == nil {
+		a.Send([]byte(subject), hdr, body)
+		return
+	}
+	delete(fw.origins, key)
+	fw.Peers.Send(from, &peerwire.Frame{
+		Kind: peerwire.Reply, Account: []byte(a.Name()), Subject: []byte(subject), Header: hdr, Payload: body, Index: fw.Groups.Catalog().Applied(),
+	})
+}
+
+// heldRepliesMax bounds the responses waiting for the local catalog, each of which is checked in every step. heldNanos bounds the wait.
+// Beyond either limit a response is sent anyway, since it is still correct.
+const (
+	heldRepliesMax = 1000
+	heldNanos      = int64(2e9)
+)
+
+// HandleReply handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
+func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
+	a := fw.Tenants.Account(string(f.Account))
+	if a == nil {
+		return
+	}
+	key := origin{a.Name(), string(f.Subject)}
+	if from, ok := fw.origins[key]; ok && fw.Peers.Get(from) != nil {
+		delete(fw.origins, key) // the request was forwarded twice; send the response back the same way
+		fw.Peers.Send(from, f)
+		return
+	}
+	current := func(index uint64) bool { return fw.Groups.Catalog() == nil || fw.Groups.Catalog().Applied() >= index }
+	if current(f.Index) || fw.Awaits.Len() >= heldRepliesMax {
+		a.Send(f.Subject, f.Header, f.Payload)
+		return
+	}
+	index, to, hdr, body := f.Index, bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
+	fw.Awaits.Add(fw.Step.Mono+heldNanos, func() bool { return current(index) }, func(bool) { a.Send(to, hdr, body) })
+}

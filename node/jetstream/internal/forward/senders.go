@@ -1,0 +1,54 @@
+package forward
+
+import (
+	"slices"
+
+	"weir/spec/ident"
+)
+
+// SenderGroupsMax bounds the groups whose senders are tracked.
+const SenderGroupsMax = 1 << 16
+
+// sender is another server that has passed messages for a group to this one, and has not asked it to settle since.
+type sender struct {
+	server ident.Server
+	// term is the Raft term in which its messages are accepted, or 0 once one has been returned.
+	term uint64
+}
+
+// Accepts reports whether this server may accept a forwarded message. term is the one in which it leads the group, or 0 if it does not.
+//
+// After returning one message it returns all that follow until the sender asks it to settle; otherwise they would overtake it. It does
+// the same after a change of term, because the sender may have passed later messages to a leader in between.
+func (r *Relay) Accepts(from ident.Server, group ident.Group, term uint64) bool {
+	senders := r.senders[group]
+	for i := range senders {
+		if s := &senders[i]; s.server == from {
+			if s.term != term {
+				s.term = 0
+			}
+			return s.term != 0
+		}
+	}
+	if len(r.senders) >= SenderGroupsMax {
+		clear(r.senders) // bounded memory takes priority over ordering
+	}
+	r.senders[group] = append(senders, sender{from, term})
+	return term != 0
+}
+
+// Settles handles another server's request to settle.
+func (r *Relay) Settles(from ident.Server, group ident.Group) {
+	if left := slices.DeleteFunc(r.senders[group], func(s sender) bool { return s.server == from }); len(left) > 0 {
+		r.senders[group] = left
+	} else {
+		delete(r.senders, group)
+	}
+}
+
+// Gone handles the end of the session with another server.
+func (r *Relay) Gone(from ident.Server) {
+	for group := range r.senders { // order-free: each group is changed by itself
+		r.Settles(from, group)
+	}
+}

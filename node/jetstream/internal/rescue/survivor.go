@@ -1,0 +1,178 @@
+package rescue
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/multiraft"
+	"weir/node/replica"
+	"weir/transport/peerwire"
+)
+
+const interrupted = "it was interrupted and may have taken effect in part; repeat the request"
+
+// Answer answers api.AskRescue.
+func (r *Rescuer) Answer(body []byte, done func([]byte)) {
+	var o order
+	if json.Unmarshal(body, &o) != nil {
+		done(nil)
+		return
+	}
+	g := r.Groups.Get(o.Group)
+	if g == nil || g.Replica == nil || g.Replica.Broken() != nil {
+		r.execute(&o, done)
+		return
+	}
+	// An idle leader has not noticed that its majority is gone. A pending read keeps it awake until it steps down.
+	own := g.Replica
+	r.Groups.Read(g, func(bool) {})
+	r.Awaits.Add(r.Step.Mono+stepDownNanos, func() bool {
+		voters, surviving := o.count(own)
+		return surviving >= majority(voters) || !followsLeader(own)
+	}, func(bool) { r.execute(&o, done) })
+}
+
+func (r *Rescuer) execute(o *order, done func([]byte)) {
+	respond := func(response *jsapi.RescueResponse) { done(jsapi.AppendJSON(nil, response)) }
+	switch state := r.survey(o); {
+	case !o.TakeOver:
+		done(jsapi.AppendJSON(nil, state))
+	case state.Objection != "":
+		respond(refusal(state.Objection))
+	case state.Votes == 0:
+		respond(refusal("raft: not a voting member"))
+	default:
+		r.takeOver(r.Groups.Get(o.Group), o, respond)
+	}
+}
+
+// survey describes this server's replica of the group.
+func (r *Rescuer) survey(o *order) (state report) {
+	if !slices.Equal(r.Cluster.Servers(), o.View.Online) {
+		return report{Objection: "the remaining servers do not all reach each other"}
+	}
+	g := r.Groups.Get(o.Group)
+	if g == nil || g.Replica == nil || g.Replica.Broken() != nil {
+		var hello peerwire.Hello
+		if r.Groups.Describe(&hello); o.Group == meta.Group && hello.Unclaimed > 0 {
+			// It would delete the streams that the rescued catalog does not know.
+			state.Objection = "a server has streams but no intact catalog; stop it first"
+		}
+		return state
+	}
+	own := g.Replica
+	voters, _ := o.count(own)
+	switch {
+	case o.Quorum < 1 || o.Quorum > majority(voters):
+		state.Objection = "raft: rescue quorum must be between 1 and current quorum"
+	case own.Rescue.Active():
+		state.Objection = "another rescue is in progress"
+	case followsLeader(own):
+		state.Objection = "raft: leader is known"
+	}
+	state.Term, state.Index = own.Rescue.LastEntry()
+	if votes(own) {
+		state.Votes = 1
+	}
+	return state
+}
+
+// followsLeader reports whether a voter knows a leader. A learner never campaigns, so it would remember a lost one forever.
+func followsLeader(own *replica.Replica) bool { return votes(own) && own.Leader() != 0 }
+
+func votes(own *replica.Replica) bool {
+	m, ok := own.Member(own.ID())
+	return ok && !m.Learner
+}
+
+func majority(voters int) int { return voters/2 + 1 }
+
+// count returns the number of voters of a group, and how many of them survive.
+func (o *order) count(own *replica.Replica) (voters, surviving int) {
+	for _, m := range own.Members() {
+		if m.Learner {
+			continue
+		}
+		if voters++; slices.Contains(o.View.Online, m.Server) {
+			surviving++
+		}
+	}
+	return voters, surviving
+}
+
+// plan returns the response for a successful rescue, or a refusal.
+func (r *Rescuer) plan(own *replica.Replica, o *order) *jsapi.RescueResponse {
+	voters, surviving := o.count(own)
+	switch {
+	case surviving >= majority(voters):
+		return refusal("a majority of the members is reachable")
+	case surviving < o.Quorum:
+		return refusal(fmt.Sprintf("quorum_needed is %d, but only %d of the members can be reached", o.Quorum, surviving))
+	}
+	response := &jsapi.RescueResponse{PrevQuorum: majority(voters), NewQuorum: majority(surviving)}
+	for _, m := range own.Members() {
+		if slices.Contains(o.View.Online, m.Server) {
+			continue
+		}
+		if o.Group != meta.Group && !r.Groups.Catalog().Lost(m.Server) {
+			return refusal(fmt.Sprintf("server %s may return, as no rescue of the catalog has given it up", r.name(m.Server)))
+		}
+		response.Lost = append(response.Lost, r.name(m.Server))
+	}
+	slices.Sort(response.Lost)
+	return response
+}
+
+// takeOver makes this server the leader of the survivors, and calls done once package placement has removed the lost members.
+func (r *Rescuer) takeOver(g *multiraft.Group, o *order, done func(*jsapi.RescueResponse)) {
+	own, deadline := g.Replica, r.Step.Mono+takeOverNanos
+	response := r.plan(own, o)
+	if response.Error != nil {
+		done(response)
+		return
+	}
+	what := "the stream catalog"
+	if g.Entry != nil {
+		what = fmt.Sprintf("stream '%s > %s'", g.Entry.Account, g.Entry.Name)
+	}
+	r.Step.Log(event.Error, fmt.Sprintf("Rescuing %s without the servers %q; changes that only they had are lost", what, response.Lost))
+	finish := func(ok bool) {
+		if own.Rescue.End(); !ok {
+			response = refusal(interrupted)
+		}
+		done(response)
+	}
+	removed := func() bool {
+		voters, surviving := o.count(own)
+		return voters == surviving && own.MembersSettled()
+	}
+	own.Rescue.Begin(o.View.Online)
+	own.Campaign(r.Groups)
+	r.Awaits.Add(deadline, func() bool { return own.Serving() && g.Replica == own }, func(elected bool) {
+		if !elected {
+			finish(false)
+			return
+		}
+		r.ban(g, o, func(banned bool) {
+			if !banned {
+				finish(false)
+				return
+			}
+			r.Awaits.Add(deadline, removed, finish)
+		})
+	})
+}
+
+// ban records the lost servers if the group is the catalog.
+func (r *Rescuer) ban(g *multiraft.Group, o *order, done func(ok bool)) {
+	if g.ID != meta.Group {
+		done(true)
+		return
+	}
+	r.Groups.Propose(g, new(o.View.Rescue()), func(result *effect.Effect) { done(result != nil && result.Err == nil) })
+}

@@ -1,0 +1,112 @@
+package jetstream
+
+import (
+	"fmt"
+
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/multiraft"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// Release implements multiraft.Observer.
+func (d *EffectDispatcher) Release(g *multiraft.Group) { d.Broker.Release(g.ID) }
+
+// Elected implements multiraft.Observer. It releases the messages that were waiting for a leader.
+func (d *EffectDispatcher) Elected(g *multiraft.Group) {
+	if len(g.Replica.Members()) > 1 {
+		d.Advisories.LeaderElected(g.ID)
+		if g.Entry != nil {
+			d.Step.Log(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
+		}
+	}
+	d.Relay.LeaderChanged(g.ID)
+	if g.ID == multiraft.CatalogID {
+		d.Archives.CatalogLed()
+	}
+}
+
+// Serves implements multiraft.Observer.
+func (d *EffectDispatcher) Serves(g *multiraft.Group) {
+	if !g.Stream.Config().Restoring() {
+		d.Desk.StreamLed(d.Step.Mono, g.ID)
+	}
+	d.Copies.Mirrors.Configure(g.ID)
+}
+
+// Lost implements multiraft.Observer.
+func (d *EffectDispatcher) Lost(g *multiraft.Group, stalled bool) {
+	if stalled {
+		d.Advisories.QuorumLost(g.ID)
+		if g.Entry != nil {
+			d.Step.Log(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
+		}
+	}
+	d.Ingest.DropAtomic(g)
+	d.Broker.Resign(g.ID)
+	if g.ID == multiraft.CatalogID {
+		d.Archives.CatalogLost()
+		return
+	}
+	d.Copies.Mirrors.Lost(g.ID)
+	d.Desk.StreamLost(d.Step.Mono, g.ID)
+}
+
+// Appeared implements multiraft.Observer. It resumes the stream's mirrors and sources.
+func (d *EffectDispatcher) Appeared(entry *meta.Stream) { d.Copies.OriginFound(entry) }
+
+// Changes implements multiraft.Observer.
+func (d *EffectDispatcher) Changes(g *multiraft.Group, next *meta.Stream) {
+	d.Copies.ConfigChanged(g, next)
+}
+
+// GivenUp implements multiraft.Observer.
+func (d *EffectDispatcher) GivenUp(g *multiraft.Group) { d.Ingest.RecountFast(g) }
+
+// Ending implements multiraft.Observer.
+func (d *EffectDispatcher) Ending(g *multiraft.Group) {
+	id := g.ID
+	if g.Leads() {
+		d.API.StreamEnded(g.Entry, g.Stream)
+	}
+	d.Relay.Forget(id)
+	d.Broker.Release(id)
+	if g.Serving() {
+		d.Broker.Resign(id)
+	}
+	d.Copies.Mirrors.Lost(id)
+	if g.Replica != nil {
+		d.Desk.StreamDeleted(d.Step.Mono, id)
+	}
+	d.Ingest.Forget(g)
+}
+
+// Ended implements multiraft.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
+// server could still commit and serve their messages.
+func (d *EffectDispatcher) Ended(g *multiraft.Group, waiting []*replica.Batch) {
+	var replies []string
+	for _, b := range waiting {
+		for i := range b.Len() {
+			if reply := b.Reply(int32(i)); len(reply) > 0 {
+				replies = append(replies, string(reply))
+			}
+		}
+	}
+	if len(replies) == 0 {
+		return
+	}
+	d.API.Ended(g.Entry, d.Groups.Catalog().Applied(), func(missing []ident.Server) {
+		if len(missing) > 0 {
+			return
+		}
+		for _, reply := range replies {
+			g.Account.SendNoResponders([]byte(reply))
+		}
+	})
+}
+
+// ServerRemoved implements multiraft.Observer.
+func (d *EffectDispatcher) ServerRemoved(s *meta.Server) {
+	d.Advisories.ServerRemoved(s.Name, s.ID.Short())
+}

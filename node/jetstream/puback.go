@@ -1,0 +1,74 @@
+package jetstream
+
+import (
+	"cmp"
+
+	"weir/model/effect"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/batch"
+	"weir/node/multiraft"
+	"weir/node/replica"
+)
+
+// Answer passes the result of a command to its callback, or sends it as a PubAck.
+func (in *Ingest) Answer(g *multiraft.Group, batch *replica.Batch, result *effect.Effect) {
+	origin := batch.Origin(result.Cmd)
+	if origin.Done != nil {
+		origin.Done(result)
+		return
+	}
+	reply := batch.Reply(result.Cmd)
+	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
+		return
+	}
+	if result.Err != nil {
+		in.pubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
+		return
+	}
+	ack := jsapi.PubAck{
+		Stream: g.Entry.Name, Domain: in.Domain, Seq: result.Seq, Duplicate: result.Duplicate,
+		Batch: result.BatchID, Count: result.Count, Val: result.Total,
+	}
+	in.scratch = jsapi.AppendPubAck(in.scratch[:0], ack)
+	g.Account.Send(reply, nil, in.scratch)
+}
+
+// pubAckError answers a publish that is refused before it reaches the log.
+func (in *Ingest) pubAckError(g *multiraft.Group, reply []byte, refused *jsapi.Error) {
+	if len(reply) == 0 || g.Entry.Config.NoAck {
+		return
+	}
+	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
+	g.Account.Send(reply, nil, in.scratch)
+}
+
+// refuseUnlessStored answers a publish for which there is no room. The retry of a stored message is acknowledged as a duplicate. That is
+// not left to the log, where the message would be stored if its ID had left the duplicate window by then.
+func (in *Ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
+	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.Groups.Time(g))
+	if original == 0 || batch.IsFast(m.Reply) || header.Has(m.Header, header.BatchID) {
+		in.pubAckError(g, m.Reply, refused)
+	} else if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
+		in.scratch = jsapi.AppendPubAck(in.scratch[:0], jsapi.PubAck{Stream: g.Entry.Name, Domain: in.Domain, Seq: original, Duplicate: true})
+		g.Account.Send(m.Reply, nil, in.scratch)
+	}
+}
+
+// AnswerFlow sends a flow control response to the publisher of a fast batch.
+func (in *Ingest) AnswerFlow(g *multiraft.Group, b *replica.Batch, f *effect.Effect) {
+	reply := b.Reply(f.Cmd)
+	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
+		return
+	}
+	switch f.Kind {
+	case effect.FlowAck:
+		in.scratch = jsapi.AppendFlowAck(in.scratch[:0], f.Position, f.Flow)
+	case effect.FlowGap:
+		in.scratch = jsapi.AppendFlowGap(in.scratch[:0], f.Expected, f.Position)
+	case effect.FlowError:
+		in.scratch = jsapi.AppendFlowError(in.scratch[:0], f.Position, f.Err)
+	}
+	g.Account.Send(reply, nil, in.scratch)
+}

@@ -1,0 +1,28 @@
+package jetstream
+
+import (
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/broker/msgtrace"
+	"weir/node/multiraft"
+)
+
+// capturedTraced is Captured for a traced message.
+func (in *Ingest) capturedTraced(g *multiraft.Group, m *bridge.Message) bool {
+	s := msgtrace.Stream{Config: g.Entry.Config, Local: g.Stream != nil}
+	if s.Local && s.Config.Retention == jsapi.InterestRetention { // no other report depends on the consumers
+		for _, consumer := range g.Stream.Consumers() {
+			if s.Filters = append(s.Filters, consumer.Filters()...); len(consumer.Filters()) == 0 {
+				s.Filters = append(s.Filters, ">")
+			}
+		}
+	}
+	stored := *m
+	if !m.Trace.Only {
+		// The trace ends here: deliveries of the stored message must not start it again.
+		stored.Trace, stored.Header = nil, msgtrace.Disable(m.Header)
+		s.Unavailable = !in.publish(g, &stored)
+	}
+	m.Trace.JetStream(s, stored.Subject, stored.Header, stored.Payload)
+	return !s.Unavailable
+}

@@ -1,0 +1,78 @@
+package collector
+
+import (
+	"slices"
+
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
+	"weir/node/monitor"
+	"weir/transport/wire"
+)
+
+// ClosedMax bounds how many closed connections are remembered for monitoring.
+const ClosedMax = 10_000
+
+// ClosedSubsMax bounds how many subscriptions of closed connections are remembered; the oldest connections lose theirs,
+// but not their number, first.
+const ClosedSubsMax = 100_000
+
+// closedClients counts connections and remembers those that were closed last.
+type closedClients struct {
+	opened, ended uint64
+	list          []closedClient // the last ClosedMax, oldest first
+	// listed counts the subscriptions in list, of which the connections before bare have none.
+	listed, bare int
+	// slow and stale count those that were closed for that reason.
+	slow, stale uint64
+}
+
+// closedClient is a closed connection. Its subscriptions are described on demand.
+type closedClient struct {
+	monitor.Connection
+	subs []*subs.Sub
+}
+
+// Opened counts a new connection.
+func (v *View) Opened() { v.closed.opened++ }
+
+// Closed remembers a connection that is closed. It reports whether the client was too slow.
+func (v *View) Closed(s *session.Session) (slow bool) {
+	c := &v.closed
+	c.ended++
+	switch s.Closed() {
+	case wire.SlowConsumerPendingBytes, wire.SlowConsumerWriteDeadline:
+		c.slow++
+		slow = true
+	case wire.StaleConnection:
+		c.stale++
+	}
+	shown := closedClient{showConnection(s), s.LastSubs()}
+	shown.StopNanos, shown.Reason, shown.Subscriptions = v.world.Wall(), s.Closed().String(), len(s.LastSubs())
+	c.remember(shown)
+	v.disconnected(s)
+	return slow
+}
+
+func (c *closedClients) remember(shown closedClient) {
+	if old := len(c.list) - ClosedMax; old >= ClosedMax {
+		for i := range c.list[:old] {
+			c.listed -= len(c.list[i].subs)
+		}
+		c.list = slices.Clone(c.list[old:]) // not in place: a survey may hold the old list
+		c.bare = max(c.bare-old, 0)
+	}
+	c.list = append(c.list, shown)
+	for c.listed += len(shown.subs); c.listed > ClosedSubsMax; c.bare++ {
+		c.listed -= len(c.list[c.bare].subs)
+		c.list[c.bare].subs = nil
+	}
+}
+
+// last returns the connections that were closed last, oldest first.
+func (c *closedClients) last(want monitor.Want) []closedClient {
+	most := ClosedMax
+	if want.ClosedMax > 0 {
+		most = min(most, want.ClosedMax)
+	}
+	return c.list[max(0, len(c.list)-most):]
+}

@@ -1,0 +1,39 @@
+package collector
+
+import "weir/model/meta"
+
+// Majority describes the catalog's leader and quorum.
+type Majority struct {
+	// Leader is the name of the server that leads, "" when none is known.
+	Leader string
+	// Voters is how many servers vote; 0 while this server has no replica of the catalog.
+	Voters int
+	// Away lists the names of unreachable voters.
+	Away []string
+	// There counts the servers that can be reached, this one included.
+	There int
+}
+
+// Majority returns the quorum state of the catalog. It is cheap.
+func (v *View) Majority() (m Majority) {
+	c, g := v.world.Cluster(), v.world.Group(meta.Group)
+	if c == nil || g == nil {
+		return m
+	}
+	m.There = c.Known.ActiveServers
+	leader, _ := v.world.Leader(meta.Group)
+	m.Leader = v.serverName(leader)
+	if g.Replica == nil {
+		return m
+	}
+	for _, member := range g.Replica.Members() {
+		if member.Learner {
+			continue
+		}
+		m.Voters++
+		if server := member.Server; !v.world.Contact(server).Online {
+			m.Away = append(m.Away, v.serverName(server))
+		}
+	}
+	return m
+}

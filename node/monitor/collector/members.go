@@ -1,0 +1,218 @@
+package collector
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/monitor"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// lagMax is the lag in entries up to which a replica counts as current. It allows for entries in flight.
+const lagMax = 1024
+
+// Members describes the members of a group to clients, on a server without a cluster too.
+func (v *View) Members(id ident.Group) *jsapi.ClusterInfo {
+	if self := v.world.Self(); self.Cluster == "" {
+		return &jsapi.ClusterInfo{Leader: self.Server.Name}
+	}
+	return v.clusterInfo(id)
+}
+
+// membersOf returns a group's members, from the local replica if there is one and otherwise from the catalog.
+func (v *View) membersOf(id ident.Group) []replica.Member {
+	if g := v.world.Group(id); g != nil && g.Replica != nil {
+		return g.Replica.Members()
+	}
+	var members []replica.Member
+	if entry := v.world.Catalog().ByGroup(id); entry != nil {
+		for _, r := range entry.Replicas {
+			members = append(members, replica.Member{ID: r.ID, Server: r.Server})
+		}
+	}
+	return members
+}
+
+// clusterInfo describes the members of a group to clients: its leader and the other replicas.
+func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
+	leader, since := v.world.Leader(id)
+	info := &jsapi.ClusterInfo{Name: v.world.Self().Cluster, Leader: v.serverName(leader)}
+	entry := v.world.Catalog().ByGroup(id)
+	members := v.membersOf(id)
+	if entry != nil && len(members) == 1 && entry.IsSettled() && leader != 0 {
+		return info // as the reference server shows a stream with one replica
+	}
+	if since != 0 {
+		info.LeaderSince = new(jsapi.Time(since))
+	}
+	info.RaftGroup, info.SystemAcc, info.TrafficAcc = groupName(uint64(id), entry), true, v.world.Self().Server.SystemAccount
+	for i := range members {
+		if members[i].Server != leader {
+			info.Replicas = append(info.Replicas, v.member(uint64(id), entry, &members[i], leader))
+		}
+	}
+	if entry != nil {
+		for _, r := range entry.Replicas {
+			if !replica.HasMember(members, r.ID) {
+				info.Replicas = append(info.Replicas, v.coming(r.Server))
+			}
+		}
+	}
+	slices.SortFunc(info.Replicas, func(a, b *jsapi.PeerInfo) int { return cmp.Compare(a.Name, b.Name) })
+	return info
+}
+
+// member describes a follower. Its progress is known only to the leader and to itself.
+func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
+	server := m.Server
+	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Learner}
+	if entry != nil {
+		if _, stays := entry.Member(m.Server); !stays {
+			info.Pending = true
+		}
+	}
+	g := v.world.Group(ident.Group(id))
+	switch {
+	case server == v.world.Self().ID:
+		if g != nil && g.Replica != nil && leader != 0 {
+			info.Lag = g.lag()
+			info.Current = !m.Learner && info.Lag <= lagMax
+		}
+		return info
+	default:
+		contact := v.world.Contact(server)
+		info.Offline = !contact.Online
+		if contact.Heard {
+			info.Active = time.Duration(max(v.world.Now().Mono-contact.HeardNanos, 1)) // 0 would mean never
+		}
+	}
+	if g == nil || g.Replica == nil {
+		return info
+	}
+	if p, ok := g.Replica.Progress(m.ID); ok {
+		commit := g.Replica.Commit()
+		info.Lag = commit - min(p.Match, commit)
+		// A learner has no vote: to call it current would invite operators to stop a server that the majority needs.
+		info.Current = !m.Learner && !info.Offline && p.State == replica.Replicating && info.Lag <= lagMax
+	}
+	return info
+}
+
+// coming describes a server that is placed in the group but is not a member yet.
+func (v *View) coming(server ident.Server) *jsapi.PeerInfo {
+	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.world.Contact(server).Online}
+}
+
+// lag is how many committed entries the replica here has not applied.
+func (g *Group) lag() uint64 {
+	commit, applied := g.Replica.Commit(), g.Replica.Machine().Applied()
+	return commit - min(applied, commit)
+}
+
+// behind explains why the local replica is not current, or returns "".
+func (v *View) behind(g *Group) string {
+	switch {
+	case g.Replica == nil:
+		return "no replica is running"
+	case g.Replica.Broken() != nil:
+		return g.Replica.Broken().Error()
+	case g.Replica.IsLeader() && g.Replica.Serving():
+		return ""
+	case v.leaderOf(g) == 0 || g.Replica.Leader() == 0:
+		// An old leadership announcement may be outdated; trust the replica, which hears no leader.
+		return v.leaderless(g)
+	}
+	if lag := g.lag(); lag > lagMax {
+		return fmt.Sprintf("%d entries behind the leader", lag)
+	}
+	for _, m := range g.Replica.Members() {
+		if m.Server == v.world.Self().ID && m.Learner {
+			return "catching up with the leader"
+		}
+	}
+	return ""
+}
+
+// serverName is the name of a server by the catalog; its short id when the catalog does not know it, "" for none.
+func (v *View) serverName(server ident.Server) string {
+	if server == 0 {
+		return ""
+	}
+	if s := v.world.Catalog().Server(server); s != nil {
+		return s.Name
+	}
+	if self := v.world.Self(); server == self.ID {
+		return self.Server.Name
+	}
+	return server.Short()
+}
+
+// groupNameMix spreads the numbers of groups over the letters of their names.
+const groupNameMix = 0x9e3779b97f4a7c15
+
+// groupName returns the Raft group name shown to clients. It uses the initial number of replicas, so that it never changes.
+func groupName(id uint64, entry *meta.Stream) string {
+	if entry == nil {
+		return "_meta_"
+	}
+	storage := "F"
+	if entry.Config.Storage == jsapi.MemoryStorage {
+		storage = "M"
+	}
+	return fmt.Sprintf("S-R%d%s-%s", max(len(entry.InitialReplicas), 1), storage, ident.Server(id*groupNameMix).Short())
+}
+
+// cluster describes the cluster to monitoring.
+func (v *View) cluster(c *Cluster) *monitor.Cluster {
+	shown := c.Known
+	if v.world.JetStream() == nil {
+		return &shown
+	}
+	shown.Meta = &monitor.MetaGroup{}
+	m, self := shown.Meta, v.world.Self()
+	leader, _ := v.world.Leader(meta.Group)
+	if leader != 0 {
+		m.Leader, m.Peer = v.serverName(leader), leader.Short()
+	}
+	m.Leading, m.Removed = leader == self.ID, c.Removed
+	g := v.world.Group(meta.Group)
+	if g.Replica == nil {
+		m.Behind = "no replica is running"
+		return &shown
+	}
+	m.SavedNanos, m.SaveNanos = g.LastSave.Wall, g.LastSave.Nanos
+	m.Replicas = v.clusterInfo(meta.Group).Replicas
+	for _, member := range g.Replica.Members() {
+		if !member.Learner {
+			m.Size++
+		}
+	}
+	m.Quorum = m.Size/2 + 1
+	m.Pending, m.Behind, m.Unsaved = g.lag(), v.behind(g), g.unsaved()
+	if m.Behind == "" && g.ReadFailed != nil {
+		m.Behind = g.ReadFailed.Error()
+	} else if m.Behind == "" && c.Undecided != nil {
+		m.Behind = c.Undecided.Error()
+	}
+	m.UnsavedBytes = uint64(g.Replica.Checkpoints.UnsavedBytes())
+	return &shown
+}
+
+// id is the number of the group.
+func (g *Group) id() uint64 {
+	if g.Entry == nil {
+		return uint64(meta.Group)
+	}
+	return uint64(g.Entry.Group)
+}
+
+// leaderOf returns the server that leads the group, 0 when none is known.
+func (v *View) leaderOf(g *Group) ident.Server {
+	leader, _ := v.world.Leader(ident.Group(g.id()))
+	return leader
+}

@@ -1,0 +1,179 @@
+package collector
+
+import (
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/monitor"
+	"weir/spec/ident"
+)
+
+// jetStream describes what is stored.
+func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream {
+	total := v.world.Requests("")
+	shown := j.Configured
+	shown.APITotal, shown.APIErrors, shown.APILevel = total.Total, total.Errors, jsapi.APILevel
+	shown.Failure, shown.Recovering = j.trouble(), j.Recovering
+	if !v.want.Usage && !v.want.Streams {
+		return &shown
+	}
+	for i := range accounts {
+		a := &accounts[i]
+		if a.Limits == nil {
+			continue
+		}
+		account := v.account(a, &shown)
+		shown.Memory += account.Memory
+		shown.Storage += account.Storage
+		memory, storage := v.world.Catalog().Reserved(a.Name)
+		shown.ReservedMemory += memory
+		shown.ReservedStorage += storage
+		shown.Accounts = append(shown.Accounts, account)
+		v.yield()
+	}
+	if self := v.world.Self(); self.Cluster != "" {
+		here := v.world.Catalog().Load(self.ID)
+		shown.ReservedMemory, shown.ReservedStorage = uint64(here.Memory), uint64(here.Store)
+		if v.world.Group(meta.Group).Replica != nil {
+			shown.HAAssets++ // the catalog
+		}
+	}
+	return &shown
+}
+
+// account describes the streams of an account and adds them to the totals.
+func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
+	requests := v.world.Requests(a.Name)
+	account := monitor.Account{
+		Name: a.Name, ReservedMemory: a.Limits.Account.MaxMemory, ReservedStorage: a.Limits.Account.MaxStore,
+		APITotal: requests.Total, APIErrors: requests.Errors,
+	}
+	v.eachStream(a.Name, func(entry *meta.Stream) {
+		g := v.world.Group(entry.Group)
+		if g == nil {
+			shown.Recovering++
+			return
+		}
+		if g.Replica == nil && g.Damaged == nil {
+			return // it is on other servers
+		}
+		shown.Streams++
+		if g.Damaged == nil {
+			v.addUsage(g, shown, &account)
+		}
+	})
+	if v.want.Streams && (v.want.Account == "" || v.want.Account == a.Name) {
+		account.Streams = v.streams(a.Name)
+	}
+	return account
+}
+
+// Streams describes the streams of an account that have a replica here.
+func (v *View) Streams(account string) []monitor.Stream { return (&survey{View: v}).streams(account) }
+
+func (v *survey) streams(account string) []monitor.Stream {
+	var shown []*monitor.Stream // the descriptions are large, so growing a list of them would take long
+	v.eachStream(account, func(entry *meta.Stream) {
+		g := v.world.Group(entry.Group)
+		switch {
+		case g == nil || g.Replica == nil && g.Damaged == nil: // not recovered yet, or on other servers
+		case g.Damaged != nil:
+			shown = append(shown, &monitor.Stream{
+				Info: jsapi.StreamInfo{Config: *entry.Config, Created: jsapi.Time(entry.Created)}, Failure: v.notServed(g),
+			})
+		default:
+			if s := v.stream(g); s != nil {
+				shown = append(shown, s)
+			}
+		}
+	})
+	if len(shown) == 0 {
+		return nil
+	}
+	var list []monitor.Stream
+	v.aside(func() {
+		list = make([]monitor.Stream, len(shown))
+		for i, s := range shown {
+			list[i] = *s
+		}
+	})
+	return list
+}
+
+// addUsage adds a stream to the totals.
+func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
+	state := g.Stream.State()
+	shown.Consumers += state.Consumers
+	shown.Messages += state.Msgs
+	shown.Bytes += state.Bytes
+	if g.Durable {
+		account.Storage += state.Bytes
+	} else {
+		account.Memory += state.Bytes
+	}
+	if g.Leads {
+		shown.StreamsLed++
+		shown.ConsumersLed += state.Consumers
+	} else if g.Replica.Broken() == nil && v.world.Self().Cluster == "" && !v.isNew(g) {
+		shown.Recovering++
+	}
+	if len(g.Replica.Members()) > 1 {
+		shown.HAAssets += 1 + state.Consumers
+	}
+}
+
+// firstElectionNanos is how long after its creation a stream may lack a leader without failing the health check of the whole server.
+const firstElectionNanos = 5e9
+
+// isNew reports whether a stream was just created, after this server had started. That it has no leader yet says nothing about the server,
+// and any client could otherwise make its probes fail.
+func (v *View) isNew(g *Group) bool {
+	return g.Entry.Created > v.world.Self().Server.StartNanos && v.world.Wall()-g.Entry.Created < firstElectionNanos
+}
+
+// stream describes a served stream. It returns nil for a healthy one if only the others are wanted.
+func (v *survey) stream(g *Group) *monitor.Stream {
+	id, damage, unsaved, behind := ident.Group(g.id()), g.damage(), g.unsaved(), ""
+	clustered := v.world.Self().Cluster != ""
+	if clustered {
+		behind = v.behind(g)
+	}
+	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && (behind == "" || behind == leaderUnknown && v.isNew(g)) {
+		return nil
+	}
+	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, Behind: behind, Info: jsapi.StreamInfo{
+		Config: *g.Stream.Config(), Created: jsapi.Time(g.Entry.Created), State: g.Stream.State(), TimeStamp: v.now(), Cluster: v.Members(id),
+	}}
+	if clustered {
+		s.RaftGroup = groupName(g.id(), g.Entry)
+	}
+	v.world.Complete(id, &s.Info)
+	if v.want.Consumers {
+		s.Consumers = v.consumers(g, s.Info.Cluster)
+	}
+	return s
+}
+
+// consumers describes the consumers of a served stream with the given members.
+func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.ConsumerInfo {
+	id, all, clustered := ident.Group(g.id()), g.Stream.Consumers(), v.world.Self().Cluster != ""
+	shown := make([]jsapi.ConsumerInfo, 0, len(all))
+	for _, before := range all {
+		if v.yield() {
+			if g = v.world.Group(id); g == nil || g.Replica == nil || g.Damaged != nil {
+				break
+			}
+		}
+		info, ok := g.Stream.ConsumerInfo(before.Name())
+		if !ok {
+			continue
+		}
+		c := g.Stream.ConsumerByName(info.Name)
+		info.TimeStamp, info.Config = v.now(), c.Config()
+		v.world.CompleteConsumer(id, c.ID(), &info)
+		if clustered {
+			info.Cluster = jsapi.ConsumerMembers(members, g.Entry.Config, c.Config())
+		}
+		shown = append(shown, info)
+	}
+	return shown
+}

@@ -1,0 +1,118 @@
+package collector
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/disk/vfs"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// Health messages for operators. Each says what happened and what to do, or that no action is needed.
+
+// trouble explains why the disk rejects writes, or returns "".
+func (j *JetStream) trouble() string {
+	switch {
+	case j.Failed != nil:
+		return j.Failed.Error() + "; writes are rejected until the server is restarted on a healthy disk"
+	case j.Full != nil:
+		return j.Full.Error() + "; writes are rejected until disk space is freed, and then resume automatically"
+	case j.Short != nil:
+		return j.Short.Error()
+	}
+	return ""
+}
+
+// notServed is why the stream is not served here.
+func (v *View) notServed(g *Group) string {
+	var fault *replica.Fault
+	switch {
+	case errors.As(g.Damaged, &fault):
+		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
+		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or delete the stream"
+	case g.Orphan:
+		return g.Damaged.Error()
+	case v.world.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
+		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
+	}
+	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or delete the stream"
+}
+
+// damage describes the stream's local damage, or returns "".
+func (g *Group) damage() string {
+	switch {
+	case g.Contradicted != nil:
+		return g.Contradicted.Error() + "; compare what clients read through each server, or restore the stream"
+	case g.ReadFailed == nil:
+		return ""
+	case g.Repairing:
+		return g.ReadFailed.Error() + "; it is being fetched from the other servers"
+	}
+	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the messages, or restore the stream"
+}
+
+// unsaved is why the group's newest checkpoint could not be written, "" when it could.
+func (g *Group) unsaved() string {
+	switch {
+	case g.SaveFailed == nil:
+		return ""
+	case errors.Is(g.SaveFailed, vfs.ErrNoSpace):
+		return fmt.Sprintf("there is no space for a checkpoint (%v); the data is safe in the log: free some disk space, "+
+			"the checkpoint will be retried", g.SaveFailed)
+	}
+	return fmt.Sprintf("a checkpoint could not be written (%v); the data is safe in the log, and the checkpoint will be retried", g.SaveFailed)
+}
+
+// leaderUnknown is all that can be said of a group without a leader while a majority of its servers is reachable.
+const leaderUnknown = "group leader unknown"
+
+// leaderless says why a group that has no known leader may have none.
+func (v *View) leaderless(g *Group) string {
+	if g.Entry == nil {
+		return leaderUnknown
+	}
+	holders := v.holders(g)
+	var away []string
+	for _, server := range holders {
+		if !v.world.Contact(server).Online {
+			away = append(away, v.nameOfLost(server))
+		}
+	}
+	if len(away) <= (len(holders)-1)/2 {
+		return leaderUnknown
+	}
+	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories, "+
+		"or delete the stream if those are lost", leaderUnknown, len(away), len(holders), strings.Join(away, ", "))
+}
+
+// holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
+// placements.
+func (v *View) holders(g *Group) []ident.Server {
+	var servers []ident.Server
+	if members := g.Replica.Members(); replica.HasMember(members, g.Replica.ID()) {
+		for _, m := range members {
+			if !m.Learner {
+				servers = append(servers, m.Server)
+			}
+		}
+		return servers
+	}
+	for _, r := range slices.Concat(g.Entry.Former, g.Entry.Replicas) {
+		if s := r.Server; s != v.world.Self().ID && !slices.Contains(servers, s) {
+			servers = append(servers, s)
+		}
+	}
+	return servers
+}
+
+// nameOfLost returns a display name for an absent server, whose name may have been reused.
+func (v *View) nameOfLost(server ident.Server) string {
+	name := v.serverName(server)
+	if s := v.world.Catalog().Server(server); s != nil && s.Removed {
+		return fmt.Sprintf("%s with the id %s, which was removed or replaced", name, server.Short())
+	}
+	return name
+}

@@ -1,0 +1,84 @@
+package multiraft
+
+import (
+	"weir/disk/record"
+	"weir/model/effect"
+	"weir/node/multiraft/internal/placement"
+	"weir/node/multiraft/internal/repair"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// Config is the configuration of the groups of a server.
+type Config struct {
+	// Enabled is set if the server runs JetStream.
+	Enabled bool
+	// Server is the identity of the data directory, Name the name of the server.
+	Server ident.Server
+	Name   string
+	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
+	Boot uint64
+
+	// Cluster is the cluster name, "" for a standalone server. Expected is the number of servers that bootstrap the catalog together.
+	Cluster  string
+	Expected int
+	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
+	UniqueTag string
+	// TickNanos is the time between two ticks of Raft, ElectionTicks how many without a leader make a follower campaign.
+	TickNanos     int64
+	ElectionTicks int
+	// ReadLease lets leaders of groups with several members answer reads under a lease.
+	ReadLease bool
+	// DigestEvery is the distance in log entries between two comparisons of the states of a stream's replicas; 0 means 1024.
+	DigestEvery int
+	// LogTailBytes bounds the entries that one group keeps in memory for followers that lag behind; 0: see package replica.
+	LogTailBytes int
+
+	// CacheBytes bounds the message bytes that are kept in memory for reading, ReadsMax how many are read from the disk at a time.
+	CacheBytes, ReadsMax int
+	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed, BlockBytes the size of a message block.
+	CheckpointBytes, BlockBytes int
+	// DraftBytes is the size of an append from which its payloads are written only once; 0 means journal.PrewriteBytesDefault.
+	DraftBytes int
+	// Slices sets the size and pace of the slices of long work.
+	Slices SliceConfig
+	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
+	BlockSecrets *record.Source
+	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then
+	// treated as damaged, not as new.
+	Hidden error
+
+	// Panicked, if not nil, is called when a state machine panics, before the stack unwinds.
+	Panicked func(fault *replica.Fault)
+	// Optional hooks for the simulator. Observe is called for every applied entry. Reads is called when a read starts, and its result when
+	// the read is answered. Roles is called when a replica's role or leader changes. Pin chooses the election timeout in ticks.
+	Observe func(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect)
+	Reads   func(r *replica.Replica) (answered func())
+	Roles   func(r *replica.Replica)
+	Pin     func(group ident.Group, term uint64, role uint8) int
+}
+
+// digestEveryDefault is the default of DigestEvery.
+const digestEveryDefault = 1 << 10
+
+// repairs derives the configuration of package repair.
+func (c *Config) repairs() repair.Config {
+	out := repair.Config{Server: c.Server}
+	if c.Cluster == "" {
+		return out
+	}
+	if out.DigestEvery = uint64(c.DigestEvery); out.DigestEvery == 0 {
+		out.DigestEvery = digestEveryDefault
+	}
+	return out
+}
+
+// placement derives the configuration of package placement.
+func (c *Config) placement() placement.Config {
+	return placement.Config{
+		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, JetStream: c.Enabled, UniqueTag: c.UniqueTag,
+	}
+}
+
+// electionNanos returns the election timeout.
+func (c *Config) electionNanos() int64 { return int64(c.ElectionTicks) * c.TickNanos }

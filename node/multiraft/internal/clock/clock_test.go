@@ -1,0 +1,114 @@
+package clock_test
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"weir/node/multiraft/internal/clock"
+	"weir/spec/ident"
+)
+
+const second = int64(1e9)
+
+// server is one server of a simulated cluster.
+type server struct {
+	clock clock.Clock
+	boot  int64 // true time at which its monotone clock showed 0
+	ahead int64 // of its wall clock
+}
+
+func (s *server) mono(now int64) int64 { return now - s.boot }
+func (s *server) wall(now int64) int64 { return now + s.ahead }
+
+// ask has one server ask another: the answer is read at some time within the exchange.
+func ask(t *rapid.T, from, to *server, id ident.Server, now int64) {
+	round := rapid.SampledFrom([]int64{1e6, 1e6, 50e6, 400e6, 3 * second}).Draw(t, "round")
+	read := now - rapid.Int64Range(0, round).Draw(t, "read")
+	from.clock.Heard(id, from.mono(now-round), from.mono(now), to.wall(read))
+}
+
+// TestMinorityOfClocksDecidesNothing steps the clocks of fewer than half of the servers wherever it likes, also before they start.
+// Every server's time stays that of the majority.
+func TestMinorityOfClocksDecidesNothing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		n := rapid.SampledFrom([]int{3, 4, 5}).Draw(t, "servers")
+		wrong := rapid.IntRange(0, (n-1)/2).Draw(t, "wrong")
+		now := 1_700_000_000 * second
+		steps := []int64{0, 100e6, 3 * second, -3 * second, 3600 * second, -86400 * second}
+		servers := make([]server, n)
+		for i := range servers {
+			s := &servers[i]
+			s.boot = now - rapid.Int64Range(0, 100*second).Draw(t, "boot")
+			if i < wrong {
+				s.ahead = rapid.SampledFrom(steps).Draw(t, "ahead")
+			}
+			s.clock = clock.New(s.mono(now), s.wall(now))
+		}
+		exchange := func() {
+			for range 3 {
+				now += 100e6
+				for i := range servers {
+					for j := range servers {
+						if i != j {
+							ask(t, &servers[i], &servers[j], ident.Server(j+1), now)
+						}
+					}
+				}
+			}
+		}
+		for i := range servers { // each has heard every other once at least
+			for j := range servers {
+				if i != j {
+					servers[i].clock.Heard(ident.Server(j+1), servers[i].mono(now), servers[i].mono(now), servers[j].wall(now))
+				}
+			}
+		}
+		last := make([]int64, n)
+		for range rapid.IntRange(1, 20).Draw(t, "steps") {
+			now += rapid.Int64Range(1, 5*second).Draw(t, "pass")
+			if wrong > 0 && rapid.Bool().Draw(t, "step") {
+				servers[rapid.IntRange(0, wrong-1).Draw(t, "who")].ahead = rapid.SampledFrom(steps).Draw(t, "ahead")
+			}
+			for i := range servers {
+				s := &servers[i]
+				got := s.clock.Read(s.mono(now), s.wall(now))
+				if off := got - now; off > 5*clock.Tolerance/2 || off < -5*clock.Tolerance/2 {
+					t.Fatalf("server %d of %d is %d ms off, its own clock %d ms", i, n, off/1e6, s.ahead/1e6)
+				}
+				if got < last[i] {
+					t.Fatalf("the time of server %d goes back by %d ms", i, (last[i]-got)/1e6)
+				}
+				last[i] = got
+				if far := s.ahead > 3*clock.Tolerance || s.ahead < -3*clock.Tolerance; far != (s.clock.Ahead() != 0) && (far || i >= wrong) {
+					t.Fatalf("server %d is %d ms ahead and says %d", i, s.ahead/1e6, s.clock.Ahead()/1e6)
+				}
+			}
+			exchange()
+		}
+	})
+}
+
+func TestServerAloneHasItsOwnClock(t *testing.T) {
+	c := clock.New(0, 1000*second)
+	if got := c.Read(second, 5000*second); got != 5000*second || c.Ahead() != 0 {
+		t.Fatalf("after a step ahead: %d", got/second)
+	}
+	if got := c.Read(3*second, 1000*second); got != 5002*second {
+		t.Fatalf("after a step back: %d", got/second)
+	}
+}
+
+func TestTwoServersFollowAJumpOfNeither(t *testing.T) {
+	c := clock.New(0, 1000*second)
+	c.Heard(2, 0, 0, 1000*second)
+	if got := c.Read(second, 5000*second); got != 1001*second || c.Ahead() != 3999*second {
+		t.Fatalf("after a jump: %d, ahead by %d", got/second, c.Ahead()/second)
+	}
+	for i := range int64(8) {
+		c.Heard(2, 2*second+i, 2*second+i, 5001*second) // the other one has jumped as well
+	}
+	if got := c.Read(2*second+8, 5001*second+8); got != 5001*second+8 || c.Ahead() != 0 {
+		t.Fatalf("when both have jumped: %d", got/second)
+	}
+}

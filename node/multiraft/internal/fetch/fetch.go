@@ -1,0 +1,192 @@
+// Package fetch schedules disk reads of stored messages, a bounded number at a time and fairly among accounts.
+//
+// Each callback runs exactly once, in a later step: with the message, with nil if it has been removed, or with an error if it is unreadable
+// or this server no longer holds the stream. An unavailable message is never reported as removed.
+package fetch
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"weir/disk/msgstore"
+	"weir/node/event"
+	"weir/spec/ident"
+)
+
+// Limits on reads. Reads in flight are bounded in number and, beyond the first, in bytes; the rest are queued. WaitingMax bounds the queue of
+// one account; see Queue.Admits.
+const (
+	Max        = 1024
+	BytesMax   = 32 << 20
+	WaitingMax = 100_000
+)
+
+// ErrGone reports that a message has been removed.
+var ErrGone = errors.New("the message has been removed")
+
+// World is the part of the server that this package uses.
+type World interface {
+	// Locate returns the location of a message, ErrGone, or another error if its existence is unknown.
+	Locate(group ident.Group, seq uint64) (msgstore.Loc, error)
+	// Ticket returns a new ticket for an operation of the storage.
+	Ticket() event.Ticket
+	// Succeeded and Failed report the outcome of each disk read.
+	Succeeded(group ident.Group)
+	Failed(group ident.Group, seq uint64, err error)
+}
+
+// Queue holds the reads of one server. It is not safe for concurrent use.
+type Queue struct {
+	world    World
+	most     int
+	inFlight map[event.Ticket]read
+	bytes    int              // of inFlight
+	waiting  int              // in all lines
+	lines    map[string]*line // by account, while it has reads queued or in flight
+	ready    []*line          // those with queued reads, least recently served first
+	missing  []read           // reads whose message could not be located
+}
+
+// line holds the reads of one account.
+type line struct {
+	account         string
+	queued          []read
+	inFlight, bytes int
+}
+
+type read struct {
+	line  *line
+	group ident.Group
+	seq   uint64
+	bytes int
+	done  func(m *msgstore.Msg, err error)
+	err   error // why the message is not here
+}
+
+// answer calls back without a message.
+func (r *read) answer(err error) {
+	if errors.Is(err, ErrGone) {
+		err = nil
+	}
+	r.done(nil, err)
+}
+
+// New returns a queue with at most the given number of reads in flight.
+func New(world World, most int) *Queue {
+	return &Queue{world: world, most: most, inFlight: map[event.Ticket]read{}, lines: map[string]*line{}}
+}
+
+// Waiting returns the number of queued reads.
+func (q *Queue) Waiting() int { return q.waiting }
+
+// Admits reports whether an account may queue more reads. All callers ask first, except consumers, which have their own bounds.
+func (q *Queue) Admits(account string) bool {
+	l := q.lines[account]
+	return l == nil || len(l.queued) < WaitingMax
+}
+
+// InFlight returns the number of reads in flight.
+func (q *Queue) InFlight() int { return len(q.inFlight) }
+
+// Request names a message to read.
+type Request struct {
+	Account string
+	Group   ident.Group
+	Seq     uint64
+	Bytes   int // size on disk
+}
+
+// Add queues a read. The message passed to done is read-only and valid only during the call.
+func (q *Queue) Add(r Request, done func(m *msgstore.Msg, err error)) {
+	l := q.lines[r.Account]
+	if l == nil {
+		l = &line{account: r.Account}
+		q.lines[r.Account] = l
+	}
+	if len(l.queued) == 0 {
+		q.ready = append(q.ready, l)
+	}
+	l.queued = append(l.queued, read{line: l, group: r.Group, seq: r.Seq, bytes: r.Bytes, done: done})
+	q.waiting++
+}
+
+// next dequeues the oldest read of the account with the fewest bytes in flight, if there is room for it.
+func (q *Queue) next() (read, bool) {
+	if len(q.ready) == 0 || len(q.inFlight) >= q.most {
+		return read{}, false
+	}
+	l := slices.MinFunc(q.ready, func(a, b *line) int { return cmp.Compare(a.bytes, b.bytes) })
+	r := l.queued[0]
+	if q.bytes > 0 && q.bytes+r.bytes > BytesMax {
+		return read{}, false // smaller reads must not overtake, or this one could starve
+	}
+	l.queued[0] = read{}
+	l.queued = l.queued[1:]
+	q.waiting--
+	q.ready = slices.DeleteFunc(q.ready, func(other *line) bool { return other == l })
+	if len(l.queued) > 0 {
+		q.ready = append(q.ready, l)
+	}
+	return r, true
+}
+
+// release forgets a line that has become idle.
+func (q *Queue) release(l *line) {
+	if l.inFlight == 0 && len(l.queued) == 0 {
+		delete(q.lines, l.account)
+	}
+}
+
+// Flush appends the next reads to ops. missing reports that AnswerMissing has work to do.
+func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
+	for r, ok := q.next(); ok; r, ok = q.next() {
+		loc, err := q.world.Locate(r.group, r.seq) // as late as possible, since blocks may be rewritten
+		if err != nil {
+			r.err = err
+			q.missing = append(q.missing, r)
+			q.release(r.line)
+			continue
+		}
+		ticket := q.world.Ticket()
+		q.inFlight[ticket] = r
+		q.bytes += r.bytes
+		r.line.inFlight++
+		r.line.bytes += r.bytes
+		ops = append(ops, event.Op{Kind: event.Fetch, Ticket: ticket, Group: r.group, Loc: loc})
+	}
+	return ops, len(q.missing) > 0
+}
+
+// AnswerMissing completes the reads whose message could not be located.
+func (q *Queue) AnswerMissing() {
+	missing := q.missing
+	q.missing = nil
+	for i := range missing {
+		missing[i].answer(missing[i].err)
+	}
+}
+
+// Done handles the end of a read.
+func (q *Queue) Done(c *event.Completion) {
+	r, ok := q.inFlight[c.Ticket]
+	if !ok {
+		return
+	}
+	delete(q.inFlight, c.Ticket)
+	q.bytes -= r.bytes
+	r.line.inFlight--
+	r.line.bytes -= r.bytes
+	q.release(r.line)
+	if c.Err == nil {
+		q.world.Succeeded(r.group)
+		r.done(&c.Message, nil)
+		return
+	}
+	if _, err := q.world.Locate(r.group, r.seq); err != nil {
+		r.answer(err) // its block may have been removed under the read
+		return
+	}
+	q.world.Failed(r.group, r.seq, c.Err)
+	r.done(nil, c.Err)
+}

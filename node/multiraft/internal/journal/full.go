@@ -1,0 +1,135 @@
+package journal
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"weir/disk/vfs"
+	"weir/node/event"
+	"weir/node/internal/step"
+)
+
+const (
+	// probeNanos is the interval between space probes.
+	probeNanos = int64(1e9)
+	// retryElectionsMax bounds the delay between appends to a full disk, which starts at one election timeout and doubles.
+	retryElectionsMax = 8
+	// StalledBytesMax bounds the appends buffered while the disk is full. A leader proposes nothing then; a follower drops further entries,
+	// which its leader resends.
+	StalledBytesMax = 16 << 20
+)
+
+// errShort is reported while the log is using its reserved space.
+var errShort = errors.New("the disk is full: new messages are rejected, purges and deletes still work")
+
+// Failure returns the error that has permanently stopped the log, or nil.
+func (j *Journal) Failure() error { return j.failure }
+
+// Full returns the out-of-space error that currently blocks the log, or nil.
+func (j *Journal) Full() error { return j.full }
+
+// Short returns an error while the log has room only for writes that free space, and nil otherwise.
+func (j *Journal) Short() error {
+	if j.short {
+		return errShort
+	}
+	return nil
+}
+
+// HasRoom reports whether a follower can accept more entries, on disk or in the buffer.
+func (j *Journal) HasRoom() bool { return j.stalledBytes < StalledBytesMax }
+
+// failed handles an append that failed.
+func (j *Journal) failed(p persisting, err error) {
+	if j.failure != nil {
+		return
+	}
+	if errors.Is(err, vfs.ErrNoSpace) {
+		j.awaitSpace(p)
+		if j.full == nil {
+			j.noteFull(err)
+		}
+		return
+	}
+	j.failure = err
+	j.stalled = nil
+	j.world.Log(event.Error, "Log write failed; JetStream rejects writes until the server is restarted: "+err.Error())
+	j.world.Failed(err)
+}
+
+// awaitSpace keeps an append that waits for space.
+func (j *Journal) awaitSpace(p persisting) {
+	if !p.stalled {
+		p.stalled = true
+		j.stalledBytes += p.bytes
+	}
+	j.stalled = append(j.stalled, p)
+}
+
+// noteFull starts buffering appends because the disk is full.
+func (j *Journal) noteFull(err error) {
+	j.full = err
+	if j.fullNanos == 0 {
+		j.world.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
+	}
+	j.fullNanos = min(max(2*j.fullNanos, j.electionNanos), retryElectionsMax*j.electionNanos)
+	j.timers.Set(j.world.Now()+j.fullNanos, step.TimerAppendRetry, 0)
+	j.world.Full()
+}
+
+// noteSpace notes that an append was successful.
+func (j *Journal) noteSpace() {
+	if j.fullNanos != 0 && j.full == nil && len(j.stalled) == 0 {
+		j.fullNanos = 0
+		j.world.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
+	}
+}
+
+// NoteShort records whether the log is using its reserved space.
+func (j *Journal) NoteShort(short bool) {
+	if short && !j.probing {
+		j.probing = true
+		j.timers.Set(j.world.Now()+probeNanos, step.TimerSpaceProbe, 0)
+	}
+	if short == j.short {
+		return
+	}
+	j.short = short
+	if !short {
+		j.world.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
+		return
+	}
+	j.world.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
+	j.world.Short()
+}
+
+// Probe makes the next Flush check whether space is still low.
+func (j *Journal) Probe() { j.probing, j.probe = false, j.short }
+
+// Retry resubmits the appends that found no space, once none is in flight.
+func (j *Journal) Retry() {
+	if j.failure != nil || len(j.stalled) == 0 {
+		return
+	}
+	if len(j.appends) > 0 {
+		j.timers.Set(j.world.Now()+j.electionNanos, step.TimerAppendRetry, 0)
+		return
+	}
+	// Ticket order restores the original order of failed and buffered appends.
+	slices.SortFunc(j.stalled, func(a, b persisting) int { return cmp.Compare(a.ticket, b.ticket) })
+	j.retries = append(j.retries, j.stalled...)
+	j.stalled = nil
+	j.full = nil
+}
+
+// flushRetries hands out the appends that are tried again, before anything newer.
+func (j *Journal) flushRetries(out *event.Outputs) {
+	for i := range j.retries {
+		p := j.retries[i]
+		out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Resume: i == 0})
+		j.appends = append(j.appends, p)
+	}
+	clear(j.retries)
+	j.retries = j.retries[:0]
+}

@@ -1,0 +1,199 @@
+// Package journal manages the write-ahead log that all groups of a server share. It combines the writes of one step into one append and
+// reports when they are durable.
+//
+// Appends complete in submission order. A full disk is transient: appends are buffered in order and retried. Any other failure is
+// permanent, and this server never acknowledges the affected writes.
+package journal
+
+import (
+	"fmt"
+	"maps"
+
+	"weir/disk/msgstore"
+	"weir/disk/wal"
+	"weir/node/event"
+	"weir/node/internal/step"
+	"weir/node/replica"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// World is the interface to the groups that write.
+type World interface {
+	// Now is the monotone time of the step.
+	Now() int64
+	// Log tells the operator something.
+	Log(level event.Level, text string)
+	// Failed reports that the log has failed permanently.
+	Failed(err error)
+	// Full reports that the disk is full. Nothing is acknowledged until there is space.
+	Full()
+	// Short reports that the log is using the space reserved for deletions.
+	Short()
+}
+
+// Journal is the log of one server.
+type Journal struct {
+	world         World
+	timers        *step.Timers
+	electionNanos int64
+	load          replica.Load
+
+	writes     []wal.Write          // of the step
+	writeBytes int                  // of writes
+	drafts     []*msgstore.Draft    // for writes
+	background bool                 // see event.Op.Background
+	writers    []func(event.Ticket) // callbacks of writes
+	ticket     event.Ticket         // of writes
+	lastTicket event.Ticket         // of any storage operation
+	ending     map[ident.Group]event.Ticket
+
+	appends []persisting // under way, oldest first
+	syncs   SyncSharing
+	endedAt int64        // monotonic time at which the last append completed
+	turn    bool         // an append completed in this step, so the disk starts all that the step submits
+	stalled []persisting // those that wait for space on the disk, oldest first
+	// stalledBytes is the size of the appends that are waiting for space.
+	stalledBytes int
+	retries      []persisting // those of them that are tried again in this step
+	failure      error        // why the log can not be written any more
+	full         error        // why the log can not be written at the moment
+	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
+	short        bool         // the log is using its reserved space
+	probing      bool         // the timer for the next space probe is set
+	probe        bool         // probe in this step
+}
+
+// persisting is an append under way.
+type persisting struct {
+	ticket   event.Ticket
+	writers  []func(event.Ticket)
+	writes   []wal.Write
+	accounts []*SyncAccount // that have writes in it
+	bytes    int
+	began    int64 // monotone time at which it was handed out
+	stalled  bool  // Journal.stalledBytes counts it
+}
+
+// New returns the log of a server that has just started. electionNanos is the election timeout of its groups.
+func New(world World, deadlines *step.Timers, electionNanos int64) *Journal {
+	return &Journal{world: world, timers: deadlines, electionNanos: electionNanos, ending: map[ident.Group]event.Ticket{}}
+}
+
+// StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
+const StepBytesMax = 32 << 20
+
+// Crowded reports whether this step's append has reached StepBytesMax.
+func (j *Journal) Crowded() bool { return j.writeBytes >= StepBytesMax }
+
+// Load returns the log's load statistics, which all replicas share.
+func (j *Journal) Load() *replica.Load { return &j.load }
+
+// Ticket returns the ticket of the next storage operation.
+func (j *Journal) Ticket() event.Ticket {
+	j.lastTicket++
+	return j.lastTicket
+}
+
+// Persist adds a write to this step's append and calls done once it is durable. All writes of a step share one ticket.
+func (j *Journal) Persist(w wal.Write, done func(event.Ticket)) event.Ticket {
+	j.Append(w)
+	j.writers = append(j.writers, done)
+	return j.ticket
+}
+
+// AddDraft attaches a draft, which may be nil, to the append of the step. The caller adds the write with its entries next.
+func (j *Journal) AddDraft(d *msgstore.Draft) {
+	if d != nil {
+		j.drafts = append(j.drafts, d)
+	}
+}
+
+// Share charges a write to an account (nil for none); see package journal.
+func (j *Journal) Share(a *SyncAccount, w *wal.Write) { j.syncs.Write(a, j.world.Now(), w) }
+
+// Append adds a write without a callback.
+func (j *Journal) Append(w wal.Write) {
+	if len(j.writes) == 0 {
+		j.ticket = j.Ticket()
+	}
+	for i := range w.Entries {
+		j.writeBytes += len(w.Entries[i].Data)
+	}
+	j.writes = append(j.writes, w)
+}
+
+// End drops a group from the log.
+func (j *Journal) End(group ident.Group) {
+	j.Append(wal.Write{Group: group, Drop: true})
+	j.ending[group] = j.ticket
+}
+
+// Ending reports whether the drop of a group is not yet durable.
+func (j *Journal) Ending(group ident.Group) bool {
+	_, ending := j.ending[group]
+	return ending
+}
+
+// Deadline returns the monotonic time until which the append waits for another account, or 0.
+func (j *Journal) Deadline() int64 { return j.syncs.Deadline() }
+
+// Flush emits this step's append unless it should wait for another account's writes. last disables the wait.
+func (j *Journal) Flush(out *event.Outputs, last bool) {
+	j.flushRetries(out)
+	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.world.Now(), j.load.SyncNanos())) {
+		p := persisting{accounts: j.syncs.Begin(), ticket: j.ticket, writers: j.writers, writes: j.writes, bytes: j.writeBytes, began: j.world.Now()}
+		j.writes, j.writers, j.writeBytes = nil, nil, 0
+		if j.full != nil {
+			j.awaitSpace(p)
+		} else {
+			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.drafts, Background: j.background})
+			if j.turn || len(j.appends) == 0 {
+				j.load.NoteBegun(p.ticket)
+			}
+			j.appends = append(j.appends, p)
+		}
+		j.background = false
+		j.drafts = nil // an append that is retried keeps its payloads in the log
+	}
+	j.turn = false
+	if j.probe && j.full == nil {
+		out.Storage = append(out.Storage, event.Op{Kind: event.Probe, Ticket: j.Ticket()})
+	}
+	j.probe = false
+}
+
+// Persisted handles the completion of an append.
+func (j *Journal) Persisted(c *event.Completion) {
+	assert.True(len(j.appends) > 0 && j.appends[0].ticket == c.Ticket, "appends end in order", uint64(c.Ticket))
+	p := j.appends[0]
+	n := copy(j.appends, j.appends[1:])
+	j.appends[n] = persisting{}
+	j.appends = j.appends[:n]
+	j.syncs.End(p.accounts, j.world.Now())
+	p.accounts = nil
+	if c.Err != nil {
+		j.failed(p, c.Err)
+		return
+	}
+	if p.stalled {
+		j.stalledBytes -= p.bytes
+	}
+	j.noteSpace()
+	j.NoteShort(c.Short)
+	maps.DeleteFunc(j.ending, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
+	j.noteDuration(p.began)
+	j.turn = true
+	j.load.NoteSync(p.began, j.world.Now(), j.lastTicket)
+	for _, done := range p.writers {
+		done(c.Ticket)
+	}
+}
+
+// noteDuration tells the operator if the disk had stalled before an append completed.
+func (j *Journal) noteDuration(began int64) {
+	took := j.world.Now() - max(began, j.endedAt)
+	if j.endedAt = j.world.Now(); took > replica.StalledElections*j.electionNanos {
+		j.world.Log(event.Warn, fmt.Sprintf("The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
+	}
+}

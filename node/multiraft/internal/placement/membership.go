@@ -1,0 +1,204 @@
+package placement
+
+import (
+	"slices"
+
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// This file plans the membership changes of a Raft group: one at a time, and never one that would cost the group its quorum.
+//
+// The catalog has the desired members and the group's log the actual ones. A new replica joins as a learner and is promoted once it has
+// caught up; unwanted replicas are removed last. The planner is stateless, so calling it on each tick converges despite rejected changes
+// and new leaders.
+
+// Membership is the leader's view of its group.
+type Membership struct {
+	// Self is the Raft id of the leader.
+	Self uint64
+	// Have are the members by the group's log, Want those that the catalog asks for. One that is wanted as a learner never votes.
+	Have, Want []replica.Member
+	// Commit is the index up to which the log is committed.
+	Commit uint64
+	// Since is the index of an entry that was appended after Want was decided. A member that has it was alive then.
+	Since uint64
+	// Founding is non-nil only for the catalog's group.
+	Founding *Founding
+	// Progress returns a member's replication progress.
+	Progress func(id uint64) (replica.Progress, bool)
+	// Online reports whether a server can be reached, this one included.
+	Online func(server ident.Server) bool
+}
+
+// Founding is the bootstrap state of the catalog.
+type Founding struct {
+	// Formed is set once the bootstrap has completed.
+	Formed bool
+	// Founders is the number of servers that bootstrap the catalog together.
+	Founders int
+}
+
+// StepKind is the type of a Step.
+type StepKind uint8
+
+// The closed set of steps.
+const (
+	// Wait says that nothing can be done now.
+	Wait StepKind = iota
+	// Add makes Member a learner.
+	Add
+	// Promote gives Member, which has caught up, a vote.
+	Promote
+	// Remove takes Member out of the group.
+	Remove
+	// HandOver says that the leader itself has to leave, and another member to lead first.
+	HandOver
+	// Done says that the group has the members that it should have.
+	Done
+)
+
+var kinds = [...]string{Wait: "wait", Add: "add", Promote: "promote", Remove: "remove", HandOver: "hand over", Done: "done"}
+
+// String names the kind.
+func (k StepKind) String() string { return kinds[k] }
+
+// Step is the next thing to do.
+type Step struct {
+	Kind   StepKind
+	Member replica.Member
+}
+
+// Next returns the next step.
+func (g *Membership) Next() Step {
+	if m := g.removableFirst(); m != nil {
+		return g.remove(*m)
+	}
+	voting := 0
+	for _, w := range g.Want {
+		at := slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID })
+		switch {
+		case at < 0 && g.Founding != nil && !g.Online(w.Server):
+			// Add it once its server is online.
+		case at < 0:
+			w.Learner = true
+			return Step{Add, w}
+		case !g.Have[at].Learner || w.Learner:
+			voting++ // includes members that are meant to stay learners
+		case g.forming():
+		case g.caughtUp(w.ID):
+			return Step{Promote, w}
+		}
+	}
+	if voting < len(g.Want) && !g.mayRemoveEarly() {
+		return Step{} // the others leave once the new ones vote
+	}
+	for _, m := range g.Have {
+		switch {
+		case replica.HasMember(g.Want, m.ID):
+		case m.ID == g.Self:
+			return Step{Kind: HandOver}
+		default:
+			return g.remove(m)
+		}
+	}
+	if voting < len(g.Want) {
+		return Step{}
+	}
+	return Step{Kind: Done}
+}
+
+// removableFirst returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
+// contributing to it, so one more failure could stall the group.
+func (g *Membership) removableFirst() *replica.Member {
+	for i := range g.Have {
+		m := &g.Have[i]
+		if replica.HasMember(g.Want, m.ID) || m.ID == g.Self {
+			continue
+		}
+		replaced := slices.ContainsFunc(g.Want, func(w replica.Member) bool { return w.Server == m.Server })
+		if m.Learner || replaced || !g.Online(m.Server) {
+			return m
+		}
+	}
+	return nil
+}
+
+// remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another
+// one is gone for good. A server that died silently can still seem online, and active in a group that was at rest, so each must also have
+// answered since the removal was asked for.
+func (g *Membership) remove(leaving replica.Member) Step {
+	if leaving.Learner {
+		return Step{Remove, leaving}
+	}
+	voters, there := 0, 0
+	for _, m := range g.Have {
+		if m.Learner || m.ID == leaving.ID {
+			continue
+		}
+		voters++
+		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && p.Match >= g.Since && g.Online(m.Server) {
+			there++
+		}
+	}
+	if there <= voters/2 {
+		return Step{}
+	}
+	return Step{Remove, leaving}
+}
+
+// forming reports whether the catalog's bootstrap is still waiting for servers. The founder stays the only voter until all have caught up,
+// so that losing one of them does not stall it.
+func (g *Membership) forming() bool {
+	if g.Founding == nil || g.Founding.Formed {
+		return false
+	}
+	voters := 0
+	for _, m := range g.Have {
+		if !m.Learner {
+			voters++
+		} else if !g.caughtUp(m.ID) {
+			return len(g.Want) <= g.Founding.Founders && voters <= 1
+		}
+	}
+	return voters <= 1 && len(g.Want) < g.Founding.Founders
+}
+
+// caughtUpEntries is how many entries a learner may lack when it becomes a voter.
+const caughtUpEntries = 16
+
+// caughtUp reports whether a learner is close enough to the leader to vote without delaying commits.
+func (g *Membership) caughtUp(id uint64) bool {
+	p, ok := g.Progress(id)
+	return ok && p.Active && p.State == replica.Replicating && p.Match+caughtUpEntries >= g.Commit
+}
+
+// mayRemoveEarly reports whether unwanted members may be removed before all wanted ones vote: a catalog server was replaced or removed, and a
+// majority of the wanted members already votes.
+func (g *Membership) mayRemoveEarly() bool {
+	voting := 0
+	for _, m := range g.Have {
+		if !m.Learner && replica.HasMember(g.Want, m.ID) {
+			voting++
+		}
+	}
+	return g.Founding != nil && voting > len(g.Want)/2
+}
+
+// Successor returns the Raft id of the most up-to-date wanted, online voter other than the leader, or 0. If preferred is set, only that
+// server qualifies.
+func (g *Membership) Successor(preferred ident.Server) uint64 {
+	var best, bestMatch uint64
+	for _, w := range g.Want {
+		server := w.Server
+		votes := slices.ContainsFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID && !m.Learner })
+		if !votes || w.ID == g.Self || !g.Online(server) || preferred != 0 && server != preferred {
+			continue
+		}
+		progress, _ := g.Progress(w.ID)
+		if progress.Active && (best == 0 || progress.Match > bestMatch) {
+			best, bestMatch = w.ID, progress.Match
+		}
+	}
+	return best
+}

@@ -1,0 +1,146 @@
+// Package placement joins the servers of a cluster into one catalog and moves replicas to where the catalog places them.
+//
+// The catalog makes the decisions (model/meta); a Controller executes one server's part. It founds or joins the catalog, registers servers,
+// changes the members of the groups led here and rebalances leadership. One configuration never produces two catalogs, a lost catalog is
+// never replaced by an empty one, and no membership change costs a group its quorum (node/multiraft/internal/placement).
+package placement
+
+import (
+	"weir/model/command"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// catalog is the group of the catalog of streams.
+const catalog = meta.Group
+
+// retryNanos is the delay before a proposal without effect is repeated.
+const retryNanos = int64(1e9)
+
+// World is the part of the server that a Controller uses.
+type World interface {
+	// Now is the monotone time of the step in nanoseconds.
+	Now() int64
+	// Log writes a line for the operator.
+	Log(level event.Level, text string)
+	// Hello returns this server's current handshake.
+	Hello() peerwire.Hello
+	// Unclaimed returns the number of recovered groups that no catalog has claimed yet.
+	Unclaimed() int
+	// Start starts this server's replica of the catalog, which has none, and calls Controller.Begin.
+	Start(b *Birth) error
+	// Catalog is the catalog as far as it is applied here, for reading.
+	Catalog() *meta.Machine
+	// Current calls then once the catalog here is as new as that of its leader, or with false when that can not be known. Consult does
+	// so once a majority has answered the leader of the catalog, which is this server.
+	Current(then func(ok bool))
+	Consult(then func(ok bool))
+	// Propose proposes a command to the catalog, wherever it is led, and keeps nothing of c. The command may be lost.
+	Propose(c *command.Command)
+	// Replica returns this server's replica of a group; nil without one.
+	Replica(group ident.Group) Replica
+	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
+	Leads(group ident.Group) bool
+	CanChange(group ident.Group) bool
+	// Wake wakes a quiescent group so that its membership is reconciled.
+	Wake(group ident.Group)
+	// Touch appends an entry to the log of a stream that is led here. The entry only does what time has made due.
+	Touch(group ident.Group)
+	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
+	Change(group ident.Group, c replica.Change)
+	// Transfer starts a leadership transfer and reports whether it could.
+	Transfer(group ident.Group, to uint64) bool
+	// Leader returns the leader of a group, or 0 if it is unknown. LedNanos returns how long this server has led it; each Transfer restarts
+	// the count.
+	Leader(group ident.Group) ident.Server
+	LedNanos(group ident.Group) int64
+}
+
+// Replica is the part of *replica.Replica that a Controller uses.
+type Replica interface {
+	ID() uint64
+	Members() []replica.Member
+	// EffectiveMembers is like Members, but members whose votes a rescue ignores are learners.
+	EffectiveMembers() []replica.Member
+	// MembersSettled reports whether no change of the members is under way.
+	MembersSettled() bool
+	Commit() uint64
+	LastIndex() uint64
+	Progress(id uint64) (replica.Progress, bool)
+}
+
+// Config is the fixed part of a Controller.
+type Config struct {
+	// Server and Name identify this server, Cluster is the name of its cluster; "" on its own.
+	Server        ident.Server
+	Name, Cluster string
+	// Expected is how many servers the configuration names, this one included.
+	Expected int
+	// JetStream says that this server takes part in the catalog.
+	JetStream bool
+	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ; "": no such rule.
+	UniqueTag string
+}
+
+// Controller executes one server's part of placement. It is not safe for concurrent use.
+type Controller struct {
+	world  World
+	config Config
+	peers  *peers.Table
+	ticks  uint64
+
+	uplinks Uplinks
+	// unlinked holds the streams led here that have a better linked replica, and since when in monotonic time.
+	unlinked map[ident.Group]int64
+
+	founding
+	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
+
+	reading     map[ident.Group]bool       // groups that wait for the catalog to be current
+	settled     map[ident.Group]settlement // the placements reported last
+	rolls       map[ident.Group]rollCall   // of the groups that are to lose a voter
+	spare       []replica.Member
+	missingFrom int // where the next search for streams that lack replicas begins
+}
+
+// New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
+func New(world World, config Config, others *peers.Table, uplinks Uplinks) *Controller {
+	return &Controller{
+		world: world, config: config, peers: others, uplinks: uplinks,
+		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, settled: map[ident.Group]settlement{},
+		rolls: map[ident.Group]rollCall{},
+	}
+}
+
+// Tick does what is due. The owner calls it every few milliseconds.
+func (c *Controller) Tick() {
+	c.ticks++
+	if !c.config.JetStream {
+		return
+	}
+	c.balance()
+	c.migrate()
+	c.placeMissing()
+	c.FoundOrJoin()
+	c.admitServers()
+}
+
+// View returns this server's view of the cluster, which catalog commands carry.
+func (c *Controller) View() meta.View {
+	v := meta.View{Cluster: c.config.Cluster, UniqueTag: c.config.UniqueTag, Online: []ident.Server{c.config.Server}}
+	for _, p := range c.peers.All() {
+		if !p.Silent && p.Hello.JetStream {
+			v.Online = append(v.Online, p.ID)
+		}
+	}
+	return v
+}
+
+// online reports whether a server can be reached.
+func (c *Controller) online(id ident.Server) bool {
+	return id == c.config.Server || c.peers.Get(id) != nil
+}

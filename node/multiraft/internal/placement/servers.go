@@ -1,0 +1,144 @@
+package placement
+
+import (
+	"fmt"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/transport/peerwire"
+)
+
+// admitServers invites servers without a catalog and registers those that have started a replica. Only the catalog leader does this.
+func (c *Controller) admitServers() {
+	if !c.world.Leads(catalog) {
+		return
+	}
+	hello := c.world.Hello()
+	c.Register(&hello)
+	for _, p := range c.peers.All() {
+		known := c.world.Catalog().Server(p.ID)
+		switch {
+		case !p.Hello.JetStream:
+		case p.Hello.Catalog == 0 && p.Hello.Unclaimed > 0 && known == nil:
+			c.logForeign(p) // a server is in the catalog before it gets a stream
+		case p.Hello.Catalog == 0:
+			c.invite(p)
+		case p.Hello.Catalog != c.founder:
+			c.logForeign(p)
+		case known != nil && known.Removed:
+			c.tellRemoved(p)
+		default:
+			c.Register(p.Hello)
+		}
+	}
+	c.form()
+}
+
+// Register proposes to add a server to the catalog or to update its entry.
+func (c *Controller) Register(h *peerwire.Hello) {
+	s := serverOf(h)
+	if known := c.world.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
+		return
+	}
+	if !c.world.CanChange(catalog) || c.registering[s.ID] > c.world.Now() {
+		return
+	}
+	c.registering[s.ID] = c.world.Now() + retryNanos
+	view := c.View()
+	register := view.Register(&s)
+	c.world.Propose(&register)
+}
+
+func serverOf(h *peerwire.Hello) meta.Server {
+	return meta.Server{
+		ID: h.ID, Replica: h.Replica, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags, StoreMax: h.StoreMax, MemoryMax: h.MemoryMax,
+	}
+}
+
+// invite asks a server to start a catalog replica, which deletes any damaged one there. The leader first confirms that it has a majority;
+// without one, the damaged copies may be needed for manual recovery.
+func (c *Controller) invite(p *peers.Peer) {
+	if p.Catalog.Inviting {
+		return
+	}
+	p.Catalog.Inviting = true
+	own := c.world.Replica(catalog)
+	c.world.Consult(func(ok bool) {
+		p.Catalog.Inviting = false
+		if !ok || c.peers.Get(p.ID) != p || p.Hello.Catalog != 0 || c.world.Replica(catalog) != own || !c.world.Leads(catalog) {
+			return
+		}
+		hello := c.world.Hello()
+		c.peers.Send(p.ID, &peerwire.Frame{
+			Kind:       peerwire.Join,
+			Invitation: peerwire.Invitation{Offered: true, Members: jsapi.AppendJSON(nil, c.first), Founders: uint64(c.founders())},
+			Payload:    introduction(&hello),
+		})
+	})
+}
+
+// logForeign logs once that a server holds the data of another catalog.
+func (c *Controller) logForeign(p *peers.Peer) {
+	if !p.Catalog.Foreign {
+		p.Catalog.Foreign = true
+		c.world.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
+			p.Hello.Name))
+	}
+}
+
+// Formed reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
+// one disk only.
+func (c *Controller) Formed() bool {
+	return c.config.Cluster == "" || c.world.Replica(catalog) != nil && c.world.Catalog().Formed()
+}
+
+// form proposes FormCatalog once all founding servers have joined.
+func (c *Controller) form() {
+	known := c.world.Catalog()
+	if c.Formed() || c.formsAt > c.world.Now() || !c.world.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
+		return
+	}
+	voters := 0
+	for _, m := range c.world.Replica(catalog).Members() {
+		if !m.Learner {
+			voters++
+		}
+	}
+	if voters >= min(c.founders(), len(known.Servers())) {
+		c.formsAt = c.world.Now() + retryNanos
+		form := meta.Form()
+		c.world.Propose(&form)
+	}
+}
+
+// A removed or replaced server gets no more catalog entries and would keep serving stale state unnoticed. The catalog leader therefore
+// notifies it in every session.
+
+// tellRemoved tells another server that it was removed.
+func (c *Controller) tellRemoved(p *peers.Peer) {
+	if p.Catalog.ToldRemoved {
+		return
+	}
+	p.Catalog.ToldRemoved = true
+	hello := c.world.Hello()
+	hello.Removed = p.ID
+	c.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Join, Payload: introduction(&hello)})
+	if !c.Settled(catalog) {
+		c.world.Wake(catalog) // it may hold the only replica of a stream and must learn where that goes
+	}
+}
+
+// Removed reports whether this server has been removed from the cluster.
+func (c *Controller) Removed() bool { return c.removed }
+
+// NoteRemoved notes that this server was removed from the cluster.
+func (c *Controller) NoteRemoved() {
+	if c.removed || !c.config.JetStream {
+		return
+	}
+	c.removed = true
+	c.world.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
+		"to rejoin, wait until it holds no streams, stop it and remove its data directory", c.config.Cluster))
+}

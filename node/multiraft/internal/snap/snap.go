@@ -1,0 +1,200 @@
+// Package snap copies snapshots from the leader of a Raft group to replicas that lag behind or have damaged data.
+//
+// Raft only announces a snapshot; the data travels separately. The receiver requests the manifest of the leader's latest checkpoint and
+// then the parts that it lacks. It controls the pace and resumes after interruptions.
+//
+// A snapshot is installed only if all parts match the manifest and the replica has not advanced past it. Switching the replica to the new
+// state is left to World.
+package snap
+
+import (
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// World is the part of the server that Transfers uses.
+type World interface {
+	// Now is the monotone time of the step in nanoseconds.
+	Now() int64
+	// Log writes a line for the operator, in which Name describes a group.
+	Log(level event.Level, text string)
+	Name(group ident.Group) string
+	// Online reports whether there is a session with another server.
+	Online(server ident.Server) bool
+	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
+	Send(to ident.Server, f *peerwire.Frame)
+	// Order hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
+	Order(op event.Op) event.Ticket
+	// Replica returns this server's replica of a group; nil without one.
+	Replica(group ident.Group) Replica
+	// Leads reports whether this server serves a group as its leader.
+	Leads(group ident.Group) bool
+	// Save starts a checkpoint, after which Transfers.Saved or SaveFailed is called. It returns false if the latest checkpoint is already
+	// current.
+	Save(group ident.Group) bool
+	// Writing reports whether the group's files are being written and so cannot be replaced.
+	Writing(group ident.Group) bool
+	// Loader returns an empty in-memory state for a group.
+	Loader(group ident.Group) event.Loader
+	// Installed switches the replica to an installed snapshot.
+	Installed(group ident.Group, s *Snapshot)
+	// HalfInstalled reports that the group's files match neither the old state nor the snapshot. It returns whether the install should be
+	// retried.
+	HalfInstalled(group ident.Group, err error) (again bool)
+	// ReadFailed reports that data of a group could not be read here.
+	ReadFailed(group ident.Group, err error)
+	// Refused tells the leader of a group that a receiver could not use its snapshot.
+	Refused(group ident.Group, why Refusal)
+}
+
+// Replica is the part of *replica.Replica that Transfers uses.
+type Replica interface {
+	// ID is the replica's Raft id, Leader that of the leader that it knows; 0: none.
+	ID() uint64
+	Leader() uint64
+	Member(id uint64) (replica.Member, bool)
+	IsLeader() bool
+	Term() uint64
+	Commit() uint64
+	// Broken returns why the replica has stopped; nil while it runs.
+	Broken() error
+	// Takes reports whether a snapshot at the index is ahead of the replica's log.
+	Takes(index uint64) bool
+	// SnapshotDone tells the leader how a snapshot ended that Raft had offered to a member.
+	SnapshotDone(member uint64, ok bool)
+}
+
+// Snapshot describes an installed snapshot.
+type Snapshot struct {
+	// From is the server that it came from, Offer the message by which Raft offered it. For a repair, which Raft knows nothing of, the
+	// message is made up.
+	From  ident.Server
+	Offer *pb.Message
+	// Repair says that it was fetched because data was damaged here.
+	Repair bool
+	// State is the group's new on-disk state.
+	State *event.Group
+	// Loaded is the result of World.Loader, into which State has been loaded.
+	Loaded event.Loader
+}
+
+// Refusal is the reason for which a receiver rejects a snapshot.
+type Refusal uint8
+
+// The closed set of refusals.
+const (
+	// Damaged means that the data does not match the manifest.
+	Damaged Refusal = iota
+	// Unusable means that the data is intact but the state is inconsistent.
+	Unusable
+)
+
+// String names the refusal.
+func (r Refusal) String() string { return [...]string{"damaged", "unusable"}[r] }
+
+// A receiver asks by SnapGet frames, and gets SnapPart frames, with one of these texts. SnapEnd frames end a transfer in either direction.
+var (
+	textManifest = []byte("manifest")
+	textPart     = []byte("part")
+	textDamaged  = []byte("damaged")
+	textUnusable = []byte("unusable")
+)
+
+// IdleNanos is how long a transfer may stand still before it ends.
+const IdleNanos = int64(20e9)
+
+// Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
+type Transfers struct {
+	world         World
+	electionNanos int64
+
+	sendings  []*sending
+	reads     map[event.Ticket]read
+	pins      map[event.Ticket]*sending
+	busyUntil int64 // the rate limit applies until then
+	piecesAt  int64 // when the next delayed piece is read; 0: none
+
+	receivings []*receiving // at most one for each group
+	stagings   map[event.Ticket]staging
+	spared     map[ident.Group]pause
+}
+
+// New returns an idle Transfers. electionNanos is the election timeout of the groups.
+func New(world World, electionNanos int64) *Transfers {
+	return &Transfers{
+		world: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
+		spared: map[ident.Group]pause{}, electionNanos: electionNanos,
+	}
+}
+
+// Take takes a frame of another server about a snapshot of a group that has a replica here. The error wraps peerwire.ErrMalformed or that
+// of a manifest: the session ends then.
+func (t *Transfers) Take(p *peers.Peer, f *peerwire.Frame) error {
+	group := f.Group
+	switch f.Kind {
+	case peerwire.SnapGet:
+		t.get(p.ID, group, f)
+	case peerwire.SnapEnd:
+		if s := t.sendingTo(group, p.ID); s != nil {
+			t.ended(s, p, f)
+		} else if r := t.receivingOf(group); r != nil && r.from == p.ID {
+			t.refused(r, p, f)
+		}
+	default:
+		if r := t.receivingOf(group); r != nil && r.from == p.ID {
+			return t.part(r, f)
+		}
+	}
+	return nil
+}
+
+// Done takes the end of an operation that World.Order handed out.
+func (t *Transfers) Done(c *event.Completion) {
+	switch c.Kind {
+	case event.Pin:
+		t.pinned(c)
+	case event.ReadPart:
+		t.partRead(c)
+	default:
+		t.staged(c)
+	}
+}
+
+// Tick aborts stalled transfers and those with disconnected servers. It is called on every Raft tick.
+func (t *Transfers) Tick() {
+	for _, s := range slices.Clone(t.sendings) {
+		if s.until <= t.world.Now() || !t.world.Online(s.to) || t.world.Replica(s.group) == nil {
+			t.endSending(s, false)
+		}
+	}
+	for _, r := range slices.Clone(t.receivings) {
+		if !r.installing && (r.until <= t.world.Now() || !t.world.Online(r.from)) {
+			t.endReceiving(r, nil)
+		}
+	}
+}
+
+// Lost aborts the transfers with a server whose session has ended, because their frames may be lost. Tick alone would miss a session that
+// is replaced between two ticks.
+func (t *Transfers) Lost(server ident.Server) {
+	for _, s := range slices.Clone(t.sendings) {
+		if s.to == server {
+			t.endSending(s, false)
+		}
+	}
+	for _, r := range slices.Clone(t.receivings) {
+		if r.from == server && !r.installing {
+			t.endReceiving(r, nil)
+		}
+	}
+}
+
+// Deadline is the time at which the owner calls Wake; 0: it need not.
+func (t *Transfers) Deadline() int64 { return t.piecesAt }

@@ -1,0 +1,316 @@
+package snap
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/disk/snapshot"
+	"weir/disk/wal"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// fakeWorld is three servers with a clock. Frames and disk operations wait until settle carries them out.
+type fakeWorld struct {
+	servers []*fakeServer
+	now     int64
+	log     []string
+}
+
+// fakeServer is one server as its Transfers see it.
+type fakeServer struct {
+	*fakeWorld
+	id        ident.Server
+	transfers *Transfers
+	replicas  map[ident.Group]*fakeReplica
+	in        []fakeFrame
+	ops       []event.Op
+	tickets   event.Ticket
+	pins      int
+	staging   bool // its storage holds a snapshot open
+	down      bool
+	halted    bool               // its disk does nothing
+	fails     map[string][]error // of the next operations of a name
+	last      bool               // HalfInstalled allows no other attempt
+}
+
+type fakeFrame struct {
+	from  ident.Server
+	frame peerwire.Frame
+}
+
+// fakeReplica is a replica whose Raft id is that of its server. It knows the parts of its data by their sizes.
+type fakeReplica struct {
+	*fakeServer
+	leader         ident.Server
+	index          uint64
+	parts, staged  map[uint64]uint64
+	rotten         map[uint64]bool // parts that cannot be read
+	unsaved, wrote bool            // a checkpoint is needed; files are being written
+}
+
+func newWorld() *fakeWorld {
+	w := &fakeWorld{now: 1e9}
+	for id := range 3 {
+		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
+		s.transfers = New(s, 1e9)
+		w.servers = append(w.servers, s)
+	}
+	return w
+}
+
+func (w *fakeWorld) Now() int64 { return w.now }
+
+func (w *fakeWorld) note(format string, args ...any) {
+	w.log = append(w.log, fmt.Sprintf(format, args...))
+}
+
+func (s *fakeServer) Log(_ event.Level, text string) { s.note("%d logs: %s", s.id, text) }
+
+func (s *fakeServer) Name(group ident.Group) string { return fmt.Sprint("group ", group) }
+
+func (s *fakeServer) Online(server ident.Server) bool { return !s.down && !s.servers[server-1].down }
+
+func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
+	switch {
+	case f.Kind == peerwire.SnapEnd && f.OK:
+		s.note("%d tells %d: done", s.id, to)
+	case f.Kind == peerwire.SnapEnd:
+		s.note("%d tells %d: end %s", s.id, to, f.Reason)
+	case f.Kind == peerwire.SnapGet && string(f.Topic) == string(textPart):
+		s.note("%d asks %d for part %d", s.id, to, f.Snapshot.Part)
+	case f.Kind == peerwire.SnapGet:
+		s.note("%d asks %d for the manifest", s.id, to)
+	}
+	if s.Online(to) {
+		frame := *f
+		frame.Topic, frame.Reason, frame.Payload = slices.Clone(f.Topic), slices.Clone(f.Reason), slices.Clone(f.Payload)
+		s.servers[to-1].in = append(s.servers[to-1].in, fakeFrame{s.id, frame})
+	}
+}
+
+func (s *fakeServer) Order(op event.Op) event.Ticket {
+	s.tickets++
+	op.Ticket = s.tickets
+	s.ops = append(s.ops, op)
+	return op.Ticket
+}
+
+func (s *fakeServer) Replica(group ident.Group) Replica {
+	if r := s.replicas[group]; r != nil {
+		return r
+	}
+	return nil
+}
+
+func (s *fakeServer) Leads(group ident.Group) bool { return s.replicas[group].IsLeader() }
+
+func (s *fakeServer) Save(group ident.Group) bool {
+	if s.replicas[group].unsaved {
+		s.note("%d has to save first", s.id)
+	}
+	return s.replicas[group].unsaved
+}
+
+func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
+
+func (s *fakeServer) Loader(ident.Group) event.Loader { return nil }
+
+func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) {
+	r := s.replicas[group]
+	r.index = installed.State.Checkpoint.Index
+	s.note("%d goes on from entry %d of %d, repaired: %v", s.id, r.index, installed.From, installed.Repair)
+}
+
+func (s *fakeServer) HalfInstalled(ident.Group, error) bool {
+	s.note("%d has neither state whole", s.id)
+	return !s.last
+}
+
+func (s *fakeServer) ReadFailed(_ ident.Group, err error) { s.note("%d could not read: %v", s.id, err) }
+
+func (s *fakeServer) Refused(_ ident.Group, why Refusal) {
+	s.note("%d hears that its snapshot is %v", s.id, why)
+}
+
+func (s *fakeServer) failure(name string) error {
+	if len(s.fails[name]) == 0 {
+		return nil
+	}
+	err := s.fails[name][0]
+	s.fails[name] = s.fails[name][1:]
+	return err
+}
+
+func (r *fakeReplica) ID() uint64 { return uint64(r.id) }
+
+func (r *fakeReplica) Leader() uint64 { return uint64(r.leader) }
+
+func (r *fakeReplica) Member(id uint64) (replica.Member, bool) {
+	return replica.Member{ID: id, Server: ident.Server(id)}, id != 0
+}
+
+func (r *fakeReplica) IsLeader() bool { return r.leader == r.id }
+
+func (r *fakeReplica) Term() uint64 { return 1 }
+
+func (r *fakeReplica) Commit() uint64 { return r.index }
+
+func (r *fakeReplica) Broken() error { return nil }
+
+func (r *fakeReplica) Takes(index uint64) bool { return !r.IsLeader() && index > r.index }
+
+func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
+	r.note("%d tells Raft how %d took it: %v", r.id, member, ok)
+}
+
+// settle runs all pending work without advancing time.
+func (w *fakeWorld) settle() {
+	for busy := true; busy; {
+		busy = false
+		for _, s := range w.servers {
+			frames := s.in
+			s.in = nil
+			for i := range frames {
+				busy = true
+				p := &peers.Peer{ID: frames[i].from, Hello: &peerwire.Hello{Name: fmt.Sprint("s", frames[i].from)}}
+				if err := s.transfers.Take(p, &frames[i].frame); err != nil {
+					w.note("%d ends the session with %d: %v", s.id, p.ID, err)
+				}
+			}
+			if s.halted {
+				continue
+			}
+			ops := s.ops
+			s.ops = nil
+			for i := range ops {
+				busy = true
+				s.carryOut(&ops[i])
+			}
+		}
+	}
+}
+
+// carryOut executes a server's storage operations.
+func (s *fakeServer) carryOut(op *event.Op) {
+	r := s.replicas[op.Group]
+	c := event.Completion{Kind: op.Kind, Ticket: op.Ticket, Group: op.Group}
+	part := op.Snapshot.Part
+	switch op.Kind {
+	case event.Unpin:
+		s.pins--
+		return
+	case event.Unstage:
+		s.staging = false
+		return
+	case event.Pin:
+		if c.Err = s.failure("pin"); c.Err == nil {
+			s.pins++
+			c.Pinned = event.Pinned{Pin: event.PinID(op.Ticket), Manifest: snapshot.Manifest{Index: r.index, Term: 1, Bytes: r.parts[0], Sections: 1}}
+		}
+	case event.ReadPart:
+		c.Data = make([]byte, min(r.parts[part]-op.Snapshot.Offset, uint64(op.Snapshot.Max)))
+		if r.rotten[part] {
+			c.Err = fmt.Errorf("part %d: %w", part, wal.ErrCorrupt)
+		}
+	case event.Stage:
+		s.staging = true
+		if c.Err = s.failure("stage"); c.Err == nil {
+			c.Staged.Missing = s.missing(r)
+		}
+	case event.StagePart:
+		if c.Err = s.failure("part"); c.Err == nil && op.Snapshot.Offset == r.staged[part] {
+			r.staged[part] += uint64(len(op.Snapshot.Data))
+		}
+	case event.Install:
+		if err := s.failure("restore"); err != nil {
+			c.Err = fmt.Errorf("%w: %w", event.ErrUnusable, err)
+		} else if c.Err = s.failure("install"); c.Err == nil {
+			r.parts, r.staged, r.rotten = r.staged, map[uint64]uint64{}, map[uint64]bool{}
+			c.Installed, s.staging = &event.Group{}, false
+			c.Installed.Checkpoint.Index = op.Snapshot.Manifest.Index
+		}
+	}
+	s.transfers.Done(&c)
+}
+
+// missing compares what is staged with what the leader of the group has. Parts that are whole here count as staged.
+func (s *fakeServer) missing(r *fakeReplica) (list []event.MissingPart) {
+	for _, other := range s.servers {
+		leader := other.replicas[7]
+		if leader == nil || !leader.IsLeader() {
+			continue
+		}
+		for part := range uint64(8) {
+			size := leader.parts[part]
+			if part != 0 && r.parts[part] == size && !r.rotten[part] && size != 0 {
+				r.staged[part] = size
+			}
+			if r.staged[part] < size {
+				list = append(list, event.MissingPart{Part: part, Bytes: size, Offset: r.staged[part]})
+			}
+		}
+	}
+	return list
+}
+
+// tick moves the time on, from one deadline to the next.
+func (w *fakeWorld) tick(nanos int64) {
+	const step = int64(1e9)
+	for end := w.now + nanos; w.now < end; {
+		next := min(end, w.now+step)
+		for _, s := range w.servers {
+			if at := s.transfers.Deadline(); at != 0 {
+				next = min(next, max(at, w.now))
+			}
+		}
+		w.now = next
+		for _, s := range w.servers {
+			if at := s.transfers.Deadline(); at != 0 && at <= w.now {
+				s.transfers.Wake()
+			}
+			s.transfers.Tick()
+		}
+		w.settle()
+	}
+}
+
+// show returns the log, in which equal lines are counted, and what is still under way.
+func (w *fakeWorld) show() string {
+	var out strings.Builder
+	for i := 0; i < len(w.log); {
+		n := 1
+		for i+n < len(w.log) && w.log[i+n] == w.log[i] {
+			n++
+		}
+		out.WriteString(w.log[i])
+		if n > 1 {
+			fmt.Fprintf(&out, ", %d times", n)
+		}
+		out.WriteString("\n")
+		i += n
+	}
+	w.log = nil
+	for _, s := range w.servers {
+		if n, m := len(s.transfers.sendings), len(s.transfers.receivings); n+m+s.pins > 0 {
+			fmt.Fprintf(&out, "%d: sends %d, receives %d, pins %d\n", s.id, n, m, s.pins)
+		}
+		if s.staging && len(s.transfers.receivings) == 0 && s.replicas[7] != nil && !s.halted {
+			fmt.Fprintf(&out, "%d: has left a snapshot staged\n", s.id)
+		}
+	}
+	return out.String()
+}
+
+// errorNamed lists the errors that a story can make the disk return.
+func errorNamed(name string) error {
+	return map[string]error{
+		"corrupt": fmt.Errorf("part: %w", snapshot.ErrCorrupt), "io": errors.New("input/output error"),
+		"half": event.ErrHalfInstalled, "none": event.ErrNoCheckpoint, "pinned": event.ErrPinned,
+	}[name]
+}

@@ -1,0 +1,163 @@
+// Package multirafttest is the fixture for testing the rooms above package multiraft. It runs the real groups of a standalone server with one
+// stream, a disk that completes appends on demand, and fake clients.
+package multirafttest
+
+import (
+	"errors"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/broker/bridge"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/multiraft"
+	"weir/node/replica"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// Server is a server without the rooms under test. It has the account "A".
+type Server struct {
+	Step      *step.Context
+	Tenants   *multiraft.AccountTable
+	Peers     *peers.Table
+	Groups    *multiraft.Groups
+	Clients   *Clients
+	Callbacks *bridge.Callbacks
+	// Stream is the stream "S", which captures the subject "s".
+	Stream *multiraft.Group
+	// OnEffect, if set, receives the effects of applied entries. By default, only the callbacks of commands are run.
+	OnEffect func(g *multiraft.Group, batch *replica.Batch, f *effect.Effect)
+}
+
+// ID is the identity of the server.
+const ID ident.Server = 1
+
+// New starts a server whose stream has the given configuration, apart from its name and subjects.
+func New(config jsapi.StreamConfig) *Server {
+	s := &Server{Step: &step.Context{}, Clients: &Clients{}}
+	now := event.Time{Mono: 1, Wall: 1e18}
+	s.Step.Begin(now, now.Wall)
+	s.Tenants, s.Callbacks = multiraft.NewAccountTable(s.Step, nil), bridge.NewCallbacks(s.Clients)
+	s.Peers = peers.New(peers.Config{Log: s.Step.Log, Buffer: func() []byte { return nil }})
+	account := &multiraft.Account{Account: s.Clients}
+	account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
+	s.Tenants.Add(account)
+	s.Groups = multiraft.New(multiraft.World{Server: world{server: s}, Accounts: s.Tenants, Observer: world{server: s}},
+		multiraft.Config{Enabled: true, Server: ID, Boot: 1, CacheBytes: 1 << 20, CheckpointBytes: 1 << 20, ReadsMax: 16},
+		multiraft.Parts{Peers: s.Peers, Random: &s.Step.Random, Timers: &s.Step.Timers, Turns: &s.Tenants.Turns}, now)
+	assert.True(s.Groups.Open(nil) == nil, "an empty server starts")
+	s.Sync()
+
+	config.Name, config.Subjects = "S", []string{"s"}
+	assert.True(config.Normalize(account.Limits(), false) == nil, "the stream configuration is valid")
+	s.Apply(s.Groups.CatalogGroup(), meta.Create("A", &config, account.Limits()))
+	s.Stream = s.Groups.Named("A", "S")
+	return s
+}
+
+// Sync proposes the pending commands and completes their appends until there are none. It returns all other disk operations.
+func (s *Server) Sync() (others []event.Op) {
+	for {
+		var out event.Outputs
+		s.Groups.Resume()
+		proposed := s.Groups.ProposeAll()
+		s.Groups.Flush(&out)
+		if !proposed && len(out.Storage) == 0 {
+			return others
+		}
+		for _, op := range out.Storage {
+			if op.Kind == event.Persist {
+				s.Groups.Journal().Persisted(&event.Completion{Kind: op.Kind, Ticket: op.Ticket})
+			} else {
+				others = append(others, op)
+			}
+		}
+	}
+}
+
+// Apply commits a command, which must succeed.
+func (s *Server) Apply(g *multiraft.Group, c command.Command) {
+	s.Groups.Propose(g, &c, func(result *effect.Effect) { assert.True(result != nil && result.Err == nil, "the command succeeds") })
+	s.Sync()
+}
+
+// Store stores a message in the stream.
+func (s *Server) Store(payload string) {
+	s.Apply(s.Stream, command.Command{Kind: command.Publish, Subject: []byte("s"), Payload: []byte(payload)})
+}
+
+// AddConsumer creates the pull consumer "C" with explicit acks.
+func (s *Server) AddConsumer() *consumer.State {
+	config := jsapi.ConsumerConfig{Name: "C", Durable: "C", AckPolicy: jsapi.AckExplicit}
+	assert.True(config.Normalize(s.Stream.Entry.Config, s.Stream.Account.Limits(), false) == nil, "the consumer configuration is valid")
+	s.Apply(s.Stream, command.PutConsumerArgs{Name: "C", Config: config.AppendJSON(nil)}.Command())
+	return s.Stream.Stream.ConsumerByName("C")
+}
+
+// FailLog proposes the pending commands and fails their append, and with it the log.
+func (s *Server) FailLog() {
+	var out event.Outputs
+	s.Groups.Propose(s.Stream, &command.Command{Kind: command.Tick}, nil)
+	s.Groups.ProposeAll()
+	s.Groups.Flush(&out)
+	s.Groups.Journal().Persisted(&event.Completion{Kind: event.Persist, Ticket: out.Storage[0].Ticket, Err: errors.New("I/O error")})
+}
+
+// LimitStorage sets the account's limit on file storage, in bytes.
+func (s *Server) LimitStorage(bytes int64) {
+	limits := *s.Stream.Account.Limits()
+	limits.Account.MaxStore = bytes
+	s.Stream.Account.SetLimits(&limits)
+}
+
+// Advance moves the clocks forward. It fires no timers.
+func (s *Server) Advance(nanos int64) {
+	now := event.Time{Mono: s.Step.Mono + nanos, Wall: s.Step.Wall + nanos}
+	s.Step.Begin(now, s.Groups.Begin(now))
+}
+
+// world is the world of the groups. The embedded interfaces are nil: their other methods concern clusters, schedules and deletions.
+type world struct {
+	multiraft.Server
+	multiraft.Observer
+	server *Server
+}
+
+// Effect implements multiraft.Observer.
+func (w world) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
+	switch {
+	case w.server.OnEffect != nil:
+		w.server.OnEffect(g, batch, f)
+	case f.Kind == effect.Result && batch != nil && batch.Origin(f.Cmd).Done != nil:
+		batch.Origin(f.Cmd).Done(f)
+	}
+}
+
+// Log implements multiraft.Server.
+func (w world) Log(level event.Level, text string) { w.server.Step.Log(level, text) }
+
+// Committed implements multiraft.Observer.
+func (world) Committed(int64) {}
+
+// Applied implements multiraft.Observer.
+func (world) Applied(*multiraft.Group, bool, bool) {}
+
+// Elected implements multiraft.Observer.
+func (world) Elected(*multiraft.Group) {}
+
+// Serves implements multiraft.Observer.
+func (world) Serves(*multiraft.Group) {}
+
+// Appeared implements multiraft.Observer.
+func (world) Appeared(*meta.Stream) {}
+
+// Release implements multiraft.Observer.
+func (world) Release(*multiraft.Group) {}
+
+// Schedule implements multiraft.Observer.
+func (world) Schedule(*multiraft.Group) int64 { return 0 }

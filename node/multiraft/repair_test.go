@@ -1,0 +1,137 @@
+package multiraft
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"weir/disk/checkpoint"
+	"weir/disk/wal"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/multiraft/internal/placement"
+	"weir/node/multiraft/internal/repair"
+	"weir/node/multiraft/internal/snap"
+	"weir/node/replica"
+)
+
+// withStream is a server that has founded a catalog alone and has a stream.
+func withStream(t *testing.T) *server {
+	t.Helper()
+	s, err := start(t, 0, Config{Cluster: "C", Expected: 1}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		s.ticker.tick() // founds the catalog and enters the server in it
+		s.carryOut()
+	}
+	config := &jsapi.StreamConfig{Name: "S", Subjects: []string{"s"}}
+	limits := &jsapi.Limits{Account: jsapi.Unlimited()}
+	if err := config.Normalize(limits, false); err != nil {
+		t.Fatal(err)
+	}
+	view := s.placement.View()
+	create := view.Create(globalAccount, config, limits)
+	s.lifecycle.proposeToCatalog(&create)
+	s.carryOut()
+	if s.catalog.Stream(globalAccount, "S") == nil || s.byID[meta.FirstGroup] == nil {
+		t.Fatal("there is no stream")
+	}
+	return s
+}
+
+// stateOf returns a catalog with at most one stream, in checkpoint form.
+func stateOf(m *meta.Machine, term uint64) checkpoint.State {
+	state := checkpoint.State{Index: m.Applied(), Term: term}
+	for id := range meta.FirstGroup + 1 {
+		if data, ok := m.AppendSection(nil, uint64(id)); ok {
+			state.Sections = append(state.Sections, checkpoint.Section{ID: uint64(id), Data: data})
+		}
+	}
+	return state
+}
+
+// TestCatalogThatContradictsEndsNoStream repairs the catalog from a snapshot of the same index. A stream's absence from that snapshot does
+// not prove that it was deleted.
+func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
+	for _, agrees := range []bool{true, false} {
+		t.Run(fmt.Sprintf("agrees %v", agrees), func(t *testing.T) {
+			s := withStream(t)
+			own := s.catalogGroup.Replica
+			other := meta.New()
+			if agrees {
+				other = s.catalog
+			}
+			for other.Applied() < own.Applied().Index {
+				other.Apply(other.Applied()+1, nil, &effect.List{})
+			}
+			installed := &event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
+			loader := transferWorld{s.Groups}.Loader(CatalogID)
+			if err := loader.LoadState(&installed.Checkpoint); err != nil {
+				t.Fatal(err)
+			}
+			transferWorld{s.Groups}.Installed(CatalogID, &snap.Snapshot{Repair: true, State: installed, Loaded: loader})
+			drops := s.carryOut()
+			if drops > 0 || s.byID[meta.FirstGroup] == nil || s.catalog.Stream(globalAccount, "S") == nil {
+				t.Errorf("the stream is gone, %d groups are dropped", drops)
+			}
+			if own.Broken() != nil || s.catalogGroup.Replica != own {
+				t.Errorf("broken: %v", own.Broken())
+			}
+			if h := s.catalogGroup.Health; (h.State() == repair.Healthy) != agrees {
+				t.Errorf("the catalog is %v: %v", h.State(), h.Cause())
+			}
+		})
+	}
+}
+
+// TestCatalogSurvivesAPartialSnapshotInstall is about a replica that learns: its log has what it promised, and its
+// state is in memory.
+func TestCatalogSurvivesAPartialSnapshotInstall(t *testing.T) {
+	s, err := start(t, 1, Config{Cluster: "C", Expected: 3}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := []replica.Member{{ID: 7, Server: serverID(0)}}
+	if err := s.lifecycle.startCatalog(&placement.Birth{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
+		t.Fatal(err)
+	}
+	s.carryOut()
+	own := s.catalogGroup.Replica
+	half := fmt.Errorf("%w: group 1: %w", event.ErrHalfInstalled, wal.ErrCorrupt) // what was written cannot be read
+	if again := (transferWorld{s.Groups}).HalfInstalled(CatalogID, half); !again || s.catalogGroup.Health.State() != repair.Repairing {
+		t.Errorf("the snapshot is installed again: %v; the catalog is %v", again, s.catalogGroup.Health.State())
+	}
+	if own.Broken() != nil || s.catalogGroup.Replica != own {
+		t.Errorf("the replica is stopped: %v", own.Broken())
+	}
+}
+
+// TestCatalogIsRenewedFromMemory repairs a leader's checkpoint without another server, all of which may need a snapshot themselves.
+func TestCatalogIsRenewedFromMemory(t *testing.T) {
+	s := withStream(t)
+	own := s.catalogGroup.Replica
+	own.Checkpoints.Take() // nothing is left for an incremental checkpoint
+	own.Checkpoints.Saved()
+
+	repairWorld{s.Groups}.Renew(CatalogID)
+	s.flush()
+	at := slices.IndexFunc(s.out.Storage, func(op event.Op) bool { return op.Kind == event.Save && op.Group == CatalogID })
+	if at < 0 {
+		t.Fatal("no checkpoint is written")
+	}
+	u := s.out.Storage[at].Save.Update
+	loader := &sectionLoader{Machine: meta.New()}
+	if err := loader.LoadState(&checkpoint.State{Index: u.Index, Term: u.Term, Sections: u.Put}); err != nil {
+		t.Fatal(err)
+	}
+	if !u.Whole || loader.Machine.Digest() != s.catalog.Digest() || !slices.Equal(loader.Members, own.Members()) {
+		t.Errorf("%d sections with the members %v are not the catalog; whole: %v", len(u.Put), loader.Members, u.Whole)
+	}
+	if own.Checkpoints.Take().Whole {
+		t.Error("the next checkpoint is whole as well")
+	}
+}

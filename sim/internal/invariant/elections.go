@@ -1,0 +1,128 @@
+package invariant
+
+import (
+	"math/bits"
+
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// A group must elect a leader soon after a majority of its voters is healthy: running, connected to each other, and with disks that keep
+// up. Faults on the other servers must not prevent that, so the bound also applies while faults continue.
+
+// Bounds on the time without a leader that serves, in units of electionUnit. Of 200 seeds the slowest took three. A network that loses
+// messages all the time makes elections begin again.
+const (
+	electionsMax      = 8
+	electionsLossyMax = 20
+	lossyPerMille     = 20
+)
+
+// elections tracks how long groups have been without a leader.
+type elections struct {
+	next int64 // time of the next check
+	well HealthHistory
+	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
+	// deposedAt is when a leader last lost its role without handing it over, or 0.
+	deposedAt int64
+}
+
+func newElections(machines int) elections {
+	return elections{well: NewHealthHistory(machines), led: map[ident.Group]int64{}}
+}
+
+// DeposedSince reports whether a leader has lost its role against its will at or after a time.
+func (ch *Checker) DeposedSince(at int64) bool { return ch.elections.deposedAt >= max(at, 1) }
+
+// electionUnit returns the unit of the election bounds in nanoseconds.
+func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }
+
+// CheckElections checks, a few times per election unit, that no group has been without a leader for too long. It may be called after
+// every event.
+func (ch *Checker) CheckElections() {
+	if ch.world.Now() < ch.elections.next || !ch.clustered() {
+		return
+	}
+	ch.elections.next = ch.world.Now() + ch.electionUnit()/4
+	ch.world.RecordHealth(&ch.elections.well)
+	groups, of := ch.replicas()
+	for _, group := range groups {
+		if !ch.hidden(group) {
+			ch.hasLeader(group, of[group])
+		}
+	}
+}
+
+// hasLeader checks that a group has not been without a leader for too long.
+func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
+	e := &ch.elections
+	_, seen := e.led[group]
+	for _, h := range all {
+		if !seen || h.replica.Serving() && !h.machine.Paused {
+			e.led[group] = ch.world.Now()
+			return
+		}
+	}
+	if group == CatalogGroup && ch.raft.commits[group] == 0 {
+		return // it is being founded
+	}
+	since, found := ch.majorityWell(all)
+	if !found {
+		e.led[group] = ch.world.Now() // a server may be well long before its catalog tells it to start a replica
+		return
+	}
+	since = max(since, e.led[group])
+	limit := int64(electionsMax)
+	if ch.plan.Cluster.LossPerMille >= lossyPerMille {
+		limit = electionsLossyMax
+	}
+	if ch.world.Now()-since > limit*ch.electionUnit() {
+		text := ""
+		for _, h := range all {
+			text += "; " + h.machine.Name + ": " + describe(h.replica)
+		}
+		ch.Violate("no-leader", "group %d has had no leader for %d ms, though a majority of its voters is well%s", group, (ch.world.Now()-since)/1_000_000, text)
+	}
+}
+
+// majorityWell returns since when some set of servers has been healthy that is a majority under every membership that the replicas know.
+func (ch *Checker) majorityWell(all []hosted) (since int64, found bool) {
+	able := uint64(0)
+	for _, h := range all {
+		if ch.elections.well.Well(h.machine.Index) && h.replica.Broken() == nil {
+			able |= 1 << h.machine.Index
+		}
+	}
+	for set := able; set != 0; set = (set - 1) & able {
+		if at, well := ch.elections.well.Together(set); well && (!found || at < since) && majorityOfAll(set, all) {
+			since, found = at, true
+		}
+	}
+	return since, found
+}
+
+// majorityOfAll reports whether a set of servers has a majority of the voters by what each of the replicas knows.
+func majorityOfAll(set uint64, all []hosted) bool {
+	for _, h := range all {
+		if h.replica.Broken() == nil && !majorityOf(set, h.replica.Members(), all) {
+			return false
+		}
+	}
+	return true
+}
+
+func majorityOf(set uint64, members []replica.Member, all []hosted) bool {
+	voters, there := 0, uint64(0)
+	for i := range members {
+		if members[i].Learner {
+			continue
+		}
+		voters++
+		for _, h := range all {
+			if h.replica.ID() == members[i].ID && set>>h.machine.Index&1 == 1 {
+				there |= 1 << h.machine.Index
+			}
+		}
+	}
+	return bits.OnesCount64(there) > voters/2
+}

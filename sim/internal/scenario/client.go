@@ -1,0 +1,167 @@
+// Package scenario exercises one feature per stream, beside the operations whose history is checked for linearizability: batches,
+// counters, message TTLs, schedules, queues, and streams that are compared with the oracle (solos and medleys). Each is started with a
+// Client and its part of the plan, and records what package verdict needs.
+package scenario
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
+	"weir/sim/plan"
+)
+
+// Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
+type Client interface {
+	Now() int64
+	// Rotten reports whether faults have gone so far that nothing can be read back.
+	Rotten() bool
+	// At runs f at a time, or at once if it has passed.
+	At(time int64, f func())
+	// Ask repeats a request until it is answered.
+	Ask(r Request, done func(a *Answer))
+	// Once sends a request once. Without an answer done gets nil.
+	Once(r Request, done func(a *Answer))
+	// Publish sends a message without waiting for an answer.
+	Publish(r Request)
+	// Pull sends a pull request. done gets the message or status that ended it, or nil after a timeout or a lost connection.
+	Pull(p Pull, done func(last *Answer))
+	// Respond replies to a message from within its handler, without waiting for a confirmation.
+	Respond(to *Answer, body string)
+	// Subscribe subscribes on the current connection, unless sid is in use there. The client must be connected.
+	Subscribe(sid, subject string, each func(*Answer))
+	// QueueSubscribe is like Subscribe, but joins a queue group unless queue is empty.
+	QueueSubscribe(sid, subject, queue string, each func(*Answer))
+	// Unsubscribe ends a subscription once it has had limit messages in total, or now if limit is 0. Its handler stays in place, so that
+	// it sees any message that the server should not have sent.
+	Unsubscribe(sid string, limit int)
+	// Flush calls done once the server has processed everything sent so far, or the connection has been given up.
+	Flush(done func())
+	// Connection numbers the client's current connection, and is 0 while there is none. Server is the machine that it leads to.
+	Connection() uint64
+	Server() int
+	// WhenReady runs f once the client is connected, immediately if it is.
+	WhenReady(f func())
+	// Later runs f after the usual delay between two attempts.
+	Later(f func())
+	// Incarnation identifies the server process at the other end of the connection.
+	Incarnation() uint32
+	// Steady reports whether faults have ended and consumers should acknowledge everything.
+	Steady() bool
+	// Key returns the key of the run's random draws.
+	Key() keyed.Key
+	// Wrong reports an answer that no correct server gives.
+	Wrong(class, format string, args ...any)
+}
+
+// AnswerMax is how long a client waits for an answer, in virtual nanoseconds.
+const AnswerMax = 4 * second
+
+// Pull is a request for messages of a pull consumer.
+type Pull struct {
+	// Consumer is "STREAM.CONSUMER". Inbox is a prefix of two tokens, which a unique number completes to the reply subject.
+	Consumer, Inbox string
+	// Batch is the number of messages. ExpiresNanos is how long to wait for them; 0 means no_wait.
+	Batch        int
+	ExpiresNanos int64
+	// MaxBytes limits the size of the batch; 0 means no limit.
+	MaxBytes int
+	// Members are further JSON members of the request, each preceded by a comma.
+	Members string
+	// Each receives the delivered messages.
+	Each func(*Answer)
+}
+
+// Request returns the pull request with the given reply subject.
+func (p *Pull) Request(reply string) Request {
+	body := fmt.Appendf(nil, `{"batch":%d,"no_wait":true`, p.Batch)
+	if p.ExpiresNanos > 0 {
+		body = fmt.Appendf(nil, `{"batch":%d,"expires":%d`, p.Batch, p.ExpiresNanos)
+	}
+	if p.MaxBytes > 0 {
+		body = fmt.Appendf(body, `,"max_bytes":%d`, p.MaxBytes)
+	}
+	return Request{Subject: "$JS.API.CONSUMER.MSG.NEXT." + p.Consumer, Reply: reply, Body: append(body, p.Members+"}"...)}
+}
+
+// Request is a message of the client.
+type Request struct {
+	Subject      string
+	Header, Body []byte
+	// Reply is the reply subject for Client.Publish. Requests get an inbox instead.
+	Reply string
+}
+
+// Answer is the answer to a request.
+type Answer struct {
+	// Status is the status in the header, 0 without one.
+	Status int
+	// Reply is the answer's own reply subject, as in deliveries.
+	Reply, Header, Payload []byte
+}
+
+// retryNanos is how long to wait before something is tried again.
+const retryNanos = second / 2
+
+// ackOf parses an answer and reports false if it is not a JetStream response.
+func ackOf(a *Answer) (result response.Result, ok bool) {
+	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &result) == nil
+	return result, ok
+}
+
+func refused(a *Answer) bool {
+	result, ok := ackOf(a)
+	return !ok || result.Error != nil
+}
+
+// InTurn begins each step when the one before is done.
+func InTurn(steps []func(done func()), finish func()) {
+	if len(steps) == 0 {
+		finish()
+		return
+	}
+	steps[0](func() { InTurn(steps[1:], finish) })
+}
+
+// Together begins all steps at once.
+func Together(steps []func(done func()), finish func()) {
+	left := len(steps) + 1
+	end := func() {
+		if left--; left == 0 {
+			finish()
+		}
+	}
+	for _, step := range steps {
+		step(end)
+	}
+	end()
+}
+
+// ensure returns a step that repeats an idempotent API request until it succeeds. The step never ends on a damaged single server.
+func ensure(client Client, subject, format string, args ...any) func(done func()) {
+	return func(done func()) {
+		client.Ask(Request{Subject: "$JS.API." + subject, Body: fmt.Appendf(nil, format, args...)}, func(a *Answer) {
+			if !refused(a) {
+				done()
+			} else if !client.Rotten() {
+				client.Later(func() { ensure(client, subject, format, args...)(done) })
+			}
+		})
+	}
+}
+
+// ensureStream returns a step that creates a stream for the subjects below its name. options are JSON members, each after a comma.
+func ensureStream(client Client, p *plan.Plan, name, options string) func(done func()) {
+	return ensure(client, "STREAM.CREATE."+name, `{"name":%q,"subjects":["%[1]s.>"],"allow_direct":true,"num_replicas":%d%s}`,
+		name, p.SafeReplicas(), options)
+}
+
+// ensureConsumer returns a step that creates the durable consumer "STREAM.NAME" with explicit acks. options are as for ensureStream.
+func ensureConsumer(client Client, consumer string, ackWaitNanos int64, options string) func(done func()) {
+	stream, name, _ := strings.Cut(consumer, ".")
+	return ensure(client, "CONSUMER.DURABLE.CREATE."+consumer,
+		`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit","max_ack_pending":-1,"ack_wait":%d%s}}`,
+		stream, name, ackWaitNanos, options)
+}

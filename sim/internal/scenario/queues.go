@@ -1,0 +1,344 @@
+package scenario
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"weir/linearizability/history"
+	"weir/sim/internal/response"
+	"weir/sim/plan"
+	"weir/sim/world"
+)
+
+// Queue holds the observations of a stream with interest or work queue retention. Its messages are numbered from 1 in publish order; the
+// payload is the number.
+type Queue struct {
+	client Client
+	Spec   *plan.Queue
+	// Sent are the messages, by number less 1.
+	Sent []QueueMessage
+	// Deliveries are by consumer, in the order in which they came.
+	Deliveries [][]QueueDelivery
+	// Peeks are reads of single messages.
+	Peeks []QueuePeek
+	// Dropped is when the deletion of the last consumer was asked for, Gone when it was confirmed; history.Never: not yet.
+	Dropped, Gone int64
+	// Revived says that the last consumer exists again at the end, because a request to create it was carried out after its deletion.
+	Revived bool
+	// Paused is when it was confirmed that the first consumer is paused, PausedUntil when that ends; 0: it was not.
+	Paused, PausedUntil int64
+	// Settled says that every consumer has nothing left to deliver, and nothing that waits for an ack.
+	Settled bool
+	// Read says that the stream was read back; Held are the numbers of the messages that it holds.
+	Read bool
+	Held []int
+
+	busy      int  // running workers and publishers
+	published bool // no message is to come
+	// repeated says that a request to create something was sent more than once, so that a copy of it may still be on its way.
+	repeated bool
+}
+
+// QueueMessage is a message that was published.
+type QueueMessage struct {
+	// Key is the number of its subject, Seq its sequence; 0 when the outcome is not known.
+	Key int
+	Seq uint64
+	// Return is when it was acknowledged to the publisher.
+	Return int64
+}
+
+// QueueDelivery is a delivery of a message, and what the client answered.
+type QueueDelivery struct {
+	// Number is that of the message, Count that of the delivery. Asked is when messages were asked for.
+	Number, Count int
+	Asked, At     int64
+	// Acked is when the message was acknowledged, Confirmed when that was answered; history.Never: it was not.
+	Acked, Confirmed int64
+
+	reply string
+}
+
+// QueuePeek is a read of a message by its sequence.
+type QueuePeek struct {
+	// Number is that of the message.
+	Number       int
+	Call, Return int64
+	Found        bool
+}
+
+// StartQueue schedules the creation of a queue and the step-downs of its leader.
+func StartQueue(client Client, spec *plan.Queue) *Queue {
+	q := &Queue{client: client, Spec: spec, Dropped: history.Never, Gone: history.Never, busy: 1}
+	q.Deliveries = make([][]QueueDelivery, len(spec.Consumers))
+	client.At(spec.AtMillis*1_000_000, q.create)
+	for _, at := range spec.StepMillis {
+		client.At(at*1_000_000, func() {
+			client.Once(Request{Subject: "$JS.API.STREAM.LEADER.STEPDOWN." + spec.Name}, func(*Answer) {})
+		})
+	}
+	return q
+}
+
+// Done reports whether the publisher and all workers have finished.
+func (q *Queue) Done() bool { return q.busy == 0 }
+
+// insist repeats a request until it is not refused.
+func (q *Queue) insist(subject string, config map[string]any, done func()) {
+	body, err := json.Marshal(config)
+	if err != nil {
+		panic("sidestreams: a configuration of a queue cannot be encoded: " + err.Error())
+	}
+	q.client.Once(Request{Subject: subject, Body: body}, func(m *Answer) {
+		answered := m != nil && m.Status != response.NoResponders
+		if answered && !refused(m) {
+			done()
+			return
+		}
+		q.repeated = true
+		if !answered || !q.client.Rotten() {
+			q.client.Later(func() { q.insist(subject, config, done) })
+		}
+	})
+}
+
+func (q *Queue) create() {
+	retention := "interest"
+	if q.Spec.Work {
+		retention = "workqueue"
+	}
+	config := map[string]any{
+		"name": q.Spec.Name, "subjects": []string{q.Spec.Name + ".>"}, "retention": retention, "storage": "file",
+		"allow_direct": true, "num_replicas": max(q.Spec.Replicas, 1),
+	}
+	q.insist("$JS.API.STREAM.CREATE."+q.Spec.Name, config, func() { q.createConsumer(0) })
+}
+
+func (q *Queue) consumer(i int) string { return q.Spec.Name + ".q" + strconv.Itoa(i) }
+
+func (q *Queue) createConsumer(i int) {
+	if i == len(q.Spec.Consumers) {
+		q.begin()
+		return
+	}
+	c := &q.Spec.Consumers[i]
+	config := map[string]any{
+		"durable_name": "q" + strconv.Itoa(i), "ack_policy": "explicit", "deliver_policy": "all",
+		"ack_wait": c.AckWaitMillis * 1_000_000, "max_deliver": c.MaxDeliver, "max_ack_pending": 1000,
+	}
+	if c.Key >= 0 {
+		config["filter_subject"] = q.Spec.Subject(c.Key)
+	}
+	q.insist("$JS.API.CONSUMER.DURABLE.CREATE."+q.consumer(i), map[string]any{"stream_name": q.Spec.Name, "config": config},
+		func() { q.createConsumer(i + 1) })
+}
+
+// begin starts the publisher and a worker for each consumer.
+func (q *Queue) begin() {
+	q.publish()
+	for i := range q.Spec.Consumers {
+		q.busy++
+		q.work(i)
+	}
+	if at := q.Spec.PauseMillis; at > 0 {
+		q.client.At(at*1_000_000, q.pause)
+	}
+	if at := q.Spec.DropMillis; at > 0 {
+		q.busy++
+		q.client.At(at*1_000_000, q.drop)
+	}
+}
+
+func (q *Queue) publish() {
+	if len(q.Sent) == q.Spec.Count {
+		q.published = true
+		q.busy--
+		return
+	}
+	number := len(q.Sent) + 1
+	key := int(q.client.Key().Below(uint64(q.Spec.Keys), "queue", uint64(number)))
+	q.Sent = append(q.Sent, QueueMessage{Key: key, Return: history.Never})
+	q.client.Once(Request{Subject: q.Spec.Subject(key), Body: []byte(strconv.Itoa(number))}, func(m *Answer) {
+		var a response.Result
+		if m != nil && m.Status == 0 && json.Unmarshal(m.Payload, &a) == nil && a.Error == nil {
+			q.Sent[number-1].Seq, q.Sent[number-1].Return = a.Seq, q.client.Now()
+		}
+		q.client.At(q.client.Now()+q.Spec.EveryMillis*1_000_000, q.publish)
+	})
+}
+
+// pause pauses the first consumer.
+func (q *Queue) pause() {
+	until := q.client.Now() + q.Spec.PauseForMillis*1_000_000
+	body := fmt.Appendf(nil, `{"pause_until":%q}`, time.Unix(0, world.Epoch+until).UTC().Format(time.RFC3339Nano))
+	q.client.Once(Request{Subject: "$JS.API.CONSUMER.PAUSE." + q.consumer(0), Body: body}, func(m *Answer) {
+		if m != nil && m.Status == 0 && !refused(m) {
+			q.Paused, q.PausedUntil = q.client.Now(), until
+		}
+	})
+}
+
+// drop deletes the last consumer.
+func (q *Queue) drop() {
+	last := len(q.Spec.Consumers) - 1
+	q.Dropped = min(q.Dropped, q.client.Now())
+	q.client.Ask(Request{Subject: "$JS.API.CONSUMER.DELETE." + q.consumer(last)}, func(m *Answer) {
+		var a response.Result
+		if json.Unmarshal(m.Payload, &a) != nil || a.Error != nil && a.Error.ErrCode != consumerNotFound {
+			q.client.Later(q.drop)
+			return
+		}
+		q.Gone = q.client.Now()
+		q.busy--
+	})
+}
+
+// work pulls messages for a consumer until nothing is left and the run is about to end, or the consumer is deleted.
+func (q *Queue) work(i int) {
+	if i == len(q.Spec.Consumers)-1 && q.Dropped != history.Never {
+		q.busy--
+		return
+	}
+	if !q.client.Steady() {
+		q.pull(i, func() { q.work(i) })
+		return
+	}
+	q.client.Ask(Request{Subject: "$JS.API.CONSUMER.INFO." + q.consumer(i)}, func(m *Answer) {
+		var info struct {
+			Error      *response.Error `json:"error"`
+			AckPending uint64          `json:"num_ack_pending"`
+			Pending    uint64          `json:"num_pending"`
+			Paused     bool            `json:"paused"`
+		}
+		publishing := len(q.Sent) < q.Spec.Count || q.Sent[len(q.Sent)-1].Return == history.Never && !q.published
+		switch {
+		case json.Unmarshal(m.Payload, &info) != nil || info.Error != nil || publishing && info.Pending+info.AckPending == 0:
+			q.client.Later(func() { q.work(i) })
+		case info.Pending == 0 && info.AckPending == 0:
+			q.busy--
+		case info.Paused && q.client.Now() > q.PausedUntil: // the clock of the server was set back
+			q.client.Ask(Request{Subject: "$JS.API.CONSUMER.PAUSE." + q.consumer(i)}, func(*Answer) { q.client.Later(func() { q.work(i) }) })
+		default:
+			q.pull(i, func() { q.work(i) })
+		}
+	})
+}
+
+// pull asks for a few messages and answers each.
+func (q *Queue) pull(i int, done func()) {
+	q.client.WhenReady(func() {
+		asked := q.client.Now()
+		pull := Pull{Consumer: q.consumer(i), Inbox: "_Q.q", Batch: 5, ExpiresNanos: second, Each: func(m *Answer) { q.delivered(i, asked, m) }}
+		q.client.Pull(pull, func(*Answer) { q.client.Later(done) })
+	})
+}
+
+// delivered records a delivery. The client drops, naks or acks the message, sometimes after checking that the stream has it.
+func (q *Queue) delivered(i int, asked int64, m *Answer) {
+	meta, ok := response.ParseDelivery(m.Reply)
+	number, err := strconv.Atoi(string(m.Payload))
+	if !ok || err != nil || number < 1 || number > len(q.Sent) {
+		q.client.Wrong("queue-delivery", "%s delivered %q with reply %q", q.consumer(i), m.Payload, m.Reply)
+		return
+	}
+	at := len(q.Deliveries[i])
+	q.Deliveries[i] = append(q.Deliveries[i], QueueDelivery{
+		Number: number, Count: int(meta.Count), Asked: asked, At: q.client.Now(), Acked: history.Never, Confirmed: history.Never, reply: string(m.Reply),
+	})
+	spec := &q.Spec.Consumers[i]
+	roll := q.client.Key().Below(1000, "queue-answer", uint64(i), meta.StreamSeq, meta.Count)
+	switch {
+	case !q.client.Steady() && roll < spec.VanishPerMille:
+	case !q.client.Steady() && roll < spec.VanishPerMille+spec.NakPerMille:
+		q.client.Respond(m, "-NAK")
+	case roll%4 == 0:
+		q.peek(number, meta.StreamSeq, func() { q.ack(i, at) })
+	default:
+		q.ack(i, at)
+	}
+}
+
+// ack acknowledges a delivery.
+func (q *Queue) ack(i, at int) {
+	d := &q.Deliveries[i][at]
+	d.Acked = q.client.Now()
+	q.client.Once(Request{Subject: d.reply}, func(m *Answer) {
+		if m != nil && m.Status == 0 {
+			q.Deliveries[i][at].Confirmed = q.client.Now()
+		}
+	})
+}
+
+// peek reads a message by its sequence.
+func (q *Queue) peek(number int, seq uint64, done func()) {
+	call := q.client.Now()
+	ask := Request{Subject: "$JS.API.DIRECT.GET." + q.Spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
+	q.client.Once(ask, func(m *Answer) {
+		if m != nil && (m.Status == 0 || m.Status == 404) {
+			q.Peeks = append(q.Peeks, QueuePeek{Number: number, Call: call, Return: q.client.Now(), Found: m.Status == 0})
+		}
+		done()
+	})
+}
+
+// ReadBack reads the messages that a settled queue still holds, then calls next.
+func (q *Queue) ReadBack(next func()) {
+	if !q.Settled {
+		next()
+		return
+	}
+	q.client.Ask(Request{Subject: "$JS.API.STREAM.INFO." + q.Spec.Name}, func(m *Answer) {
+		var info response.Result
+		if json.Unmarshal(m.Payload, &info) != nil || info.Error != nil {
+			if q.client.Rotten() {
+				next()
+				return
+			}
+			q.client.Later(func() { q.ReadBack(next) })
+			return
+		}
+		q.Read = true
+		var reads []func(done func())
+		for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
+			reads = append(reads, func(done func()) { q.readSeq(seq, done) })
+		}
+		Together(reads, func() { q.lookForRevival(next) })
+	})
+}
+
+// lookForRevival asks whether the deleted consumer exists, if a late copy of a request may have created it again.
+func (q *Queue) lookForRevival(next func()) {
+	if !q.repeated || q.Gone == history.Never {
+		next()
+		return
+	}
+	q.client.Ask(Request{Subject: "$JS.API.CONSUMER.INFO." + q.consumer(len(q.Spec.Consumers)-1)}, func(m *Answer) {
+		var a response.Result
+		if json.Unmarshal(m.Payload, &a) != nil || a.Error != nil && a.Error.ErrCode != consumerNotFound && !q.client.Rotten() {
+			q.client.Later(func() { q.lookForRevival(next) })
+			return
+		}
+		q.Revived = a.Error == nil
+		next()
+	})
+}
+
+func (q *Queue) readSeq(seq uint64, done func()) {
+	ask := Request{Subject: "$JS.API.DIRECT.GET." + q.Spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
+	q.client.Ask(ask, func(m *Answer) {
+		number, err := strconv.Atoi(string(m.Payload))
+		switch {
+		case m.Status == 0 && err == nil:
+			q.Held = append(q.Held, number)
+		case m.Status == 404:
+		case q.client.Rotten():
+			q.Read = false // bytes are damaged
+		default:
+			q.client.Later(func() { q.readSeq(seq, done) })
+			return
+		}
+		done()
+	})
+}

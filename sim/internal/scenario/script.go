@@ -1,0 +1,137 @@
+package scenario
+
+import (
+	"encoding/json"
+
+	"weir/sim/internal/response"
+)
+
+// This file holds small applications that run through the faults of a simulation and check their own results: a job queue, a backup,
+// an object store, a stream that copies another one, and a publisher to a stream with persist_mode async.
+
+// Applications use the same client as side streams.
+type (
+	// AppClient is a connection to the simulated servers.
+	AppClient = Client
+	request   = Request
+	answer    = Answer
+)
+
+// Durations in virtual nanoseconds.
+const (
+	millisecond = int64(1_000_000)
+	second      = 1000 * millisecond
+)
+
+// The error codes that scripts expect.
+const (
+	consumerNotFound  = 10014
+	messageNotFound   = 10037
+	sequenceNotFound  = 10043
+	streamNotFound    = 10059
+	wrongLastSequence = 10071
+)
+
+// script runs a sequence of requests through faults. It gives up once the disks are rotten.
+type script struct {
+	client   AppClient
+	finished bool
+}
+
+// reply holds the members of API replies that scripts read.
+type reply struct {
+	Error *response.Error `json:"error"`
+	Seq   uint64          `json:"seq"`
+	State struct {
+		response.StreamState
+		Consumers uint64 `json:"consumer_count"`
+	} `json:"state"`
+	DeliverSubject string `json:"deliver_subject"`
+	AckPending     uint64 `json:"num_ack_pending"`
+	Pending        uint64 `json:"num_pending"`
+	Message        struct {
+		Subject string `json:"subject"`
+		Seq     uint64 `json:"seq"`
+		Header  []byte `json:"hdrs"`
+		Data    []byte `json:"data"`
+		Time    string `json:"time"`
+	} `json:"message"`
+}
+
+// apiRequest returns a request to the JetStream API. A nil body is sent as an empty one.
+func apiRequest(subject string, body object) request {
+	r := request{Subject: "$JS.API." + subject}
+	if body != nil {
+		r.Body = encodeObject(body)
+	}
+	return r
+}
+
+func encodeObject(body object) []byte {
+	data, err := json.Marshal(body)
+	if err != nil {
+		panic("apps: a request cannot be encoded: " + err.Error())
+	}
+	return data
+}
+
+// succeeded parses a JetStream response. It reports false for an error, a status or a missing answer.
+func succeeded(a *answer) (r reply, ok bool) {
+	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &r) == nil && r.Error == nil
+	return r, ok
+}
+
+// after runs f after a number of milliseconds.
+func (s *script) after(millis int64, f func()) { s.client.At(s.client.Now()+millis*millisecond, f) }
+
+// call repeats a request until it succeeds or fails with the expected error code, which is 0 for none.
+func (s *script) call(r request, expected int, done func(*reply)) {
+	s.client.Ask(r, func(a *answer) {
+		var got reply
+		if a.Status != 0 || json.Unmarshal(a.Payload, &got) != nil || got.Error != nil && got.Error.ErrCode != expected {
+			s.retry(func() { s.call(r, expected, done) })
+			return
+		}
+		done(&got)
+	})
+}
+
+func (s *script) retry(f func()) {
+	if !s.client.Rotten() {
+		s.client.Later(f)
+	}
+}
+
+// poll is like retry with a longer delay, for conditions that take seconds.
+func (s *script) poll(f func()) { s.client.At(s.client.Now()+second/2, func() { s.retry(f) }) }
+
+// whenSteady runs f once the faults have ended.
+func (s *script) whenSteady(f func()) {
+	if s.client.Steady() {
+		f()
+		return
+	}
+	s.retry(func() { s.whenSteady(f) })
+}
+
+// expect reports a finding unless ok.
+func (s *script) expect(ok bool, class, format string, args ...any) {
+	if !ok && !s.client.Rotten() {
+		s.client.Wrong(class, format, args...)
+	}
+}
+
+// readAll visits the messages of a stream from a sequence on, then calls done.
+func (s *script) readAll(stream string, from uint64, visit func(*reply), done func()) {
+	s.call(apiRequest("STREAM.MSG.GET."+stream, object{"seq": from, "next_by_subj": ">"}), messageNotFound, func(r *reply) {
+		if r.Error != nil {
+			done()
+			return
+		}
+		visit(r)
+		s.readAll(stream, r.Message.Seq+1, visit, done)
+	})
+}
+
+// Done reports whether the script has finished or given up.
+func (s *script) Done() bool { return s.finished || s.client.Rotten() }

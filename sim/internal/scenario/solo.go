@@ -1,0 +1,400 @@
+package scenario
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"weir/model/jsapi"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
+	"weir/sim/plan"
+	"weir/spec/oracle"
+)
+
+// Solo is the only client of a stream. Every request is idempotent and repeated until it gets a definite answer, so the client always knows
+// the stream's state and can compare each answer with the oracle's.
+type Solo struct {
+	client Client
+	spec   *plan.Solo
+	plan   *plan.Plan
+
+	model     *oracle.Stream
+	config    map[string]any // as last requested
+	consumers []*soloConsumer
+	step      int
+	ids       int
+	lastID    string // header of the last message that was stored
+	life      uint32 // incarnation of the single server that gave the last answer
+
+	// repeated says that the request in progress was sent before without an answer: the first may still arrive.
+	repeated bool
+	// fixed forbids further updates: an earlier one may still arrive.
+	fixed bool
+	// over ends the comparison: what may still arrive would change the stream.
+	over bool
+	done bool
+}
+
+// soloTime is the time of everything in the model: nothing that depends on time is compared.
+const soloTime = 1
+
+// never is a duration that no run reaches, also when its clocks are set forward: 100 days in nanoseconds.
+const never = 100 * 24 * 3600 * second
+
+// StartSolo runs one of the solos of p on a client that nothing else uses.
+func StartSolo(client Client, p *plan.Plan, spec *plan.Solo) *Solo {
+	s := &Solo{client: client, plan: p, spec: spec}
+	client.At(spec.AtMillis*1_000_000, s.create)
+	return s
+}
+
+// Done reports whether all steps and the final comparison have ended.
+func (s *Solo) Done() bool { return s.done }
+
+// wrong notes an answer that is not that of the model, and ends the comparison.
+func (s *Solo) wrong(class, format string, args ...any) {
+	s.client.Wrong(class, s.spec.Name+": "+format, args...)
+	s.over = true
+}
+
+// insist sends a request until decided accepts an answer. Without any fault in the run every request is served the first time.
+func (s *Solo) insist(r Request, decided func(m *Answer) bool) {
+	s.client.Once(r, func(m *Answer) {
+		if m != nil {
+			s.restarted()
+			if decided(m) {
+				s.repeated = false
+				return
+			}
+			if s.plan.Undisturbed() {
+				s.wrong("unserved", "step %d: %s %q was answered with status %d, %q", s.step, r.Subject, r.Body, m.Status, m.Payload)
+			}
+		}
+		if s.client.Rotten() || s.over {
+			s.done = true // damaged data is not served
+			return
+		}
+		s.repeated = true
+		s.client.Later(func() { s.insist(r, decided) })
+	})
+}
+
+// api sends a request to the API until an answer decides it.
+func (s *Solo) api(subject string, body any, next func(a *soloAnswer)) {
+	data, err := json.Marshal(body)
+	if err != nil {
+		panic("sidestreams: a request of a solo cannot be encoded: " + err.Error())
+	}
+	if body == nil {
+		data = nil
+	}
+	s.insist(Request{Subject: "$JS.API." + subject, Body: data}, func(m *Answer) bool {
+		var a soloAnswer
+		if !a.decode(m) || a.Error != nil && a.Error.ErrCode == response.NoPeers {
+			return false
+		}
+		next(&a)
+		return true
+	})
+}
+
+// soloAnswer is the answer to a request of a solo.
+type soloAnswer struct {
+	Error     *response.Error      `json:"error"`
+	Seq       uint64               `json:"seq"`
+	Duplicate bool                 `json:"duplicate"`
+	Purged    uint64               `json:"purged"`
+	State     response.StreamState `json:"state"`
+	Config    json.RawMessage      `json:"config"`
+
+	Delivered   response.SeqPair `json:"delivered"`
+	AckFloor    response.SeqPair `json:"ack_floor"`
+	AckPending  int              `json:"num_ack_pending"`
+	Redelivered int              `json:"num_redelivered"`
+	Pending     uint64           `json:"num_pending"`
+}
+
+// decode reports whether the message decides the request.
+func (a *soloAnswer) decode(m *Answer) bool {
+	return m.Status == 0 && json.Unmarshal(m.Payload, a) == nil && (a.Error == nil || a.Error.Definite())
+}
+
+// code is the error code of the answer, 0 when there is no error.
+func (a *soloAnswer) code() int {
+	if a.Error == nil {
+		return 0
+	}
+	return a.Error.ErrCode
+}
+
+// restarted empties the model of a memory stream when the single server that holds it was started again.
+func (s *Solo) restarted() {
+	if life := s.client.Incarnation(); life != s.life {
+		s.life = life
+		if s.spec.Memory && s.model != nil && s.plan.Machines() == 1 {
+			s.model, s.consumers = oracle.New(s.model.Config), nil
+			s.lastID = ""
+		}
+	}
+}
+
+func (s *Solo) create() {
+	storage := "file"
+	if s.spec.Memory {
+		storage = "memory"
+	}
+	s.config = map[string]any{
+		"name": s.spec.Name, "subjects": []string{s.spec.Name + ".>"}, "storage": storage, "retention": "limits", "discard": "old",
+		"allow_direct": true, "num_replicas": max(s.spec.Replicas, 1), "duplicate_window": never,
+	}
+	s.api("STREAM.CREATE."+s.spec.Name, s.config, func(a *soloAnswer) {
+		if config := s.configured(a, "create"); config != nil {
+			s.model = oracle.New(config)
+		}
+		s.proceed()
+	})
+}
+
+// configured returns the configuration in an answer, or nil if it differs from the requested one.
+func (s *Solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
+	config := new(jsapi.StreamConfig)
+	if a.Error != nil || json.Unmarshal(a.Config, config) != nil {
+		s.wrong("solo-refused", "step %d: %s of %v was answered with %+v", s.step, what, s.config, a.Error)
+		return nil
+	}
+	if field := differing(s.config, a.Config); field != "" {
+		s.wrong("solo-config", "step %d: %s asked for %s %v, and the answer is %s", s.step, what, field, s.config[field], a.Config)
+		return nil
+	}
+	return config
+}
+
+// differing returns the first field in which an answer differs from the request, or "".
+func differing(asked map[string]any, answered json.RawMessage) string {
+	var has map[string]json.RawMessage
+	if json.Unmarshal(answered, &has) != nil {
+		return "all"
+	}
+	for _, field := range slices.Sorted(maps.Keys(asked)) {
+		want, err := json.Marshal(asked[field])
+		if err != nil || len(has[field]) > 0 && !bytes.Equal(want, has[field]) {
+			return field
+		}
+	}
+	return ""
+}
+
+// proceed begins the next step, at once when the faults are over.
+func (s *Solo) proceed() {
+	if s.over || s.step == len(s.spec.Steps) {
+		s.finish()
+		return
+	}
+	at := s.client.Now()
+	if !s.client.Steady() {
+		at += s.spec.EveryMillis * 1_000_000
+	}
+	s.client.At(at, func() {
+		step := &s.spec.Steps[s.step]
+		s.step++
+		s.perform(step.Kind, keyed.Key(step.Draw).Rand("solo"))
+	})
+}
+
+func (s *Solo) perform(kind string, r *keyed.Rand) {
+	switch kind {
+	case plan.SoloPublish:
+		s.publish(r)
+	case plan.SoloRead:
+		s.read(uint64(r.Between(1, int(s.model.Last)+1)), s.proceed)
+	case plan.SoloInfo:
+		s.info(s.proceed)
+	case plan.SoloUpdate:
+		s.update(r)
+	case plan.SoloPurge:
+		s.purge(r)
+	case plan.SoloDelete:
+		s.remove(r)
+	default:
+		s.consume(kind, r)
+	}
+}
+
+// finish compares everything that the stream holds in the end.
+func (s *Solo) finish() {
+	if s.over || s.model == nil {
+		s.done = true
+		return
+	}
+	steps := []func(func()){s.info}
+	for seq := max(s.model.First, 1); seq <= s.model.Last; seq++ {
+		steps = append(steps, func(done func()) { s.read(seq, done) })
+	}
+	for _, c := range s.consumers {
+		steps = append(steps, func(done func()) { s.consumerInfo(c, done) })
+	}
+	InTurn(steps, func() { s.done = true })
+}
+
+// subject draws one of the subjects that the stream may capture.
+func (s *Solo) subject(r *keyed.Rand) string { return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c") }
+
+// captures reports whether the stream captures a subject.
+func (s *Solo) captures(subject string) bool {
+	return slices.ContainsFunc(s.model.Config.Subjects, func(p string) bool { return p == subject || p == s.spec.Name+".>" })
+}
+
+// reusedIDs is how many of 1000 publishes have the id of the one before.
+const reusedIDs = 80
+
+func (s *Solo) publish(r *keyed.Rand) {
+	if s.ids == 0 || !r.Chance(reusedIDs) {
+		s.ids++
+	}
+	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), r.Exp(60))
+	header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.ids)
+	s.insist(Request{Subject: subject, Header: []byte(header), Body: payload}, func(m *Answer) bool {
+		var a soloAnswer
+		captured := s.captures(subject)
+		switch {
+		case m.Status == response.NoResponders && !captured:
+			s.over = s.repeated // the first may arrive after another update
+			s.proceed()
+			return true
+		case !a.decode(m):
+			return false
+		case !captured:
+			s.wrong("solo-captured", "step %d: a message on %s was answered with %s, the subjects are %v", s.step, subject, m.Payload, s.model.Config.Subjects)
+			s.proceed()
+			return true
+		}
+		ack, refused := s.store(subject, header, string(payload))
+		code := 0
+		if a.code() == int(jsapi.CodeAccountResourcesExceeded) && s.repeated {
+			s.over = true // the first attempt may have taken the room
+			s.proceed()
+			return true
+		}
+		if refused != nil {
+			code = int(refused.ErrCode)
+			s.over = s.repeated // the first may arrive when there is room
+		}
+		if a.code() != code || a.Seq != ack.Seq {
+			s.wrong("solo-publish", "step %d: a message on %s was answered with %s, want %+v %v", s.step, subject, m.Payload, ack, refused)
+		}
+		s.proceed()
+		return true
+	})
+}
+
+// store publishes to the model, within what the account may store.
+func (s *Solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
+	size := (s.model.Bytes() + s.model.Size(subject, header, payload)) * uint64(max(s.spec.Replicas, 1))
+	before := s.model.Last
+	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) && !s.stored(header) {
+		return oracle.PubAck{Seq: 0}, jsapi.CodeAccountResourcesExceeded.Err()
+	}
+	ack, refused := s.model.Publish(soloTime, subject, header, payload)
+	if s.model.Last > before {
+		s.lastID = header
+	}
+	return ack, refused
+}
+
+// stored reports whether a message with the header, which is an id alone, is known.
+func (s *Solo) stored(header string) bool { return header == s.lastID }
+
+// read reads a message by its sequence.
+func (s *Solo) read(seq uint64, done func()) {
+	ask := Request{Subject: "$JS.API.DIRECT.GET." + s.spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
+	s.insist(ask, func(m *Answer) bool {
+		if m.Status != 0 && m.Status != 404 {
+			return false
+		}
+		want := s.model.Get(seq)
+		switch {
+		case want == nil && m.Status == 404:
+		case want == nil || m.Status == 404:
+			s.wrong("solo-read", "step %d: the read of message %d was answered with status %d, want %+v", s.step, seq, m.Status, want)
+		case response.Field(m.Header, "Nats-Subject") != want.Subject || string(m.Payload) != want.Payload || response.Field(m.Header, "Nats-Sequence") != strconv.FormatUint(seq, 10):
+			s.wrong("solo-read", "step %d: message %d is %q %q, want %+v", s.step, seq, m.Header, m.Payload, want)
+		}
+		done()
+		return true
+	})
+}
+
+func (s *Solo) info(done func()) {
+	s.api("STREAM.INFO."+s.spec.Name, nil, func(a *soloAnswer) {
+		want := response.StreamState{Messages: uint64(len(s.model.Messages)), Bytes: s.model.Bytes(), First: s.model.First, Last: s.model.Last}
+		if a.Error != nil || a.State != want {
+			s.wrong("solo-state", "step %d: the state is %+v %+v, want %+v", s.step, a.State, a.Error, want)
+		} else {
+			s.configured(a, "info")
+		}
+		done()
+	})
+}
+
+// update changes subjects and limits.
+func (s *Solo) update(r *keyed.Rand) {
+	if s.fixed {
+		s.proceed()
+		return
+	}
+	before := s.config
+	s.config = maps.Clone(before)
+	s.config["description"] = fmt.Sprintf("step %d", s.step)
+	name := s.spec.Name
+	switch r.Below(5) {
+	case 0:
+		s.config["subjects"] = keyed.Pick(r, []string{name + ".>"}, []string{name + ".a"}, []string{name + ".a", name + ".b"}, []string{name + ".b", name + ".c"})
+	case 1:
+		s.config["max_msgs"] = keyed.Pick(r, -1, r.Between(1, 12))
+	case 2:
+		s.config["max_bytes"] = keyed.Pick(r, -1, r.Between(100, plan.SoloMaxBytes))
+	case 3:
+		s.config["max_msgs_per_subject"] = keyed.Pick(r, -1, r.Between(1, 4))
+	case 4:
+		s.config["max_msg_size"] = keyed.Pick(r, -1, r.Between(30, 100))
+	}
+	s.config["discard"] = keyed.Pick(r, "old", "old", "new")
+	limited, _ := s.config["max_msgs_per_subject"].(int)
+	s.config["discard_new_per_subject"] = s.config["discard"] == "new" && limited > 0 && r.Chance(500)
+	s.api("STREAM.UPDATE."+name, s.config, func(a *soloAnswer) {
+		s.fixed = s.repeated
+		if config := s.configured(a, "update"); config != nil {
+			s.model.Update(config)
+		}
+		s.proceed()
+	})
+}
+
+// purge removes what lies below a sequence, of one subject or of all.
+func (s *Solo) purge(r *keyed.Rand) {
+	seq, filter := uint64(r.Between(2, int(s.model.Last)+3)), keyed.Pick(r, "", "", s.subject(r))
+	s.api("STREAM.PURGE."+s.spec.Name, map[string]any{"seq": seq, "filter": filter}, func(a *soloAnswer) {
+		purged, refused := s.model.Purge(filter, seq, 0)
+		if a.Error != nil || refused != nil || a.Purged != purged && !s.repeated {
+			s.wrong("solo-purge", "step %d: the purge of %q below %d was answered with %d %+v, want %d %v", s.step, filter, seq, a.Purged, a.Error, purged, refused)
+		}
+		s.over = s.over || s.repeated && seq > s.model.Last+1 // the first may arrive when there are more messages below seq
+		s.proceed()
+	})
+}
+
+func (s *Solo) remove(r *keyed.Rand) {
+	seq := uint64(r.Between(1, int(s.model.Last)+1))
+	s.api("STREAM.MSG.DELETE."+s.spec.Name, map[string]any{"seq": seq}, func(a *soloAnswer) {
+		refused := s.model.Delete(seq)
+		if (a.Error == nil) != (refused == nil) && !s.repeated {
+			s.wrong("solo-delete", "step %d: the deletion of %d was answered with %+v, want %v", s.step, seq, a.Error, refused)
+		}
+		s.over = s.over || s.repeated && seq > s.model.Last // the first may arrive when the message exists
+		s.proceed()
+	})
+}

@@ -1,0 +1,226 @@
+package scenario
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
+	"weir/sim/plan"
+	"weir/spec/oracle"
+)
+
+// soloConsumer is a pull consumer of a solo's stream.
+type soloConsumer struct {
+	name   string
+	config map[string]any // as last requested
+	model  *oracle.Consumer
+	// fixed forbids further updates: an earlier one may still arrive.
+	fixed bool
+	// open are the deliveries that have no ack yet.
+	open []handoff
+}
+
+// handoff is a delivery as the client saw it.
+type handoff struct {
+	oracle.Handoff
+	reply string
+}
+
+// shutdown is the status of a request for messages that a server has ended because it shuts down.
+const shutdown = 409
+
+// soloConsumersMax bounds the consumers of a solo that are in use at a time.
+const soloConsumersMax = 3
+
+// consume executes a step that is about consumers.
+func (s *Solo) consume(kind string, r *keyed.Rand) {
+	if kind == plan.SoloConsumer && (len(s.consumers) == 0 || len(s.consumers) < soloConsumersMax && r.Chance(500)) {
+		s.createConsumer(r)
+		return
+	}
+	if len(s.consumers) == 0 {
+		s.proceed()
+		return
+	}
+	c := keyed.Pick(r, s.consumers...)
+	switch kind {
+	case plan.SoloConsumer:
+		s.updateConsumer(c, r)
+	case plan.SoloFetch:
+		s.fetch(c, r.Between(1, 6))
+	default:
+		s.acknowledge(c, r)
+	}
+}
+
+// filters draws what a consumer wants.
+func (s *Solo) filters(r *keyed.Rand, config map[string]any) {
+	name := s.spec.Name
+	delete(config, "filter_subject")
+	delete(config, "filter_subjects")
+	switch r.Below(4) {
+	case 0:
+		config["filter_subject"] = name + "." + keyed.Pick(r, "a", "b", "c", "*")
+	case 1:
+		config["filter_subjects"] = []string{name + ".a", name + "." + keyed.Pick(r, "b", "c")}
+	}
+}
+
+func (s *Solo) createConsumer(r *keyed.Rand) {
+	s.ids++
+	c := &soloConsumer{name: fmt.Sprintf("c%d", s.ids)}
+	c.config = map[string]any{
+		"durable_name": c.name, "ack_policy": keyed.Pick(r, "explicit", "explicit", "all", "none"), "ack_wait": never,
+		"deliver_policy": keyed.Pick(r, "all", "all", "all", "last", "new", "by_start_sequence", "last_per_subject"),
+		"max_deliver":    -1, "max_ack_pending": r.Between(2, 12),
+	}
+	s.filters(r, c.config)
+	switch c.config["deliver_policy"] {
+	case "by_start_sequence":
+		c.config["opt_start_seq"] = r.Between(1, int(s.model.Last)+1)
+	case "last_per_subject":
+		delete(c.config, "filter_subjects")
+		c.config["filter_subject"] = s.spec.Name + "." + keyed.Pick(r, "a", "*")
+	}
+	if c.config["ack_policy"] == "none" {
+		delete(c.config, "max_ack_pending")
+	}
+	s.putConsumer(c, func(config *jsapi.ConsumerConfig) {
+		c.model = s.model.AddConsumer(c.name, config)
+		s.consumers = append(s.consumers, c)
+	})
+}
+
+// updateConsumer changes what a consumer wants and how much may be pending.
+func (s *Solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
+	if c.fixed {
+		s.proceed()
+		return
+	}
+	c.config = maps.Clone(c.config)
+	c.config["description"] = fmt.Sprintf("step %d", s.step)
+	if c.config["deliver_policy"] != "last_per_subject" {
+		s.filters(r, c.config)
+	}
+	if c.config["ack_policy"] != "none" {
+		c.config["max_ack_pending"] = r.Between(2, 12)
+	}
+	s.putConsumer(c, func(config *jsapi.ConsumerConfig) {
+		if slices.Contains(s.consumers, c) {
+			c.model.UpdateConfig(config)
+			return
+		}
+		// The memory stream was reset by a restart, so the request has created the consumer.
+		c.model, c.open = s.model.AddConsumer(c.name, config), nil
+		s.consumers = append(s.consumers, c)
+	})
+}
+
+// putConsumer asks for the consumer's configuration, and compares what the consumer says then.
+func (s *Solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
+	body := map[string]any{"stream_name": s.spec.Name, "config": c.config}
+	s.api("CONSUMER.DURABLE.CREATE."+s.spec.Name+"."+c.name, body, func(a *soloAnswer) {
+		config := new(jsapi.ConsumerConfig)
+		c.fixed = s.repeated
+		switch {
+		case a.Error != nil || json.Unmarshal(a.Config, config) != nil:
+			s.wrong("solo-consumer", "step %d: %v was answered with %+v", s.step, c.config, a.Error)
+		case differing(c.config, a.Config) != "":
+			s.wrong("solo-consumer", "step %d: %v was answered with %s", s.step, c.config, a.Config)
+		default:
+			apply(config)
+			s.compare(c, a)
+		}
+		s.proceed()
+	})
+}
+
+func (s *Solo) consumerInfo(c *soloConsumer, done func()) {
+	s.api("CONSUMER.INFO."+s.spec.Name+"."+c.name, nil, func(a *soloAnswer) {
+		if slices.Contains(s.consumers, c) {
+			s.compare(c, a)
+		}
+		done()
+	})
+}
+
+// compare compares a consumer's info with the model.
+func (s *Solo) compare(c *soloConsumer, a *soloAnswer) {
+	m := c.model
+	got := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", a.Delivered, a.AckFloor, a.AckPending, a.Redelivered, a.Pending, a.code())
+	want := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", m.Delivered, m.Floor, len(m.Pending), m.NumRedelivered(), m.NumPending(), 0)
+	if got != want {
+		s.wrong("solo-consumer", "step %d: %s says %s, want %s; its configuration is %v", s.step, c.name, got, want, c.config)
+	}
+}
+
+// forget gives up a consumer whose deliveries may have been lost on their way.
+func (s *Solo) forget(c *soloConsumer) {
+	s.consumers = slices.DeleteFunc(s.consumers, func(other *soloConsumer) bool { return other == c })
+}
+
+// fetch asks for messages without waiting, and compares those that come.
+func (s *Solo) fetch(c *soloConsumer, count int) {
+	var got []handoff
+	s.client.Pull(Pull{Consumer: s.spec.Name + "." + c.name, Inbox: "_S.s", Batch: count, Each: func(m *Answer) {
+		if meta, ok := response.ParseDelivery(m.Reply); ok {
+			got = append(got, handoff{oracle.Handoff{
+				Seq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq, Deliveries: meta.Count, Pending: meta.Pending,
+			}, string(m.Reply)})
+		}
+	}}, func(last *Answer) {
+		s.fetched(c, count, got, last)
+		s.proceed()
+	})
+}
+
+// fetched compares the deliveries of a request, whose last message is m; nil when there was none. Between servers messages may
+// be lost without a sign, and then the consumer is not compared any more.
+func (s *Solo) fetched(c *soloConsumer, count int, got []handoff, m *Answer) {
+	if m == nil || m.Status == response.NoResponders {
+		s.forget(c)
+		return
+	}
+	if s.restarted(); !slices.Contains(s.consumers, c) {
+		return
+	}
+	want, _ := c.model.Deliver(soloTime, count, 0)
+	same := slices.EqualFunc(got, want, func(a handoff, b oracle.Handoff) bool { return a.Handoff == b })
+	if same {
+		c.open = append(c.open, got...)
+		return
+	}
+	s.forget(c)
+	ended := m.Status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
+	if !ended && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
+		s.wrong("solo-fetch", "step %d: %s delivered %+v, want %+v; its configuration is %v", s.step, c.name, got, want, c.config)
+	}
+}
+
+// acknowledge confirms a delivery, with ack policy all every one before it too.
+func (s *Solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
+	c.open = slices.DeleteFunc(c.open, func(h handoff) bool {
+		return !slices.ContainsFunc(c.model.Pending, func(p oracle.Pending) bool { return p.Seq == h.Seq })
+	})
+	if len(c.open) == 0 {
+		s.consumerInfo(c, s.proceed)
+		return
+	}
+	h := keyed.Pick(r, c.open...)
+	s.insist(Request{Subject: h.reply, Body: []byte("+ACK")}, func(m *Answer) bool {
+		if !slices.Contains(s.consumers, c) {
+			s.proceed() // the server has forgotten the consumer, so the ack has no responders
+			return true
+		}
+		if m.Status != 0 {
+			return false
+		}
+		c.model.Ack(h.Seq)
+		s.consumerInfo(c, s.proceed)
+		return true
+	})
+}
