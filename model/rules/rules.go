@@ -1,0 +1,43 @@
+// Package rules numbers the versions of Weir's replicated behaviour, and lists what changed with each (changes.go).
+//
+// One number serves as the format of the data directory, as the version of the rules by which a log entry is applied, and as the
+// version of a cluster. A log entry means for ever what it meant when it was written, so a rule is never edited: a Change is added, and
+// the code asks Version.Has which behaviour applies.
+//
+// Every log begins at Base, and rises by the command RaiseVersion. Entries of earlier versions carry theirs as a stamp; see command.Stamp.
+package rules
+
+import (
+	"cmp"
+	"strconv"
+)
+
+// Version is a version of the rules. The values are part of the formats on disk and between servers.
+type Version uint8
+
+// The versions, with the first release that wrote each.
+const (
+	V1 Version = 1 // 6808743
+	V2 Version = 2 // a6260e99
+	V3 Version = 3 // 30edbe4f
+	V4 Version = 4 // 0b0a71bf
+	V5 Version = 5 // 08de537e
+	V6 Version = 6
+
+	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
+	Base = V5
+	// Latest is the newest version that this server knows.
+	Latest = V6
+)
+
+// Change is a change of behaviour. Its value is the version that introduced it.
+type Change uint8
+
+// Has reports whether a change is in force at v. The zero Version counts as Base.
+func (v Version) Has(c Change) bool { return cmp.Or(v, Base) >= Version(c) }
+
+// String returns the number.
+func (v Version) String() string { return strconv.Itoa(int(v)) }
+
+// String names the version that introduced the change.
+func (c Change) String() string { return "change of version " + Version(c).String() }
