@@ -114,7 +114,7 @@ type LeafNodes struct {
 	Account string
 }
 
-// Authenticator authenticates clients. It is not safe for concurrent use, except for Judgement.Decide.
+// Authenticator authenticates clients. It is not safe for concurrent use, except for AuthResult.Decide.
 type Authenticator struct {
 	users    map[string]*account
 	byCert   []distinguished // users whose names are distinguished names, sorted; nil unless certificates are mapped
@@ -328,38 +328,38 @@ func (a *Authenticator) anonymous(w ConnType) (Identity, bool) {
 // Authenticate returns the client's identity from its CONNECT and connection properties, or false to reject it. Credentials that the
 // configuration does not ask for are ignored.
 func (a *Authenticator) Authenticate(c *wire.Connect, p *Proof) (identity Identity, ok bool) {
-	j := a.Consider(c, p)
-	j.Decide()
-	identity, ok, p.Refusal = j.Conclude()
+	result := a.Consider(c, p)
+	result.Decide()
+	identity, ok, p.Refusal = result.Conclude()
 	return identity, ok
 }
 
-// decide computes the result. It modifies only j.
-func (a *Authenticator) decide(j *Judgement) (Identity, bool) {
-	c, p := &j.connect, &j.proof
+// decide computes the result. It modifies nothing else.
+func (a *Authenticator) decide(result *AuthResult) (Identity, bool) {
+	c, p := &result.connect, &result.proof
 	if a.trust != nil {
 		var identity Identity
 		if identity, p.Refusal = a.trust.authenticate(c, p); p.Refusal != nil {
 			return identity, false
 		}
-		return a.trust.delegate(j, identity)
+		return a.trust.delegate(result, identity)
 	}
-	identity, ok := a.known(j)
+	identity, ok := a.known(result)
 	if a.callout != nil {
-		return a.delegate(j, identity, ok)
+		return a.delegate(result, identity, ok)
 	}
 	return identity, ok
 }
 
 // known authenticates against the configuration, without callout.
-func (a *Authenticator) known(j *Judgement) (Identity, bool) {
-	c, p := &j.connect, &j.proof
+func (a *Authenticator) known(result *AuthResult) (Identity, bool) {
+	c, p := &result.connect, &result.proof
 	d := &a.policies[p.ConnType]
 	bare := c.User == "" && c.Password == "" && c.Token == "" && c.Nkey == ""
 	if !d.required || (bare && d.anonymous != nil && !d.maps) { // a mapped certificate is a credential too
 		return a.anonymous(p.ConnType)
 	}
-	user := a.user(d, j)
+	user := a.user(d, result)
 	if user == nil || !user.mayUse(p.ConnType) {
 		return Identity{}, false
 	}
@@ -367,8 +367,8 @@ func (a *Authenticator) known(j *Judgement) (Identity, bool) {
 }
 
 // user returns the user whose credentials the client presents, or nil.
-func (a *Authenticator) user(d *policy, j *Judgement) *account {
-	c, p := &j.connect, &j.proof
+func (a *Authenticator) user(d *policy, result *AuthResult) *account {
+	c, p := &result.connect, &result.proof
 	users, byCert := a.users, a.byCert
 	if d.own != nil {
 		users, byCert = d.own, d.ownByCert
@@ -388,7 +388,7 @@ func (a *Authenticator) user(d *policy, j *Judgement) *account {
 	}
 	// Keys have no password, and users without one are known by their certificates where these are mapped.
 	user, given := a.claimed(d, c)
-	if user == nil || user.nkey || user.empty && a.maps || !j.proves(user, given) {
+	if user == nil || user.nkey || user.empty && a.maps || !result.proves(user, given) {
 		return nil
 	}
 	return user
@@ -430,18 +430,18 @@ func newSecret(configured string) secret {
 }
 
 // proves reports whether the secret is correct. It compares fixed-size digests, so timing does not reveal even the length.
-func (j *Judgement) proves(user *account, given string) bool {
+func (r *AuthResult) proves(user *account, given string) bool {
 	sum := sha256.Sum256([]byte(given))
 	if user.hash == nil {
 		return subtle.ConstantTimeCompare(sum[:], user.sum[:]) == 1
 	}
-	if j.proven != nil && subtle.ConstantTimeCompare(sum[:], j.proven[:]) == 1 {
+	if r.proven != nil && subtle.ConstantTimeCompare(sum[:], r.proven[:]) == 1 {
 		return true
 	}
 	if bcrypt.CompareHashAndPassword(user.hash, []byte(given)) != nil {
 		return false
 	}
-	j.user, j.sum = user, sum
+	r.user, r.sum = user, sum
 	return true
 }
 

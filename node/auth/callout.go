@@ -30,8 +30,8 @@ type Callout struct {
 	Defaults map[string]*Permissions
 }
 
-// Question is a pending auth callout request.
-type Question struct {
+// CalloutRequest is a pending auth callout request.
+type CalloutRequest struct {
 	// Callout identifies the service.
 	Callout
 	// Connect and Proof describe the client.
@@ -43,52 +43,52 @@ type Question struct {
 	account *Account // with Operators
 }
 
-// Signs reports whether the key may sign answers to the question.
-func (q *Question) Signs(key string) bool {
+// Signs reports whether the key may sign responses to the request.
+func (q *CalloutRequest) Signs(key string) bool {
 	return key == q.Issuer || q.Operators && q.account.Claims.SigningKeys.Contains(key)
 }
 
 var errUnanswered = errors.New("authorization callout: no answer")
 
-// Question returns the callout request that Decide produced, or nil.
-func (j *Judgement) Question() *Question { return j.question }
+// CalloutRequest returns the callout request that Decide produced, or nil.
+func (r *AuthResult) CalloutRequest() *CalloutRequest { return r.request }
 
 // CalloutAccount returns the account of the service that the decision was delegated to, or "".
-func (j *Judgement) CalloutAccount() string {
-	if j.question != nil {
-		return j.question.Account
+func (r *AuthResult) CalloutAccount() string {
+	if r.request != nil {
+		return r.request.Account
 	}
-	return j.calloutAccount
+	return r.calloutAccount
 }
 
-// Answer records the service's response: a user, or the reason for rejection.
-func (j *Judgement) Answer(user *jwt.UserClaims, err error) {
-	q := j.question
+// Respond records the service's response: a user, or the reason for rejection.
+func (r *AuthResult) Respond(user *jwt.UserClaims, err error) {
+	q := r.request
 	if q == nil {
 		return
 	}
-	j.question, j.calloutAccount = nil, q.Account
+	r.request, r.calloutAccount = nil, q.Account
 	if err == nil {
-		j.identity, err = j.by.place(q, user)
+		r.identity, err = r.by.place(q, user)
 	}
-	j.ok, j.proof.Refusal = err == nil, err
+	r.ok, r.proof.Refusal = err == nil, err
 }
 
-// delegate turns a decision into a question when a service has to be asked about the client.
-func (a *Authenticator) delegate(j *Judgement, identity Identity, ok bool) (Identity, bool) {
+// delegate turns a decision into a callout request when a service has to be asked about the client.
+func (a *Authenticator) delegate(result *AuthResult, identity Identity, ok bool) (Identity, bool) {
 	c := a.callout
 	switch {
 	case ok && slices.Contains(c.Users, identity.User):
 		return denyCallout(identity, c.Account), true
-	case ok && identity.Account != GlobalAccount && !j.proof.ConnType.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
+	case ok && identity.Account != GlobalAccount && !result.proof.ConnType.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
 		return identity, true
 	}
-	j.question = &Question{Callout: *c, Connect: j.connect, Proof: j.proof}
+	result.request = &CalloutRequest{Callout: *c, Connect: result.connect, Proof: result.proof}
 	return Identity{}, false
 }
 
 // delegate does the same in operator mode, for accounts with external authorization. The account has already accepted the user JWT.
-func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
+func (t *trust) delegate(result *AuthResult, identity Identity) (Identity, bool) {
 	a := t.accounts[identity.Account]
 	external := &a.Claims.Authorization
 	if !external.IsEnabled() {
@@ -97,9 +97,9 @@ func (t *trust) delegate(j *Judgement, identity Identity) (Identity, bool) {
 	if external.AuthUsers.Contains(identity.User) {
 		return denyCallout(identity, identity.Account), true
 	}
-	j.question = &Question{
+	result.request = &CalloutRequest{
 		Callout: Callout{Account: a.Claims.Subject, Issuer: a.Claims.Subject, Key: external.XKey, Delegated: external.AllowedAccounts},
-		Connect: j.connect, Proof: j.proof, Operators: true, account: a,
+		Connect: result.connect, Proof: result.proof, Operators: true, account: a,
 	}
 	return Identity{}, false
 }
@@ -123,7 +123,7 @@ func denyCallout(identity Identity, account string) Identity {
 }
 
 // place builds an identity from the user JWT that the service returned.
-func (a *Authenticator) place(q *Question, user *jwt.UserClaims) (identity Identity, err error) {
+func (a *Authenticator) place(q *CalloutRequest, user *jwt.UserClaims) (identity Identity, err error) {
 	if q.Operators {
 		identity, err = a.trust.place(q, user)
 	} else {
@@ -139,7 +139,7 @@ func (a *Authenticator) place(q *Question, user *jwt.UserClaims) (identity Ident
 	return denyCallout(identity, q.Account), nil
 }
 
-func (a *Authenticator) placeHere(q *Question, user *jwt.UserClaims) (Identity, error) {
+func (a *Authenticator) placeHere(q *CalloutRequest, user *jwt.UserClaims) (Identity, error) {
 	account, there := q.Accounts[user.Audience]
 	switch {
 	case user.IssuerAccount != "":
@@ -172,7 +172,7 @@ func (a *Authenticator) placeHere(q *Question, user *jwt.UserClaims) (Identity, 
 }
 
 // place checks the user's issuer and account, which must be the service's own or one that it may place clients in.
-func (t *trust) place(q *Question, user *jwt.UserClaims) (Identity, error) {
+func (t *trust) place(q *CalloutRequest, user *jwt.UserClaims) (Identity, error) {
 	a, err := t.accountOf(user, q.Proof.Wall)
 	if err != nil {
 		return Identity{}, err

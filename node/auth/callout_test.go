@@ -29,15 +29,15 @@ func TestCalloutAuthenticatesAllOtherUsers(t *testing.T) {
 		{wire.Connect{User: "stranger"}, true, ""},
 		{wire.Connect{}, true, ""},
 	} {
-		j := a.Consider(&c.connect, &Proof{})
-		if !j.Costly() {
+		result := a.Consider(&c.connect, &Proof{})
+		if !result.Costly() {
 			t.Errorf("%+v: the engine would decide", c.connect)
 		}
-		j.Decide()
-		if asked := j.Question() != nil; asked != c.asked {
+		result.Decide()
+		if asked := result.CalloutRequest() != nil; asked != c.asked {
 			t.Errorf("%+v: the service is asked: %t", c.connect, asked)
 		}
-		if identity, ok, _ := j.Conclude(); identity.User != c.user || ok != (c.user != "") {
+		if identity, ok, _ := result.Conclude(); identity.User != c.user || ok != (c.user != "") {
 			t.Errorf("%+v: %+v %t", c.connect, identity, ok)
 		}
 	}
@@ -77,10 +77,10 @@ func TestCalloutPlacesClientsWhereItMay(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := mustNew(t, Config{Users: []User{{Name: "service", Password: "s"}}, Callout: callout})
-		j := a.Consider(&wire.Connect{User: "x"}, &Proof{Wall: noon.UnixNano()})
-		j.Decide()
-		j.Answer(claims, nil)
-		identity, ok, refusal := j.Conclude()
+		result := a.Consider(&wire.Connect{User: "x"}, &Proof{Wall: noon.UnixNano()})
+		result.Decide()
+		result.Respond(claims, nil)
+		identity, ok, refusal := result.Conclude()
 		if ok != c.ok || ok != (refusal == nil) {
 			t.Errorf("%s: let in %t, %v", name, ok, refusal)
 		}
@@ -89,10 +89,10 @@ func TestCalloutPlacesClientsWhereItMay(t *testing.T) {
 		}
 	}
 	a := mustNew(t, Config{Users: []User{{Name: "service", Password: "s"}}, Callout: callout})
-	j := a.Consider(&wire.Connect{}, &Proof{})
-	j.Decide()
-	j.Answer(nil, errors.New("late"))
-	if _, ok, refusal := j.Conclude(); ok || refusal == nil {
+	result := a.Consider(&wire.Connect{}, &Proof{})
+	result.Decide()
+	result.Respond(nil, errors.New("late"))
+	if _, ok, refusal := result.Conclude(); ok || refusal == nil {
 		t.Error("a client about whom nobody has decided is let in")
 	}
 }

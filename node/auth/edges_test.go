@@ -14,7 +14,7 @@ func TestDistantExpiryIsNone(t *testing.T) {
 	const year2300, year9999 = 10_413_792_000, 253_402_300_799
 	for _, expires := range []int64{year2300, year9999} {
 		r := newRealm(t)
-		r.claims.Expires, r.tenant.Expires = expires, expires
+		r.claims.Expires, r.accountClaims.Expires = expires, expires
 		if identity, err := r.connects(); err != nil || identity.EndNanos != 0 || identity.AccountEndNanos != 0 {
 			t.Errorf("%d: the user ends at %d, the account at %d: %v", expires, identity.EndNanos, identity.AccountEndNanos, err)
 		}
@@ -48,18 +48,18 @@ func TestCertificatesComeBeforeTheAnonymousUser(t *testing.T) {
 
 // delegates has the account's callout service admit a client as the user r.claims.
 func (r *realm) delegates() (Identity, error) {
-	r.tenant.Authorization.AuthUsers.Add(r.user.public)
+	r.accountClaims.Authorization.AuthUsers.Add(r.user.public)
 	r.proof.Refusal, r.config.Accounts = nil, nil
 	if _, err := r.connects(); err != nil {
 		return Identity{}, err
 	}
 	a := mustNew(r.t.(*testing.T), Config{Trust: &r.config})
-	return a.place(&Question{Callout: Callout{Account: r.account.public}, Proof: r.proof, Operators: true}, r.claims)
+	return a.place(&CalloutRequest{Callout: Callout{Account: r.account.public}, Proof: r.proof, Operators: true}, r.claims)
 }
 
 func TestCalloutKeepsToTheClaims(t *testing.T) {
 	r := newRealm(t)
-	r.tenant.Limits.Conn, r.tenant.Limits.LeafNodeConn, r.proof.ConnType = -1, 0, LeafNode
+	r.accountClaims.Limits.Conn, r.accountClaims.Limits.LeafNodeConn, r.proof.ConnType = -1, 0, LeafNode
 	if identity, err := r.delegates(); err != nil || identity.Limits.Connections != 0 {
 		t.Errorf("the limits of a leaf node are %+v: %v", identity.Limits, err)
 	}
@@ -75,17 +75,17 @@ func TestAccountUpdatesReachDelegatedUsers(t *testing.T) {
 		change func(r *realm)
 		kept   bool
 	}{
-		"renamed":             {func(r *realm) { r.tenant.Name = "other" }, true},
-		"prolonged":           {func(r *realm) { r.tenant.Expires++ }, true},
-		"shortened":           {func(r *realm) { r.tenant.Expires-- }, false},
-		"key withdrawn":       {func(r *realm) { r.tenant.SigningKeys.Remove(r.signing.public) }, false},
+		"renamed":             {func(r *realm) { r.accountClaims.Name = "other" }, true},
+		"prolonged":           {func(r *realm) { r.accountClaims.Expires++ }, true},
+		"shortened":           {func(r *realm) { r.accountClaims.Expires-- }, false},
+		"key withdrawn":       {func(r *realm) { r.accountClaims.SigningKeys.Remove(r.signing.public) }, false},
 		"key given a role":    {func(r *realm) { r.role = r.signing; r.scoped(func(*jwt.UserScope) {}) }, false},
-		"default permissions": {func(r *realm) { r.tenant.DefaultPermissions.Pub.Deny.Add(">") }, false},
+		"default permissions": {func(r *realm) { r.accountClaims.DefaultPermissions.Pub.Deny.Add(">") }, false},
 		"not pinned":          {func(r *realm) { r.config.Pinned = []string{r.role.public} }, false},
 	} {
 		r := newRealm(t)
 		r.by(r.signing)
-		r.tenant.Expires = noon.Unix() + 100
+		r.accountClaims.Expires = noon.Unix() + 100
 		identity, err := r.delegates()
 		if err != nil {
 			t.Fatal(err)

@@ -93,7 +93,7 @@ type realm struct {
 	t                                      testing.TB
 	operator, account, signing, role, user signer
 	claims                                 *jwt.UserClaims
-	tenant                                 *jwt.AccountClaims
+	accountClaims                          *jwt.AccountClaims
 	issuer, approver                       signer
 	proof                                  Proof
 	config                                 TrustConfig
@@ -108,9 +108,9 @@ func newRealm(t testing.TB) *realm {
 		role: newSigner(t, nkeys.CreateAccount), user: newSigner(t, nkeys.CreateUser),
 	}
 	r.issuer, r.approver = r.account, r.operator
-	r.tenant, r.claims = jwt.NewAccountClaims(r.account.public), jwt.NewUserClaims(r.user.public)
-	r.tenant.Name, r.claims.Name = "acme", "joe"
-	r.tenant.SigningKeys.Add(r.signing.public)
+	r.accountClaims, r.claims = jwt.NewAccountClaims(r.account.public), jwt.NewUserClaims(r.user.public)
+	r.accountClaims.Name, r.claims.Name = "acme", "joe"
+	r.accountClaims.SigningKeys.Add(r.signing.public)
 	r.proof = Proof{Nonce: nonce, Address: "10.1.2.3", Wall: noon.UnixNano()}
 	r.config = TrustConfig{Keys: []string{r.operator.public}, Zone: time.LoadLocation}
 	r.connect.Sig = r.user.sign(t, nonce)
@@ -127,14 +127,14 @@ func (r *realm) scoped(change func(*jwt.UserScope)) {
 	scope := jwt.NewUserScope()
 	scope.Key = r.role.public
 	change(scope)
-	r.tenant.SigningKeys.AddScopedSigner(scope)
+	r.accountClaims.SigningKeys.AddScopedSigner(scope)
 	r.by(r.role)
 	r.claims.SetScoped(true)
 }
 
 func (r *realm) connects() (Identity, error) {
 	r.t.Helper()
-	text, err := r.tenant.Encode(r.approver)
+	text, err := r.accountClaims.Encode(r.approver)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -168,15 +168,15 @@ func TestSignedClaimsDecide(t *testing.T) {
 		"as it is":              {change: func(*realm) {}},
 		"nothing":               {change: func(r *realm) { r.connect.JWT = " " }, want: errJWT},
 		"no JWT":                {change: func(r *realm) { r.connect.JWT = r.user.public }, want: errJWT},
-		"account as user":       {change: func(r *realm) { r.connect.JWT, _ = r.tenant.Encode(r.operator) }, want: errJWT},
+		"account as user":       {change: func(r *realm) { r.connect.JWT, _ = r.accountClaims.Encode(r.operator) }, want: errJWT},
 		"other signature":       {change: func(r *realm) { r.connect.Sig = r.account.sign(r.t, nonce) }, want: errSignature},
 		"no signature":          {change: func(r *realm) { r.connect.Sig = "" }, want: errSignature},
 		"bearer":                {change: func(r *realm) { r.connect.Sig, r.claims.BearerToken = "", true }},
-		"bearer, not here":      {change: func(r *realm) { r.claims.BearerToken, r.tenant.Limits.DisallowBearer = true, true }, want: errBearer},
+		"bearer, not here":      {change: func(r *realm) { r.claims.BearerToken, r.accountClaims.Limits.DisallowBearer = true, true }, want: errBearer},
 		"no more":               {change: func(r *realm) { r.claims.Expires = at(0) }, want: errUserTime},
 		"for a second":          {change: func(r *realm) { r.claims.Expires = at(time.Second) }, end: at(time.Second)},
 		"not yet":               {change: func(r *realm) { r.claims.NotBefore = at(time.Second) }, want: errUserTime},
-		"account no more":       {change: func(r *realm) { r.tenant.Expires = at(0) }, want: errAccountEnd},
+		"account no more":       {change: func(r *realm) { r.accountClaims.Expires = at(0) }, want: errAccountEnd},
 		"signing key":           {change: func(r *realm) { r.by(r.signing) }},
 		"signing key of nobody": {change: func(r *realm) { r.by(newSigner(r.t, nkeys.CreateAccount)) }, want: errIssuer},
 		"other account":         {change: func(r *realm) { r.issuer = newSigner(r.t, nkeys.CreateAccount) }, want: errAccount},
@@ -184,10 +184,10 @@ func TestSignedClaimsDecide(t *testing.T) {
 		"self-made account":     {change: func(r *realm) { r.approver = r.account }, want: errOperator},
 		"pinned":                {change: func(r *realm) { r.config.Pinned = []string{r.account.public} }},
 		"not pinned":            {change: func(r *realm) { r.config.Pinned = []string{r.signing.public} }, want: errPinned},
-		"revoked":               {change: func(r *realm) { r.tenant.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, want: errRevoked},
-		"revoked before":        {change: func(r *realm) { r.tenant.RevokeAt(r.user.public, noon.Add(-1e6*time.Hour)) }},
-		"all revoked":           {change: func(r *realm) { r.tenant.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, want: errRevoked},
-		"other revoked":         {change: func(r *realm) { r.tenant.RevokeAt(r.signing.public, time.Now().Add(time.Hour)) }},
+		"revoked":               {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, want: errRevoked},
+		"revoked before":        {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, noon.Add(-1e6*time.Hour)) }},
+		"all revoked":           {change: func(r *realm) { r.accountClaims.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, want: errRevoked},
+		"other revoked":         {change: func(r *realm) { r.accountClaims.RevokeAt(r.signing.public, time.Now().Add(time.Hour)) }},
 		"by WebSocket only":     {change: func(r *realm) { r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket) }, want: errWay},
 		"by WebSocket": {change: func(r *realm) {
 			r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeMqtt, jwt.ConnectionTypeWebsocket)
@@ -263,8 +263,8 @@ func TestRolesAreFilledIn(t *testing.T) {
 		if c.tags != "" {
 			r.claims.Tags = strings.Split(c.tags, ",")
 		}
-		r.tenant.Tags = jwt.TagList{"dc:east"}
-		list := template{user: r.claims, account: &Account{Claims: r.tenant}}
+		r.accountClaims.Tags = jwt.TagList{"dc:east"}
+		list := template{user: r.claims, account: &Account{Claims: r.accountClaims}}
 		got, err := list.expand(jwt.StringList{c.entry}, false)
 		if err != nil || strings.Join(got, " ") != c.want {
 			t.Errorf("%s for %q, %q: %q, %v", c.entry, c.name, c.tags, got, err)
@@ -273,7 +273,7 @@ func TestRolesAreFilledIn(t *testing.T) {
 	for i := range 100 {
 		r.claims.Tags = append(r.claims.Tags, "t:"+strings.Repeat("x", i+1))
 	}
-	list := template{user: r.claims, account: &Account{Claims: r.tenant}}
+	list := template{user: r.claims, account: &Account{Claims: r.accountClaims}}
 	if _, err := list.expand(jwt.StringList{"{{tag(t)}}.{{tag(t)}}.{{tag(t)}}"}, false); !errors.Is(err, errJWT) {
 		t.Errorf("a million subjects: %v", err)
 	}
@@ -291,17 +291,17 @@ func TestRolesAreFilledIn(t *testing.T) {
 func TestLimitsAreTheLowerOnes(t *testing.T) {
 	r := newRealm(t)
 	r.claims.Subs, r.claims.Limits.Payload = 5, -1
-	r.tenant.Limits.Subs, r.tenant.Limits.Payload, r.tenant.Limits.Conn, r.tenant.Expires = 7, 100, 3, noon.Unix()+9
+	r.accountClaims.Limits.Subs, r.accountClaims.Limits.Payload, r.accountClaims.Limits.Conn, r.accountClaims.Expires = 7, 100, 3, noon.Unix()+9
 	identity, err := r.connects()
-	if want := (Limits{Subscriptions: 5, PayloadBytes: 100, Connections: 3}); err != nil || *identity.Limits != want || identity.AccountEndNanos != r.tenant.Expires*secondNanos {
+	if want := (Limits{Subscriptions: 5, PayloadBytes: 100, Connections: 3}); err != nil || *identity.Limits != want || identity.AccountEndNanos != r.accountClaims.Expires*secondNanos {
 		t.Errorf("got %+v, %v", identity.Limits, err)
 	}
 }
 
 func TestAccountJWTsAreDecoded(t *testing.T) {
 	r := newRealm(t)
-	r.tenant.Trace = &jwt.MsgTrace{Destination: "x"}
-	r.tenant.Exports.Add(&jwt.Export{Subject: "x.>", Type: jwt.Stream})
+	r.accountClaims.Trace = &jwt.MsgTrace{Destination: "x"}
+	r.accountClaims.Exports.Add(&jwt.Export{Subject: "x.>", Type: jwt.Stream})
 	if _, err := r.connects(); err != nil {
 		t.Error(err)
 	}
@@ -317,7 +317,7 @@ func FuzzUserJWT(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	text, err := r.tenant.Encode(r.operator)
+	text, err := r.accountClaims.Encode(r.operator)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -58,7 +58,7 @@ type Reload struct {
 	Storage map[string]*jsapi.AccountLimits
 	// Judgements are authentication results for connected clients, computed outside the engine with Users. The engine checks the other
 	// clients.
-	Judgements map[ident.Conn]*auth.Judgement
+	Judgements map[ident.Conn]*auth.AuthResult
 	// ControlLineBytes and PayloadBytes limit one operation; PendingBytes limits the unsent output of one client.
 	ControlLineBytes, PayloadBytes, PendingBytes int
 	// Connections limits the number of clients. The newest connections beyond the limit are closed.

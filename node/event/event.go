@@ -83,7 +83,7 @@ type Input struct {
 	Ops []wire.Op
 	// Judgement is the authentication result for a CONNECT at the start of Ops, computed outside the engine. If nil, the engine
 	// authenticates.
-	Judgement *auth.Judgement
+	Judgement *auth.AuthResult
 	// Start is how the connection begins.
 	Start Start
 	// ConnType is the connection type.

@@ -30,90 +30,95 @@ func authSlotsMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 const lookupsMax = 32
 
 // begin acquires a slot for a client address. The caller must call end.
-func (js *authSlots) begin(address string) {
-	js.mu.Lock()
-	if js.free > 0 {
-		js.free--
-		js.mu.Unlock()
+func (s *authSlots) begin(address string) {
+	s.mu.Lock()
+	if s.free > 0 {
+		s.free--
+		s.mu.Unlock()
 		return
 	}
 	turn := make(chan struct{})
-	if len(js.waiting[address]) == 0 {
-		js.turns = append(js.turns, address)
+	if len(s.waiting[address]) == 0 {
+		s.turns = append(s.turns, address)
 	}
-	js.waiting[address] = append(js.waiting[address], turn)
-	js.mu.Unlock()
+	s.waiting[address] = append(s.waiting[address], turn)
+	s.mu.Unlock()
 	<-turn
 }
 
 // end releases a slot.
-func (js *authSlots) end() {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	if len(js.turns) == 0 {
-		js.free++
+func (s *authSlots) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.turns) == 0 {
+		s.free++
 		return
 	}
-	address := js.turns[0]
-	js.turns = js.turns[1:]
-	next := js.waiting[address][0]
-	if rest := js.waiting[address][1:]; len(rest) > 0 {
-		js.waiting[address] = rest
-		js.turns = append(js.turns, address)
+	address := s.turns[0]
+	s.turns = s.turns[1:]
+	next := s.waiting[address][0]
+	if rest := s.waiting[address][1:]; len(rest) > 0 {
+		s.waiting[address] = rest
+		s.turns = append(s.turns, address)
 	} else {
-		delete(js.waiting, address)
+		delete(s.waiting, address)
 	}
 	close(next)
 }
 
-// RejudgementsMax bounds how often reloads make one login start again.
-const RejudgementsMax = 2
+// AuthRestartsMax bounds how often reloads make one login start again.
+const AuthRestartsMax = 2
+
+// RejudgementsMax is the former name of AuthRestartsMax.
+//
+// Deprecated: Use AuthRestartsMax.
+const RejudgementsMax = AuthRestartsMax
 
 // authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
-func (h *Host) authenticate(id ident.Conn, args []byte) *auth.Judgement {
-	j := h.judge(id, args)
-	// The engine discards a judgement that a reload has overtaken, and cannot wait for a callout itself.
-	for i := 0; i < RejudgementsMax && j != nil; i++ {
-		if current, _ := h.consider(id, args); !current.Outdates(j) {
+func (h *Host) authenticate(id ident.Conn, args []byte) *auth.AuthResult {
+	result := h.authenticateOnce(id, args)
+	// The engine discards a result that a reload has overtaken, and cannot wait for a callout itself.
+	for i := 0; i < AuthRestartsMax && result != nil; i++ {
+		if current, _ := h.consider(id, args); !current.Outdates(result) {
 			break
 		}
-		j = h.judge(id, args)
+		result = h.authenticateOnce(id, args)
 	}
-	return j
+	return result
 }
 
-// judge is one attempt of authenticate.
-func (h *Host) judge(id ident.Conn, args []byte) *auth.Judgement {
-	j, address := h.consider(id, args)
-	if j == nil || !j.Costly() {
+// authenticateOnce is one attempt of authenticate.
+func (h *Host) authenticateOnce(id ident.Conn, args []byte) *auth.AuthResult {
+	result, address := h.consider(id, args)
+	if result == nil || !result.Costly() {
 		return nil
 	}
-	h.lookUp(j, address)
+	h.lookUp(result, address)
 	h.authSlots.begin(address)
 	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
-	if j, _ = h.consider(id, args); j != nil {
-		j.Decide()
+	if result, _ = h.consider(id, args); result != nil {
+		result.Decide()
 	}
 	h.authSlots.end() // a callout does not need the slot
-	if j != nil {
-		h.delegate(id, j, address)
+	if result != nil {
+		h.delegate(id, result, address)
 	}
-	return j
+	return result
 }
 
 // lookUp resolves the client's account. A client that names unknown accounts does not delay other addresses.
-func (h *Host) lookUp(j *auth.Judgement, address string) {
+func (h *Host) lookUp(result *auth.AuthResult, address string) {
 	if h.options.FindAccount == nil {
 		return
 	}
-	if account := j.Account(); account != "" {
+	if account := result.Account(); account != "" {
 		h.lookups.begin(address)
 		defer h.lookups.end()
 		h.options.FindAccount(account)
 	}
 }
 
-func (h *Host) consider(id ident.Conn, args []byte) (*auth.Judgement, string) {
+func (h *Host) consider(id ident.Conn, args []byte) (*auth.AuthResult, string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.conns[id]
@@ -129,20 +134,20 @@ func (h *Host) consider(id ident.Conn, args []byte) (*auth.Judgement, string) {
 
 // reauthenticate authenticates the connected clients against reloaded users. A second round covers clients that connected meanwhile, and the
 // engine handles the few that remain.
-func (h *Host) reauthenticate(users *auth.Authenticator) map[ident.Conn]*auth.Judgement {
-	judged := map[ident.Conn]*auth.Judgement{}
+func (h *Host) reauthenticate(users *auth.Authenticator) map[ident.Conn]*auth.AuthResult {
+	results := map[ident.Conn]*auth.AuthResult{}
 	for range 2 {
 		h.mu.Lock()
-		added := h.node.Engine().Broker().Reconsider(users, judged)
+		added := h.node.Engine().Broker().Reconsider(users, results)
 		h.mu.Unlock()
 		for _, id := range added {
 			h.authSlots.begin("")
-			judged[id].Decide()
+			results[id].Decide()
 			h.authSlots.end()
-			h.delegate(id, judged[id], "")
+			h.delegate(id, results[id], "")
 		}
 	}
-	return judged
+	return results
 }
 
 // isConnect reports whether op is a CONNECT.

@@ -20,7 +20,7 @@ import (
 	"weir/node/event"
 )
 
-// authTimeout expires while clients wait for their judgement.
+// authTimeout expires while clients wait to be authenticated.
 const authTimeout = int64(2e9)
 
 // guarded runs a host without streams, and users with the password "p": plain, and hashed.
@@ -113,7 +113,7 @@ func TestHashesAreProvedBesideTheNode(t *testing.T) {
 	}
 	waiting, wrong := visit(t, h, "hashed", "p"), visit(t, h, "hashed", "q")
 	if h.waitFor(patience, h.authSlots.queued); !h.authSlots.queued() {
-		t.Fatal("hashed passwords are checked without waiting for a judge")
+		t.Fatal("hashed passwords are checked without waiting for a slot")
 	}
 	other := visit(t, h, "plain", "p")
 	other.hears("PONG")
@@ -221,7 +221,7 @@ func TestClientsAreServedDuringAPasswordCheck(t *testing.T) {
 	t.Fatal("no PING was answered while a password was being checked")
 }
 
-func TestAddressesTakeTurnsToBeJudged(t *testing.T) {
+func TestAddressesTakeTurnsToAuthenticate(t *testing.T) {
 	js := newAuthSlots(authSlotsMax())
 	js.free = 0
 	var order []string

@@ -18,9 +18,9 @@ const CalloutTimeoutDefault = 2 * time.Second
 
 var errCalloutLate = errors.New("authorization callout: no answer in time")
 
-// delegate completes a judgement by auth callout, if the configuration requires one.
-func (h *Host) delegate(id ident.Conn, j *auth.Judgement, address string) {
-	q := j.Question()
+// delegate completes an authentication by auth callout, if the configuration requires one.
+func (h *Host) delegate(id ident.Conn, result *auth.AuthResult, address string) {
+	q := result.CalloutRequest()
 	if q == nil || h.options.Callout == nil {
 		return
 	}
@@ -28,11 +28,11 @@ func (h *Host) delegate(id ident.Conn, j *auth.Judgement, address string) {
 	if err != nil {
 		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", address, q.Proof.ConnType.Short(), id, err))
 	}
-	j.Answer(user, err)
+	result.Respond(user, err)
 }
 
 // requestCallout sends the callout request and waits for the response. It blocks only the reader of the client's connection.
-func (h *Host) requestCallout(id ident.Conn, q *auth.Question, address string) (*jwt.UserClaims, error) {
+func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest, address string) (*jwt.UserClaims, error) {
 	pair, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, err

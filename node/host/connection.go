@@ -188,8 +188,8 @@ func (rs routers) take(id uint64) *router {
 	return r
 }
 
-// settle adds directly routed messages to the account statistics. Host.mu is held.
-func (rs routers) settle() {
+// flushStats adds directly routed messages to the account statistics. Host.mu is held.
+func (rs routers) flushStats() {
 	for _, r := range rs {
 		r.Settle()
 	}

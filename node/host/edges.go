@@ -127,11 +127,11 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 		if n == 0 {
 			n = len(ops)
 		}
-		var j *auth.Judgement
+		var result *auth.AuthResult
 		if isConnect(ops[0]) {
-			j = (*Host)(c).authenticate(id, ops[0].Args)
+			result = (*Host)(c).authenticate(id, ops[0].Args)
 		}
-		ops = ops[c.operate(id, ops[:n], j):]
+		ops = ops[c.operate(id, ops[:n], result):]
 		if len(ops) > 0 {
 			runtime.Gosched() // let other goroutines take the lock
 		}
@@ -139,7 +139,7 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 }
 
 // operate passes operations to the node and returns how many. A throttled account gets only a few at a time.
-func (c *clients) operate(id ident.Conn, ops []wire.Op, j *auth.Judgement) int {
+func (c *clients) operate(id ident.Conn, ops []wire.Op, result *auth.AuthResult) int {
 	c.mesh.AwaitClosed()
 	c.mu.Lock()
 	ops = (*Host)(c).takeTurn(id, ops)
@@ -151,7 +151,7 @@ func (c *clients) operate(id ident.Conn, ops []wire.Op, j *auth.Judgement) int {
 	if len(ops) == 1 {
 		inlineBytes = InlineSharedBytesMax
 	}
-	(*Host)(c).stepLocked(inlineBytes, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: j})
+	(*Host)(c).stepLocked(inlineBytes, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: result})
 	return len(ops)
 }
 

@@ -46,7 +46,7 @@ func checks() (outside int64, inside map[string]int64) {
 		case !has("/bcrypt.") && !has("/nkeys.") && !has("/jwt/v2."):
 		case has("weir/node/broker/session.") || has("weir/node/broker.") || has("weir/node/engine."):
 			inside[text] += records[i].AllocObjects
-		case has("weir/node/auth.(*Judgement).Decide"):
+		case has("weir/node/auth.(*AuthResult).Decide"):
 			outside += records[i].AllocObjects
 		}
 	}

@@ -211,7 +211,7 @@ func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
 	<-stepped
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.routers.settle()
+	h.routers.flushStats()
 	f(h.node.Engine(), (*clock)(h).Now())
 }
 
@@ -314,7 +314,7 @@ func (h *Host) stepLocked(inlineBytes int, in ...event.Input) {
 // advance passes inputs to the node with mu held, releases mu and flushes the frames for other servers. The caller flushes the returned
 // connections and drives the workers.
 func (h *Host) advance(in ...event.Input) touched {
-	h.routers.settle()
+	h.routers.flushStats()
 	h.inputs = h.takeWritten(h.inputs[:0])
 	h.inputs = append(h.inputs, in...)
 	h.node.StepAll(h.inputs)

@@ -43,7 +43,7 @@ func (p *pacer) Aside(work func()) {
 	p.host.mu.Unlock()
 	defer func() { // also after a panic, from which monitoring recovers
 		p.host.mu.Lock()
-		p.host.routers.settle()
+		p.host.routers.flushStats()
 		p.since = time.Now()
 	}()
 	work()

@@ -47,7 +47,7 @@ type worker struct {
 	ordered   bool       // the chore is due
 	stopped   bool
 	wakeup    chan struct{}
-	room      *sync.Cond  // signaled when held shrinks
+	drained   *sync.Cond  // signaled when held shrinks
 	idleTimer *time.Timer // fires when idle is due
 	idleArmed bool        // the timer is armed
 	endedAt   time.Time   // when the last batch ended
@@ -65,7 +65,7 @@ const KeptMax = 256
 func (w *worker) init(h *Host) {
 	w.host, w.heldMax = h, HeldBytesMax
 	w.wakeup = make(chan struct{}, 1)
-	w.room = sync.NewCond(&w.mu)
+	w.drained = sync.NewCond(&w.mu)
 	w.idleTimer, w.idleArmed = time.NewTimer(IdleAfter), true
 }
 
@@ -79,7 +79,7 @@ func (w *worker) stop() {
 	w.mu.Lock()
 	w.stopped = true
 	w.mu.Unlock()
-	w.room.Broadcast()
+	w.drained.Broadcast()
 	w.wake()
 }
 
@@ -112,7 +112,7 @@ const HeldBytesMax = 64 << 20
 func (w *worker) waitForRoom() {
 	w.mu.Lock()
 	for w.held > w.heldMax && !w.stopped {
-		w.room.Wait()
+		w.drained.Wait()
 	}
 	w.mu.Unlock()
 }
@@ -129,7 +129,7 @@ func (w *worker) wrote(batch []event.Op) {
 	w.mu.Lock()
 	w.held -= bytes
 	w.mu.Unlock()
-	w.room.Broadcast()
+	w.drained.Broadcast()
 }
 
 func (w *worker) wake() {

@@ -139,7 +139,7 @@ func TestClientsAreProtectedAsTheGuardSays(t *testing.T) {
 			}
 			h := <-s.handshake
 			if (h.State != nil) != c.secured || h.First != c.first || h.Err != nil {
-				t.Errorf("settled as %+v", h)
+				t.Errorf("the handshake is %+v", h)
 			}
 			if c.secured && (len(h.State.VerifiedChains) == 0 || !h.State.HandshakeComplete) {
 				t.Errorf("state %+v", h.State)
@@ -179,7 +179,7 @@ func TestHandshakesThatFailEndTheConnection(t *testing.T) {
 			expect(t, sock, infoLine)
 			c.act(sock)
 			if h := <-s.handshake; h.State != nil || !c.right(h.Err) {
-				t.Errorf("settled as %+v", h)
+				t.Errorf("the handshake is %+v", h)
 			}
 			<-s.closed
 			if s.reasons[0] != wire.TLSHandshakeFailure {
@@ -200,7 +200,7 @@ func TestHandshakesAreThrottled(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h := <-s.handshake; h.State == nil {
-		t.Fatalf("settled as %+v", h)
+		t.Fatalf("the handshake is %+v", h)
 	}
 	sock, s = guarded(t, g)
 	expect(t, sock, infoLine)

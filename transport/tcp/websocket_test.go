@@ -24,11 +24,11 @@ import (
 // web is a Handler that remembers what came over a WebSocket.
 type web struct {
 	*recorder
-	mu      sync.Mutex
-	settled []Handshake
-	ops     []string
-	refused []wire.Failure
-	greeted chan struct{}
+	mu         sync.Mutex
+	handshakes []Handshake
+	ops        []string
+	refused    []wire.Failure
+	greeted    chan struct{}
 }
 
 func (w *web) Ops(_ ident.Conn, ops []wire.Op) {
@@ -48,7 +48,7 @@ func (w *web) Refused(_ ident.Conn, failure wire.Failure) {
 func (w *web) Secured(_ ident.Conn, h Handshake) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.settled = append(w.settled, h)
+	w.handshakes = append(w.handshakes, h)
 	if h.Err == nil {
 		close(w.greeted)
 	}
@@ -70,8 +70,8 @@ func socket(t *testing.T, how *WebSockets) (*Conn, *net.TCPConn, *web) {
 const request = "GET /any HTTP/1.1\r\nHost: example.org\r\nUpgrade: WebSocket\r\nConnection: keep-alive, Upgrade\r\n" +
 	"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n"
 
-// TestRequestsAreJudged sends requests that lack something, or ask from the wrong place.
-func TestRequestsAreJudged(t *testing.T) {
+// TestRequestsAreChecked sends requests that lack something, or ask from the wrong place.
+func TestRequestsAreChecked(t *testing.T) {
 	without := func(header string) string {
 		var kept []string
 		for line := range strings.SplitAfterSeq(request, "\r\n") {
@@ -137,8 +137,8 @@ func TestRequestsAreJudged(t *testing.T) {
 				return
 			}
 			<-w.closed
-			if len(w.settled) != 1 || w.settled[0].Err == nil || w.settled[0].Err.Error() != "websocket handshake error: "+c.text {
-				t.Errorf("handshake: %+v", w.settled)
+			if len(w.handshakes) != 1 || w.handshakes[0].Err == nil || w.handshakes[0].Err.Error() != "websocket handshake error: "+c.text {
+				t.Errorf("handshake: %+v", w.handshakes)
 			}
 		})
 	}
@@ -231,7 +231,7 @@ func TestFramesCarryTheProtocol(t *testing.T) {
 	if want := []string{"a x", "b long", "c xy", "d " + big, "e hello", "f " + big, "g "}; !slices.Equal(w.ops, want) || len(w.refused) != 0 {
 		t.Errorf("%d operations, refused %v", len(w.ops), w.refused)
 	}
-	if h := w.settled[0]; h.Web != (Credentials{User: "joe", JWT: "token"}) {
+	if h := w.handshakes[0]; h.Web != (Credentials{User: "joe", JWT: "token"}) {
 		t.Errorf("cookies: %+v", h.Web)
 	}
 	if w.reasons[0] != wire.ClientClosed {

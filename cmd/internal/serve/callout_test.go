@@ -53,7 +53,7 @@ func TestLoginOutlastsAReload(t *testing.T) {
 	p := startServer(t, fmt.Sprintf(text, "B", must(issuer.PublicKey())), nil)
 	service, asked := connect(t, p, nats.UserInfo("s", "s")), 0
 	must(service.Subscribe(auth.CalloutSubject, func(m *nats.Msg) {
-		if asked++; asked <= host.RejudgementsMax {
+		if asked++; asked <= host.AuthRestartsMax {
 			writeFile(t, "server.conf", fmt.Sprintf(text, fmt.Sprint("B", asked), must(issuer.PublicKey())))
 			must(0, p.reload())
 		}

@@ -11,8 +11,6 @@ import (
 	"weir/node/config"
 )
 
-// This file parses the command line of the server, which is compatible with that of nats-server.
-
 // Flags is a command line that has been read.
 type Flags struct {
 	File       string // configuration file

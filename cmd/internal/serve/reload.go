@@ -30,7 +30,7 @@ func (p *process) reload() error {
 		p.log.Warn(w.Error())
 	}
 	was := p.current.Load()
-	settle(&next, p.settings)
+	keepResolved(&next, p.settings)
 	difference, err := config.Compare(&was.Config, &next.Config)
 	if err != nil {
 		return err
@@ -67,8 +67,8 @@ func admissionDiffers(was, next *settings) bool {
 	return !slices.Equal(was.trust.Keys, next.trust.Keys) || accountsSum(was.trust) != accountsSum(next.trust)
 }
 
-// settle replaces automatic settings with the values resolved at startup.
-func settle(next, started *settings) {
+// keepResolved replaces automatic settings with the values resolved at startup.
+func keepResolved(next, started *settings) {
 	if next.JetStream.MaxMemoryBytes == config.Dynamic {
 		next.JetStream.MaxMemoryBytes = started.JetStream.MaxMemoryBytes
 	}

@@ -26,18 +26,18 @@ type Server struct {
 	Key, Curve nkeys.KeyPair
 }
 
-// Request is a question on its way.
+// Request is an encoded request that awaits its response.
 type Request struct {
-	server   *Server
-	question *auth.Question
-	user     string // the key that the answer has to be about
+	server *Server
+	login  *auth.CalloutRequest
+	user   string // the key that the answer has to be about
 	// Header is a header block or empty; Body is the payload for the service.
 	Header, Body []byte
 }
 
 // Ask writes the request. User is a new public key, so that an answer fits no other request; the client has the given time, in unix
 // nanoseconds, to be let in.
-func (s *Server) Ask(q *auth.Question, client *jwt.ClientInformation, user string, until int64) (*Request, error) {
+func (s *Server) Ask(q *auth.CalloutRequest, client *jwt.ClientInformation, user string, until int64) (*Request, error) {
 	claims := jwt.NewAuthorizationRequestClaims(q.Issuer)
 	claims.Audience, claims.UserNkey, claims.Server, claims.Expires = audience, user, s.ID, until/int64(time.Second)
 	claims.ClientInformation = *client
@@ -49,7 +49,7 @@ func (s *Server) Ask(q *auth.Question, client *jwt.ClientInformation, user strin
 	if c.Sig != "" {
 		claims.ClientInformation.Nonce = q.Proof.Nonce
 	}
-	r := &Request{server: s, question: q, user: user}
+	r := &Request{server: s, login: q, user: user}
 	if q.Key != "" {
 		public, err := s.Curve.PublicKey()
 		if err != nil {
@@ -77,10 +77,10 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	if len(answer) == 0 {
 		return nil, errors.New("the service gives no reason")
 	}
-	sealed := r.question.Key != "" && !bytes.HasPrefix(answer, []byte(jwtStart))
+	sealed := r.login.Key != "" && !bytes.HasPrefix(answer, []byte(jwtStart))
 	if sealed {
 		var err error
-		if answer, err = r.server.Curve.Open(answer, r.question.Key); err != nil {
+		if answer, err = r.server.Curve.Open(answer, r.login.Key); err != nil {
 			return nil, fmt.Errorf("the answer cannot be decrypted: %w", err)
 		}
 	}
@@ -97,7 +97,7 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 		return nil, errors.New("the answer is about another client")
 	case response.Audience != r.server.ID.ID:
 		return nil, errors.New("the answer is for another server")
-	case !sealed && !r.question.Signs(response.Issuer), response.IssuerAccount != "" && response.IssuerAccount != r.question.Issuer:
+	case !sealed && !r.login.Signs(response.Issuer), response.IssuerAccount != "" && response.IssuerAccount != r.login.Issuer:
 		return nil, errors.New("the key that signed the answer is unknown")
 	case response.Error != "":
 		return nil, fmt.Errorf("the service refuses the client: %s", response.Error)

@@ -33,8 +33,8 @@ func TestAnswersFitOneRequest(t *testing.T) {
 	_, other := pair(t, nkeys.CreateUser)
 	_, elsewhere := pair(t, nkeys.CreateServer)
 	server := &Server{ID: jwt.ServerID{ID: id, Name: "n"}, Key: key}
-	question := &auth.Question{Callout: auth.Callout{Issuer: issuer}, Connect: wire.Connect{User: "joe", Password: "pw", Sig: "s"}, Proof: auth.Proof{Nonce: "n"}}
-	request, err := server.Ask(question, &jwt.ClientInformation{Host: "h"}, user, 2_000_000_000e9)
+	login := &auth.CalloutRequest{Callout: auth.Callout{Issuer: issuer}, Connect: wire.Connect{User: "joe", Password: "pw", Sig: "s"}, Proof: auth.Proof{Nonce: "n"}}
+	request, err := server.Ask(login, &jwt.ClientInformation{Host: "h"}, user, 2_000_000_000e9)
 	if err != nil {
 		t.Fatal(err)
 	}

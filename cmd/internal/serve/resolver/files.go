@@ -1,4 +1,5 @@
-// Package resolver keeps the JWTs of accounts in the directory of a full resolver, one file for each.
+// Package resolver reaches the places where the JWTs of accounts are kept: a directory with one file for each, and a web server with one
+// URL for each.
 //
 // It promises that a file is the old or the new one whole, also after a power cut, and that what it can not use stays where it is.
 package resolver

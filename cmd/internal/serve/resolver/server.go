@@ -11,8 +11,6 @@ import (
 	"time"
 )
 
-// This file implements "resolver: URL(...)": it fetches account JWTs from a web server, one URL per account.
-
 const (
 	// timeout bounds one request. Clients wait two seconds for the answer to CONNECT.
 	timeout = 1900 * time.Millisecond

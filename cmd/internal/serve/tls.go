@@ -12,8 +12,6 @@ import (
 	"weir/transport/tcp"
 )
 
-// This file turns the tls blocks of a configuration into crypto/tls settings, reading the files that they name.
-
 // listenerTLS returns the TLS settings of a listener, or nil if t is nil.
 func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
 	if t == nil {

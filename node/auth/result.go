@@ -10,18 +10,18 @@ import (
 	"weir/transport/wire"
 )
 
-// Judgement is the authentication of one client, in three steps. Consider captures the inputs, Decide verifies the secret or signatures,
+// AuthResult is the authentication of one client, in three steps. Consider captures the inputs, Decide verifies the secret or signatures,
 // and Conclude returns the result. Decide can take 100 ms and touches no shared mutable state, so the host runs it outside the engine's
 // lock. The other two require exclusive access to the Authenticator.
-type Judgement struct {
+type AuthResult struct {
 	by      *Authenticator
 	connect wire.Connect
 	proof   Proof
 	// proven is the cached digest of the user's last valid password, or nil.
 	proven *[sha256.Size]byte
 
-	// question is the pending callout request, or nil.
-	question *Question
+	// request is the pending callout request, or nil.
+	request *CalloutRequest
 	// calloutAccount is the account of the service that has answered, or "".
 	calloutAccount string
 
@@ -34,41 +34,41 @@ type Judgement struct {
 }
 
 // Consider starts authenticating a client.
-func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *Judgement {
-	j := &Judgement{by: a, connect: *c, proof: *p}
+func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *AuthResult {
+	r := &AuthResult{by: a, connect: *c, proof: *p}
 	if a.trust == nil {
 		if user, _ := a.claimed(&a.policies[p.ConnType], c); user != nil {
-			j.proven = user.proven
+			r.proven = user.proven
 		}
 	}
-	return j
+	return r
 }
 
 // Costly reports whether Decide is slow enough that concurrent calls must be limited.
-func (j *Judgement) Costly() bool {
-	if j.by.trust != nil {
-		return j.connect.JWT != "" || j.by.trust.Sentinel != ""
+func (r *AuthResult) Costly() bool {
+	if r.by.trust != nil {
+		return r.connect.JWT != "" || r.by.trust.Sentinel != ""
 	}
-	if j.by.callout != nil {
+	if r.by.callout != nil {
 		return true // a service may have to be asked
 	}
-	d := &j.by.policies[j.proof.ConnType]
+	d := &r.by.policies[r.proof.ConnType]
 	if !d.required {
 		return false
 	}
-	if j.by.byKey(d, &j.connect) {
+	if r.by.byKey(d, &r.connect) {
 		return true
 	}
-	user, given := j.by.claimed(d, &j.connect)
-	return user != nil && user.hash != nil && (j.proven == nil || *j.proven != sha256.Sum256([]byte(given)))
+	user, given := r.by.claimed(d, &r.connect)
+	return user != nil && user.hash != nil && (r.proven == nil || *r.proven != sha256.Sum256([]byte(given)))
 }
 
 // Account returns the unverified account that the client's JWT names, or "" if the JWT or the account's key is malformed.
-func (j *Judgement) Account() string {
-	if j.by.trust == nil {
+func (r *AuthResult) Account() string {
+	if r.by.trust == nil {
 		return ""
 	}
-	user, err := jwt.DecodeUserClaims(cmp.Or(j.connect.JWT, j.by.trust.Sentinel))
+	user, err := jwt.DecodeUserClaims(cmp.Or(r.connect.JWT, r.by.trust.Sentinel))
 	if err != nil {
 		return ""
 	}
@@ -80,31 +80,31 @@ func (j *Judgement) Account() string {
 }
 
 // Decide verifies the credentials. It is safe to call concurrently with other uses of the Authenticator.
-func (j *Judgement) Decide() {
-	j.identity, j.ok = j.by.decide(j)
-	j.decided = true
+func (r *AuthResult) Decide() {
+	r.identity, r.ok = r.by.decide(r)
+	r.decided = true
 }
 
-// By reports whether j was made by a for the same credentials and connection properties.
-func (j *Judgement) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
-	return j != nil && j.decided && j.by == a && j.connect == *c && j.proof.ConnType == p.ConnType && j.proof.Nonce == p.Nonce &&
-		j.proof.Address == p.Address && j.proof.Certificate == p.Certificate
+// By reports whether r was made by a for the same credentials and connection properties.
+func (r *AuthResult) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
+	return r != nil && r.decided && r.by == a && r.connect == *c && r.proof.ConnType == p.ConnType && r.proof.Nonce == p.Nonce &&
+		r.proof.Address == p.Address && r.proof.Certificate == p.Certificate
 }
 
-// Outdates reports whether j is made by other users than an earlier judgement, as it is after a reload.
-func (j *Judgement) Outdates(earlier *Judgement) bool { return j != nil && j.by != earlier.by }
+// Outdates reports whether r is made by other users than an earlier result, as it is after a reload.
+func (r *AuthResult) Outdates(earlier *AuthResult) bool { return r != nil && r.by != earlier.by }
 
 // Conclude returns the identity, or false with an optional reason for the log. It caches the digest of a valid password, so that reconnects
 // skip bcrypt.
-func (j *Judgement) Conclude() (identity Identity, ok bool, refusal error) {
-	if j.user != nil {
-		sum := j.sum
-		j.user.proven = &sum
+func (r *AuthResult) Conclude() (identity Identity, ok bool, refusal error) {
+	if r.user != nil {
+		sum := r.sum
+		r.user.proven = &sum
 	}
-	if j.question != nil {
+	if r.request != nil {
 		return Identity{}, false, errUnanswered
 	}
-	return j.identity, j.ok, j.proof.Refusal
+	return r.identity, r.ok, r.proof.Refusal
 }
 
 // Inherit copies the password cache from the Authenticator that a replaces.

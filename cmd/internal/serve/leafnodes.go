@@ -16,8 +16,6 @@ import (
 	"weir/transport/tcp"
 )
 
-// This file translates the leafnodes block of a configuration into the settings of engine, authenticator, host and monitoring.
-
 // leafEnabled reports whether the server accepts or dials leaf connections.
 func leafEnabled(c *config.Config) bool { return c.LeafNodes.Port != 0 || len(c.LeafNodes.Remotes) > 0 }
 
