@@ -3,10 +3,12 @@
 package bench
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"weir/cmd/internal/testbed"
 )
 
 // messageBytes is the accounted size of a benchmark message: payload plus subject.
@@ -25,9 +27,7 @@ func driveCatchUp(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := follower.end(syscall.SIGKILL); err != nil {
-		return nil, err
-	}
+	follower.Kill()
 	begin := time.Now()
 	if err := publishMany(js, t.Missed); err != nil {
 		return nil, err
@@ -62,25 +62,25 @@ func driveCatchUp(t *trial) (sample, error) {
 }
 
 // catchUp starts a server and returns how long it takes until its replica has the messages that were missed.
-func (t *trial) catchUp(n *node) (time.Duration, error) {
+func (t *trial) catchUp(n *testbed.Server) (time.Duration, error) {
 	begin := time.Now()
-	if err := n.spawn(); err != nil {
+	if err := n.Start(); err != nil {
 		return 0, err
 	}
-	last := error(nil)
-	for time.Since(begin) < currentMax && t.ctx.Err() == nil {
-		has, err := n.stored()
-		if err == nil && has >= uint64(t.Missed) {
-			return time.Since(begin), nil
+	ctx, cancel := context.WithTimeout(t.ctx, currentMax)
+	defer cancel()
+	err := n.Await(ctx, 10*pollEach, func(ctx context.Context) error {
+		has, err := stored(ctx, n)
+		if err == nil && has < uint64(t.Missed) {
+			return fmt.Errorf("it has caught up with %d of %d messages", has, t.Missed)
 		}
-		last = fmt.Errorf("it has %d messages: %w", has, err)
-		time.Sleep(10 * pollEach)
-	}
-	return 0, fmt.Errorf("the follower did not catch up within %v: %w: %s", currentMax, last, n.lastLog())
+		return err
+	})
+	return time.Since(begin), err
 }
 
 // stored is how many messages the server's own replica of the stream has.
-func (n *node) stored() (uint64, error) {
+func stored(ctx context.Context, n *testbed.Server) (uint64, error) {
 	var doc struct {
 		Accounts []struct {
 			Streams []struct {
@@ -90,7 +90,7 @@ func (n *node) stored() (uint64, error) {
 			} `json:"stream_detail"`
 		} `json:"account_details"`
 	}
-	if err := n.ask("/jsz?streams=true", &doc); err != nil {
+	if err := n.Get(ctx, "/jsz?streams=true", &doc); err != nil {
 		return 0, err
 	}
 	if len(doc.Accounts) == 0 || len(doc.Accounts[0].Streams) == 0 {

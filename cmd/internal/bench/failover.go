@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -62,9 +61,7 @@ func (t *trial) failOver() (time.Duration, error) {
 		return 0, err
 	}
 	begin := time.Now()
-	if err := t.nodes[leader].end(syscall.SIGKILL); err != nil {
-		return 0, err
-	}
+	t.nodes[leader].Kill()
 	for n := 0; time.Since(begin) < failoverMax; n++ {
 		if err := nc.PublishRequest(subject, inbox+"."+strconv.Itoa(n), payload); err != nil {
 			return 0, err
@@ -73,7 +70,7 @@ func (t *trial) failOver() (time.Duration, error) {
 		if err == nil && acknowledged(m) {
 			gap := time.Since(begin)
 			t.first = leader + 1 // the next round asks at a server that lives
-			return gap, t.nodes[leader].spawn()
+			return gap, t.nodes[leader].Start()
 		}
 		time.Sleep(max(0, time.Duration(n+1)*probeEach-time.Since(begin)))
 	}

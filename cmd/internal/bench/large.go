@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,7 +62,7 @@ func (l largeWork) drive(t *trial) (sample, error) {
 		windows[i] = &window{js: js, payload: make([]byte, l.bytes), limit: l.inFlight}
 	}
 	published := 0
-	before, _ := t.procValue("io", "write_bytes:")
+	before := t.writtenBytes()
 	s, err := t.timed(l.publishRow(), func(until time.Time) (int, error) {
 		n, err := publishWindows(windows, until)
 		published += n
@@ -73,11 +71,10 @@ func (l largeWork) drive(t *trial) (sample, error) {
 	if err != nil {
 		return s, err
 	}
-	after, _ := t.procValue("io", "write_bytes:")
-	_, peakKiB := t.procValue("status", "VmHWM:")
+	after := t.writtenBytes()
 	s = append(s,
 		figure{work: l.writtenRow(), unit: "B/B", value: (after - before) / float64(max(published, 1)*t.Replicas) / float64(l.bytes)},
-		figure{work: l.memoryRow(), unit: "B/B", value: peakKiB * 1024 / float64(largeClients*l.inFlight*l.bytes)})
+		figure{work: l.memoryRow(), unit: "B/B", value: t.peakBytes() / float64(largeClients*l.inFlight*l.bytes)})
 	if t.server != t.servers[weirColumn] || t.Replicas > 1 {
 		return s, nil
 	}
@@ -139,24 +136,4 @@ func loopLarge(dir string, span time.Duration) (float64, error) {
 	took := time.Since(begin)
 	_ = f.Close() // all of it is synced
 	return float64(n*bareBatch) / took.Seconds(), os.Remove(name)
-}
-
-// procValue returns the sum and the maximum, over the servers, of the number after key in a file of /proc. Both are 0 without /proc.
-func (t *trial) procValue(file, key string) (sum, highest float64) {
-	for _, n := range t.nodes {
-		if n.cmd == nil {
-			continue
-		}
-		text, err := os.ReadFile("/proc/" + strconv.Itoa(n.cmd.Process.Pid) + "/" + file)
-		if err != nil {
-			return 0, 0
-		}
-		var value float64
-		_, rest, _ := strings.Cut(string(text), "\n"+key)
-		if _, err := fmt.Sscan(rest, &value); err != nil {
-			return 0, 0
-		}
-		sum, highest = sum+value, max(highest, value)
-	}
-	return sum, highest
 }

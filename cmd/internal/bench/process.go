@@ -3,40 +3,42 @@
 package bench
 
 import (
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
-)
 
-// ticksPerSecond is the unit of processor times in /proc, fixed at 100 for user space on Linux.
-const ticksPerSecond = 100
+	"github.com/prometheus/procfs"
+)
 
 // memoryFileSystem is the type that statfs reports for tmpfs.
 const memoryFileSystem = 0x01021994
 
-// cpuTime returns the processor time that a process has used, 0 where /proc is missing.
+// readProc reads one file of a process from /proc. It returns the zero value where there is none.
+func readProc[T any](pid int, read func(procfs.Proc) (T, error)) (value T) {
+	if p, err := procfs.NewProc(pid); err == nil {
+		value, _ = read(p)
+	}
+	return value
+}
+
+// cpuTime returns the processor time that a process has used.
 func cpuTime(pid int) time.Duration {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return 0
+	return time.Duration(readProc(pid, procfs.Proc.Stat).CPUTime() * float64(time.Second))
+}
+
+// writtenBytes returns how much the servers have written to storage.
+func (t *trial) writtenBytes() (sum float64) {
+	for _, n := range t.nodes {
+		sum += float64(readProc(n.Pid(), procfs.Proc.IO).WriteBytes)
 	}
-	_, rest, _ := strings.Cut(string(text), ") ") // the name before may hold anything
-	fields := strings.Fields(rest)
-	const user, system = 11, 12 // counted from the state, which is the first field after the name
-	if len(fields) <= system {
-		return 0
+	return sum
+}
+
+// peakBytes returns the most memory that any of the servers has had resident.
+func (t *trial) peakBytes() (peak float64) {
+	for _, n := range t.nodes {
+		peak = max(peak, float64(readProc(n.Pid(), procfs.Proc.NewStatus).VmHWM))
 	}
-	ticks := 0
-	for _, field := range fields[user : system+1] {
-		n, err := strconv.Atoi(field)
-		if err != nil {
-			return 0
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * time.Second / ticksPerSecond
+	return peak
 }
 
 // onMemory reports whether a directory lies on a file system that never reaches a disk.

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	consumed   = 40_000 // messages of the consume and fetch works
-	fetchBatch = 100
-	keys       = 1_000
-	bucket     = "BENCH"
-	settle     = 500 * time.Millisecond // before memory is read
+	consumed         = 40_000 // messages of the consume and fetch works
+	fetchBatch       = 100
+	keys             = 1_000
+	bucket           = "BENCH"
+	idleBeforeMemory = 500 * time.Millisecond
 )
 
 // loaded makes the stream and stores n messages in it.
@@ -128,7 +128,7 @@ func (t *trial) bucket() (jetstream.KeyValue, jetstream.JetStream, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := t.settled(maker, "KV_"+bucket); err != nil {
+	if err := t.awaitReplicas(maker, "KV_"+bucket); err != nil {
 		return nil, nil, err
 	}
 	js, err := t.jetStream()
@@ -211,8 +211,8 @@ func driveKVGet(t *trial) (sample, error) {
 // times until the stream answers with all messages, and the memory per message that the last process holds beyond what
 // it held when it was empty.
 func driveRestart(t *trial) (sample, error) {
-	time.Sleep(settle)
-	empty := sysinfo.ResidentBytes(t.nodes[0].cmd.Process.Pid)
+	time.Sleep(idleBeforeMemory)
+	empty := sysinfo.ResidentBytes(t.nodes[0].Pid())
 	if _, err := t.loaded(t.Stored); err != nil {
 		return nil, err
 	}
@@ -224,8 +224,8 @@ func driveRestart(t *trial) (sample, error) {
 	if err != nil {
 		return nil, fmt.Errorf("after SIGTERM: %w", err)
 	}
-	time.Sleep(settle)
-	each := float64(max(sysinfo.ResidentBytes(t.nodes[0].cmd.Process.Pid)-empty, 0)) / float64(t.Stored)
+	time.Sleep(idleBeforeMemory)
+	each := float64(max(sysinfo.ResidentBytes(t.nodes[0].Pid())-empty, 0)) / float64(t.Stored)
 	return sample{
 		{work: restartStopped, unit: "ms", value: stopped.Seconds() * 1e3},
 		{work: restartKilled, unit: "ms", value: killed.Seconds() * 1e3},
@@ -240,14 +240,14 @@ func (t *trial) restart(signal syscall.Signal) (time.Duration, error) {
 		nc.Close()
 	}
 	t.conns = nil
-	if err := n.end(signal); err != nil {
+	if err := n.End(signal); err != nil {
 		return 0, err
 	}
 	begin := time.Now()
-	if err := n.spawn(); err != nil {
+	if err := n.Start(); err != nil {
 		return 0, err
 	}
-	err := n.until(func(js jetstream.JetStream) error {
+	err := t.await(n, func(js jetstream.JetStream) error {
 		stream, err := js.Stream(t.ctx, streamName)
 		if err != nil {
 			return err

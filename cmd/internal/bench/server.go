@@ -18,7 +18,6 @@ const (
 	peerVersion = "v2.15.2" // where the build information of this binary names none
 
 	startMax = 60 * time.Second // how long a server may take until it answers
-	stopMax  = 30 * time.Second // how long it may take to end when asked
 	pollEach = time.Millisecond
 
 	profileDir = "profiles" // below the current directory; a directory per work

@@ -4,15 +4,11 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -20,8 +16,8 @@ import (
 
 const (
 	fewStreams = 10
-	restBefore = 10 * time.Second // time for new streams to become idle
-	restSpan   = 10 * time.Second
+	idleBefore = 10 * time.Second // time for new streams to become idle
+	idleSpan   = 10 * time.Second
 	currentMax = 3 * time.Minute // how long a server may take until it has all streams
 )
 
@@ -36,7 +32,7 @@ func driveStreams(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	withFew, err := t.rest()
+	withFew, err := t.measureIdle()
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +40,7 @@ func driveStreams(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	withAll, err := t.rest()
+	withAll, err := t.measureIdle()
 	if err != nil {
 		return nil, err
 	}
@@ -107,28 +103,28 @@ func (t *trial) makeStream(js jetstream.JetStream, n int) error {
 	return nil
 }
 
-// resting is the resource usage of idle servers.
-type resting struct {
+// idleUsage is the resource usage of idle servers.
+type idleUsage struct {
 	cpu    float64 // of one core, on the server that used the most
 	frames float64 // between servers, per second
 }
 
-// rest waits until the servers are idle and measures their resource usage.
-func (t *trial) rest() (r resting, err error) {
-	time.Sleep(restBefore)
+// measureIdle waits until the servers are idle and measures their resource usage.
+func (t *trial) measureIdle() (r idleUsage, err error) {
+	time.Sleep(idleBefore)
 	before := make([]time.Duration, len(t.nodes))
 	for i, n := range t.nodes {
-		before[i] = cpuTime(n.cmd.Process.Pid)
+		before[i] = cpuTime(n.Pid())
 	}
 	frames, err := t.framesSent()
 	if err != nil {
 		return r, err
 	}
 	begin := time.Now()
-	time.Sleep(restSpan)
+	time.Sleep(idleSpan)
 	took := time.Since(begin).Seconds()
 	for i, n := range t.nodes {
-		r.cpu = max(r.cpu, (cpuTime(n.cmd.Process.Pid)-before[i]).Seconds()/took)
+		r.cpu = max(r.cpu, (cpuTime(n.Pid())-before[i]).Seconds()/took)
 	}
 	after, err := t.framesSent()
 	r.frames = float64(after-frames) / took
@@ -143,7 +139,7 @@ func (t *trial) framesSent() (sum int64, err error) {
 				OutMsgs int64 `json:"out_msgs"`
 			} `json:"routes"`
 		}
-		if err := n.ask("/routez", &doc); err != nil {
+		if err := n.Get(t.ctx, "/routez", &doc); err != nil {
 			return 0, err
 		}
 		for _, r := range doc.Routes {
@@ -153,49 +149,18 @@ func (t *trial) framesSent() (sum int64, err error) {
 	return sum, nil
 }
 
-// ask reads a document of the monitoring port.
-func (n *node) ask(path string, doc any) error {
-	request, err := http.NewRequestWithContext(n.trial.ctx, http.MethodGet, n.monitor+path, nil)
-	if err != nil {
-		return err
-	}
-	client := http.Client{Timeout: stopMax}
-	response, err := client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	if err != nil {
-		return err
-	}
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", path, response.Status, text)
-	}
-	return json.Unmarshal(text, doc)
-}
-
 // restartOne kills the last server and returns how long the next process takes until it says that it is healthy: it then
 // has all streams and consumers, and they are current.
 func (t *trial) restartOne() (time.Duration, error) {
 	n := t.nodes[len(t.nodes)-1]
-	if err := n.end(syscall.SIGKILL); err != nil {
-		return 0, err
-	}
+	n.Kill()
 	time.Sleep(time.Second) // the others notice
 	begin := time.Now()
-	if err := n.spawn(); err != nil {
+	if err := n.Start(); err != nil {
 		return 0, err
 	}
-	var last error
-	for time.Since(begin) < currentMax && t.ctx.Err() == nil {
-		var doc struct {
-			Status string `json:"status"`
-		}
-		if last = n.ask("/healthz", &doc); last == nil && doc.Status == "ok" {
-			return time.Since(begin), nil
-		}
-		time.Sleep(10 * pollEach)
-	}
-	return 0, fmt.Errorf("the server is not healthy: %w: %s", last, n.lastLog())
+	ctx, cancel := context.WithTimeout(t.ctx, currentMax)
+	defer cancel()
+	err := n.AwaitHealthy(ctx)
+	return time.Since(begin), err
 }

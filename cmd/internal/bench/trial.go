@@ -6,17 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
 )
 
 // trial is the servers that a work is measured on, each on its own directory, and the connections to them.
@@ -26,7 +24,7 @@ type trial struct {
 	work   string
 	dir    string
 	round  int
-	nodes  []*node
+	nodes  []*testbed.Server
 	conns  []*nats.Conn
 	// first is the node that the next client connects to; each takes the one after it.
 	first      int
@@ -35,18 +33,18 @@ type trial struct {
 
 // start runs the servers and returns once JetStream answers at each of them.
 func (t *trial) start() error {
-	if t.nodes == nil {
-		if err := t.configure(); err != nil {
-			return err
-		}
+	cluster, err := t.configure()
+	if err != nil {
+		return err
+	}
+	t.nodes = cluster.Servers
+	// A measurement that is interrupted or overdue may be waiting for a server.
+	context.AfterFunc(t.ctx, cluster.KillAll)
+	if err := cluster.StartAll(); err != nil {
+		return err
 	}
 	for _, n := range t.nodes {
-		if err := n.spawn(); err != nil {
-			return err
-		}
-	}
-	for _, n := range t.nodes {
-		err := n.until(func(js jetstream.JetStream) error {
+		err := t.await(n, func(js jetstream.JetStream) error {
 			_, err := js.AccountInfo(t.attempt())
 			return err
 		})
@@ -57,67 +55,55 @@ func (t *trial) start() error {
 	return nil
 }
 
-// portsEach is how many ports a server takes: for clients, for monitoring and for other servers.
-const portsEach = 3
-
-// configure finds ports and writes the configuration files.
-func (t *trial) configure() error {
-	addresses, err := freeAddresses(t.Port, portsEach*t.Replicas)
+func (t *trial) configure() (*testbed.Cluster, error) {
+	addresses, err := testbed.FreeAddresses(t.Replicas, t.Port)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for i := range t.Replicas {
-		n := &node{trial: t, name: "bench" + strconv.Itoa(i+1)}
-		n.url, n.monitor = "nats://"+addresses[portsEach*i], "http://"+addresses[portsEach*i+1]
-		n.dir = filepath.Join(t.dir, n.name)
-		if err := os.Mkdir(n.dir, 0o755); err != nil {
-			return err
-		}
-		text := fmt.Sprintf("server_name: %s\nlisten: %q\nhttp: %q\njetstream {\n  store_dir: %q\n  %s\n}\n",
-			n.name, addresses[portsEach*i], addresses[portsEach*i+1], filepath.Join(n.dir, "data"), t.server.extra)
-		if t.payloadMax > 1<<20 {
-			text += fmt.Sprintf("max_payload: %d\n", t.payloadMax)
-		}
+	o := testbed.Options{
+		Nodes: t.Replicas, Dir: t.dir, Addresses: addresses, Command: append([]string{t.server.binary}, t.server.args...),
+		Name: "bench", Prefix: "bench", Anonymous: true, JetStream: t.server.extra,
+	}
+	if t.payloadMax > 1<<20 {
+		o.Settings = fmt.Sprintf("max_payload: %d", t.payloadMax)
+	}
+	cluster, err := testbed.New(o)
+	if err != nil || t.server.profile == "" {
+		return cluster, err
+	}
+	for _, n := range cluster.Servers {
+		dir := filepath.Join(profileDir, t.work)
 		if t.Replicas > 1 {
-			text += fmt.Sprintf("cluster {\n  name: bench\n  listen: %q\n  routes: [", addresses[portsEach*i+2])
-			for other := range t.Replicas {
-				text += fmt.Sprintf(" %q,", "nats://"+addresses[portsEach*other+2])
-			}
-			text = strings.TrimSuffix(text, ",") + " ]\n}\n"
+			dir = filepath.Join(dir, n.Name)
 		}
-		if err := os.WriteFile(n.config(), []byte(text), 0o644); err != nil {
-			return err
-		}
-		t.nodes = append(t.nodes, n)
+		n.Flags = []string{"--profile", t.server.profile, "--profile_dir", dir}
 	}
-	return nil
+	return cluster, nil
 }
 
-// freeAddresses returns n distinct unused addresses, starting at the given port, or arbitrary ones for port 0.
-func freeAddresses(port, n int) ([]string, error) {
-	var list []string
-	for len(list) < n {
-		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if port > 0 {
-			port++
-		}
+// await connects to a server again and again until try succeeds. It fails when the server ends or takes too long.
+func (t *trial) await(n *testbed.Server, try func(jetstream.JetStream) error) error {
+	ctx, cancel := context.WithTimeout(t.ctx, startMax)
+	defer cancel()
+	return n.Await(ctx, pollEach, func(context.Context) error {
+		nc, err := nats.Connect(n.URL(), nats.Timeout(time.Second), nats.NoReconnect())
 		if err != nil {
-			if port == 0 || !errors.Is(err, syscall.EADDRINUSE) {
-				return nil, err
-			}
-			continue
+			return err
 		}
-		defer l.Close()
-		list = append(list, l.Addr().String())
-	}
-	return list, nil
+		defer nc.Close()
+		js, err := jetstream.New(nc)
+		if err != nil {
+			return err
+		}
+		return try(js)
+	})
 }
 
 // connect opens a connection that lasts as long as the trial, to the node whose turn it is.
 func (t *trial) connect() (*nats.Conn, error) {
 	at := t.nodes[t.first%len(t.nodes)]
 	t.first++
-	nc, err := nats.Connect(at.url, nats.Timeout(5*time.Second), nats.NoReconnect())
+	nc, err := nats.Connect(at.URL(), nats.Timeout(5*time.Second), nats.NoReconnect())
 	if err == nil {
 		t.conns = append(t.conns, nc)
 	}
@@ -147,7 +133,7 @@ func (t *trial) stream() error {
 	if err != nil {
 		return fmt.Errorf("make the stream: %w", err)
 	}
-	return t.settled(js, streamName)
+	return t.awaitReplicas(js, streamName)
 }
 
 // attempt returns the context for a request that is retried. It has no deadline, so the client applies its default timeout: a
@@ -164,9 +150,9 @@ func (t *trial) patiently(do func() error) (err error) {
 	return err
 }
 
-// settled waits until all replicas of a stream are there. The next client connects to its leader in the first round and
+// awaitReplicas waits until all replicas of a stream are there. The next client connects to its leader in the first round and
 // to its followers in others, so that the rounds of a work cover where a client may be.
-func (t *trial) settled(js jetstream.JetStream, name string) error {
+func (t *trial) awaitReplicas(js jetstream.JetStream, name string) error {
 	leader, err := t.leader(js, name)
 	t.first = leader + t.round
 	return err
@@ -188,11 +174,11 @@ func (t *trial) leader(js jetstream.JetStream, name string) (int, error) {
 			last = errors.New("replicas are not current")
 			continue
 		}
-		if i := slices.IndexFunc(t.nodes, func(n *node) bool { return n.name == cluster.Leader }); i >= 0 {
+		if i := slices.IndexFunc(t.nodes, func(n *testbed.Server) bool { return n.Name == cluster.Leader }); i >= 0 {
 			return i, nil
 		}
 	}
-	return 0, errors.Join(fmt.Errorf("stream %s is not settled: %w", name, last), t.ctx.Err())
+	return 0, errors.Join(fmt.Errorf("stream %s has no current replicas: %w", name, last), t.ctx.Err())
 }
 
 func allCurrent(replicas []*jetstream.PeerInfo, n int) bool {
@@ -207,9 +193,7 @@ func allCurrent(replicas []*jetstream.PeerInfo, n int) bool {
 // cpu is the processor time that the servers have used.
 func (t *trial) cpu() (sum time.Duration) {
 	for _, n := range t.nodes {
-		if n.cmd != nil {
-			sum += cpuTime(n.cmd.Process.Pid)
-		}
+		sum += cpuTime(n.Pid())
 	}
 	return sum
 }
@@ -226,7 +210,7 @@ func (t *trial) stop() error {
 	t.conns = nil
 	var err error
 	for _, n := range t.nodes {
-		err = errors.Join(err, n.end(signal))
+		err = errors.Join(err, n.End(signal))
 	}
 	return err
 }

@@ -8,19 +8,18 @@
 package cluster
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
+
+	"weir/cmd/internal/testbed"
 )
 
 // Options configure a local cluster.
@@ -43,145 +42,131 @@ type Options struct {
 // NodesMax bounds the servers of a local cluster.
 const NodesMax = 9
 
-// endMax is how long servers have to end before they are killed.
-const endMax = 20 * time.Second
-
-// server is one process.
-type server struct {
-	name string
-	file string
-	cmd  *exec.Cmd
-}
-
-// runner is a cluster that runs.
-type runner struct {
-	options Options
-	mu      sync.Mutex // of options.Out
-	servers []*server
-	ended   chan *server
-}
-
 // Run starts the servers and waits for all to exit. It returns an error if they fail to start or exit with an error without being
 // interrupted.
-func Run(o Options) error {
+func Run(o Options) (err error) {
 	if o.Nodes < 1 || o.Nodes > NodesMax {
 		return fmt.Errorf("a local cluster has between 1 and %d servers", NodesMax)
 	}
-	dir, err := filepath.Abs(o.Dir)
-	if err != nil {
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
 		return err
 	}
-	o.Dir = dir
+	// Servers have process groups of their own, so the terminal's interrupt comes only here.
 	interrupt := make(chan os.Signal, 2)
 	signal.Notify(interrupt, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(interrupt)
-	r := &runner{options: o, ended: make(chan *server, o.Nodes)}
-	for i := range o.Nodes {
-		if err := r.start(i); err != nil {
-			r.signal(syscall.SIGKILL)
-			return errors.Join(err, r.wait(nil))
-		}
-	}
-	r.say("%s", Guide(o, r.pids()))
-	return r.wait(interrupt)
-}
-
-// start begins one server.
-func (r *runner) start(i int) error {
-	name := Name(i)
-	dir := filepath.Join(r.options.Dir, name)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	file := filepath.Join(dir, "weir.conf")
-	if err := os.WriteFile(file, []byte(Config(r.options, i)), 0o600); err != nil {
-		return err
-	}
-	args := append(append([]string{}, r.options.Command[1:]...), "-c", file)
-	cmd := exec.Command(r.options.Command[0], append(args, r.options.Args...)...)
-	// A process group of its own: the terminal's interrupt comes here, and is passed on in order.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	output, err := cmd.StderrPipe()
+	// A Logger writes each text in one piece, and ignores an output that is no longer read.
+	out := log.New(o.Out, "", 0)
+	cluster, err := configure(o, out)
 	if err != nil {
 		return err
 	}
-	cmd.Stdout = cmd.Stderr
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w", name, err)
+	if err := cluster.StartAll(); err != nil {
+		cluster.KillAll()
+		return err
 	}
-	s := &server{name: name, file: file, cmd: cmd}
-	r.servers = append(r.servers, s)
-	go func() {
-		r.copy(name, output)
-		_ = cmd.Wait() // how it ended is in its state
-		r.ended <- s
-	}()
+	out.Print(guide(o.Dir, cluster))
+	return wait(cluster, interrupt, out)
+}
+
+// configure writes the configuration files.
+func configure(o Options, out *log.Logger) (*testbed.Cluster, error) {
+	var addresses []testbed.Addresses
+	for i := range o.Nodes {
+		addresses = append(addresses, testbed.Addresses{
+			Client: testbed.Loopback(o.Port + i), Route: testbed.Loopback(o.ClusterPort + i), Monitor: testbed.Loopback(o.HTTPPort + i),
+		})
+	}
+	cluster, err := testbed.New(testbed.Options{
+		Nodes: o.Nodes, Dir: o.Dir, Persistent: true, Addresses: addresses, Command: o.Command, Flags: o.Args,
+		Name: "local", AlwaysClustered: true,
+		Output: func(s *testbed.Server) io.WriteCloser { return &prefixer{name: s.Name, out: out} },
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range cluster.Servers {
+		if err := s.Configure(fmt.Sprintf("pid_file: %q", filepath.Join(s.Dir(), "weir.pid"))); err != nil {
+			return nil, err
+		}
+	}
+	return cluster, nil
+}
+
+// wait waits until all servers have ended. The first interrupt shuts them down, and a second one kills them.
+func wait(cluster *testbed.Cluster, interrupt <-chan os.Signal, out *log.Logger) error {
+	ended := make(chan *testbed.Server)
+	for _, s := range cluster.Servers {
+		go func() {
+			<-s.Done()
+			ended <- s
+		}()
+	}
+	var failures error
+	var overdue <-chan time.Time // nil before the first interrupt
+	for left := len(cluster.Servers); left > 0; {
+		select {
+		case <-interrupt:
+			if overdue != nil {
+				cluster.KillAll()
+				continue
+			}
+			overdue = time.After(testbed.StopMax)
+			for _, s := range cluster.Servers {
+				s.Signal(syscall.SIGINT)
+			}
+		case <-overdue:
+			cluster.KillAll()
+		case s := <-ended:
+			left--
+			state := s.State()
+			if overdue == nil {
+				out.Printf("%s | ended: %v. To start it again: %s -c %s", s.Name, state, strings.Join(s.Command, " "), s.ConfigFile())
+			}
+			if state.ExitCode() > 0 {
+				failures = errors.Join(failures, fmt.Errorf("%s: %v", s.Name, state))
+			}
+		}
+	}
+	return failures
+}
+
+// prefixer shows each line of a server's output behind its name.
+type prefixer struct {
+	name    string
+	out     *log.Logger
+	partial string // the beginning of a line
+}
+
+func (p *prefixer) Write(data []byte) (int, error) {
+	lines := strings.Split(p.partial+string(data), "\n")
+	p.partial = lines[len(lines)-1]
+	for _, line := range lines[:len(lines)-1] {
+		p.out.Printf("%s | %s", p.name, line)
+	}
+	return len(data), nil
+}
+
+func (p *prefixer) Close() error {
+	if p.partial != "" {
+		p.out.Printf("%s | %s", p.name, p.partial)
+	}
 	return nil
 }
 
-// copy shows the lines of a server.
-func (r *runner) copy(name string, from io.Reader) {
-	lines := bufio.NewReader(from)
-	for {
-		line, err := lines.ReadString('\n')
-		if line != "" {
-			r.say("%s | %s\n", name, strings.TrimRight(line, "\n"))
-		}
-		if err != nil {
-			return
-		}
+// guide says what to do with a cluster that runs.
+func guide(dir string, cluster *testbed.Cluster) string {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line("\n%d servers in %s:", len(cluster.Servers), dir)
+	for _, s := range cluster.Servers {
+		line("  %s  pid %d  clients %s  servers %s  monitoring http://%s", s.Name, s.Pid(), s.URL(), s.Route, s.Monitor)
 	}
+	line("\n  export NATS_URL=%s", cluster.URLs())
+	line("  nats stream add ORDERS --subjects 'orders.>' --replicas %d --defaults", min(len(cluster.Servers), 3))
+	line("  nats pub orders.new hello && nats stream report")
+	line("  nats --user %s --password %[1]s server list", testbed.SystemUser)
+	line("  nats --user %s --password %[1]s server report jetstream", testbed.SystemUser)
+	line("  kill -9 PID kills one of them; Ctrl-C ends all.\n")
+	return b.String()
 }
-
-func (r *runner) say(format string, args ...any) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	// Ignore write errors: the output is no longer being read.
-	_, _ = fmt.Fprintf(r.options.Out, format, args...)
-}
-
-func (r *runner) signal(s syscall.Signal) {
-	for _, server := range r.servers {
-		// One that has ended already needs no signal.
-		_ = server.cmd.Process.Signal(s)
-	}
-}
-
-func (r *runner) pids() []int {
-	pids := make([]int, len(r.servers))
-	for i, s := range r.servers {
-		pids[i] = s.cmd.Process.Pid
-	}
-	return pids
-}
-
-// wait waits until all servers have ended.
-func (r *runner) wait(interrupt <-chan os.Signal) error {
-	var err error
-	var limit <-chan time.Time
-	for left := len(r.servers); left > 0; {
-		select {
-		case <-interrupt:
-			if limit != nil {
-				r.signal(syscall.SIGKILL)
-				continue
-			}
-			limit = time.After(endMax)
-			r.signal(syscall.SIGINT)
-		case <-limit:
-			r.signal(syscall.SIGKILL)
-		case s := <-r.ended:
-			left--
-			if limit == nil && interrupt != nil {
-				r.say("%s | ended: %v. To start it again: %s -c %s\n", s.name, s.cmd.ProcessState, strings.Join(r.options.Command, " "), s.file)
-			}
-			if state := s.cmd.ProcessState; !state.Success() && state.Sys().(syscall.WaitStatus).Exited() {
-				err = errors.Join(err, fmt.Errorf("%s: %v", s.name, state))
-			}
-		}
-	}
-	return err
-}
-
-// Name is the name of a server; the first is 0.
-func Name(i int) string { return "n" + strconv.Itoa(i+1) }

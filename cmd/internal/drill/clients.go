@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
 )
 
 // counter counts requests by outcome.
@@ -49,11 +51,11 @@ const (
 const moving = ", while the client changed its server"
 
 // startLoad starts clients that know all servers. The stream S and the bucket B must exist.
-func startLoad(ctx context.Context, o *Options, servers []*server) (*load, error) {
+func startLoad(ctx context.Context, o *Options, cluster *testbed.Cluster) (*load, error) {
 	c := &load{counter: counter{counts: map[string]int{}}}
 	ctx, c.stop = context.WithCancel(ctx)
 	for i := range o.Clients {
-		nc, err := nats.Connect(urls(servers), nats.MaxReconnects(-1), nats.Name(fmt.Sprintf("client %d", i)))
+		nc, err := nats.Connect(cluster.URLs(), nats.MaxReconnects(-1), nats.Name(fmt.Sprintf("client %d", i)))
 		if err != nil {
 			return c, err
 		}
@@ -131,8 +133,8 @@ func (c *load) finish() map[string]int {
 }
 
 // prepare makes the stream and the bucket on a cluster that has just been founded.
-func prepare(ctx context.Context, servers []*server, replicas int) error {
-	nc, err := nats.Connect(urls(servers), nats.MaxReconnects(-1))
+func prepare(ctx context.Context, cluster *testbed.Cluster, replicas int) error {
+	nc, err := nats.Connect(cluster.URLs(), nats.MaxReconnects(-1))
 	if err != nil {
 		return err
 	}
@@ -156,8 +158,8 @@ func prepare(ctx context.Context, servers []*server, replicas int) error {
 }
 
 // lost counts the acknowledged messages that the stream does not hold.
-func (c *load) lost(ctx context.Context, servers []*server) (int, error) {
-	nc, err := nats.Connect(urls(servers))
+func (c *load) lost(ctx context.Context, cluster *testbed.Cluster) (int, error) {
+	nc, err := nats.Connect(cluster.URLs())
 	if err != nil {
 		return 0, err
 	}
@@ -189,3 +191,6 @@ func (c *load) lost(ctx context.Context, servers []*server) (int, error) {
 	})
 	return lost, errors.Join(ctx.Err())
 }
+
+// pollEvery is the time between two looks at whether something is ready.
+const pollEvery = 20 * time.Millisecond

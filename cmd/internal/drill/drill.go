@@ -8,16 +8,17 @@
 package drill
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"weir/cmd/internal/testbed"
 )
 
 // Options configures a drill.
@@ -127,22 +128,44 @@ func withDir(o Options, f func(dir string) (*Report, error)) (*Report, error) {
 	return r, os.RemoveAll(dir)
 }
 
-// freePorts returns n free ports of the loopback.
-func freePorts(n int) ([]int, error) {
-	free := make([]int, 0, n)
-	var held []net.Listener
-	defer func() {
-		for _, l := range held {
-			_ = l.Close()
-		}
-	}()
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, errors.Join(errors.New("no free port"), err)
-		}
-		held = append(held, l)
-		free = append(free, l.Addr().(*net.TCPAddr).Port)
+// startCluster starts n servers without accounts and waits until they are healthy. The caller kills them.
+func startCluster(ctx context.Context, o *Options, dir string, n int) (*testbed.Cluster, error) {
+	cluster, err := newCluster(o, dir, n, "")
+	if err != nil {
+		return nil, err
 	}
-	return free, nil
+	if err := startAll(ctx, cluster); err != nil {
+		cluster.KillAll()
+		return nil, err
+	}
+	return cluster, nil
+}
+
+// newCluster configures n servers. domain, unless empty, is their JetStream domain, and names them and their cluster.
+func newCluster(o *Options, dir string, n int, domain string) (*testbed.Cluster, error) {
+	addresses, err := testbed.FreeAddresses(n, 0)
+	if err != nil {
+		return nil, err
+	}
+	return testbed.New(testbed.Options{
+		Nodes: n, Dir: dir, Persistent: true, Addresses: addresses, Command: []string{o.Binary}, Env: o.Env,
+		Name: cmp.Or(domain, "C"), Prefix: domain, Anonymous: true, JetStream: fmt.Sprintf("domain: %q", domain),
+	})
+}
+
+// startAll starts the servers that are down and waits until all are healthy.
+func startAll(ctx context.Context, cluster *testbed.Cluster) error {
+	if err := cluster.StartAll(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyMax)
+	defer cancel()
+	return cluster.AwaitHealthy(ctx)
+}
+
+// stop shuts a server down and returns how long that took.
+func stop(s *testbed.Server) (time.Duration, error) {
+	begin := time.Now()
+	err := s.Stop()
+	return time.Since(begin), err
 }

@@ -7,11 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
 )
 
 const clusterSize = 3
@@ -20,31 +21,28 @@ const clusterSize = 3
 // request may fail or stay without an answer.
 func Restart(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, clusterSize, "")
+		cluster, err := startCluster(ctx, &o, dir, clusterSize)
 		if err != nil {
 			return nil, err
 		}
-		defer killAll(servers)
-		if err := errors.Join(startAll(ctx, servers), prepare(ctx, servers, clusterSize)); err != nil {
+		defer cluster.KillAll()
+		if err := prepare(ctx, cluster, clusterSize); err != nil {
 			return nil, err
 		}
-		crew, err := startLoad(ctx, &o, servers)
+		crew, err := startLoad(ctx, &o, cluster)
 		defer crew.finish()
 		if err != nil {
 			return nil, err
 		}
 		r := &Report{}
 		for round := range o.Rounds {
-			for _, s := range servers {
-				took, err := s.end(syscall.SIGTERM)
+			for _, s := range cluster.Servers {
+				took, err := stop(s)
 				if err != nil {
 					return r, err
 				}
 				r.Times = append(r.Times, took)
-				if err := s.start(); err != nil {
-					return r, err
-				}
-				if err := allReady(ctx, servers); err != nil {
+				if err := startAll(ctx, cluster); err != nil {
 					return r, err
 				}
 			}
@@ -52,16 +50,17 @@ func Restart(ctx context.Context, o Options) (*Report, error) {
 		}
 		r.Counts = crew.finish()
 		r.check(published, got, put)
-		return r, r.ends(ctx, crew, servers)
+		return r, r.ends(ctx, crew, cluster)
 	})
 }
 
-// ends checks that servers ended in time and that nothing acknowledged is lost.
-func (r *Report) ends(ctx context.Context, c *load, servers []*server) error {
+// ends checks that servers ended in time and only when asked, and that nothing acknowledged is lost.
+func (r *Report) ends(ctx context.Context, c *load, cluster *testbed.Cluster) error {
+	r.Wrong = append(r.Wrong, cluster.Crashes()...)
 	if slowest := r.Percentile(100); slowest > EndMax {
 		r.Late = append(r.Late, fmt.Sprintf("a server took %v to end", slowest))
 	}
-	lost, err := c.lost(ctx, servers)
+	lost, err := c.lost(ctx, cluster)
 	if lost > 0 {
 		r.Wrong = append(r.Wrong, fmt.Sprintf("%d acknowledged messages are lost", lost))
 	}
@@ -72,18 +71,18 @@ func (r *Report) ends(ctx context.Context, c *load, servers []*server) error {
 // takes from then on until a publish is acknowledged. No publish may be refused.
 func Kill(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, clusterSize, "")
+		cluster, err := startCluster(ctx, &o, dir, clusterSize)
 		if err != nil {
 			return nil, err
 		}
-		defer killAll(servers)
-		if err := errors.Join(startAll(ctx, servers), prepare(ctx, servers, clusterSize)); err != nil {
+		defer cluster.KillAll()
+		if err := prepare(ctx, cluster, clusterSize); err != nil {
 			return nil, err
 		}
 		r := &Report{}
 		count := counter{counts: map[string]int{}}
 		for round := range o.Rounds {
-			took, err := killLeader(ctx, servers, &count)
+			took, err := killLeader(ctx, cluster, &count)
 			if err != nil {
 				return r, err
 			}
@@ -103,18 +102,18 @@ func Kill(ctx context.Context, o Options) (*Report, error) {
 }
 
 // killLeader kills the stream's leader, publishes through another server until that is acknowledged, and restores the cluster.
-func killLeader(ctx context.Context, servers []*server, count *counter) (took time.Duration, err error) {
-	leader, err := leaderOf(ctx, servers)
+func killLeader(ctx context.Context, cluster *testbed.Cluster, count *counter) (took time.Duration, err error) {
+	leader, err := leaderOf(ctx, cluster)
 	if err != nil {
 		return 0, err
 	}
-	var others []*server
-	for _, s := range servers {
+	var others []*testbed.Server
+	for _, s := range cluster.Servers {
 		if s != leader {
 			others = append(others, s)
 		}
 	}
-	nc, err := nats.Connect(others[0].url)
+	nc, err := nats.Connect(others[0].URL())
 	if err != nil {
 		return 0, err
 	}
@@ -126,9 +125,7 @@ func killLeader(ctx context.Context, servers []*server, count *counter) (took ti
 	if _, err := js.Publish(ctx, "s.before", nil); err != nil {
 		return 0, err
 	}
-	if err := leader.kill(); err != nil {
-		return 0, err
-	}
+	leader.Kill()
 	begin := time.Now()
 	var first sync.Once
 	var publishing sync.WaitGroup
@@ -148,12 +145,12 @@ func killLeader(ctx context.Context, servers []*server, count *counter) (took ti
 	if took == 0 {
 		took = time.Since(begin)
 	}
-	return took, errors.Join(leader.start(), allReady(ctx, servers))
+	return took, startAll(ctx, cluster)
 }
 
 // leaderOf is the server that leads the stream S.
-func leaderOf(ctx context.Context, servers []*server) (*server, error) {
-	nc, err := nats.Connect(urls(servers))
+func leaderOf(ctx context.Context, cluster *testbed.Cluster) (*testbed.Server, error) {
+	nc, err := nats.Connect(cluster.URLs())
 	if err != nil {
 		return nil, err
 	}
@@ -168,8 +165,8 @@ func leaderOf(ctx context.Context, servers []*server) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range servers {
-		if s.name == stream.CachedInfo().Cluster.Leader {
+	for _, s := range cluster.Servers {
+		if s.Name == stream.CachedInfo().Cluster.Leader {
 			return s, nil
 		}
 	}
@@ -186,38 +183,38 @@ const (
 // everything that it acknowledged.
 func Stop(ctx context.Context, o Options) (*Report, error) {
 	return withDir(o, func(dir string) (*Report, error) {
-		servers, err := newServers(&o, dir, 1, "")
+		cluster, err := startCluster(ctx, &o, dir, 1)
 		if err != nil {
 			return nil, err
 		}
-		defer killAll(servers)
-		if err := errors.Join(startAll(ctx, servers), prepare(ctx, servers, 1)); err != nil {
+		defer cluster.KillAll()
+		if err := prepare(ctx, cluster, 1); err != nil {
 			return nil, err
 		}
 		r := &Report{Counts: map[string]int{}}
 		for round := range o.Rounds {
-			crew, err := startLoad(ctx, &o, servers)
+			crew, err := startLoad(ctx, &o, cluster)
 			if err != nil {
 				crew.finish()
 				return r, err
 			}
-			flood, err := newFlood(ctx, servers)
+			flood, err := newFlood(ctx, cluster)
 			if err != nil {
 				crew.finish()
 				return r, err
 			}
 			time.Sleep(stopAfter)
-			took, err := servers[0].end(syscall.SIGTERM)
+			took, err := stop(cluster.Servers[0])
 			flood()
 			if err != nil {
 				r.Wrong = append(r.Wrong, err.Error())
 			}
 			r.Times = append(r.Times, took)
-			if err := startAll(ctx, servers); err != nil {
+			if err := startAll(ctx, cluster); err != nil {
 				return r, err
 			}
 			r.Counts[published] += crew.finish()[published]
-			if err := r.ends(ctx, crew, servers); err != nil {
+			if err := r.ends(ctx, crew, cluster); err != nil {
 				return r, err
 			}
 			_, _ = fmt.Fprintf(o.Out, "round %d: ended after %v\n", round+1, took.Round(time.Millisecond))
@@ -228,24 +225,24 @@ func Stop(ctx context.Context, o Options) (*Report, error) {
 
 // newFlood publishes large messages as fast as the server reads them, without waiting for answers, until the result is called
 // or the connections end.
-func newFlood(ctx context.Context, servers []*server) (stop func(), err error) {
+func newFlood(ctx context.Context, cluster *testbed.Cluster) (end func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
-	stop = func() { cancel(); done.Wait() }
+	end = func() { cancel(); done.Wait() }
 	const publishers = 6
 	var connections []*nats.Conn
 	for i := range publishers {
-		nc, err := nats.Connect(urls(servers), nats.NoReconnect())
+		nc, err := nats.Connect(cluster.URLs(), nats.NoReconnect())
 		if err != nil {
-			return stop, err
+			return end, err
 		}
 		connections = append(connections, nc)
 		js, err := jetstream.New(nc)
 		if err != nil {
-			return stop, err
+			return end, err
 		}
 		if _, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: largeStream(i), Subjects: []string{largeStream(i)}, MaxMsgs: 100}); err != nil {
-			return stop, err
+			return end, err
 		}
 	}
 	for i, nc := range connections {
@@ -259,7 +256,7 @@ func newFlood(ctx context.Context, servers []*server) (stop func(), err error) {
 			}
 		})
 	}
-	return stop, nil
+	return end, nil
 }
 
 // largeStream is the stream that a publisher of large messages fills, and its subject; two share one.

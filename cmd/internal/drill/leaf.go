@@ -31,15 +31,15 @@ type LeafOptions struct {
 type side struct {
 	name    string
 	options Options
-	servers []*server
+	cluster *testbed.Cluster
 }
 
 // pair is a hub and a spoke.
 type pair struct {
 	name       string
 	hub, spoke side
-	// cables lead to the servers of the hub, unless direct is set. linkOptions is added to the spoke's remote.
-	cables      []*cable
+	// proxies lead to the servers of the hub, unless direct is set. linkOptions is added to the spoke's remote.
+	proxies     []*testbed.Proxy
 	direct      bool
 	linkOptions string
 }
@@ -70,15 +70,16 @@ func (p *pair) start(ctx context.Context, dir string, nodes int) error {
 	}
 	for i, address := range addresses {
 		if !p.direct {
-			c, err := newCable(address)
+			proxy, err := testbed.NewProxy(testbed.Loopback(0), address)
 			if err != nil {
 				return err
 			}
-			p.cables, address = append(p.cables, c), c.listener.Addr().String()
+			p.proxies = append(p.proxies, proxy)
+			address = proxy.Address()
 		}
 		addresses[i] = strconv.Quote("nats-leaf://" + address)
 	}
-	// Discovered addresses would bypass the cables.
+	// Discovered addresses would bypass the proxies.
 	remote := fmt.Sprintf("{ urls: [%s], ignore_discovered_servers: true, %s }", strings.Join(addresses, ", "), p.linkOptions)
 	_, err = p.spoke.start(ctx, dir, nodes, remote)
 	return err
@@ -86,23 +87,29 @@ func (p *pair) start(ctx context.Context, dir string, nodes int) error {
 
 // start starts the servers of a side and returns the addresses of their leaf node ports.
 func (s *side) start(ctx context.Context, dir string, nodes int, remotes string) (addresses []string, err error) {
-	s.servers, err = newServers(&s.options, filepath.Join(dir, s.name), nodes, s.name)
+	s.cluster, err = newCluster(&s.options, filepath.Join(dir, s.name), nodes, s.name)
 	if err != nil {
 		return nil, err
 	}
-	for _, server := range s.servers {
-		addresses = append(addresses, server.leafAddress)
-		server.config += fmt.Sprintf("leafnodes { listen: %q, reconnect: \"100ms\", remotes: [%s] }\n", server.leafAddress, remotes)
+	for _, server := range s.cluster.Servers {
+		addresses = append(addresses, server.Leaf)
+		settings := fmt.Sprintf("leafnodes { listen: %q, reconnect: \"100ms\", remotes: [%s] }", server.Leaf, remotes)
+		if err := server.Configure(settings); err != nil {
+			return nil, err
+		}
 	}
-	return addresses, startAll(ctx, s.servers)
+	return addresses, startAll(ctx, s.cluster)
 }
 
 func (p *pair) stop() {
-	for _, c := range p.cables {
-		c.close()
+	for _, proxy := range p.proxies {
+		_ = proxy.Close() // the drill is over
 	}
-	killAll(p.spoke.servers)
-	killAll(p.hub.servers)
+	for _, cluster := range []*testbed.Cluster{p.spoke.cluster, p.hub.cluster} {
+		if cluster != nil {
+			cluster.KillAll()
+		}
+	}
 }
 
 // Leaf runs publishers, services, buckets, mirrors and sources in both directions across a leaf link that is cut repeatedly, in all
@@ -174,18 +181,20 @@ func (p *pair) cutRepeatedly(ctx context.Context, o *LeafOptions, flows []*flow,
 	begin, period := time.Now(), o.Duration/time.Duration(o.Cuts)
 	for n := range o.Cuts {
 		testbed.Sleep(ctx, period/2)
-		cables := p.cables
+		proxies := p.proxies
 		if n%3 == 2 {
-			cables = cables[n/3%len(cables):][:1] // a cluster fails over to the hub's other servers
+			proxies = proxies[n/3%len(proxies):][:1] // a cluster fails over to the hub's other servers
 		}
-		for _, c := range cables {
-			c.dropUp.Store(n&1 != 0)
-			c.dropDown.Store(n&2 != 0)
+		for _, proxy := range proxies {
+			proxy.Stall(testbed.ToTarget, n&1 != 0)
+			proxy.Stall(testbed.FromTarget, n&2 != 0)
 		}
 		for _, cut := range []bool{true, false} {
 			testbed.Sleep(ctx, period/8)
-			for _, c := range cables {
-				c.setCut(cut)
+			for _, proxy := range proxies {
+				proxy.Refuse(cut)
+				proxy.Stall(testbed.ToTarget, false)
+				proxy.Stall(testbed.FromTarget, false)
 			}
 		}
 		healed := time.Now()

@@ -61,8 +61,8 @@ func (f *flow) wrong(format string, args ...any) {
 
 // clients connects one client to each server.
 func (s *side) clients() (all []jetstream.JetStream, err error) {
-	for _, server := range s.servers {
-		nc, err := nats.Connect(server.url, nats.Timeout(readyMax))
+	for _, server := range s.cluster.Servers {
+		nc, err := nats.Connect(server.URL(), nats.Timeout(readyMax))
 		if err != nil {
 			return all, err
 		}

@@ -34,13 +34,19 @@ const (
 // workload is one row of LeafSpeed. run returns operations per second.
 type workload struct {
 	name string
-	run  func(ctx context.Context, hub, spoke *server) (float64, error)
+	run  func(ctx context.Context, hub, spoke *testbed.Server) (float64, error)
 }
 
 var workloads = []workload{
-	{"128 B, spoke to hub", func(ctx context.Context, hub, spoke *server) (float64, error) { return oneWay(ctx, spoke, hub, 128) }},
-	{"128 B, hub to spoke", func(ctx context.Context, hub, spoke *server) (float64, error) { return oneWay(ctx, hub, spoke, 128) }},
-	{"4 KiB, spoke to hub", func(ctx context.Context, hub, spoke *server) (float64, error) { return oneWay(ctx, spoke, hub, 4096) }},
+	{"128 B, spoke to hub", func(ctx context.Context, hub, spoke *testbed.Server) (float64, error) {
+		return oneWay(ctx, spoke, hub, 128)
+	}},
+	{"128 B, hub to spoke", func(ctx context.Context, hub, spoke *testbed.Server) (float64, error) {
+		return oneWay(ctx, hub, spoke, 128)
+	}},
+	{"4 KiB, spoke to hub", func(ctx context.Context, hub, spoke *testbed.Server) (float64, error) {
+		return oneWay(ctx, spoke, hub, 4096)
+	}},
 	{"request and reply", roundTrips},
 }
 
@@ -84,7 +90,7 @@ func (o *LeafOptions) measure(ctx context.Context, dir, compression string) (med
 		var rates [2][]float64
 		for n := range 2 * o.Rounds {
 			p := pairs[n%2]
-			rate, err := w.run(ctx, p.hub.servers[0], p.spoke.servers[0])
+			rate, err := w.run(ctx, p.hub.cluster.Servers[0], p.spoke.cluster.Servers[0])
 			if err != nil {
 				return nil, fmt.Errorf("%s, %s: %w", p.name, w.name, err)
 			}
@@ -99,8 +105,8 @@ func (o *LeafOptions) measure(ctx context.Context, dir, compression string) (med
 
 // withEcho runs a service at one server and calls use with a function that requests it from the other. The service is reachable by then,
 // and so is every subscription that was made at its server before.
-func withEcho(ctx context.Context, from, to *server, use func(request func() error) error) error {
-	service, err := nats.Connect(to.url)
+func withEcho(ctx context.Context, from, to *testbed.Server, use func(request func() error) error) error {
+	service, err := nats.Connect(to.URL())
 	if err != nil {
 		return err
 	}
@@ -109,7 +115,7 @@ func withEcho(ctx context.Context, from, to *server, use func(request func() err
 	if _, err := service.Subscribe(name, func(m *nats.Msg) { _ = m.Respond(m.Data) }); err != nil {
 		return err
 	}
-	requester, err := nats.Connect(from.url)
+	requester, err := nats.Connect(from.URL())
 	if err != nil {
 		return err
 	}
@@ -126,7 +132,7 @@ func withEcho(ctx context.Context, from, to *server, use func(request func() err
 	return use(request)
 }
 
-func roundTrips(ctx context.Context, hub, spoke *server) (rate float64, err error) {
+func roundTrips(ctx context.Context, hub, spoke *testbed.Server) (rate float64, err error) {
 	err = withEcho(ctx, spoke, hub, func(request func() error) (err error) {
 		begin, n := time.Now(), 0
 		for ; err == nil && time.Since(begin) < speedRound; n++ {
@@ -139,8 +145,8 @@ func roundTrips(ctx context.Context, hub, spoke *server) (rate float64, err erro
 }
 
 // rawClient connects without a client library, which would use more CPU time than the servers, and waits until ops are processed.
-func rawClient(s *server, ops string) (net.Conn, error) {
-	sock, err := net.Dial("tcp", strings.TrimPrefix(s.url, "nats://"))
+func rawClient(s *testbed.Server, ops string) (net.Conn, error) {
+	sock, err := net.Dial("tcp", s.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +161,7 @@ func rawClient(s *server, ops string) (net.Conn, error) {
 }
 
 // oneWay measures the messages per second that a subscriber receives. A lost message makes it fail.
-func oneWay(ctx context.Context, from, to *server, size int) (rate float64, err error) {
+func oneWay(ctx context.Context, from, to *testbed.Server, size int) (rate float64, err error) {
 	name := fmt.Sprintf("speed.%08x", rand.Uint32())
 	subscriber, err := rawClient(to, "SUB "+name+" 1\r\n")
 	if err != nil {

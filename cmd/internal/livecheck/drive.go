@@ -173,7 +173,7 @@ func (s *session) judge(workloads []*workload) {
 	}
 	ops := s.report.count(s.log.Ops())
 	var found []witness.Finding
-	var others []Group
+	var others []Explanation
 	for _, w := range workloads {
 		proven := witness.Find(ops[w.config.Name], known[w])
 		found = append(found, proven...)
@@ -181,21 +181,21 @@ func (s *session) judge(workloads []*workload) {
 			others = append(others, w.checkWhole(ops[w.config.Name], known[w].Final)...)
 		}
 	}
-	s.report.Violations = append(Groups(found, s.log.Base), others...)
+	s.report.Violations = append(explain(found, s.log.Base), others...)
 }
 
 // checkWhole applies the rules that need a complete history, such as that no message is invented and that limits hold.
-func (w *workload) checkWhole(ops []*witness.Op, final *history.Final) []Group {
+func (w *workload) checkWhole(ops []*witness.Op, final *history.Final) []Explanation {
 	records := make([]history.Record, len(ops))
 	for i, op := range ops {
 		records[i] = op.Record
 	}
-	var groups []Group
+	var groups []Explanation
 	for _, v := range check.Check(records, final, &check.Rules{Name: w.config.Name, MaxMsgsPerSubject: int(w.config.MaxMsgsPerSubject), Forgets: true}) {
-		if i := slices.IndexFunc(groups, func(g Group) bool { return g.Class == string(v.Class) }); i >= 0 {
+		if i := slices.IndexFunc(groups, func(g Explanation) bool { return g.Class == string(v.Class) }); i >= 0 {
 			groups[i].Count++
 		} else {
-			groups = append(groups, Group{Class: string(v.Class), Count: 1, Examples: []Example{{Sentence: "In stream " + v.Detail + "."}}})
+			groups = append(groups, Explanation{Class: string(v.Class), Count: 1, Examples: []Example{{Sentence: "In stream " + v.Detail + "."}}})
 		}
 	}
 	return groups

@@ -11,16 +11,14 @@ import (
 	"weir/linearizability/witness"
 )
 
-// This file turns the findings of package witness into sentences and pictures.
-
-// Clock is the layout of times of day.
-const Clock = "15:04:05.000"
+// clockLayout is the layout of times of day.
+const clockLayout = "15:04:05.000"
 
 // examplesMax bounds the violations of one class that are explained.
 const examplesMax = 3
 
-// Group is all violations of one class.
-type Group struct {
+// Explanation is all violations of one class.
+type Explanation struct {
 	// Class names the kind of violation, and Count is how often it occurred.
 	Class string
 	Count int
@@ -44,16 +42,16 @@ type Step struct {
 	Who, What string
 }
 
-// Groups explains findings, grouped by class. base is time 0 of their history.
-func Groups(findings []witness.Finding, base time.Time) []Group {
+// explain explains findings, grouped by class. base is time 0 of their history.
+func explain(findings []witness.Finding, base time.Time) []Explanation {
 	// The clearest proof is short, and has a wide gap between its operations.
 	clearest := slices.SortedStableFunc(slices.Values(findings), func(a, b witness.Finding) int {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(len(a.Proof), len(b.Proof)), cmp.Compare(gap(b), gap(a)))
 	})
-	var groups []Group
+	var groups []Explanation
 	for _, f := range clearest {
 		if len(groups) == 0 || groups[len(groups)-1].Class != string(f.Class) {
-			groups = append(groups, Group{Class: string(f.Class)})
+			groups = append(groups, Explanation{Class: string(f.Class)})
 		}
 		g := &groups[len(groups)-1]
 		if g.Count++; g.Count > examplesMax {
@@ -63,14 +61,14 @@ func Groups(findings []witness.Finding, base time.Time) []Group {
 		for _, op := range f.Proof {
 			e.Steps = append(e.Steps, Step{base.Add(time.Duration(op.Call)), base.Add(time.Duration(op.Return)), who(op), what(op)})
 		}
-		e.Sentence = fmt.Sprintf("At %s %s.", e.Steps[len(e.Steps)-1].Return.Format(Clock), sentence(f))
+		e.Sentence = fmt.Sprintf("At %s %s.", e.Steps[len(e.Steps)-1].Return.Format(clockLayout), sentence(f))
 		g.Examples = append(g.Examples, e)
 	}
 	return groups
 }
 
 // String formats the group for a terminal.
-func (g Group) String() string {
+func (g Explanation) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s (%d):\n", g.Class, g.Count)
 	for _, e := range g.Examples {
@@ -84,7 +82,7 @@ func (g Group) String() string {
 
 // Interval formats the times of the step to the microsecond.
 func (s Step) Interval() string {
-	return s.Call.Format(Clock+"000") + " to " + s.Return.Format(Clock+"000")
+	return s.Call.Format(clockLayout+"000") + " to " + s.Return.Format(clockLayout+"000")
 }
 
 // gap returns the time between the last two operations of a proof.

@@ -17,7 +17,7 @@ func TestLostMessageAndStaleRead(t *testing.T) {
 	read := write
 	read.Server, read.Client, read.Kind, read.Call, read.Return, read.Seq = "n2", 8, history.GetLast, 80*ms, 113*ms, 1
 	found := witness.Find([]*witness.Op{&write, &read}, witness.Stream{Final: &history.Final{Last: 1}})
-	groups := Groups(found, time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC))
+	groups := explain(found, time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC))
 	want := `lost message (1):
   At 12:03:07.040 client 7 (through n1) wrote key <a of bucket B as message 2. The message was acknowledged, and it is gone.
       12:03:07.030000 to 12:03:07.040000  client 7 (through n1): wrote key <a of bucket B as message 2
@@ -30,7 +30,7 @@ stale read (1):
 		t.Errorf("got\n%v\nwant\n%s", groups, want)
 	}
 	var page strings.Builder
-	if err := WriteHTML(&page, "", groups, nil); err != nil {
+	if err := writePage(&page, "", groups, nil); err != nil {
 		t.Fatal(err)
 	}
 	if want := `margin-left: 66%; width: 34%">read key &lt;a`; !strings.Contains(page.String(), want) {

@@ -40,7 +40,7 @@ func (s *session) injectFaults(ctx context.Context) error {
 		}
 		what := fmt.Sprintf("%s %s for %v", fault.Name, victim.Name, options.Hold)
 		s.say("%s", what)
-		s.report.Faults = append(s.report.Faults, time.Now().Format(Clock)+" "+what)
+		s.report.Faults = append(s.report.Faults, time.Now().Format(clockLayout)+" "+what)
 		heal, err := fault.Begin(victim)
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", fault.Name, victim.Name, err)

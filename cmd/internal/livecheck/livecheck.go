@@ -3,8 +3,8 @@
 // Run drives the servers with its own clients. Record is a proxy that watches the clients of an application instead. Both can inject
 // faults meanwhile, read the streams back at the end, and report each violation with the operations that prove it.
 //
-// Package proxy records, package disrupt breaks servers, linearizability/witness and linearizability/check judge, and package explain
-// puts the result into words.
+// Package proxy records the operations, package faults breaks the servers, and linearizability/witness and linearizability/check judge.
+// Unlike package torture, it starts no server.
 package livecheck
 
 import (
@@ -159,7 +159,7 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 func (s *session) say(format string, args ...any) {
 	s.outMu.Lock()
 	defer s.outMu.Unlock()
-	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(Clock), fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(clockLayout), fmt.Sprintf(format, args...))
 }
 
 // note adds a limitation of the verdict to the report.

@@ -11,8 +11,8 @@ import (
 //go:embed page.html
 var pageSource string
 
-// WriteHTML writes a self-contained page with a picture of each example. faults are lines that say what was broken and when.
-func WriteHTML(w io.Writer, summary string, groups []Group, faults []string) error {
+// writePage writes a self-contained page with a picture of each example. faults are lines that say what was broken and when.
+func writePage(w io.Writer, summary string, groups []Explanation, faults []string) error {
 	page, err := template.New("page").Funcs(template.FuncMap{"bars": bars}).Parse(pageSource)
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ func Record(ctx context.Context, o Options, listener net.Listener) (*Report, err
 	for _, name := range slices.Sorted(maps.Keys(streams)) {
 		found = append(found, s.judgeTraffic(name, append(streams[name], unattributed...))...)
 	}
-	s.report.Violations = Groups(found, s.log.Base)
+	s.report.Violations = explain(found, s.log.Base)
 	return &s.report, nil
 }
 

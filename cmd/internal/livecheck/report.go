@@ -14,7 +14,7 @@ type Report struct {
 	// OK, Refused and Unknown count operations by their outcome.
 	OK, Refused, Unknown int
 	// Violations is empty if nothing is wrong.
-	Violations []Group
+	Violations []Explanation
 	// Faults has a line for each fault that was injected.
 	Faults []string
 	// Incomplete says that a part of the check could not be carried out. Notes name it, and other limits of the verdict.
@@ -33,7 +33,7 @@ func (r *Report) String() string {
 
 // WriteHTML writes the report as a self-contained page with a picture of each violation.
 func (r *Report) WriteHTML(w io.Writer) error {
-	return WriteHTML(w, r.summary(), r.Violations, r.Faults)
+	return writePage(w, r.summary(), r.Violations, r.Faults)
 }
 
 func (r *Report) summary() string {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
+
 	"weir/disk/osfs"
 )
 
@@ -23,19 +25,15 @@ const (
 
 // MemoryLimit returns the default limit for memory streams: three quarters of the machine's memory or of the cgroup limit.
 func MemoryLimit() int64 {
-	total := memoryUnknown * machineShares / machineShare
-	text, err := os.ReadFile("/proc/meminfo")
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return memoryUnknown
 	}
-	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) >= 2 && fields[0] == "MemTotal:" {
-			if kib, err := strconv.Atoi(fields[1]); err == nil {
-				total = kib << 10
-			}
-		}
+	memory, err := proc.Meminfo()
+	if err != nil || memory.MemTotalBytes == nil {
+		return memoryUnknown
 	}
+	total := int(*memory.MemTotalBytes)
 	if text, err := os.ReadFile("/sys/fs/cgroup/memory.max"); err == nil {
 		if limit, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
 			total = min(total, limit)
@@ -75,17 +73,13 @@ func heldBytes(dir string) (total int64) {
 
 // ResidentBytes returns the resident memory of a process, or 0 on a system without /proc.
 func ResidentBytes(pid int) int64 {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm")
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0
 	}
-	fields := strings.Fields(string(text))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, err := strconv.ParseInt(fields[1], 10, 64)
+	stat, err := p.Stat()
 	if err != nil {
 		return 0
 	}
-	return pages * int64(os.Getpagesize())
+	return int64(stat.ResidentMemory())
 }

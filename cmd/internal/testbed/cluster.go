@@ -1,18 +1,21 @@
 //go:build unix
 
-// Package testbed runs a cluster of server processes on a network that can be broken on purpose.
+// Package testbed configures, starts, awaits and stops the server processes of all commands that run servers: Weir or nats-server.
 //
-// Servers are numbered from 0. Each runs in its own network namespace where the machine allows that, or else on loopback
-// with a proxy between every two servers. The package provides the primitives (signals, cut links, slow links); package
-// nemesis combines them into faults.
+// Servers are numbered from 0. They either listen on addresses that the caller chose, or on a network that can be broken on purpose:
+// each in its own network namespace where the machine allows that, or else on loopback with a proxy between every two. The package
+// provides the primitives (signals, cut links, slow links); package nemesis combines them into faults.
 package testbed
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -24,23 +27,38 @@ const (
 	SystemUser = "sys"
 )
 
-// NodesMax is the largest supported number of servers.
+// NodesMax is the largest number of servers on a network that can be broken.
 const NodesMax = 9
 
 // Options configures a cluster.
 type Options struct {
 	// Nodes is the number of servers.
 	Nodes int
-	// Dir holds one subdirectory for each server, which must not exist yet.
+	// Dir holds one subdirectory for each server, which must not exist yet unless Persistent is set.
 	Dir string
-	// Network is "on" for network namespaces, "off" for loopback with proxies, and "auto" or "" for namespaces if available.
+	// Persistent lets servers go on with the data of an earlier run. Each one's subdirectory is then its store directory.
+	Persistent bool
+
+	// Addresses, if set, has those of each server. The servers then dial each other directly, and the network cannot be broken.
+	Addresses []Addresses
+	// Network is otherwise "on" for network namespaces, "off" for loopback with proxies, and "auto" or "" for namespaces if available.
 	Network string
-	// Port is the first of the ports used on loopback; see FreePorts.
+	// Port is the first of the ports used on loopback with proxies; see FreePorts.
 	Port int
-	// Command starts a server when "-c" and a configuration file are appended. Env is added to its environment.
-	Command, Env []string
-	// Accounts is added to the accounts block of each configuration file, Settings to its top level.
-	Accounts, Settings string
+
+	// Command starts a server when "-c", a configuration file and Flags are appended. Env is added to its environment.
+	Command, Flags, Env []string
+	// Name is that of the cluster. Servers are named Prefix and their number from 1; without a Prefix, by ServerName.
+	Name, Prefix string
+	// AlwaysClustered gives a single server a cluster block, too.
+	AlwaysClustered bool
+	// Anonymous leaves out the accounts and users.
+	Anonymous bool
+	// Accounts and JetStream are added to these blocks of each configuration file, Settings to its top level.
+	Accounts, JetStream, Settings string
+
+	// Output, if not nil, is called for each new process, and takes its output in place of the log file. It is closed after the exit.
+	Output func(*Server) io.WriteCloser
 	// Crashed, if not nil, is called from any goroutine when a server exits unexpectedly.
 	Crashed func(description string)
 }
@@ -76,65 +94,44 @@ type Cluster struct {
 
 // New sets up the network and writes the configuration files. It starts no server.
 func New(o Options) (*Cluster, error) {
-	if o.Nodes < 1 || o.Nodes > NodesMax {
-		return nil, fmt.Errorf("testbed: between 1 and %d servers, not %d", NodesMax, o.Nodes)
-	}
 	net, err := newNetwork(o)
 	if err != nil {
 		return nil, err
 	}
 	c := &Cluster{options: o, net: net, cuts: map[[2]int]bool{}, unplugged: map[int]bool{}, slowed: map[int]bool{}}
 	for i := range o.Nodes {
-		at := net.place(i)
-		s := &Server{Name: ServerName(i), Client: at.client, Monitor: at.monitor, cluster: c, index: i}
-		s.dir = filepath.Join(o.Dir, s.Name)
-		c.Servers = append(c.Servers, s)
-		if _, err := os.Stat(s.dir); err == nil {
-			return nil, errors.Join(fmt.Errorf("testbed: %s is there already: a run begins with servers that have no data", s.dir), net.close())
-		}
-		if err := os.MkdirAll(s.dir, 0o755); err != nil {
-			return nil, errors.Join(err, net.close())
-		}
-		if err := os.WriteFile(s.configFile(), []byte(c.config(s, 0)), 0o600); err != nil {
+		if err := c.addServer(i); err != nil {
 			return nil, errors.Join(err, net.close())
 		}
 	}
 	return c, nil
 }
 
+func (c *Cluster) addServer(i int) error {
+	o := &c.options
+	s := &Server{Name: ServerName(i), Addresses: c.net.place(i).Addresses, Command: o.Command, Flags: o.Flags, cluster: c, index: i}
+	if o.Prefix != "" {
+		s.Name = o.Prefix + strconv.Itoa(i+1)
+	}
+	s.dir = filepath.Join(o.Dir, s.Name)
+	if _, err := os.Stat(s.dir); err == nil && !o.Persistent {
+		return fmt.Errorf("testbed: %s is there already: a run begins with servers that have no data", s.dir)
+	}
+	if err := os.MkdirAll(s.dir, 0o755); err != nil {
+		return err
+	}
+	c.Servers = append(c.Servers, s)
+	return s.writeConfig()
+}
+
 // ServerName returns the name of server i.
 func ServerName(i int) string { return fmt.Sprintf("n%d", i+1) }
-
-// config returns the configuration file of a server. Revisions differ in one user and in limits that no client reaches.
-func (c *Cluster) config(s *Server, revision int) string {
-	var b strings.Builder
-	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	at := c.net.place(s.index)
-	line("server_name: %s\nlisten: %q\nhttp: %q", s.Name, at.client, at.monitor)
-	line("jetstream { store_dir: %q }", s.DataDir())
-	line("accounts {\n  APP { jetstream: enabled, users: [ { user: %s, password: %[1]s }, { user: %s, password: %[2]s } ] }",
-		AppUser, revisionUser(revision))
-	line("  SYS { users: [ { user: %s, password: %s } ] }\n%s\n}", SystemUser, SystemUser, c.options.Accounts)
-	line("system_account: SYS\nno_auth_user: %s\n%s", AppUser, c.options.Settings)
-	if revision > 0 {
-		line("max_connections: %d\nmax_payload: %d", 10_000+revision, 1<<20+revision)
-	}
-	if c.options.Nodes == 1 {
-		return b.String()
-	}
-	line("cluster {\n  name: torture\n  listen: %q\n  connect_retries: 0\n  no_advertise: true\n  routes: [", at.peer)
-	for _, route := range at.routes {
-		line("    \"nats://%s\"", route)
-	}
-	line("  ]\n}")
-	return b.String()
-}
 
 // Network describes the kind of network in one line.
 func (c *Cluster) Network() string { return c.net.describe() }
 
 // URL returns the client URL of server i.
-func (c *Cluster) URL(i int) string { return "nats://" + c.Servers[i].Client }
+func (c *Cluster) URL(i int) string { return c.Servers[i].URL() }
 
 // URLs returns the client URLs of all servers, separated by commas.
 func (c *Cluster) URLs() string {
@@ -157,6 +154,23 @@ func (c *Cluster) StartAll() error {
 	return all
 }
 
+// AwaitHealthy waits until each server has said that it is healthy.
+func (c *Cluster) AwaitHealthy(ctx context.Context) error {
+	for _, s := range c.Servers {
+		if err := s.AwaitHealthy(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// KillAll kills all servers and waits for them to exit.
+func (c *Cluster) KillAll() {
+	for _, s := range c.Servers {
+		s.Kill()
+	}
+}
+
 // Crashes describes each unexpected exit of a server so far.
 func (c *Cluster) Crashes() []string {
 	c.mu.Lock()
@@ -177,7 +191,7 @@ func (c *Cluster) crashed(description string) {
 func (c *Cluster) LogTails() string {
 	var b strings.Builder
 	for _, s := range c.Servers {
-		fmt.Fprintf(&b, "--- %s\n%s\n", s.Name, tail(s.LogFile()))
+		fmt.Fprintf(&b, "--- %s\n%s\n", s.Name, s.LogTail())
 	}
 	return b.String()
 }

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // namespaces is a network with one network namespace per server, joined by a bridge in the clients' namespace. Links are cut silently and
@@ -68,7 +70,7 @@ func sweep() {
 		if err != nil {
 			continue
 		}
-		if _, err := os.Stat(fmt.Sprintf("/proc/%d", pid)); err == nil {
+		if _, err := procfs.NewProc(int(pid)); err == nil {
 			continue
 		}
 		// Leftovers that cannot be removed are harmless.
@@ -123,7 +125,7 @@ func (n *namespaces) describe() string {
 
 func (n *namespaces) place(i int) place {
 	at := func(i, port int) string { return fmt.Sprintf("%s:%d", n.address(i), port) }
-	p := place{client: at(i, clientPort), peer: at(i, peerPort), monitor: at(i, monitorPort)}
+	p := place{Addresses: Addresses{Client: at(i, clientPort), Route: at(i, peerPort), Monitor: at(i, monitorPort)}}
 	for other := range n.nodes {
 		if other != i {
 			p.routes = append(p.routes, at(other, peerPort))

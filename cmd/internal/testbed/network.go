@@ -29,14 +29,21 @@ type network interface {
 
 // place is where a server is in the network.
 type place struct {
-	// client, peer and monitor are the addresses it listens on.
-	client, peer, monitor string
+	Addresses
 	// routes are the addresses of the other servers as this one has to dial them.
 	routes []string
+	// advertise is set if servers may tell each other their addresses. That would lead around a proxy.
+	advertise bool
 }
 
 // newNetwork makes the network that the options ask for.
 func newNetwork(o Options) (network, error) {
+	if o.Nodes > 0 && len(o.Addresses) == o.Nodes {
+		return direct(o.Addresses), nil
+	}
+	if o.Nodes < 1 || o.Nodes > NodesMax {
+		return nil, fmt.Errorf("testbed: between 1 and %d servers, not %d", NodesMax, o.Nodes)
+	}
 	switch o.Network {
 	case "off":
 		return newProxies(o)

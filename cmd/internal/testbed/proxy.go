@@ -3,218 +3,167 @@
 package testbed
 
 import (
-	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net"
-	"os/exec"
 	"sync"
 	"time"
 )
 
-// proxies is a loopback network with one proxy for each pair of servers and dialing direction. A proxy carries both directions of a
-// connection. A cut direction stalls and resumes without loss when it heals, unless the connection was closed meanwhile.
-type proxies struct {
-	nodes, base int
-	mu          sync.Mutex
-	wake        *sync.Cond
-	cuts        [][]bool // from, to
-	slows       []bool
-	closed      bool
-	listeners   []net.Listener
-	open        map[net.Conn]bool
-}
+// Direction is one of the two directions of a connection through a Proxy.
+type Direction bool
 
-// slowBy is the delay of what a slow server sends, chunkMax how much a proxy moves at once.
+// The directions.
 const (
-	slowBy   = 120 * time.Millisecond
-	chunkMax = 32 << 10
+	ToTarget   Direction = true
+	FromTarget Direction = false
 )
 
-func newProxies(o Options) (network, error) {
-	p := &proxies{nodes: o.Nodes, base: o.Port, slows: make([]bool, o.Nodes), open: map[net.Conn]bool{}}
-	p.wake = sync.NewCond(&p.mu)
-	for range o.Nodes {
-		p.cuts = append(p.cuts, make([]bool, o.Nodes))
+// chunkMax is how much a proxy moves at once.
+const chunkMax = 32 << 10
+
+// Proxy forwards TCP connections to one address, and disturbs them on request. It is safe for concurrent use.
+type Proxy struct {
+	listener net.Listener
+	target   string
+
+	mu       sync.Mutex
+	changed  *sync.Cond
+	stalled  map[Direction]bool
+	delay    map[Direction]time.Duration
+	refusing bool
+	open     map[net.Conn]bool
+}
+
+// NewProxy listens on address and forwards to target.
+func NewProxy(address, target string) (*Proxy, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
 	}
-	for from := range o.Nodes {
-		for to := range o.Nodes {
-			if from == to {
-				continue
-			}
-			l, err := net.Listen("tcp", p.between(from, to))
-			if err != nil {
-				return nil, errors.Join(err, p.close())
-			}
-			p.listeners = append(p.listeners, l)
-			go p.accept(l, from, to)
-		}
+	p := &Proxy{
+		listener: listener, target: target,
+		stalled: map[Direction]bool{}, delay: map[Direction]time.Duration{}, open: map[net.Conn]bool{},
 	}
+	p.changed = sync.NewCond(&p.mu)
+	go p.accept()
 	return p, nil
 }
 
-func (p *proxies) describe() string {
-	return fmt.Sprintf("on loopback with proxies between them (ports from %d)", p.base)
+// Address returns the address that the proxy listens on.
+func (p *Proxy) Address() string { return p.listener.Addr().String() }
+
+// Stall silently holds back all that travels in a direction, or lets it go on. Nothing is lost unless the connection ends meanwhile.
+func (p *Proxy) Stall(d Direction, on bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stalled[d] = on
+	p.changed.Broadcast()
 }
 
-// The ports: clients, peers and monitoring by server, then the proxies by pair.
-func (p *proxies) client(i int) string  { return fmt.Sprintf("127.0.0.1:%d", p.base+i) }
-func (p *proxies) peer(i int) string    { return fmt.Sprintf("127.0.0.1:%d", p.base+20+i) }
-func (p *proxies) monitor(i int) string { return fmt.Sprintf("127.0.0.1:%d", p.base+40+i) }
-func (p *proxies) between(from, to int) string {
-	return fmt.Sprintf("127.0.0.1:%d", p.base+60+from*NodesMax+to)
+// Delay sets how long each chunk that travels in a direction is held back.
+func (p *Proxy) Delay(d Direction, by time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.delay[d] = by
 }
 
-func (p *proxies) place(i int) place {
-	at := place{client: p.client(i), peer: p.peer(i), monitor: p.monitor(i)}
-	for other := range p.nodes {
-		if other != i {
-			at.routes = append(at.routes, p.between(i, other))
-		}
+// Refuse closes all connections, with whatever is stalled in them, and from then on each new one. With false it accepts them again.
+func (p *Proxy) Refuse(on bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refusing = on
+	if !on {
+		return
 	}
-	return at
+	for c := range p.open {
+		_ = c.Close() // the other side learns of it, or is gone
+	}
+	clear(p.open)
+	p.changed.Broadcast()
 }
 
-func (p *proxies) command(_ int, argv []string) *exec.Cmd { return exec.Command(argv[0], argv[1:]...) }
-
-func (p *proxies) cut(from, to int, on bool) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.cuts[from][to] = on
-	p.wake.Broadcast()
-	return nil
+// Close ends all connections and stops listening.
+func (p *Proxy) Close() error {
+	p.Refuse(true)
+	return p.listener.Close()
 }
 
-func (p *proxies) unplug(int, bool) error { return errors.ErrUnsupported }
-
-func (p *proxies) slow(i int, on bool) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.slows[i] = on
-	return nil
-}
-
-func (p *proxies) accept(l net.Listener, from, to int) {
+func (p *Proxy) accept() {
 	for {
-		near, err := l.Accept()
+		near, err := p.listener.Accept()
 		if err != nil {
 			return // closed
 		}
-		go p.join(near, from, to)
+		go p.join(near)
 	}
 }
 
-// join connects the dialer with the server it wants, once both directions are open.
-func (p *proxies) join(near net.Conn, from, to int) {
+// join connects a dialer with the target, once both directions are open.
+func (p *Proxy) join(near net.Conn) {
 	if !p.keep(near) {
 		return
 	}
 	defer p.drop(near)
-	if !p.pass(from, to) || !p.pass(to, from) {
+	if !p.pass(near, ToTarget) || !p.pass(near, FromTarget) {
 		return
 	}
-	far, err := net.Dial("tcp", p.peer(to))
+	far, err := net.Dial("tcp", p.target)
 	if err != nil || !p.keep(far) {
 		return
 	}
-	defer p.drop(far)
-	back := make(chan struct{})
-	go func() {
-		defer close(back)
-		p.move(near, far, to, from)
-	}()
-	p.move(far, near, from, to)
-	<-back
+	go p.move(near, far, FromTarget)
+	p.move(far, near, ToTarget)
 }
 
-// move copies what one server sends to another until the connection ends, then ends both sides.
-func (p *proxies) move(to, from net.Conn, sender, receiver int) {
+// move copies one direction until the connection ends, then ends both sides.
+func (p *Proxy) move(to, from net.Conn, d Direction) {
 	defer p.drop(to)
 	defer p.drop(from)
 	chunk := make([]byte, chunkMax)
 	for {
-		n, err := from.Read(chunk)
-		if n > 0 {
-			if !p.pass(sender, receiver) {
-				return
-			}
-			if _, err := to.Write(chunk[:n]); err != nil {
-				return
-			}
+		n, readErr := from.Read(chunk)
+		// A close travels in packets too, so it waits like data.
+		if !p.pass(to, d) {
+			return
 		}
-		if err != nil {
-			// A close travels in packets too, so a cut delays it.
-			p.pass(sender, receiver)
+		if _, err := to.Write(chunk[:n]); err != nil || readErr != nil {
 			return
 		}
 	}
 }
 
-// pass waits while the direction is cut, and as long as a slow one takes. It reports false when the network is closed.
-func (p *proxies) pass(sender, receiver int) bool {
+// pass waits out the delay and the stall of a direction. It reports false if c has been closed.
+func (p *Proxy) pass(c net.Conn, d Direction) bool {
+	p.mu.Lock()
+	delay := p.delay[d]
+	p.mu.Unlock()
+	time.Sleep(delay)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.slows[sender] {
-		p.mu.Unlock()
-		time.Sleep(slowBy)
-		p.mu.Lock()
+	for p.stalled[d] && p.open[c] {
+		p.changed.Wait()
 	}
-	for p.cuts[sender][receiver] && !p.closed {
-		p.wake.Wait()
-	}
-	return !p.closed
+	return p.open[c]
 }
 
-// keep notes an open connection, or closes it when the network is closed.
-func (p *proxies) keep(c net.Conn) bool {
+// keep notes an open connection, or closes it if the proxy refuses.
+func (p *Proxy) keep(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed {
-		_ = c.Close() // the network is closed
+	if p.refusing {
+		_ = c.Close() // nothing was sent on it
 		return false
 	}
 	p.open[c] = true
 	return true
 }
 
-func (p *proxies) drop(c net.Conn) {
+func (p *Proxy) drop(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open[c] {
 		delete(p.open, c)
 		_ = c.Close() // the other side learns of it, or is gone
+		p.changed.Broadcast()
 	}
-}
-
-func (p *proxies) close() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	p.wake.Broadcast()
-	var all error
-	for _, l := range p.listeners {
-		all = errors.Join(all, l.Close())
-	}
-	for c := range p.open {
-		_ = c.Close() // the network is closed
-	}
-	clear(p.open)
-	return all
-}
-
-// FreePorts returns a value for Options.Port whose ports are all free now. The ranges lie below the ephemeral ports, and
-// the search starts at a random one, so that concurrent runs rarely collide.
-func FreePorts() (int, error) {
-	const lowest, ranges, span = 12000, 128, 60 + NodesMax*NodesMax
-	for _, r := range rand.Perm(ranges) {
-		base, free := lowest+r*span, true
-		for i := 0; i < span && free; i++ {
-			l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: base + i})
-			free = err == nil && l.Close() == nil
-		}
-		if free {
-			return base, nil
-		}
-	}
-	return 0, errors.New("testbed: no free range of ports on loopback")
 }

@@ -39,12 +39,12 @@ func TestProxyHoldsWhatACutLinkCarries(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := f.(*proxies)
-	l, err := net.Listen("tcp", p.peer(1))
+	l, err := net.Listen("tcp", p.place(1).Route)
 	if err != nil {
 		t.Fatal(err)
 	}
 	go echo(t, l)
-	c, err := net.Dial("tcp", p.between(0, 1))
+	c, err := net.Dial("tcp", p.place(0).routes[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,4 +88,36 @@ func TestProxyHoldsWhatACutLinkCarries(t *testing.T) {
 		t.Fatal("the connection outlived its network")
 	}
 	l.Close()
+}
+
+func TestRefusingProxyDropsWhatWasStalled(t *testing.T) {
+	target, err := net.Listen("tcp", Loopback(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.Close()
+	p, err := NewProxy(Loopback(0), target.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	near, err := net.Dial("tcp", p.Address())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer near.Close()
+	far, err := target.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	p.Stall(ToTarget, true)
+	if _, err := io.WriteString(near, "lost"); err != nil {
+		t.Fatal(err)
+	}
+	p.Refuse(true)
+	p.Stall(ToTarget, false)
+	if got, _ := io.ReadAll(far); len(got) > 0 {
+		t.Errorf("the target received %q", got)
+	}
 }

@@ -4,10 +4,13 @@ package testbed
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -16,65 +19,100 @@ import (
 )
 
 const (
-	// stopMax is how long a server may take to shut down.
-	stopMax = 20 * time.Second
+	// StopMax is how long a server may take to shut down.
+	StopMax = 30 * time.Second
 	// tailMax is how many bytes from the end of a log are shown.
 	tailMax = 4096
+	// healthEvery is the time between two requests of AwaitHealthy.
+	healthEvery = 10 * time.Millisecond
 )
+
+// Addresses are the host and port on which a server listens for clients, other servers and HTTP. Leaf is for the settings of the caller.
+type Addresses struct{ Client, Route, Monitor, Leaf string }
 
 // Server is one server of a cluster. It has at most one process at a time.
 type Server struct {
-	// Name is the server's name; Client and Monitor are the addresses of its client and HTTP ports.
-	Name, Client, Monitor string
+	Name string
+	Addresses
+	// Start runs Command, followed by "-c", the configuration file and Flags. Both begin as in Options, and may change between starts.
+	Command, Flags []string
 
-	cluster *Cluster
-	index   int
-	dir     string
+	cluster  *Cluster
+	index    int
+	dir      string
+	settings string // see Configure
+	revision int    // see Reconfigure
 
-	mu     sync.Mutex
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when cmd has exited
-	wanted bool          // an exit of cmd counts as a crash
-	paused bool
-
-	revision int // of the configuration file; only Reconfigure uses it
+	mu      sync.Mutex
+	process *process // the last one; nil before the first start
+	wanted  bool     // its exit counts as a crash
+	paused  bool
 }
 
-// DataDir returns the server's store directory.
-func (s *Server) DataDir() string { return filepath.Join(s.dir, "data") }
+// process is one run of a server.
+type process struct {
+	*os.Process
+	exited chan struct{}
+	state  *os.ProcessState // valid once exited is closed
+}
 
-// LogFile returns the file that collects the output of the server's processes.
+// URL returns the URL for clients.
+func (s *Server) URL() string { return "nats://" + s.Client }
+
+// Dir returns the directory that holds the server's files.
+func (s *Server) Dir() string { return s.dir }
+
+// DataDir returns the server's store directory.
+func (s *Server) DataDir() string {
+	if s.cluster.options.Persistent {
+		return s.dir
+	}
+	return filepath.Join(s.dir, "data")
+}
+
+// LogFile returns the file that collects the output of the server's processes, unless Options.Output takes it.
 func (s *Server) LogFile() string { return filepath.Join(s.dir, "log") }
 
-func (s *Server) configFile() string { return filepath.Join(s.dir, "weir.conf") }
+// ConfigFile returns the server's configuration file.
+func (s *Server) ConfigFile() string { return filepath.Join(s.dir, "weir.conf") }
+
+func (s *Server) openOutput() (io.WriteCloser, error) {
+	if open := s.cluster.options.Output; open != nil {
+		return open(s), nil
+	}
+	return os.OpenFile(s.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+}
 
 // Start starts a process. The previous one must have exited.
 func (s *Server) Start() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	log, err := os.OpenFile(s.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	output, err := s.openOutput()
 	if err != nil {
 		return err
 	}
-	o := &s.cluster.options
-	cmd := s.cluster.net.command(s.index, append(slices.Clone(o.Command), "-c", s.configFile()))
-	cmd.Env = append(os.Environ(), o.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd := s.cluster.net.command(s.index, slices.Concat(s.Command, []string{"-c", s.ConfigFile()}, s.Flags))
+	cmd.Env = append(os.Environ(), s.cluster.options.Env...)
+	cmd.Stdout = output
+	cmd.Stderr = output
 	cmd.SysProcAttr = OwnProcessGroup()
 	if err := cmd.Start(); err != nil {
-		return errors.Join(fmt.Errorf("start %s: %w", s.Name, err), log.Close())
+		return errors.Join(fmt.Errorf("start %s: %w", s.Name, err), output.Close())
 	}
-	exited := make(chan struct{})
-	s.cmd, s.wanted, s.paused, s.exited = cmd, true, false, exited
+	p := &process{Process: cmd.Process, exited: make(chan struct{})}
+	s.process = p
+	s.wanted = true
+	s.paused = false
 	go func() {
-		defer close(exited)
+		defer close(p.exited)
 		_ = cmd.Wait() // the outcome is in ProcessState
-		_ = log.Close()
+		_ = output.Close()
+		p.state = cmd.ProcessState
 		s.mu.Lock()
-		crashed := s.wanted && s.cmd == cmd
+		crashed := s.wanted && s.process == p
 		s.mu.Unlock()
 		if crashed {
-			s.cluster.crashed(fmt.Sprintf("%s ended by itself: %v\n%s", s.Name, cmd.ProcessState, tail(s.LogFile())))
+			s.cluster.crashed(fmt.Sprintf("%s ended by itself: %v\n%s", s.Name, p.state, s.LogTail()))
 		}
 	}()
 	return nil
@@ -94,44 +132,61 @@ func (s *Server) Signal(sig syscall.Signal) {
 	default:
 		s.wanted = false
 	}
-	if s.cmd != nil {
-		_ = s.cmd.Process.Signal(sig) // it may have exited already
+	if s.process != nil {
+		_ = s.process.Signal(sig) // it may have exited already
 	}
 }
 
-// done returns a channel that is closed once the server has no process.
-func (s *Server) done() <-chan struct{} {
+// last returns the last process. Before the first start, that is one which has exited and has no state.
+func (s *Server) last() *process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.exited == nil {
-		s.exited = make(chan struct{})
-		close(s.exited)
+	if s.process != nil {
+		return s.process
 	}
-	return s.exited
+	none := &process{Process: &os.Process{}, exited: make(chan struct{})}
+	close(none.exited)
+	return none
 }
+
+// Done returns a channel that is closed once the server has no process.
+func (s *Server) Done() <-chan struct{} { return s.last().exited }
+
+// State waits until the last process has exited and returns how it did. It returns nil before the first start.
+func (s *Server) State() *os.ProcessState {
+	p := s.last()
+	<-p.exited
+	return p.state
+}
+
+// Pid returns the id of the last process, or 0 before the first start.
+func (s *Server) Pid() int { return s.last().Pid }
 
 // Kill sends SIGKILL and waits for the process to exit.
 func (s *Server) Kill() {
 	s.Signal(syscall.SIGKILL)
-	<-s.done()
+	<-s.Done()
 }
 
-// Stop sends SIGTERM and waits for the process to exit. If that takes too long, it kills the process and returns an error.
-func (s *Server) Stop() error {
-	s.Signal(syscall.SIGTERM)
+// Stop is End with SIGTERM.
+func (s *Server) Stop() error { return s.End(syscall.SIGTERM) }
+
+// End sends sig and waits for the process to exit. After StopMax it kills the process and returns an error.
+func (s *Server) End(sig syscall.Signal) error {
+	s.Signal(sig)
 	select {
-	case <-s.done():
+	case <-s.Done():
 		return nil
-	case <-time.After(stopMax):
+	case <-time.After(StopMax):
 		s.Kill()
-		return fmt.Errorf("%s did not end within %v and was killed", s.Name, stopMax)
+		return fmt.Errorf("%s did not end within %v and was killed", s.Name, StopMax)
 	}
 }
 
 // Running reports whether the server has a process that is not paused.
 func (s *Server) Running() bool {
 	select {
-	case <-s.done():
+	case <-s.Done():
 		return false
 	default:
 	}
@@ -140,9 +195,52 @@ func (s *Server) Running() bool {
 	return !s.paused
 }
 
-// tail returns the last lines of a file.
-func tail(path string) string {
-	text, err := os.ReadFile(path)
+// Await calls try, with pauses of the given length, until it succeeds. It fails when ctx ends or the process exits.
+func (s *Server) Await(ctx context.Context, pause time.Duration, try func(context.Context) error) error {
+	for {
+		err := try(ctx)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-s.Done():
+			return fmt.Errorf("%s has ended: %v\n%s", s.Name, s.State(), s.LogTail())
+		case <-ctx.Done():
+			return fmt.Errorf("%s is not ready: %w: %w\n%s", s.Name, context.Cause(ctx), err, s.LogTail())
+		case <-time.After(pause):
+		}
+	}
+}
+
+// AwaitHealthy waits until the server says that it is healthy. It then has all its streams and consumers, and they are current.
+func (s *Server) AwaitHealthy(ctx context.Context) error {
+	return s.Await(ctx, healthEvery, func(ctx context.Context) error { return s.Get(ctx, "/healthz", &struct{}{}) })
+}
+
+// Get decodes a document of the monitoring port into doc. Any status but 200 is an error.
+func (s *Server) Get(ctx context.Context, path string, doc any) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.Monitor+path, nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s: %s", path, response.Status, text)
+	}
+	return json.Unmarshal(text, doc)
+}
+
+// LogTail returns the last lines of the log file.
+func (s *Server) LogTail() string {
+	text, err := os.ReadFile(s.LogFile())
 	if err != nil {
 		return err.Error()
 	}

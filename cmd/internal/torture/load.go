@@ -155,7 +155,7 @@ func (l *load) start() {
 	for i := range followers {
 		begin(&l.looking, fmt.Sprintf("follower-%d", i), i+1, func(c *client) { c.follower(l.work, l.finish, main) })
 	}
-	begin(&l.working, "lives", 1, func(c *client) { c.lives(l.work) })
+	begin(&l.working, "lives", 1, func(c *client) { c.recreate(l.work) })
 	for i := range consumers {
 		for n := range perDurable {
 			name := fmt.Sprintf("consumer-%s-%d", consumers[i].Name, n)

@@ -21,9 +21,7 @@ import (
 	"weir/cmd/internal/testbed/nemesis"
 )
 
-// This file runs a user's program, in any language, against a real cluster under faults. The program judges itself by its exit code.
-
-// ProgramOptions configure a trial.
+// ProgramOptions configures RunProgram.
 type ProgramOptions struct {
 	// Program is the command to run. It inherits the standard streams and the environment, with NATS_URL added.
 	Program []string
@@ -40,15 +38,11 @@ type ProgramOptions struct {
 // optional faults would lose a stream that has a single replica, change the configuration that the program chose, or lower max_pending.
 var optional = []string{"wipe", "rot", "scale", nemesis.Hostile}
 
-const (
-	// programStartMax is how long the cluster may take to serve.
-	programStartMax = 2 * time.Minute
-	// exitMax is how long the program has to end after SIGTERM.
-	exitMax = 10 * time.Second
-)
+// exitMax is how long the program has to end after SIGTERM.
+const exitMax = 10 * time.Second
 
-// trial is one run. It implements nemesis.Workload and nemesis.Observer.
-type trial struct {
+// programRun is one call of RunProgram. It implements nemesis.Workload and nemesis.Observer.
+type programRun struct {
 	options ProgramOptions
 	started time.Time
 	admin   testbed.Admin
@@ -57,7 +51,9 @@ type trial struct {
 	trouble error
 }
 
-// RunProgram returns the exit code of the program, or 128 plus the signal that ended it. If ctx ends first, the program gets SIGTERM. An error
+// RunProgram runs a program, in any language, against a cluster under faults. The program judges itself.
+//
+// It returns the exit code of the program, or 128 plus the signal that ended it. If ctx ends first, the program gets SIGTERM. An error
 // means that the program could not be run, or that the cluster misbehaved.
 func RunProgram(ctx context.Context, o ProgramOptions) (code int, err error) {
 	if _, err := exec.LookPath(o.Program[0]); err != nil {
@@ -76,41 +72,41 @@ func RunProgram(ctx context.Context, o ProgramOptions) (code int, err error) {
 		return 0, err
 	}
 	o.Nemesis.Prepare(&o.Cluster)
-	t := &trial{options: o, started: time.Now()}
-	o.Cluster.Crashed = func(description string) { t.Failed(errors.New(description)) }
+	p := &programRun{options: o, started: time.Now()}
+	o.Cluster.Crashed = func(description string) { p.Failed(errors.New(description)) }
 	cluster, err := testbed.New(o.Cluster)
 	if err != nil {
 		return 0, err
 	}
-	if err = t.start(ctx, cluster); err == nil {
-		code, err = t.runProgram(ctx, cluster)
+	if err = p.start(ctx, cluster); err == nil {
+		code, err = p.runProgram(ctx, cluster)
 	}
-	t.admin.Conn.Close()
-	t.Failed(errors.Join(err, cluster.Close()))
-	if code == 0 && t.trouble == nil && temporary {
+	p.admin.Conn.Close()
+	p.Failed(errors.Join(err, cluster.Close()))
+	if code == 0 && p.trouble == nil && temporary {
 		return 0, os.RemoveAll(o.Cluster.Dir)
 	}
-	t.Logf("the logs and data of the servers are in %s; --seed %d repeats the schedule of faults", o.Cluster.Dir, o.Nemesis.Seed)
-	return code, t.trouble
+	p.Logf("the logs and data of the servers are in %s; --seed %d repeats the schedule of faults", o.Cluster.Dir, o.Nemesis.Seed)
+	return code, p.trouble
 }
 
 // start starts the servers and waits until a stream can be placed on all of them.
-func (t *trial) start(ctx context.Context, cluster *testbed.Cluster) (err error) {
+func (p *programRun) start(ctx context.Context, cluster *testbed.Cluster) (err error) {
 	if err := cluster.StartAll(); err != nil {
 		return err
 	}
-	if t.admin, err = cluster.Admin(testbed.AppUser); err != nil {
+	if p.admin, err = cluster.Admin(testbed.AppUser); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, programStartMax)
+	ctx, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
 	const probe, replicasMax = "WEIR_READY", 5
 	err = testbed.Retry(ctx, func(ctx context.Context) error {
 		config := map[string]any{"name": probe, "num_replicas": min(len(cluster.Servers), replicasMax)}
-		if err := t.admin.Request(ctx, "STREAM.CREATE."+probe, config, nil); err != nil {
+		if err := p.admin.Request(ctx, "STREAM.CREATE."+probe, config, nil); err != nil {
 			return err
 		}
-		return t.admin.Request(ctx, "STREAM.DELETE."+probe, nil, nil)
+		return p.admin.Request(ctx, "STREAM.DELETE."+probe, nil, nil)
 	})
 	if err != nil {
 		return fmt.Errorf("the cluster does not serve: %w\n%s", err, cluster.LogTails())
@@ -118,16 +114,19 @@ func (t *trial) start(ctx context.Context, cluster *testbed.Cluster) (err error)
 	return nil
 }
 
-func (t *trial) runProgram(ctx context.Context, cluster *testbed.Cluster) (int, error) {
-	program := exec.CommandContext(ctx, t.options.Program[0], t.options.Program[1:]...)
+func (p *programRun) runProgram(ctx context.Context, cluster *testbed.Cluster) (int, error) {
+	program := exec.CommandContext(ctx, p.options.Program[0], p.options.Program[1:]...)
 	program.Env = append(os.Environ(), "NATS_URL="+cluster.URLs())
-	program.Stdin, program.Stdout, program.Stderr = os.Stdin, os.Stdout, os.Stderr
-	program.Cancel, program.WaitDelay = func() error { return program.Process.Signal(syscall.SIGTERM) }, exitMax
-	t.Logf("NATS_URL=%s, seed %d", cluster.URLs(), t.options.Nemesis.Seed)
+	program.Stdin = os.Stdin
+	program.Stdout = os.Stdout
+	program.Stderr = os.Stderr
+	program.Cancel = func() error { return program.Process.Signal(syscall.SIGTERM) }
+	program.WaitDelay = exitMax
+	p.Logf("NATS_URL=%s, seed %d", cluster.URLs(), p.options.Nemesis.Seed)
 	if err := program.Start(); err != nil {
 		return 0, err
 	}
-	faulty, stop := context.WithTimeout(ctx, t.options.Duration)
+	faulty, stop := context.WithTimeout(ctx, p.options.Duration)
 	defer stop()
 	ended := make(chan error)
 	go func() {
@@ -135,22 +134,22 @@ func (t *trial) runProgram(ctx context.Context, cluster *testbed.Cluster) (int, 
 		stop()
 		ended <- err
 	}()
-	faults, err := nemesis.New(cluster, t.options.Nemesis, t, t).Run(faulty)
+	faults, err := nemesis.New(cluster, p.options.Nemesis, p, p).Run(faulty)
 	if waitErr := <-ended; program.ProcessState == nil {
 		return 0, waitErr
 	}
-	t.Logf("%s ended after %d faults: %v", t.options.Program[0], len(faults), program.ProcessState)
+	p.Logf("%s ended after %d faults: %v", p.options.Program[0], len(faults), program.ProcessState)
 	if status := program.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
 		return 128 + int(status.Signal()), err
 	}
 	return program.ProcessState.ExitCode(), err
 }
 
-// ask makes an API request. It leaves the answer empty if the cluster cannot give one, as happens during faults.
-func (t *trial) ask(subject string, answer any) {
+// request makes an API request. It leaves the answer empty if the cluster cannot give one, as happens during faults.
+func (p *programRun) request(subject string, answer any) {
 	ctx, cancel := context.WithTimeout(context.Background(), testbed.AnswerMax)
 	defer cancel()
-	_ = t.admin.Request(ctx, subject, nil, answer)
+	_ = p.admin.Request(ctx, subject, nil, answer)
 }
 
 func pick(names []string, draw uint64) string {
@@ -160,18 +159,16 @@ func pick(names []string, draw uint64) string {
 	return names[draw%uint64(len(names))]
 }
 
-// Stream implements nemesis.Workload.
-func (t *trial) Stream(draw uint64) string {
+func (p *programRun) Stream(draw uint64) string {
 	var list struct{ Streams []string }
-	t.ask("STREAM.NAMES", &list)
+	p.request("STREAM.NAMES", &list)
 	return pick(list.Streams, draw)
 }
 
-// Consumer implements nemesis.Workload.
-func (t *trial) Consumer(draw uint64) (stream, consumer string) {
+func (p *programRun) Consumer(draw uint64) (stream, consumer string) {
 	var list struct{ Consumers []string }
-	if stream = t.Stream(draw); stream != "" {
-		t.ask("CONSUMER.NAMES."+stream, &list)
+	if stream = p.Stream(draw); stream != "" {
+		p.request("CONSUMER.NAMES."+stream, &list)
 	}
 	if len(list.Consumers) == 0 {
 		return "", ""
@@ -179,10 +176,9 @@ func (t *trial) Consumer(draw uint64) (stream, consumer string) {
 	return stream, pick(list.Consumers, draw>>32)
 }
 
-// Streams implements nemesis.Workload.
-func (t *trial) Streams() (streams []testbed.Stream) {
+func (p *programRun) Streams() (streams []testbed.Stream) {
 	var list struct{ Streams []jetstream.StreamInfo }
-	t.ask("STREAM.LIST", &list)
+	p.request("STREAM.LIST", &list)
 	for _, s := range list.Streams {
 		streams = append(streams, testbed.Stream{Name: s.Config.Name, Replicas: s.Config.Replicas})
 	}
@@ -190,30 +186,26 @@ func (t *trial) Streams() (streams []testbed.Stream) {
 }
 
 // Burst implements nemesis.Workload. Only the program writes.
-func (t *trial) Burst() {}
+func (p *programRun) Burst() {}
 
-// Now implements nemesis.Observer.
-func (t *trial) Now() int64 { return int64(time.Since(t.started)) }
+func (p *programRun) Now() int64 { return int64(time.Since(p.started)) }
 
 // Logf implements nemesis.Observer. It prints the time of day, to match the program's own log.
-func (t *trial) Logf(format string, args ...any) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	fmt.Fprintf(t.options.Out, "%s weir torture: %s\n", time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+func (p *programRun) Logf(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fmt.Fprintf(p.options.Out, "%s weir torture: %s\n", time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 }
 
-// Changed implements nemesis.Observer.
-func (t *trial) Changed(bool, string) {}
+func (p *programRun) Changed(bool, string) {}
 
-// Scaling implements nemesis.Observer.
-func (t *trial) Scaling(bool) {}
+func (p *programRun) Scaling(bool) {}
 
-// Overdue implements nemesis.Observer.
-func (t *trial) Overdue(err error) { t.Failed(err) }
+func (p *programRun) Overdue(err error) { p.Failed(err) }
 
 // Failed implements nemesis.Observer. It ignores nil.
-func (t *trial) Failed(err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.trouble = errors.Join(t.trouble, err)
+func (p *programRun) Failed(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.trouble = errors.Join(p.trouble, err)
 }

@@ -12,6 +12,8 @@
 // streams are read back from every replica, and the history is judged: linearizable, nothing acknowledged lost, no id
 // stored twice, nothing redelivered after a confirmed acknowledgement.
 //
+// RunProgram puts a program of the user in place of these clients and checkers.
+//
 // The package promises that equal seeds draw equal schedules of faults. It does not promise equal runs: processes,
 // network and disk are real.
 package torture
@@ -128,7 +130,7 @@ func (r *run) whole(ctx context.Context) (err error) {
 		r.wrong("nemesis: %v", err)
 	}
 	close(stop)
-	r.settle(load)
+	r.converge(load)
 	r.crashes = r.cluster.Crashes()
 	r.report.count(r)
 	r.judge(load)

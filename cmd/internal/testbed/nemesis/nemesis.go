@@ -34,7 +34,7 @@ type Options struct {
 // Prepare adds what the faults need to the options of a cluster that is yet to be created.
 func (o *Options) Prepare(cluster *testbed.Options) {
 	if len(o.Attack) > 0 && o.Wants(Hostile) {
-		noisy.AddTenant(cluster)
+		noisy.AddAccount(cluster)
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 )
 
 // User is the name of the hostile clients, and their password.
-const User = "tenant"
+const User = "noisy"
 
 // The number of concurrent hostile clients, and how long one waits for answers, refuses to read, or holds an unauthenticated connection
 // open.
@@ -46,11 +46,11 @@ var attackerLimits = hostile.Limits{ListMax: 20_000, PayloadBytes: 1 << 20, Line
 // question is a line with a time in Unix nanoseconds; the record names the operations in progress since the last one.
 func Run(ctx context.Context, args []string, questions io.Reader, record io.Writer) error {
 	if len(args) < 2 {
-		return errors.New("siege: a seed and addresses are missing")
+		return errors.New("noisy: a seed and addresses are missing")
 	}
 	seed, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil {
-		return fmt.Errorf("siege: the seed: %w", err)
+		return fmt.Errorf("noisy: the seed: %w", err)
 	}
 	a := newAttackers(args[1:], seed)
 	a.start(ctx)

@@ -21,17 +21,17 @@ const (
 	// 99th percentile the latency of its publishes may reach.
 	shareMin  = 0.5
 	slowerMax = 5
-	// serverBytesMax bounds the memory of a server: what the clients of the tenant may leave unread (tenantConnections times
-	// pendingMax) and store in memory (tenantMemory), twice as the garbage collector needs it, and as much again for the rest.
-	serverBytesMax = 4 * (tenantConnections*pendingMax + tenantMemory)
+	// serverBytesMax bounds the memory of a server: what the hostile clients may leave unread (accountConnections times
+	// pendingMax) and store in memory (accountMemory), twice as the garbage collector needs it, and as much again for the rest.
+	serverBytesMax = 4 * (accountConnections*pendingMax + accountMemory)
 )
 
-// Limits of the account of the hostile clients: those of an ordinary tenant.
+// Limits of the account of the hostile clients: those of an ordinary account.
 const (
-	tenantConnections = 32
-	tenantMemory      = 64 << 20
-	tenantFile        = 1 << 30
-	pendingMax        = 8 << 20
+	accountConnections = 32
+	accountMemory      = 64 << 20
+	accountFile        = 1 << 30
+	pendingMax         = 8 << 20
 )
 
 // Quiet and hostile phases alternate, so that both are equally slow when the machine has something else to do. A hostile phase takes about
@@ -43,11 +43,11 @@ const (
 	breathFor = 3 * time.Second
 )
 
-// AddTenant adds the account of the hostile clients to the configuration of a cluster, and bounds what they may leave unread.
-func AddTenant(o *testbed.Options) {
+// AddAccount adds the account of the hostile clients to the configuration of a cluster, and bounds what they may leave unread.
+func AddAccount(o *testbed.Options) {
 	o.Settings += fmt.Sprintf("\nmax_pending: %d", pendingMax)
-	o.Accounts += fmt.Sprintf("\n  TENANT { jetstream { max_mem: %d, max_file: %d, max_streams: 100, max_consumers: 1000 }, limits { max_connections: %d }, "+
-		"users: [ { user: %s, password: %s } ] }", tenantMemory, tenantFile, tenantConnections, User, User)
+	o.Accounts += fmt.Sprintf("\n  NOISY { jetstream { max_mem: %d, max_file: %d, max_streams: 100, max_consumers: 1000 }, limits { max_connections: %d }, "+
+		"users: [ { user: %s, password: %s } ] }", accountMemory, accountFile, accountConnections, User, User)
 }
 
 // phase holds one account's measurements during a part of the run.
@@ -127,11 +127,11 @@ func Compare(ctx context.Context, o Options) (*Report, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	AddTenant(&o.Cluster)
+	AddAccount(&o.Cluster)
 	o.Cluster.Crashed = func(string) { cancel() }
 	r := &run{options: o, started: time.Now()}
 	report := &Report{Seed: o.Seed, Dir: o.Cluster.Dir}
-	if err := r.besiege(ctx, report); err != nil {
+	if err := r.compare(ctx, report); err != nil {
 		return report, err
 	}
 	if temporary && len(report.Wrong) == 0 {
@@ -140,8 +140,8 @@ func Compare(ctx context.Context, o Options) (*Report, error) {
 	return report, nil
 }
 
-// besiege is the run from the first server to the verdict.
-func (r *run) besiege(ctx context.Context, report *Report) (err error) {
+// compare is the run from the first server to the verdict.
+func (r *run) compare(ctx context.Context, report *Report) (err error) {
 	if r.cluster, err = testbed.New(r.options.Cluster); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (r *run) besiege(ctx context.Context, report *Report) (err error) {
 	}
 	slices.Sort(report.quiet.latencies)
 	slices.Sort(report.hostile.latencies)
-	lost := v.settle()
+	lost := v.drain()
 	report.bytes = watch.close()
 	report.judge(r, lost)
 	return nil

@@ -45,7 +45,7 @@ type Total struct {
 // than that it would hardly attack on a busy machine, and the run would show nothing.
 const lowerBy = 5
 
-// Attack starts hostile clients of all servers of a cluster that was configured with AddTenant. The command has to call Run; env is added
+// Attack starts hostile clients of all servers of a cluster that was configured with AddAccount. The command has to call Run; env is added
 // to its environment.
 func Attack(cluster *testbed.Cluster, command, env []string, seed uint64) (*Process, error) {
 	cmd := exec.Command(command[0], command[1:]...)

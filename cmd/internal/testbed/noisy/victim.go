@@ -167,8 +167,8 @@ func (p *phase) String() string {
 		p.percentile(990).Round(time.Microsecond), p.percentile(1000).Round(time.Microsecond))
 }
 
-// settle ends the publishers, waits until the consumer has seen everything, and returns what is wrong.
-func (v *victim) settle() (wrong []string) {
+// drain ends the publishers, waits until the consumer has seen everything, and returns what is wrong.
+func (v *victim) drain() (wrong []string) {
 	v.stop()
 	v.work.Wait()
 	missing := 0

@@ -21,8 +21,8 @@ const calmFor = 3 * time.Second
 // batchMax is how many messages one direct get of a read-back asks for.
 const batchMax = 500
 
-// settle waits for the cluster to recover after healing, ends the load and reads everything back. Timeouts are recorded as violations.
-func (r *run) settle(l *load) {
+// converge waits for the cluster to recover after healing, ends the load and reads everything back. Timeouts are recorded as violations.
+func (r *run) converge(l *load) {
 	ctx := context.Background()
 	healed := r.log.now()
 	r.expect(ctx, healMax, "after healing, all replicas are current", func(ctx context.Context) error {

@@ -3,26 +3,25 @@
 package cluster
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/conf"
 
+	"weir/cmd/internal/testbed"
 	"weir/node/config"
 )
 
 // TestConfigurationsAreValid reads what the servers of a local cluster are given.
 func TestConfigurationsAreValid(t *testing.T) {
 	o := Options{Nodes: 5, Dir: filepath.Join(t.TempDir(), `a "strange" name`), Port: 4222, ClusterPort: 6222, HTTPPort: 8222}
-	seen := map[string]bool{}
-	for i := range o.Nodes {
-		file := filepath.Join(t.TempDir(), "weir.conf")
-		if err := os.WriteFile(file, []byte(Config(o, i)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		tree, err := conf.ParseFileWithChecks(file)
+	cluster, err := configure(o, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, s := range cluster.Servers {
+		tree, err := conf.ParseFileWithChecks(s.ConfigFile())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,16 +33,17 @@ func TestConfigurationsAreValid(t *testing.T) {
 		if err := c.Check(); err != nil {
 			t.Fatal(err)
 		}
-		if c.ServerName != Name(i) || c.Port != 4222+i || c.Cluster.Port != 6222+i || c.Monitoring.Port != 8222+i || len(c.Cluster.Routes) != o.Nodes ||
-			c.AccountOf(AppUser) != "APP" || c.AccountOf(SystemUser) != c.SystemAccount || c.NoAuthUser != AppUser || seen[c.JetStream.StoreDir] {
+		if c.ServerName != testbed.ServerName(i) || c.Port != 4222+i || c.Cluster.Port != 6222+i || c.Monitoring.Port != 8222+i || len(c.Cluster.Routes) != o.Nodes ||
+			c.AccountOf(testbed.AppUser) != "APP" || c.AccountOf(testbed.SystemUser) != c.SystemAccount || c.NoAuthUser != testbed.AppUser ||
+			// Earlier releases have left their data there.
+			c.JetStream.StoreDir != filepath.Join(o.Dir, c.ServerName) || c.Cluster.Name != "local" {
 			t.Errorf("server %d has the configuration %+v", i, c)
 		}
-		seen[c.JetStream.StoreDir] = true
 	}
-	guide := Guide(o, []int{11, 12, 13, 14, 15})
-	for _, want := range []string{"n5  pid 15", "nats://127.0.0.1:4226", "--replicas 3"} {
-		if !strings.Contains(guide, want) {
-			t.Errorf("the guide lacks %q:\n%s", want, guide)
+	text := guide(o.Dir, cluster)
+	for _, want := range []string{"n5  pid ", "nats://127.0.0.1:4226", "--replicas 3"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the guide lacks %q:\n%s", want, text)
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"weir/cmd/internal/testbed"
 )
 
-// Bounds of the lives of a stream.
+// Bounds of a stream that is recreated.
 const (
-	// livesMessages is how many messages a life holds, livesEvery the pause between two lives.
-	livesMessages = 15
-	livesEvery    = 2 * time.Second
+	// recreateMessages is how many messages an incarnation holds, recreateEvery the pause between two of them.
+	recreateMessages = 15
+	recreateEvery    = 2 * time.Second
 )
 
 // noPeers is the error code of a stream for which there are not enough servers.
@@ -26,39 +26,39 @@ const noPeers = 10005
 // errAgain says that an outcome is not known.
 var errAgain = errors.New("the outcome is not known")
 
-// life is one incarnation of a stream that only one client uses.
-type life struct {
+// incarnation is a stream from its creation to its deletion. Only one client uses it.
+type incarnation struct {
 	name string
 	// number counts all incarnations. doubt is set if a request of this one may still take effect; the name is then not reused.
 	number int
 	doubt  bool
 }
 
-// lives repeatedly creates, fills, reads and deletes a stream, often under the same name. As its only client it can predict every answer.
-func (c *client) lives(ctx context.Context) {
+// recreate repeatedly creates, fills, reads and deletes a stream, often under the same name. As its only client it can predict every answer.
+func (c *client) recreate(ctx context.Context) {
 	names := 0
-	l := life{name: "L0", doubt: false}
+	l := incarnation{name: "L0", doubt: false}
 	for ctx.Err() == nil {
 		l.number++
-		if err := c.live(ctx, &l); err != nil && ctx.Err() == nil {
-			c.run.wrong("%s, life %d: %v", l.name, l.number, err)
+		if err := c.incarnate(ctx, &l); err != nil && ctx.Err() == nil {
+			c.run.wrong("%s, incarnation %d: %v", l.name, l.number, err)
 			l.doubt = true
 		}
 		if l.doubt {
 			names++
 			l.name, l.doubt = fmt.Sprintf("L%d", names), false
 		}
-		if c.refresh(false) != nil || !testbed.Sleep(ctx, livesEvery) {
+		if c.refresh(false) != nil || !testbed.Sleep(ctx, recreateEvery) {
 			return
 		}
 	}
 }
 
-// live runs one incarnation and returns any violation as an error.
-func (c *client) live(ctx context.Context, l *life) error {
+// incarnate runs one incarnation and returns any violation as an error.
+func (c *client) incarnate(ctx context.Context, l *incarnation) error {
 	config := jetstream.StreamConfig{
 		Name: l.name, Subjects: []string{l.name + ".>"}, Replicas: c.run.options.usual(), Duplicates: duplicateWindow,
-		Description: fmt.Sprintf("life %d", l.number),
+		Description: fmt.Sprintf("incarnation %d", l.number),
 	}
 	var created jetstream.StreamInfo
 	if err := c.insist(ctx, l, call{"STREAM.CREATE." + l.name, &config, &created}); err != nil {
@@ -67,7 +67,7 @@ func (c *client) live(ctx context.Context, l *life) error {
 	if created.State.LastSeq != 0 || created.State.Msgs != 0 {
 		return fmt.Errorf("the new stream has the state %+v", created.State)
 	}
-	for i := range livesMessages {
+	for i := range recreateMessages {
 		id := fmt.Sprintf("%s-%d-%d", l.name, l.number, i)
 		for {
 			if ctx.Err() != nil {
@@ -95,8 +95,8 @@ func (c *client) live(ctx context.Context, l *life) error {
 	if err := c.insist(ctx, l, call{"STREAM.INFO." + l.name, nil, &info}); err != nil {
 		return fmt.Errorf("info: %w", err)
 	}
-	if info.State.Msgs != livesMessages || info.State.LastSeq != livesMessages || info.Config.Description != config.Description {
-		return fmt.Errorf("after %d messages its state is %+v, its description %q", livesMessages, info.State, info.Config.Description)
+	if info.State.Msgs != recreateMessages || info.State.LastSeq != recreateMessages || info.Config.Description != config.Description {
+		return fmt.Errorf("after %d messages its state is %+v, its description %q", recreateMessages, info.State, info.Config.Description)
 	}
 	err := c.insist(ctx, l, call{"STREAM.DELETE." + l.name, nil, nil})
 	if gone := notFound(err); err != nil && !(gone && l.doubt) {
@@ -116,7 +116,7 @@ type call struct {
 }
 
 // insist repeats an API request until it gets a definite answer.
-func (c *client) insist(ctx context.Context, l *life, request call) error {
+func (c *client) insist(ctx context.Context, l *incarnation, request call) error {
 	for {
 		limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
 		err := c.api().Request(limit, request.subject, request.request, request.answer)
