@@ -44,7 +44,7 @@ const (
 	RefusedName Refusal = "name"
 	// RefusedUser: user or password are wrong.
 	RefusedUser Refusal = "authorization"
-	// RefusedProtocol: the other side does not speak this version of the protocol.
+	// RefusedProtocol: the other side does not speak this version of the protocol, or the two have no cluster version in common.
 	RefusedProtocol Refusal = "protocol"
 	// RefusedEnding: the server shuts down.
 	RefusedEnding Refusal = "ending"

@@ -9,7 +9,8 @@ import (
 	"weir/spec/ident"
 )
 
-// Version is the version of the protocol. Servers of different versions refuse each other.
+// Version is the version of the handshake and the framing. Servers that differ in it refuse each other, so it stays as it is: what changes
+// between releases is tied to a ClusterVersion.
 const Version = 10
 
 // HelloBytesMax bounds the introduction of a server, which is read before the other side is trusted.
@@ -19,6 +20,9 @@ const HelloBytesMax = 64 << 10
 type Hello struct {
 	// Version is the protocol's.
 	Version int `json:"version"`
+	// Versions are its cluster versions; read them with Speaks. Release describes its binary to the operator.
+	Versions Versions `json:"versions,omitzero"`
+	Release  string   `json:"release,omitempty"`
 	// ID and Name identify the server; Cluster is the name of its cluster.
 	ID      ident.Server `json:"id,string"`
 	Name    string       `json:"name"`
@@ -74,12 +78,15 @@ const (
 // Check reports what one server can see to be wrong with an introduction alone.
 func (h *Hello) Check() error {
 	if h.Version != Version {
-		return fmt.Errorf("%w: the other server speaks version %d, this one %d", ErrVersion, h.Version, Version)
+		return protocolError(h)
+	}
+	if v := h.Speaks(); v.Oldest == 0 || v.Oldest > v.Newest || v.Format > v.Newest {
+		return fmt.Errorf("%w: cluster versions %d to %d with data format %d", ErrMalformed, v.Oldest, v.Newest, v.Format)
 	}
 	if h.ID == 0 || h.Name == "" {
 		return fmt.Errorf("%w: introduction without id or name", ErrMalformed)
 	}
-	for _, name := range [...]string{h.Name, h.Cluster, h.Domain, h.Server} {
+	for _, name := range [...]string{h.Name, h.Cluster, h.Domain, h.Server, h.Release} {
 		if len(name) > nameBytesMax || strings.ContainsFunc(name, unicode.IsControl) {
 			return fmt.Errorf("%w: name of %d bytes", ErrMalformed, len(name))
 		}

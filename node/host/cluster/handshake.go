@@ -173,11 +173,11 @@ func (m *Mesh) readGreeting(conn *tcp.PeerConn) (*peerwire.Greeting, error) {
 	g, err := conn.Greeted()
 	switch {
 	case errors.Is(err, peerwire.ErrVersion):
-		return nil, m.reject(conn, refuse(peerwire.RefusedProtocol, "%v", err))
+		return nil, m.reject(conn, refuseVersion(err))
 	case err != nil:
 		return nil, fmt.Errorf("handshake: %w", err)
 	case g.Refused != "":
-		return nil, &refusal{code: g.Refused, text: g.Text, theirs: true}
+		return nil, &refusal{code: g.Refused, text: g.Reason(), theirs: true}
 	}
 	return g, nil
 }
@@ -212,6 +212,9 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 	defer m.server.Unlock()
 	if now := m.sessions[hello.ID]; isClone(now, s) {
 		return refuseTwin(now.hello.Name, hello.Name)
+	}
+	if err := peerwire.CheckVersions(new(m.server.Hello()), hello); err != nil {
+		return refuseVersion(err)
 	}
 	return nil
 }
@@ -307,6 +310,8 @@ func (m *Mesh) awaitDecision(s *session) error {
 func isClone(now, s *session) bool {
 	return now != nil && now.boot != s.boot && (now.hello.Name != s.hello.Name || now.hello.Address != s.hello.Address)
 }
+
+func refuseVersion(err error) *refusal { return refuse(peerwire.RefusedProtocol, "%v", err) }
 
 func refuseTwin(one, other string) *refusal {
 	return refuse(peerwire.RefusedTwin, "the servers %q and %q have the same identity: one data directory is a copy of the other's", one, other)

@@ -114,6 +114,7 @@ type Mesh struct {
 	reports  reports
 	// published is a snapshot of sessions for readers that do not hold the lock.
 	published atomic.Pointer[[]*session]
+	exclusion atomic.Pointer[exclusion]
 	running   sync.WaitGroup
 	context   context.Context
 	cancel    context.CancelFunc

@@ -112,9 +112,11 @@ func (m *Mesh) consumeGossip(frames []byte) []byte {
 // dialLoop dials a route whenever there is no session with its server.
 func (m *Mesh) dialLoop(r *route) {
 	defer m.running.Done()
+	defer m.forgetExclusion(r)
 	wait, failures := time.Duration(0), 0
 	for m.sleep(jitter(wait)) && m.awaitDisconnected(r) {
 		err := m.dial(r)
+		m.noteExclusion(r, err)
 		switch {
 		case err == nil:
 			wait, failures = RedialMin, 0
@@ -180,6 +182,11 @@ func (m *Mesh) logDialError(r *route, attempt int, err error) {
 		return
 	}
 	line := fmt.Sprintf("Error trying to connect to route %s (attempt %d): %v", r.Address, attempt, err)
+	if attempt > 1 && refusedAs(err, peerwire.RefusedProtocol) {
+		// Earlier attempts may have failed only because the other server was down, and this failure does not pass by itself.
+		m.logError(fmt.Sprintf("Error trying to connect to route %s: %v", r.Address, err))
+		return
+	}
 	if attempt == 1 {
 		m.log.Error(line)
 		return
@@ -244,6 +251,7 @@ func (m *Mesh) dial(r *route) error {
 		return err
 	}
 	r.own = nil
+	m.noteExclusion(r, nil)
 	m.run(s)
 	return nil
 }
