@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"weir/model/rules"
 )
 
 // Check validates the combination of all options, after files and flags have been applied. The error has type Problems.
@@ -25,6 +27,9 @@ func (c *Config) Check() error {
 	if c.LameDuckGraceNanos >= c.LameDuckDurationNanos {
 		add("lame duck grace period (%v) should be strictly lower than lame duck duration (%v)",
 			seconds(c.LameDuckGraceNanos), seconds(c.LameDuckDurationNanos))
+	}
+	if c.HoldVersion != 0 && (c.HoldVersion < int(rules.Base) || c.HoldVersion > int(rules.Latest)) {
+		add("hold_version %d is not within %d and %d, the cluster versions of this release", c.HoldVersion, rules.Base, rules.Latest)
 	}
 	if c.Monitoring.BasePath != "" && !strings.HasPrefix(c.Monitoring.BasePath, "/") {
 		add("http_base_path %q does not start with a slash", c.Monitoring.BasePath)

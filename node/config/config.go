@@ -83,6 +83,8 @@ type Config struct {
 	LameDuckGraceNanos    int64
 	// NoHeaderSupport refuses messages with headers.
 	NoHeaderSupport bool
+	// HoldVersion, unless 0, is the highest version to which this server lets its cluster and its data directory be raised.
+	HoldVersion int
 
 	// TLS enables TLS for clients if it is not nil. AllowNonTLS makes it optional.
 	TLS         *TLS

@@ -130,6 +130,7 @@ func (c *Config) limitOptions() []field {
 			}
 		}},
 		{"lame_duck_grace_period", func(v value) { v.duration(&c.LameDuckGraceNanos) }},
+		{"hold_version", func(v value) { v.integer(&c.HoldVersion, 0, math.MaxInt32) }},
 		{"no_header_support", func(v value) { v.boolean(&c.NoHeaderSupport) }},
 		noEffect("no_fast_producer_stall disable_sublist_cache no_sublist_cache"),
 	}

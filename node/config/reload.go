@@ -85,6 +85,7 @@ func limitReload(was, next *Config) []option {
 		{name: "WriteDeadline", was: was.WriteDeadlineNanos, next: next.WriteDeadlineNanos, line: reloaded("write_deadline = %v", time.Duration(next.WriteDeadlineNanos))},
 		{name: "AuthTimeout", was: was.Authorization.TimeoutNanos, next: next.Authorization.TimeoutNanos,
 			line: reloaded("authorization timeout = %v", time.Duration(next.Authorization.TimeoutNanos))},
+		{name: "HoldVersion", was: was.HoldVersion, next: next.HoldVersion, line: reloaded("hold_version = %d", next.HoldVersion)},
 		{name: "Metadata", was: was.ServerMetadata, next: next.ServerMetadata, line: reloaded("metadata")},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"weir/disk/record"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker"
 	"weir/node/broker/exports"
@@ -31,6 +32,10 @@ type Config struct {
 	AdvertisePort int
 	// GoVersion is shown in INFO.
 	GoVersion string
+	// Release describes the binary to the other servers, which show it in monitoring.
+	Release string
+	// HoldVersion, unless 0, is the highest version to which this server lets its cluster and its data directory be raised.
+	HoldVersion rules.Version
 	// Auth authenticates clients.
 	Auth *auth.Authenticator
 	// Protection holds the TLS fields of INFO.

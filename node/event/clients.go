@@ -2,6 +2,7 @@ package event
 
 import (
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/auth"
 	"weir/spec/ident"
 )
@@ -73,6 +74,8 @@ type Reload struct {
 	AdvertisePort int
 	// Tags are the server's placement tags.
 	Tags []string
+	// HoldVersion is as in the configuration of the engine.
+	HoldVersion rules.Version
 	// Metadata is shown in the server's events.
 	Metadata map[string]string
 	// Subscriptions limits the subscriptions of one client; 0 means no limit. Existing subscriptions stay.

@@ -6,6 +6,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
 	"weir/disk/wal"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -77,6 +78,9 @@ const (
 	Pack
 	// Unpack reads a piece of an archive: Ticket, Unpack. It touches no file. It fails with archive.ErrMalformed.
 	Unpack
+	// RaiseFormat durably raises the format of the data directory, after which releases that do not know it refuse to start: Ticket, Format.
+	// It is an operation on the log, so that it precedes later appends. After a failure either format may be in force.
+	RaiseFormat
 )
 
 // PinsMax bounds the pins of a node.
@@ -102,7 +106,7 @@ var ErrHalfInstalled = errors.New("the snapshot is installed in part")
 
 // Log reports whether the operation is about the write-ahead log. Operations on the log and the others share nothing,
 // so that each kind may be carried out by a worker of its own; each worker keeps the order of its operations.
-func (k OpKind) Log() bool { return k == Persist || k == Probe }
+func (k OpKind) Log() bool { return k == Persist || k == Probe || k == RaiseFormat }
 
 // Op is one storage operation.
 type Op struct {
@@ -123,6 +127,8 @@ type Op struct {
 	Resume bool
 	// Reap makes a Drop delete the files at once. It requires a committed catalog entry that ends the replica.
 	Reap bool
+	// Format is the version that a RaiseFormat writes.
+	Format rules.Version
 	// Blocks are the ranges that a Keep writes. The bytes are frozen: the engine does not change them any more.
 	Blocks []msgstore.BlockWrite
 	// Loc locates the message that a Fetch reads.

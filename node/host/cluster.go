@@ -36,6 +36,9 @@ func (h *Host) ClusterAddr() net.Addr { return h.mesh.Addr() }
 // Routes lists the connections to other servers. It does not take the engine lock, so the engine may call it.
 func (h *Host) Routes() []monitor.Route { return h.mesh.Routes() }
 
+// Excluded explains why the server is alone if its version is the cause, and returns "" otherwise. It does not take the engine lock.
+func (h *Host) Excluded() string { return h.mesh.Excluded() }
+
 // SendPeers implements node.Network.
 func (n *network) SendPeers(out []event.PeerOut) { n.mesh.Send(out) }
 

@@ -26,6 +26,7 @@ type healthError struct {
 // The kinds of health errors.
 const (
 	healthBadRequest = "BAD_REQUEST"
+	healthConnection = "CONNECTION"
 	healthJetStream  = "JETSTREAM"
 	healthAccount    = "ACCOUNT"
 	healthStream     = "STREAM"
@@ -52,11 +53,15 @@ func (r *request) healthz() Answer {
 		return text(statusBadRequest, q.err.Error())
 	}
 	doc := healthz{Status: "ok", code: statusOK}
+	excluded := r.source.Server().Excluded
 	switch {
 	case h.account == "" && h.stream != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoAccount.Error()})
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
+	case excluded != "" && !h.enabledOnly:
+		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
+		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: excluded})
 	case !h.serverOnly && !h.enabledOnly:
 		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
 		if snapshot.JetStream != nil {

@@ -56,6 +56,10 @@ type Pacer interface {
 type Server struct {
 	// ID, Name and Version are those of INFO; GoVersion and GitCommit describe the build.
 	ID, Name, Version, GoVersion, GitCommit string
+	// Release is the version of Weir itself.
+	Release string
+	// Excluded explains why the server cannot join its cluster because of its version; "" if it can.
+	Excluded string
 	// Host and Port are the address of the client listener.
 	Host string
 	Port int
@@ -144,6 +148,8 @@ type Snapshot struct {
 	JetStream *JetStream
 	// Cluster is nil for a standalone server.
 	Cluster *Cluster
+	// Versions is collected with Want.Usage.
+	Versions Versions
 	// Raft are the Raft groups that were asked for, in no order.
 	Raft []RaftGroup
 	// Queues are the queues of the server.

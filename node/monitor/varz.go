@@ -129,6 +129,7 @@ type varzStatus struct {
 	StaleStats     kinds             `json:"stale_connection_stats"`
 	IOWaits        ioWaits           `json:"disk_io_wait_stats"`
 	CertificateEnd *jsapi.Time       `json:"tls_cert_not_after,omitempty"`
+	Weir           varzWeir          `json:"weir,omitzero"`
 }
 
 type varzJetStream struct {
@@ -230,6 +231,7 @@ func (r *request) varz() *varz {
 		SystemAccount: s.SystemAccount, Features: s.Features,
 		SlowStats: kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
 	}
+	v.status.Weir = varzWeir{Release: s.Release, Commit: s.GitCommit, Versions: n.Versions}
 	if s.CertificateEndNanos != 0 {
 		end := jsapi.Time(s.CertificateEndNanos)
 		v.status.CertificateEnd = &end

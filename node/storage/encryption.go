@@ -45,8 +45,7 @@ type storedKeys struct {
 }
 
 // readKeys opens the first intact key file.
-func (e Encryption) readKeys(fsys vfs.FS, dir, format string) (storedKeys, error) {
-	encrypted := isEncrypted(format)
+func (e Encryption) readKeys(fsys vfs.FS, dir string, encrypted bool) (storedKeys, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return storedKeys{}, fmt.Errorf("list the data directory: %w", err)
@@ -101,7 +100,7 @@ func (s *Storage) startEncryption(keys storedKeys) error {
 	if err := s.writeKeys(keys, seed.Derive("salt")); err != nil {
 		return err
 	}
-	if err := s.ensureFile(formatFile, []byte(formatEncrypted)); err != nil {
+	if err := s.ensureFile(formatFile, []byte(s.format.text())); err != nil {
 		return err
 	}
 	files := cryptfs.New(s.fs, keys.ring, seed.Derive("groups"))
@@ -140,7 +139,12 @@ func (s *Storage) ensureFile(name string, data []byte) error {
 	if old, err := vfs.ReadFile(s.fs, name); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	err := vfs.Replace(s.fs, name, func(f vfs.File) error {
+	return replaceFile(s.fs, name, data)
+}
+
+// replaceFile atomically and durably creates or replaces a small file.
+func replaceFile(fsys vfs.FS, name string, data []byte) error {
+	err := vfs.Replace(fsys, name, func(f vfs.File) error {
 		_, err := f.WriteAt(data, 0)
 		return err
 	})
@@ -211,7 +215,7 @@ func View(fsys vfs.FS, dir string, e Encryption) (vfs.FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := e.readKeys(fsys, dir, format)
+	keys, err := e.readKeys(fsys, dir, format.encrypted)
 	switch {
 	case err != nil:
 		return nil, err

@@ -5,79 +5,100 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
 	"strings"
 
 	"weir/disk/vfs"
+	"weir/model/rules"
 )
 
 const formatFile = "format"
 
-// The contents of formatFile. A server refuses a directory whose text it does not know, so every change that older servers would misread
-// needs a new one.
-const (
-	// Formats 1 to 4 are upgraded when the directory is opened. Format 2 adds drafts and log entries of type EntryReference, format 3
-	// the command TickToFailure and a count to ticks, and format 4 gradual updates of consumers.
-	format1          = "weir data 1\n"
-	format2          = "weir data 2\n"
-	format2Encrypted = "weir data 2, encrypted\n"
-	format3          = "weir data 3\n"
-	format3Encrypted = "weir data 3, encrypted\n"
-	format4          = "weir data 4\n"
-	format4Encrypted = "weir data 4, encrypted\n"
-	// formatPlain adds checkpoints of streams with section.VersionDigest, and a limit on expiry to ticks.
-	formatPlain = "weir data 5\n"
-	// formatEncrypted is formatPlain in the files of package cryptfs.
-	formatEncrypted = "weir data 5, encrypted\n"
-)
+// format is what formatFile says. A server refuses a directory whose format it does not know, so nothing of a version is stored before
+// the file names it. The zero value stands for a directory whose first start has not finished writing the file.
+//
+// Format 2 adds drafts, log entries of type EntryReference and encryption; format 3 the command TickToFailure and a count to ticks; format
+// 4 gradual updates of consumers; format 5 checkpoints of streams with section.VersionDigest, and a limit on expiry to ticks. Package
+// model/rules lists what later ones add.
+type format struct {
+	version rules.Version
+	// encrypted is set if the data is in the files of package cryptfs.
+	encrypted bool
+}
 
-// plainFormats are the known formats of a directory that is not encrypted.
-var plainFormats = []string{format1, format2, format3, format4, formatPlain}
+// text returns the contents of formatFile.
+func (f format) text() string {
+	if f.encrypted {
+		return fmt.Sprintf("weir data %d, encrypted\n", f.version)
+	}
+	return fmt.Sprintf("weir data %d\n", f.version)
+}
 
 // ErrVersion is returned for a data directory with a layout that this server does not know.
 var ErrVersion = errors.New("unknown version of the data directory")
 
-// readFormat returns one of the known formats, or "" if the first start has not finished writing it.
-func readFormat(fsys vfs.FS, dir string) (string, error) {
+func readFormat(fsys vfs.FS, dir string) (format, error) {
 	name := path.Join(dir, formatFile)
 	data, err := vfs.ReadFile(fsys, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("read %s: %w", name, err)
+		return format{}, fmt.Errorf("read %s: %w", name, err)
 	}
-	switch text := string(data); {
-	case slices.Contains(plainFormats, text), isEncrypted(text):
-		return text, nil
-	case slices.ContainsFunc(plainFormats, func(format string) bool { return strings.HasPrefix(format, text) }):
-		return "", nil
-	case strings.Trim(text, "\x00") == "":
-		// A power loss may keep the size of a new file without its content. The log is made only after the file is durable.
-		if _, err := fsys.List(path.Join(dir, logDir)); errors.Is(err, fs.ErrNotExist) {
-			return "", nil
+	text := string(data)
+	for v := rules.V1; v <= rules.Latest; v++ {
+		plain, encrypted := format{version: v}, format{version: v, encrypted: true}
+		switch {
+		case text == plain.text():
+			return plain, nil
+		case text == encrypted.text() && v > rules.V1:
+			return encrypted, nil
+		case v <= rules.Base && strings.HasPrefix(plain.text(), text): // later formats are never written in place
+			return format{}, nil
 		}
 	}
-	return "", fmt.Errorf("%w: %q, this server writes %q; use the version of Weir that last ran on it", ErrVersion, data, formatPlain)
+	if strings.Trim(text, "\x00") == "" {
+		// A power loss may keep the size of a new file without its content. The log is made only after the file is durable.
+		if _, err := fsys.List(path.Join(dir, logDir)); errors.Is(err, fs.ErrNotExist) {
+			return format{}, nil
+		}
+	}
+	return format{}, fmt.Errorf("%w: %q, this server reads formats %d to %d; use the version of Weir that last ran on it",
+		ErrVersion, data, rules.V1, rules.Latest)
 }
 
-// isEncrypted reports whether a format is a known one of an encrypted directory.
-func isEncrypted(format string) bool {
-	return format == format2Encrypted || format == format3Encrypted || format == format4Encrypted || format == formatEncrypted
-}
-
-// openFormat checks the format and the encryption key, and brings the directory to the format that the options ask for.
+// openFormat checks the format and the encryption key, and brings the directory to the format that the options ask for. It leaves the
+// version as it is, unless that is below rules.Base: the previous release can then still open the directory.
 func (s *Storage) openFormat() error {
-	format, err := readFormat(s.fs, s.dir)
+	found, err := readFormat(s.fs, s.dir)
 	if err != nil {
 		return err
 	}
-	keys, err := s.options.Encryption.readKeys(s.fs, s.dir, format)
-	switch {
-	case err != nil:
+	keys, err := s.options.Encryption.readKeys(s.fs, s.dir, found.encrypted)
+	if err != nil {
 		return err
-	case s.options.Encryption.Key != "":
-		return s.startEncryption(keys)
-	case format != formatPlain:
-		// Writing in place works on a full disk, and is atomic for an upgrade, which changes a single byte.
-		return s.writeDurably(path.Join(s.dir, formatFile), []byte(formatPlain))
 	}
+	s.format = format{version: max(found.version, rules.Base), encrypted: s.options.Encryption.Key != ""}
+	switch {
+	case s.format.encrypted:
+		return s.startEncryption(keys)
+	case s.format != found:
+		// Writing in place works on a full disk, and is atomic for an upgrade, which changes a single byte.
+		return s.writeDurably(path.Join(s.dir, formatFile), []byte(s.format.text()))
+	}
+	return nil
+}
+
+// Format returns the durable format of the directory. It must not be called beside operations on the log.
+func (s *Storage) Format() rules.Version { return s.format.version }
+
+// raiseFormat carries out event.RaiseFormat. It replaces the file instead of writing in place: whatever a later start reads is then
+// durable once it has synced the directory, even if this process is killed or its sync fails.
+func (s *Storage) raiseFormat(to rules.Version) error {
+	if to <= s.format.version {
+		return nil
+	}
+	next := format{version: to, encrypted: s.format.encrypted}
+	if err := replaceFile(s.plainFS, path.Join(s.dir, formatFile), []byte(next.text())); err != nil {
+		return err
+	}
+	s.format = next
 	return nil
 }

@@ -7,13 +7,15 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/model/rules"
+	"weir/node/event"
 )
 
 func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 	for _, c := range []struct{ format, keyBefore, key string }{
-		{format1, "", ""}, {format1, "", "key"}, {format2, "", ""}, {format2, "", "key"}, {format2Encrypted, "key", "key"},
-		{format3, "", ""}, {format3, "", "key"}, {format3Encrypted, "key", "key"},
-		{format4, "", ""}, {format4, "", "key"}, {format4Encrypted, "key", "key"},
+		{"weir data 1\n", "", ""}, {"weir data 1\n", "", "key"}, {"weir data 2\n", "", ""}, {"weir data 2\n", "", "key"}, {"weir data 2, encrypted\n", "key", "key"},
+		{"weir data 3\n", "", ""}, {"weir data 3\n", "", "key"}, {"weir data 3, encrypted\n", "key", "key"},
+		{"weir data 4\n", "", ""}, {"weir data 4\n", "", "key"}, {"weir data 4, encrypted\n", "key", "key"},
 	} {
 		fs := memfs.New(memfs.Options{})
 		s, _, err := Open(fs, "data", Options{Encryption: Encryption{Key: c.keyBefore, Iterations: 1}})
@@ -45,9 +47,56 @@ func TestFormatOfZerosIsAcceptedOnlyFromAFirstStart(t *testing.T) {
 			s, _ = open(t, fs)
 			must(t, s.Close())
 		}
-		must(t, s.writeDurably("data/format", make([]byte, len(formatPlain))))
+		must(t, s.writeDurably("data/format", make([]byte, len("weir data 5\n"))))
 		if _, _, err := Open(fs, "data", Options{}); first && err != nil || !first && !errors.Is(err, ErrVersion) {
 			t.Errorf("first start %t: %v", first, err)
+		}
+	}
+}
+
+// The previous release starts on a directory until the format is raised, whatever else happens to it.
+func TestFormatRisesOnlyOnRequestAndNeverFalls(t *testing.T) {
+	for _, c := range []struct{ key, laterKey, before, after string }{
+		{"", "", "weir data 5\n", "weir data 6\n"},
+		{"key", "key", "weir data 5, encrypted\n", "weir data 6, encrypted\n"},
+		{"", "key", "weir data 5\n", "weir data 6, encrypted\n"},
+	} {
+		fs := memfs.New(memfs.Options{})
+		reopen := func(key, want string) *Storage {
+			t.Helper()
+			fs = fs.Crash(memfs.LoseAll, 0)
+			s, _, err := Open(fs, "data", Options{Encryption: Encryption{Key: key, Iterations: 1}})
+			must(t, err)
+			if text, err := vfs.ReadFile(fs, "data/format"); err != nil || string(text) != want {
+				t.Errorf("%+v: the format is %q (%v), want %q", c, text, err, want)
+			}
+			return s
+		}
+		reopen(c.key, c.before)
+		s := reopen(c.key, c.before)
+		for _, to := range []rules.Version{rules.V6, rules.V5} {
+			must(t, s.Do([]event.Op{{Kind: event.RaiseFormat, Ticket: 1, Format: to}}, nil)[0].Err)
+		}
+		if got := reopen(c.laterKey, c.after).Format(); got != rules.V6 {
+			t.Errorf("%+v: the directory reports format %d", c, got)
+		}
+	}
+}
+
+// What a start reads after an interrupted raise must survive a power loss, since entries of that version may follow at once.
+func TestInterruptedRaiseLeavesADurableFormat(t *testing.T) {
+	for calls, finished := uint64(1), false; !finished; calls++ {
+		for _, strategy := range memfs.Strategies() {
+			fs := memfs.New(memfs.Options{})
+			s, _ := open(t, fs)
+			fs.StopAfter(fs.Ops() + calls)
+			finished = s.raiseFormat(rules.V6) == nil
+			fs = fs.Crash(strategy, calls)
+			s, _ = open(t, fs)
+			durable, err := readFormat(fs.Crash(memfs.LoseAll, 0), "data")
+			if err != nil || durable.version != s.Format() || finished && s.Format() != rules.V6 {
+				t.Errorf("%v after %d calls: format %d is read, %d is durable (%v)", strategy, calls, s.Format(), durable.version, err)
+			}
 		}
 	}
 }

@@ -20,6 +20,11 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			ops = ops[1:]
 			continue
 		}
+		if ops[0].Kind == event.RaiseFormat {
+			done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.RaiseFormat, Err: s.raiseFormat(ops[0].Format)})
+			ops = ops[1:]
+			continue
+		}
 		if ops[0].Resume {
 			s.stalled = nil
 		}

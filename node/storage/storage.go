@@ -66,7 +66,9 @@ type Options struct {
 type Storage struct {
 	fs      vfs.FS
 	logFS   vfs.FS // the same files, for the operations on the log, which run concurrently with the others
+	plainFS vfs.FS // the same files without encryption
 	dir     string
+	format  format
 	options Options
 	lock    io.Closer
 	log     *wal.Log
@@ -115,7 +117,7 @@ func GroupDir(id ident.Group) string { return "groups/" + strconv.FormatUint(uin
 
 // Open locks the data directory, makes it when it does not exist, and recovers what it holds, ascending by group.
 func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, error) {
-	s := &Storage{fs: fsys, logFS: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
+	s := &Storage{fs: fsys, logFS: fsys, plainFS: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, nil, err
 	}

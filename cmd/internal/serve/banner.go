@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -8,18 +9,22 @@ import (
 	"strconv"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/config"
 )
 
 // Version is the version of this program. Clients are told the version of the reference server whose protocol it speaks instead, because
 // they use that number to detect features.
-const Version = "0.1.0"
+const Version = "0.2.0"
 
 // VersionLine returns the output of the version flag.
 func VersionLine() string {
 	// Tools look for the version of the protocol at the end, as nats-server prints it.
-	return fmt.Sprintf("weir %s, compatible with nats-server: v%s", Version, jsapi.Version)
+	return fmt.Sprintf("weir %s, cluster versions %d to %d, compatible with nats-server: v%s", release(), rules.Base, rules.Latest, jsapi.Version)
 }
+
+// release returns the version and the commit of this program.
+func release() string { return fmt.Sprintf("%s (commit %s)", Version, cmp.Or(commit(), "unknown")) }
 
 // commit is the revision of the build, "" when it was built outside a repository.
 func commit() string {
@@ -46,7 +51,7 @@ func announce(log *slog.Logger, s *settings, self identity) {
 	if name == "" {
 		name = self.id
 	}
-	log.Info("Starting weir")
+	log.Info("Starting weir " + release())
 	log.Info("  Version:  " + Version + " (compatible with nats-server " + jsapi.Version + ")")
 	log.Info("  Git:      [" + git + "]")
 	log.Debug("  Go build: " + runtime.Version())

@@ -164,6 +164,7 @@ func (f *Flags) registerNumbers(set *flag.FlagSet) {
 	f.numbers(set, "p port", func(c *config.Config, n int64) { c.Port = int(n) })
 	f.numbers(set, "m http_port", func(c *config.Config, n int64) { c.Monitoring.Port = int(n) })
 	f.numbers(set, "ms https_port", func(c *config.Config, n int64) { c.Monitoring.Port, c.Monitoring.TLS = int(n), n != 0 })
+	f.numbers(set, "hold_version", func(c *config.Config, n int64) { c.HoldVersion = int(n) })
 	f.numbers(set, "log_size_limit", func(c *config.Config, n int64) { c.Log.SizeLimitBytes = n })
 	f.numbers(set, "max_traced_msg_len", func(c *config.Config, n int64) { c.Log.MaxTracedBytes = int(n) })
 }

@@ -175,7 +175,7 @@ func (m *monitoring) Server() monitor.Server {
 	requests, cpu := maps.Clone(m.requests), m.cpu.percent()
 	m.mu.Unlock()
 	s := monitor.Server{
-		ID: p.self.id, Name: c.ServerName, Version: jsapi.Version, GoVersion: runtime.Version(), GitCommit: commit(),
+		ID: p.self.id, Name: c.ServerName, Version: jsapi.Version, GoVersion: runtime.Version(), GitCommit: commit(), Release: Version,
 		Host: c.Host, Port: c.Port, HTTP: monitor.HTTP{Host: c.Monitoring.Host, Port: c.Monitoring.Port, BasePath: c.Monitoring.BasePath},
 		AuthRequired: authRequired(c), MaxConnections: c.MaxConnections, MaxSubscriptions: c.MaxSubscriptions, PingMax: c.PingMax,
 		MaxControlLine: c.MaxControlLineBytes, MaxPayload: c.MaxPayloadBytes, MaxPending: c.MaxPendingBytes,
@@ -212,6 +212,7 @@ func (m *monitoring) Server() monitor.Server {
 			s.Port = a.Port
 		}
 		s.Cluster, s.Routes = clusterOptions(&p.Config, h.ClusterAddr()), h.Routes()
+		s.Excluded = h.Excluded()
 	}
 	return s
 }

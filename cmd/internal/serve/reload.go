@@ -8,6 +8,7 @@ import (
 
 	"weir/cmd/internal/serve/profiling"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
@@ -101,6 +102,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 	}
 	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = config.SplitAdvertised(next.ClientAdvertise)
 	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
+	c.Clients.HoldVersion = rules.Version(next.HoldVersion)
 	if next.JetStream.Enabled {
 		dir, _ := storeDir(&next.JetStream)
 		c.JetStream = new(jetStream(&next.JetStream, dir))

@@ -12,6 +12,7 @@ import (
 
 	"weir/cmd/internal/sysinfo"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node"
 	"weir/node/auth"
 	"weir/node/config"
@@ -46,6 +47,8 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Host:          s.Host,
 		Port:          max(s.Port, 0),
 		GoVersion:     runtime.Version(),
+		Release:       release(),
+		HoldVersion:   rules.Version(s.HoldVersion),
 		Auth:          authenticator,
 		Accounts:      accounts(s),
 		Limits:        clientLimits(&s.Config),

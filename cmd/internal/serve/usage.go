@@ -19,6 +19,7 @@ Server options:
                                      <pid> is a process id (e.g. 1) or the path of a PID file
         --client_advertise <string>  Client URL to advertise
         --ports_file_dir <dir>       Create a ports file in the directory (<executable>_<pid>.ports)
+        --hold_version <n>           Keep cluster and data at this version, so that the previous release can return
 
 Logging options:
     -l, --log <file>                 File to redirect log output (default: standard error)

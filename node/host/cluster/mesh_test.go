@@ -80,6 +80,7 @@ type who struct {
 	id      ident.Server
 	boot    uint64
 	cluster string
+	speaks  peerwire.Versions
 }
 
 // link starts the links of a server without a node.
@@ -100,6 +101,7 @@ func link(t *testing.T, w who, c Options) *linked {
 	}
 	s.hello = peerwire.Hello{
 		Version: peerwire.Version, ID: w.id, Name: w.name, Cluster: w.cluster, Address: s.mesh.Advertised(), User: c.User, Password: c.Password,
+		Versions: w.speaks,
 	}
 	s.mesh.Start()
 	t.Cleanup(s.mesh.Stop)

@@ -25,7 +25,7 @@ type document struct {
 var (
 	skipped = []string{
 		"leaf", "trusted_operators_claim", "cluster_tls_timeout", "cluster_cluster_port", "cluster_auth_timeout", "gateway_port",
-		"gateway_auth_timeout", "gateway_tls_timeout", "gateway_connect_retries",
+		"gateway_auth_timeout", "gateway_tls_timeout", "gateway_connect_retries", "weir",
 	}
 	shownTexts = []string{"server_id", "server_name", "version", "domain", "leader", "name", "start", "config_load_time"}
 )

@@ -69,6 +69,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	snapshot := s.source.Snapshot(s.want())
 	jetStream{out: out, server: s.source.Server(), snapshot: &snapshot}.collect()
 	collectOwn(id, &snapshot, out)
+	collectVersions(new(s.source.Server()), &snapshot.Versions, out)
 }
 
 // want returns the JetStream details that the request asks for.

@@ -17,7 +17,7 @@ type member struct{ fails bool }
 
 func (member) Server() monitor.Server {
 	return monitor.Server{ID: "NID", Name: "a", SystemAccount: "$SYS", Version: "2.15.2", StartNanos: now, ConfigNanos: now,
-		Requests: map[string]uint64{"/varz": 2}, Cluster: monitor.ClusterOptions{Name: "C", Port: 6222}}
+		Release: "0.2.0", GitCommit: "abc1234", Requests: map[string]uint64{"/varz": 2}, Cluster: monitor.ClusterOptions{Name: "C", Port: 6222}}
 }
 
 func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
@@ -39,6 +39,7 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 			Consumers: []jsapi.ConsumerInfo{{Name: "c", TimeStamp: last + 2e9, Delivered: jsapi.SequenceInfo{Last: &last}, AckFloor: jsapi.SequenceInfo{Last: &last}}},
 		}}}}},
 	}
+	s.Versions = monitor.Versions{Active: 5, Servers: []monitor.ServerVersions{{Name: "a", Oldest: 5, Newest: 6}, {Name: "b", Offline: true}}}
 	s.Syncs.Add(3e6)
 	s.Syncs.Add(60e9)
 	return s
@@ -79,6 +80,9 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 		`weir_log_sync_seconds_bucket{server_id="NID",le="+Inf"} 2`,
 		`weir_log_sync_seconds_sum{server_id="NID"} 60.003`,
 		`weir_storage_writable{server_id="NID"} 1`,
+		`weir_build_info{commit="abc1234",release="0.2.0",server_id="NID"} 1`,
+		`weir_cluster_version{server_id="NID"} 5`,
+		`weir_member_newest_version{member="a",server_id="NID"} 6`,
 		`gnatsd_healthz_status{server_id="NID"} 0`,
 	} {
 		if !strings.Contains(body, line+"\n") {
