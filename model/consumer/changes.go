@@ -50,24 +50,24 @@ func (s *State) Stored(b *Batch, seq uint64) (onlyCounts bool) {
 }
 
 // CountStored is Stored for several messages.
-func CountStored(s *State, messages uint64) { s.numPending += messages }
+func (s *State) CountStored(messages uint64) { s.numPending += messages }
 
 // Recount takes the place of Removed for messages below FirstHeld, and makes up for calls in which matched was left out.
-func Recount(s *State, b *Batch) {
+func (s *State) Recount(b *Batch) {
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
 	s.wake(b, 0) // the wrong count may have hidden a rise of the urgency
 }
 
 // FirstHeld returns a sequence below which a removal changes only the number of messages that the consumer has yet to deliver.
-func FirstHeld(s *State) uint64 {
+func (s *State) FirstHeld() uint64 {
 	if s.skip.live > 0 || s.exhausted.seqs.Len() > 0 {
 		return 0
 	}
-	return FirstPending(s)
+	return s.FirstPending()
 }
 
 // FirstPending returns the lowest sequence that is not acknowledged, or math.MaxInt64 if there is none.
-func FirstPending(s *State) uint64 {
+func (s *State) FirstPending() uint64 {
 	if s.pending.live == 0 {
 		return math.MaxInt64
 	}
@@ -178,4 +178,4 @@ func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
 }
 
 // Terminates reports whether Removed would terminate a message.
-func Terminates(s *State, seq uint64) bool { return s.pending.find(seq) != nil }
+func (s *State) Terminates(seq uint64) bool { return s.pending.find(seq) != nil }

@@ -17,11 +17,11 @@ type claim struct{ term, through uint64 }
 // Claim must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. It returns about how many other
 // messages of the consumer that settles. If those are more than most, it claims only a part: through is then below c.StreamSeq, and the
 // leader must acknowledge it first and call Claim again. It amends c if that contradicts what was delivered.
-func Claim(s *State, term uint64, c *command.Command, most int) (through uint64, others int) {
+func (s *State) Claim(term uint64, c *command.Command, most int) (through uint64, others int) {
 	if s.claim.term != term {
 		s.claim = claim{term: term}
 	}
-	if !isCumulative(s, c) || c.Kind != command.AckCopied && !vet(s, c, most) {
+	if !s.isCumulative(c) || c.Kind != command.AckCopied && !s.vet(c, most) {
 		return c.StreamSeq, 0
 	}
 	seq := c.StreamSeq
@@ -45,7 +45,7 @@ func Claim(s *State, term uint64, c *command.Command, most int) (through uint64,
 
 // vet reports whether a client's cumulative acknowledgement takes effect, and makes sure that this is still so when it is applied.
 // Otherwise one could settle, undivided, what the leader took for claimed or did not count at all.
-func vet(s *State, c *command.Command, most int) bool {
+func (s *State) vet(c *command.Command, most int) bool {
 	p := &s.pending
 	if !s.mayBeDelivered(c.StreamSeq) {
 		if p.live > most && !s.exhausted.seqs.Contains(c.StreamSeq) {
@@ -63,7 +63,7 @@ func vet(s *State, c *command.Command, most int) bool {
 }
 
 // isCumulative reports whether a command for a delivered message would settle the pending messages before its own too.
-func isCumulative(s *State, c *command.Command) bool {
+func (s *State) isCumulative(c *command.Command) bool {
 	switch {
 	case c.Kind == command.AckCopied:
 		return true

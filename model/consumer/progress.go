@@ -83,13 +83,13 @@ func (c *Capture) Progress() Progress {
 
 // Capture records the consumer's Progress in O(pending).
 func (s *State) Capture() *Capture {
-	c := BeginCapture(s)
+	c := s.BeginCapture()
 	c.Step(new(math.MaxInt))
 	return c
 }
 
 // BeginCapture returns a Capture that Step completes. The consumer must not change until then.
-func BeginCapture(s *State) *Capture { return &Capture{source: s, next: s.pending.head} }
+func (s *State) BeginCapture() *Capture { return &Capture{source: s, next: s.pending.head} }
 
 // Step records about budget messages, deducts them, and reports whether the Capture is complete.
 func (c *Capture) Step(budget *int) (done bool) {

@@ -30,7 +30,7 @@ type remainder struct {
 type Remainders struct{ list []*remainder }
 
 // RemovalCost estimates how many messages of a consumer an unprepared removal visits.
-func RemovalCost(s *State, removed *seqset.Set) int {
+func (s *State) RemovalCost(removed *seqset.Set) int {
 	cost := min(s.exhausted.seqs.Len()+uint64(s.skip.live), removed.Len())
 	if p := &s.pending; p.live > 0 {
 		cost += min(uint64(p.live), removed.CountRange(p.first().seq, p.entries[len(p.entries)-1].seq))
@@ -40,7 +40,7 @@ func RemovalCost(s *State, removed *seqset.Set) int {
 
 // ExpectRemovals announces that the next command removes these sets in this order, or resets the consumer to the start of the first.
 // The sets must not be modified. The caller must Step the result, and Drop it after the command.
-func ExpectRemovals(s *State, sets []*seqset.Set) *Remainders {
+func (s *State) ExpectRemovals(sets []*seqset.Set) *Remainders {
 	rs, source, skip := &s.remainders, &s.pending, &s.skip
 	rs.Drop()
 	for _, removed := range sets {

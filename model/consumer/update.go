@@ -13,7 +13,7 @@ import (
 // be redelivered but have reached max_deliver are given up, or left to Tick if b.Gradual is set. Unless it was expected, it costs O(pending).
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
-	old, u := s.rules, newUpdate(s, config, b.Gradual)
+	old, u := s.rules, s.newUpdate(config, b.Gradual)
 	s.config, s.rules = config, u.rules
 	s.configJSON = ""
 	anticipated := u.takeRemainder(s)
@@ -40,7 +40,7 @@ func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 // RefuseSwitch returns an error if an update would take too long, because it turns the order per subject on or off or removes the dead-letter
 // subject while many messages are pending. Only the leader asks, when it proposes the update. That suffices, since the few Delivers in flight
 // are all that can add pending messages before it is applied.
-func RefuseSwitch(s *State, config *jsapi.ConsumerConfig) *jsapi.Error {
+func (s *State) RefuseSwitch(config *jsapi.ConsumerConfig) *jsapi.Error {
 	var change string
 	switch {
 	case s.pending.live <= SwitchPendingMax:
@@ -69,7 +69,7 @@ type update struct {
 	incomplete bool
 }
 
-func newUpdate(s *State, config *jsapi.ConsumerConfig, gradual bool) *update {
+func (s *State) newUpdate(config *jsapi.ConsumerConfig, gradual bool) *update {
 	u := &update{rules: deriveRules(config), redirected: s.config.Push() && s.config.DeliverSubject != config.DeliverSubject, gradual: gradual}
 	u.retimed = !s.rules.waitsLike(&u.rules)
 	return u
@@ -116,8 +116,8 @@ type ExpectedUpdate struct {
 
 // ExpectUpdate is like ExpectRemovals for an update. It returns nil if that would change at most few pending messages, or if it turns the
 // order per subject on or off.
-func ExpectUpdate(s *State, x ExpectedUpdate, few int) *Remainders {
-	u, changed := newUpdate(s, x.Config, x.Gradual), s.pending.queued
+func (s *State) ExpectUpdate(x ExpectedUpdate, few int) *Remainders {
+	u, changed := s.newUpdate(x.Config, x.Gradual), s.pending.queued
 	if u.redirected || u.retimed || u.rules.ordered { // held messages are not counted
 		changed = s.pending.live
 	}
@@ -125,7 +125,7 @@ func ExpectUpdate(s *State, x ExpectedUpdate, few int) *Remainders {
 		return nil
 	}
 	u.selects = x.Selects
-	rs := ExpectRemovals(s, []*seqset.Set{{}})
+	rs := s.ExpectRemovals([]*seqset.Set{{}})
 	rs.list[0].update = u
 	return rs
 }

@@ -19,7 +19,7 @@ func TestBatchVisitsAroundTheirBound(t *testing.T) {
 	plain := command.AppendMember(nil, []byte("s.1"), nil, nil)
 	fits := func(members ...[]byte) bool {
 		c := command.Command{Atomic: command.Atomic{Members: slices.Concat(members...)}}
-		return m.EstimateBatch(c.Members()).Fits
+		return m.Estimator().EstimateBatch(c.Members()).Fits
 	}
 	for n := most - 1; n <= most+1; n++ {
 		m.Apply(m.Applied()+1, publish(n-int(m.index.Len())), &effect.List{})

@@ -5,24 +5,35 @@ import (
 	"time"
 
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/seqset"
+	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/retention"
+	"weir/model/stream/query"
 	"weir/model/subject"
 )
 
-// A leader estimates what a message will cost before it proposes it. Nothing here affects the replicated state.
+// Estimator tells a leader what commands will cost before it proposes them, and divides those that would cost too much. It reads the
+// replicated state and never changes it. Its own state differs between replicas.
+type Estimator struct {
+	head       *head
+	index      *index.Index
+	reader     query.Reader
+	consumers  *consumerset.Set
+	remover    *retention.Remover
+	expiry     *retention.Expiry
+	checker    *admit.Checker
+	transforms *transforms
 
-// estimator is the scratch state of the estimates.
-type estimator struct {
+	// Scratch space.
 	subject []byte
 	gone    seqset.Set
+
 	// incrDigits is the length of the longest increment so far. It stands in for increments that are proposed and not yet applied.
 	incrDigits int
 	// implied is the cost of the cumulative acknowledgements and rollups since the last one that started an entry.
@@ -42,8 +53,9 @@ const (
 )
 
 // overflows adds the cost of a command, and reports whether that has to start an entry.
-func (e *estimator) overflows(cost int) bool {
-	if e.implied += cost; e.implied <= impliedMax {
+func (e *Estimator) overflows(cost int) bool {
+	e.implied += cost
+	if e.implied <= impliedMax {
 		return false
 	}
 	e.implied = min(cost, impliedMax)
@@ -52,21 +64,60 @@ func (e *estimator) overflows(cost int) bool {
 
 // StartsEntry reports whether a command that is about to be proposed should be the first of its entry: it is costly, one of several Ticks,
 // or a rollup and those before it have used up the entry.
-func (m *Machine) StartsEntry(kind command.Kind, to, hdr []byte) bool {
-	if m.Costly(kind, to, hdr) || m.estimator.ticksBehind > 0 && (kind == command.Tick || kind == command.TickToFailure) {
+func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
+	if e.Costly(kind, to, hdr) || e.ticksBehind > 0 && (kind == command.Tick || kind == command.TickToFailure) {
 		return true
 	}
-	if !m.config.AllowRollup && m.config.Mirror == nil || len(header.Get(hdr, header.Rollup)) == 0 {
+	if !e.head.config.AllowRollup && e.head.config.Mirror == nil || len(header.Get(hdr, header.Rollup)) == 0 {
 		return false
 	}
-	subjects := &m.index.Subjects
-	id := subjects.Find(m.storedSubject(to))
+	subjects := &e.index.Subjects
+	id := subjects.Find(e.storedSubject(to))
 	if id == index.NoSubject {
 		return false
 	}
 	gone := subjects.Seqs(id)
-	visits, reports := m.remover.ConsumerVisits(gone)
-	return m.estimator.overflows(int(gone.Len()-1)*impliedRemoval + visits + reports*impliedReport)
+	visits, reports := e.remover.ConsumerVisits(gone)
+	return e.overflows(int(gone.Len()-1)*impliedRemoval + visits + reports*impliedReport)
+}
+
+// Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
+// be the first command of its entry, because only that one is prepared.
+func (e *Estimator) Costly(kind command.Kind, to, hdr []byte) bool {
+	if kind == command.Tick || kind == command.TickToFailure {
+		return e.consumers.Many() && e.large() && e.expiry.Deadline() != 0
+	}
+	if len(hdr) == 0 {
+		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && e.large()
+	}
+	return e.large() && (e.largeRollup(to, hdr) != "" || e.ScanLength(to, hdr) > 0)
+}
+
+// large reports whether removing all messages can take more than a slice.
+func (e *Estimator) large() bool { return e.exceedsSlice(e.index.Len()) }
+
+// exceedsSlice reports whether removing that many messages can take more than a slice. Every consumer may have them pending.
+func (e *Estimator) exceedsSlice(messages uint64) bool {
+	return messages*uint64(max(e.consumers.Len(), 1)) > uint64(e.index.Slice)
+}
+
+// largeRollup returns the filter of the messages that a message rolls up, or "" if they are certainly few.
+func (e *Estimator) largeRollup(to, hdr []byte) (filter string) {
+	if !e.head.config.AllowRollup && e.head.config.Mirror == nil {
+		return ""
+	}
+	switch rollup := header.Get(hdr, header.Rollup); {
+	case len(rollup) == 0:
+		return ""
+	case header.EqualFold(rollup, header.RollupAll):
+		return ">"
+	}
+	to = e.storedSubject(to)
+	id := e.index.Subjects.Find(to)
+	if subject.HasWildcard(to) || id != index.NoSubject && e.exceedsSlice(e.index.Subjects.Seqs(id).Len()) {
+		return string(to)
+	}
+	return ""
 }
 
 // EntryWork is the sum of EstimateWork at which an entry should end.
@@ -82,49 +133,48 @@ type Proposal struct {
 
 // EstimateWork estimates the work that a command causes in the consumers. storing is the size of the messages that are proposed and not
 // yet applied.
-func (m *Machine) EstimateWork(c Proposal, storing uint64) int {
-	if !m.consumers.Many() {
+func (e *Estimator) EstimateWork(c Proposal, storing uint64) int {
+	if !e.consumers.Many() {
 		return 0
 	}
-	coming := storing / m.Size(1, 0, 0) // at most
+	coming := storing / e.reader.Size(1, 0, 0) // at most
 	switch c.Kind {
 	case command.Publish, command.PublishBatch, command.PublishFast, command.Copy, command.CopySource, command.Fire, command.DeadLetter:
-		count, evicts := max(c.Count, 1), m.mayEvict(coming, storing+c.Bytes)
-		work := int(count) * m.consumers.StoreLoad(evicts)
-		if evicts && m.config.MaxBytes > 0 { // a large message displaces many small ones
-			work += m.consumers.BulkLoad(max(c.Bytes/m.index.OldSize(), count) - count)
+		count, evicts := max(c.Count, 1), e.mayEvict(coming, storing+c.Bytes)
+		work := int(count) * e.consumers.StoreLoad(evicts)
+		if evicts && e.head.config.MaxBytes > 0 { // a large message displaces many small ones
+			work += e.consumers.BulkLoad(max(c.Bytes/e.index.OldSize(), count) - count)
 		}
 		return work
 	case command.Deliver:
-		return m.consumers.DeliverLoad(c.Consumer, c.Count, coming)
+		return e.consumers.DeliverLoad(c.Consumer, c.Count, coming)
 	}
-	return m.consumers.RemovalLoad(c.Kind)
+	return e.consumers.RemovalLoad(c.Kind)
 }
 
 // mayEvict reports whether a message may displace another, once that many messages and bytes have been added.
-func (m *Machine) mayEvict(msgs, bytes uint64) bool {
-	c := m.config
-	return c.MaxMsgsPerSubject > 0 || c.MaxMsgs > 0 && m.index.Len()+msgs >= uint64(c.MaxMsgs) ||
-		c.MaxBytes > 0 && m.index.Bytes()+bytes >= uint64(c.MaxBytes)
+func (e *Estimator) mayEvict(msgs, bytes uint64) bool {
+	c := e.head.config
+	return c.MaxMsgsPerSubject > 0 || c.MaxMsgs > 0 && e.index.Len()+msgs >= uint64(c.MaxMsgs) ||
+		c.MaxBytes > 0 && e.index.Bytes()+bytes >= uint64(c.MaxBytes)
 }
 
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
-func (m *Machine) StoredSize(to, hdr, payload []byte) uint64 {
-	e := &m.estimator
-	to = m.storedSubject(to)
-	if !m.config.AllowMsgCounter {
-		return m.Size(len(to), len(hdr), len(payload))
+func (e *Estimator) StoredSize(to, hdr, payload []byte) uint64 {
+	to = e.storedSubject(to)
+	if !e.head.config.AllowMsgCounter {
+		return e.reader.Size(len(to), len(hdr), len(payload))
 	}
 	e.incrDigits = max(e.incrDigits, min(len(header.Get(hdr, header.Incr)), counter.DigitsMax))
-	last, _ := m.index.Counters.Get(m.index.Subjects.Last(to))
-	return m.Size(len(to), len(hdr)+len(last.Sources), max(len(`{"val":""}`)+max(len(last.Total), e.incrDigits), len(payload)))
+	last, _ := e.index.Counters.Get(e.index.Subjects.Last(to))
+	return e.reader.Size(len(to), len(hdr)+len(last.Sources), max(len(`{"val":""}`)+max(len(last.Total), e.incrDigits), len(payload)))
 }
 
 // storedSubject predicts the result of the stream's subject transform. It is valid until the next call.
-func (m *Machine) storedSubject(to []byte) []byte {
-	if t := m.writer.transforms.published; t != nil {
-		if mapped, applies := t.Append(m.estimator.subject[:0], to, 0); applies {
-			m.estimator.subject, to = mapped, mapped
+func (e *Estimator) storedSubject(to []byte) []byte {
+	if t := e.transforms.published; t != nil {
+		if mapped, applies := t.Append(e.subject[:0], to, 0); applies {
+			e.subject, to = mapped, mapped
 		}
 	}
 	return to
@@ -135,15 +185,15 @@ const shortScan = 1024
 
 // ScanLength returns an upper bound on the subjects that storing a message visits, or 0 if they are few. A rollup or an expected sequence
 // for a wildcard pattern may have to visit all.
-func (m *Machine) ScanLength(to, hdr []byte) int {
-	subjects := &m.index.Subjects
+func (e *Estimator) ScanLength(to, hdr []byte) int {
+	subjects := &e.index.Subjects
 	if len(hdr) == 0 || subjects.Len() <= shortScan {
 		return 0
 	}
-	if pattern := (incoming{to, hdr}).expectedPattern(m); pattern != "" && !m.writer.checker.ExpectsCheaply(pattern, shortScan) {
+	if pattern := (incoming{to, hdr}).expectedPattern(e); pattern != "" && !e.checker.ExpectsCheaply(pattern, shortScan) {
 		return subjects.Len()
 	}
-	if to = m.storedSubject(to); !subject.HasWildcard(to) || len(header.Get(hdr, header.Rollup)) == 0 {
+	if to = e.storedSubject(to); !subject.HasWildcard(to) || len(header.Get(hdr, header.Rollup)) == 0 {
 		return 0
 	}
 	budget, everything := shortScan, func(string, *seqset.Set) bool { return true }
@@ -157,13 +207,13 @@ func (m *Machine) ScanLength(to, hdr []byte) int {
 type incoming struct{ to, hdr []byte }
 
 // expectedPattern returns the subject whose last sequence a message expects, if that has wildcards, and otherwise "".
-func (in incoming) expectedPattern(m *Machine) string {
+func (in incoming) expectedPattern(e *Estimator) string {
 	if len(header.Get(in.hdr, header.ExpectedLastSubjectSeq)) == 0 {
 		return ""
 	}
 	expected := header.Get(in.hdr, header.ExpectedLastSubjectSeqSubject)
 	if len(expected) == 0 {
-		expected = m.storedSubject(in.to)
+		expected = e.storedSubject(in.to)
 	}
 	if !subject.HasWildcard(expected) {
 		return ""
@@ -176,30 +226,39 @@ const ticksMax = 256
 
 // NextTick returns a Tick or TickToFailure that stays short, however many consumers have timeouts or lose expired messages, and how often
 // it should be proposed. That number doubles while expiry falls behind.
-func (m *Machine) NextTick(kind command.Kind, now int64) (tick command.Command, times int) {
-	tick = command.Command{Kind: kind, Count: m.consumers.TickLimit()}
-	if !m.expiry.Piecemeal() {
+func (e *Estimator) NextTick(kind command.Kind, now int64) (tick command.Command, times int) {
+	tick = command.Command{Kind: kind, Count: e.consumers.TickLimit()}
+	if !e.expiry.Piecemeal() {
 		return tick, 1
 	}
-	shortestLife := min(cmp.Or(m.config.MaxAge, time.Second), time.Second)
-	load := m.consumers.MarkerLoad(now - int64(shortestLife))
-	span := uint64(max(EntryWork/load*min(m.index.Slice, SliceDefault)/SliceDefault, 1))
-	if m.index.Len() <= span/retention.PageSpan {
+	shortestLife := min(cmp.Or(e.head.config.MaxAge, time.Second), time.Second)
+	load := e.consumers.MarkerLoad(now - int64(shortestLife))
+	span := uint64(max(EntryWork/load*min(e.index.Slice, SliceDefault)/SliceDefault, 1))
+	if e.index.Len() <= span/retention.PageSpan {
 		return tick, 1
 	}
 	tick.Span = span
-	return tick, min(1+m.estimator.ticksBehind, ticksMax)
+	return tick, min(1+e.ticksBehind, ticksMax)
+}
+
+// ticked notes whether a Tick with a Span has left expired messages.
+func (e *Estimator) ticked(behind bool) {
+	if behind {
+		e.ticksBehind++
+	} else {
+		e.ticksBehind = 0
+	}
 }
 
 // consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
 const consumersPerVisit = 32
 
 // ackCost is the cost of settling one message. Before it is removed, every consumer may be asked whether it still owes it.
-func (m *Machine) ackCost() int {
-	if m.config.Retention != jsapi.InterestRetention {
+func (e *Estimator) ackCost() int {
+	if e.head.config.Retention != jsapi.InterestRetention {
 		return 1
 	}
-	return min(1+m.consumers.Len()/consumersPerVisit, impliedMax)
+	return min(1+e.consumers.Len()/consumersPerVisit, impliedMax)
 }
 
 // Proposer takes the commands of a leader.
@@ -212,11 +271,11 @@ type Proposer interface {
 
 // DivideAck must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. If c settles too many messages
 // for one entry, it proposes acknowledgements of the earlier ones first.
-func (m *Machine) DivideAck(term uint64, c *command.Command, p Proposer) {
-	state, each := m.consumers.ByID(c.Consumer), m.ackCost()
+func (e *Estimator) DivideAck(term uint64, c *command.Command, p Proposer) {
+	state, each := e.consumers.ByID(c.Consumer), e.ackCost()
 	for state != nil {
-		through, others := consumer.Claim(state, term, c, impliedMax/each)
-		if m.estimator.overflows(others * each) {
+		through, others := state.Claim(term, c, impliedMax/each)
+		if e.overflows(others * each) {
 			p.EndEntry()
 		}
 		if through == c.StreamSeq {

@@ -35,18 +35,19 @@ const unseenVisits = 8192
 // BatchTolerance reports whether the cost of an atomic batch depends much on the commands ahead of it: it has several rollups or searches,
 // or it may evict what many consumers are about to be sent. If so, its estimate holds only while at most unapplied commands precede it
 // that are not applied yet. storing is the size of the batch and of the messages ahead of it.
-func (m *Machine) BatchTolerance(members command.Members, storing uint64) (unapplied int, depends bool) {
-	coming := storing / m.Size(1, 0, 0) // at most
-	if m.consumers.Many() && uint64(m.consumers.Acking())*(m.index.Len()+coming) > batchTerminationsMax && m.mayEvict(coming, storing) {
+func (e *Estimator) BatchTolerance(members command.Members, storing uint64) (unapplied int, depends bool) {
+	coming := storing / e.reader.Size(1, 0, 0) // at most
+	if e.consumers.Many() && uint64(e.consumers.Acking())*(e.index.Len()+coming) > batchTerminationsMax && e.mayEvict(coming, storing) {
 		return 0, true
 	}
 	dependent, searches := 0, 0
 	for to, hdr, _, ok := members.Next(); ok; to, hdr, _, ok = members.Next() {
 		member := incoming{to, hdr}
-		if !member.depends(m) {
+		if !member.depends(e) {
 			continue
 		}
-		if dependent++; member.expectedPattern(m) != "" || subject.HasWildcard(m.storedSubject(to)) {
+		dependent++
+		if member.expectedPattern(e) != "" || subject.HasWildcard(e.storedSubject(to)) {
 			searches++
 		}
 	}
@@ -54,8 +55,8 @@ func (m *Machine) BatchTolerance(members command.Members, storing uint64) (unapp
 }
 
 // depends reports whether a message is a rollup or needs a search.
-func (in incoming) depends(m *Machine) bool {
-	return len(in.hdr) > 0 && (m.config.AllowRollup && len(header.Get(in.hdr, header.Rollup)) > 0 || in.expectedPattern(m) != "")
+func (in incoming) depends(e *Estimator) bool {
+	return len(in.hdr) > 0 && (e.head.config.AllowRollup && len(header.Get(in.hdr, header.Rollup)) > 0 || in.expectedPattern(e) != "")
 }
 
 // BatchEstimate is the cost of an atomic batch.
@@ -77,37 +78,42 @@ type BatchEstimate struct {
 }
 
 // EstimateBatch returns the cost of applying an atomic batch to the stream as it is now.
-func (m *Machine) EstimateBatch(members command.Members) (e BatchEstimate) {
-	budget, dependent, own, rest := batchVisitsMax, 0, ownSubjects{unread: members}, members
-	for to, hdr, _, ok := rest.Next(); ok && budget >= 0; to, hdr, _, ok = rest.Next() {
+func (e *Estimator) EstimateBatch(members command.Members) (cost BatchEstimate) {
+	budget, dependent := batchVisitsMax, 0
+	own := ownSubjects{unread: members}
+	remaining := members
+	for to, hdr, _, ok := remaining.Next(); ok && budget >= 0; to, hdr, _, ok = remaining.Next() {
 		member := incoming{to, hdr}
-		if e.messages, budget = e.messages+1, budget+memberVisits; !member.depends(m) {
+		cost.messages++
+		budget += memberVisits
+		if !member.depends(e) {
 			continue
 		}
-		if dependent++; e.prepared || !m.large() {
-			budget -= member.searchCost(m, budget)
-		} else if costly, searched := member.costlyInBatch(m); costly {
-			e.prepared, e.Fragile, e.Scanned = true, dependent > 1, m.ScanLength(to, hdr)
+		dependent++
+		if cost.prepared || !e.large() {
+			budget -= member.searchCost(e, budget)
+		} else if costly, searched := member.costlyInBatch(e); costly {
+			cost.prepared, cost.Fragile, cost.Scanned = true, dependent > 1, e.ScanLength(to, hdr)
 			continue
 		} else {
 			budget -= searched
 		}
-		if pattern := member.chargeRollup(m, &budget); pattern != "" {
-			own.read(m, e.messages-1)
-			own.chargeRollup(m, pattern, &budget)
+		if pattern := member.chargeRollup(e, &budget); pattern != "" {
+			own.read(e, cost.messages-1)
+			own.chargeRollup(e, pattern, &budget)
 		}
 	}
-	e.Evicts = budget >= 0 && m.consumers.Many() && m.consumers.AckPending() > batchTerminationsMax &&
-		m.remover.TerminatesMore(batchTerminationsMax, storedMembers(m, members), m.config)
-	e.Fits, e.Visits = budget >= 0 && !e.Evicts, batchVisitsMax+e.messages*memberVisits-budget
-	return e
+	cost.Evicts = budget >= 0 && e.consumers.Many() && e.consumers.AckPending() > batchTerminationsMax &&
+		e.remover.TerminatesMore(batchTerminationsMax, e.storedMembers(members), e.head.config)
+	cost.Fits, cost.Visits = budget >= 0 && !cost.Evicts, batchVisitsMax+cost.messages*memberVisits-budget
+	return cost
 }
 
 // storedMembers yields the subjects under which the messages of a batch are stored, and their sizes.
-func storedMembers(m *Machine, members command.Members) iter.Seq2[[]byte, uint64] {
+func (e *Estimator) storedMembers(members command.Members) iter.Seq2[[]byte, uint64] {
 	return func(yield func([]byte, uint64) bool) {
 		for to, hdr, payload, ok := members.Next(); ok; to, hdr, payload, ok = members.Next() {
-			if to = m.storedSubject(to); !yield(to, m.Size(len(to), len(hdr), len(payload))) {
+			if to = e.storedSubject(to); !yield(to, e.reader.Size(len(to), len(hdr), len(payload))) {
 				return
 			}
 		}
@@ -115,8 +121,8 @@ func storedMembers(m *Machine, members command.Members) iter.Seq2[[]byte, uint64
 }
 
 // BatchStartsEntry is StartsEntry for an atomic batch that fits.
-func (m *Machine) BatchStartsEntry(e BatchEstimate) bool {
-	return m.estimator.overflows(e.messages*impliedMember+e.Visits/removalVisits*impliedRemoval) || e.prepared
+func (e *Estimator) BatchStartsEntry(cost BatchEstimate) bool {
+	return e.overflows(cost.messages*impliedMember+cost.Visits/removalVisits*impliedRemoval) || cost.prepared
 }
 
 // ownSubjects holds the subjects of the first messages of a batch. They are stored by the time a later wildcard rollup searches the stream.
@@ -127,47 +133,47 @@ type ownSubjects struct {
 }
 
 // read adds subjects until it has those of count messages.
-func (o *ownSubjects) read(m *Machine, count int) {
+func (o *ownSubjects) read(e *Estimator, count int) {
 	for ; o.count < count; o.count++ {
 		to, _, _, _ := o.unread.Next()
-		o.tree.Put(m.storedSubject(to), struct{}{})
+		o.tree.Put(e.storedSubject(to), struct{}{})
 	}
 }
 
 // chargeRollup deducts the visits that these subjects add to the rollup of a pattern.
-func (o *ownSubjects) chargeRollup(m *Machine, pattern string, budget *int) {
+func (o *ownSubjects) chargeRollup(e *Estimator, pattern string, budget *int) {
 	matches := 0
 	if !o.tree.Step(subject.NewScan([]string{pattern}), budget, func([]byte, *struct{}) bool { matches++; return true }) {
 		*budget = -1
 	}
 	if matches > 0 {
-		*budget -= matches*(subjectVisits+removalVisits) + m.consumers.Len()
+		*budget -= matches*(subjectVisits+removalVisits) + e.consumers.Len()
 	}
 }
 
 // costlyInBatch reports whether a message of a batch in a large stream needs PrepareEntry, and the visits that it took to find that out.
 // Unlike Costly it uses no cache, so the leader and all replicas agree.
-func (in incoming) costlyInBatch(m *Machine) (costly bool, searched int) {
-	searched = in.searchCost(m, shortScan)
-	return searched > shortScan || m.largeRollup(in.to, in.hdr) != "", searched
+func (in incoming) costlyInBatch(e *Estimator) (costly bool, searched int) {
+	searched = in.searchCost(e, shortScan)
+	return searched > shortScan || e.largeRollup(in.to, in.hdr) != "", searched
 }
 
 // searchCost returns the visits that checking the expected sequence of a message needs. It stops counting above most.
-func (in incoming) searchCost(m *Machine, most int) int {
-	if pattern := in.expectedPattern(m); pattern != "" {
-		return searchVisits + query.NewestCost(m.index, pattern, most)
+func (in incoming) searchCost(e *Estimator, most int) int {
+	if pattern := in.expectedPattern(e); pattern != "" {
+		return searchVisits + query.NewestCost(e.index, pattern, most)
 	}
 	return 0
 }
 
 // chargeRollup deducts the visits that the rollup of a message needs. It stops counting once the budget is negative. It returns
 // the subject of the rollup if that has wildcards.
-func (in incoming) chargeRollup(m *Machine, budget *int) (pattern string) {
-	if !m.config.AllowRollup || !header.EqualFold(header.Get(in.hdr, header.Rollup), header.RollupSubject) {
+func (in incoming) chargeRollup(e *Estimator, budget *int) (pattern string) {
+	if !e.head.config.AllowRollup || !header.EqualFold(header.Get(in.hdr, header.Rollup), header.RollupSubject) {
 		return "" // only the first message may roll up everything
 	}
-	subjects, gone := &m.index.Subjects, &m.estimator.gone
-	if to := m.storedSubject(in.to); subject.HasWildcard(to) {
+	subjects, gone := &e.index.Subjects, &e.gone
+	if to := e.storedSubject(in.to); subject.HasWildcard(to) {
 		defer gone.Clear()
 		pattern, *budget = string(to), *budget-searchVisits
 		collect := func(_ string, seqs *seqset.Set) bool {
@@ -184,7 +190,7 @@ func (in incoming) chargeRollup(m *Machine, budget *int) (pattern string) {
 		*budget -= int(gone.Len()) * removalVisits
 	}
 	if *budget >= 0 {
-		visits, reports := m.remover.ConsumerVisits(gone)
+		visits, reports := e.remover.ConsumerVisits(gone)
 		*budget -= visits + reports*reportVisits
 	}
 	return pattern

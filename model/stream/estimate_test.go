@@ -35,7 +35,7 @@ func TestContradictoryFlowControlAcksAreDivided(t *testing.T) {
 	var proposed proposals
 	for _, consumerSeq := range []uint64{1, messages} {
 		ack := &command.Command{Kind: command.Ack, Consumer: state.ID(), StreamSeq: messages, ConsumerSeq: consumerSeq}
-		m.DivideAck(1, ack, &proposed)
+		m.Estimator().DivideAck(1, ack, &proposed)
 		proposed.Propose(ack, nil)
 	}
 	left := messages
@@ -68,7 +68,7 @@ func TestBatchAroundItsBoundOnConsumers(t *testing.T) {
 	const most = batchVisitsMax / (consumers + 3*removalVisits - memberVisits)
 	for extra, want := range []bool{true, false} {
 		c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(rollup, most+extra)}}
-		if got := m.EstimateBatch(c.Members()).Fits; got != want {
+		if got := m.Estimator().EstimateBatch(c.Members()).Fits; got != want {
 			t.Errorf("a batch with %d rollups beyond the bound fits: %t", extra, got)
 		}
 	}
@@ -88,13 +88,13 @@ func TestTicksMultiplyWhileExpiryIsBehind(t *testing.T) {
 		m.index.Skip(m.index.Last()+1024, 1)
 	}
 	for want := 1; m.Deadline() != 0; want = min(2*want, ticksMax) {
-		tick, times := m.NextTick(command.Tick, 2e9)
-		if times != want || times > 1 && !m.StartsEntry(tick.Kind, nil, nil) {
+		tick, times := m.Estimator().NextTick(command.Tick, 2e9)
+		if times != want || times > 1 && !m.Estimator().StartsEntry(tick.Kind, nil, nil) {
 			t.Fatalf("%d Ticks are proposed, want %d in entries of their own", times, want)
 		}
 		for range times {
 			before := m.index.Len()
-			if apply(2e9, tick); m.index.Len() != max(before, 1)-1 || !m.sliceSpent() {
+			if apply(2e9, tick); m.index.Len() != max(before, 1)-1 || !m.preparer.sliceSpent() {
 				t.Fatalf("a Tick leaves %d of %d messages, or does not end the slice", m.index.Len(), before)
 			}
 		}
@@ -123,7 +123,7 @@ func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
 		}
 		check := func(when string, count int, want bool) {
 			c := command.Command{Atomic: command.Atomic{Members: bytes.Repeat(command.AppendMember(nil, []byte("s"), nil, nil), count)}}
-			if e := m.EstimateBatch(c.Members()); e.Fits != want || e.Evicts == want {
+			if e := m.Estimator().EstimateBatch(c.Members()); e.Fits != want || e.Evicts == want {
 				t.Errorf("%s, %s: a batch of %d has the estimate %+v", name, when, count, e)
 			}
 		}
@@ -140,7 +140,7 @@ func TestBatchAroundItsBoundOnEvictions(t *testing.T) {
 		check("beyond the bound", most+1, false)
 		check("beyond the stream", 1000, false)
 		large := command.Command{Atomic: command.Atomic{Members: command.AppendMember(nil, []byte("s"), nil, make([]byte, max(config.MaxBytes-50, 0)))}}
-		if e := m.EstimateBatch(large.Members()); e.Evicts != (config.MaxBytes > 0) {
+		if e := m.Estimator().EstimateBatch(large.Members()); e.Evicts != (config.MaxBytes > 0) {
 			t.Errorf("%s: a batch of one large message has the estimate %+v", name, e)
 		}
 		apply(consumers, func(i int) command.Command {

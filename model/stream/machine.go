@@ -17,7 +17,8 @@
 //	fastbatch  flow control of fast batches
 //	origin     positions of a mirror and of sources
 //
-// Package admit decides whether a message is accepted, and package query answers reads.
+// Package admit decides whether a message is accepted, and package query answers reads. What may differ between replicas belongs to the
+// Estimator and the Preparer.
 package stream
 
 import (
@@ -62,10 +63,8 @@ type Options struct {
 	Slice int
 }
 
-// Machine is the replicated state of one stream. It is not safe for concurrent use.
-type Machine struct {
-	query.Reader
-
+// head is the part of the replicated state that belongs to no subpackage.
+type head struct {
 	account, name string
 	incarnation   uint64
 	created       int64
@@ -77,6 +76,12 @@ type Machine struct {
 	applied uint64
 	// clock is the latest time of any applied entry, in Unix nanoseconds.
 	clock int64
+}
+
+// Machine is the replicated state of one stream. It is not safe for concurrent use.
+type Machine struct {
+	query.Reader
+	head
 
 	index     *index.Index
 	window    *dedup.Window
@@ -89,10 +94,10 @@ type Machine struct {
 	mirror    source.Position
 	sources   source.Sources
 
-	estimator estimator
-	prepared  preparation
-	// spent is the cost of the implied messages (see consumer.Batch) since the last call of Work.
-	spent int
+	// The remaining fields are not replicated.
+
+	estimator Estimator
+	preparer  Preparer
 
 	dirty *section.Dirty
 	// loader is set between the first RestoreSection and Restored.
@@ -107,7 +112,8 @@ type Machine struct {
 func New(o Options) *Machine {
 	assert.True(o.Config != nil, "a stream has a configuration")
 	m := &Machine{
-		account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created, dirty: section.NewDirty(),
+		head:  head{account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created},
+		dirty: section.NewDirty(),
 	}
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
 	m.index.Slice = cmp.Or(o.Slice, SliceDefault)
@@ -123,11 +129,37 @@ func New(o Options) *Machine {
 	m.expiry = retention.NewExpiry(m.remover, &m.writer)
 	m.fast = fastbatch.New(&m.entry, m.dirty)
 	m.sources = source.NewSources(m.dirty)
+	m.estimator = Estimator{
+		head: &m.head, index: m.index, reader: m.Reader, consumers: m.consumers, remover: m.remover, expiry: m.expiry,
+		checker: m.writer.checker, transforms: &m.writer.transforms,
+	}
+	m.preparer = Preparer{
+		head: &m.head, index: m.index, consumers: m.consumers, remover: m.remover, expiry: m.expiry,
+		checker: m.writer.checker, estimator: &m.estimator,
+	}
 	err := m.setConfig(o.Config, o.ConfigVersion)
 	assert.True(err == nil, "configuration of a new stream is valid")
 	m.sources.Configure(m.config.Sources)
 	return m
 }
+
+// Estimator returns the cost model of the stream, for its leader.
+func (m *Machine) Estimator() *Estimator { return &m.estimator }
+
+// Preparer returns what does the long work of the stream in slices.
+func (m *Machine) Preparer() *Preparer { return &m.preparer }
+
+// PrepareEntry is that of the Preparer. With HasWork and Work, it lets a server treat streams and the catalog alike.
+func (m *Machine) PrepareEntry(entry []byte) (ready bool) { return m.preparer.PrepareEntry(entry) }
+
+// HasWork is that of the Preparer.
+func (m *Machine) HasWork() bool { return m.preparer.HasWork() }
+
+// Work is that of the Preparer.
+func (m *Machine) Work() { m.preparer.Work() }
+
+// Visits measures the work done so far; see index.Subjects.Visits and consumer.Batch.Visits.
+func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() + m.entry.Visits }
 
 // setConfig passes a configuration to all parts, without removing any message. It fails if a subject or a transform is invalid.
 func (m *Machine) setConfig(config *jsapi.StreamConfig, version uint64) error {
@@ -163,7 +195,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	if len(entry) > 0 {
 		m.applyBatch(entry, out)
 	}
-	m.releasePrepared()
+	m.preparer.release()
 }
 
 func (m *Machine) applyBatch(entry []byte, out *effect.List) {
@@ -178,7 +210,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 		out.Commands++
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
-	m.spent += m.entry.Implied * m.ackCost()
+	m.preparer.spent += m.entry.Implied * m.estimator.ackCost()
 	settled := m.entry.Settled[:0]
 	m.entry, m.cmd = consumer.Batch{Settled: settled, Visits: m.entry.Visits}, command.Command{}
 }
@@ -228,7 +260,7 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 		return
 	}
 	old := m.config
-	config, err := m.prepared.streamConfig(c)
+	config, err := m.preparer.next.streamConfig(c)
 	assert.True(err == nil, "configuration of a stream in the log is well-formed", m.applied, uint64(len(c.Config)))
 	assert.True(config.Storage == old.Storage, "storage type of a stream does not change", c.Version)
 	err = m.setConfig(config, c.Version)
@@ -252,13 +284,10 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 func (m *Machine) tick(limit, span uint64) {
 	now := m.clock
 	m.expiry.Tick(now, span)
-	if at := m.expiry.Deadline(); span != 0 && at != 0 && at <= now {
-		m.estimator.ticksBehind++
-	} else {
-		m.estimator.ticksBehind = 0
-	}
+	due := m.expiry.Deadline()
+	m.estimator.ticked(span != 0 && due != 0 && due <= now)
 	if span != 0 { // several may be committed together
-		m.spent += m.index.Slice
+		m.preparer.spent += m.index.Slice
 	}
 	if at := m.window.Deadline(); at != 0 && at <= now {
 		m.window.Evict(now, retention.ExpireMax)

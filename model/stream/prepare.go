@@ -4,32 +4,47 @@ import (
 	"slices"
 
 	"weir/model/command"
-	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/retention"
 	"weir/model/subject"
 )
 
-// Some commands search or remove millions of messages. A replica can do most of that work in slices, before and after it applies the
-// command. This is optional and does not affect the replicated state, and the machine can be read between any two slices.
+// Preparer does in slices what would make one step long: it searches and plans before a command that removes millions of messages, and
+// reclaims their memory afterwards. This is optional and does not affect the replicated state, and the machine can be read between any two
+// slices. Its own state differs between replicas.
+type Preparer struct {
+	head      *head
+	index     *index.Index
+	consumers *consumerset.Set
+	remover   *retention.Remover
+	expiry    *retention.Expiry
+	checker   *admit.Checker
+	estimator *Estimator
+
+	next preparation
+	// spent is the cost of the implied messages (see consumer.Batch) since the last call of Work.
+	spent int
+	cmd   command.Command // scratch space
+}
 
 // SliceDefault is the default of Options.Slice.
 const SliceDefault = index.SliceDefault
 
 // PrepareFilters starts to index the messages that the filters of a future command select. Each call of step visits at most about budget subjects
 // and reports whether the work is complete. The caller must call release once.
-func (m *Machine) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
-	views := &m.consumers.Views
+func (p *Preparer) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
+	views := &p.consumers.Views
 	v := views.Prepare(filters)
-	return func(budget int) bool { return v.Fill(min(budget, max(m.index.Slice, sliceMin))) }, func() { views.Release(v) }
+	return func(budget int) bool { return v.Fill(min(budget, max(p.index.Slice, sliceMin))) }, func() { views.Release(v) }
 }
 
 // CaptureConsumers records the consumers as they are now, and does the first slice of that. Until the result is complete, PrepareEntry makes
 // entries wait, and Work helps.
-func (m *Machine) CaptureConsumers() *consumerset.Captures {
-	c := m.consumers.Capture()
+func (p *Preparer) CaptureConsumers() *consumerset.Captures {
+	c := p.consumers.Capture()
 	c.Step()
 	return c
 }
@@ -44,64 +59,25 @@ type preparation struct {
 	version uint64
 }
 
-// Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
-// be the first command of its entry, because only that one is prepared.
-func (m *Machine) Costly(kind command.Kind, to, hdr []byte) bool {
-	if kind == command.Tick || kind == command.TickToFailure {
-		return m.consumers.Many() && m.large() && m.expiry.Deadline() != 0
-	}
-	if len(hdr) == 0 {
-		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && m.large()
-	}
-	return m.large() && (m.largeRollup(to, hdr) != "" || m.ScanLength(to, hdr) > 0)
-}
-
-// large reports whether removing all messages can take more than a slice.
-func (m *Machine) large() bool { return m.exceedsSlice(m.index.Len()) }
-
-// exceedsSlice reports whether removing that many messages can take more than a slice. Every consumer may have them pending.
-func (m *Machine) exceedsSlice(messages uint64) bool {
-	return messages*uint64(max(m.consumers.Len(), 1)) > uint64(m.index.Slice)
-}
-
-// largeRollup returns the filter of the messages that a message rolls up, or "" if they are certainly few.
-func (m *Machine) largeRollup(to, hdr []byte) (filter string) {
-	if !m.config.AllowRollup && m.config.Mirror == nil {
-		return ""
-	}
-	switch rollup := header.Get(hdr, header.Rollup); {
-	case len(rollup) == 0:
-		return ""
-	case header.EqualFold(rollup, header.RollupAll):
-		return ">"
-	}
-	to = m.storedSubject(to)
-	id := m.index.Subjects.Find(to)
-	if subject.HasWildcard(to) || id != index.NoSubject && m.exceedsSlice(m.index.Subjects.Seqs(id).Len()) {
-		return string(to)
-	}
-	return ""
-}
-
 // PrepareEntry reports whether the next log entry can be applied quickly. If not, calls of Work make it so. Apply releases the results.
-func (m *Machine) PrepareEntry(entry []byte) (ready bool) {
-	if m.sliceSpent() || m.consumers.Capturing() {
+func (p *Preparer) PrepareEntry(entry []byte) (ready bool) {
+	if p.sliceSpent() || p.consumers.Capturing() {
 		return false
 	}
-	if p := &m.prepared; !p.begun && (m.large() || len(entry) >= command.LargeConfigBytes) {
-		p.begun = true
+	if !p.next.begun && (p.estimator.large() || len(entry) >= command.LargeConfigBytes) {
+		p.next.begun = true
 		switch r, err := command.Read(entry); {
-		case err != nil || !r.Next(&m.cmd):
-		case m.cmd.HasLargeConfig():
-			c := m.cmd
-			p.tasks = []retention.Task{alone(func() { m.prepareCommand(&c, m.clock) })}
-		case m.large():
-			m.prepareCommand(&m.cmd, max(m.clock, r.Time()))
-			p.run(int(m.index.Few())) // enough for most commands, which then need not wait for another step
+		case err != nil || !r.Next(&p.cmd):
+		case p.cmd.HasLargeConfig():
+			c := p.cmd
+			p.next.tasks = []retention.Task{alone(func() { p.prepareCommand(&c, p.head.clock) })}
+		case p.estimator.large():
+			p.prepareCommand(&p.cmd, max(p.head.clock, r.Time()))
+			p.next.run(int(p.index.Few())) // enough for most commands, which then need not wait for another step
 		}
-		m.cmd = command.Command{}
+		p.cmd = command.Command{}
 	}
-	return len(m.prepared.tasks) == 0
+	return len(p.next.tasks) == 0
 }
 
 // alone returns a task that does work and ends the slice.
@@ -119,72 +95,72 @@ func alone(work func()) retention.Task {
 
 // sliceSpent reports whether the last entries have used up a slice. Entries that are short on their own, such as the parts of a divided
 // acknowledgement, may be committed together.
-func (m *Machine) sliceSpent() bool { return m.spent > m.index.Slice/2 || m.consumers.Spent() }
+func (p *Preparer) sliceSpent() bool { return p.spent > p.index.Slice/2 || p.consumers.Spent() }
 
 // prepareCommand lists the tasks for a command of an entry with the time now. It leaves malformed commands to Apply.
-func (m *Machine) prepareCommand(c *command.Command, now int64) {
-	p := &m.prepared
+func (p *Preparer) prepareCommand(c *command.Command, now int64) {
 	switch args := c.Args.(type) {
 	case command.PurgeArgs:
 		if args.Filter == ">" {
 			args.Filter = ""
 		}
-		m.preparePurge(args)
+		p.preparePurge(args)
 	case command.PutConsumerArgs:
-		p.addConsumer(m, args)
+		p.prepareConsumer(args)
 	case command.PutStreamArgs:
-		p.addStream(m, args)
+		p.prepareStream(args)
 	default:
 		switch c.Kind {
 		case command.Reset:
-			m.consumers.ExpectReset(c.Consumer, c.StreamSeq)
-			p.tasks = append(p.tasks, m.consumers.StepExpected)
+			p.consumers.ExpectReset(c.Consumer, c.StreamSeq)
+			p.next.tasks = append(p.next.tasks, p.consumers.StepExpected)
 		case command.PublishBatch:
-			p.tasks = append(p.tasks, m.prepareBatch(c.Members()))
+			p.next.tasks = append(p.next.tasks, p.prepareBatch(c.Members()))
 		case command.Tick, command.TickToFailure:
-			if m.Costly(c.Kind, nil, nil) {
-				p.add(m.expiry.PrepareTick(now, c.Span))
+			if p.estimator.Costly(c.Kind, nil, nil) {
+				p.next.add(p.expiry.PrepareTick(now, c.Span))
 			}
 		default:
 			// The index plans only one removal ahead.
-			if m.prepareMessage(c.Subject, c.Header); len(c.Subject) > 0 && m.largeRollup(c.Subject, c.Header) == "" {
-				p.add(m.remover.PrepareEviction(m.StoredSize(c.Subject, c.Header, c.Payload), m.config))
+			p.prepareMessage(c.Subject, c.Header)
+			if len(c.Subject) > 0 && p.estimator.largeRollup(c.Subject, c.Header) == "" {
+				p.next.add(p.remover.PrepareEviction(p.estimator.StoredSize(c.Subject, c.Header, c.Payload), p.head.config))
 			}
 		}
 	}
 }
 
-// addConsumer lists the tasks for a consumer's configuration.
-func (p *preparation) addConsumer(m *Machine, args command.PutConsumerArgs) {
+// prepareConsumer lists the tasks for a consumer's configuration.
+func (p *Preparer) prepareConsumer(args command.PutConsumerArgs) {
 	config, err := jsapi.ParseConsumerConfig(args.Config)
-	if err != nil || !m.prepareView(config.Filters()) {
+	if err != nil || !p.prepareView(config.Filters()) {
 		return
 	}
-	m.consumers.ExpectConfig(args.Config, config)
-	selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && m.config.MaxMsgsPerSubject != 1
-	if selects && m.consumers.ByName(args.Name) == nil {
-		p.tasks = append(p.tasks, p.view.StepLasts)
+	p.consumers.ExpectConfig(args.Config, config)
+	selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && p.head.config.MaxMsgsPerSubject != 1
+	if selects && p.consumers.ByName(args.Name) == nil {
+		p.next.tasks = append(p.next.tasks, p.next.view.StepLasts)
 	}
 	if args.Action != command.Pause { // a pause ignores the rest of the configuration
-		m.consumers.ExpectUpdate(args, config, p.view)
-		p.tasks = append(p.tasks, m.consumers.StepConfig, m.consumers.StepExpected)
+		p.consumers.ExpectUpdate(args, config, p.next.view)
+		p.next.tasks = append(p.next.tasks, p.consumers.StepConfig, p.consumers.StepExpected)
 	}
 }
 
-// addStream lists the tasks for the stream's configuration.
-func (p *preparation) addStream(m *Machine, args command.PutStreamArgs) {
-	if args.Version <= m.configVersion {
+// prepareStream lists the tasks for the stream's configuration.
+func (p *Preparer) prepareStream(args command.PutStreamArgs) {
+	if args.Version <= p.head.configVersion {
 		return
 	}
 	config, err := jsapi.ParseStreamConfig(args.Config)
 	if err != nil {
 		return
 	}
-	p.config, p.version = config, args.Version
-	if m.index.Len() > 0 {
-		p.tasks = append(p.tasks, m.index.Scope.Expect(config.Subjects))
+	p.next.config, p.next.version = config, args.Version
+	if p.index.Len() > 0 {
+		p.next.tasks = append(p.next.tasks, p.index.Scope.Expect(config.Subjects))
 	}
-	p.tasks = append(p.tasks, m.remover.PrepareLimits(m.config, config.WhileRestoring())...)
+	p.next.tasks = append(p.next.tasks, p.remover.PrepareLimits(p.head.config, config.WhileRestoring())...)
 }
 
 // streamConfig returns the configuration of a command, which may have been decoded already.
@@ -197,16 +173,17 @@ func (p *preparation) streamConfig(c command.PutStreamArgs) (*jsapi.StreamConfig
 
 // prepareBatch returns a task that finds the first costly message of an atomic batch and lists the tasks for it. The others are not
 // prepared, because the index plans only one removal ahead.
-func (m *Machine) prepareBatch(members command.Members) retention.Task {
+func (p *Preparer) prepareBatch(members command.Members) retention.Task {
 	return func(budget int) (done bool) {
 		for budget > 0 {
 			to, hdr, _, ok := members.Next()
 			if !ok {
 				return true
 			}
-			costly, searched := incoming{to, hdr}.costlyInBatch(m)
-			if budget -= searched; costly {
-				m.prepareMessage(to, hdr)
+			costly, searched := incoming{to, hdr}.costlyInBatch(p.estimator)
+			budget -= searched
+			if costly {
+				p.prepareMessage(to, hdr)
 				return true
 			}
 		}
@@ -214,29 +191,29 @@ func (m *Machine) prepareBatch(members command.Members) retention.Task {
 	}
 }
 
-func (m *Machine) prepareMessage(to, hdr []byte) {
-	if pattern := (incoming{to, hdr}).expectedPattern(m); pattern != "" {
-		m.prepared.tasks = append(m.prepared.tasks, m.writer.checker.PrepareExpected(pattern))
+func (p *Preparer) prepareMessage(to, hdr []byte) {
+	if pattern := (incoming{to, hdr}).expectedPattern(p.estimator); pattern != "" {
+		p.next.tasks = append(p.next.tasks, p.checker.PrepareExpected(pattern))
 	}
-	if filter := m.largeRollup(to, hdr); filter != "" {
-		m.preparePurge(command.PurgeArgs{Filter: filter})
+	if filter := p.estimator.largeRollup(to, hdr); filter != "" {
+		p.preparePurge(command.PurgeArgs{Filter: filter})
 	}
 }
 
-func (m *Machine) preparePurge(args command.PurgeArgs) {
+func (p *Preparer) preparePurge(args command.PurgeArgs) {
 	if subject.HasWildcard(args.Filter) {
-		m.prepareView([]string{args.Filter})
+		p.prepareView([]string{args.Filter})
 	}
-	m.prepared.tasks = append(m.prepared.tasks, m.remover.PreparePurge(args))
+	p.next.tasks = append(p.next.tasks, p.remover.PreparePurge(args))
 }
 
-func (m *Machine) prepareView(filters []string) (valid bool) {
+func (p *Preparer) prepareView(filters []string) (valid bool) {
 	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
-	if p := &m.prepared; !slices.ContainsFunc(filters, invalid) {
-		p.view = m.consumers.Views.Prepare(filters)
-		p.tasks = append(p.tasks, p.view.Fill)
+	if !slices.ContainsFunc(filters, invalid) {
+		p.next.view = p.consumers.Views.Prepare(filters)
+		p.next.tasks = append(p.next.tasks, p.next.view.Fill)
 	}
-	return m.prepared.view != nil
+	return p.next.view != nil
 }
 
 // add appends a task, unless it is nil.
@@ -257,38 +234,37 @@ func (p *preparation) run(budget int) {
 const sliceMin = 2
 
 // HasWork reports whether Work should be called.
-func (m *Machine) HasWork() bool {
-	return len(m.prepared.tasks) > 0 || m.index.Untidy() || m.consumers.Views.Untidy() || m.sliceSpent() || m.consumers.Capturing()
+func (p *Preparer) HasWork() bool {
+	return len(p.next.tasks) > 0 || p.index.Untidy() || p.consumers.Views.Untidy() || p.sliceSpent() || p.consumers.Capturing()
 }
 
 // Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages and
 // filters.
-func (m *Machine) Work() {
-	if m.spent > m.index.Slice { // the step that has applied so much may be this one, and should do no more
-		m.spent = m.index.Slice
+func (p *Preparer) Work() {
+	if p.spent > p.index.Slice { // the step that has applied so much may be this one, and should do no more
+		p.spent = p.index.Slice
 		return
 	}
-	m.consumers.Rest()
-	switch m.spent = 0; {
-	case m.consumers.Capturing():
-		m.consumers.Capture().Step()
-	case len(m.prepared.tasks) > 0:
-		m.prepared.run(m.index.Slice)
-	case m.consumers.Views.Untidy():
-		m.consumers.Views.Tidy(m.index.Slice)
+	p.consumers.Rest()
+	p.spent = 0
+	switch {
+	case p.consumers.Capturing():
+		p.consumers.Capture().Step()
+	case len(p.next.tasks) > 0:
+		p.next.run(p.index.Slice)
+	case p.consumers.Views.Untidy():
+		p.consumers.Views.Tidy(p.index.Slice)
 	default:
-		m.index.Tidy(m.index.Slice)
+		p.index.Tidy(p.index.Slice)
 	}
 }
 
-// Visits measures the work done so far; see index.Subjects.Visits and consumer.Batch.Visits.
-func (m *Machine) Visits() uint64 { return m.index.Subjects.Visits() + m.entry.Visits }
-
-func (m *Machine) releasePrepared() {
-	if v := m.prepared.view; v != nil {
+// release drops what was prepared for the entry that has been applied.
+func (p *Preparer) release() {
+	if v := p.next.view; v != nil {
 		v.DropLasts()
-		m.consumers.Views.Release(v)
+		p.consumers.Views.Release(v)
 	}
-	m.remover.ReleasePrepared()
-	m.prepared = preparation{}
+	p.remover.ReleasePrepared()
+	p.next = preparation{}
 }

@@ -62,11 +62,11 @@ func TestPreparationAdvancesWhileOtherPatternsAreSearched(t *testing.T) {
 			t.Fatal("the entry is never ready")
 		}
 		for i := range 100 {
-			m.ScanLength(to, expecting(1+i))
+			m.Estimator().ScanLength(to, expecting(1+i))
 		}
 		m.Work()
 	}
-	if m.ScanLength(to, expecting(0)) != 0 {
+	if m.Estimator().ScanLength(to, expecting(0)) != 0 {
 		t.Error("the prepared search is not available to Apply")
 	}
 }

@@ -71,7 +71,7 @@ func tooCostly(e stream.BatchEstimate) *jsapi.Error {
 func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	size, r := uint64(0), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
-		size += g.Stream.StoredSize(subject, hdr, payload)
+		size += g.Stream.Estimator().StoredSize(subject, hdr, payload)
 	}
 	if refused := in.Groups.RefusesSize(g, size); refused != nil { // so far each message was checked alone
 		in.pubAckError(g, reply, refused)
@@ -80,16 +80,16 @@ func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	// One rollup or search costs as much as in a single message. Several can multiply the cost of the messages ahead of them, and evictions
 	// that of deliveries, so these are judged when their turn comes.
 	estimate := stream.BatchEstimate{Fits: true}
-	unapplied, later := g.Stream.BatchTolerance(c.Members(), g.Replica.Proposals.Storing()+size)
+	unapplied, later := g.Stream.Estimator().BatchTolerance(c.Members(), g.Replica.Proposals.Storing()+size)
 	if !later {
-		estimate = g.Stream.EstimateBatch(c.Members())
+		estimate = g.Stream.Estimator().EstimateBatch(c.Members())
 		g.Account.Charge(estimate.Visits) // one read can commit many batches
 	}
 	if !estimate.Fits {
 		in.pubAckError(g, reply, tooCostly(estimate))
 		return
 	}
-	if later || g.Stream.BatchStartsEntry(estimate) {
+	if later || g.Stream.Estimator().BatchStartsEntry(estimate) {
 		g.Replica.Proposals.EndEntry()
 	}
 	in.Groups.ProposeFor(g, c, reply, size)
@@ -101,7 +101,7 @@ func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 
 // judge decides about an atomic batch whose turn has come.
 func (in *Ingest) judge(g *multiraft.Group, members command.Members) replica.Verdict {
-	e := g.Stream.EstimateBatch(members)
+	e := g.Stream.Estimator().EstimateBatch(members)
 	if !e.Fits {
 		return replica.Verdict{Refused: tooCostly(e), Visits: e.Visits}
 	}
@@ -142,7 +142,7 @@ func (in *Ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64
 		}
 	}
 	in.Groups.ProposeFor(g, &c, reply, size)
-	g.PaceScan(in.Groups, g.Stream.ScanLength(m.Subject, m.Header))
+	g.PaceScan(in.Groups, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 }
 
 // sharer returns the name of the group's account, or "" if the server has only one account.

@@ -120,7 +120,7 @@ func (in *Ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		in.pubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
 		return true
 	}
-	size := g.Stream.StoredSize(m.Subject, m.Header, m.Payload)
+	size := g.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
 	if refused := in.Groups.RefusesSize(g, size); refused != nil {
 		in.refuseUnlessStored(g, m, refused)
 		return true
@@ -133,7 +133,7 @@ func (in *Ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		in.Desk.Expect(g.ID, m.Subject)
 	}
 	if in.Tenants.Shared() {
-		g.PaceScan(in.Groups, g.Stream.ScanLength(m.Subject, m.Header))
+		g.PaceScan(in.Groups, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}
 	return true
 }

@@ -52,7 +52,7 @@ func (p *proposals) tickGroup(g *Group, at int64) {
 	}
 	tick, times := command.Command{Kind: command.Tick}, 1
 	if g.Stream != nil {
-		tick, times = g.Stream.NextTick(p.groups.world.Fire(g), p.groups.Time(g))
+		tick, times = g.Stream.Estimator().NextTick(p.groups.world.Fire(g), p.groups.Time(g))
 	}
 	deadline := g.Replica.Machine().Deadline()
 	if g.ticking > 0 || deadline == 0 || deadline > p.groups.Time(g) {

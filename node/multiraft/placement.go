@@ -66,7 +66,7 @@ func (w placementWorld) Wake(id ident.Group) { w.gs.ticker.awaken(w.gs.byID[id])
 
 // Touch implements placement.World.
 func (w placementWorld) Touch(id ident.Group) {
-	tick, _ := w.gs.byID[id].Stream.NextTick(command.Tick, w.gs.Time(w.gs.byID[id]))
+	tick, _ := w.gs.byID[id].Stream.Estimator().NextTick(command.Tick, w.gs.Time(w.gs.byID[id]))
 	w.gs.Propose(w.gs.byID[id], &tick, nil)
 }
 

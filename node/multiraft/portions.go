@@ -14,7 +14,7 @@ func (g *Group) applyPortions(gs *Groups, config *replica.Config) {
 			}
 			return gs.proposals.portions.Postpones(&g.Account.portion, g.ID, len(entry))
 		}
-		config.Estimator = func() replica.Estimator { return g.Stream }
+		config.Estimator = func() replica.Estimator { return g.Stream.Estimator() }
 	}
 	config.Prepares = func(entry []byte) bool {
 		if g.ID == CatalogID && !gs.lifecycle.opened {

@@ -61,7 +61,7 @@ func (gs *Groups) Propose(g *Group, c *command.Command, done func(*effect.Effect
 // divideAck precedes c, if it acknowledges too many messages for one step, with acknowledgements of its earlier parts.
 func (g *Group) divideAck(c *command.Command) {
 	if c.Kind == command.Ack || c.Kind == command.Term || c.Kind == command.AckCopied {
-		g.Stream.DivideAck(g.Replica.Term(), c, &g.Replica.Proposals)
+		g.Stream.Estimator().DivideAck(g.Replica.Term(), c, &g.Replica.Proposals)
 	}
 }
 
@@ -136,9 +136,9 @@ func (gs *Groups) Consult(g *Group, done func(ok bool)) {
 func (g *Group) ProposeCopy(gs *Groups, c *command.Command, done func(*effect.Effect)) {
 	gs.Propose(g, c, done)
 	if len(c.Subject) > 0 || c.Kind == command.DeadLetter {
-		g.Replica.Proposals.Reserve(g.Stream.StoredSize(c.Subject, c.Header, c.Payload))
+		g.Replica.Proposals.Reserve(g.Stream.Estimator().StoredSize(c.Subject, c.Header, c.Payload))
 		gs.usage.noteUse(g)
-		g.PaceScan(gs, g.Stream.ScanLength(c.Subject, c.Header))
+		g.PaceScan(gs, g.Stream.Estimator().ScanLength(c.Subject, c.Header))
 	}
 }
 

@@ -164,7 +164,7 @@ func (r *machineRun) searchInSteps() {
 		}
 		r.compare("census of "+filter, fmt.Sprint(census.Page), fmt.Sprint(want))
 	case 4:
-		fill, release := m.PrepareFilters([]string{filter})
+		fill, release := m.Preparer().PrepareFilters([]string{filter})
 		defer release()
 		run(func() bool { return fill(budget + 1) })
 		r.addConsumer("c3", filter, jsapi.DeliverAll)

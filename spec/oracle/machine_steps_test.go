@@ -177,7 +177,7 @@ func (r *machineRun) publish() {
 }
 
 func (r *machineRun) publishMessage(subject, header, payload string) {
-	r.machine.ScanLength([]byte(subject), []byte(header)) // a leader's estimate fills caches, which must not change any answer
+	r.machine.Estimator().ScanLength([]byte(subject), []byte(header)) // a leader's estimate fills caches, which must not change any answer
 	ack, err := r.oracle.Publish(r.now, subject, header, payload)
 	r.do(command.Command{Kind: command.Publish, Subject: []byte(subject), Header: []byte(header), Payload: []byte(payload)},
 		fmt.Sprintf("publish %s %q %d", subject, header, len(payload)), text(err, "seq %d duplicate %v", ack.Seq, ack.Duplicate))

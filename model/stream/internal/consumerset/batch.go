@@ -1,7 +1,5 @@
 package consumerset
 
-import "weir/model/consumer"
-
 // batchReportsMax is the number of advisories after which the limits of a stream terminate the remaining messages for an atomic batch
 // without one.
 const batchReportsMax = 4096
@@ -39,7 +37,7 @@ func (s *Set) beforeRemoval() {
 	default:
 		b.uncounted = true
 		for _, m := range s.byID {
-			m.held = consumer.FirstHeld(m.state)
+			m.held = m.state.FirstHeld()
 		}
 	}
 }
@@ -49,7 +47,7 @@ func (s *Set) catchUp() {
 	b := &s.batch
 	for _, v := range b.counting {
 		for i := 0; v.untold > 0 && i < len(v.members); i++ {
-			consumer.CountStored(s.modify(v.members[i]), v.untold)
+			s.modify(v.members[i]).CountStored(v.untold)
 		}
 		v.counting, v.untold = false, 0
 	}
@@ -59,7 +57,7 @@ func (s *Set) catchUp() {
 		b.uncounted = false
 		for _, m := range s.byID {
 			m.held = 0
-			consumer.Recount(s.modify(m), s.entry)
+			s.modify(m).Recount(s.entry)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (s *Set) Capture() *Captures {
 	if s.capturing == nil { // otherwise nothing has changed since that began
 		s.capturing = &Captures{set: s}
 		for _, m := range s.byName {
-			s.capturing.All = append(s.capturing.All, consumer.BeginCapture(m.state))
+			s.capturing.All = append(s.capturing.All, m.state.BeginCapture())
 		}
 	}
 	return s.capturing

@@ -2,7 +2,6 @@ package consumerset
 
 import (
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/jsapi"
 )
 
@@ -63,7 +62,7 @@ func (s *Set) MarkerLoad(stored int64) int {
 	// Deliveries in flight can make the message pending for any consumer with acks.
 	load := markerLoad + 2*s.visitAllLoad() + s.acking*terminateLoad/4
 	for _, m := range s.byID {
-		if seq, ok := s.index.Live().Next(consumer.FirstPending(m.state)); ok && s.index.Time(seq) <= stored {
+		if seq, ok := s.index.Live().Next(m.state.FirstPending()); ok && s.index.Time(seq) <= stored {
 			load += terminateLoad
 		}
 	}

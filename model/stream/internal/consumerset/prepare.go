@@ -34,7 +34,7 @@ func (s *Set) ExpectRemovals(sets ...*seqset.Set) {
 // RemovalCost estimates the consumers, and messages of theirs, that RemovedAll visits for a set.
 func (s *Set) RemovalCost(gone *seqset.Set) (visits int) {
 	for _, m := range s.byID {
-		visits += 1 + consumer.RemovalCost(m.state, gone)
+		visits += 1 + m.state.RemovalCost(gone)
 	}
 	return visits
 }
@@ -46,7 +46,7 @@ func (s *Set) RemovalReports(seq uint64, text string) (reports int) {
 	for _, list := range [...][]*View{s.Views.whole, s.Views.route(text)} {
 		for _, v := range list {
 			for _, m := range v.members {
-				reports += consumer.RemovalCost(m.state, &gone)
+				reports += m.state.RemovalCost(&gone)
 			}
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Set) Terminations(seq uint64, text string) (n int) {
 	for _, list := range [...][]*View{s.Views.whole, s.Views.route(text)} {
 		for _, v := range list {
 			for _, m := range v.members {
-				if consumer.Terminates(m.state, seq) {
+				if m.state.Terminates(seq) {
 					n++
 				}
 			}
@@ -85,7 +85,7 @@ func (s *Set) ExpectReset(id, seq uint64) {
 func (s *Set) ExpectUpdate(c command.PutConsumerArgs, config *jsapi.ConsumerConfig, view *View) {
 	if m := s.findName(c.Name); m != nil {
 		x := consumer.ExpectedUpdate{Config: config, Gradual: c.Gradual, Selects: func(seq uint64) bool { return view.Seqs().Contains(seq) }}
-		if rs := consumer.ExpectUpdate(m.state, x, s.index.Slice); rs != nil {
+		if rs := m.state.ExpectUpdate(x, s.index.Slice); rs != nil {
 			s.expected = expectation{prepared: []*consumer.Remainders{rs}}
 		}
 	}
@@ -139,13 +139,13 @@ func (s *Set) StepExpected(budget int) (done bool) {
 		x.unseen = x.unseen[1:]
 		budget--
 		for _, set := range x.sets {
-			cost += consumer.RemovalCost(m.state, set)
+			cost += m.state.RemovalCost(set)
 		}
 		if cost <= x.allowance {
 			x.allowance -= cost
 			continue
 		}
-		x.prepared = append(x.prepared, consumer.ExpectRemovals(m.state, x.sets))
+		x.prepared = append(x.prepared, m.state.ExpectRemovals(x.sets))
 	}
 	return false
 }

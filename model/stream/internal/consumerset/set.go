@@ -36,7 +36,7 @@ type member struct {
 	timer      timer
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
-	// held is consumer.FirstHeld while batch.uncounted is set, and otherwise 0.
+	// held is consumer.State.FirstHeld while batch.uncounted is set, and otherwise 0.
 	held uint64
 }
 

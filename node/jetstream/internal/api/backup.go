@@ -33,7 +33,7 @@ func (c *call) snapshot(body []byte) {
 			ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
 		}
 		if !request.NoConsumers {
-			captures := s.CaptureConsumers()
+			captures := s.Preparer().CaptureConsumers()
 			order.Capture = captures.Step
 			for i, state := range s.Consumers() {
 				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: captures.All[i]})

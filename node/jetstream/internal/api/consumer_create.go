@@ -181,7 +181,7 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 	if s, ok := c.backend.Stream(entry.Group); ok {
 		old := s.ConsumerByName(c.consumer)
 		if old != nil && put.Action != command.CreateOnly {
-			if err := consumer.RefuseSwitch(old, config); err != nil {
+			if err := old.RefuseSwitch(config); err != nil {
 				ended()
 				c.refuse(err)
 				return

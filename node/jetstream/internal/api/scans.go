@@ -193,7 +193,7 @@ func (p *preparation) abandon() {
 func (p *preparation) step() (done bool) {
 	c := p.call
 	if p.fill == nil {
-		p.fill, p.release = p.stream.PrepareFilters(p.filters)
+		p.fill, p.release = p.stream.Preparer().PrepareFilters(p.filters)
 	}
 	if !p.fill(fillBudget) {
 		return false

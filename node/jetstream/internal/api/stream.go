@@ -21,14 +21,12 @@ type Stream interface {
 	Deleted(limit int) []uint64
 	// BeginCensus starts to count the messages of the subjects that match a filter.
 	BeginCensus(filter string, offset, limit int) *stream.Census
-	// PrepareFilters starts to index the messages that the filters of a future command select.
-	PrepareFilters(filters []string) (step func(budget int) bool, release func())
+	// Preparer does long work on the stream in slices.
+	Preparer() *stream.Preparer
 	// SourceSeqs returns the last sequence copied from each source, keyed by index name.
 	SourceSeqs() map[string]uint64
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State
-	// CaptureConsumers starts to record the progress of these consumers.
-	CaptureConsumers() *stream.Captures
 	// ConsumerByName returns the state of the consumer, nil when there is none.
 	ConsumerByName(name string) *consumer.State
 }
