@@ -23,35 +23,35 @@ func (s *State) mayBeDelivered(seq uint64) bool {
 // owed, even if it had reached max_deliver. A late acknowledgement of an earlier delivery counts too. Result.Confirm is set, also for a
 // repeated Ack, unless the message was never delivered.
 func (s *State) Ack(b *Batch, d Delivery) {
-	s.result(b, s.settle(b, d, true))
+	s.result(b, s.acknowledge(b, d, true))
 }
 
-// Term settles a message like Ack, because the client cannot process it. The advisory is emitted even if the message is no longer pending,
+// Term ends a delivery like Ack, because the client cannot process it. The advisory is emitted even if the message is no longer pending,
 // so that a termination just after the last ack wait is not lost.
 func (s *State) Term(b *Batch, d Delivery, reason string) {
 	reply := true
 	switch e := s.pending.find(d.StreamSeq); {
-	case e == nil && s.rules.deadLetters && s.exhausted.seqs.Contains(d.StreamSeq):
+	case e == nil && s.policy.deadLetters && s.exhausted.seqs.Contains(d.StreamSeq):
 		// The message has no dead letter, so a late or repeated Term must not release the original.
-	case e == nil || !s.rules.deadLetters:
-		reply = s.settle(b, d, false)
+	case e == nil || !s.policy.deadLetters:
+		reply = s.acknowledge(b, d, false)
 	case !e.phase.failed(): // it ends when its dead letter is stored
 		before := s.urgency()
 		s.pending.fail(e, terminated)
 		s.wake(b, before)
 	}
-	if s.rules.ack != jsapi.AckNone {
+	if s.policy.ack != jsapi.AckNone {
 		e := b.Out.Add(effect.Terminated)
 		e.Consumer, e.Seq, e.ConsumerSeq, e.Deliveries, e.Reason = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries, reason
 	}
 	s.result(b, reply)
 }
 
-// settle applies an Ack or Term and reports whether it is to be confirmed.
-func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
-	if s.rules.ack == jsapi.AckNone {
+// acknowledge applies an Ack or Term and reports whether it is to be confirmed.
+func (s *State) acknowledge(b *Batch, d Delivery, sample bool) (reply bool) {
+	if s.policy.ack == jsapi.AckNone {
 		// Such a consumer's clients do not acknowledge. The leader does, once it has sent the messages.
-		s.settleSent(b, d.StreamSeq)
+		s.ackSent(b, d.StreamSeq)
 		return false
 	}
 	s.claim.applying(d.StreamSeq)
@@ -60,10 +60,10 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 		return false
 	}
 	if kept {
-		b.settled(d.StreamSeq)
+		b.acked(d.StreamSeq)
 	}
 	before := s.urgency()
-	switch s.rules.ack {
+	switch s.policy.ack {
 	case jsapi.AckAll:
 		s.ackThrough(b, d.StreamSeq)
 	case jsapi.AckFlowControl:
@@ -81,7 +81,7 @@ func (s *State) settle(b *Batch, d Delivery, sample bool) (reply bool) {
 			s.sample(b, d, e)
 		}
 		s.finish(e)
-		b.settled(d.StreamSeq)
+		b.acked(d.StreamSeq)
 	}
 	s.wake(b, before)
 	s.check()
@@ -94,21 +94,21 @@ func (s *State) ackThrough(b *Batch, seq uint64) {
 		return
 	}
 	s.floor.Last = b.Time
-	s.floor.Consumer = max(s.floor.Consumer, s.pending.settleThrough(b, seq))
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.ackThrough(b, seq))
 	s.floor.Stream = min(seq, s.delivered.Stream)
 	if s.pending.live == 0 {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	}
 }
 
-// settleThrough settles the entries up to seq and returns the highest of their consumer sequences, or 0.
-func (p *pendingSet) settleThrough(b *Batch, seq uint64) (cseq uint64) {
+// ackThrough acks the entries up to seq and returns the highest of their consumer sequences, or 0.
+func (p *pendingSet) ackThrough(b *Batch, seq uint64) (cseq uint64) {
 	for e := p.first(); e != nil && e.seq <= seq; e = p.first() {
 		if cseq = e.cseq; e.seq < seq {
 			b.Implied++
 			b.Visits++
 		}
-		b.settled(e.seq)
+		b.acked(e.seq)
 		p.remove(e)
 	}
 	return cseq
@@ -132,7 +132,7 @@ func (s *State) raiseFloor(wasFirst bool) {
 
 // sample emits the ack metric for the configured share of messages. The choice is a hash of consumer and message, so all replicas agree.
 func (s *State) sample(b *Batch, d Delivery, e *entry) {
-	if s.rules.samplePercent == 0 || mix(s.id^mix(d.StreamSeq))%100 >= s.rules.samplePercent {
+	if s.policy.samplePercent == 0 || mix(s.id^mix(d.StreamSeq))%100 >= s.policy.samplePercent {
 		return
 	}
 	out := b.Out.Add(effect.Acked)
@@ -143,7 +143,7 @@ func (s *State) sample(b *Batch, d Delivery, e *entry) {
 // Nak schedules the redelivery of a pending message after delay nanoseconds, unless it has reached max_deliver. It has no effect if the
 // message is not pending, or if the consumer sequence is below the ack floor or was never assigned. It is confirmed either way.
 func (s *State) Nak(b *Batch, d Delivery, delay int64) {
-	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
+	s.result(b, d.StreamSeq != 0 && s.policy.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
 	if e == nil || e.phase.failed() || d.ConsumerSeq <= s.floor.Consumer || d.ConsumerSeq > s.delivered.Consumer {
 		return
@@ -151,8 +151,8 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	out := b.Out.Add(effect.Naked)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries
 	before := s.urgency()
-	if delay <= 0 && s.rules.nakBacksOff && e.phase < queued && !s.rules.exhausted(uint64(e.deliveries)) {
-		delay = s.rules.wait(uint64(e.deliveries))
+	if delay <= 0 && s.policy.nakBacksOff && e.phase < queued && !s.policy.exhausted(uint64(e.deliveries)) {
+		delay = s.policy.wait(uint64(e.deliveries))
 	}
 	if delay > 0 {
 		to := *e
@@ -169,14 +169,14 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 
 // Progress restarts the ack wait of a pending message, unless that is already queued for redelivery.
 func (s *State) Progress(b *Batch, d Delivery) {
-	s.result(b, d.StreamSeq != 0 && s.rules.ack != jsapi.AckNone)
+	s.result(b, d.StreamSeq != 0 && s.policy.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
 	if e == nil || e.phase >= queued {
 		return
 	}
 	to := *e
 	to.phase, to.last = waiting, b.Time
-	to.deadline = s.rules.deadline(b.Time, uint64(e.deliveries))
+	to.deadline = s.policy.deadline(b.Time, uint64(e.deliveries))
 	s.pending.update(e, to)
 }
 

@@ -39,7 +39,7 @@ func (s *State) Stored(b *Batch, seq uint64) (onlyCounts bool) {
 	if seq < s.cursor {
 		return false // the consumer starts at a later sequence
 	}
-	if s.numPending > 0 && !s.rules.overflow { // the urgency cannot rise; this runs for every consumer and message
+	if s.numPending > 0 && !s.policy.overflow { // the urgency cannot rise; this runs for every consumer and message
 		s.numPending++
 		return true
 	}
@@ -54,7 +54,7 @@ func (s *State) CountStored(messages uint64) { s.numPending += messages }
 
 // Recount takes the place of Removed for messages below FirstHeld, and makes up for calls in which matched was left out.
 func (s *State) Recount(b *Batch) {
-	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	s.wake(b, 0) // the wrong count may have hidden a rise of the urgency
 }
 
@@ -115,7 +115,7 @@ func (s *State) Purged(b *Batch, first uint64) {
 	s.floor.Consumer = max(s.floor.Consumer, s.pending.dropBelow(b, first, r))
 	if s.cursor < first {
 		s.cursor = first
-		s.numPending = s.log.Count(s.rules.filters, first)
+		s.numPending = s.log.Count(s.policy.filters, first)
 	}
 	// While the skip list has messages, the delivered position must stay below them.
 	if s.skip.live == 0 {
@@ -141,7 +141,7 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 		s.skip.removeAll(removed)
 		b.Visits += uint64(selected - s.skip.live)
 	}
-	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	if r != nil {
 		r.replace(s, b, why)
 	} else {

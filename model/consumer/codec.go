@@ -132,7 +132,7 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	if s.config, err = jsapi.ParseConsumerConfig(config); err != nil {
 		return nil, fmt.Errorf("restore consumer %d: %w", s.id, err)
 	}
-	s.rules = deriveRules(s.config)
+	s.policy = policyOf(s.config)
 	s.rebuildChains()
 	if s.floor.Consumer > s.delivered.Consumer || s.floor.Stream > s.delivered.Stream {
 		return nil, fmt.Errorf("%w: ack floor %d/%d is beyond delivered %d/%d", ErrMalformed,

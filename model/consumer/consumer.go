@@ -63,14 +63,14 @@ type Batch struct {
 	Gradual bool
 	// Quiet makes Removed terminate messages without advisories.
 	Quiet bool
-	// Settled collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
-	Settled []uint64
+	// Acked collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
+	Acked []uint64
 	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.
 	Expected *seqset.Set
 	// Visits counts the messages that commands for many messages have visited, over all entries. It measures work, and may differ between
 	// replicas.
 	Visits uint64
-	// Implied counts the messages that the entry has settled or removed without naming them, as cumulative acks and rollups do.
+	// Implied counts the messages that the entry has acked or removed without naming them, as cumulative acks and rollups do.
 	// It includes the work of large atomic batches.
 	Implied int
 
@@ -109,7 +109,7 @@ type State struct {
 	config  *jsapi.ConsumerConfig
 	options Options
 	log     Log
-	rules   rules
+	policy  policy
 
 	// cursor is the next sequence of the stream to look at for new messages.
 	// Invariant: every message at or after cursor that matches is undelivered.
@@ -158,9 +158,9 @@ type Params struct {
 func New(p Params, log Log, created int64) *State {
 	s := &State{
 		id: p.ID, name: p.Name, created: created, config: p.Config, options: p.Options, log: log,
-		rules: deriveRules(p.Config),
+		policy: policyOf(p.Config),
 	}
-	s.paused = s.rules.pauseUntil > created
+	s.paused = s.policy.pauseUntil > created
 	s.start()
 	s.rebuildChains()
 	return s
@@ -182,7 +182,7 @@ func (s *State) Created() int64 { return s.created }
 func (s *State) Config() *jsapi.ConsumerConfig { return s.config }
 
 // Filters returns the read-only subject filters, or nil if every message is selected.
-func (s *State) Filters() []string { return s.rules.filters }
+func (s *State) Filters() []string { return s.policy.filters }
 
 // Delivered returns the highest sequences delivered.
 func (s *State) Delivered() Position { return s.delivered }
@@ -199,7 +199,7 @@ func (s *State) NumAckPending() int { return s.pending.live }
 // NumRedelivered returns the number of unacknowledged messages that were delivered more than once. As in nats-server, that
 // includes those that reached max_deliver and are still in the stream.
 func (s *State) NumRedelivered() int {
-	switch s.rules.maxDeliver {
+	switch s.policy.maxDeliver {
 	case 0:
 		return s.pending.redelivered
 	case 1:
@@ -219,7 +219,7 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 
 // AtMaxAckPending reports whether new messages wait for acknowledgements, because of max_ack_pending or AckPendingMax.
 func (s *State) AtMaxAckPending() bool {
-	return s.rules.full(s.inFlight()) || s.inFlight() >= AckPendingMax
+	return s.policy.full(s.inFlight()) || s.inFlight() >= AckPendingMax
 }
 
 // Deliverable reports whether the leader should propose a Deliver: it would hand out a message, or hold one whose subject is busy.
@@ -234,7 +234,7 @@ func (s *State) NextNew() (seq uint64, unixNanos int64, ok bool) {
 	}
 	seq, ok = s.skip.first()
 	if !ok {
-		seq, ok = s.log.Next(s.rules.filters, s.cursor, ScanMax)
+		seq, ok = s.log.Next(s.policy.filters, s.cursor, ScanMax)
 	}
 	if !ok {
 		return 0, 0, false
@@ -263,7 +263,7 @@ func (s *State) urgency() int {
 // wake emits Wake if the urgency has risen above before. A rise from 1 to 2 matters because replay pacing delays new messages but not
 // redeliveries. With the overflow policy every change counts, as requests wait for a threshold.
 func (s *State) wake(b *Batch, before int) {
-	if urgency := s.urgency(); s.woken == b.Index || urgency <= before && !(s.rules.overflow && urgency > 0) {
+	if urgency := s.urgency(); s.woken == b.Index || urgency <= before && !(s.policy.overflow && urgency > 0) {
 		return
 	}
 	s.woken = b.Index

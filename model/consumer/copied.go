@@ -1,6 +1,6 @@
 package consumer
 
-// CopiedMax bounds the messages that one AckCopied settles.
+// CopiedMax bounds the messages that one AckCopied acks.
 const CopiedMax = 4096
 
 // AckCopied acknowledges every message up to seq, delivered or not, because the stream that copies through this consumer has stored them.
@@ -9,7 +9,7 @@ func (s *State) AckCopied(b *Batch, seq uint64) {
 	s.claim.applying(seq)
 	seq = min(seq, s.log.Last())
 	before := s.urgency()
-	s.floor.Consumer = max(s.floor.Consumer, s.pending.settleThrough(b, seq))
+	s.floor.Consumer = max(s.floor.Consumer, s.pending.ackThrough(b, seq))
 	s.floor.Stream = max(s.floor.Stream, min(seq, s.delivered.Stream))
 	done := s.ackUndelivered(b, seq)
 	if s.pending.live == 0 {
@@ -26,7 +26,7 @@ func (s *State) ackUndelivered(b *Batch, seq uint64) (done bool) {
 	for budget := CopiedMax; budget > 0; budget-- {
 		at, found := s.skip.first()
 		if !found {
-			at, found = s.log.Next(s.rules.filters, s.cursor, ScanMax)
+			at, found = s.log.Next(s.policy.filters, s.cursor, ScanMax)
 		}
 		if !found && at <= seq { // the search ran out of budget
 			s.cursor = max(s.cursor, at)
@@ -38,7 +38,7 @@ func (s *State) ackUndelivered(b *Batch, seq uint64) (done bool) {
 			}
 			return true
 		}
-		b.settled(at)
+		b.acked(at)
 		s.numPending--
 		s.delivered.Consumer++
 		s.delivered.Stream, s.delivered.Last = at, b.Time

@@ -38,16 +38,16 @@ type Failure struct {
 
 // Failures tells which messages of a consumer need dead letters. It is a read-only view of the State.
 type Failures struct {
-	rules   *rules
+	policy  *policy
 	pending *pendingSet
 	state   *State
 }
 
 // Failures returns the view of the consumer's failed messages.
-func (s *State) Failures() Failures { return Failures{&s.rules, &s.pending, s} }
+func (s *State) Failures() Failures { return Failures{&s.policy, &s.pending, s} }
 
 // Enabled reports whether the consumer has a dead-letter subject.
-func (f Failures) Enabled() bool { return f.rules.deadLetters }
+func (f Failures) Enabled() bool { return f.policy.deadLetters }
 
 // Next returns the first message at or after seq that waits for its dead letter.
 func (f Failures) Next(seq uint64) (Failure, bool) {
@@ -64,21 +64,21 @@ func (f Failures) Next(seq uint64) (Failure, bool) {
 // Of returns the failure of a message that waits for its dead letter, or whose last delivery has timed out by now.
 func (f Failures) Of(seq uint64, now int64) (Failure, bool) {
 	e := f.pending.find(seq)
-	if e == nil || !e.phase.failed() && !f.rules.timedOutFinally(e, now) {
+	if e == nil || !e.phase.failed() && !f.policy.timedOutFinally(e, now) {
 		return Failure{}, false
 	}
 	meta, _ := f.state.log.Meta(seq)
 	return Failure{Seq: seq, Subject: meta.Subject, Consumer: f.state.name, Deliveries: uint64(e.deliveries), Terminated: e.phase == terminated}, true
 }
 
-func (r *rules) timedOutFinally(e *entry, now int64) bool {
+func (r *policy) timedOutFinally(e *entry, now int64) bool {
 	return r.deadLetters && e.phase < queued && e.deadline <= now && r.exhausted(uint64(e.deliveries))
 }
 
 // FinalTimeouts returns up to limit messages that need a dead letter because their last delivery has timed out by now, in ascending
 // order. The result is empty as long as TickToFailure has earlier timers to run. It examines at most TickMax timers.
 func (f Failures) FinalTimeouts(now int64, limit int) (seqs []uint64) {
-	if e := f.pending.nextDue(); e == nil || !f.rules.timedOutFinally(e, now) {
+	if e := f.pending.nextDue(); e == nil || !f.policy.timedOutFinally(e, now) {
 		return nil
 	}
 	// Taking the earliest timers leaves their hints at the top of the heap, where nextDue drops them once the letters are stored. Anywhere
@@ -89,7 +89,7 @@ func (f Failures) FinalTimeouts(now int64, limit int) (seqs []uint64) {
 		h := timers.top()
 		timers.pop()
 		taken = append(taken, h)
-		if e := f.pending.find(h.seq); e != nil && f.rules.timedOutFinally(e, now) {
+		if e := f.pending.find(h.seq); e != nil && f.policy.timedOutFinally(e, now) {
 			seqs = append(seqs, h.seq)
 		}
 	}
@@ -102,14 +102,14 @@ func (f Failures) FinalTimeouts(now int64, limit int) (seqs []uint64) {
 
 // Final reports whether a message would need a dead letter after a Term, or else after a Nak without a delay.
 func (f Failures) Final(d Delivery, term bool) bool {
-	if !f.rules.deadLetters {
+	if !f.policy.deadLetters {
 		return false
 	}
 	e := f.pending.find(d.StreamSeq)
 	if e == nil || e.phase.failed() {
 		return false
 	}
-	return term || f.rules.exhausted(uint64(e.deliveries)) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer
+	return term || f.policy.exhausted(uint64(e.deliveries)) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer
 }
 
 // DeadLetterHeader returns the header of the dead letter of a message whose own header is original. Fields that instruct the
@@ -149,7 +149,7 @@ func (s *State) giveUp(b *Batch, e *entry, stored bool) {
 		out.Consumer, out.Seq, out.Deliveries = s.id, e.seq, uint64(e.deliveries)
 	}
 	if stored {
-		b.settled(e.seq)
+		b.acked(e.seq)
 	} else {
 		s.exhausted.add(e.seq)
 	}

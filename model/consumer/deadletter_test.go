@@ -18,7 +18,7 @@ func TestRepeatedTermKeepsAMessageWithoutDeadLetter(t *testing.T) {
 	s.Term(b, d, "")
 	failure, _ := s.Failures().Next(seq)
 	s.GiveUp(b, failure, false)
-	if s.Term(b, d, ""); !s.Owes(seq) || len(b.Settled) > 0 {
+	if s.Term(b, d, ""); !s.Owes(seq) || len(b.Acked) > 0 {
 		t.Error("the second Term releases the only copy of the message")
 	}
 	if s.Ack(b, d); s.Owes(seq) {

@@ -65,7 +65,7 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 			return effect.StopEmpty
 		}
 		// This comes after the redeliveries, which add nothing to the pending set.
-		if s.rules.full(s.inFlight()) {
+		if s.policy.full(s.inFlight()) {
 			return effect.StopPending
 		}
 		seq, found := s.nextNew(d)
@@ -81,7 +81,7 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 
 // redeliver delivers a pending message again. It returns false if that would exceed MaxBytes.
 func (s *State) redeliver(d *delivery, e *entry) bool {
-	assert.True(!s.rules.exhausted(uint64(e.deliveries)), "deliveries < max_deliver", uint64(e.deliveries), s.rules.maxDeliver)
+	assert.True(!s.policy.exhausted(uint64(e.deliveries)), "deliveries < max_deliver", uint64(e.deliveries), s.policy.maxDeliver)
 	h := handoff{seq: e.seq, deliveries: uint64(e.deliveries) + 1, pending: s.numPending}
 	if !s.emitHandoff(d, h) {
 		return false
@@ -89,7 +89,7 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	to := *e
 	to.deliveries++
 	to.phase, to.last = waiting, d.batch.Time
-	to.deadline = s.rules.deadline(d.batch.Time, uint64(to.deliveries))
+	to.deadline = s.policy.deadline(d.batch.Time, uint64(to.deliveries))
 	s.pending.update(e, to)
 	return true
 }
@@ -102,7 +102,7 @@ func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	if d.budget <= 0 {
 		return 0, false
 	}
-	seq, found = s.log.Next(s.rules.filters, s.cursor, d.budget)
+	seq, found = s.log.Next(s.policy.filters, s.cursor, d.budget)
 	assert.True(seq >= s.cursor, "search goes on from the cursor", seq, s.cursor)
 	d.budget -= int(min(seq-s.cursor, uint64(d.budget))) + 1
 	s.cursor = seq
@@ -126,13 +126,13 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	}
 	assert.True(seq > s.delivered.Stream, "new messages ascend", seq, s.delivered.Stream)
 	s.delivered.Stream = seq
-	// Without acknowledgements a message is settled as soon as it is delivered.
-	if s.rules.ack == jsapi.AckNone {
+	// With the ack policy "none" a message counts as acknowledged as soon as it is delivered.
+	if s.policy.ack == jsapi.AckNone {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, seq
 		s.keepUnsent(d.batch, seq)
 		return true
 	}
-	e := entry{seq: seq, cseq: s.delivered.Consumer, last: d.batch.Time, deadline: s.rules.deadline(d.batch.Time, 1), deliveries: 1}
+	e := entry{seq: seq, cseq: s.delivered.Consumer, last: d.batch.Time, deadline: s.policy.deadline(d.batch.Time, 1), deliveries: 1}
 	if busy {
 		e.phase, e.deadline, e.deliveries = held, never, 0
 	}

@@ -4,8 +4,8 @@ package consumer
 func (s *State) Deadline() (int64, bool) {
 	e := s.pending.nextDue()
 	switch {
-	case s.paused && (e == nil || s.rules.pauseUntil < e.deadline):
-		return s.rules.pauseUntil, true
+	case s.paused && (e == nil || s.policy.pauseUntil < e.deadline):
+		return s.policy.pauseUntil, true
 	case e != nil:
 		return e.deadline, true
 	}
@@ -19,7 +19,7 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 	s.resume(b)
 	for ; ran < TickMax; ran++ {
 		e := s.pending.nextDue()
-		if e == nil || e.deadline > b.Time || b.ToFailure && s.rules.timedOutFinally(e, b.Time) {
+		if e == nil || e.deadline > b.Time || b.ToFailure && s.policy.timedOutFinally(e, b.Time) {
 			break
 		}
 		if e.postponed() {
@@ -36,13 +36,13 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 // requeue queues a message for redelivery, unless it has reached max_deliver or the filters no longer select it. An exhausted message stays in
 // the stream, but the ack floor passes it.
 func (s *State) requeue(b *Batch, e *entry) {
-	switch last := e.phase.failed() || s.rules.exhausted(uint64(e.deliveries)); {
-	case last && !s.rules.deadLetters:
+	switch last := e.phase.failed() || s.policy.exhausted(uint64(e.deliveries)); {
+	case last && !s.policy.deadLetters:
 		s.giveUp(b, e, false)
 	case e.phase.failed(): // it still waits for its dead letter
 	case last:
 		s.pending.fail(e, exceeded)
-	case !s.log.Matches(s.rules.filters, e.seq):
+	case !s.log.Matches(s.policy.filters, e.seq):
 		s.finish(e)
 	case s.pending.blocked(e.seq):
 		s.pending.park(e, held)

@@ -80,7 +80,7 @@ func (p *pendingSet) unchain(seq uint64) {
 // rebuildChains derives the chains from the pending set, or drops them if the option is off. It costs O(pending).
 func (s *State) rebuildChains() {
 	p := &s.pending
-	if p.chains = nil; !s.rules.ordered {
+	if p.chains = nil; !s.policy.ordered {
 		return
 	}
 	p.chains = newSubjectChains(s.log)

@@ -114,21 +114,21 @@ func (s *State) Cursor() uint64 { return s.cursor }
 // needed only with the ack policy "none" and interest retention.
 func (s *State) Unsent() (through uint64, ok bool) { return s.delivered.Stream, s.unsent != 0 }
 
-// settled records that a message was acknowledged.
-func (b *Batch) settled(seq uint64) {
+// acked records that a message was acknowledged.
+func (b *Batch) acked(seq uint64) {
 	if b.Retains {
-		b.Settled = append(b.Settled, seq)
+		b.Acked = append(b.Acked, seq)
 	}
 }
 
-// settleSent settles the unsent messages up to seq, which have now left the server.
-func (s *State) settleSent(b *Batch, seq uint64) {
+// ackSent acks the unsent messages up to seq, which have now left the server.
+func (s *State) ackSent(b *Batch, seq uint64) {
 	if s.unsent == 0 || seq < s.unsent {
 		return
 	}
 	through := min(seq, s.delivered.Stream)
-	for at, ok := s.log.Next(s.rules.filters, s.unsent, ScanMax); ok && at <= through; at, ok = s.log.Next(s.rules.filters, at+1, ScanMax) {
-		b.settled(at)
+	for at, ok := s.log.Next(s.policy.filters, s.unsent, ScanMax); ok && at <= through; at, ok = s.log.Next(s.policy.filters, at+1, ScanMax) {
+		b.acked(at)
 	}
 	s.unsent = through + 1
 	if through == s.delivered.Stream {
@@ -138,7 +138,7 @@ func (s *State) settleSent(b *Batch, seq uint64) {
 
 // keepUnsent keeps a message that needs no acknowledgement in the stream until it has been sent.
 func (s *State) keepUnsent(b *Batch, seq uint64) {
-	if b.Retains && s.unsent == 0 && s.rules.ack == jsapi.AckNone {
+	if b.Retains && s.unsent == 0 && s.policy.ack == jsapi.AckNone {
 		s.unsent = seq
 	}
 }

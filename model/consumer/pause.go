@@ -8,13 +8,13 @@ func (s *State) Paused() bool { return s.paused }
 
 // pauseChanged applies and reports a new pause_until.
 func (s *State) pauseChanged(b *Batch) {
-	s.paused = s.rules.pauseUntil > b.Time
+	s.paused = s.policy.pauseUntil > b.Time
 	s.ReportPause(b)
 }
 
 // resume ends a pause that has elapsed.
 func (s *State) resume(b *Batch) {
-	if s.paused && s.rules.pauseUntil <= b.Time {
+	if s.paused && s.policy.pauseUntil <= b.Time {
 		s.paused = false
 		s.ReportPause(b)
 	}
@@ -23,5 +23,5 @@ func (s *State) resume(b *Batch) {
 // ReportPause emits PauseChanged.
 func (s *State) ReportPause(b *Batch) {
 	e := b.Out.Add(effect.PauseChanged)
-	e.Consumer, e.Paused, e.PauseUntil = s.id, s.paused, s.rules.pauseUntil
+	e.Consumer, e.Paused, e.PauseUntil = s.id, s.paused, s.policy.pauseUntil
 }

@@ -183,7 +183,7 @@ func (p *pendingSet) park(e *entry, in phase) {
 }
 
 // retime recomputes the deadlines of the entries whose ack wait is running.
-func (p *pendingSet) retime(r *rules) {
+func (p *pendingSet) retime(r *policy) {
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase == waiting {
 			p.hash ^= e.digest()

@@ -44,7 +44,7 @@ type Capture struct {
 	progress  Progress
 	pending   []byte // in parts, each as in a checkpoint
 	exhausted seqset.Set
-	rules     rules
+	policy    policy
 
 	// source is the consumer until the Capture is complete, and next the position in its pending entries at which Step continues.
 	source *State
@@ -63,7 +63,7 @@ func (c *Capture) Progress() Progress {
 	p.Pending = slices.Grow(p.Pending, pending.live)
 	for _, e := range pending.entries {
 		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
-		if wait := c.rules.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
+		if wait := c.policy.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
 			o.Time -= wait
 		}
 		p.Pending = append(p.Pending, o)
@@ -74,7 +74,7 @@ func (c *Capture) Progress() Progress {
 	p.Exhausted = slices.Grow(p.Exhausted, int(c.exhausted.Len()))
 	c.exhausted.Ranges(func(first, last uint64) bool {
 		for seq := first; seq <= last; seq++ {
-			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: c.rules.maxDeliver})
+			p.Exhausted = append(p.Exhausted, Outstanding{Seq: seq, Deliveries: c.policy.maxDeliver})
 		}
 		return true
 	})
@@ -114,7 +114,7 @@ func (c *Capture) Step(budget *int) (done bool) {
 		p.Selected, p.Next = s.skip.all(nil), s.cursor
 	}
 	*budget -= len(p.Selected)
-	c.progress, c.exhausted, c.rules, c.source = p, s.exhausted.seqs.Clone(), s.rules, nil
+	c.progress, c.exhausted, c.policy, c.source = p, s.exhausted.seqs.Clone(), s.policy, nil
 	return true
 }
 
@@ -141,20 +141,20 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		}
 		// The clock of the other server may have been ahead.
 		e := entry{seq: o.Seq, cseq: o.ConsumerSeq, last: min(o.Time, s.created), deliveries: uint32(min(o.Deliveries, DeliveriesMax))}
-		e.deadline = s.rules.deadline(e.last, o.Deliveries)
-		if _, found := slices.BinarySearch(p.Terminated, e.seq); found && s.rules.deadLetters {
+		e.deadline = s.policy.deadline(e.last, o.Deliveries)
+		if _, found := slices.BinarySearch(p.Terminated, e.seq); found && s.policy.deadLetters {
 			e.phase, e.deadline = terminated, never
 		}
 		s.pending.restore(e)
-		refiltered = refiltered || !s.log.Matches(s.rules.filters, e.seq)
+		refiltered = refiltered || !s.log.Matches(s.policy.filters, e.seq)
 		before = e
 	}
 	for _, o := range p.Exhausted {
 		// A terminated message whose dead letter was refused is exhausted at any delivery count.
-		failed := s.rules.exhausted(o.Deliveries) || s.rules.deadLetters
+		failed := s.policy.exhausted(o.Deliveries) || s.policy.deadLetters
 		if _, exists := s.log.Meta(o.Seq); exists && failed && !s.Owes(o.Seq) {
 			s.exhausted.add(o.Seq)
-			refiltered = refiltered || !s.log.Matches(s.rules.filters, o.Seq)
+			refiltered = refiltered || !s.log.Matches(s.policy.filters, o.Seq)
 		}
 	}
 	s.rebuildChains()
@@ -163,7 +163,7 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 	if first := s.pending.first(); first != nil {
 		s.floor.Consumer, s.floor.Stream = first.cseq-1, min(first.seq-1, s.delivered.Stream)
 	}
-	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	s.check()
 	return refiltered
 }
@@ -172,7 +172,7 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 func (s *State) selected(seqs []uint64, next uint64) (there []uint64) {
 	before := s.delivered.Stream
 	for _, seq := range seqs {
-		if seq > before && seq < next && s.log.Matches(s.rules.filters, seq) {
+		if seq > before && seq < next && s.log.Matches(s.policy.filters, seq) {
 			there = append(there, seq)
 			before = seq
 		}
@@ -191,7 +191,7 @@ const (
 // resumable reports whether an archived message is a valid pending entry after the previous one.
 func (s *State) resumable(o *Outstanding, before *entry) bool {
 	_, exists := s.log.Meta(o.Seq)
-	return exists && s.rules.ack != jsapi.AckNone && o.Seq > before.seq && o.Seq <= s.delivered.Stream &&
+	return exists && s.policy.ack != jsapi.AckNone && o.Seq > before.seq && o.Seq <= s.delivered.Stream &&
 		o.ConsumerSeq > before.cseq && o.ConsumerSeq <= s.delivered.Consumer
 }
 

@@ -29,7 +29,7 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	s.exhausted.dropRange(b, s.cursor, math.MaxUint64, s.remainders.exhausted()) // earlier ones are not redelivered, and stay owed
 	s.unsent = 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
-	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	s.wake(b, before)
 	s.check()
 	return seq, nil
@@ -73,7 +73,7 @@ func (s *State) checkReset(seq uint64) *jsapi.Error {
 func (s *State) undelivered() []uint64 {
 	var seqs []uint64
 	for i := s.pending.head; i < len(s.pending.entries); i++ {
-		if e := &s.pending.entries[i]; e.phase != gone && s.log.Matches(s.rules.filters, e.seq) {
+		if e := &s.pending.entries[i]; e.phase != gone && s.log.Matches(s.policy.filters, e.seq) {
 			seqs = append(seqs, e.seq)
 		}
 	}

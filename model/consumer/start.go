@@ -10,7 +10,7 @@ import (
 func (s *State) start() {
 	first, last := s.log.First(), s.log.Last()
 	assert.True(first >= 1 && first <= last+1, "1 <= first <= last+1", first, last)
-	filters := s.rules.filters
+	filters := s.policy.filters
 	at := first
 	switch s.config.DeliverPolicy {
 	case jsapi.DeliverAll:
@@ -42,7 +42,7 @@ func (s *State) start() {
 
 // startLastPerSubject selects the last message of each subject, followed by all future messages.
 func (s *State) startLastPerSubject(last uint64) {
-	s.skip = newSkipList(s.log.LastSeqs(s.rules.filters))
+	s.skip = newSkipList(s.log.LastSeqs(s.policy.filters))
 	s.cursor = last + 1
 	at := s.cursor
 	if seq, ok := s.skip.first(); ok {

@@ -13,24 +13,24 @@ import (
 // be redelivered but have reached max_deliver are given up, or left to Tick if b.Gradual is set. Unless it was expected, it costs O(pending).
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
-	old, u := s.rules, s.newUpdate(config, b.Gradual)
-	s.config, s.rules = config, u.rules
+	old, u := s.policy, s.newUpdate(config, b.Gradual)
+	s.config, s.policy = config, u.policy
 	s.configJSON = ""
 	anticipated := u.takeRemainder(s)
-	if !slices.Equal(old.filters, s.rules.filters) {
+	if !slices.Equal(old.filters, s.policy.filters) {
 		s.refilter()
 	}
-	if old.pauseUntil != s.rules.pauseUntil {
+	if old.pauseUntil != s.policy.pauseUntil {
 		s.pauseChanged(b)
 	}
-	if old.ordered != s.rules.ordered {
+	if old.ordered != s.policy.ordered {
 		s.rebuildChains()
 	}
-	if (u.redirected || !old.requeuesLike(&s.rules)) && (!anticipated || u.incomplete) {
+	if (u.redirected || !old.requeuesLike(&s.policy)) && (!anticipated || u.incomplete) {
 		s.requeueAll(b, u)
 	}
 	if u.retimed && !u.redirected && !anticipated {
-		s.pending.retime(&s.rules)
+		s.pending.retime(&s.policy)
 		b.Visits += uint64(s.pending.live)
 	}
 	s.wake(b, before)
@@ -45,9 +45,9 @@ func (s *State) RefuseSwitch(config *jsapi.ConsumerConfig) *jsapi.Error {
 	switch {
 	case s.pending.live <= SwitchPendingMax:
 		return nil
-	case s.rules.ordered != config.OrdersPerSubject():
+	case s.policy.ordered != config.OrdersPerSubject():
 		change = jsapi.MetadataSubjectOrder + " can not be changed"
-	case s.rules.deadLetters && config.DeadLetterSubject() == "":
+	case s.policy.deadLetters && config.DeadLetterSubject() == "":
 		change = jsapi.MetadataDeadLetter + " can not be removed"
 	default:
 		return nil
@@ -58,7 +58,7 @@ func (s *State) RefuseSwitch(config *jsapi.ConsumerConfig) *jsapi.Error {
 
 // update is what a new configuration means for the pending messages.
 type update struct {
-	rules rules
+	policy policy
 	// redirected is set for a new deliver subject, retimed for a new ack wait or backoff.
 	redirected, retimed bool
 	// gradual is Batch.Gradual.
@@ -70,16 +70,16 @@ type update struct {
 }
 
 func (s *State) newUpdate(config *jsapi.ConsumerConfig, gradual bool) *update {
-	u := &update{rules: deriveRules(config), redirected: s.config.Push() && s.config.DeliverSubject != config.DeliverSubject, gradual: gradual}
-	u.retimed = !s.rules.waitsLike(&u.rules)
+	u := &update{policy: policyOf(config), redirected: s.config.Push() && s.config.DeliverSubject != config.DeliverSubject, gradual: gradual}
+	u.retimed = !s.policy.waitsLike(&u.policy)
 	return u
 }
 
-func (r *rules) waitsLike(o *rules) bool {
+func (r *policy) waitsLike(o *policy) bool {
 	return r.ackWaitNanos == o.ackWaitNanos && slices.Equal(r.backoffNanos, o.backoffNanos)
 }
 
-func (r *rules) requeuesLike(o *rules) bool {
+func (r *policy) requeuesLike(o *policy) bool {
 	return r.waitsLike(o) && r.maxDeliver == o.maxDeliver && r.ordered == o.ordered && r.deadLetters == o.deadLetters &&
 		slices.Equal(r.filters, o.filters)
 }
@@ -91,7 +91,7 @@ func (u *update) requeues(e *entry) bool {
 
 // postpones reports whether a message that the update requeues is left for Tick to give up.
 func (u *update) postpones(e *entry) bool {
-	return u.gradual && !e.phase.failed() && u.rules.exhausted(uint64(e.deliveries))
+	return u.gradual && !e.phase.failed() && u.policy.exhausted(uint64(e.deliveries))
 }
 
 // overdue returns the entry with a timer that has already run out. It is a delay, which a later ack wait does not change.
@@ -118,10 +118,10 @@ type ExpectedUpdate struct {
 // order per subject on or off.
 func (s *State) ExpectUpdate(x ExpectedUpdate, few int) *Remainders {
 	u, changed := s.newUpdate(x.Config, x.Gradual), s.pending.queued
-	if u.redirected || u.retimed || u.rules.ordered { // held messages are not counted
+	if u.redirected || u.retimed || u.policy.ordered { // held messages are not counted
 		changed = s.pending.live
 	}
-	if changed <= few || !u.redirected && s.rules.requeuesLike(&u.rules) || s.rules.ordered != u.rules.ordered {
+	if changed <= few || !u.redirected && s.policy.requeuesLike(&u.policy) || s.policy.ordered != u.policy.ordered {
 		return nil
 	}
 	u.selects = x.Selects
@@ -132,7 +132,7 @@ func (s *State) ExpectUpdate(x ExpectedUpdate, few int) *Remainders {
 
 // drops reports whether the update ends a message without any effect, because the filters no longer select it.
 func (u *update) drops(e *entry) bool {
-	return u.requeues(e) && !e.phase.failed() && !u.rules.exhausted(uint64(e.deliveries)) && !u.selects(e.seq)
+	return u.requeues(e) && !e.phase.failed() && !u.policy.exhausted(uint64(e.deliveries)) && !u.selects(e.seq)
 }
 
 // anticipate changes a copy of an entry that is not dropped as the update will. blocked is set if an older message of its subject remains.
@@ -141,13 +141,13 @@ func (u *update) anticipate(e *entry, blocked bool) {
 	switch {
 	case !u.requeues(e):
 		if u.retimed && e.phase == waiting {
-			e.deadline = u.rules.deadline(e.last, uint64(e.deliveries))
+			e.deadline = u.policy.deadline(e.last, uint64(e.deliveries))
 		}
 	case u.postpones(e):
 		*e = e.overdue()
 	case e.phase.failed():
-		u.incomplete = u.incomplete || !u.rules.deadLetters
-	case u.rules.exhausted(uint64(e.deliveries)):
+		u.incomplete = u.incomplete || !u.policy.deadLetters
+	case u.policy.exhausted(uint64(e.deliveries)):
 		u.incomplete = true
 	case blocked:
 		e.phase, e.deadline = held, never
@@ -165,7 +165,7 @@ func (u *update) takeRemainder(s *State) bool {
 	}
 	r := s.remainders.list[0]
 	if x := r.update; x == nil || !r.done || r.basis != s.pending.hash ||
-		x.redirected != u.redirected || x.gradual != u.gradual || !x.rules.requeuesLike(&u.rules) {
+		x.redirected != u.redirected || x.gradual != u.gradual || !x.policy.requeuesLike(&u.policy) {
 		return false
 	}
 	first := s.pending.first()
@@ -179,11 +179,11 @@ func (u *update) takeRemainder(s *State) bool {
 // refilter recomputes the undelivered messages for new filters.
 func (s *State) refilter() {
 	for _, seq := range s.skip.all(nil) {
-		if !s.log.Matches(s.rules.filters, seq) {
+		if !s.log.Matches(s.policy.filters, seq) {
 			s.skip.remove(seq)
 		}
 	}
-	s.numPending = uint64(s.skip.live) + s.log.Count(s.rules.filters, s.cursor)
+	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 }
 
 // requeueAll applies the new rules to the messages that wait for redelivery or, after a redirection, to all pending ones.

@@ -2,7 +2,7 @@ package jsapi
 
 import "strconv"
 
-// This file encodes and parses the acknowledgement protocol of consumers: the reply subjects of delivered messages, and the
+// The acknowledgement protocol of consumers consists of the reply subjects of delivered messages, and the
 // bodies that clients send to them.
 
 // AckReply is the metadata in the reply subject of a delivered message (ADR-15).

@@ -1,5 +1,5 @@
-// Package jsapi defines the core types of the JetStream API and their JSON encoding: configurations, infos, limits and errors. Its
-// subpackages define requests and responses (jsrpc), pull requests (jspull), acknowledgements (jsack) and advisories (jsevent).
+// Package jsapi defines the JetStream API and its JSON encoding: configurations, infos, limits, errors, requests and responses, pull
+// requests with their status lines, and acknowledgements. Advisories are in the subpackage advisory.
 //
 // Field names and order, defaults, error codes and error texts are those of nats-server 2.15.2 (API level 5). Equal values encode to equal
 // bytes. The package is stateless; checks that involve other streams or consumers are made by the state machines.

@@ -9,8 +9,6 @@ import (
 	"time"
 )
 
-// This file parses and validates pull requests, and defines the status lines that answer them and direct gets.
-
 // PullRequest is the body of CONSUMER.MSG.NEXT (ADR-13, ADR-42).
 type PullRequest struct {
 	Expires       time.Duration `json:"expires,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// This file bounds the JSON of an API request before it is decoded, which happens in one step. nats-server has no bound but
+// The JSON of an API request is bounded before it is decoded, which happens in one step. nats-server has no bound but
 // max_payload.
 
 const (

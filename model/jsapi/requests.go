@@ -1,7 +1,5 @@
 package jsapi
 
-// This file defines the JSON bodies of JetStream API requests and responses.
-
 // Paged is the part of a request that selects a page.
 type Paged struct {
 	Offset int `json:"offset"`

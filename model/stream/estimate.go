@@ -42,7 +42,7 @@ type Estimator struct {
 	ticksBehind int
 }
 
-// impliedMax bounds the messages that the commands of one entry settle or remove without naming them: about a millisecond of work.
+// impliedMax bounds the messages that the commands of one entry ack or remove without naming them: about a millisecond of work.
 const impliedMax = 4096
 
 // What other work counts against impliedMax.
@@ -253,7 +253,7 @@ func (e *Estimator) ticked(behind bool) {
 // consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
 const consumersPerVisit = 32
 
-// ackCost is the cost of settling one message. Before it is removed, every consumer may be asked whether it still owes it.
+// ackCost is the cost of acknowledging one message. Before it is removed, every consumer may be asked whether it still owes it.
 func (e *Estimator) ackCost() int {
 	if e.head.config.Retention != jsapi.InterestRetention {
 		return 1
@@ -269,7 +269,7 @@ type Proposer interface {
 	EndEntry()
 }
 
-// DivideAck must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. If c settles too many messages
+// DivideAck must be called for each Ack, Term and AckCopied that the leader of a term is about to propose. If c acks too many messages
 // for one entry, it proposes acknowledgements of the earlier ones first.
 func (e *Estimator) DivideAck(term uint64, c *command.Command, p Proposer) {
 	state, each := e.consumers.ByID(c.Consumer), e.ackCost()

@@ -8,14 +8,14 @@
 //
 // Machine connects the subpackages, each of which owns a part of the state with its digest and its checkpoint encoding:
 //
-//	index      which messages exist; their subjects, times, sizes and TTLs
-//	counter    totals of counter streams
-//	timetable  due times of message schedules
-//	dedup      the duplicate window
-//	consumers  the consumers and their filtered views of the index
-//	retention  removal: limits, purges, rollups, expiry, interest
-//	fastbatch  flow control of fast batches
-//	origin     positions of a mirror and of sources
+//	index        which messages exist; their subjects, times, sizes and TTLs
+//	counter      totals of counter streams
+//	timetable    due times of message schedules
+//	dedup        the duplicate window
+//	consumerset  the consumers and their filtered views of the index
+//	retention    removal: limits, purges, rollups, expiry, interest
+//	fastbatch    flow control of fast batches
+//	source       positions of a mirror and of sources
 //
 // Package admit decides whether a message is accepted, and package query answers reads. What may differ between replicas belongs to the
 // Estimator and the Preparer.
@@ -203,7 +203,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
-	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Settled: m.entry.Settled, Visits: m.entry.Visits}
+	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()
@@ -211,8 +211,8 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	}
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	m.preparer.spent += m.entry.Implied * m.estimator.ackCost()
-	settled := m.entry.Settled[:0]
-	m.entry, m.cmd = consumer.Batch{Settled: settled, Visits: m.entry.Visits}, command.Command{}
+	acked := m.entry.Acked[:0]
+	m.entry, m.cmd = consumer.Batch{Acked: acked, Visits: m.entry.Visits}, command.Command{}
 }
 
 func (m *Machine) applyCommand() {

@@ -235,7 +235,7 @@ const sliceMin = 2
 
 // HasWork reports whether Work should be called.
 func (p *Preparer) HasWork() bool {
-	return len(p.next.tasks) > 0 || p.index.Untidy() || p.consumers.Views.Untidy() || p.sliceSpent() || p.consumers.Capturing()
+	return len(p.next.tasks) > 0 || p.index.Reclaimable() || p.consumers.Views.Reclaimable() || p.sliceSpent() || p.consumers.Capturing()
 }
 
 // Work does one slice of capturing the consumers, of preparing the next entry, or else of releasing the memory of removed messages and
@@ -245,17 +245,17 @@ func (p *Preparer) Work() {
 		p.spent = p.index.Slice
 		return
 	}
-	p.consumers.Rest()
+	p.consumers.ResetLoad()
 	p.spent = 0
 	switch {
 	case p.consumers.Capturing():
 		p.consumers.Capture().Step()
 	case len(p.next.tasks) > 0:
 		p.next.run(p.index.Slice)
-	case p.consumers.Views.Untidy():
-		p.consumers.Views.Tidy(p.index.Slice)
+	case p.consumers.Views.Reclaimable():
+		p.consumers.Views.Reclaim(p.index.Slice)
 	default:
-		p.index.Tidy(p.index.Slice)
+		p.index.Reclaim(p.index.Slice)
 	}
 }
 

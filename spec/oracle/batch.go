@@ -130,11 +130,11 @@ func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, be
 	case rollup != "sub" && rollup != "all":
 		return jsapi.CodeStreamRollupFailed.With("rollup value invalid: " + strconv.Quote(rollup))
 	}
-	return s.checkMemberRoom(*m, fields, before)
+	return s.checkMemberLimits(*m, fields, before)
 }
 
-// checkMemberRoom refuses a message that would not fit after the preceding ones.
-func (s *Stream) checkMemberRoom(m Message, fields map[string]string, before []Message) *jsapi.Error {
+// checkMemberLimits refuses a message that would not fit after the preceding ones.
+func (s *Stream) checkMemberLimits(m Message, fields map[string]string, before []Message) *jsapi.Error {
 	if s.Config.Discard != jsapi.DiscardNew {
 		return nil
 	}

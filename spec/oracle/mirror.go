@@ -66,5 +66,5 @@ func (s *Stream) checkCopy(m Message, fields map[string]string) *jsapi.Error {
 	if !s.Config.AllowRollup || s.Config.DenyPurge || rolls != "sub" && rolls != "all" {
 		delete(fields, "Nats-Rollup")
 	}
-	return s.checkRoom(m, fields)
+	return s.checkLimits(m, fields)
 }

@@ -170,11 +170,11 @@ func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if _, valid := lifeOf(fields["Nats-TTL"]); !valid {
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return s.checkRoom(m, fields)
+	return s.checkLimits(m, fields)
 }
 
-// checkRoom refuses what a stream that discards new messages has no room for.
-func (s *Stream) checkRoom(m Message, fields map[string]string) *jsapi.Error {
+// checkLimits refuses what a stream that discards new messages has no room for.
+func (s *Stream) checkLimits(m Message, fields map[string]string) *jsapi.Error {
 	unwanted := s.Config.Retention == jsapi.InterestRetention && !s.wanted(m)
 	if s.Config.Discard != jsapi.DiscardNew || unwanted {
 		return nil

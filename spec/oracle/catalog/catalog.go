@@ -72,7 +72,7 @@ func (c *Catalog) Update(account string, config *jsapi.StreamConfig, limits *jsa
 	case config.Mirror != nil && (was.Mirror == nil || was.Mirror.Name != config.Mirror.Name):
 		return jsapi.CodeStreamMirrorNotUpdatable
 	case needsMore && !c.affordable(&s, limits),
-		more > 0 && slices.ContainsFunc(s.Replicas, func(r meta.Replica) bool { return !c.hasRoom(r.Server, config.Storage, more) }):
+		more > 0 && slices.ContainsFunc(s.Replicas, func(r meta.Replica) bool { return !c.hasCapacity(r.Server, config.Storage, more) }):
 		return exhausted(config)
 	case c.overlaps(&s):
 		return jsapi.CodeStreamSubjectOverlap

@@ -34,7 +34,7 @@ func (c *Catalog) allowed(id ident.Server, config *jsapi.StreamConfig, view *met
 
 // qualifies reports whether a server may get a new replica of a stream that has others on the servers beside.
 func (c *Catalog) qualifies(id ident.Server, config *jsapi.StreamConfig, beside []ident.Server, view *meta.View) bool {
-	if slices.Contains(beside, id) || !c.allowed(id, config, view) || !c.hasRoom(id, config.Storage, config.MaxBytes) {
+	if slices.Contains(beside, id) || !c.allowed(id, config, view) || !c.hasCapacity(id, config.Storage, config.MaxBytes) {
 		return false
 	}
 	zone := func(tags []string) string {

@@ -102,7 +102,7 @@ func (c *Catalog) usage(id ident.Server, storage jsapi.StorageType) (reserved, c
 	return c.Load(id).Store, c.Server(id).StoreMax
 }
 
-func (c *Catalog) hasRoom(id ident.Server, storage jsapi.StorageType, bytes int64) bool {
+func (c *Catalog) hasCapacity(id ident.Server, storage jsapi.StorageType, bytes int64) bool {
 	reserved, capacity := c.usage(id, storage)
 	return capacity != jsapi.NoCapacity && (capacity <= 0 || bytes <= 0 || total(reserved, bytes) <= capacity)
 }

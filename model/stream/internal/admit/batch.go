@@ -119,7 +119,7 @@ func (c *Checker) checkMember(p *Message, before *Batch) *jsapi.Error {
 	if err := c.checkMemberRollup(p, before); err != nil {
 		return err
 	}
-	return c.checkMemberRoom(p, before)
+	return c.checkMemberLimits(p, before)
 }
 
 // checkMemberForm makes the checks that depend only on the configuration. max_msg_size was checked when the message arrived.
@@ -214,9 +214,9 @@ func (c *Checker) checkMemberRollup(p *Message, before *Batch) *jsapi.Error {
 	return nil
 }
 
-// checkMemberRoom adds the message to the batch, and rejects it if a stream with the discard policy "new" has no room. Unlike a single
+// checkMemberLimits adds the message to the batch, and rejects it if a stream with the discard policy "new" has no room. Unlike a single
 // message, it gets no credit for replacing the oldest message of its subject.
-func (c *Checker) checkMemberRoom(p *Message, before *Batch) *jsapi.Error {
+func (c *Checker) checkMemberLimits(p *Message, before *Batch) *jsapi.Error {
 	written := before.written(p.Subject)
 	before.add(p, c.index.Accounted(len(p.Subject), p.Size()))
 	if err := c.CheckSeq(c.index.Last() + before.count); err != nil {

@@ -46,10 +46,10 @@ func (s *Set) beforeRemoval() {
 func (s *Set) catchUp() {
 	b := &s.batch
 	for _, v := range b.counting {
-		for i := 0; v.untold > 0 && i < len(v.members); i++ {
-			s.modify(v.members[i]).CountStored(v.untold)
+		for i := 0; v.uncounted > 0 && i < len(v.members); i++ {
+			s.modify(v.members[i]).CountStored(v.uncounted)
 		}
-		v.counting, v.untold = false, 0
+		v.counting, v.uncounted = false, 0
 	}
 	clear(b.counting)
 	b.counting = b.counting[:0]

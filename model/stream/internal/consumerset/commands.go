@@ -55,7 +55,7 @@ func (s *Set) Apply(c *command.Command) {
 	default:
 		assert.Unreachable("kind of a consumer command", uint64(c.Kind))
 	}
-	s.retention.RemoveSettled()
+	s.retention.RemoveAcked()
 }
 
 // rejectMissing answers a command for a consumer that does not exist.

@@ -36,8 +36,8 @@ func (s *Set) Many() bool { return len(s.byID) > fewConsumers }
 // Spent reports whether the entries since the last Rest have used up a slice.
 func (s *Set) Spent() bool { return s.Views.load > SliceLoad/2 && s.Many() }
 
-// Rest begins a new slice.
-func (s *Set) Rest() { s.Views.load = 0 }
+// ResetLoad begins a new slice.
+func (s *Set) ResetLoad() { s.Views.load = 0 }
 
 // StoreLoad estimates the load of a new message, as if all consumers selected it. evicts is set if it may displace
 // another message, which all consumers with acks may have pending.

@@ -25,17 +25,17 @@ func (s *Set) Stored(seq uint64, text string) {
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
-			s.tellStored(v, seq)
+			s.notifyStored(v, seq)
 		}
 	}
 	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
 	s.orderEffects(before)
 }
 
-// tellStored notifies the consumers of a view of a new message.
-func (s *Set) tellStored(v *View, seq uint64) {
+// notifyStored notifies the consumers of a view of a new message.
+func (s *Set) notifyStored(v *View, seq uint64) {
 	if s.Views.load += viewLoad; v.counting {
-		v.untold++
+		v.uncounted++
 		return
 	}
 	s.Views.load += len(v.members)

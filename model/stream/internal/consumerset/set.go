@@ -49,8 +49,8 @@ func (m *member) noteConfig(config *jsapi.ConsumerConfig) {
 
 // Retention is told when consumers stop needing messages.
 type Retention interface {
-	// RemoveSettled is called after each command, which lists the messages that it settled in consumer.Batch.Settled.
-	RemoveSettled()
+	// RemoveAcked is called after each command, which lists the messages that it acked in consumer.Batch.Acked.
+	RemoveAcked()
 	// Abandoned is called when a consumer was deleted, reset or refiltered, and may no longer owe the messages of v at or after from.
 	Abandoned(v *View, from uint64)
 }
@@ -321,5 +321,5 @@ func (s *Set) Failures(now int64, limit int, visit func(consumerID, seq uint64))
 func (s *Set) GiveUp(id uint64, f consumer.Failure, stored bool) {
 	s.entry.Retains = s.config.Retention != jsapi.LimitsRetention
 	s.modify(s.find(id)).GiveUp(s.entry, f, stored)
-	s.retention.RemoveSettled()
+	s.retention.RemoveAcked()
 }

@@ -34,9 +34,9 @@ type View struct {
 	// asked is the position in members at which the last call of owes stopped.
 	asked int
 	mark  uint64 // value of Views.marks when route last returned the view
-	// counting is set if the view is in batch.counting. untold is the number of new messages of which its members do not know yet.
-	counting bool
-	untold   uint64
+	// counting is set if the view is in batch.counting. uncounted is the number of new messages of which its members do not know yet.
+	counting  bool
+	uncounted uint64
 }
 
 //go:generate go tool stringer -type=viewKind -output=enum_string.go
@@ -91,8 +91,8 @@ func (v *View) wide() bool { return len(v.filters) > 1 && subject.Cost(v.filters
 
 // addRoutes does one slice of routing subjects to a wide view, and reports whether budget is left for the search.
 func (v *View) addRoutes(budget *int) (done bool) {
-	// Retired routes go first, so that they cannot pile up on a replica that never calls Tidy.
-	if v.views.tidy(budget); *budget <= 0 {
+	// Retired routes go first, so that they cannot pile up on a replica that never calls Reclaim.
+	if v.views.reclaim(budget); *budget <= 0 {
 		return false
 	}
 	for _, filter := range subject.Take(&v.unrouted, budget) {
@@ -157,7 +157,7 @@ type Views struct {
 	whole []*View
 	// routes maps subjects to all other views. A view appears once for each matching filter.
 	routes *subject.Sublist[*View]
-	// retired holds the routes of wide views that were dropped, until Tidy removes them.
+	// retired holds the routes of wide views that were dropped, until Reclaim removes them.
 	retired []retiredRoutes
 	// routed caches the result of route for routedText, and is valid while routes has routedVersion.
 	routed        []*View
@@ -165,7 +165,7 @@ type Views struct {
 	routedVersion uint64
 	scratch       []byte
 	marks         uint64 // counts lookups in routes, to drop duplicates from a result
-	// load is the work for the views and their consumers since the last Set.Rest.
+	// load is the work for the views and their consumers since the last Set.ResetLoad.
 	load int
 }
 
@@ -228,7 +228,7 @@ func (vs *Views) Observe(text []byte) {
 	}
 }
 
-// Owed reports whether any consumer has yet to deliver or settle the message at seq, whose subject is text.
+// Owed reports whether any consumer has yet to deliver or ack the message at seq, whose subject is text.
 func (vs *Views) Owed(seq uint64, text string) bool {
 	owes := func(v *View) bool {
 		vs.load += viewLoad
@@ -301,13 +301,13 @@ func (vs *Views) removeRoutes(v *View, filters []string) {
 	}
 }
 
-// Untidy reports whether Tidy has work.
-func (vs *Views) Untidy() bool { return len(vs.retired) > 0 }
+// Reclaimable reports whether Reclaim has work.
+func (vs *Views) Reclaimable() bool { return len(vs.retired) > 0 }
 
-// Tidy does one slice of removing the routes of dropped views.
-func (vs *Views) Tidy(budget int) { vs.tidy(&budget) }
+// Reclaim does one slice of removing the routes of dropped views.
+func (vs *Views) Reclaim(budget int) { vs.reclaim(&budget) }
 
-func (vs *Views) tidy(budget *int) {
+func (vs *Views) reclaim(budget *int) {
 	for *budget > 0 && len(vs.retired) > 0 {
 		r := &vs.retired[0]
 		if vs.removeRoutes(r.view, subject.Take(&r.filters, budget)); len(r.filters) == 0 {

@@ -63,7 +63,7 @@ func (t *Table) Share(seq uint64) uint64 {
 	return 0
 }
 
-// RemoveAll drops the values of existing messages, given the sum of their shares. Tidy releases the memory.
+// RemoveAll drops the values of existing messages, given the sum of their shares. Reclaim releases the memory.
 func (t *Table) RemoveAll(gone *seqset.Set, shares uint64) {
 	if t.Len() > 0 {
 		t.garbage.Unite(gone)
@@ -72,11 +72,11 @@ func (t *Table) RemoveAll(gone *seqset.Set, shares uint64) {
 	}
 }
 
-// Untidy reports whether Tidy has work.
-func (t *Table) Untidy() bool { return t.garbage.Len() > 0 }
+// Reclaimable reports whether Reclaim has work.
+func (t *Table) Reclaimable() bool { return t.garbage.Len() > 0 }
 
-// Tidy releases removed values until the budget is spent.
-func (t *Table) Tidy(budget *int) {
+// Reclaim releases removed values until the budget is spent.
+func (t *Table) Reclaim(budget *int) {
 	t.garbage.Drain(budget, func(seq uint64) int {
 		delete(t.values, seq)
 		return 2

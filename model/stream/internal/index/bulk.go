@@ -14,7 +14,7 @@ import (
 //
 //  1. PlanRemoval computes, in slices, what each page loses and which subjects end. It changes nothing.
 //  2. RemoveAll commits the plan, at a cost per page rather than per message.
-//  3. Tidy releases the memory of subjects, schedules and counters, in slices.
+//  3. Reclaim releases the memory of subjects, schedules and counters, in slices.
 //
 // Only the second phase is observable: reads, digests and checkpoints are exact at all times. The other two are optional, so replicas need
 // not agree on them. RemoveAll does whatever planning is missing, and a subject is brought up to date when it is accessed.
@@ -158,7 +158,7 @@ func (x *Index) examineSubject(r *removal, id uint64) (cost int) {
 // SetCost estimates the cost of changing the messages of one subject, in the unit of SliceDefault.
 func SetCost(seqs *seqset.Set) int { return 4 + int(seqs.Len()/8) }
 
-// RemoveAll has the same outcome as calling Remove for each message in gone. It may leave work for Tidy.
+// RemoveAll has the same outcome as calling Remove for each message in gone. It may leave work for Reclaim.
 func (x *Index) RemoveAll(gone *seqset.Set) {
 	subjects, small := uint64(x.Subjects.Len()), gone.Len() <= uint64(x.Slice)
 	// A small removal is faster in bulk only if the subjects are few, or if each has few messages.
@@ -171,12 +171,12 @@ func (x *Index) RemoveAll(gone *seqset.Set) {
 		return
 	}
 	x.completeCensuses()
-	wasTidy := !x.Untidy()
+	reclaimed := !x.Reclaimable()
 	r := x.takePlan(gone)
 	x.examine(r, math.MaxInt)
 	x.commit(r)
-	if small && few && wasTidy {
-		x.Tidy(x.Slice)
+	if small && few && reclaimed {
+		x.Reclaim(x.Slice)
 	}
 }
 
@@ -230,14 +230,14 @@ func (x *Index) commit(r *removal) {
 	x.findFirst()
 }
 
-// Untidy reports whether Tidy has work.
-func (x *Index) Untidy() bool {
-	return x.Subjects.stale.Len() > 0 || x.Schedules.Untidy() || x.Counters.Untidy()
+// Reclaimable reports whether Reclaim has work.
+func (x *Index) Reclaimable() bool {
+	return x.Subjects.stale.Len() > 0 || x.Schedules.Reclaimable() || x.Counters.Reclaimable()
 }
 
-// Tidy releases one slice of the memory that RemoveAll has left behind.
-func (x *Index) Tidy(budget int) {
-	x.Subjects.tidy(&budget)
-	x.Schedules.Tidy(&budget)
-	x.Counters.Tidy(&budget)
+// Reclaim releases one slice of the memory that RemoveAll has left behind.
+func (x *Index) Reclaim(budget int) {
+	x.Subjects.reclaim(&budget)
+	x.Schedules.Reclaim(&budget)
+	x.Counters.Reclaim(&budget)
 }

@@ -93,12 +93,12 @@ func TestPlanningAndTidyingAreInvisible(t *testing.T) {
 			}
 			w.remove(gone)
 			w.bulk.DropPlan()
-			w.bulk.Tidy(random.IntN(300))
+			w.bulk.Reclaim(random.IntN(300))
 			if !bytes.Equal(observe(w.bulk, round%4 == 3), observe(w.each, round%4 == 3)) {
 				t.Fatalf("seed %d, round %d: the indexes differ", seed, round)
 			}
 		}
-		if w.bulk.Tidy(math.MaxInt); w.bulk.Untidy() || w.bulk.Subjects.index.Len() != w.each.Subjects.Len() {
+		if w.bulk.Reclaim(math.MaxInt); w.bulk.Reclaimable() || w.bulk.Subjects.index.Len() != w.each.Subjects.Len() {
 			t.Fatalf("seed %d: garbage remains", seed)
 		}
 	}

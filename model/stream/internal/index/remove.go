@@ -12,7 +12,7 @@ import (
 // Remove removes one message. If it was the last of its subject, the subject's ID becomes free.
 func (x *Index) Remove(seq uint64) { x.remove(seq, false) }
 
-// remove implements Remove. If lazily is set, it leaves the memory of an emptied subject to Tidy.
+// remove implements Remove. If lazily is set, it leaves the memory of an emptied subject to Reclaim.
 func (x *Index) remove(seq uint64, lazily bool) {
 	r := x.pages.at(seq)
 	subject := x.Subjects.current(r.subject)

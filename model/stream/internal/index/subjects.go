@@ -235,8 +235,8 @@ func (t *Subjects) refresh(id uint32) (cost int) {
 	return cost
 }
 
-// tidy refreshes stale rows until the budget is spent.
-func (t *Subjects) tidy(budget *int) {
+// reclaim refreshes stale rows until the budget is spent.
+func (t *Subjects) reclaim(budget *int) {
 	if t.stale.Drain(budget, func(id uint64) int { return t.refresh(uint32(id)) }) {
 		t.removed.Clear()
 	}

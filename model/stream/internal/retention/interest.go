@@ -25,7 +25,7 @@ const (
 
 // Interest implements the retention policies "interest" and "workqueue".
 //
-// A consumer owes a message that it has yet to deliver or to settle. That follows from its state (consumer.State.Owes), so there are no
+// A consumer owes a message that it has yet to deliver or to ack. That follows from its state (consumer.State.Owes), so there are no
 // reference counts: an acknowledgement removes the message, in the same entry, if no other consumer owes it.
 //
 // Deleting or changing a consumer can orphan any number of messages. A sweep finds them in bounded steps, continued by Ticks.
@@ -75,19 +75,19 @@ func (in *Interest) Wanted(text []byte, seq uint64) bool {
 	return in.views.Owed(seq, in.views.Intern(text))
 }
 
-// RemoveSettled implements consumerset.Retention. It removes the settled messages that no other consumer owes.
-func (in *Interest) RemoveSettled() {
-	if len(in.entry.Settled) == 0 {
+// RemoveAcked implements consumerset.Retention. It removes the acked messages that no other consumer owes.
+func (in *Interest) RemoveAcked() {
+	if len(in.entry.Acked) == 0 {
 		return
 	}
 	gone := &in.orphans
 	gone.Clear()
-	for _, seq := range in.entry.Settled {
+	for _, seq := range in.entry.Acked {
 		if in.index.Live().Contains(seq) && !in.views.Owed(seq, in.index.Subject(seq)) {
 			gone.Add(seq)
 		}
 	}
-	in.entry.Settled = in.entry.Settled[:0]
+	in.entry.Acked = in.entry.Acked[:0]
 	in.remover.removeAll(gone, consumer.Limited)
 }
 

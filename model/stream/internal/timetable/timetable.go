@@ -128,7 +128,7 @@ func (t *Table) Share(seq uint64) Sum {
 	return Sum{}
 }
 
-// RemoveAll drops the schedules among the messages in gone, given the sum of their shares. Tidy releases the memory.
+// RemoveAll drops the schedules among the messages in gone, given the sum of their shares. Reclaim releases the memory.
 func (t *Table) RemoveAll(gone *seqset.Set, shares Sum) {
 	removed := t.seqs.Clone()
 	t.seqs.Subtract(gone)
@@ -138,11 +138,11 @@ func (t *Table) RemoveAll(gone *seqset.Set, shares Sum) {
 	t.dirty.AddAll(section.AppendIDs(nil, section.Schedules, &removed, chunkLen))
 }
 
-// Untidy reports whether Tidy has work.
-func (t *Table) Untidy() bool { return t.garbage.Len() > 0 }
+// Reclaimable reports whether Reclaim has work.
+func (t *Table) Reclaimable() bool { return t.garbage.Len() > 0 }
 
-// Tidy releases removed schedules until the budget is spent.
-func (t *Table) Tidy(budget *int) {
+// Reclaim releases removed schedules until the budget is spent.
+func (t *Table) Reclaim(budget *int) {
 	t.garbage.Drain(budget, func(seq uint64) int {
 		if subject := t.slots[seq].subject; t.seqOf[subject] == seq {
 			delete(t.seqOf, subject)

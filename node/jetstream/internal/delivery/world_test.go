@@ -234,7 +234,7 @@ func (w *fakeWorld) applyEntry() {
 	for i := range entry {
 		w.apply(b, &entry[i])
 	}
-	w.settled = append(w.settled, b.Settled...)
+	w.settled = append(w.settled, b.Acked...)
 	w.handOn()
 }
 

@@ -2,8 +2,8 @@ package consumer
 
 import "weir/model/jsapi"
 
-// rules is a configuration in the form that the operations use.
-type rules struct {
+// policy is a configuration in the form that the operations use.
+type policy struct {
 	filters       []string
 	ack           jsapi.AckPolicy
 	ackWaitNanos  int64
@@ -18,8 +18,8 @@ type rules struct {
 	nakBacksOff   bool  // a NAK without a delay follows the back-off
 }
 
-func deriveRules(c *jsapi.ConsumerConfig) rules {
-	r := rules{
+func policyOf(c *jsapi.ConsumerConfig) policy {
+	r := policy{
 		filters:       c.Filters(),
 		ack:           c.AckPolicy,
 		ackWaitNanos:  int64(c.AckWait),
@@ -45,7 +45,7 @@ func deriveRules(c *jsapi.ConsumerConfig) rules {
 }
 
 // wait returns the ack wait after a given delivery. The last backoff value applies to all later deliveries.
-func (r *rules) wait(deliveries uint64) int64 {
+func (r *policy) wait(deliveries uint64) int64 {
 	wait := r.ackWaitNanos
 	if n := uint64(len(r.backoffNanos)); n > 0 {
 		wait = r.backoffNanos[min(max(deliveries, 1), n)-1]
@@ -54,7 +54,7 @@ func (r *rules) wait(deliveries uint64) int64 {
 }
 
 // deadline returns when a delivery made at now times out.
-func (r *rules) deadline(now int64, deliveries uint64) int64 {
+func (r *policy) deadline(now int64, deliveries uint64) int64 {
 	wait := r.wait(deliveries)
 	if wait <= 0 {
 		return never
@@ -63,12 +63,12 @@ func (r *rules) deadline(now int64, deliveries uint64) int64 {
 }
 
 // exhausted reports whether a message with that many deliveries must not be delivered again.
-func (r *rules) exhausted(deliveries uint64) bool {
+func (r *policy) exhausted(deliveries uint64) bool {
 	return r.maxDeliver > 0 && deliveries >= r.maxDeliver
 }
 
 // full reports whether that many messages in flight reach max_ack_pending.
-func (r *rules) full(inFlight int) bool {
+func (r *policy) full(inFlight int) bool {
 	return r.maxAckPending > 0 && inFlight >= r.maxAckPending
 }
 
