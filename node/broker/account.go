@@ -12,7 +12,7 @@ import (
 )
 
 // Account holds the subscriptions and client statistics of one account. Accounts share only what they export. The methods for JetStream are
-// in seam.go.
+// in bridge.go.
 type Account struct {
 	broker *Broker
 	name   string
@@ -27,8 +27,8 @@ type Account struct {
 	api       []*subs.Sub
 	// localizing says that a request which named the domain is being routed without it.
 	localizing bool
-	// asks is set once the host has made a request in the account and its inbox is subscribed.
-	asks bool
+	// hasInbox is set once the host has made a request in the account and its inbox is subscribed.
+	hasInbox bool
 	// leafs and members count leaf links and clients; traffic counts their messages; slow counts closed slow consumers.
 	leafs   int
 	members int
@@ -46,14 +46,14 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: subs.NewTable(b.config.Random), jetStream: jetStream}
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
-	a.routes.Pace((*pacer)(a))
+	a.routes.EnableBacklog((*backlogOwner)(a))
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
-		b.interest.Join(name, a.routes)
-		a.routes.Relay = func(stream ident.Group, m *subs.Message) bool { return b.world.Relay(name, stream, m) }
+		b.interest.join(name, a.routes)
+		a.routes.Relay = func(stream ident.Group, m *subs.Message) bool { return b.handlers.Cluster.Relay(name, stream, m) }
 	}
 	if b.config.Linked {
-		a.routes.Outline()
+		a.routes.Leafs.Start()
 	}
 	return a
 }
@@ -75,7 +75,7 @@ func (b *Broker) Open() {
 
 // Serve subscribes the internal services of an account. Without JetStream, API requests get a "not enabled" error.
 func (b *Broker) Serve(a *Account) {
-	b.world.Serve(a)
+	b.handlers.Monitor.Serve(a)
 	b.serveClaims(a)
 	b.serveAPI(a)
 }
@@ -91,7 +91,7 @@ func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
 	for _, pattern := range b.apiSubjects(a) {
-		sub := &subs.Sub{Receiver: bridge.RequestReceiver{To: b.world.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
+		sub := &subs.Sub{Receiver: bridge.RequestReceiver{To: &b.handlers.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
 		sub.Unannounced = pattern != b.domainSubjects() && (pattern != "$JS.API.>" || !b.config.Sessions.LeafNodes.SharedAPI[a.name])
 		if pattern == b.domainSubjects() {
@@ -145,10 +145,21 @@ func (a *Account) Clients() (members int, traffic *session.Traffic, slow uint64)
 // readvertise replaces patterns that are advertised to links, without a gap for those that stay. It returns next.
 func (a *Account) readvertise(former, next []string) []string {
 	for _, pattern := range next {
-		a.routes.Advertise(pattern, 1)
+		a.routes.Leafs.Advertise(pattern, 1)
 	}
 	for _, pattern := range former {
-		a.routes.Advertise(pattern, -1)
+		a.routes.Leafs.Advertise(pattern, -1)
 	}
 	return next
+}
+
+// reportTrace publishes the report of a finished trace.
+func (a *Account) reportTrace(t *msgtrace.Trace) {
+	b, to := a.broker, []byte(t.Dest)
+	if !a.HasInterest(to) {
+		return
+	}
+	if report := t.Report(b.handlers.Monitor.ServerInfo(), b.config.Sessions.Limits.PayloadBytes); report != nil {
+		a.Send(to, nil, report)
+	}
 }

@@ -44,7 +44,7 @@ func (a *Account) Charge(work int) { a.routes.Charge(work) }
 // HasInterest reports whether a subject has subscribers, here or on another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
 
-// Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. The rest is kept for messages that cannot
+// Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. What remains is kept for messages that cannot
 // wait.
 const congestedShare = 4
 
@@ -65,30 +65,30 @@ func (a *Account) Congested(subject []byte) bool {
 
 // Listen routes messages that match pattern to JetStream.Heard. The token must be unique.
 func (a *Account) Listen(token uint64, pattern string) {
-	sub := &subs.Sub{Receiver: bridge.ListenReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: token}
+	sub := &subs.Sub{Receiver: bridge.ListenReceiver{To: &a.broker.handlers.JetStream}, Pattern: pattern, Handler: token}
 	a.routes.Subscribe(sub)
 	a.broker.listeners[token] = listener{a.routes, sub}
 }
 
 // Watch reports changes of interest in a subject to JetStream.InterestChanged, and returns the current state. w.Token must be unique.
 func (a *Account) Watch(w *subs.Watch) bool {
-	a.routes.Watch(w)
+	a.routes.Watches.Add(w)
 	a.broker.watches[w.Token] = watch{a.routes, w}
 	return w.Interested()
 }
 
 // TellInterest calls JetStream.InterestChanged for the watched subjects that have gained or lost interest since the last call. It reports
-// whether there are more than it tells at once.
+// whether there are more than it infoChanged at once.
 func (b *Broker) TellInterest() (more bool) {
 	b.changed = b.changed[:0]
 	for _, a := range b.accounts {
 		left := false
-		b.changed, left = a.routes.Changed(b.changed)
+		b.changed, left = a.routes.Watches.Changed(b.changed)
 		more = more || left
 	}
 	for _, w := range b.changed {
 		if _, watched := b.watches[w.Token]; watched { // an earlier callback may have cancelled this watch
-			b.world.InterestChanged(w.Token, w.Interested())
+			b.handlers.JetStream.InterestChanged(w.Token, w.Interested())
 		}
 	}
 	return more
@@ -117,3 +117,6 @@ func (d *domainRequests) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	}
 	return d.routes.Send(local, &mapped) > 0
 }
+
+// Traces implements subs.Tracer.
+func (*domainRequests) Traces() {}

@@ -8,7 +8,7 @@ import (
 	"weir/transport/wire"
 )
 
-// Messages cross the seam in both directions without an allocation: a client's publish to a stream, and the response.
+// Messages cross the bridge in both directions without an allocation: a client's publish to a stream, and the response.
 func TestTheSeamDoesNotAllocate(t *testing.T) {
 	s := newStage(t, []string{"A:streams", "SYS"})
 	s.silent = true

@@ -14,6 +14,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -43,21 +44,12 @@ type Config struct {
 	Random subs.Random
 }
 
-// World connects a broker to the other rooms.
-type World struct {
-	Step
-	Scheduler
-	Cluster
-	Monitor
-	*bridge.JetStream
-}
-
-// Step is the context of the current step.
-type Step interface {
-	// Now returns the time of the step.
-	Now() event.Time
-	// Log adds a line to the server log.
-	Log(level event.Level, text string)
+// Handlers are the parts of the server that a broker calls. They call the broker in turn, so they are given after New.
+type Handlers struct {
+	JetStream bridge.JetStream
+	Cluster   Cluster
+	Scheduler Scheduler
+	Monitor   Monitor
 }
 
 // Scheduler measures the time spent on each account.
@@ -68,8 +60,8 @@ type Scheduler interface {
 
 // Cluster queries other servers.
 type Cluster interface {
-	// Settled calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
-	Settled(server ident.Server, done func())
+	// FlushPeer calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
+	FlushPeer(server ident.Server, done func())
 	// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it knows no such stream.
 	Relay(account string, stream ident.Group, m *bridge.Message) bool
 }
@@ -89,17 +81,18 @@ type Monitor interface {
 
 // Broker serves the clients of one server. It is not safe for concurrent use.
 type Broker struct {
-	config Config
-	world  World
-	peers  *peers.Table
-	timers timers
+	config   Config
+	handlers Handlers
+	step     *step.Context
+	peers    *peers.Table
+	timers   timers
 
 	accounts []*Account // by their numbers
 	named    map[string]*Account
 	renames  bool // an account has mappings
 	services *exports.Services
 
-	clients map[ident.Conn]*client
+	clients clients
 	outbox  session.Outbox
 	claims  []event.Claims // this step's requests for the host
 	behind  []ident.Conn   // clients with a backlog, each once, in the order of their turns
@@ -109,22 +102,23 @@ type Broker struct {
 	steps      uint64
 
 	together bool    // another server has connected at least once, so INFO lists URLs
-	mail     Mailbox // of clients that are sent to other servers
+	mail     mailbox // of clients that are sent to other servers
 	mailAt   int64   // monotonic time at which a client last appeared elsewhere
 
 	intake
 }
 
-// New returns a broker without accounts. Call Add for each, then Open.
-func New(world World, table *peers.Table, config Config) *Broker {
-	b := &Broker{
-		config: config, world: world, peers: table, named: map[string]*Account{}, clients: map[ident.Conn]*client{},
-	}
-	b.intake = newIntake(newExchange((*host)(b), table))
-	b.services = exports.NewServices((*host)(b))
-	b.tellURLs()
+// New returns a broker without accounts. Call Attach, Add for each account, and then Open.
+func New(ctx *step.Context, table *peers.Table, config Config) *Broker {
+	b := &Broker{config: config, step: ctx, peers: table, named: map[string]*Account{}, clients: clients{}}
+	b.intake = newIntake(newExchange(ctx, table, b.clients))
+	b.services = exports.NewServices(ctx, config.Random, b.describeToService)
+	b.updateURLs()
 	return b
 }
+
+// Attach gives the broker its handlers, before Open and before the first input.
+func (b *Broker) Attach(h Handlers) { b.handlers = h }
 
 // Sessions returns the connection configuration, which is read-only.
 func (b *Broker) Sessions() *session.Config { return &b.config.Sessions }

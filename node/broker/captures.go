@@ -14,7 +14,7 @@ import (
 
 // intake holds JetStream's subscriptions and watches.
 type intake struct {
-	interest  *Exchange
+	interest  *exchange
 	captures  map[ident.Group]*capture // by stream
 	listeners map[uint64]listener      // by token
 	watches   map[uint64]watch         // by token
@@ -22,8 +22,8 @@ type intake struct {
 	capturing []ident.Group            // streams whose Capture may be incomplete, without duplicates
 }
 
-func newIntake(exchange *Exchange) intake {
-	return intake{interest: exchange, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
+func newIntake(interest *exchange) intake {
+	return intake{interest: interest, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
 }
 
 // listener is a subscription of JetStream itself.
@@ -50,7 +50,7 @@ type watch struct {
 func (i *intake) Unwatch(token uint64) {
 	if w, ok := i.watches[token]; ok {
 		delete(i.watches, token)
-		w.routes.Unwatch(w.watch)
+		w.routes.Watches.Remove(w.watch)
 	}
 }
 
@@ -129,7 +129,7 @@ func (c *capture) plan(subjects []string) (cost int) {
 func (c *capture) advance(stream ident.Group, budget int) {
 	a := c.account
 	for _, pattern := range subject.Take(&c.missing, &budget) {
-		sub := &subs.Sub{Receiver: bridge.StreamReceiver{To: a.broker.world.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
+		sub := &subs.Sub{Receiver: bridge.StreamReceiver{To: &a.broker.handlers.JetStream}, Pattern: pattern, Handler: uint64(stream), Home: true}
 		a.takeHome(sub, c.led())
 		c.subs = append(c.subs, sub)
 	}
@@ -160,7 +160,8 @@ func (i *intake) continueCapture() {
 	stream, budget := i.capturing[0], captureSlice*min(len(i.capturing), 4)
 	i.capturing = i.capturing[1:]
 	if c := i.captures[stream]; c != nil {
-		if c.advance(stream, budget); c.account.Capturing(stream) {
+		c.advance(stream, budget)
+		if c.account.Capturing(stream) {
 			i.capturing = append(i.capturing, stream)
 		}
 	}
@@ -179,18 +180,18 @@ func (a *Account) AdvertiseReplies(stream ident.Group, name string) {
 // takeHome subscribes JetStream to messages published on this server or on servers without JetStream. led is 1 for a stream led here.
 func (a *Account) takeHome(sub *subs.Sub, led int) {
 	a.routes.Subscribe(sub)
-	a.eachHome(sub, Home{Count: 1, Led: led}, a.broker.interest.ChangeHome)
+	a.eachHome(sub, homeCount{Count: 1, Led: led}, a.broker.interest.changeHome)
 }
 
 // leaveHome undoes takeHome.
 func (a *Account) leaveHome(sub *subs.Sub, led int) {
-	a.eachHome(sub, Home{Count: -1, Led: -led}, a.broker.interest.ChangeHome)
+	a.eachHome(sub, homeCount{Count: -1, Led: -led}, a.broker.interest.changeHome)
 	a.routes.Unsubscribe(sub)
 }
 
 // eachHome calls change for the pattern of a JetStream subscription, and for the patterns in other accounts that reach it through
 // stream imports.
-func (a *Account) eachHome(sub *subs.Sub, by Home, change func(account, pattern string, by Home)) {
+func (a *Account) eachHome(sub *subs.Sub, by homeCount, change func(account, pattern string, by homeCount)) {
 	own := by
 	if _, isStream := sub.Receiver.(bridge.StreamReceiver); isStream {
 		own.Streams = int64(by.Count) * int64(sub.Handler)
@@ -207,7 +208,7 @@ func (i *intake) countImportedHomes(by int) {
 		c := i.captures[stream]
 		for _, sub := range c.subs {
 			for account, pattern := range c.account.routes.Imported(sub) {
-				i.interest.ChangeHome(account, pattern, Home{Count: by, Led: by * c.led()})
+				i.interest.changeHome(account, pattern, homeCount{Count: by, Led: by * c.led()})
 			}
 		}
 	}
@@ -237,13 +238,13 @@ func (i *intake) forgetUnused(stream ident.Group, c *capture) {
 func (a *Account) Lead(stream ident.Group, name string) {
 	c := a.captureOf(stream)
 	c.name = name
-	c.eachLed(1, a.broker.interest.ChangeHome)
+	c.eachLed(1, a.broker.interest.changeHome)
 }
 
 // Resign undoes Lead. It is idempotent.
 func (i *intake) Resign(stream ident.Group) {
 	if c := i.captures[stream]; c != nil && c.name != "" {
-		c.eachLed(-1, i.interest.ChangeHome)
+		c.eachLed(-1, i.interest.changeHome)
 		c.name = ""
 		i.forgetUnused(stream, c)
 	}
@@ -258,12 +259,12 @@ func (c *capture) led() int {
 }
 
 // eachLed calls change for each subject that should go to the stream's leader: its own subjects and its $JS subjects.
-func (c *capture) eachLed(by int, change func(account, pattern string, by Home)) {
+func (c *capture) eachLed(by int, change func(account, pattern string, by homeCount)) {
 	for _, sub := range c.subs {
-		c.account.eachHome(sub, Home{Led: by}, change)
+		c.account.eachHome(sub, homeCount{Led: by}, change)
 	}
 	for _, s := range leaderSubjects {
-		change(c.account.name, s.before+c.name+s.after, Home{Count: by, Led: by})
+		change(c.account.name, s.before+c.name+s.after, homeCount{Count: by, Led: by})
 	}
 }
 
@@ -274,17 +275,17 @@ var leaderSubjects = [...]struct{ before, after string }{
 	{"$JS.ACK.", ".>"}, {"$JS.FC.", ".>"},
 }
 
-// Homes implements interest.exchangeEnv. It lists JetStream's local subscriptions.
-func (h *host) Homes(add func(account, pattern string, by Home)) {
-	for _, a := range h.accounts {
+// eachHomeSub lists JetStream's local subscriptions.
+func (b *Broker) eachHomeSub(add func(account, pattern string, by homeCount)) {
+	for _, a := range b.accounts {
 		for _, sub := range a.api {
-			add(a.name, sub.Pattern, Home{Count: 1})
+			add(a.name, sub.Pattern, homeCount{Count: 1})
 		}
 	}
-	for _, stream := range slices.Sorted(maps.Keys(h.captures)) {
-		c := h.captures[stream]
+	for _, stream := range slices.Sorted(maps.Keys(b.captures)) {
+		c := b.captures[stream]
 		for _, sub := range c.subs {
-			c.account.eachHome(sub, Home{Count: 1}, add)
+			c.account.eachHome(sub, homeCount{Count: 1}, add)
 		}
 		if c.name != "" {
 			c.eachLed(1, add)

@@ -13,12 +13,22 @@ import (
 	"weir/transport/wire"
 )
 
+// clients are the open connections.
+type clients map[ident.Conn]*client
+
+// stall slows down a client that publishes faster than another server can receive. The server itself, 0, is not slowed down.
+func (cs clients) stall(publisher ident.Conn) {
+	if c := cs[publisher]; c != nil {
+		c.session.Stall()
+	}
+}
+
 // client is a connection.
 type client struct {
-	session *session.Session
-	armed   int64 // monotone time of the deadline that is set; 0: none
-	backlog backlog
-	told    bool // the monitor knows that it has connected
+	session  *session.Session
+	armed    int64 // monotone time of the deadline that is set; 0: none
+	backlog  backlog
+	reported bool // the monitor knows that it has connected
 }
 
 // connect greets a new connection.
@@ -32,8 +42,8 @@ func (b *Broker) connect(in *event.Input) {
 	c.session = session.New(session.Params{
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
 		Uplink: in.Uplink,
-	}, &b.config.Sessions, (*host)(b))
-	b.world.Opened()
+	}, &b.config.Sessions, b.step, (*sessionHost)(b))
+	b.handlers.Monitor.Opened()
 	if len(b.clients) > b.config.Connections {
 		c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 	}
@@ -64,7 +74,7 @@ func (b *Broker) operate(in *event.Input) {
 	if c == nil {
 		return
 	}
-	b.world.Admit(c.session.Identity().Account)
+	b.handlers.Scheduler.Admit(c.session.Identity().Account)
 	if c.backlog.waits() {
 		c.hold(*in)
 		return
@@ -107,10 +117,11 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 	}
 	c.session.Disconnected(reason)
 	if line := closedLine(c.session, b.config.Sessions.PendingBytesMax); line.Text != "" {
-		b.world.Log(line.Level, line.Text)
+		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
-	if a := b.named[c.session.Identity().Account]; b.world.Closed(c.session) && a != nil { // nil: the client never authenticated
+	slow := b.handlers.Monitor.Closed(c.session)
+	if a := b.named[c.session.Identity().Account]; slow && a != nil { // nil: the client never authenticated
 		a.slow++
 	}
 }
@@ -142,11 +153,11 @@ func (b *Broker) arm(id ident.Conn, c *client) {
 // ids returns the connections, in order.
 func (b *Broker) ids() []ident.Conn { return slices.Sorted(maps.Keys(b.clients)) }
 
-// Direct returns the session of a client whose messages may go to other clients without the engine (package fastpath); nil if they may not.
-// It changes nothing.
-func Direct(b *Broker, id ident.Conn) *session.Session {
+// FastPathSession returns the session of a client whose messages may go to other clients without the engine (package fastpath); nil if
+// they may not. It changes nothing.
+func (b *Broker) FastPathSession(id ident.Conn) *session.Session {
 	c := b.clients[id]
-	if c == nil || c.backlog.waits() || !c.session.Direct().MayPublish() || b.renames && b.named[c.session.Identity().Account].mappings != nil {
+	if c == nil || c.backlog.waits() || !c.session.FastPath().MayPublish() || b.renames && b.named[c.session.Identity().Account].mappings != nil {
 		return nil
 	}
 	return c.session
@@ -185,7 +196,7 @@ func (b *Broker) Describer(id ident.Conn) func() *advisory.ClientInfo {
 }
 
 func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {
-	info := session.Describe(s)
+	info := s.Describe()
 	info.Server, info.Cluster = server.ServerName, server.Cluster
 	return info
 }

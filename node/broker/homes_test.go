@@ -17,7 +17,7 @@ func TestServersWithoutJetStreamKnowWhatItTakes(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		s := newStage(t, []string{"A:streams", "B", "SYS"})
 		begin := func() {
-			s.broker.PeerUp(s.peers.Begin(ident.Server(3), &peerwire.Hello{}, s.now.Mono))
+			s.broker.PeerUp(s.peers.Begin(ident.Server(3), &peerwire.Hello{}, s.step.Mono))
 			s.finish()
 		}
 		begin()

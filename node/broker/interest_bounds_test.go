@@ -9,11 +9,11 @@ import (
 	"weir/node/event"
 )
 
-// TestLargeInterestIsToldInBatches begins a session with a server whose client has subscribed to very much. Queued all at once, that
+// TestLargeInterestIsAnnouncedInBatches begins a session with a server whose client has subscribed to very much. Queued all at once, that
 // would exceed what may wait for a peer, and end every new session.
-func TestLargeInterestIsToldInBatches(t *testing.T) {
+func TestLargeInterestIsAnnouncedInBatches(t *testing.T) {
 	const patternBytes = 4000
-	const count = 3 * ToldBytesMax / patternBytes
+	const count = 3 * initialInterestBytesMax / patternBytes
 	pattern := func(i int) string { return fmt.Sprintf("%07d", i) + strings.Repeat("q", patternBytes-7) }
 	w := newInterestNetwork()
 	w.open("a", true)
@@ -31,11 +31,11 @@ func TestLargeInterestIsToldInBatches(t *testing.T) {
 		queued += len(o.Frames)
 		b.table.Receive(b.table.Get(a.id), o.Frames, 1)
 	}
-	if queued > ToldBytesMax+2*patternBytes {
-		t.Errorf("%d bytes are queued before the other server has taken any, want about %d", queued, ToldBytesMax)
+	if queued > initialInterestBytesMax+2*patternBytes {
+		t.Errorf("%d bytes are queued before the other server has taken any, want about %d", queued, initialInterestBytesMax)
 	}
 
-	w.settle()
+	w.drain()
 	for i := range count {
 		if b.routes.Match([]byte(pattern(i))).Empty() {
 			t.Fatalf("subscription %d of %d was never announced", i, count)

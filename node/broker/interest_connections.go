@@ -21,9 +21,9 @@ const connectionCountsMax = 1 << 17
 // connectionKey names one count of another server.
 type connectionKey struct{ account, pattern string }
 
-// ShareConnections announces the local number of an account's clients, or of its leaf nodes, and returns the number at the other
+// shareConnections announces the local number of an account's clients, or of its leaf nodes, and returns the number at the other
 // servers. Connections that arrive at two servers within one round trip do not see each other.
-func (x *Exchange) ShareConnections(account string, leaf bool, local int) (remote int) {
+func (x *exchange) shareConnections(account string, leaf bool, local int) (remote int) {
 	a, kind := x.named[account], 0
 	if a == nil {
 		return 0 // not clustered
@@ -42,12 +42,12 @@ func (x *Exchange) ShareConnections(account string, leaf bool, local int) (remot
 	return remote
 }
 
-func (a *account) announceConnections(to ident.Server, kind int) {
+func (a *meshAccount) announceConnections(to ident.Server, kind int) {
 	a.announce(to, &subs.Interest{Pattern: connectionPatterns[kind], Queue: connectionsGroup, Count: uint64(a.connections[kind])})
 }
 
-// TellConnections announces all shared counts to a server whose session has begun.
-func (x *Exchange) TellConnections(p *peers.Peer) {
+// announceAllConnections announces all shared counts to a server whose session has begun.
+func (x *exchange) announceAllConnections(p *peers.Peer) {
 	for _, a := range x.accounts {
 		for kind, n := range a.connections {
 			if n > 0 {
@@ -58,12 +58,13 @@ func (x *Exchange) TellConnections(p *peers.Peer) {
 }
 
 // learnConnections records a count of another server.
-func (x *Exchange) learnConnections(from ident.Server, key connectionKey, count uint64) {
+func (x *exchange) learnConnections(from ident.Server, key connectionKey, count uint64) {
 	if x.connections[from] == nil {
 		x.connections[from] = map[connectionKey]int{}
 	}
 	counts := x.connections[from]
-	if delete(counts, key); count > 0 && len(counts) < connectionCountsMax {
+	delete(counts, key)
+	if count > 0 && len(counts) < connectionCountsMax {
 		counts[key] = int(min(count, math.MaxInt32))
 	}
 }

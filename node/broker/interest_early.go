@@ -34,7 +34,8 @@ func (e early) set(peer ident.Server, account string, i *subs.Interest) int {
 		w.list[at] = *i
 		return 0
 	case known:
-		if w.remove(at); len(w.list) == 0 {
+		w.remove(at)
+		if len(w.list) == 0 {
 			delete(e[peer], account)
 		}
 		return -1
@@ -72,7 +73,7 @@ func (e early) forget(peer ident.Server) (count int) {
 }
 
 // adopt gives an account that is new here the interest that others have announced.
-func (x *Exchange) adopt(a *account) {
+func (x *exchange) adopt(a *meshAccount) {
 	for _, p := range x.peers.All() {
 		if w := x.early[p.ID][string(a.name)]; w != nil {
 			delete(x.early[p.ID], string(a.name))

@@ -13,7 +13,7 @@ import (
 
 // Forward implements subs.Mesh: a message travels to another server once, however many of its subscriptions get it. The
 // frame names the subject routed to, and in Text the one that receivers see when that is another.
-func (a *account) Forward(to ident.Server, out *subs.Outgoing) bool {
+func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	if len(out.Queues) > peerwire.QueuesMax {
 		part := *out
 		part.Plain, part.Queues = false, out.Queues[peerwire.QueuesMax:]
@@ -29,30 +29,30 @@ func (a *account) Forward(to ident.Server, out *subs.Outgoing) bool {
 		f.MsgSubject = out.Message.Subject
 	}
 	if out.Slow {
-		a.exchange.world.Stall(out.Message.From)
+		a.exchange.clients.stall(out.Message.From)
 	}
 	if out.Message.Trace != nil {
 		return a.passTraced(to, &f, out.Message)
 	}
-	return a.exchange.Pass(to, &f, out.Message.From)
+	return a.exchange.pass(to, &f, out.Message.From)
 }
 
-// Pass sends a frame with a message of a client, 0 for one of the server itself, to another server. It reports false, and the frame is
+// pass sends a frame with a message of a client, 0 for one of the server itself, to another server. It reports false, and the frame is
 // dropped, when too much is under way. The client is slowed down before that.
-func (x *Exchange) Pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool {
+func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool {
 	p := x.peers.Get(to)
 	if p == nil || !peerwire.Fits(f) {
 		return false
 	}
 	if !p.KeepsUp() {
-		x.world.Stall(publisher)
+		x.clients.stall(publisher)
 	}
 	return x.peers.Pass(p, f)
 }
 
-// Deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no
+// deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no
 // JetStream.
-func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
+func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 	a := x.named[string(f.Account)]
 	if a == nil {
 		return
@@ -68,7 +68,7 @@ func (x *Exchange) Deliver(from *peers.Peer, f *peerwire.Frame) {
 	x.routing = subs.Outgoing{To: f.Subject, Plain: f.Plain, Queues: f.Queues, Message: &x.routed}
 	a.routes.RouteLocal(&x.routing)
 	if slices.ContainsFunc(f.Queues, isHome) && a.routes.RouteHome(f.Subject, &x.routed) == 0 && len(f.Reply) > 0 {
-		x.world.NoResponders(string(a.name), f.Reply)
+		a.routes.Send(f.Reply, &subs.Message{Subject: f.Reply, Header: []byte(noResponders)})
 	}
 	if t := x.routed.Trace; t != nil {
 		a.routes.Tracing.Finish(t)

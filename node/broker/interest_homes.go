@@ -18,8 +18,8 @@ import (
 //
 // A stream's own subjects also name its group, so that publishes can take the relay, which keeps their order across leader changes.
 
-// Home counts subscriptions of JetStream to one pattern, and those of them whose stream is led here. Invariant: Led <= Count.
-type Home struct {
+// homeCount counts subscriptions of JetStream to one pattern, and those of them whose stream is led here. Invariant: Led <= Count.
+type homeCount struct {
 	Count, Led int
 	// Streams is the sum of the groups of those subscriptions that are a stream's own. If Count is 1, it names that stream.
 	Streams int64
@@ -27,8 +27,8 @@ type Home struct {
 
 // homes holds the subjects announced to servers without JetStream.
 type homes struct {
-	coreServers []ident.Server   // those servers, in the order of their sessions
-	taken       map[homeKey]Home // nil if there are none
+	coreServers []ident.Server        // those servers, in the order of their sessions
+	taken       map[homeKey]homeCount // nil if there are none
 }
 
 // homeKey is a pattern in an account.
@@ -38,7 +38,7 @@ func (k homeKey) compare(o homeKey) int {
 	return cmp.Or(cmp.Compare(k.account, o.account), cmp.Compare(k.pattern, o.pattern))
 }
 
-func (h Home) shown(k homeKey) subs.Interest {
+func (h homeCount) shown(k homeKey) subs.Interest {
 	i := subs.Interest{Pattern: k.pattern, Queue: subs.HomeGroup, Count: uint64(min(h.Count, 1)), First: h.Led > 0}
 	if h.Count == 1 {
 		i.Stream = ident.Group(h.Streams)
@@ -46,12 +46,12 @@ func (h Home) shown(k homeKey) subs.Interest {
 	return i
 }
 
-// TellHomes announces JetStream's subjects to a newly connected server without JetStream.
-func (x *Exchange) TellHomes(p *peers.Peer) {
+// announceHomes announces JetStream's subjects to a newly connected server without JetStream. list names them.
+func (x *exchange) announceHomes(p *peers.Peer, list func(add func(account, pattern string, by homeCount))) {
 	h := &x.homes
 	if h.taken == nil {
-		h.taken = map[homeKey]Home{}
-		x.world.Homes(x.ChangeHome)
+		h.taken = map[homeKey]homeCount{}
+		list(x.changeHome)
 	}
 	h.coreServers = append(h.coreServers, p.ID)
 	for _, k := range slices.SortedFunc(maps.Keys(h.taken), homeKey.compare) {
@@ -60,8 +60,8 @@ func (x *Exchange) TellHomes(p *peers.Peer) {
 	}
 }
 
-// leave undoes TellHomes.
-func (x *Exchange) leave(id ident.Server) {
+// leave undoes announceHomes.
+func (x *exchange) leave(id ident.Server) {
 	h := &x.homes
 	h.coreServers = slices.DeleteFunc(h.coreServers, func(server ident.Server) bool { return server == id })
 	if len(h.coreServers) == 0 {
@@ -69,15 +69,15 @@ func (x *Exchange) leave(id ident.Server) {
 	}
 }
 
-// ChangeHome adjusts the counts of a JetStream subject and announces the change.
-func (x *Exchange) ChangeHome(account, pattern string, by Home) {
+// changeHome adjusts the counts of a JetStream subject and announces the change.
+func (x *exchange) changeHome(account, pattern string, by homeCount) {
 	h := &x.homes
 	if h.taken == nil {
 		return
 	}
 	k := homeKey{account, pattern}
 	before := h.taken[k]
-	after := Home{before.Count + by.Count, before.Led + by.Led, before.Streams + by.Streams}
+	after := homeCount{before.Count + by.Count, before.Led + by.Led, before.Streams + by.Streams}
 	assert.True(after.Led >= 0 && after.Led <= after.Count, "0 <= led here <= taken", uint64(after.Led), uint64(after.Count))
 	h.taken[k] = after
 	if after.Count == 0 {

@@ -24,7 +24,7 @@ func TestInterestStories(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.log = nil
 			w.run(t, d)
-			w.settle()
+			w.drain()
 			return strings.Join(w.log, "\n")
 		})
 	})
@@ -54,13 +54,13 @@ func (w *interestNetwork) run(t *testing.T, d *datadriven.TestData) {
 	case "unsub":
 		s.routes.Unsubscribe(s.subs[word(1)])
 	case "home":
-		h := Home{Count: 1}
+		h := homeCount{Count: 1}
 		if word(2) == "led" {
 			h.Led = 1
 		}
 		s.routes.Subscribe(&subs.Sub{Receiver: s, Pattern: word(1), Home: true})
 		s.homes[word(1)] = h
-		s.exchange.ChangeHome("A", word(1), h)
+		s.exchange.changeHome("A", word(1), h)
 	case "pub":
 		s.routes.Route([]byte(word(1)), &subs.Message{Subject: []byte(word(1)), Reply: []byte(word(2)), From: 1})
 	default:

@@ -12,7 +12,7 @@ import (
 const tracedMessage = 1
 
 // passTraced sends the frame of a traced message and records the egress.
-func (a *account) passTraced(to ident.Server, f *peerwire.Frame, m *subs.Message) bool {
+func (a *meshAccount) passTraced(to ident.Server, f *peerwire.Frame, m *subs.Message) bool {
 	p := a.exchange.peers.Get(to)
 	if p == nil {
 		return false
@@ -20,7 +20,7 @@ func (a *account) passTraced(to ident.Server, f *peerwire.Frame, m *subs.Message
 	egress := msgtrace.Egress{Conn: msgtrace.Conn{Kind: msgtrace.Route, Name: p.Hello.Name}}
 	egress.Hop, f.Header = m.Trace.NextHop(f.Header)
 	f.MsgFlags |= tracedMessage
-	sent := a.exchange.Pass(to, f, m.From)
+	sent := a.exchange.pass(to, f, m.From)
 	if !sent {
 		egress.Error = msgtrace.RouteCongested
 	}
@@ -30,13 +30,13 @@ func (a *account) passTraced(to ident.Server, f *peerwire.Frame, m *subs.Message
 
 // continueTrace starts this server's part of the trace of a message from the named server. It returns nil if there is no destination,
 // because the account's configuration differs between the two servers.
-func (a *account) continueTrace(from string, f *peerwire.Frame) *msgtrace.Trace {
+func (a *meshAccount) continueTrace(from string, f *peerwire.Frame) *msgtrace.Trace {
 	r := msgtrace.Parse(f.Header, a.routes.Tracing.Dest)
 	if r.Dest == "" {
 		return nil
 	}
 	return msgtrace.Start(r, msgtrace.Ingress{
 		Conn: msgtrace.Conn{Kind: msgtrace.Route, Name: from}, Account: string(a.name), Subject: f.Subject, Header: f.Header,
-		PayloadBytes: len(f.Payload), Wall: a.exchange.world.Now().Wall,
+		PayloadBytes: len(f.Payload), Wall: a.exchange.step.Now().Wall,
 	})
 }

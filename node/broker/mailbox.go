@@ -16,22 +16,22 @@ import (
 // until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
 // interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
 
-// InboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
-const InboxPrefix = "_INBOX."
+// inboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
+const inboxPrefix = "_INBOX."
 
-// MailboxMessagesMax and BytesMax bound a mailbox. Further messages are dropped.
+// MailboxMessagesMax and MailboxBytesMax bound a mailbox. Further messages are dropped.
 const (
 	MailboxMessagesMax = 10_000
 	MailboxBytesMax    = 64 << 20
 )
 
-// Mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
-type Mailbox struct {
+// mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
+type mailbox struct {
 	inboxes []*inbox
 	kept    map[inboxKey]bool
-	letters []heldMessage
+	held    []heldMessage
 	bytes   int
-	// changed is set if remote interest has changed since the last Forward. forwarding keeps a forwarded message from being captured again.
+	// changed is set if remote interest has changed since the last forward. forwarding keeps a forwarded message from being captured again.
 	changed, forwarding bool
 }
 
@@ -43,7 +43,7 @@ type inboxKey struct {
 
 // inbox is a subscription that a client had.
 type inbox struct {
-	mailbox *Mailbox
+	mailbox *mailbox
 	table   *subs.Table
 	sub     *subs.Sub
 	// arrived says that another server has interest in the pattern.
@@ -57,10 +57,10 @@ type heldMessage struct {
 	message subs.Message
 }
 
-// Keep takes over a departing client's subscription if it is an inbox.
-func (m *Mailbox) Keep(table *subs.Table, pattern string) {
+// keep takes over a departing client's subscription if it is an inbox.
+func (m *mailbox) keep(table *subs.Table, pattern string) {
 	key := inboxKey{table, pattern}
-	if !strings.HasPrefix(pattern, InboxPrefix) || m.kept[key] {
+	if !strings.HasPrefix(pattern, inboxPrefix) || m.kept[key] {
 		return
 	}
 	if m.kept == nil {
@@ -89,11 +89,11 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 	if elsewhere(i.table, to) {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}
-	if len(m.letters) >= MailboxMessagesMax || m.bytes+l.bytes() > MailboxBytesMax {
+	if len(m.held) >= MailboxMessagesMax || m.bytes+l.bytes() > MailboxBytesMax {
 		return false
 	}
 	l.to, l.message = bytes.Clone(to), copied(msg)
-	m.letters = append(m.letters, l)
+	m.held = append(m.held, l)
 	m.bytes += l.bytes()
 	return true
 }
@@ -103,7 +103,7 @@ func (l *heldMessage) bytes() int {
 }
 
 // send sends a message on to other servers.
-func (m *Mailbox) send(l *heldMessage) bool {
+func (m *mailbox) send(l *heldMessage) bool {
 	m.forwarding = true
 	taken := l.table.Route(l.to, &l.message)
 	m.forwarding = false
@@ -118,21 +118,21 @@ func copied(m *subs.Message) subs.Message {
 
 // elsewhere reports whether another server has interest in a subject. One with many subscriptions is no inbox, and too costly to forward.
 func elsewhere(t *subs.Table, to []byte) bool {
-	return subs.Narrow(t, to) && t.Match(to).KeepsUp(func(*subs.Sub) bool { return false }, func(ident.Server) bool { return true })
+	return t.Narrow(to) && t.Match(to).KeepsUp(func(*subs.Sub) bool { return false }, func(ident.Server) bool { return true })
 }
 
-// InterestChanged reports that another server's subscriptions have changed.
-func (m *Mailbox) InterestChanged() { m.changed = len(m.inboxes) > 0 }
+// interestChanged reports that another server's subscriptions have changed.
+func (m *mailbox) interestChanged() { m.changed = len(m.inboxes) > 0 }
 
-// Forward sends the held messages that now have remote interest. It reports whether interest had changed since the last call.
-func (m *Mailbox) Forward() bool {
+// forward sends the held messages that now have remote interest. It reports whether interest had changed since the last call.
+func (m *mailbox) forward() bool {
 	if !m.changed {
 		return false
 	}
 	m.changed = false
-	left := m.letters[:0]
+	left := m.held[:0]
 	m.bytes = 0
-	for _, l := range m.letters {
+	for _, l := range m.held {
 		if elsewhere(l.table, l.to) {
 			m.send(&l)
 			continue
@@ -140,16 +140,16 @@ func (m *Mailbox) Forward() bool {
 		left = append(left, l)
 		m.bytes += l.bytes()
 	}
-	clear(m.letters[len(left):])
-	m.letters = left
+	clear(m.held[len(left):])
+	m.held = left
 	for _, i := range m.inboxes {
 		i.arrived = i.arrived || elsewhere(i.table, []byte(example(i.sub.Pattern)))
 	}
 	return true
 }
 
-// Arrived reports whether all clients have arrived at other servers.
-func (m *Mailbox) Arrived() bool {
+// allArrived reports whether all clients have arrived at other servers.
+func (m *mailbox) allArrived() bool {
 	return !slices.ContainsFunc(m.inboxes, func(i *inbox) bool { return !i.arrived })
 }
 

@@ -7,22 +7,22 @@ import (
 )
 
 func TestHeldBytesAroundTheirBound(t *testing.T) {
-	var m Mailbox
+	var m mailbox
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)
-	m.Keep(table, "_INBOX.a.*")
+	m.keep(table, "_INBOX.a.*")
 	to, payload := []byte("_INBOX.a.1"), make([]byte, MailboxBytesMax)
 	held := func(bytes int) bool {
 		return table.Route(to, &subs.Message{Subject: to, Payload: payload[:bytes-2*len(to)]}) > 0
 	}
 	const last = 100
 	if !held(MailboxBytesMax-last) || held(last+1) || !held(last) || held(last) {
-		t.Fatalf("the mailbox holds %d messages with %d bytes", len(m.letters), m.bytes)
+		t.Fatalf("the mailbox holds %d messages with %d bytes", len(m.held), m.bytes)
 	}
 	table.SetInterest(2, &subs.Interest{Pattern: "_INBOX.a.*", Count: 1})
-	m.InterestChanged()
-	if m.Forward(); sent != 2 || m.bytes != 0 {
+	m.interestChanged()
+	if m.forward(); sent != 2 || m.bytes != 0 {
 		t.Errorf("%d of 2 messages were sent, and %d bytes are left", sent, m.bytes)
 	}
 }

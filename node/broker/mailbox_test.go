@@ -18,11 +18,11 @@ func (f *forwarded) Forward(ident.Server, *subs.Outgoing) bool {
 }
 
 func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
-	var m Mailbox
+	var m mailbox
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)
-	m.Keep(table, "_INBOX.a.*")
+	m.keep(table, "_INBOX.a.*")
 	reply := []byte("_INBOX.a.1")
 	for range MailboxMessagesMax + 1 {
 		table.Route(reply, &subs.Message{Subject: reply})
@@ -33,17 +33,17 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 		want    forwarded
 	}{{"_INBOX.other.*", 0}, {"_INBOX.a.*", MailboxMessagesMax}, {"_INBOX.>", MailboxMessagesMax}} {
 		table.SetInterest(2, &subs.Interest{Pattern: step.pattern, Count: 1})
-		m.InterestChanged()
-		if m.Forward(); sent != step.want || m.Arrived() != (step.want > 0) {
-			t.Errorf("after interest in %s: sent %d, want %d; arrived: %v", step.pattern, sent, step.want, m.Arrived())
+		m.interestChanged()
+		if m.forward(); sent != step.want || m.allArrived() != (step.want > 0) {
+			t.Errorf("after interest in %s: sent %d, want %d; arrived: %v", step.pattern, sent, step.want, m.allArrived())
 		}
 	}
 }
 
 func TestOnlyInboxesAreKept(t *testing.T) {
-	var m Mailbox
+	var m mailbox
 	table := subs.NewTable(nil)
-	if m.Keep(table, "orders.>"); table.Len() != 0 || !m.Arrived() {
+	if m.keep(table, "orders.>"); table.Len() != 0 || !m.allArrived() {
 		t.Error("an ordinary subscription was kept")
 	}
 }
@@ -54,27 +54,27 @@ type refuser struct{}
 func (refuser) Deliver(*subs.Sub, *subs.Message) bool { return false }
 
 func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
-	var m Mailbox
+	var m mailbox
 	var sent forwarded
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(&sent)
 	for range 100 {
-		m.Keep(table, string(reply))
+		m.keep(table, string(reply))
 	}
 	table.Route(reply, &subs.Message{Subject: reply})
 	table.SetInterest(2, &subs.Interest{Pattern: string(reply), Count: 1})
-	m.InterestChanged()
-	if m.Forward(); sent != 1 {
+	m.interestChanged()
+	if m.forward(); sent != 1 {
 		t.Errorf("the reply is sent %d times", sent)
 	}
 }
 
 func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
 	const replies, subscriptions = 100, 10_000
-	var m Mailbox
+	var m mailbox
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(new(forwarded))
-	m.Keep(table, string(reply))
+	m.keep(table, string(reply))
 	for range replies {
 		table.Route(reply, &subs.Message{Subject: reply})
 	}
@@ -82,9 +82,9 @@ func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
 		table.Subscribe(&subs.Sub{Conn: 1, Receiver: refuser{}, Pattern: string(reply)})
 	}
 	table.SetInterest(2, &subs.Interest{Pattern: string(reply), Count: 1})
-	m.InterestChanged()
+	m.interestChanged()
 	before := table.Work()
-	if m.Forward(); table.Work()-before > subscriptions {
+	if m.forward(); table.Work()-before > subscriptions {
 		t.Errorf("%d subscriptions are visited", table.Work()-before)
 	}
 }

@@ -215,7 +215,7 @@ func TestPublisherWaitsForAClientElsewhereThatIsAboutToBeClosed(t *testing.T) {
 	w.step(1, event.Input{Kind: event.Flushed, Conn: b.id, N: b.unread / 2})
 	b.unread -= b.unread / 2
 	if send() {
-		t.Error("the publisher waits although there is room again")
+		t.Error("the publisher waits although there is space again")
 	}
 }
 
@@ -239,8 +239,10 @@ func TestPeerInterestIsBounded(t *testing.T) {
 			t.Errorf("one interest too many: %v", err)
 		}
 	}
-	if len(e.logs) != 1 {
-		t.Errorf("logs %q", e.logs)
+	var out event.Outputs
+	e.step.Flush(&out)
+	if len(out.Logs) != 1 {
+		t.Errorf("logs %v", out.Logs)
 	}
 	f.Interest.Count, f.Subject = 0, []byte("x..y")
 	if err := e.broker.Learn(p, &f); err == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // configure applies reloaded connection settings and reports whether clients need a new INFO.
-func (b *Broker) configure(r *event.Reload) (tells bool) {
+func (b *Broker) configure(r *event.Reload) (infoChanged bool) {
 	s := &b.config.Sessions
 	before, payload := s.Info, s.Limits.PayloadBytes
 	s.Limits = wire.Limits{ControlLineBytes: r.ControlLineBytes, PayloadBytes: r.PayloadBytes}
@@ -30,26 +30,26 @@ func (b *Broker) configure(r *event.Reload) (tells bool) {
 		s.Auth = r.Users
 	}
 	b.config.Connections, s.SubscriptionsMax, s.SubTokensMax = r.Connections, r.Subscriptions, r.SubTokens
-	b.tellURLs()
+	b.updateURLs()
 	return payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
 }
 
 // Reload applies reloaded settings and closes the clients that they no longer allow.
 func (b *Broker) Reload(r *event.Reload) {
-	tells := b.configure(r)
+	infoChanged := b.configure(r)
 	for i, id := range b.ids() {
 		c := b.clients[id]
 		c.session.SetConfig(&b.config.Sessions)
 		if r.Users != nil {
-			c.session.Login().Judge(r.Judgements[id])
+			c.session.Login().SetAuthResult(r.Judgements[id])
 			for _, line := range c.session.Reauthenticate() {
-				b.world.Log(event.Info, line)
+				b.step.Log(event.Info, line)
 			}
 		}
 		if i >= r.Connections {
 			c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 		}
-		if tells {
+		if infoChanged {
 			c.session.SendInfo()
 		}
 		b.arm(id, c)

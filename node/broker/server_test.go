@@ -9,6 +9,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -20,21 +21,21 @@ type server struct {
 	broker  *Broker
 	peers   *peers.Table
 	hello   peerwire.Hello
-	logs    []event.LogLine
-	// settling holds the callbacks that wait for a peer's answer, by query number.
-	settling map[uint64]settling
-	asked    uint64
+	step    step.Context
+	// flushing holds the callbacks that wait for a peer's answer, by query number.
+	flushing map[uint64]flushing
+	flushes  uint64
 }
 
-type settling struct {
+type flushing struct {
 	server ident.Server
 	done   func()
 }
 
 func newServer(w *network, at int, url string, authenticator *auth.Authenticator) *server {
-	s := &server{network: w, settling: map[uint64]settling{}, hello: peerwire.Hello{ID: serverID(at), ClientURLs: []string{url}}}
-	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
-	s.broker = New(World{s, s, s, s, &bridge.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
+	s := &server{network: w, flushing: map[uint64]flushing{}, hello: peerwire.Hello{ID: serverID(at), ClientURLs: []string{url}}}
+	s.peers = peers.New(peers.Config{Log: s.step.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
+	s.broker = New(&s.step, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N", ServerName: "n", Proto: 1, Headers: true, Cluster: "C"}, Auth: authenticator,
 			Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 64 << 20,
@@ -42,6 +43,7 @@ func newServer(w *network, at int, url string, authenticator *auth.Authenticator
 		},
 		Connections: 100, Random: rand.NewPCG(uint64(at), 1), ClientURLs: []string{url},
 	})
+	s.broker.Attach(Handlers{JetStream: bridge.JetStream{Streams: s, Requests: s, Listeners: s}, Cluster: s, Scheduler: s, Monitor: s})
 	for _, name := range []string{"A", "B", "SYS"} {
 		s.broker.Add(name, false)
 	}
@@ -51,6 +53,7 @@ func newServer(w *network, at int, url string, authenticator *auth.Authenticator
 
 // Step takes an input about clients or other servers.
 func (s *server) Step(in *event.Input) {
+	s.step.Begin(s.network.now, s.network.now.Wall)
 	p := s.peers.Get(in.Peer)
 	switch in.Kind {
 	case event.PeerUp:
@@ -75,9 +78,9 @@ func (s *server) Step(in *event.Input) {
 func (s *server) end(p *peers.Peer) {
 	s.peers.End(p)
 	s.broker.PeerDown(p)
-	for token := range s.asked + 1 {
-		if w, waits := s.settling[token]; waits && w.server == p.ID {
-			delete(s.settling, token)
+	for token := range s.flushes + 1 {
+		if w, waits := s.flushing[token]; waits && w.server == p.ID {
+			delete(s.flushing, token)
 			w.done()
 		}
 	}
@@ -85,10 +88,11 @@ func (s *server) end(p *peers.Peer) {
 
 // Finish hands out what the step has for clients and other servers.
 func (s *server) Finish(out *event.Outputs) {
+	s.step.Begin(s.network.now, s.network.now.Wall)
 	s.broker.Tick()
 	s.peers.Flush(out)
 	s.broker.Finish(out)
-	out.Logs, s.logs = append(out.Logs, s.logs...), nil
+	s.step.Flush(out)
 }
 
 func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
@@ -103,21 +107,21 @@ func (s *server) take(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Ask:
 		s.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Answer, Token: f.Token})
 	case peerwire.Answer:
-		if w, waits := s.settling[f.Token]; waits {
-			delete(s.settling, f.Token)
+		if w, waits := s.flushing[f.Token]; waits {
+			delete(s.flushing, f.Token)
 			w.done()
 		}
 	}
 	return nil
 }
 
-// The rest implements World.
+// The methods below implement the Handlers.
 
-// Settled makes a round trip to the peer, which handles frames in order.
-func (s *server) Settled(id ident.Server, done func()) {
-	s.asked++
-	s.settling[s.asked] = settling{id, done}
-	s.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ask, Token: s.asked})
+// FlushPeer makes a round trip to the peer, which handles frames in order.
+func (s *server) FlushPeer(id ident.Server, done func()) {
+	s.flushes++
+	s.flushing[s.flushes] = flushing{id, done}
+	s.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ask, Token: s.flushes})
 }
 
 // Serve subscribes each server to the discovery subject.
@@ -132,11 +136,7 @@ func (f *finder) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	return true
 }
 
-func (s *server) Now() event.Time { return s.network.now }
-func (s *server) Admit(string)    {}
-func (s *server) Log(level event.Level, text string) {
-	s.logs = append(s.logs, event.LogLine{Level: level, Text: text})
-}
+func (s *server) Admit(string)                             {}
 func (s *server) Opened()                                  {}
 func (s *server) Connected(*session.Session)               {}
 func (s *server) Closed(*session.Session) bool             { return false }

@@ -152,7 +152,7 @@ func (s *stage) runServer(d *datadriven.TestData) bool {
 		s.broker.Reshare(shared(d.Input))
 	case "peer":
 		hello := &peerwire.Hello{JetStream: word(d, 1) != "plain", ClientURLs: []string{"10.0.0." + word(d, 0) + ":4222"}}
-		s.broker.PeerUp(s.peers.Begin(ident.Server(number(d, 0)), hello, s.now.Mono))
+		s.broker.PeerUp(s.peers.Begin(ident.Server(number(d, 0)), hello, s.step.Mono))
 	case "gone":
 		p := s.peers.Get(ident.Server(number(d, 0)))
 		s.peers.End(p)
@@ -165,19 +165,19 @@ func (s *stage) runServer(d *datadriven.TestData) bool {
 		if d.Cmd == "message" {
 			f = peerwire.Frame{Kind: peerwire.Msg, Account: f.Account, Subject: f.Subject, Payload: f.Queue, Plain: true}
 		}
-		s.peers.Receive(s.peers.Get(ident.Server(number(d, 0))), peerwire.Append(nil, &f), s.now.Mono)
+		s.peers.Receive(s.peers.Get(ident.Server(number(d, 0))), peerwire.Append(nil, &f), s.step.Mono)
 	case "tick":
 		by, err := time.ParseDuration(word(d, 0))
 		if err != nil {
 			d.Fatalf(s.t.(*testing.T), "%v", err)
 		}
-		s.now.Mono, s.now.Wall = s.now.Mono+int64(by), s.now.Wall+int64(by)
+		s.step.Begin(event.Time{Mono: s.step.Mono + int64(by), Wall: s.step.Wall + int64(by)}, s.step.Wall+int64(by))
 	case "lameduck":
 		s.broker.Step(&event.Input{Kind: event.LameDuck})
 	case "part":
 		s.broker.Step(&event.Input{Kind: event.Part})
 	case "parted":
-		s.say("%v", s.broker.Parted(s.now))
+		s.say("%v", s.broker.Parted(s.step.Now()))
 	case "limit":
 		sessions := s.broker.Sessions()
 		s.broker.Reload(&event.Reload{

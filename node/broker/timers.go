@@ -30,7 +30,7 @@ func (d deadline) Before(o deadline) bool {
 // Deadline returns the monotone time at which Tick has something to do; 0: never.
 func (b *Broker) Deadline() int64 {
 	if len(b.capturing) > 0 {
-		return b.now()
+		return b.step.Mono
 	}
 	t := &b.timers
 	at := earlier(earlier(t.behind, t.sweep), earlier(t.drain, b.services.Deadline()))
@@ -50,15 +50,15 @@ func earlier(a, b int64) int64 {
 
 // Tick does what is due. It is called once in each step, after its inputs.
 func (b *Broker) Tick() {
-	t, now := &b.timers, b.now()
+	t, now := &b.timers, b.step.Mono
 	for t.clients.Len() > 0 && t.clients.Top().at <= now {
 		b.tickClient(t.clients.Pop().conn)
 	}
 	if t.behind != 0 && t.behind <= now {
-		b.drainBacklog()
+		b.drainClient()
 	}
 	if t.drain != 0 && t.drain <= now {
-		drainTable(b)
+		b.drainAccount()
 	}
 	if t.sweep != 0 && t.sweep <= now {
 		b.sweep()
@@ -67,15 +67,13 @@ func (b *Broker) Tick() {
 		b.continueCapture()
 	}
 	b.services.Tick(now)
-	if b.mail.Forward() {
+	if b.mail.forward() {
 		b.mailAt = now
 	}
 }
 
-func (b *Broker) now() int64 { return b.world.Now().Mono }
-
-// sweepRestNanos is the time between two parts of sweeping: about as long as one takes, so that clients are served in between.
-const sweepRestNanos = int64(1e6)
+// sweepPauseNanos is the time between two parts of sweeping: about as long as one takes, so that clients are served in between.
+const sweepPauseNanos = int64(1e6)
 
 // sweepLater schedules the removal of closed subscriptions from an account's table.
 func (b *Broker) sweepLater(a *Account) {
@@ -83,7 +81,7 @@ func (b *Broker) sweepLater(a *Account) {
 		b.swept = append(b.swept, a)
 	}
 	if b.timers.sweep == 0 {
-		b.timers.sweep = b.now() + sweepRestNanos
+		b.timers.sweep = b.step.Mono + sweepPauseNanos
 	}
 }
 
@@ -96,6 +94,6 @@ func (b *Broker) sweep() {
 		b.swept = append(b.swept, a)
 	}
 	if len(b.swept) > 0 {
-		b.timers.sweep = b.now() + sweepRestNanos
+		b.timers.sweep = b.step.Mono + sweepPauseNanos
 	}
 }

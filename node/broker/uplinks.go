@@ -2,18 +2,15 @@ package broker
 
 import "weir/spec/ident"
 
-// Uplinks shows the leaf connections of a broker to package placement.
-type Uplinks struct{ Broker *Broker }
-
-// MigrateAfterNanos implements placement.Uplinks.
-func (u Uplinks) MigrateAfterNanos() map[string]int64 {
-	return u.Broker.Sessions().LeafNodes.MigrateAfterNanos
+// MigrateAfterNanos returns, by account, how long this server may be without its link to a hub before it gives up leading streams.
+func (b *Broker) MigrateAfterNanos() map[string]int64 {
+	return b.config.Sessions.LeafNodes.MigrateAfterNanos
 }
 
-// Hubs implements placement.Uplinks.
-func (u Uplinks) Hubs(account string, server ident.Server) int {
-	if a := u.Broker.Account(account); a != nil {
-		return a.Routes().Hubs(server)
+// Hubs returns the number of hubs that a server of the cluster, this one or another, is linked to in an account.
+func (b *Broker) Hubs(account string, server ident.Server) int {
+	if a := b.named[account]; a != nil {
+		return a.routes.Leafs.Hubs(server)
 	}
 	return 0
 }

@@ -88,7 +88,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.tenants.Account(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
 	case event.Ask:
 		if a := e.broker.Account(in.Request.Account); a != nil { // a reload may have removed the account
-			a.Ask(in.Request)
+			a.Request(in.Request)
 		}
 	case event.Reloaded:
 		e.reload(in.Reload)

@@ -18,7 +18,7 @@ import (
 // wire creates the rooms and connects them. Rooms that lower ones call through interfaces are allocated first and filled in last.
 func (e *Engine) wire(now event.Time) {
 	c, ctx, domain := &e.config, &e.step, e.config.JetStream.Domain
-	jetStream, observer, source := new(bridge.JetStream), new(jetstream.EffectDispatcher), new(collector.Status)
+	observer, source := new(jetstream.EffectDispatcher), new(collector.Status)
 	dispatcher, back := new(jetstream.RequestDispatcher), new(jetstream.Backend)
 
 	ctx.Random = step.NewRandom(c.Seed, c.SecureRandom)
@@ -27,9 +27,9 @@ func (e *Engine) wire(now event.Time) {
 	e.tenants.Turns.Measured = c.Rest
 	e.view = collector.New(source)
 	e.peers = peers.New(peers.Config{Log: ctx.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame})
-	e.broker = broker.New(broker.World{Step: ctx, Scheduler: e.tenants, Cluster: server{e}, Monitor: source, JetStream: jetStream}, e.peers, e.clients())
+	e.broker = broker.New(ctx, e.peers, e.clients())
 	e.groups = multiraft.New(multiraft.World{Server: server{e}, Accounts: e.tenants, Observer: observer}, c.groups(),
-		multiraft.Parts{Peers: e.peers, Random: &ctx.Random, Timers: &ctx.Timers, Turns: &e.tenants.Turns, Uplinks: broker.Uplinks{Broker: e.broker}}, now)
+		multiraft.Parts{Peers: e.peers, Random: &ctx.Random, Timers: &ctx.Timers, Turns: &e.tenants.Turns, Uplinks: e.broker}, now)
 	e.journal = e.groups.Journal()
 
 	callbacks := bridge.NewCallbacks(e.broker)
@@ -54,7 +54,9 @@ func (e *Engine) wire(now event.Time) {
 	}, c.JetStream.Batches)
 
 	e.archives.API, e.forward.Streams = e.api, e.ingest
-	*jetStream = bridge.JetStream{Streams: e.ingest, Requests: dispatcher, Listeners: callbacks}
+	e.broker.Attach(broker.Handlers{
+		JetStream: bridge.JetStream{Streams: e.ingest, Requests: dispatcher, Listeners: callbacks}, Cluster: server{e}, Scheduler: e.tenants, Monitor: source,
+	})
 	*dispatcher = jetstream.RequestDispatcher{
 		Step: ctx, Tenants: e.tenants, Groups: e.groups, Desk: e.supply.Desk, Broker: e.broker, API: e.api, Forwarder: e.forward,
 		Firing: e.copies.Firing, Clustered: e.clustered(), Linked: c.Linked, Domain: domain,
@@ -87,8 +89,8 @@ func (s server) AskMajority(g *multiraft.Group, done func(heard bool)) {
 	s.e.forward.AskMajority(g, done)
 }
 
-// Settled implements broker.Cluster.
-func (s server) Settled(other ident.Server, done func()) { s.e.forward.Settled(other, done) }
+// FlushPeer implements broker.Cluster.
+func (s server) FlushPeer(other ident.Server, done func()) { s.e.forward.Settled(other, done) }
 
 // Relay implements broker.Cluster.
 func (s server) Relay(account string, stream ident.Group, m *bridge.Message) bool {

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"weir/node/broker"
 	"weir/node/broker/fastpath"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -76,7 +75,7 @@ func (c *connection) route(ops []wire.Op) (done int) {
 		h.mu.RUnlock()
 		return 0
 	}
-	from := broker.Direct(h.node.Engine().Broker(), ident.Conn(c.ID()))
+	from := h.node.Engine().Broker().FastPathSession(ident.Conn(c.ID()))
 	if from == nil {
 		h.mu.RUnlock()
 		return 0
@@ -191,6 +190,6 @@ func (rs routers) take(id uint64) *router {
 // flushStats adds directly routed messages to the account statistics. Host.mu is held.
 func (rs routers) flushStats() {
 	for _, r := range rs {
-		r.Settle()
+		r.FlushStats()
 	}
 }

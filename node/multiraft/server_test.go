@@ -37,7 +37,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	others := peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }})
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
 	s.Groups = New(World{s, s, s}, config, Parts{Peers: others, Random: &source, Timers: &step.Timers{}, Turns: &fairshare.Queue{}}, now)
-	s.account = &Account{Account: broker.New(broker.World{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
+	s.account = &Account{Account: broker.New(&step.Context{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
 	s.account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
 	return s, s.Open(recovered)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/node"
-	"weir/node/broker"
 	"weir/node/broker/fastpath"
 	"weir/node/broker/session"
 	"weir/node/event"
@@ -77,7 +76,7 @@ func (r *readerPool) Route(conn ident.Conn, ops []wire.Op) int {
 	if i := slices.IndexFunc(r.busy, func(b *reader) bool { return b.conn == conn }); i >= 0 {
 		r.finish(i)
 	}
-	from := broker.Direct(r.Node.Engine().Broker(), conn)
+	from := r.Node.Engine().Broker().FastPathSession(conn)
 	if from == nil {
 		return 0
 	}
@@ -130,7 +129,7 @@ func (r *readerPool) Settle(inputs []event.Input) []event.Input {
 		r.hand(r.any())
 	}
 	for _, router := range r.idle {
-		router.Settle()
+		router.FlushStats()
 	}
 	for _, conn := range r.crowded {
 		inputs = append(inputs, event.Input{Kind: event.Flushed, Conn: conn})

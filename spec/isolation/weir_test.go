@@ -12,7 +12,6 @@ import (
 	"weir/node/broker/session"
 	"weir/node/event"
 	"weir/spec/ident"
-	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
 
@@ -22,33 +21,9 @@ var limits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}
 type cluster struct {
 	t        *testing.T
 	scenario *scenario
-	members  []*member
+	members  []*brokertest.Server
 	parser   *wire.Parser
 	received []string // by client
-}
-
-// member is one server, and the broker.World of its broker.
-type member struct {
-	broker.Monitor // nil: these scenarios call only the methods below
-	broker         *broker.Broker
-	peers          *brokertest.Peers
-}
-
-func (*member) Now() event.Time            { return event.Time{Mono: 1, Wall: 1e18} }
-func (*member) Log(event.Level, string)    {}
-func (*member) Serve(*broker.Account)      {}
-func (*member) Admit(string)               {}
-func (*member) Opened()                    {}
-func (*member) Connected(*session.Session) {}
-
-func (m *member) receive(p *brokertest.Peer, f *peerwire.Frame) error {
-	switch f.Kind {
-	case peerwire.Interest:
-		return m.broker.Learn(p, f)
-	case peerwire.Msg:
-		m.broker.Deliver(p, f)
-	}
-	return nil
 }
 
 // startWeir starts the servers of a scenario with the given accounts, and opens the connections of its clients.
@@ -62,22 +37,16 @@ func startWeir(t *testing.T, s *scenario, accounts []exports.Account, random *ra
 		config.Sessions.Info.Cluster = "cluster"
 	}
 	for range s.servers {
-		m := &member{}
-		m.peers = brokertest.NewPeers(brokertest.PeersConfig{Log: m.Log, Buffer: func() []byte { return nil }, Take: m.receive})
-		m.broker = broker.New(broker.World{Step: m, Scheduler: m, Monitor: m}, m.peers, config)
-		for _, name := range names {
-			m.broker.Add(name, false)
-		}
-		m.broker.Open()
+		m := brokertest.New(config, names)
 		for other := range s.servers {
 			if id := ident.Server(other + 1); other != len(c.members) {
-				m.broker.PeerUp(m.peers.Begin(id, &peerwire.Hello{ID: id}, 1))
+				m.Connect(id)
 			}
 		}
 		c.members = append(c.members, m)
 	}
 	for i, client := range s.clients {
-		c.members[client.server].broker.Step(&event.Input{Kind: event.Opened, Conn: ident.Conn(i + 1)})
+		c.members[client.server].Step(&event.Input{Kind: event.Opened, Conn: ident.Conn(i + 1)})
 	}
 	return c
 }
@@ -100,7 +69,7 @@ func users(t *testing.T, s *scenario) *auth.Authenticator {
 
 func (c *cluster) reload(accounts []exports.Account) {
 	for _, m := range c.members {
-		m.broker.Reshare(accounts)
+		m.Reshare(accounts)
 	}
 	c.flush()
 }
@@ -108,7 +77,7 @@ func (c *cluster) reload(accounts []exports.Account) {
 func (c *cluster) send(client int, text string) {
 	ops, _, err := c.parser.Feed([]byte(text), nil)
 	must(c.t, err)
-	c.members[c.scenario.clients[client].server].broker.Step(&event.Input{Kind: event.Ops, Conn: ident.Conn(client + 1), Ops: ops})
+	c.members[c.scenario.clients[client].server].Step(&event.Input{Kind: event.Ops, Conn: ident.Conn(client + 1), Ops: ops})
 	c.flush()
 }
 
@@ -117,15 +86,12 @@ func (c *cluster) flush() {
 	for moved := true; moved; {
 		moved = false
 		for from, m := range c.members {
-			var out event.Outputs
-			m.peers.Flush(&out)
-			m.broker.Finish(&out)
+			out := m.Flush()
 			for _, o := range out.Conns {
 				c.received[o.Conn-1] += string(o.Bytes)
 			}
 			for _, o := range out.Peers {
-				to := c.members[o.To-1].peers
-				to.Receive(to.Get(ident.Server(from+1)), o.Frames, 1)
+				c.members[o.To-1].Receive(ident.Server(from+1), o.Frames)
 				moved = true
 			}
 		}

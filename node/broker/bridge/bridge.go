@@ -17,7 +17,7 @@ type Message = subs.Message
 // Watch is a request to be notified when a subject gains or loses interest.
 type Watch = subs.Watch
 
-// JetStream receives the messages from the broker. Each part is implemented by the room that handles them.
+// JetStream receives the messages from the broker.
 type JetStream struct {
 	Streams
 	Requests

@@ -2,30 +2,30 @@ package exports
 
 import "weir/model/subject"
 
-// step is an import as an edge in the direction of its messages: from importer to exporter for a service, the reverse for a stream.
-type step struct {
+// hop is an import as an edge in the direction of its messages: from importer to exporter for a service, the reverse for a stream.
+type hop struct {
 	account, at int // indexes of the account and its import
 	from, to    string
 	before      string // the subject in the source account
 	after       string // the subject in the destination account
-	// state is 0 for unvisited, 1 while the step is on the search path, and 2 afterwards.
+	// state is 0 for unvisited, 1 while the hop is on the search path, and 2 afterwards.
 	state uint8
 }
 
 // findCycles reports the imports that lead into a cycle.
 func findCycles(all []Account) (problems []Problem) {
 	for _, kind := range [...]Kind{Stream, Service} {
-		var steps []step
+		var hops []hop
 		for i := range all {
 			for at := range all[i].Imports {
 				if m := &all[i].Imports[at]; m.Kind == kind {
-					steps = append(steps, stepOf(i, at, all[i].Name, m))
+					hops = append(hops, hopOf(i, at, all[i].Name, m))
 				}
 			}
 		}
-		for i := range steps {
-			if closes(steps, i) {
-				at := &steps[i]
+		for i := range hops {
+			if closes(hops, i) {
+				at := &hops[i]
 				problems = append(problems, Problem{all[at.account].Name, -1, at.at, -1, ErrCycle})
 			}
 		}
@@ -33,28 +33,28 @@ func findCycles(all []Account) (problems []Problem) {
 	return problems
 }
 
-func stepOf(account, at int, name string, i *Import) step {
+func hopOf(account, at int, name string, i *Import) hop {
 	names, err := subject.NewRenaming(i.Subject, i.Local())
 	if err != nil {
-		return step{account: account, at: at} // checkImport reports it
+		return hop{account: account, at: at} // checkImport reports it
 	}
 	if i.Kind == Service {
-		return step{account: account, at: at, from: name, to: i.Account, before: names.Here(), after: names.There()}
+		return hop{account: account, at: at, from: name, to: i.Account, before: names.Here(), after: names.There()}
 	}
-	return step{account: account, at: at, from: i.Account, to: name, before: names.There(), after: names.Here()}
+	return hop{account: account, at: at, from: i.Account, to: name, before: names.There(), after: names.Here()}
 }
 
-// closes searches depth-first from a step and reports whether it reaches a step on the search path.
-func closes(steps []step, i int) bool {
-	s := &steps[i]
+// closes searches depth-first from a hop and reports whether it reaches a hop on the search path.
+func closes(hops []hop, i int) bool {
+	s := &hops[i]
 	if s.state != 0 {
 		return s.state == 1
 	}
 	s.state = 1
 	cycle := false
-	for next := range steps {
-		n := &steps[next]
-		if n.from == s.to && subject.Overlaps(n.before, s.after) && closes(steps, next) {
+	for next := range hops {
+		n := &hops[next]
+		if n.from == s.to && subject.Overlaps(n.before, s.after) && closes(hops, next) {
 			cycle = true
 			break
 		}

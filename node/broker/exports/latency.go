@@ -55,18 +55,18 @@ func (v *service) measure(m *subs.Message) *measurement {
 		return nil
 	}
 	var traced map[string][]string
-	if l.Percent < 100 && int(v.owner.host.Random()%100) >= l.Percent {
+	if l.Percent < 100 && int(v.owner.random.Uint64()%100) >= l.Percent {
 		if traced = traceHeaders(m.Header); traced == nil {
 			return nil
 		}
 	}
-	return &measurement{latency: l, start: v.owner.host.Now(), requestor: v.owner.client(m.From, v.share), header: traced}
+	return &measurement{latency: l, start: v.owner.step.Now(), requestor: v.owner.client(m.From, v.share), header: traced}
 }
 
 // client describes a client, or returns nil if it is not connected to this server.
 func (s *Services) client(id ident.Conn, share bool) *advisory.ClientInfo {
 	var info advisory.ClientInfo
-	if text := s.host.Describe(id, share); text == nil || json.Unmarshal(text, &info) != nil {
+	if text := s.describe(id, share); text == nil || json.Unmarshal(text, &info) != nil {
 		return nil
 	}
 	return &info
@@ -89,7 +89,7 @@ func (v *service) reportSuccess(m *measurement, by ident.Conn) {
 	if by != 0 {
 		e.Responder = v.owner.client(by, true)
 	}
-	took, way := v.owner.host.Now().Mono-m.start.Mono, int64(0)
+	took, way := v.owner.step.Mono-m.start.Mono, int64(0)
 	if e.Responder != nil {
 		way = e.Responder.RTT
 	}
@@ -101,8 +101,8 @@ func (v *service) reportSuccess(m *measurement, by ident.Conn) {
 }
 
 func (v *service) report(m *measurement, e *latencyEvent) {
-	host := v.owner.host
-	e.Event = advisory.Event{Type: latencyType, ID: jsapi.EventID(host.Random(), host.Random()), Time: jsapi.Time(host.Now().Wall)}
+	random, now := v.owner.random, v.owner.step.Now()
+	e.Event = advisory.Event{Type: latencyType, ID: jsapi.EventID(random.Uint64(), random.Uint64()), Time: jsapi.Time(now.Wall)}
 	e.Requestor, e.Header, e.Start = m.requestor, m.header, jsapi.Time(m.start.Wall)
 	if m.requestor != nil {
 		e.Start -= jsapi.Time(m.requestor.RTT)
@@ -133,15 +133,15 @@ const (
 
 // traceHeaders returns the distributed tracing headers of a request, or nil if they do not ask for sampling.
 func traceHeaders(hdr []byte) map[string][]string {
-	fields, room := map[string][]string{}, tracedBytesMax
+	fields, budget := map[string][]string{}, tracedBytesMax
 	for name, value := range header.Fields(hdr) {
 		size := tracedFieldBytes + len(name) + len(value)
-		if size > room {
+		if size > budget {
 			continue
 		}
 		key := textproto.CanonicalMIMEHeaderKey(string(name))
 		if key == uberTrace || key == b3 || key == traceParent || key == traceState || strings.HasPrefix(key, b3Prefix) || strings.HasPrefix(key, uberContext) {
-			fields[key], room = append(fields[key], string(value)), room-size
+			fields[key], budget = append(fields[key], string(value)), budget-size
 		}
 	}
 	first := func(name string) string {

@@ -24,7 +24,7 @@ func TestLatenciesAreReported(t *testing.T) {
 	publish(s.asks, "ask.me", "inbox.1", "")
 	answers := true
 	service := &taker{then: func(m *subs.Message) {
-		if s.now += 7; answers {
+		if s.step.Mono += 7; answers {
 			publish(s.serves, string(m.Reply), "", "1")
 			publish(s.serves, string(m.Reply), "", "2")
 		}
@@ -36,7 +36,7 @@ func TestLatenciesAreReported(t *testing.T) {
 	publish(s.asks, "ask.me", "nobody", "")
 	answers = false
 	publish(s.asks, "ask.me", "inbox.1", "")
-	s.now += 100
+	s.step.Mono += 100
 	publish(s.asks, "ask.me", "inbox.1", "")
 	var got []string
 	for _, e := range told {

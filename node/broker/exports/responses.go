@@ -44,8 +44,8 @@ type response struct {
 // token returns n random bytes, at most 32, in hexadecimal. Hashing hides the state of the generator.
 func (s *Services) token(n int) string {
 	var seed [16]byte
-	binary.LittleEndian.PutUint64(seed[:], s.host.Random())
-	binary.LittleEndian.PutUint64(seed[8:], s.host.Random())
+	binary.LittleEndian.PutUint64(seed[:], s.random.Uint64())
+	binary.LittleEndian.PutUint64(seed[8:], s.random.Uint64())
 	sum := sha256.Sum256(seed[:])
 	return hex.EncodeToString(sum[:n])
 }
@@ -62,7 +62,7 @@ func (s *Services) listen(t *subs.Table) {
 // expect opens a return path from one account to a reply subject in the other.
 func (v *service) expect(from, to *subs.Table, reply []byte) *response {
 	s := v.owner
-	now := s.host.Now().Mono
+	now := s.step.Mono
 	v.expire(now)
 	if v.open.Len() >= ResponsesMax {
 		v.forget(v.oldest())
@@ -142,7 +142,7 @@ func (in *inbox) lookup(subject []byte) *response {
 	return nil
 }
 
-// Reaches implements subs.Passage.
+// Reaches implements subs.Forwarder.
 func (in *inbox) Reaches(to []byte) bool {
 	r := in.lookup(to)
 	return r != nil && r.to.HasInterest(r.reply)
@@ -150,7 +150,7 @@ func (in *inbox) Reaches(to []byte) bool {
 
 // Deliver implements subs.Receiver. It forwards a response to the requester.
 func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
-	r, now := in.lookup(m.To), in.owner.host.Now().Mono
+	r, now := in.lookup(m.To), in.owner.step.Mono
 	if r == nil {
 		return false
 	}

@@ -11,7 +11,7 @@ import (
 	"weir/model/subject"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
-	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -19,19 +19,14 @@ import (
 // multiply it exponentially.
 const CrossingsMax = 1024
 
-// Host is the part of the server that Services needs.
-type Host interface {
-	// Now returns the current time.
-	Now() event.Time
-	// Random returns a number that clients cannot predict.
-	Random() uint64
-	// Describe returns a client's description in JSON, with all details if share is set; nil if the client is not connected here.
-	Describe(client ident.Conn, share bool) []byte
-}
+// Describer returns a client's description in JSON, with all details if share is set; nil if the client is not connected here.
+type Describer func(client ident.Conn, share bool) []byte
 
 // Services forwards requests through service imports and routes the responses back. It is not safe for concurrent use.
 type Services struct {
-	host Host
+	step     *step.Context
+	random   subs.Random
+	describe Describer
 	// prefix begins the reply subjects that this server generates.
 	prefix string
 	// pending holds the open responses by their generated reply subjects.
@@ -71,9 +66,9 @@ type service struct {
 	expiring bool // it is in Services.expiring
 }
 
-// NewServices returns a Services without imports.
-func NewServices(host Host) *Services {
-	s := &Services{host: host, pending: map[string]*response{}, listening: map[*subs.Table]bool{}}
+// NewServices returns a Services without imports. Clients must not be able to predict random.
+func NewServices(ctx *step.Context, random subs.Random, describe Describer) *Services {
+	s := &Services{step: ctx, random: random, describe: describe, pending: map[string]*response{}, listening: map[*subs.Table]bool{}}
 	s.prefix = ReplyPrefix + s.token(4) + "."
 	return s
 }
@@ -111,7 +106,7 @@ func (s *Services) enter(v *service) bool {
 
 func (s *Services) leave() { s.chain = slices.Delete(s.chain, len(s.chain)-1, len(s.chain)) }
 
-// Reaches implements subs.Passage.
+// Reaches implements subs.Forwarder.
 func (v *service) Reaches(to []byte) bool {
 	if !v.owner.enter(v) {
 		return false
@@ -146,7 +141,7 @@ func (v *service) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	request := crossed(m)
 	request.Subject = v.names.AppendThere(nil, m.To)
 	if v.Mappings != nil {
-		if to, mapped := v.Mappings.Append(nil, request.Subject, s.host.Random()); mapped {
+		if to, mapped := v.Mappings.Append(nil, request.Subject, s.random.Uint64()); mapped {
 			request.Subject = to
 		}
 		if len(request.Subject) == 0 {
@@ -183,7 +178,7 @@ func (v *service) withRequestInfo(m *subs.Message, hdr []byte) []byte {
 			info = jsapi.AppendJSON(nil, &client)
 		}
 	} else if m.From != 0 {
-		info = v.owner.host.Describe(m.From, v.share)
+		info = v.owner.describe(m.From, v.share)
 	}
 	hdr = header.Without(hdr, header.RequestInfo)
 	if len(info) == 0 {
@@ -208,11 +203,11 @@ func (v *service) forward(m, request *subs.Message) bool {
 	} else {
 		v.reportFailure(measured, 400, "Bad Request")
 	}
-	taken, rest := v.Routes.Cross(request.Subject, request)
+	taken, remainder := v.Routes.Cross(request.Subject, request)
 	switch {
 	case taken > 0 || r == nil:
-	case rest != nil:
-		rest.Untaken = func() { v.unavailable(r) }
+	case remainder != nil:
+		remainder.Untaken = func() { v.unavailable(r) }
 	default:
 		v.unavailable(r)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/broker/subs"
-	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -16,13 +16,11 @@ import (
 type stage struct {
 	t            *testing.T
 	random       *rand.PCG
-	now          int64
+	step         step.Context
 	asks, serves *subs.Table
 	services     *Services
 }
 
-func (s *stage) Now() event.Time { return event.Time{Mono: s.now} }
-func (s *stage) Random() uint64  { return s.random.Uint64() }
 func (s *stage) Describe(client ident.Conn, share bool) []byte {
 	return fmt.Appendf(nil, `{"id":%d,"all":%t}`, client, share)
 }
@@ -30,7 +28,7 @@ func (s *stage) Describe(client ident.Conn, share bool) []byte {
 func newStage(t *testing.T, e Export) *stage {
 	s := &stage{t: t, random: rand.NewPCG(1, 2)}
 	s.asks, s.serves = subs.NewTable(s.random), subs.NewTable(s.random)
-	s.services = NewServices(s)
+	s.services = NewServices(&s.step, s.random, s.Describe)
 	names, err := subject.NewRenaming("help.*", "ask.$1")
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +94,7 @@ func TestAnswersAreWaitedForWithinBounds(t *testing.T) {
 	s.listen(s.serves, "help.>", func(m *subs.Message) { replies = append(replies, string(m.Reply)) })
 	client := s.listen(s.asks, "inbox.*", nil)
 	publish(s.asks, "ask.me", "inbox.1", "")
-	s.now = 10
+	s.step.Mono = 10
 	if publish(s.serves, replies[0], "", "late"); len(client.got) > 0 {
 		t.Errorf("an answer after the threshold is delivered: %v", client.got)
 	}
@@ -179,10 +177,10 @@ func TestTimeoutIsReportedWithoutFurtherTraffic(t *testing.T) {
 	s.listen(s.serves, "help.>", nil)
 	events := s.listen(s.serves, "lat", nil)
 	publish(s.asks, "ask.me", "inbox.1", "")
-	s.now = s.services.Deadline()
-	s.services.Tick(s.now)
-	if s.now != 1e9 || len(events.got) != 1 || !strings.Contains(events.got[0], `"status":504`) || s.services.Deadline() != 0 {
-		t.Errorf("at %d: events %v, next deadline %d", s.now, events.got, s.services.Deadline())
+	s.step.Mono = s.services.Deadline()
+	s.services.Tick(s.step.Mono)
+	if s.step.Mono != 1e9 || len(events.got) != 1 || !strings.Contains(events.got[0], `"status":504`) || s.services.Deadline() != 0 {
+		t.Errorf("at %d: events %v, next deadline %d", s.step.Mono, events.got, s.services.Deadline())
 	}
 }
 

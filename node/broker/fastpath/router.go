@@ -45,7 +45,7 @@ type Router struct {
 	last   *subs.Result
 	places []int
 
-	unsettled []*session.Session // publishers whose traffic Settle has yet to count
+	unflushed []*session.Session // publishers whose traffic FlushStats has yet to count
 }
 
 // New returns a router. Random decides between members of queue groups; buffer returns a buffer for bytes that are sent to a client, nil is
@@ -73,8 +73,8 @@ func (r *Router) Parcels() []session.Parcel { return r.parcels }
 // congested.
 func (r *Router) Finish(now event.Time, stalls int) {
 	r.dispatch.Stalls = uint64(stalls)
-	if r.dispatch.InMsgs > 0 && r.from.Direct().Sent(now, &r.dispatch) {
-		r.unsettled = append(r.unsettled, r.from)
+	if r.dispatch.InMsgs > 0 && r.from.FastPath().Sent(now, &r.dispatch) {
+		r.unflushed = append(r.unflushed, r.from)
 	}
 	for i := range r.parcels {
 		r.parcels[i].Close()
@@ -83,22 +83,22 @@ func (r *Router) Finish(now event.Time, stalls int) {
 	r.from, r.last, r.dispatch, r.parcels = nil, nil, session.Dispatch{}, r.parcels[:0]
 }
 
-// Settle adds the routed traffic to the accounts' statistics. It must be called before the engine runs or the statistics are read.
-func (r *Router) Settle() {
-	for _, s := range r.unsettled {
-		s.Direct().Settle()
+// FlushStats adds the routed traffic to the accounts' statistics. It must be called before the engine runs or the statistics are read.
+func (r *Router) FlushStats() {
+	for _, s := range r.unflushed {
+		s.FastPath().FlushStats()
 	}
-	clear(r.unsettled)
-	r.unsettled = r.unsettled[:0]
+	clear(r.unflushed)
+	r.unflushed = r.unflushed[:0]
 }
 
 // publish routes a message, or reports false and leaves it to the engine.
 func (r *Router) publish(op *wire.Op) bool {
-	if !r.from.Direct().Routable(op) {
+	if !r.from.FastPath().Routable(op) {
 		return false
 	}
 	found, direct, hit := r.finder.Find(r.from.Table(), op.Subject)
-	if !direct || found.Empty() && r.from.Direct().WantsNoResponders(op) || !r.allTake(found) {
+	if !direct || found.Empty() && r.from.FastPath().WantsNoResponders(op) || !r.allTake(found) {
 		return false
 	}
 	if size := len(op.Subject) + len(op.Reply) + len(op.Header) + len(op.Payload); int64(size)*int64(len(found.Plain)+len(found.Groups)) > MessageBytesMax {
@@ -133,13 +133,13 @@ func (r *Router) publish(op *wire.Op) bool {
 // allTake reports whether all subscriptions take the message without the engine, so that every member of a group is equally likely to get it.
 func (r *Router) allTake(found *subs.Result) bool {
 	for _, sub := range found.Plain {
-		if !sub.Receiver.(*session.Session).Direct().Accepts(sub, r.from) {
+		if !sub.Receiver.(*session.Session).FastPath().Accepts(sub, r.from) {
 			return false
 		}
 	}
 	for i := range found.Groups {
 		for _, sub := range found.Groups[i].Members {
-			if !sub.Receiver.(*session.Session).Direct().Accepts(sub, r.from) {
+			if !sub.Receiver.(*session.Session).FastPath().Accepts(sub, r.from) {
 				return false
 			}
 		}

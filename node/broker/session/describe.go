@@ -7,7 +7,7 @@ import (
 )
 
 // Describe returns the client information for events and services.
-func Describe(s *Session) *advisory.ClientInfo {
+func (s *Session) Describe() *advisory.ClientInfo {
 	stats, connect, identity := s.Stats(), s.Connect(), s.Identity()
 	start := jsapi.Time(stats.StartWall)
 	info := &advisory.ClientInfo{

@@ -8,16 +8,16 @@ import (
 
 // Handle executes one operation. It neither modifies nor retains op's slices. All responses, including errors, count as pending bytes.
 //
-// If a message has too many subscribers for one step, Handle returns the rest of its fanout. The caller must complete that before
+// If a message has too many subscribers for one step, Handle returns the remainder of its fanout. The caller must complete that before
 // it passes in the next operation.
-func (s *Session) Handle(op *wire.Op) (rest *subs.Fanout) {
+func (s *Session) Handle(op *wire.Op) (remainder *subs.Fanout) {
 	if s.reason != 0 {
 		return nil
 	}
 	s.operate(op)
 	s.checkPending()
-	rest, s.publisher.rest = s.publisher.rest, nil
-	return rest
+	remainder, s.publisher.remainder = s.publisher.remainder, nil
+	return remainder
 }
 
 func (s *Session) operate(op *wire.Op) {
@@ -49,7 +49,7 @@ func (s *Session) operate(op *wire.Op) {
 	case wire.KindPing:
 		s.ping()
 	case wire.KindPong:
-		s.timers.pong(s.host.Now().Mono)
+		s.timers.pong(s.step.Mono)
 	case wire.KindConnect:
 		s.handleConnect(op.Args)
 	case wire.KindInfo:
@@ -66,14 +66,14 @@ func (s *Session) operate(op *wire.Op) {
 
 // active records client activity.
 func (s *Session) active() {
-	now := s.host.Now()
+	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	s.timers.lastIn = now.Mono
 }
 
 // handleConnect authenticates the client. A repeated CONNECT authenticates again and drops all subscriptions.
 func (s *Session) handleConnect(args []byte) {
-	now := s.host.Now()
+	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	said, err := s.login.decode(s.connect, args)
 	if s.connect = said; err != nil {
@@ -118,7 +118,7 @@ func (s *Session) handleConnect(args []byte) {
 func (s *Session) ping() {
 	s.begin()
 	s.out = wire.AppendPong(s.out)
-	s.timers.lastIn = s.host.Now().Mono
+	s.timers.lastIn = s.step.Mono
 	if s.connected && !s.greeted && s.leaf == nil {
 		s.greeted = true
 		if s.connect.Protocol >= 1 {
@@ -164,7 +164,7 @@ func (s *Session) Deliver(sub *subs.Sub, m *subs.Message) bool {
 func (s *Session) sent(m *subs.Message, bytes int) {
 	s.stats.out(bytes)
 	s.traffic.out(bytes)
-	now := s.host.Now()
+	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	if s.policy.replies != nil && len(m.Reply) > 0 {
 		s.policy.replies.Grant(m.Reply, now.Mono)

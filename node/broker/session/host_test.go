@@ -8,13 +8,14 @@ import (
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
 // broker is the smallest host: tables, a clock that tests move, and clients that are a parser and a session each.
 type broker struct {
-	now     event.Time
+	step    step.Context
 	tables  map[string]*subs.Table
 	clients map[ident.Conn]*client
 	outbox  Outbox
@@ -41,10 +42,16 @@ type client struct {
 }
 
 func newBroker() *broker {
-	return &broker{now: event.Time{Mono: 1e9, Wall: 1e18}, tables: map[string]*subs.Table{}, members: map[string]int{}, clients: map[ident.Conn]*client{}}
+	b := &broker{tables: map[string]*subs.Table{}, members: map[string]int{}, clients: map[ident.Conn]*client{}}
+	b.step.Begin(event.Time{Mono: 1e9, Wall: 1e18}, 1e18)
+	return b
 }
 
-func (b *broker) Now() event.Time { return b.now }
+// pass moves the clock.
+func (b *broker) pass(nanos int64) {
+	now := b.step.Now()
+	b.step.Begin(event.Time{Mono: now.Mono + nanos, Wall: now.Wall + nanos}, now.Wall+nanos)
+}
 
 func (b *broker) Table(account string) *subs.Table {
 	if b.tables[account] == nil {
@@ -94,7 +101,7 @@ func (b *broker) open(id ident.Conn, config *Config) *client {
 // begin opens a connection that begins in one of the ways.
 func (b *broker) begin(id ident.Conn, config *Config, start event.Start) *client {
 	c := &client{parser: wire.NewParser(config.Limits)}
-	c.session = New(Params{ID: id, Address: "10.0.0.1", Random: uint64(id), Start: start, Nonce: fmt.Sprintf("n%d", id)}, config, b)
+	c.session = New(Params{ID: id, Address: "10.0.0.1", Random: uint64(id), Start: start, Nonce: fmt.Sprintf("n%d", id)}, config, &b.step, b)
 	b.clients[id] = c
 	b.drain()
 	return c
@@ -147,11 +154,10 @@ func (b *broker) drain() {
 
 // advance moves the clock and ticks every session that is due.
 func (b *broker) advance(nanos int64) {
-	b.now.Mono += nanos
-	b.now.Wall += nanos
+	b.pass(nanos)
 	for id := ident.Conn(0); int(id) <= len(b.clients); id++ {
 		if c := b.clients[id]; c != nil {
-			if at := c.session.Deadline(); at != 0 && at <= b.now.Mono {
+			if at := c.session.Deadline(); at != 0 && at <= b.step.Mono {
 				c.session.Tick()
 			}
 		}

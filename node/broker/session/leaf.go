@@ -106,11 +106,11 @@ func (s *Session) BecomeLeaf() {
 	s.leave() // it may have been admitted as an anonymous client
 	s.params.Way, s.admitted, s.identity = auth.LeafWebSocket, false, auth.Identity{}
 	s.begin()
-	openLeaf(s)
+	s.openLeaf()
 	s.setLimits()
 }
 
-func openLeaf(s *Session) {
+func (s *Session) openLeaf() {
 	l := &leaf{session: s, uplink: s.params.Uplink, compression: s.config.LeafNodes.Compression}
 	l.link = subs.Link{Conn: s.params.ID, Self: s.config.Server, Isolated: s.config.LeafNodes.Isolate, Announce: l.announce}
 	s.leaf, s.connect = l, wire.Connect{}
@@ -155,7 +155,7 @@ func (l *leaf) handle(op *wire.Op) {
 	case !l.linked:
 		s.Close(wire.ProtocolViolation, "Authorization Violation")
 	case op.Kind == wire.KindPong:
-		s.timers.pong(s.host.Now().Mono)
+		s.timers.pong(s.step.Mono)
 		l.adaptCompression()
 		l.announceInitial()
 	case op.Kind == wire.KindSub:
@@ -179,7 +179,7 @@ func (l *leaf) adaptCompression() {
 // announceInitial sends the next part of the interest that existed before the link. The PONG that follows a part triggers the next.
 func (l *leaf) announceInitial() {
 	s := l.session
-	for s.table.Tell(&l.link, initialInterestBatch) {
+	for s.table.Leafs.AnnounceInitial(&l.link, initialInterestBatch) {
 		if s.PendingBytes() >= min(initialInterestBytes, s.config.PendingBytesMax/behindShare) {
 			s.MeasureRoundTrip()
 			return
@@ -247,7 +247,7 @@ func (l *leaf) fits(what string, size, limit int) bool {
 	if size <= limit || limit < 0 {
 		return true
 	}
-	if now := l.session.host.Now().Mono; now >= l.nextWarning {
+	if now := l.session.step.Mono; now >= l.nextWarning {
 		l.nextWarning = now + dropWarningNanos
 		l.order().Warning = fmt.Sprintf("Leafnode connection drops %s: %d bytes exceed the limit of %d", what, size, limit)
 	}

@@ -17,11 +17,11 @@ func FuzzLeaf(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream []byte, seed uint64) {
 		b, config := newBroker(), testConfig()
 		config.PendingBytesMax, config.SubscriptionsMax = 4000, 20
-		b.Table(auth.GlobalAccount).Outline()
+		b.Table(auth.GlobalAccount).Leafs.Start()
 		reader := b.open(1, config)
 		b.send(reader, []byte("CONNECT {\"verbose\":false,\"headers\":true}\r\nSUB > 1\r\nSUB > q 2\r\n"))
 		leaf := &client{parser: wire.NewLeafParser(config.Limits)}
-		leaf.session = New(Params{ID: 2, Way: auth.LeafNode, Start: event.Plain, Nonce: "n"}, config, b)
+		leaf.session = New(Params{ID: 2, Way: auth.LeafNode, Start: event.Plain, Nonce: "n"}, config, &b.step, b)
 		b.clients[2] = leaf
 		b.drain()
 		if seed%4 != 0 { // otherwise the stream includes the handshake

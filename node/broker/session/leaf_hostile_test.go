@@ -15,7 +15,7 @@ import (
 // dialLeaf opens a leaf connection to b and sends text.
 func dialLeaf(b *broker, config *Config, id ident.Conn, text string) *client {
 	c := &client{parser: wire.NewLeafParser(config.Limits)}
-	c.session = New(Params{ID: id, Way: auth.LeafNode, Nonce: "n"}, config, b)
+	c.session = New(Params{ID: id, Way: auth.LeafNode, Nonce: "n"}, config, &b.step, b)
 	b.clients[id] = c
 	b.drain()
 	b.send(c, []byte(text))
@@ -46,7 +46,7 @@ func TestHostileLeafHandshakes(t *testing.T) {
 	} {
 		b := newBroker()
 		s := dialLeaf(b, testConfig(), 1, c.text).session
-		b.now.Mono += 60e9
+		b.step.Mono += 60e9
 		if s.Tick(); s.Closed() != c.want || b.members["$G leafs"] != 0 {
 			t.Errorf("%.60q: closed for %q, want %q; members %v", c.text, s.Closed(), c.want, b.members)
 		}
@@ -125,7 +125,7 @@ func TestAutoCompressionFollowsTheRoundTrip(t *testing.T) {
 	s := dialLeaf(b, testConfig(), 1, "INFO {\"compression\":\"accept\"}\r\nCONNECT {}\r\n").session
 	for i, want := range []wire.CompressionMode{wire.CompressionBest, wire.CompressionBetter, wire.CompressionFast, wire.CompressionStored} {
 		s.MeasureRoundTrip()
-		b.now.Mono += []int64{101e6, 100e6, 11e6, 10e6}[i]
+		b.step.Mono += []int64{101e6, 100e6, 11e6, 10e6}[i]
 		s.Handle(&wire.Op{Kind: wire.KindPong})
 		if order := s.Take().Leaf; order == nil || order.Compress != want {
 			t.Errorf("got %+v, want %s", order, want)
@@ -181,7 +181,7 @@ func TestSpokeKeepsToThePayloadLimitOfItsHub(t *testing.T) {
 		config.Limits.PayloadBytes, hub.got = limit, nil
 		hub.session.SetConfig(&config)
 		settle(t, hub, spoke)
-		spoke.now.Mono += dropWarningNanos
+		spoke.step.Mono += dropWarningNanos
 		for _, size := range []int{limit + 1, limit} {
 			spoke.session.table.Route([]byte("a"), &subs.Message{Subject: []byte("a"), Payload: make([]byte, size)})
 		}

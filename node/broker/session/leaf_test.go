@@ -25,7 +25,7 @@ type end struct {
 func newEnd(t *testing.T, name string, uplink *event.Uplink) *end {
 	t.Helper()
 	e := &end{broker: newBroker()}
-	e.Table(auth.GlobalAccount).Outline()
+	e.Table(auth.GlobalAccount).Leafs.Start()
 	authenticator, err := auth.New(auth.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func newEnd(t *testing.T, name string, uplink *event.Uplink) *end {
 		Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PingIntervalNanos: 1e9, PingOutstandingMax: 2, AuthTimeoutNanos: 1e9,
 	}
 	e.parser = wire.NewLeafParser(config.Limits)
-	e.session = New(Params{ID: 99, Way: auth.LeafNode, Uplink: uplink, Nonce: "n"}, config, e.broker)
+	e.session = New(Params{ID: 99, Way: auth.LeafNode, Uplink: uplink, Nonce: "n"}, config, &e.broker.step, e.broker)
 	return e
 }
 
@@ -73,9 +73,9 @@ func (e *end) Deliver(sub *subs.Sub, m *subs.Message) bool {
 // the handshake would be mistaken for a part of it.
 func TestTimeOfLeafNodesBeginsBehindTheHandshake(t *testing.T) {
 	e := newEnd(t, "hub", nil)
-	s := New(Params{ID: 7, Way: auth.LeafNode, Nonce: "n", Start: event.TLSAfterInfo}, e.session.config, e.broker)
+	s := New(Params{ID: 7, Way: auth.LeafNode, Nonce: "n", Start: event.TLSAfterInfo}, e.session.config, &e.broker.step, e.broker)
 	tick := func(seconds int64) wire.Reason {
-		e.now.Mono += seconds * 1e9
+		e.step.Mono += seconds * 1e9
 		s.Tick()
 		return s.Closed()
 	}

@@ -63,7 +63,7 @@ func (l *leaf) info() *wire.LeafInfo {
 	s, port := l.session, &l.session.config.LeafNodes
 	info := &wire.LeafInfo{Info: s.info(), InfoOnConnect: true, LeafURLs: s.config.LeafURLs, WebURLs: s.config.WebURLs}
 	info.Proto, info.AuthRequired, info.ConnectURLs, info.Host, info.Port = leafProtocol, true, nil, port.Host, port.Port
-	direct := s.params.Way == auth.LeafNode // a WebSocket has settled TLS already
+	direct := s.params.Way == auth.LeafNode // a WebSocket has negotiated TLS already
 	info.TLSRequired, info.TLSVerify, info.TLSAvailable = port.Protected && direct, port.Verify && direct, false
 	if s.connected {
 		info.RemoteAccount = s.identity.Account
@@ -98,7 +98,7 @@ func (l *leaf) handleInfo(args []byte) {
 // negotiate answers the dialer's compression offer.
 func (l *leaf) negotiate(offer wire.CompressionMode) {
 	s := l.session
-	mode, err := l.compression.Negotiate(offer, s.host.Now().Mono-s.timers.opened)
+	mode, err := l.compression.Negotiate(offer, s.step.Mono-s.timers.opened)
 	if l.mode = mode; err != nil {
 		l.refuse(wire.ProtocolViolation, err.Error())
 	} else if mode.IsLevel() {
@@ -167,7 +167,7 @@ func (l *leaf) closeStale(identity *auth.Identity) {
 	if r.name == "" || r.account == "" {
 		return
 	}
-	for _, link := range host.Table(identity.Account).Links() {
+	for _, link := range host.Table(identity.Account).Leafs.Links() {
 		other := host.Session(link.Conn)
 		if o := &other.leaf.remote; other.leaf.uplink == nil && other.identity.User == identity.User &&
 			o.name == r.name && o.cluster == r.cluster && o.account == r.account {
@@ -204,7 +204,7 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	if s.reason == 0 && !l.linked && (info.ConnectInfo || !info.InfoOnConnect) {
 		l.remote = remoteServer{id: info.ServerID, name: info.ServerName, cluster: info.Cluster, account: info.RemoteAccount, protocol: info.Proto}
 		s.connected, s.connect.Name = true, info.ServerName
-		s.timers.connected(s.host.Now().Mono, s.config.pingInterval(&s.params), s.params.Random)
+		s.timers.connected(s.step.Mono, s.config.pingInterval(&s.params), s.params.Random)
 		l.establish()
 	}
 }
@@ -260,11 +260,11 @@ func (l *leaf) establish() {
 	default:
 		l.link.Origin = fmt.Sprintf(" %x.%d", s.config.Server, s.params.ID)
 	}
-	if slices.ContainsFunc(s.table.Links(), l.parallels) {
+	if slices.ContainsFunc(s.table.Leafs.Links(), l.parallels) {
 		l.refuse(wire.DuplicateLeafNode, "the two accounts are already joined by another leaf connection; list all URLs in one remote")
 		return
 	}
-	l.loopSubject = s.table.LoopSubject(own.ServerID)
+	l.loopSubject = s.table.Leafs.LoopSubject(own.ServerID)
 	if l.link.Up && own.Cluster != "" {
 		name := sha256.Sum256([]byte(own.Cluster + " " + s.identity.Account))
 		l.homeGroup = fmt.Sprintf("%s%x", subs.SpokeGroupPrefix, name[:8])
@@ -283,7 +283,7 @@ func (l *leaf) establish() {
 	}
 	l.linked, l.origin = true, []byte(l.link.Origin)
 	l.announce(l.loopSubject, "", 1)
-	s.table.Link(&l.link)
+	s.table.Leafs.Link(&l.link)
 	l.announceInitial()
 }
 

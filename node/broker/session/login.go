@@ -8,13 +8,13 @@ import (
 )
 
 // Login authenticates a connection. Password hashes, signatures and callouts are too slow for the engine, so the edge obtains a judgement
-// from Consider, decides it without the lock, and returns it through Judge.
+// from Consider, decides it without the lock, and returns it through SetAuthResult.
 type Login struct {
 	session *Session
 	// cookies holds the credentials from a WebSocket request, or nil.
 	cookies *auth.Cookies
-	// judgement is the edge's decision until it is used, or nil.
-	judgement      *auth.Judgement
+	// result is the edge's decision until it is used, or nil.
+	result         *auth.Judgement
 	calloutAccount string
 	// ahead holds the options after the last CONNECT that was considered, until that is handled; otherwise nil.
 	ahead *wire.Connect
@@ -23,8 +23,8 @@ type Login struct {
 // Login returns the authentication state of the session.
 func (s *Session) Login() *Login { return &s.login }
 
-// Judge supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
-func (l *Login) Judge(j *auth.Judgement) { l.judgement = j }
+// SetAuthResult supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
+func (l *Login) SetAuthResult(j *auth.Judgement) { l.result = j }
 
 // CalloutAccount returns the account of the callout service that was asked about the client, or "".
 func (l *Login) CalloutAccount() string { return l.calloutAccount }
@@ -35,8 +35,9 @@ func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 	if l.ahead != nil && *l.ahead == s.connect {
 		l.ahead = nil
 	}
-	proof, j := l.proof(), l.judgement
-	if l.judgement = nil; !j.By(s.config.Auth, &s.connect, &proof) {
+	proof, j := l.proof(), l.result
+	l.result = nil
+	if !j.By(s.config.Auth, &s.connect, &proof) {
 		j = s.config.Auth.Consider(&s.connect, &proof)
 		j.Decide()
 	}
@@ -47,7 +48,7 @@ func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
 
 func (l *Login) proof() auth.Proof {
 	s := l.session
-	proof := auth.Proof{ConnType: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.host.Now().Wall}
+	proof := auth.Proof{ConnType: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.step.Now().Wall}
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
 	}

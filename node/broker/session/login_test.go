@@ -37,7 +37,7 @@ func TestJudgementsFitConnectsInABacklog(t *testing.T) {
 		judgements = append(judgements, j)
 	}
 	for i, args := range backlog {
-		s.Login().Judge(judgements[i])
+		s.Login().SetAuthResult(judgements[i])
 		s.Handle(&wire.Op{Kind: wire.KindConnect, Args: args})
 		if proof := s.Login().proof(); !judgements[i].By(config.Auth, s.Connect(), &proof) {
 			t.Errorf("the judgement of %s was of no use", args)

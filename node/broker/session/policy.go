@@ -14,6 +14,7 @@ import (
 	"weir/node/auth"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -22,7 +23,7 @@ import (
 
 // policy enforces the permissions of one connection.
 type policy struct {
-	host  Host
+	step  *step.Context
 	conn  ident.Conn
 	table *subs.Table
 	// permissions is nil if everything is allowed.
@@ -258,7 +259,7 @@ func (p *policy) mayPublish(to []byte) bool {
 	if to[0] == '$' && p.deniedByDomain(to) {
 		return false
 	}
-	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.host.Now().Mono)
+	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.step.Mono)
 }
 
 // denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.

@@ -25,8 +25,8 @@ type publisher struct {
 	session *Session
 	// message is reused, so that publishing does not allocate.
 	message subs.Message
-	// rest is the unfinished fanout of the current operation, or nil.
-	rest *subs.Fanout
+	// remainder is the unfinished fanout of the current operation, or nil.
+	remainder *subs.Fanout
 }
 
 // publish checks a message and routes it.
@@ -86,9 +86,9 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	switch {
 	case taken || len(op.Reply) == 0 || !s.connect.NoResponders:
-	case p.rest != nil:
+	case p.remainder != nil:
 		to, reply := bytes.Clone(op.Subject), bytes.Clone(op.Reply)
-		p.rest.Untaken = func() {
+		p.remainder.Untaken = func() {
 			p.sendNoResponders(to, reply)
 			s.checkPending()
 		}
@@ -103,8 +103,8 @@ func (p *publisher) route(m *subs.Message) bool {
 	if m.To != nil {
 		to = m.To // a consumer delivery shows another subject than it is routed to
 	}
-	taken, rest := p.session.table.RouteInParts(to, m)
-	p.rest = rest
+	taken, remainder := p.session.table.RouteInParts(to, m)
+	p.remainder = remainder
 	return taken > 0
 }
 

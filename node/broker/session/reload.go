@@ -46,7 +46,7 @@ func (s *Session) Reauthenticate() (removed []string) {
 // updateIdentity replaces the client's identity within the same account.
 func (s *Session) updateIdentity(identity auth.Identity) {
 	s.identity = identity
-	s.timers.expireWith(&identity, s.host.Now())
+	s.timers.expireWith(&identity, s.step.Now())
 	s.begin()
 	s.setLimits()
 	s.policy.setPermissions(identity.Permissions, s.subs)

@@ -23,7 +23,7 @@ func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {
 		return
 	}
 	s.handshaking, s.tls, s.login.cookies = false, protection, cookies
-	s.timers.start(s.host.Now().Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
+	s.timers.start(s.step.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
 	if !s.silent {
 		return
 	}

@@ -1,7 +1,7 @@
 // Package session holds the protocol state of one client or leaf connection: handshake, subscriptions, permissions, limits and timers.
 //
 // A session answers operations in order, byte for byte as NATS clients expect, and depends only on the operations, the configuration and
-// the host's time. It uses no socket or timer: the host takes its output with Take and calls Tick at the Deadline.
+// the time of the step. It uses no socket or timer: the host takes its output with Take and calls Tick at the Deadline.
 //
 // The host routes published messages. To a session, streams and the API are ordinary subscriptions.
 package session
@@ -10,6 +10,7 @@ import (
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/wire"
@@ -17,8 +18,6 @@ import (
 
 // Host is the engine as a session sees it.
 type Host interface {
-	// Now returns the time of the current step.
-	Now() event.Time
 	// Table returns the subscriptions of an account.
 	Table(account string) *subs.Table
 	// Members adjusts an account's count of clients, or of leaf connections, and returns the result.
@@ -39,6 +38,7 @@ type Host interface {
 type Session struct {
 	params Params
 	config *Config
+	step   *step.Context
 	host   Host
 
 	connect   wire.Connect
@@ -84,20 +84,20 @@ type Session struct {
 	// lastSubs holds the subscriptions at the time of closing.
 	lastSubs []*subs.Sub
 
-	timers timers
-	stats  Stats
-	direct Direct
+	timers   timers
+	stats    Stats
+	fastPath FastPath
 	// leaf is set when the other side is a server: see leaf.go.
 	leaf *leaf
 }
 
 // New opens a session and queues INFO, unless the connection begins silently or was dialed.
-func New(params Params, config *Config, host Host) *Session {
+func New(params Params, config *Config, ctx *step.Context, host Host) *Session {
 	assert.True(params.ID != 0, "a connection has an id")
 	assert.True(config.PingIntervalNanos > 0, "ping interval > 0")
-	now := host.Now()
-	s := &Session{params: params, config: config, host: host, connect: wire.DefaultConnect()}
-	s.login.session, s.publisher.session, s.direct.session = s, s, s
+	now := ctx.Now()
+	s := &Session{params: params, config: config, step: ctx, host: host, connect: wire.DefaultConnect()}
+	s.login.session, s.publisher.session, s.fastPath.session = s, s, s
 	s.stats.StartWall, s.stats.LastActivityWall = now.Wall, now.Wall
 	s.handshaking, s.silent = params.Start != event.Plain, params.Start == event.TLSFirst
 	s.timers.start(now.Mono, s.config.pingInterval(&s.params), s.config.authTimeout(&s.params))
@@ -105,7 +105,7 @@ func New(params Params, config *Config, host Host) *Session {
 		s.timers.authAt = 0
 	}
 	if params.Way.Leaf() {
-		openLeaf(s)
+		s.openLeaf()
 	} else if identity, ok := config.Auth.Anonymous(params.Way); ok {
 		s.bind(identity)
 	} else {
@@ -248,7 +248,7 @@ func (s *Session) end(reason wire.Reason) {
 	assert.True(reason != 0, "a session ends for a reason")
 	s.reason = reason
 	if s.leaf != nil && s.leaf.linked {
-		s.table.Unlink(&s.leaf.link)
+		s.table.Leafs.Unlink(&s.leaf.link)
 	}
 	s.lastSubs = s.dropSubs()
 	s.leave()
@@ -270,8 +270,8 @@ func (s *Session) bind(identity auth.Identity) {
 	s.member = true
 	s.identity = identity
 	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
-	s.timers.expireWith(&identity, s.host.Now())
-	s.policy = policy{host: s.host, conn: s.params.ID, table: s.table, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount}
+	s.timers.expireWith(&identity, s.step.Now())
+	s.policy = policy{step: s.step, conn: s.params.ID, table: s.table, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount}
 	s.policy.setPermissions(identity.Permissions, nil)
 	s.admitted = true
 }

@@ -82,7 +82,7 @@ func (s *Session) Tick() {
 	if s.reason != 0 {
 		return
 	}
-	now := s.host.Now().Mono
+	now := s.step.Mono
 	if s.timers.authAt != 0 && now >= s.timers.authAt {
 		s.Close(wire.AuthenticationTimeout, "Authentication Timeout")
 		return
@@ -119,7 +119,7 @@ func (s *Session) Tick() {
 // MeasureRoundTrip sends a PING now, unless one is outstanding.
 func (s *Session) MeasureRoundTrip() {
 	if s.reason == 0 && s.connected && s.timers.outstanding == 0 {
-		s.sendPing(s.host.Now().Mono)
+		s.sendPing(s.step.Mono)
 	}
 }
 

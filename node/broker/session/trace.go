@@ -25,7 +25,7 @@ func (p *publisher) publishTraced(op wire.Op, r msgtrace.Request, accept func(*w
 	case permitted:
 		t := msgtrace.Start(r, msgtrace.Ingress{
 			Conn: s.traceConn(), Account: s.identity.Account, Subject: op.Subject, Header: op.Header, PayloadBytes: len(op.Payload),
-			Wall: s.host.Now().Wall,
+			Wall: s.step.Now().Wall,
 		})
 		accept(&op, t)
 		s.table.Tracing.Finish(t)

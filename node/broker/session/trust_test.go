@@ -57,8 +57,8 @@ func trusted(t *testing.T, now int64, change func(*jwt.AccountClaims, *jwt.UserC
 // TestSessionsKeepToWhatWasSigned meets the limits of a user and of its account, one after the other.
 func TestSessionsKeepToWhatWasSigned(t *testing.T) {
 	b := newBroker()
-	end := b.now.Wall/1e9 + 100
-	config, connect := trusted(t, b.now.Wall, func(a *jwt.AccountClaims, u *jwt.UserClaims) {
+	end := b.step.Now().Wall/1e9 + 100
+	config, connect := trusted(t, b.step.Now().Wall, func(a *jwt.AccountClaims, u *jwt.UserClaims) {
 		a.Limits.Conn, a.Limits.Payload, a.Expires, u.Subs = 2, 5, end, 1
 	})
 	var err error
@@ -97,12 +97,11 @@ func TestSessionsKeepToWhatWasSigned(t *testing.T) {
 		t.Errorf("of two clients where one may be: %v, %v", one.reason, two.reason)
 	}
 	left := int64(100e9)
-	if at := second.session.Deadline(); at > b.now.Mono+left {
-		t.Errorf("an account that ends at %d is looked at at %d", b.now.Mono+left, at)
+	if at := second.session.Deadline(); at > b.step.Mono+left {
+		t.Errorf("an account that ends at %d is looked at at %d", b.step.Mono+left, at)
 	}
 	for _, step := range []int64{left - 1, 1} {
-		b.now.Mono += step
-		b.now.Wall += step
+		b.pass(step)
 		second.session.Tick()
 		b.drain()
 	}
@@ -124,7 +123,7 @@ func TestWebSocketClientsGetWebSocketAddresses(t *testing.T) {
 	config.WebSockets = event.Endpoint{Host: "a", Port: 80, Protected: true, AuthTimeoutNanos: 7e9}
 	open := func(id ident.Conn) *client {
 		c := &client{parser: wire.NewParser(config.Limits)}
-		c.session = New(Params{ID: id, Address: "10.0.0.1", Start: event.TLSFirst, Way: auth.WebSocket}, config, b)
+		c.session = New(Params{ID: id, Address: "10.0.0.1", Start: event.TLSFirst, Way: auth.WebSocket}, config, &b.step, b)
 		b.clients[id] = c
 		b.drain()
 		return c
@@ -140,8 +139,8 @@ func TestWebSocketClientsGetWebSocketAddresses(t *testing.T) {
 			t.Errorf("INFO lacks %s: %s", want, c.received)
 		}
 	}
-	if at := c.session.Deadline(); at != b.now.Mono+7e9 {
-		t.Errorf("credentials are awaited until %d", at-b.now.Mono)
+	if at := c.session.Deadline(); at != b.step.Mono+7e9 {
+		t.Errorf("credentials are awaited until %d", at-b.step.Mono)
 	}
 	b.send(c, []byte("CONNECT {\"user\":\"u\"}\r\n"))
 	if c.closed || c.session.Identity().User != "u" {

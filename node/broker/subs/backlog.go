@@ -21,8 +21,8 @@ const (
 	slowedMax = 4096
 )
 
-// Pacer is the owner of a table whose messages may wait.
-type Pacer interface {
+// BacklogOwner is the owner of a table whose messages may wait.
+type BacklogOwner interface {
 	// Step returns a number that changes with each step.
 	Step() uint64
 	// Backlogged reports that a message has begun to wait. Drain must be called in later steps until it returns false.
@@ -33,7 +33,7 @@ type Pacer interface {
 
 // backlog holds the messages that wait, and what the others have cost.
 type backlog struct {
-	pacer       Pacer // nil if nothing may wait
+	owner       BacklogOwner // nil if nothing may wait
 	step, spent uint64
 	waiting     []*Fanout
 	bytes       int
@@ -43,66 +43,68 @@ type backlog struct {
 	slowed []originKey
 }
 
-// Pace lets Send and RouteLocal put messages off.
-func (t *Table) Pace(p Pacer) { t.backlog.pacer = p }
+// EnableBacklog lets Send and RouteLocal put messages off.
+func (r *router) EnableBacklog(owner BacklogOwner) { r.backlog.owner = owner }
 
 // Crowded reports whether so many messages wait that their senders should hold back.
-func (t *Table) Crowded() bool { return t.backlog.crowded }
+func (r *router) Crowded() bool { return r.backlog.crowded }
 
 // Send is Route for a message of the server itself. A message that has to wait counts as taken once if it has any receiver.
-func (t *Table) Send(to []byte, m *Message) int {
-	if t.tooDeep() {
+func (r *router) Send(to []byte, m *Message) int {
+	if r.index.tooDeep() {
 		return 0
 	}
-	before, taken := t.work, 0
-	if result := t.lookupNow(to); result != nil {
-		var rest *Fanout
-		if taken, rest = t.handInParts(result, to, m); rest != nil && t.postpone(rest, 0) {
+	before, taken := r.Work(), 0
+	if result := r.lookupNow(to); result != nil {
+		var remainder *Fanout
+		taken, remainder = r.deliverInParts(result, to, m)
+		if remainder != nil && r.backlog.postpone(remainder, 0) {
 			taken = max(taken, 1)
 		}
-	} else if t.HasInterest(to) && t.postpone(t.keep(to, m), 0) {
+	} else if r.index.HasInterest(to) && r.backlog.postpone(r.keep(to, m), 0) {
 		taken = 1
 	}
-	t.backlog.charge(t.work - before)
+	r.backlog.charge(r.Work() - before)
 	return taken
 }
 
 // lookupNow returns the matches of a message that can be handed out at once, and otherwise nil.
-func (t *Table) lookupNow(to []byte) *Result {
-	switch b := &t.backlog; {
-	case b.pacer == nil:
-		return t.Match(to)
-	case len(b.waiting) > 0, b.spent > FanoutMax && b.step == b.pacer.Step():
+func (r *router) lookupNow(to []byte) *Result {
+	switch b := &r.backlog; {
+	case b.owner == nil:
+		return r.index.Match(to)
+	case len(b.waiting) > 0, b.spent > FanoutMax && b.step == b.owner.Step():
 		return nil
 	}
-	return t.lookup(to, GroupsMax)
+	return r.index.lookup(to, GroupsMax)
 }
 
 // charge counts the work for one message against the step.
 func (b *backlog) charge(work uint64) {
-	if work <= ordinaryWork || b.pacer == nil {
+	if work <= ordinaryWork || b.owner == nil {
 		return
 	}
-	if step := b.pacer.Step(); step != b.step {
+	if step := b.owner.Step(); step != b.step {
 		b.step, b.spent = step, 0
 	}
 	b.spent += work - ordinaryWork
 }
 
 // postpone queues a message that holds extra bytes beside its content. It reports false if the message is dropped instead.
-func (t *Table) postpone(f *Fanout, extra int) bool {
-	b := &t.backlog
+func (b *backlog) postpone(f *Fanout, extra int) bool {
 	f.bytes = f.size() + extra
 	if b.bytes >= BacklogBytesMax {
 		if !b.overflowed {
 			b.overflowed = true
-			b.pacer.Overflowed()
+			b.owner.Overflowed()
 		}
 		return false
 	}
-	b.waiting, b.bytes = append(b.waiting, f), b.bytes+f.bytes
-	if b.crowded = b.crowded || b.bytes > crowdedBytes; len(b.waiting) == 1 {
-		b.pacer.Backlogged()
+	b.waiting = append(b.waiting, f)
+	b.bytes += f.bytes
+	b.crowded = b.crowded || b.bytes > crowdedBytes
+	if len(b.waiting) == 1 {
+		b.owner.Backlogged()
 	}
 	return true
 }
@@ -111,29 +113,32 @@ func (t *Table) postpone(f *Fanout, extra int) bool {
 func (f *Fanout) size() int {
 	m := &f.message
 	size := keptBytes + len(m.To) + len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
-	for _, rest := range f.rests {
-		size += rest.size()
+	for _, remainder := range f.remainders {
+		size += remainder.size()
 	}
 	return size
 }
 
 // Drain hands out a slice of the backlog and reports whether messages still wait.
-func (t *Table) Drain() (more bool) {
-	b, before := &t.backlog, t.work
-	for len(b.waiting) > 0 && t.work-before < FanoutMax {
+func (r *router) Drain() (more bool) {
+	b, before := &r.backlog, r.Work()
+	for len(b.waiting) > 0 && r.Work()-before < FanoutMax {
 		// The message stays at the head meanwhile, so that what its receivers send queues up behind it.
 		f := b.waiting[0]
-		if t.work += ordinaryWork; f.resume() {
+		r.work += ordinaryWork
+		if f.resume() {
 			break
 		}
 		b.waiting[0] = nil
-		b.waiting, b.bytes = b.waiting[1:], b.bytes-f.bytes
+		b.waiting = b.waiting[1:]
+		b.bytes -= f.bytes
 	}
 	if b.crowded && b.bytes < crowdedBytes/4 {
 		for _, key := range b.slowed {
-			t.mesh.setCrowded(key, false)
+			r.cluster.setCrowded(key, false)
 		}
-		b.crowded, b.overflowed, b.slowed = false, false, nil
+		b.crowded, b.overflowed = false, false
+		b.slowed = nil
 	}
 	return len(b.waiting) > 0
 }
@@ -143,21 +148,22 @@ func (f *Fanout) resume() (more bool) {
 	if f.matched {
 		return f.Continue()
 	}
-	t, m := f.table, &f.message
-	t.depth = f.depth
-	switch result := t.lookup(m.To, GroupsMax); {
+	r, m := f.router, &f.message
+	r.index.depth = f.depth
+	switch result := r.index.lookup(m.To, GroupsMax); {
 	case result == nil:
 		f.match()
 		more = true
 	case f.arrival != nil:
-		t.handLocal(result, &f.arrival.Outgoing)
+		r.deliverLocal(result, &f.arrival.Outgoing)
 	default:
-		base := m.allowRests(t)
-		t.hand(result, m.To, m)
-		f.matched, f.rests = true, t.rests.take(base)
-		more = len(f.rests) > 0
+		base := m.allowRemainders(r)
+		r.deliver(result, m.To, m)
+		f.matched = true
+		f.remainders = r.remainders.take(base)
+		more = len(f.remainders) > 0
 	}
-	t.depth = 0
+	r.index.depth = 0
 	return more
 }
 
@@ -168,27 +174,28 @@ type arrival struct {
 }
 
 // postponeLocal queues a message from another server.
-func (t *Table) postponeLocal(in *Outgoing) {
+func (r *router) postponeLocal(in *Outgoing) {
 	const sliceBytes = 24
-	f, extra := t.keep(in.To, in.Message), 0
+	f, extra := r.keep(in.To, in.Message), 0
 	f.arrival = &arrival{Outgoing: Outgoing{To: f.message.To, Plain: in.Plain, Queues: slices.Clone(in.Queues), Message: &f.message}}
 	for i, queue := range in.Queues {
-		f.arrival.Queues[i], extra = bytes.Clone(queue), extra+sliceBytes+len(queue)
+		f.arrival.Queues[i] = bytes.Clone(queue)
+		extra += sliceBytes + len(queue)
 	}
-	t.postpone(f, extra)
-	if !t.backlog.crowded {
+	r.backlog.postpone(f, extra)
+	if !r.backlog.crowded {
 		return
 	}
 	// The other servers slow down the publishers and consumers that send to a slow interest.
-	for _, s := range t.matchSome(in.To, quickMax) {
-		key := originKey{interestKey{s.Pattern, s.Queue}, s.Origin}
-		if b := &t.backlog; len(b.slowed) < slowedMax && t.mesh.setCrowded(key, true) {
+	for _, s := range r.index.matchSome(in.To, quickMax) {
+		key := s.key()
+		if b := &r.backlog; len(b.slowed) < slowedMax && r.cluster.setCrowded(key, true) {
 			b.slowed = append(b.slowed, key)
 		}
 	}
 }
 
-// reaches reports whether the message is for a subscription or its queue group, as handLocal decides it.
+// reaches reports whether the message is for a subscription or its queue group, as deliverLocal decides it.
 func (a *arrival) reaches(s *Sub) bool {
 	if a.named == nil {
 		a.named = make(map[string]bool, len(a.Queues))
@@ -200,19 +207,4 @@ func (a *arrival) reaches(s *Sub) bool {
 		return s.remote == nil && a.named[s.Queue]
 	}
 	return s.remote == nil && (a.Plain && !s.Home || s.Upstream && a.named[HubGroup])
-}
-
-// setCrowded announces whether messages for a local interest meet a crowded backlog. It reports whether that is a change.
-func (m *mesh) setCrowded(key originKey, crowded bool) bool {
-	at, known := m.at[key]
-	if !known || m.local[at].crowded == crowded {
-		return false
-	}
-	l := &m.local[at]
-	before := l.shown()
-	l.crowded = crowded
-	if m.shown = l.shown(); m.shown != before {
-		m.Announce(&m.shown)
-	}
-	return true
 }

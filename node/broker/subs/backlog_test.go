@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// stepper is a Pacer.
+// stepper is a BacklogOwner.
 type stepper struct {
 	step                   uint64
 	backlogged, overflowed int
@@ -40,9 +40,9 @@ func (l *ledger) subscribe(t *Table, n int, pattern, queue string) {
 }
 
 func pacedTable() (*Table, *stepper, *ledger) {
-	table, pacer := newTable(1), &stepper{}
-	table.Pace(pacer)
-	return table, pacer, &ledger{got: map[string]string{}}
+	table, owner := newTable(1), &stepper{}
+	table.EnableBacklog(owner)
+	return table, owner, &ledger{got: map[string]string{}}
 }
 
 func TestMessagesOfServersAreHandedOutInSlicesAndInOrder(t *testing.T) {
@@ -56,7 +56,7 @@ func TestMessagesOfServersAreHandedOutInSlicesAndInOrder(t *testing.T) {
 		{"wide", 40_000, 20_000, false}, {"wide and routed", 40_000, 20_000, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			table, pacer, l := pacedTable()
+			table, owner, l := pacedTable()
 			l.subscribe(table, c.plain, "wide", "")
 			l.subscribe(table, c.queued, "wide", "q")
 			l.subscribe(table, 1, "*", "")
@@ -79,12 +79,12 @@ func TestMessagesOfServersAreHandedOutInSlicesAndInOrder(t *testing.T) {
 					clear(m.Payload)
 				}
 			}
-			if table.Send([]byte("no.body"), &Message{}) != 0 || pacer.backlogged != 1 {
-				t.Errorf("a message without receivers is taken, or the backlog was reported %d times", pacer.backlogged)
+			if table.Send([]byte("no.body"), &Message{}) != 0 || owner.backlogged != 1 {
+				t.Errorf("a message without receivers is taken, or the backlog was reported %d times", owner.backlogged)
 			}
 			for more := true; more; more = table.Drain() || l.deliveries > 0 {
-				if pacer.step++; l.deliveries > 2*FanoutMax {
-					t.Fatalf("%d deliveries in step %d", l.deliveries, pacer.step)
+				if owner.step++; l.deliveries > 2*FanoutMax {
+					t.Fatalf("%d deliveries in step %d", l.deliveries, owner.step)
 				}
 				l.deliveries = 0
 			}
@@ -102,20 +102,20 @@ func TestMessagesOfServersAreHandedOutInSlicesAndInOrder(t *testing.T) {
 }
 
 func TestBurstsWithFewReceiversDoNotWait(t *testing.T) {
-	table, pacer, l := pacedTable()
+	table, owner, l := pacedTable()
 	l.subscribe(table, ordinaryWork/2, "a.*", "")
 	for i := range 2 * FanoutMax {
 		table.Send(fmt.Append(nil, "a.", i), &Message{})
 	}
-	if pacer.backlogged > 0 {
+	if owner.backlogged > 0 {
 		t.Error("messages wait")
 	}
 }
 
 func TestCrowdedBacklogSlowsOtherServersAndIsBounded(t *testing.T) {
-	c, pacer := meshedCluster(2, 1), &stepper{}
+	c, owner := meshedCluster(2, 1), &stepper{}
 	there := c.servers[1]
-	there.table.Pace(pacer)
+	there.table.EnableBacklog(owner)
 	for range GroupsMax + 1 {
 		there.subscribe("a", "", false)
 	}
@@ -129,8 +129,8 @@ func TestCrowdedBacklogSlowsOtherServersAndIsBounded(t *testing.T) {
 	}
 	for there.table.Drain() {
 	}
-	if got := len(there.got) / (GroupsMax + 1); got != BacklogBytesMax/size || pacer.overflowed != 1 {
-		t.Errorf("%d messages arrive, and %d overflows are reported", got, pacer.overflowed)
+	if got := len(there.got) / (GroupsMax + 1); got != BacklogBytesMax/size || owner.overflowed != 1 {
+		t.Errorf("%d messages arrive, and %d overflows are reported", got, owner.overflowed)
 	}
 	if c.publish(0, "a"); c.slow[1] || there.table.Crowded() {
 		t.Error("the interest stays slow")
@@ -165,7 +165,7 @@ func TestQuestionsAboutAWideSubjectAreCheap(t *testing.T) {
 
 func TestInterestsThatABacklogSlowsAreBounded(t *testing.T) {
 	s := newCluster(1, 1).servers[0]
-	s.table.Pace(&stepper{})
+	s.table.EnableBacklog(&stepper{})
 	for range GroupsMax + 1 {
 		s.subscribe("wide", "", false)
 	}

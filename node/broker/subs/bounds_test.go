@@ -9,7 +9,7 @@ import (
 func TestWeightsAroundTheirBound(t *testing.T) {
 	c := meshedCluster(2, 1)
 	here, far := c.servers[0], newRecorder(7, false)
-	c.servers[1].table.Link(&far.link)
+	c.servers[1].table.Leafs.Link(&far.link)
 	sub := &Sub{Conn: 9, Receiver: here, Pattern: "a", Queue: "q", Link: true, Members: math.MaxUint32, Origin: "spoke"}
 	here.table.Subscribe(sub)
 	here.table.SetLag(sub, Behind) // lag is counted by weight, too
@@ -26,7 +26,7 @@ func TestWeightsAroundTheirBound(t *testing.T) {
 		t.Errorf("two links are announced as %d members", far.known["a q"])
 	}
 	here.table.Unsubscribe(sub)
-	if here.table.Unsubscribe(second); len(far.known) > 0 || len(here.table.mesh.local) > 0 {
+	if here.table.Unsubscribe(second); len(far.known) > 0 || len(here.table.Cluster.local) > 0 {
 		t.Errorf("interest is left: %v", far.known)
 	}
 }

@@ -123,15 +123,15 @@ func (c *cache) invalidate(pattern string) {
 		c.stem.version = 0
 	}
 	// A long literal has no slot, but its family's prefix may be short enough for one.
-	var room [cachedSubjectBytesMax + 1]byte
-	if n := strings.LastIndexByte(pattern, '.') + 1; n < len(room) {
+	var buf [cachedSubjectBytesMax + 1]byte
+	if n := strings.LastIndexByte(pattern, '.') + 1; n < len(buf) {
 		// One byte of the last token stands for it: findFamily only wants to see that there is one.
-		if at, hit := c.findFamily(room[:copy(room[:], pattern[:n+1])]); hit {
+		if at, hit := c.findFamily(buf[:copy(buf[:], pattern[:n+1])]); hit {
 			at.version = 0
 		}
 	}
 	if len(pattern) <= cachedSubjectBytesMax {
-		to := room[:copy(room[:], pattern)]
+		to := buf[:copy(buf[:], pattern)]
 		if at := c.slots[hash(to)%cacheSlots]; at != nil && at.holds(c.version, to) {
 			at.version = 0
 		}

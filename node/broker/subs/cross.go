@@ -6,78 +6,76 @@ import "slices"
 // message: its publisher is not read, or later messages of the server wait in the backlog of the publisher's account. This keeps the order,
 // and the other account's own messages do not wait.
 
-// Cross is Route for a copy of a message that a receiver passes on. If rest is not nil, more subscriptions may take it in later steps. The
-// table in which the message was published continues rest; the caller may only set its Untaken.
+// Cross is Route for a copy of a message that a receiver passes on. If remainder is not nil, more subscriptions may take it in later steps. The
+// table in which the message was published continues remainder; the caller may only set its Untaken.
 //
 // The server's own subscriptions always get the message at once, because their guards against cycles last only for the call.
-func (t *Table) Cross(to []byte, m *Message) (taken int, rest *Fanout) {
+func (r *router) Cross(to []byte, m *Message) (taken int, remainder *Fanout) {
 	root := m.root
-	if root == nil || t.tooDeep() {
-		return t.Route(to, m), nil
+	if root == nil || r.index.tooDeep() {
+		return r.Route(to, m), nil
 	}
-	before, base := t.work, len(root.rests)
+	before, base := r.Work(), len(root.remainders)
 	var result *Result
-	if root.work < m.rootWorkMax {
-		result = t.lookup(to, GroupsMax)
+	if root.Work() < m.rootWorkMax {
+		result = r.index.lookup(to, GroupsMax)
 	}
 	if result == nil {
-		rest = t.keep(to, m)
-		t.matched = slices.DeleteFunc(t.internal.Match(to, t.matched[:0]), func(s *Sub) bool { return !s.ofServer() })
-		rest.crossed, result = true, t.spare()
-		result.set(t.matched)
+		remainder = r.keep(to, m)
+		remainder.crossed = true
+		result = r.index.matchOfServer(to)
 	}
-	before = root.bill(t, before) // further imports must see what has been spent
-	taken = t.hand(result, to, m)
-	root.bill(t, before)
-	if rest == nil && len(root.rests) > base {
-		rest = &Fanout{table: t, matched: true}
+	before = root.bill(r, before) // further imports must see what has been spent
+	taken = r.deliver(result, to, m)
+	root.bill(r, before)
+	if remainder == nil && len(root.remainders) > base {
+		remainder = &Fanout{router: r, matched: true}
 	}
-	if rest != nil {
-		rest.taken, rest.rests = taken, root.rests.take(base)
-		root.rests = append(root.rests, rest)
+	if remainder != nil {
+		remainder.taken = taken
+		remainder.remainders = root.remainders.take(base)
+		root.remainders = append(root.remainders, remainder)
 	}
-	return taken, rest
+	return taken, remainder
 }
 
-// ofServer reports whether the subscription is a plain one of this server itself.
-func (s *Sub) ofServer() bool { return s.Conn == 0 && s.remote == nil && s.Queue == "" }
-
-// allowRests lets Cross put off parts of a message that is published in a table. The caller must take them from base on afterwards.
-func (m *Message) allowRests(t *Table) (base int) {
-	if t.backlog.pacer != nil {
-		m.root, m.rootWorkMax = t, t.work+FanoutMax
+// allowRemainders lets Cross put off parts of a message that is published in a table. The caller must take them from base on afterwards.
+func (m *Message) allowRemainders(r *router) (base int) {
+	if r.backlog.owner != nil {
+		m.root = r
+		m.rootWorkMax = r.Work() + FanoutMax
 	}
-	return len(t.rests)
+	return len(r.remainders)
 }
 
-// restStack holds what Cross has put off of the messages that a table is routing.
-type restStack []*Fanout
+// remainderStack holds what Cross has put off of the messages that a table is routing.
+type remainderStack []*Fanout
 
-// take removes and returns the rests from base on.
-func (s *restStack) take(base int) []*Fanout {
+// take removes and returns the remainders from base on.
+func (s *remainderStack) take(base int) []*Fanout {
 	if len(*s) == base {
 		return nil
 	}
-	rests := slices.Clone((*s)[base:])
+	remainders := slices.Clone((*s)[base:])
 	*s = slices.Delete(*s, base, len(*s))
-	return rests
+	return remainders
 }
 
 // bill counts the work that another table has done since its Work was before, and returns the present value.
-func (t *Table) bill(other *Table, before uint64) uint64 {
-	if other != t {
-		t.work += other.work - before
+func (r *router) bill(other *router, before uint64) uint64 {
+	if other != r {
+		r.work += other.Work() - before
 	}
-	return other.work
+	return other.Work()
 }
 
-// continueRest does a slice of the first rest in another table.
-func (f *Fanout) continueRest() {
-	rest := f.rests[0]
-	before := rest.table.work
-	if !rest.Continue() {
-		f.taken += rest.taken
-		f.rests = slices.Delete(f.rests, 0, 1)
+// continueRemainder does a slice of the first remainder in another table.
+func (f *Fanout) continueRemainder() {
+	remainder := f.remainders[0]
+	before := remainder.router.Work()
+	if !remainder.Continue() {
+		f.taken += remainder.taken
+		f.remainders = slices.Delete(f.remainders, 0, 1)
 	}
-	f.table.bill(rest.table, before)
+	f.router.bill(remainder.router, before)
 }

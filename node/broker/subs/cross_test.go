@@ -42,7 +42,7 @@ func TestMessagesCrossTablesInSlicesAndInOrder(t *testing.T) {
 		{"a chain, from a client", 10, 5000, true, true}, {"a chain, from the server", 10, 5000, true, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			root, pacer, l := pacedTable()
+			root, owner, l := pacedTable()
 			from := root
 			for i := range c.tables {
 				to := cross(from).to
@@ -54,8 +54,8 @@ func TestMessagesCrossTablesInSlicesAndInOrder(t *testing.T) {
 				}
 			}
 			step := func() {
-				if pacer.step++; l.deliveries > 2*FanoutMax {
-					t.Fatalf("%d deliveries in step %d", l.deliveries, pacer.step)
+				if owner.step++; l.deliveries > 2*FanoutMax {
+					t.Fatalf("%d deliveries in step %d", l.deliveries, owner.step)
 				}
 				l.deliveries = 0
 			}

@@ -30,7 +30,7 @@ type Fanout struct {
 	// Untaken, if set, is called after the last slice if nothing has taken the message.
 	Untaken func()
 
-	table   *Table
+	router  *router
 	message Message
 	// arrival selects the receivers of a message from another server; nil for other messages.
 	arrival *arrival
@@ -40,8 +40,8 @@ type Fanout struct {
 	bytes int // that it counts in a backlog
 	// matched is set once the subscriptions have been listed. crossed is set if Cross has served those of the server itself.
 	matched, crossed bool
-	// rests are the unfinished parts of the message in other tables, in order.
-	rests []*Fanout
+	// remainders are the unfinished parts of the message in other tables, in order.
+	remainders []*Fanout
 
 	// left holds the matches that have yet to be looked at.
 	left []*Sub
@@ -58,32 +58,33 @@ type Fanout struct {
 	upstream                  bool // as in Result
 }
 
-// RouteInParts is Route for a client's message, with a bounded fanout. If rest is not nil, the caller must finish it before routing the
+// RouteInParts is Route for a client's message, with a bounded fanout. If remainder is not nil, the caller must finish it before routing the
 // client's next message.
-func (t *Table) RouteInParts(to []byte, m *Message) (taken int, rest *Fanout) {
-	assert.True(t.depth == 0, "a client's message is not routed in answer to another", uint64(t.depth))
-	if result := t.lookup(to, GroupsMax); result != nil {
-		return t.handInParts(result, to, m)
+func (r *router) RouteInParts(to []byte, m *Message) (taken int, remainder *Fanout) {
+	assert.True(r.index.depth == 0, "a client's message is not routed in answer to another", uint64(r.index.depth))
+	if result := r.index.lookup(to, GroupsMax); result != nil {
+		return r.deliverInParts(result, to, m)
 	}
-	rest = t.keep(to, m)
-	if !rest.Continue() {
-		return rest.taken, nil
+	remainder = r.keep(to, m)
+	if !remainder.Continue() {
+		return remainder.taken, nil
 	}
-	return rest.taken, rest
+	return remainder.taken, remainder
 }
 
-// handInParts is hand for a message that is published in this table. rest is what Cross has put off, or nil.
-func (t *Table) handInParts(result *Result, to []byte, m *Message) (taken int, rest *Fanout) {
-	base := m.allowRests(t)
-	if taken = t.hand(result, to, m); len(t.rests) > base {
-		rest = &Fanout{table: t, matched: true, taken: taken, rests: t.rests.take(base)}
+// deliverInParts is deliver for a message that is published in this table. remainder is what Cross has put off, or nil.
+func (r *router) deliverInParts(result *Result, to []byte, m *Message) (taken int, remainder *Fanout) {
+	base := m.allowRemainders(r)
+	taken = r.deliver(result, to, m)
+	if len(r.remainders) > base {
+		remainder = &Fanout{router: r, matched: true, taken: taken, remainders: r.remainders.take(base)}
 	}
-	return taken, rest
+	return taken, remainder
 }
 
 // keep copies a message for later.
-func (t *Table) keep(to []byte, m *Message) *Fanout {
-	f := &Fanout{table: t, message: *m, depth: t.depth}
+func (r *router) keep(to []byte, m *Message) *Fanout {
+	f := &Fanout{router: r, message: *m, depth: r.index.depth}
 	kept := &f.message
 	kept.deferred, kept.root = nil, nil
 	kept.To, kept.Subject, kept.Reply = bytes.Clone(to), bytes.Clone(m.Subject), bytes.Clone(m.Reply)
@@ -94,10 +95,12 @@ func (t *Table) keep(to []byte, m *Message) *Fanout {
 
 // match lists the subscriptions. It only copies pointers: looking at the subscriptions costs far more, and is left to the slices.
 func (f *Fanout) match() {
-	t := f.table
+	r := f.router
 	f.matched = true
-	f.left, _ = t.subs.MatchScope(f.message.To, nil, math.MaxInt)
-	f.queued, f.salt, f.sorted = make([][]*Sub, len(f.left)/groupsPerPart+1), t.random.Uint64()|1, &Result{}
+	f.left, _ = r.index.subs.MatchScope(f.message.To, nil, math.MaxInt)
+	f.queued = make([][]*Sub, len(f.left)/groupsPerPart+1)
+	f.salt = r.random.Uint64() | 1
+	f.sorted = &Result{}
 }
 
 // Continue does the next slice, without the subscriptions that have ended since, and reports whether there are more.
@@ -108,26 +111,27 @@ func (f *Fanout) Continue() (more bool) {
 		f.continueHere()
 	case f.unfinishedHere():
 		f.continueHere()
-	case len(f.rests) > 0:
-		f.continueRest()
+	case len(f.remainders) > 0:
+		f.continueRemainder()
 	default:
 		return false
 	}
-	more = f.unfinishedHere() || len(f.rests) > 0
+	more = f.unfinishedHere() || len(f.remainders) > 0
 	if !more && f.taken == 0 && f.Untaken != nil {
 		f.Untaken()
 	}
 	return more
 }
 
-func (f *Fanout) hasGroups() bool      { return len(f.queued)+len(f.large) > 0 }
+func (f *Fanout) hasGroups() bool { return len(f.queued)+len(f.large) > 0 }
+
 func (f *Fanout) unfinishedHere() bool { return f.hasGroups() || f.message.deferred != nil }
 
 // continueHere does a slice of the work in the message's own table.
 func (f *Fanout) continueHere() {
-	t, m := f.table, &f.message
-	t.depth = f.depth + 1
-	base := m.allowRests(t)
+	r, m := f.router, &f.message
+	r.index.depth = f.depth + 1
+	base := m.allowRemainders(r)
 	budget := FanoutMax - f.continuePlain()
 	for len(f.left) == 0 && f.hasGroups() && budget > 0 {
 		budget -= scatteredCost * f.continueGroups()
@@ -139,16 +143,16 @@ func (f *Fanout) continueHere() {
 	for ; !f.hasGroups() && m.deferred != nil && budget > 0; budget -= scatteredCost {
 		m.finish(m.deferred.next)
 	}
-	t.depth = 0
-	t.work += uint64(FanoutMax - budget)
-	f.rests = append(f.rests, t.rests.take(base)...)
+	r.index.depth = 0
+	r.work += uint64(FanoutMax - budget)
+	f.remainders = append(f.remainders, r.remainders.take(base)...)
 }
 
 // continuePlain serves the plain subscriptions among the next matches and sorts the others. It returns how many it looked at.
 func (f *Fanout) continuePlain() (looked int) {
-	t, m := f.table, &f.message
+	r, m := f.router, &f.message
 	// Receivers that pass the message on to other accounts add to the work.
-	for end := t.work + FanoutMax; looked < len(f.left) && t.work+uint64(looked) < end; looked++ {
+	for end := r.Work() + FanoutMax; looked < len(f.left) && r.Work()+uint64(looked) < end; looked++ {
 		switch s := f.left[looked]; {
 		case s.gone() || f.crossed && s.ofServer() || f.arrival != nil && !f.arrival.reaches(s):
 		case s.Queue != "":
@@ -167,9 +171,6 @@ func (f *Fanout) continuePlain() (looked int) {
 	return looked
 }
 
-// gone reports whether the subscription has ended.
-func (s *Sub) gone() bool { return s.table == nil || s.Holder != nil && s.Holder.ended }
-
 // continueGroups sorts the next members of the first part, or else serves its groups. It returns how many of either.
 func (f *Fanout) continueGroups() int {
 	if len(f.large) > 0 {
@@ -183,9 +184,10 @@ func (f *Fanout) continueGroups() int {
 	groups := len(f.sorted.Groups)
 	for i := range f.sorted.Groups {
 		if g := &f.sorted.Groups[i]; len(g.Members)+len(g.Links) > groupsPerPart {
-			f.large, *g = append(f.large, *g), Group{}
+			f.large = append(f.large, *g)
+			*g = Group{}
 		} else {
-			f.handToGroup(g)
+			f.deliverToGroup(g)
 		}
 	}
 	f.sorted.set(nil)
@@ -206,7 +208,7 @@ func (f *Fanout) continueLarge() int {
 	default:
 		some.Links = f.draw(&g.Links)
 	}
-	if f.handToGroup(&some) || len(g.Members)+len(g.Remotes)+len(g.Links) == 0 {
+	if f.deliverToGroup(&some) || len(g.Members)+len(g.Remotes)+len(g.Links) == 0 {
 		f.large = f.large[1:]
 	}
 	return len(some.Members) + len(some.Remotes) + len(some.Links)
@@ -217,32 +219,33 @@ func (f *Fanout) draw(members *[]*Sub) []*Sub {
 	all := *members
 	n := min(len(all), groupsPerPart)
 	for i := range n {
-		j := i + int(f.table.random.Uint64()%uint64(len(all)-i))
+		j := i + int(f.router.random.Uint64()%uint64(len(all)-i))
 		all[i], all[j] = all[j], all[i]
 	}
 	*members = all[n:]
 	return all[:n]
 }
 
-// handToGroup reports whether a member of the group has taken the message, or one at another server has been chosen.
-func (f *Fanout) handToGroup(g *Group) (served bool) {
-	t, m := f.table, &f.message
-	base := len(t.mesh.selected)
+// deliverToGroup reports whether a member of the group has taken the message, or one at another server has been chosen.
+func (f *Fanout) deliverToGroup(g *Group) (served bool) {
+	r, m := f.router, &f.message
+	base := len(r.selected)
 	f.sorted.upstream = f.upstream
-	if f.arrival == nil && t.routeToQueue(f.sorted, g, m) || f.arrival != nil && t.routeToLocalQueue(g, m) {
+	if f.arrival == nil && r.routeToQueue(f.sorted, g, m) || f.arrival != nil && r.routeToLocalQueue(g, m) {
 		f.taken++
 		return true
 	}
-	served = len(t.mesh.selected) > base
-	for _, s := range t.mesh.selected[base:] {
+	served = len(r.selected) > base
+	for _, s := range r.selected[base:] {
 		if s.Origin != "" && len(f.linked) < selectedMax {
 			f.linked = append(f.linked, s)
 		} else {
 			f.selected = append(f.selected, s)
 		}
 	}
-	clear(t.mesh.selected[base:])
-	if t.mesh.selected = t.mesh.selected[:base]; len(f.selected) >= FanoutMax {
+	clear(r.selected[base:])
+	r.selected = r.selected[:base]
+	if len(f.selected) >= FanoutMax {
 		f.forward(nil, f.selected)
 		f.selected = nil
 	}
@@ -251,11 +254,11 @@ func (f *Fanout) handToGroup(g *Group) (served bool) {
 
 // forward sends the message to other servers, for their plain interests and members of groups.
 func (f *Fanout) forward(plain, members []*Sub) {
-	t := f.table
-	result, base := t.spare(), len(t.mesh.selected)
+	r := f.router
+	result, base := r.index.spare(), len(r.selected)
 	result.set(slices.DeleteFunc(plain, (*Sub).gone))
-	t.mesh.selected = append(t.mesh.selected, members...)
-	f.taken += t.forward(result, base, f.message.To, &f.message)
+	r.selected = append(r.selected, members...)
+	f.taken += r.forward(result, base, f.message.To, &f.message)
 }
 
 // saltedHash hashes a name so that clients, which do not know the odd number salt, cannot choose names that collide.

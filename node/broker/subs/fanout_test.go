@@ -11,7 +11,7 @@ func TestVeryManyQueueGroupsAreServedInParts(t *testing.T) {
 	c := meshedCluster(2, 1)
 	c.slow = map[int]bool{}
 	here, there := c.servers[0], c.servers[1]
-	there.table.Pace(&stepper{})
+	there.table.EnableBacklog(&stepper{})
 	join := func(s *server, queue string) *Sub {
 		sub := &Sub{Conn: 1, Receiver: s, Pattern: "a", Queue: queue}
 		s.table.Subscribe(sub)
@@ -80,7 +80,7 @@ func TestLinkSendsOneCopyOfAMessageInParts(t *testing.T) {
 			c.servers[linked].table.Subscribe(s)
 		}
 		there := c.servers[1].table
-		there.Pace(&stepper{})
+		there.EnableBacklog(&stepper{})
 		_, rest := c.servers[0].table.RouteInParts([]byte("a"), &Message{})
 		for _, slice := range []func() bool{rest.Continue, there.Drain} {
 			for more := true; more; {

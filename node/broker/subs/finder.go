@@ -23,8 +23,8 @@ type Finder struct {
 // findingSlots is how many subjects a finder remembers; a power of two.
 const findingSlots = 512
 
-// DirectMax bounds how many subscriptions a message may reach without the engine.
-const DirectMax = 1024
+// FastPathMax bounds how many subscriptions a message may reach without the engine.
+const FastPathMax = 1024
 
 // finding is the result of one subject, or of one family.
 type finding struct {
@@ -39,7 +39,7 @@ func (f *finding) holds(t *Table, changes uint64, to []byte) bool {
 	return f.table == t && f.changes == changes && bytes.Equal(f.subject, to)
 }
 
-// Find returns what matches the subject. direct says that these are subscriptions of clients of this server, DirectMax at most; otherwise
+// Find returns what matches the subject. direct says that these are subscriptions of clients of this server, FastPathMax at most; otherwise
 // the result is empty. hit says that the finder remembered it. The result is valid until the finder is used again.
 func (f *Finder) Find(t *Table, to []byte) (result *Result, direct, hit bool) {
 	if len(to) > cachedSubjectBytesMax {
@@ -80,9 +80,10 @@ func (f *finding) remember(t *Table, changes uint64, to []byte) {
 
 // find sets the result of a subject, and reports whether it is that of its family too.
 func (f *Finder) find(t *Table, at *finding, to []byte) (family bool) {
-	found, scope := t.subs.MatchWith(&f.scratch, to, f.matched[:0], DirectMax)
+	found, scope := t.subs.MatchWith(&f.scratch, to, f.matched[:0], FastPathMax)
 	f.matched = found
-	if at.direct = !scope.Partial && scope.Forks <= quickMax; at.direct {
+	at.direct = !scope.Partial && scope.Forks <= quickMax
+	if at.direct {
 		at.result.set(found)
 		at.direct = at.result.direct()
 	}
@@ -117,9 +118,6 @@ func (r *Result) direct() bool {
 	return true
 }
 
-// ofClient reports whether the subscription is that of a client, for messages of its own account.
-func (s *Sub) ofClient() bool { return s.Conn != 0 && !s.Link && !s.shadow && s.Through == nil }
-
 // changes holds version counters for cached results: one for wildcard patterns, and one per hash slot for literals and their families.
 type changes struct {
 	wild    uint64
@@ -138,8 +136,8 @@ func (c *changes) note(pattern string) {
 		c.wild++
 		return
 	}
-	var room [cachedSubjectBytesMax]byte
-	literal := room[:copy(room[:], pattern)]
+	var buf [cachedSubjectBytesMax]byte
+	literal := buf[:copy(buf[:], pattern)]
 	c.literal[hash(literal)%changeSlots]++
 	c.literal[hash(literal[:strings.LastIndexByte(pattern, '.')+1])%changeSlots]++
 }

@@ -63,11 +63,11 @@ func shape(r *Result) string {
 // TestFinderLeavesManyToTheTable has more subscribers than a message may reach directly.
 func TestFinderLeavesManyToTheTable(t *testing.T) {
 	table, finder := NewTable(rand.NewPCG(1, 2)), &Finder{}
-	for range DirectMax {
+	for range FastPathMax {
 		table.Subscribe(&Sub{Conn: 1, Receiver: &inbox{}, Pattern: "a"})
 	}
-	if got, direct, _ := finder.Find(table, []byte("a")); !direct || len(got.Plain) != DirectMax {
-		t.Errorf("of %d subscriptions %d were found", DirectMax, len(got.Plain))
+	if got, direct, _ := finder.Find(table, []byte("a")); !direct || len(got.Plain) != FastPathMax {
+		t.Errorf("of %d subscriptions %d were found", FastPathMax, len(got.Plain))
 	}
 	table.Subscribe(&Sub{Conn: 1, Receiver: &inbox{}, Pattern: "*"})
 	if got, direct, _ := finder.Find(table, []byte("a")); direct || !got.Empty() {

@@ -34,50 +34,52 @@ type imported struct {
 	buf []byte // scratch for local subjects
 }
 
-// Import adds a stream import. It applies to later subscriptions, and to earlier ones after Relisten.
-func (t *Table) Import(i StreamImport) { t.imports = append(t.imports, &imported{StreamImport: i}) }
+// streamImports gives each subscription a shadow in the table of every exporter whose subjects it could match.
+type streamImports struct {
+	active  []*imported
+	shadows map[*Sub][]*Sub
+	// created numbers the shadows, which have it as their Slot.
+	created int
+}
 
-// Unimport ends all imports, and returns the subscriptions that listened to them.
-func (t *Table) Unimport() []*Sub {
-	listening := make([]*Sub, 0, len(t.shadows))
-	for s := range t.shadows { // order-free: sorted below
+func (si *streamImports) add(i StreamImport) {
+	si.active = append(si.active, &imported{StreamImport: i})
+}
+
+// clear ends all imports, and returns the subscriptions that listened to them.
+func (si *streamImports) clear() []*Sub {
+	listening := make([]*Sub, 0, len(si.shadows))
+	for s := range si.shadows { // order-free: sorted below
 		listening = append(listening, s)
 	}
-	slices.SortFunc(listening, func(a, b *Sub) int { return t.shadows[a][0].Slot - t.shadows[b][0].Slot })
+	slices.SortFunc(listening, func(a, b *Sub) int { return si.shadows[a][0].Slot - si.shadows[b][0].Slot })
 	for _, s := range listening {
-		t.unlisten(s)
+		si.removeShadows(s)
 	}
-	t.imports = nil
+	si.active = nil
 	return listening
 }
 
-// Relisten applies new imports to an existing subscription.
-func (t *Table) Relisten(s *Sub) {
-	if s.table == t && len(t.shadows[s]) == 0 {
-		t.listen(s)
-	}
-}
-
-// listen adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
+// addShadows adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
 // consumers.
-func (t *Table) listen(s *Sub) {
-	if s.remote != nil || s.shadow || s.NoImports {
+func (si *streamImports) addShadows(s *Sub) {
+	if len(si.active) == 0 || s.remote != nil || s.shadow || s.NoImports {
 		return
 	}
-	for _, i := range t.imports {
+	for _, i := range si.active {
 		here, listens := subject.Intersection(s.Pattern, i.Names.Here())
 		if !listens {
 			continue
 		}
 		there := &Sub{
 			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: i.queueThere(s.Queue),
-			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: t.listened,
+			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: si.created,
 		}
-		if t.shadows == nil {
-			t.shadows = map[*Sub][]*Sub{}
+		if si.shadows == nil {
+			si.shadows = map[*Sub][]*Sub{}
 		}
-		t.shadows[s] = append(t.shadows[s], there)
-		t.listened++
+		si.shadows[s] = append(si.shadows[s], there)
+		si.created++
 		i.From.insert(there)
 	}
 }
@@ -92,10 +94,10 @@ func (i *imported) queueThere(queue string) string {
 	return fmt.Sprintf("%s.%x", queue, importer[:8])
 }
 
-// Imported yields the exporting account and the pattern there for each stream import that a subscription listens to.
-func (t *Table) Imported(s *Sub) iter.Seq2[string, string] {
+// of yields the exporting account and the pattern there for each stream import that a subscription listens to.
+func (si *streamImports) of(s *Sub) iter.Seq2[string, string] {
 	return func(yield func(account, pattern string) bool) {
-		for _, there := range t.shadows[s] {
+		for _, there := range si.shadows[s] {
 			if !yield(there.Receiver.(*shadow).by.Exporter, there.Pattern) {
 				return
 			}
@@ -103,13 +105,13 @@ func (t *Table) Imported(s *Sub) iter.Seq2[string, string] {
 	}
 }
 
-// unlisten removes a subscription's shadows.
-func (t *Table) unlisten(s *Sub) {
-	if len(t.shadows) == 0 {
+// removeShadows removes a subscription's shadows.
+func (si *streamImports) removeShadows(s *Sub) {
+	if len(si.shadows) == 0 {
 		return
 	}
-	shadows := t.shadows[s]
-	delete(t.shadows, s)
+	shadows := si.shadows[s]
+	delete(si.shadows, s)
 	for _, there := range shadows {
 		there.table.remove(there)
 	}
@@ -127,10 +129,10 @@ type shadow struct {
 // Deliver implements Receiver. It translates the subject for the importing account, except that consumer deliveries keep their stored
 // subject. Messages that arrived through a service import are not exported again.
 func (h *shadow) Deliver(there *Sub, m *Message) bool {
-	if m.Imported || h.of.table == nil || h.of.Holder != nil && h.of.Holder.ended {
+	if m.Imported || h.of.gone() {
 		return false
 	}
-	h.by.From.work += shadowWork
+	h.by.From.Charge(shadowWork)
 	to, shown, origin := m.To, m.Subject, m.Origin
 	m.LeaveAccount()
 	buf := h.by.buf

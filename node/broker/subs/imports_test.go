@@ -61,7 +61,7 @@ func TestSubscriptionsListenToImports(t *testing.T) {
 		for _, s := range subs {
 			here.Unsubscribe(s)
 		}
-		if there.Len() != 0 || len(here.shadows) != 0 {
+		if there.Len() != 0 || len(here.imports.shadows) != 0 {
 			t.Fatalf("seed %d: %d subscriptions are left over", seed, there.Len())
 		}
 	}
@@ -114,8 +114,8 @@ func TestImportsCanBeReplaced(t *testing.T) {
 		t.Fatalf("after the end of the import: %v, %v", box.got, listened)
 	}
 	here.Import(StreamImport{From: there, Names: renaming(t, "c.*", "from.$1")})
-	here.Relisten(s)
-	here.Relisten(s)
+	here.Reimport(s)
+	here.Reimport(s)
 	if send(there, "c.b"); !slices.Equal(box.got, []string{"1 from.b"}) {
 		t.Fatalf("delivered: %v", box.got)
 	}

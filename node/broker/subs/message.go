@@ -44,9 +44,9 @@ type Message struct {
 	// groupSet indexes Groups once Names has needed it.
 	groupSet map[string]bool
 	deferred *Deferred
-	// root is the table in which the message was published, if that takes what Cross puts off. Cross does so at the latest when the Work
+	// root is the router of the table in which the message was published, if that takes what Cross puts off. Cross does so at the latest when the Work
 	// of root has reached rootWorkMax.
-	root        *Table
+	root        *router
 	rootWorkMax uint64
 	// Trace records the path of the message; nil unless it is traced. See Tracer.
 	Trace *msgtrace.Trace
@@ -74,12 +74,12 @@ func (m *Message) Names(group string) bool {
 		}
 		return m.groupSet[group]
 	}
-	for rest := m.Groups; len(rest) > 0; {
-		name, after, _ := bytes.Cut(rest, []byte{' '})
+	for remaining := m.Groups; len(remaining) > 0; {
+		name, after, _ := bytes.Cut(remaining, []byte{' '})
 		if string(name) == group {
 			return true
 		}
-		rest = after
+		remaining = after
 	}
 	return false
 }

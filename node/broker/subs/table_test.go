@@ -116,18 +116,18 @@ func TestTableAnswersAsANaiveSearch(t *testing.T) {
 				all = slices.Delete(all, at, at+1)
 			case op == 5 && len(watched) < 20:
 				w := &Watch{Subject: randomSubject(random, false), Group: []string{"", "q"}[random.IntN(2)]}
-				table.Watch(w)
+				table.Watches.Add(w)
 				watched = append(watched, w)
 				reported[w] = w.Interested()
 			case op == 6 && len(watched) > 0:
 				at := random.IntN(len(watched))
-				table.Unwatch(watched[at])
+				table.Watches.Remove(watched[at])
 				watched = slices.Delete(watched, at, at+1)
 			default:
 				compare(t, seed, step, table, all, randomSubject(random, false))
 			}
 			if random.IntN(3) == 0 {
-				changed, more := table.Changed(nil)
+				changed, more := table.Watches.Changed(nil)
 				if more {
 					t.Fatalf("seed %d step %d: %d watches are too many for one call", seed, step, len(watched))
 				}
@@ -151,8 +151,8 @@ func TestTableAnswersAsANaiveSearch(t *testing.T) {
 				}
 			}
 		}
-		if table.Len() != len(all) || table.Watches() != len(watched) {
-			t.Fatalf("seed %d: %d of %d subscriptions, %d of %d watches", seed, table.Len(), len(all), table.Watches(), len(watched))
+		if table.Len() != len(all) || table.Watches.Len() != len(watched) {
+			t.Fatalf("seed %d: %d of %d subscriptions, %d of %d watches", seed, table.Len(), len(all), table.Watches.Len(), len(watched))
 		}
 	}
 }
@@ -471,11 +471,11 @@ func TestManyWatchesOfOneSubjectAreNotifiedInBatches(t *testing.T) {
 	reported := map[*Watch]bool{}
 	for range watches {
 		w := &Watch{Subject: "a"}
-		table.Watch(w)
+		table.Watches.Add(w)
 		reported[w] = w.Interested()
 	}
 	first := in.sub(table, "s", "a", "")
-	if n := len(table.watches.changes); n != 1 {
+	if n := len(table.Watches.changes); n != 1 {
 		t.Errorf("a subscription notes %d changes for %d watches", n, watches)
 	}
 	calls := 0
@@ -485,7 +485,7 @@ func TestManyWatchesOfOneSubjectAreNotifiedInBatches(t *testing.T) {
 			in.sub(table, "s", "a", "")
 		}
 		var changed []*Watch
-		if changed, more = table.Changed(nil); len(changed) > ChangedMax {
+		if changed, more = table.Watches.Changed(nil); len(changed) > ChangedMax {
 			t.Fatalf("%d watches in one call", len(changed))
 		}
 		for _, w := range changed {

@@ -20,7 +20,7 @@ type Watch struct {
 	// of is the interest that is watched, nil unless the watch is active; slot is the index of the watch there.
 	of   *watched
 	slot int
-	// reported is the interest that the creator was last told.
+	// reported is the interest that the creator was last given.
 	reported bool
 }
 
@@ -34,7 +34,7 @@ func (w *Watch) Interested() bool { return w.subscriptions() > 0 }
 // number.
 type watched struct {
 	interestKey
-	// homes counts the matching subscriptions that are Home, home[h] those of them with Handler h, others the rest. Invariant: equal
+	// homes counts the matching subscriptions that are Home, home[h] those of them with Handler h, others the remainder. Invariant: equal
 	// to a recount over the table.
 	homes, others int
 	home          map[uint64]int
@@ -43,8 +43,9 @@ type watched struct {
 	unchecked, next int
 }
 
-// watches are the watches of a table and those whose interest changed.
-type watches struct {
+// Watches are the watches of a table and those whose interest changed.
+type Watches struct {
+	index *index
 	byKey map[interestKey]*watched
 	count int
 	// changes are in the order in which they changed first.
@@ -54,34 +55,33 @@ type watches struct {
 // ChangedMax bounds how many watches one call of Changed looks at.
 const ChangedMax = 4096
 
-// Watch begins to watch, as the exported fields of w say; the table keeps w. The creator reads the present interest from it;
+// Add begins to watch, as the exported fields of w say; the table keeps w. The creator reads the present interest from it;
 // later changes come from Changed.
-func (t *Table) Watch(w *Watch) {
+func (ws *Watches) Add(w *Watch) {
 	assert.True(subject.ValidLiteral(w.Subject), "a watched subject is literal")
 	assert.True(w.of == nil, "a watch begins once")
 	key := interestKey{w.Subject, w.Group}
-	of := t.watches.byKey[key]
+	of := ws.byKey[key]
 	if of == nil {
 		of = &watched{interestKey: key}
-		t.matched = t.subs.Match([]byte(w.Subject), t.matched[:0])
-		for _, s := range t.matched {
+		for _, s := range ws.index.AppendMatches(nil, []byte(w.Subject)) {
 			if s.Pattern == w.Subject && s.watchedGroup() == w.Group {
 				of.count(s, 1)
 			}
 		}
-		if t.watches.byKey == nil {
-			t.watches.byKey = map[interestKey]*watched{}
+		if ws.byKey == nil {
+			ws.byKey = map[interestKey]*watched{}
 		}
-		t.watches.byKey[key] = of
+		ws.byKey[key] = of
 	}
 	w.of, w.slot = of, len(of.watches)
 	of.watches = append(of.watches, w)
 	w.reported = w.Interested()
-	t.watches.count++
+	ws.count++
 }
 
-// Unwatch ends a watch of this table; it is not reported any more.
-func (t *Table) Unwatch(w *Watch) {
+// Remove ends a watch of this table; it is not reported any more.
+func (ws *Watches) Remove(w *Watch) {
 	assert.True(w.of != nil, "a watch ends once")
 	of, last := w.of, len(w.of.watches)-1
 	moved := of.watches[last]
@@ -89,22 +89,21 @@ func (t *Table) Unwatch(w *Watch) {
 	moved.slot = w.slot
 	of.watches = of.watches[:last]
 	w.of = nil
-	t.watches.count--
+	ws.count--
 	if of.unchecked > 0 {
 		of.unchecked = last // the one that moved may have been next
 	}
 	if last == 0 {
-		delete(t.watches.byKey, of.interestKey)
+		delete(ws.byKey, of.interestKey)
 	}
 }
 
-// Watches returns how many watches there are.
-func (t *Table) Watches() int { return t.watches.count }
+// Len returns how many watches there are.
+func (ws *Watches) Len() int { return ws.count }
 
 // Changed appends to dst watches whose interest differs from what was last reported, in the order in which it changed first, and
 // considers it reported. It looks at ChangedMax of them, and reports whether there are more to look at.
-func (t *Table) Changed(dst []*Watch) (_ []*Watch, more bool) {
-	ws := &t.watches
+func (ws *Watches) Changed(dst []*Watch) (_ []*Watch, more bool) {
 	left, done := ChangedMax, 0
 	for _, of := range ws.changes {
 		for ; of.unchecked > 0 && left > 0; left-- {
@@ -124,14 +123,14 @@ func (t *Table) Changed(dst []*Watch) (_ []*Watch, more bool) {
 		}
 		done++
 	}
-	rest := copy(ws.changes, ws.changes[done:])
-	clear(ws.changes[rest:])
-	ws.changes = ws.changes[:rest]
-	return dst, rest > 0
+	unfinished := copy(ws.changes, ws.changes[done:])
+	clear(ws.changes[unfinished:])
+	ws.changes = ws.changes[:unfinished]
+	return dst, unfinished > 0
 }
 
-// changed counts a subscription in or out of the interest that is watched.
-func (ws *watches) changed(s *Sub, by int) {
+// change counts a subscription in or out of the interest that is watched.
+func (ws *Watches) change(s *Sub, by int) {
 	if ws.count == 0 {
 		return
 	}

@@ -53,8 +53,8 @@ type Peer struct {
 type Interest struct {
 	// Count is how many different interests the peer has, over all accounts.
 	Count int
-	// ToldAccounts is the number of accounts whose interest has been sent; Untold the number of subjects left in the next one.
-	ToldAccounts, Untold int
+	// AnnouncedAccounts is the number of accounts whose interest has been sent; Unannounced the number of subjects left in the next one.
+	AnnouncedAccounts, Unannounced int
 	// Overflowed is set once the warning about too many remote subscriptions has been logged.
 	Overflowed bool
 }
@@ -107,7 +107,7 @@ func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer 
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
 		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono,
-		Interest: Interest{Untold: math.MaxInt},
+		Interest: Interest{Unannounced: math.MaxInt},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
 	t.all = slices.Insert(t.all, at, p)

@@ -163,7 +163,7 @@ func (v *View) TellEnd(what string) {
 
 // describeTagged names the account for people, too.
 func describeTagged(s *session.Session) *advisory.ClientInfo {
-	info := session.Describe(s)
+	info := s.Describe()
 	info.NameTag = cmp.Or(info.NameTag, info.Account)
 	return info
 }

@@ -28,14 +28,14 @@ func TestSpokeClusterSurvivesLostLinks(t *testing.T) {
 	for step := range 300 {
 		i := random.IntN(3)
 		if s := c.servers[i]; links[i] != nil {
-			s.table.Unlink(&links[i].link)
+			s.table.Leafs.Unlink(&links[i].link)
 			s.table.Unsubscribe(inboxes[i])
 			delete(links, i)
 		} else {
 			links[i] = newRecorder(9, true)
 			links[i].link.Self = id(i)
-			s.table.Link(&links[i].link)
-			s.table.Tell(&links[i].link, 100)
+			s.table.Leafs.Link(&links[i].link)
+			s.table.Leafs.AnnounceInitial(&links[i].link, 100)
 			inboxes[i] = &Sub{Conn: 9, Receiver: s, Pattern: "inbox", Link: true, Upstream: true, Home: true, Origin: "9"}
 			s.table.Subscribe(inboxes[i])
 		}

@@ -38,28 +38,28 @@ func (b *Broker) serveClaims(a *Account) {
 	}
 }
 
-// answersMax bounds the responses to the host's requests in one step.
-const answersMax = 4096
+// responsesMax bounds the responses to the host's requests in one step.
+const responsesMax = 4096
 
-// answers is the subs.Receiver for responses to the host's requests.
-type answers Broker
+// hostInbox is the subs.Receiver for responses to the host's requests.
+type hostInbox Broker
 
 // Deliver implements subs.Receiver.
-func (r *answers) Deliver(_ *subs.Sub, m *subs.Message) bool {
-	if !m.FromClient() || len(r.claims) >= claimsMax+answersMax {
+func (r *hostInbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
+	if !m.FromClient() || len(r.claims) >= claimsMax+responsesMax {
 		return false
 	}
 	r.claims = append(r.claims, event.Claims{Subject: string(m.To), Body: append([]byte(nil), m.Payload...)})
 	return true
 }
 
-// Ask publishes a request on behalf of the host.
-func (a *Account) Ask(r *event.Request) {
+// Request publishes a request on behalf of the host.
+func (a *Account) Request(r *event.Request) {
 	b := a.broker
-	if !a.asks { // subscribe lazily, since most servers never ask
-		a.asks = true
+	if !a.hasInbox { // subscribe lazily, since most servers never make one
+		a.hasInbox = true
 		pattern := event.Replies + b.config.Sessions.Info.ServerID + ".*"
-		a.routes.Subscribe(&subs.Sub{Receiver: (*answers)(b), Pattern: pattern, Handler: a.number, NoImports: true})
+		a.routes.Subscribe(&subs.Sub{Receiver: (*hostInbox)(b), Pattern: pattern, Handler: a.number, NoImports: true})
 	}
 	to := []byte(r.Subject)
 	a.Publish(to, subs.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body})

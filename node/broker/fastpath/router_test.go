@@ -10,6 +10,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -25,7 +26,6 @@ type host struct {
 	permissions *auth.Permissions
 }
 
-func (h *host) Now() event.Time                 { return event.Time{Mono: 1} }
 func (h *host) Table(string) *subs.Table        { return h.table }
 func (h *host) Members(string, bool, int) int   { return 0 }
 func (h *host) Traffic(string) *session.Traffic { return &h.traffic }
@@ -52,7 +52,7 @@ func (h *host) connect(t *testing.T, text string) *session.Session {
 	h.last++
 	s := session.New(session.Params{ID: h.last}, &session.Config{
 		Info: wire.Info{Headers: true}, Auth: anybody, Limits: limits, PendingBytesMax: 1 << 20, PingIntervalNanos: 1e9,
-	}, h)
+	}, &step.Context{Mono: 1}, h)
 	for _, op := range parse(t, `CONNECT {"verbose":false,"pedantic":false,"headers":true,"no_responders":true}`+"\r\n"+text) {
 		s.Handle(&op)
 	}
@@ -88,8 +88,8 @@ func TestQueueGroupGetsOneCopyAndWorkIsBounded(t *testing.T) {
 	}
 	n := r.Route(h.connect(t, ""), slices.Repeat(parse(t, publish), DeliveriesMax))
 	receivers := len(r.Parcels())
-	r.Finish(h.Now(), 0)
-	r.Settle()
+	r.Finish(event.Time{Mono: 1}, 0)
+	r.FlushStats()
 	if n != DeliveriesMax/2 || receivers != 3 || h.traffic.OutMsgs != DeliveriesMax {
 		t.Errorf("routed %d messages to %d clients, traffic %+v", n, receivers, h.traffic)
 	}

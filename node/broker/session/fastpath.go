@@ -11,28 +11,28 @@ import (
 )
 
 // Client-to-client messages can bypass the engine; see package fastpath. While the engine is idle, several routers use sessions concurrently.
-// They only read identities and subscriptions. The two methods that write, Parcel.Arrive and Direct.Sent, must be serialized per session.
+// They only read identities and subscriptions. The two methods that write, Parcel.Arrive and FastPath.Sent, must be serialized per session.
 
-// Direct is the part of a session that routers use outside the engine.
-type Direct struct {
+// FastPath is the part of a session that routers use outside the engine.
+type FastPath struct {
 	session *Session
-	// unsettled counts published messages that have not been added to the account's totals yet.
-	unsettled Dispatch
+	// unflushed counts published messages that have not been added to the account's totals yet.
+	unflushed Dispatch
 }
 
-// Direct returns the session as routers use it.
-func (s *Session) Direct() *Direct { return &s.direct }
+// FastPath returns the session as routers use it.
+func (s *Session) FastPath() *FastPath { return &s.fastPath }
 
 // MayPublish reports whether the client's messages may bypass the engine. That excludes verbose clients, which expect +OK.
-func (d *Direct) MayPublish() bool {
-	s := d.session
+func (f *FastPath) MayPublish() bool {
+	s := f.session
 	return s.reason == 0 && s.leaf == nil && s.admitted && s.timers.authAt == 0 && !s.connect.Verbose
 }
 
 // Routable reports whether op is a valid, permitted publish that needs nothing but routing. Response permissions, which are consumed, and
 // headers and reply subjects that policy must check are left to the engine.
-func (d *Direct) Routable(op *wire.Op) bool {
-	s := d.session
+func (f *FastPath) Routable(op *wire.Op) bool {
+	s := f.session
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
 		return false
 	}
@@ -48,15 +48,15 @@ func (d *Direct) Routable(op *wire.Op) bool {
 var serverFields = []byte("Nats-")
 
 // WantsNoResponders reports whether the client expects a no-responders status for op.
-func (d *Direct) WantsNoResponders(op *wire.Op) bool {
-	s := d.session
+func (f *FastPath) WantsNoResponders(op *wire.Op) bool {
+	s := f.session
 	return len(op.Reply) > 0 && s.connect.NoResponders
 }
 
 // Accepts reports whether sub takes every message of from unconditionally: no permission must be checked or granted, and it has no
 // auto-unsubscribe limit.
-func (d *Direct) Accepts(sub *subs.Sub, from *Session) bool {
-	s := d.session
+func (f *FastPath) Accepts(sub *subs.Sub, from *Session) bool {
+	s := f.session
 	return s.reason == 0 && sub.Max == 0 && !s.policy.filtered && s.policy.replies == nil && len(s.lagging.subs) == 0 && (s != from || s.connect.Echo)
 }
 
@@ -131,24 +131,24 @@ type Dispatch struct {
 	Stalls uint64
 }
 
-// Sent records published messages. It reports true for the first ones since Settle, which the caller must then schedule.
-func (d *Direct) Sent(now event.Time, sent *Dispatch) (first bool) {
-	s := d.session
+// Sent records published messages. It reports true for the first ones since FlushStats, which the caller must then schedule.
+func (f *FastPath) Sent(now event.Time, sent *Dispatch) (first bool) {
+	s := f.session
 	s.stats.InMsgs += sent.InMsgs
 	s.stats.InBytes += sent.InBytes
 	s.stats.Stalls += sent.Stalls
 	s.stats.LastActivityWall, s.timers.lastIn = now.Wall, now.Mono
-	first = d.unsettled == Dispatch{}
-	d.unsettled.add(sent)
+	first = f.unflushed == Dispatch{}
+	f.unflushed.add(sent)
 	return first
 }
 
-// Settle adds the recorded messages to the account's totals. It needs exclusive access to the engine.
-func (d *Direct) Settle() {
-	s := d.session
-	s.traffic.Add(&d.unsettled.Traffic)
-	s.table.Count(d.unsettled.Matches, d.unsettled.Hits)
-	d.unsettled = Dispatch{}
+// FlushStats adds the recorded messages to the account's totals. It needs exclusive access to the engine.
+func (f *FastPath) FlushStats() {
+	s := f.session
+	s.traffic.Add(&f.unflushed.Traffic)
+	s.table.Count(f.unflushed.Matches, f.unflushed.Hits)
+	f.unflushed = Dispatch{}
 }
 
 func (d *Dispatch) add(o *Dispatch) {

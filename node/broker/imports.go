@@ -14,16 +14,13 @@ import (
 	"weir/spec/ident"
 )
 
-// Random implements exports.Host.
-func (h *host) Random() uint64 { return h.config.Random.Uint64() }
-
-// Describe implements exports.Host.
-func (h *host) Describe(client ident.Conn, share bool) []byte {
-	c := h.clients[client]
+// describeToService returns a client's description in JSON, with all details if share is set; nil if it is not connected here.
+func (b *Broker) describeToService(client ident.Conn, share bool) []byte {
+	c := b.clients[client]
 	if c == nil {
 		return nil
 	}
-	info := describe(c.session, &h.config.Sessions.Info)
+	info := describe(c.session, &b.config.Sessions.Info)
 	if !share {
 		info = &advisory.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}
@@ -50,10 +47,10 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	b.importStreams()
 	for i, a := range b.accounts {
 		for _, sub := range listened[i] {
-			a.routes.Relisten(sub)
+			a.routes.Reimport(sub)
 		}
 	}
-	b.eachSubscription((*subs.Table).Relisten)
+	b.eachSubscription((*subs.Table).Reimport)
 }
 
 // eachSubscription visits all subscriptions except those of the JetStream API.

@@ -39,15 +39,18 @@ type Link struct {
 	Announce func(pattern, queue string, count uint64)
 
 	primary bool
-	// untold is the number of entries at the start of outline.known that Tell has yet to announce.
-	untold int
+	// unannounced is the number of entries at the start of LeafInterest.known that AnnounceInitial has yet to announce.
+	unannounced int
 }
 
-// outline counts the subscriptions to each pattern for links. It is only maintained once Outline has been called.
-type outline struct {
-	kept, clustered bool
-	known           []outlined
-	at              map[interestKey]int
+// LeafInterest counts the subscriptions to each pattern for links. It is only maintained once Start has been called.
+type LeafInterest struct {
+	index  *index
+	random Random
+
+	started, clustered bool
+	known              []patternCount
+	at                 map[interestKey]int
 	// byOrigin counts the subscriptions that came over links, to this server or another one.
 	byOrigin map[originKey]uint64
 	// uplinks counts the interests that other servers have learned from hubs, which shows which of them are linked.
@@ -65,8 +68,8 @@ type uplink struct {
 	hub    string
 }
 
-// outlined counts the subscriptions to one pattern and queue group: all for spokes, own for hubs.
-type outlined struct {
+// patternCount counts the subscriptions to one pattern and queue group: all for spokes, own for hubs.
+type patternCount struct {
 	interestKey
 	all, own tally
 }
@@ -75,83 +78,84 @@ type outlined struct {
 type tally struct{ total, linked uint64 }
 
 func (t *tally) add(by int, linked bool) {
-	if t.total += uint64(by); linked {
+	t.total += uint64(by)
+	if linked {
 		t.linked += uint64(by)
 	}
 }
 
-// Outline starts counting interest for links. Link calls it if necessary, at a cost proportional to the size of the table. In a cluster
-// it must follow Join.
-func (t *Table) Outline() {
-	o := &t.outline
-	if o.kept {
+// Start starts counting interest for links. Link calls it if necessary, at a cost proportional to the size of the table.
+func (li *LeafInterest) Start() {
+	if li.started {
 		return
 	}
-	o.kept, o.clustered = true, t.mesh.Mesh != nil
-	o.at, o.byOrigin, o.uplinks = map[interestKey]int{}, map[originKey]uint64{}, map[uplink]int{}
-	for _, s := range t.subs.All() {
-		o.change(s, s.weight())
+	li.started = true
+	li.at = map[interestKey]int{}
+	li.byOrigin = map[originKey]uint64{}
+	li.uplinks = map[uplink]int{}
+	for _, s := range li.index.subs.All() {
+		li.change(s, s.weight())
 	}
-	for _, pattern := range slices.Sorted(maps.Keys(o.advertised)) {
-		o.changeHome(pattern, o.advertised[pattern])
+	for _, pattern := range slices.Sorted(maps.Keys(li.advertised)) {
+		li.changeHome(pattern, li.advertised[pattern])
 	}
 }
 
 // Advertise announces a valid pattern to links as if it had a Home subscription (by = 1), or withdraws it (by = -1).
-func (t *Table) Advertise(pattern string, by int) {
-	o := &t.outline
-	if o.advertised == nil {
-		o.advertised = map[string]int{}
+func (li *LeafInterest) Advertise(pattern string, by int) {
+	if li.advertised == nil {
+		li.advertised = map[string]int{}
 	}
-	if o.advertised[pattern] += by; o.advertised[pattern] == 0 {
-		delete(o.advertised, pattern)
+	li.advertised[pattern] += by
+	if li.advertised[pattern] == 0 {
+		delete(li.advertised, pattern)
 	}
-	if o.kept {
-		o.changeHome(pattern, by)
+	if li.started {
+		li.changeHome(pattern, by)
 	}
 }
 
-// Link starts announcing changes of interest to l. Tell announces the existing interest.
-func (t *Table) Link(l *Link) {
+// Link starts announcing changes of interest to l. AnnounceInitial announces the existing interest.
+func (li *LeafInterest) Link(l *Link) {
 	assert.True(l.Origin != "", "a link has an origin")
-	t.Outline()
-	l.untold, l.primary = len(t.outline.known), t.outline.isPrimary(l)
-	t.outline.links = append(t.outline.links, l)
+	li.Start()
+	l.unannounced = len(li.known)
+	l.primary = li.isPrimary(l)
+	li.links = append(li.links, l)
 }
 
 // LoopSubject returns the loop detection subject of this account on the given server. It is random, because a client at the far end
 // that subscribed to it would close the link.
-func (t *Table) LoopSubject(server string) string {
-	if t.outline.loopToken == "" {
-		t.outline.loopToken = fmt.Sprintf("%016x", t.random.Uint64())
+func (li *LeafInterest) LoopSubject(server string) string {
+	if li.loopToken == "" {
+		li.loopToken = fmt.Sprintf("%016x", li.random.Uint64())
 	}
-	return LoopPrefix + server + t.outline.loopToken
+	return LoopPrefix + server + li.loopToken
 }
 
 // Unlink stops announcing to l.
-func (t *Table) Unlink(l *Link) {
-	t.outline.links = slices.DeleteFunc(t.outline.links, func(o *Link) bool { return o == l })
+func (li *LeafInterest) Unlink(l *Link) {
+	li.links = slices.DeleteFunc(li.links, func(o *Link) bool { return o == l })
 }
 
 // Links returns the links of the table. The slice is valid until one is added or removed.
-func (t *Table) Links() []*Link { return t.outline.links }
+func (li *LeafInterest) Links() []*Link { return li.links }
 
-// Tell announces up to n of the interests that existed before the link, and reports whether there are more.
-func (t *Table) Tell(l *Link, n int) (more bool) {
-	o := &t.outline
-	l.untold = min(l.untold, len(o.known))
-	for ; n > 0 && l.untold > 0; n-- {
-		l.untold-- // from the end, because forget moves the last entry
-		k := &o.known[l.untold]
-		if count := l.sees(k, o.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
+// AnnounceInitial announces up to n of the interests that existed before the link, and reports whether there are more.
+func (li *LeafInterest) AnnounceInitial(l *Link, n int) (more bool) {
+	l.unannounced = min(l.unannounced, len(li.known))
+	for ; n > 0 && l.unannounced > 0; n-- {
+		l.unannounced-- // from the end, because forget moves the last entry
+		k := &li.known[l.unannounced]
+		if count := l.sees(k, li.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
 			l.Announce(k.pattern, k.queue, count)
 		}
 	}
-	return l.untold > 0
+	return l.unannounced > 0
 }
 
 // sees returns the count to announce for k, of whose subscriptions theirs came from the link's own origin.
-func (l *Link) sees(k *outlined, theirs uint64) uint64 {
+func (l *Link) sees(k *patternCount, theirs uint64) uint64 {
 	if k.queue == HomeGroup {
 		return one(l.primary && k.own.total > 0)
 	}
@@ -169,42 +173,43 @@ func (l *Link) sees(k *outlined, theirs uint64) uint64 {
 }
 
 // change adds to the count of a subscription, and announces the effect.
-func (o *outline) change(s *Sub, by int) {
+func (li *LeafInterest) change(s *Sub, by int) {
 	switch {
-	case !o.kept || s.Unannounced:
+	case !li.started || s.Unannounced:
 	case s.Origin == "" && strings.HasPrefix(s.Pattern, LoopPrefix): // a client or a stream must not fake a loop
 	case s.Queue == HubGroup:
-		o.changeUplink(uplink{s.remote.peer, s.Origin}, by)
+		li.changeUplink(uplink{s.remote.peer, s.Origin}, by)
 	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
-		o.changeHome(s.Pattern, by)
+		li.changeHome(s.Pattern, by)
 	default:
-		o.count(originKey{interestKey{s.Pattern, s.Queue}, s.Origin}, by, s.remote == nil && !(s.Link && s.Upstream))
+		li.count(s.key(), by, s.remote == nil && !(s.Link && s.Upstream))
 	}
 }
 
-func (o *outline) changeHome(pattern string, by int) {
-	o.count(originKey{interestKey: interestKey{pattern, ""}}, by, !o.clustered)
-	if o.clustered {
-		o.count(originKey{interestKey: interestKey{pattern, HomeGroup}}, by, true)
+func (li *LeafInterest) changeHome(pattern string, by int) {
+	li.count(originKey{interestKey: interestKey{pattern, ""}}, by, !li.clustered)
+	if li.clustered {
+		li.count(originKey{interestKey: interestKey{pattern, HomeGroup}}, by, true)
 	}
 }
 
 // count adds to an entry. own is set if hubs learn of the subscriptions.
-func (o *outline) count(key originKey, by int, own bool) {
-	at, known := o.at[key.interestKey]
+func (li *LeafInterest) count(key originKey, by int, own bool) {
+	at, known := li.at[key.interestKey]
 	if !known {
 		assert.True(by > 0, "a subscription that ends was counted")
-		at = len(o.known)
-		o.known = append(o.known, outlined{interestKey: key.interestKey})
-		o.at[key.interestKey] = at
+		at = len(li.known)
+		li.known = append(li.known, patternCount{interestKey: key.interestKey})
+		li.at[key.interestKey] = at
 	}
-	k, before := &o.known[at], o.known[at]
-	if k.all.add(by, key.origin != ""); own {
+	k, before := &li.known[at], li.known[at]
+	k.all.add(by, key.origin != "")
+	if own {
 		k.own.add(by, key.origin != "")
 	}
 	assert.True(k.own.total <= k.all.total, "subscriptions of this server <= all", k.own.total, k.all.total)
-	for _, l := range o.links {
-		theirs := o.byOrigin[originKey{key.interestKey, l.Origin}]
+	for _, l := range li.links {
+		theirs := li.byOrigin[originKey{key.interestKey, l.Origin}]
 		was := l.sees(&before, theirs)
 		if l.Origin == key.origin {
 			theirs += uint64(by)
@@ -214,50 +219,52 @@ func (o *outline) count(key originKey, by int, own bool) {
 		}
 	}
 	if key.origin != "" {
-		if o.byOrigin[key] += uint64(by); o.byOrigin[key] == 0 {
-			delete(o.byOrigin, key)
+		li.byOrigin[key] += uint64(by)
+		if li.byOrigin[key] == 0 {
+			delete(li.byOrigin, key)
 		}
 	}
 	if k.all.total == 0 {
-		o.forget(at)
+		li.forget(at)
 	}
 }
 
-func (o *outline) forget(at int) {
-	last := len(o.known) - 1
-	delete(o.at, o.known[at].interestKey)
+func (li *LeafInterest) forget(at int) {
+	last := len(li.known) - 1
+	delete(li.at, li.known[at].interestKey)
 	if at != last {
-		o.known[at] = o.known[last]
-		o.at[o.known[at].interestKey] = at
+		li.known[at] = li.known[last]
+		li.at[li.known[at].interestKey] = at
 	}
-	o.known[last] = outlined{}
-	o.known = o.known[:last]
+	li.known[last] = patternCount{}
+	li.known = li.known[:last]
 }
 
 // changeUplink counts what another server has learned from a hub, and moves the primary role when its link comes or goes.
-func (o *outline) changeUplink(u uplink, by int) {
-	before := len(o.uplinks)
-	if o.uplinks[u] += by; o.uplinks[u] == 0 {
-		delete(o.uplinks, u)
+func (li *LeafInterest) changeUplink(u uplink, by int) {
+	before := len(li.uplinks)
+	li.uplinks[u] += by
+	if li.uplinks[u] == 0 {
+		delete(li.uplinks, u)
 	}
-	if len(o.uplinks) == before {
+	if len(li.uplinks) == before {
 		return
 	}
-	for _, l := range o.links {
-		if l.primary == o.isPrimary(l) {
+	for _, l := range li.links {
+		if l.primary == li.isPrimary(l) {
 			continue
 		}
 		l.primary = !l.primary
-		for i := range o.known {
-			if k := &o.known[i]; k.queue == HomeGroup {
+		for i := range li.known {
+			if k := &li.known[i]; k.queue == HomeGroup {
 				l.Announce(k.pattern, k.queue, one(l.primary))
 			}
 		}
 	}
 }
 
-func (o *outline) isPrimary(l *Link) bool {
-	for u := range o.uplinks { // order-free: any one decides
+func (li *LeafInterest) isPrimary(l *Link) bool {
+	for u := range li.uplinks { // order-free: any one decides
 		if u.hub == l.Origin && u.server < l.Self {
 			return false
 		}
@@ -266,41 +273,17 @@ func (o *outline) isPrimary(l *Link) bool {
 }
 
 // Hubs returns the number of hubs that a server of the cluster, this one or another, is linked to.
-func (t *Table) Hubs(server ident.Server) (n int) {
-	for i, l := range t.outline.links {
+func (li *LeafInterest) Hubs(server ident.Server) (n int) {
+	for i, l := range li.links {
 		sameHub := func(o *Link) bool { return o.Up && o.Origin == l.Origin }
-		if l.Self == server && slices.IndexFunc(t.outline.links, sameHub) == i {
+		if l.Self == server && slices.IndexFunc(li.links, sameHub) == i {
 			n++
 		}
 	}
-	for u := range t.outline.uplinks { // order-free: a count
+	for u := range li.uplinks { // order-free: a count
 		if u.server == server {
 			n++
 		}
 	}
 	return n
 }
-
-// SetMembers changes the number of queue members that a link's subscription stands for, without a gap in interest.
-func (t *Table) SetMembers(s *Sub, members uint32) {
-	lag, before := s.lag, s.weight()
-	t.mesh.change(s, 0, KeepsUp) // lag is counted by weight
-	s.Members = members
-	t.mesh.change(s, s.weight()-before, lag)
-	t.outline.change(s, s.weight()-before)
-}
-
-// weight returns the number of subscriptions that s stands for.
-func (s *Sub) weight() int {
-	switch {
-	case s.Queue == "":
-		return 1
-	case s.remote != nil:
-		return int(min(s.remote.count, WeightMax))
-	default:
-		return max(int(min(s.Members, WeightMax)), 1)
-	}
-}
-
-// WeightMax bounds the number of queue members that one interest stands for.
-const WeightMax = 1 << 29

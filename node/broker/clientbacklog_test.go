@@ -30,7 +30,7 @@ func (s *stage) gather(account, subject string) *crowd {
 // drainBacklog runs steps until no client has a backlog.
 func (s *stage) drainBacklog() {
 	for s.broker.Busy() {
-		s.now.Mono = s.broker.Deadline()
+		s.step.Mono = s.broker.Deadline()
 		s.finish()
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -23,7 +24,7 @@ type stage struct {
 	t       testing.TB
 	broker  *Broker
 	peers   *peers.Table
-	now     event.Time
+	step    step.Context
 	clients map[ident.Conn]*actor
 	log     []string
 	// homes holds the home subscriptions announced to server 3, and whether each takes priority.
@@ -43,8 +44,9 @@ type actor struct {
 }
 
 func newStage(t testing.TB, accounts []string) *stage {
-	s := &stage{t: t, now: event.Time{Mono: 1e9, Wall: 1e18}, clients: map[ident.Conn]*actor{}, homes: map[string]bool{}}
-	s.peers = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
+	s := &stage{t: t, clients: map[ident.Conn]*actor{}, homes: map[string]bool{}}
+	s.step.Begin(event.Time{Mono: 1e9, Wall: 1e18}, 1e18)
+	s.peers = peers.New(peers.Config{Log: s.step.Log, Buffer: func() []byte { return s.broker.Buffer() }, Take: s.take})
 	var users []auth.User
 	for _, account := range append(accounts, "LATER") {
 		if name, _, _ := strings.Cut(account, ":"); accounts[0] != "$G" { // whose clients need not log in
@@ -55,7 +57,7 @@ func newStage(t testing.TB, accounts []string) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.broker = New(World{s, s, s, s, &bridge.JetStream{Streams: s, Requests: s, Listeners: s}}, s.peers, Config{
+	s.broker = New(&s.step, s.peers, Config{
 		Sessions: session.Config{
 			Info: wire.Info{ServerID: "N1", ServerName: "n1", Headers: true, JetStream: true, Domain: "hub", Cluster: "c"},
 			Auth: authenticator, Limits: wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}, PendingBytesMax: 4000,
@@ -63,6 +65,7 @@ func newStage(t testing.TB, accounts []string) *stage {
 		},
 		Connections: 10, Random: rand.NewPCG(1, 2), ClientURLs: []string{"10.0.0.1:4222"},
 	})
+	s.broker.Attach(Handlers{JetStream: bridge.JetStream{Streams: s, Requests: s, Listeners: s}, Cluster: s, Scheduler: s, Monitor: s})
 	for _, account := range accounts {
 		name, streams := strings.CutSuffix(account, ":streams")
 		s.broker.Add(name, streams)
@@ -71,7 +74,19 @@ func newStage(t testing.TB, accounts []string) *stage {
 	return s
 }
 
-func (s *stage) say(format string, args ...any) { s.log = append(s.log, fmt.Sprintf(format, args...)) }
+func (s *stage) say(format string, args ...any) {
+	s.takeLog()
+	s.log = append(s.log, fmt.Sprintf(format, args...))
+}
+
+// takeLog writes down what the server has logged.
+func (s *stage) takeLog() {
+	var out event.Outputs
+	s.step.Flush(&out)
+	for _, line := range out.Logs {
+		s.log = append(s.log, "log: "+line.Text)
+	}
+}
 
 // client returns the client of a name, nil if none is connected.
 func (s *stage) client(name string) *actor {
@@ -113,6 +128,7 @@ func (s *stage) finish() {
 	var out event.Outputs
 	s.peers.Flush(&out)
 	s.broker.Finish(&out)
+	s.takeLog()
 	for _, o := range out.Conns {
 		s.receive(s.clients[o.Conn], &o)
 	}
@@ -202,15 +218,13 @@ func (s *stage) take(p *peers.Peer, f *peerwire.Frame) error {
 	return nil
 }
 
-// The rest implements World.
+// The methods below implement the Handlers.
 
-func (s *stage) Now() event.Time                     { return s.now }
-func (s *stage) Admit(string)                        {}
-func (s *stage) Settled(_ ident.Server, done func()) { done() }
-func (s *stage) Log(_ event.Level, text string)      { s.say("log: %s", text) }
-func (s *stage) Serve(*Account)                      {}
-func (s *stage) Opened()                             {}
-func (s *stage) Connected(c *session.Session)        { s.say("%s has connected", s.clients[c.ID()].name) }
+func (s *stage) Admit(string)                          {}
+func (s *stage) FlushPeer(_ ident.Server, done func()) { done() }
+func (s *stage) Serve(*Account)                        {}
+func (s *stage) Opened()                               {}
+func (s *stage) Connected(c *session.Session)          { s.say("%s has connected", s.clients[c.ID()].name) }
 func (s *stage) Closed(c *session.Session) bool {
 	s.say("%s is gone", s.clients[c.ID()].name)
 	return c.Closed() == wire.SlowConsumerPendingBytes

@@ -57,7 +57,7 @@ func (c *cluster) link(a, b int, up bool) {
 			continue
 		}
 		for left := math.MaxInt; left > 0; { // in parts
-			left = from.Announced(left, func(i *Interest) bool {
+			left = from.Cluster.Announced(left, func(i *Interest) bool {
 				to.SetInterest(id(pair[0]), i)
 				return len(i.Pattern)%2 == 0
 			})
@@ -260,7 +260,7 @@ func TestClusterDeliversAsANaiveSearch(t *testing.T) {
 				if len(watches[at]) < 5 {
 					queue := rapid.SampledFrom([]string{"", "q"}).Draw(t, "queue")
 					w := &Watch{Subject: literals.Draw(t, "subject"), Group: queue, Except: rapid.Uint64Range(0, 1).Draw(t, "except")}
-					c.servers[at].table.Watch(w)
+					c.servers[at].table.Watches.Add(w)
 					watches[at] = append(watches[at], w)
 				}
 			},
@@ -342,7 +342,7 @@ func TestRoutingToOtherServersDoesNotAllocate(t *testing.T) {
 			table.Route(to, m)
 		}
 	}
-	for range 40 { // Which server is chosen differs, and each has room to grow once.
+	for range 40 { // Which server is chosen differs, and each has space to grow once.
 		route()
 	}
 	if allocs := testing.AllocsPerRun(5, route); allocs > 0 {

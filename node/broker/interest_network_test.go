@@ -7,6 +7,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -20,15 +21,17 @@ type interestNetwork struct {
 
 // interestServer is one of them; its subscriptions write down what they get.
 type interestServer struct {
+	Cluster   // nil: only FlushPeer is called
+	step      step.Context
 	network   *interestNetwork
 	name      string
 	id        ident.Server
 	jetStream bool
 	table     *peers.Table
-	exchange  *Exchange
+	exchange  *exchange
 	routes    *subs.Table
 	subs      map[string]*subs.Sub
-	homes     map[string]Home
+	homes     map[string]homeCount
 	waiting   []func() // for servers to have dealt with everything
 }
 
@@ -37,11 +40,11 @@ func newInterestNetwork() *interestNetwork {
 }
 
 func (w *interestNetwork) open(name string, jetStream bool) {
-	s := &interestServer{network: w, name: name, id: ident.Server(len(w.order) + 1), jetStream: jetStream, subs: map[string]*subs.Sub{}, homes: map[string]Home{}}
-	s.table = peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }, Take: s.take})
-	s.exchange = newExchange(s, s.table)
+	s := &interestServer{network: w, name: name, id: ident.Server(len(w.order) + 1), jetStream: jetStream, subs: map[string]*subs.Sub{}, homes: map[string]homeCount{}}
+	s.table = peers.New(peers.Config{Log: s.step.Log, Buffer: func() []byte { return nil }, Take: s.take})
+	s.exchange = newExchange(&s.step, s.table, nil)
 	s.routes = subs.NewTable(rand.NewPCG(1, uint64(s.id)))
-	s.exchange.Join("A", s.routes)
+	s.exchange.join("A", s.routes)
 	w.servers[name] = s
 	w.order = append(w.order, s)
 }
@@ -50,9 +53,9 @@ func (w *interestNetwork) link(a, b *interestServer) {
 	for _, side := range [][2]*interestServer{{a, b}, {b, a}} {
 		s, other := side[0], side[1]
 		p := s.table.Begin(other.id, &peerwire.Hello{Name: other.name, JetStream: other.jetStream}, 1)
-		s.exchange.Tell(p)
+		s.exchange.announceAll(p, s)
 		if s.jetStream && !other.jetStream {
-			s.exchange.TellHomes(p)
+			s.exchange.announceHomes(p, s.eachHome)
 		}
 	}
 }
@@ -61,17 +64,21 @@ func (w *interestNetwork) cut(a, b *interestServer) {
 	for _, side := range [][2]*interestServer{{a, b}, {b, a}} {
 		p := side[0].table.Get(side[1].id)
 		side[0].table.End(p)
-		side[0].exchange.Forget(p)
+		side[0].exchange.forget(p)
 	}
 }
 
-// settle delivers frames until none are left.
-func (w *interestNetwork) settle() {
+// drain delivers frames until none are left.
+func (w *interestNetwork) drain() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.order {
 			var out event.Outputs
 			s.table.Flush(&out)
+			s.step.Flush(&out)
+			for _, line := range out.Logs {
+				s.say("log: %s", line.Text)
+			}
 			for _, o := range out.Peers {
 				busy = true
 				to := w.order[o.To-1]
@@ -92,10 +99,11 @@ func (w *interestNetwork) settle() {
 func (s *interestServer) take(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Interest:
-		return s.exchange.Learn(p, f)
+		_, err := s.exchange.learn(p, f)
+		return err
 	case peerwire.Msg:
 		s.table.Passed(p, f)
-		s.exchange.Deliver(p, f)
+		s.exchange.deliver(p, f)
 	case peerwire.Taken:
 		return s.table.Taken(p, f)
 	}
@@ -116,18 +124,9 @@ func (s *interestServer) say(format string, args ...any) {
 	s.network.log = append(s.network.log, s.name+": "+fmt.Sprintf(format, args...))
 }
 
-func (s *interestServer) Stall(ident.Conn)                    { s.say("the publisher is slowed down") }
-func (s *interestServer) Settled(_ ident.Server, done func()) { s.waiting = append(s.waiting, done) }
-func (s *interestServer) Changed()                            {}
-func (s *interestServer) Sweep(string)                        {}
-func (s *interestServer) NoResponders(_ string, reply []byte) {
-	s.say("nobody listens, %s is told", reply)
-}
-func (s *interestServer) Log(_ event.Level, text string) { s.say("log: %s", text) }
-func (s *interestServer) Homes(add func(string, string, Home)) {
-	for pattern, h := range s.homes { // order-free: sorted before they are told
+func (s *interestServer) FlushPeer(_ ident.Server, done func()) { s.waiting = append(s.waiting, done) }
+func (s *interestServer) eachHome(add func(string, string, homeCount)) {
+	for pattern, h := range s.homes { // order-free: sorted before they are announced
 		add("A", pattern, h)
 	}
 }
-
-func (s *interestServer) Now() event.Time { return event.Time{} }

@@ -24,12 +24,12 @@ func (b *backlog) waits() bool { return b.fanout != nil || len(b.inputs) > 0 }
 const routingMax = 2 * subs.FanoutMax
 
 // handle carries out operations of a client, and returns how many: the others have to wait.
-func (b *Broker) handle(c *client, ops []wire.Op, judgement *auth.Judgement) int {
-	c.session.Login().Judge(judgement)
+func (b *Broker) handle(c *client, ops []wire.Op, result *auth.Judgement) int {
+	c.session.Login().SetAuthResult(result)
 	n := c.handle(ops)
-	if !c.told && c.session.Connected() {
-		c.told = true
-		b.world.Connected(c.session)
+	if !c.reported && c.session.Connected() {
+		c.reported = true
+		b.handlers.Monitor.Connected(c.session)
 	}
 	return n
 }
@@ -41,8 +41,9 @@ func (c *client) handle(ops []wire.Op) int {
 		before = table.Work()
 	}
 	for i := range ops {
-		if rest := c.session.Handle(&ops[i]); rest != nil {
-			c.backlog.fanout = rest
+		remainder := c.session.Handle(&ops[i])
+		if remainder != nil {
+			c.backlog.fanout = remainder
 		}
 		if now := c.session.Table(); now != table { // after CONNECT the client may be in another account
 			table, before = now, now.Work()
@@ -73,17 +74,17 @@ func (b *Broker) fallBehind(id ident.Conn, c *client) {
 
 func (b *Broker) armBacklogs() {
 	if b.timers.behind == 0 && len(b.behind) > 0 {
-		b.timers.behind = b.now() + 1
+		b.timers.behind = b.step.Mono + 1
 	}
 }
 
-// drainBacklog processes a slice of one client's backlog, round robin.
-func (b *Broker) drainBacklog() {
+// drainClient processes a slice of one client's backlog, round robin.
+func (b *Broker) drainClient() {
 	b.timers.behind = 0
 	id := b.behind[0]
 	b.behind = slices.Delete(b.behind, 0, 1)
 	c := b.clients[id] // a client is kept until its backlog is done
-	b.world.Admit(c.session.Identity().Account)
+	b.handlers.Scheduler.Admit(c.session.Identity().Account)
 	switch {
 	case c.backlog.fanout == nil:
 		b.nextInput(id, c)
@@ -106,7 +107,8 @@ func (b *Broker) nextInput(id ident.Conn, c *client) {
 	in := &c.backlog.inputs[0]
 	done := b.handle(c, in.Ops, in.Judgement)
 	in.Judgement = nil
-	if in.Ops = in.Ops[done:]; len(in.Ops) > 0 {
+	in.Ops = in.Ops[done:]
+	if len(in.Ops) > 0 {
 		return
 	}
 	last := *in

@@ -8,7 +8,7 @@ const quietNanos = int64(30e6)
 // lameDuck asks all clients to go to other servers.
 func (b *Broker) lameDuck() {
 	b.config.Sessions.Info.LameDuck = true
-	b.tellURLs()
+	b.updateURLs()
 	for _, id := range b.ids() {
 		b.clients[id].session.LameDuck()
 	}
@@ -19,16 +19,16 @@ func (b *Broker) part() {
 	for _, id := range b.ids() {
 		s := b.clients[id].session
 		for _, sub := range s.Subs() {
-			b.mail.Keep(s.Table(), sub.Pattern)
+			b.mail.keep(s.Table(), sub.Pattern)
 		}
 		s.Part()
 	}
-	b.mail.InterestChanged()
+	b.mail.interestChanged()
 }
 
 // Parted reports whether all disconnected clients have reconnected elsewhere.
 func (b *Broker) Parted(now event.Time) bool {
-	return now.Mono-b.mailAt >= quietNanos && b.mail.Arrived()
+	return now.Mono-b.mailAt >= quietNanos && b.mail.allArrived()
 }
 
 // Busy reports whether any client has a backlog.

@@ -32,7 +32,7 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		table := newTable(seed)
 		if seed%2 == 0 {
-			table.Outline() // otherwise the first link counts what exists
+			table.Leafs.Start() // otherwise the first link counts what exists
 		}
 		box := &inbox{}
 		var subs []*Sub
@@ -43,8 +43,8 @@ func TestLinksKnowTheInterestOfOthers(t *testing.T) {
 				conn := ident.Conn(10 + step)
 				r := newRecorder(conn, step == 25)
 				links[conn] = r
-				table.Link(&r.link)
-				for table.Tell(&r.link, 1+random.IntN(4)) {
+				table.Leafs.Link(&r.link)
+				for table.Leafs.AnnounceInitial(&r.link, 1+random.IntN(4)) {
 				}
 			case len(subs) > 0 && random.IntN(3) == 0:
 				i := random.IntN(len(subs))

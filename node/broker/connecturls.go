@@ -6,11 +6,11 @@ import (
 	"weir/node/internal/peers"
 )
 
-// advertise sends clients the cluster's URLs if they have changed. With no_advertise it sends none.
-func (b *Broker) advertise() {
+// advertiseURLs sends clients the cluster's URLs if they have changed. With no_advertise it sends none.
+func (b *Broker) advertiseURLs() {
 	s := &b.config.Sessions
 	urls, web, leaf := s.Info.ConnectURLs, s.WebURLs, s.LeafURLs
-	b.tellURLs()
+	b.updateURLs()
 	if slices.Equal(urls, s.Info.ConnectURLs) && slices.Equal(web, s.WebURLs) && slices.Equal(leaf, s.LeafURLs) {
 		return
 	}
@@ -19,8 +19,8 @@ func (b *Broker) advertise() {
 	}
 }
 
-// tellURLs sends an INFO with the current URLs to the clients.
-func (b *Broker) tellURLs() {
+// updateURLs puts the current URLs into the configuration of the sessions.
+func (b *Broker) updateURLs() {
 	b.config.Sessions.Info.ConnectURLs = b.connectURLs(b.config.ClientURLs, func(p *peers.Peer) []string { return p.ClientURLs })
 	b.config.Sessions.WebURLs = b.connectURLs(b.config.WebURLs, func(p *peers.Peer) []string { return p.WebURLs })
 	b.config.Sessions.LeafURLs = b.connectURLs(b.config.LeafURLs, func(p *peers.Peer) []string { return p.LeafURLs })

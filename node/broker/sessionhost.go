@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// sessionHost is the broker as a session.Host.
+type sessionHost Broker
+
+func (h *sessionHost) Table(account string) *subs.Table {
+	a := h.named[account]
+	assert.True(a != nil, "every client is in an account of the server")
+	return a.routes
+}
+
+func (h *sessionHost) Members(account string, leaf bool, change int) int {
+	a := h.named[account]
+	members := &a.members
+	if leaf {
+		members = &a.leafs
+	}
+	*members += change
+	assert.True(*members >= 0, "members of an account >= 0", a.number)
+	// Sessions ask for the count only to enforce a limit. Other accounts cause no traffic between servers.
+	a.limited = a.limited || change == 0
+	if !a.limited {
+		return *members
+	}
+	return *members + h.interest.shareConnections(account, leaf, *members)
+}
+
+func (h *sessionHost) Traffic(account string) *session.Traffic { return &h.named[account].traffic }
+
+func (h *sessionHost) Sweep(account string) { (*Broker)(h).sweepLater(h.named[account]) }
+
+func (h *sessionHost) Rename(s *session.Session, to []byte) ([]byte, bool) {
+	if !h.renames {
+		return nil, false
+	}
+	mappings := h.named[s.Identity().Account].mappings
+	if mappings == nil {
+		return nil, false
+	}
+	return mappings.Append(nil, to, h.config.Random.Uint64())
+}
+
+func (h *sessionHost) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }
+
+func (h *sessionHost) Outbox() *session.Outbox { return &h.outbox }

@@ -1,0 +1,145 @@
+package subs
+
+import (
+	"math"
+
+	"weir/model/subject"
+	"weir/spec/assert"
+)
+
+// index finds the subscriptions that match a subject: those of this server, and those that stand for the interest of others.
+type index struct {
+	subs *subject.Sublist[*Sub]
+	// internal holds the internal subscriptions once more, so that any number of others does not slow down the search for them.
+	internal *subject.Sublist[*Sub]
+	cache    cache
+	changes  changes
+	// depth counts the results that are being delivered, since receivers may route in turn. While there is one the cache takes no new
+	// result, which could overwrite it; scratch holds one result for each depth instead.
+	depth   int
+	scratch []*Result
+	matched []*Sub
+	// searched counts the subscriptions and forks that lookups have visited, beside the cache.
+	searched uint64
+	stats    Stats
+}
+
+// Stats counts what a table did, for monitoring.
+type Stats struct {
+	// Inserts, Removes and Matches count operations; Hits are matches answered from the cache.
+	Inserts, Removes, Matches, Hits uint64
+}
+
+func newIndex() index {
+	x := index{subs: subject.NewSublist[*Sub](), internal: subject.NewSublist[*Sub]()}
+	x.subs.Count(func(s *Sub) bool { return s.Conn != 0 && !s.shadow }) // other servers and accounts must not use up the bounds
+	return x
+}
+
+// Fits reports whether a connection may subscribe to a valid pattern without making the search for matches too long; see subject.BreadthMax.
+func (x *index) Fits(pattern string) bool { return x.subs.Fits(pattern) }
+
+// Len returns the number of subscriptions.
+func (x *index) Len() int { return x.subs.Len() }
+
+// Count adds lookups of a Finder to the counts.
+func (x *index) Count(matches, hits uint64) {
+	x.stats.Matches += matches
+	x.stats.Hits += hits
+}
+
+// Stats returns the counts so far.
+func (x *index) Stats() Stats { return x.stats }
+
+func (x *index) add(s *Sub) {
+	x.subs.Insert(s.Pattern, s)
+	if s.internal() {
+		x.internal.Insert(s.Pattern, s)
+	}
+	x.stats.Inserts++
+	x.invalidate(s.Pattern)
+}
+
+func (x *index) drop(s *Sub) {
+	removed := x.subs.Remove(s.Pattern, s)
+	assert.True(removed, "a subscription of the table is in its sublist")
+	if s.internal() {
+		x.internal.Remove(s.Pattern, s)
+	}
+	x.stats.Removes++
+	x.invalidate(s.Pattern)
+}
+
+// invalidate drops the results that a pattern affects, here and in every Finder.
+func (x *index) invalidate(pattern string) {
+	x.cache.invalidate(pattern)
+	x.changes.note(pattern)
+}
+
+// invalidateAll drops all results, here and in every Finder.
+func (x *index) invalidateAll() {
+	x.cache.expire()
+	x.changes.wild++
+}
+
+// Match returns what matches the subject.
+func (x *index) Match(to []byte) *Result { return x.lookup(to, math.MaxInt) }
+
+// lookup is Match, but returns nil if the result is not cached and finding it takes more work than limit. x.matched then holds a part.
+func (x *index) lookup(to []byte, limit int) *Result {
+	x.stats.Matches++
+	if x.cache.holdsStem(to) {
+		x.stats.Hits++
+		return &x.cache.stem.result
+	}
+	family, hit := x.cache.findFamily(to)
+	if hit {
+		x.stats.Hits++
+		return &family.result
+	}
+	slot, hit := x.cache.find(to)
+	if hit {
+		x.stats.Hits++
+		return &slot.result
+	}
+	var scope subject.Scope
+	x.matched, scope = x.subs.MatchScope(to, x.matched[:0], limit)
+	x.searched += uint64(len(x.matched) + scope.Forks)
+	switch {
+	case scope.Partial:
+		return nil
+	case len(x.matched) > cachedResultMax:
+		result := x.spare()
+		result.set(x.matched)
+		return result
+	case x.depth == 0 && slot == nil && isUsefulStem(to, scope.Stem): // a subject that repeats gets a place of its own
+		slot = &x.cache.stem
+		x.cache.claim(slot, to[:scope.Stem])
+	case x.depth == 0 && scope.Family && family != nil:
+		x.cache.claimFamily(family, to)
+		slot = family
+	case x.depth == 0 && slot != nil:
+		x.cache.claim(slot, to)
+	default:
+		result := x.spare()
+		result.set(x.matched)
+		return result
+	}
+	slot.result.set(x.matched)
+	return &slot.result
+}
+
+// depthMax bounds nested routing by receivers. Deeper messages are dropped, because clients can build cycles out of reply subjects.
+const depthMax = 16
+
+// tooDeep reports whether depthMax is reached. Every delivery path checks it first.
+func (x *index) tooDeep() bool { return x.depth >= depthMax }
+
+// spare returns the result that lookups at the present depth may overwrite.
+func (x *index) spare() *Result {
+	assert.True(x.depth <= depthMax, "depth of routing <= depthMax", uint64(x.depth), depthMax)
+	for len(x.scratch) <= x.depth {
+		x.scratch = append(x.scratch, &Result{})
+	}
+	return x.scratch[x.depth]
+}

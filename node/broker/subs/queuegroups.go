@@ -1,0 +1,140 @@
+package subs
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/spec/assert"
+)
+
+// HomeGroup is the queue group in which Home subscriptions are announced to servers without JetStream, so that exactly one server gets each
+// of their messages. Clients cannot use the name, because it contains a space.
+const HomeGroup = " home"
+
+// HubGroup is the queue group in which a spoke server announces the plain interest of its hubs to its cluster. A server uses it as a
+// detour for its own messages, such as JetStream responses, while its own link is down or has not brought that interest yet. No client
+// can name the group.
+const HubGroup = " hub"
+
+// routeToQueue delivers m to one member of a group and reports whether that was done here. Otherwise it may select another server,
+// which forward then sends to. Local clients come first, then clients of the cluster, then members behind links.
+func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
+	switch {
+	case g.Name == HubGroup:
+		if m.From == 0 && !m.Routed && !m.Own && !result.upstream {
+			// Always the same server, so that the messages stay in order.
+			r.selected = append(r.selected, slices.MinFunc(g.Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer, b.remote.peer) }))
+		}
+	case g.Name == HomeGroup:
+		if !m.SkipHome {
+			if r.relayHome(g.Remotes, m) {
+				return true
+			}
+			r.selected = append(r.selected, r.choose(g.Remotes))
+		}
+	case !m.Names(g.Name):
+	case r.routeToGroup(g.Members, m):
+		return true
+	case len(g.Remotes) > 0 && !m.Near:
+		r.selected = append(r.selected, r.choose(g.Remotes))
+	default:
+		return r.routeToLinks(g.Links, m, false)
+	}
+	return false
+}
+
+// routeToLocalQueue is routeToQueue for a message from another server.
+func (r *router) routeToLocalQueue(g *Group, m *Message) bool {
+	return r.routeToGroup(g.Members, m) || r.routeToLinks(g.Links, m, true)
+}
+
+// routeToGroup hands m to one member: the first that takes it, from a random one on.
+func (r *router) routeToGroup(members []*Sub, m *Message) bool {
+	start := 0
+	if len(members) > 1 {
+		start = int(r.random.Uint64() % uint64(len(members)))
+	}
+	for i := range members {
+		at := start + i
+		if at >= len(members) {
+			at -= len(members)
+		}
+		if s := members[at]; !s.gone() && m.receiver(s).Deliver(s, m) {
+			r.work += uint64(i)
+			return true
+		}
+	}
+	r.work += uint64(len(members))
+	return false
+}
+
+// relayHome passes m to Relay if all servers agree that one stream is its only Home receiver. Choosing a server for each message would let
+// messages overtake each other when the leader changes. The relay does not continue traces.
+func (r *router) relayHome(remotes []*Sub, m *Message) bool {
+	stream := remotes[0].remote.stream
+	differs := func(s *Sub) bool { return s.remote.stream != stream }
+	return stream != 0 && r.Relay != nil && m.Trace == nil && !slices.ContainsFunc(remotes, differs) && r.Relay(stream, m)
+}
+
+// routeToLinks is routeToQueue for the members behind links, each of which is equally likely. forwarded is set for a message from
+// another server, which has chosen a spoke of this one.
+func (r *router) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
+	weight := func(s *Sub) uint64 {
+		if s.gone() || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
+			return 0
+		}
+		return uint64(s.weight())
+	}
+	r.work += uint64(len(links))
+	total, start := uint64(0), 0
+	for _, s := range links {
+		total += weight(s)
+	}
+	if total == 0 {
+		return false
+	}
+	for left := r.random.Uint64() % total; left >= weight(links[start]); start++ {
+		left -= weight(links[start])
+	}
+	for i := range links { // a link may refuse the subject
+		switch s := links[(start+i)%len(links)]; {
+		case weight(s) == 0:
+		case s.remote != nil:
+			r.selected = append(r.selected, s)
+			return false
+		case m.receiver(s).Deliver(s, m):
+			return true
+		}
+	}
+	return false
+}
+
+// choose picks a remote interest of a queue group, weighted by members. Those marked First exclude the others.
+func (r *router) choose(remotes []*Sub) *Sub {
+	assert.True(len(remotes) > 0, "a member is chosen among some")
+	if len(remotes) == 1 {
+		return remotes[0]
+	}
+	total, first := uint64(0), false
+	for _, s := range remotes {
+		if s.remote.first && !first {
+			first, total = true, 0
+		}
+		if s.remote.first == first {
+			total += s.remote.count
+		}
+	}
+	assert.True(total > 0, "interest stands for members")
+	left := r.random.Uint64() % total
+	for _, s := range remotes {
+		if s.remote.first != first {
+			continue
+		}
+		if left < s.remote.count {
+			return s
+		}
+		left -= s.remote.count
+	}
+	assert.Unreachable("a number below the total is in no part", left, total)
+	return nil
+}

@@ -1,0 +1,202 @@
+package subs
+
+import (
+	"maps"
+	"slices"
+
+	"weir/spec/ident"
+)
+
+// Result holds the matches of one subject. It belongs to the table and is valid until the table is used again.
+type Result struct {
+	// Plain are the matching subscriptions outside of any group.
+	Plain []*Sub
+	// Groups are the matching queue groups, each once.
+	Groups []Group
+	// Peers are the other servers with interest, each once.
+	Peers []Peer
+	// Remotes are the matching interests of other servers outside of any group.
+	Remotes []*Sub
+
+	// named are the places of groups by name; empty for fewer than namedMin.
+	named map[string]int
+	// upstream is set if Plain includes the interest of a hub.
+	upstream bool
+}
+
+// Group is the members of one queue group that match a subject.
+type Group struct {
+	// Name is the queue group.
+	Name string
+	// Members are the local members in a stable order. Links are the members behind leaf connections, on any server.
+	Members, Links []*Sub
+	// Remotes are the matching interests of other servers.
+	Remotes []*Sub
+}
+
+// Peer is another server that has matching subscriptions.
+type Peer struct {
+	// ID is the server.
+	ID ident.Server
+	// Plain says that subscriptions outside of groups are among them.
+	Plain bool
+
+	// queues are the groups of which a member there gets the message that is being routed; slow says that the client of one
+	// may be about to be closed.
+	queues [][]byte
+	slow   bool
+}
+
+// namedMin is the number of groups from which on they are found by an index.
+const namedMin = 16
+
+// reserveMin is the number of queue groups at which a result stops growing gradually.
+const reserveMin = 2048
+
+// Empty reports whether nothing matches.
+func (r *Result) Empty() bool { return len(r.Plain)+len(r.Groups)+len(r.Peers) == 0 }
+
+// KeepsUp reports whether any receiver can take more: a local subscription for which here is true, or a remote one that is not behind and
+// for which there is true.
+func (r *Result) KeepsUp(here func(*Sub) bool, there func(ident.Server) bool) bool {
+	remote := func(s *Sub) bool { return !s.remote.behind && there(s.remote.peer) }
+	either := func(s *Sub) bool { return s.remote == nil && here(s) || s.remote != nil && remote(s) }
+	if slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, remote) {
+		return true
+	}
+	for i := range r.Groups {
+		g := &r.Groups[i]
+		if g.Name == HubGroup && r.upstream {
+			continue // the detour is not taken
+		}
+		if slices.ContainsFunc(g.Members, here) || slices.ContainsFunc(g.Links, either) || slices.ContainsFunc(g.Remotes, remote) {
+			return true
+		}
+	}
+	return false
+}
+
+// set sorts matching subscriptions into plain ones, groups and other servers, reusing the memory of the earlier result.
+func (r *Result) set(matched []*Sub) {
+	clear(r.Plain)
+	clear(r.Remotes)
+	clear(r.named)
+	r.upstream = false
+	r.Plain = r.Plain[:0]
+	r.Groups = r.Groups[:0]
+	r.Peers = r.Peers[:0]
+	r.Remotes = r.Remotes[:0]
+	r.add(matched)
+}
+
+// add sorts further matches into the result.
+func (r *Result) add(matched []*Sub) {
+	for i, s := range matched {
+		if len(r.Groups) == reserveMin {
+			r.reserve(len(matched) - i)
+		}
+		switch {
+		case s.Holder != nil && s.Holder.ended:
+		case s.remote != nil:
+			p := r.peerOf(s.remote.peer)
+			if s.Queue == "" {
+				p.Plain = true
+				r.Remotes = append(r.Remotes, s)
+				continue
+			}
+			if g := r.group(s.Queue); s.Origin == "" || s.Queue == HubGroup || s.Queue == HomeGroup {
+				g.Remotes = append(g.Remotes, s)
+			} else {
+				g.Links = append(g.Links, s)
+			}
+		case s.Queue == "":
+			r.Plain = append(r.Plain, s)
+			r.upstream = r.upstream || s.Upstream
+		case s.Link:
+			g := r.group(s.Queue)
+			g.Links = append(g.Links, s)
+		default:
+			g := r.group(s.Queue)
+			g.Members = append(g.Members, s)
+		}
+	}
+}
+
+// groupNamed returns the part of the result for a queue group, or nil.
+func (r *Result) groupNamed(name string) *Group {
+	if len(r.Groups) >= namedMin {
+		if at, found := r.named[name]; found {
+			return &r.Groups[at]
+		}
+		return nil
+	}
+	for i := range r.Groups {
+		if r.Groups[i].Name == name {
+			return &r.Groups[i]
+		}
+	}
+	return nil
+}
+
+// group returns the part of the result for a queue group, and makes it when it is missing.
+func (r *Result) group(name string) *Group {
+	if g := r.groupNamed(name); g != nil {
+		return g
+	}
+	at := len(r.Groups)
+	if at < cap(r.Groups) {
+		r.Groups = r.Groups[:at+1]
+		g := &r.Groups[at]
+		clear(g.Members)
+		clear(g.Links)
+		clear(g.Remotes)
+		*g = Group{Name: name, Members: g.Members[:0], Links: g.Links[:0], Remotes: g.Remotes[:0]}
+	} else {
+		r.Groups = append(slices.Grow(r.Groups, at), Group{Name: name}) // groups are large, so double the capacity
+	}
+	switch {
+	case at+1 == namedMin:
+		if r.named == nil {
+			r.named = make(map[string]int)
+		}
+		for i := range r.Groups {
+			r.named[r.Groups[i].Name] = i
+		}
+	case at+1 > namedMin:
+		r.named[name] = at
+	}
+	return &r.Groups[at]
+}
+
+// reserve allocates space for n more groups of one member each. Growing to that size would cost several times as much as the deliveries.
+func (r *Result) reserve(n int) {
+	used := len(r.Groups)
+	if used+n <= cap(r.Groups) {
+		return
+	}
+	r.Groups = slices.Grow(r.Groups, n)
+	spare, members := r.Groups[used:used+n], make([]*Sub, n)
+	for i := range spare {
+		spare[i].Members = members[i : i : i+1]
+	}
+	named := make(map[string]int, used+n)
+	maps.Copy(named, r.named)
+	r.named = named
+}
+
+// peerOf returns the part of the result for another server, and makes it when it is missing.
+func (r *Result) peerOf(id ident.Server) *Peer {
+	for i := range r.Peers {
+		if r.Peers[i].ID == id {
+			return &r.Peers[i]
+		}
+	}
+	at := len(r.Peers)
+	if at < cap(r.Peers) {
+		r.Peers = r.Peers[:at+1]
+		r.Peers[at] = Peer{ID: id, queues: r.Peers[at].queues[:0]}
+	} else {
+		r.Peers = append(r.Peers, Peer{ID: id})
+	}
+	return &r.Peers[at]
+}
