@@ -1,7 +1,9 @@
 // Package broker implements core NATS. It manages connections and accounts, tracks local and remote subscriptions, and delivers published
 // messages. It works without JetStream.
 //
-// It exchanges messages with JetStream only through package bridge.
+// Its subpackages hold the protocol state of one connection (session), the subscriptions of one account (subs), what accounts share
+// (exports), message tracing (msgtrace), and the path between local clients that bypasses the engine (fastpath). It exchanges messages with
+// JetStream only through package bridge.
 //
 // Each subscription receives the messages of one publisher in order, even when a fanout takes several steps. The broker does no I/O; see
 // package event.
@@ -105,13 +107,13 @@ type Broker struct {
 	mail     mailbox // of clients that are sent to other servers
 	mailAt   int64   // monotonic time at which a client last appeared elsewhere
 
-	intake
+	jetStreamSubs
 }
 
 // New returns a broker without accounts. Call Attach, Add for each account, and then Open.
 func New(ctx *step.Context, table *peers.Table, config Config) *Broker {
 	b := &Broker{config: config, step: ctx, peers: table, named: map[string]*Account{}, clients: clients{}}
-	b.intake = newIntake(newExchange(ctx, table, b.clients))
+	b.jetStreamSubs = newJetStreamSubs(newExchange(ctx, table, b.clients))
 	b.services = exports.NewServices(ctx, config.Random, b.describeToService)
 	b.updateURLs()
 	return b

@@ -12,8 +12,8 @@ import (
 	"weir/spec/ident"
 )
 
-// intake holds JetStream's subscriptions and watches.
-type intake struct {
+// jetStreamSubs holds JetStream's subscriptions and watches.
+type jetStreamSubs struct {
 	interest  *exchange
 	captures  map[ident.Group]*capture // by stream
 	listeners map[uint64]listener      // by token
@@ -22,8 +22,8 @@ type intake struct {
 	capturing []ident.Group            // streams whose Capture may be incomplete, without duplicates
 }
 
-func newIntake(interest *exchange) intake {
-	return intake{interest: interest, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
+func newJetStreamSubs(interest *exchange) jetStreamSubs {
+	return jetStreamSubs{interest: interest, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
 }
 
 // listener is a subscription of JetStream itself.
@@ -33,9 +33,9 @@ type listener struct {
 }
 
 // Unlisten ends a listener, if it is there.
-func (i *intake) Unlisten(token uint64) {
-	if l, ok := i.listeners[token]; ok {
-		delete(i.listeners, token)
+func (js *jetStreamSubs) Unlisten(token uint64) {
+	if l, ok := js.listeners[token]; ok {
+		delete(js.listeners, token)
 		l.routes.Unsubscribe(l.sub)
 	}
 }
@@ -47,9 +47,9 @@ type watch struct {
 }
 
 // Unwatch ends a watch, if it is there.
-func (i *intake) Unwatch(token uint64) {
-	if w, ok := i.watches[token]; ok {
-		delete(i.watches, token)
+func (js *jetStreamSubs) Unwatch(token uint64) {
+	if w, ok := js.watches[token]; ok {
+		delete(js.watches, token)
 		w.routes.Watches.Remove(w.watch)
 	}
 }
@@ -156,13 +156,13 @@ func (a *Account) FinishCapture(stream ident.Group) {
 
 // continueCapture does one slice of an incomplete Capture. The streams take turns. Slices grow while several wait, so that they keep up
 // with the catalog.
-func (i *intake) continueCapture() {
-	stream, budget := i.capturing[0], captureSlice*min(len(i.capturing), 4)
-	i.capturing = i.capturing[1:]
-	if c := i.captures[stream]; c != nil {
+func (js *jetStreamSubs) continueCapture() {
+	stream, budget := js.capturing[0], captureSlice*min(len(js.capturing), 4)
+	js.capturing = js.capturing[1:]
+	if c := js.captures[stream]; c != nil {
 		c.advance(stream, budget)
 		if c.account.Capturing(stream) {
-			i.capturing = append(i.capturing, stream)
+			js.capturing = append(js.capturing, stream)
 		}
 	}
 }
@@ -203,20 +203,20 @@ func (a *Account) eachHome(sub *subs.Sub, by homeCount, change func(account, pat
 }
 
 // countImportedHomes withdraws (-1) or announces (1) the patterns that streams capture through imports, around a change of the imports.
-func (i *intake) countImportedHomes(by int) {
-	for _, stream := range slices.Sorted(maps.Keys(i.captures)) {
-		c := i.captures[stream]
+func (js *jetStreamSubs) countImportedHomes(by int) {
+	for _, stream := range slices.Sorted(maps.Keys(js.captures)) {
+		c := js.captures[stream]
 		for _, sub := range c.subs {
 			for account, pattern := range c.account.routes.Imported(sub) {
-				i.interest.changeHome(account, pattern, homeCount{Count: by, Led: by * c.led()})
+				js.interest.changeHome(account, pattern, homeCount{Count: by, Led: by * c.led()})
 			}
 		}
 	}
 }
 
 // Release undoes Capture. Unknown streams are ignored.
-func (i *intake) Release(stream ident.Group) {
-	c := i.captures[stream]
+func (js *jetStreamSubs) Release(stream ident.Group) {
+	c := js.captures[stream]
 	if c == nil {
 		return
 	}
@@ -225,12 +225,12 @@ func (i *intake) Release(stream ident.Group) {
 	}
 	c.subjects, c.missing, c.surplus = nil, nil, 0
 	c.subs, c.replies = nil, c.account.readvertise(c.replies, nil)
-	i.forgetUnused(stream, c)
+	js.forgetUnused(stream, c)
 }
 
-func (i *intake) forgetUnused(stream ident.Group, c *capture) {
+func (js *jetStreamSubs) forgetUnused(stream ident.Group, c *capture) {
 	if len(c.subs)+len(c.missing)+len(c.replies) == 0 && c.name == "" {
-		delete(i.captures, stream)
+		delete(js.captures, stream)
 	}
 }
 
@@ -242,11 +242,11 @@ func (a *Account) Lead(stream ident.Group, name string) {
 }
 
 // Resign undoes Lead. It is idempotent.
-func (i *intake) Resign(stream ident.Group) {
-	if c := i.captures[stream]; c != nil && c.name != "" {
-		c.eachLed(-1, i.interest.changeHome)
+func (js *jetStreamSubs) Resign(stream ident.Group) {
+	if c := js.captures[stream]; c != nil && c.name != "" {
+		c.eachLed(-1, js.interest.changeHome)
 		c.name = ""
-		i.forgetUnused(stream, c)
+		js.forgetUnused(stream, c)
 	}
 }
 

@@ -14,11 +14,6 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file propagates subscription interest between the servers of a cluster and forwards messages accordingly.
-//
-// A message is sent once to each interested server. An interest change is sent before any message published after it, and the interest
-// stored per server is bounded. Subscriptions live in package subs, sessions in package peers.
-
 const (
 	// InterestMax bounds the different interests of one other server, over all accounts.
 	InterestMax = 1 << 20
@@ -26,7 +21,10 @@ const (
 	InterestReserve = InterestMax / 8
 )
 
-// exchange shares the interest of all accounts. It is not safe for concurrent use.
+// exchange propagates the interest of all accounts between the servers of a cluster, and forwards messages accordingly.
+//
+// A message is sent once to each interested server. An interest change is sent before any message published after it, and the interest
+// stored per server is bounded.
 type exchange struct {
 	step     *step.Context
 	clients  clients

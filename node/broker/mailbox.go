@@ -10,12 +10,6 @@ import (
 	"weir/spec/ident"
 )
 
-// This file holds replies for clients that are moving to another server during a shutdown.
-//
-// A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
-// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
-// interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
-
 // inboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
 const inboxPrefix = "_INBOX."
 
@@ -25,7 +19,11 @@ const (
 	MailboxBytesMax    = 64 << 20
 )
 
-// mailbox receives messages for the inboxes of departed clients. It is not safe for concurrent use.
+// mailbox holds replies for clients that are moving to another server during a shutdown.
+//
+// A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
+// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
+// interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
 type mailbox struct {
 	inboxes []*inbox
 	kept    map[inboxKey]bool
@@ -50,7 +48,7 @@ type inbox struct {
 	arrived bool
 }
 
-// heldMessage is a held message.
+// heldMessage is a message that waits for its client to reconnect.
 type heldMessage struct {
 	table   *subs.Table
 	to      []byte
