@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/model/fields"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -311,6 +312,17 @@ func (a EndRestoreArgs) append(b []byte) []byte {
 	return fields.AppendBool(b, a.Complete)
 }
 
+// RaiseVersionArgs are the arguments of RaiseVersion. The command never lowers the version, so it may be repeated.
+type RaiseVersionArgs struct {
+	// To is in force from the next command on.
+	To rules.Version
+}
+
+// Command implements Args.
+func (a RaiseVersionArgs) Command() Command { return Command{Kind: RaiseVersion, Args: a} }
+
+func (a RaiseVersionArgs) append(b []byte) []byte { return append(b, byte(a.To)) }
+
 // readArgs decodes the arguments of a kind. It fails r if the kind is unknown.
 func readArgs(kind Kind, r *fields.Reader) Args {
 	switch kind {
@@ -348,6 +360,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return SettleArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
 	case EndRestore:
 		return EndRestoreArgs{Group: ident.Group(r.Uvarint()), Complete: r.Bool()}
+	case RaiseVersion:
+		return RaiseVersionArgs{To: rules.Version(r.Byte())}
 	}
 	r.Fail()
 	return nil

@@ -114,6 +114,8 @@ const (
 	FormCatalog Kind = 39
 	// EndRestore finishes or aborts the restore of a stream: EndRestoreArgs.
 	EndRestore Kind = 47
+	// RaiseVersion puts a later version of the rules in force, in a stream or in the catalog: RaiseVersionArgs.
+	RaiseVersion Kind = 48
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind

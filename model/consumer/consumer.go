@@ -13,6 +13,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/spec/assert"
 )
@@ -51,6 +52,8 @@ type Batch struct {
 	Time int64
 	// Index is the entry's log index.
 	Index uint64
+	// Rules is the version by which the command is applied.
+	Rules rules.Version
 	// Cmd is the ordinal of the command in its batch.
 	Cmd int32
 	// Out collects the effects.

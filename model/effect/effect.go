@@ -81,6 +81,8 @@ const (
 	ServerRegistered Kind = 37
 	// ServerRemoved reports that a server left the cluster: Server.
 	ServerRemoved Kind = 38
+	// VersionRaised says that a later version of the rules is in force in the stream or catalog. It has no fields.
+	VersionRaised Kind = 48
 )
 
 var kindNames = map[Kind]string{
@@ -90,6 +92,7 @@ var kindNames = map[Kind]string{
 	PauseChanged: "PauseChanged", FlowAck: "FlowAck", FlowGap: "FlowGap", FlowError: "FlowError", Republish: "Republish",
 	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
 	GroupSettled: "GroupSettled", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
+	VersionRaised: "VersionRaised",
 }
 
 // String implements fmt.Stringer.

@@ -13,6 +13,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -30,6 +31,7 @@ type key struct{ account, name string }
 
 // Machine is the catalog. The zero value is not usable; see New. It is not safe for concurrent use.
 type Machine struct {
+	version   rules.Version // in force
 	applied   uint64
 	lastTime  int64
 	nextGroup ident.Group
@@ -41,6 +43,8 @@ type Machine struct {
 	// cmd is the command being applied, and ordinal its position in the entry.
 	cmd     command.Command
 	ordinal int32
+	// rules is the version by which the command is applied.
+	rules rules.Version
 
 	planner       planner
 	registrations uint64
@@ -62,6 +66,7 @@ type Machine struct {
 // New returns an empty catalog.
 func New() *Machine {
 	return &Machine{
+		version:   rules.Base,
 		nextGroup: FirstGroup,
 		planner:   planner{servers: make(map[ident.Server]*Server), loads: make(map[ident.Server]*load), nextReplica: firstReplica},
 		byName:    make(map[key]*Stream),
@@ -81,6 +86,9 @@ func (m *Machine) Applying() string { return m.cmd.Describe(m.ordinal) }
 // Applied is the index of the last applied entry.
 func (m *Machine) Applied() uint64 { return m.applied }
 
+// Version is the version of the rules in force, and so that of the cluster. It is at least rules.Base.
+func (m *Machine) Version() rules.Version { return m.version }
+
 // LastTime is the newest timestamp applied, in Unix nanoseconds.
 func (m *Machine) LastTime() int64 { return m.lastTime }
 
@@ -99,6 +107,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	reader, err := command.Read(entry)
 	assert.True(err == nil, "a meta entry is a batch of commands", index)
 	m.lastTime = max(m.lastTime, reader.Time())
+	m.rules = m.version
 	for reader.Next(&m.cmd) {
 		m.ordinal = int32(reader.Ordinal())
 		m.applyOne(&m.cmd, m.ordinal, out)
@@ -136,6 +145,8 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 		changed = refused == nil
 	case command.FormCatalog:
 		changed = m.form()
+	case command.RaiseVersion:
+		changed = m.raiseVersion(c.Args.(command.RaiseVersionArgs).To, out)
 	case command.Tick:
 		return
 	default:
@@ -143,4 +154,16 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 	}
 	result := out.Add(effect.Result)
 	result.Cmd, result.Group, result.Changed, result.Err = ordinal, group, changed, refused
+}
+
+// raiseVersion puts a version in force, unless that or a later one is.
+func (m *Machine) raiseVersion(to rules.Version, out *effect.List) (rose bool) {
+	assert.True(to <= rules.Latest, "this server knows the version of the rules in the log", uint64(to))
+	if to <= m.version {
+		return false
+	}
+	m.version = to
+	m.rules = to
+	out.Add(effect.VersionRaised)
+	return true
 }

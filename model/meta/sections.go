@@ -12,6 +12,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -25,12 +26,14 @@ import (
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
 // A replica is its ID and its server. Version 1 had no servers or replicas. A stream whose move can be cancelled has version 3,
-// which is followed by its Undo in JSON.
+// which is followed by its Undo in JSON. From rules.VersionInState on the head has version 4, which is followed by the version of
+// the rules (1).
 const (
 	headSection       uint64 = 0
 	serversSection    uint64 = 1
 	sectionVersion           = 2
 	versionUndo              = 3
+	versionRules             = 4
 	versionStandalone        = 1
 )
 
@@ -66,7 +69,11 @@ func (m *Machine) MarkDirty(ids []uint64) {
 // AppendSection appends the canonical bytes of a section; false means that the section no longer exists.
 func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	if id == headSection {
-		dst = append(dst, sectionVersion)
+		if m.version.Has(rules.VersionInState) {
+			dst = append(dst, versionRules, byte(m.version))
+		} else {
+			dst = append(dst, sectionVersion)
+		}
 		dst = binary.LittleEndian.AppendUint64(dst, m.applied)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.lastTime))
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.nextGroup))
@@ -137,7 +144,7 @@ func (m *Machine) appendServers(dst []byte) []byte {
 
 // RestoreSection loads a section into a fresh machine. It fails with ErrSection.
 func (m *Machine) RestoreSection(id uint64, data []byte) error {
-	if len(data) == 0 || data[0] != sectionVersion && data[0] != versionStandalone && (data[0] != versionUndo || id <= serversSection) {
+	if len(data) == 0 || !knownVersion(id, data[0]) {
 		return fmt.Errorf("%w: %d of %d bytes has another version", ErrSection, id, len(data))
 	}
 	switch id {
@@ -161,8 +168,25 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	return nil
 }
 
+// knownVersion reports whether a section can have a version.
+func knownVersion(id uint64, version byte) bool {
+	switch version {
+	case versionUndo:
+		return id > serversSection
+	case versionRules:
+		return id == headSection
+	}
+	return version == sectionVersion || version == versionStandalone
+}
+
 func (m *Machine) restoreHead(data []byte) error {
 	r := fields.NewReader(data[1:])
+	if data[0] == versionRules {
+		m.version = rules.Version(r.Byte())
+		if !m.version.Has(rules.VersionInState) || m.version > rules.Latest {
+			return fmt.Errorf("%w: the version of its rules is %v, this server knows up to %v", ErrSection, m.version, rules.Latest)
+		}
+	}
 	m.applied, m.lastTime, m.nextGroup = r.Fixed64(), int64(r.Fixed64()), ident.Group(r.Fixed64())
 	if data[0] != versionStandalone {
 		m.planner.nextReplica, m.registrations = r.Uvarint(), r.Uvarint()

@@ -8,6 +8,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
@@ -48,7 +49,11 @@ func (m *Machine) Sections(dst []uint64) []uint64 {
 // AppendSection appends the content of a section. If the section no longer exists, it returns dst unchanged and false.
 func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 	start := len(dst)
-	dst = append(dst, section.Version)
+	if id == section.Head && m.version.Has(rules.VersionInState) {
+		dst = append(dst, section.VersionRules, byte(m.version))
+	} else {
+		dst = append(dst, section.Version)
+	}
 	switch section.Kind(id) {
 	case section.Head:
 		dst, exists = m.appendHead(dst), true
@@ -108,7 +113,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	}
 	r := fields.NewReader(data)
 	version := r.Byte()
-	if version < section.VersionFirst || version > section.Version {
+	known := version >= section.VersionFirst && version <= section.Version || version == section.VersionRules && id == section.Head
+	if !known {
 		return fmt.Errorf("%w: section %#x has the unknown version %d", ErrMalformed, id, version)
 	}
 	switch kind := section.Kind(id); {
@@ -134,6 +140,13 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 }
 
 func (m *Machine) readHead(r *fields.Reader, version byte) error {
+	m.version = rules.Base
+	if version >= section.VersionRules {
+		m.version = rules.Version(r.Byte())
+		if !m.version.Has(rules.VersionInState) || m.version > rules.Latest {
+			return fmt.Errorf("%w: the version of its rules is %v, this server knows up to %v", ErrMalformed, m.version, rules.Latest)
+		}
+	}
 	m.applied, m.clock = r.Uvarint(), r.Varint()
 	account, name, incarnation := string(r.Bytes()), string(r.Bytes()), r.Uvarint()
 	if account != m.account || name != m.name || incarnation != m.incarnation {

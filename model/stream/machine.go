@@ -30,6 +30,7 @@ import (
 	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/dedup"
@@ -61,6 +62,8 @@ type Options struct {
 	Incarnation uint64
 	// Slice is the budget of one call of Work; 0 means SliceDefault. Replicas may differ in it.
 	Slice int
+	// Version is in force before the first entry; 0 means rules.Base, at which the log of every stream of a server begins.
+	Version rules.Version
 }
 
 // head is the part of the replicated state that belongs to no subpackage.
@@ -72,6 +75,8 @@ type head struct {
 	configVersion uint64
 	configHash    uint64
 
+	// version is that of the rules in force.
+	version rules.Version
 	// applied is the index of the last applied entry.
 	applied uint64
 	// clock is the latest time of any applied entry, in Unix nanoseconds.
@@ -112,7 +117,7 @@ type Machine struct {
 func New(o Options) *Machine {
 	assert.True(o.Config != nil, "a stream has a configuration")
 	m := &Machine{
-		head:  head{account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created},
+		head:  head{account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created, version: max(o.Version, rules.Base)},
 		dirty: section.NewDirty(),
 	}
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
@@ -203,7 +208,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
-	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
+	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Rules: m.version, Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()
@@ -248,9 +253,23 @@ func (m *Machine) applyCommand() {
 		m.followSource(c.Args.(command.FollowSourceArgs))
 	case command.CopySource:
 		m.copySource(c)
+	case command.RaiseVersion:
+		m.raiseVersion(c.Args.(command.RaiseVersionArgs).To)
 	default:
 		assert.Unreachable("kind of command in a stream's log", uint64(c.Kind), m.applied)
 	}
+}
+
+// raiseVersion puts a version in force, unless that or a later one is.
+func (m *Machine) raiseVersion(to rules.Version) {
+	assert.True(to <= rules.Latest, "this server knows the version of the rules in the log", uint64(to))
+	rises := to > m.version
+	if rises {
+		m.version = to
+		m.entry.Rules = to
+		m.entry.Emit(effect.VersionRaised)
+	}
+	m.entry.Result().Changed = rises
 }
 
 // putStream adopts a new version of the configuration and enforces it.
@@ -313,6 +332,9 @@ func (m *Machine) Deadline() (earliest int64) {
 // to the number of consumers. Checkpoints store it, so new state must leave it unchanged as long as that state is empty.
 func (m *Machine) Digest() uint64 {
 	h := digest.Mix(m.partialDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
+	if m.version.Has(rules.VersionInState) {
+		h = digest.Mix(h, uint64(m.version))
+	}
 	return m.consumers.DigestAttributes(m.index.Scope.Digest(h))
 }
 

@@ -3,6 +3,7 @@ package stream
 import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/source"
@@ -23,6 +24,9 @@ func (m *Machine) Applying() string { return m.cmd.Describe(m.entry.Cmd) }
 
 // Applied returns the index of the last applied entry.
 func (m *Machine) Applied() uint64 { return m.applied }
+
+// Version returns the version of the rules in force. It is at least rules.Base.
+func (m *Machine) Version() rules.Version { return m.version }
 
 // LastTime returns the latest time of any applied entry, in Unix nanoseconds.
 func (m *Machine) LastTime() int64 { return m.clock }

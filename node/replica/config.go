@@ -7,6 +7,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/internal/buffers"
@@ -23,6 +24,8 @@ type Machine interface {
 	Applied() uint64
 	// Applying describes the command that Apply is executing, or was when it panicked. It contains no client data.
 	Applying() string
+	// Version returns the version of the rules in force.
+	Version() rules.Version
 	// LastTime returns the newest applied timestamp, in Unix nanoseconds.
 	LastTime() int64
 	// Deadline returns when a Tick command next has work to do, in Unix nanoseconds, or 0 for never.

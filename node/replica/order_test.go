@@ -11,6 +11,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/node/event"
 )
 
@@ -43,6 +44,7 @@ func (c *counter) Apply(index uint64, entry []byte, _ *effect.List) {
 }
 
 func (c *counter) Applying() string                                  { return "" }
+func (c *counter) Version() rules.Version                            { return rules.Base }
 func (c *counter) Applied() uint64                                   { return c.applied }
 func (c *counter) LastTime() int64                                   { return c.time }
 func (c *counter) Deadline() int64                                   { return 0 }

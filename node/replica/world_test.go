@@ -14,6 +14,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/replica/raftwire"
 	"weir/spec/ident"
@@ -57,6 +58,7 @@ func (l *ledger) copy() *ledger {
 }
 
 func (l *ledger) Applying() string                                  { return "" }
+func (l *ledger) Version() rules.Version                            { return rules.Base }
 func (l *ledger) Applied() uint64                                   { return l.index }
 func (l *ledger) LastTime() int64                                   { return l.at }
 func (l *ledger) Deadline() int64                                   { return 0 }

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/rules"
 )
 
 // entry stands for an entry of the log.
@@ -33,6 +34,7 @@ func (l *ledger) Apply(_ uint64, data []byte, _ *effect.List) {
 
 func (l *ledger) Applied() uint64                                   { return uint64(len(l.entries)) }
 func (l *ledger) Applying() string                                  { return "" }
+func (l *ledger) Version() rules.Version                            { return rules.Base }
 func (l *ledger) LastTime() int64                                   { return 0 }
 func (l *ledger) Deadline() int64                                   { return 0 }
 func (l *ledger) Digest() uint64                                    { return 0 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Message is a stored message.
@@ -32,6 +33,8 @@ type Message struct {
 type Stream struct {
 	// Config is normalised.
 	Config *jsapi.StreamConfig
+	// Version is that of the rules in force.
+	Version rules.Version
 	// Clock is the current time, for methods without a time argument.
 	Clock int64
 	// Messages holds the stored messages, ascending by sequence.
@@ -65,7 +68,7 @@ type seenID struct {
 
 // New returns an empty stream.
 func New(config *jsapi.StreamConfig) *Stream {
-	s := &Stream{Config: config}
+	s := &Stream{Config: config, Version: rules.Base}
 	if config.FirstSeq > 0 {
 		s.First, s.Last = config.FirstSeq, config.FirstSeq-1
 	}

@@ -37,6 +37,7 @@ func New(m *stream.Machine) *Shadow {
 	s := &Shadow{
 		stream: oracle.New(m.Config()), version: m.ConfigVersion(), applied: m.Applied(), names: map[uint64]string{},
 	}
+	s.stream.Version = m.Version()
 	if state := m.State(); state.Msgs > 0 || m.LastTime() != 0 {
 		s.lost = "it has a past"
 	} else if m.Config().Restoring() {
@@ -127,6 +128,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			o.DeleteConsumer(name)
 			s.forget(name)
 		}
+	case command.RaiseVersion:
+		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
 	case command.RestoreConsumer, command.AckCopied:
 		return "the oracle does not know the command"
 	default:

@@ -46,8 +46,9 @@ const (
 	VersionSweeps = 3 // added retention sweeps to the head
 	VersionTTL    = 4 // added the max_age cursor to the head, and TTLs and tombstones to rows
 	VersionDigest = 5 // the digest in the head covers the whole state
+	VersionRules  = 6 // the head begins with the version of the rules; written for a head alone, from rules.VersionInState on
 
-	// Version is the version that is written.
+	// Version is the version that is written otherwise.
 	Version = VersionDigest
 )
 
