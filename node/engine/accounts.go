@@ -79,11 +79,11 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 		case a == nil:
 			a = e.addAccount(c)
 			e.broker.Serve(e.broker.Account(c.Name))
-			e.groups.Adopt(a)
+			e.groups.StartStreamsOf(a)
 		case a.Limits() == nil && c.JetStream != nil:
 			if a.SetLimits(e.storageLimits(c.Name, c.JetStream)); a.Limits() != nil {
 				e.broker.GrantStreams(e.broker.Account(c.Name))
-				e.groups.Adopt(a)
+				e.groups.StartStreamsOf(a)
 			}
 		case a.Limits() != nil && c.JetStream == nil:
 			a.SetLimits(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // keep the data, but accept no more

@@ -208,7 +208,7 @@ func (c *Config) groups() multiraft.Config {
 		TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
-		ReadsMax:        cmp.Or(c.JetStream.Reads, multiraft.FetchesMax),
+		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices,
 		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,

@@ -30,13 +30,12 @@ type Engine struct {
 
 	step    step.Context
 	awaits  step.Awaits
-	tenants *multiraft.AccountTable
+	tenants *multiraft.Accounts
 	peers   *peers.Table
 	broker  *broker.Broker
 	view    *collector.View
 
 	groups   *multiraft.Groups
-	journal  *multiraft.Journal
 	api      *jetstream.API
 	ingest   *jetstream.Ingest
 	forward  *jetstream.Forwarder
@@ -53,7 +52,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	}
 	config.JetStream.Limits.Clustered = config.Cluster.Name != ""
 	e := &Engine{config: config, started: now.Wall}
-	e.wire(now)
+	observer := e.wire(now)
 	e.openAccounts()
 	if config.Delegate != nil {
 		e.step.Timers.Set(now.Mono+1e9, step.TimerStatistics, 0)
@@ -61,7 +60,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	if !config.JetStream.Enabled {
 		return e, nil
 	}
-	if err := e.groups.Open(recovered); err != nil {
+	if err := e.groups.Open(observer, recovered); err != nil {
 		return nil, err
 	}
 	e.Finish(now, out)
@@ -109,19 +108,15 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 
 // setTime sets the time of the step.
 func (e *Engine) setTime(now event.Time) {
-	e.step.Begin(now, e.groups.Begin(now))
+	e.step.Begin(now, e.groups.ClusterTime(now))
 }
 
 func (e *Engine) done(c *event.Completion) {
 	switch c.Kind {
-	case event.Persist:
-		e.journal.Persisted(c)
-	case event.Probe:
-		e.journal.NoteShort(c.Short)
 	case event.Hold, event.Pack, event.Unpack:
 		e.archives.Done(c)
 	default:
-		e.groups.Done(c)
+		e.groups.HandleCompletion(c)
 	}
 }
 
@@ -171,7 +166,7 @@ func (e *Engine) proposePending() {
 		if !e.groups.ProposeAll() {
 			return
 		}
-		if e.groups.Crowded() || e.tenants.Turns.Over() {
+		if e.groups.AppendFull() || e.tenants.Turns.Over() {
 			break
 		}
 	}

@@ -21,7 +21,7 @@ func (e *Engine) Hello() peerwire.Hello {
 		Expected:  c.Expected, User: c.User, Password: c.Password,
 		StoreMax: e.config.JetStream.Limits.ServerMaxStore, MemoryMax: e.config.JetStream.Limits.ServerMaxMemory,
 	}
-	e.groups.Describe(&h)
+	e.groups.FillHello(&h)
 	for _, p := range e.peers.All() {
 		if p.Hello.Address != "" {
 			h.Addresses = append(h.Addresses, p.Hello.Address)

@@ -27,7 +27,7 @@ func (e *Engine) fire() {
 		case step.TimerUnreadable:
 			e.supply.RetryReads()
 		default:
-			e.groups.Fire(t)
+			e.groups.HandleTimer(t)
 		}
 	}
 	e.groups.WakeTransfers()

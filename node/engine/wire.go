@@ -12,25 +12,22 @@ import (
 	"weir/node/monitor/collector"
 	"weir/node/multiraft"
 	"weir/spec/ident"
-	"weir/transport/peerwire"
 )
 
 // wire creates the rooms and connects them. Rooms that lower ones call through interfaces are allocated first and filled in last.
-func (e *Engine) wire(now event.Time) {
+func (e *Engine) wire(now event.Time) multiraft.Observer {
 	c, ctx, domain := &e.config, &e.step, e.config.JetStream.Domain
 	observer, source := new(jetstream.EffectDispatcher), new(collector.Status)
 	dispatcher, back := new(jetstream.RequestDispatcher), new(jetstream.Backend)
 
 	ctx.Random = step.NewRandom(c.Seed, c.SecureRandom)
 	ctx.Begin(now, now.Wall)
-	e.tenants = multiraft.NewAccountTable(ctx, c.WorkFor)
+	e.tenants = multiraft.NewAccounts(ctx, c.WorkFor)
 	e.tenants.Turns.Measured = c.Rest
 	e.view = collector.New(source)
 	e.peers = peers.New(peers.Config{Log: ctx.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame})
 	e.broker = broker.New(ctx, e.peers, e.clients())
-	e.groups = multiraft.New(multiraft.World{Server: server{e}, Accounts: e.tenants, Observer: observer}, c.groups(),
-		multiraft.Parts{Peers: e.peers, Random: &ctx.Random, Timers: &ctx.Timers, Turns: &e.tenants.Turns, Uplinks: e.broker}, now)
-	e.journal = e.groups.Journal()
+	e.groups = multiraft.New(c.groups(), multiraft.Deps{Step: ctx, Peers: e.peers, Accounts: e.tenants, Uplinks: e.broker, Hello: e.Hello})
 
 	callbacks := bridge.NewCallbacks(e.broker)
 	e.copies = jetstream.NewCopies(jetstream.CopiesDeps{
@@ -73,20 +70,20 @@ func (e *Engine) wire(now event.Time) {
 		Settings: server{e}, Step: ctx, Tenants: e.tenants, Groups: e.groups, Peers: e.peers, Broker: e.broker, API: e.api,
 		Mirrors: e.copies.Mirrors, Relay: e.forward.Relay, View: e.view, Consumers: back, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name,
 	}
+	return groupObserver{observer, e}
 }
 
 // server gives rooms the current configuration, and access to rooms that are created after them.
 type server struct{ e *Engine }
 
-// Log implements multiraft.Server.
-func (s server) Log(level event.Level, text string) { s.e.step.Log(level, text) }
+// groupObserver adds the queries to other servers to the dispatcher of effects.
+type groupObserver struct {
+	*jetstream.EffectDispatcher
+	e *Engine
+}
 
-// Hello implements multiraft.Server.
-func (s server) Hello() peerwire.Hello { return s.e.Hello() }
-
-// AskMajority implements multiraft.Server.
-func (s server) AskMajority(g *multiraft.Group, done func(heard bool)) {
-	s.e.forward.AskMajority(g, done)
+func (o groupObserver) QueryQuorum(g *multiraft.Group, done func(bool)) {
+	o.e.forward.AskMajority(g, done)
 }
 
 // FlushPeer implements broker.Cluster.

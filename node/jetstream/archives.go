@@ -23,7 +23,7 @@ type archivesAPI interface {
 // ArchivesDeps are the dependencies of Archives.
 type ArchivesDeps struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Callbacks *bridge.Callbacks
 	API       archivesAPI
@@ -66,7 +66,7 @@ func (a *Archives) CatalogLost() { a.backups.Abandon() }
 func (a *Archives) Backup(order *backup.Backup) {
 	g := a.Groups.Get(order.Group)
 	var blocks []msgstore.BlockWrite
-	if order.View, blocks, order.Current = a.Groups.View(g); len(blocks) > 0 {
+	if order.View, blocks, order.Current = a.Groups.MessageView(g); len(blocks) > 0 {
 		// The backup reads from disk, so write the blocks before this step can remove messages.
 		a.holds = append(a.holds, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
 	}
@@ -84,13 +84,13 @@ func (a *Archives) HasRoom(id ident.Group, bytes int) *jsapi.Error {
 	if g == nil || !g.Leads() {
 		return jsapi.CodeClusterNotAvail.Err()
 	}
-	if refused := a.Groups.RefusesMessages(g); refused != nil {
+	if refused := a.Groups.CheckPublishable(g); refused != nil {
 		return refused
 	}
 	if g.Replica.Proposals.Full() {
 		return jsapi.CodeStreamTooManyRequests.Err()
 	}
-	return a.Groups.RefusesSize(g, uint64(bytes))
+	return a.Groups.CheckStorageLimits(g, uint64(bytes))
 }
 
 // Tick drives backups and restores, and cleans up after failed ones.
@@ -191,14 +191,14 @@ func (a *Archives) Unlisten(session uint64) {
 // Order implements backup.World.
 func (a *Archives) Order(op *event.Op, done func(*event.Completion)) {
 	if done != nil {
-		op.Ticket = a.Groups.Journal().Ticket()
+		op.Ticket = a.Groups.Ticket()
 		a.packs[op.Ticket] = done
 	}
 	if op.Kind == event.Hold {
 		a.holds = append(a.holds, *op)
 		return
 	}
-	a.Groups.Order(*op)
+	a.Groups.Submit(*op)
 }
 
 // WakeAt implements backup.World.

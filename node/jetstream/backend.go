@@ -42,7 +42,7 @@ type backendView interface {
 // Backend implements api.State, api.Groups, api.Broker and api.Cluster. The exported fields must be set before use.
 type Backend struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Peers     *peers.Table
 	Awaits    *step.Awaits
@@ -118,7 +118,7 @@ func (b *Backend) Barrier(id ident.Group, account string, bytes int, then func(*
 			return
 		}
 		*held += size
-		b.Groups.Barrier(g, func(ok bool) {
+		b.Groups.ClientReadBarrier(g, func(ok bool) {
 			*held -= size
 			if !ok {
 				then(jsapi.CodeClusterNotAvail.Err())
@@ -131,19 +131,19 @@ func (b *Backend) Barrier(id ident.Group, account string, bytes int, then func(*
 
 // Consult implements api.Groups.
 func (b *Backend) Consult(id ident.Group, done func(bool)) {
-	b.Groups.Consult(b.Groups.Get(id), done)
+	b.Groups.ConfirmLeadership(b.Groups.Get(id), done)
 }
 
 // Propose implements api.Groups.
 func (b *Backend) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
 	g := b.Groups.Get(id)
-	if g == nil || !g.Health.Stopped() && g.Replica == nil || !b.Groups.Formed(g) {
+	if g == nil || !g.Health.Stopped() && g.Replica == nil || !b.Groups.Bootstrapped(g) {
 		done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()})
 		return
 	}
-	refused := multiraft.Oversized(c)
+	refused := multiraft.CheckProposalSize(c)
 	if refused == nil {
-		refused = b.Groups.Refuses(g)
+		refused = b.Groups.CheckWritable(g)
 	}
 	if refused == nil {
 		refused = b.exceedsShare(g, c)
@@ -163,7 +163,7 @@ func (b *Backend) Propose(id ident.Group, c *command.Command, done func(*effect.
 // Fetch implements api.Groups.
 func (b *Backend) Fetch(id ident.Group, seq uint64, done func(msgget.Message, msgget.Reading)) {
 	g := b.Groups.Get(id)
-	if g == nil || g.Health.Stopped() || !b.Groups.CanRead(g) {
+	if g == nil || g.Health.Stopped() || !b.Groups.CanFetch(g) {
 		done(msgget.Message{}, msgget.ReadFailed)
 		return
 	}
@@ -208,7 +208,7 @@ func (b *Backend) Sources(id ident.Group) []*jsapi.StreamSourceInfo { return b.M
 
 // Later implements api.Groups.
 func (b *Backend) Later(account string, bytes int, then func()) bool {
-	return b.Tenants.Later(account, bytes, then)
+	return b.Tenants.Defer(account, bytes, then)
 }
 
 // Turn implements api.Groups.

@@ -60,7 +60,7 @@ func TestFetchDistinguishesDamageFromAbsence(t *testing.T) {
 	s.Stream.Index.Evict(0)
 	b.Fetch(s.Stream.ID, 1, note)
 	for _, op := range s.Sync() {
-		s.Groups.Done(&event.Completion{Kind: op.Kind, Ticket: op.Ticket, Group: op.Group, Err: errors.New("I/O error")})
+		s.Groups.HandleCompletion(&event.Completion{Kind: op.Kind, Ticket: op.Ticket, Group: op.Group, Err: errors.New("I/O error")})
 	}
 	if want := []msgget.Reading{msgget.ReadOK, msgget.ReadGone, msgget.ReadFailed}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

@@ -73,7 +73,7 @@ func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.Estimator().StoredSize(subject, hdr, payload)
 	}
-	if refused := in.Groups.RefusesSize(g, size); refused != nil { // so far each message was checked alone
+	if refused := in.Groups.CheckStorageLimits(g, size); refused != nil { // so far each message was checked alone
 		in.pubAckError(g, reply, refused)
 		return
 	}
@@ -94,9 +94,9 @@ func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	}
 	in.Groups.ProposeFor(g, c, reply, size)
 	if later {
-		g.Replica.Proposals.JudgeLater(unapplied, func(members command.Members) replica.Verdict { return in.judge(g, members) })
+		g.Replica.Proposals.AdmitLater(unapplied, func(members command.Members) replica.Verdict { return in.judge(g, members) })
 	}
-	g.PaceScan(in.Groups, estimate.Scanned)
+	in.Groups.PaceScan(g, estimate.Scanned)
 }
 
 // judge decides about an atomic batch whose turn has come.
@@ -142,7 +142,7 @@ func (in *Ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64
 		}
 	}
 	in.Groups.ProposeFor(g, &c, reply, size)
-	g.PaceScan(in.Groups, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
+	in.Groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 }
 
 // sharer returns the name of the group's account, or "" if the server has only one account.

@@ -24,7 +24,7 @@ func (b *Backend) Leads(id ident.Group) bool {
 // Takes implements api.Cluster.
 func (b *Backend) Takes(id ident.Group) bool {
 	g := b.Groups.Get(id)
-	return g != nil && !g.Health.Stopped() && b.Groups.Accepts(g)
+	return g != nil && !g.Health.Stopped() && b.Groups.CanPropose(g)
 }
 
 // Leader implements api.Cluster.
@@ -48,7 +48,7 @@ const endedNanos = int64(5e9)
 // Ended implements api.Cluster.
 func (b *Backend) Ended(group ident.Group, index uint64, done func(bool)) {
 	b.Awaits.Add(b.Step.Mono+endedNanos, func() bool {
-		return b.Groups.Catalog().Applied() >= index && !b.Groups.Ending(group)
+		return b.Groups.Catalog().Applied() >= index && !b.Groups.Dropping(group)
 	}, done)
 }
 

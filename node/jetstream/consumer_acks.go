@@ -34,7 +34,7 @@ func (d *RequestDispatcher) acknowledge(account *multiraft.Account, m *bridge.Me
 		return false
 	}
 	d.Desk.Active(d.Step.Mono, g.ID, consumer.ID())
-	if d.Groups.Refuses(g) != nil {
+	if d.Groups.CheckWritable(g) != nil {
 		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
 		return true
 	}

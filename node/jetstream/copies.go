@@ -23,7 +23,7 @@ import (
 // CopiesDeps are the dependencies of a World.
 type CopiesDeps struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Peers     *peers.Table
 	Callbacks *bridge.Callbacks
@@ -119,25 +119,25 @@ func (w *Copies) Copiers(id ident.Group) (list []*jsapi.Copier) {
 }
 
 // Current implements mirror.World.
-func (w *Copies) Current(then func(ok bool)) { w.Groups.ReadCatalog(then) }
+func (w *Copies) Current(then func(ok bool)) { w.Groups.CatalogReadBarrier(then) }
 
 // Takes implements mirror.World.
 func (w *Copies) Takes(id ident.Group) bool {
 	g := w.group(id)
-	return g != nil && g.Leads() && w.Groups.Refuses(g) == nil && !g.Replica.Proposals.Full()
+	return g != nil && g.Leads() && w.Groups.CheckWritable(g) == nil && !g.Replica.Proposals.Full()
 }
 
 // StoresMessages implements mirror.World.
 func (w *Copies) StoresMessages(id ident.Group) bool {
 	g := w.group(id)
-	return w.Groups.RefusesMessages(g) == nil && !g.Replica.Proposals.Full() && w.Groups.RefusesSize(g, 1) == nil
+	return w.Groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && w.Groups.CheckStorageLimits(g, 1) == nil
 }
 
 // Propose implements mirror.World.
 func (w *Copies) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
 	g := w.group(id)
-	g.ProposeCopy(w.Groups, c, done)
-	w.Tenants.Generated(g)
+	w.Groups.ProposeCopy(g, c, done)
+	w.Tenants.ChargeGenerated(g)
 }
 
 // Attach implements scheduler.World.
@@ -149,7 +149,7 @@ func (w *Copies) Attach(id ident.Group, c *command.Command, done func(*effect.Ef
 // CanFetch implements mirror.World.
 func (w *Copies) CanFetch(id ident.Group) bool {
 	g := w.Groups.Get(id)
-	return g != nil && w.Groups.CanRead(g)
+	return g != nil && w.Groups.CanFetch(g)
 }
 
 // Fetch implements mirror.World.

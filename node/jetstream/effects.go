@@ -43,7 +43,7 @@ type effectsView interface {
 // EffectDispatcher implements multiraft.Observer. It keeps no state between entries. All exported fields must be set before use.
 type EffectDispatcher struct {
 	Step       *step.Context
-	Tenants    *multiraft.AccountTable
+	Tenants    *multiraft.Accounts
 	Groups     *multiraft.Groups
 	Ingest     *Ingest
 	Desk       *delivery.Desk
@@ -121,8 +121,8 @@ func (d *EffectDispatcher) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 }
 
-// Undone implements multiraft.Observer. Publishers get a no-responders status and can safely retry.
-func (d *EffectDispatcher) Undone(g *multiraft.Group, undone *replica.Batch) {
+// ProposalDropped implements multiraft.Observer. Publishers get a no-responders status and can safely retry.
+func (d *EffectDispatcher) ProposalDropped(g *multiraft.Group, undone *replica.Batch) {
 	for i := range undone.Len() {
 		if reply := undone.Reply(int32(i)); !batch.IsFast(reply) { // fast batch publishers detect gaps themselves
 			g.Account.SendNoResponders(reply)
@@ -133,11 +133,13 @@ func (d *EffectDispatcher) Undone(g *multiraft.Group, undone *replica.Batch) {
 // Committed implements multiraft.Observer.
 func (d *EffectDispatcher) Committed(nanos int64) { d.View.Committed(nanos) }
 
-// Schedule implements multiraft.Observer.
-func (d *EffectDispatcher) Schedule(g *multiraft.Group) int64 { return d.Copies.Firing.Deadline(g.ID) }
+// NextSchedule implements multiraft.Observer.
+func (d *EffectDispatcher) NextSchedule(g *multiraft.Group) int64 {
+	return d.Copies.Firing.Deadline(g.ID)
+}
 
-// Fire implements multiraft.Observer.
-func (d *EffectDispatcher) Fire(g *multiraft.Group) command.Kind {
+// RunSchedules implements multiraft.Observer.
+func (d *EffectDispatcher) RunSchedules(g *multiraft.Group) command.Kind {
 	d.Copies.Firing.Run(g.ID)
 	return d.Copies.Firing.TickKind(g.ID)
 }

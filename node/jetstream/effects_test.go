@@ -27,7 +27,7 @@ func startEffects(config jsapi.StreamConfig) (*multirafttest.Server, *EffectDisp
 	}
 	d.Ingest.Desk = d.Desk
 	s.OnEffect = d.Effect
-	d.Serves(s.Stream)
+	d.StreamServed(s.Stream)
 	return s, d, c
 }
 
@@ -51,7 +51,7 @@ func TestOnlyTheProposerMakesEffectsVisible(t *testing.T) {
 func TestLostLeadershipEndsWaitingPulls(t *testing.T) {
 	s, d, c := startEffects(jsapi.StreamConfig{})
 	d.Desk.Pull(s.Step.Mono, delivery.PullRequest{Group: s.Stream.ID, Consumer: c.ID(), Reply: "pull"})
-	d.Lost(s.Stream, false)
+	d.LeadershipLost(s.Stream, false)
 	s.Clients.Expect(t, "pull NATS/1.0 409 Leadership Change")
 }
 
@@ -69,10 +69,10 @@ func TestPublishFailsOnlyIfNoReplicaCanStillCommitIt(t *testing.T) {
 	waiting := s.Stream.Replica.Retire()
 
 	d.API = deletion{missing: []ident.Server{2}}
-	d.Ended(s.Stream, waiting)
+	d.StreamDeleted(s.Stream, waiting)
 	s.Clients.Expect(t)
 
 	d.API = deletion{}
-	d.Ended(s.Stream, waiting)
+	d.StreamDeleted(s.Stream, waiting)
 	s.Clients.Expect(t, "r 503")
 }

@@ -33,7 +33,7 @@ type ingestForwarder interface {
 // IngestDeps are the dependencies of an Ingest.
 type IngestDeps struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Desk      *delivery.Desk
 	Forwarder ingestForwarder
@@ -63,7 +63,7 @@ func NewIngest(parts IngestDeps, limits batch.Limits) *Ingest {
 // Captured implements bridge.Streams.
 func (in *Ingest) Captured(stream ident.Group, m *bridge.Message) bool {
 	if m.Stream != 0 {
-		in.Tenants.Generated(in.Groups.Get(m.Stream))
+		in.Tenants.ChargeGenerated(in.Groups.Get(m.Stream))
 	}
 	g := in.Groups.Get(stream)
 	if g == nil {
@@ -112,7 +112,7 @@ func (in *Ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 	if g.Replica == nil && !g.Health.Stopped() {
 		return false
 	}
-	if refused := in.Groups.RefusesMessages(g); refused != nil {
+	if refused := in.Groups.CheckPublishable(g); refused != nil {
 		in.pubAckError(g, m.Reply, refused)
 		return true
 	}
@@ -121,7 +121,7 @@ func (in *Ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		return true
 	}
 	size := g.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
-	if refused := in.Groups.RefusesSize(g, size); refused != nil {
+	if refused := in.Groups.CheckStorageLimits(g, size); refused != nil {
 		in.refuseUnlessStored(g, m, refused)
 		return true
 	}
@@ -133,7 +133,7 @@ func (in *Ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		in.Desk.Expect(g.ID, m.Subject)
 	}
 	if in.Tenants.Shared() {
-		g.PaceScan(in.Groups, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
+		in.Groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}
 	return true
 }

@@ -27,16 +27,16 @@ func (d *EffectDispatcher) Elected(g *multiraft.Group) {
 	}
 }
 
-// Serves implements multiraft.Observer.
-func (d *EffectDispatcher) Serves(g *multiraft.Group) {
+// StreamServed implements multiraft.Observer.
+func (d *EffectDispatcher) StreamServed(g *multiraft.Group) {
 	if !g.Stream.Config().Restoring() {
 		d.Desk.StreamLed(d.Step.Mono, g.ID)
 	}
 	d.Copies.Mirrors.Configure(g.ID)
 }
 
-// Lost implements multiraft.Observer.
-func (d *EffectDispatcher) Lost(g *multiraft.Group, stalled bool) {
+// LeadershipLost implements multiraft.Observer.
+func (d *EffectDispatcher) LeadershipLost(g *multiraft.Group, stalled bool) {
 	if stalled {
 		d.Advisories.QuorumLost(g.ID)
 		if g.Entry != nil {
@@ -53,19 +53,19 @@ func (d *EffectDispatcher) Lost(g *multiraft.Group, stalled bool) {
 	d.Desk.StreamLost(d.Step.Mono, g.ID)
 }
 
-// Appeared implements multiraft.Observer. It resumes the stream's mirrors and sources.
-func (d *EffectDispatcher) Appeared(entry *meta.Stream) { d.Copies.OriginFound(entry) }
+// StreamCreated implements multiraft.Observer. It resumes the stream's mirrors and sources.
+func (d *EffectDispatcher) StreamCreated(entry *meta.Stream) { d.Copies.OriginFound(entry) }
 
-// Changes implements multiraft.Observer.
-func (d *EffectDispatcher) Changes(g *multiraft.Group, next *meta.Stream) {
+// StreamChanging implements multiraft.Observer.
+func (d *EffectDispatcher) StreamChanging(g *multiraft.Group, next *meta.Stream) {
 	d.Copies.ConfigChanged(g, next)
 }
 
-// GivenUp implements multiraft.Observer.
-func (d *EffectDispatcher) GivenUp(g *multiraft.Group) { d.Ingest.RecountFast(g) }
+// ReplicaDropped implements multiraft.Observer.
+func (d *EffectDispatcher) ReplicaDropped(g *multiraft.Group) { d.Ingest.RecountFast(g) }
 
-// Ending implements multiraft.Observer.
-func (d *EffectDispatcher) Ending(g *multiraft.Group) {
+// StreamDeleting implements multiraft.Observer.
+func (d *EffectDispatcher) StreamDeleting(g *multiraft.Group) {
 	id := g.ID
 	if g.Leads() {
 		d.API.StreamEnded(g.Entry, g.Stream)
@@ -82,9 +82,9 @@ func (d *EffectDispatcher) Ending(g *multiraft.Group) {
 	d.Ingest.Forget(g)
 }
 
-// Ended implements multiraft.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
+// StreamDeleted implements multiraft.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
 // server could still commit and serve their messages.
-func (d *EffectDispatcher) Ended(g *multiraft.Group, waiting []*replica.Batch) {
+func (d *EffectDispatcher) StreamDeleted(g *multiraft.Group, waiting []*replica.Batch) {
 	var replies []string
 	for _, b := range waiting {
 		for i := range b.Len() {

@@ -25,7 +25,7 @@ type requestForwarder interface {
 // RequestDispatcher implements bridge.Requests. All exported fields must be set before use.
 type RequestDispatcher struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Desk      *delivery.Desk
 	Firing    *scheduler.Runner

@@ -27,7 +27,7 @@ type supplyMirrors interface {
 // SupplyDeps are the dependencies of a Supply.
 type SupplyDeps struct {
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Callbacks *bridge.Callbacks
 	Mirrors   supplyMirrors
@@ -124,7 +124,7 @@ func (s *Supply) RetryReads() {
 // Propose implements delivery.World.
 func (s *Supply) Propose(id ident.Group, c *command.Command) bool {
 	g := s.Groups.Get(id)
-	if g == nil || !g.Leads() || s.Groups.Refuses(g) != nil {
+	if g == nil || !g.Leads() || s.Groups.CheckWritable(g) != nil {
 		return false
 	}
 	var done func(*effect.Effect)

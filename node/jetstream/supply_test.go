@@ -60,7 +60,7 @@ func TestUnreadableMessageIsRetriedAndNotSkipped(t *testing.T) {
 		if len(ops) != 1 || ops[0].Kind != event.Fetch {
 			t.Fatalf("attempt %d: got %d disk operations, want one read", attempt, len(ops))
 		}
-		s.Groups.Done(&event.Completion{Kind: event.Fetch, Ticket: ops[0].Ticket, Group: pull.Group, Err: errors.New("I/O error")})
+		s.Groups.HandleCompletion(&event.Completion{Kind: event.Fetch, Ticket: ops[0].Ticket, Group: pull.Group, Err: errors.New("I/O error")})
 		s.Clients.Expect(t)
 		supply.RetryReads()
 	}
@@ -76,7 +76,7 @@ func coldDelivery(s *multirafttest.Server, supply *Supply, pull delivery.PullReq
 		for _, op := range s.Sync() {
 			if op.Kind == event.Fetch {
 				failed++
-				s.Groups.Done(&event.Completion{Kind: event.Fetch, Ticket: op.Ticket, Group: pull.Group, Err: errors.New("I/O error")})
+				s.Groups.HandleCompletion(&event.Completion{Kind: event.Fetch, Ticket: op.Ticket, Group: pull.Group, Err: errors.New("I/O error")})
 			}
 		}
 		return failed

@@ -43,7 +43,7 @@ func (d *EffectDispatcher) adviseTerminated(a *multiraft.Account, t termination)
 func (d *EffectDispatcher) postponeHeld(a *multiraft.Account) {
 	held := d.held
 	d.held = nil
-	d.Tenants.Later(a.Name(), terminationsPerSlice*terminationBytes, func() {
+	d.Tenants.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
 		d.Tenants.Turns.Charge(a.Name(), d.Step.Mono, int64(len(held))*terminationNanos)
 		d.publishTerminations(a, held...)
 	})

@@ -18,7 +18,7 @@ type Account struct {
 	// tiers[n] are the limits for streams with n replicas; nil without tiered limits.
 	tiers   []*jsapi.Limits
 	syncs   journal.SyncAccount
-	portion fairshare.ApplyAccount
+	applied fairshare.ApplyAccount
 }
 
 // Limits returns the account's JetStream limits, or nil without JetStream. The caller must not modify them.
@@ -26,7 +26,8 @@ func (a *Account) Limits() *jsapi.Limits { return a.limits }
 
 // SetLimits sets the account's JetStream limits; nil disables JetStream for it.
 func (a *Account) SetLimits(limits *jsapi.Limits) {
-	a.limits, a.tiers = limits, nil
+	a.limits = limits
+	a.tiers = nil
 	if limits == nil || limits.Account.Tiers == nil {
 		return
 	}

@@ -1,7 +1,10 @@
 package multiraft
 
 import (
+	"errors"
+
 	"weir/disk/msgstore"
+	"weir/disk/vfs"
 	"weir/node/event"
 )
 
@@ -12,95 +15,175 @@ const (
 	UnwrittenBytesMax = 64 << 20
 )
 
-// touch marks the group as possibly having blocks to write.
-func (sv *saver) touch(g *Group) {
-	if !g.touched {
-		g.touched = true
-		sv.touched = append(sv.touched, g)
+// GoneBlocksMax is the number of empty blocks that triggers a checkpoint, which removes their files.
+const GoneBlocksMax = 8
+
+// blockQueues is the checkpointer's state for the message blocks of all groups.
+type blockQueues struct {
+	changed     []*Group   // groups that may have blocks to write
+	compactable []*Group   // groups that may have blocks to rewrite
+	erases      []event.Op // messages to be overwritten
+	unwritten   int        // message bytes not yet submitted for writing
+	cached      int        // bytes of message blocks in memory
+}
+
+// blockState is the checkpointer's state for the message blocks of one group.
+type blockState struct {
+	changed     bool         // in blockQueues.changed
+	compactable bool         // in blockQueues.compactable
+	writeDue    bool         // the blocks are written at the end of this step, however small
+	rewrite     event.Ticket // of the block rewrite in flight; 0: none
+	unwritten   int          // its share of blockQueues.unwritten
+	cached      int          // its share of blockQueues.cached
+}
+
+// noteIndexChanged marks the group as possibly having blocks to write.
+func (c *checkpointer) noteIndexChanged(g *Group) {
+	if b := &g.checkpointer.blocks; !b.changed {
+		b.changed = true
+		c.blocks.changed = append(c.blocks.changed, g)
 	}
+}
+
+// ownsBlocks reports whether the group has block files that may be changed now.
+func (c *checkpointer) ownsBlocks(g *Group) bool {
+	return c.groups.has(g) && g.Index != nil && !c.snapshots.Installing(g.ID)
 }
 
 // flushBlocks emits the block writes that are due. They follow the log append that holds the same messages.
-func (sv *saver) flushBlocks(out *event.Outputs) {
-	for _, g := range sv.touched {
-		g.touched = false
-		if sv.groups.byID[g.ID] != g || g.Index == nil || sv.groups.transfers.Installing(g.ID) {
+func (c *checkpointer) flushBlocks(out *event.Outputs) {
+	for _, g := range c.blocks.changed {
+		b := &g.checkpointer.blocks
+		b.changed = false
+		if !c.ownsBlocks(g) {
 			continue
 		}
-		sv.noteUnwritten(g)
-		if g.unwritten >= KeepBytesMin || sv.unwritten > UnwrittenBytesMax || g.keepDue {
-			sv.writeBlocks(g, out)
+		c.countUnwritten(g)
+		if b.unwritten >= KeepBytesMin || c.blocks.unwritten > UnwrittenBytesMax || b.writeDue {
+			c.writeBlocks(g, out)
 		}
 		if g.Index.Gone() >= GoneBlocksMax {
-			sv.wantSave(g)
+			c.schedule(g)
 		}
-		sv.boundCache(g)
+		c.boundCache(g)
 	}
-	clear(sv.touched)
-	sv.touched = sv.touched[:0]
+	clear(c.blocks.changed)
+	c.blocks.changed = c.blocks.changed[:0]
 	// Erase last: the bytes to overwrite may have been written in this step.
-	out.Storage = append(out.Storage, sv.erases...)
-	sv.erases = sv.erases[:0]
+	out.Storage = append(out.Storage, c.blocks.erases...)
+	c.blocks.erases = c.blocks.erases[:0]
 }
 
 // writeBlocks emits a group's pending block writes.
-func (sv *saver) writeBlocks(g *Group, out *event.Outputs) {
-	g.keepDue = false
+func (c *checkpointer) writeBlocks(g *Group, out *event.Outputs) {
+	g.checkpointer.blocks.writeDue = false
 	if g.Index == nil || !g.Durable() {
 		return
 	}
-	if blocks := sv.takeWrites(g); len(blocks) > 0 {
-		out.Storage = append(out.Storage, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
-		if blocks[0].Draft != nil && g.Stream.State().Consumers == 0 {
-			g.Index.Evict(0) // a bulk load that nothing consumes would only fill the cache
-		}
+	blocks := c.takeWrites(g)
+	if len(blocks) == 0 {
+		return
+	}
+	out.Storage = append(out.Storage, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
+	if blocks[0].Draft != nil && g.Stream.State().Consumers == 0 {
+		g.Index.Evict(0) // a bulk load that nothing consumes would only fill the cache
 	}
 }
 
 // takeWrites removes and returns a group's pending block writes.
-func (sv *saver) takeWrites(g *Group) []msgstore.BlockWrite {
+func (c *checkpointer) takeWrites(g *Group) []msgstore.BlockWrite {
 	blocks := g.Index.TakeWrites(nil)
-	sv.noteUnwritten(g)
+	c.countUnwritten(g)
 	return blocks
 }
 
-// noteUnwritten updates the total of unwritten bytes for one group.
-func (sv *saver) noteUnwritten(g *Group) {
-	sv.unwritten -= g.unwritten
-	g.unwritten = g.Index.Unwritten()
-	sv.unwritten += g.unwritten
+// countUnwritten updates the total of unwritten bytes for one group.
+func (c *checkpointer) countUnwritten(g *Group) {
+	b := &g.checkpointer.blocks
+	c.blocks.unwritten -= b.unwritten
+	b.unwritten = g.Index.Unwritten()
+	c.blocks.unwritten += b.unwritten
 }
 
-// forget removes a group from the totals when its index is dropped or replaced.
-func (sv *saver) forget(g *Group) {
-	sv.cached -= g.cached
-	sv.unwritten -= g.unwritten
-	g.cached, g.unwritten = 0, 0
+// forgetIndex removes a group from the totals when its index is dropped or replaced.
+func (c *checkpointer) forgetIndex(g *Group) {
+	b := &g.checkpointer.blocks
+	c.blocks.cached -= b.cached
+	c.blocks.unwritten -= b.unwritten
+	b.cached = 0
+	b.unwritten = 0
 }
 
 // erase schedules overwriting the messages in [first, last], which are about to be removed. Their copies in the log are overwritten when
 // its segments are recycled.
-func (sv *saver) erase(g *Group, first, last uint64) {
+func (c *checkpointer) erase(g *Group, first, last uint64) {
 	if !g.Durable() {
 		return
 	}
-	g.keepDue = true // the bytes must be in the file before they can be overwritten
-	sv.touch(g)
+	g.checkpointer.blocks.writeDue = true // the bytes must be in the file before they can be overwritten
+	c.noteIndexChanged(g)
 	for seq := first; seq <= last; seq++ {
 		if loc, ok := g.Index.Lookup(seq); ok {
-			sv.erases = append(sv.erases, event.Op{Kind: event.Erase, Group: g.ID, Loc: loc})
+			c.blocks.erases = append(c.blocks.erases, event.Op{Kind: event.Erase, Group: g.ID, Loc: loc})
 		}
 	}
 }
 
 // boundCache enforces the block cache budget. The group that exceeds it evicts its own oldest blocks.
-func (sv *saver) boundCache(g *Group) {
+func (c *checkpointer) boundCache(g *Group) {
 	if !g.Durable() {
 		return
 	}
-	sv.cached += g.Index.MemoryBytes() - g.cached
-	if over := sv.cached - sv.groups.config.CacheBytes; over > 0 {
-		sv.cached -= g.Index.Evict(max(0, g.Index.MemoryBytes()-over))
+	b := &g.checkpointer.blocks
+	c.blocks.cached += g.Index.MemoryBytes() - b.cached
+	if over := c.blocks.cached - c.config.CacheBytes; over > 0 {
+		c.blocks.cached -= g.Index.Evict(max(0, g.Index.MemoryBytes()-over))
 	}
-	g.cached = g.Index.MemoryBytes()
+	b.cached = g.Index.MemoryBytes()
+}
+
+// scheduleRewrite marks a group for block compaction after a checkpoint. Rewrites and checkpoints alternate, which keeps each piece of work
+// bounded.
+func (c *checkpointer) scheduleRewrite(g *Group) {
+	if b := &g.checkpointer.blocks; g.Index != nil && b.rewrite == 0 && !b.compactable {
+		b.compactable = true
+		c.blocks.compactable = append(c.blocks.compactable, g)
+	}
+}
+
+// flushRewrites emits the block rewrites that are worthwhile.
+func (c *checkpointer) flushRewrites(out *event.Outputs) {
+	for _, g := range c.blocks.compactable {
+		b := &g.checkpointer.blocks
+		b.compactable = false
+		if !c.ownsBlocks(g) {
+			continue
+		}
+		c.writeBlocks(g, out)
+		rewrite, ok := g.Index.TakeRewrite()
+		if !ok {
+			continue
+		}
+		b.rewrite = c.journal.Ticket()
+		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: b.rewrite, Group: g.ID, Block: rewrite})
+	}
+	clear(c.blocks.compactable)
+	c.blocks.compactable = c.blocks.compactable[:0]
+}
+
+// rewritten handles the completion of a block rewrite. The next checkpoint removes the old blocks. A failure changes nothing and is retried
+// after the next checkpoint.
+func (c *checkpointer) rewritten(done *event.Completion) {
+	g := c.groups.Get(done.Group)
+	if g == nil || g.checkpointer.blocks.rewrite != done.Ticket {
+		return // the stream was deleted, or its replica replaced, in the meantime
+	}
+	g.checkpointer.blocks.rewrite = 0
+	switch {
+	case done.Err == nil:
+		g.Index.Rewritten(done.Rewritten)
+		c.force(g)
+	case !errors.Is(done.Err, vfs.ErrNoSpace):
+		c.repairs.ReadFailed(g.ID, "A block", done.Err)
+	}
 }

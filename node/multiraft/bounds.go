@@ -6,7 +6,7 @@ import (
 	"weir/node/multiraft/internal/quota"
 )
 
-// The bounds of the private parts, for the engine and for tests of a whole server. Each is explained where it is defined.
+// The bounds of the private parts, for the documentation of options and for tests of a whole server. Each is explained where it is defined.
 const (
 	FetchesMax       = fetch.Max
 	StepBytesMax     = journal.StepBytesMax

@@ -1,8 +1,11 @@
 package multiraft
 
 import (
+	"cmp"
+
 	"weir/disk/record"
 	"weir/model/effect"
+	"weir/node/multiraft/internal/fetch"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
 	"weir/node/replica"
@@ -34,7 +37,8 @@ type Config struct {
 	// LogTailBytes bounds the entries that one group keeps in memory for followers that lag behind; 0: see package replica.
 	LogTailBytes int
 
-	// CacheBytes bounds the message bytes that are kept in memory for reading, ReadsMax how many are read from the disk at a time.
+	// CacheBytes bounds the message bytes that are kept in memory for reading, ReadsMax how many messages are read from the disk at a
+	// time; 0 means FetchesMax.
 	CacheBytes, ReadsMax int
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed, BlockBytes the size of a message block.
 	CheckpointBytes, BlockBytes int
@@ -61,16 +65,22 @@ type Config struct {
 // digestEveryDefault is the default of DigestEvery.
 const digestEveryDefault = 1 << 10
 
+// withDefaults returns the configuration with the defaults of its optional fields.
+func (c Config) withDefaults() Config {
+	c.ReadsMax = cmp.Or(c.ReadsMax, fetch.Max)
+	c.DigestEvery = cmp.Or(c.DigestEvery, digestEveryDefault)
+	return c
+}
+
+// clustered reports whether the server is, or may become, a part of a cluster.
+func (c *Config) clustered() bool { return c.Cluster != "" }
+
 // repairs derives the configuration of package repair.
 func (c *Config) repairs() repair.Config {
-	out := repair.Config{Server: c.Server}
-	if c.Cluster == "" {
-		return out
+	if !c.clustered() {
+		return repair.Config{Server: c.Server}
 	}
-	if out.DigestEvery = uint64(c.DigestEvery); out.DigestEvery == 0 {
-		out.DigestEvery = digestEveryDefault
-	}
-	return out
+	return repair.Config{Server: c.Server, DigestEvery: uint64(c.DigestEvery)}
 }
 
 // placement derives the configuration of package placement.
@@ -82,3 +92,12 @@ func (c *Config) placement() placement.Config {
 
 // electionNanos returns the election timeout.
 func (c *Config) electionNanos() int64 { return int64(c.ElectionTicks) * c.TickNanos }
+
+// leaseNanos returns the duration of a read lease, counted from the start of a heartbeat round, or 0 if leases are off. A follower grants
+// no vote for an election timeout less one tick; a fifth of that is left as margin for clock drift.
+func (c *Config) leaseNanos() int64 {
+	if !c.ReadLease || !c.clustered() {
+		return 0
+	}
+	return int64(c.ElectionTicks-1) * c.TickNanos / 5 * 4
+}

@@ -1,66 +1,84 @@
 package multiraft
 
 import (
+	"time"
+
 	"weir/model/command"
 	"weir/node/internal/step"
 )
 
-// recheckNanos bounds how far ahead the timer of a group is set: its deadline is a wall-clock time, and the wall clock
-// may jump while the timer waits.
-const recheckNanos = int64(10e9)
+// A state machine has no clock. When its next deadline passes, its leader proposes a Tick, and all replicas act on the time that it carries.
 
-// tickNanosMin is the minimum interval between Tick commands of a group, so that nearby deadlines, such as consecutive expiries, share one
-// entry.
-const tickNanosMin = int64(20e6)
+const (
+	// recheckInterval bounds how far ahead the timer of a group is set: its deadline is a wall-clock time, and the wall clock may jump
+	// while the timer waits.
+	recheckInterval = 10 * time.Second
+	// tickIntervalMin is the minimum interval between Tick commands of a group, so that nearby deadlines, such as consecutive expiries,
+	// share one entry.
+	tickIntervalMin = 20 * time.Millisecond
+	// deadlineRetry is the delay before a deadline is checked again while the group cannot propose.
+	deadlineRetry = time.Second
+)
 
-// retryNanos is the delay before a deadline is checked again while the group cannot propose.
-const retryNanos = int64(1e9)
-
-// armGroup sets the timer for the group's next deadline, unless an earlier timer is already set.
-func (p *proposals) armGroup(g *Group) {
+// armDeadline sets the timer for the group's next deadline or message schedule, unless an earlier timer is already set.
+func (p *proposer) armDeadline(g *Group, schedules Observer) {
+	s := &g.proposer
 	deadline := int64(0)
-	if g.ticking == 0 {
+	if s.ticksInFlight == 0 {
 		deadline = g.Replica.Machine().Deadline()
 	}
 	if g.Stream != nil && g.Leads() {
-		deadline = step.Earliest(deadline, p.groups.world.Schedule(g))
+		deadline = step.Earliest(deadline, schedules.NextSchedule(g))
 	}
 	if deadline == 0 {
 		return
 	}
-	at := p.groups.now.Mono + min(max(deadline-p.groups.Time(g), 0), recheckNanos)
-	at = max(at, g.lastTick+tickNanosMin)
-	if g.armed != 0 && g.armed <= at {
-		return
+	at := p.step.Mono + min(max(deadline-g.now(p.step), 0), int64(recheckInterval))
+	at = max(at, s.lastTick+int64(tickIntervalMin))
+	if s.deadlineAt == 0 || at < s.deadlineAt {
+		p.setDeadlineTimer(g, at)
 	}
-	g.armed = at
-	p.groups.timers.Set(at, step.TimerGroupDeadline, uint64(g.ID))
 }
 
-// tickGroup fires the schedules that are due, and proposes a Tick when the machine's deadline has passed. The machine looks at its
-// deadlines again when the Tick is applied, with the time that it carries.
-func (p *proposals) tickGroup(g *Group, at int64) {
-	if g.armed != at {
+func (p *proposer) setDeadlineTimer(g *Group, at int64) {
+	g.proposer.deadlineAt = at
+	p.step.Timers.Set(at, step.TimerGroupDeadline, uint64(g.ID))
+}
+
+// deadlinePassed runs the schedules that are due, and proposes a Tick if the machine's deadline has passed. The machine looks at its
+// deadlines again when the Tick is applied.
+func (p *proposer) deadlinePassed(g *Group, at int64, schedules Observer) {
+	s := &g.proposer
+	if s.deadlineAt != at {
 		return // an earlier timer has been set since
 	}
-	g.armed = 0
-	if !g.Leads() || p.groups.Refuses(g) != nil {
+	s.deadlineAt = 0
+	if !g.Leads() || p.CheckWritable(g) != nil {
 		// Proposing needs leadership, a working log and a verified clock. Try again later.
-		g.armed = p.groups.now.Mono + retryNanos
-		p.groups.timers.Set(g.armed, step.TimerGroupDeadline, uint64(g.ID))
+		p.setDeadlineTimer(g, p.step.Mono+int64(deadlineRetry))
 		return
 	}
 	tick, times := command.Command{Kind: command.Tick}, 1
 	if g.Stream != nil {
-		tick, times = g.Stream.Estimator().NextTick(p.groups.world.Fire(g), p.groups.Time(g))
+		kind := schedules.RunSchedules(g)
+		tick, times = g.Stream.Estimator().NextTick(kind, g.now(p.step))
 	}
 	deadline := g.Replica.Machine().Deadline()
-	if g.ticking > 0 || deadline == 0 || deadline > p.groups.Time(g) {
-		p.armGroup(g)
+	if s.ticksInFlight > 0 || deadline == 0 || deadline > g.now(p.step) {
+		p.armDeadline(g, schedules)
 		return
 	}
-	g.ticking, g.lastTick = times, p.groups.now.Mono
+	s.ticksInFlight = times
+	s.lastTick = p.step.Mono
 	for range times {
-		p.groups.Propose(g, &tick, nil)
+		p.Propose(g, &tick, nil)
 	}
 }
+
+// noteBatchApplied counts a batch that was proposed here as one Tick. The Ticks may be in later batches, but further ones do no harm.
+func (p *proposer) noteBatchApplied(g *Group) {
+	g.proposer.ticksInFlight = max(g.proposer.ticksInFlight-1, 0)
+}
+
+// noteResigned forgets the Ticks of a leadership that has ended, since they may never be applied.
+func (p *proposer) noteResigned(g *Group) { g.proposer.ticksInFlight = 0 }

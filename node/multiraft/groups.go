@@ -2,16 +2,32 @@
 // proposes commands, combines the appends of all groups into one write per step, applies committed entries, and maintains checkpoints and
 // message blocks.
 //
-// It does not talk to clients. Effects of applied entries and leadership changes are reported to World.
+// It does not talk to clients. Effects of applied entries and leadership changes are reported to an Observer.
 //
-// Groups is the registry and the entry point. It delegates to lifecycle (starting and stopping replicas), proposals (pending commands),
-// saver (checkpoints and blocks), ticker (elections, heartbeats, quiescence) and usage (storage accounting).
+// Groups starts and stops replicas (catalog.go, start.go, stop.go), receives their output (raft.go, apply.go) and dispatches the inputs
+// of a step (step.go) to these parts. Each owns its state, also that per group, and none refers back to Groups:
+//
+//	registry        the groups by id and by name
+//	proposer        commands and reads until the end of the step, and the timers that propose Ticks
+//	checkpointer    checkpoints, message blocks and their cache
+//	ticker          Raft ticks, early elections and quiescence
+//	leaderTable     which server leads each group
+//	usage           storage in use, per account and on this server
+//	commitDelay     messages that only announce a commit index
+//	backgroundWork  long work, one slice per step
+//
+// The packages in internal hide an algorithm each. The file that connects one to Groups is named after it:
+//
+//	journal    the write-ahead log that all groups share
+//	placement  bootstrap of the catalog, and membership changes
+//	snap       sending and receiving snapshots; snapshot.go installs them
+//	repair     finding and replacing damaged replicas
+//	fetch      disk reads of messages
+//	quota      sums of storage; usage.go
+//	clock      cluster time
 package multiraft
 
 import (
-	"weir/model/command"
-	"weir/model/effect"
-	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/peers"
@@ -22,175 +38,130 @@ import (
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
 	"weir/node/multiraft/internal/snap"
-	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// World connects the groups to the other rooms.
-type World struct {
-	Server
-	Accounts
-	Observer
-}
-
-// Server is the server that the groups run on.
-type Server interface {
-	// Log writes a line to the server log.
-	Log(level event.Level, text string)
-	// Hello returns this server's current handshake.
-	Hello() peerwire.Hello
-	// AskMajority asks the stream's leader whether it is in contact with a majority. done gets false on timeout.
-	AskMajority(g *Group, done func(heard bool))
-}
-
-// Accounts looks up accounts and measures the time spent on each.
-type Accounts interface {
-	// Account returns the account of a name; nil when it is not configured.
-	Account(name string) *Account
-	// Shared reports whether several accounts compete for the server's time.
-	Shared() bool
-	// WorkFor charges the following work to an account; nil for none.
-	WorkFor(a *Account)
-}
-
-// Observer receives the events of groups.
-type Observer interface {
-	// Committed reports the commit latency of an entry proposed here.
-	Committed(nanos int64)
-	// Effect carries out an effect of an applied entry, in the order of the log. batch has the callers that wait for results; it is nil
-	// when the entry was not proposed here in this run of the process.
-	Effect(g *Group, batch *replica.Batch, f *effect.Effect)
-	// Applied is called after all effects of a stream entry. stored means that messages were added, changed that messages were removed or
-	// the configuration changed.
-	Applied(g *Group, stored, changed bool)
-	// Undone reports that no command of the batch will ever be applied.
-	Undone(g *Group, batch *replica.Batch)
-	// Elected is called when this server starts leading a group. For a stream, Serves follows once it can be served.
-	Elected(g *Group)
-	Serves(g *Group)
-	// Lost is called when this server stops leading the group. stalled means that there is no quorum.
-	Lost(g *Group, stalled bool)
-	// Changes is called before a stream's catalog entry is replaced by next, which is nil if the stream is deleted.
-	Changes(g *Group, next *meta.Stream)
-	// Appeared reports that a stream was created or restored.
-	Appeared(entry *meta.Stream)
-	// GivenUp reports that the local replica was dropped while the stream lives on elsewhere.
-	GivenUp(g *Group)
-	// Ending is called just before a deleted stream is removed, while it can still be looked up.
-	Ending(g *Group)
-	// Ended is called after the local replica of a deleted stream is removed. waiting are the batches whose outcome is unknown.
-	Ended(g *Group, waiting []*replica.Batch)
-	// Release unsubscribes a stream from its subjects; see bridge.Account.Capture.
-	Release(g *Group)
-	// Schedule returns the stream time at which its next message schedule is due, or 0.
-	Schedule(g *Group) int64
-	// Fire proposes the schedules and dead letters that are due, and returns the command that runs the other timers.
-	Fire(g *Group) command.Kind
-	// ServerRemoved is called on the catalog leader when a server is removed from the cluster.
-	ServerRemoved(s *meta.Server)
-}
-
-// Parts are the components that Groups shares with the rest of the server.
-type Parts struct {
-	Peers  *peers.Table
-	Random *step.Random
-	Timers *step.Timers
-	Turns  *fairshare.Queue
+// Deps are the components that Groups shares with the rest of the server.
+type Deps struct {
+	// Step must hold the time of the start.
+	Step     *step.Context
+	Peers    *peers.Table
+	Accounts *Accounts
 	// Uplinks may be nil.
 	Uplinks placement.Uplinks
+	// Hello returns this server's current handshake.
+	Hello func() peerwire.Hello
 }
 
 // Groups are the Raft groups of one server. It is not safe for concurrent use.
 type Groups struct {
-	world  World
-	config Config
-	peers  *peers.Table
-	random *step.Random
-	timers *step.Timers
-	turns  *fairshare.Queue
-	now    event.Time // of the step
-	wall   int64      // cluster time; see package clock
-	start  event.Time
-	clock  clock.Clock
-	body   []byte // scratch buffer for frame payloads
+	registry
+	proposer
 
-	catalog      *meta.Machine
-	catalogGroup *Group // of the catalog; nil without JetStream
-	byID         map[ident.Group]*Group
-	byName       map[streamKey]*Group
-	order        []*Group // every group with a replica, in the order of their start
-	stopping     bool     // the server is shutting down
-	leaving      bool     // leaderships are being transferred for a shutdown
+	config   Config
+	step     *step.Context
+	peers    *peers.Table
+	accounts *Accounts
+	hello    func() peerwire.Hello
+	observer Observer // nil without JetStream
 
-	orders []event.Op // snapshot and archive operations, emitted after the step's checkpoints
+	status   status
+	recovery recovery
+	clock    clusterClock
 
-	leaders   *Leaders
-	reads     *fetch.Queue
-	transfers *snap.Transfers
-	repairs   *repair.Repairer
-	placement *placement.Controller
+	checkpointer checkpointer
+	ticker       ticker
+	leaders      leaderTable
+	usage        usage
+	commits      commitDelay
+	background   backgroundWork
+	applyBudget  fairshare.ApplyBudget
+
 	journal   *journal.Journal
-	commits   *commitQueue
-	saver     saver
-	ticker    ticker
-	usage     usage
-	proposals proposals
-	lifecycle lifecycle
+	placement *placement.Controller
+	snapshots *snap.Transfers
+	repairs   *repair.Repairer
+	fetches   *fetch.Queue
+
+	submitted []event.Op // snapshot, scrub and archive operations, emitted after the step's checkpoints
+	drops     []event.Op // removals of the files of deleted groups, emitted last
 }
 
-type streamKey struct{ account, stream string }
+// status is the phase of the server's life. The parts read it; only Groups changes it.
+type status struct {
+	catalogCurrent bool // the catalog has been up to date once since the start
+	leaving        bool // leaderships are being transferred for a shutdown
+	stopping       bool // the final checkpoints are being written
+}
 
-// New returns the groups of a starting server. Without JetStream there are none, and only leaders are tracked.
-func New(world World, config Config, parts Parts, now event.Time) *Groups {
+// New returns the groups of a starting server. There are none before Open; a server without JetStream only tracks leaders.
+func New(config Config, deps Deps) *Groups {
+	now := deps.Step.Now()
 	gs := &Groups{
-		world: world, config: config, peers: parts.Peers, random: parts.Random, timers: parts.Timers, turns: parts.Turns,
-		now: now, wall: now.Wall, start: now, clock: clock.New(now.Mono, now.Wall),
-		byID: map[ident.Group]*Group{}, byName: map[streamKey]*Group{},
+		registry: newRegistry(),
+		config:   config.withDefaults(),
+		step:     deps.Step,
+		peers:    deps.Peers,
+		accounts: deps.Accounts,
+		hello:    deps.Hello,
+		status:   status{catalogCurrent: !config.Enabled},
+		recovery: recovery{unclaimed: map[ident.Group]*event.Group{}},
+		clock:    clusterClock{Clock: clock.New(now.Mono, now.Wall), started: now.Mono},
+
+		leaders:    newLeaderTable(config.Server, deps.Peers),
+		commits:    commitDelay{step: deps.Step},
+		background: backgroundWork{config: config.Slices},
 	}
-	gs.journal = journal.New(logWorld{gs}, gs.timers, config.electionNanos())
-	gs.saver = saver{groups: gs, saves: map[event.Ticket]saving{}}
-	gs.ticker.groups, gs.usage.groups, gs.proposals.groups = gs, gs, gs
-	gs.proposals.slicer.SliceConfig = config.Slices
-	gs.lifecycle = lifecycle{groups: gs, recovered: map[ident.Group]*event.Group{}, opened: !config.Enabled}
-	gs.commits = newCommitQueue(commitWorld{logWorld{gs}}, gs.timers)
-	gs.leaders = newLeaders(leadersWorld{gs}, config.Server)
-	gs.reads = fetch.New(readsWorld{gs}, config.ReadsMax)
-	gs.transfers = snap.New(transferWorld{gs}, config.electionNanos())
-	gs.repairs = repair.New(repairWorld{gs}, config.repairs())
-	gs.placement = placement.New(placementWorld{gs}, config.placement(), gs.peers, parts.Uplinks)
+	gs.connectParts(deps.Uplinks)
 	return gs
 }
 
-// Open starts the groups from their recovered state.
-func (gs *Groups) Open(recovered []event.Group) error {
-	for i := range recovered {
-		gs.lifecycle.recovered[recovered[i].ID] = &recovered[i]
+// connectParts creates the parts that depend on each other, and gives each one access to the state that it reads.
+func (gs *Groups) connectParts(uplinks placement.Uplinks) {
+	c := &gs.config
+	gs.journal = journal.New(journalEnv{gs}, &gs.step.Timers, c.electionNanos())
+	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
+	gs.snapshots = snap.New(snapEnv{gs}, c.electionNanos())
+	gs.repairs = repair.New(repairEnv{gs}, c.repairs())
+	gs.placement = placement.New(placementEnv{gs}, c.placement(), gs.peers, uplinks)
+
+	gs.usage = usage{step: gs.step, config: c, groups: &gs.registry, peers: gs.peers}
+	gs.proposer = proposer{
+		step: gs.step, status: &gs.status, groups: &gs.registry, accounts: gs.accounts, journal: gs.journal, usage: &gs.usage,
 	}
-	if err := gs.lifecycle.openCatalog(); err != nil {
+	gs.checkpointer = checkpointer{
+		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, journal: gs.journal, snapshots: gs.snapshots,
+		repairs: gs.repairs, background: &gs.background, saves: map[event.Ticket]pendingCheckpoint{},
+	}
+	gs.ticker = ticker{
+		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, placement: gs.placement,
+	}
+}
+
+// Open starts the groups from their recovered state. From now on their events go to the observer.
+func (gs *Groups) Open(observer Observer, recovered []event.Group) error {
+	gs.observer = observer
+	for i := range recovered {
+		gs.recovery.unclaimed[recovered[i].ID] = &recovered[i]
+	}
+	if err := gs.openCatalog(); err != nil {
 		return err
 	}
-	gs.ticker.armTicks()
+	gs.ticker.arm()
 	gs.armScrub()
 	return nil
 }
 
-// Begin sets the time of a step and returns the cluster time in unix nanoseconds.
-func (gs *Groups) Begin(now event.Time) int64 {
-	gs.wall = gs.clock.Read(now.Mono, now.Wall)
-	gs.now = now
-	return gs.wall
-}
-
 // Ready reports whether all recovered groups are served. A clustered server is always ready, because other servers can serve its clients.
 func (gs *Groups) Ready() bool {
-	if gs.clustered() {
+	if gs.config.clustered() {
 		return true
 	}
-	if !gs.lifecycle.opened {
+	if !gs.status.catalogCurrent {
 		return false
 	}
-	for _, g := range gs.order {
+	for _, g := range gs.running {
 		if gs.Leader(g.ID) == 0 && g.Replica.Broken() == nil {
 			return false
 		}
@@ -198,5 +169,37 @@ func (gs *Groups) Ready() bool {
 	return true
 }
 
-// clustered reports whether the server is, or may become, a part of a cluster.
-func (gs *Groups) clustered() bool { return gs.config.Cluster != "" }
+// Recovering returns the number of groups that may still have to start; 0 once recovery is complete.
+func (gs *Groups) Recovering() int {
+	if gs.status.catalogCurrent {
+		return 0
+	}
+	return len(gs.recovery.unclaimed) + 1
+}
+
+// ReplayBytesMin is the amount of log that justifies a checkpoint at shutdown. Replaying less is faster than syncing a checkpoint, and a
+// server may have thousands of small streams.
+const ReplayBytesMin = 64 << 10
+
+// Shutdown checkpoints the groups with a long log, so that the next start has little to replay.
+func (gs *Groups) Shutdown() {
+	gs.status.stopping = true
+	for _, g := range gs.running {
+		if g.Durable() && g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin {
+			gs.checkpointer.schedule(g)
+		}
+	}
+}
+
+// Drained reports whether no caller is waiting for a command or a read.
+func (gs *Groups) Drained() bool {
+	if gs.fetches.InFlight()+gs.fetches.Waiting() > 0 {
+		return false
+	}
+	for _, g := range gs.running {
+		if g.Replica.HasWaiters() {
+			return false
+		}
+	}
+	return true
+}

@@ -3,124 +3,106 @@ package multiraft
 import (
 	"weir/disk/msgstore"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/node/multiraft/internal/repair"
-	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// repairWorld adapts Groups to repair.World.
-type repairWorld struct{ gs *Groups }
+// armScrub sets the timer for the next scrub.
+func (gs *Groups) armScrub() { gs.step.Timers.Set(gs.step.Mono+repair.ScrubNanos, step.TimerScrub, 0) }
 
-var _ repair.World = repairWorld{}
+// repairEnv adapts Groups to repair.Env.
+type repairEnv struct{ *Groups }
 
-// Now implements repair.World.
-func (w repairWorld) Now() int64 { return w.gs.now.Mono }
+func (e repairEnv) Now() int64                         { return e.step.Mono }
+func (e repairEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
 
-// Log implements repair.World.
-func (w repairWorld) Log(level event.Level, text string) { w.gs.world.Log(level, text) }
+func (e repairEnv) Name(id ident.Group) string { return e.byID[id].describe() }
 
-// Name implements repair.World.
-func (w repairWorld) Name(id ident.Group) string { return w.gs.describe(w.gs.byID[id]) }
+func (e repairEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
 
-// Send implements repair.World.
-func (w repairWorld) Send(to ident.Server, f *peerwire.Frame) { w.gs.peers.Send(to, f) }
+func (e repairEnv) Submit(op event.Op) event.Ticket { return e.submitWithTicket(op) }
 
-// Replica implements repair.World.
-func (w repairWorld) Replica(id ident.Group) repair.Replica {
-	if g := w.gs.byID[id]; g != nil && g.Replica != nil {
+func (e repairEnv) Replica(id ident.Group) repair.Replica {
+	if g := e.withReplica(id); g != nil {
 		return g.Replica
 	}
 	return nil
 }
 
-// Leads implements repair.World.
-func (w repairWorld) Leads(id ident.Group) bool { return w.gs.byID[id].Leads() }
+func (e repairEnv) Leads(id ident.Group) bool { return e.leads(id) }
 
-// HandOver implements repair.World.
-func (w repairWorld) HandOver(id ident.Group) { w.gs.placement.HandOver(id) }
+func (e repairEnv) HandOver(id ident.Group) { e.placement.HandOver(id) }
 
-// Shared implements repair.World.
-func (w repairWorld) Shared(id ident.Group) bool {
-	gs, g := w.gs, w.gs.byID[id]
+func (e repairEnv) Shared(id ident.Group) bool {
+	g := e.byID[id]
 	switch {
-	case !gs.clustered():
+	case !e.config.clustered():
 		return false
-	case g == gs.catalogGroup:
-		members := g.Replica.Members()
-		return len(members) > 1 || !replica.HasMember(members, g.Replica.ID()) // a joining replica does not know the members yet
+	case g == e.catalogGroup:
+		_, member := g.Replica.Member(g.Replica.ID())
+		return g.replicated() || !member // a joining replica does not know the members yet
 	}
 	return len(g.Entry.Replicas) > 1
 }
 
-// Fetch implements repair.World.
-func (w repairWorld) Fetch(id ident.Group, from ident.Server) { w.gs.transfers.Repair(id, from) }
+func (e repairEnv) Fetch(id ident.Group, from ident.Server) { e.snapshots.Repair(id, from) }
 
-// Renew implements repair.World.
-func (w repairWorld) Renew(id ident.Group) {
-	renewSections(w.gs.byID[id].Replica, w.gs.byID[id].Index)
-	w.gs.saver.wantSave(w.gs.byID[id])
+func (e repairEnv) ForceCheckpoint(id ident.Group) {
+	g := e.byID[id]
+	markAllSections(g)
+	e.checkpointer.schedule(g)
 }
 
-// Postpone implements repair.World.
-func (w repairWorld) Postpone(id ident.Group, nanos int64) { w.gs.transfers.Suspend(id, nanos) }
+func (e repairEnv) Postpone(id ident.Group, nanos int64) { e.snapshots.Suspend(id, nanos) }
 
-// Postponed implements repair.World.
-func (w repairWorld) Postponed(id ident.Group) bool { return w.gs.transfers.Suspended(id) }
+func (e repairEnv) Postponed(id ident.Group) bool { return e.snapshots.Suspended(id) }
 
-// Stop implements repair.World.
-func (w repairWorld) Stop(id ident.Group, why error) {
-	gs, g := w.gs, w.gs.byID[id]
+func (e repairEnv) Stop(id ident.Group, why error) {
+	g := e.byID[id]
 	if g.Replica != nil {
 		if g.Leads() {
-			gs.placement.HandOver(g.ID)
+			e.placement.HandOver(g.ID)
 		}
 		g.Replica.Fail(why)
-		gs.resign(g)
+		e.resign(g)
 	}
-	if mine, ok := g.Entry.On(gs.config.Server); ok {
-		g.stoppedID = mine.ID
-	}
+	e.noteStopped(g)
 }
 
-// Replace implements repair.World. Replacing a replica deletes its data, so the leader must first confirm that it has a majority. Without
-// one, the damaged log may be the last copy of acknowledged messages and is kept for manual recovery.
-func (w repairWorld) Replace(id ident.Group) bool {
-	gs, g := w.gs, w.gs.byID[id]
-	stopped, here := g.Entry.Member(gs.config.Server)
-	if !gs.clustered() || !here || len(g.Entry.Replicas) < 2 {
+// Replace asks the catalog for a new replica. Replacing a replica deletes its data, so the leader must first confirm that it has a majority.
+// Without one, the damaged log may be the last copy of acknowledged messages and is kept for manual recovery.
+func (e repairEnv) Replace(id ident.Group) bool {
+	g := e.byID[id]
+	stopped, here := g.Entry.Member(e.config.Server)
+	if !e.config.clustered() || !here || len(g.Entry.Replicas) < 2 {
 		return false
 	}
-	gs.world.AskMajority(g, func(heard bool) {
-		if !heard || gs.byID[g.ID] != g || !g.Health.Stopped() {
+	e.observer.QueryQuorum(g, func(confirmed bool) {
+		if !confirmed || !e.has(g) || !g.Health.Stopped() {
 			return
 		}
-		if mine, ok := g.Entry.Member(gs.config.Server); ok && mine.ID == stopped.ID {
-			view := gs.placement.View()
-			c := view.Replace(g.Entry, mine.ID)
-			gs.lifecycle.proposeToCatalog(&c)
+		if mine, ok := g.Entry.Member(e.config.Server); ok && mine.ID == stopped.ID {
+			view := e.placement.View()
+			e.proposeToCatalog(new(view.Replace(g.Entry, mine.ID)))
 		}
 	})
 	return true
 }
 
-// NextOnDisk implements repair.World.
-func (w repairWorld) NextOnDisk(from ident.Group) (next ident.Group) {
-	for _, g := range w.gs.order {
-		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !w.gs.transfers.Installing(g.ID) {
+func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
+	for _, g := range e.running {
+		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !e.snapshots.Installing(g.ID) {
 			next = g.ID
 		}
 	}
 	return next
 }
 
-// NextBlock implements repair.World.
-func (w repairWorld) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	if index := w.gs.byID[id].Index; index != nil {
+func (e repairEnv) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
+	if index := e.byID[id].Index; index != nil {
 		return index.TakeScrub(after)
 	}
 	return msgstore.Scrub{}, false
 }
-
-// Order implements repair.World.
-func (w repairWorld) Order(op event.Op) event.Ticket { return transferWorld(w).Order(op) }

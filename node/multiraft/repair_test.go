@@ -25,7 +25,7 @@ func withStream(t *testing.T) *server {
 		t.Fatal(err)
 	}
 	for range 3 {
-		s.ticker.tick() // founds the catalog and enters the server in it
+		s.tick() // founds the catalog and enters the server in it
 		s.carryOut()
 	}
 	config := &jsapi.StreamConfig{Name: "S", Subjects: []string{"s"}}
@@ -35,7 +35,7 @@ func withStream(t *testing.T) *server {
 	}
 	view := s.placement.View()
 	create := view.Create(globalAccount, config, limits)
-	s.lifecycle.proposeToCatalog(&create)
+	s.proposeToCatalog(&create)
 	s.carryOut()
 	if s.catalog.Stream(globalAccount, "S") == nil || s.byID[meta.FirstGroup] == nil {
 		t.Fatal("there is no stream")
@@ -69,11 +69,11 @@ func TestCatalogThatContradictsEndsNoStream(t *testing.T) {
 				other.Apply(other.Applied()+1, nil, &effect.List{})
 			}
 			installed := &event.Group{ID: CatalogID, NextBlock: 1, Checkpoint: stateOf(other, own.Applied().Term)}
-			loader := transferWorld{s.Groups}.Loader(CatalogID)
+			loader := snapEnv{s.Groups}.Loader(CatalogID)
 			if err := loader.LoadState(&installed.Checkpoint); err != nil {
 				t.Fatal(err)
 			}
-			transferWorld{s.Groups}.Installed(CatalogID, &snap.Snapshot{Repair: true, State: installed, Loaded: loader})
+			snapEnv{s.Groups}.Installed(CatalogID, &snap.Snapshot{Repair: true, State: installed, Loaded: loader})
 			drops := s.carryOut()
 			if drops > 0 || s.byID[meta.FirstGroup] == nil || s.catalog.Stream(globalAccount, "S") == nil {
 				t.Errorf("the stream is gone, %d groups are dropped", drops)
@@ -96,13 +96,13 @@ func TestCatalogSurvivesAPartialSnapshotInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := []replica.Member{{ID: 7, Server: serverID(0)}}
-	if err := s.lifecycle.startCatalog(&placement.Birth{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
+	if err := s.startCatalog(&placement.InitialState{Founder: serverID(0), Replica: s.Hello().Replica, Members: first, Servers: 3}, nil); err != nil {
 		t.Fatal(err)
 	}
 	s.carryOut()
 	own := s.catalogGroup.Replica
 	half := fmt.Errorf("%w: group 1: %w", event.ErrHalfInstalled, wal.ErrCorrupt) // what was written cannot be read
-	if again := (transferWorld{s.Groups}).HalfInstalled(CatalogID, half); !again || s.catalogGroup.Health.State() != repair.Repairing {
+	if again := (snapEnv{s.Groups}).HalfInstalled(CatalogID, half); !again || s.catalogGroup.Health.State() != repair.Repairing {
 		t.Errorf("the snapshot is installed again: %v; the catalog is %v", again, s.catalogGroup.Health.State())
 	}
 	if own.Broken() != nil || s.catalogGroup.Replica != own {
@@ -117,19 +117,19 @@ func TestCatalogIsRenewedFromMemory(t *testing.T) {
 	own.Checkpoints.Take() // nothing is left for an incremental checkpoint
 	own.Checkpoints.Saved()
 
-	repairWorld{s.Groups}.Renew(CatalogID)
+	repairEnv{s.Groups}.ForceCheckpoint(CatalogID)
 	s.flush()
 	at := slices.IndexFunc(s.out.Storage, func(op event.Op) bool { return op.Kind == event.Save && op.Group == CatalogID })
 	if at < 0 {
 		t.Fatal("no checkpoint is written")
 	}
 	u := s.out.Storage[at].Save.Update
-	loader := &sectionLoader{Machine: meta.New()}
+	loader := &snapshotLoader{machine: meta.New()}
 	if err := loader.LoadState(&checkpoint.State{Index: u.Index, Term: u.Term, Sections: u.Put}); err != nil {
 		t.Fatal(err)
 	}
-	if !u.Whole || loader.Machine.Digest() != s.catalog.Digest() || !slices.Equal(loader.Members, own.Members()) {
-		t.Errorf("%d sections with the members %v are not the catalog; whole: %v", len(u.Put), loader.Members, u.Whole)
+	if !u.Whole || loader.machine.Digest() != s.catalog.Digest() || !slices.Equal(loader.members, own.Members()) {
+		t.Errorf("%d sections with the members %v are not the catalog; whole: %v", len(u.Put), loader.members, u.Whole)
 	}
 	if own.Checkpoints.Take().Whole {
 		t.Error("the next checkpoint is whole as well")

@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"fmt"
 	"slices"
 
 	"weir/disk/checkpoint"
@@ -9,39 +10,40 @@ import (
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/node/replica/raftwire"
 )
 
-// This file separates the checkpoint sections of a state machine from those of its message index.
+// A checkpoint holds the sections of the state machine, one with the members of the group, and from event.IndexSections on those of the
+// message index.
 
-// appendIndexSections appends the changed and deleted sections of the message index.
-func appendIndexSections(x *msgstore.Index, put []checkpoint.Section, gone []uint64) ([]checkpoint.Section, []uint64) {
-	for _, s := range x.TakeState() {
+// addIndexSections adds the changed and deleted sections of the message index to an update.
+func addIndexSections(u *checkpoint.Update, index *msgstore.Index) {
+	for _, s := range index.TakeState() {
 		id := event.IndexSections + s.ID
 		if s.Data == nil {
-			gone = append(gone, id)
-			continue
+			u.Delete = append(u.Delete, id)
+		} else {
+			u.Put = append(u.Put, checkpoint.Section{ID: id, Data: s.Data})
 		}
-		put = append(put, checkpoint.Section{ID: id, Data: s.Data})
-	}
-	return put, gone
-}
-
-// sectionsFailed takes back an update that could not be saved, so that the next one includes its sections again. x is nil for the catalog.
-func sectionsFailed(c *replica.Checkpoints, x *msgstore.Index, u checkpoint.Update) {
-	c.Failed(machineSections(u))
-	if x != nil {
-		x.StateFailed(sectionsGone(u))
 	}
 }
 
-// renewSections makes the next checkpoint of a replica independent of the previous one. x is nil for the catalog.
-func renewSections(r *replica.Replica, x *msgstore.Index) {
-	switch m := r.Machine().(type) {
+// revertUpdate takes back an update that could not be saved, so that the next one includes its sections again.
+func revertUpdate(g *Group, u checkpoint.Update) {
+	g.Replica.Checkpoints.Failed(machineSections(u))
+	if g.Index != nil {
+		g.Index.StateFailed(deletedBlocks(u))
+	}
+}
+
+// markAllSections makes the next checkpoint of a group independent of the previous one.
+func markAllSections(g *Group) {
+	switch m := g.Replica.Machine().(type) {
 	case *meta.Machine:
-		r.Checkpoints.Renew(m.AllSections())
+		g.Replica.Checkpoints.ForceFull(m.AllSections())
 	case *stream.Machine:
-		r.Checkpoints.Renew(m.Sections(nil))
-		x.RenewState()
+		g.Replica.Checkpoints.ForceFull(m.Sections(nil))
+		g.Index.RenewState()
 	}
 }
 
@@ -52,13 +54,41 @@ func machineSections(u checkpoint.Update) checkpoint.Update {
 	return u
 }
 
-// sectionsGone lists the blocks that an update takes out of the index of messages.
-func sectionsGone(u checkpoint.Update) []uint64 {
-	var gone []uint64
+// deletedBlocks lists the blocks that an update takes out of the message index.
+func deletedBlocks(u checkpoint.Update) []uint64 {
+	var blocks []uint64
 	for _, id := range u.Delete {
 		if id >= event.IndexSections {
-			gone = append(gone, id-event.IndexSections)
+			blocks = append(blocks, id-event.IndexSections)
 		}
 	}
-	return gone
+	return blocks
+}
+
+// restoreMachine loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.
+func restoreMachine(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark, []replica.Member, error) {
+	if state.Index == 0 {
+		return checkpoint.Mark{}, nil, nil
+	}
+	var members []replica.Member
+	for i := range state.Sections {
+		section := &state.Sections[i]
+		if section.ID >= event.IndexSections {
+			continue
+		}
+		var err error
+		if section.ID == event.MembersSection {
+			members, err = raftwire.ParseMembers(section.Data)
+		} else {
+			err = machine.RestoreSection(section.ID, section.Data)
+		}
+		if err != nil {
+			return checkpoint.Mark{}, nil, fmt.Errorf("section %d of the checkpoint at index %d: %w", section.ID, state.Index, err)
+		}
+	}
+	if err := machine.Restored(); err != nil {
+		return checkpoint.Mark{}, nil, fmt.Errorf("checkpoint at index %d: %w", state.Index, err)
+	}
+	machine.MarkClean()
+	return checkpoint.Mark{Index: state.Index, Term: state.Term}, members, nil
 }

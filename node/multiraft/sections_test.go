@@ -15,7 +15,7 @@ func TestUpdateIsSplitWithoutBeingModified(t *testing.T) {
 	if m := machineSections(u); len(m.Put) != 1 || m.Put[0].ID != 1 || !slices.Equal(m.Delete, []uint64{2}) {
 		t.Errorf("the machine's part is %+v", m)
 	}
-	if gone := sectionsGone(u); !slices.Equal(gone, []uint64{5}) {
+	if gone := deletedBlocks(u); !slices.Equal(gone, []uint64{5}) {
 		t.Errorf("deleted blocks are %v", gone)
 	}
 }
@@ -26,7 +26,7 @@ func TestRestoreSkipsTheIndexAndRejectsDamage(t *testing.T) {
 	head, _ := saved.AppendSection(nil, 0)
 	for _, id := range []uint64{event.IndexSections, event.MembersSection, uint64(meta.FirstGroup)} {
 		state := checkpoint.State{Index: 1, Term: 2, Sections: []checkpoint.Section{{Data: head}, {ID: id, Data: []byte{0xff}}}}
-		mark, _, err := restoreSections(meta.New(), &state)
+		mark, _, err := restoreMachine(meta.New(), &state)
 		if restored := err == nil && mark == (checkpoint.Mark{Index: 1, Term: 2}); restored != (id == event.IndexSections) {
 			t.Errorf("garbage in section %d: %v, %v", id, mark, err)
 		}

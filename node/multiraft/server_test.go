@@ -7,9 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/node/broker"
 	"weir/node/event"
-	"weir/node/internal/fairshare"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/replica"
@@ -19,12 +17,11 @@ import (
 
 const globalAccount = "$G"
 
-// server runs the groups of a server without clients, and is a stub of the World around them.
+// server runs the groups of a server without clients, and is a stub of their Observer.
 type server struct {
 	*Groups
-	at      int // its place among the servers
-	account *Account
-	out     event.Outputs
+	at  int // its place among the servers
+	out event.Outputs
 }
 
 // start starts the groups of the server at the given position from the contents of its disk.
@@ -33,13 +30,16 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	s := &server{at: at}
 	config.Enabled, config.Server, config.Name = true, serverID(at), "n"+string(rune('0'+at))
 	config.TickNanos, config.ElectionTicks, config.CheckpointBytes, config.ReadsMax = 1e8, 10, 1<<20, 1
-	source := step.NewRandom(uint64(at), nil)
-	others := peers.New(peers.Config{Log: s.Log, Buffer: func() []byte { return nil }})
+	ctx := &step.Context{Random: step.NewRandom(uint64(at), nil)}
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
-	s.Groups = New(World{s, s, s}, config, Parts{Peers: others, Random: &source, Timers: &step.Timers{}, Turns: &fairshare.Queue{}}, now)
-	s.account = &Account{Account: broker.New(&step.Context{}, others, broker.Config{Random: &source}).Add(globalAccount, true)}
-	s.account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
-	return s, s.Open(recovered)
+	ctx.Begin(now, now.Wall)
+	others := peers.New(peers.Config{Log: ctx.Log, Buffer: func() []byte { return nil }})
+	account := &Account{Account: named{name: globalAccount}}
+	account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
+	accounts := NewAccounts(ctx, nil)
+	accounts.Add(account)
+	s.Groups = New(config, Deps{Step: ctx, Peers: others, Accounts: accounts, Hello: s.Hello})
+	return s, s.Open(s, recovered)
 }
 
 // serverID returns the id of the server at a position.
@@ -51,7 +51,7 @@ func (s *server) hear(hello peerwire.Hello) {
 		s.peers.End(old)
 		s.ServerDown(hello.ID)
 	}
-	s.peers.Begin(hello.ID, &hello, s.now.Mono)
+	s.peers.Begin(hello.ID, &hello, s.step.Mono)
 	s.ServerUp(hello.ID)
 }
 
@@ -62,6 +62,7 @@ func (s *server) flush() {
 	}
 	s.Flush(&s.out)
 	s.peers.Flush(&s.out)
+	s.step.Flush(&s.out)
 }
 
 // carryOut executes the groups' disk operations until none are left, and returns which files they drop.
@@ -77,7 +78,7 @@ func (s *server) carryOut() (drops int) {
 			if ops[i].Kind == event.Persist {
 				s.journal.Persisted(&event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist})
 			} else if ops[i].Kind == event.Drop {
-				s.Done(&event.Completion{Ticket: ops[i].Ticket, Kind: ops[i].Kind, Group: ops[i].Group})
+				s.HandleCompletion(&event.Completion{Ticket: ops[i].Ticket, Kind: ops[i].Kind, Group: ops[i].Group})
 			}
 		}
 		if len(ops) == 0 {
@@ -86,24 +87,13 @@ func (s *server) carryOut() (drops int) {
 	}
 }
 
-func (s *server) Log(level event.Level, text string) {
-	s.out.Logs = append(s.out.Logs, event.LogLine{Level: level, Text: text})
-}
-
 func (s *server) Hello() peerwire.Hello {
 	h := peerwire.Hello{ID: s.config.Server, Name: s.config.Name, Cluster: s.config.Cluster, JetStream: true, Expected: s.config.Expected}
-	s.Describe(&h)
+	s.FillHello(&h)
 	return h
 }
 
-func (s *server) Account(name string) *Account {
-	if name == globalAccount {
-		return s.account
-	}
-	return nil
-}
-
-func (s *server) AskMajority(_ *Group, done func(bool)) { done(false) }
+func (s *server) QueryQuorum(_ *Group, done func(bool)) { done(false) }
 
 func (s *server) Effect(_ *Group, batch *replica.Batch, f *effect.Effect) {
 	if f.Kind == effect.Result && batch != nil {
@@ -113,20 +103,18 @@ func (s *server) Effect(_ *Group, batch *replica.Batch, f *effect.Effect) {
 	}
 }
 
-func (s *server) Shared() bool                   { return false }
-func (s *server) WorkFor(*Account)               {}
-func (s *server) Release(*Group)                 {}
-func (s *server) Schedule(*Group) int64          { return 0 }
-func (s *server) Fire(*Group) command.Kind       { return command.Tick }
-func (s *server) Committed(int64)                {}
-func (s *server) Applied(*Group, bool, bool)     {}
-func (s *server) Undone(*Group, *replica.Batch)  {}
-func (s *server) Elected(*Group)                 {}
-func (s *server) Serves(*Group)                  {}
-func (s *server) Lost(*Group, bool)              {}
-func (s *server) Changes(*Group, *meta.Stream)   {}
-func (s *server) Appeared(*meta.Stream)          {}
-func (s *server) GivenUp(*Group)                 {}
-func (s *server) Ending(*Group)                  {}
-func (s *server) Ended(*Group, []*replica.Batch) {}
-func (s *server) ServerRemoved(*meta.Server)     {}
+func (s *server) Release(*Group)                         {}
+func (s *server) NextSchedule(*Group) int64              { return 0 }
+func (s *server) RunSchedules(*Group) command.Kind       { return command.Tick }
+func (s *server) Committed(int64)                        {}
+func (s *server) Applied(*Group, bool, bool)             {}
+func (s *server) ProposalDropped(*Group, *replica.Batch) {}
+func (s *server) Elected(*Group)                         {}
+func (s *server) StreamServed(*Group)                    {}
+func (s *server) LeadershipLost(*Group, bool)            {}
+func (s *server) StreamChanging(*Group, *meta.Stream)    {}
+func (s *server) StreamCreated(*meta.Stream)             {}
+func (s *server) ReplicaDropped(*Group)                  {}
+func (s *server) StreamDeleting(*Group)                  {}
+func (s *server) StreamDeleted(*Group, []*replica.Batch) {}
+func (s *server) ServerRemoved(*meta.Server)             {}

@@ -7,46 +7,199 @@ import (
 	"slices"
 
 	"weir/disk/checkpoint"
+	"weir/disk/msgstore"
+	"weir/disk/wal"
 	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
 )
 
-// startState is the initial state of a replica.
-type startState struct {
-	machine replica.Machine
-	found   *event.Group
-	initial []byte
-	id      uint64
-	members []replica.Member
+// errNoStorage is the reason for not serving a stream whose account has no JetStream.
+var errNoStorage = errors.New("its account has no JetStream in the configuration")
+
+// openStream registers a stream of the catalog and starts its replica if it is placed on this server.
+func (gs *Groups) openStream(entry *meta.Stream) {
+	g := &Group{ID: entry.Group, Entry: entry, Account: gs.accounts.Account(entry.Account), Health: gs.repairs.Watch(entry.Group)}
+	if gs.config.clustered() {
+		g.status = &gs.status
+	}
+	gs.addStream(g)
+	gs.leaders.groupAppeared(g.ID)
+	if gs.placedHere(entry) {
+		gs.startLocalReplica(g)
+		return
+	}
+	gs.capture(g)
+	gs.usage.update(g)
+}
+
+// placedHere reports whether the catalog places a replica of the stream on this server. A standalone server lists no replicas.
+func (gs *Groups) placedHere(entry *meta.Stream) bool {
+	_, here := entry.On(gs.config.Server)
+	return here || len(entry.Replicas) == 0
+}
+
+// StartStreamsOf starts the streams of an account that was just added or given JetStream. They exist if another server learned of the
+// account first.
+func (gs *Groups) StartStreamsOf(a *Account) {
+	if gs.catalog == nil || a.limits == nil {
+		return
+	}
+	for _, entry := range gs.catalog.All() {
+		g := gs.byID[entry.Group]
+		if entry.Account != a.Name() || g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
+			continue
+		}
+		g.Account = a
+		gs.repairs.Watch(g.ID)
+		if gs.placedHere(entry) {
+			gs.startLocalReplica(g)
+		} else {
+			gs.capture(g)
+		}
+	}
+}
+
+// startLocalReplica starts this server's replica of a stream from its recovered state, or else stops the stream here.
+func (gs *Groups) startLocalReplica(g *Group) {
+	found := gs.recovered(g.ID)
+	if g.kept != nil {
+		found = g.kept
+		g.kept = nil
+	}
+	if logIsAhead(g.Entry, gs.config.Server, found) {
+		// The local catalog is stale; this runs again once it learns of the replica that owns the log. Starting the older replica would
+		// drop the log, and with it votes and acknowledgements.
+		gs.capture(g)
+		return
+	}
+	delete(gs.recovery.unclaimed, g.ID)
+	if gs.volatile(g.Entry) {
+		found = nil
+	}
+	err := gs.startStream(g, found)
+	if err == nil {
+		return
+	}
+	if gs.config.clustered() && !errors.Is(err, errNoStorage) {
+		// In a cluster the replica can be replaced from the others.
+		gs.repairs.Fence(g.ID, err)
+		return
+	}
+	if errors.Is(err, errNoStorage) {
+		g.kept = found
+	}
+	gs.noteStopped(g)
+	gs.repairs.Unavailable(g.ID, err)
+	gs.step.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left untouched: %v", g.Entry.Account, g.Entry.Name, err))
+}
+
+// noteStopped remembers which replica of a stream is stopped here, so that its replacement can be told from it.
+func (gs *Groups) noteStopped(g *Group) {
+	if mine, ok := g.Entry.On(gs.config.Server); ok {
+		g.stoppedID = mine.ID
+	}
+}
+
+// startStream creates the state machine and the message index of a stream, and starts its replica.
+func (gs *Groups) startStream(g *Group, found *event.Group) error {
+	switch {
+	case g.Account == nil || g.Account.limits == nil:
+		return errNoStorage
+	case found != nil && found.Damage != nil:
+		return found.Damage
+	}
+	initial, err := initialStateOf(g.Entry, gs.config.Server, found)
+	if err != nil {
+		return err
+	}
+	if initial.staleLog {
+		// The log belongs to a replica that has been removed from the group.
+		gs.dropLog(g.ID)
+		found = nil
+	}
+	g.Stream = gs.newMachine(g.Entry, initial.config, initial.version)
+	g.Index = gs.newIndex(g.Entry)
+	if found != nil {
+		g.Index.Restore(found.NextBlock, found.Blocks)
+	}
+	start := replicaStart{machine: g.Stream, found: found, metadata: initial.metadata, id: initial.replica, members: initial.members}
+	if err := gs.startReplica(g, &start); err != nil {
+		return err
+	}
+	gs.capture(g)
+	gs.usage.update(g)
+	return nil
+}
+
+func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, version uint64) *stream.Machine {
+	return stream.New(stream.Options{
+		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version,
+		Created: entry.Created, Incarnation: uint64(entry.Group), Slice: gs.config.Slices.Budget,
+	})
+}
+
+func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
+	return msgstore.NewIndex(msgstore.IndexOptions{
+		BlockBytes: gs.config.BlockBytes, Volatile: gs.volatile(entry), Group: entry.Group, Secrets: gs.config.BlockSecrets,
+		Compress: entry.Config.Compression != jsapi.NoCompression,
+	})
+}
+
+// volatile reports whether a stream lives in memory only. In a cluster its log and its messages are kept on the disk: a
+// replica that forgot what it acknowledged must not vote.
+func (gs *Groups) volatile(entry *meta.Stream) bool {
+	return entry.Config.Storage == jsapi.MemoryStorage && !gs.config.clustered()
+}
+
+// capture subscribes the stream to its subjects on this server, even if it has no replica here. A stream that is being restored, or whose
+// account is not configured, captures nothing.
+func (gs *Groups) capture(g *Group) {
+	if g.Account == nil {
+		return
+	}
+	config, version := g.Entry.Config, g.Entry.Version
+	if g.Stream != nil && g.Stream.ConfigVersion() >= g.capturedVersion { // a new replica starts with the first configuration
+		config, version = g.Stream.Config(), g.Stream.ConfigVersion()
+	}
+	g.capturedVersion = version
+	if config.Restoring() {
+		gs.observer.Release(g)
+		return
+	}
+	g.Account.Capture(g.ID, config.Subjects)
+	if !gs.status.catalogCurrent || replaysAlone(g.Replica) && g.Stream.Applied() > 0 {
+		g.Account.FinishCapture(g.ID) // clients already rely on these subjects
+	}
+	g.Account.AdvertiseReplies(g.ID, config.Name)
+}
+
+// replicaStart is what a replica starts from.
+type replicaStart struct {
+	machine  replica.Machine
+	found    *event.Group // its recovered state; nil for a new replica
+	metadata []byte       // what a new replica writes with its first append
+	id       uint64
+	members  []replica.Member
 	// mark and term are the applied position and the latest term of a replica that replaces another one without a restart.
 	mark checkpoint.Mark
 	term uint64
 }
 
-// startGroup restores the machine from the group's checkpoint and starts its replica on the group's log.
-func (l *lifecycle) startGroup(g *Group, s *startState) error {
+// startReplica restores the machine from the group's checkpoint and starts its replica on the group's log.
+func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	slices.SortFunc(s.members, func(a, b replica.Member) int { return cmp.Compare(a.ID, b.ID) })
-	config := replica.Config{
-		Group: g.ID, ID: s.id, Members: s.members, Machine: s.machine, Meta: s.initial, Boot: l.groups.config.Boot, Load: l.groups.journal.Load(),
-		Volatile:      g.Entry != nil && l.volatile(g.Entry),
-		Async:         g.Entry != nil && g.Entry.Config.PersistMode == jsapi.AsyncPersist,
-		ElectionTicks: l.groups.config.ElectionTicks, LogTailBytes: l.groups.config.LogTailBytes,
-		LeaseNanos: l.groups.ticker.leaseNanos(), Leases: l.groups.ticker.leasesAgreed, Asked: l.groups.config.Reads,
-		NeedCheckpoint: func(*replica.Replica) { l.groups.saver.wantSave(g) },
-		Panicked:       func(fault *replica.Fault) { l.notePanic(g, fault) },
-	}
-	g.applyPortions(l.groups, &config)
-	if pin := l.groups.config.Pin; pin != nil {
-		config.Pin = func(term uint64, role replica.Role) int { return pin(g.ID, term, uint8(role)) }
-	}
+	config := gs.replicaConfig(g, s)
 	if s.mark.Index > 0 {
-		config.Log, config.Snapshot = s.initialLog()
+		config.Log = wal.Group{HardState: wal.HardState{Term: s.term, Commit: s.mark.Index}}
+		config.Snapshot = s.mark
 	}
 	if s.found != nil {
 		config.Log = s.found.Log
 		config.Meta = nil
-		mark, members, err := restoreSections(s.machine, &s.found.Checkpoint)
+		mark, members, err := restoreMachine(s.machine, &s.found.Checkpoint)
 		if err != nil {
 			return err
 		}
@@ -63,16 +216,36 @@ func (l *lifecycle) startGroup(g *Group, s *startState) error {
 		return err
 	}
 	g.Replica = r
-	l.groups.noteTime(g, false)
-	l.groups.byID[g.ID] = g
-	l.groups.order = append(l.groups.order, g)
-	l.groups.leaders.Appeared(g.ID)
+	gs.noteTime(g, false)
+	gs.replicaStarted(g)
+	gs.leaders.groupAppeared(g.ID)
 	if g.ID == CatalogID && s.mark.Index == 0 {
-		l.openStreams()
+		// These are the streams of the checkpoint; the others come as the log is applied.
+		for _, entry := range gs.catalog.All() {
+			gs.openStream(entry)
+		}
 	}
-	r.Start(l.groups.journal.NewWriter(r, journaled{g, l.groups.world.Accounts}, l.groups, l.groups.config.DraftBytes), l.groups)
-	l.groups.ticker.awaken(g)
+	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, journalEnv{gs}, gs.config.DraftBytes), gs)
+	gs.ticker.wake(g, gs)
 	return nil
+}
+
+// replicaConfig returns the configuration of a replica without a log.
+func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
+	config := replica.Config{
+		Group: g.ID, ID: s.id, Members: s.members, Machine: s.machine, Meta: s.metadata, Boot: gs.config.Boot, Load: gs.journal.Load(),
+		Volatile:      g.Entry != nil && gs.volatile(g.Entry),
+		Async:         g.Entry != nil && g.Entry.Config.PersistMode == jsapi.AsyncPersist,
+		ElectionTicks: gs.config.ElectionTicks, LogTailBytes: gs.config.LogTailBytes,
+		LeaseNanos: gs.config.leaseNanos(), Leases: gs.leasesAgreed, Asked: gs.config.Reads,
+		NeedCheckpoint: func(*replica.Replica) { gs.checkpointer.schedule(g) },
+		Panicked:       func(fault *replica.Fault) { gs.machinePanicked(g, fault) },
+	}
+	gs.limitApplying(g, &config)
+	if pin := gs.config.Pin; pin != nil {
+		config.Pin = func(term uint64, role replica.Role) int { return pin(g.ID, term, uint8(role)) }
+	}
+	return config
 }
 
 // verifyIndex checks that the restored state machine and message index agree.
@@ -84,27 +257,4 @@ func (g *Group) verifyIndex() error {
 		return fmt.Errorf("the checkpoint counts %d messages, its blocks hold %d: %w", counted, found, checkpoint.ErrCorrupt)
 	}
 	return nil
-}
-
-// errNoStorage is the reason for not serving a stream whose account has no JetStream.
-var errNoStorage = errors.New("its account has no JetStream in the configuration")
-
-// adoptStreams implements Groups.Adopt.
-func (l *lifecycle) adoptStreams(a *Account) {
-	if l.groups.catalog == nil || a.limits == nil {
-		return
-	}
-	for _, entry := range l.groups.catalog.All() {
-		g := l.groups.byID[entry.Group]
-		if entry.Account != a.Name() || g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
-			continue
-		}
-		g.Account = a
-		l.groups.repairs.Watch(g.ID)
-		if _, here := entry.On(l.groups.config.Server); here || len(entry.Replicas) == 0 {
-			l.startHere(g)
-		} else {
-			l.capture(g)
-		}
-	}
 }

@@ -6,176 +6,226 @@ import (
 	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
-	"weir/node/multiraft/internal/journal"
-	"weir/node/multiraft/internal/repair"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
+// The engine passes in the inputs of a step (the Handle methods, ServerUp, ServerDown), and ends it with Resume, ProposeAll, Fence, Flush
+// and EndStep, in this order.
+
 // HandleFrame handles a frame about groups from another server.
 func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft:
-		return gs.raftMessage(p, f)
+		return gs.receiveMessage(p, f)
 	case peerwire.Beat:
-		return gs.ticker.beatsFrom(p, f.Payload)
+		return gs.receiveHeartbeats(p, f.Payload)
 	case peerwire.Ping:
-		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.now.Wall)})
+		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.step.Now().Wall)})
 	case peerwire.Pong:
-		p.RTTNanos = gs.now.Mono - int64(f.Token)
-		gs.clock.Heard(p.ID, int64(f.Token), gs.now.Mono, int64(f.Clock))
+		p.RTTNanos = gs.step.Mono - int64(f.Token)
+		gs.clock.Heard(p.ID, int64(f.Token), gs.step.Mono, int64(f.Clock))
 	case peerwire.Lead:
-		return gs.leaders.Learn(p.ID, f.Payload, gs.wall)
+		return gs.leaders.receive(p.ID, f.Payload, gs.step.Wall)
 	case peerwire.Propose:
-		return gs.lifecycle.proposeFor(f)
+		return gs.receiveCatalogProposal(f)
 	case peerwire.Join:
 		return gs.placement.Introduced(p, f)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:
-		if g := gs.byID[f.Group]; g != nil && g.Replica != nil {
-			return gs.transfers.Take(p, f)
+		if gs.withReplica(f.Group) != nil {
+			return gs.snapshots.Take(p, f)
 		}
 	case peerwire.Digest:
 		gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
 	case peerwire.Use:
-		return gs.usage.receiveUsage(f.Payload)
+		return gs.usage.receive(f.Payload)
 	default:
 		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
 	}
 	return nil
 }
 
-// Done handles the completion of a storage operation other than those of the Journal.
-func (gs *Groups) Done(c *event.Completion) {
+// HandleCompletion handles the completion of a storage operation.
+func (gs *Groups) HandleCompletion(c *event.Completion) {
 	switch c.Kind {
+	case event.Persist:
+		gs.journal.Persisted(c)
+	case event.Probe:
+		gs.journal.NoteShort(c.Short)
 	case event.Fetch:
-		gs.reads.Done(c)
+		gs.fetches.Done(c)
 	case event.Save:
-		gs.saver.saved(c)
+		gs.checkpointer.saved(c)
 	case event.Rewrite:
-		gs.saver.rewritten(c)
+		gs.checkpointer.rewritten(c)
 	case event.Scrub:
 		gs.repairs.Scrubbed(c)
 	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install:
-		gs.transfers.Done(c)
+		gs.snapshots.Done(c)
 	case event.Drop:
 		if c.Err != nil {
-			gs.world.Log(event.Error, fmt.Sprintf("Failed to remove the files of deleted group %d: %v", c.Group, c.Err))
+			gs.step.Log(event.Error, fmt.Sprintf("Failed to remove the files of deleted group %d: %v", c.Group, c.Err))
 		}
 	default:
 		assert.Unreachable("kind of completion", uint64(c.Kind))
 	}
 }
 
-// Fire handles an expired timer.
-func (gs *Groups) Fire(t step.Timer) {
-	g := gs.byID[ident.Group(t.Owner)] // nil for deadlines that belong to no group
+// HandleTimer handles an expired timer.
+func (gs *Groups) HandleTimer(t step.Timer) {
+	g := gs.byID[ident.Group(t.Owner)] // nil for deadlines that belong to no group, or to a deleted one
 	switch t.Kind {
 	case step.TimerGroupDeadline:
 		if g != nil {
-			gs.proposals.tickGroup(g, t.At)
+			gs.proposer.deadlinePassed(g, t.At, gs.observer)
 		}
 	case step.TimerGather:
 		if g != nil {
-			gs.proposals.gathered(g, t.At)
+			gs.proposer.endDelay(g, t.At)
 		}
 	case step.TimerLazy:
 		if g != nil {
-			g.lazy = false
-			gs.proposals.markDirty(g)
+			gs.proposer.endLazyDelay(g)
 		}
 	case step.TimerAppendRetry:
 		gs.journal.Retry()
 	case step.TimerSpaceProbe:
 		gs.journal.Probe()
 	case step.TimerRest:
-		gs.saver.sweepIdle()
+		gs.checkpointer.sweepIdle()
 	case step.TimerScrub:
 		gs.repairs.Scrub()
 		gs.armScrub()
 	case step.TimerTick:
-		gs.ticker.tick()
+		gs.tick()
 	case step.TimerCommits:
-		gs.commits.Release()
+		gs.commits.release(gs.sendDelayed)
 	default:
 		assert.Unreachable("kind of timer", uint64(t.Kind))
 	}
 }
 
-// Deadline returns the monotonic time by which another step is needed, apart from timers, or 0.
-func (gs *Groups) Deadline() int64 {
-	if gs.leaders.HasNews() || gs.proposals.portions.Behind() {
-		return gs.now.Mono
+// tick does the periodic work of a clustered server.
+func (gs *Groups) tick() {
+	gs.ticker.tickPeers(gs)
+	gs.clock.logChange(gs.step)
+	gs.ticker.tickGroups(gs)
+	gs.placement.Tick()
+	if gs.status.leaving {
+		gs.handOverAll()
 	}
-	return step.Earliest(gs.transfers.Deadline(), gs.journal.Deadline(), gs.proposals.slicer.Deadline(gs.now.Mono))
+	gs.rejoinCatalog()
+	gs.repairs.Tick()
+	gs.awaitCurrentCatalog()
+	gs.snapshots.Tick()
+	gs.usage.broadcast(gs.ticker.ticks)
+	gs.ticker.arm()
 }
-
-// armScrub sets the timer for the next scrub.
-func (gs *Groups) armScrub() { gs.timers.Set(gs.now.Mono+repair.ScrubNanos, step.TimerScrub, 0) }
-
-// Resume runs deferred work at the end of a step.
-func (gs *Groups) Resume() {
-	gs.proposals.applyPostponed()
-	gs.repairs.FenceCondemned()
-	gs.reads.AnswerMissing()
-}
-
-// WakeTransfers continues the snapshot transfers that are due.
-func (gs *Groups) WakeTransfers() {
-	if at := gs.transfers.Deadline(); at != 0 && at <= gs.now.Mono {
-		gs.transfers.Wake()
-	}
-}
-
-// Fence stops the replicas whose state machines have panicked, before their state can be read or saved. It reports whether there were any.
-func (gs *Groups) Fence() bool { return gs.repairs.FenceCondemned() }
-
-// Flush emits the step's storage operations and reports whether another step is needed immediately.
-func (gs *Groups) Flush(out *event.Outputs) (again bool) {
-	gs.journal.Flush(out, gs.stopping)
-	gs.saver.flushBlocks(out)
-	out.Storage, again = gs.reads.Flush(out.Storage)
-	gs.saver.flushSaves(out)
-	gs.saver.flushRewrites(out)
-	out.Storage = append(out.Storage, gs.orders...)
-	clear(gs.orders)
-	gs.orders = gs.orders[:0]
-	out.Storage = append(out.Storage, gs.lifecycle.drops...)
-	clear(gs.lifecycle.drops)
-	gs.lifecycle.drops = gs.lifecycle.drops[:0]
-	return again
-}
-
-// EndStep resets the per-step apply budgets of the accounts.
-func (gs *Groups) EndStep() { gs.proposals.portions.EndStep() }
-
-// Order queues a storage operation to follow the step's checkpoints.
-func (gs *Groups) Order(op event.Op) { gs.orders = append(gs.orders, op) }
-
-// Journal returns the write-ahead log of the groups. The engine passes it the completions of its operations.
-func (gs *Groups) Journal() *journal.Journal { return gs.journal }
 
 // ServerUp handles a new session with another server.
 func (gs *Groups) ServerUp(id ident.Server) {
-	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.now.Mono)}) // compare clocks as early as possible
-	gs.ticker.announceLed(id)
-	for _, g := range gs.order {
-		gs.usage.reportUse(g)
-	}
-	gs.placement.FoundOrJoin()
+	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
+	gs.announceAll(id)
+	gs.usage.queueAllReports()
+	gs.placement.BootstrapIfDue()
 }
 
 // ServerDown handles the end of a session. The groups led by that server start an election.
 func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
-	gs.leaders.Lost(id)
-	gs.transfers.Lost(id)
-	for _, g := range gs.order {
-		gs.ticker.replaceLeader(g, id)
-		// A leader without a majority must step down, or it would judge returning followers by what they once acknowledged. And the
-		// catalog stops waiting for a server that was removed.
-		if g.Leads() && (!gs.ticker.hasQuorum(g) || g == gs.catalogGroup && !gs.placement.Settled(CatalogID)) {
-			gs.ticker.awaken(g)
+	gs.leaders.serverDown(id)
+	gs.snapshots.Lost(id)
+	for _, g := range gs.running {
+		gs.ticker.replaceLeader(g, id, gs)
+		// A leader without a majority must step down, or it would assume that returning followers still have what they once acknowledged.
+		// And the catalog stops waiting for a server that was removed.
+		if g.Leads() && (!gs.ticker.hasQuorum(g) || g == gs.catalogGroup && !gs.placement.Converged(CatalogID)) {
+			gs.ticker.wake(g, gs)
 		}
 	}
+}
+
+// Online reports whether a server can be reached.
+func (gs *Groups) Online(id ident.Server) bool {
+	return id == gs.config.Server || gs.peers.Get(id) != nil
+}
+
+// WakeTransfers continues the snapshot transfers that are due.
+func (gs *Groups) WakeTransfers() {
+	if at := gs.snapshots.Deadline(); at != 0 && at <= gs.step.Mono {
+		gs.snapshots.Wake()
+	}
+}
+
+// Resume runs the work that earlier steps deferred.
+func (gs *Groups) Resume() {
+	gs.applyPostponed()
+	gs.repairs.FenceCondemned()
+	gs.fetches.AnswerMissing()
+}
+
+// ProposeAll proposes the commands collected in this step and reports whether there were any.
+func (gs *Groups) ProposeAll() bool {
+	proposed := gs.proposer.flush(gs)
+	if proposed {
+		gs.snapshots.Busy()
+	}
+	return proposed
+}
+
+// Fence stops the replicas whose state machines have panicked, before their state can be read or saved. It reports whether there were any.
+func (gs *Groups) Fence() bool { return gs.repairs.FenceCondemned() }
+
+// Submit queues a storage operation to follow the step's checkpoints.
+func (gs *Groups) Submit(op event.Op) { gs.submitted = append(gs.submitted, op) }
+
+// submitWithTicket is Submit for an operation that has no ticket yet. It returns 0 for one that does not complete.
+func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
+	if op.Kind != event.Unpin && op.Kind != event.Unstage {
+		op.Ticket = gs.journal.Ticket()
+	}
+	gs.Submit(op)
+	return op.Ticket
+}
+
+// Flush emits the step's storage operations and reports whether another step is needed immediately.
+func (gs *Groups) Flush(out *event.Outputs) (again bool) {
+	gs.journal.Flush(out, gs.status.stopping)
+	gs.checkpointer.flushBlocks(out)
+	out.Storage, again = gs.fetches.Flush(out.Storage)
+	gs.checkpointer.flushCheckpoints(out)
+	gs.checkpointer.flushRewrites(out)
+	moveOps(out, &gs.submitted)
+	moveOps(out, &gs.drops)
+	return again
+}
+
+// moveOps emits the operations of a queue and empties it.
+func moveOps(out *event.Outputs, queue *[]event.Op) {
+	out.Storage = append(out.Storage, *queue...)
+	clear(*queue)
+	*queue = (*queue)[:0]
+}
+
+// EndStep resets the per-step apply budgets of the accounts.
+func (gs *Groups) EndStep() { gs.applyBudget.EndStep() }
+
+// Deadline returns the monotonic time by which another step is needed, apart from timers, or 0.
+func (gs *Groups) Deadline() int64 {
+	if gs.leaders.hasChanges() || gs.applyBudget.Behind() {
+		return gs.step.Mono
+	}
+	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono))
+}
+
+// Asleep returns a group that is not ticked although it is not quiescent, and would therefore never make progress. The simulator checks
+// that there is none.
+func (gs *Groups) Asleep() (ident.Group, bool) {
+	for _, g := range gs.running {
+		if gs.ticker.stuck(g) {
+			return g.ID, true
+		}
+	}
+	return 0, false
 }

@@ -32,7 +32,7 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 		}
 	}
 	if !r.leader && !r.members.soleVoter {
-		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.Undone(r, b) })
+		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 	}
 	// A leader that leaves because its disk has stalled does not wait for that disk: the successor commits what it proposes now.
 	leaving := r.Transferring() && r.writer.stalled(r.config.ElectionTicks) && r.Proposals.unproposed()
@@ -55,7 +55,7 @@ func (r *Replica) GatherUntil() int64 {
 	if open := r.Proposals.open; open == nil || open.messages == 0 || !r.serving || r.writer.saturated() {
 		return 0
 	}
-	return r.Proposals.pacer.Deadline()
+	return r.Proposals.commitDelay.Deadline()
 }
 
 // startReadRound asks Raft for a read index. now may lie in the past, which only shortens the resulting lease.
@@ -116,7 +116,7 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 	}
 	if was && !r.leader {
 		r.serving, r.transfer = false, leaderTransfer{}
-		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.Undone(r, b) })
+		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 		r.Reads.stepDown()
 	}
 	if r.leaderID != known {
@@ -159,7 +159,7 @@ func (r *Replica) persist(m *pb.Message, sink Sink) {
 
 // Persisted reports that all writes up to and including the one with the given ticket are durable.
 func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
-	r.Proposals.pacer.Synced()
+	r.Proposals.commitDelay.Synced()
 	done := 0
 	for ; done < len(r.writer.pending) && r.writer.pending[done].ticket <= ticket; done++ {
 		f := &r.writer.pending[done]

@@ -154,7 +154,7 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	}
 	ownTerm := r.leader && e.GetTerm() == r.term
 	r.serving = r.serving || ownTerm
-	batch := r.Proposals.resolveLate(e, func(b *Batch) { sink.Undone(r, b) })
+	batch := r.Proposals.resolveLate(e, func(b *Batch) { sink.ProposalDropped(r, b) })
 	if batch == nil && ownTerm {
 		batch = r.Proposals.resolve(e)
 	}

@@ -42,8 +42,8 @@ type Batch struct {
 	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
 
 	members int // number of messages in atomic batches
-	// judge is set until the entry has been judged, for which at most tolerated others may be unapplied; see Proposals.JudgeLater.
-	judge     func(command.Members) Verdict
+	// admit is set until the entry has been judged, for which at most tolerated others may be unapplied; see Proposals.AdmitLater.
+	admit     func(command.Members) Verdict
 	tolerated int
 	refused   *jsapi.Error
 }

@@ -31,7 +31,7 @@ type envelope struct {
 	data []byte
 }
 
-func (s *instant) Undone(*Replica, *Batch) {}
+func (s *instant) ProposalDropped(*Replica, *Batch) {}
 
 func (s *instant) Persist(wal.Write) event.Ticket {
 	s.tickets++

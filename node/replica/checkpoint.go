@@ -51,8 +51,8 @@ func (c *Checkpoints) Stage(bytes int) (done bool) { return c.staging.step(c.app
 // Closing reports whether Stage is in its last pass. Whatever entries change from then on, Take has to encode in one piece.
 func (c *Checkpoints) Closing() bool { return c.staging.inLastPass() }
 
-// Renew makes the next Take return the whole state. ids are all sections of the machine.
-func (c *Checkpoints) Renew(ids []uint64) {
+// ForceFull makes the next Take return the whole state. ids are all sections of the machine.
+func (c *Checkpoints) ForceFull(ids []uint64) {
 	c.applier.machine.MarkDirty(ids)
 	c.whole, c.unsavedBytes = true, max(c.unsavedBytes, 1) // due even without new entries
 }

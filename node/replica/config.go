@@ -70,9 +70,9 @@ type Sink interface {
 	// Applied delivers the effects of one applied entry. batch is nil unless this process proposed the entry. Both are valid during
 	// the call only.
 	Applied(r *Replica, batch *Batch, effects *effect.List)
-	// Undone reports that no command of the batch will ever be applied: it was never proposed, or its entry was overwritten. The
+	// ProposalDropped reports that no command of the batch will ever be applied: it was never proposed, or its entry was overwritten. The
 	// batch is valid during the call only. Its Done callbacks run afterwards.
-	Undone(r *Replica, batch *Batch)
+	ProposalDropped(r *Replica, batch *Batch)
 	// Send sends a message to another replica, unreliably. m is not modified afterwards.
 	Send(r *Replica, to Member, m *pb.Message)
 	// Role reports that the replica gained or lost leadership, or learned of another leader.

@@ -16,14 +16,14 @@ import (
 // ErrLogDiverged says that a leader has replaced what a replica knows to be committed.
 var ErrLogDiverged = errors.New("most of the replicas have forgotten entries that were committed")
 
-// divergenceTerms looks up the terms of log entries. It fails for indexes outside the log.
-type divergenceTerms interface {
+// termLookup looks up the terms of log entries. It fails for indexes outside the log.
+type termLookup interface {
 	Term(index uint64) (uint64, error)
 }
 
 // divergenceLog is the log of a replica.
 type divergenceLog struct {
-	Terms divergenceTerms
+	Terms termLookup
 	// Applied and AppliedTerm are the index and the term of the newest applied entry, Last is the index of the newest one.
 	Applied, AppliedTerm, Last uint64
 }
@@ -76,8 +76,8 @@ func (l *divergenceLog) Foreign(m *pb.Message) (answer *pb.Message, foreign bool
 	return &pb.Message{Type: pb.MsgApp.Enum(), To: m.From, From: m.To, Term: m.Term, Index: new(at), LogTerm: new(own), Commit: new(uint64(0))}, true
 }
 
-// signOfDivergence adds the entry's term to an acknowledgement, so that the leader can check that it is the same entry.
-func signOfDivergence(m *pb.Message, terms divergenceTerms) {
+// addAckedTerm adds the entry's term to an acknowledgement, so that the leader can check that it is the same entry.
+func addAckedTerm(m *pb.Message, terms termLookup) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() {
 		return
 	}

@@ -50,9 +50,9 @@ type Installation struct {
 	Message *pb.Message
 }
 
-// Takes reports whether the replica needs a snapshot at index. The owner checks this before it replaces the stored state of the
+// NeedsSnapshot reports whether the replica needs a snapshot at index. The owner checks this before it replaces the stored state of the
 // group, and then withholds all messages from the replica until Install.
-func (r *Replica) Takes(index uint64) bool {
+func (r *Replica) NeedsSnapshot(index uint64) bool {
 	return r.broken == nil && !r.leader && index > r.commit && index > r.applier.index()
 }
 

@@ -82,7 +82,7 @@ type readSeen struct {
 	told  int
 }
 
-func (l *life) Undone(*Replica, *Batch) {}
+func (l *life) ProposalDropped(*Replica, *Batch) {}
 
 func (l *life) Persist(w wal.Write) event.Ticket {
 	l.ticket++

@@ -79,7 +79,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 		}
 	case pb.MsgSnap:
 		mark, _, err := snapshotOf(m)
-		if err != nil || r.Takes(mark.Index) {
+		if err != nil || r.NeedsSnapshot(mark.Index) {
 			return err == nil && m.GetTerm() >= r.term
 		}
 	}
@@ -176,6 +176,6 @@ func (r *Replica) send(m *pb.Message, sink Sink) {
 	if m.GetType() == pb.MsgTimeoutNow {
 		r.transfer.grace = r.config.ElectionTicks
 	}
-	signOfDivergence(m, r.log)
+	addAckedTerm(m, r.log)
 	sink.Send(r, to, m)
 }

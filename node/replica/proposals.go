@@ -56,9 +56,9 @@ const lateElections = 10
 // batches that were not proposed are undone at once. Proposed ones become late: the next leader may commit or overwrite them, and
 // the entries that this replica applies afterwards show which.
 type Proposals struct {
-	config  *Config
-	members *membership
-	pacer   groupcommit.Pacer
+	config      *Config
+	members     *membership
+	commitDelay groupcommit.Delay
 
 	open      *Batch
 	attach    bool     // see AttachNext
@@ -69,15 +69,15 @@ type Proposals struct {
 	lateTicks int      // ticks since the last batch became late
 	spare     []*Batch
 
-	token       uint64 // of the newest batch
-	time        int64  // timestamp of the newest proposed batch
-	bytes       int    // memory of open, closed and late batches
-	storing     uint64
-	pausedUntil int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
-	pauses      int64       // sum of the pauses of the batches that are not yet proposed
-	judged      int         // work of judgeNext since it last caused a pause
-	lastBytes   int         // size of the last closed batch
-	message     *pb.Message // reused for every proposal
+	token         uint64 // of the newest batch
+	time          int64  // timestamp of the newest proposed batch
+	bytes         int    // memory of open, closed and late batches
+	storing       uint64
+	pausedUntil   int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
+	pauses        int64       // sum of the pauses of the batches that are not yet proposed
+	admissionWork int         // work of judgeNext since it last caused a pause
+	lastBytes     int         // size of the last closed batch
+	message       *pb.Message // reused for every proposal
 }
 
 // Published is a message to be stored.
@@ -104,7 +104,7 @@ func (p *Proposals) Publish(m *Published) {
 	b.addOrigin(m.Reply, nil)
 	b.published++
 	b.publishers.Add(m.From)
-	p.pacer.Published(m.From)
+	p.commitDelay.Published(m.From)
 	p.countMessages(b, m.Size)
 	p.countBytes(b.bytes() - before)
 }
@@ -125,7 +125,7 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 	b := p.add(c, nil, done)
 	b.messages++
 	b.publishers.Add(from)
-	p.pacer.Published(from)
+	p.commitDelay.Published(from)
 }
 
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
@@ -331,9 +331,9 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 		backlog.Volatile = backlog.Volatile || p.Async() && b.stores == b.Len() // there is no sync to share
 	}
 	if p.members.soleVoter {
-		return p.pacer.MaySync(backlog, mono)
+		return p.commitDelay.MaySync(backlog, mono)
 	}
-	return p.pacer.MayReplicate(backlog, mono)
+	return p.commitDelay.MayReplicate(backlog, mono)
 }
 
 // submit timestamps the batches that are not yet proposed and passes them to Raft's step function. It reports whether Raft accepted any.
@@ -348,7 +348,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 	before, commands := p.proposed, 0
 	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
 		b := p.closed[p.proposed]
-		if b.judge != nil && !p.judgeNext(b, hurry) {
+		if b.admit != nil && !p.admitNext(b, hurry) {
 			break
 		}
 		bytes, commands = bytes+len(b.data), commands+b.messages
@@ -374,7 +374,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 	if p.proposed == before {
 		return false
 	}
-	p.pacer.Proposed(commands, now.Mono)
+	p.commitDelay.Proposed(commands, now.Mono)
 	return true
 }
 
@@ -390,7 +390,7 @@ func (p *Proposals) resolve(e *pb.Entry) *Batch {
 		if p.open != nil {
 			open = p.open.publishers
 		}
-		p.pacer.Acknowledged(b.publishers, open)
+		p.commitDelay.Acknowledged(b.publishers, open)
 	}
 	p.storing -= b.storing
 	p.countBytes(-b.bytes())

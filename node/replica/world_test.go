@@ -307,8 +307,8 @@ func batchLen(b *Batch) int {
 	return b.Len()
 }
 
-// Undone makes the batch's callers, which are called next, record that their commands will never be applied.
-func (h *host) Undone(_ *Replica, batch *Batch) { h.undoing = batch.Len() }
+// ProposalDropped makes the batch's callers, which are called next, record that their commands will never be applied.
+func (h *host) ProposalDropped(_ *Replica, batch *Batch) { h.undoing = batch.Len() }
 
 func (h *host) Send(r *Replica, to Member, m *pb.Message) {
 	w := h.world

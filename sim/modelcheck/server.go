@@ -310,8 +310,8 @@ func (s *server) Applied(r *replica.Replica, batch *replica.Batch, _ *effect.Lis
 	}
 }
 
-// Undone implements replica.Sink.
-func (s *server) Undone(_ *replica.Replica, batch *replica.Batch) { s.undoing = batch.Len() }
+// ProposalDropped implements replica.Sink.
+func (s *server) ProposalDropped(_ *replica.Replica, batch *replica.Batch) { s.undoing = batch.Len() }
 
 // Members implements replica.Sink.
 func (s *server) Members(*replica.Replica) { s.changedAt = s.machine.Applied() }

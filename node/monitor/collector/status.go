@@ -37,7 +37,7 @@ type Consumers interface {
 type Status struct {
 	Settings
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Groups    *multiraft.Groups
 	Peers     *peers.Table
 	Broker    *broker.Broker
@@ -63,7 +63,7 @@ func (s *Status) Publish(account uint64, to, payload []byte) {
 
 // Queues implements World.
 func (s *Status) Queues() []monitor.Queue {
-	waiting, underWay := s.Groups.Reads()
+	waiting, underWay := s.Groups.PendingFetches()
 	return []monitor.Queue{
 		{Name: "Messages for leaders on other servers", Pending: s.Relay.Waiting()},
 		{Name: "Reads of messages", Pending: waiting, InProgress: underWay},
@@ -120,7 +120,7 @@ func (s *Status) JetStream() *JetStream {
 		return nil
 	}
 	j := &JetStream{Recovering: s.Groups.Recovering(), Configured: *configured}
-	j.Failed, j.Full, j.Short = s.Groups.Trouble()
+	j.Failed, j.Full, j.Short = s.Groups.LogErrors()
 	return j
 }
 
@@ -138,8 +138,8 @@ func (s *Status) Group(id ident.Group) *Group {
 	}
 	shown := &Group{
 		Entry: g.Entry, Replica: g.Replica, Stream: g.Stream, Leads: g.Leads(), Durable: g.Durable(),
-		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.SaveFailed(),
-		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastSave,
+		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.CheckpointErr(),
+		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastCheckpoint(),
 	}
 	if g.Health.Stopped() {
 		shown.Damaged = g.Health.Cause()
@@ -183,7 +183,7 @@ func (s *Status) Cluster() *Cluster {
 	}
 	return &Cluster{Removed: s.Groups.Removed(), Undecided: undecided, Known: monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,
-		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockTrouble(),
+		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockWarning(),
 	}}
 }
 

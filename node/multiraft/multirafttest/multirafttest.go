@@ -1,4 +1,4 @@
-// Package multirafttest is the fixture for testing the rooms above package multiraft. It runs the real groups of a standalone server with one
+// Package multirafttest is the fixture for testing the packages above package multiraft. It runs the real groups of a standalone server with one
 // stream, a disk that completes appends on demand, and fake clients.
 package multirafttest
 
@@ -20,10 +20,13 @@ import (
 	"weir/spec/ident"
 )
 
-// Server is a server without the rooms under test. It has the account "A".
+// Server is a server without the packages under test. It has the account "A".
 type Server struct {
+	// Observer receives all events of the groups, and may be replaced. The default ignores all but effects; see OnEffect.
+	multiraft.Observer
+
 	Step      *step.Context
-	Tenants   *multiraft.AccountTable
+	Tenants   *multiraft.Accounts
 	Peers     *peers.Table
 	Groups    *multiraft.Groups
 	Clients   *Clients
@@ -40,17 +43,17 @@ const ID ident.Server = 1
 // New starts a server whose stream has the given configuration, apart from its name and subjects.
 func New(config jsapi.StreamConfig) *Server {
 	s := &Server{Step: &step.Context{}, Clients: &Clients{}}
+	s.Observer = defaultObserver{server: s}
 	now := event.Time{Mono: 1, Wall: 1e18}
 	s.Step.Begin(now, now.Wall)
-	s.Tenants, s.Callbacks = multiraft.NewAccountTable(s.Step, nil), bridge.NewCallbacks(s.Clients)
+	s.Tenants, s.Callbacks = multiraft.NewAccounts(s.Step, nil), bridge.NewCallbacks(s.Clients)
 	s.Peers = peers.New(peers.Config{Log: s.Step.Log, Buffer: func() []byte { return nil }})
 	account := &multiraft.Account{Account: s.Clients}
 	account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
 	s.Tenants.Add(account)
-	s.Groups = multiraft.New(multiraft.World{Server: world{server: s}, Accounts: s.Tenants, Observer: world{server: s}},
-		multiraft.Config{Enabled: true, Server: ID, Boot: 1, CacheBytes: 1 << 20, CheckpointBytes: 1 << 20, ReadsMax: 16},
-		multiraft.Parts{Peers: s.Peers, Random: &s.Step.Random, Timers: &s.Step.Timers, Turns: &s.Tenants.Turns}, now)
-	assert.True(s.Groups.Open(nil) == nil, "an empty server starts")
+	s.Groups = multiraft.New(multiraft.Config{Enabled: true, Server: ID, Boot: 1, CacheBytes: 1 << 20, CheckpointBytes: 1 << 20, ReadsMax: 16},
+		multiraft.Deps{Step: s.Step, Peers: s.Peers, Accounts: s.Tenants})
+	assert.True(s.Groups.Open(s, nil) == nil, "an empty server starts")
 	s.Sync()
 
 	config.Name, config.Subjects = "S", []string{"s"}
@@ -72,7 +75,7 @@ func (s *Server) Sync() (others []event.Op) {
 		}
 		for _, op := range out.Storage {
 			if op.Kind == event.Persist {
-				s.Groups.Journal().Persisted(&event.Completion{Kind: op.Kind, Ticket: op.Ticket})
+				s.Groups.HandleCompletion(&event.Completion{Kind: op.Kind, Ticket: op.Ticket})
 			} else {
 				others = append(others, op)
 			}
@@ -105,7 +108,7 @@ func (s *Server) FailLog() {
 	s.Groups.Propose(s.Stream, &command.Command{Kind: command.Tick}, nil)
 	s.Groups.ProposeAll()
 	s.Groups.Flush(&out)
-	s.Groups.Journal().Persisted(&event.Completion{Kind: event.Persist, Ticket: out.Storage[0].Ticket, Err: errors.New("I/O error")})
+	s.Groups.HandleCompletion(&event.Completion{Kind: event.Persist, Ticket: out.Storage[0].Ticket, Err: errors.New("I/O error")})
 }
 
 // LimitStorage sets the account's limit on file storage, in bytes.
@@ -118,18 +121,16 @@ func (s *Server) LimitStorage(bytes int64) {
 // Advance moves the clocks forward. It fires no timers.
 func (s *Server) Advance(nanos int64) {
 	now := event.Time{Mono: s.Step.Mono + nanos, Wall: s.Step.Wall + nanos}
-	s.Step.Begin(now, s.Groups.Begin(now))
+	s.Step.Begin(now, s.Groups.ClusterTime(now))
 }
 
-// world is the world of the groups. The embedded interfaces are nil: their other methods concern clusters, schedules and deletions.
-type world struct {
-	multiraft.Server
+// defaultObserver runs the callbacks of commands. The embedded interface is nil: its other methods concern clusters, schedules and deletions.
+type defaultObserver struct {
 	multiraft.Observer
 	server *Server
 }
 
-// Effect implements multiraft.Observer.
-func (w world) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
+func (w defaultObserver) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
 	switch {
 	case w.server.OnEffect != nil:
 		w.server.OnEffect(g, batch, f)
@@ -138,26 +139,16 @@ func (w world) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect
 	}
 }
 
-// Log implements multiraft.Server.
-func (w world) Log(level event.Level, text string) { w.server.Step.Log(level, text) }
+func (defaultObserver) Committed(int64) {}
 
-// Committed implements multiraft.Observer.
-func (world) Committed(int64) {}
+func (defaultObserver) Applied(*multiraft.Group, bool, bool) {}
 
-// Applied implements multiraft.Observer.
-func (world) Applied(*multiraft.Group, bool, bool) {}
+func (defaultObserver) Elected(*multiraft.Group) {}
 
-// Elected implements multiraft.Observer.
-func (world) Elected(*multiraft.Group) {}
+func (defaultObserver) StreamServed(*multiraft.Group) {}
 
-// Serves implements multiraft.Observer.
-func (world) Serves(*multiraft.Group) {}
+func (defaultObserver) StreamCreated(*meta.Stream) {}
 
-// Appeared implements multiraft.Observer.
-func (world) Appeared(*meta.Stream) {}
+func (defaultObserver) Release(*multiraft.Group) {}
 
-// Release implements multiraft.Observer.
-func (world) Release(*multiraft.Group) {}
-
-// Schedule implements multiraft.Observer.
-func (world) Schedule(*multiraft.Group) int64 { return 0 }
+func (defaultObserver) NextSchedule(*multiraft.Group) int64 { return 0 }

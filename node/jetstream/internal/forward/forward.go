@@ -43,7 +43,7 @@ type API interface {
 // Parts are the dependencies of a Forwarder.
 type Parts struct {
 	Step     *step.Context
-	Tenants  *multiraft.AccountTable
+	Tenants  *multiraft.Accounts
 	Groups   *multiraft.Groups
 	Peers    *peers.Table
 	Awaits   *step.Awaits
@@ -91,7 +91,7 @@ type Path struct {
 
 // Local reports whether a message for the group can be proposed here without overtaking earlier ones.
 func (fw *Forwarder) Local(g *multiraft.Group) bool {
-	return !fw.Clustered || fw.Groups.Accepts(g) && !fw.Relay.Busy(g.ID)
+	return !fw.Clustered || fw.Groups.CanPropose(g) && !fw.Relay.Busy(g.ID)
 }
 
 // Publish forwards a message to the leader of a stream. It returns false if the stream has neither a leader nor a quorum.
@@ -166,7 +166,7 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	})
 	defer fw.incoming.Put(m)
 	var term uint64
-	if g != nil && a != nil && fw.JetStream && fw.Groups.Accepts(g) {
+	if g != nil && a != nil && fw.JetStream && fw.Groups.CanPropose(g) {
 		term = g.Replica.Term()
 	}
 	switch {

@@ -22,7 +22,7 @@ func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 		return leader
 	}
 	g := fw.Groups.Get(id)
-	if g == nil || g.Leads() && !fw.Groups.Accepts(g) {
+	if g == nil || g.Leads() && !fw.Groups.CanPropose(g) {
 		return 0
 	}
 	return fw.Groups.Leader(g.ID)

@@ -30,7 +30,7 @@ func (r *Rescuer) Answer(body []byte, done func([]byte)) {
 	}
 	// An idle leader has not noticed that its majority is gone. A pending read keeps it awake until it steps down.
 	own := g.Replica
-	r.Groups.Read(g, func(bool) {})
+	r.Groups.ReadBarrier(g, func(bool) {})
 	r.Awaits.Add(r.Step.Mono+stepDownNanos, func() bool {
 		voters, surviving := o.count(own)
 		return surviving >= majority(voters) || !followsLeader(own)
@@ -59,7 +59,7 @@ func (r *Rescuer) survey(o *order) (state report) {
 	g := r.Groups.Get(o.Group)
 	if g == nil || g.Replica == nil || g.Replica.Broken() != nil {
 		var hello peerwire.Hello
-		if r.Groups.Describe(&hello); o.Group == meta.Group && hello.Unclaimed > 0 {
+		if r.Groups.FillHello(&hello); o.Group == meta.Group && hello.Unclaimed > 0 {
 			// It would delete the streams that the rescued catalog does not know.
 			state.Objection = "a server has streams but no intact catalog; stop it first"
 		}

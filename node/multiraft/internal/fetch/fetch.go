@@ -25,8 +25,8 @@ const (
 // ErrGone reports that a message has been removed.
 var ErrGone = errors.New("the message has been removed")
 
-// World is the part of the server that this package uses.
-type World interface {
+// Env is the part of the server that this package uses.
+type Env interface {
 	// Locate returns the location of a message, ErrGone, or another error if its existence is unknown.
 	Locate(group ident.Group, seq uint64) (msgstore.Loc, error)
 	// Ticket returns a new ticket for an operation of the storage.
@@ -38,25 +38,25 @@ type World interface {
 
 // Queue holds the reads of one server. It is not safe for concurrent use.
 type Queue struct {
-	world    World
+	env      Env
 	most     int
 	inFlight map[event.Ticket]read
-	bytes    int              // of inFlight
-	waiting  int              // in all lines
-	lines    map[string]*line // by account, while it has reads queued or in flight
-	ready    []*line          // those with queued reads, least recently served first
-	missing  []read           // reads whose message could not be located
+	bytes    int                      // of inFlight
+	waiting  int                      // in all lines
+	accounts map[string]*accountQueue // by account, while it has reads queued or in flight
+	ready    []*accountQueue          // those with queued reads, least recently served first
+	missing  []read                   // reads whose message could not be located
 }
 
-// line holds the reads of one account.
-type line struct {
+// accountQueue holds the reads of one account.
+type accountQueue struct {
 	account         string
 	queued          []read
 	inFlight, bytes int
 }
 
 type read struct {
-	line  *line
+	line  *accountQueue
 	group ident.Group
 	seq   uint64
 	bytes int
@@ -73,8 +73,8 @@ func (r *read) answer(err error) {
 }
 
 // New returns a queue with at most the given number of reads in flight.
-func New(world World, most int) *Queue {
-	return &Queue{world: world, most: most, inFlight: map[event.Ticket]read{}, lines: map[string]*line{}}
+func New(world Env, most int) *Queue {
+	return &Queue{env: world, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{}}
 }
 
 // Waiting returns the number of queued reads.
@@ -82,7 +82,7 @@ func (q *Queue) Waiting() int { return q.waiting }
 
 // Admits reports whether an account may queue more reads. All callers ask first, except consumers, which have their own bounds.
 func (q *Queue) Admits(account string) bool {
-	l := q.lines[account]
+	l := q.accounts[account]
 	return l == nil || len(l.queued) < WaitingMax
 }
 
@@ -99,10 +99,10 @@ type Request struct {
 
 // Add queues a read. The message passed to done is read-only and valid only during the call.
 func (q *Queue) Add(r Request, done func(m *msgstore.Msg, err error)) {
-	l := q.lines[r.Account]
+	l := q.accounts[r.Account]
 	if l == nil {
-		l = &line{account: r.Account}
-		q.lines[r.Account] = l
+		l = &accountQueue{account: r.Account}
+		q.accounts[r.Account] = l
 	}
 	if len(l.queued) == 0 {
 		q.ready = append(q.ready, l)
@@ -116,7 +116,7 @@ func (q *Queue) next() (read, bool) {
 	if len(q.ready) == 0 || len(q.inFlight) >= q.most {
 		return read{}, false
 	}
-	l := slices.MinFunc(q.ready, func(a, b *line) int { return cmp.Compare(a.bytes, b.bytes) })
+	l := slices.MinFunc(q.ready, func(a, b *accountQueue) int { return cmp.Compare(a.bytes, b.bytes) })
 	r := l.queued[0]
 	if q.bytes > 0 && q.bytes+r.bytes > BytesMax {
 		return read{}, false // smaller reads must not overtake, or this one could starve
@@ -124,7 +124,7 @@ func (q *Queue) next() (read, bool) {
 	l.queued[0] = read{}
 	l.queued = l.queued[1:]
 	q.waiting--
-	q.ready = slices.DeleteFunc(q.ready, func(other *line) bool { return other == l })
+	q.ready = slices.DeleteFunc(q.ready, func(other *accountQueue) bool { return other == l })
 	if len(l.queued) > 0 {
 		q.ready = append(q.ready, l)
 	}
@@ -132,23 +132,23 @@ func (q *Queue) next() (read, bool) {
 }
 
 // release forgets a line that has become idle.
-func (q *Queue) release(l *line) {
+func (q *Queue) release(l *accountQueue) {
 	if l.inFlight == 0 && len(l.queued) == 0 {
-		delete(q.lines, l.account)
+		delete(q.accounts, l.account)
 	}
 }
 
 // Flush appends the next reads to ops. missing reports that AnswerMissing has work to do.
 func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 	for r, ok := q.next(); ok; r, ok = q.next() {
-		loc, err := q.world.Locate(r.group, r.seq) // as late as possible, since blocks may be rewritten
+		loc, err := q.env.Locate(r.group, r.seq) // as late as possible, since blocks may be rewritten
 		if err != nil {
 			r.err = err
 			q.missing = append(q.missing, r)
 			q.release(r.line)
 			continue
 		}
-		ticket := q.world.Ticket()
+		ticket := q.env.Ticket()
 		q.inFlight[ticket] = r
 		q.bytes += r.bytes
 		r.line.inFlight++
@@ -179,14 +179,14 @@ func (q *Queue) Done(c *event.Completion) {
 	r.line.bytes -= r.bytes
 	q.release(r.line)
 	if c.Err == nil {
-		q.world.Succeeded(r.group)
+		q.env.Succeeded(r.group)
 		r.done(&c.Message, nil)
 		return
 	}
-	if _, err := q.world.Locate(r.group, r.seq); err != nil {
+	if _, err := q.env.Locate(r.group, r.seq); err != nil {
 		r.answer(err) // its block may have been removed under the read
 		return
 	}
-	q.world.Failed(r.group, r.seq, c.Err)
+	q.env.Failed(r.group, r.seq, c.Err)
 	r.done(nil, c.Err)
 }

@@ -37,8 +37,8 @@ func (j *Journal) Short() error {
 	return nil
 }
 
-// HasRoom reports whether a follower can accept more entries, on disk or in the buffer.
-func (j *Journal) HasRoom() bool { return j.stalledBytes < StalledBytesMax }
+// CanBuffer reports whether a follower can accept more entries, on disk or in the buffer.
+func (j *Journal) CanBuffer() bool { return j.stalledBytes < StalledBytesMax }
 
 // failed handles an append that failed.
 func (j *Journal) failed(p persisting, err error) {

@@ -18,8 +18,8 @@ import (
 	"weir/spec/ident"
 )
 
-// World is the interface to the groups that write.
-type World interface {
+// Env is the interface to the groups that write.
+type Env interface {
 	// Now is the monotone time of the step.
 	Now() int64
 	// Log tells the operator something.
@@ -34,19 +34,19 @@ type World interface {
 
 // Journal is the log of one server.
 type Journal struct {
-	world         World
+	world         Env
 	timers        *step.Timers
 	electionNanos int64
 	load          replica.Load
 
 	writes     []wal.Write          // of the step
 	writeBytes int                  // of writes
-	drafts     []*msgstore.Draft    // for writes
+	prewritten []*msgstore.Draft    // for writes
 	background bool                 // see event.Op.Background
 	writers    []func(event.Ticket) // callbacks of writes
 	ticket     event.Ticket         // of writes
 	lastTicket event.Ticket         // of any storage operation
-	ending     map[ident.Group]event.Ticket
+	dropping   map[ident.Group]event.Ticket
 
 	appends []persisting // under way, oldest first
 	syncs   SyncSharing
@@ -76,15 +76,15 @@ type persisting struct {
 }
 
 // New returns the log of a server that has just started. electionNanos is the election timeout of its groups.
-func New(world World, deadlines *step.Timers, electionNanos int64) *Journal {
-	return &Journal{world: world, timers: deadlines, electionNanos: electionNanos, ending: map[ident.Group]event.Ticket{}}
+func New(world Env, deadlines *step.Timers, electionNanos int64) *Journal {
+	return &Journal{world: world, timers: deadlines, electionNanos: electionNanos, dropping: map[ident.Group]event.Ticket{}}
 }
 
 // StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
 const StepBytesMax = 32 << 20
 
-// Crowded reports whether this step's append has reached StepBytesMax.
-func (j *Journal) Crowded() bool { return j.writeBytes >= StepBytesMax }
+// AppendFull reports whether this step's append has reached StepBytesMax.
+func (j *Journal) AppendFull() bool { return j.writeBytes >= StepBytesMax }
 
 // Load returns the log's load statistics, which all replicas share.
 func (j *Journal) Load() *replica.Load { return &j.load }
@@ -102,10 +102,10 @@ func (j *Journal) Persist(w wal.Write, done func(event.Ticket)) event.Ticket {
 	return j.ticket
 }
 
-// AddDraft attaches a draft, which may be nil, to the append of the step. The caller adds the write with its entries next.
-func (j *Journal) AddDraft(d *msgstore.Draft) {
+// AddPrewritten attaches a draft, which may be nil, to the append of the step. The caller adds the write with its entries next.
+func (j *Journal) AddPrewritten(d *msgstore.Draft) {
 	if d != nil {
-		j.drafts = append(j.drafts, d)
+		j.prewritten = append(j.prewritten, d)
 	}
 }
 
@@ -123,15 +123,15 @@ func (j *Journal) Append(w wal.Write) {
 	j.writes = append(j.writes, w)
 }
 
-// End drops a group from the log.
-func (j *Journal) End(group ident.Group) {
+// Drop drops a group from the log.
+func (j *Journal) Drop(group ident.Group) {
 	j.Append(wal.Write{Group: group, Drop: true})
-	j.ending[group] = j.ticket
+	j.dropping[group] = j.ticket
 }
 
-// Ending reports whether the drop of a group is not yet durable.
-func (j *Journal) Ending(group ident.Group) bool {
-	_, ending := j.ending[group]
+// Dropping reports whether the drop of a group is not yet durable.
+func (j *Journal) Dropping(group ident.Group) bool {
+	_, ending := j.dropping[group]
 	return ending
 }
 
@@ -147,14 +147,14 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 		if j.full != nil {
 			j.awaitSpace(p)
 		} else {
-			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.drafts, Background: j.background})
+			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.prewritten, Background: j.background})
 			if j.turn || len(j.appends) == 0 {
 				j.load.NoteBegun(p.ticket)
 			}
 			j.appends = append(j.appends, p)
 		}
 		j.background = false
-		j.drafts = nil // an append that is retried keeps its payloads in the log
+		j.prewritten = nil // an append that is retried keeps its payloads in the log
 	}
 	j.turn = false
 	if j.probe && j.full == nil {
@@ -181,7 +181,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	}
 	j.noteSpace()
 	j.NoteShort(c.Short)
-	maps.DeleteFunc(j.ending, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
+	maps.DeleteFunc(j.dropping, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
 	j.noteDuration(p.began)
 	j.turn = true
 	j.load.NoteSync(p.began, j.world.Now(), j.lastTicket)

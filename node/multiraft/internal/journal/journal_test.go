@@ -70,7 +70,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 			s.say("group %d: append %d is durable", group, ticket)
 		})
 	case "end":
-		s.journal.End(ident.Group(s.number(d)))
+		s.journal.Drop(ident.Group(s.number(d)))
 	case "flush":
 		var out event.Outputs
 		s.journal.Flush(&out, false)
@@ -111,7 +111,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 	default:
 		d.Fatalf(t, "unknown command")
 	}
-	if s.journal.Ending(9) {
+	if s.journal.Dropping(9) {
 		s.say("group 9 is ending")
 	}
 }

@@ -50,7 +50,7 @@ func (w *Writer) Persist(write wal.Write) event.Ticket {
 		w.journal.background = true // and no draft, which must be durable before its entries are applied
 		return w.journal.Persist(write, w.done)
 	}
-	w.journal.AddDraft(planPrewrite(w.replica, w.group.Index(), write.Entries, w.draftBytes))
+	w.journal.AddPrewritten(planPrewrite(w.replica, w.group.Index(), write.Entries, w.draftBytes))
 	return w.journal.Persist(write, w.done)
 }
 

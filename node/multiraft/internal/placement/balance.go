@@ -7,9 +7,9 @@ import "weir/spec/ident"
 
 // The pace of balancing: the check interval, the minimum tenure of a leader, and the difference that counts as unbalanced.
 const (
-	balanceTicks     = 64
-	balanceRestNanos = int64(60e9)
-	balanceGap       = 2
+	balanceTicks       = 64
+	balanceTenureNanos = int64(60e9)
+	balanceGap         = 2
 )
 
 // balance hands one group over to the server that the catalog prefers, if that leads less.
@@ -17,16 +17,16 @@ func (c *Controller) balance() {
 	if c.ticks%balanceTicks != 0 {
 		return
 	}
-	streams := c.world.Catalog().All()
+	streams := c.env.Catalog().All()
 	led := make(map[ident.Server]int, len(c.peers.All())+1)
 	for _, entry := range streams {
 		if len(entry.Replicas) > 1 {
-			led[c.world.Leader(entry.Group)]++
+			led[c.env.Leader(entry.Group)]++
 		}
 	}
 	for _, entry := range streams {
 		group := entry.Group
-		if len(entry.Replicas) < 2 || !c.world.Leads(group) || !entry.IsSettled() || c.world.LedNanos(group) < balanceRestNanos {
+		if len(entry.Replicas) < 2 || !c.env.Leads(group) || !entry.IsSettled() || c.env.LedNanos(group) < balanceTenureNanos {
 			continue
 		}
 		preferred := entry.Replicas[0]
@@ -34,10 +34,10 @@ func (c *Controller) balance() {
 		if server == c.config.Server || led[c.config.Server]-led[server] < balanceGap || c.compareUplinks(entry.Account, server) < 0 {
 			continue
 		}
-		own := c.world.Replica(group)
+		own := c.env.Replica(group)
 		p, ok := own.Progress(preferred.ID)
 		if to := c.Successor(group, server); ok && to != 0 && p.Match == own.LastIndex() {
-			c.world.Transfer(group, to)
+			c.env.Transfer(group, to)
 			return
 		}
 	}
@@ -49,10 +49,10 @@ const missingTicks = 50
 // placeMissing places the replicas that could not be replaced earlier for lack of servers or space. The catalog leader polls, because no
 // event announces free space.
 func (c *Controller) placeMissing() {
-	if c.ticks%missingTicks != 0 || !c.world.CanChange(catalog) || !c.Formed() {
+	if c.ticks%missingTicks != 0 || !c.env.CanChange(catalog) || !c.Bootstrapped() {
 		return
 	}
-	known := c.world.Catalog()
+	known := c.env.Catalog()
 	own := known.Server(c.config.Server)
 	if own == nil || own.Removed {
 		return
@@ -61,6 +61,6 @@ func (c *Controller) placeMissing() {
 	var missing bool
 	if missing, c.missingFrom = known.Repairable(&view, c.missingFrom); missing {
 		register := view.Register(own)
-		c.world.Propose(&register)
+		c.env.Propose(&register)
 	}
 }

@@ -10,23 +10,23 @@ import (
 // The leader of each group reconciles its actual members with those in the catalog (see package placement). It then reports the placement
 // as settled, and the removed servers drop their files.
 
-// settlement is a placement that was reported as reached, and the time before which the report is not repeated.
-type settlement struct {
+// convergenceReport is a placement that was reported as reached, and the time before which the report is not repeated.
+type convergenceReport struct {
 	placement uint64
 	until     int64
 }
 
-// Settled reports whether a group that is led here has the members that the catalog wants, as far as this server knows.
-func (c *Controller) Settled(group ident.Group) bool {
+// Converged reports whether a group that is led here has the members that the catalog wants, as far as this server knows.
+func (c *Controller) Converged(group ident.Group) bool {
 	if group != catalog {
-		entry := c.world.Catalog().ByGroup(group)
+		entry := c.env.Catalog().ByGroup(group)
 		if entry == nil || !entry.IsSettled() {
 			return entry == nil // a stream that was deleted is not changed any more
 		}
 	}
 	want := c.wanted(group, c.spare[:0])
 	c.spare = want
-	have := c.world.Replica(group).Members()
+	have := c.env.Replica(group).Members()
 	if len(have) != len(want) {
 		return false
 	}
@@ -41,12 +41,12 @@ func (c *Controller) Settled(group ident.Group) bool {
 // wanted appends the members that a group should have.
 func (c *Controller) wanted(group ident.Group, dst []replica.Member) []replica.Member {
 	if group == catalog {
-		for _, s := range c.world.Catalog().Servers() {
+		for _, s := range c.env.Catalog().Servers() {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: s.ID})
 		}
 		return c.leaving(dst)
 	}
-	for _, r := range c.world.Catalog().ByGroup(group).Replicas {
+	for _, r := range c.env.Catalog().ByGroup(group).Replicas {
 		dst = append(dst, replica.Member{ID: r.ID, Server: r.Server})
 	}
 	return dst
@@ -55,8 +55,8 @@ func (c *Controller) wanted(group ident.Group, dst []replica.Member) []replica.M
 // leaving appends the catalog members on removed servers that are online and still hold streams. They need catalog updates to hand those
 // streams over. A server that was removed while down, and returns with the only replica of a stream, rejoins as a learner.
 func (c *Controller) leaving(dst []replica.Member) []replica.Member {
-	known := c.world.Catalog()
-	for _, m := range c.world.Replica(catalog).Members() {
+	known := c.env.Catalog()
+	for _, m := range c.env.Replica(catalog).Members() {
 		s := known.Server(m.Server)
 		if s != nil && s.Removed && s.Replica == m.ID && !m.Learner && c.online(s.ID) && known.Holds(s.ID) {
 			dst = append(dst, m)
@@ -74,25 +74,25 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 // Reconcile makes one membership change towards the desired placement, if this server leads the group. It reads the catalog behind a
 // barrier: after a restart a stale catalog could bring back members that have already been removed.
 func (c *Controller) Reconcile(group ident.Group) {
-	if !c.world.CanChange(group) || c.Settled(group) || c.reading[group] || c.world.Replica(catalog) == nil {
+	if !c.env.CanChange(group) || c.Converged(group) || c.reading[group] || c.env.Replica(catalog) == nil {
 		return
 	}
 	if group == catalog {
-		c.step(group)
+		c.changeMembers(group)
 		return
 	}
-	own := c.world.Replica(group)
+	own := c.env.Replica(group)
 	c.reading[group] = true
-	c.world.Current(func(ok bool) {
+	c.env.ReadBarrier(func(ok bool) {
 		delete(c.reading, group)
-		if ok && c.world.Replica(group) == own && c.world.CanChange(group) && !c.Settled(group) {
-			c.step(group)
+		if ok && c.env.Replica(group) == own && c.env.CanChange(group) && !c.Converged(group) {
+			c.changeMembers(group)
 		}
 	})
 }
 
-// step proposes the next membership change. If another is in progress, a later tick retries.
-func (c *Controller) step(group ident.Group) {
+// changeMembers proposes the next membership change. If another is in progress, a later tick retries.
+func (c *Controller) changeMembers(group ident.Group) {
 	want := c.wanted(group, nil)
 	if len(want) == 0 {
 		return // the catalog knows no server yet
@@ -102,15 +102,15 @@ func (c *Controller) step(group ident.Group) {
 	switch step := m.Next(); step.Kind {
 	case Wait:
 	case Add:
-		c.world.Change(group, replica.Change{Kind: replica.AddLearner, Member: step.Member})
+		c.env.Change(group, replica.Change{Kind: replica.AddLearner, Member: step.Member})
 	case Promote:
-		c.world.Change(group, replica.Change{Kind: replica.Promote, Member: step.Member})
+		c.env.Change(group, replica.Change{Kind: replica.Promote, Member: step.Member})
 	case Remove:
-		c.world.Change(group, replica.Change{Kind: replica.Remove, Member: step.Member})
+		c.env.Change(group, replica.Change{Kind: replica.Remove, Member: step.Member})
 	case HandOver:
 		c.handOver(group, want)
 	case Done:
-		c.settle(group)
+		c.reportConverged(group)
 	}
 }
 
@@ -122,7 +122,7 @@ type rollCall struct {
 
 // callRoll returns Membership.Since, and has that entry appended if a member has to leave.
 func (c *Controller) callRoll(group ident.Group, want []replica.Member) uint64 {
-	own, roll := c.world.Replica(group), c.rolls[group]
+	own, roll := c.env.Replica(group), c.rolls[group]
 	if !slices.ContainsFunc(own.Members(), func(m replica.Member) bool { return !m.Learner && !replica.HasMember(want, m.ID) }) {
 		delete(c.rolls, group)
 		return 0
@@ -135,48 +135,48 @@ func (c *Controller) callRoll(group ident.Group, want []replica.Member) uint64 {
 		c.rolls[group] = roll
 	}
 	if own.LastIndex() < roll.index {
-		c.world.Touch(group)
+		c.env.ProposeTick(group)
 	}
 	return roll.index
 }
 
 // membership returns the planner's view of a group led here.
 func (c *Controller) membership(group ident.Group, want []replica.Member) Membership {
-	own := c.world.Replica(group)
+	own := c.env.Replica(group)
 	m := Membership{
 		Self: own.ID(), Have: own.EffectiveMembers(), Want: want, Commit: own.Commit(), Progress: own.Progress, Online: c.online,
 	}
 	if group == catalog {
-		m.Founding = &Founding{Formed: c.world.Catalog().Formed(), Founders: c.founders()}
+		m.Bootstrap = &Bootstrap{Formed: c.env.Catalog().Formed(), Founders: c.founders()}
 	}
 	return m
 }
 
-// settle tells the catalog that a stream's group has the members that it should have.
-func (c *Controller) settle(group ident.Group) {
-	entry := c.world.Catalog().ByGroup(group)
-	if group == catalog || entry.IsSettled() || !c.world.Replica(group).MembersSettled() {
+// reportConverged tells the catalog that a stream's group has the members that it should have.
+func (c *Controller) reportConverged(group ident.Group) {
+	entry := c.env.Catalog().ByGroup(group)
+	if group == catalog || entry.IsSettled() || !c.env.Replica(group).MembersSettled() {
 		return
 	}
-	if told := c.settled[group]; told.placement == entry.Placement && c.world.Now() < told.until {
+	if told := c.reported[group]; told.placement == entry.Placement && c.env.Now() < told.until {
 		return
 	}
-	c.settled[group] = settlement{entry.Placement, c.world.Now() + retryNanos}
+	c.reported[group] = convergenceReport{entry.Placement, c.env.Now() + retryNanos}
 	view := c.View()
 	settled := view.Settled(entry.Group, entry.Placement)
-	c.world.Propose(&settled)
+	c.env.Propose(&settled)
 }
 
 // Forget drops what is known of a group that this server has no more.
 func (c *Controller) Forget(group ident.Group) {
-	delete(c.settled, group)
+	delete(c.reported, group)
 	delete(c.rolls, group)
 }
 
 // HandOver gives the leadership of a group to another member, if one can have it. Equally current members take turns. Otherwise two
 // damaged replicas would pass it back and forth, and never to the one that can repair them.
 func (c *Controller) HandOver(group ident.Group) {
-	own := c.world.Replica(group)
+	own := c.env.Replica(group)
 	members := own.Members()
 	next := 1 + slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == own.ID() })
 	c.handOver(group, slices.Concat(members[next:], members[:next]))
@@ -184,14 +184,14 @@ func (c *Controller) HandOver(group ident.Group) {
 
 func (c *Controller) handOver(group ident.Group, among []replica.Member) {
 	if to := c.successor(group, among, 0); to != 0 {
-		c.world.Transfer(group, to)
+		c.env.Transfer(group, to)
 	}
 }
 
 // Successor returns the Raft id of the voter that is most up to date and whose server has a session; 0 without one. With preferred, it is
 // that server or none.
 func (c *Controller) Successor(group ident.Group, preferred ident.Server) uint64 {
-	return c.successor(group, c.world.Replica(group).Members(), preferred)
+	return c.successor(group, c.env.Replica(group).Members(), preferred)
 }
 
 func (c *Controller) successor(group ident.Group, among []replica.Member, preferred ident.Server) uint64 {

@@ -23,16 +23,16 @@ type Membership struct {
 	Commit uint64
 	// Since is the index of an entry that was appended after Want was decided. A member that has it was alive then.
 	Since uint64
-	// Founding is non-nil only for the catalog's group.
-	Founding *Founding
+	// Bootstrap is non-nil only for the catalog's group.
+	Bootstrap *Bootstrap
 	// Progress returns a member's replication progress.
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
 	Online func(server ident.Server) bool
 }
 
-// Founding is the bootstrap state of the catalog.
-type Founding struct {
+// Bootstrap is the bootstrap state of the catalog.
+type Bootstrap struct {
 	// Formed is set once the bootstrap has completed.
 	Formed bool
 	// Founders is the number of servers that bootstrap the catalog together.
@@ -78,7 +78,7 @@ func (g *Membership) Next() Step {
 	for _, w := range g.Want {
 		at := slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID })
 		switch {
-		case at < 0 && g.Founding != nil && !g.Online(w.Server):
+		case at < 0 && g.Bootstrap != nil && !g.Online(w.Server):
 			// Add it once its server is online.
 		case at < 0:
 			w.Learner = true
@@ -150,7 +150,7 @@ func (g *Membership) remove(leaving replica.Member) Step {
 // forming reports whether the catalog's bootstrap is still waiting for servers. The founder stays the only voter until all have caught up,
 // so that losing one of them does not stall it.
 func (g *Membership) forming() bool {
-	if g.Founding == nil || g.Founding.Formed {
+	if g.Bootstrap == nil || g.Bootstrap.Formed {
 		return false
 	}
 	voters := 0
@@ -158,10 +158,10 @@ func (g *Membership) forming() bool {
 		if !m.Learner {
 			voters++
 		} else if !g.caughtUp(m.ID) {
-			return len(g.Want) <= g.Founding.Founders && voters <= 1
+			return len(g.Want) <= g.Bootstrap.Founders && voters <= 1
 		}
 	}
-	return voters <= 1 && len(g.Want) < g.Founding.Founders
+	return voters <= 1 && len(g.Want) < g.Bootstrap.Founders
 }
 
 // caughtUpEntries is how many entries a learner may lack when it becomes a voter.
@@ -182,7 +182,7 @@ func (g *Membership) mayRemoveEarly() bool {
 			voting++
 		}
 	}
-	return g.Founding != nil && voting > len(g.Want)/2
+	return g.Bootstrap != nil && voting > len(g.Want)/2
 }
 
 // Successor returns the Raft id of the most up-to-date wanted, online voter other than the leader, or 0. If preferred is set, only that

@@ -10,9 +10,9 @@ import (
 
 // migrateTicks is the interval between checks, migrateMax bounds the transfers of one, and migrateRestNanos is the minimum tenure of a leader.
 const (
-	migrateTicks     = 10
-	migrateMax       = 64
-	migrateRestNanos = int64(2e9)
+	migrateTicks       = 10
+	migrateMax         = 64
+	migrateTenureNanos = int64(2e9)
 )
 
 // Uplinks describes the leaf connections that the servers of the cluster have to hubs.
@@ -28,9 +28,9 @@ func (c *Controller) migrate() {
 	if c.ticks%migrateTicks != 0 || c.uplinks == nil || len(c.uplinks.MigrateAfterNanos()) == 0 {
 		return
 	}
-	before, now, left := c.unlinked, c.world.Now(), migrateMax
+	before, now, left := c.unlinked, c.env.Now(), migrateMax
 	c.unlinked = map[ident.Group]int64{}
-	for _, entry := range c.world.Catalog().All() {
+	for _, entry := range c.env.Catalog().All() {
 		to := c.linkedSuccessor(entry)
 		if to == 0 {
 			continue
@@ -41,8 +41,8 @@ func (c *Controller) migrate() {
 		}
 		c.unlinked[entry.Group] = since
 		// A transfer blocks writes, so a failed one is not repeated at once.
-		due := now-since >= c.uplinks.MigrateAfterNanos()[entry.Account] && c.world.LedNanos(entry.Group) >= migrateRestNanos
-		if due && left > 0 && c.world.Transfer(entry.Group, to) {
+		due := now-since >= c.uplinks.MigrateAfterNanos()[entry.Account] && c.env.LedNanos(entry.Group) >= migrateTenureNanos
+		if due && left > 0 && c.env.Transfer(entry.Group, to) {
 			left--
 		}
 	}
@@ -50,7 +50,7 @@ func (c *Controller) migrate() {
 
 // linkedSuccessor returns the Raft ID of a better linked voter of a stream that is led here, or 0.
 func (c *Controller) linkedSuccessor(entry *meta.Stream) uint64 {
-	if len(entry.Replicas) < 2 || !entry.IsSettled() || !c.world.Leads(entry.Group) {
+	if len(entry.Replicas) < 2 || !entry.IsSettled() || !c.env.Leads(entry.Group) {
 		return 0
 	}
 	for _, r := range entry.Replicas {

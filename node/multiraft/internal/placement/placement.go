@@ -21,8 +21,8 @@ const catalog = meta.Group
 // retryNanos is the delay before a proposal without effect is repeated.
 const retryNanos = int64(1e9)
 
-// World is the part of the server that a Controller uses.
-type World interface {
+// Env is the part of the server that a Controller uses.
+type Env interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
 	// Log writes a line for the operator.
@@ -32,13 +32,13 @@ type World interface {
 	// Unclaimed returns the number of recovered groups that no catalog has claimed yet.
 	Unclaimed() int
 	// Start starts this server's replica of the catalog, which has none, and calls Controller.Begin.
-	Start(b *Birth) error
+	Start(b *InitialState) error
 	// Catalog is the catalog as far as it is applied here, for reading.
 	Catalog() *meta.Machine
-	// Current calls then once the catalog here is as new as that of its leader, or with false when that can not be known. Consult does
+	// ReadBarrier calls then once the catalog here is as new as that of its leader, or with false when that can not be known. Consult does
 	// so once a majority has answered the leader of the catalog, which is this server.
-	Current(then func(ok bool))
-	Consult(then func(ok bool))
+	ReadBarrier(then func(ok bool))
+	ConfirmLeadership(then func(ok bool))
 	// Propose proposes a command to the catalog, wherever it is led, and keeps nothing of c. The command may be lost.
 	Propose(c *command.Command)
 	// Replica returns this server's replica of a group; nil without one.
@@ -48,8 +48,8 @@ type World interface {
 	CanChange(group ident.Group) bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
 	Wake(group ident.Group)
-	// Touch appends an entry to the log of a stream that is led here. The entry only does what time has made due.
-	Touch(group ident.Group)
+	// ProposeTick appends an entry to the log of a stream that is led here. The entry only does what time has made due.
+	ProposeTick(group ident.Group)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
 	Change(group ident.Group, c replica.Change)
 	// Transfer starts a leadership transfer and reports whether it could.
@@ -88,7 +88,7 @@ type Config struct {
 
 // Controller executes one server's part of placement. It is not safe for concurrent use.
 type Controller struct {
-	world  World
+	env    Env
 	config Config
 	peers  *peers.Table
 	ticks  uint64
@@ -97,21 +97,21 @@ type Controller struct {
 	// unlinked holds the streams led here that have a better linked replica, and since when in monotonic time.
 	unlinked map[ident.Group]int64
 
-	founding
+	bootstrapState
 	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
 
-	reading     map[ident.Group]bool       // groups that wait for the catalog to be current
-	settled     map[ident.Group]settlement // the placements reported last
-	rolls       map[ident.Group]rollCall   // of the groups that are to lose a voter
+	reading     map[ident.Group]bool              // groups that wait for the catalog to be current
+	reported    map[ident.Group]convergenceReport // the placements reported last
+	rolls       map[ident.Group]rollCall          // of the groups that are to lose a voter
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
 }
 
 // New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
-func New(world World, config Config, others *peers.Table, uplinks Uplinks) *Controller {
+func New(world Env, config Config, others *peers.Table, uplinks Uplinks) *Controller {
 	return &Controller{
-		world: world, config: config, peers: others, uplinks: uplinks,
-		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, settled: map[ident.Group]settlement{},
+		env: world, config: config, peers: others, uplinks: uplinks,
+		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, reported: map[ident.Group]convergenceReport{},
 		rolls: map[ident.Group]rollCall{},
 	}
 }
@@ -125,7 +125,7 @@ func (c *Controller) Tick() {
 	c.balance()
 	c.migrate()
 	c.placeMissing()
-	c.FoundOrJoin()
+	c.BootstrapIfDue()
 	c.admitServers()
 }
 

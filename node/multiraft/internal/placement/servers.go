@@ -12,13 +12,13 @@ import (
 
 // admitServers invites servers without a catalog and registers those that have started a replica. Only the catalog leader does this.
 func (c *Controller) admitServers() {
-	if !c.world.Leads(catalog) {
+	if !c.env.Leads(catalog) {
 		return
 	}
-	hello := c.world.Hello()
+	hello := c.env.Hello()
 	c.Register(&hello)
 	for _, p := range c.peers.All() {
-		known := c.world.Catalog().Server(p.ID)
+		known := c.env.Catalog().Server(p.ID)
 		switch {
 		case !p.Hello.JetStream:
 		case p.Hello.Catalog == 0 && p.Hello.Unclaimed > 0 && known == nil:
@@ -28,7 +28,7 @@ func (c *Controller) admitServers() {
 		case p.Hello.Catalog != c.founder:
 			c.logForeign(p)
 		case known != nil && known.Removed:
-			c.tellRemoved(p)
+			c.announceRemoval(p)
 		default:
 			c.Register(p.Hello)
 		}
@@ -39,16 +39,16 @@ func (c *Controller) admitServers() {
 // Register proposes to add a server to the catalog or to update its entry.
 func (c *Controller) Register(h *peerwire.Hello) {
 	s := serverOf(h)
-	if known := c.world.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
+	if known := c.env.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
 		return
 	}
-	if !c.world.CanChange(catalog) || c.registering[s.ID] > c.world.Now() {
+	if !c.env.CanChange(catalog) || c.registering[s.ID] > c.env.Now() {
 		return
 	}
-	c.registering[s.ID] = c.world.Now() + retryNanos
+	c.registering[s.ID] = c.env.Now() + retryNanos
 	view := c.View()
 	register := view.Register(&s)
-	c.world.Propose(&register)
+	c.env.Propose(&register)
 }
 
 func serverOf(h *peerwire.Hello) meta.Server {
@@ -64,13 +64,13 @@ func (c *Controller) invite(p *peers.Peer) {
 		return
 	}
 	p.Catalog.Inviting = true
-	own := c.world.Replica(catalog)
-	c.world.Consult(func(ok bool) {
+	own := c.env.Replica(catalog)
+	c.env.ConfirmLeadership(func(ok bool) {
 		p.Catalog.Inviting = false
-		if !ok || c.peers.Get(p.ID) != p || p.Hello.Catalog != 0 || c.world.Replica(catalog) != own || !c.world.Leads(catalog) {
+		if !ok || c.peers.Get(p.ID) != p || p.Hello.Catalog != 0 || c.env.Replica(catalog) != own || !c.env.Leads(catalog) {
 			return
 		}
-		hello := c.world.Hello()
+		hello := c.env.Hello()
 		c.peers.Send(p.ID, &peerwire.Frame{
 			Kind:       peerwire.Join,
 			Invitation: peerwire.Invitation{Offered: true, Members: jsapi.AppendJSON(nil, c.first), Founders: uint64(c.founders())},
@@ -83,50 +83,50 @@ func (c *Controller) invite(p *peers.Peer) {
 func (c *Controller) logForeign(p *peers.Peer) {
 	if !p.Catalog.Foreign {
 		p.Catalog.Foreign = true
-		c.world.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
+		c.env.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
 			p.Hello.Name))
 	}
 }
 
-// Formed reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
+// Bootstrapped reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
 // one disk only.
-func (c *Controller) Formed() bool {
-	return c.config.Cluster == "" || c.world.Replica(catalog) != nil && c.world.Catalog().Formed()
+func (c *Controller) Bootstrapped() bool {
+	return c.config.Cluster == "" || c.env.Replica(catalog) != nil && c.env.Catalog().Formed()
 }
 
 // form proposes FormCatalog once all founding servers have joined.
 func (c *Controller) form() {
-	known := c.world.Catalog()
-	if c.Formed() || c.formsAt > c.world.Now() || !c.world.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
+	known := c.env.Catalog()
+	if c.Bootstrapped() || c.formsAt > c.env.Now() || !c.env.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
 		return
 	}
 	voters := 0
-	for _, m := range c.world.Replica(catalog).Members() {
+	for _, m := range c.env.Replica(catalog).Members() {
 		if !m.Learner {
 			voters++
 		}
 	}
 	if voters >= min(c.founders(), len(known.Servers())) {
-		c.formsAt = c.world.Now() + retryNanos
+		c.formsAt = c.env.Now() + retryNanos
 		form := meta.Form()
-		c.world.Propose(&form)
+		c.env.Propose(&form)
 	}
 }
 
 // A removed or replaced server gets no more catalog entries and would keep serving stale state unnoticed. The catalog leader therefore
 // notifies it in every session.
 
-// tellRemoved tells another server that it was removed.
-func (c *Controller) tellRemoved(p *peers.Peer) {
+// announceRemoval tells another server that it was removed.
+func (c *Controller) announceRemoval(p *peers.Peer) {
 	if p.Catalog.ToldRemoved {
 		return
 	}
 	p.Catalog.ToldRemoved = true
-	hello := c.world.Hello()
+	hello := c.env.Hello()
 	hello.Removed = p.ID
 	c.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Join, Payload: introduction(&hello)})
-	if !c.Settled(catalog) {
-		c.world.Wake(catalog) // it may hold the only replica of a stream and must learn where that goes
+	if !c.Converged(catalog) {
+		c.env.Wake(catalog) // it may hold the only replica of a stream and must learn where that goes
 	}
 }
 
@@ -139,6 +139,6 @@ func (c *Controller) NoteRemoved() {
 		return
 	}
 	c.removed = true
-	c.world.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
+	c.env.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
 		"to rejoin, wait until it holds no streams, stop it and remove its data directory", c.config.Cluster))
 }

@@ -68,7 +68,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData, args []string) {
 	case "foreign":
 		s := w.named(args[0])
 		s.joined = true
-		s.controller.Begin(&Birth{Founder: 99, Replica: uint64(s.id)})
+		s.controller.Begin(&InitialState{Founder: 99, Replica: uint64(s.id)})
 	case "meet":
 		w.meet()
 	case "down", "up":

@@ -81,13 +81,13 @@ func (s *fakeServer) Log(_ event.Level, text string) { s.note("%s logs: %s", s.n
 
 func (s *fakeServer) Hello() peerwire.Hello {
 	h := peerwire.Hello{Version: peerwire.Version, ID: s.id, Name: s.name, Cluster: "C", JetStream: true, Expected: s.expected}
-	s.controller.Describe(&h)
+	s.controller.FillHello(&h)
 	return h
 }
 
 func (s *fakeServer) Unclaimed() int { return s.unclaimed }
 
-func (s *fakeServer) Start(b *Birth) error {
+func (s *fakeServer) Start(b *InitialState) error {
 	s.controller.Begin(b)
 	s.joined, s.unclaimed = true, 0
 	if b.Founder == s.id {
@@ -101,9 +101,9 @@ func (s *fakeServer) Start(b *Birth) error {
 
 func (s *fakeServer) Catalog() *meta.Machine { return s.catalog }
 
-func (s *fakeServer) Current(then func(ok bool)) { then(true) }
+func (s *fakeServer) ReadBarrier(then func(ok bool)) { then(true) }
 
-func (s *fakeServer) Consult(then func(ok bool)) { then(!s.silent) }
+func (s *fakeServer) ConfirmLeadership(then func(ok bool)) { then(!s.silent) }
 
 func (s *fakeServer) Propose(c *command.Command) { s.apply(c) }
 
@@ -156,7 +156,7 @@ func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
 func (s *fakeServer) Wake(ident.Group) {}
 
-func (s *fakeServer) Touch(group ident.Group) { s.groups[group].touched++ }
+func (s *fakeServer) ProposeTick(group ident.Group) { s.groups[group].touched++ }
 
 func (s *fakeServer) Change(group ident.Group, c replica.Change) {
 	g := s.groups[group]
@@ -228,7 +228,7 @@ func (w *fakeWorld) meet() {
 	}
 	for _, s := range w.servers {
 		if !s.down {
-			s.controller.FoundOrJoin()
+			s.controller.BootstrapIfDue()
 		}
 	}
 	w.settle()

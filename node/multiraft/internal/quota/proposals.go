@@ -11,8 +11,8 @@ import (
 // every replica keeps a configuration in its log, its checkpoints and in memory.
 const ProposalBytesMax = 8 << 20
 
-// Oversized returns the error for a command of the API that is too large to be proposed, or nil.
-func Oversized(c *command.Command) *jsapi.Error {
+// CheckProposalSize returns the error for a command of the API that is too large to be proposed, or nil.
+func CheckProposalSize(c *command.Command) *jsapi.Error {
 	size := c.ArgsSize()
 	if size <= ProposalBytesMax {
 		return nil

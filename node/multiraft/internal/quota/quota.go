@@ -55,9 +55,9 @@ func take(from *Sum, storage jsapi.StorageType, bytes uint64) {
 	from[storage] -= bytes
 }
 
-// Refuses returns an error if a message of the given size exceeds a limit. As in the reference server, an account never exceeds its limit,
+// Check returns an error if a message of the given size exceeds a limit. As in the reference server, an account never exceeds its limit,
 // while a server rejects messages once it is over its limit. max_bytes reservations and discard policies are not considered.
-func (b *Book) Refuses(account *Sum, of *Use, size uint64, limits *jsapi.Limits) *jsapi.Error {
+func (b *Book) Check(account *Sum, of *Use, size uint64, limits *jsapi.Limits) *jsapi.Error {
 	server, most := limits.ServerMaxStore, limits.Account.MaxStore
 	if of.Storage == jsapi.MemoryStorage {
 		server, most = limits.ServerMaxMemory, limits.Account.MaxMemory

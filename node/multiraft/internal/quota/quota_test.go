@@ -58,7 +58,7 @@ func TestMessagesAreRefusedAtTheLimits(t *testing.T) {
 		var b Book
 		var account Sum
 		b.Server[c.of.Storage], account[c.of.Storage] = c.server, c.account
-		refused := b.Refuses(&account, &c.of, c.size, &limits)
+		refused := b.Check(&account, &c.of, c.size, &limits)
 		if c.want == 0 && refused != nil || c.want != 0 && !c.want.Is(refused) {
 			t.Errorf("%+v: %v", c, refused)
 		}

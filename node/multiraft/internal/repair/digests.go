@@ -23,20 +23,20 @@ const catalogDigestEvery = 8
 func (r *Repairer) Applied(group ident.Group, index uint64) {
 	switch every := r.config.DigestEvery; {
 	case every == 0:
-	case group == catalog && index%catalogDigestEvery == 0, group != catalog && index%every == 0 && len(r.world.Replica(group).Members()) > 1:
-		r.compare(group)
+	case group == catalog && index%catalogDigestEvery == 0, group != catalog && index%every == 0 && len(r.env.Replica(group).Members()) > 1:
+		r.exchangeDigests(group)
 	}
 }
 
-// compare sends the local digest to the other replicas and checks it against theirs.
-func (r *Repairer) compare(group ident.Group) { r.judge(group, r.tell(group)) }
+// exchangeDigests sends the local digest to the other replicas and checks it against theirs.
+func (r *Repairer) exchangeDigests(group ident.Group) { r.compareDigests(group, r.sendDigest(group)) }
 
-func (r *Repairer) tell(group ident.Group) (index uint64) {
-	own := r.world.Replica(group)
+func (r *Repairer) sendDigest(group ident.Group) (index uint64) {
+	own := r.env.Replica(group)
 	index, digest := own.Machine().Applied(), own.Machine().Digest()
 	for _, m := range own.Members() {
 		if to := m.Server; to != r.config.Server {
-			r.world.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: group, Index: index, Digest: digest})
+			r.env.Send(to, &peerwire.Frame{Kind: peerwire.Digest, Group: group, Index: index, Digest: digest})
 		}
 	}
 	r.groups[group].digests.Note(index, r.config.Server, digest)
@@ -45,7 +45,7 @@ func (r *Repairer) tell(group ident.Group) (index uint64) {
 
 // ReceiveDigest records another server's digest at an index.
 func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, digest uint64) {
-	h, own := r.groups[group], r.world.Replica(group)
+	h, own := r.groups[group], r.env.Replica(group)
 	if h == nil || own == nil {
 		return
 	}
@@ -55,17 +55,17 @@ func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, di
 		// The sender may be verifying its own state. Reply unless it already has our digest and sent nothing new.
 		mine, told := h.digests.Of(index, r.config.Server)
 		if news := !known || before != digest; !told || news && mine != digest {
-			r.tell(group)
+			r.sendDigest(group)
 		}
 	}
-	r.judge(group, index)
+	r.compareDigests(group, index)
 }
 
-// judge compares the state here at an entry with what a majority has.
-func (r *Repairer) judge(group ident.Group, index uint64) {
-	h, own := r.groups[group], r.world.Replica(group)
+// compareDigests compares the state here at an entry with what a majority has.
+func (r *Repairer) compareDigests(group ident.Group, index uint64) {
+	h, own := r.groups[group], r.env.Replica(group)
 	digest, known := h.digests.Of(index, r.config.Server)
-	verdict, right := h.digests.Judge(index, own.Members())
+	verdict, right := h.digests.Count(index, own.Members())
 	differs := func(m replica.Member) bool {
 		other, told := h.digests.Of(index, m.Server)
 		return known && told && other != digest
@@ -77,7 +77,7 @@ func (r *Repairer) judge(group ident.Group, index uint64) {
 		// There is no majority, so the wrong replica is unknown. Stopping all of them would only cost availability.
 		if h.undecided == nil {
 			h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
-			r.world.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.world.Name(group), h.undecided))
+			r.env.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.env.Name(group), h.undecided))
 		}
 	case verdict == tallyAgreed && digest == right:
 		h.undecided = nil
@@ -91,7 +91,7 @@ func (r *Repairer) judge(group ident.Group, index uint64) {
 
 // overrule fetches the catalog from the leader, because a majority that includes it has a different one.
 func (r *Repairer) overrule(index, right uint64) {
-	h, own := r.groups[catalog], r.world.Replica(catalog)
+	h, own := r.groups[catalog], r.env.Replica(catalog)
 	if !own.IsLeader() {
 		leader, known := own.Member(own.Leader())
 		if digest, told := h.digests.Of(index, leader.Server); !known || !told || digest != right {
@@ -99,7 +99,7 @@ func (r *Repairer) overrule(index, right uint64) {
 		}
 	}
 	err := fmt.Errorf("its state at entry %d differs from that of the other servers", index)
-	r.world.Log(event.Error, "Stream catalog differs from the majority; replacing it with the leader's copy: "+err.Error())
+	r.env.Log(event.Error, "Stream catalog differs from the majority; replacing it with the leader's copy: "+err.Error())
 	h.note(overruled, err)
 	r.fetchLater(catalog, h)
 }
@@ -107,11 +107,11 @@ func (r *Repairer) overrule(index, right uint64) {
 // dispute notes that the catalog here is not the leader's, and asks the others for theirs.
 func (r *Repairer) dispute() {
 	h := r.groups[catalog]
-	err := fmt.Errorf("its state at entry %d differs from the leader's", r.world.Replica(catalog).Machine().Applied())
+	err := fmt.Errorf("its state at entry %d differs from the leader's", r.env.Replica(catalog).Machine().Applied())
 	if h.note(contradicted, err) {
-		r.world.Log(event.Error, "Stream catalog is disputed; keeping the local copy until a majority decides: "+err.Error())
+		r.env.Log(event.Error, "Stream catalog is disputed; keeping the local copy until a majority decides: "+err.Error())
 	}
-	r.world.Postpone(catalog, retryNanos)
-	r.compare(catalog)
+	r.env.Postpone(catalog, retryNanos)
+	r.exchangeDigests(catalog)
 	r.fetchLater(catalog, h)
 }

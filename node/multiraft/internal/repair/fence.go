@@ -19,8 +19,8 @@ func (r *Repairer) Fence(group ident.Group, why error) {
 	if !r.groups[group].note(fenced, why) {
 		return
 	}
-	r.world.Log(event.Error, fmt.Sprintf("The replica of %s on this server is stopped: %v", r.world.Name(group), why))
-	r.world.Stop(group, why)
+	r.env.Log(event.Error, fmt.Sprintf("The replica of %s on this server is stopped: %v", r.env.Name(group), why))
+	r.env.Stop(group, why)
 	r.groups[group].askAt = 0
 	if !slices.Contains(r.stopped, group) {
 		r.stopped = append(r.stopped, group)
@@ -38,8 +38,8 @@ func (r *Repairer) replaceStopped() {
 		return h == nil || !h.Stopped()
 	})
 	for _, group := range r.stopped {
-		if h := r.groups[group]; h.askAt <= r.world.Now() && r.world.Replace(group) {
-			h.askAt = r.world.Now() + retryNanos
+		if h := r.groups[group]; h.askAt <= r.env.Now() && r.env.Replace(group) {
+			h.askAt = r.env.Now() + retryNanos
 		}
 	}
 }
@@ -54,7 +54,7 @@ type condemned struct {
 // Condemn marks a replica for FenceCondemned. It cannot be fenced immediately, because it is running higher up the call stack and could not
 // transfer its leadership.
 func (r *Repairer) Condemn(group ident.Group, why error) {
-	r.condemned = append(r.condemned, condemned{group, r.world.Replica(group), why})
+	r.condemned = append(r.condemned, condemned{group, r.env.Replica(group), why})
 }
 
 // FenceCondemned fences the replicas that were found to have wrong states. It reports whether there were any.
@@ -63,7 +63,7 @@ func (r *Repairer) FenceCondemned() (any bool) {
 		list := r.condemned
 		r.condemned = nil
 		for _, c := range list {
-			if r.groups[c.group] != nil && r.world.Replica(c.group) == c.replica {
+			if r.groups[c.group] != nil && r.env.Replica(c.group) == c.replica {
 				r.Fence(c.group, c.why)
 			}
 		}

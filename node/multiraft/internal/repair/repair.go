@@ -28,8 +28,8 @@ const catalog = meta.Group
 // retryNanos is how long to wait before something that can not be done now is tried again.
 const retryNanos = int64(1e9)
 
-// World is the part of the server that a Repairer uses.
-type World interface {
+// Env is the part of the server that a Repairer uses.
+type Env interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
 	// Log writes a line for the operator, in which Name describes a group.
@@ -47,8 +47,8 @@ type World interface {
 	Shared(group ident.Group) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
 	Fetch(group ident.Group, from ident.Server)
-	// Renew schedules a checkpoint of a group that keeps nothing of the previous one. Repairer.Saved reports it.
-	Renew(group ident.Group)
+	// ForceCheckpoint schedules a checkpoint of a group that keeps nothing of the previous one. Repairer.Saved reports it.
+	ForceCheckpoint(group ident.Group)
 	// Postpone suspends fetching for a group; Postponed reports whether it is suspended.
 	Postpone(group ident.Group, nanos int64)
 	Postponed(group ident.Group) bool
@@ -60,8 +60,8 @@ type World interface {
 	NextOnDisk(from ident.Group) ident.Group
 	// NextBlock returns the scrub arguments for the block after the given one, or false after the last.
 	NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool)
-	// Order hands an operation to the storage and returns its ticket.
-	Order(op event.Op) event.Ticket
+	// Submit hands an operation to the storage and returns its ticket.
+	Submit(op event.Op) event.Ticket
 }
 
 // Replica is the part of *replica.Replica that a Repairer uses.
@@ -87,7 +87,7 @@ type Config struct {
 
 // Repairer monitors the data of one server. It is not safe for concurrent use.
 type Repairer struct {
-	world  World
+	env    Env
 	config Config
 	groups map[ident.Group]*Health
 	// fetching lists the groups under repair; stopped those waiting for a replacement.
@@ -97,8 +97,8 @@ type Repairer struct {
 }
 
 // New returns a Repairer without groups.
-func New(world World, config Config) *Repairer {
-	return &Repairer{world: world, config: config, groups: map[ident.Group]*Health{}}
+func New(world Env, config Config) *Repairer {
+	return &Repairer{env: world, config: config, groups: map[ident.Group]*Health{}}
 }
 
 // Watch starts monitoring a group, or resets its health for a new replica. The returned Health stays valid until Forget.
@@ -124,7 +124,7 @@ func (r *Repairer) Tick() {
 // ReadFailed handles a failed read. what names the data for the log.
 func (r *Repairer) ReadFailed(group ident.Group, what string, err error) {
 	if h := r.groups[group]; h != nil && h.note(readFailed, err) {
-		r.world.Log(event.Error, fmt.Sprintf("%s of %s cannot be read: %v", what, r.world.Name(group), err))
+		r.env.Log(event.Error, fmt.Sprintf("%s of %s cannot be read: %v", what, r.env.Name(group), err))
 	}
 	r.Failed(group, err)
 }
@@ -142,15 +142,15 @@ func (r *Repairer) Failed(group ident.Group, err error) {
 		return
 	}
 	h := r.groups[group]
-	if h == nil || r.world.Replica(group) == nil {
+	if h == nil || r.env.Replica(group) == nil {
 		return
 	}
 	found := damageFound
-	if r.world.Shared(group) {
+	if r.env.Shared(group) {
 		found = repairNeeded
 	}
 	if h.note(found, err) {
-		r.world.Log(event.Error, fmt.Sprintf("Data of %s is damaged on the disk: %v", r.world.Name(group), err))
+		r.env.Log(event.Error, fmt.Sprintf("Data of %s is damaged on the disk: %v", r.env.Name(group), err))
 	}
 	r.fetchLater(group, h)
 }
@@ -159,7 +159,7 @@ func (r *Repairer) Failed(group ident.Group, err error) {
 // fenced, while the catalog keeps its state until a majority decides.
 func (r *Repairer) Accepts(group ident.Group, fetched replica.Machine) bool {
 	switch {
-	case fetched.Digest() == r.world.Replica(group).Machine().Digest() || r.groups[group].state == Outvoted:
+	case fetched.Digest() == r.env.Replica(group).Machine().Digest() || r.groups[group].state == Outvoted:
 		return true
 	case group == catalog:
 		r.dispute()
@@ -177,18 +177,18 @@ func (r *Repairer) Installed(group ident.Group, whole bool) {
 		whole = true                      // it has no blocks that may be damaged still
 	}
 	if whole && h.note(repaired, nil) {
-		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.world.Name(group)))
+		r.env.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.env.Name(group)))
 	}
 }
 
-// Saved records that a checkpoint is durable. whole means that it was written by World.Renew. That repairs the catalog; a
+// Saved records that a checkpoint is durable. whole means that it was written by World.ForceCheckpoint. That repairs the catalog; a
 // stream may have damaged blocks as well. unerased is the failure of an erase before it, or nil.
 func (r *Repairer) Saved(group ident.Group, whole bool, unerased error) {
 	if unerased != nil {
-		r.world.Log(event.Warn, fmt.Sprintf("A deleted message of %s may not have been erased: %v", r.world.Name(group), unerased))
+		r.env.Log(event.Warn, fmt.Sprintf("A deleted message of %s may not have been erased: %v", r.env.Name(group), unerased))
 	}
 	if h := r.groups[group]; whole && group == catalog && h.state == Repairing && h.note(repaired, nil) {
-		r.world.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.world.Name(group)))
+		r.env.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.env.Name(group)))
 	}
 }
 
@@ -204,7 +204,7 @@ func (r *Repairer) fetchLater(group ident.Group, h *Health) {
 func (r *Repairer) fetchAll() {
 	r.fetching = slices.DeleteFunc(r.fetching, func(group ident.Group) bool {
 		h := r.groups[group]
-		if h != nil && h.state == Repairing && !r.world.Shared(group) {
+		if h != nil && h.state == Repairing && !r.env.Shared(group) {
 			h.note(damageFound, nil) // the others have left the group
 		}
 		return h == nil || !h.Fetches()
@@ -216,22 +216,22 @@ func (r *Repairer) fetchAll() {
 
 // fetch transfers the leadership if this server has it, and otherwise starts fetching from the leader.
 func (r *Repairer) fetch(group ident.Group) {
-	if r.world.Leads(group) {
+	if r.env.Leads(group) {
 		if group == catalog && r.groups[group].state == Repairing {
 			// The other servers may need a snapshot themselves, and would then hand the leadership back for ever.
-			r.world.Renew(catalog)
+			r.env.ForceCheckpoint(catalog)
 		}
-		r.world.HandOver(group)
+		r.env.HandOver(group)
 		return
 	}
 	if r.groups[group].state == Disputed {
-		if !r.world.Postponed(group) {
+		if !r.env.Postponed(group) {
 			r.dispute() // ask again: the others may have been behind or offline
 		}
 		return
 	}
-	own := r.world.Replica(group)
+	own := r.env.Replica(group)
 	if leader, known := own.Member(own.Leader()); known && leader.ID != own.ID() {
-		r.world.Fetch(group, leader.Server)
+		r.env.Fetch(group, leader.Server)
 	}
 }

@@ -27,7 +27,7 @@ type scrub struct {
 
 // Suspect verifies a group at once, from its first block on.
 func (r *Repairer) Suspect(group ident.Group) {
-	if s := &r.scrub; s.suspect == 0 && r.world.NextOnDisk(group) == group {
+	if s := &r.scrub; s.suspect == 0 && r.env.NextOnDisk(group) == group {
 		s.suspect, s.group, s.after = group, group, 0
 		r.Scrub()
 	}
@@ -39,9 +39,9 @@ func (r *Repairer) Scrub() {
 	if s.ticket != 0 {
 		return
 	}
-	next := r.world.NextOnDisk(s.group)
+	next := r.env.NextOnDisk(s.group)
 	if next == 0 {
-		next = r.world.NextOnDisk(0)
+		next = r.env.NextOnDisk(0)
 	}
 	if next == 0 {
 		return
@@ -52,7 +52,7 @@ func (r *Repairer) Scrub() {
 	if s.after == 0 {
 		s.damage = false
 	}
-	order, more := r.world.NextBlock(next, s.after)
+	order, more := r.env.NextBlock(next, s.after)
 	s.of, s.block, s.last = next, order.Block, !more
 	if more {
 		s.after = order.Block
@@ -61,10 +61,10 @@ func (r *Repairer) Scrub() {
 	}
 	// A pass can take hours, so a catalog mismatch that no majority has decided is compared again at every step.
 	h := r.groups[catalog]
-	if r.config.DigestEvery != 0 && (next == catalog || h != nil && h.mismatch && r.world.Replica(catalog) != nil) {
-		r.compare(catalog) // memory can be corrupted too
+	if r.config.DigestEvery != 0 && (next == catalog || h != nil && h.mismatch && r.env.Replica(catalog) != nil) {
+		r.exchangeDigests(catalog) // memory can be corrupted too
 	}
-	s.ticket = r.world.Order(event.Op{Kind: event.Scrub, Group: next, Snapshot: event.Snapshot{Scrub: order}})
+	s.ticket = r.env.Submit(event.Op{Kind: event.Scrub, Group: next, Snapshot: event.Snapshot{Scrub: order}})
 }
 
 // Scrubbed handles the result of a verification.
@@ -76,8 +76,8 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 		s.damage = true
 		r.Failed(s.of, c.Err)
 	}
-	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.world.Leads(s.of) && !r.world.Shared(s.of) {
-		r.world.Renew(s.of) // the state is whole in memory, and nowhere else
+	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.env.Leads(s.of) && !r.env.Shared(s.of) {
+		r.env.ForceCheckpoint(s.of) // the state is whole in memory, and nowhere else
 	}
 	if h := r.groups[s.of]; h != nil && s.last && !s.damage {
 		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered
@@ -93,9 +93,9 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 
 // hasBlock reports whether the replica of a group still uses a block.
 func (r *Repairer) hasBlock(group ident.Group, block msgstore.BlockID) bool {
-	if r.world.Replica(group) == nil {
+	if r.env.Replica(group) == nil {
 		return false
 	}
-	next, ok := r.world.NextBlock(group, block-1)
+	next, ok := r.env.NextBlock(group, block-1)
 	return ok && next.Block == block
 }

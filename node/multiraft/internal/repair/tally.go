@@ -94,8 +94,8 @@ func (t *digestTally) Of(index uint64, server ident.Server) (digest uint64, ok b
 	return 0, false
 }
 
-// Judge counts the voters among the members, and returns the digest of the majority when there is one.
-func (t *digestTally) Judge(index uint64, members []replica.Member) (tallyResult, uint64) {
+// Count counts the voters among the members, and returns the digest of the majority when there is one.
+func (t *digestTally) Count(index uint64, members []replica.Member) (tallyResult, uint64) {
 	voters, reported := 0, 0
 	for _, m := range members {
 		if m.Learner {

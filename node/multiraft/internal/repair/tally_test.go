@@ -12,7 +12,7 @@ func TestTallyFollowsTheMajorityOfTheVoters(t *testing.T) {
 	var tally digestTally
 	judge := func(want tallyResult, digest uint64) {
 		t.Helper()
-		if got, its := tally.Judge(100, members); got != want || its != digest {
+		if got, its := tally.Count(100, members); got != want || its != digest {
 			t.Fatalf("verdict %d with digest %d, want %d with %d", got, its, want, digest)
 		}
 	}

@@ -117,7 +117,7 @@ func (s *fakeServer) Fetch(group ident.Group, from ident.Server) {
 	s.note("%d fetches %d from %d", s.id, group, from)
 }
 
-func (s *fakeServer) Renew(group ident.Group) {
+func (s *fakeServer) ForceCheckpoint(group ident.Group) {
 	if group == catalog {
 		s.note("%d writes the catalog anew", s.id)
 		return
@@ -158,7 +158,7 @@ func (s *fakeServer) NextBlock(group ident.Group, after msgstore.BlockID) (msgst
 	return msgstore.Scrub{Block: after + 1}, after < s.replicas[group].blocks
 }
 
-func (s *fakeServer) Order(op event.Op) event.Ticket {
+func (s *fakeServer) Submit(op event.Op) event.Ticket {
 	s.tickets++
 	op.Ticket = s.tickets
 	s.ops = append(s.ops, op)

@@ -104,7 +104,7 @@ type pause struct {
 
 // Suspend suspends snapshot fetches for a group.
 func (t *Transfers) Suspend(group ident.Group, nanos int64) {
-	t.spared[group] = pause{until: t.world.Now() + nanos}
+	t.spared[group] = pause{until: t.env.Now() + nanos}
 }
 
 // Suspended reports whether snapshot fetches for a group are suspended.
@@ -112,7 +112,7 @@ func (t *Transfers) Suspended(group ident.Group) bool { return t.suspendedFor(gr
 
 func (t *Transfers) suspendedFor(group ident.Group, from ident.Server) bool {
 	p, spared := t.spared[group]
-	if spared && t.world.Now() >= p.until {
+	if spared && t.env.Now() >= p.until {
 		delete(t.spared, group)
 		return false
 	}
@@ -150,15 +150,15 @@ func (t *Transfers) receivingOf(group ident.Group) *receiving {
 
 func (t *Transfers) askManifest(r *receiving) {
 	r.pin, r.missing, r.next, r.asked, r.newest = 0, nil, 0, 0, 0
-	r.until = t.world.Now() + IdleNanos
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
+	r.until = t.env.Now() + IdleNanos
+	t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
 }
 
 // refused ends a transfer that the sender has aborted.
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 	if !r.installing && !f.OK {
-		t.world.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.world.Name(r.group), f.Reason))
-		t.spared[r.group] = pause{t.world.Now() + refusedBackoff*t.electionNanos, r.from}
+		t.env.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.env.Name(r.group), f.Reason))
+		t.spared[r.group] = pause{t.env.Now() + refusedBackoff*t.electionNanos, r.from}
 		t.endReceiving(r, nil)
 	}
 }
@@ -168,7 +168,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 	if r.installing {
 		return nil
 	}
-	r.until = t.world.Now() + IdleNanos
+	r.until = t.env.Now() + IdleNanos
 	if string(f.Topic) == string(textManifest) {
 		m, err := snapshot.ParseManifest(f.Payload)
 		if err != nil {
@@ -202,7 +202,7 @@ func (r *receiving) memory() []byte {
 
 func (t *Transfers) order(r *receiving, op event.Op) event.Ticket {
 	op.Group = r.group
-	ticket := t.world.Order(op)
+	ticket := t.env.Submit(op)
 	t.stagings[ticket] = staging{r, op.Snapshot.Data}
 	return ticket
 }
@@ -221,7 +221,7 @@ func (t *Transfers) staged(c *event.Completion) {
 	if !slices.Contains(t.receivings, r) {
 		return // it was given up meanwhile
 	}
-	r.until = t.world.Now() + IdleNanos
+	r.until = t.env.Now() + IdleNanos
 	if c.Kind == event.StagePart {
 		r.staging--
 	}
@@ -254,7 +254,7 @@ func (t *Transfers) askParts(r *receiving) {
 	for r.asked+r.staging < piecesMax && r.next < len(r.missing) {
 		part := &r.missing[r.next]
 		size := min(part.Bytes-r.offset, pieceBytes)
-		t.world.Send(r.from, &peerwire.Frame{
+		t.env.Send(r.from, &peerwire.Frame{
 			Kind: peerwire.SnapGet, Group: r.group, Token: r.pin,
 			Snapshot: peerwire.SnapshotRange{Part: part.Part, Offset: r.offset}, Topic: textPart,
 			Payload: binary.AppendUvarint(nil, size),
@@ -284,7 +284,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		}
 		return
 	}
-	t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.world.Name(r.group), err))
+	t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.env.Name(r.group), err))
 	if errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		t.endReceiving(r, textDamaged)
 		return
@@ -295,14 +295,14 @@ func (t *Transfers) retry(r *receiving, err error) {
 
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
-	t.world.Order(event.Op{Kind: event.Unstage, Group: r.group})
+	t.env.Submit(event.Op{Kind: event.Unstage, Group: r.group})
 	t.giveUp(r, why)
 }
 
 // giveUp is endReceiving without a word to the storage.
 func (t *Transfers) giveUp(r *receiving, why []byte) {
 	t.remove(r)
-	t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: why})
+	t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, Reason: why})
 }
 
 func (t *Transfers) remove(r *receiving) {
@@ -311,7 +311,7 @@ func (t *Transfers) remove(r *receiving) {
 
 // install replaces the group's files with the snapshot, unless the replica has advanced past it.
 func (t *Transfers) install(r *receiving) {
-	own := t.world.Replica(r.group)
+	own := t.env.Replica(r.group)
 	switch {
 	case r.brings(own):
 	case r.repair && !r.held && !own.IsLeader() && own.Broken() == nil:
@@ -323,18 +323,18 @@ func (t *Transfers) install(r *receiving) {
 		t.endReceiving(r, nil) // the log has caught up, or this replica now leads
 		return
 	}
-	if t.world.Writing(r.group) {
+	if t.env.Writing(r.group) {
 		t.stage(r) // check again afterwards: the write may remove blocks that were to be reused
 		return
 	}
-	r.installing, r.loader = true, t.world.Loader(r.group)
+	r.installing, r.loader = true, t.env.Loader(r.group)
 	t.order(r, event.Op{Kind: event.Install, Snapshot: event.Snapshot{Manifest: r.manifest, Loader: r.loader}})
 }
 
 // brings reports whether the snapshot has what the replica needs.
 func (r *receiving) brings(own Replica) bool {
 	if !r.repair {
-		return own.Takes(r.manifest.Index)
+		return own.NeedsSnapshot(r.manifest.Index)
 	}
 	leader, known := own.Member(own.Leader())
 	if !known || own.IsLeader() || own.Broken() != nil || r.manifest.Index < own.Commit() {
@@ -350,17 +350,17 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	r.installing, r.loader = false, nil
 	err := c.Err
 	if err == nil {
-		t.world.Installed(r.group, s)
+		t.env.Installed(r.group, s)
 		t.remove(r)
-		t.world.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
+		t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
 		return
 	}
 	if errors.Is(err, event.ErrUnusable) {
-		t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s is rejected, and its sender is told to step down: %v", t.world.Name(r.group), err))
+		t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s is rejected, and its sender is told to step down: %v", t.env.Name(r.group), err))
 		t.endReceiving(r, textUnusable)
 		return
 	}
-	if errors.Is(err, event.ErrHalfInstalled) && !t.world.HalfInstalled(r.group, err) {
+	if errors.Is(err, event.ErrHalfInstalled) && !t.env.HalfInstalled(r.group, err) {
 		t.endReceiving(r, nil)
 		return
 	}

@@ -55,11 +55,11 @@ func (t *Transfers) Offer(group ident.Group, to ident.Server, member uint64) {
 	if s == nil {
 		s = t.send(group, to)
 	}
-	s.member, s.until = member, t.world.Now()+IdleNanos
+	s.member, s.until = member, t.env.Now()+IdleNanos
 }
 
 // Busy notes that clients publish.
-func (t *Transfers) Busy() { t.busyUntil = t.world.Now() + busyNanos }
+func (t *Transfers) Busy() { t.busyUntil = t.env.Now() + busyNanos }
 
 // Saved notes that a checkpoint of a group has become durable.
 func (t *Transfers) Saved(group ident.Group) {
@@ -108,13 +108,13 @@ func (t *Transfers) sendingTo(group ident.Group, to ident.Server) *sending {
 func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame) {
 	s := t.sendingTo(group, from)
 	if s == nil {
-		if !t.world.Leads(group) {
+		if !t.env.Leads(group) {
 			t.refuse(from, group, "the server does not lead the group")
 			return
 		}
 		s = t.send(group, from)
 	}
-	s.until = t.world.Now() + IdleNanos
+	s.until = t.env.Now() + IdleNanos
 	if string(f.Topic) == string(textManifest) {
 		t.manifest(s)
 		return
@@ -135,15 +135,15 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 
 // refuse ends a transfer at the receiver.
 func (t *Transfers) refuse(to ident.Server, group ident.Group, why string) {
-	t.world.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: group, Reason: []byte(why)})
+	t.env.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: group, Reason: []byte(why)})
 }
 
 // readRequested reads the requested pieces as far as the rate limit allows.
 func (t *Transfers) readRequested(s *sending) {
-	n, now := 0, t.world.Now()
+	n, now := 0, t.env.Now()
 	for ; n < len(s.asked) && s.freeAt <= now; n++ {
 		r := s.asked[n]
-		ticket := t.world.Order(event.Op{
+		ticket := t.env.Submit(event.Op{
 			Kind: event.ReadPart, Group: r.group, Snapshot: event.Snapshot{Pin: r.pin, Part: r.part, Offset: r.offset, Max: r.size},
 		})
 		t.reads[ticket] = r
@@ -162,7 +162,7 @@ func (t *Transfers) manifest(s *sending) {
 	if s.pinning || s.saving {
 		return
 	}
-	if s.saving = t.world.Save(s.group); !s.saving {
+	if s.saving = t.env.Save(s.group); !s.saving {
 		t.pin(s)
 	}
 }
@@ -170,12 +170,12 @@ func (t *Transfers) manifest(s *sending) {
 func (t *Transfers) pin(s *sending) {
 	t.unpin(s)
 	s.pinning = true
-	t.pins[t.world.Order(event.Op{Kind: event.Pin, Group: s.group})] = s
+	t.pins[t.env.Submit(event.Op{Kind: event.Pin, Group: s.group})] = s
 }
 
 func (t *Transfers) unpin(s *sending) {
 	if s.pin != 0 {
-		t.world.Order(event.Op{Kind: event.Unpin, Group: s.group, Snapshot: event.Snapshot{Pin: s.pin}})
+		t.env.Submit(event.Op{Kind: event.Unpin, Group: s.group, Snapshot: event.Snapshot{Pin: s.pin}})
 		s.pin, s.asked = 0, nil
 	}
 }
@@ -188,8 +188,8 @@ func (t *Transfers) pinned(c *event.Completion) {
 	over := !slices.Contains(t.sendings, s) // given up meanwhile, by either server
 	if c.Err != nil {
 		if !errors.Is(c.Err, event.ErrNoCheckpoint) && !errors.Is(c.Err, event.ErrPinned) {
-			t.world.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be sent: %v", t.world.Name(s.group), c.Err))
-			t.world.ReadFailed(s.group, c.Err)
+			t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be sent: %v", t.env.Name(s.group), c.Err))
+			t.env.ReadFailed(s.group, c.Err)
 		}
 		if !over {
 			t.refuse(s.to, s.group, c.Err.Error())
@@ -201,7 +201,7 @@ func (t *Transfers) pinned(c *event.Completion) {
 		t.unpin(s)
 		return
 	}
-	t.world.Send(s.to, &peerwire.Frame{
+	t.env.Send(s.to, &peerwire.Frame{
 		Kind: peerwire.SnapPart, Group: s.group, Token: uint64(s.pin), Topic: textManifest,
 		Payload: snapshot.AppendManifest(nil, &c.Pinned.Manifest),
 	})
@@ -212,11 +212,11 @@ func (t *Transfers) partRead(c *event.Completion) {
 	r := t.reads[c.Ticket]
 	delete(t.reads, c.Ticket)
 	if c.Err != nil {
-		t.world.ReadFailed(r.group, c.Err)
-		t.world.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
+		t.env.ReadFailed(r.group, c.Err)
+		t.env.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
 		return
 	}
-	t.world.Send(r.to, &peerwire.Frame{
+	t.env.Send(r.to, &peerwire.Frame{
 		Kind: peerwire.SnapPart, Group: r.group, Token: uint64(r.pin),
 		Snapshot: peerwire.SnapshotRange{Part: r.part, Offset: r.offset}, Topic: textPart, Payload: c.Data,
 	})
@@ -225,13 +225,13 @@ func (t *Transfers) partRead(c *event.Completion) {
 // ended handles the receiver's final frame.
 func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	t.endSending(s, f.OK)
-	switch name := t.world.Name(s.group); {
+	switch name := t.env.Name(s.group); {
 	case string(f.Reason) == string(textDamaged):
-		t.world.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
-		t.world.Refused(s.group, Damaged)
-	case string(f.Reason) == string(textUnusable) && t.world.Leads(s.group):
-		t.world.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))
-		t.world.Refused(s.group, Unusable)
+		t.env.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
+		t.env.Refused(s.group, Damaged)
+	case string(f.Reason) == string(textUnusable) && t.env.Leads(s.group):
+		t.env.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))
+		t.env.Refused(s.group, Unusable)
 	}
 }
 
@@ -239,7 +239,7 @@ func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 func (t *Transfers) endSending(s *sending, ok bool) {
 	t.unpin(s)
 	t.sendings = slices.DeleteFunc(t.sendings, func(o *sending) bool { return o == s })
-	if r := t.world.Replica(s.group); r != nil && s.member != 0 {
+	if r := t.env.Replica(s.group); r != nil && s.member != 0 {
 		r.SnapshotDone(s.member, ok)
 	}
 }

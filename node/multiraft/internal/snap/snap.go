@@ -19,8 +19,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// World is the part of the server that Transfers uses.
-type World interface {
+// Env is the part of the server that Transfers uses.
+type Env interface {
 	// Now is the monotone time of the step in nanoseconds.
 	Now() int64
 	// Log writes a line for the operator, in which Name describes a group.
@@ -30,8 +30,8 @@ type World interface {
 	Online(server ident.Server) bool
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
 	Send(to ident.Server, f *peerwire.Frame)
-	// Order hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
-	Order(op event.Op) event.Ticket
+	// Submit hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
+	Submit(op event.Op) event.Ticket
 	// Replica returns this server's replica of a group; nil without one.
 	Replica(group ident.Group) Replica
 	// Leads reports whether this server serves a group as its leader.
@@ -65,8 +65,8 @@ type Replica interface {
 	Commit() uint64
 	// Broken returns why the replica has stopped; nil while it runs.
 	Broken() error
-	// Takes reports whether a snapshot at the index is ahead of the replica's log.
-	Takes(index uint64) bool
+	// NeedsSnapshot reports whether a snapshot at the index is ahead of the replica's log.
+	NeedsSnapshot(index uint64) bool
 	// SnapshotDone tells the leader how a snapshot ended that Raft had offered to a member.
 	SnapshotDone(member uint64, ok bool)
 }
@@ -112,7 +112,7 @@ const IdleNanos = int64(20e9)
 
 // Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
 type Transfers struct {
-	world         World
+	env           Env
 	electionNanos int64
 
 	sendings  []*sending
@@ -127,9 +127,9 @@ type Transfers struct {
 }
 
 // New returns an idle Transfers. electionNanos is the election timeout of the groups.
-func New(world World, electionNanos int64) *Transfers {
+func New(world Env, electionNanos int64) *Transfers {
 	return &Transfers{
-		world: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
+		env: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
 		spared: map[ident.Group]pause{}, electionNanos: electionNanos,
 	}
 }
@@ -155,7 +155,7 @@ func (t *Transfers) Take(p *peers.Peer, f *peerwire.Frame) error {
 	return nil
 }
 
-// Done takes the end of an operation that World.Order handed out.
+// Done takes the end of an operation that World.Submit handed out.
 func (t *Transfers) Done(c *event.Completion) {
 	switch c.Kind {
 	case event.Pin:
@@ -170,12 +170,12 @@ func (t *Transfers) Done(c *event.Completion) {
 // Tick aborts stalled transfers and those with disconnected servers. It is called on every Raft tick.
 func (t *Transfers) Tick() {
 	for _, s := range slices.Clone(t.sendings) {
-		if s.until <= t.world.Now() || !t.world.Online(s.to) || t.world.Replica(s.group) == nil {
+		if s.until <= t.env.Now() || !t.env.Online(s.to) || t.env.Replica(s.group) == nil {
 			t.endSending(s, false)
 		}
 	}
 	for _, r := range slices.Clone(t.receivings) {
-		if !r.installing && (r.until <= t.world.Now() || !t.world.Online(r.from)) {
+		if !r.installing && (r.until <= t.env.Now() || !t.env.Online(r.from)) {
 			t.endReceiving(r, nil)
 		}
 	}

@@ -94,7 +94,7 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
 	}
 }
 
-func (s *fakeServer) Order(op event.Op) event.Ticket {
+func (s *fakeServer) Submit(op event.Op) event.Ticket {
 	s.tickets++
 	op.Ticket = s.tickets
 	s.ops = append(s.ops, op)
@@ -163,7 +163,7 @@ func (r *fakeReplica) Commit() uint64 { return r.index }
 
 func (r *fakeReplica) Broken() error { return nil }
 
-func (r *fakeReplica) Takes(index uint64) bool { return !r.IsLeader() && index > r.index }
+func (r *fakeReplica) NeedsSnapshot(index uint64) bool { return !r.IsLeader() && index > r.index }
 
 func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
 	r.note("%d tells Raft how %d took it: %v", r.id, member, ok)

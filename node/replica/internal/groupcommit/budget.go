@@ -7,11 +7,11 @@ const (
 )
 
 // mayWaste reports whether the budget allows another wait that may time out.
-func (p *Pacer) mayWaste(now int64) bool { return p.wasteUntil-now < wasteBurstNanos*wasteDivisor }
+func (p *Delay) mayWaste(now int64) bool { return p.wasteUntil-now < wasteBurstNanos*wasteDivisor }
 
 // chargeTimeout charges a wait that timed out to the budget. The debt is capped, so that a pause of the process
 // is soon forgotten.
-func (p *Pacer) chargeTimeout(began, now int64) {
+func (p *Delay) chargeTimeout(began, now int64) {
 	debt := max(p.wasteUntil-now, 0) + (now-began)*wasteDivisor
 	p.wasteUntil = now + min(debt, 2*wasteBurstNanos*wasteDivisor)
 }

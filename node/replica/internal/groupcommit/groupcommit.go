@@ -71,8 +71,8 @@ type Backlog struct {
 	Volatile bool
 }
 
-// Pacer holds the group commit state of one leader.
-type Pacer struct {
+// Delay holds the group commit state of one leader.
+type Delay struct {
 	disk       *Disk
 	deadline   int64
 	wasteUntil int64 // when the waits that timed out are paid off; see wasteDivisor
@@ -92,14 +92,14 @@ type Pacer struct {
 	mergingAt  int64  // when awaitsAll began to wait, or 0
 }
 
-// NewPacer returns the pacer of a group that writes to disk.
-func NewPacer(disk *Disk) Pacer { return Pacer{disk: disk} }
+// NewDelay returns the pacer of a group that writes to disk.
+func NewDelay(disk *Disk) Delay { return Delay{disk: disk} }
 
 // Deadline returns when a batch that was held back must be proposed even if nothing else happens, or 0.
-func (p *Pacer) Deadline() int64 { return p.deadline }
+func (p *Delay) Deadline() int64 { return p.deadline }
 
 // Proposed records that the leader has proposed the given number of commands, counted as in Backlog.
-func (p *Pacer) Proposed(commands int, now int64) {
+func (p *Delay) Proposed(commands int, now int64) {
 	p.proposedAt, p.deadline, p.overlap, p.mergingAt = now, 0, 0, 0
 	p.counts[0], p.counts[1] = commands, p.counts[0]
 }

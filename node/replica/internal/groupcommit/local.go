@@ -26,7 +26,7 @@ const (
 )
 
 // MaySync reports whether the single voter of a group should propose its backlog now.
-func (p *Pacer) MaySync(b Backlog, now int64) bool {
+func (p *Delay) MaySync(b Backlog, now int64) bool {
 	if p.deadline != 0 && now >= p.deadline {
 		p.chargeTimeout(p.returnedAt, now)
 	}
@@ -49,7 +49,7 @@ func (p *Pacer) MaySync(b Backlog, now int64) bool {
 }
 
 // waitUntil returns how long to wait for the next publisher, at most one sync, or 0.
-func (p *Pacer) waitUntil(publishers int, now int64) int64 {
+func (p *Delay) waitUntil(publishers int, now int64) int64 {
 	present, missing, sync := int64(max(publishers, 1)), int64(len(p.awaited)), p.disk.syncNanos
 	switch all := present + missing + int64(len(p.overdue)); {
 	case missing == 0 || present == publishersMax || missing == publishersMax:
@@ -66,14 +66,14 @@ func (p *Pacer) waitUntil(publishers int, now int64) int64 {
 }
 
 // Published records that a client has published.
-func (p *Pacer) Published(from ident.Conn) {
+func (p *Delay) Published(from ident.Conn) {
 	if p.awaited.remove(from) || p.overdue.remove(from) {
 		p.returned++
 	}
 }
 
 // Synced records that an append of the group is durable. Publishers of earlier appends are now overdue.
-func (p *Pacer) Synced() {
+func (p *Delay) Synced() {
 	now := p.disk.syncedAt
 	p.sampleReturns(now)
 	if len(p.awaited) > 0 { // they stayed away for a whole sync
@@ -87,7 +87,7 @@ func (p *Pacer) Synced() {
 }
 
 // Acknowledged starts waiting for the acknowledged publishers, except for those that already have a message in the open batch.
-func (p *Pacer) Acknowledged(acknowledged, open Publishers) {
+func (p *Delay) Acknowledged(acknowledged, open Publishers) {
 	for _, id := range acknowledged {
 		if len(p.awaited) < publishersMax && !slices.Contains(open, id) {
 			p.awaited = append(p.awaited, id)
@@ -96,7 +96,7 @@ func (p *Pacer) Acknowledged(acknowledged, open Publishers) {
 }
 
 // sampleReturns updates the average gap with the publishers that have returned since the last call.
-func (p *Pacer) sampleReturns(now int64) {
+func (p *Delay) sampleReturns(now int64) {
 	if p.returned > 0 {
 		p.sampleGap((now - p.returnedAt) / p.returned)
 		p.returned, p.returnedAt = 0, now
@@ -104,6 +104,6 @@ func (p *Pacer) sampleReturns(now int64) {
 }
 
 // sampleGap adds a gap to the average. It is capped at one sync, so that one pause of a client does not distort many rounds.
-func (p *Pacer) sampleGap(gap int64) {
+func (p *Delay) sampleGap(gap int64) {
 	p.gapNanos += (min(gap, p.disk.syncNanos) - p.gapNanos) / 16
 }

@@ -9,13 +9,13 @@ import (
 
 // leader is a pacer with the backlog that it decides about.
 type leader struct {
-	Pacer
+	Delay
 	Backlog
 }
 
 // soleVoter returns a single voter whose syncs take 1 ms. It acknowledged publishers 1 to n at time 0, and expects one back every 25 us.
 func soleVoter(n int) *leader {
-	r := &leader{Pacer: NewPacer(&Disk{syncNanos: 1e6})}
+	r := &leader{Delay: NewDelay(&Disk{syncNanos: 1e6})}
 	r.gapNanos = 25e3
 	var acknowledged Publishers
 	for id := range n {

@@ -15,7 +15,7 @@ const (
 )
 
 // MayReplicate reports whether the leader of several voters should propose its backlog now.
-func (p *Pacer) MayReplicate(b Backlog, now int64) bool {
+func (p *Delay) MayReplicate(b Backlog, now int64) bool {
 	switch {
 	case b.Large:
 		return true
@@ -40,7 +40,7 @@ func (p *Pacer) MayReplicate(b Backlog, now int64) bool {
 // awaitsAll reports whether to wait until the acknowledged publishers have joined those that published during the last commit.
 // Otherwise synchronous publishers settle into two halves that take turns, at twice the cost. Publishers are counted by their
 // commands, because those on other servers have no identity here.
-func (p *Pacer) awaitsAll(b Backlog, now int64) bool {
+func (p *Delay) awaitsAll(b Backlog, now int64) bool {
 	all := p.counts[0] + p.overlap
 	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.proposedAt >= recentNanos || !p.mayWaste(now) {
 		return false
@@ -55,7 +55,7 @@ func (p *Pacer) awaitsAll(b Backlog, now int64) bool {
 }
 
 // expected returns the number of commands at which a batch stops waiting for more.
-func (p *Pacer) expected() int {
+func (p *Delay) expected() int {
 	n := max(p.counts[0], p.counts[1])
 	return n - n/8
 }

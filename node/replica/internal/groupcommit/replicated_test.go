@@ -5,7 +5,7 @@ import "testing"
 // replicating returns a leader of several voters, given the number of commands in its open batch and in its last two proposals. It has
 // no budget left for waits that may time out.
 func replicating(open, last, previous int) *leader {
-	return &leader{Pacer{counts: [2]int{last, previous}, wasteUntil: 1e12}, Backlog{Messages: true, Commands: open}}
+	return &leader{Delay{counts: [2]int{last, previous}, wasteUntil: 1e12}, Backlog{Messages: true, Commands: open}}
 }
 
 // halves returns a leader with its full budget. Eight messages arrived while it replicated eight others.

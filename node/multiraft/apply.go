@@ -1,0 +1,148 @@
+package multiraft
+
+import (
+	"weir/disk/msgstore"
+	"weir/model/effect"
+	"weir/node/internal/fairshare"
+	"weir/node/replica"
+)
+
+// Applied implements replica.Sink. It executes the effects of one applied entry in order, so that a message is stored before it is
+// acknowledged.
+func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	g := gs.byID[r.Group()]
+	gs.accounts.WorkFor(g.Account)
+	gs.checkpointer.noteApplied(g, r.Checkpoints.LastEntryBytes())
+	gs.noteTime(g, batch != nil)
+	if gs.config.Observe != nil {
+		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest, effects.Effects)
+	}
+	if g.ID == CatalogID {
+		gs.applyToCatalog(g, r, batch, effects)
+	} else {
+		gs.applyToStream(g, r, batch, effects)
+	}
+}
+
+// applyToCatalog executes the effects of a catalog entry.
+func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	// Start and stop groups first: a caller that is told of its new stream must find it.
+	gs.catalogChanged(effects)
+	gs.background.note(r, nil)
+	for i := range effects.Effects {
+		if f := &effects.Effects[i]; batch != nil && f.Kind == effect.Result {
+			gs.observer.Effect(g, batch, f)
+		}
+	}
+	gs.repairs.Applied(g.ID, r.Machine().Applied())
+	if r.Serving() {
+		gs.serve(g)
+	}
+}
+
+// applyToStream executes the effects of a stream entry.
+func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	g.Index.StartEntry(r.Machine().Applied())
+	stored, changed := false, false
+	for i := range effects.Effects {
+		f := &effects.Effects[i]
+		switch f.Kind {
+		case effect.Store:
+			stored = true
+			g.Index.AppendShared(msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}, r.Recovered())
+			gs.checkpointer.noteIndexChanged(g)
+		case effect.Forget:
+			changed = true
+			if f.Erase {
+				// Look up the bytes to overwrite while the index still knows where they are.
+				gs.checkpointer.erase(g, f.Seq, f.LastSeq)
+			}
+			g.Index.ForgetRange(f.Seq, f.LastSeq)
+			gs.checkpointer.noteIndexChanged(g)
+		case effect.ForgetSet:
+			changed = true
+			g.Index.ForgetSet(f.Seqs)
+		case effect.StreamUpdated:
+			changed = true
+			gs.capture(g)
+			gs.observer.Effect(g, batch, f)
+		default:
+			gs.observer.Effect(g, batch, f)
+		}
+	}
+	gs.background.note(r, g.Index)
+	gs.observer.Applied(g, stored, changed)
+	if stored || changed {
+		gs.usage.queueReport(g)
+	}
+	gs.usage.update(g)
+	gs.repairs.Applied(g.ID, r.Machine().Applied())
+	g.Account.applied.Count(effects, batch != nil)
+	if batch != nil {
+		gs.proposer.noteBatchApplied(g)
+	}
+	if g.Leads() {
+		gs.serve(g)
+		gs.proposer.armDeadline(g, gs.observer)
+	}
+}
+
+// ProposalDropped implements replica.Sink.
+func (gs *Groups) ProposalDropped(r *replica.Replica, batch *replica.Batch) {
+	if g := gs.byID[r.Group()]; g != nil && g.Account != nil {
+		gs.observer.ProposalDropped(g, batch)
+	}
+}
+
+// limitApplying bounds how much of a group's log one step applies while its account competes with others, or when an entry is costly.
+func (gs *Groups) limitApplying(g *Group, config *replica.Config) {
+	config.Prepares = func(entry []byte) bool { return gs.mustPrepare(g, entry) }
+	if g.Account == nil {
+		return
+	}
+	config.Shares = gs.accounts.Shared
+	config.BatchBytes = fairshare.ApplyBytes
+	config.Postpones = func(entry []byte) bool { return gs.mustPostpone(g, entry) }
+	config.Estimator = func() replica.Estimator { return g.Stream.Estimator() }
+}
+
+// mustCatchUp reports whether no entry of the group may wait: a final checkpoint or a snapshot is about to replace its files.
+func (gs *Groups) mustCatchUp(g *Group) bool { return gs.status.stopping || gs.snapshots.Holds(g.ID) }
+
+// mustPostpone reports whether an entry exceeds the bytes that this step applies for its account.
+func (gs *Groups) mustPostpone(g *Group, entry []byte) bool {
+	if gs.mustCatchUp(g) || gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono) {
+		return false
+	}
+	return gs.applyBudget.Postpones(&g.Account.applied, g.ID, len(entry))
+}
+
+// mustPrepare reports whether an entry waits for background work, or because its account has sent enough in this step.
+func (gs *Groups) mustPrepare(g *Group, entry []byte) bool {
+	if g.ID == CatalogID && !gs.status.catalogCurrent {
+		return false // clients may rely on these streams already
+	}
+	takingOver := g.Account != nil && g.Replica.IsLeader() && !g.Replica.Serving()
+	exhausted := g.Account != nil && !takingOver && gs.applyBudget.Exhausted(&g.Account.applied, g.ID)
+	return (exhausted || gs.background.prepares(g.Replica, entry)) && !gs.mustCatchUp(g)
+}
+
+// applyPostponed does one slice of background work, and continues applying the entries that earlier steps deferred.
+func (gs *Groups) applyPostponed() {
+	behind := gs.applyBudget.Take()
+	if g := gs.withReplica(gs.background.next()); g != nil {
+		gs.accounts.WorkFor(g.Account)
+		gs.background.work(g.Replica, g.Index)
+		if g.Index != nil {
+			gs.checkpointer.noteIndexChanged(g)
+		}
+		behind = append(behind, g.ID)
+	}
+	for _, id := range behind {
+		if g := gs.withReplica(id); g != nil {
+			gs.accounts.WorkFor(g.Account)
+			g.Replica.Advance(gs)
+			gs.proposer.markIfDirty(g)
+		}
+	}
+}

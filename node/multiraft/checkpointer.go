@@ -1,0 +1,289 @@
+package multiraft
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/disk/checkpoint"
+	"weir/disk/wal"
+	"weir/node/event"
+	"weir/node/internal/step"
+	"weir/node/multiraft/internal/journal"
+	"weir/node/multiraft/internal/repair"
+	"weir/node/multiraft/internal/snap"
+	"weir/node/replica"
+)
+
+const (
+	// SavesMax bounds the checkpoints in flight, because disk reads queue behind them.
+	SavesMax = 4
+	// logBytesRatio limits how far the log may grow past a group's oldest entry, in multiples of CheckpointBytes, so that an idle group
+	// does not pin old segments.
+	logBytesRatio = 8
+	// idleTimeout is how long a group must be idle before it is checkpointed and its blocks are evicted.
+	idleTimeout = 10 * time.Second
+)
+
+// checkpointer writes the checkpoints and message blocks (blocks.go) of all groups, after which their logs are trimmed.
+type checkpointer struct {
+	step       *step.Context
+	config     *Config
+	status     *status
+	groups     *registry
+	journal    *journal.Journal
+	snapshots  *snap.Transfers
+	repairs    *repair.Repairer
+	background *backgroundWork
+
+	saves      map[event.Ticket]pendingCheckpoint
+	due        []*Group // groups waiting for a checkpoint, in order
+	active     []*Group // groups that applied entries since they were last idle
+	logBytes   int64    // of all groups since the start of the process
+	laggardsAt int64    // logBytes at the last search for groups with old entries
+	blocks     blockQueues
+}
+
+// checkpointerState is the checkpointer's state for one group.
+type checkpointerState struct {
+	due          bool  // in checkpointer.due
+	saving       bool  // a checkpoint is under way
+	forced       bool  // the state needs a checkpoint even without new entries
+	firstUnsaved int64 // checkpointer.logBytes at the first entry that no checkpoint covers; 0: none
+	active       bool  // in checkpointer.active
+	lastActive   int64 // monotonic time at which it last applied something
+	err          error // why the last checkpoint failed
+	last         struct{ Wall, Nanos int64 }
+	blocks       blockState
+}
+
+// pendingCheckpoint is a checkpoint under way.
+type pendingCheckpoint struct {
+	group   *Group
+	replica *replica.Replica
+	update  checkpoint.Update
+	began   int64 // monotonic
+}
+
+// schedule queues a checkpoint of the group. It is skipped if nothing has changed by its turn.
+func (c *checkpointer) schedule(g *Group) {
+	if s := &g.checkpointer; !s.saving && !s.due {
+		s.due = true
+		c.due = append(c.due, g)
+	}
+}
+
+// force is schedule for a state that has changed without an entry.
+func (c *checkpointer) force(g *Group) {
+	g.checkpointer.forced = true
+	c.schedule(g)
+}
+
+// unsaved reports whether a checkpoint of the group would differ from the last one taken.
+func (c *checkpointer) unsaved(g *Group) bool {
+	return g.Replica.Checkpoints.UnsavedBytes() > 0 || g.checkpointer.forced
+}
+
+// saving reports whether a checkpoint of the group is under way.
+func (c *checkpointer) saving(g *Group) bool { return g.checkpointer.saving }
+
+// writing reports whether a checkpoint or a block rewrite of the group is under way.
+func (c *checkpointer) writing(g *Group) bool {
+	return g.checkpointer.saving || g.checkpointer.blocks.rewrite != 0
+}
+
+// noteCovered records that the group's files hold, or are about to hold, its whole state.
+func (c *checkpointer) noteCovered(g *Group) {
+	g.checkpointer.forced = false
+	g.checkpointer.firstUnsaved = 0
+}
+
+// noteReplicaDropped makes the checkpointer ignore the work in flight for the group's former replica.
+func (c *checkpointer) noteReplicaDropped(g *Group) {
+	c.noteCovered(g)
+	g.checkpointer.saving = false
+	g.checkpointer.blocks.rewrite = 0
+}
+
+// flushCheckpoints starts the checkpoints that are due.
+func (c *checkpointer) flushCheckpoints(out *event.Outputs) {
+	n := 0
+	for ; n < len(c.due) && len(c.saves) < SavesMax; n++ {
+		g := c.due[n]
+		g.checkpointer.due = false
+		if !c.canSave(g) {
+			continue
+		}
+		if !c.status.stopping && !c.background.stage(g.Replica, g.Index) {
+			g.checkpointer.due = true // it stays first in line
+			break
+		}
+		c.save(g, out)
+	}
+	c.due = slices.Delete(c.due, 0, n)
+}
+
+// canSave reports whether the group has a state that is new, can be trusted, and is not being replaced.
+func (c *checkpointer) canSave(g *Group) bool {
+	if !c.groups.has(g) || g.Replica == nil || g.checkpointer.saving || c.snapshots.Installing(g.ID) {
+		return false
+	}
+	return !g.Health.Stopped() && !g.Health.Doubtful() && c.unsaved(g)
+}
+
+// save emits a checkpoint. It follows the group's block writes, so that it refers only to written messages.
+func (c *checkpointer) save(g *Group, out *event.Outputs) {
+	g.checkpointer.saving = true
+	c.noteCovered(g)
+	c.writeBlocks(g, out)
+	save := event.Checkpoint{Update: g.Replica.Checkpoints.Take()}
+	if g.Index != nil {
+		addIndexSections(&save.Update, g.Index)
+		save.Blocks = g.Index.Blocks(nil)
+	}
+	ticket := c.journal.Ticket()
+	c.saves[ticket] = pendingCheckpoint{group: g, replica: g.Replica, update: save.Update, began: c.step.Mono}
+	out.Storage = append(out.Storage, event.Op{Kind: event.Save, Ticket: ticket, Group: g.ID, Save: save})
+}
+
+// saved handles the completion of a checkpoint.
+func (c *checkpointer) saved(done *event.Completion) {
+	p, ok := c.saves[done.Ticket]
+	if !ok {
+		return
+	}
+	delete(c.saves, done.Ticket)
+	g := p.group
+	if !c.groups.has(g) || g.Replica != p.replica {
+		return
+	}
+	s := &g.checkpointer
+	s.saving = false
+	if done.Err != nil {
+		c.saveFailed(g, p.update, done.Err)
+		return
+	}
+	s.err = nil
+	s.last.Wall = c.step.Wall
+	s.last.Nanos = c.step.Mono - p.began
+	g.Replica.Checkpoints.Saved()
+	c.repairs.Saved(g.ID, p.update.Whole, done.Unerased)
+	c.snapshots.Saved(g.ID)
+	c.scheduleRewrite(g)
+	// Only now is it safe to drop the entries that the checkpoint covers.
+	c.journal.Append(wal.Write{Group: g.ID, Compact: p.update.Index})
+}
+
+// saveFailed handles a failed checkpoint. The log keeps the entries, and the checkpoint is retried after more writes or when the group is
+// idle.
+func (c *checkpointer) saveFailed(g *Group, update checkpoint.Update, err error) {
+	revertUpdate(g, update)
+	if errors.Is(err, wal.ErrCorrupt) && g.Leads() { // perhaps no other replica can repair it
+		markAllSections(g)
+	}
+	s := &g.checkpointer
+	if s.err == nil {
+		c.step.Log(event.Error, fmt.Sprintf("Checkpoint of %s failed and will be retried: %v", g.describe(), err))
+	}
+	s.err = err
+	s.forced = true
+	s.firstUnsaved = max(1, c.logBytes)
+	c.snapshots.SaveFailed(g.ID, err)
+	c.repairs.Failed(g.ID, err) // the failure may reveal damage to earlier writes
+	c.noteActive(g)             // to try again after a while
+}
+
+// noteApplied accounts for an applied entry and schedules checkpoints: for its group, and for groups that pin old log segments.
+func (c *checkpointer) noteApplied(g *Group, bytes int) {
+	if !g.Durable() {
+		return
+	}
+	c.logBytes += int64(bytes)
+	c.noteActive(g)
+	if g.checkpointer.firstUnsaved == 0 {
+		g.checkpointer.firstUnsaved = c.logBytes
+	}
+	if g.Replica.Checkpoints.UnsavedBytes() >= c.config.CheckpointBytes {
+		c.schedule(g)
+	}
+	most := logBytesRatio * int64(c.config.CheckpointBytes)
+	if c.logBytes-c.laggardsAt < most/4 {
+		return
+	}
+	for _, other := range c.groups.All() {
+		if c.journal.AppendFull() {
+			return // the next entry continues the search
+		}
+		if first := other.checkpointer.firstUnsaved; other.Durable() && first > 0 && c.logBytes-first > most/2 {
+			c.releaseSegments(other)
+		}
+	}
+	c.laggardsAt = c.logBytes
+}
+
+// releaseSegments frees a group's old log segments by appending its entries again, or by a checkpoint if they are many.
+func (c *checkpointer) releaseSegments(g *Group) {
+	tail, ok := g.Replica.RewriteTail()
+	if !ok || g.checkpointer.saving || c.journal.Full() != nil {
+		c.schedule(g)
+		return
+	}
+	c.journal.Append(tail)
+	g.checkpointer.firstUnsaved = c.logBytes
+}
+
+// noteActive notes that a group is in use.
+func (c *checkpointer) noteActive(g *Group) {
+	s := &g.checkpointer
+	s.lastActive = c.step.Mono
+	if s.active {
+		return
+	}
+	s.active = true
+	c.active = append(c.active, g)
+	if len(c.active) == 1 {
+		c.armSweep()
+	}
+}
+
+func (c *checkpointer) armSweep() {
+	c.step.Timers.Set(c.step.Mono+int64(idleTimeout), step.TimerRest, 0)
+}
+
+// idleFor returns the time since the group last applied an entry.
+func (g *Group) idleFor(s *step.Context) time.Duration {
+	return time.Duration(s.Mono - g.checkpointer.lastActive)
+}
+
+// sweepIdle handles the groups that have become idle.
+func (c *checkpointer) sweepIdle() {
+	still := c.active[:0]
+	for _, g := range c.active {
+		running := c.groups.has(g) && g.Replica != nil
+		if running && g.idleFor(c.step) < idleTimeout {
+			still = append(still, g)
+			continue
+		}
+		if running {
+			c.saveIdle(g)
+		}
+		g.checkpointer.active = false
+	}
+	clear(c.active[len(still):])
+	c.active = still
+	if len(c.active) > 0 {
+		c.armSweep()
+	}
+}
+
+// saveIdle checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
+func (c *checkpointer) saveIdle(g *Group) {
+	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.checkpointer.err != nil || g.Index != nil && g.Index.Gone() > 0 {
+		c.schedule(g)
+	}
+	if g.Index != nil {
+		g.Index.Evict(0)
+		c.boundCache(g)
+	}
+}

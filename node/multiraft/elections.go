@@ -1,0 +1,88 @@
+package multiraft
+
+import (
+	"slices"
+
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// Normally a replica campaigns after an election timeout. Two cases skip the wait: a new group, and a closed connection to the leader's
+// server, which the kernel reports as soon as the process dies.
+
+const (
+	// firstElectionTicks is how long the preferred leader of a new group campaigns on every tick.
+	firstElectionTicks = 20
+	// successionTicks is how long the members take turns campaigning after their leader has disconnected.
+	successionTicks = 8
+)
+
+// campaignIfPreferred starts the first election of a new group if this server is its preferred leader.
+func (t *ticker) campaignIfPreferred(g *Group, sink replica.Sink) {
+	if !t.config.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || g.Entry.Replicas[0].Server != t.config.Server {
+		return
+	}
+	g.ticker.createdTick = max(t.ticks, 1)
+	t.campaignIfDue(g, sink)
+}
+
+// campaignIfDue starts an early election if one is due. The preferred leader of a new group keeps trying, because the others may learn of
+// the group later.
+func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
+	if g.Replica == nil {
+		return
+	}
+	s := &g.ticker
+	if s.orphanedAt != 0 {
+		t.campaignInTurn(g, sink)
+	}
+	if s.createdTick == 0 {
+		return
+	}
+	if t.ticks-s.createdTick > firstElectionTicks || g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0 {
+		s.createdTick = 0
+		return
+	}
+	g.Replica.Campaign(sink)
+}
+
+// replaceLeader starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
+// once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on with each tick.
+func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
+	r := g.Replica
+	leader, ok := r.Member(r.Leader())
+	if !ok || leader.Server != gone {
+		return
+	}
+	t.wake(g, sink)
+	r.ForgetLeader(sink)
+	g.ticker.orphanedAt = t.ticks + 1
+	t.campaignInTurn(g, sink)
+}
+
+// campaignInTurn campaigns if it is the local replica's turn.
+func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
+	r := g.Replica
+	turn := t.ticks + 1 - g.ticker.orphanedAt
+	if r.Leader() != 0 || turn > successionTicks {
+		g.ticker.orphanedAt = 0
+		return
+	}
+	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {
+		return m.Learner || m.Server != t.config.Server && t.peers.Get(m.Server) == nil
+	})
+	if len(candidates) > 0 && candidates[turn%uint64(len(candidates))].ID == r.ID() && !t.status.leaving {
+		r.Campaign(sink)
+	}
+}
+
+// contactLeader contacts the last announced leader if the replica has not heard from one: at the announcement, and then once per election
+// timeout. A restarted replica thus learns which entries it is believed to have before it campaigns. g may be nil.
+func (t *ticker) contactLeader(g *Group, sink replica.Sink) {
+	if g == nil || g.Replica == nil || t.placement.Removed() {
+		return
+	}
+	if last := t.leaders.last(g.ID); last != 0 && last != t.config.Server {
+		g.Replica.AskLeader(last, sink)
+	}
+}

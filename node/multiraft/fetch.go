@@ -1,0 +1,70 @@
+package multiraft
+
+import (
+	"errors"
+	"fmt"
+
+	"weir/disk/msgstore"
+	"weir/node/multiraft/internal/fetch"
+	"weir/spec/ident"
+)
+
+// Fetch reads a message: immediately from the cache, or from disk in a later step. done gets nil if the message has been removed, and an
+// error if it exists but is unreadable. The message is read-only and valid only during the call.
+func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err error)) {
+	if m, ok := g.Index.Cached(seq); ok {
+		done(&m, nil)
+		return
+	}
+	loc, ok := g.Index.Lookup(seq)
+	if !ok {
+		done(nil, nil)
+		return
+	}
+	gs.fetches.Add(fetch.Request{Account: g.Account.Name(), Group: g.ID, Seq: seq, Bytes: int(loc.Size)}, done)
+}
+
+// CanFetch reports whether another message of a stream may be read from the disk.
+func (gs *Groups) CanFetch(g *Group) bool { return gs.fetches.Admits(g.Account.Name()) }
+
+// PendingFetches returns the numbers of queued and running disk reads.
+func (gs *Groups) PendingFetches() (waiting, inFlight int) {
+	return gs.fetches.Waiting(), gs.fetches.InFlight()
+}
+
+// MessageView returns a snapshot of a stream's message locations, and the block writes that must precede reading them. current reports
+// whether the stream still uses the same index.
+func (gs *Groups) MessageView(g *Group) (view *msgstore.View, blocks []msgstore.BlockWrite, current func() bool) {
+	index := g.Index
+	if g.Durable() {
+		blocks = gs.checkpointer.takeWrites(g)
+	}
+	return index.View(), blocks, func() bool { return gs.has(g) && g.Index == index && !gs.snapshots.Installing(g.ID) }
+}
+
+// errReplaced is returned for reads while this server has no complete replica of the stream.
+var errReplaced = errors.New("the replica of the stream on this server is being replaced")
+
+// fetchEnv adapts Groups to fetch.Env.
+type fetchEnv struct{ *Groups }
+
+func (e fetchEnv) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
+	g := e.byID[id]
+	switch {
+	case g == nil: // the stream has been deleted
+		return msgstore.Loc{}, fetch.ErrGone
+	case g.Index == nil || e.snapshots.Installing(id):
+		return msgstore.Loc{}, errReplaced
+	}
+	loc, ok := g.Index.Lookup(seq)
+	if !ok {
+		return msgstore.Loc{}, fetch.ErrGone
+	}
+	return loc, nil
+}
+
+func (e fetchEnv) Succeeded(id ident.Group) { e.repairs.ReadSucceeded(id) }
+
+func (e fetchEnv) Failed(id ident.Group, seq uint64, err error) {
+	e.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
+}

@@ -1,0 +1,77 @@
+package multiraft
+
+import (
+	"weir/disk/msgstore"
+	"weir/node/event"
+	"weir/node/multiraft/internal/journal"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// AppendFull reports whether this step's log append is full, so that groups must wait for the next one.
+func (gs *Groups) AppendFull() bool { return gs.journal.AppendFull() }
+
+// LogErrors returns the state of the log: failed permanently, out of space, or down to the space reserved for deletions. Each is nil if it
+// does not apply.
+func (gs *Groups) LogErrors() (failed, full, short error) {
+	return gs.journal.Failure(), gs.journal.Full(), gs.journal.Short()
+}
+
+// Dropping reports whether the drop of a group from the log is not yet durable.
+func (gs *Groups) Dropping(id ident.Group) bool { return gs.journal.Dropping(id) }
+
+// Ticket returns a new ticket for a storage operation.
+func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
+
+// journalEnv lets the groups react to the state of the log.
+type journalEnv struct{ *Groups }
+
+func (e journalEnv) Now() int64                         { return e.step.Mono }
+func (e journalEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
+
+// Failed stops all proposals. The applied state stays readable.
+func (e journalEnv) Failed(err error) {
+	for _, g := range e.running {
+		g.Replica.Fail(err)
+	}
+}
+
+// Full answers the reads that wait behind entries which cannot be appended. The applied state suffices, since nothing later was
+// acknowledged.
+func (e journalEnv) Full() {
+	for _, g := range e.running {
+		g.Replica.Reads.SkipProposals()
+	}
+	e.Short()
+}
+
+// Short transfers all leaderships, because other servers may still have disk space.
+func (e journalEnv) Short() {
+	for _, g := range e.running {
+		if g.Leads() && g.replicated() {
+			e.placement.HandOver(g.ID)
+		}
+	}
+}
+
+// Dirty has a replica flushed that a completed append has unblocked.
+func (e journalEnv) Dirty(r *replica.Replica) {
+	if g := e.byID[r.Group()]; g != nil {
+		e.proposer.markDirty(g)
+	}
+}
+
+// journalGroup adapts a Group to journal.Group.
+type journalGroup struct {
+	group    *Group
+	accounts *Accounts
+}
+
+func (j journalGroup) Index() *msgstore.Index { return j.group.Index }
+
+func (j journalGroup) Account() (a *journal.SyncAccount, shared bool) {
+	if j.group.Account != nil {
+		a = &j.group.Account.syncs
+	}
+	return a, j.accounts.Shared()
+}

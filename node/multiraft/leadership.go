@@ -1,0 +1,178 @@
+package multiraft
+
+import (
+	"weir/model/command"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Leader returns the server that leads a group, or 0 if no reachable leader is known. It returns this server only while it serves the
+// group.
+func (gs *Groups) Leader(id ident.Group) ident.Server {
+	g := gs.byID[id]
+	if g == nil {
+		return 0
+	}
+	return gs.leaders.leader(id, roleIn(g))
+}
+
+// AnnouncedLeader is Leader for a server without a catalog. known reports whether any leader of the group has ever been announced.
+func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, known bool) {
+	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id)
+}
+
+// LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
+func (gs *Groups) LeaderSince(id ident.Group) int64 { return gs.leaders.since(id, roleIn(gs.byID[id])) }
+
+// roleIn returns the role of this server in a group, which may be nil.
+func roleIn(g *Group) localRole {
+	if g == nil || g.Replica == nil {
+		return localRole{}
+	}
+	if g.Leads() {
+		return localRole{serves: true}
+	}
+	leader, _ := g.Replica.Member(g.Replica.Leader())
+	return localRole{follows: leader.Server}
+}
+
+// EachNewLeader calls do for each group whose leader has become known since the last call. A local replica that has not heard from
+// that leader contacts it.
+func (gs *Groups) EachNewLeader(do func(group ident.Group)) {
+	gs.leaders.eachChanged(func(id ident.Group) {
+		gs.ticker.contactLeader(gs.byID[id], gs)
+		do(id)
+	})
+}
+
+// CanPropose reports whether this server leads the group and currently accepts commands for it.
+func (gs *Groups) CanPropose(g *Group) bool {
+	return g.Leads() && !g.Replica.Transferring() && gs.Bootstrapped(g)
+}
+
+// LeasesEnd returns the monotonic time by which all current read leases will have expired, or 0 if leases are off. A lease is shorter than
+// an election timeout by more than the tolerated clock drift.
+func (gs *Groups) LeasesEnd() int64 {
+	if gs.config.leaseNanos() == 0 {
+		return 0
+	}
+	return gs.step.Mono + gs.config.electionNanos()
+}
+
+// serve starts serving a group that this server leads. It is idempotent.
+func (gs *Groups) serve(g *Group) {
+	if g.serving {
+		return
+	}
+	g.serving = true
+	g.ledSince = gs.step.Mono
+	if g.Account != nil && g.Entry != nil {
+		g.Account.Lead(g.ID, g.Entry.Name)
+	}
+	gs.leaders.note(g.ID, gs.config.Server, g.Replica.Term(), gs.step.Wall)
+	gs.announce(g)
+	gs.observer.Elected(g)
+	if g.ID == CatalogID {
+		return
+	}
+	gs.proposeConfig(g)
+	gs.usage.queueReport(g)
+	if !gs.config.clustered() {
+		gs.deleteMemoryConsumers(g)
+	}
+	gs.observer.StreamServed(g)
+}
+
+// deleteMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
+func (gs *Groups) deleteMemoryConsumers(g *Group) {
+	for _, c := range g.Stream.Consumers() {
+		if c.Config().MemoryStorage {
+			gs.Propose(g, new(command.DeleteConsumerArgs{Name: c.Name(), ID: c.ID()}.Command()), nil)
+		}
+	}
+}
+
+// resign stops serving a group after this server has lost its leadership.
+func (gs *Groups) resign(g *Group) {
+	if !g.serving {
+		return
+	}
+	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
+	g.serving = false
+	g.proposedVersion = 0
+	gs.proposer.noteResigned(g)
+	gs.leaders.resigned(g.ID)
+	if g.ID != CatalogID {
+		gs.usage.update(g)
+	}
+	gs.observer.LeadershipLost(g, stalled)
+}
+
+// announce tells all servers that this one begins to lead a group.
+func (gs *Groups) announce(g *Group) {
+	payload := appendAnnouncement(nil, g.ID, g.Replica.Term())
+	for _, p := range gs.peers.All() {
+		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Lead, Payload: payload})
+	}
+}
+
+// announceAll tells a server which groups this one leads.
+func (gs *Groups) announceAll(to ident.Server) {
+	var payload []byte
+	for _, g := range gs.running {
+		if g.Leads() {
+			payload = appendAnnouncement(payload, g.ID, g.Replica.Term())
+		}
+	}
+	if len(payload) > 0 {
+		gs.peers.Send(to, &peerwire.Frame{Kind: peerwire.Lead, Payload: payload})
+	}
+}
+
+// StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
+// successor, the second whether the transfer has started.
+func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun bool) {
+	successor := gs.placement.Successor(g.ID, preferred)
+	if successor == 0 {
+		return false, false
+	}
+	assert.True(successor != g.Replica.ID(), "a leader steps down for another", uint64(g.ID))
+	return true, gs.transferLeadership(g, successor)
+}
+
+// transferLeadership starts a leadership transfer and reports whether it could.
+func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
+	g.ledSince = gs.step.Mono // back off in case it fails
+	if !g.Replica.Transfer(to, gs) {
+		return false
+	}
+	gs.proposer.markDirty(g) // the transfer waits for the open batch
+	return true
+}
+
+// Leave starts transferring all leaderships to other servers.
+func (gs *Groups) Leave() {
+	gs.status.leaving = true
+	gs.handOverAll()
+}
+
+// handOverAll transfers the leadership of every replicated group. It runs on each tick during a shutdown, because a transfer may fail or
+// this server may be elected again.
+func (gs *Groups) handOverAll() {
+	for _, g := range gs.running {
+		if g.Replica.IsLeader() && g.replicated() && !g.Replica.Transferring() {
+			gs.placement.HandOver(g.ID)
+		}
+	}
+}
+
+// LeadershipsTransferred reports whether this server leads no group that another one could lead.
+func (gs *Groups) LeadershipsTransferred() bool {
+	for _, g := range gs.running {
+		if g.Replica.IsLeader() && g.replicated() && gs.placement.Successor(g.ID, 0) != 0 {
+			return false
+		}
+	}
+	return true
+}

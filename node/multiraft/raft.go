@@ -1,0 +1,149 @@
+package multiraft
+
+import (
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/node/internal/peers"
+	"weir/node/replica"
+	"weir/node/replica/raftwire"
+	"weir/transport/peerwire"
+)
+
+// This file carries Raft messages between the local replicas and other servers, and receives the replicas' changes of role.
+
+// Send implements replica.Sink. The heartbeats of one step are coalesced per server.
+func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
+	if b, ok := replica.BeatOf(r, m); ok {
+		beats := gs.peers.Beats(to.Server)
+		*beats = raftwire.AppendBeat(*beats, &b)
+		return
+	}
+	if gs.peers.Get(to.Server) == nil {
+		r.Unreachable(to.ID)
+		if m.GetType() == pb.MsgSnap {
+			r.SnapshotDone(to.ID, false)
+		}
+		return
+	}
+	if m.GetType() == pb.MsgSnap {
+		gs.snapshots.Offer(r.Group(), to.Server, to.ID)
+	}
+	// Every server answers from its own catalog, so a commit there is announced at once.
+	if r.Group() == CatalogID || !gs.commits.hold(r, to, m) {
+		gs.sendNow(r, to, m)
+	}
+}
+
+// sendNow sends a Raft message to a member's server.
+func (gs *Groups) sendNow(r *replica.Replica, to replica.Member, m *pb.Message) {
+	frame := peerwire.Frame{Kind: peerwire.Raft, Group: r.Group()}
+	gs.peers.SendWith(to.Server, &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
+}
+
+// sendDelayed sends a delayed commit announcement, unless its leadership has ended meanwhile.
+func (gs *Groups) sendDelayed(d *delayedCommit) {
+	if gs.ownerOf(d.replica) != nil && d.replica.IsLeader() && d.replica.Term() == d.m.GetTerm() {
+		gs.sendNow(d.replica, d.to, d.m)
+	}
+}
+
+// receiveMessage handles a Raft message from another server.
+func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
+	g := gs.withReplica(f.Group)
+	if g == nil || gs.snapshots.Holds(g.ID) {
+		return nil // a group that this server does not have, or not yet
+	}
+	m, err := raftwire.ParseMessage(f.Payload)
+	if err != nil {
+		return err
+	}
+	if m.GetTo() != g.Replica.ID() {
+		return nil // addressed to a former replica
+	}
+	if m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.journal.CanBuffer() {
+		return nil // the disk is full; Raft resends
+	}
+	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
+	if needsSnapshot {
+		gs.snapshots.Offered(g.ID, p.ID, m)
+	}
+	gs.proposer.markIfDirty(g)
+	if !g.Replica.Quiesced() {
+		gs.ticker.wake(g, gs)
+	}
+	return nil
+}
+
+// receiveHeartbeats handles a frame of coalesced heartbeats.
+func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
+	payload = slices.Clone(payload) // Raft retains heartbeat contexts
+	var b raftwire.Beat
+	for len(payload) > 0 {
+		var err error
+		payload, err = raftwire.NextBeat(payload, &b)
+		if err != nil {
+			return err
+		}
+		g := gs.withReplica(b.Group)
+		if g == nil || gs.snapshots.Holds(g.ID) || b.To != g.Replica.ID() {
+			continue
+		}
+		g.Replica.ReceiveBeat(p.ID, &b, gs)
+		gs.fenceIfLogLost(g)
+		if !g.Replica.Quiesced() {
+			gs.ticker.wake(g, gs)
+		}
+	}
+	return nil
+}
+
+// fenceIfLogLost fences a stream's replica whose log lacks entries that it acknowledged, or holds entries that a majority has lost.
+func (gs *Groups) fenceIfLogLost(g *Group) {
+	err := g.Replica.Broken()
+	lost := errors.Is(err, replica.ErrForgotten) || errors.Is(err, replica.ErrLogDiverged)
+	if lost && g.Entry != nil && !g.Health.Stopped() {
+		gs.repairs.Fence(g.ID, err)
+	}
+}
+
+// leasesAgreed reports whether all connected JetStream servers have leases enabled.
+func (gs *Groups) leasesAgreed() bool {
+	return !slices.ContainsFunc(gs.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && !p.Hello.ReadLease })
+}
+
+// Role implements replica.Sink.
+func (gs *Groups) Role(r *replica.Replica) {
+	g := gs.ownerOf(r)
+	if g == nil {
+		return
+	}
+	if !r.IsLeader() {
+		gs.resign(g)
+	}
+	if m, ok := r.Member(r.Leader()); ok && m.Server != gs.config.Server {
+		gs.leaders.note(g.ID, m.Server, r.Term(), gs.step.Wall)
+	}
+	if gs.config.Roles != nil {
+		gs.config.Roles(r)
+	}
+}
+
+// Members implements replica.Sink.
+func (gs *Groups) Members(r *replica.Replica) {
+	if g := gs.ownerOf(r); g != nil {
+		gs.ticker.wake(g, gs)
+		if r.Dirty() {
+			gs.proposer.markDirty(g)
+		}
+	}
+}
+
+// Woke implements replica.Sink.
+func (gs *Groups) Woke(r *replica.Replica) {
+	if g := gs.ownerOf(r); g != nil {
+		gs.ticker.wake(g, gs)
+	}
+}

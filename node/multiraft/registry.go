@@ -1,0 +1,95 @@
+package multiraft
+
+import (
+	"slices"
+
+	"weir/model/meta"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// registry holds the groups that a server knows.
+type registry struct {
+	catalog      *meta.Machine
+	catalogGroup *Group // nil without JetStream
+	byID         map[ident.Group]*Group
+	byName       map[streamKey]*Group
+	running      []*Group // every group with a replica, in the order of their start
+}
+
+type streamKey struct{ account, stream string }
+
+func newRegistry() registry {
+	return registry{byID: map[ident.Group]*Group{}, byName: map[streamKey]*Group{}}
+}
+
+// Get returns the group with the given id, or nil.
+func (r *registry) Get(id ident.Group) *Group { return r.byID[id] }
+
+// Named returns the group of the named stream, or nil.
+func (r *registry) Named(account, stream string) *Group { return r.byName[streamKey{account, stream}] }
+
+// All returns the groups with a local replica, in the order in which they started. The caller must not modify the slice.
+func (r *registry) All() []*Group { return r.running }
+
+// CatalogGroup returns the catalog's group, or nil without JetStream. It may have no replica.
+func (r *registry) CatalogGroup() *Group { return r.catalogGroup }
+
+// Catalog returns the local copy of the catalog, which may be stale, or nil without JetStream.
+func (r *registry) Catalog() *meta.Machine { return r.catalog }
+
+// has reports whether g is still registered. Queues keep groups that have been deleted since.
+func (r *registry) has(g *Group) bool { return r.byID[g.ID] == g }
+
+// withReplica returns the group with the given id if it has a local replica, and nil otherwise.
+func (r *registry) withReplica(id ident.Group) *Group {
+	if g := r.byID[id]; g != nil && g.Replica != nil {
+		return g
+	}
+	return nil
+}
+
+// ownerOf returns the group of a replica, or nil if the replica has been dropped or replaced.
+func (r *registry) ownerOf(own *replica.Replica) *Group {
+	if g := r.byID[own.Group()]; g != nil && g.Replica == own {
+		return g
+	}
+	return nil
+}
+
+// leads reports whether this server serves the group with the given id as its leader.
+func (r *registry) leads(id ident.Group) bool {
+	g := r.byID[id]
+	return g != nil && g.Leads()
+}
+
+// hasCatalog reports whether this server runs a replica of the catalog.
+func (r *registry) hasCatalog() bool { return r.catalogGroup != nil && r.catalogGroup.Replica != nil }
+
+// setCatalogGroup registers the group of the catalog, in place of any earlier one.
+func (r *registry) setCatalogGroup(g *Group) {
+	r.catalogGroup = g
+	r.byID[CatalogID] = g
+}
+
+// addStream registers the group of a stream.
+func (r *registry) addStream(g *Group) {
+	r.byID[g.ID] = g
+	r.byName[streamKey{g.Entry.Account, g.Entry.Name}] = g
+}
+
+// removeStream forgets the group of a deleted stream.
+func (r *registry) removeStream(g *Group) {
+	delete(r.byID, g.ID)
+	key := streamKey{g.Entry.Account, g.Entry.Name}
+	if r.byName[key] == g { // a new stream may already have the name
+		delete(r.byName, key)
+	}
+}
+
+// replicaStarted and replicaStopped maintain the result of All.
+func (r *registry) replicaStarted(g *Group) { r.running = append(r.running, g) }
+
+func (r *registry) replicaStopped(g *Group) {
+	r.running = slices.DeleteFunc(r.running, func(other *Group) bool { return other == g })
+}

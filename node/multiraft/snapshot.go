@@ -1,0 +1,165 @@
+package multiraft
+
+import (
+	"fmt"
+
+	"weir/disk/checkpoint"
+	"weir/disk/msgstore"
+	"weir/disk/wal"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/node/event"
+	"weir/node/multiraft/internal/snap"
+	"weir/node/replica"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Package snap fetches a snapshot from the leader. The storage decodes it with a snapshotLoader and replaces the group's files, and
+// installSnapshot then replaces the state in memory.
+
+// snapshotLoader restores a snapshot into a fresh state machine and, for a stream, a fresh message index. It implements event.Loader.
+type snapshotLoader struct {
+	machine replica.Machine
+	index   *msgstore.Index
+	mark    checkpoint.Mark
+	members []replica.Member
+}
+
+func (l *snapshotLoader) LoadState(state *checkpoint.State) (err error) {
+	l.mark, l.members, err = restoreMachine(l.machine, state)
+	return err
+}
+
+func (l *snapshotLoader) LoadBlocks(found *event.Group) {
+	if l.index != nil {
+		l.index.Restore(found.NextBlock, found.Blocks)
+	}
+}
+
+// installSnapshot switches a group to a snapshot that is durable on this server.
+func (gs *Groups) installSnapshot(g *Group, s *snap.Snapshot) {
+	loaded := s.Loaded.(*snapshotLoader)
+	gs.checkpointer.forgetIndex(g)
+	gs.checkpointer.noteCovered(g)
+	installation := &replica.Installation{Machine: loaded.machine, Mark: loaded.mark, Members: loaded.members, Server: s.From, Message: s.Offer}
+	if g == gs.catalogGroup {
+		gs.installCatalog(installation, s.Repair)
+	} else {
+		g.Stream = loaded.machine.(*stream.Machine)
+		g.Index = loaded.index
+		gs.switchReplica(g, installation, s.Repair)
+		gs.capture(g)
+	}
+	gs.noteTime(g, false)
+}
+
+// installCatalog switches the catalog to a snapshot, and starts and stops streams accordingly.
+func (gs *Groups) installCatalog(installation *replica.Installation, forRepair bool) {
+	old := gs.catalog
+	gs.catalog = installation.Machine.(*meta.Machine)
+	gs.recovery.installing = true
+	accepted := gs.switchReplica(gs.catalogGroup, installation, forRepair)
+	gs.recovery.installing = false
+	if !accepted {
+		gs.catalog = old // a rejected catalog must not delete streams
+		return
+	}
+	gs.catalogReplaced(old)
+}
+
+// switchReplica hands an installed snapshot to the replica. It returns false if the snapshot contradicts the replica's own state.
+func (gs *Groups) switchReplica(g *Group, installation *replica.Installation, forRepair bool) bool {
+	index, old := installation.Mark.Index, g.Replica.Machine()
+	switch {
+	case !forRepair || index != old.Applied():
+		taken := g.Replica.Install(installation, gs)
+		assert.True(taken || g.Replica.Broken() != nil, "a snapshot that was installed is newer than the state", index, old.Applied())
+	case !gs.repairs.Accepts(g.ID, installation.Machine):
+		return false
+	default:
+		g.Replica.Swap(installation)
+		gs.journal.Append(wal.Write{Group: g.ID, Compact: index})
+	}
+	gs.repairs.Installed(g.ID, forRepair)
+	return true
+}
+
+// snapEnv adapts Groups to snap.Env.
+type snapEnv struct{ *Groups }
+
+func (e snapEnv) Now() int64                         { return e.step.Mono }
+func (e snapEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
+
+func (e snapEnv) Name(id ident.Group) string {
+	if g := e.byID[id]; g != nil {
+		return g.describe()
+	}
+	return fmt.Sprintf("the deleted group %d", id)
+}
+
+func (e snapEnv) Online(server ident.Server) bool { return e.peers.Get(server) != nil }
+
+func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
+
+func (e snapEnv) Submit(op event.Op) event.Ticket { return e.submitWithTicket(op) }
+
+func (e snapEnv) Replica(id ident.Group) snap.Replica {
+	if g := e.withReplica(id); g != nil {
+		return g.Replica
+	}
+	return nil
+}
+
+func (e snapEnv) Leads(id ident.Group) bool { return e.leads(id) }
+
+func (e snapEnv) Save(id ident.Group) bool {
+	g := e.byID[id]
+	if !e.checkpointer.saving(g) && !e.checkpointer.unsaved(g) {
+		return false
+	}
+	e.checkpointer.schedule(g)
+	return true
+}
+
+func (e snapEnv) Writing(id ident.Group) bool {
+	g := e.byID[id]
+	if g.Replica.Behind() {
+		g.Replica.CatchUp(e.Groups) // entries applied later would be written into the snapshot's files
+		return true
+	}
+	return e.checkpointer.writing(g)
+}
+
+func (e snapEnv) ReadFailed(id ident.Group, err error) { e.repairs.Failed(id, err) }
+
+func (e snapEnv) Refused(id ident.Group, why snap.Refusal) {
+	switch {
+	case why == snap.Damaged:
+		e.repairs.Suspect(id)
+	case id != CatalogID: // for the catalog, digests decide which replica is right
+		e.placement.HandOver(id)
+	}
+}
+
+// HalfInstalled fences a stream's replica, because its blocks now match neither state. The catalog is entirely in memory and its log is
+// intact, so it keeps running while the install is retried.
+func (e snapEnv) HalfInstalled(id ident.Group, err error) (again bool) {
+	if id != CatalogID {
+		e.repairs.Fence(id, err)
+		return false
+	}
+	e.repairs.Failed(id, err)
+	return true
+}
+
+func (e snapEnv) Loader(id ident.Group) event.Loader {
+	if id == CatalogID {
+		return &snapshotLoader{machine: meta.New()}
+	}
+	entry := e.byID[id].Entry
+	return &snapshotLoader{machine: e.newMachine(entry, entry.Config, entry.Version), index: e.newIndex(entry)}
+}
+
+func (e snapEnv) Installed(id ident.Group, s *snap.Snapshot) { e.installSnapshot(e.byID[id], s) }

@@ -1,0 +1,84 @@
+package multiraft
+
+import (
+	"fmt"
+
+	"weir/node/event"
+	"weir/node/replica"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
+func (gs *Groups) dropReplica(g *Group) {
+	gs.resign(g)
+	gs.retireReplica(g)
+	g.Replica = nil
+	g.Stream = nil
+	g.Index = nil
+	gs.repairs.Watch(g.ID)
+	gs.usage.update(g)
+	gs.observer.ReplicaDropped(g)
+	gs.checkpointer.noteReplicaDropped(g)
+	gs.deleteData(g.ID)
+}
+
+// deleteStream removes a stream whose deletion is committed.
+func (gs *Groups) deleteStream(g *Group) {
+	gs.leaders.forget(g.ID)
+	gs.observer.StreamDeleting(g)
+	g.serving = false
+	gs.removeStream(g)
+	gs.placement.Forget(g.ID)
+	gs.repairs.Forget(g.ID)
+	gs.usage.update(g)
+	if g.Replica == nil && !g.Health.Stopped() {
+		return // it has no files here
+	}
+	waiting := gs.retireReplica(g)
+	gs.deleteData(g.ID)
+	gs.observer.StreamDeleted(g, waiting)
+}
+
+// retireReplica stops a group's replica, if it has one, and returns its batches in flight.
+func (gs *Groups) retireReplica(g *Group) []*replica.Batch {
+	if g.Replica == nil {
+		return nil
+	}
+	waiting := g.Replica.Retire()
+	gs.snapshots.Forget(g.ID)
+	gs.checkpointer.forgetIndex(g)
+	gs.replicaStopped(g)
+	return waiting
+}
+
+// deleteData is dropLog for a replica that a committed catalog entry has ended. Its disk space is freed at once.
+func (gs *Groups) deleteData(id ident.Group) {
+	gs.dropLog(id)
+	gs.drops[len(gs.drops)-1].Reap = true
+}
+
+// dropLog drops a group from the log and moves its files to the quarantine.
+func (gs *Groups) dropLog(id ident.Group) {
+	assert.True(id != CatalogID || gs.placement.Damaged(), "the catalog never ends, unless others have it")
+	if id != CatalogID && gs.hasCatalog() {
+		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
+		// its votes.
+		gs.journal.Append(gs.catalogGroup.Replica.CommitWrite())
+	}
+	gs.journal.Drop(id)
+	gs.drops = append(gs.drops, event.Op{Kind: event.Drop, Ticket: gs.journal.Ticket(), Group: id})
+}
+
+// machinePanicked stops the replica whose state machine panicked; other streams are unaffected. A panic in the catalog ends the process,
+// because a half-updated catalog could delete live streams.
+func (gs *Groups) machinePanicked(g *Group, fault *replica.Fault) {
+	if gs.config.Panicked != nil {
+		gs.config.Panicked(fault)
+	}
+	if g == gs.catalogGroup {
+		panic(fmt.Errorf("the catalog of streams is not usable: %w; the server ends so that no stream is changed by it: keep the data "+
+			"directory, report this, and start a version without the defect", fault))
+	}
+	gs.repairs.Condemn(g.ID, fault)
+}

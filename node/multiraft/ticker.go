@@ -1,0 +1,154 @@
+package multiraft
+
+import (
+	"slices"
+	"time"
+
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/multiraft/internal/placement"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// quiesceAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
+const quiesceAfterTicks = 20
+
+// ticker drives the elections (elections.go), heartbeats and membership changes of the replicated groups that are not quiescent. What a
+// replica emits meanwhile goes to the sink that the caller passes.
+type ticker struct {
+	step      *step.Context
+	config    *Config
+	status    *status
+	groups    *registry
+	peers     *peers.Table
+	leaders   *leaderTable
+	placement *placement.Controller
+
+	ticks      uint64   // since the start of the process
+	awake      []*Group // groups that are ticked
+	awakeSpare []*Group // reused as the next awake
+}
+
+// tickerState is the ticker's state for one group.
+type tickerState struct {
+	awake       bool   // in ticker.awake
+	createdTick uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
+	orphanedAt  uint64 // 1 + the tick at which the leader's server disconnected; 0: it has a leader
+}
+
+// arm sets the timer of the next tick.
+func (t *ticker) arm() {
+	if t.config.clustered() {
+		t.step.Timers.Set(t.step.Mono+t.config.TickNanos, step.TimerTick, 0)
+	}
+}
+
+// wake resumes ticking a group. It also wakes a replica that quiesced after the last tick and is still in the list.
+func (t *ticker) wake(g *Group, sink replica.Sink) {
+	if g.Replica == nil || !t.config.clustered() {
+		return
+	}
+	t.keepAwake(g)
+	g.Replica.Wake(sink)
+}
+
+func (t *ticker) keepAwake(g *Group) {
+	if !g.ticker.awake {
+		g.ticker.awake = true
+		t.awake = append(t.awake, g)
+	}
+}
+
+// tickPeers begins a tick: it pings the other servers and detects unresponsive ones.
+func (t *ticker) tickPeers(sink replica.Sink) {
+	t.ticks++
+	timeout := t.config.electionNanos()
+	for _, p := range t.peers.All() {
+		t.peers.Ping(p, t.step.Mono, timeout, len(t.awake) > 0)
+		if p.FallsSilent(t.step.Mono, timeout) {
+			t.wakeGroupsOn(p.ID, sink)
+		}
+	}
+}
+
+// wakeGroupsOn wakes the groups with a member on an unresponsive server, since they may need a new leader.
+func (t *ticker) wakeGroupsOn(id ident.Server, sink replica.Sink) {
+	for _, g := range t.groups.All() {
+		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return m.Server == id }) {
+			t.wake(g, sink)
+		}
+	}
+}
+
+// tickGroups ticks the groups that are awake.
+func (t *ticker) tickGroups(sink replica.Sink) {
+	// Swap the lists: ticking one group can wake others.
+	awake := t.awake
+	t.awake = t.awakeSpare[:0]
+	for _, g := range awake {
+		g.ticker.awake = false
+		if t.groups.has(g) && g.Replica != nil {
+			t.tickGroup(g, sink)
+		}
+	}
+	clear(awake)
+	t.awakeSpare = awake[:0]
+}
+
+func (t *ticker) tickGroup(g *Group, sink replica.Sink) {
+	g.Replica.Tick(sink)
+	if (t.ticks+uint64(g.ID))%uint64(t.config.ElectionTicks) == 0 {
+		t.contactLeader(g, sink)
+	}
+	t.campaignIfDue(g, sink)
+	if g.Replica == nil {
+		return
+	}
+	t.placement.Reconcile(g.ID)
+	if !t.tryQuiesce(g, sink) {
+		t.keepAwake(g)
+	}
+}
+
+// tryQuiesce reports whether the group needs no more ticks. The leader quiesces a group once it has been idle for a while and all followers
+// have caught up.
+func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
+	if g.Replica.Quiesced() {
+		return true
+	}
+	if !g.Leads() || !t.placement.Converged(g.ID) {
+		return false
+	}
+	if len(g.Replica.Members()) == 1 {
+		return true // no followers, so no heartbeats
+	}
+	if g.idleFor(t.step) < time.Duration(quiesceAfterTicks*t.config.TickNanos) || !g.Replica.CanQuiesce() || !t.hasQuorum(g) {
+		return false
+	}
+	g.Replica.Quiesce(sink)
+	return g.Replica.Quiesced()
+}
+
+// hasQuorum reports whether a majority of the voters of the group can be reached.
+func (t *ticker) hasQuorum(g *Group) bool {
+	voters, reachable := 0, 0
+	for _, m := range g.Replica.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		p := t.peers.Get(m.Server)
+		if m.Server == t.config.Server || p != nil && !p.Silent {
+			reachable++
+		}
+	}
+	return reachable > voters/2
+}
+
+// stuck reports whether a group is not ticked although it is not quiescent.
+func (t *ticker) stuck(g *Group) bool {
+	r := g.Replica
+	alone := r.IsLeader() && len(r.Members()) == 1
+	return t.config.clustered() && !g.ticker.awake && !r.Quiesced() && !alone && r.Broken() == nil
+}

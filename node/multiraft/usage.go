@@ -1,0 +1,172 @@
+package multiraft
+
+import (
+	"fmt"
+	"time"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/multiraft/internal/quota"
+	"weir/transport/peerwire"
+)
+
+const (
+	// limitInterval is the time between two warnings about limits, and between two attempts to have another server lead a stream because
+	// this one is over its limit.
+	limitInterval = 10 * time.Second
+	// reportTicks is the interval between broadcasts of changed sizes, reportAllTicks between broadcasts of all sizes.
+	reportTicks    = 4
+	reportAllTicks = 256
+)
+
+// usage accounts for the storage of streams. Local replicas report their own size; the sizes of other streams come from their leaders.
+type usage struct {
+	step   *step.Context
+	config *Config
+	groups *registry
+	peers  *peers.Table
+
+	book     quota.Book
+	queue    []*Group // groups whose size is broadcast if they are led here
+	payload  []byte   // reused for each broadcast
+	warnedAt int64    // monotonic time of the last warning about a limit
+}
+
+// usageState is the storage usage of one stream.
+type usageState struct {
+	counted  quota.Use    // what the totals include
+	tier     int          // index into Account.used
+	reported quota.Report // the newest size from the leader
+	queued   bool         // in usage.queue
+}
+
+// update recomputes the totals for one stream.
+func (u *usage) update(g *Group) {
+	if g.Account == nil || g.Entry == nil {
+		return
+	}
+	s := &g.usage
+	now := quota.Use{Storage: g.Entry.Config.Storage, Bytes: s.reported.Bytes}
+	if u.groups.has(g) {
+		now.Replicas = uint64(max(g.Entry.Config.Replicas, 1))
+	}
+	if g.Stream != nil {
+		now.Bytes = g.Stream.Bytes()
+		now.Here = now.Replicas > 0
+		if g.Replica != nil {
+			now.Bytes += g.Replica.Proposals.Storing()
+		}
+	}
+	tier := 0
+	if g.Account.tiers != nil {
+		tier = max(g.Entry.Config.Replicas, 1)
+		now.Replicas = min(now.Replicas, 1) // a tier counts each stream once
+	}
+	if tier != s.tier { // the stream was scaled, or tiers were added or removed
+		u.book.Change(&g.Account.used[s.tier], &s.counted, quota.Use{Storage: s.counted.Storage})
+		s.tier = tier
+	}
+	u.book.Change(&g.Account.used[tier], &s.counted, now)
+}
+
+// check returns an error if storing size more bytes would exceed a limit, and logs that now and then.
+func (u *usage) check(g *Group, size uint64) *jsapi.Error {
+	s, limits := &g.usage, g.Account.limits
+	if limits == nil {
+		return nil
+	}
+	if tiers := g.Account.tiers; tiers != nil {
+		limits = tiers[s.tier]
+	}
+	err := u.book.Check(&g.Account.used[s.tier], &s.counted, size, limits)
+	if err != nil && (u.warnedAt == 0 || time.Duration(u.step.Mono-u.warnedAt) > limitInterval) {
+		u.warnedAt = u.step.Mono
+		u.step.Log(event.Warn, fmt.Sprintf("Message for %s refused, %s storage is used up: %s", g.describe(), s.counted.Storage, err.Description))
+	}
+	return err
+}
+
+// queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, if there is one.
+func (u *usage) queueReport(g *Group) {
+	if g.usage.queued || !u.config.clustered() || g.Account == nil || g.Account.limits == nil {
+		return
+	}
+	if l := &g.Account.limits.Account; l.MaxMemory < 0 && l.MaxStore < 0 {
+		return
+	}
+	g.usage.queued = true
+	u.queue = append(u.queue, g)
+}
+
+func (u *usage) queueAllReports() {
+	for _, g := range u.groups.All() {
+		u.queueReport(g)
+	}
+}
+
+// broadcast sends the queued sizes to all servers, if that is due at the given tick.
+func (u *usage) broadcast(tick uint64) {
+	if tick%reportAllTicks == 0 {
+		u.queueAllReports() // a server may have received a size before it knew the stream
+	}
+	if len(u.queue) == 0 || tick%reportTicks != 0 {
+		return
+	}
+	u.payload = u.payload[:0]
+	for _, g := range u.queue {
+		g.usage.queued = false
+		if u.groups.has(g) && g.Leads() {
+			u.payload = quota.Report{Group: g.ID, Index: g.Stream.Applied(), Bytes: g.Stream.Bytes()}.Append(u.payload)
+		}
+	}
+	clear(u.queue)
+	u.queue = u.queue[:0]
+	if len(u.payload) == 0 {
+		return
+	}
+	for _, p := range u.peers.All() {
+		u.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Use, Payload: u.payload})
+	}
+}
+
+// receive records the stream sizes that another server reports.
+func (u *usage) receive(payload []byte) error {
+	ok := quota.ReadReports(payload, func(r quota.Report) {
+		if g := u.groups.Get(r.Group); g != nil && g.usage.reported.Index <= r.Index {
+			g.usage.reported = r
+			u.update(g)
+		}
+	})
+	if !ok {
+		return fmt.Errorf("%w: storage that streams use", peerwire.ErrMalformed)
+	}
+	return nil
+}
+
+// CheckStorageLimits returns an error if storing size more bytes would exceed a storage limit. If it is this server's limit, another
+// server is asked to lead the stream.
+func (gs *Groups) CheckStorageLimits(g *Group, size uint64) *jsapi.Error {
+	err := gs.usage.check(g, size)
+	if err == nil {
+		return nil
+	}
+	if jsapi.CodeInsufficientResources.Is(err) && g.replicated() && time.Duration(gs.step.Mono-g.ledSince) > limitInterval {
+		g.ledSince = gs.step.Mono // back off in case there is no successor
+		gs.placement.HandOver(g.ID)
+	}
+	return err
+}
+
+// LimitsChanged recomputes the totals, because tiers may have been added or removed.
+func (gs *Groups) LimitsChanged() {
+	gs.placement.Introduce() // the catalog places streams by the limits in the handshake
+	for _, g := range gs.running {
+		gs.usage.update(g)
+	}
+}
+
+// CheckProposalSize returns the error for a command of the API that exceeds ProposalBytesMax, or nil.
+func CheckProposalSize(c *command.Command) *jsapi.Error { return quota.CheckProposalSize(c) }
