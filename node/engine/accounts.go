@@ -28,7 +28,7 @@ type Account struct {
 // always exist.
 func (e *Engine) openAccounts() {
 	if e.config.takesTurns() {
-		e.tenants.Share()
+		e.accounts.Share()
 	}
 	configured := slices.Clone(e.config.Accounts)
 	has := func(name string) bool {
@@ -53,7 +53,7 @@ func (e *Engine) addAccount(c Account) *multiraft.Account {
 	limits := e.storageLimits(c.Name, c.JetStream)
 	a := &multiraft.Account{Account: e.broker.Add(c.Name, limits != nil)}
 	a.SetLimits(limits)
-	e.tenants.Add(a)
+	e.accounts.Add(a)
 	return a
 }
 
@@ -72,16 +72,17 @@ func (e *Engine) storageLimits(name string, storage *jsapi.AccountLimits) *jsapi
 func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	e.config.Accounts = all
 	if e.config.takesTurns() {
-		e.tenants.Share()
+		e.accounts.Share()
 	}
 	for _, c := range all {
-		switch a := e.tenants.Account(c.Name); {
+		switch a := e.accounts.Account(c.Name); {
 		case a == nil:
 			a = e.addAccount(c)
 			e.broker.Serve(e.broker.Account(c.Name))
 			e.groups.StartStreamsOf(a)
 		case a.Limits() == nil && c.JetStream != nil:
-			if a.SetLimits(e.storageLimits(c.Name, c.JetStream)); a.Limits() != nil {
+			a.SetLimits(e.storageLimits(c.Name, c.JetStream))
+			if a.Limits() != nil {
 				e.broker.GrantStreams(e.broker.Account(c.Name))
 				e.groups.StartStreamsOf(a)
 			}
@@ -97,7 +98,7 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 
 // limitStorage applies reloaded account limits. Data beyond a lowered limit is kept.
 func (e *Engine) limitStorage(of map[string]*jsapi.AccountLimits) {
-	for _, a := range e.tenants.All() {
+	for _, a := range e.accounts.All() {
 		if l := of[a.Name()]; l != nil && a.Limits() != nil {
 			limits := *a.Limits()
 			limits.Account = *l
@@ -119,4 +120,4 @@ func (c *Config) takesTurns() bool {
 }
 
 // Shared reports whether several accounts compete for the engine's time. Only then is Config.WorkFor called.
-func (e *Engine) Shared() bool { return e.tenants.Shared() }
+func (e *Engine) Shared() bool { return e.accounts.Shared() }

@@ -200,6 +200,16 @@ const (
 	CheckpointBytesDefault = 32 << 20
 )
 
+// jetstream is the configuration of the JetStream service.
+func (c *Config) jetstream() jetstream.Config {
+	return jetstream.Config{
+		Enabled: c.JetStream.Enabled, Server: c.Server, Boot: c.Boot, ServerName: c.ServerName, ServerID: c.ServerID,
+		Domain: c.JetStream.Domain, Cluster: c.Cluster.Name, UniqueTag: c.JetStream.UniqueTag, SystemAccount: c.SystemAccount,
+		Strict: c.JetStream.Strict, ScopedReplies: c.JetStream.ScopedReplies, Linked: c.Linked,
+		PendingBytes: c.Limits.PendingBytes, Batches: c.JetStream.Batches, ReadPanicked: c.ReadPanicked,
+	}
+}
+
 // groups is the configuration of the groups.
 func (c *Config) groups() multiraft.Config {
 	return multiraft.Config{

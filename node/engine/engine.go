@@ -1,16 +1,15 @@
-// Package engine wires the broker, the Raft groups, the JetStream API and message delivery into one deterministic function, Step(now,
-// input) -> outputs.
+// Package engine joins the broker, the Raft groups, JetStream and the collector for monitoring into one deterministic function,
+// Step(now, input) -> outputs.
 //
 // Equal inputs at equal times give equal outputs, byte for byte. No reply refers to anything that is not durable, and no step does work in
 // proportion to the stored data. The engine has no goroutine, lock, clock, file or socket; package event defines its inputs and outputs.
 //
-// The engine only connects the rooms (wire.go) and dispatches inputs, frames and timers to them. ARCHITECTURE.md follows a publish
-// and a delivery through the rooms.
+// The engine only creates these subsystems (wire.go) and dispatches inputs, frames and timers to them. ARCHITECTURE.md follows a publish
+// and a delivery through them.
 package engine
 
 import (
 	"cmp"
-	"fmt"
 
 	"weir/node/broker"
 	"weir/node/event"
@@ -28,20 +27,16 @@ type Engine struct {
 	started   int64 // wall-clock time of the start
 	stepAgain bool  // work is left over, so another step is needed immediately
 
-	step    step.Context
-	awaits  step.Awaits
-	tenants *multiraft.Accounts
-	peers   *peers.Table
-	broker  *broker.Broker
-	view    *collector.View
+	// What the subsystems share.
+	step     step.Context
+	accounts *multiraft.Accounts
+	peers    *peers.Table
 
-	groups   *multiraft.Groups
-	api      *jetstream.API
-	ingest   *jetstream.Ingest
-	forward  *jetstream.Forwarder
-	supply   *jetstream.Supply
-	copies   *jetstream.Copies
-	archives *jetstream.Archives
+	// The subsystems, from the bottom up.
+	broker    *broker.Broker
+	groups    *multiraft.Groups
+	jetstream *jetstream.Service
+	collector *collector.Collector
 }
 
 // New starts an engine from the recovered groups and writes its first outputs to out. Streams are served once those operations have
@@ -52,7 +47,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	}
 	config.JetStream.Limits.Clustered = config.Cluster.Name != ""
 	e := &Engine{config: config, started: now.Wall}
-	observer := e.wire(now)
+	e.wire(now)
 	e.openAccounts()
 	if config.Delegate != nil {
 		e.step.Timers.Set(now.Mono+1e9, step.TimerStatistics, 0)
@@ -60,7 +55,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	if !config.JetStream.Enabled {
 		return e, nil
 	}
-	if err := e.groups.Open(observer, recovered); err != nil {
+	if err := e.groups.Open(e.jetstream.Observer(), recovered); err != nil {
 		return nil, err
 	}
 	e.Finish(now, out)
@@ -78,13 +73,13 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Closed, event.Flushed, event.Part:
 		e.broker.Step(in)
 	case event.Done:
-		e.done(&in.Done)
+		e.handleCompletion(&in.Done)
 	case event.LameDuck:
-		e.view.TellEnd("LAMEDUCK")
+		e.collector.AnnounceEnd("LAMEDUCK")
 		e.broker.Step(in)
 	case event.Answer:
 		r := in.Request
-		e.tenants.Account(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
+		e.accounts.Account(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
 	case event.Ask:
 		if a := e.broker.Account(in.Request.Account); a != nil { // a reload may have removed the account
 			a.Request(in.Request)
@@ -111,10 +106,11 @@ func (e *Engine) setTime(now event.Time) {
 	e.step.Begin(now, e.groups.ClusterTime(now))
 }
 
-func (e *Engine) done(c *event.Completion) {
+// handleCompletion dispatches the end of a storage operation.
+func (e *Engine) handleCompletion(c *event.Completion) {
 	switch c.Kind {
 	case event.Hold, event.Pack, event.Unpack:
-		e.archives.Done(c)
+		e.jetstream.HandleCompletion(c)
 	default:
 		e.groups.HandleCompletion(c)
 	}
@@ -124,28 +120,28 @@ func (e *Engine) done(c *event.Completion) {
 func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.setTime(now)
 	e.broker.Tick()
-	e.fire()
+	e.handleTimers()
 	e.groups.Resume()
-	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
+	e.groups.EachNewLeader(e.jetstream.LeaderFound) // servers without JetStream track leaders too
 	if e.config.JetStream.Enabled {
-		e.awaits.Check(e.step.Mono)
+		e.jetstream.CheckWaiters()
 		e.proposePending()
 		// Stop panicked replicas before Flush can checkpoint their state.
 		if e.groups.Fence() {
 			e.stepAgain = true
 		}
-		e.archives.Flush(out)
+		e.jetstream.Flush(out)
 		if e.groups.Flush(out) {
 			e.stepAgain = true
 		}
 	}
-	e.tenants.WorkFor(nil)
-	e.tenants.Turns.EndStep()
+	e.accounts.WorkFor(nil)
+	e.accounts.Turns.EndStep()
 	e.groups.EndStep()
 	e.peers.Flush(out)
 	e.broker.Finish(out)
 	e.step.Flush(out)
-	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.copies.Mirrors.Deadline(), e.groups.Deadline(), e.supply.Desk.Deadline())
+	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline())
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}
@@ -159,24 +155,15 @@ const proposeRoundsMax = 16
 func (e *Engine) proposePending() {
 	e.stepAgain = false
 	for range proposeRoundsMax {
-		told := e.broker.TellInterest()
-		more := e.copies.Mirrors.Flush()
-		e.stepAgain = e.stepAgain || told || more
-		e.supply.Desk.Flush(e.step.Mono)
+		interestChanged := e.broker.TellInterest()
+		more := e.jetstream.Propose()
+		e.stepAgain = e.stepAgain || interestChanged || more
 		if !e.groups.ProposeAll() {
 			return
 		}
-		if e.groups.AppendFull() || e.tenants.Turns.Over() {
+		if e.groups.AppendFull() || e.accounts.Turns.Over() {
 			break
 		}
 	}
 	e.stepAgain = true
-}
-
-// noteReadPanic logs a panic in a read-only request. No state has changed.
-func (e *Engine) noteReadPanic(subject string, cause any) {
-	if e.config.ReadPanicked != nil {
-		e.config.ReadPanicked(cause)
-	}
-	e.step.Log(event.Error, fmt.Sprintf("The request %.1000q could not be answered, because of a defect: %v", subject, cause))
 }

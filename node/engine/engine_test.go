@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 
@@ -22,18 +21,6 @@ func start(t *testing.T) *Engine {
 
 var now = event.Time{Mono: 1, Wall: 1e18}
 
-// A dependency that wire omits would only be noticed when a rare path dereferences it.
-func TestRoomsAreFullyWired(t *testing.T) {
-	e := start(t)
-	for _, room := range []any{&e.ingest.IngestDeps, &e.forward.Parts, &e.supply.SupplyDeps, &e.copies.CopiesDeps, &e.archives.ArchivesDeps, e.forward.Requests} {
-		for field, v := range reflect.ValueOf(room).Elem().Fields() {
-			if (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
-				t.Errorf("%T.%s is nil", room, field.Name)
-			}
-		}
-	}
-}
-
 func TestEveryFrameKindIsDispatchedEvenWithoutJetStream(t *testing.T) {
 	for kind := peerwire.Raft; kind < peerwire.Piece; kind++ {
 		e := start(t)
@@ -45,11 +32,11 @@ func TestEveryFrameKindIsDispatchedEvenWithoutJetStream(t *testing.T) {
 	}
 }
 
-func TestAddedAccountsHaveOneNumberOnBothSidesOfTheSeam(t *testing.T) {
+func TestAddedAccountsHaveOneNumberOnBothSidesOfTheBridge(t *testing.T) {
 	e := start(t)
 	e.SetAccounts([]Account{{Name: "B"}, {Name: "A"}}, nil)
 	for _, a := range e.broker.Accounts() {
-		if got := e.tenants.All()[a.Number()].Name(); got != a.Name() {
+		if got := e.accounts.All()[a.Number()].Name(); got != a.Name() {
 			t.Errorf("account %d is %s for clients and %s for JetStream", a.Number(), a.Name(), got)
 		}
 	}

@@ -33,7 +33,7 @@ func (e *Engine) Misled() (ident.Group, bool) {
 		if g.Serving() && !g.Replica.IsLeader() && g.Replica.Broken() == nil {
 			return g.ID, true
 		}
-		if g.ID != multiraft.CatalogID && e.supply.Desk.Serves(g.ID) && !g.Serving() {
+		if g.ID != multiraft.CatalogID && e.jetstream.ServesConsumers(g.ID) && !g.Serving() {
 			return g.ID, true
 		}
 	}
@@ -42,11 +42,11 @@ func (e *Engine) Misled() (ident.Group, bool) {
 
 // Snapshot collects the monitoring data selected by want.
 func (e *Engine) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
-	return e.view.Snapshot(now, want)
+	return e.collector.Snapshot(now, want)
 }
 
-// View returns the monitoring view of the server.
-func (e *Engine) View() *collector.View { return e.view }
+// View returns the collector, which observes the server for monitoring.
+func (e *Engine) View() *collector.Collector { return e.collector }
 
 // Broker returns the broker, which serves the clients.
 func (e *Engine) Broker() *broker.Broker { return e.broker }

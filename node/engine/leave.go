@@ -4,7 +4,7 @@ import "weir/node/event"
 
 // Left reports whether a stopping server has transferred its leaderships and answered all requests.
 func (e *Engine) Left(now event.Time) bool {
-	return e.groups.LeadershipsTransferred() && e.forward.Quiet(now.Mono) && e.Answered()
+	return e.groups.LeadershipsTransferred() && e.jetstream.Quiet(now.Mono) && e.Answered()
 }
 
 // Answered reports whether no caller is waiting for a command or a read.
@@ -12,7 +12,7 @@ func (e *Engine) Answered() bool { return !e.broker.Busy() && e.groups.Drained()
 
 // shutdown ends waiting pull requests and starts the final checkpoints.
 func (e *Engine) shutdown() {
-	e.view.TellEnd("SHUTDOWN")
-	e.supply.Desk.Shutdown(e.step.Mono)
+	e.collector.AnnounceEnd("SHUTDOWN")
+	e.jetstream.Shutdown()
 	e.groups.Shutdown()
 }

@@ -71,9 +71,7 @@ func (e *Engine) peerDown(id ident.Server) {
 	}
 	e.peers.End(p)
 	e.broker.PeerDown(p)
-	e.forward.Relay.Gone(id)
-	e.forward.Inquiries.Lost(id)
-	e.copies.Mirrors.ServerLost(id)
+	e.jetstream.ServerDown(id)
 	e.groups.ServerDown(id)
 }
 
@@ -86,8 +84,8 @@ func (e *Engine) fromPeer(in *event.Input) {
 
 // handleFrame dispatches one frame.
 func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
-	if e.tenants.Shared() {
-		e.tenants.WorkFor(e.accountOf(f))
+	if e.accounts.Shared() {
+		e.accounts.WorkFor(e.accountOf(f))
 	}
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,
@@ -98,52 +96,19 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Msg:
 		e.peers.Passed(p, f)
 		e.broker.Deliver(p, f)
-	case peerwire.Follow:
-		return e.copies.Mirrors.Request(p.ID, f)
-	case peerwire.Copies:
-		e.peers.Passed(p, f)
-		e.copies.Mirrors.Response(p.ID, f)
 	case peerwire.Taken:
 		return e.peers.Taken(p, f)
-	case peerwire.Publish, peerwire.Request:
-		e.peers.Passed(p, f)
-		e.forward.HandleForwarded(p, f)
-	case peerwire.NotLeader:
-		return e.forward.HandleReturned(p, f)
-	case peerwire.Ask:
-		e.forward.HandleQuery(p.ID, f)
-	case peerwire.Answer:
-		e.forward.HandleQueryResponse(p.ID, f)
-	case peerwire.Reply:
-		e.forward.HandleReply(f)
 	default:
-		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
+		return e.jetstream.HandleFrame(p, f)
 	}
 	return nil
 }
 
 // accountOf returns the account that caused a frame, or nil.
 func (e *Engine) accountOf(f *peerwire.Frame) *multiraft.Account {
-	a := e.tenants.Account(string(f.Account))
+	a := e.accounts.Account(string(f.Account))
 	if g := e.groups.Get(f.Group); a == nil && g != nil {
 		return g.Account
 	}
 	return a
-}
-
-// leaderFound resumes everything that was waiting for the group's leader.
-func (e *Engine) leaderFound(id ident.Group) {
-	if !e.config.JetStream.Enabled {
-		e.forward.Relay.LeaderChanged(id)
-		return
-	}
-	g := e.groups.Get(id)
-	if g == nil || e.groups.Leader(g.ID) == 0 {
-		return
-	}
-	e.forward.Inquiries.LeaderKnown(id)
-	if g.Entry != nil {
-		e.copies.OriginFound(g.Entry)
-	}
-	e.forward.Relay.LeaderChanged(id)
 }

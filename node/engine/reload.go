@@ -6,7 +6,7 @@ import "weir/node/event"
 func (e *Engine) reload(r *event.Reload) {
 	e.config.Cluster.Tags, e.config.Metadata = r.Tags, r.Metadata
 	e.limitStorage(r.Storage)
-	e.api.SetPendingBytes(r.PendingBytes)
+	e.jetstream.SetPendingBytes(r.PendingBytes)
 	e.broker.Reload(r)
 }
 
@@ -16,8 +16,8 @@ func (e *Engine) SetLimits(next *JetStream) {
 	c := &e.config.JetStream
 	c.Limits, c.Batches = next.Limits, next.Batches
 	c.Limits.Clustered = e.clustered()
-	e.ingest.SetLimits(c.Batches)
-	for _, a := range e.tenants.All() {
+	e.jetstream.SetBatchLimits(c.Batches)
+	for _, a := range e.accounts.All() {
 		if a.Limits() != nil {
 			a.SetLimits(e.storageLimits(a.Name(), &a.Limits().Account))
 		}

@@ -8,13 +8,13 @@ import (
 )
 
 // advise publishes the advisory or metric for a consumer effect. Only the leader does so, and only for entries that it proposed.
-func (d *EffectDispatcher) advise(g *multiraft.Group, f *effect.Effect) {
+func (o *observer) advise(g *multiraft.Group, f *effect.Effect) {
 	switch f.Kind {
 	case effect.ConsumerCreated:
-		d.Advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Name)
+		o.api.Advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, f.Name)
 		return
 	case effect.ConsumerDeleted:
-		d.Advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Name)
+		o.api.Advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, f.Name)
 		return
 	}
 	consumer := g.Stream.Consumer(f.Consumer)
@@ -25,41 +25,41 @@ func (d *EffectDispatcher) advise(g *multiraft.Group, f *effect.Effect) {
 	tail := g.Entry.Name + "." + name
 	switch f.Kind {
 	case effect.MaxDeliveries:
-		d.Tenants.PublishEvent(g.Account, advisory.SubjectConsumerMaxDeliver+tail, func(event advisory.Event) any {
+		o.accounts.PublishEvent(g.Account, advisory.SubjectConsumerMaxDeliver+tail, func(event advisory.Event) any {
 			event.Type = advisory.TypeMaxDeliver
 			return advisory.MaxDeliverEvent{
-				Event: event, Stream: g.Entry.Name, Consumer: name, StreamSeq: f.Seq, Deliveries: f.Deliveries, Domain: d.Domain,
+				Event: event, Stream: g.Entry.Name, Consumer: name, StreamSeq: f.Seq, Deliveries: f.Deliveries, Domain: o.config.Domain,
 			}
 		})
 	case effect.Naked:
-		d.Tenants.PublishEvent(g.Account, advisory.SubjectConsumerNaked+tail, func(event advisory.Event) any {
+		o.accounts.PublishEvent(g.Account, advisory.SubjectConsumerNaked+tail, func(event advisory.Event) any {
 			event.Type = advisory.TypeNaked
-			return d.deliveryEvent(event, g, f, name)
+			return o.deliveryEvent(event, g, f, name)
 		})
 	case effect.Terminated:
-		d.adviseTerminated(g.Account, termination{advisory.SubjectConsumerTerminated + tail, d.deliveryEvent(advisory.Event{}, g, f, name)})
+		o.adviseTerminated(g.Account, termination{advisory.SubjectConsumerTerminated + tail, o.deliveryEvent(advisory.Event{}, g, f, name)})
 	case effect.PauseChanged:
-		d.Tenants.PublishEvent(g.Account, advisory.SubjectConsumerPause+tail, func(event advisory.Event) any {
+		o.accounts.PublishEvent(g.Account, advisory.SubjectConsumerPause+tail, func(event advisory.Event) any {
 			event.Type = advisory.TypePause
 			return advisory.PauseEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, Paused: f.Paused, PauseUntil: jsapi.Time(f.PauseUntil),
-				Domain: d.Domain,
+				Domain: o.config.Domain,
 			}
 		})
 	case effect.Acked:
-		d.Tenants.PublishEvent(g.Account, advisory.SubjectConsumerAck+tail, func(event advisory.Event) any {
+		o.accounts.PublishEvent(g.Account, advisory.SubjectConsumerAck+tail, func(event advisory.Event) any {
 			event.Type = advisory.TypeConsumerAck
 			return advisory.ConsumerAckEvent{
 				Event: event, Stream: g.Entry.Name, Consumer: name, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-				Delay: f.Elapsed, Deliveries: f.Deliveries, Domain: d.Domain,
+				Delay: f.Elapsed, Deliveries: f.Deliveries, Domain: o.config.Domain,
 			}
 		})
 	}
 }
 
-func (d *EffectDispatcher) deliveryEvent(event advisory.Event, g *multiraft.Group, f *effect.Effect, consumer string) advisory.DeliveryEvent {
+func (o *observer) deliveryEvent(event advisory.Event, g *multiraft.Group, f *effect.Effect, consumer string) advisory.DeliveryEvent {
 	return advisory.DeliveryEvent{
 		Event: event, Stream: g.Entry.Name, Consumer: consumer, ConsumerSeq: f.ConsumerSeq, StreamSeq: f.Seq,
-		Deliveries: f.Deliveries, Reason: f.Reason, Domain: d.Domain,
+		Deliveries: f.Deliveries, Reason: f.Reason, Domain: o.config.Domain,
 	}
 }

@@ -14,17 +14,17 @@ import (
 	"weir/spec/ident"
 )
 
-// SetLimits applies reloaded batch limits.
-func (in *Ingest) SetLimits(limits batch.Limits) {
+// setLimits applies reloaded batch limits.
+func (in *ingest) setLimits(limits batch.Limits) {
 	in.limits = limits
 	in.atomic.SetLimits(limits)
 }
 
-// DropAtomic discards the uncommitted atomic batches of a stream that is no longer led here.
-func (in *Ingest) DropAtomic(g *multiraft.Group) { in.atomic.Drop(g.ID) }
+// dropAtomic discards the uncommitted atomic batches of a stream that is no longer led here.
+func (in *ingest) dropAtomic(g *multiraft.Group) { in.atomic.Drop(g.ID) }
 
 // publishInBatch handles a message that belongs to a batch, and returns false for any other. size is its stored size.
-func (in *Ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uint64) bool {
+func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uint64) bool {
 	if batch.IsFast(m.Reply) {
 		in.publishFast(g, m, size)
 		return true
@@ -38,14 +38,14 @@ func (in *Ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uin
 	if len(id) == 0 {
 		return false
 	}
-	outcome := in.atomic.Take(in.Step.Mono, batch.Owner{Stream: g.ID, Account: in.sharer(g)}, id, m)
+	outcome := in.atomic.Take(in.step.Mono, batch.Owner{Stream: g.ID, Account: in.sharer(g)}, id, m)
 	in.armBatches()
 	if outcome.Abandoned != "" {
 		in.adviseAbandoned(g, string(id), outcome.Abandoned)
 	}
 	switch {
 	case outcome.Refused != nil:
-		in.pubAckError(g, m.Reply, outcome.Refused)
+		in.sendPubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
 		in.commit(g, &command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}, m.Reply)
 	case len(m.Reply) > 0 && !config.NoAck:
@@ -68,17 +68,17 @@ func tooCostly(e stream.BatchEstimate) *jsapi.Error {
 }
 
 // commit proposes a complete atomic batch, unless it is too costly or too large.
-func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
+func (in *ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	size, r := uint64(0), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.Estimator().StoredSize(subject, hdr, payload)
 	}
-	if refused := in.Groups.CheckStorageLimits(g, size); refused != nil { // so far each message was checked alone
-		in.pubAckError(g, reply, refused)
+	if refused := in.groups.CheckStorageLimits(g, size); refused != nil { // so far each message was checked alone
+		in.sendPubAckError(g, reply, refused)
 		return
 	}
 	// One rollup or search costs as much as in a single message. Several can multiply the cost of the messages ahead of them, and evictions
-	// that of deliveries, so these are judged when their turn comes.
+	// that of deliveries, so these are admitted when their turn comes.
 	estimate := stream.BatchEstimate{Fits: true}
 	unapplied, later := g.Stream.Estimator().BatchTolerance(c.Members(), g.Replica.Proposals.Storing()+size)
 	if !later {
@@ -86,41 +86,41 @@ func (in *Ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 		g.Account.Charge(estimate.Visits) // one read can commit many batches
 	}
 	if !estimate.Fits {
-		in.pubAckError(g, reply, tooCostly(estimate))
+		in.sendPubAckError(g, reply, tooCostly(estimate))
 		return
 	}
 	if later || g.Stream.Estimator().BatchStartsEntry(estimate) {
 		g.Replica.Proposals.EndEntry()
 	}
-	in.Groups.ProposeFor(g, c, reply, size)
+	in.groups.ProposeFor(g, c, reply, size)
 	if later {
-		g.Replica.Proposals.AdmitLater(unapplied, func(members command.Members) replica.Verdict { return in.judge(g, members) })
+		g.Replica.Proposals.AdmitLater(unapplied, func(members command.Members) replica.Verdict { return in.admitBatch(g, members) })
 	}
-	in.Groups.PaceScan(g, estimate.Scanned)
+	in.groups.PaceScan(g, estimate.Scanned)
 }
 
-// judge decides about an atomic batch whose turn has come.
-func (in *Ingest) judge(g *multiraft.Group, members command.Members) replica.Verdict {
+// admitBatch decides about an atomic batch whose turn has come.
+func (in *ingest) admitBatch(g *multiraft.Group, members command.Members) replica.Verdict {
 	e := g.Stream.Estimator().EstimateBatch(members)
 	if !e.Fits {
 		return replica.Verdict{Refused: tooCostly(e), Visits: e.Visits}
 	}
 	v := replica.Verdict{Fragile: e.Fragile, Visits: e.Visits}
-	if in.Tenants.Shared() {
+	if in.accounts.Shared() {
 		v.PauseNanos = int64(e.Scanned) * multiraft.ScanPauseNanos
 	}
 	return v
 }
 
 // publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.
-func (in *Ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64) {
+func (in *ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64) {
 	config := g.Stream.Config()
 	place, refused := batch.ParseFast(m.Reply)
 	if refused != nil {
 		if !config.AllowBatched {
 			refused = jsapi.CodeBatchPublishDisabled.Err()
 		}
-		in.pubAckError(g, m.Reply, refused)
+		in.sendPubAckError(g, m.Reply, refused)
 		return
 	}
 	c := command.Command{Kind: command.PublishFast, Subject: m.Subject, Header: m.Header, Payload: m.Payload, Fast: place}
@@ -130,54 +130,54 @@ func (in *Ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64
 		c.Fast.IdleNanos = limits.Idle()
 		if limits.PerStream > 0 && g.Stream.FastBatches() >= limits.PerStream ||
 			!batch.Fits(in.fastShare(g), in.fastTotal, 1, limits.FastTotal()) {
-			in.pubAckError(g, reply, jsapi.CodeBatchPublishTooManyInflight.Err())
+			in.sendPubAckError(g, reply, jsapi.CodeBatchPublishTooManyInflight.Err())
 			return
 		}
 	}
 	if level := header.Get(m.Header, header.RequiredAPILevel); len(level) > 0 {
 		c.Header = header.Delete(m.Header, header.RequiredAPILevel)
 		if !batch.SupportsLevel(level) {
-			in.pubAckError(g, reply, jsapi.CodeRequiredApiLevel.Err())
+			in.sendPubAckError(g, reply, jsapi.CodeRequiredApiLevel.Err())
 			c.Fast.Op, reply = command.FastEnd, nil // ends the batch, if it is open
 		}
 	}
-	in.Groups.ProposeFor(g, &c, reply, size)
-	in.Groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
+	in.groups.ProposeFor(g, &c, reply, size)
+	in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 }
 
 // sharer returns the name of the group's account, or "" if the server has only one account.
-func (in *Ingest) sharer(g *multiraft.Group) string {
-	if in.Tenants.Shared() {
+func (in *ingest) sharer(g *multiraft.Group) string {
+	if in.accounts.Shared() {
 		return g.Account.Name()
 	}
 	return ""
 }
 
 // fastShare returns the number of open fast batches of the group's account, or 0 if the server has only one account.
-func (in *Ingest) fastShare(g *multiraft.Group) int {
-	if in.Tenants.Shared() {
+func (in *ingest) fastShare(g *multiraft.Group) int {
+	if in.accounts.Shared() {
 		return in.fastOf[g.Account]
 	}
 	return 0
 }
 
-// RecountFast recounts a stream's open fast batches after an entry was applied or its replica was dropped.
-func (in *Ingest) RecountFast(g *multiraft.Group) {
+// recountFast recounts a stream's open fast batches after an entry was applied or its replica was dropped.
+func (in *ingest) recountFast(g *multiraft.Group) {
 	open := 0
-	if g.Stream != nil && in.Groups.Get(g.ID) == g {
+	if g.Stream != nil && in.groups.Get(g.ID) == g {
 		open = g.Stream.FastBatches()
 	}
 	in.countFast(g, open)
 }
 
-// Forget drops the batches of a stream that ends.
-func (in *Ingest) Forget(g *multiraft.Group) {
+// forget drops the batches of a stream that ends.
+func (in *ingest) forget(g *multiraft.Group) {
 	in.atomic.Drop(g.ID)
 	in.countFast(g, 0)
 }
 
 // countFast notes how many fast batches of a stream are open.
-func (in *Ingest) countFast(g *multiraft.Group, open int) {
+func (in *ingest) countFast(g *multiraft.Group, open int) {
 	if before := in.fast[g.ID]; before != open {
 		in.fastTotal += open - before
 		in.fastOf[g.Account] += open - before
@@ -190,29 +190,29 @@ func (in *Ingest) countFast(g *multiraft.Group, open int) {
 }
 
 // armBatches sets the timer for the batch that has been idle for the longest time.
-func (in *Ingest) armBatches() {
+func (in *ingest) armBatches() {
 	if at := in.atomic.Deadline(); at != 0 && (in.armed == 0 || at < in.armed) {
 		in.armed = at
-		in.Step.Timers.Set(at, step.TimerBatches, 0)
+		in.step.Timers.Set(at, step.TimerBatches, 0)
 	}
 }
 
-// AbandonIdle discards the atomic batches that have timed out.
-func (in *Ingest) AbandonIdle() {
+// abandonIdle discards the atomic batches that have timed out.
+func (in *ingest) abandonIdle() {
 	in.armed = 0
-	in.atomic.Expire(in.Step.Mono, func(stream ident.Group, id string) {
-		if g := in.Groups.Get(stream); g != nil && g.Entry != nil {
+	in.atomic.Expire(in.step.Mono, func(stream ident.Group, id string) {
+		if g := in.groups.Get(stream); g != nil && g.Entry != nil {
 			in.adviseAbandoned(g, id, batch.Timeout)
 		}
 	})
 	in.armBatches()
 }
 
-func (in *Ingest) adviseAbandoned(g *multiraft.Group, id, reason string) {
-	in.Tenants.PublishEvent(g.Account, advisory.SubjectBatchAbandoned+g.Entry.Name, func(event advisory.Event) any {
+func (in *ingest) adviseAbandoned(g *multiraft.Group, id, reason string) {
+	in.accounts.PublishEvent(g.Account, advisory.SubjectBatchAbandoned+g.Entry.Name, func(event advisory.Event) any {
 		event.Type = advisory.TypeBatchAbandoned
 		return advisory.BatchAbandonedEvent{
-			Event: event, Stream: g.Entry.Name, Domain: in.Domain, Batch: id, Reason: reason,
+			Event: event, Stream: g.Entry.Name, Domain: in.config.Domain, Batch: id, Reason: reason,
 		}
 	})
 }

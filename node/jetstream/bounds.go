@@ -2,13 +2,9 @@ package jetstream
 
 import (
 	"weir/node/jetstream/internal/backup"
-	"weir/node/jetstream/internal/batch"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/mirror"
 )
-
-// BatchLimits bound the atomic and fast batches of a server. Zero fields mean the defaults.
-type BatchLimits = batch.Limits
 
 // The bounds of the private parts, for the simulator and for tests of a whole server. Each is explained where it is defined.
 const (

@@ -8,8 +8,6 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/broker/bridge"
-	"weir/node/internal/peers"
-	"weir/node/internal/step"
 	"weir/node/jetstream/internal/mirror"
 	"weir/node/jetstream/internal/scheduler"
 	"weir/node/multiraft"
@@ -17,185 +15,149 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file connects the features that copy stored messages (mirrors, sources, schedules and dead letters) to the groups, clients
-// and peers of a server. Copies count against the same limits as published messages.
-
-// CopiesDeps are the dependencies of a World.
-type CopiesDeps struct {
-	Step      *step.Context
-	Tenants   *multiraft.Accounts
-	Groups    *multiraft.Groups
-	Peers     *peers.Table
-	Callbacks *bridge.Callbacks
-	// Server and Boot identify the server and this run of its process. Domain is the JetStream domain, or "".
-	Server ident.Server
-	Boot   uint64
-	Domain string
+// copies connects the features that copy stored messages (mirrors, sources, schedules and dead letters) to the groups, clients and peers
+// of a server: it implements mirror.Env and scheduler.Env. Copies count against the same limits as published messages.
+//
+// The position of a mirror or a source in its origin is not kept here, but in the replicated state of the copy: see stream.Machine.Copied
+// and stream.Machine.Sourced.
+type copies struct {
+	*shared
+	mirrors   *mirror.Copier
+	scheduler *scheduler.Scheduler
 }
 
-// Copies implements mirror.World and scheduler.World, and holds the two rooms that run on it.
-type Copies struct {
-	CopiesDeps
-	Mirrors *mirror.Copier
-	Firing  *scheduler.Runner
+func newCopies(s *shared) *copies {
+	c := &copies{shared: s}
+	c.mirrors = mirror.New(c, s.step, mirror.Config{Server: s.config.Server, Boot: s.config.Boot})
+	c.scheduler = scheduler.New(c)
+	return c
 }
 
-// NewCopies returns a World in which nothing is being copied.
-func NewCopies(parts CopiesDeps) *Copies {
-	w := &Copies{CopiesDeps: parts}
-	w.Mirrors, w.Firing = mirror.New(w, mirror.Config{Server: parts.Server, Boot: parts.Boot}), scheduler.New(w)
-	return w
-}
+func (c *copies) group(id ident.Group) *multiraft.Group { return c.groups.Get(id) }
 
-func (w *Copies) group(id ident.Group) *multiraft.Group { return w.Groups.Get(id) }
-
-// Now implements mirror.World.
-func (w *Copies) Now() int64 { return w.Step.Mono }
-
-// Stream implements mirror.World.
-func (w *Copies) Stream(id ident.Group) *stream.Machine {
-	if g := w.group(id); g != nil {
+func (c *copies) Stream(id ident.Group) *stream.Machine {
+	if g := c.group(id); g != nil {
 		return g.Stream
 	}
 	return nil
 }
 
-// Term implements mirror.World.
-func (w *Copies) Term(id ident.Group) uint64 {
-	if g := w.group(id); g != nil && g.Stream != nil && g.Leads() {
+func (c *copies) Term(id ident.Group) uint64 {
+	if g := c.group(id); g != nil && g.Stream != nil && g.Leads() {
 		return g.Replica.Term()
 	}
 	return 0
 }
 
-// Time implements scheduler.World.
-func (w *Copies) Time(id ident.Group) int64 { return w.Groups.Time(w.group(id)) }
+// Time implements firing.Env.
+func (c *copies) Time(id ident.Group) int64 { return c.groups.Time(c.group(id)) }
 
-// Incarnation implements mirror.World.
-func (w *Copies) Incarnation(id uint64) uint64 {
-	if w.group(ident.Group(id)).Durable() {
+func (c *copies) Incarnation(id uint64) uint64 {
+	if c.group(ident.Group(id)).Durable() {
 		return id
 	}
-	return 1<<63 | (id<<24^w.Boot)&^(1<<63)
+	return 1<<63 | (id<<24^c.config.Boot)&^(1<<63)
 }
 
-// Origin implements mirror.World.
-func (w *Copies) Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server) {
-	entry := w.Groups.Catalog().Stream(w.group(mirror).Entry.Account, name)
+func (c *copies) Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server) {
+	entry := c.groups.Catalog().Stream(c.group(mirror).Entry.Account, name)
 	if entry == nil {
 		return 0, 0
 	}
-	return entry.Group, w.Groups.Leader(entry.Group)
+	return entry.Group, c.groups.Leader(entry.Group)
 }
 
-// Identity implements mirror.World.
-func (w *Copies) Identity(id ident.Group) string {
-	if entry := w.Groups.Catalog().ByGroup(id); entry != nil {
+func (c *copies) Identity(id ident.Group) string {
+	if entry := c.groups.Catalog().ByGroup(id); entry != nil {
 		return jsapi.Identity(entry.Created)
 	}
 	return ""
 }
 
-// Copier implements mirror.World.
-func (w *Copies) Copier(id ident.Group) *jsapi.Copier {
-	if entry := w.Groups.Catalog().ByGroup(id); entry != nil {
-		return w.copier(entry)
+func (c *copies) Copier(id ident.Group) *jsapi.Copier {
+	if entry := c.groups.Catalog().ByGroup(id); entry != nil {
+		return c.copier(entry)
 	}
 	return nil
 }
 
-func (w *Copies) copier(entry *meta.Stream) *jsapi.Copier {
-	return &jsapi.Copier{Account: entry.Account, Domain: w.Domain, Config: entry.Config}
+func (c *copies) copier(entry *meta.Stream) *jsapi.Copier {
+	return &jsapi.Copier{Account: entry.Account, Domain: c.config.Domain, Config: entry.Config}
 }
 
-// Copiers implements mirror.World.
-func (w *Copies) Copiers(id ident.Group) (list []*jsapi.Copier) {
-	if origin := w.Groups.Catalog().ByGroup(id); origin != nil {
-		for _, entry := range w.Groups.Catalog().Copiers(origin.Account, origin.Name) {
-			list = append(list, w.copier(entry))
+func (c *copies) Copiers(id ident.Group) (list []*jsapi.Copier) {
+	if origin := c.groups.Catalog().ByGroup(id); origin != nil {
+		for _, entry := range c.groups.Catalog().Copiers(origin.Account, origin.Name) {
+			list = append(list, c.copier(entry))
 		}
 	}
 	return list
 }
 
-// Current implements mirror.World.
-func (w *Copies) Current(then func(ok bool)) { w.Groups.CatalogReadBarrier(then) }
+func (c *copies) CatalogReadBarrier(then func(ok bool)) { c.groups.CatalogReadBarrier(then) }
 
-// Takes implements mirror.World.
-func (w *Copies) Takes(id ident.Group) bool {
-	g := w.group(id)
-	return g != nil && g.Leads() && w.Groups.CheckWritable(g) == nil && !g.Replica.Proposals.Full()
+func (c *copies) CanPropose(id ident.Group) bool {
+	g := c.group(id)
+	return g != nil && g.Leads() && c.groups.CheckWritable(g) == nil && !g.Replica.Proposals.Full()
 }
 
-// StoresMessages implements mirror.World.
-func (w *Copies) StoresMessages(id ident.Group) bool {
-	g := w.group(id)
-	return w.Groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && w.Groups.CheckStorageLimits(g, 1) == nil
+func (c *copies) CanStore(id ident.Group) bool {
+	g := c.group(id)
+	return c.groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && c.groups.CheckStorageLimits(g, 1) == nil
 }
 
-// Propose implements mirror.World.
-func (w *Copies) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
-	g := w.group(id)
-	w.Groups.ProposeCopy(g, c, done)
-	w.Tenants.ChargeGenerated(g)
+func (c *copies) Propose(id ident.Group, cmd *command.Command, done func(*effect.Effect)) {
+	g := c.group(id)
+	c.groups.ProposeCopy(g, cmd, done)
+	c.accounts.ChargeGenerated(g)
 }
 
-// Attach implements scheduler.World.
-func (w *Copies) Attach(id ident.Group, c *command.Command, done func(*effect.Effect)) {
-	w.group(id).Replica.Proposals.AttachNext()
-	w.Propose(id, c, done)
+// Attach implements firing.Env.
+func (c *copies) Attach(id ident.Group, cmd *command.Command, done func(*effect.Effect)) {
+	c.group(id).Replica.Proposals.AttachNext()
+	c.Propose(id, cmd, done)
 }
 
-// CanFetch implements mirror.World.
-func (w *Copies) CanFetch(id ident.Group) bool {
-	g := w.Groups.Get(id)
-	return g != nil && w.Groups.CanFetch(g)
+func (c *copies) CanFetch(id ident.Group) bool {
+	g := c.groups.Get(id)
+	return g != nil && c.groups.CanFetch(g)
 }
 
-// Fetch implements mirror.World.
-func (w *Copies) Fetch(id ident.Group, seq uint64, done func(m *msgstore.Msg, err error)) {
-	w.Groups.Fetch(w.group(id), seq, done)
+func (c *copies) Fetch(id ident.Group, seq uint64, done func(m *msgstore.Msg, err error)) {
+	c.groups.Fetch(c.group(id), seq, done)
 }
 
-// Listen implements mirror.World.
-func (w *Copies) Listen(id ident.Group, subject string, take func(m *mirror.Delivery)) (stop func()) {
-	token := w.Callbacks.Subscribe(w.group(id).Account, subject, func(m *bridge.Message) bool {
-		take(&mirror.Delivery{Subject: m.Subject, Reply: m.Reply, Header: m.Header, Payload: m.Payload})
+func (c *copies) Listen(id ident.Group, subject string, take func(m *bridge.Message)) (stop func()) {
+	token := c.callbacks.Subscribe(c.group(id).Account, subject, func(m *bridge.Message) bool {
+		take(m)
 		return true
 	})
-	return func() { w.Callbacks.Unsubscribe(token) }
+	return func() { c.callbacks.Unsubscribe(token) }
 }
 
-// Publish implements mirror.World.
-func (w *Copies) Publish(id ident.Group, d *mirror.Delivery) bool {
-	m := bridge.Message{Subject: d.Subject, Reply: d.Reply, Header: d.Header, Payload: d.Payload, Own: true}
-	return w.group(id).Account.Publish(m.Subject, m) > 0
+func (c *copies) Publish(id ident.Group, m *bridge.Message) bool {
+	m.Own = true
+	return c.group(id).Account.Publish(m.Subject, *m) > 0
 }
 
-// Token implements mirror.World.
-func (w *Copies) Token() string { return jsapi.EventID(w.Step.Random.Uint64(), w.Step.Random.Uint64()) }
+func (c *copies) Synced(id ident.Group) bool { return c.Term(id) == 0 || c.group(id).Replica.Synced() }
 
-// Synced implements mirror.World.
-func (w *Copies) Synced(id ident.Group) bool { return w.Term(id) == 0 || w.group(id).Replica.Synced() }
-
-// KeepsUp implements mirror.World.
-func (w *Copies) KeepsUp(server ident.Server) bool {
-	p := w.Peers.Get(server)
+func (c *copies) KeepsUp(server ident.Server) bool {
+	p := c.peers.Get(server)
 	return p == nil || p.KeepsUp()
 }
 
-// Heard implements mirror.World.
-func (w *Copies) Heard(server ident.Server) int64 {
-	if p := w.Peers.Get(server); p != nil {
+func (c *copies) Heard(server ident.Server) int64 {
+	if p := c.peers.Get(server); p != nil {
 		return p.HeardNanos
 	}
 	return 0
 }
 
-// Send implements mirror.World. Responses count against the peer's window; requests are small and bounded in number.
-func (w *Copies) Send(to ident.Server, f *peerwire.Frame) bool {
+// Send implements mirror.Env. Responses count against the peer's window; requests are small and bounded in number.
+func (c *copies) Send(to ident.Server, f *peerwire.Frame) bool {
 	if f.Kind == peerwire.Copies {
-		p := w.Peers.Get(to)
+		p := c.peers.Get(to)
 		switch {
 		case p == nil:
 			return true
@@ -204,36 +166,36 @@ func (w *Copies) Send(to ident.Server, f *peerwire.Frame) bool {
 		}
 		p.Count(f)
 	}
-	w.Peers.Send(to, f)
+	c.peers.Send(to, f)
 	return true
 }
 
-// OriginFound resumes the mirrors and sources of a stream that was created or has a new leader.
-func (w *Copies) OriginFound(stream *meta.Stream) {
-	for _, entry := range w.Groups.Catalog().Copiers(stream.Account, stream.Name) {
-		w.Mirrors.OriginFound(entry.Group)
+// originFound resumes the mirrors and sources of a stream that was created or has a new leader.
+func (c *copies) originFound(stream *meta.Stream) {
+	for _, entry := range c.groups.Catalog().Copiers(stream.Account, stream.Name) {
+		c.mirrors.OriginFound(entry.Group)
 	}
 }
 
-// ConfigChanged removes the sourcing consumers that a stream no longer needs after an update. now is nil if the stream is deleted.
-func (w *Copies) ConfigChanged(g *multiraft.Group, now *meta.Stream) {
+// configChanged removes the sourcing consumers that a stream no longer needs after an update. now is nil if the stream is deleted.
+func (c *copies) configChanged(g *multiraft.Group, now *meta.Stream) {
 	if g == nil || now != nil && now.Config == g.Entry.Config {
 		return
 	}
 	if now == nil {
-		w.Mirrors.Deleted(g.ID)
+		c.mirrors.Deleted(g.ID)
 	}
-	copier, named := w.copier(g.Entry), make(map[string]int)
+	copier, named := c.copier(g.Entry), make(map[string]int)
 	for _, source := range g.Entry.Config.Sources {
 		named[source.Name]++
 	}
 	for _, source := range g.Entry.Config.Origins() {
-		origin := w.Groups.Catalog().Stream(g.Entry.Account, source.Name)
+		origin := c.groups.Catalog().Stream(g.Entry.Account, source.Name)
 		if origin == nil {
 			continue
 		}
-		if at := w.Groups.Get(origin.Group); at != nil && at.Stream != nil {
-			w.Mirrors.Abandoned(origin.Group, copier.ConsumerAmong(source, named[source.Name]))
+		if at := c.groups.Get(origin.Group); at != nil && at.Stream != nil {
+			c.mirrors.Abandoned(origin.Group, copier.ConsumerAmong(source, named[source.Name]))
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-func startCopies(s *multirafttest.Server, boot uint64) *Copies {
-	return NewCopies(CopiesDeps{Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Peers: s.Peers, Server: multirafttest.ID, Boot: boot})
+func startCopies(s *multirafttest.Server, boot uint64) *copies {
+	return serve(s, Config{Boot: boot}).copies
 }
 
 func TestOnlyAMemoryStreamIsNewAfterARestart(t *testing.T) {
@@ -27,12 +27,12 @@ func TestCopiesInFlightCountAgainstTheStorageLimit(t *testing.T) {
 	s := multirafttest.New(jsapi.StreamConfig{})
 	s.LimitStorage(100)
 	w, id := startCopies(s, 1), s.Stream.ID
-	if !w.StoresMessages(id) {
+	if !w.CanStore(id) {
 		t.Fatal("an empty stream refuses messages")
 	}
 	w.Propose(id, &command.Command{Kind: command.Copy, Origin: command.Origin{Seq: 1}, Subject: []byte("s"), Payload: make([]byte, 100)}, nil)
-	if w.StoresMessages(id) || !w.Takes(id) {
-		t.Errorf("accepts messages: %v, other commands: %v", w.StoresMessages(id), w.Takes(id))
+	if w.CanStore(id) || !w.CanPropose(id) {
+		t.Errorf("accepts messages: %v, other commands: %v", w.CanStore(id), w.CanPropose(id))
 	}
 }
 

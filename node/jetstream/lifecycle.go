@@ -10,81 +10,75 @@ import (
 	"weir/spec/ident"
 )
 
-// Release implements multiraft.Observer.
-func (d *EffectDispatcher) Release(g *multiraft.Group) { d.Broker.Release(g.ID) }
+func (o *observer) Release(g *multiraft.Group) { o.broker.Release(g.ID) }
 
-// Elected implements multiraft.Observer. It releases the messages that were waiting for a leader.
-func (d *EffectDispatcher) Elected(g *multiraft.Group) {
+// Elected releases the messages that were waiting for a leader.
+func (o *observer) Elected(g *multiraft.Group) {
 	if len(g.Replica.Members()) > 1 {
-		d.Advisories.LeaderElected(g.ID)
+		o.api.Advisories.LeaderElected(g.ID)
 		if g.Entry != nil {
-			d.Step.Log(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
+			o.step.Log(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
 		}
 	}
-	d.Relay.LeaderChanged(g.ID)
+	o.forwarder.Relay.LeaderChanged(g.ID)
 	if g.ID == multiraft.CatalogID {
-		d.Archives.CatalogLed()
+		o.api.RemoveUnfinished(o.backups.unfinished(0)) // the restores of the former leader cannot go on
 	}
 }
 
-// StreamServed implements multiraft.Observer.
-func (d *EffectDispatcher) StreamServed(g *multiraft.Group) {
+func (o *observer) StreamServed(g *multiraft.Group) {
 	if !g.Stream.Config().Restoring() {
-		d.Desk.StreamLed(d.Step.Mono, g.ID)
+		o.dispatcher.StreamLed(o.step.Mono, g.ID)
 	}
-	d.Copies.Mirrors.Configure(g.ID)
+	o.copies.mirrors.Configure(g.ID)
 }
 
-// LeadershipLost implements multiraft.Observer.
-func (d *EffectDispatcher) LeadershipLost(g *multiraft.Group, stalled bool) {
+func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 	if stalled {
-		d.Advisories.QuorumLost(g.ID)
+		o.api.Advisories.QuorumLost(g.ID)
 		if g.Entry != nil {
-			d.Step.Log(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
+			o.step.Log(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
 		}
 	}
-	d.Ingest.DropAtomic(g)
-	d.Broker.Resign(g.ID)
+	o.ingest.dropAtomic(g)
+	o.broker.Resign(g.ID)
 	if g.ID == multiraft.CatalogID {
-		d.Archives.CatalogLost()
+		o.backups.sessions.Abandon() // the next leader deletes their streams
 		return
 	}
-	d.Copies.Mirrors.Lost(g.ID)
-	d.Desk.StreamLost(d.Step.Mono, g.ID)
+	o.copies.mirrors.Lost(g.ID)
+	o.dispatcher.StreamLost(o.step.Mono, g.ID)
 }
 
-// StreamCreated implements multiraft.Observer. It resumes the stream's mirrors and sources.
-func (d *EffectDispatcher) StreamCreated(entry *meta.Stream) { d.Copies.OriginFound(entry) }
+// StreamCreated resumes the stream's mirrors and sources.
+func (o *observer) StreamCreated(entry *meta.Stream) { o.copies.originFound(entry) }
 
-// StreamChanging implements multiraft.Observer.
-func (d *EffectDispatcher) StreamChanging(g *multiraft.Group, next *meta.Stream) {
-	d.Copies.ConfigChanged(g, next)
+func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
+	o.copies.configChanged(g, next)
 }
 
-// ReplicaDropped implements multiraft.Observer.
-func (d *EffectDispatcher) ReplicaDropped(g *multiraft.Group) { d.Ingest.RecountFast(g) }
+func (o *observer) ReplicaDropped(g *multiraft.Group) { o.ingest.recountFast(g) }
 
-// StreamDeleting implements multiraft.Observer.
-func (d *EffectDispatcher) StreamDeleting(g *multiraft.Group) {
+func (o *observer) StreamDeleting(g *multiraft.Group) {
 	id := g.ID
 	if g.Leads() {
-		d.API.StreamEnded(g.Entry, g.Stream)
+		o.api.StreamDeleting(g.Entry, g.Stream)
 	}
-	d.Relay.Forget(id)
-	d.Broker.Release(id)
+	o.forwarder.Relay.Forget(id)
+	o.broker.Release(id)
 	if g.Serving() {
-		d.Broker.Resign(id)
+		o.broker.Resign(id)
 	}
-	d.Copies.Mirrors.Lost(id)
+	o.copies.mirrors.Lost(id)
 	if g.Replica != nil {
-		d.Desk.StreamDeleted(d.Step.Mono, id)
+		o.dispatcher.StreamDeleted(o.step.Mono, id)
 	}
-	d.Ingest.Forget(g)
+	o.ingest.forget(g)
 }
 
-// StreamDeleted implements multiraft.Observer. Waiting publishers get a no-responders status, but only after every replica is gone: until then another
+// StreamDeleted sends the waiting publishers a no-responders status, but only after every replica is gone: until then another
 // server could still commit and serve their messages.
-func (d *EffectDispatcher) StreamDeleted(g *multiraft.Group, waiting []*replica.Batch) {
+func (o *observer) StreamDeleted(g *multiraft.Group, waiting []*replica.Batch) {
 	var replies []string
 	for _, b := range waiting {
 		for i := range b.Len() {
@@ -96,17 +90,25 @@ func (d *EffectDispatcher) StreamDeleted(g *multiraft.Group, waiting []*replica.
 	if len(replies) == 0 {
 		return
 	}
-	d.API.Ended(g.Entry, d.Groups.Catalog().Applied(), func(missing []ident.Server) {
+	o.api.ConfirmDeletion(g.Entry, o.groups.Catalog().Applied(), failOnceDeleted(g.Account, replies))
+}
+
+// failOnceDeleted returns the callback of a deletion, which fails the waiting publishes if no server is missing.
+func failOnceDeleted(a *multiraft.Account, replies []string) func(missing []ident.Server) {
+	return func(missing []ident.Server) {
 		if len(missing) > 0 {
 			return
 		}
 		for _, reply := range replies {
-			g.Account.SendNoResponders([]byte(reply))
+			a.SendNoResponders([]byte(reply))
 		}
-	})
+	}
 }
 
-// ServerRemoved implements multiraft.Observer.
-func (d *EffectDispatcher) ServerRemoved(s *meta.Server) {
-	d.Advisories.ServerRemoved(s.Name, s.ID.Short())
+func (o *observer) QueryQuorum(g *multiraft.Group, done func(heard bool)) {
+	o.forwarder.QueryQuorum(g, done)
+}
+
+func (o *observer) ServerRemoved(s *meta.Server) {
+	o.api.Advisories.ServerRemoved(s.Name, s.ID.Short())
 }

@@ -12,8 +12,8 @@ import (
 	"weir/node/replica"
 )
 
-// Answer passes the result of a command to its callback, or sends it as a PubAck.
-func (in *Ingest) Answer(g *multiraft.Group, batch *replica.Batch, result *effect.Effect) {
+// reportResult passes the result of a command to its callback, or sends it as a PubAck.
+func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result *effect.Effect) {
 	origin := batch.Origin(result.Cmd)
 	if origin.Done != nil {
 		origin.Done(result)
@@ -24,19 +24,24 @@ func (in *Ingest) Answer(g *multiraft.Group, batch *replica.Batch, result *effec
 		return
 	}
 	if result.Err != nil {
-		in.pubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
+		in.sendPubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
 		return
 	}
-	ack := jsapi.PubAck{
-		Stream: g.Entry.Name, Domain: in.Domain, Seq: result.Seq, Duplicate: result.Duplicate,
-		Batch: result.BatchID, Count: result.Count, Val: result.Total,
-	}
+	in.sendPubAck(g, reply, jsapi.PubAck{
+		Seq: result.Seq, Duplicate: result.Duplicate, Batch: result.BatchID, Count: result.Count, Val: result.Total,
+	})
+}
+
+// sendPubAck confirms to a publisher that its message is stored. It fills in the stream and the domain.
+func (in *ingest) sendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck) {
+	ack.Stream = g.Entry.Name
+	ack.Domain = in.config.Domain
 	in.scratch = jsapi.AppendPubAck(in.scratch[:0], ack)
 	g.Account.Send(reply, nil, in.scratch)
 }
 
-// pubAckError answers a publish that is refused before it reaches the log.
-func (in *Ingest) pubAckError(g *multiraft.Group, reply []byte, refused *jsapi.Error) {
+// sendPubAckError answers a publish that is refused before it reaches the log.
+func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsapi.Error) {
 	if len(reply) == 0 || g.Entry.Config.NoAck {
 		return
 	}
@@ -44,20 +49,19 @@ func (in *Ingest) pubAckError(g *multiraft.Group, reply []byte, refused *jsapi.E
 	g.Account.Send(reply, nil, in.scratch)
 }
 
-// refuseUnlessStored answers a publish for which there is no room. The retry of a stored message is acknowledged as a duplicate. That is
+// refuseUnlessStored answers a publish that exceeds a storage limit. The retry of a stored message is acknowledged as a duplicate. That is
 // not left to the log, where the message would be stored if its ID had left the duplicate window by then.
-func (in *Ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
-	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.Groups.Time(g))
+func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
+	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.groups.Time(g))
 	if original == 0 || batch.IsFast(m.Reply) || header.Has(m.Header, header.BatchID) {
-		in.pubAckError(g, m.Reply, refused)
+		in.sendPubAckError(g, m.Reply, refused)
 	} else if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
-		in.scratch = jsapi.AppendPubAck(in.scratch[:0], jsapi.PubAck{Stream: g.Entry.Name, Domain: in.Domain, Seq: original, Duplicate: true})
-		g.Account.Send(m.Reply, nil, in.scratch)
+		in.sendPubAck(g, m.Reply, jsapi.PubAck{Seq: original, Duplicate: true})
 	}
 }
 
-// AnswerFlow sends a flow control response to the publisher of a fast batch.
-func (in *Ingest) AnswerFlow(g *multiraft.Group, b *replica.Batch, f *effect.Effect) {
+// sendFlowAck sends a flow control response to the publisher of a fast batch.
+func (in *ingest) sendFlowAck(g *multiraft.Group, b *replica.Batch, f *effect.Effect) {
 	reply := b.Reply(f.Cmd)
 	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
 		return

@@ -12,7 +12,7 @@ import (
 
 // republish publishes a stored message with headers that identify it in the stream. Only the proposing server does so, at most once;
 // subscribers can detect gaps from Nats-Last-Sequence.
-func (d *EffectDispatcher) republish(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
+func (o *observer) republish(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
 	config := g.Stream.Config().Republish
 	if batch == nil || config == nil {
 		return // another server proposed it, or an update in the same entry has ended it

@@ -23,35 +23,37 @@ type termination struct {
 }
 
 // adviseTerminated publishes an advisory of the present entry, or holds it for a later step.
-func (d *EffectDispatcher) adviseTerminated(a *multiraft.Account, t termination) {
-	if d.terminated++; d.terminated <= terminationsPerSlice {
-		d.publishTerminations(a, t)
+func (o *observer) adviseTerminated(a *multiraft.Account, t termination) {
+	o.terminated++
+	if o.terminated <= terminationsPerSlice {
+		o.publishTerminations(a, t)
 		return
 	}
 	if !a.HasInterest([]byte(t.subject)) {
 		return
 	}
-	if d.held == nil {
-		d.held = make([]termination, 0, terminationsPerSlice)
+	if o.held == nil {
+		o.held = make([]termination, 0, terminationsPerSlice)
 	}
-	if d.held = append(d.held, t); len(d.held) == terminationsPerSlice {
-		d.postponeHeld(a)
+	o.held = append(o.held, t)
+	if len(o.held) == terminationsPerSlice {
+		o.postponeHeld(a)
 	}
 }
 
 // postponeHeld publishes the held advisories in a turn of the account. They are dropped if too much waits already.
-func (d *EffectDispatcher) postponeHeld(a *multiraft.Account) {
-	held := d.held
-	d.held = nil
-	d.Tenants.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
-		d.Tenants.Turns.Charge(a.Name(), d.Step.Mono, int64(len(held))*terminationNanos)
-		d.publishTerminations(a, held...)
+func (o *observer) postponeHeld(a *multiraft.Account) {
+	held := o.held
+	o.held = nil
+	o.accounts.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
+		o.accounts.Turns.Charge(a.Name(), o.step.Mono, int64(len(held))*terminationNanos)
+		o.publishTerminations(a, held...)
 	})
 }
 
-func (d *EffectDispatcher) publishTerminations(a *multiraft.Account, all ...termination) {
+func (o *observer) publishTerminations(a *multiraft.Account, all ...termination) {
 	for _, t := range all {
-		d.Tenants.PublishEvent(a, t.subject, func(event advisory.Event) any {
+		o.accounts.PublishEvent(a, t.subject, func(event advisory.Event) any {
 			body := t.event
 			body.Event = event
 			body.Type = advisory.TypeTerminated

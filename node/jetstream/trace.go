@@ -8,11 +8,12 @@ import (
 )
 
 // capturedTraced is Captured for a traced message.
-func (in *Ingest) capturedTraced(g *multiraft.Group, m *bridge.Message) bool {
+func (in *ingest) capturedTraced(g *multiraft.Group, m *bridge.Message) bool {
 	s := msgtrace.Stream{Config: g.Entry.Config, Local: g.Stream != nil}
 	if s.Local && s.Config.Retention == jsapi.InterestRetention { // no other report depends on the consumers
 		for _, consumer := range g.Stream.Consumers() {
-			if s.Filters = append(s.Filters, consumer.Filters()...); len(consumer.Filters()) == 0 {
+			s.Filters = append(s.Filters, consumer.Filters()...)
+			if len(consumer.Filters()) == 0 {
 				s.Filters = append(s.Filters, ">")
 			}
 		}

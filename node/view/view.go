@@ -9,5 +9,5 @@ type (
 	// Query is a monitoring request on $SYS with the address of its answer.
 	Query = collector.Query
 	// View observes a running server.
-	View = collector.View
+	View = collector.Collector
 )

@@ -24,7 +24,7 @@ func (v *survey) eachClient(visit func(*session.Session)) {
 	})
 	v.aside(func() { slices.Sort(ids) })
 	for _, id := range ids {
-		if s := v.world.Session(id); s != nil {
+		if s := v.env.Session(id); s != nil {
 			visit(s)
 			v.yield()
 		}
@@ -47,7 +47,7 @@ func (v *survey) links() (links []monitor.Connection) {
 	v.aside(func() { slices.SortFunc(links, func(a, b monitor.Connection) int { return cmp.Compare(a.ID, b.ID) }) })
 	left, subjects := monitor.SubscriptionsMax, monitor.TextBytesMax
 	for i := 0; i < len(links) && want.Subscriptions; i++ {
-		if s := v.world.Session(links[i].ID); s != nil {
+		if s := v.env.Session(links[i].ID); s != nil {
 			subs := s.Subs()
 			links[i].List = showSubs(fitting(subs[:min(len(subs), left)], &subjects))
 			left -= len(links[i].List)
@@ -111,7 +111,7 @@ func (v *survey) selected(now int64) []monitor.Connection {
 		var subs []*subs.Sub
 		if chosen.At != open {
 			shown, subs = closed[chosen.At].Connection, closed[chosen.At].subs
-		} else if s := v.world.Session(chosen.ID); s != nil && want.Select.Covers(s.Identity().Account) {
+		} else if s := v.env.Session(chosen.ID); s != nil && want.Select.Covers(s.Identity().Account) {
 			shown, subs = showConnection(s), s.Subs()
 		} else {
 			continue // it has gone, or its CONNECT has taken it to an account that the asker must not see
@@ -186,7 +186,7 @@ func (v *survey) listens(s *session.Session) bool {
 		if subject.Overlaps(s.Subs()[i].Pattern, selected.Subject) {
 			return true
 		}
-		if i%subsAtOnce == subsAtOnce-1 && v.yield() && v.world.Session(s.ID()) == nil {
+		if i%subsAtOnce == subsAtOnce-1 && v.yield() && v.env.Session(s.ID()) == nil {
 			return false
 		}
 	}
@@ -224,7 +224,7 @@ type match struct {
 
 // matches returns the subscriptions of clients that receive the subject of a page.
 func (v *survey) matches(p *monitor.SubscriptionPage) (matches []match) {
-	for _, a := range v.world.Accounts() {
+	for _, a := range v.env.Accounts() {
 		if p.Account != "" && p.Account != a.Name {
 			continue
 		}
@@ -267,7 +267,7 @@ func (v *survey) matching(p *monitor.SubscriptionPage) (page []monitor.Connectio
 		if n < 0 {
 			n = len(shown)
 		}
-		if s := v.world.Session(shown[0].Conn); s != nil {
+		if s := v.env.Session(shown[0].Conn); s != nil {
 			page = append(page, showHolder(s, shown[:n]))
 		}
 		shown = shown[n:]

@@ -33,10 +33,10 @@ type closedClient struct {
 }
 
 // Opened counts a new connection.
-func (v *View) Opened() { v.closed.opened++ }
+func (v *Collector) Opened() { v.closed.opened++ }
 
 // Closed remembers a connection that is closed. It reports whether the client was too slow.
-func (v *View) Closed(s *session.Session) (slow bool) {
+func (v *Collector) Closed(s *session.Session) (slow bool) {
 	c := &v.closed
 	c.ended++
 	switch s.Closed() {
@@ -47,7 +47,7 @@ func (v *View) Closed(s *session.Session) (slow bool) {
 		c.stale++
 	}
 	shown := closedClient{showConnection(s), s.LastSubs()}
-	shown.StopNanos, shown.Reason, shown.Subscriptions = v.world.Wall(), s.Closed().String(), len(s.LastSubs())
+	shown.StopNanos, shown.Reason, shown.Subscriptions = v.step.Wall, s.Closed().String(), len(s.LastSubs())
 	c.remember(shown)
 	v.disconnected(s)
 	return slow

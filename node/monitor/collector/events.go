@@ -40,41 +40,41 @@ type volume struct {
 	Bytes uint64 `json:"bytes"`
 }
 
-// tell publishes the event that document builds on a subject of the system account, if it has a subscriber.
-func (v *View) tell(subject string, document func() any) {
-	if at, routes := v.world.System(); routes.HasInterest([]byte(subject)) {
+// announce publishes the event that document builds on a subject of the system account, if it has a subscriber.
+func (v *Collector) announce(subject string, document func() any) {
+	if at, routes := v.env.System(); routes.HasInterest([]byte(subject)) {
 		v.publish(at, []byte(subject), document())
 	}
 }
 
-func (v *View) newEvent(kind string) advisory.Event {
-	return advisory.Event{Type: kind, ID: v.world.Token(), Time: v.now()}
+func (v *Collector) newEvent(kind string) advisory.Event {
+	return advisory.Event{Type: kind, ID: jsapi.EventID(v.step.Random.Uint64(), v.step.Random.Uint64()), Time: v.now()}
 }
 
 // Connected announces a client whose CONNECT was accepted.
-func (v *View) Connected(s *session.Session) {
+func (v *Collector) Connected(s *session.Session) {
 	account := s.Identity().Account
-	v.tell("$SYS.ACCOUNT."+account+".CONNECT", func() any {
+	v.announce("$SYS.ACCOUNT."+account+".CONNECT", func() any {
 		return &clientEvent{Event: v.newEvent(typeConnect), Server: v.signature(), Client: describeTagged(s)}
 	})
-	v.tellConnections(account)
+	v.announceConnections(account)
 }
 
 // disconnected announces a client that has disconnected or was rejected.
-func (v *View) disconnected(s *session.Session) {
+func (v *Collector) disconnected(s *session.Session) {
 	made := func() any { return v.disconnectEvent(s) }
 	switch {
 	case s.Connected():
-		v.tell("$SYS.ACCOUNT."+s.Identity().Account+".DISCONNECT", made)
-		v.tellConnections(s.Identity().Account)
+		v.announce("$SYS.ACCOUNT."+s.Identity().Account+".DISCONNECT", made)
+		v.announceConnections(s.Identity().Account)
 	case s.Closed() == wire.AuthenticationFailure:
-		v.tell("$SYS.SERVER."+v.world.Self().Server.ID+".CLIENT.AUTH.ERR", made)
-		v.tell("$SYS.ACCOUNT.$G.DISCONNECT", made) // this is where "nats events" sees failed logins
-		v.tellAccountOfRejection(s)
+		v.announce("$SYS.SERVER."+v.env.Self().Server.ID+".CLIENT.AUTH.ERR", made)
+		v.announce("$SYS.ACCOUNT.$G.DISCONNECT", made) // this is where "nats events" sees failed logins
+		v.announceRejection(s)
 	}
 }
 
-func (v *View) disconnectEvent(s *session.Session) *clientEvent {
+func (v *Collector) disconnectEvent(s *session.Session) *clientEvent {
 	client, stats, now := describeTagged(s), s.Stats(), v.now()
 	client.Stop = &now
 	return &clientEvent{
@@ -83,11 +83,11 @@ func (v *View) disconnectEvent(s *session.Session) *clientEvent {
 	}
 }
 
-// tellAccountOfRejection publishes a failed login in the account of the callout service, or without one in the global account.
-func (v *View) tellAccountOfRejection(s *session.Session) {
+// announceRejection publishes a failed login in the account of the callout service, or without one in the global account.
+func (v *Collector) announceRejection(s *session.Session) {
 	callout, to := s.Login().CalloutAccount(), []byte("$SYS.ACCOUNT.CLIENT.AUTH.ERR")
 	account := cmp.Or(callout, auth.GlobalAccount)
-	at, routes := v.world.Routes(account)
+	at, routes := v.env.Routes(account)
 	if routes == nil || !routes.HasInterest(to) {
 		return
 	}
@@ -105,13 +105,13 @@ type connectionsEvent struct {
 	monitor.AccountStats
 }
 
-func (v *View) connectionsEvent(t *monitor.Tenant) *connectionsEvent {
+func (v *Collector) connectionsEvent(t *monitor.Tenant) *connectionsEvent {
 	return &connectionsEvent{v.newEvent(typeConnections), v.signature(), t.Stats()}
 }
 
-// tenant returns the counters of an account; all zero for an unknown one.
-func (v *View) tenant(name string) *monitor.Tenant {
-	accounts := v.world.Accounts()
+// accountStats returns the counters of an account; all zero for an unknown one.
+func (v *Collector) accountStats(name string) *monitor.Tenant {
+	accounts := v.env.Accounts()
 	if at := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == name }); at >= 0 {
 		return &accounts[at].Tenant
 	}
@@ -123,39 +123,39 @@ func connectionsSubjects(account string) [2]string {
 	return [...]string{"$SYS.ACCOUNT." + account + ".SERVER.CONNS", "$SYS.SERVER.ACCOUNT." + account + ".CONNS"}
 }
 
-// tellConnections publishes the connection count of an account.
-func (v *View) tellConnections(account string) {
+// announceConnections publishes the connection count of an account.
+func (v *Collector) announceConnections(account string) {
 	for _, subject := range connectionsSubjects(account) {
-		v.tell(subject, func() any { return v.connectionsEvent(v.tenant(account)) })
+		v.announce(subject, func() any { return v.connectionsEvent(v.accountStats(account)) })
 	}
 }
 
-// tellActiveAccounts publishes the counters of every account with connections.
-func (v *View) tellActiveAccounts() {
-	for _, a := range v.world.Accounts() {
+// announceActiveAccounts publishes the counters of every account with connections.
+func (v *Collector) announceActiveAccounts() {
+	for _, a := range v.env.Accounts() {
 		if a.Connections+a.Leafs == 0 {
 			continue
 		}
 		for _, subject := range connectionsSubjects(a.Name) {
-			v.tell(subject, func() any { return v.connectionsEvent(&a.Tenant) })
+			v.announce(subject, func() any { return v.connectionsEvent(&a.Tenant) })
 		}
 	}
 }
 
-// TellStatistics tells how the server does. It needs Self.Delegate.
-func (v *View) TellStatistics() {
-	v.tellActiveAccounts()
-	self := v.world.Self()
+// AnnounceStatistics publishes the statistics of the server and its accounts. It needs Self.Delegate.
+func (v *Collector) AnnounceStatistics() {
+	v.announceActiveAccounts()
+	self := v.env.Self()
 	to := "$SYS.SERVER." + self.Server.ID + ".STATSZ"
-	if _, routes := v.world.System(); routes.HasInterest([]byte(to)) {
+	if _, routes := v.env.System(); routes.HasInterest([]byte(to)) {
 		// If too many requests wait, this turn is left out: subscribers would take an error for statistics that are all zero.
 		self.Delegate(Query{Question: monitor.Question{What: "STATSZ"}, ReplyAccount: self.Server.SystemAccount, Reply: to})
 	}
 }
 
-// TellEnd announces that the server enters lame duck mode (LAMEDUCK) or shuts down (SHUTDOWN).
-func (v *View) TellEnd(what string) {
-	v.tell("$SYS.SERVER."+v.world.Self().Server.ID+"."+what, func() any {
+// AnnounceEnd announces that the server enters lame duck mode (LAMEDUCK) or shuts down (SHUTDOWN).
+func (v *Collector) AnnounceEnd(what string) {
+	v.announce("$SYS.SERVER."+v.env.Self().Server.ID+"."+what, func() any {
 		info := v.signature()
 		return &info
 	})
@@ -168,20 +168,20 @@ func describeTagged(s *session.Session) *advisory.ClientInfo {
 	return info
 }
 
-// commands is the view as the receiver of orders about single clients.
-type commands View
+// commands is the collector as the receiver of orders about single clients.
+type commands Collector
 
 // serveCommands subscribes to them in the system account, given by its place.
-func (v *View) serveCommands(number uint64, a *Account) {
+func (v *Collector) serveCommands(number uint64, a *Account) {
 	for _, what := range [...]string{"KICK", "LDM"} {
-		pattern := "$SYS.REQ.SERVER." + v.world.Self().Server.ID + "." + what
+		pattern := "$SYS.REQ.SERVER." + v.env.Self().Server.ID + "." + what
 		a.Routes.Subscribe(&subs.Sub{Receiver: (*commands)(v), Pattern: pattern, Handler: number})
 	}
 }
 
 // Deliver closes a client, or sends it to another server.
 func (c *commands) Deliver(sub *subs.Sub, m *subs.Message) bool {
-	v := (*View)(c)
+	v := (*Collector)(c)
 	if !m.FromClient() {
 		return false
 	}
@@ -196,7 +196,7 @@ func (c *commands) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	case err != nil:
 		answer.Error = &jsapi.Error{Code: 400, Description: fmt.Sprintf("the request cannot be read: %v", err)}
 	default:
-		s := v.world.Session(request.Client)
+		s := v.env.Session(request.Client)
 		switch {
 		case s == nil || s.Closed() != 0:
 			answer.Error = &jsapi.Error{Code: 500, Description: "no such client or leafnode id"}
@@ -211,3 +211,13 @@ func (c *commands) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	}
 	return true
 }
+
+// TellStatistics is the former name of AnnounceStatistics.
+//
+// Deprecated: Use AnnounceStatistics.
+func (v *Collector) TellStatistics() { v.AnnounceStatistics() }
+
+// TellEnd is the former name of AnnounceEnd.
+//
+// Deprecated: Use AnnounceEnd.
+func (v *Collector) TellEnd(what string) { v.AnnounceEnd(what) }

@@ -18,7 +18,8 @@ func (w overloaded) Self() Self {
 func TestNoErrorIsBroadcastAsStatistics(t *testing.T) {
 	w := newWorld(t)
 	w.accounts[0].Routes.Subscribe(&subs.Sub{Receiver: w, Pattern: "$SYS.SERVER.*.STATSZ"})
-	if New(overloaded{w}).TellStatistics(); len(w.inbox) > 0 {
+	newCollector(overloaded{w}, &w.step).AnnounceStatistics()
+	if len(w.inbox) > 0 {
 		t.Errorf("subscribers get %s", w.inbox)
 	}
 }

@@ -15,13 +15,13 @@ type Majority struct {
 }
 
 // Majority returns the quorum state of the catalog. It is cheap.
-func (v *View) Majority() (m Majority) {
-	c, g := v.world.Cluster(), v.world.Group(meta.Group)
+func (v *Collector) Majority() (m Majority) {
+	c, g := v.env.Cluster(), v.env.Group(meta.Group)
 	if c == nil || g == nil {
 		return m
 	}
 	m.There = c.Known.ActiveServers
-	leader, _ := v.world.Leader(meta.Group)
+	leader, _ := v.env.Leader(meta.Group)
 	m.Leader = v.serverName(leader)
 	if g.Replica == nil {
 		return m
@@ -31,7 +31,7 @@ func (v *View) Majority() (m Majority) {
 			continue
 		}
 		m.Voters++
-		if server := member.Server; !v.world.Contact(server).Online {
+		if server := member.Server; !v.env.Contact(server).Online {
 			m.Away = append(m.Away, v.serverName(server))
 		}
 	}

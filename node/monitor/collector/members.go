@@ -17,20 +17,20 @@ import (
 const lagMax = 1024
 
 // Members describes the members of a group to clients, on a server without a cluster too.
-func (v *View) Members(id ident.Group) *jsapi.ClusterInfo {
-	if self := v.world.Self(); self.Cluster == "" {
+func (v *Collector) Members(id ident.Group) *jsapi.ClusterInfo {
+	if self := v.env.Self(); self.Cluster == "" {
 		return &jsapi.ClusterInfo{Leader: self.Server.Name}
 	}
 	return v.clusterInfo(id)
 }
 
 // membersOf returns a group's members, from the local replica if there is one and otherwise from the catalog.
-func (v *View) membersOf(id ident.Group) []replica.Member {
-	if g := v.world.Group(id); g != nil && g.Replica != nil {
+func (v *Collector) membersOf(id ident.Group) []replica.Member {
+	if g := v.env.Group(id); g != nil && g.Replica != nil {
 		return g.Replica.Members()
 	}
 	var members []replica.Member
-	if entry := v.world.Catalog().ByGroup(id); entry != nil {
+	if entry := v.env.Catalog().ByGroup(id); entry != nil {
 		for _, r := range entry.Replicas {
 			members = append(members, replica.Member{ID: r.ID, Server: r.Server})
 		}
@@ -39,10 +39,10 @@ func (v *View) membersOf(id ident.Group) []replica.Member {
 }
 
 // clusterInfo describes the members of a group to clients: its leader and the other replicas.
-func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
-	leader, since := v.world.Leader(id)
-	info := &jsapi.ClusterInfo{Name: v.world.Self().Cluster, Leader: v.serverName(leader)}
-	entry := v.world.Catalog().ByGroup(id)
+func (v *Collector) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
+	leader, since := v.env.Leader(id)
+	info := &jsapi.ClusterInfo{Name: v.env.Self().Cluster, Leader: v.serverName(leader)}
+	entry := v.env.Catalog().ByGroup(id)
 	members := v.membersOf(id)
 	if entry != nil && len(members) == 1 && entry.IsSettled() && leader != 0 {
 		return info // as the reference server shows a stream with one replica
@@ -50,7 +50,7 @@ func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	if since != 0 {
 		info.LeaderSince = new(jsapi.Time(since))
 	}
-	info.RaftGroup, info.SystemAcc, info.TrafficAcc = groupName(uint64(id), entry), true, v.world.Self().Server.SystemAccount
+	info.RaftGroup, info.SystemAcc, info.TrafficAcc = groupName(uint64(id), entry), true, v.env.Self().Server.SystemAccount
 	for i := range members {
 		if members[i].Server != leader {
 			info.Replicas = append(info.Replicas, v.member(uint64(id), entry, &members[i], leader))
@@ -59,7 +59,7 @@ func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	if entry != nil {
 		for _, r := range entry.Replicas {
 			if !replica.HasMember(members, r.ID) {
-				info.Replicas = append(info.Replicas, v.coming(r.Server))
+				info.Replicas = append(info.Replicas, v.pendingMember(r.Server))
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func (v *View) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 }
 
 // member describes a follower. Its progress is known only to the leader and to itself.
-func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
+func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
 	server := m.Server
 	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Learner}
 	if entry != nil {
@@ -76,19 +76,19 @@ func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader i
 			info.Pending = true
 		}
 	}
-	g := v.world.Group(ident.Group(id))
+	g := v.env.Group(ident.Group(id))
 	switch {
-	case server == v.world.Self().ID:
+	case server == v.env.Self().ID:
 		if g != nil && g.Replica != nil && leader != 0 {
 			info.Lag = g.lag()
 			info.Current = !m.Learner && info.Lag <= lagMax
 		}
 		return info
 	default:
-		contact := v.world.Contact(server)
+		contact := v.env.Contact(server)
 		info.Offline = !contact.Online
 		if contact.Heard {
-			info.Active = time.Duration(max(v.world.Now().Mono-contact.HeardNanos, 1)) // 0 would mean never
+			info.Active = time.Duration(max(v.step.Mono-contact.HeardNanos, 1)) // 0 would mean never
 		}
 	}
 	if g == nil || g.Replica == nil {
@@ -103,9 +103,9 @@ func (v *View) member(id uint64, entry *meta.Stream, m *replica.Member, leader i
 	return info
 }
 
-// coming describes a server that is placed in the group but is not a member yet.
-func (v *View) coming(server ident.Server) *jsapi.PeerInfo {
-	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.world.Contact(server).Online}
+// pendingMember describes a server that is placed in the group but is not a member yet.
+func (v *Collector) pendingMember(server ident.Server) *jsapi.PeerInfo {
+	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.env.Contact(server).Online}
 }
 
 // lag is how many committed entries the replica here has not applied.
@@ -115,7 +115,7 @@ func (g *Group) lag() uint64 {
 }
 
 // behind explains why the local replica is not current, or returns "".
-func (v *View) behind(g *Group) string {
+func (v *Collector) behind(g *Group) string {
 	switch {
 	case g.Replica == nil:
 		return "no replica is running"
@@ -131,7 +131,7 @@ func (v *View) behind(g *Group) string {
 		return fmt.Sprintf("%d entries behind the leader", lag)
 	}
 	for _, m := range g.Replica.Members() {
-		if m.Server == v.world.Self().ID && m.Learner {
+		if m.Server == v.env.Self().ID && m.Learner {
 			return "catching up with the leader"
 		}
 	}
@@ -139,14 +139,14 @@ func (v *View) behind(g *Group) string {
 }
 
 // serverName is the name of a server by the catalog; its short id when the catalog does not know it, "" for none.
-func (v *View) serverName(server ident.Server) string {
+func (v *Collector) serverName(server ident.Server) string {
 	if server == 0 {
 		return ""
 	}
-	if s := v.world.Catalog().Server(server); s != nil {
+	if s := v.env.Catalog().Server(server); s != nil {
 		return s.Name
 	}
-	if self := v.world.Self(); server == self.ID {
+	if self := v.env.Self(); server == self.ID {
 		return self.Server.Name
 	}
 	return server.Short()
@@ -168,19 +168,19 @@ func groupName(id uint64, entry *meta.Stream) string {
 }
 
 // cluster describes the cluster to monitoring.
-func (v *View) cluster(c *Cluster) *monitor.Cluster {
+func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 	shown := c.Known
-	if v.world.JetStream() == nil {
+	if v.env.JetStream() == nil {
 		return &shown
 	}
 	shown.Meta = &monitor.MetaGroup{}
-	m, self := shown.Meta, v.world.Self()
-	leader, _ := v.world.Leader(meta.Group)
+	m, self := shown.Meta, v.env.Self()
+	leader, _ := v.env.Leader(meta.Group)
 	if leader != 0 {
 		m.Leader, m.Peer = v.serverName(leader), leader.Short()
 	}
 	m.Leading, m.Removed = leader == self.ID, c.Removed
-	g := v.world.Group(meta.Group)
+	g := v.env.Group(meta.Group)
 	if g.Replica == nil {
 		m.Behind = "no replica is running"
 		return &shown
@@ -212,7 +212,7 @@ func (g *Group) id() uint64 {
 }
 
 // leaderOf returns the server that leads the group, 0 when none is known.
-func (v *View) leaderOf(g *Group) ident.Server {
-	leader, _ := v.world.Leader(ident.Group(g.id()))
+func (v *Collector) leaderOf(g *Group) ident.Server {
+	leader, _ := v.env.Leader(ident.Group(g.id()))
 	return leader
 }

@@ -10,17 +10,17 @@ import (
 )
 
 // Committed notes how long an entry took that this server proposed as a leader.
-func (v *View) Committed(nanos int64) { v.commits.Add(nanos) }
+func (v *Collector) Committed(nanos int64) { v.commits.Add(nanos) }
 
 // raftGroups describes the Raft groups of an account, or the catalog's, which belongs to the system account. A server on its own
 // has none.
 func (v *survey) raftGroups(account string) (shown []monitor.RaftGroup) {
-	self := v.world.Self()
-	if self.Cluster == "" || v.world.JetStream() == nil {
+	self := v.env.Self()
+	if self.Cluster == "" || v.env.JetStream() == nil {
 		return nil
 	}
 	add := func(id ident.Group, entry *meta.Stream) {
-		g := v.world.Group(id)
+		g := v.env.Group(id)
 		if g == nil || g.Replica == nil && g.Damaged == nil {
 			return // it is on other servers
 		}
@@ -42,8 +42,8 @@ func (v *survey) raftGroups(account string) (shown []monitor.RaftGroup) {
 }
 
 // describeGroup adds what the replica of this server knows of its group.
-func (v *View) describeGroup(id ident.Group, r *replica.Replica, shown *monitor.RaftGroup) {
-	leader, since := v.world.Leader(id)
+func (v *Collector) describeGroup(id ident.Group, r *replica.Replica, shown *monitor.RaftGroup) {
+	leader, since := v.env.Leader(id)
 	if leader != 0 {
 		shown.Leader, shown.LeaderSince = leader.Short(), since
 	}
@@ -64,7 +64,7 @@ func (v *View) describeGroup(id ident.Group, r *replica.Replica, shown *monitor.
 			shown.Voters++
 		}
 		server := m.Server
-		if server == v.world.Self().ID {
+		if server == v.env.Self().ID {
 			shown.Learning = m.Learner
 			continue
 		}
@@ -72,8 +72,8 @@ func (v *View) describeGroup(id ident.Group, r *replica.Replica, shown *monitor.
 		if p, ok := r.Progress(m.ID); ok {
 			peer.Replicated = p.Match
 		}
-		if contact := v.world.Contact(server); contact.Heard {
-			peer.SeenNanos = max(v.world.Now().Mono-contact.HeardNanos, 1)
+		if contact := v.env.Contact(server); contact.Heard {
+			peer.SeenNanos = max(v.step.Mono-contact.HeardNanos, 1)
 		}
 		shown.Peers = append(shown.Peers, peer)
 	}

@@ -29,7 +29,7 @@ import (
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		w := newWorld(t)
-		v := New(w)
+		v := newCollector(w, &w.step)
 		for i := range w.accounts {
 			v.Serve(uint64(i), &w.accounts[i])
 		}
@@ -40,7 +40,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func run(v *View, w *world, d *datadriven.TestData) string {
+func run(v *Collector, w *world, d *datadriven.TestData) string {
 	word := func(i int) string { return d.CmdArgs[i].Key }
 	number := func(i int) int64 {
 		n, err := strconv.ParseInt(word(i), 10, 64)
@@ -61,10 +61,9 @@ func run(v *View, w *world, d *datadriven.TestData) string {
 		w.leaders[ident.Group(g.id())] = w.servers[word(1)]
 		g.Leads = w.servers[word(1)] == 1
 	case "away":
-		w.away[w.servers[word(0)]] = w.now.Mono
+		w.away[w.servers[word(0)]] = w.step.Mono
 	case "pass":
-		w.now.Mono += number(0) * seconds
-		w.now.Wall += number(0) * seconds
+		w.advance(number(0) * seconds)
 	case "wrong":
 		if err := w.group(word(0)).wrong(word(1), strings.TrimSpace(d.Input)); err != nil {
 			d.Fatalf(w.t, "%v", err)
@@ -75,7 +74,7 @@ func run(v *View, w *world, d *datadriven.TestData) string {
 		return health(v, word(0))
 	case "unhealthy":
 		var names []string
-		for _, s := range v.Snapshot(w.now, monitor.Want{Streams: true, UnhealthyOnly: true}).JetStream.Accounts[0].Streams {
+		for _, s := range v.Snapshot(w.step.Now(), monitor.Want{Streams: true, UnhealthyOnly: true}).JetStream.Accounts[0].Streams {
 			names = append(names, s.Info.Config.Name)
 		}
 		return strings.Join(names, " ")
@@ -105,7 +104,7 @@ func showMembers(c *jsapi.ClusterInfo) string {
 	return b.String()
 }
 
-func health(v *View, stream string) string {
+func health(v *Collector, stream string) string {
 	shown := v.Streams("A")
 	for i := range shown {
 		if s := &shown[i]; s.Info.Config.Name == stream {

@@ -9,7 +9,7 @@ import (
 
 // jetStream describes what is stored.
 func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream {
-	total := v.world.Requests("")
+	total := v.env.APIStats("")
 	shown := j.Configured
 	shown.APITotal, shown.APIErrors, shown.APILevel = total.Total, total.Errors, jsapi.APILevel
 	shown.Failure, shown.Recovering = j.trouble(), j.Recovering
@@ -24,16 +24,16 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 		account := v.account(a, &shown)
 		shown.Memory += account.Memory
 		shown.Storage += account.Storage
-		memory, storage := v.world.Catalog().Reserved(a.Name)
+		memory, storage := v.env.Catalog().Reserved(a.Name)
 		shown.ReservedMemory += memory
 		shown.ReservedStorage += storage
 		shown.Accounts = append(shown.Accounts, account)
 		v.yield()
 	}
-	if self := v.world.Self(); self.Cluster != "" {
-		here := v.world.Catalog().Load(self.ID)
+	if self := v.env.Self(); self.Cluster != "" {
+		here := v.env.Catalog().Load(self.ID)
 		shown.ReservedMemory, shown.ReservedStorage = uint64(here.Memory), uint64(here.Store)
-		if v.world.Group(meta.Group).Replica != nil {
+		if v.env.Group(meta.Group).Replica != nil {
 			shown.HAAssets++ // the catalog
 		}
 	}
@@ -42,13 +42,13 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 
 // account describes the streams of an account and adds them to the totals.
 func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
-	requests := v.world.Requests(a.Name)
+	requests := v.env.APIStats(a.Name)
 	account := monitor.Account{
 		Name: a.Name, ReservedMemory: a.Limits.Account.MaxMemory, ReservedStorage: a.Limits.Account.MaxStore,
 		APITotal: requests.Total, APIErrors: requests.Errors,
 	}
 	v.eachStream(a.Name, func(entry *meta.Stream) {
-		g := v.world.Group(entry.Group)
+		g := v.env.Group(entry.Group)
 		if g == nil {
 			shown.Recovering++
 			return
@@ -68,12 +68,14 @@ func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
 }
 
 // Streams describes the streams of an account that have a replica here.
-func (v *View) Streams(account string) []monitor.Stream { return (&survey{View: v}).streams(account) }
+func (v *Collector) Streams(account string) []monitor.Stream {
+	return (&survey{Collector: v}).streams(account)
+}
 
 func (v *survey) streams(account string) []monitor.Stream {
 	var shown []*monitor.Stream // the descriptions are large, so growing a list of them would take long
 	v.eachStream(account, func(entry *meta.Stream) {
-		g := v.world.Group(entry.Group)
+		g := v.env.Group(entry.Group)
 		switch {
 		case g == nil || g.Replica == nil && g.Damaged == nil: // not recovered yet, or on other servers
 		case g.Damaged != nil:
@@ -100,7 +102,7 @@ func (v *survey) streams(account string) []monitor.Stream {
 }
 
 // addUsage adds a stream to the totals.
-func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
+func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
 	state := g.Stream.State()
 	shown.Consumers += state.Consumers
 	shown.Messages += state.Msgs
@@ -113,7 +115,7 @@ func (v *View) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Acc
 	if g.Leads {
 		shown.StreamsLed++
 		shown.ConsumersLed += state.Consumers
-	} else if g.Replica.Broken() == nil && v.world.Self().Cluster == "" && !v.isNew(g) {
+	} else if g.Replica.Broken() == nil && v.env.Self().Cluster == "" && !v.isNew(g) {
 		shown.Recovering++
 	}
 	if len(g.Replica.Members()) > 1 {
@@ -126,14 +128,14 @@ const firstElectionNanos = 5e9
 
 // isNew reports whether a stream was just created, after this server had started. That it has no leader yet says nothing about the server,
 // and any client could otherwise make its probes fail.
-func (v *View) isNew(g *Group) bool {
-	return g.Entry.Created > v.world.Self().Server.StartNanos && v.world.Wall()-g.Entry.Created < firstElectionNanos
+func (v *Collector) isNew(g *Group) bool {
+	return g.Entry.Created > v.env.Self().Server.StartNanos && v.step.Wall-g.Entry.Created < firstElectionNanos
 }
 
 // stream describes a served stream. It returns nil for a healthy one if only the others are wanted.
 func (v *survey) stream(g *Group) *monitor.Stream {
 	id, damage, unsaved, behind := ident.Group(g.id()), g.damage(), g.unsaved(), ""
-	clustered := v.world.Self().Cluster != ""
+	clustered := v.env.Self().Cluster != ""
 	if clustered {
 		behind = v.behind(g)
 	}
@@ -146,7 +148,7 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 	if clustered {
 		s.RaftGroup = groupName(g.id(), g.Entry)
 	}
-	v.world.Complete(id, &s.Info)
+	v.env.FillStreamInfo(id, &s.Info)
 	if v.want.Consumers {
 		s.Consumers = v.consumers(g, s.Info.Cluster)
 	}
@@ -155,11 +157,11 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 
 // consumers describes the consumers of a served stream with the given members.
 func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.ConsumerInfo {
-	id, all, clustered := ident.Group(g.id()), g.Stream.Consumers(), v.world.Self().Cluster != ""
+	id, all, clustered := ident.Group(g.id()), g.Stream.Consumers(), v.env.Self().Cluster != ""
 	shown := make([]jsapi.ConsumerInfo, 0, len(all))
 	for _, before := range all {
 		if v.yield() {
-			if g = v.world.Group(id); g == nil || g.Replica == nil || g.Damaged != nil {
+			if g = v.env.Group(id); g == nil || g.Replica == nil || g.Damaged != nil {
 				break
 			}
 		}
@@ -169,7 +171,7 @@ func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.Consume
 		}
 		c := g.Stream.ConsumerByName(info.Name)
 		info.TimeStamp, info.Config = v.now(), c.Config()
-		v.world.CompleteConsumer(id, c.ID(), &info)
+		v.env.FillConsumerInfo(id, c.ID(), &info)
 		if clustered {
 			info.Cluster = jsapi.ConsumerMembers(members, g.Entry.Config, c.Config())
 		}

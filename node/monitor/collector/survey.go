@@ -12,7 +12,7 @@ import (
 // survey collects one snapshot. With a monitor.Pacer the engine runs at each yield and aside, so whatever was looked up before one may be
 // gone after it. An entry that exists throughout is still seen exactly once.
 type survey struct {
-	*View
+	*Collector
 	want   monitor.Want
 	pauses int // how often the engine has run
 }
@@ -38,7 +38,7 @@ func (v *survey) aside(work func()) {
 
 // eachSession visits the open connections in no order.
 func (v *survey) eachSession(visit func(*session.Session)) {
-	v.world.EachSession(func(s *session.Session) {
+	v.env.EachSession(func(s *session.Session) {
 		visit(s)
 		v.yield()
 	})
@@ -46,14 +46,14 @@ func (v *survey) eachSession(visit func(*session.Session)) {
 
 // eachStream visits the streams of an account in the order of their names.
 func (v *survey) eachStream(account string, visit func(*meta.Stream)) {
-	for entries := v.world.Catalog().Streams(account); len(entries) > 0; {
+	for entries := v.env.Catalog().Streams(account); len(entries) > 0; {
 		name, pauses := entries[0].Name, v.pauses
 		visit(entries[0])
 		if v.yield(); v.pauses == pauses {
 			entries = entries[1:]
 			continue
 		}
-		entries = v.world.Catalog().Streams(account) // the catalog changes its list in place
+		entries = v.env.Catalog().Streams(account) // the catalog changes its list in place
 		next, found := slices.BinarySearchFunc(entries, name, func(s *meta.Stream, name string) int { return cmp.Compare(s.Name, name) })
 		if found {
 			next++

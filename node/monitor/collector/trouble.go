@@ -27,7 +27,7 @@ func (j *JetStream) trouble() string {
 }
 
 // notServed is why the stream is not served here.
-func (v *View) notServed(g *Group) string {
+func (v *Collector) notServed(g *Group) string {
 	var fault *replica.Fault
 	switch {
 	case errors.As(g.Damaged, &fault):
@@ -35,7 +35,7 @@ func (v *View) notServed(g *Group) string {
 		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or delete the stream"
 	case g.Orphan:
 		return g.Damaged.Error()
-	case v.world.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
+	case v.env.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
 		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
 	}
 	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or delete the stream"
@@ -70,14 +70,14 @@ func (g *Group) unsaved() string {
 const leaderUnknown = "group leader unknown"
 
 // leaderless says why a group that has no known leader may have none.
-func (v *View) leaderless(g *Group) string {
+func (v *Collector) leaderless(g *Group) string {
 	if g.Entry == nil {
 		return leaderUnknown
 	}
 	holders := v.holders(g)
 	var away []string
 	for _, server := range holders {
-		if !v.world.Contact(server).Online {
+		if !v.env.Contact(server).Online {
 			away = append(away, v.nameOfLost(server))
 		}
 	}
@@ -90,7 +90,7 @@ func (v *View) leaderless(g *Group) string {
 
 // holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
 // placements.
-func (v *View) holders(g *Group) []ident.Server {
+func (v *Collector) holders(g *Group) []ident.Server {
 	var servers []ident.Server
 	if members := g.Replica.Members(); replica.HasMember(members, g.Replica.ID()) {
 		for _, m := range members {
@@ -101,7 +101,7 @@ func (v *View) holders(g *Group) []ident.Server {
 		return servers
 	}
 	for _, r := range slices.Concat(g.Entry.Former, g.Entry.Replicas) {
-		if s := r.Server; s != v.world.Self().ID && !slices.Contains(servers, s) {
+		if s := r.Server; s != v.env.Self().ID && !slices.Contains(servers, s) {
 			servers = append(servers, s)
 		}
 	}
@@ -109,9 +109,9 @@ func (v *View) holders(g *Group) []ident.Server {
 }
 
 // nameOfLost returns a display name for an absent server, whose name may have been reused.
-func (v *View) nameOfLost(server ident.Server) string {
+func (v *Collector) nameOfLost(server ident.Server) string {
 	name := v.serverName(server)
-	if s := v.world.Catalog().Server(server); s != nil && s.Removed {
+	if s := v.env.Catalog().Server(server); s != nil && s.Removed {
 		return fmt.Sprintf("%s with the id %s, which was removed or replaced", name, server.Short())
 	}
 	return name

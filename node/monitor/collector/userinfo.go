@@ -57,12 +57,12 @@ type userResponses struct {
 }
 
 // userInfos is the subs.Receiver for userInfoSubject.
-type userInfos View
+type userInfos Collector
 
 // Deliver answers a client's request. Messages from the server itself are ignored.
 func (u *userInfos) Deliver(sub *subs.Sub, m *subs.Message) bool {
-	v := (*View)(u)
-	c := v.world.Session(m.From)
+	v := (*Collector)(u)
+	c := v.env.Session(m.From)
 	if c == nil || len(m.Reply) == 0 {
 		return c != nil
 	}
@@ -81,19 +81,19 @@ func (u *userInfos) Deliver(sub *subs.Sub, m *subs.Message) bool {
 		answer.Data.AccountName = identity.AccountTag
 	}
 	if identity.EndNanos > 0 {
-		answer.Data.Expires = max(identity.EndNanos-v.world.Wall(), 0)
+		answer.Data.Expires = max(identity.EndNanos-v.step.Wall, 0)
 	}
 	v.publish(sub.Handler, m.Reply, &answer)
 	return true
 }
 
 // signature returns the server block of a response.
-func (v *View) signature() serverInfo {
-	self := v.world.Self()
-	v.answer++
+func (v *Collector) signature() serverInfo {
+	self := v.env.Self()
+	v.responses++
 	info := serverInfo{
 		Name: self.Server.Name, Host: self.Server.Host, ID: self.Server.ID, Version: jsapi.Version, Cluster: self.Cluster,
-		Domain: self.Domain, Tags: self.Tags, Metadata: self.Server.Metadata, JetStream: self.Enabled, Seq: v.answer, Time: v.now(),
+		Domain: self.Domain, Tags: self.Tags, Metadata: self.Server.Metadata, JetStream: self.Enabled, Seq: v.responses, Time: v.now(),
 		Features: self.Server.Features,
 	}
 	if self.Enabled {

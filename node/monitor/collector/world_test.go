@@ -14,6 +14,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/node/monitor"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -24,7 +25,7 @@ const seconds = int64(1e9)
 // world is server a of a cluster. The story sets the state of its groups.
 type world struct {
 	t       *testing.T
-	now     event.Time
+	step    step.Context
 	catalog *meta.Machine
 	servers map[string]ident.Server
 	leaders map[ident.Group]ident.Server
@@ -37,7 +38,7 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{
-		t: t, now: event.Time{Mono: 100 * seconds, Wall: 1_800_000_000 * seconds}, catalog: meta.New(), servers: map[string]ident.Server{},
+		t: t, step: step.Context{Mono: 100 * seconds, Wall: 1_800_000_000 * seconds}, catalog: meta.New(), servers: map[string]ident.Server{},
 		leaders: map[ident.Group]ident.Server{}, away: map[ident.Server]int64{}, groups: map[ident.Group]*Group{meta.Group: {}},
 	}
 	for _, name := range []string{"$SYS", "A"} {
@@ -45,6 +46,7 @@ func newWorld(t *testing.T) *world {
 		table.Subscribe(&subs.Sub{Receiver: w, Pattern: "inbox"})
 		w.accounts = append(w.accounts, Account{Tenant: monitor.Tenant{Name: name}, Routes: table})
 	}
+	w.advance(0)
 	unlimited := jsapi.Limits{Account: jsapi.Unlimited()}
 	w.accounts[1].Limits = &unlimited
 	return w
@@ -58,7 +60,7 @@ func (w *world) Deliver(_ *subs.Sub, m *subs.Message) bool {
 
 func (w *world) apply(c command.Command) {
 	var out effect.List
-	w.catalog.Apply(w.catalog.Applied()+1, command.Append(command.AppendHeader(nil, w.now.Wall, 1), &c), &out)
+	w.catalog.Apply(w.catalog.Applied()+1, command.Append(command.AppendHeader(nil, w.step.Wall, 1), &c), &out)
 	for i := range out.Effects {
 		if err := out.Effects[i].Err; err != nil {
 			w.t.Fatal(err)
@@ -110,10 +112,6 @@ func (w *world) group(name string) *Group {
 	return w.groups[entry.Group]
 }
 
-func (w *world) Now() event.Time { return w.now }
-func (w *world) Wall() int64     { return w.now.Wall }
-func (w *world) Token() string   { return "token" }
-
 func (w *world) Self() Self {
 	return Self{
 		Server: monitor.Server{ID: "NA", Name: "a", Host: "0.0.0.0", SystemAccount: "$SYS"}, ID: 1, Cluster: "C", Enabled: true,
@@ -124,7 +122,6 @@ func (w *world) Publish(account uint64, to, payload []byte) {
 	w.accounts[account].Routes.Route(to, &subs.Message{Subject: to, Payload: payload})
 }
 
-func (w *world) Log(_ event.Level, text string)      { w.inbox = append(w.inbox, "log: "+text) }
 func (w *world) Queues() []monitor.Queue             { return nil }
 func (w *world) System() (uint64, *subs.Table)       { return 0, w.accounts[0].Routes }
 func (w *world) Routes(string) (uint64, *subs.Table) { return w.System() }
@@ -135,9 +132,9 @@ func (w *world) JetStream() *JetStream               { return &JetStream{} }
 func (w *world) Catalog() *meta.Machine              { return w.catalog }
 func (w *world) Group(id ident.Group) *Group         { return w.groups[id] }
 
-func (w *world) Complete(ident.Group, *jsapi.StreamInfo)                   {}
-func (w *world) CompleteConsumer(ident.Group, uint64, *jsapi.ConsumerInfo) {}
-func (w *world) Requests(string) jsapi.APIStats                            { return jsapi.APIStats{} }
+func (w *world) FillStreamInfo(ident.Group, *jsapi.StreamInfo)             {}
+func (w *world) FillConsumerInfo(ident.Group, uint64, *jsapi.ConsumerInfo) {}
+func (w *world) APIStats(string) jsapi.APIStats                            { return jsapi.APIStats{} }
 
 func (w *world) Cluster() *Cluster { return &Cluster{Known: monitor.Cluster{Name: "C"}} }
 
@@ -148,7 +145,7 @@ func (w *world) Leader(group ident.Group) (server ident.Server, since int64) {
 func (w *world) Contact(server ident.Server) Contact {
 	since, away := w.away[server]
 	if !away {
-		since = w.now.Mono
+		since = w.step.Mono
 	}
 	return Contact{Online: !away, HeardNanos: since, Heard: true}
 }
@@ -171,4 +168,10 @@ func (g *Group) wrong(what, why string) error {
 		return fmt.Errorf("unknown trouble %q", what)
 	}
 	return nil
+}
+
+// advance moves both clocks forward.
+func (w *world) advance(nanos int64) {
+	now := event.Time{Mono: w.step.Mono + nanos, Wall: w.step.Wall + nanos}
+	w.step.Begin(now, now.Wall)
 }

@@ -45,8 +45,8 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
 	servers := c.backend.Servers()
 	waiting := len(servers)
 	for _, server := range servers {
-		q := &Question{What: AskUsage, Server: server, Account: c.account, WaitNanos: usageWaitNanos}
-		c.backend.Ask(q, func(answer []byte) {
+		q := &Query{Topic: QueryUsage, Server: server, Account: c.account, WaitNanos: usageWaitNanos}
+		c.backend.Query(q, func(answer []byte) {
 			var list []usage
 			if answer != nil && json.Unmarshal(answer, &list) == nil {
 				add(list)
@@ -116,4 +116,18 @@ func (a *API) tiers(account string, of map[ident.Group]usage, limits map[string]
 		tiers[name] = t
 	}
 	return tiers
+}
+
+// usage returns the usage of the account's streams that this node leads.
+func (a *API) usage(account string) []usage {
+	list := []usage{}
+	for _, entry := range a.backend.Catalog().Streams(account) {
+		if a.backend.Leads(entry.Group) {
+			if s, ok := a.backend.Stream(entry.Group); ok {
+				state := s.State()
+				list = append(list, usage{entry.Group, s.Applied(), state.Bytes, state.Consumers})
+			}
+		}
+	}
+	return list
 }

@@ -5,29 +5,26 @@
 // explicit error. The package keeps no replicated state: it reads what it needs through Backend each time. Pull requests are only routed to
 // their consumer, not served here.
 //
-// Its subpackages read stored messages (msgget), move leaders and replicas (admin), and publish events (advisory).
+// endpoints.go lists the requests. Each handler is a method of call, the state of one request; package msgget reads stored messages.
 //
 // Everything runs in the steps of one engine; callbacks may be called at once or in a later step, each exactly once.
 package api
 
 import (
+	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
 	"weir/node/internal/fairshare"
-	"weir/node/jetstream/internal/api/msgget"
+	"weir/node/internal/step"
 	"weir/node/jetstream/internal/backup"
 	"weir/spec/ident"
 )
 
 // State gives access to the node's current state.
 type State interface {
-	// Now is the wall clock in unix nanoseconds.
-	Now() int64
-	// Random returns an unpredictable number, for names and ids.
-	Random() uint64
 	// Catalog is the applied state of the catalog.
 	Catalog() *meta.Machine
 	// Stream is the applied state of the stream of the group; false when this node does not hold it or cannot use it.
@@ -51,15 +48,16 @@ type Groups interface {
 	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
 	// reason for which that cannot be known. bytes is the size of the account's request that waits; account is "" for the server's own reads.
 	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
-	// Consult calls done with whether this node leads the group and a majority of it answers.
-	Consult(group ident.Group, done func(bool))
+	// ConfirmLeadership calls done with whether this node leads the group and a majority of it answers.
+	ConfirmLeadership(group ident.Group, done func(bool))
 	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
 	// is unknown. The effect is valid only during the call.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
-	// Routed calls done once this server routes by the configuration, or a later one, or the stream has ended.
-	Routed(r Routed, done func())
-	// Fetch reads the bytes of a message.
-	Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading))
+	// AwaitRouted calls done once this server routes by the configuration, or a later one, or the stream has ended.
+	AwaitRouted(r Routed, done func())
+	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but
+	// unreadable. Its bytes are immutable.
+	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Later calls then in a later step, so that long work can yield between slices. bytes is the memory held until then. It reports false
 	// if the account has too much work queued; the caller must then refuse the request.
 	Later(account string, bytes int, then func()) bool
@@ -79,14 +77,14 @@ type Broker interface {
 	Pull(group ident.Group, consumer uint64, r *Request)
 }
 
-// Archives carries streams to and from clients.
-type Archives interface {
+// Backups carries streams to and from clients.
+type Backups interface {
 	// Backup sends the stream as it is now. The order lacks the View, which the callee takes, and Current.
 	Backup(order *backup.Backup)
 	// Restore starts receiving an archive and returns the subject to which the client must send it.
 	Restore(order *backup.Restore) (deliver string, err error)
-	// HasRoom returns an error if the group's stream has no room for further messages of the given size.
-	HasRoom(group ident.Group, bytes int) *jsapi.Error
+	// CheckStorage returns an error if the group's stream cannot store further messages of the given size.
+	CheckStorage(group ident.Group, bytes int) *jsapi.Error
 }
 
 // Backend is everything the package needs from its node.
@@ -94,8 +92,7 @@ type Backend struct {
 	State
 	Groups
 	Broker
-	// Archives carries streams to and from clients.
-	Archives
+	Backups
 	// Cluster is nil on a standalone server.
 	Cluster
 }
@@ -153,6 +150,7 @@ type API struct {
 	Advisories *Advisories
 
 	config   Config
+	step     *step.Context
 	backend  Backend
 	counters map[string]*jsapi.APIStats
 	// unconfirmed holds the deletions of each account that were reported to the client as unconfirmed, in the order of their last report.
@@ -164,10 +162,10 @@ type API struct {
 }
 
 // New returns an API on the backend.
-func New(config Config, backend Backend) *API {
-	a := &API{config: config, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
+func New(config Config, context *step.Context, backend Backend) *API {
+	a := &API{config: config, step: context, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
 	a.scans = make(map[string]*scanQueue)
-	a.Advisories = &Advisories{World: advising{&a.backend, a}, Cluster: config.Cluster, Domain: config.Domain, SystemAccount: config.SystemAccount}
+	a.Advisories = &Advisories{config: &a.config, step: context, backend: &a.backend, members: a.members}
 	return a
 }
 
@@ -222,7 +220,7 @@ func (a *API) Handle(r *Request) Outcome {
 	}
 	body, err := jsapi.CheckRequestSize(r.Body)
 	if err != nil {
-		turnAway(c, "400 Bad Request - ", jsapi.CodeInvalidJSON.With(err.Error()))
+		c.turnAway("400 Bad Request - ", jsapi.CodeInvalidJSON.With(err.Error()))
 		return Handled
 	}
 	r = new(*r)
@@ -245,10 +243,10 @@ func (a *API) Handle(r *Request) Outcome {
 }
 
 // overloaded refuses the request because the account has too much work queued.
-func (c *call) overloaded() { turnAway(c, "503 ", jsapi.CodeInsufficientResources.Err()) }
+func (c *call) overloaded() { c.turnAway("503 ", jsapi.CodeInsufficientResources.Err()) }
 
 // turnAway refuses a request of any kind. Those that have no response in JSON get a status that begins with prefix.
-func turnAway(c *call, prefix string, err *jsapi.Error) {
+func (c *call) turnAway(prefix string, err *jsapi.Error) {
 	if c.endpoint.failed == nil {
 		c.status(prefix + err.Description)
 		return
@@ -265,10 +263,13 @@ func (a *API) handle(c *call, r *Request) Outcome {
 		c.kept = r.copied()
 	}
 	c.begin(r)
-	if e.bodyFirst == nil || e.bodyFirst(c, r.Body) {
-		if c.admit(r) {
-			e.run(c, r.Body)
-		}
+	switch {
+	case e.bodyFirst != nil && !e.bodyFirst(c, r.Body):
+	case !c.admit(r):
+	case e.clustered && !a.clustered():
+		c.refuse(jsapi.CodeClusterRequired.Err())
+	default:
+		e.run(c, r.Body)
 	}
 	return Handled
 }

@@ -40,7 +40,7 @@ func (c *call) snapshot(body []byte) {
 			}
 		}
 		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()
-		config, start := s.Config(), jsapi.Time(c.backend.Now())
+		config, start := s.Config(), jsapi.Time(c.api.step.Wall)
 		order.Began = func(err error) {
 			if err != nil {
 				c.refuse(jsapi.CodeStreamSnapshot.With(err.Error()))

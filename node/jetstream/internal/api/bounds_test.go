@@ -52,7 +52,7 @@ func TestQueuedScansAroundTheirBounds(t *testing.T) {
 // applyToStream applies a batch of commands to the stream S.
 func (w *world) applyToStream(commands []byte) {
 	s := w.streams[w.catalog.Stream("A", "S").Group]
-	s.Apply(s.Applied()+1, append(command.AppendHeader(nil, w.now, 1), commands...), &effect.List{})
+	s.Apply(s.Applied()+1, append(command.AppendHeader(nil, w.step.Wall, 1), commands...), &effect.List{})
 }
 
 // expectSubjects asks for a page of the subjects of S, each of which has one message.

@@ -212,7 +212,7 @@ func (c *call) propose(group ident.Group, command *command.Command, done func(*e
 
 // forwarded hands the request to the leader of the group if that is no longer this server, and reports whether it did.
 func (c *call) forwarded(group ident.Group) bool {
-	if c.kept == nil || c.backend.Takes(group) {
+	if c.kept == nil || c.backend.CanPropose(group) {
 		return false
 	}
 	c.backend.Forward(c.kept)
@@ -250,4 +250,18 @@ func (c *call) view(entry *meta.Stream) *meta.View {
 		v.Leader = c.backend.Leader(entry.Group)
 	}
 	return v
+}
+
+// succeed answers a request whose response only says that it has succeeded.
+func (c *call) succeed() { c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true}) }
+
+// lookupConsumer runs then with the catalog's entry of the stream if the consumer of the request exists, or refuses.
+func (c *call) lookupConsumer(then func(*meta.Stream)) {
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		if s.ConsumerByName(c.consumer) == nil {
+			c.refuse(jsapi.CodeConsumerNotFound.Err())
+			return
+		}
+		then(entry)
+	})
 }

@@ -13,64 +13,64 @@ type Cluster interface {
 	Members(group ident.Group) *jsapi.ClusterInfo
 	// Leads reports whether this node leads the group and serves it.
 	Leads(group ident.Group) bool
-	// Takes reports whether this node leads the group and accepts proposals, which it does not during a leadership transfer.
-	Takes(group ident.Group) bool
+	// CanPropose reports whether this node leads the group and accepts proposals, which it does not during a leadership transfer.
+	CanPropose(group ident.Group) bool
 	// Leader is the id of the server that leads the group, 0 when none is known.
 	Leader(group ident.Group) ident.Server
 	// Servers are the ids of the servers with JetStream that can be reached now, this one included, ascending.
 	Servers() []ident.Server
-	// Ask sends the question to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the
-	// recipient cannot answer or is lost. It calls done with the result of API.Answer, or nil on timeout. Ask takes ownership of q.
-	Ask(q *Question, done func(answer []byte))
+	// Query sends the query to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the
+	// recipient cannot answer or is lost. It calls done with the result of API.HandleQuery, or nil on timeout. Query takes ownership of q.
+	Query(q *Query, done func(answer []byte))
 	// StepDown transfers leadership of a group led here to the named server, or to the most up-to-date follower if the name is empty. It
 	// calls done with nil once this node is no longer the leader, or with an error.
 	StepDown(group ident.Group, to string, done func(*jsapi.Error))
-	// Ended calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
-	Ended(group ident.Group, index uint64, done func(known bool))
-	// LeasesEnd calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
-	LeasesEnd(done func())
-	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. AnswerRescue answers AskRescue.
+	// AwaitDeleted calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
+	AwaitDeleted(group ident.Group, index uint64, done func(known bool))
+	// AwaitLeaseExpiry calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
+	AwaitLeaseExpiry(done func())
+	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. HandleRescueQuery answers QueryRescue.
 	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse))
-	AnswerRescue(body []byte, done func(answer []byte))
+	HandleRescueQuery(body []byte, done func(answer []byte))
 	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
 	Forward(r *Request)
 }
 
-// Question is a request from one server's API to another's.
-type Question struct {
-	// What is one of AskInfo, AskLimits, AskEnded, AskUsage, AskMajority, AskRouted, AskRestore, AskRescue.
-	What string
+// Query is a request from one server's API to another's.
+type Query struct {
+	// Topic is one of QueryInfo, QueryLimits, QueryDeleted, QueryUsage, QueryQuorum, QueryRouted, QueryRestore, QueryRescue.
+	Topic string
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
 	Group  ident.Group
 	Server ident.Server
-	// Account is the account that the question is about and counts against. It is empty for the server's own questions.
+	// Account is the account that the query is about and counts against. It is empty for the server's own queries.
 	Account string
 	// Version is the minimum configuration version that the answer must reflect.
 	Version uint64
-	// Body holds the arguments of the question.
+	// Body holds the arguments of the query.
 	Body []byte
 	// WaitNanos is how long to wait for an answer.
 	WaitNanos int64
 }
 
-// The questions.
+// The queries.
 const (
-	// AskInfo asks for a jsapi.StreamInfo. Body is the configuration version that the asking server has, as a uvarint.
-	AskInfo = "info"
-	// AskLimits asks whether the existing consumers satisfy the consumer limits of the configuration in Body.
-	AskLimits = "limits"
-	// AskEnded asks whether a server knows, even after a restart, that a group was deleted; see encodeChange.
-	AskEnded = "ended"
-	// AskUsage asks for the usage of the streams of an account that the server leads.
-	AskUsage = "usage"
-	// AskMajority asks the leader of a group whether a majority of it answers now.
-	AskMajority = "majority"
-	// AskRouted asks a server to answer once it routes by the configuration of a stream in Version; see encodeChange.
-	AskRouted = "routed"
-	// AskRestore asks the leader of a stream under restore to propose the commands in Body.
-	AskRestore = "restore"
-	// AskRescue asks a server to take part in a rescue; see package rescue.
-	AskRescue = "rescue"
+	// QueryInfo asks for a jsapi.StreamInfo. Body is the configuration version that the asking server has, as a uvarint.
+	QueryInfo = "info"
+	// QueryLimits asks whether the existing consumers satisfy the consumer limits of the configuration in Body.
+	QueryLimits = "limits"
+	// QueryDeleted asks whether a server knows, even after a restart, that a group was deleted; see encodeChange.
+	QueryDeleted = "ended"
+	// QueryUsage asks for the usage of the streams of an account that the server leads.
+	QueryUsage = "usage"
+	// QueryQuorum asks the leader of a group whether a majority of it answers now.
+	QueryQuorum = "majority"
+	// QueryRouted asks a server to answer once it routes by the configuration of a stream in Version; see encodeChange.
+	QueryRouted = "routed"
+	// QueryRestore asks the leader of a stream under restore to propose the commands in Body.
+	QueryRestore = "restore"
+	// QueryRescue asks a server to take part in a rescue; see package rescue.
+	QueryRescue = "rescue"
 )
 
 // Timeouts for answers from other servers. Clients wait five seconds.

@@ -28,11 +28,11 @@ func (c *call) consumerCreate([]byte) {
 		return
 	}
 	filters := config.FilterCheck()
-	check(c, config.FiltersFit(), func() { normalizeConsumer(c, filters) }, filters.Step)
+	c.check(config.FiltersFit(), func() { c.normalizeConsumer(filters) }, filters.Step)
 }
 
 // normalizeConsumer checks the configuration against the stream and its consumers, and then proposes it.
-func normalizeConsumer(c *call, filters *jsapi.ListCheck) {
+func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 	config := &c.create.Config
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.adaptCopying(s.Config())
@@ -60,7 +60,7 @@ func normalizeConsumer(c *call, filters *jsapi.ListCheck) {
 		c.consumer = consumerName(config)
 		for c.consumer == "" {
 			// The configuration of a consumer that the server names has no name.
-			if name := jsapi.ConsumerName(c.backend.Random()); s.ConsumerByName(name) == nil {
+			if name := jsapi.ConsumerName(c.api.step.Random.Uint64()); s.ConsumerByName(name) == nil {
 				c.consumer = name
 			}
 		}
@@ -92,7 +92,7 @@ func (c *call) adaptCopying(stream *jsapi.StreamConfig) {
 	switch {
 	case !config.Direct || !config.Sourcing || config.Name == "":
 	case stream.Retention == jsapi.LimitsRetention:
-		config.Name += "-" + jsapi.ConsumerName(c.backend.Random())
+		config.Name += "-" + jsapi.ConsumerName(c.api.step.Random.Uint64())
 	default:
 		config.Direct, config.Durable, config.AckPolicy = false, config.Name, jsapi.AckFlowControl
 		config.AckWait, config.MaxDeliver, config.InactiveThreshold = 0, 0, 0

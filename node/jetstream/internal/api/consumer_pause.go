@@ -34,7 +34,7 @@ func (c *call) consumerPause(body []byte) {
 				return
 			}
 			response := jsapi.PauseResponse{Response: c.response(), PauseUntil: request.PauseUntil}
-			if until, now := int64(request.PauseUntil), c.backend.Now(); until > now { // compare first: subtracting from a time far in the past could overflow
+			if until, now := int64(request.PauseUntil), c.api.step.Wall; until > now { // compare first: subtracting from a time far in the past could overflow
 				response.Paused, response.PauseRemaining = true, time.Duration(until-now)
 			}
 			c.respond(response)

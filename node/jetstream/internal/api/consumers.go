@@ -23,13 +23,13 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 		NumAckPending:  state.NumAckPending(),
 		NumRedelivered: state.NumRedelivered(),
 		NumPending:     state.NumPending(),
-		TimeStamp:      jsapi.Time(c.backend.Now()),
+		TimeStamp:      jsapi.Time(c.api.step.Wall),
 	}
 	if c.api.clustered() {
 		info.Cluster = jsapi.ConsumerMembers(c.api.members(entry.Group), entry.Config, state.Config())
 	}
-	if until := state.Config().PauseUntil; until != nil && int64(*until) > c.backend.Now() {
-		info.Paused, info.PauseRemaining = true, time.Duration(int64(*until)-c.backend.Now())
+	if until := state.Config().PauseUntil; until != nil && int64(*until) > c.api.step.Wall {
+		info.Paused, info.PauseRemaining = true, time.Duration(int64(*until)-c.api.step.Wall)
 	}
 	info.PriorityGroups = state.Config().GroupStates(c.backend.Pin(entry.Group, state.ID()))
 	info.NumWaiting, info.PushBound = c.backend.Activity(entry.Group, state.ID())
@@ -109,7 +109,7 @@ func (c *call) consumerDelete(body []byte) {
 				c.refuse(c.orGone(entry, r.Err))
 				return
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.succeed()
 		})
 	})
 }

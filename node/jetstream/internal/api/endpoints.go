@@ -22,6 +22,8 @@ type endpoint struct {
 	catalog bool
 	// system restricts the endpoint to the system account of a cluster.
 	system bool
+	// clustered says that a standalone server refuses the request.
+	clustered bool
 	// kind is the type of the response.
 	kind string
 	// failed builds the response that carries an error: the zero value of the response in the reference server.
@@ -117,19 +119,19 @@ func endpoints() []endpoint {
 		{words: "STREAM.SNAPSHOT.", form: streamArg, kind: jsapi.TypeStreamSnapshot, failed: bare, run: (*call).snapshot},
 		{words: "STREAM.RESTORE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRestore, failed: failedRestore, run: (*call).restore},
 		{words: "STREAM.LEADER.STEPDOWN.", form: streamArg, kind: jsapi.TypeStreamStepDown, failed: success,
-			run: administer((*AdminHandler).StreamStepDown)},
+			clustered: true, run: (*call).streamStepDown},
 		{words: "STREAM.PEER.REMOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRemovePeer, failed: success,
-			run: administer((*AdminHandler).StreamPeerRemove)},
+			clustered: true, run: (*call).streamPeerRemove},
 		{words: "STREAM.PEER.EVACUATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamEvacuate, failed: success,
-			run: administer((*AdminHandler).StreamPeerRemove)},
+			clustered: true, run: (*call).streamPeerRemove},
 		{words: "STREAM.CANCEL_MOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCancelMove, failed: bare,
-			run: administer((*AdminHandler).CancelMove)},
+			clustered: true, run: (*call).streamCancelMove},
 		{words: "CONSUMER.LEADER.STEPDOWN.", form: consumerArgs, kind: jsapi.TypeConsumerStepDown, failed: success,
-			run: administer((*AdminHandler).ConsumerStepDown)},
+			clustered: true, run: (*call).consumerStepDown},
 		{words: "CONSUMER.PEER.REMOVE.", form: consumerArgs, kind: jsapi.TypeConsumerRemove, failed: success,
-			run: administer((*AdminHandler).ConsumerPeerRemove)},
+			clustered: true, run: (*call).consumerPeerRemove},
 		{words: "CONSUMER.PEER.EVACUATE.", form: consumerArgs, kind: jsapi.TypeConsumerEvacuate, failed: success,
-			run: administer((*AdminHandler).ConsumerPeerRemove)},
+			clustered: true, run: (*call).consumerPeerRemove},
 		{words: "CONSUMER.PAUSE.", form: consumerArgs, kind: jsapi.TypeConsumerPause, failed: failedPause,
 			run: (*call).consumerPause},
 		{words: "CONSUMER.UNPIN.", form: consumerArgs, kind: jsapi.TypeConsumerUnpin, failed: bare,
@@ -142,16 +144,16 @@ func endpoints() []endpoint {
 // systemEndpoints returns the cluster administration endpoints of the system account.
 func systemEndpoints() []endpoint {
 	return []endpoint{
-		{words: "META.LEADER.STEPDOWN", kind: jsapi.TypeMetaStepDown, failed: success, run: administer((*AdminHandler).MetaStepDown)},
-		{words: "META.RESCUE", kind: jsapi.TypeMetaRescue, failed: bare, run: administer((*AdminHandler).MetaRescue)},
-		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: administer((*AdminHandler).ServerRemove)},
-		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: administer((*AdminHandler).ServerEvacuate)},
+		{words: "META.LEADER.STEPDOWN", kind: jsapi.TypeMetaStepDown, failed: success, run: (*call).metaStepDown},
+		{words: "META.RESCUE", kind: jsapi.TypeMetaRescue, failed: bare, run: (*call).metaRescue},
+		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: (*call).serverRemove},
+		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: (*call).serverEvacuate},
 		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsapi.TypeAccountPurge, failed: failedPurgeAccount,
-			run: administer((*AdminHandler).AccountPurge)},
+			run: (*call).accountPurge},
 		{words: "ACCOUNT.STREAM.MOVE.", form: consumerArgs, kind: jsapi.TypeStreamUpdate, failed: bare,
-			run: administer((*AdminHandler).AccountStreamMove)},
+			run: (*call).accountStreamMove},
 		{words: "ACCOUNT.STREAM.CANCEL_MOVE.", form: consumerArgs, kind: jsapi.TypeStreamCancelMove, failed: bare,
-			run: administer((*AdminHandler).AccountStreamCancelMove)},
+			run: (*call).accountStreamCancelMove},
 	}
 }
 
@@ -161,7 +163,7 @@ var table = allEndpoints()
 func allEndpoints() []endpoint {
 	all := endpoints()
 	for _, e := range systemEndpoints() {
-		e.system, e.catalog = true, true
+		e.system, e.catalog, e.clustered = true, true, true
 		all = append(all, e)
 	}
 	return all

@@ -39,7 +39,7 @@ func newFleet(servers int) *fleet {
 	for i := range servers {
 		n := &node{fleet: f, id: ident.Server(i + 1)}
 		n.api = New(Config{ServerName: fmt.Sprintf("n%d", n.id), Cluster: "C1", Strict: true, SystemAccount: "SYS", PendingBytes: 64 << 20},
-			Backend{State: n, Groups: n, Broker: n, Cluster: n})
+			&f.step, Backend{State: n, Groups: n, Broker: n, Cluster: n})
 		f.nodes = append(f.nodes, n)
 		register := new(meta.View).Register(&meta.Server{ID: n.id, Name: fmt.Sprintf("n%d", n.id), Cluster: "C1", Tags: []string{fmt.Sprintf("az:%d", n.id)}})
 		f.world.Propose(meta.Group, &register, func(r *effect.Effect) {
@@ -93,7 +93,7 @@ func (n *node) Barrier(group ident.Group, _ string, _ int, then func(*jsapi.Erro
 	})
 }
 
-func (n *node) Consult(group ident.Group, done func(bool)) {
+func (n *node) ConfirmLeadership(group ident.Group, done func(bool)) {
 	n.later(func() { done(n.leads(group) == uint64(n.id)) })
 }
 
@@ -134,7 +134,7 @@ func (n *node) Members(group ident.Group) *jsapi.ClusterInfo {
 
 func (n *node) Leads(group ident.Group) bool { return n.leads(group) == uint64(n.id) }
 
-func (n *node) Takes(group ident.Group) bool { return n.Leads(group) }
+func (n *node) CanPropose(group ident.Group) bool { return n.Leads(group) }
 
 func (n *node) Leader(group ident.Group) ident.Server { return ident.Server(n.leads(group)) }
 
@@ -148,7 +148,7 @@ func (n *node) Servers() []ident.Server {
 	return ids
 }
 
-func (n *node) Ask(q *Question, done func([]byte)) {
+func (n *node) Query(q *Query, done func([]byte)) {
 	to := q.Server
 	if q.Group != 0 {
 		to = ident.Server(n.leads(q.Group))
@@ -158,7 +158,7 @@ func (n *node) Ask(q *Question, done func([]byte)) {
 			done(nil)
 			return
 		}
-		n.nodes[to-1].api.Answer(q, done)
+		n.nodes[to-1].api.HandleQuery(q, done)
 	})
 }
 
@@ -169,17 +169,17 @@ func (n *node) StepDown(group ident.Group, to string, done func(*jsapi.Error)) {
 
 func (n *node) Forward(r *Request) { n.dispatch(r) }
 
-func (n *node) Routed(_ Routed, done func()) { done() }
+func (n *node) AwaitRouted(_ Routed, done func()) { done() }
 
-func (n *node) LeasesEnd(done func()) { done() }
+func (n *node) AwaitLeaseExpiry(done func()) { done() }
 
 func (n *node) Rescue(_ ident.Group, _ *meta.View, _ int, done func(*jsapi.RescueResponse)) {
 	done(&jsapi.RescueResponse{Response: jsapi.Response{Error: jsapi.CodeClusterRescue.With("raft: leader is known")}})
 }
 
-func (n *node) AnswerRescue(_ []byte, done func([]byte)) { done(nil) }
+func (n *node) HandleRescueQuery(_ []byte, done func([]byte)) { done(nil) }
 
-func (n *node) Ended(_ ident.Group, index uint64, done func(bool)) {
+func (n *node) AwaitDeleted(_ ident.Group, index uint64, done func(bool)) {
 	done(n.Catalog().Applied() >= index)
 }
 

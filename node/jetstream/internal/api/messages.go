@@ -1,6 +1,7 @@
 package api
 
 import (
+	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -76,7 +77,7 @@ func (c *call) msgDelete(body []byte) {
 				c.refuse(c.orGone(entry, r.Err))
 				return
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.succeed()
 		})
 	})
 }
@@ -98,7 +99,7 @@ func (c *call) msgGet(body []byte) {
 // getOne answers STREAM.MSG.GET with the message that the request selects.
 func (c *call) getOne(r *jsapi.MsgGetRequest) {
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		c.get(entry).One(s, r, func(known stream.Meta, m msgget.Message, err *jsapi.Error) {
+		c.get(entry).One(s, r, func(known stream.Meta, m msgstore.Msg, err *jsapi.Error) {
 			if err != nil {
 				c.refuse(err)
 				return

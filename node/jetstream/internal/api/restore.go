@@ -37,16 +37,16 @@ func (c *call) restore(body []byte) {
 		return
 	}
 	normalized := jsapi.StreamConfigRequest{StreamConfig: request.Config}
-	c.normalize(&normalized, func(err *jsapi.Error) { proposeRestore(c, &normalized.StreamConfig, err) })
+	c.normalize(&normalized, func(err *jsapi.Error) { c.proposeRestore(&normalized.StreamConfig, err) })
 }
 
 // proposeRestore continues restore. err is the result of normalize.
-func proposeRestore(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+func (c *call) proposeRestore(config *jsapi.StreamConfig, err *jsapi.Error) {
 	if err != nil {
 		c.refuse(err)
 		return
 	}
-	token := jsapi.EventID(c.backend.Random(), c.backend.Random())
+	token := jsapi.EventID(c.api.step.Random.Uint64(), c.api.step.Random.Uint64())
 	proposal := c.view(nil).Create(c.account, config.ForRestore(token), c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		switch {
@@ -85,7 +85,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 			c.refuse(c.orGone(entry, err))
 			return
 		}
-		r.start = jsapi.Time(c.backend.Now())
+		r.start = jsapi.Time(c.api.step.Wall)
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources,
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
@@ -128,29 +128,29 @@ const carryWaitNanos = int64(10e9)
 // carry sends a batch of commands to the stream's leader to be applied.
 func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
 	c, group := r.call, r.group
-	q := &Question{What: AskRestore, Account: c.account, Group: group, Body: batch, WaitNanos: carryWaitNanos}
+	q := &Query{Topic: QueryRestore, Account: c.account, Group: group, Body: batch, WaitNanos: carryWaitNanos}
 	answered := func(answer []byte) {
-		var got asked
+		var got queryResult
 		if answer == nil || json.Unmarshal(answer, &got) != nil {
 			got.Error = jsapi.CodeClusterNotAvail.Err()
 		}
 		done(got.Error)
 	}
 	if !c.api.clustered() || c.backend.Leads(group) {
-		c.api.Answer(q, answered)
+		c.api.HandleQuery(q, answered)
 		return
 	}
-	c.backend.Ask(q, answered)
+	c.backend.Query(q, answered)
 }
 
-// answerRestore answers AskRestore. Commands that were applied before change nothing.
-func (a *API) answerRestore(q *Question, done func(*jsapi.Error)) {
+// handleRestoreQuery answers QueryRestore. Commands that were applied before change nothing.
+func (a *API) handleRestoreQuery(q *Query, done func(*jsapi.Error)) {
 	s, ok := a.backend.Stream(q.Group)
 	if !ok {
 		done(jsapi.CodeClusterNotAvail.Err())
 		return
 	}
-	if refused := a.backend.HasRoom(q.Group, len(q.Body)); refused != nil {
+	if refused := a.backend.CheckStorage(q.Group, len(q.Body)); refused != nil {
 		done(refused)
 		return
 	}

@@ -213,7 +213,7 @@ type checking struct {
 
 // check calls then once the checks are complete: at once if the request is small, or if its list does not fit the bounds
 // and will be refused unread.
-func check(c *call, fits bool, then func(), checks ...func(budget int) (done bool)) {
+func (c *call) check(fits bool, then func(), checks ...func(budget int) (done bool)) {
 	if fits && c.bytes >= largeBytes {
 		c.scan(&checking{c, checks, then})
 		return

@@ -29,11 +29,11 @@ func (c *call) streamCreate(body []byte) {
 		c.refuse(err)
 		return
 	}
-	c.normalize(&request, func(err *jsapi.Error) { proposeCreate(c, config, err) })
+	c.normalize(&request, func(err *jsapi.Error) { c.proposeCreate(config, err) })
 }
 
 // proposeCreate continues streamCreate. err is the result of normalize.
-func proposeCreate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+func (c *call) proposeCreate(config *jsapi.StreamConfig, err *jsapi.Error) {
 	if err != nil {
 		c.refuse(err)
 		return
@@ -65,7 +65,7 @@ func (c *call) normalize(request *jsapi.StreamConfigRequest, then func(*jsapi.Er
 		}
 		return c.backend.Catalog().CheckOrigin(c.account, config, request.Pedantic)
 	}
-	check(c, fits, func() {
+	c.check(fits, func() {
 		var err *jsapi.Error
 		if c.limits, err = c.limits.For(request.Replicas); err == nil {
 			err = request.NormalizeWith(c.limits, request.Pedantic, subjects, others)
@@ -103,12 +103,12 @@ func (c *call) created(group ident.Group, isNew bool) {
 func (c *call) streamUpdate(body []byte) {
 	var request jsapi.StreamConfigRequest
 	if c.decode(body, &request) {
-		c.normalize(&request, func(err *jsapi.Error) { proposeUpdate(c, &request.StreamConfig, err) })
+		c.normalize(&request, func(err *jsapi.Error) { c.proposeUpdate(&request.StreamConfig, err) })
 	}
 }
 
 // proposeUpdate continues streamUpdate. err is the result of normalize.
-func proposeUpdate(c *call, config *jsapi.StreamConfig, err *jsapi.Error) {
+func (c *call) proposeUpdate(config *jsapi.StreamConfig, err *jsapi.Error) {
 	unplaceable := jsapi.CodeStreamReplicasNotSupported.Is(err) // this one is reported after a missing stream
 	switch {
 	case err != nil && !unplaceable:

@@ -70,13 +70,13 @@ func (c *call) names(d deletion) bool { return d.entry.Name == c.stream }
 // deleted answers a deletion that is committed.
 func (c *call) deleted(d deletion) {
 	unconfirmed := c.api.unconfirmed
-	c.api.Ended(d.entry, d.index, func(missing []ident.Server) {
+	c.api.ConfirmDeletion(d.entry, d.index, func(missing []ident.Server) {
 		if len(missing) == 0 {
 			unconfirmed[c.account] = slices.DeleteFunc(unconfirmed[c.account], func(o deletion) bool { return o == d })
 			if len(unconfirmed[c.account]) == 0 {
 				delete(unconfirmed, c.account)
 			}
-			c.respond(jsapi.SuccessResponse{Response: c.response(), Success: true})
+			c.succeed()
 			return
 		}
 		list := slices.DeleteFunc(unconfirmed[c.account], c.names)
@@ -100,4 +100,82 @@ func (a *API) namesOf(servers []ident.Server) string {
 		}
 	}
 	return strings.Join(names, ", ")
+}
+
+// StreamDeleting publishes deletion advisories for the consumers of a deleted stream. In a cluster, the node that led the stream calls it; a
+// standalone server publishes them when it answers the request.
+func (a *API) StreamDeleting(entry *meta.Stream, s Stream) {
+	if !a.clustered() {
+		return
+	}
+	for _, state := range s.Consumers() {
+		a.Advisories.ConsumerDeleted(entry.Account, entry.Name, state.Name())
+	}
+}
+
+// ConfirmDeletion calls done once enough servers know of a stream's deletion, at the given catalog index, that the rest cannot serve the stream. The
+// deletion must not be confirmed earlier. On timeout, done gets the missing servers. An absent server that was removed or replaced is not
+// counted: by removing it, the operator asserted that it serves no clients. A leader with a read lease needs no majority, so ConfirmDeletion also
+// waits for leases to expire unless all servers know.
+func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missing []ident.Server)) {
+	if !a.clustered() {
+		done(nil)
+		return
+	}
+	servers, gone := a.holders(entry)
+	// A settled placement needs a majority to serve. During a membership change any single member may be a majority.
+	wanted := len(servers)
+	if entry.IsSettled() {
+		wanted -= (len(servers) + gone) / 2
+	}
+	open, unaware := len(servers), slices.Clone(servers)
+	if wanted <= 0 {
+		a.backend.AwaitLeaseExpiry(func() { done(nil) })
+		return
+	}
+	told := false
+	ended := func() {
+		if !told {
+			told = true
+			done(nil)
+		}
+	}
+	for _, server := range servers {
+		q := &Query{
+			Topic: QueryDeleted, Account: entry.Account, Server: server, Body: encodeChange(entry.Group, index), WaitNanos: createWaitNanos,
+		}
+		a.backend.Query(q, func(answer []byte) {
+			open--
+			if answer != nil {
+				wanted--
+				unaware = slices.DeleteFunc(unaware, func(s ident.Server) bool { return s == server })
+			}
+			switch {
+			case len(unaware) == 0:
+				ended()
+			case wanted == 0 && answer != nil:
+				a.backend.AwaitLeaseExpiry(ended)
+			case wanted > 0 && open < wanted && open+1 >= wanted && answer == nil:
+				done(unaware)
+			}
+		})
+	}
+}
+
+// holders returns the servers that may have a replica of a stream, and the number of former holders that have left the cluster.
+func (a *API) holders(entry *meta.Stream) (servers []ident.Server, gone int) {
+	online := a.backend.Servers()
+	var seen []ident.Server
+	for _, r := range slices.Concat(entry.Replicas, entry.Former) {
+		if slices.Contains(seen, r.Server) {
+			continue
+		}
+		seen = append(seen, r.Server)
+		if s := a.backend.Catalog().Server(r.Server); s != nil && s.Removed && !slices.Contains(online, r.Server) {
+			gone++
+			continue
+		}
+		servers = append(servers, r.Server)
+	}
+	return servers, gone
 }

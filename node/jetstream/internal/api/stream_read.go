@@ -22,7 +22,7 @@ func (a *API) describe(entry *meta.Stream, s Stream) *jsapi.StreamInfo {
 		Cluster:   a.members(entry.Group),
 		Mirror:    a.backend.Mirror(entry.Group),
 		Sources:   a.backend.Sources(entry.Group),
-		TimeStamp: jsapi.Time(a.backend.Now()),
+		TimeStamp: jsapi.Time(a.step.Wall),
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *call) streamList(body []byte) {
 	})
 }
 
-// endList makes room for the next list of streams. It does nothing for other requests.
+// endList lets the next list of streams start. It does nothing for other requests.
 func (c *call) endList() {
 	if c.listing {
 		c.listing = false

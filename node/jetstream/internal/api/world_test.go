@@ -1,16 +1,18 @@
 package api
 
 import (
+	"errors"
 	"math"
 	"strings"
 
+	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
-	"weir/node/jetstream/internal/api/msgget"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -22,9 +24,9 @@ type world struct {
 	api      *API
 	catalog  *meta.Machine
 	streams  map[ident.Group]*stream.Machine
-	messages map[ident.Group]map[uint64]msgget.Message
+	messages map[ident.Group]map[uint64]msgstore.Msg
 	limits   jsapi.Limits
-	now      int64
+	step     step.Context
 	random   uint64
 	replies  []published
 	pulls    []string
@@ -54,18 +56,18 @@ type published struct {
 
 func newWorld() *world {
 	w := &world{
-		catalog: meta.New(), streams: map[ident.Group]*stream.Machine{}, messages: map[ident.Group]map[uint64]msgget.Message{},
-		limits: jsapi.Limits{Account: jsapi.Unlimited()}, now: 1_700_000_000_000_000_000, interest: map[string]bool{},
+		catalog: meta.New(), streams: map[ident.Group]*stream.Machine{}, messages: map[ident.Group]map[uint64]msgstore.Msg{},
+		limits: jsapi.Limits{Account: jsapi.Unlimited()}, interest: map[string]bool{},
 	}
+	w.step = step.Context{Wall: 1_700_000_000_000_000_000, Random: step.NewRandom(0, w.draw)}
 	config := Config{ServerName: "srv", Strict: true, PendingBytes: 64 << 20, Panicked: func(_ string, cause any) {
 		w.panics = append(w.panics, cause)
 	}}
-	w.api = New(config, Backend{State: w, Groups: w, Broker: w})
+	w.api = New(config, &w.step, Backend{State: w, Groups: w, Broker: w})
 	return w
 }
 
-func (w *world) Now() int64             { return w.now }
-func (w *world) Random() uint64         { w.random++; return w.random * 0x9e3779b97f4a7c15 }
+func (w *world) draw() uint64           { w.random++; return w.random * 0x9e3779b97f4a7c15 }
 func (w *world) Catalog() *meta.Machine { return w.catalog }
 
 func (w *world) Stream(group ident.Group) (Stream, bool) {
@@ -119,22 +121,22 @@ func (w *world) Later(_ string, _ int, then func()) bool {
 	return true
 }
 
-func (w *world) Routed(_ Routed, done func()) { done() }
+func (w *world) AwaitRouted(_ Routed, done func()) { done() }
 
 func (w *world) Turn(string) bool { return !w.busy }
 
 func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharged, nanos) }
 
-func (w *world) Consult(_ ident.Group, done func(bool)) { done(true) }
+func (w *world) ConfirmLeadership(_ ident.Group, done func(bool)) { done(true) }
 
 func (w *world) Barrier(_ ident.Group, _ string, _ int, then func(*jsapi.Error)) {
 	w.later(func() { then(nil) })
 }
 
 func (w *world) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
-	batch := command.Append(command.AppendHeader(nil, w.now, 1), c)
+	batch := command.Append(command.AppendHeader(nil, w.step.Wall, 1), c)
 	w.later(func() {
-		w.now++
+		w.step.Wall++
 		var out effect.List
 		if group == meta.Group {
 			w.catalog.Apply(w.catalog.Applied()+1, batch, &out)
@@ -166,7 +168,7 @@ func (w *world) follow(out *effect.List) {
 				Account: entry.Account, Name: entry.Name, Config: entry.Config, ConfigVersion: entry.Version,
 				Created: entry.Created, Incarnation: uint64(entry.Group),
 			})
-			w.messages[e.Group] = map[uint64]msgget.Message{}
+			w.messages[e.Group] = map[uint64]msgstore.Msg{}
 		case effect.GroupDeleted:
 			delete(w.streams, e.Group)
 			delete(w.messages, e.Group)
@@ -178,7 +180,7 @@ func (w *world) keep(group ident.Group, out *effect.List) {
 	for _, e := range out.Effects {
 		switch e.Kind {
 		case effect.Store:
-			w.messages[group][e.Seq] = msgget.Message{Header: e.Header, Payload: e.Payload}
+			w.messages[group][e.Seq] = msgstore.Msg{Header: e.Header, Payload: e.Payload}
 		case effect.Forget:
 			for seq := e.Seq; seq <= e.LastSeq; seq++ {
 				delete(w.messages[group], seq)
@@ -191,16 +193,16 @@ func (w *world) keep(group ident.Group, out *effect.List) {
 	}
 }
 
-func (w *world) Fetch(group ident.Group, seq uint64, done func(msgget.Message, msgget.Reading)) {
+func (w *world) Fetch(group ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
 	w.later(func() {
 		m, ok := w.messages[group][seq]
 		switch {
 		case w.unreadable[seq]:
-			done(m, msgget.ReadFailed)
+			done(nil, errors.New("I/O error"))
 		case ok:
-			done(m, msgget.ReadOK)
+			done(&m, nil)
 		default:
-			done(m, msgget.ReadGone)
+			done(nil, nil)
 		}
 	})
 }

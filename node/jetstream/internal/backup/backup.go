@@ -11,39 +11,32 @@ import (
 	"slices"
 
 	"weir/node/event"
+	"weir/node/internal/step"
 )
 
 // SessionsMax bounds concurrent backups, and separately concurrent restores.
 const SessionsMax = event.PinsMax / 2
 
-// World is the part of the server that this package uses.
-type World interface {
+// Env is the part of the server that this package uses.
+type Env interface {
 	// Shared reports whether the server has several accounts.
 	Shared() bool
-	// Now is the time of the step.
-	Now() event.Time
-	// Random returns a pseudo-random number.
-	Random() uint64
 	// Publish publishes a message of the server in the account. It keeps nothing of m, and reports false if nothing took it.
 	Publish(account string, m *Message) bool
 	// Congested reports whether the subscribers of the subject, or the servers on the way to them, are falling behind.
 	Congested(account, subject string) bool
 	// HasInterest reports whether any subscription in the account matches the subject.
 	HasInterest(account, subject string) bool
-	// Watch reports changes of literal interest in the subject to Desk.Interest, until Unwatch. It returns the current state.
+	// Watch reports changes of literal interest in the subject to Sessions.Interest, until Unwatch. It returns the current state.
 	Watch(account, subject string, session uint64) bool
 	// Unwatch ends Watch.
 	Unwatch(session uint64)
-	// Listen delivers client messages that match the pattern to Desk.Received, until Unlisten.
+	// Listen delivers client messages that match the pattern to Sessions.Received, until Unlisten.
 	Listen(account, pattern string, session uint64)
 	// Unlisten ends Listen.
 	Unlisten(session uint64)
-	// Order submits a storage operation. done, if not nil, gets its completion.
-	Order(op *event.Op, done func(*event.Completion))
-	// WakeAt asks for a Tick at a time on the monotone clock.
-	WakeAt(mono int64)
-	// Log writes a line for the operator.
-	Log(level event.Level, text string)
+	// Submit submits a storage operation. done, if not nil, gets its completion.
+	Submit(op *event.Op, done func(*event.Completion))
 }
 
 // Message is a NATS message to or from the client.
@@ -52,9 +45,10 @@ type Message struct {
 	Header, Payload []byte
 }
 
-// Desk runs the backup and restore sessions. It is not safe for concurrent use.
-type Desk struct {
-	world     World
+// Sessions runs the backup and restore sessions. It is not safe for concurrent use.
+type Sessions struct {
+	env       Env
+	step      *step.Context
 	sending   []*sending
 	receiving []*receiving
 	last      uint64 // the last session
@@ -62,16 +56,16 @@ type Desk struct {
 	captureAt int64  // the same for backups whose consumers are still being recorded
 }
 
-// NewDesk returns a Desk without sessions.
-func NewDesk(world World) *Desk { return &Desk{world: world} }
+// New returns Sessions of which none is open. The owner calls Tick when a timer of the kind step.TimerArchives expires.
+func New(env Env, context *step.Context) *Sessions { return &Sessions{env: env, step: context} }
 
 // tickNanos is the interval between timeout checks.
 const tickNanos = int64(250e6)
 
-func (d *Desk) arm() {
+func (d *Sessions) arm() {
 	if d.tickAt == 0 && len(d.sending)+len(d.receiving) > 0 {
-		d.tickAt = d.world.Now().Mono + tickNanos
-		d.world.WakeAt(d.tickAt)
+		d.tickAt = d.step.Mono + tickNanos
+		d.step.Timers.Set(d.tickAt, step.TimerArchives, 0)
 	}
 }
 
@@ -79,16 +73,16 @@ func (d *Desk) arm() {
 const captureNanos = int64(1e6)
 
 // captureLater has a later step continue the backups that have not packed anything yet.
-func (d *Desk) captureLater() {
+func (d *Sessions) captureLater() {
 	if d.captureAt == 0 {
-		d.captureAt = d.world.Now().Mono + captureNanos
-		d.world.WakeAt(d.captureAt)
+		d.captureAt = d.step.Mono + captureNanos
+		d.step.Timers.Set(d.captureAt, step.TimerArchives, 0)
 	}
 }
 
 // Tick continues to record the consumers of backups, and ends the sessions whose client has timed out.
-func (d *Desk) Tick() {
-	if d.captureAt != 0 && d.captureAt <= d.world.Now().Mono {
+func (d *Sessions) Tick() {
+	if d.captureAt != 0 && d.captureAt <= d.step.Mono {
 		d.captureAt = 0
 		for _, s := range slices.Clone(d.sending) {
 			if s.first && s.ack != "" {
@@ -96,7 +90,7 @@ func (d *Desk) Tick() {
 			}
 		}
 	}
-	if d.tickAt == 0 || d.tickAt > d.world.Now().Mono {
+	if d.tickAt == 0 || d.tickAt > d.step.Mono {
 		return
 	}
 	d.tickAt = 0
@@ -110,7 +104,7 @@ func (d *Desk) Tick() {
 }
 
 // Interest reports that a session's client has subscribed or unsubscribed.
-func (d *Desk) Interest(session uint64, interested bool) {
+func (d *Sessions) Interest(session uint64, interested bool) {
 	for _, s := range d.sending {
 		if s.id == session {
 			s.interest(interested)
@@ -120,7 +114,7 @@ func (d *Desk) Interest(session uint64, interested bool) {
 }
 
 // Received handles a client message for a session.
-func (d *Desk) Received(session uint64, m *Message) {
+func (d *Sessions) Received(session uint64, m *Message) {
 	for _, s := range d.sending {
 		if s.id == session {
 			s.acknowledged()
@@ -150,8 +144,8 @@ func token(a, b uint64) string {
 	return string(text)
 }
 
-// hasRoom reports whether an account may add a session. It may hold no more than it leaves free, so that others can always start one.
-func hasRoom[S any](sessions []S, isOwn func(S) bool) bool {
+// mayAdd reports whether an account may add a session. It may hold no more than it leaves free, so that others can always start one.
+func mayAdd[S any](sessions []S, isOwn func(S) bool) bool {
 	own := 0
 	for _, s := range sessions {
 		if isOwn(s) {

@@ -16,8 +16,8 @@ import (
 )
 
 // startBackup starts a backup of an archive of the given size. ends collects the calls of Ended.
-func startBackup(c *client, order Backup, archiveBytes int) (d *Desk, ends *[]error) {
-	d, ends = NewDesk(c), new([]error)
+func startBackup(c *client, order Backup, archiveBytes int) (d *Sessions, ends *[]error) {
+	d, ends = New(c, &c.step), new([]error)
 	order.View = msgstore.NewIndex(msgstore.IndexOptions{Volatile: true}).View()
 	order.Began, order.Ended, order.Current = func(error) {}, func(err error) { *ends = append(*ends, err) }, func() bool { return true }
 	d.Send(&order)
@@ -70,19 +70,19 @@ func TestBackupWaitsWhileTheWayIsCongested(t *testing.T) {
 		if len(c.received) != sent {
 			t.Fatalf("%d chunks after %d acks", len(c.received), sent-1)
 		}
-		c.now += ackNanos - 1
+		c.step.Mono += ackNanos - 1
 		d.Tick()
 		d.Received(d.last, &Message{})
 	}
 	c.congested = false
-	c.now += tickNanos
+	c.step.Mono += tickNanos
 	if d.Tick(); c.receivedBytes() != size || !slices.Equal(*ends, []error{nil}) {
 		t.Errorf("%d of %d bytes arrived; ended with %v", c.receivedBytes(), size, *ends)
 	}
 
 	c = &client{congested: true}
 	d, ends = startBackup(c, Backup{ChunkBytes: chunkBytesMin}, size)
-	c.now += ackNanos
+	c.step.Mono += ackNanos
 	if d.Tick(); len(*ends) != 1 || !strings.Contains(c.lastHeader(), "408 No Flow Response") {
 		t.Errorf("a client that does not answer gets %q; ended with %v", c.lastHeader(), *ends)
 	}
@@ -102,15 +102,15 @@ func TestBackupFailsIfAChunkIsDropped(t *testing.T) {
 // restore is a restore that accepts everything. applied counts the bytes of its commands.
 type restore struct {
 	*client
-	desk    *Desk
-	ends    []error
-	applied int
+	sessions *Sessions
+	ends     []error
+	applied  int
 }
 
 func startRestore(t *testing.T) *restore {
 	r := &restore{client: &client{}}
-	r.desk = NewDesk(r.client)
-	if _, err := r.desk.Receive(&Restore{
+	r.sessions = New(r.client, &r.client.step)
+	if _, err := r.sessions.Receive(&Restore{
 		Consumer: func(*jsapi.ConsumerConfig) *jsapi.Error { return nil },
 		Apply:    func(batch []byte, done func(*jsapi.Error)) { r.applied += len(batch); done(nil) },
 		End:      func(why error, _ int64, _ string) { r.ends = append(r.ends, why) },
@@ -121,7 +121,7 @@ func startRestore(t *testing.T) *restore {
 }
 
 func (r *restore) send(chunk []byte) {
-	r.desk.Received(r.desk.last, &Message{Reply: "r", Payload: chunk})
+	r.sessions.Received(r.sessions.last, &Message{Reply: "r", Payload: chunk})
 }
 
 // unpack completes the operations of storage until there are none.
@@ -153,7 +153,7 @@ func TestWaitingChunksAroundTheirBound(t *testing.T) {
 		r.send(start) // storage has this one, and it counts too
 		r.send(padding(n - len(start)))
 		if n > waitingBytesMax {
-			if len(r.ends) != 1 || !strings.Contains(fmt.Sprint(r.ends[0]), "faster than they were answered") || len(r.desk.receiving) > 0 {
+			if len(r.ends) != 1 || !strings.Contains(fmt.Sprint(r.ends[0]), "faster than they were answered") || len(r.sessions.receiving) > 0 {
 				t.Errorf("%d bytes: ended with %v", n, r.ends)
 			}
 			continue
@@ -174,7 +174,7 @@ func TestConsumersOfAnArchiveAroundTheirBound(t *testing.T) {
 	}
 	run := func(earlier int) *restore {
 		r := startRestore(t)
-		r.desk.receiving[0].consumerBytes = earlier // decoding so many consumers would take seconds
+		r.sessions.receiving[0].consumerBytes = earlier // decoding so many consumers would take seconds
 		r.send(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
 		r.unpack()
 		r.send(nil)
@@ -186,7 +186,7 @@ func TestConsumersOfAnArchiveAroundTheirBound(t *testing.T) {
 		r := run(n - size)
 		restored := slices.Equal(r.ends, []error{nil}) && r.applied == all
 		refused := len(r.ends) == 1 && strings.Contains(fmt.Sprint(r.ends[0]), "its consumers take more than") && r.applied == 0
-		if fits := n <= consumerBytesMax; restored != fits || refused == fits || len(r.desk.receiving) > 0 {
+		if fits := n <= consumerBytesMax; restored != fits || refused == fits || len(r.sessions.receiving) > 0 {
 			t.Errorf("consumers of %d bytes: %d bytes were applied; ended with %v", n, r.applied, r.ends)
 		}
 	}

@@ -45,9 +45,9 @@ type Restore struct {
 
 // receiving is a restore in progress.
 type receiving struct {
-	desk  *Desk
-	order *Restore
-	id    uint64
+	sessions *Sessions
+	order    *Restore
+	id       uint64
 
 	reader  *archive.Reader // owned by storage while unpacking
 	held    int             // unread bytes in reader when it was last returned
@@ -72,26 +72,26 @@ type receiving struct {
 }
 
 // Receive starts a restore and returns the subject to which the client sends chunks.
-func (d *Desk) Receive(order *Restore) (string, error) {
-	if !hasRoom(d.receiving, func(r *receiving) bool { return d.world.Shared() && r.order.Account == order.Account }) {
+func (d *Sessions) Receive(order *Restore) (string, error) {
+	if !mayAdd(d.receiving, func(r *receiving) bool { return d.env.Shared() && r.order.Account == order.Account }) {
 		return "", errors.New("too many restores in progress")
 	}
 	d.last++
-	r := &receiving{desk: d, order: order, id: d.last, reader: &archive.Reader{}, heardAt: d.world.Now().Mono}
+	r := &receiving{sessions: d, order: order, id: d.last, reader: &archive.Reader{}, heardAt: d.step.Mono}
 	d.receiving = append(d.receiving, r)
-	to := "$JS.SNAPSHOT.RESTORE." + order.Stream + "." + token(d.world.Random(), d.world.Random())
-	d.world.Listen(order.Account, to, r.id)
+	to := "$JS.SNAPSHOT.RESTORE." + order.Stream + "." + token(d.step.Random.Uint64(), d.step.Random.Uint64())
+	d.env.Listen(order.Account, to, r.id)
 	d.arm()
 	return to, nil
 }
 
 // Restores reports whether the group is being restored here.
-func (d *Desk) Restores(group ident.Group) bool {
+func (d *Sessions) Restores(group ident.Group) bool {
 	return slices.ContainsFunc(d.receiving, func(r *receiving) bool { return r.order.Group == group })
 }
 
 // Abandon fails all restores, because this server no longer leads the catalog.
-func (d *Desk) Abandon() {
+func (d *Sessions) Abandon() {
 	for _, r := range slices.Clone(d.receiving) {
 		if r.failed == nil {
 			r.fail(errors.New("the cluster has a new leader; start the restore again"), r.pendingReply())
@@ -101,7 +101,7 @@ func (d *Desk) Abandon() {
 
 // received handles a chunk.
 func (r *receiving) received(m *Message) {
-	r.heardAt = r.desk.world.Now().Mono
+	r.heardAt = r.sessions.step.Mono
 	switch {
 	case r.failed != nil && m.Reply != "":
 		r.forget()
@@ -144,9 +144,9 @@ func (r *receiving) proceed() {
 func (r *receiving) answer() {
 	replies := r.replies
 	r.replies = nil
-	r.heardAt = r.desk.world.Now().Mono
+	r.heardAt = r.sessions.step.Mono
 	for _, reply := range replies {
-		r.desk.world.Publish(r.order.Account, &Message{Subject: reply})
+		r.sessions.env.Publish(r.order.Account, &Message{Subject: reply})
 	}
 	if r.whole {
 		r.proceed()
@@ -160,7 +160,7 @@ func (r *receiving) unpack() {
 	r.chunks = r.chunks[:0]
 	r.held = r.reader.Waiting()
 	order := &event.Unpacking{Reader: r.reader}
-	r.desk.world.Order(&event.Op{Kind: event.Unpack, Unpack: order}, func(c *event.Completion) {
+	r.sessions.env.Submit(&event.Op{Kind: event.Unpack, Unpack: order}, func(c *event.Completion) {
 		r.unpacking = false
 		if !r.there() || r.failed != nil {
 			return
@@ -179,7 +179,7 @@ func (r *receiving) unpack() {
 	})
 }
 
-func (r *receiving) there() bool { return slices.Contains(r.desk.receiving, r) }
+func (r *receiving) there() bool { return slices.Contains(r.sessions.receiving, r) }
 
 // pendingReply returns the reply subject on which the client is waiting.
 func (r *receiving) pendingReply() string {
@@ -196,7 +196,7 @@ func (r *receiving) pendingReply() string {
 func (r *receiving) proposeQueued() {
 	batch := r.batch
 	r.batch, r.carrying = nil, true
-	r.retryUntil = r.desk.world.Now().Mono + retryNanos
+	r.retryUntil = r.sessions.step.Mono + retryNanos
 	r.send(batch)
 }
 
@@ -206,7 +206,7 @@ const retryNanos = int64(20e9)
 // send proposes a batch. The commands are idempotent, so the batch is resent if its outcome is unknown.
 func (r *receiving) send(batch []byte) {
 	r.order.Apply(batch, func(refused *jsapi.Error) {
-		if r.there() && r.desk.world.Now().Mono < r.retryUntil &&
+		if r.there() && r.sessions.step.Mono < r.retryUntil &&
 			(jsapi.CodeClusterNotAvail.Is(refused) || jsapi.CodeStreamTooManyRequests.Is(refused)) {
 			r.retry = batch // by the next Tick
 			return
@@ -333,18 +333,18 @@ func (r *receiving) fail(why error, reply string) {
 	} else {
 		r.forget()
 	}
-	r.desk.world.Log(event.Warn, fmt.Sprintf("Restore of stream '%s > %s' failed: %v", r.order.Account, r.order.Stream, why))
+	r.sessions.step.Log(event.Warn, fmt.Sprintf("Restore of stream '%s > %s' failed: %v", r.order.Account, r.order.Stream, why))
 	r.order.End(why, r.bytes, reply)
 }
 
 func (r *receiving) forget() {
-	r.desk.receiving = slices.DeleteFunc(r.desk.receiving, func(o *receiving) bool { return o == r })
-	r.desk.world.Unlisten(r.id)
+	r.sessions.receiving = slices.DeleteFunc(r.sessions.receiving, func(o *receiving) bool { return o == r })
+	r.sessions.env.Unlisten(r.id)
 }
 
 // tick times out a stalled client.
 func (r *receiving) tick() {
-	stalled := r.desk.world.Now().Mono-r.heardAt >= stallNanos
+	stalled := r.sessions.step.Mono-r.heardAt >= stallNanos
 	switch {
 	case r.failed != nil && stalled:
 		r.forget()

@@ -59,10 +59,10 @@ type Backup struct {
 
 // sending is a backup in progress.
 type sending struct {
-	desk  *Desk
-	order *Backup
-	id    uint64
-	pin   event.PinID
+	sessions *Sessions
+	order    *Backup
+	id       uint64
+	pin      event.PinID
 
 	chunk, window int // bytes of a chunk, chunks under way
 	ack           string
@@ -78,20 +78,20 @@ type sending struct {
 var errTooMany = errors.New("too many backups in progress")
 
 // Send sends a stream to a client.
-func (d *Desk) Send(order *Backup) {
-	if !hasRoom(d.sending, func(s *sending) bool { return d.world.Shared() && s.order.Account == order.Account }) {
+func (d *Sessions) Send(order *Backup) {
+	if !mayAdd(d.sending, func(s *sending) bool { return d.env.Shared() && s.order.Account == order.Account }) {
 		order.Began(errTooMany)
 		return
 	}
 	d.last++
-	s := &sending{desk: d, order: order, id: d.last, first: true}
+	s := &sending{sessions: d, order: order, id: d.last, first: true}
 	s.chunk = min(max(orDefault(order.ChunkBytes, chunkBytesDefault), chunkBytesMin), chunkBytesMax)
 	window := min(max(orDefault(order.WindowBytes, windowBytesDefault), chunkBytesMin), windowBytesMax)
 	s.window = max(window, s.chunk) / s.chunk
 	d.sending = append(d.sending, s)
 	if blocks := order.View.Blocks(); len(blocks) > 0 {
 		op := event.Op{Kind: event.Hold, Group: order.Group, Save: event.Checkpoint{Blocks: blocks}}
-		d.world.Order(&op, func(c *event.Completion) {
+		d.env.Submit(&op, func(c *event.Completion) {
 			s.pin = c.Pinned.Pin
 			s.begin(c.Err)
 		})
@@ -110,19 +110,19 @@ func orDefault(n, standard int) int {
 // begin answers the request and starts to send.
 func (s *sending) begin(err error) {
 	if err != nil {
-		s.desk.forget(s)
+		s.sessions.forget(s)
 		s.order.Began(err)
 		return
 	}
-	world := s.desk.world
-	s.ack = "$JS.SNAPSHOT.ACK." + s.order.Stream + "." + token(world.Random(), world.Random())
-	world.Listen(s.order.Account, s.ack+".>", s.id)
+	env, random := s.sessions.env, &s.sessions.step.Random
+	s.ack = "$JS.SNAPSHOT.ACK." + s.order.Stream + "." + token(random.Uint64(), random.Uint64())
+	env.Listen(s.order.Account, s.ack+".>", s.id)
 	s.order.Began(nil)
-	s.began = world.Now().Mono
-	s.desk.arm()
+	s.began = s.sessions.step.Mono
+	s.sessions.arm()
 	// Clients subscribe after they get the response. Wait for that literal subscription: an existing wildcard inbox subscription would drop
 	// the chunks.
-	s.heard = world.Watch(s.order.Account, s.order.Deliver, s.id)
+	s.heard = env.Watch(s.order.Account, s.order.Deliver, s.id)
 	s.pump()
 }
 
@@ -142,7 +142,7 @@ var errNoInterest = errors.New("no interest")
 func (s *sending) pump() {
 	for s.heard && len(s.ready) >= s.chunk && !s.blocked() {
 		s.sent++
-		s.movedAt = s.desk.world.Now().Mono
+		s.movedAt = s.sessions.step.Mono
 		if !s.send(s.ready[:s.chunk], s.ack+"."+strconv.Itoa(s.chunk)+"."+strconv.Itoa(s.sent)) {
 			return
 		}
@@ -160,18 +160,18 @@ func (s *sending) pump() {
 // blocked reports whether the next chunk has to wait for an acknowledgement. A window can exceed what the way to the client holds, so
 // during congestion it shrinks to one chunk.
 func (s *sending) blocked() bool {
-	return s.sent-s.acked >= s.window || s.sent > s.acked && s.desk.world.Congested(s.order.Account, s.order.Deliver)
+	return s.sent-s.acked >= s.window || s.sent > s.acked && s.sessions.env.Congested(s.order.Account, s.order.Deliver)
 }
 
 // send sends a chunk and reports whether the backup goes on. It fails if the chunk is dropped, since the client would not notice the hole.
 func (s *sending) send(chunk []byte, reply string) bool {
-	world := s.desk.world
-	taken := world.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Reply: reply, Payload: chunk})
+	env := s.sessions.env
+	taken := env.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Reply: reply, Payload: chunk})
 	switch {
-	case !slices.Contains(s.desk.sending, s): // the chunk has ended the client's subscription
+	case !slices.Contains(s.sessions.sending, s): // the chunk has ended the client's subscription
 	case taken:
 		return true
-	case !world.HasInterest(s.order.Account, s.order.Deliver):
+	case !env.HasInterest(s.order.Account, s.order.Deliver):
 		s.fail("408 No Interest", errNoInterest)
 	default:
 		s.fail("500 "+errDropped.Error(), errDropped)
@@ -188,10 +188,10 @@ func (s *sending) pack() {
 		return
 	}
 	if s.order.Capture != nil && !s.order.Capture() {
-		s.desk.captureLater()
+		s.sessions.captureLater()
 		return
 	}
-	order := &event.Packing{Pin: s.pin, First: s.first, Now: s.desk.world.Now().Wall}
+	order := &event.Packing{Pin: s.pin, First: s.first, Now: s.sessions.step.Wall}
 	if s.first {
 		order.Entries, order.Consumers = archive.AppendStart(nil, &s.order.State, order.Now), s.order.Consumers
 		s.order.Consumers, s.order.Capture = nil, nil
@@ -200,10 +200,10 @@ func (s *sending) pack() {
 	order.Locs, order.Messages, order.Last = taken.Locs, taken.Messages, !more
 	s.first, s.done, s.packing = false, !more, true
 	op := event.Op{Kind: event.Pack, Group: s.order.Group, Pack: order}
-	s.desk.world.Order(&op, func(c *event.Completion) {
+	s.sessions.env.Submit(&op, func(c *event.Completion) {
 		s.packing = false
 		switch {
-		case !slices.Contains(s.desk.sending, s):
+		case !slices.Contains(s.sessions.sending, s):
 		case c.Err != nil:
 			s.fail("500 "+oneLine(c.Err.Error()), c.Err)
 		default:
@@ -228,7 +228,7 @@ func oneLine(text string) string {
 func (s *sending) acknowledged() {
 	if s.acked < s.sent {
 		s.acked++
-		s.movedAt = s.desk.world.Now().Mono
+		s.movedAt = s.sessions.step.Mono
 		s.pump()
 	}
 }
@@ -248,31 +248,31 @@ func (s *sending) finish() {
 func (s *sending) fail(status string, why error) { s.end([]byte("NATS/1.0 "+status+"\r\n\r\n"), why) }
 
 func (s *sending) end(header []byte, why error) {
-	s.desk.forget(s)
-	s.desk.world.Unlisten(s.id)
-	s.desk.world.Unwatch(s.id)
-	s.desk.world.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Header: header})
+	s.sessions.forget(s)
+	s.sessions.env.Unlisten(s.id)
+	s.sessions.env.Unwatch(s.id)
+	s.sessions.env.Publish(s.order.Account, &Message{Subject: s.order.Deliver, Header: header})
 	if why != nil {
-		s.desk.world.Log(event.Warn, fmt.Sprintf("Backup of stream '%s > %s' failed: %v", s.order.Account, s.order.Stream, why))
+		s.sessions.step.Log(event.Warn, fmt.Sprintf("Backup of stream '%s > %s' failed: %v", s.order.Account, s.order.Stream, why))
 	}
 	s.order.Ended(why)
 }
 
 // forget ends a session and releases its pinned blocks.
-func (d *Desk) forget(s *sending) {
+func (d *Sessions) forget(s *sending) {
 	d.sending = slices.DeleteFunc(d.sending, func(o *sending) bool { return o == s })
 	if s.pin != 0 {
-		d.world.Order(&event.Op{Kind: event.Unpin, Group: s.order.Group, Snapshot: event.Snapshot{Pin: s.pin}}, nil)
+		d.env.Submit(&event.Op{Kind: event.Unpin, Group: s.order.Group, Snapshot: event.Snapshot{Pin: s.pin}}, nil)
 	}
 }
 
 // tick checks the client's timeouts.
 func (s *sending) tick() {
-	now := s.desk.world.Now().Mono
+	now := s.sessions.step.Mono
 	switch {
 	case s.ack == "": // the blocks are not held yet
 	case !s.heard && now-s.began < interestNanos:
-	case !s.desk.world.HasInterest(s.order.Account, s.order.Deliver):
+	case !s.sessions.env.HasInterest(s.order.Account, s.order.Deliver):
 		s.fail("408 No Interest", errNoInterest)
 	case s.blocked() && now-s.movedAt >= ackNanos:
 		s.fail("408 No Flow Response", errors.New("no flow response"))

@@ -8,11 +8,12 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/jsapi"
 	"weir/node/event"
+	"weir/node/internal/step"
 )
 
 // client is a World with one subscribed client. Disk operations complete when the test calls done.
 type client struct {
-	now      int64
+	step     step.Context
 	received []Message
 	ordered  *event.Op
 	done     func(*event.Completion)
@@ -29,22 +30,18 @@ func (c *client) Publish(_ string, m *Message) bool {
 	return true
 }
 
-func (c *client) Shared() bool                                    { return true }
-func (c *client) Now() event.Time                                 { return event.Time{Mono: c.now} }
-func (c *client) Random() uint64                                  { return 0 }
-func (c *client) Congested(_, _ string) bool                      { return c.congested }
-func (c *client) HasInterest(_, _ string) bool                    { return true }
-func (c *client) Watch(_, _ string, _ uint64) bool                { return true }
-func (c *client) Unwatch(uint64)                                  {}
-func (c *client) Listen(_, _ string, _ uint64)                    {}
-func (c *client) Unlisten(uint64)                                 {}
-func (c *client) Order(o *event.Op, done func(*event.Completion)) { c.ordered, c.done = o, done }
-func (c *client) WakeAt(int64)                                    {}
-func (c *client) Log(event.Level, string)                         {}
+func (c *client) Shared() bool                                     { return true }
+func (c *client) Congested(_, _ string) bool                       { return c.congested }
+func (c *client) HasInterest(_, _ string) bool                     { return true }
+func (c *client) Watch(_, _ string, _ uint64) bool                 { return true }
+func (c *client) Unwatch(uint64)                                   {}
+func (c *client) Listen(_, _ string, _ uint64)                     {}
+func (c *client) Unlisten(uint64)                                  {}
+func (c *client) Submit(o *event.Op, done func(*event.Completion)) { c.ordered, c.done = o, done }
 
 func TestBackupKeepsToTheWindowAndTimesOut(t *testing.T) {
 	c := &client{}
-	d := NewDesk(c)
+	d := New(c, &c.step)
 	var ended error
 	d.Send(&Backup{
 		View: msgstore.NewIndex(msgstore.IndexOptions{Volatile: true}).View(), ChunkBytes: chunkBytesMin, WindowBytes: 2 * chunkBytesMin,
@@ -57,7 +54,7 @@ func TestBackupKeepsToTheWindowAndTimesOut(t *testing.T) {
 	if d.Received(d.last, &Message{}); len(c.received) != 3 {
 		t.Fatalf("sent %d chunks after one ack, want 3", len(c.received))
 	}
-	c.now += ackNanos
+	c.step.Mono += ackNanos
 	d.Tick()
 	if last := c.received[len(c.received)-1]; ended == nil || !bytes.Contains(last.Header, []byte("408 No Flow Response")) {
 		t.Errorf("ended with %v and header %q", ended, last.Header)
@@ -75,7 +72,7 @@ func TestBrokenRestoreFailsOnceAndIsForgotten(t *testing.T) {
 		{"no flow control", slices.Repeat([]Message{{Reply: "r", Payload: []byte("x")}}, waitingChunksMax+1)},
 	} {
 		c := &client{}
-		d := NewDesk(c)
+		d := New(c, &c.step)
 		var ends []error
 		if _, err := d.Receive(&Restore{Group: 7, End: func(why error, _ int64, _ string) { ends = append(ends, why) }}); err != nil {
 			t.Fatal(err)
@@ -83,7 +80,7 @@ func TestBrokenRestoreFailsOnceAndIsForgotten(t *testing.T) {
 		for _, chunk := range test.chunks {
 			d.Received(d.last, &chunk)
 		}
-		c.now += stallNanos
+		c.step.Mono += stallNanos
 		if d.Tick(); len(ends) != 1 || ends[0] == nil || d.Restores(7) {
 			t.Errorf("%s: ended with %v; still restoring: %v", test.name, ends, d.Restores(7))
 		}
@@ -91,7 +88,7 @@ func TestBrokenRestoreFailsOnceAndIsForgotten(t *testing.T) {
 }
 
 func TestOneAccountCannotTakeAllSessions(t *testing.T) {
-	d := NewDesk(&client{})
+	d := New(&client{}, &step.Context{})
 	for range SessionsMax {
 		_, _ = d.Receive(&Restore{Account: "greedy"}) // the later ones are refused
 	}
@@ -102,7 +99,7 @@ func TestOneAccountCannotTakeAllSessions(t *testing.T) {
 
 func TestRestoreStopsAtAnImmediateRefusal(t *testing.T) {
 	c := &client{}
-	d := NewDesk(c)
+	d := New(c, &c.step)
 	ends := 0
 	if _, err := d.Receive(&Restore{
 		Apply: func(_ []byte, done func(*jsapi.Error)) { done(jsapi.CodeStreamOffline.Err()) },

@@ -8,9 +8,9 @@ import (
 )
 
 // Apply handles a consumer effect of a stream led here and ignores other effects. The owner passes an entry's effects in order, after
-// applying the whole entry. It must omit the Handoff and Delivered effects of entries proposed by another Desk, which may already have
+// applying the whole entry. It must omit the Handoff and Delivered effects of entries proposed by another Dispatcher, which may already have
 // reached clients.
-func (d *Desk) Apply(now int64, group ident.Group, e *effect.Effect) {
+func (d *Dispatcher) Apply(now int64, group ident.Group, e *effect.Effect) {
 	d.now = now
 	switch e.Kind {
 	case effect.Handoff:
@@ -18,83 +18,83 @@ func (d *Desk) Apply(now int64, group ident.Group, e *effect.Effect) {
 	case effect.Delivered:
 		d.deliverEnded(group, e)
 	case effect.Wake:
-		if l := d.find(group, e.Consumer); l != nil {
-			l.mark()
+		if c := d.find(group, e.Consumer); c != nil {
+			c.mark()
 		}
 	case effect.ConsumerCreated:
-		state := d.world.Consumer(group, e.Consumer)
+		state := d.env.Consumer(group, e.Consumer)
 		if d.groups[group] != nil && state != nil && d.find(group, e.Consumer) == nil {
 			d.open(group, state)
 		}
 	case effect.ConsumerUpdated:
-		state := d.world.Consumer(group, e.Consumer)
-		if l := d.find(group, e.Consumer); l != nil && state != nil {
-			l.configure(state)
+		state := d.env.Consumer(group, e.Consumer)
+		if c := d.find(group, e.Consumer); c != nil && state != nil {
+			c.configure(state)
 		}
 	case effect.ConsumerDeleted:
-		if l := d.find(group, e.Consumer); l != nil {
+		if c := d.find(group, e.Consumer); c != nil {
 			g := d.groups[group]
-			g.lines = slices.DeleteFunc(g.lines, func(o *line) bool { return o == l })
-			d.close(l, statusConsumerDeleted)
+			g.consumers = slices.DeleteFunc(g.consumers, func(o *activeConsumer) bool { return o == c })
+			d.close(c, statusConsumerDeleted)
 		}
 	}
 }
 
 // handoff assigns one message to its recipient.
-func (d *Desk) handoff(group ident.Group, e *effect.Effect) {
-	l := d.find(group, e.Consumer)
-	if l == nil {
+func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
+	c := d.find(group, e.Consumer)
+	if c == nil {
 		return
 	}
-	if e.ConsumerSeq != l.out.handed+1 {
-		l.out.skipped = 0 // the consumer was reset, or this is the first handoff here
+	if e.ConsumerSeq != c.out.handed+1 {
+		c.out.skipped = 0 // the consumer was reset, or this is the first handoff here
 	}
-	l.out.handed = e.ConsumerSeq
+	c.out.handed = e.ConsumerSeq
 	if e.Deliveries == 1 {
-		if e.Seq <= l.out.confirmed {
-			l.out.confirmed = 0 // the consumer was rewound, or its stream started over
+		if e.Seq <= c.out.confirmed {
+			c.out.confirmed = 0 // the consumer was rewound, or its stream started over
 		}
-		l.pace.handed(e.Seq, e.Time)
+		c.rate.handed(e.Seq, e.Time)
 	}
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
-	if l.push == nil {
-		if p := l.proposed(e.Token); p != nil {
+	if c.push == nil {
+		if p := c.proposed(e.Token); p != nil {
 			p.count--
-			it.request = l.pull.assign(p)
+			it.request = c.pull.assign(p)
 		}
 		if it.request == nil {
-			l.out.giveBack(&it)
+			c.out.release(&it)
 			return
 		}
 	}
-	l.out.push(it)
-	if l.out.len() == 1 {
-		l.out.drain()
+	c.out.push(it)
+	if c.out.len() == 1 {
+		c.out.drain()
 	}
 }
 
 // deliverEnded handles the end of a Deliver: why there are no more messages.
-func (d *Desk) deliverEnded(group ident.Group, e *effect.Effect) {
-	l := d.find(group, e.Consumer)
-	if l == nil {
+func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
+	c := d.find(group, e.Consumer)
+	if c == nil {
 		return
 	}
-	p := l.proposed(e.Token)
+	p := c.proposed(e.Token)
 	if p == nil {
 		return
 	}
 	r, missing := p.exclusive, p.count
-	l.withdraw(e.Token)
-	if l.push != nil {
-		l.push.stopped(e)
+	c.withdraw(e.Token)
+	if c.push != nil {
+		c.push.stopped(e)
 	}
-	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !l.pull.mismeasured() && !l.pull.askAgain(r, missing) {
-		l.pull.remove(r)
-		if e.Count == 0 && !l.pull.pin.served && r.terms.pin == l.pull.pin.id {
-			l.pull.pin = pin{} // it was pinned for this message
+	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !c.pull.mismeasured() && !c.pull.askAgain(r, missing) {
+		c.pull.remove(r)
+		if e.Count == 0 && !c.pull.pin.served && r.terms.pin == c.pull.pin.id {
+			c.pull.pin = pin{} // it was pinned for this message
 		}
-		l.pull.end(r, statusSizeExceeded)
+		c.pull.end(r, statusSizeExceeded)
 	}
-	l.out.retryHeld()
-	l.catchUp()
+	c.out.retryHeld()
+	c.catchUp()
 }

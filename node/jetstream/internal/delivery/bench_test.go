@@ -4,10 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -25,7 +28,7 @@ func (denseStream) Meta(uint64) (consumer.Meta, bool) {
 type fastWorld struct {
 	fakeWorld
 	state   *consumer.State
-	message Stored
+	message msgstore.Msg
 	deliver command.Command
 	waiting bool
 	sends   int
@@ -33,8 +36,8 @@ type fastWorld struct {
 }
 
 func (w *fastWorld) Consumer(ident.Group, uint64) *consumer.State { return w.state }
-func (w *fastWorld) Fetch(ident.Group, uint64, uint64) (Stored, Presence) {
-	return w.message, Here
+func (w *fastWorld) Fetch(ident.Group, uint64, uint64) (msgstore.Msg, Presence) {
+	return w.message, Cached
 }
 func (w *fastWorld) HasInterest(ident.Group, []byte) bool           { return true }
 func (w *fastWorld) Watch(ident.Group, uint64, string, string) bool { return true }
@@ -42,15 +45,15 @@ func (w *fastWorld) Propose(_ ident.Group, c *command.Command) bool {
 	w.deliver, w.waiting = *c, true
 	return true
 }
-func (w *fastWorld) Send(_ ident.Group, _ []byte, m *Message) int {
+func (w *fastWorld) Send(_ ident.Group, _ []byte, m *bridge.Message) int {
 	w.sends++
 	w.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload)
 	return 1
 }
 
-func newFastWorld(config *jsapi.ConsumerConfig) (*fastWorld, *Desk) {
-	w := &fastWorld{message: Stored{Subject: []byte("a.b"), Payload: make([]byte, 128)}}
-	d := NewDesk(w, Config{})
+func newFastWorld(config *jsapi.ConsumerConfig) (*fastWorld, *Dispatcher) {
+	w := &fastWorld{message: msgstore.Msg{Subject: []byte("a.b"), Payload: make([]byte, 128)}}
+	d := New(w, &step.Random{}, Config{})
 	d.StreamLed(1, testGroup)
 	w.state = consumer.New(consumer.Params{ID: 1, Name: "C", Config: config, Options: consumer.Options{Stream: "S"}},
 		&denseStream{}, 1)
@@ -58,8 +61,8 @@ func newFastWorld(config *jsapi.ConsumerConfig) (*fastWorld, *Desk) {
 	return w, d
 }
 
-// round applies one proposal of the desk and acknowledges what it handed out.
-func (w *fastWorld) round(d *Desk, b *consumer.Batch) {
+// round applies one proposal of the dispatcher and acknowledges what it handed out.
+func (w *fastWorld) round(d *Dispatcher, b *consumer.Batch) {
 	d.Flush(b.Time)
 	if !w.waiting {
 		return

@@ -29,7 +29,7 @@ func TestRedeliveriesBringNoNewMessagesBeyondAckPendingMax(t *testing.T) {
 		}
 		w.listen("inbox", 1)
 		if c.pull != "" {
-			w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.pull)})
+			w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.pull)})
 		}
 		for seq := uint64(1); seq <= 3; seq++ {
 			w.entry = append(w.entry, command.Command{Kind: command.Nak, Consumer: 1, StreamSeq: seq, ConsumerSeq: seq})
@@ -47,7 +47,7 @@ func TestWaitingRequestsAroundTheirBound(t *testing.T) {
 	w.listen("a", 1)
 	w.listen("b", 1)
 	for range WaitingMax {
-		w.desk.Pull(w.now, PullRequest{testGroup, 1, "a", nil})
+		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "a", nil})
 	}
 	w.pull("b", "")
 	expect(t, w.took(), "b 409")
@@ -59,7 +59,7 @@ func TestWaitingRequestsAroundTheirBound(t *testing.T) {
 		w.publish(fakeMessage{subject: "s"})
 	}
 	w.commit()
-	if waiting, _ := w.desk.Activity(testGroup, 1); waiting != 0 || w.took() != strings.Repeat("a, ", WaitingMax-1)+"b" {
+	if waiting, _ := w.dispatcher.Activity(testGroup, 1); waiting != 0 || w.took() != strings.Repeat("a, ", WaitingMax-1)+"b" {
 		t.Errorf("not every request got one message in its turn; %d still wait", waiting)
 	}
 }

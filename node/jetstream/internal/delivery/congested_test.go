@@ -22,7 +22,7 @@ func TestClientGetsBigMessagesAtItsOwnRate(t *testing.T) {
 		w.listeners["in"] = 1
 		w.createConsumer(1, config)
 		if !config.Push() {
-			w.desk.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte(`{"batch":40}`)})
+			w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte(`{"batch":40}`)})
 		}
 		w.commit()
 		w.tick(10 * CongestedNanos)
@@ -37,8 +37,8 @@ func TestClientGetsBigMessagesAtItsOwnRate(t *testing.T) {
 		w.congested = true
 		w.listen("in", 0)
 		w.tick(CongestedNanos)
-		if w.desk.Deadline() != 0 {
-			t.Fatal("the desk waits for a client that is gone")
+		if w.dispatcher.Deadline() != 0 {
+			t.Fatal("the dispatcher waits for a client that is gone")
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestCongestedWorkerDoesNotHoldUpOthers(t *testing.T) {
 		w.slow, w.listeners["slow"], w.listeners["fast"] = "slow", 1, 1
 		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone, MaxDeliver: -1})
 		pull := func(inbox string, batch int) {
-			w.desk.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
+			w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
 		}
 		pull("slow", messages/2)
 		for range messages {
@@ -73,7 +73,7 @@ func TestCongestedWorkerDoesNotHoldUpOthers(t *testing.T) {
 
 		// The slow worker is still owed what it asked for, and no more.
 		w.slow, w.sent, w.listeners["fast"] = "", nil, 0
-		w.desk.Activity(testGroup, 1)
+		w.dispatcher.Activity(testGroup, 1)
 		for range messages {
 			w.publish(fakeMessage{subject: "a.b", size: size})
 		}
@@ -87,10 +87,10 @@ func TestCongestedWorkerDoesNotHoldUpOthers(t *testing.T) {
 // TestSearchForAnotherWorkerIsBounded has every worker congested.
 func TestSearchForAnotherWorkerIsBounded(t *testing.T) {
 	w := newWorld()
-	w.desk.uncheckedMax, w.congested, w.listeners["in"] = 0, true, 1
+	w.dispatcher.uncheckedMax, w.congested, w.listeners["in"] = 0, true, 1
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone, MaxDeliver: -1})
 	for range 10 * standInsMax {
-		w.desk.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("2")})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("2")})
 		w.publish(fakeMessage{subject: "a.b", size: 1})
 	}
 	w.commit()

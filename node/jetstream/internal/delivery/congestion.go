@@ -8,7 +8,7 @@ import "slices"
 // standInsMax bounds the requests that are examined in search of one that can take a message of a congested client.
 const standInsMax = 16
 
-// hold pauses the line if the recipient of the next message is congested, and no other request can take the message.
+// hold pauses the consumer if the recipient of the next message is congested, and no other request can take the message.
 func (o *outbox) hold(it *item) bool {
 	r := it.request
 	if o.unchecked < o.uncheckedMax && (r == nil || r.unchecked < o.uncheckedMax) {
@@ -16,7 +16,7 @@ func (o *outbox) hold(it *item) bool {
 	}
 	var blocked bool
 	if r == nil {
-		blocked = o.world.Congested(o.line.key.group, o.line.push.subject)
+		blocked = o.env.Congested(o.consumer.key.group, o.consumer.push.subject)
 	} else {
 		blocked = o.congested(r) && !o.passOn(it)
 	}
@@ -25,13 +25,13 @@ func (o *outbox) hold(it *item) bool {
 		return false
 	}
 	o.heldUntil = after(o.now, CongestedNanos)
-	o.line.arm(o.heldUntil)
+	o.consumer.arm(o.heldUntil)
 	return true
 }
 
 // congested reports whether the client of a request is behind. As long as it is, it is checked before each of its messages.
 func (o *outbox) congested(r *request) bool {
-	behind := o.world.Congested(o.line.key.group, r.inbox)
+	behind := o.env.Congested(o.consumer.key.group, r.inbox)
 	if r.unchecked = 0; behind {
 		r.unchecked = o.uncheckedMax
 	}
@@ -41,7 +41,7 @@ func (o *outbox) congested(r *request) bool {
 // passOn gives the next message to another request, and reports whether it found one. That is impossible if the message was measured for
 // max_bytes, or if a priority group chose its recipient.
 func (o *outbox) passOn(it *item) bool {
-	slow, pull := it.request, &o.line.pull
+	slow, pull := it.request, &o.consumer.pull
 	if slow.bounded || pull.grouped() {
 		return false
 	}
@@ -51,7 +51,7 @@ func (o *outbox) passOn(it *item) bool {
 			return false
 		}
 		asked = append(asked, r)
-		return !r.bounded && !r.lost && !o.congested(r) && o.world.HasInterest(o.line.key.group, r.inbox)
+		return !r.bounded && !r.lost && !o.congested(r) && o.env.HasInterest(o.consumer.key.group, r.inbox)
 	}
 	// Requests whose messages are further back come first, and trade places. No message may get behind the status of its request.
 	for i := o.head + 1; i < len(o.items) && len(asked) < standInsMax; i++ {
@@ -64,7 +64,7 @@ func (o *outbox) passOn(it *item) bool {
 			return true
 		}
 	}
-	if slow.ended && len(o.line.proposals) > 0 {
+	if slow.ended && len(o.consumer.proposals) > 0 {
 		return false // The proposals count on what the waiting requests want, and an ended request would not make up for it.
 	}
 	for _, r := range pull.waiting.all() {
@@ -81,9 +81,9 @@ func (o *outbox) passOn(it *item) bool {
 	return false
 }
 
-// retryHeld continues a held line of a pull consumer at once, because it has a new request or new messages.
+// retryHeld continues a held consumer of a pull consumer at once, because it has a new request or new messages.
 func (o *outbox) retryHeld() {
-	if o.heldUntil != 0 && o.line.push == nil {
+	if o.heldUntil != 0 && o.consumer.push == nil {
 		o.drain()
 	}
 }

@@ -8,14 +8,14 @@ func _() {
 	// An "invalid array index" compiler error signifies that the constant values have changed.
 	// Re-run the stringer command to generate them again.
 	var x [1]struct{}
-	_ = x[Here-0]
-	_ = x[Coming-1]
-	_ = x[Missing-2]
+	_ = x[Cached-0]
+	_ = x[Loading-1]
+	_ = x[Deleted-2]
 }
 
-const _Presence_name = "HereComingMissing"
+const _Presence_name = "CachedLoadingDeleted"
 
-var _Presence_index = [...]uint8{0, 4, 10, 17}
+var _Presence_index = [...]uint8{0, 6, 13, 20}
 
 func (i Presence) String() string {
 	idx := int(i) - 0
@@ -31,10 +31,10 @@ func _() {
 	_ = x[itemNew-0]
 	_ = x[itemReading-1]
 	_ = x[itemRead-2]
-	_ = x[itemMissing-3]
+	_ = x[itemDeleted-3]
 }
 
-const _itemPhase_name = "itemNewitemReadingitemReaditemMissing"
+const _itemPhase_name = "itemNewitemReadingitemReaditemDeleted"
 
 var _itemPhase_index = [...]uint8{0, 7, 18, 26, 37}
 

@@ -16,32 +16,32 @@ import (
 const expectMax = 16
 
 // Expect reports that a message has just been proposed to a stream that was idle.
-func (d *Desk) Expect(group ident.Group, to []byte) {
+func (d *Dispatcher) Expect(group ident.Group, to []byte) {
 	g := d.groups[group]
-	if g == nil || len(g.lines) > expectMax {
+	if g == nil || len(g.consumers) > expectMax {
 		return
 	}
 	selects := func(filter string) bool { return subject.Matches(to, filter) }
-	for _, l := range g.lines {
-		state := l.state()
-		if state == nil || !l.waits(state) {
+	for _, c := range g.consumers {
+		state := c.state()
+		if state == nil || !c.waits(state) {
 			continue
 		}
 		if filters := state.Filters(); len(filters) == 0 || len(filters) <= expectMax && slices.ContainsFunc(filters, selects) {
-			l.expected = true
-			l.mark()
+			c.expected = true
+			c.mark()
 		}
 	}
 }
 
 // waits reports whether the consumer has sent everything, and would send a new message at once. Priority groups are left out, because they
 // choose a request by the backlog.
-func (l *line) waits(state *consumer.State) bool {
-	if len(l.proposals) > 0 || l.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
+func (c *activeConsumer) waits(state *consumer.State) bool {
+	if len(c.proposals) > 0 || c.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
 		return false
 	}
-	if l.push != nil {
-		return l.push.active
+	if c.push != nil {
+		return c.push.active
 	}
-	return l.pull.waiting.len() > 0 && !l.pull.grouped()
+	return c.pull.waiting.len() > 0 && !c.pull.grouped()
 }

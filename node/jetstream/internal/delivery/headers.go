@@ -1,6 +1,9 @@
 package delivery
 
-import "weir/model/header"
+import (
+	"weir/disk/msgstore"
+	"weir/model/header"
+)
 
 // The consumer state checks max_bytes against whole messages, and does not know the sizes of their headers. With headers_only, the leader
 // therefore reads the next message first, and proposes its delivery alone, with a limit that is adjusted by the difference.
@@ -14,15 +17,15 @@ type measurement struct {
 
 // proposeHeaders proposes a Deliver for a request with max_bytes, once the next message is measured.
 func (p *puller) proposeHeaders(r *request) {
-	if seq := p.line.state().Upcoming(); seq != p.measured.seq && p.measured.ticket == 0 {
+	if seq := p.consumer.state().Upcoming(); seq != p.measured.seq && p.measured.ticket == 0 {
 		p.measure(seq)
 	}
 	switch {
 	case p.measured.ticket != 0: // the end of the read pumps again
 	case p.measured.seq == 0:
-		p.line.propose(r, 1, 1) // nothing fits, but the consumer advances to its next message
+		p.consumer.propose(r, 1, 1) // nothing fits, but the consumer advances to its next message
 	default:
-		p.line.propose(r, 1, max(r.bytesLeft+p.measured.saved-p.line.scopeBytes, 1))
+		p.consumer.propose(r, 1, max(r.bytesLeft+p.measured.saved-p.consumer.scopeBytes, 1))
 	}
 }
 
@@ -31,26 +34,26 @@ func (p *puller) measure(seq uint64) {
 		return
 	}
 	p.lastTicket++
-	switch stored, there := p.world.Fetch(p.line.key.group, seq, p.lastTicket); there {
-	case Here:
+	switch stored, there := p.env.Fetch(p.consumer.key.group, seq, p.lastTicket); there {
+	case Cached:
 		p.finishMeasurement(stored)
-	case Coming:
+	case Loading:
 		p.measured.ticket = p.lastTicket
-		p.tickets[p.lastTicket] = p.line
+		p.tickets[p.lastTicket] = p.consumer
 	}
 }
 
-func (p *puller) finishMeasurement(m Stored) {
+func (p *puller) finishMeasurement(m msgstore.Msg) {
 	p.header = appendHeadersOnly(p.header[:0], m.Header, len(m.Payload))
 	p.measured.ticket, p.measured.saved = 0, len(m.Header)+len(m.Payload)-len(p.header)
 }
 
 // mismeasured reports whether a Deliver has stopped at another message than the one that its limit was adjusted for.
 func (p *puller) mismeasured() bool {
-	if !p.line.config.HeadersOnly {
+	if !p.consumer.config.HeadersOnly {
 		return false
 	}
-	state := p.line.state()
+	state := p.consumer.state()
 	return state != nil && state.Upcoming() != p.measured.seq
 }
 

@@ -19,7 +19,7 @@ func newPulled(maxAckPending int) (w *fakeWorld, pull func(inbox, body string)) 
 	})
 	return w, func(inbox, body string) {
 		w.listeners[inbox] = 1
-		w.desk.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(body)})
+		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(body)})
 		w.commit()
 	}
 }
@@ -36,13 +36,13 @@ func TestLargestBatchDoesNotStallOtherRequests(t *testing.T) {
 
 func TestStatusesBehindACongestedClientAreBounded(t *testing.T) {
 	w, pull := newPulled(-1)
-	w.desk.uncheckedMax, w.congested = 0, true
+	w.dispatcher.uncheckedMax, w.congested = 0, true
 	w.publish(fakeMessage{subject: "a.b"})
 	pull("slow", "1")
 	for range 2 * queuedMax {
 		pull("other", `{"expires":-1}`)
 	}
-	if queued := w.desk.find(testGroup, 1).out.len(); queued != queuedMax || queued+len(w.sent) != 2*queuedMax+1 {
+	if queued := w.dispatcher.find(testGroup, 1).out.len(); queued != queuedMax || queued+len(w.sent) != 2*queuedMax+1 {
 		t.Errorf("%d items are queued, %d were sent", queued, len(w.sent))
 	}
 }
@@ -53,7 +53,7 @@ func TestSupersededTimersAreDropped(t *testing.T) {
 		pull("in", `{"expires":1000}`)
 		w.tick(2000)
 	}
-	if n := w.desk.timers.heap.Len(); n > 100 {
+	if n := w.dispatcher.timers.heap.Len(); n > 100 {
 		t.Errorf("one consumer has %d timers", n)
 	}
 	if w.tick(int64(2 * time.Hour)); len(w.deleted) == 0 {
@@ -104,8 +104,8 @@ func TestOversizedRequestDoesNotWait(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit})
 	w.listeners["inbox"] = 1
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(`{"group":"` + strings.Repeat("x", 1<<20) + `"}`)})
-	if l := w.desk.find(testGroup, 1); l != nil && len(l.pull.waiting.all()) > 0 {
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(`{"group":"` + strings.Repeat("x", 1<<20) + `"}`)})
+	if l := w.dispatcher.find(testGroup, 1); l != nil && len(l.pull.waiting.all()) > 0 {
 		t.Error("the request waits")
 	}
 }
@@ -119,8 +119,8 @@ func TestWaitingRequestsKeepNoLongTexts(t *testing.T) {
 		w := newWorld()
 		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, PriorityPolicy: c.policy, PriorityGroups: []string{"g"}})
 		w.listeners["inbox"] = 1
-		w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.body)})
-		if kept := w.desk.find(testGroup, 1).pull.waiting.all()[0].terms; len(kept.group)+len(kept.pin) > 100 {
+		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.body)})
+		if kept := w.dispatcher.find(testGroup, 1).pull.waiting.all()[0].terms; len(kept.group)+len(kept.pin) > 100 {
 			t.Errorf("%v: a request keeps %d and %d bytes", c.policy, len(kept.group), len(kept.pin))
 		}
 	}

@@ -114,10 +114,10 @@ func (p *watcher) pull(number int) {
 	p.clients[inbox] = c
 	p.w.listeners[inbox] = 1
 	before := len(p.w.sent)
-	p.w.desk.Pull(p.w.now, PullRequest{testGroup, 1, inbox, []byte(body + "}")})
+	p.w.dispatcher.Pull(p.w.now, PullRequest{testGroup, 1, inbox, []byte(body + "}")})
 	// An excess request with heartbeats gets no status, though others may: its client notices the missing heartbeats.
 	told := slices.ContainsFunc(p.w.sent[before:], func(m sent) bool { return m.to == inbox })
-	tookOver := slices.ContainsFunc(p.w.desk.lines[key{testGroup, 1}].out.items, func(it item) bool { // from a congested client
+	tookOver := slices.ContainsFunc(p.w.dispatcher.consumers[key{testGroup, 1}].out.items, func(it item) bool { // from a congested client
 		return it.request != nil && string(it.request.inbox) == inbox
 	})
 	c.over = beats && !told && !tookOver && !p.w.waits(inbox)
@@ -153,7 +153,7 @@ func (p *watcher) step(number int) {
 			r, ok := jsapi.ParseAckReply(w.sent[rapid.IntRange(0, n-1).Draw(p.t, "ack")].reply)
 			if ok {
 				w.entry = append(w.entry, command.Command{Kind: command.Ack, Consumer: 1, StreamSeq: r.StreamSeq})
-				w.desk.Flush(w.now)
+				w.dispatcher.Flush(w.now)
 				w.applyEntry()
 				p.judge() // what left before the acknowledgement
 				p.acked[r.StreamSeq] = true
@@ -170,7 +170,7 @@ func (p *watcher) step(number int) {
 			w.slow = fmt.Sprintf("in%d", rapid.IntRange(max(number-6, 0), number+3).Draw(p.t, "slow"))
 		}
 	case 11:
-		w.desk.Flush(w.now) // proposed now, applied later
+		w.dispatcher.Flush(w.now) // proposed now, applied later
 		return
 	}
 	if rapid.Bool().Draw(p.t, "commit") {
@@ -210,7 +210,7 @@ func (p *watcher) askForAll(inbox string) {
 	w := p.w
 	p.clients[inbox] = &client{batch: 100_000}
 	w.listeners[inbox] = 1
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(`100000`)})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(`100000`)})
 	w.commit()
 	w.tick(200_000_000)
 	p.judge()
@@ -218,7 +218,7 @@ func (p *watcher) askForAll(inbox string) {
 
 // waits reports whether a request is still in the queue.
 func (w *fakeWorld) waits(inbox string) bool {
-	for _, r := range w.desk.lines[key{testGroup, 1}].pull.waiting.all() {
+	for _, r := range w.dispatcher.consumers[key{testGroup, 1}].pull.waiting.all() {
 		if string(r.inbox) == inbox {
 			return true
 		}
@@ -233,7 +233,7 @@ func (w *fakeWorld) history() (text string) {
 	return text
 }
 
-// TestNoRequestIsOverServedAndNoMessageIsLost drives a desk with random requests, losses of interest, slow clients, cold reads that
+// TestNoRequestIsOverServedAndNoMessageIsLost drives a dispatcher with random requests, losses of interest, slow clients, cold reads that
 // complete in any order, rejected proposals and passing time, and checks everything that is sent.
 func TestNoRequestIsOverServedAndNoMessageIsLost(t *testing.T) {
 	for range 20 { // what goes wrong takes several things at once, and a run is short
@@ -243,7 +243,7 @@ func TestNoRequestIsOverServedAndNoMessageIsLost(t *testing.T) {
 
 func checkDesk(t *rapid.T) {
 	w := newWorld()
-	w.desk.uncheckedMax = 0
+	w.dispatcher.uncheckedMax = 0
 	p := &watcher{t: t, w: w, clients: map[string]*client{}, counts: map[uint64]uint64{}, acked: map[uint64]bool{}}
 	wait := time.Hour
 	if p.again = rapid.Bool().Draw(t, "again"); p.again {
@@ -265,11 +265,11 @@ func TestMessageForALostRequestGoesToTheNext(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, MaxDeliver: -1, MaxWaiting: 1})
 	w.listen("in1", 1)
 	w.listen("in2", 1)
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":1,"max_bytes":500}`)})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":1,"max_bytes":500}`)})
 	w.publish(fakeMessage{subject: "a.b", size: 3})
-	w.desk.Flush(w.now)
+	w.dispatcher.Flush(w.now)
 	w.listen("in1", 0)
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "in2", []byte(`{"batch":1}`)})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in2", []byte(`{"batch":1}`)})
 	w.commit()
 	if len(w.sent) != 1 || w.sent[0].to != "in2" {
 		t.Fatalf("sent:%s", w.history())
@@ -284,7 +284,7 @@ func TestMessageAcknowledgedWhileItIsReadIsNotSentAgain(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: 60 * time.Millisecond, MaxDeliver: -1, MaxWaiting: 4})
 	w.listen("in1", 1)
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":3}`)})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":3}`)})
 	w.publish(fakeMessage{subject: "a.b", size: 3})
 	w.commit()
 	w.cold = true

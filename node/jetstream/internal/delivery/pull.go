@@ -20,21 +20,21 @@ type PullRequest struct {
 }
 
 // Pull takes a pull request.
-func (d *Desk) Pull(now int64, r PullRequest) {
+func (d *Dispatcher) Pull(now int64, r PullRequest) {
 	d.now = now
-	l := d.find(r.Group, r.Consumer)
-	if l == nil || r.Reply == "" {
+	c := d.find(r.Group, r.Consumer)
+	if c == nil || r.Reply == "" {
 		return
 	}
 	if d.sending > 0 {
-		d.postponed = append(d.postponed, postponed{l.key, r.Reply, string(r.Body)})
+		d.postponed = append(d.postponed, postponed{c.key, r.Reply, string(r.Body)})
 		return
 	}
-	if refusal := l.pull.admit(r.Reply, r.Body); refusal != "" {
+	if refusal := c.pull.admit(r.Reply, r.Body); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
 		return
 	}
-	l.out.retryHeld()
+	c.out.retryHeld()
 }
 
 // postponed is a pull request that arrived reentrantly, while a message was being sent.
@@ -46,7 +46,7 @@ type postponed struct {
 // puller holds the waiting requests of a pull consumer and assigns messages to them.
 type puller struct {
 	*shared
-	line *line
+	consumer *activeConsumer
 
 	// waiting are the requests that may still be assigned messages.
 	waiting queue
@@ -62,12 +62,12 @@ type puller struct {
 
 // admit queues a request, or returns the status that refuses it.
 func (p *puller) admit(reply string, body []byte) (refusal string) {
-	if p.line.config.Push() {
+	if p.consumer.config.Push() {
 		return statuses[statusPushBased].text
 	}
 	parsed, refusal := jsapi.ParsePullRequest(body)
 	if refusal == "" {
-		refusal = parsed.Check(p.line.config)
+		refusal = parsed.Check(p.consumer.config)
 	}
 	if refusal != "" {
 		return refusal
@@ -75,7 +75,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	if refusal = p.admitPinned(&parsed); refusal != "" {
 		return refusal
 	}
-	p.line.active = p.now
+	p.consumer.active = p.now
 	if parsed.NoWait {
 		if s := p.refuseNoWait(&parsed); s != statusNone {
 			return statuses[s].text
@@ -103,15 +103,15 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}
 	p.waiting.push(r)
-	p.line.arm(r.expiresAt)
-	p.line.arm(r.heartbeatAt)
-	p.line.mark()
+	p.consumer.arm(r.expiresAt)
+	p.consumer.arm(r.heartbeatAt)
+	p.consumer.mark()
 	return ""
 }
 
 // refuseNoWait checks a no_wait request against the available messages and the requests queued ahead of it.
 func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
-	state := p.line.state()
+	state := p.consumer.state()
 	if state == nil {
 		return statusConsumerDeleted
 	}
@@ -134,7 +134,7 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 
 // full reports whether the consumer has as many waiting requests as it may have, after forgetting those that are over.
 func (p *puller) full() bool {
-	most := p.line.config.MaxWaiting
+	most := p.consumer.config.MaxWaiting
 	if most <= 0 {
 		most = WaitingDefaultMax
 	}
@@ -142,7 +142,7 @@ func (p *puller) full() bool {
 	if p.waiting.len() < most {
 		return false
 	}
-	if len(p.line.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
+	if len(p.consumer.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
 		p.expire()
 	}
 	p.dropUninterested(p.waiting.len())
@@ -153,7 +153,7 @@ func (p *puller) full() bool {
 // max_bytes needs its own.
 func (p *puller) pump(state *consumer.State, expected bool) {
 	if state.Paused() {
-		if len(p.line.proposals) == 0 {
+		if len(p.consumer.proposals) == 0 {
 			p.endNoWait()
 		}
 		return
@@ -166,7 +166,7 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		available++
 	}
 	if available == 0 {
-		if nothingLeft(state) && len(p.line.proposals) == 0 {
+		if nothingLeft(state) && len(p.consumer.proposals) == 0 {
 			p.endNoWait()
 		}
 		return
@@ -175,7 +175,7 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		p.pumpGroup(state, available)
 		return
 	}
-	promised := p.line.promised()
+	promised := p.consumer.promised()
 	if uint64(promised) >= available {
 		return
 	}
@@ -191,25 +191,25 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		if p.waiting.len() == 1 {
 			count = head.left
 		}
-		if count = p.line.allowed(state, count); count > 0 {
+		if count = p.consumer.allowed(state, count); count > 0 {
 			p.proposeAlone(head, count)
 		}
 		return
 	}
-	if count := p.line.allowed(state, p.sharedCount(promised)); count > 0 {
-		p.line.propose(nil, count, 0)
+	if count := p.consumer.allowed(state, p.sharedCount(promised)); count > 0 {
+		p.consumer.propose(nil, count, 0)
 	}
 }
 
 // proposeAlone proposes a Deliver for one request.
 func (p *puller) proposeAlone(r *request, count int) {
 	switch {
-	case r.bounded && p.line.config.HeadersOnly:
+	case r.bounded && p.consumer.config.HeadersOnly:
 		p.proposeHeaders(r)
-	case r.bounded && p.line.scopeBytes > 0:
+	case r.bounded && p.consumer.scopeBytes > 0:
 		p.proposeScoped(r, count)
 	default:
-		p.line.propose(r, count, r.bytesLeft)
+		p.consumer.propose(r, count, r.bytesLeft)
 	}
 }
 
@@ -266,7 +266,7 @@ func (p *puller) unassign(r *request) {
 	case r.ended || r.lost:
 	case r.left == 1:
 		p.waiting.push(r)
-		p.line.rearm()
+		p.consumer.rearm()
 	default:
 		p.waiting.wanted++ // it is still queued
 	}
@@ -298,12 +298,12 @@ func (p *puller) remove(r *request) {
 // end terminates a dequeued request. The status is sent after its outstanding messages.
 func (p *puller) end(r *request, s status) {
 	r.ended = true
-	if queued := p.line.out.len(); queued == 0 || queued >= queuedMax && r.unsent == 0 {
+	if queued := p.consumer.out.len(); queued == 0 || queued >= queuedMax && r.unsent == 0 {
 		p.sendStatus(r, s)
 		p.recycle(r)
 		return
 	}
-	p.line.out.push(item{request: r, status: s})
+	p.consumer.out.push(item{request: r, status: s})
 }
 
 // expire ends the requests whose time is over.
@@ -312,7 +312,7 @@ func (p *puller) expire() {
 		if r.expiresAt == 0 || p.now < r.expiresAt {
 			return true
 		}
-		p.line.active = max(p.line.active, r.expiresAt)
+		p.consumer.active = max(p.consumer.active, r.expiresAt)
 		p.end(r, statusRequestTimeout)
 		return false
 	})
@@ -324,7 +324,7 @@ func (p *puller) endNoWait() {
 		if !r.impatient() {
 			return true
 		}
-		p.line.active = p.now
+		p.consumer.active = p.now
 		p.end(r, statusNoMessages)
 		return false
 	})
@@ -342,7 +342,7 @@ func (p *puller) dropUninterested(n int) {
 	}
 	lost := false
 	for _, r := range all {
-		if !p.world.HasInterest(p.line.key.group, r.inbox) {
+		if !p.env.HasInterest(p.consumer.key.group, r.inbox) {
 			r.lost, lost = true, true
 		}
 	}
@@ -350,7 +350,7 @@ func (p *puller) dropUninterested(n int) {
 		return
 	}
 	p.waiting.filter(func(r *request) bool {
-		if r.lost && r.unsent == 0 && p.line.exclusive() != r {
+		if r.lost && r.unsent == 0 && p.consumer.exclusive() != r {
 			p.recycle(r)
 			return false
 		}
@@ -370,7 +370,7 @@ func (p *puller) dismiss(s status) {
 // heartbeat sends due heartbeats to idle requests. A no_wait request that is still blocked by max_ack_pending is ended instead: it has
 // waited long enough for an ack.
 func (p *puller) heartbeat() {
-	if len(p.line.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
+	if len(p.consumer.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
 		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
 	}) {
 		p.endNoWait()
@@ -380,9 +380,9 @@ func (p *puller) heartbeat() {
 			continue
 		}
 		// Heartbeats need no input from the client, so pausing its connection would not slow them down.
-		r.heartbeatAt = after(p.now, max(r.heartbeatNanos, p.world.Rest(p.line.key.group)))
-		if p.world.HasInterest(p.line.key.group, r.inbox) {
-			p.line.out.sendHeartbeat(r.inbox, nil)
+		r.heartbeatAt = after(p.now, max(r.heartbeatNanos, p.env.ThrottleDelay(p.consumer.key.group)))
+		if p.env.HasInterest(p.consumer.key.group, r.inbox) {
+			p.consumer.out.sendHeartbeat(r.inbox, nil)
 		}
 	}
 }
@@ -407,7 +407,7 @@ func (p *puller) substitute() *request {
 
 // sent accounts for a message sent to a request, and ends the request once it is satisfied.
 func (p *puller) sent(r *request, size int) {
-	p.line.active = p.now // however long the client waited, it gets the full inactive threshold to process the message
+	p.consumer.active = p.now // however long the client waited, it gets the full inactive threshold to process the message
 	r.unsent--
 	r.unchecked += size
 	if r.heartbeatNanos > 0 {
@@ -427,7 +427,7 @@ func (p *puller) sent(r *request, size int) {
 	if r.bounded && r.bytesLeft > 0 {
 		p.sendStatus(r, statusBatchCompleted)
 	}
-	if p.line.exclusive() != r {
+	if p.consumer.exclusive() != r {
 		p.recycle(r)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -23,7 +24,7 @@ const (
 // pusher tracks the interest in the deliver subject of a push consumer, its heartbeats and its flow control window.
 type pusher struct {
 	*shared
-	line *line
+	consumer *activeConsumer
 
 	subject []byte
 	group   string
@@ -43,37 +44,37 @@ type pusher struct {
 	single bool
 }
 
-// configurePush makes the line follow the deliver subject of its configuration.
-func (l *line) configurePush() {
-	if p := l.push; p != nil && string(p.subject) == l.config.DeliverSubject && p.group == l.config.DeliverGroup {
+// configurePush makes the consumer follow the deliver subject of its configuration.
+func (c *activeConsumer) configurePush() {
+	if p := c.push; p != nil && string(p.subject) == c.config.DeliverSubject && p.group == c.config.DeliverGroup {
 		return
 	}
-	l.forgetFlow()
-	l.push = &pusher{
-		shared: l.shared, line: l,
-		subject: []byte(l.config.DeliverSubject), group: l.config.DeliverGroup, window: windowStart, idleSince: l.now,
+	c.forgetFlow()
+	c.push = &pusher{
+		shared: c.shared, consumer: c,
+		subject: []byte(c.config.DeliverSubject), group: c.config.DeliverGroup, window: windowStart, idleSince: c.now,
 	}
-	active := l.world.Watch(l.key.group, l.key.id, l.config.DeliverSubject, l.config.DeliverGroup)
-	l.push.setActive(active)
+	active := c.env.Watch(c.key.group, c.key.id, c.config.DeliverSubject, c.config.DeliverGroup)
+	c.push.setActive(active)
 }
 
 // Interest reports that the interest in the deliver subject of a push consumer has come or gone.
-func (d *Desk) Interest(now int64, group ident.Group, id uint64, interested bool) {
+func (d *Dispatcher) Interest(now int64, group ident.Group, id uint64, interested bool) {
 	d.now = now
-	l := d.find(group, id)
-	if l == nil || l.push == nil || l.push.active == interested {
+	c := d.find(group, id)
+	if c == nil || c.push == nil || c.push.active == interested {
 		return
 	}
-	l.push.setActive(interested)
-	l.rearm()
+	c.push.setActive(interested)
+	c.rearm()
 }
 
 func (p *pusher) setActive(active bool) {
 	p.active, p.idleSince, p.heartbeatAt = active, p.now, 0
-	if active && p.line.config.IdleHeartbeat > 0 {
-		p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
+	if active && p.consumer.config.IdleHeartbeat > 0 {
+		p.heartbeatAt = after(p.now, int64(p.consumer.config.IdleHeartbeat))
 	}
-	p.line.mark()
+	p.consumer.mark()
 }
 
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
@@ -82,18 +83,18 @@ func (p *pusher) pump(state *consumer.State, expected bool) {
 	if !p.active || !expected && !state.Deliverable() {
 		return
 	}
-	if (p.line.config.FlowControl || p.line.pace.rate > 0) && len(p.line.proposals)+p.line.out.len() > 0 {
+	if (p.consumer.config.FlowControl || p.consumer.rate.rate > 0) && len(p.consumer.proposals)+p.consumer.out.len() > 0 {
 		return // How much of the window and of the rate is left is known once its messages are sent, which pumps again.
 	}
-	if promised := p.line.promised(); promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
+	if promised := p.consumer.promised(); promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
 		return
 	}
-	allowed, ok := p.line.pace.bytesAllowed()
-	count := p.line.allowed(state, DeliverBatchMax)
+	allowed, ok := p.consumer.rate.bytesAllowed()
+	count := p.consumer.allowed(state, DeliverBatchMax)
 	if !ok || count == 0 {
 		return
 	}
-	if p.line.config.FlowControl {
+	if p.consumer.config.FlowControl {
 		left := p.window - p.unanswered
 		if left < 0 {
 			return
@@ -106,7 +107,7 @@ func (p *pusher) pump(state *consumer.State, expected bool) {
 	if p.single {
 		count, allowed = 1, 0
 	}
-	p.line.propose(nil, count, allowed)
+	p.consumer.propose(nil, count, allowed)
 }
 
 // stopped handles a Deliver whose first message did not fit. If the window and the rate allowance are at their maximum, the next message is
@@ -116,16 +117,16 @@ func (p *pusher) stopped(e *effect.Effect) {
 	if e.Stop != effect.StopBytes || e.Count > 0 {
 		return
 	}
-	p.single = !p.line.pace.waitForBytes()
+	p.single = !p.consumer.rate.waitForBytes()
 }
 
 // sent accounts for a message sent to a push consumer.
 func (p *pusher) sent(size int) {
-	if p.line.config.IdleHeartbeat > 0 {
-		p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
+	if p.consumer.config.IdleHeartbeat > 0 {
+		p.heartbeatAt = after(p.now, int64(p.consumer.config.IdleHeartbeat))
 	}
-	p.line.pace.pay(p.now, size)
-	if !p.line.config.FlowControl {
+	p.consumer.rate.pay(p.now, size)
+	if !p.consumer.config.FlowControl {
 		return
 	}
 	p.unanswered += size
@@ -139,50 +140,50 @@ func (p *pusher) sent(size int) {
 
 // stalledOnAcks reports whether a consumer with ack policy flow_control is sending its last message before it must wait for acks.
 func (p *pusher) stalledOnAcks() bool {
-	if p.line.config.AckPolicy != jsapi.AckFlowControl || p.line.out.len() > 1 {
+	if p.consumer.config.AckPolicy != jsapi.AckFlowControl || p.consumer.out.len() > 1 {
 		return false
 	}
-	state := p.line.state()
-	return state != nil && state.AtMaxAckPending() && p.line.out.handed == state.Delivered().Consumer
+	state := p.consumer.state()
+	return state != nil && state.AtMaxAckPending() && p.consumer.out.handed == state.Delivered().Consumer
 }
 
 const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 // requestFlow asks the client to answer once it has worked through what was sent before.
 func (p *pusher) requestFlow() {
-	p.flow = append(append(append(p.flow[:0], "$JS.FC."...), p.line.stream...), '.')
-	p.flow = append(append(p.flow, p.line.name...), '.')
-	for n, i := p.world.Random(), 0; i < 4; i++ {
+	p.flow = append(append(append(p.flow[:0], "$JS.FC."...), p.consumer.stream...), '.')
+	p.flow = append(append(p.flow, p.consumer.name...), '.')
+	for n, i := p.random.Uint64(), 0; i < 4; i++ {
 		p.flow = append(p.flow, base62[n%uint64(len(base62))])
 		n /= uint64(len(base62))
 	}
 	p.flowBytes = p.unanswered
-	p.flows[string(p.flow)] = p.line
+	p.flows[string(p.flow)] = p.consumer
 	p.header = append(append(p.header[:0], statusPrefix...), jsapi.StatusFlowControl...)
 	p.header = append(p.header, "\r\n\r\n"...)
-	p.message = Message{Subject: p.subject, Reply: p.flow, Header: p.header}
-	p.send(p.line.key.group, p.subject)
+	p.message = bridge.Message{Subject: p.subject, Reply: p.flow, Header: p.header}
+	p.send(p.consumer.key.group, p.subject)
 }
 
 // FlowControl takes the answer to a flow control request: a message on its reply subject. Only the latest request of a
 // consumer counts; for others it returns false. The header of the answer says up to which message a consumer with the ack policy
 // flow_control is acknowledged.
-func (d *Desk) FlowControl(now int64, group ident.Group, subject, hdr []byte) bool {
+func (d *Dispatcher) FlowControl(now int64, group ident.Group, subject, hdr []byte) bool {
 	d.now = now
-	l := d.flows[string(subject)]
-	if l == nil || l.key.group != group { // the subject may come from another account
+	c := d.flows[string(subject)]
+	if c == nil || c.key.group != group { // the subject may come from another account
 		return false
 	}
 	delete(d.flows, string(subject))
-	p := l.push
-	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", uint64(l.key.group), l.key.id)
+	p := c.push
+	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", uint64(c.key.group), c.key.id)
 	p.window = min(2*p.window, windowMax)
 	p.unanswered = max(p.unanswered-p.flowBytes, 0)
 	p.flow, p.flowBytes = p.flow[:0], 0
-	if l.config.AckPolicy == jsapi.AckFlowControl {
-		l.push.ackByFlow(hdr)
+	if c.config.AckPolicy == jsapi.AckFlowControl {
+		c.push.ackByFlow(hdr)
 	}
-	l.mark()
+	c.mark()
 	return true
 }
 
@@ -193,14 +194,14 @@ func (p *pusher) ackByFlow(hdr []byte) {
 	if consumerSeq == 0 || streamSeq == 0 {
 		return
 	}
-	p.command = command.Command{Kind: command.Ack, Consumer: p.line.key.id, StreamSeq: streamSeq, ConsumerSeq: consumerSeq, Deliveries: 1}
-	p.world.Propose(p.line.key.group, &p.command)
+	p.command = command.Command{Kind: command.Ack, Consumer: p.consumer.key.id, StreamSeq: streamSeq, ConsumerSeq: consumerSeq, Deliveries: 1}
+	p.env.Propose(p.consumer.key.group, &p.command)
 }
 
 // forgetFlow stops waiting for an answer.
-func (l *line) forgetFlow() {
-	if l.push != nil && len(l.push.flow) > 0 {
-		delete(l.flows, string(l.push.flow))
+func (c *activeConsumer) forgetFlow() {
+	if c.push != nil && len(c.push.flow) > 0 {
+		delete(c.flows, string(c.push.flow))
 	}
 }
 
@@ -209,9 +210,9 @@ func (p *pusher) heartbeat() {
 	if p.heartbeatAt == 0 || p.now < p.heartbeatAt {
 		return
 	}
-	p.heartbeatAt = after(p.now, int64(p.line.config.IdleHeartbeat))
-	p.line.out.sendHeartbeat(p.subject, p.flow)
-	if state := p.line.state(); p.line.config.AckPolicy == jsapi.AckFlowControl && len(p.flow) == 0 &&
+	p.heartbeatAt = after(p.now, int64(p.consumer.config.IdleHeartbeat))
+	p.consumer.out.sendHeartbeat(p.subject, p.flow)
+	if state := p.consumer.state(); p.consumer.config.AckPolicy == jsapi.AckFlowControl && len(p.flow) == 0 &&
 		state != nil && state.NumAckPending() > 0 {
 		p.requestFlow() // no further message asks for an answer, and with it for acknowledgements
 	}

@@ -58,7 +58,7 @@ func (c *subscriber) answer() {
 	if c.request {
 		c.answered, c.request = c.asked, false
 		c.window = min(2*c.window, windowMax)
-		c.w.desk.FlowControl(c.w.now, testGroup, c.w.desk.lines[key{testGroup, 1}].push.flow, nil)
+		c.w.dispatcher.FlowControl(c.w.now, testGroup, c.w.dispatcher.consumers[key{testGroup, 1}].push.flow, nil)
 	}
 }
 

@@ -7,10 +7,10 @@ import (
 
 // confirmSent tells the stream which messages of a consumer without acks have left the server. A stream with interest
 // retention keeps them until then, since their bytes may have to be read from the disk first. The owner calls Flush when
-// all effects of an entry have been handed to the Desk: what is not in the queue by then has been sent, or was handed out
+// all effects of an entry have been handed to the Dispatcher: what is not in the queue by then has been sent, or was handed out
 // by an earlier leader, whose clients are gone.
 func (o *outbox) confirmSent() {
-	state := o.line.state()
+	state := o.consumer.state()
 	if state == nil {
 		return
 	}
@@ -24,14 +24,14 @@ func (o *outbox) confirmSent() {
 	if through <= o.confirmed {
 		return
 	}
-	o.command = command.Command{Kind: command.Ack, Consumer: o.line.key.id, StreamSeq: through}
-	if o.world.Propose(o.line.key.group, &o.command) {
+	o.command = command.Command{Kind: command.Ack, Consumer: o.consumer.key.id, StreamSeq: through}
+	if o.env.Propose(o.consumer.key.group, &o.command) {
 		o.confirmed = through
 		return
 	}
-	o.line.retryAt = after(o.now, RetryNanos)
-	o.line.arm(o.line.retryAt)
+	o.consumer.retryAt = after(o.now, RetryNanos)
+	o.consumer.arm(o.consumer.retryAt)
 }
 
 // withoutAcks reports whether clients of the consumer do not acknowledge messages.
-func (l *line) withoutAcks() bool { return l.config.AckPolicy == jsapi.AckNone }
+func (c *activeConsumer) withoutAcks() bool { return c.config.AckPolicy == jsapi.AckNone }

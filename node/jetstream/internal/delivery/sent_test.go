@@ -17,7 +17,7 @@ func TestMessagesWithoutAcksStayUntilTheyAreSent(t *testing.T) {
 		w.publish(fakeMessage{subject: "a"})
 	}
 	w.listen("inbox", 1)
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte("3")})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte("3")})
 	w.commit()
 	if len(w.sent) > 0 || len(w.settled) > 0 {
 		t.Fatalf("%d messages sent, %v settled before any was read", len(w.sent), w.settled)
@@ -36,10 +36,10 @@ func TestNewLeaderSettlesWhatTheOldOneHandedOut(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone})
 	w.publish(fakeMessage{subject: "a"})
 	w.listen("inbox", 1)
-	w.desk.Pull(w.now, PullRequest{testGroup, 1, "inbox", nil})
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", nil})
 	w.commit()
-	w.desk.StreamLost(w.now, testGroup)
-	w.desk.StreamLed(w.now, testGroup)
+	w.dispatcher.StreamLost(w.now, testGroup)
+	w.dispatcher.StreamLed(w.now, testGroup)
 	w.commit()
 	if !slices.Equal(w.settled, []uint64{1}) {
 		t.Fatalf("%v settled", w.settled)

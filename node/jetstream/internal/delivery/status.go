@@ -3,6 +3,7 @@ package delivery
 import (
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/spec/ident"
 )
 
@@ -56,7 +57,7 @@ func (s *shared) sendText(group ident.Group, to []byte, text string) {
 // sendHeader closes the header block in s.header and sends it.
 func (s *shared) sendHeader(group ident.Group, to []byte) {
 	s.header = header.AppendEnd(s.header)
-	s.message = Message{Subject: to, Header: s.header}
+	s.message = bridge.Message{Subject: to, Header: s.header}
 	s.send(group, to)
 }
 
@@ -69,13 +70,13 @@ func (p *puller) sendStatus(r *request, s status) {
 		p.header = header.AppendUintField(p.header, header.PendingMessages, uint64(r.left))
 		p.header = header.AppendUintField(p.header, header.PendingBytes, uint64(r.bytesLeft))
 	}
-	p.sendHeader(p.line.key.group, r.inbox)
+	p.sendHeader(p.consumer.key.group, r.inbox)
 }
 
 // sendHeartbeat tells an idle client how far the consumer is; stalled is the flow control subject that a push consumer
 // waits for.
 func (o *outbox) sendHeartbeat(to, stalled []byte) {
-	state := o.line.state()
+	state := o.consumer.state()
 	if state == nil {
 		return
 	}
@@ -91,5 +92,5 @@ func (o *outbox) sendHeartbeat(to, stalled []byte) {
 	if len(stalled) > 0 {
 		o.header = header.AppendField(o.header, header.ConsumerStalled, string(stalled))
 	}
-	o.sendHeader(o.line.key.group, to)
+	o.sendHeader(o.consumer.key.group, to)
 }

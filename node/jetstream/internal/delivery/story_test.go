@@ -99,7 +99,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 	case "unsub":
 		w.listen(word(d, 0), 0)
 	case "pull":
-		w.desk.Pull(w.now, PullRequest{testGroup, number(d, 0), word(d, 1), []byte(d.Input)})
+		w.dispatcher.Pull(w.now, PullRequest{testGroup, number(d, 0), word(d, 1), []byte(d.Input)})
 	case "ack":
 		w.entry = append(w.entry, command.Command{Kind: command.Ack, Consumer: number(d, 0), StreamSeq: number(d, 1)})
 	case "nak":
@@ -123,14 +123,14 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 		w.refuses = word(d, 0) == "on"
 	case "flow":
 		hdr := "NATS/1.0\r\n" + strings.ReplaceAll(strings.TrimSpace(d.Input), "\n", "\r\n") + "\r\n\r\n"
-		w.desk.FlowControl(w.now, testGroup, w.desk.lines[key{testGroup, number(d, 0)}].push.flow, []byte(hdr))
+		w.dispatcher.FlowControl(w.now, testGroup, w.dispatcher.consumers[key{testGroup, number(d, 0)}].push.flow, []byte(hdr))
 	case "activity":
-		waiting, bound := w.desk.Activity(testGroup, number(d, 0))
+		waiting, bound := w.dispatcher.Activity(testGroup, number(d, 0))
 		return fmt.Sprintf("waiting %d, bound %v\n", waiting, bound)
 	case "shutdown":
-		w.desk.Shutdown(w.now)
+		w.dispatcher.Shutdown(w.now)
 	case "lost":
-		w.desk.StreamLost(w.now, testGroup)
+		w.dispatcher.StreamLost(w.now, testGroup)
 	case "drop":
 		w.drops = word(d, 0) == "on"
 	default:

@@ -2,7 +2,7 @@ package delivery
 
 import "weir/model/heap"
 
-// timer is one deadline of one line.
+// timer is one deadline of one consumer.
 type timer struct {
 	at  int64
 	key key
@@ -19,8 +19,8 @@ func (t timer) Before(o timer) bool {
 	return t.key.id < o.key.id
 }
 
-// timers holds deadlines. A line that gets an earlier deadline adds another; one that fires and is not the one
-// that its line has armed is ignored.
+// timers holds deadlines. A consumer that gets an earlier deadline adds another; one that fires and is not the one
+// that its consumer has armed is ignored.
 type timers struct {
 	heap heap.Heap[timer]
 }
@@ -44,31 +44,31 @@ func (t *timers) pop(now int64) (timer, bool) {
 }
 
 // compact drops superseded deadlines once they outnumber the others. One that is far ahead would otherwise stay for as long.
-func (t *timers) compact(lines map[key]*line) {
-	if t.heap.Len() <= 2*len(lines)+64 {
+func (t *timers) compact(consumers map[key]*activeConsumer) {
+	if t.heap.Len() <= 2*len(consumers)+64 {
 		return
 	}
 	*t = timers{}
-	for _, l := range lines { // order-free: timers are totally ordered
-		if l.armed != 0 {
-			t.push(timer{l.armed, l.key})
+	for _, c := range consumers { // order-free: timers are totally ordered
+		if c.armed != 0 {
+			t.push(timer{c.armed, c.key})
 		}
 	}
 }
 
-// arm makes sure that the line is ticked at the given time, or a little later when very many requests wait.
-func (l *line) arm(at int64) {
-	if at == 0 || l.armed != 0 && l.armed <= at {
+// arm makes sure that the consumer is ticked at the given time, or a little later when very many requests wait.
+func (c *activeConsumer) arm(at int64) {
+	if at == 0 || c.armed != 0 && c.armed <= at {
 		return
 	}
-	if n := l.pull.waiting.len(); n > WaitingDefaultMax && l.ticked != 0 {
-		if at = max(at, l.ticked+int64(n)*restNanos); l.armed != 0 && l.armed <= at {
+	if n := c.pull.waiting.len(); n > WaitingDefaultMax && c.ticked != 0 {
+		if at = max(at, c.ticked+int64(n)*scanPauseNanos); c.armed != 0 && c.armed <= at {
 			return
 		}
 	}
-	l.armed = at
-	l.timers.push(timer{at, l.key})
+	c.armed = at
+	c.timers.push(timer{at, c.key})
 }
 
-// rearm arms the line for the earliest of all its deadlines.
-func (l *line) rearm() { l.arm(l.deadline()) }
+// rearm arms the consumer for the earliest of all its deadlines.
+func (c *activeConsumer) rearm() { c.arm(c.deadline()) }

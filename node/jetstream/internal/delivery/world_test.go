@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 
+	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -71,7 +74,7 @@ func (s *sent) text() string {
 
 // fakeWorld is a node with one stream: commands wait in entry until commit applies them.
 type fakeWorld struct {
-	desk             *Desk
+	dispatcher       *Dispatcher
 	now              int64
 	stream           fakeStream
 	states           []*consumer.State
@@ -101,8 +104,8 @@ type read struct{ seq, ticket uint64 }
 
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1, listeners: map[string]int{}, watched: map[uint64][2]string{}, gone: map[uint64]bool{}}
-	w.desk = NewDesk(w, Config{Boot: 3})
-	w.desk.StreamLed(w.now, testGroup)
+	w.dispatcher = New(w, new(step.NewRandom(0, w.draw)), Config{Boot: 3})
+	w.dispatcher.StreamLed(w.now, testGroup)
 	return w
 }
 
@@ -117,20 +120,20 @@ func (w *fakeWorld) Consumer(_ ident.Group, id uint64) *consumer.State {
 
 func (w *fakeWorld) Consumers(ident.Group) []*consumer.State { return w.states }
 
-func (w *fakeWorld) stored(seq uint64) Stored {
+func (w *fakeWorld) stored(seq uint64) msgstore.Msg {
 	m := w.stream.messages[seq-1]
-	return Stored{Subject: []byte(m.subject), Header: []byte(m.header), Payload: make([]byte, m.size)}
+	return msgstore.Msg{Subject: []byte(m.subject), Header: []byte(m.header), Payload: make([]byte, m.size)}
 }
 
-func (w *fakeWorld) Fetch(_ ident.Group, seq, ticket uint64) (Stored, Presence) {
+func (w *fakeWorld) Fetch(_ ident.Group, seq, ticket uint64) (msgstore.Msg, Presence) {
 	if w.gone[seq] {
-		return Stored{}, Missing
+		return msgstore.Msg{}, Deleted
 	}
 	if w.cold {
 		w.reads = append(w.reads, read{seq, ticket})
-		return Stored{}, Coming
+		return msgstore.Msg{}, Loading
 	}
-	return w.stored(seq), Here
+	return w.stored(seq), Cached
 }
 
 func (w *fakeWorld) Propose(_ ident.Group, c *command.Command) bool {
@@ -149,14 +152,14 @@ func (w *fakeWorld) HasInterest(_ ident.Group, subject []byte) bool {
 	return w.listeners[string(subject)] != 0
 }
 
-func (w *fakeWorld) Rest(ident.Group) int64 { return w.rest }
+func (w *fakeWorld) ThrottleDelay(ident.Group) int64 { return w.rest }
 
 func (w *fakeWorld) Congested(_ ident.Group, to []byte) bool {
 	w.congestionChecks++
 	return (w.congested || w.slow == string(to)) && w.listeners[string(to)] != 0
 }
 
-func (w *fakeWorld) Send(_ ident.Group, to []byte, m *Message) int {
+func (w *fakeWorld) Send(_ ident.Group, to []byte, m *bridge.Message) int {
 	if w.listeners[string(to)] == 0 {
 		return 0
 	}
@@ -189,21 +192,21 @@ func (w *fakeWorld) Unpinned(_ ident.Group, _ uint64, group, reason string) {
 	w.pins = append(w.pins, "unpinned "+group+" "+reason)
 }
 
-func (w *fakeWorld) Random() uint64 { w.random += 1_000_003; return w.random }
+func (w *fakeWorld) draw() uint64 { w.random += 1_000_003; return w.random }
 
-// listen sets how a subject is subscribed to and tells the desk.
+// listen sets how a subject is subscribed to and tells the dispatcher.
 func (w *fakeWorld) listen(subject string, how int) {
 	w.listeners[subject] = how
 	for _, s := range w.states {
 		if w.watched[s.ID()][0] == subject {
-			w.desk.Interest(w.now, testGroup, s.ID(), w.interested(s.ID()))
+			w.dispatcher.Interest(w.now, testGroup, s.ID(), w.interested(s.ID()))
 		}
 	}
 }
 
-// commit flushes the desk and applies what was proposed, until nothing is.
+// commit flushes the dispatcher and applies what was proposed, until nothing is.
 func (w *fakeWorld) commit() {
-	for w.desk.Flush(w.now); len(w.entry) > 0; w.desk.Flush(w.now) {
+	for w.dispatcher.Flush(w.now); len(w.entry) > 0; w.dispatcher.Flush(w.now) {
 		w.applyEntry()
 	}
 }
@@ -217,7 +220,7 @@ func (w *fakeWorld) batch() *consumer.Batch {
 func (w *fakeWorld) handOn() {
 	effects := slices.Clone(w.list.Effects)
 	for i := range effects {
-		w.desk.Apply(w.now, testGroup, &effects[i])
+		w.dispatcher.Apply(w.now, testGroup, &effects[i])
 	}
 }
 
@@ -226,7 +229,7 @@ func (w *fakeWorld) applyEntry() {
 	w.entry = nil
 	if w.drops {
 		for _, c := range entry {
-			w.desk.Dropped(w.now, testGroup, c.Consumer, c.Token)
+			w.dispatcher.Dropped(w.now, testGroup, c.Consumer, c.Token)
 		}
 		return
 	}
@@ -310,17 +313,17 @@ func (w *fakeWorld) remove(seq uint64) {
 func (w *fakeWorld) tick(nanos int64) {
 	end := w.now + nanos
 	for {
-		at := w.desk.Deadline()
+		at := w.dispatcher.Deadline()
 		if at == 0 || at > end {
 			break
 		}
 		w.now = max(at, w.now)
-		w.desk.Tick(w.now)
+		w.dispatcher.Tick(w.now)
 		w.expire()
 		w.commit()
 	}
 	w.now = end
-	w.desk.Tick(w.now)
+	w.dispatcher.Tick(w.now)
 	w.expire()
 	w.commit()
 }
@@ -345,5 +348,9 @@ func (w *fakeWorld) finishReads(pick func(n int) int) {
 func (w *fakeWorld) finishRead(i int) {
 	r := w.reads[i]
 	w.reads = slices.Delete(w.reads, i, i+1)
-	w.desk.Fetched(w.now, r.ticket, w.stored(r.seq), !w.gone[r.seq])
+	m := new(w.stored(r.seq))
+	if w.gone[r.seq] {
+		m = nil
+	}
+	w.dispatcher.Fetched(w.now, r.ticket, m)
 }

@@ -35,7 +35,7 @@ func TestTrackedRequestsAroundTheirBound(t *testing.T) {
 
 func TestHeldRepliesAroundTheirBound(t *testing.T) {
 	x := start()
-	for range 2 { // the first round gives its room back
+	for range 2 { // the first round frees its places
 		reply := &peerwire.Frame{Kind: peerwire.Reply, Account: []byte("A"), Subject: []byte("held"), Index: x.Groups.Catalog().Applied() + 1}
 		for range heldRepliesMax {
 			x.fw.HandleReply(reply)

@@ -1,7 +1,8 @@
 // Package forward carries JetStream traffic between the server of a client and the leader of a group: publishes and requests one way,
 // responses the other, and queries of one server to another.
 //
-// It encodes and validates the frames. Package forward keeps forwarded messages in order, and package inquiry retries queries.
+// A Forwarder encodes and validates the frames. Its Relay keeps forwarded messages in order across changes of leadership, and its Queries
+// are retried when a leader moves or a server is lost.
 package forward
 
 import (
@@ -20,51 +21,46 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Streams stores forwarded messages.
-type Streams interface {
-	// StoreForwarded proposes a message to a stream that is led here. It returns false for no-responders.
-	StoreForwarded(g *multiraft.Group, m *bridge.Message) bool
-}
-
-// Requests executes forwarded requests.
-type Requests interface {
+// Handler executes what has reached the leader of its group, or the server that was queried.
+type Handler interface {
+	// Store proposes a message to a stream that is led here. It returns false for no-responders.
+	Store(g *multiraft.Group, m *bridge.Message) bool
 	// Dispatch handles a message on a $JS subject. It returns false for no-responders.
 	Dispatch(a *multiraft.Account, m *bridge.Message, path Path) bool
-}
-
-// API is the part of the JetStream API that a Forwarder uses.
-type API interface {
-	// Answer answers a query, or calls done with nil if this server cannot.
-	Answer(q *api.Question, done func(answer []byte))
+	// HandleQuery responds to a query, or calls done with nil if this server cannot.
+	HandleQuery(q *api.Query, done func(response []byte))
 	// Unavailable answers a request whose group has no leader.
 	Unavailable(r *api.Request) api.Outcome
 }
 
-// Parts are the dependencies of a Forwarder.
-type Parts struct {
-	Step     *step.Context
-	Tenants  *multiraft.Accounts
-	Groups   *multiraft.Groups
-	Peers    *peers.Table
-	Awaits   *step.Awaits
-	Broker   bridge.Broker
-	Streams  Streams
-	Requests Requests
-	API      API
+// Config is the fixed part of a Forwarder.
+type Config struct {
 	// Server is the identity of this server. Clustered is set if it belongs to a cluster, and JetStream if it runs JetStream.
 	Server               ident.Server
 	Clustered, JetStream bool
 }
 
+// Deps are the dependencies of a Forwarder.
+type Deps struct {
+	Step     *step.Context
+	Accounts *multiraft.Accounts
+	Groups   *multiraft.Groups
+	Peers    *peers.Table
+	Awaits   *step.Awaits
+	Broker   bridge.Broker
+	Handler  Handler
+}
+
 // Forwarder is the forwarding state of one server. It is not safe for concurrent use.
 type Forwarder struct {
-	Parts
-	// Relay and Inquiries hold the messages and the queries that wait for other servers.
-	Relay     *Relay
-	Inquiries *Queries
+	Config
+	Deps
+	// Relay and Queries hold the messages and the queries that wait for other servers.
+	Relay   *Relay
+	Queries *Queries
 
 	origins    map[origin]ident.Server // the senders of forwarded requests
-	askArmed   bool                    // the retry timer is set
+	retryArmed bool                    // the retry timer is set
 	returnedAt int64                   // monotonic time at which a message was last returned to its sender
 
 	// Scratch space, so that forwarding a message allocates nothing.
@@ -75,10 +71,17 @@ type Forwarder struct {
 }
 
 // New returns a Forwarder with nothing queued.
-func New(parts Parts) *Forwarder {
-	fw := &Forwarder{Parts: parts, origins: map[origin]ident.Server{}}
-	fw.Relay, fw.Inquiries = NewRelay(fw), NewQueries(inquiryWorld{&fw.Parts}, parts.Server)
+func New(config Config, deps Deps) *Forwarder {
+	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}}
+	fw.Relay = newRelay(fw)
+	fw.Queries = newQueries(queryTransport{&fw.Deps}, config.Server)
 	return fw
+}
+
+// ServerDown handles the end of the session with another server.
+func (fw *Forwarder) ServerDown(id ident.Server) {
+	fw.Relay.ServerDown(id)
+	fw.Queries.ServerDown(id)
 }
 
 // Path describes how a request reached this server.
@@ -143,7 +146,7 @@ func (fw *Forwarder) send(group ident.Group, a *multiraft.Account, m *bridge.Mes
 // armRelay sets the retry timer if messages are waiting for a leader.
 func (fw *Forwarder) armRelay() {
 	if fw.Relay.Waiting() > 0 {
-		fw.armAsks()
+		fw.armRetry()
 	}
 }
 
@@ -160,7 +163,7 @@ func (fw *Forwarder) mayBeLed(g *multiraft.Group) bool {
 
 // HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
 func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
-	g, a := fw.Groups.Get(f.Group), fw.Tenants.Account(string(f.Account))
+	g, a := fw.Groups.Get(f.Group), fw.Accounts.Account(string(f.Account))
 	m := fw.incoming.Get(bridge.Message{
 		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
 	})
@@ -174,10 +177,10 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		fw.returnForwarded(p, f)
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)
-		if !fw.Requests.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
+		if !fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
 			sendNoResponders(a, string(f.Reply))
 		}
-	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Streams.StoreForwarded(g, m):
+	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Handler.Store(g, m):
 		sendNoResponders(a, string(f.Reply))
 	}
 }
@@ -206,7 +209,7 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	switch {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it
-		sendNoResponders(fw.Tenants.Account(m.Account), string(m.Reply))
+		sendNoResponders(fw.Accounts.Account(m.Account), string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
 	case fw.JetStream && fw.Groups.Get(f.Group) == nil:

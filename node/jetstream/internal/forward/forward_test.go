@@ -20,6 +20,7 @@ import (
 // fixture is a Forwarder with one peer. It records the messages and requests that are executed locally.
 type fixture struct {
 	*multirafttest.Server
+	Handler  // nil: no test here has queries for the API, or requests without a leader
 	fw       *Forwarder
 	peer     *peers.Peer
 	executed []string
@@ -28,20 +29,19 @@ type fixture struct {
 func start() *fixture {
 	s := multirafttest.New(jsapi.StreamConfig{})
 	x := &fixture{Server: s, peer: s.Peers.Begin(2, &peerwire.Hello{}, 1)}
-	x.fw = New(Parts{
-		Step: s.Step, Tenants: s.Tenants, Groups: s.Groups, Peers: s.Peers, Awaits: &step.Awaits{}, Broker: s.Clients, Streams: x, Requests: x,
-		Server: multirafttest.ID, Clustered: true, JetStream: true,
+	x.fw = New(Config{Server: multirafttest.ID, Clustered: true, JetStream: true}, Deps{
+		Step: s.Step, Accounts: s.Tenants, Groups: s.Groups, Peers: s.Peers, Awaits: &step.Awaits{}, Broker: s.Clients, Handler: x,
 	})
 	return x
 }
 
-func (x *fixture) StoreForwarded(_ *multiraft.Group, m *bridge.Message) bool {
+func (x *fixture) Store(_ *multiraft.Group, m *bridge.Message) bool {
 	x.executed = append(x.executed, string(m.Payload))
 	return true
 }
 
 func (x *fixture) Dispatch(_ *multiraft.Account, m *bridge.Message, _ Path) bool {
-	return x.StoreForwarded(nil, m)
+	return x.Store(nil, m)
 }
 
 func (x *fixture) receive(kind peerwire.Kind, group ident.Group, account, payload string) {
@@ -66,7 +66,7 @@ func TestReturnedMessageIsNotOvertakenBeforeTheBarrier(t *testing.T) {
 	x.receive(peerwire.Publish, x.Stream.ID, "A", "would overtake")
 	x.sent(t, peerwire.NotLeader)
 
-	x.fw.Settle(x.peer.ID, x.Stream.ID) // produces the frame that the peer would send
+	x.fw.SendBarrier(x.peer.ID, x.Stream.ID) // produces the frame that the peer would send
 	x.fw.HandleQuery(x.peer.ID, x.sent(t, peerwire.Ask))
 	x.sent(t, peerwire.Answer)
 	x.receive(peerwire.Publish, x.Stream.ID, "A", "accepted")

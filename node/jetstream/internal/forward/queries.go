@@ -1,108 +1,157 @@
 package forward
 
 import (
-	"encoding/binary"
+	"maps"
 	"slices"
 
-	"weir/node/internal/step"
 	"weir/node/jetstream/internal/api"
-	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// askRetryNanos is the retry interval of queries to other servers.
-const askRetryNanos = int64(50e6)
+// A query addresses one server or the leader of a group. Its callback runs exactly once: with the response, or with nil on timeout or if
+// the target is gone. A query may be executed by several servers in turn, so it must be idempotent. Only the response of the server asked
+// last is accepted.
 
-// Ask sends a query to a server or to the leader of a group. It calls done with the response, or with nil on timeout.
-func (fw *Forwarder) Ask(q *api.Question, done func([]byte)) {
-	fw.Inquiries.Ask(fw.Step.Mono, q, done)
-	fw.armAsks()
+// QueriesMax bounds the outstanding queries of one account. The server's own queries have a bound of the same size, so that clients cannot make
+// them fail.
+const QueriesMax = 1 << 16
+
+// queryEnv is the part of the server that this package uses.
+type queryEnv interface {
+	// Leader returns the server that leads a group, 0 when none is known that can be reached.
+	Leader(group ident.Group) ident.Server
+	// Deleted reports whether a group is not, or no longer, in the catalog.
+	Deleted(group ident.Group) bool
+	// Reachable reports whether there is a session with another server.
+	Reachable(server ident.Server) bool
+	// Send sends a frame to another server.
+	Send(to ident.Server, f *peerwire.Frame)
+	// Handle answers a query for this server; with nil when it can not.
+	Handle(q *api.Query, done func(answer []byte))
 }
 
-// HandleQuery answers a query from another server.
-func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
-	token := f.Token
-	if string(f.Topic) == barrierQuery {
-		group, _ := binary.Uvarint(f.Payload) // 0, which is no group, if empty or malformed
-		fw.Relay.Settles(from, ident.Group(group))
-		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
+// Queries tracks the outstanding queries of one server. It is not safe for concurrent use.
+type Queries struct {
+	env    queryEnv
+	self   ident.Server
+	open   map[uint64]*query // by token
+	counts map[string]int    // of open, by account
+	// leaderless are the tokens of the queries about groups whose leader is not known.
+	leaderless map[ident.Group][]uint64
+	last       uint64 // token
+}
+
+// query is an outstanding query.
+type query struct {
+	*api.Query
+	token    uint64
+	done     func([]byte)
+	deadline int64        // monotone
+	to       ident.Server // the server asked; 0: none yet, or it could not answer
+}
+
+// newQueries returns empty Queries for the server self.
+func newQueries(env queryEnv, self ident.Server) *Queries {
+	return &Queries{env: env, self: self, open: map[uint64]*query{}, counts: map[string]int{}, leaderless: map[ident.Group][]uint64{}}
+}
+
+// Waiting returns how many queries wait for an answer. As long as there are any, Tick has to be called.
+func (qs *Queries) Waiting() int { return len(qs.open) }
+
+// Start asks a query and calls done with the answer, or with nil.
+func (qs *Queries) Start(now int64, q *api.Query, done func(answer []byte)) {
+	if qs.counts[q.Account] >= QueriesMax {
+		done(nil)
 		return
 	}
-	answer := func(answer []byte) {
-		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: answer != nil, Payload: answer})
-	}
-	if !fw.JetStream {
-		answer(nil)
+	qs.counts[q.Account]++
+	qs.last++
+	asked := &query{Query: q, token: qs.last, done: done, deadline: now + q.WaitNanos}
+	qs.open[asked.token] = asked
+	qs.send(asked)
+}
+
+// send sends a query to its target, or parks it until the leader is known.
+func (qs *Queries) send(q *query) {
+	if q.Group != 0 && qs.env.Deleted(q.Group) {
+		qs.finish(q, nil)
 		return
 	}
-	fw.API.Answer(&api.Question{
-		What: string(f.Topic), Group: f.Group, Account: string(f.Account), Version: f.Version, Body: slices.Clone(f.Payload),
-	}, answer)
-}
-
-// HandleQueryResponse handles the response to a query.
-func (fw *Forwarder) HandleQueryResponse(from ident.Server, f *peerwire.Frame) {
-	var answer []byte
-	if f.OK {
-		answer = append([]byte{}, f.Payload...) // not nil, though it may be empty
+	q.to = q.Server
+	if q.Group != 0 {
+		q.to = qs.env.Leader(q.Group)
 	}
-	fw.Inquiries.Answered(from, f.Token, answer)
-}
-
-func (fw *Forwarder) armAsks() {
-	if !fw.askArmed {
-		fw.askArmed = true
-		fw.Step.Timers.Set(fw.Step.Mono+askRetryNanos, step.TimerAsk, 0)
+	switch {
+	case q.to == qs.self:
+		qs.env.Handle(q.Query, func(answer []byte) { qs.HandleResponse(qs.self, q.token, answer) })
+	case qs.env.Reachable(q.to):
+		qs.env.Send(q.to, &peerwire.Frame{
+			Kind: peerwire.Ask, Token: q.token, Topic: []byte(q.Topic), Group: q.Group, Account: []byte(q.Account), Version: q.Version, Payload: q.Body,
+		})
+	case q.Group == 0:
+		qs.finish(q, nil)
+	default:
+		q.to = 0
+		qs.leaderless[q.Group] = append(qs.leaderless[q.Group], q.token)
 	}
 }
 
-// Retry retries or expires queries and relayed messages.
-func (fw *Forwarder) Retry() {
-	fw.askArmed = false
-	fw.Inquiries.Tick(fw.Step.Mono)
-	fw.Relay.Tick(fw.Step.Mono)
-	if fw.Inquiries.Waiting() > 0 || fw.Relay.Waiting() > 0 {
-		fw.armAsks()
+// HandleResponse handles a response. A nil answer means that the server could not answer, and the next Tick retries. Late responses are ignored.
+func (qs *Queries) HandleResponse(from ident.Server, token uint64, answer []byte) {
+	q := qs.open[token]
+	switch {
+	case q == nil || q.to != from:
+	case answer != nil:
+		qs.finish(q, answer)
+	default:
+		q.to = 0
 	}
 }
 
-// majorityNanos is the timeout of AskMajority.
-const majorityNanos = int64(1e9)
-
-// AskMajority implements multiraft.Server.
-func (fw *Forwarder) AskMajority(g *multiraft.Group, done func(heard bool)) {
-	q := &api.Question{What: api.AskMajority, Group: g.ID, WaitNanos: majorityNanos}
-	fw.Ask(q, func(answer []byte) { done(answer != nil) })
+func (qs *Queries) finish(q *query, answer []byte) {
+	delete(qs.open, q.token)
+	if qs.counts[q.Account]--; qs.counts[q.Account] == 0 {
+		delete(qs.counts, q.Account)
+	}
+	q.done(answer)
 }
 
-// interestNanos is the time allowed for a server to process one batch of subscription interest.
-const interestNanos = int64(10e9)
-
-// Settled implements broker.Cluster.
-func (fw *Forwarder) Settled(server ident.Server, done func()) {
-	q := &api.Question{What: barrierQuery, Server: server, WaitNanos: interestNanos}
-	fw.Ask(q, func([]byte) { done() })
+// ServerDown redirects the queries that were sent to a disconnected server.
+func (qs *Queries) ServerDown(server ident.Server) {
+	for _, token := range slices.Sorted(maps.Keys(qs.open)) {
+		if q := qs.open[token]; q != nil && q.to == server {
+			qs.send(q)
+		}
+	}
 }
 
-// inquiryWorld adapts Parts to QueryEnv.
-type inquiryWorld struct{ *Parts }
-
-// Leader implements QueryEnv.
-func (w inquiryWorld) Leader(group ident.Group) ident.Server {
-	return w.Groups.Leader(group)
+// LeaderKnown sends the queries that were waiting for the group's leader.
+func (qs *Queries) LeaderKnown(group ident.Group) {
+	tokens := qs.leaderless[group]
+	delete(qs.leaderless, group)
+	for _, token := range tokens {
+		if q := qs.open[token]; q != nil && q.to == 0 {
+			qs.send(q)
+		}
+	}
 }
 
-// Ended implements QueryEnv.
-func (w inquiryWorld) Ended(group ident.Group) bool {
-	return w.Groups.Catalog().ByGroup(group) == nil
+// Tick retries unanswered queries and expires overdue ones.
+func (qs *Queries) Tick(now int64) {
+	for _, token := range slices.Sorted(maps.Keys(qs.open)) {
+		switch q := qs.open[token]; {
+		case q == nil: // completed by an earlier callback
+		case q.deadline <= now:
+			qs.finish(q, nil)
+		case q.to == 0:
+			qs.send(q)
+		}
+	}
+	clear(qs.leaderless)
+	for _, token := range slices.Sorted(maps.Keys(qs.open)) {
+		if q := qs.open[token]; q.to == 0 { // also those whose server could not answer: a new leader may
+			qs.leaderless[q.Group] = append(qs.leaderless[q.Group], token)
+		}
+	}
 }
-
-// Reachable implements QueryEnv.
-func (w inquiryWorld) Reachable(server ident.Server) bool { return w.Peers.Get(server) != nil }
-
-// Send implements QueryEnv.
-func (w inquiryWorld) Send(to ident.Server, f *peerwire.Frame) { w.Peers.Send(to, f) }
-
-// Answer implements QueryEnv.
-func (w inquiryWorld) Answer(q *api.Question, done func([]byte)) { w.API.Answer(q, done) }

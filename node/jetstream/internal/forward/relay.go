@@ -6,10 +6,9 @@ import (
 	"weir/spec/ident"
 )
 
-// This file forwards client messages to the leader of a Raft group, in order and across leadership changes.
-//
 // Only the server that received a message from the client queues it, for a bounded time; the target accepts or returns it immediately. To
-// preserve order, nothing is sent to a new leader until the previous one has settled, that is, accepted or returned everything sent to it.
+// preserve order, nothing is sent to a new leader until the previous one is drained: it has answered a barrier, and so has accepted or
+// returned everything sent to it.
 //
 // If that takes too long, the previous leader is overdue: later messages go on, and the publishes that it still returns are refused.
 // Order is lost in one case: none of the messages has reached the overdue server yet, and it leads again when they do.
@@ -56,27 +55,27 @@ func (m *Message) bytes() int {
 	return len(m.Account) + len(m.Subject) + len(m.MsgSubject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Client)
 }
 
-// RelayEnv is the part of the server that a relay uses.
-type RelayEnv interface {
+// relayEnv is the part of the server that a relay uses.
+type relayEnv interface {
 	// Self is this server.
 	Self() ident.Server
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
 	Leader(group ident.Group) ident.Server
-	// Take executes a message on this server, which leads the group.
-	Take(group ident.Group, m *Message)
+	// Execute executes a message on this server, which leads the group.
+	Execute(group ident.Group, m *Message)
 	// Pass sends a message to another server. It returns false if the flow control window is full.
 	Pass(to ident.Server, group ident.Group, m *Message) bool
-	// Settle calls Relay.Settled once the server has taken or returned all that was passed to it, or is gone. It may call
+	// SendBarrier calls Relay.Drained once the server has taken or returned all that was passed to it, or is gone. It may call
 	// Relay.Overdue before that.
-	Settle(server ident.Server, group ident.Group)
+	SendBarrier(server ident.Server, group ident.Group)
 	// Refuse tells the client that its message could not be delivered.
 	Refuse(group ident.Group, m *Message)
 }
 
 // Relay is the relay of one server. It is not safe for concurrent use.
 type Relay struct {
-	world RelayEnv
-	lines map[ident.Group]*queue
+	env    relayEnv
+	queues map[ident.Group]*queue
 	// busy are the groups whose messages have to wait behind others.
 	busy map[ident.Group]bool
 	// usage is the sum over accounts.
@@ -88,23 +87,23 @@ type Relay struct {
 
 // queue is the queue for the leader of one group.
 type queue struct {
-	// last is the server that has been sent messages and has not settled since; 0: none.
+	// last is the server that has been sent messages and has not been drained since; 0: none.
 	last ident.Server
-	// overdue are the servers that were asked to settle and are no longer waited for. They get nothing until they have settled, so that
+	// overdue are the servers that were sent a barrier and are no longer waited for. They get nothing until they are drained, so that
 	// their late returns cannot be mistaken for returns of newer messages.
 	overdue []ident.Server
-	// settling says that last was asked to settle, forwarding that held is being passed on.
-	settling, forwarding bool
+	// draining says that last was sent a barrier, forwarding that held is being passed on.
+	draining, forwarding bool
 	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
 	backoff ident.Server
-	// returned are the messages that came back since last was asked to settle, held those behind them, in order.
+	// returned are the messages that came back since last was sent a barrier, held those behind them, in order.
 	returned, held []Message
 }
 
-// NewRelay makes the relay of a server.
-func NewRelay(w RelayEnv) *Relay {
+// newRelay makes the relay of a server.
+func newRelay(w relayEnv) *Relay {
 	return &Relay{
-		world: w, lines: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, senders: map[ident.Group][]sender{},
+		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, senders: map[ident.Group][]sender{},
 	}
 }
 
@@ -135,20 +134,20 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	case l.last == from:
 		l.backoff = from
 		r.keep(group, m, true)
-		r.settle(group, l)
+		r.drain(group, l)
 	case m.Request:
 		r.keep(group, m, false)
 	default: // that server is overdue, so later publishes may have been stored already
-		r.world.Refuse(group, m)
+		r.env.Refuse(group, m)
 	}
 }
 
-// Settled records that a server has accepted or returned everything relayed to it for the group.
-func (r *Relay) Settled(server ident.Server, group ident.Group) {
-	l := r.lines[group]
+// Drained records that a server has accepted or returned everything relayed to it for the group.
+func (r *Relay) Drained(server ident.Server, group ident.Group) {
+	l := r.queues[group]
 	switch {
 	case l == nil:
-	case l.settling && l.last == server:
+	case l.draining && l.last == server:
 		r.resume(group, l)
 	case slices.Contains(l.overdue, server):
 		l.overdue = slices.DeleteFunc(l.overdue, func(s ident.Server) bool { return s == server })
@@ -156,9 +155,9 @@ func (r *Relay) Settled(server ident.Server, group ident.Group) {
 	}
 }
 
-// Overdue stops waiting for a server that was asked to settle. Settled must still follow.
+// Overdue stops waiting for a server that was sent a barrier. Drained must still follow.
 func (r *Relay) Overdue(server ident.Server, group ident.Group) {
-	if l := r.lines[group]; l != nil && l.settling && l.last == server {
+	if l := r.queues[group]; l != nil && l.draining && l.last == server {
 		l.overdue = append(l.overdue, server)
 		r.resume(group, l)
 	}
@@ -166,7 +165,7 @@ func (r *Relay) Overdue(server ident.Server, group ident.Group) {
 
 // resume ends the wait for the last server, and forwards what it has returned before the messages that were held back.
 func (r *Relay) resume(group ident.Group, l *queue) {
-	l.settling, l.last = false, 0
+	l.draining, l.last = false, 0
 	l.held = append(l.returned, l.held...)
 	l.returned = nil
 	r.forward(group, l)
@@ -174,7 +173,7 @@ func (r *Relay) resume(group ident.Group, l *queue) {
 
 // LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
 func (r *Relay) LeaderChanged(group ident.Group) {
-	if l := r.lines[group]; l != nil {
+	if l := r.queues[group]; l != nil {
 		l.backoff = 0
 		r.forward(group, l)
 	}
@@ -183,11 +182,11 @@ func (r *Relay) LeaderChanged(group ident.Group) {
 // Forget rejects the queued messages of a deleted group.
 func (r *Relay) Forget(group ident.Group) {
 	delete(r.senders, group)
-	l := r.lines[group]
+	l := r.queues[group]
 	if l == nil {
 		return
 	}
-	delete(r.lines, group)
+	delete(r.queues, group)
 	delete(r.busy, group)
 	ended := append(l.returned, l.held...)
 	l.returned, l.held = nil, nil
@@ -202,7 +201,7 @@ func (r *Relay) Tick(now int64) {
 	}
 	slices.Sort(groups)
 	for _, group := range groups {
-		l := r.lines[group]
+		l := r.queues[group]
 		if l == nil {
 			continue // an earlier rejection removed the group
 		}
@@ -216,32 +215,32 @@ func (r *Relay) Tick(now int64) {
 }
 
 func (r *Relay) queue(group ident.Group) *queue {
-	l := r.lines[group]
+	l := r.queues[group]
 	if l == nil {
 		l = &queue{}
-		r.lines[group] = l
+		r.queues[group] = l
 	}
 	return l
 }
 
 // deliver hands a message to the leader, if there is one that can have it now.
 func (r *Relay) deliver(group ident.Group, m *Message) bool {
-	to := r.world.Leader(group)
+	to := r.env.Leader(group)
 	if to == 0 {
 		return false
 	}
-	l := r.lines[group]
+	l := r.queues[group]
 	if l != nil && (l.backoff == to || l.last != 0 && l.last != to) {
 		return false
 	}
 	if l != nil && slices.Contains(l.overdue, to) {
 		return false
 	}
-	if to == r.world.Self() {
-		r.world.Take(group, m)
+	if to == r.env.Self() {
+		r.env.Execute(group, m)
 		return true
 	}
-	if !r.world.Pass(to, group, m) {
+	if !r.env.Pass(to, group, m) {
 		return false
 	}
 	if l == nil {
@@ -254,7 +253,7 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 // keep queues a message if there is room.
 func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	if !r.admits(m, 1) && !r.accounts[m.Account].admits(m, reserveDivisor) {
-		r.world.Refuse(group, m)
+		r.env.Refuse(group, m)
 		return
 	}
 	kept := *m
@@ -282,23 +281,23 @@ func (r *Relay) count(m *Message, sign int) {
 	}
 }
 
-// settle asks the last server to settle, once.
-func (r *Relay) settle(group ident.Group, l *queue) {
-	if l.last != 0 && !l.settling {
-		l.settling = true
+// drain sends the last server a barrier, once.
+func (r *Relay) drain(group ident.Group, l *queue) {
+	if l.last != 0 && !l.draining {
+		l.draining = true
 		r.busy[group] = true
-		r.world.Settle(l.last, group)
+		r.env.SendBarrier(l.last, group)
 	}
 }
 
 // forward sends as many of the group's queued messages as possible.
 func (r *Relay) forward(group ident.Group, l *queue) {
-	if l.settling || l.forwarding {
+	if l.draining || l.forwarding {
 		return
 	}
-	to := r.world.Leader(group)
+	to := r.env.Leader(group)
 	if l.last != 0 && to != 0 && l.last != to {
-		r.settle(group, l)
+		r.drain(group, l)
 		return
 	}
 	l.forwarding = true // executing a message may produce more
@@ -308,7 +307,7 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		l.held = l.held[1:]
 	}
 	l.forwarding = false
-	if len(l.held) == 0 && !l.settling {
+	if len(l.held) == 0 && !l.draining {
 		l.held = nil
 		delete(r.busy, group)
 	}
@@ -333,6 +332,6 @@ func expire(now int64, all, late []Message) (left, _ []Message) {
 func (r *Relay) drop(group ident.Group, messages []Message) {
 	for i := range messages {
 		r.count(&messages[i], -1)
-		r.world.Refuse(group, &messages[i])
+		r.env.Refuse(group, &messages[i])
 	}
 }

@@ -39,7 +39,7 @@ func newMesh(t *rapid.T, servers int) *mesh {
 	m := &mesh{t: t, now: 1, nodes: map[ident.Server]*node{}, taken: map[ident.Server][]int{}, refused: map[ident.Server][]int{}}
 	for id := ident.Server(1); id <= ident.Server(servers); id++ {
 		n := &node{mesh: m, id: id, links: map[ident.Server][]func(){}}
-		n.relay = NewRelay(n)
+		n.relay = newRelay(n)
 		m.nodes[id] = n
 	}
 	return m
@@ -54,7 +54,7 @@ func (n *node) Leader(ident.Group) ident.Server {
 	return n.knows
 }
 
-func (n *node) Take(_ ident.Group, m *Message) { n.take(n.id, m) }
+func (n *node) Execute(_ ident.Group, m *Message) { n.take(n.id, m) }
 
 func (n *node) take(from ident.Server, m *Message) {
 	if m.Request {
@@ -88,11 +88,11 @@ func (n *node) Pass(to ident.Server, _ ident.Group, m *Message) bool {
 	return true
 }
 
-func (n *node) Settle(server ident.Server, _ ident.Group) {
+func (n *node) SendBarrier(server ident.Server, _ ident.Group) {
 	n.links[server] = append(n.links[server], func() {
 		other := n.mesh.nodes[server]
-		other.relay.Settles(n.id, group)
-		other.links[n.id] = append(other.links[n.id], func() { n.relay.Settled(server, group) })
+		other.relay.HandleBarrier(n.id, group)
+		other.links[n.id] = append(other.links[n.id], func() { n.relay.Drained(server, group) })
 	})
 }
 
@@ -117,7 +117,7 @@ func TestMessagesAreTakenOnceAndInOrder(t *testing.T) {
 	})
 }
 
-// TestOverdueServersDoNotReorderPublishes also stops waiting for servers to settle, and mixes requests in. Publishes may be refused then.
+// TestOverdueServersDoNotReorderPublishes also stops waiting for servers to drain, and mixes requests in. Publishes may be refused then.
 func TestOverdueServersDoNotReorderPublishes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { play(t, true) })
 }
@@ -153,7 +153,7 @@ func play(t *rapid.T, impatient bool) *mesh {
 		}
 	}
 	m.elect(1)
-	m.settle()
+	m.converge()
 	for id, n := range m.nodes {
 		all := slices.Sorted(slices.Values(slices.Concat(m.taken[id], m.refused[id])))
 		if n.relay.Waiting() != 0 || len(all) != n.sent || len(slices.Compact(all)) != n.sent || !slices.IsSorted(m.taken[id]) {
@@ -165,7 +165,7 @@ func play(t *rapid.T, impatient bool) *mesh {
 
 func (m *mesh) elect(leader ident.Server) { m.leader, m.term, m.yields = leader, m.term+1, false }
 
-// giveUp stops waiting for a server, provided that it has seen a message of this one since it last settled. See the package comment.
+// giveUp stops waiting for a server, provided that it has seen a message of this one since its last barrier. See relay.go.
 func (n *node) giveUp(server ident.Server) {
 	if slices.ContainsFunc(n.mesh.nodes[server].relay.senders[group], func(s sender) bool { return s.server == n.id }) && n.knows != server {
 		n.relay.Overdue(server, group)
@@ -180,8 +180,8 @@ func (n *node) arrive(to ident.Server) {
 	}
 }
 
-// settle runs until nothing is in flight.
-func (m *mesh) settle() {
+// converge runs until nothing is in flight.
+func (m *mesh) converge() {
 	for range 300 {
 		for id := ident.Server(1); int(id) <= len(m.nodes); id++ {
 			n := m.nodes[id]
@@ -224,11 +224,11 @@ type echo struct {
 	taken, refused []string
 }
 
-func (e *echo) Self() ident.Server                            { return 1 }
-func (e *echo) Leader(ident.Group) ident.Server               { return e.leader }
-func (e *echo) Take(_ ident.Group, m *Message)                { e.taken = append(e.taken, string(m.Payload)) }
-func (e *echo) Pass(ident.Server, ident.Group, *Message) bool { return false }
-func (e *echo) Settle(server ident.Server, which ident.Group) { e.relay.Settled(server, which) }
+func (e *echo) Self() ident.Server                                 { return 1 }
+func (e *echo) Leader(ident.Group) ident.Server                    { return e.leader }
+func (e *echo) Execute(_ ident.Group, m *Message)                  { e.taken = append(e.taken, string(m.Payload)) }
+func (e *echo) Pass(ident.Server, ident.Group, *Message) bool      { return false }
+func (e *echo) SendBarrier(server ident.Server, which ident.Group) { e.relay.Drained(server, which) }
 func (e *echo) Refuse(which ident.Group, m *Message) {
 	e.refused = append(e.refused, string(m.Payload))
 	if len(m.Reply) > 0 {
@@ -240,7 +240,7 @@ func (e *echo) Refuse(which ident.Group, m *Message) {
 // leader too. None of them is lost, and no rejected message is accepted later.
 func TestRefusalsMayBeMessagesForTheSameGroup(t *testing.T) {
 	e := &echo{}
-	e.relay = NewRelay(e)
+	e.relay = newRelay(e)
 	for _, text := range []string{"1", "2", "3"} {
 		e.relay.Send(1, group, &Message{Payload: []byte(text), Reply: []byte("r")})
 	}
@@ -259,7 +259,7 @@ func TestRefusalsMayBeMessagesForTheSameGroup(t *testing.T) {
 
 func TestLateReturnDoesNotReorderPublishes(t *testing.T) {
 	e := &echo{leader: 1}
-	e.relay = NewRelay(e)
+	e.relay = newRelay(e)
 	e.relay.Send(1, group, &Message{Payload: []byte("second")})
 	e.relay.Returned(2, 2, group, &Message{Payload: []byte("first")})
 	e.relay.Returned(2, 2, group, &Message{Payload: []byte("request"), Request: true})
@@ -268,7 +268,7 @@ func TestLateReturnDoesNotReorderPublishes(t *testing.T) {
 	}
 }
 
-func TestOverdueLeaderGetsNothingUntilItHasSettled(t *testing.T) {
+func TestOverdueLeaderGetsNothingUntilItIsDrained(t *testing.T) {
 	m := newMesh(nil, 3)
 	from, first := m.nodes[1], m.nodes[2]
 	send := func(leader ident.Server, number string) {
@@ -287,7 +287,7 @@ func TestOverdueLeaderGetsNothingUntilItHasSettled(t *testing.T) {
 	m.nodes[3].arrive(1)
 	from.arrive(2) // its term has changed, so it returns message 2
 	first.arrive(1)
-	m.settle()
+	m.converge()
 	if !slices.Equal(m.taken[1], []int{1, 3, 4}) || !slices.Equal(m.refused[1], []int{2}) {
 		t.Errorf("taken %v, refused %v", m.taken[1], m.refused[1])
 	}
@@ -295,7 +295,7 @@ func TestOverdueLeaderGetsNothingUntilItHasSettled(t *testing.T) {
 
 func TestAccountKeepsItsReserveInAFullRelay(t *testing.T) {
 	e := &echo{}
-	e.relay = NewRelay(e)
+	e.relay = newRelay(e)
 	for _, account := range []string{"GREEDY", "OTHER"} {
 		for range RelayWaitingMax + 1 {
 			e.relay.Send(1, group, &Message{Account: account})

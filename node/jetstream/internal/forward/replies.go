@@ -53,7 +53,7 @@ const (
 
 // HandleReply handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
 func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
-	a := fw.Tenants.Account(string(f.Account))
+	a := fw.Accounts.Account(string(f.Account))
 	if a == nil {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 // SenderGroupsMax bounds the groups whose senders are tracked.
 const SenderGroupsMax = 1 << 16
 
-// sender is another server that has passed messages for a group to this one, and has not asked it to settle since.
+// sender is another server that has passed messages for a group to this one, and has sent no barrier since.
 type sender struct {
 	server ident.Server
 	// term is the Raft term in which its messages are accepted, or 0 once one has been returned.
@@ -18,7 +18,7 @@ type sender struct {
 
 // Accepts reports whether this server may accept a forwarded message. term is the one in which it leads the group, or 0 if it does not.
 //
-// After returning one message it returns all that follow until the sender asks it to settle; otherwise they would overtake it. It does
+// After returning one message it returns all that follow until the sender sends a barrier; otherwise they would overtake it. It does
 // the same after a change of term, because the sender may have passed later messages to a leader in between.
 func (r *Relay) Accepts(from ident.Server, group ident.Group, term uint64) bool {
 	senders := r.senders[group]
@@ -37,8 +37,8 @@ func (r *Relay) Accepts(from ident.Server, group ident.Group, term uint64) bool 
 	return term != 0
 }
 
-// Settles handles another server's request to settle.
-func (r *Relay) Settles(from ident.Server, group ident.Group) {
+// HandleBarrier handles a barrier of another server.
+func (r *Relay) HandleBarrier(from ident.Server, group ident.Group) {
 	if left := slices.DeleteFunc(r.senders[group], func(s sender) bool { return s.server == from }); len(left) > 0 {
 		r.senders[group] = left
 	} else {
@@ -46,9 +46,9 @@ func (r *Relay) Settles(from ident.Server, group ident.Group) {
 	}
 }
 
-// Gone handles the end of the session with another server.
-func (r *Relay) Gone(from ident.Server) {
+// ServerDown handles the end of the session with another server.
+func (r *Relay) ServerDown(from ident.Server) {
 	for group := range r.senders { // order-free: each group is changed by itself
-		r.Settles(from, group)
+		r.HandleBarrier(from, group)
 	}
 }

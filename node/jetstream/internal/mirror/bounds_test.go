@@ -7,6 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 )
 
 func TestBufferedBytesAroundTheirBound(t *testing.T) {
@@ -38,7 +39,7 @@ func TestFlowSubjectsAroundTheirBound(t *testing.T) {
 	const prefix = "$JS.FC.O.C."
 	for n := flowSubjectBytesMax - 1; n <= flowSubjectBytesMax+1; n++ {
 		to := prefix + strings.Repeat("x", n-len(prefix))
-		for _, m := range []*Delivery{{Reply: []byte(to)}, {Header: []byte("NATS/1.0 100\r\nNats-Consumer-Stalled: " + to + "\r\n\r\n")}} {
+		for _, m := range []*bridge.Message{{Reply: []byte(to)}, {Header: []byte("NATS/1.0 100\r\nNats-Consumer-Stalled: " + to + "\r\n\r\n")}} {
 			a := &external{f: &follower{config: foreignMirror("").Mirror}, consumer: "C"}
 			if newWorld().server(1).copier.handleStatus(a, m); (a.flowReply == to) != (n <= flowSubjectBytesMax) {
 				t.Errorf("of a subject of %d bytes, %d are kept for the response", n, len(a.flowReply))

@@ -5,13 +5,14 @@
 //
 // Messages are copied in order, without gaps and exactly once, and a stuck mirror reports why. Only committed messages are sent.
 //
-// The copy position is replicated state (model/stream); everything in a Copier is soft state. It reads no clock and does no I/O.
+// The position of a copy is replicated state, and changes in the entry that stores the copied message: see stream.Machine.Copied for a
+// mirror and stream.Machine.Sourced for a source. Everything in a Copier is soft state. It reads no clock and does no I/O.
 //
 // A source differs from a mirror only in the proposed commands: its messages get new sequences and a Nats-Stream-Source header. Each source
 // is copied independently.
 //
-// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed and OriginFound on stream events; Request and
-// Response for frames; Flush and Tick for due work.
+// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed and OriginFound on stream events; HandleRequest and
+// HandleResponse for frames; Flush and Tick for due work.
 package mirror
 
 import (
@@ -25,14 +26,14 @@ import (
 	"weir/model/heap"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/node/broker/bridge"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// World is the part of the server that a Copier uses. Streams are identified by their groups.
-type World interface {
-	// Now is the monotone time of the step in nanoseconds.
-	Now() int64
+// Env is the part of the server that a Copier uses. Streams are identified by their groups.
+type Env interface {
 	// Stream returns the applied state of a stream, for reading; nil when this server has no replica of it.
 	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
@@ -48,12 +49,12 @@ type World interface {
 	Copier(group ident.Group) *jsapi.Copier
 	// Copiers describes the streams that copy the one of the group.
 	Copiers(group ident.Group) []*jsapi.Copier
-	// Current calls then once the catalog here is as new as that of its leader, or with false when that can not be known.
-	Current(then func(ok bool))
-	// Takes reports whether commands can be proposed to a stream that is led here.
-	Takes(group ident.Group) bool
-	// StoresMessages reports whether commands that store messages can be proposed to a stream now.
-	StoresMessages(group ident.Group) bool
+	// CatalogReadBarrier calls then once the catalog here is as new as that of its leader, or with false when that can not be known.
+	CatalogReadBarrier(then func(ok bool))
+	// CanPropose reports whether commands can be proposed to a stream that is led here.
+	CanPropose(group ident.Group) bool
+	// CanStore reports whether commands that store messages can be proposed to a stream now.
+	CanStore(group ident.Group) bool
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
@@ -64,11 +65,9 @@ type World interface {
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	// Listen subscribes to a subject in the stream's account until stop is called. take must not retain the message. The interest is
 	// propagated to other servers, accounts and domains.
-	Listen(group ident.Group, subject string, take func(m *Delivery)) (stop func())
+	Listen(group ident.Group, subject string, take func(m *bridge.Message)) (stop func())
 	// Publish publishes in the stream's account and reports whether there was a subscriber.
-	Publish(group ident.Group, m *Delivery) bool
-	// Token returns a unique subject token.
-	Token() string
+	Publish(group ident.Group, m *bridge.Message) bool
 	// Synced reports false while a stream with persist_mode async shows messages that a crash could take back. They must not be copied.
 	Synced(group ident.Group) bool
 	// KeepsUp reports whether another server should be sent more messages. It is true for one without a session.
@@ -91,7 +90,8 @@ type Config struct {
 // Copier serves the mirrors that are led here, and the requests for streams that are led here. It is not safe for
 // concurrent use.
 type Copier struct {
-	world  World
+	env    Env
+	step   *step.Context
 	config Config
 	timers heap.Heap[timer]
 
@@ -107,9 +107,9 @@ type Copier struct {
 }
 
 // New returns a Copier that serves no stream yet.
-func New(world World, config Config) *Copier {
+func New(env Env, context *step.Context, config Config) *Copier {
 	return &Copier{
-		world: world, config: config, lastToken: config.Boot << 24,
+		env: env, step: context, config: config, lastToken: config.Boot << 24,
 		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
 		feeds: feeds{used: map[feedKey]int64{}, abandoned: map[ident.Group][]string{}},
 	}
@@ -124,7 +124,7 @@ func stagger(others int) (nanos int64) {
 // Configure starts or stops copying into a stream according to its configuration. Call it when this server becomes the leader and after
 // each update.
 func (c *Copier) Configure(group ident.Group) {
-	if c.world.Term(group) == 0 {
+	if c.env.Term(group) == 0 {
 		c.unfollow(group)
 		return
 	}
@@ -132,7 +132,7 @@ func (c *Copier) Configure(group ident.Group) {
 	before := c.bySource(group)
 	var all, begin []*follower
 	seen := make(map[string]bool)
-	config := c.world.Stream(group).Config()
+	config := c.env.Stream(group).Config()
 	for _, origin := range config.Copied() {
 		source := ""
 		if config.Mirror == nil {
@@ -206,7 +206,7 @@ func (c *Copier) OriginFound(group ident.Group) {
 	for _, f := range c.followers[group] {
 		if f.token != 0 && f.config.External == nil {
 			// A former leader that is frozen or cut off does not return the request.
-			if origin, leader := c.world.Origin(group, f.config.Name); leader != 0 && (leader != f.to || origin != f.origin) {
+			if origin, leader := c.env.Origin(group, f.config.Name); leader != 0 && (leader != f.to || origin != f.origin) {
 				c.closeRequest(f)
 			}
 		}
@@ -239,7 +239,7 @@ func (c *Copier) Deadline() int64 {
 
 // Tick acts on the deadlines that have passed.
 func (c *Copier) Tick() {
-	for c.timers.Len() > 0 && c.timers.Top().at <= c.world.Now() {
+	for c.timers.Len() > 0 && c.timers.Top().at <= c.step.Mono {
 		switch t := c.timers.Pop(); t.group {
 		case postponed:
 			c.armed = false // Flush answers them

@@ -9,6 +9,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/node/broker/bridge"
 )
 
 // An external origin, in another account or domain, is read through the JetStream API as a client would. A push consumer delivers its
@@ -64,17 +65,14 @@ type external struct {
 // position holds the sequences of a delivery.
 type position struct{ consumer, stream uint64 }
 
-// Delivery is a message to or from another account or domain.
-type Delivery struct{ Subject, Reply, Header, Payload []byte }
-
 // keptMessage is a message of the stream, as a command.
 type keptMessage struct {
 	seq, lag uint64
 	command  []byte
 }
 
-// ask serves a follower's request from its external consumer, and reconnects if that is at another position.
-func (c *Copier) ask(f *follower, q *request) {
+// requestExternal serves a follower's request from its external consumer, and reconnects if that is at another position.
+func (c *Copier) requestExternal(f *follower, q *request) {
 	if f.external == nil {
 		f.external = &external{f: f}
 	}
@@ -91,7 +89,7 @@ func (c *Copier) ask(f *follower, q *request) {
 		return // publishing has led to a response
 	}
 	connected := a.unsubscribe != nil
-	if elsewhere || connected && c.world.Now()-a.heard >= silenceNanos || !connected && len(a.kept) == 0 {
+	if elsewhere || connected && c.step.Mono-a.heard >= silenceNanos || !connected && len(a.kept) == 0 {
 		c.connect(a, q)
 	}
 	c.serveBuffered(a)
@@ -114,8 +112,8 @@ func (c *Copier) reconnect(a *external) {
 }
 
 // delivered handles a message, heartbeat or flow control request from the consumer.
-func (c *Copier) delivered(a *external, m *Delivery) {
-	a.heard, a.f.heard = c.world.Now(), max(c.world.Now(), 1)
+func (c *Copier) delivered(a *external, m *bridge.Message) {
+	a.heard, a.f.heard = c.step.Mono, max(c.step.Mono, 1)
 	// The reply subject decides, because a stored message can have a status header, too.
 	at, ok := jsapi.ParseAckReply(string(m.Reply))
 	switch {
@@ -149,7 +147,7 @@ func (c *Copier) delivered(a *external, m *Delivery) {
 }
 
 // handleStatus handles a heartbeat or a flow control request.
-func (c *Copier) handleStatus(a *external, m *Delivery) {
+func (c *Copier) handleStatus(a *external, m *bridge.Message) {
 	if last := header.Get(m.Header, header.LastConsumer); len(last) > 0 && string(last) != strconv.FormatUint(a.last.consumer, 10) {
 		c.reconnect(a) // the last deliveries were lost
 		return
@@ -177,11 +175,11 @@ func (c *Copier) answerFlow(a *external) {
 	if a.flowReply == "" || a.flowAt.stream > a.base {
 		return
 	}
-	m := Delivery{Subject: []byte(a.flowReply)}
+	m := bridge.Message{Subject: []byte(a.flowReply)}
 	m.Header = header.Set(m.Header, header.LastConsumer, strconv.FormatUint(a.flowAt.consumer, 10))
 	m.Header = header.Set(m.Header, header.LastStream, strconv.FormatUint(a.flowAt.stream, 10))
 	a.flowReply = ""
-	c.world.Publish(a.f.group, &m) // if it is lost, the next heartbeat repeats the request
+	c.env.Publish(a.f.group, &m) // if it is lost, the next heartbeat repeats the request
 }
 
 // serveBuffered answers the follower's request from the buffer.

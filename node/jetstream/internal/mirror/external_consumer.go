@@ -11,6 +11,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/spec/ident"
 )
 
@@ -50,17 +51,17 @@ func (c *Copier) connect(a *external, q *request) {
 	if a.base = 0; !a.recreated {
 		a.base, try.incarnation = q.after, q.incarnation
 	}
-	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.world.Now()
+	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.step.Mono
 	copier := c.copierOf(f.group)
 	if copier == nil {
 		c.reconnect(a)
 		return
 	}
-	var m Delivery
+	var m bridge.Message
 	if own := f.config.Consumer; own != nil {
 		try.consumer, try.deliver, m.Subject = own.Name, own.DeliverSubject, consumerAPI(f.config, "RESET", own.Name)
 	} else {
-		config := a.consumerConfig(copier, q, c.world.Token())
+		config := a.consumerConfig(copier, q, c.token())
 		try.consumer, try.deliver, m = config.Name, config.DeliverSubject, createRequest(f.config, config)
 	}
 	if try.incarnation != 0 && try.incarnation != anonymousIncarnation(f.config) {
@@ -69,20 +70,20 @@ func (c *Copier) connect(a *external, q *request) {
 	if try.identity != "" || f.config.Consumer != nil { // a reset reports the identity only if the request has the header
 		m.Header = header.Set(m.Header, header.StreamIdentity, try.identity)
 	}
-	m.Reply = []byte("$JS.M." + c.world.Token())
-	a.unsubscribe = c.world.Listen(f.group, string(m.Reply), func(m *Delivery) { c.connected(a, &try, m) })
-	if !c.world.Publish(f.group, &m) {
+	m.Reply = []byte("$JS.M." + c.token())
+	a.unsubscribe = c.env.Listen(f.group, string(m.Reply), func(m *bridge.Message) { c.connected(a, &try, m) })
+	if !c.env.Publish(f.group, &m) {
 		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
 	}
 }
 
 // copierOf describes a stream by its applied configuration, which its followers use. It returns nil if the catalog lacks the stream.
 func (c *Copier) copierOf(group ident.Group) *jsapi.Copier {
-	known := c.world.Copier(group)
+	known := c.env.Copier(group)
 	if known == nil {
 		return nil
 	}
-	return &jsapi.Copier{Account: known.Account, Domain: known.Domain, Config: c.world.Stream(group).Config()}
+	return &jsapi.Copier{Account: known.Account, Domain: known.Domain, Config: c.env.Stream(group).Config()}
 }
 
 // consumerConfig returns an ephemeral consumer with a stable name. The origin makes it durable if its retention needs that, and otherwise
@@ -107,8 +108,8 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 }
 
 // createRequest returns the request for a consumer. Its subject is the one that nats-server uses, since exports are written for that.
-func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) Delivery {
-	m := Delivery{Subject: consumerAPI(origin, "CREATE"), Payload: jsapi.AppendJSON(nil, map[string]any{"stream_name": origin.Name, "config": config})}
+func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) bridge.Message {
+	m := bridge.Message{Subject: consumerAPI(origin, "CREATE"), Payload: jsapi.AppendJSON(nil, map[string]any{"stream_name": origin.Name, "config": config})}
 	if config.FilterSubject != "" {
 		m.Subject = consumerAPI(origin, "CREATE", config.Name, config.FilterSubject)
 	}
@@ -129,7 +130,7 @@ type consumerResponse struct {
 }
 
 // connected handles the response to an attempt. It subscribes only now, so that it receives nothing from before a reset.
-func (c *Copier) connected(a *external, try *attempt, m *Delivery) {
+func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 	var r consumerResponse
 	f, malformed := a.f, json.Unmarshal(m.Payload, &r)
 	identity, acked := parseIdentity(m.Header), r.Config.AckPolicy == "flow_control"
@@ -159,9 +160,9 @@ func (c *Copier) connected(a *external, try *attempt, m *Delivery) {
 			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
 		}
 		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields
-		a.ready, a.heard, a.lag = true, c.world.Now(), r.Pending
+		a.ready, a.heard, a.lag = true, c.step.Mono, r.Pending
 		f.identity, f.err, f.heard = identity, nil, max(a.heard, 1)
-		a.unsubscribe = c.world.Listen(f.group, try.deliver, func(m *Delivery) { c.delivered(a, m) })
+		a.unsubscribe = c.env.Listen(f.group, try.deliver, func(m *bridge.Message) { c.delivered(a, m) })
 		c.serveBuffered(a)
 	}
 }
@@ -231,6 +232,9 @@ func (c *Copier) releaseConsumer(f *follower) {
 // deleteConsumer deletes a consumer at an external origin, unless the user has created it.
 func (c *Copier) deleteConsumer(f *follower, name string) {
 	if !f.external.userOwned {
-		c.world.Publish(f.group, &Delivery{Subject: consumerAPI(f.config, "DELETE", name)})
+		c.env.Publish(f.group, &bridge.Message{Subject: consumerAPI(f.config, "DELETE", name)})
 	}
 }
+
+// token returns a unique subject token.
+func (c *Copier) token() string { return jsapi.EventID(c.step.Random.Uint64(), c.step.Random.Uint64()) }

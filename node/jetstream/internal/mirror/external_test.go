@@ -10,6 +10,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/node/broker/bridge"
 	"weir/spec/ident"
 )
 
@@ -23,8 +24,7 @@ type foreign struct {
 	random   *rand.Rand
 	loses    int // one message in so many is lost, 0: none
 
-	tokens    int
-	listeners map[string]func(m *Delivery)
+	listeners map[string]func(m *bridge.Message)
 	consumer  struct {
 		deliver         string
 		next, delivered uint64
@@ -34,21 +34,16 @@ type foreign struct {
 	answers []func()
 }
 
-func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *Delivery)) (stop func()) {
+func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *bridge.Message)) (stop func()) {
 	f := &s.external
 	if f.listeners == nil {
-		f.listeners = map[string]func(*Delivery){}
+		f.listeners = map[string]func(*bridge.Message){}
 	}
 	f.listeners[subject] = take
 	return func() { delete(f.listeners, subject) }
 }
 
-func (s *fakeServer) Token() string {
-	s.external.tokens++
-	return fmt.Sprint("T", s.external.tokens)
-}
-
-func (s *fakeServer) Publish(_ ident.Group, m *Delivery) bool {
+func (s *fakeServer) Publish(_ ident.Group, m *bridge.Message) bool {
 	f, to, reply, payload := &s.external, string(m.Subject), string(m.Reply), m.Payload
 	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O") {
 		return false
@@ -68,12 +63,12 @@ func (s *fakeServer) Publish(_ ident.Group, m *Delivery) bool {
 			f.consumer.filter = request.Config.FilterSubject
 			f.made++
 		}
-		f.send(reply, &Delivery{Payload: []byte(answer)})
+		f.send(reply, &bridge.Message{Payload: []byte(answer)})
 	})
 	return true
 }
 
-func (f *foreign) send(to string, m *Delivery) {
+func (f *foreign) send(to string, m *bridge.Message) {
 	if take := f.listeners[to]; take != nil {
 		take(m)
 	}
@@ -101,7 +96,7 @@ func (f *foreign) deliver() bool {
 	if f.loses > 0 && f.random.IntN(f.loses) == 0 {
 		return true
 	}
-	f.send(c.deliver, &Delivery{
+	f.send(c.deliver, &bridge.Message{
 		Subject: []byte(shown), Payload: f.payload, Reply: fmt.Appendf(nil, "$JS.ACK.O.C.1.%d.%d.%d.%d", seq, c.delivered, seq*10, last-seq-1),
 	})
 	return true

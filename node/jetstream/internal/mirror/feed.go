@@ -50,13 +50,13 @@ func (c *Copier) Feeds(group ident.Group, consumer uint64) bool {
 		return false
 	}
 	waits := func(q *request) bool { return q.feed == consumer }
-	return c.world.Now()-used < usedNanos || slices.ContainsFunc(c.waiting[group], waits)
+	return c.step.Mono-used < usedNanos || slices.ContainsFunc(c.waiting[group], waits)
 }
 
 // feed returns the requester's sourcing consumer, or nil if the origin's retention needs none. ready is false if the request has been
 // answered or deferred.
 func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State, ready bool) {
-	copier := c.world.Copier(q.mirror)
+	copier := c.env.Copier(q.mirror)
 	source := q.sourceOf(copier)
 	if source == nil {
 		c.respond(q, &response{unknown: true}) // the two servers' catalogs differ
@@ -74,11 +74,11 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 		c.makeFeed(q, copier, source)
 	case state.Config().AckPolicy != jsapi.AckFlowControl:
 		c.respond(q, &response{failed: reasonAckPolicy})
-	case !c.world.Takes(q.group):
+	case !c.env.CanPropose(q.group):
 		c.postpone(q)
 	default:
 		q.feed = state.ID()
-		c.feeds.used[feedKey{q.group, q.feed}] = c.world.Now()
+		c.feeds.used[feedKey{q.group, q.feed}] = c.step.Mono
 		if wanted.Own {
 			q.patterns = subject.NewPatterns(state.Filters())
 		}
@@ -111,7 +111,7 @@ func (q *request) sourceOf(copier *jsapi.Copier) *jsapi.StreamSource {
 func (c *Copier) makeFeed(q *request, copier *jsapi.Copier, source *jsapi.StreamSource) {
 	config := copier.ConsumerConfig(source)
 	start := q.start
-	if q.incarnation == c.world.Incarnation(uint64(q.group)) {
+	if q.incarnation == c.env.Incarnation(uint64(q.group)) {
 		start = q.after + 1
 	}
 	switch {
@@ -121,13 +121,13 @@ func (c *Copier) makeFeed(q *request, copier *jsapi.Copier, source *jsapi.Stream
 		at := jsapi.Time(q.startTime)
 		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, &at
 	}
-	if err := config.Normalize(c.world.Stream(q.group).Config(), &jsapi.Limits{}, false); err != nil {
+	if err := config.Normalize(c.env.Stream(q.group).Config(), &jsapi.Limits{}, false); err != nil {
 		c.respond(q, &response{failed: err.Description})
 		return
 	}
 	config.InactiveThreshold = 0 // its messages wait for the copy, however long that takes
 	put := command.PutConsumerArgs{Name: config.Name, Action: command.CreateOnly, Config: config.AppendJSON(nil)}.Command()
-	c.world.Propose(q.group, &put, func(result *effect.Effect) {
+	c.env.Propose(q.group, &put, func(result *effect.Effect) {
 		if result != nil && result.Err != nil && !jsapi.CodeConsumerAlreadyExists.Is(result.Err) {
 			c.respond(q, &response{failed: result.Err.Description})
 			return
@@ -145,16 +145,16 @@ func (c *Copier) ackCopied(q *request, feed *consumer.State) {
 	ack := command.Command{Kind: command.AckCopied, Consumer: feed.ID(), StreamSeq: q.after}
 	var done func(*effect.Effect)
 	done = func(result *effect.Effect) {
-		if result != nil && result.Err == nil && !result.Confirm && c.world.Takes(q.group) {
-			c.world.Propose(q.group, &ack, done) // one command acknowledges only a bounded number
+		if result != nil && result.Err == nil && !result.Confirm && c.env.CanPropose(q.group) {
+			c.env.Propose(q.group, &ack, done) // one command acknowledges only a bounded number
 		}
 	}
-	c.world.Propose(q.group, &ack, done)
+	c.env.Propose(q.group, &ack, done)
 }
 
 // Abandoned reports that a stream has stopped copying the group through the given consumer.
 func (c *Copier) Abandoned(group ident.Group, by jsapi.CopyConsumer) {
-	if state := c.world.Stream(group).ConsumerByName(by.Name); state != nil {
+	if state := c.env.Stream(group).ConsumerByName(by.Name); state != nil {
 		delete(c.feeds.used, feedKey{group, state.ID()})
 		c.Stored(group) // the requests of the stream end
 	}
@@ -165,20 +165,20 @@ func (c *Copier) Abandoned(group ident.Group, by jsapi.CopyConsumer) {
 
 // abandon schedules the removal of a feed, unless it is used again.
 func (c *Copier) abandon(group ident.Group, name string) {
-	origin := c.world.Stream(group)
+	origin := c.env.Stream(group)
 	if names := c.feeds.abandoned[group]; origin != nil && !slices.Contains(names, name) {
 		if len(names) >= abandonedMax {
 			names = slices.DeleteFunc(names, func(name string) bool { return origin.ConsumerByName(name) == nil })
 		}
 		c.feeds.abandoned[group] = append(names, name)
 	}
-	if now := c.world.Now(); now != c.feeds.burstAt {
+	if now := c.step.Mono; now != c.feeds.burstAt {
 		c.feeds.burst, c.feeds.burstAt = 0, now
 	}
 	if delay := stagger(c.feeds.burst); delay == 0 {
 		c.removeFeeds(group)
 	} else {
-		c.timers.Push(timer{at: c.world.Now() + delay, group: group, source: removal})
+		c.timers.Push(timer{at: c.step.Mono + delay, group: group, source: removal})
 	}
 	c.feeds.burst++
 }
@@ -186,16 +186,16 @@ func (c *Copier) abandon(group ident.Group, name string) {
 // removeFeeds deletes the unused feeds of a stream led here. It reads the catalog behind a barrier, because a stale one could miss a new
 // user of a feed.
 func (c *Copier) removeFeeds(group ident.Group) {
-	if len(c.feeds.abandoned[group]) == 0 || c.world.Term(group) == 0 {
+	if len(c.feeds.abandoned[group]) == 0 || c.env.Term(group) == 0 {
 		return
 	}
-	c.world.Current(func(ok bool) {
-		if c.world.Term(group) == 0 || len(c.feeds.abandoned[group]) == 0 {
+	c.env.CatalogReadBarrier(func(ok bool) {
+		if c.env.Term(group) == 0 || len(c.feeds.abandoned[group]) == 0 {
 			return // the next leader does it, or an earlier call has
 		}
-		origin, copiers := c.world.Stream(group), c.world.Copiers(group)
-		if !ok || !c.world.Takes(group) || !allHaveFeeds(origin, copiers) {
-			c.timers.Push(timer{at: c.world.Now() + retryMaxNanos, group: group, source: removal})
+		origin, copiers := c.env.Stream(group), c.env.Copiers(group)
+		if !ok || !c.env.CanPropose(group) || !allHaveFeeds(origin, copiers) {
+			c.timers.Push(timer{at: c.step.Mono + retryMaxNanos, group: group, source: removal})
 			return
 		}
 		names, used := c.feeds.abandoned[group], usedFeeds(copiers, origin.Name())
@@ -206,7 +206,7 @@ func (c *Copier) removeFeeds(group ident.Group) {
 				continue
 			}
 			remove := command.DeleteConsumerArgs{Name: name, ID: state.ID()}.Command()
-			c.world.Propose(group, &remove, func(result *effect.Effect) {
+			c.env.Propose(group, &remove, func(result *effect.Effect) {
 				if result == nil {
 					c.abandon(group, name)
 				}

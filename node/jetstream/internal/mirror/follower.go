@@ -94,11 +94,11 @@ func (c *Copier) request(f *follower) {
 	if f.ended || f.token != 0 || f.proposed > 0 {
 		return
 	}
-	mirror := c.world.Stream(f.group)
+	mirror := c.env.Stream(f.group)
 	config := f.config
 	origin, leader := ident.Group(0), c.config.Server
 	if config.External == nil {
-		origin, leader = c.world.Origin(f.group, config.Name)
+		origin, leader = c.env.Origin(f.group, config.Name)
 	}
 	if origin == 0 && config.External == nil {
 		f.err, f.alarm = jsapi.CodeStreamNotFound.Err(), 0
@@ -109,7 +109,7 @@ func (c *Copier) request(f *follower) {
 		return
 	}
 	if f.origin != origin && origin != 0 {
-		f.origin, f.identity = origin, c.world.Identity(origin)
+		f.origin, f.identity = origin, c.env.Identity(origin)
 	}
 	copied := f.copied(mirror)
 	q := request{
@@ -130,19 +130,19 @@ func (c *Copier) request(f *follower) {
 	c.requests[f.token] = f
 	c.setAlarm(f, requestNanos)
 	if config.External != nil {
-		c.ask(f, &q)
+		c.requestExternal(f, &q)
 		return
 	}
 	if leader == c.config.Server {
 		c.take(&q)
 		return
 	}
-	c.world.Send(leader, q.frame())
+	c.env.Send(leader, q.frame())
 }
 
 // hasStorage reports whether the follower can store messages now. If not, its info says so.
 func (c *Copier) hasStorage(f *follower) bool {
-	stores := c.world.StoresMessages(f.group)
+	stores := c.env.CanStore(f.group)
 	if !stores {
 		f.err = jsapi.CodeInsufficientResources.Err()
 	}
@@ -151,7 +151,7 @@ func (c *Copier) hasStorage(f *follower) bool {
 
 // setAlarm moves the alarm of a follower. A timer that fires earlier is left to do so, and then set anew.
 func (c *Copier) setAlarm(f *follower, nanos int64) {
-	f.alarm = c.world.Now() + nanos
+	f.alarm = c.step.Mono + nanos
 	if f.armed == 0 || f.armed > f.alarm {
 		f.armed = f.alarm
 		c.timers.Push(timer{f.armed, f.group, f.source})
@@ -174,7 +174,7 @@ func (c *Copier) tick(t timer) {
 	}
 	f := c.followers[t.group][at]
 	f.armed = 0
-	if now := c.world.Now(); f.alarm == 0 || f.alarm > now {
+	if now := c.step.Mono; f.alarm == 0 || f.alarm > now {
 		if f.alarm != 0 {
 			c.setAlarm(f, f.alarm-now)
 		}
@@ -197,7 +197,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		c.retry(f)
 		return
 	}
-	f.heard = max(c.world.Now(), 1)
+	f.heard = max(c.step.Mono, 1)
 	if r.failed != "" {
 		f.err = f.failure(r.failed)
 		f.failures = failuresMax
@@ -205,7 +205,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		return
 	}
 	f.lag, f.failures = r.lag, 0
-	if r.incarnation != f.copied(c.world.Stream(f.group)).Incarnation {
+	if r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation {
 		c.begin(f, r)
 		return
 	}
@@ -215,7 +215,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 // stopAtRecreation stops a mirror that holds messages of an earlier origin of the same name, and reports whether it did. The messages of
 // two streams must not mix.
 func (c *Copier) stopAtRecreation(f *follower) bool {
-	if f.source != "" || c.world.Stream(f.group).State().Msgs == 0 {
+	if f.source != "" || c.env.Stream(f.group).State().Msgs == 0 {
 		return false
 	}
 	f.err = f.failure("stream '" + f.config.Name + "' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
@@ -225,7 +225,7 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 
 // begin records that the follower copies another incarnation of its origin from now on.
 func (c *Copier) begin(f *follower, r *response) {
-	before := f.copied(c.world.Stream(f.group)).Incarnation
+	before := f.copied(c.env.Stream(f.group)).Incarnation
 	if before != 0 && c.stopAtRecreation(f) {
 		return
 	}
@@ -236,7 +236,7 @@ func (c *Copier) begin(f *follower, r *response) {
 // proposeMessages proposes the messages of a response. Each names the sequence of the one before, so that it is refused when
 // that was not applied.
 func (c *Copier) proposeMessages(f *follower, r *response) {
-	through := f.copied(c.world.Stream(f.group)).Through
+	through := f.copied(c.env.Stream(f.group)).Through
 	var batch command.Reader
 	if len(r.batch) > 0 {
 		var err error
@@ -280,7 +280,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 
 func (c *Copier) propose(f *follower, m *command.Command, done func(*effect.Effect)) {
 	f.proposed++
-	c.world.Propose(f.group, m, done)
+	c.env.Propose(f.group, m, done)
 }
 
 // applied returns the callback for the commands being proposed. It sends the next request after the last result.
@@ -306,7 +306,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 			f.scanned = 0
 			c.retry(f)
 		case jsapi.CodeInsufficientResources.Is(refused):
-			// The deduplication window is full. Only expiry makes room.
+			// The deduplication window is full. Only expiry frees it.
 			f.err, f.scanned, f.failures = refused, 0, failuresMax
 			c.retry(f)
 		default:
@@ -319,7 +319,7 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 
 // Info returns the progress of a mirror, or nil if the stream is not one.
 func (c *Copier) Info(group ident.Group) *jsapi.StreamSourceInfo {
-	mirror := c.world.Stream(group)
+	mirror := c.env.Stream(group)
 	if mirror == nil || mirror.Config().Mirror == nil {
 		return nil
 	}
@@ -328,11 +328,11 @@ func (c *Copier) Info(group ident.Group) *jsapi.StreamSourceInfo {
 
 // Sources returns the progress of each source of a stream, or nil if it has none.
 func (c *Copier) Sources(group ident.Group) (list []*jsapi.StreamSourceInfo) {
-	if c.world.Stream(group) == nil {
+	if c.env.Stream(group) == nil {
 		return nil
 	}
 	followers := c.bySource(group)
-	for _, source := range c.world.Stream(group).Config().Sources {
+	for _, source := range c.env.Stream(group).Config().Sources {
 		list = append(list, c.describe(followers[source.IndexName()], source))
 	}
 	return list
@@ -357,7 +357,7 @@ func (c *Copier) describe(f *follower, config *jsapi.StreamSource) *jsapi.Stream
 		return info
 	}
 	if f.source != "" {
-		info.Seq = f.copied(c.world.Stream(f.group)).Through
+		info.Seq = f.copied(c.env.Stream(f.group)).Through
 	}
 	info.Lag, info.Error = f.lag, f.err
 	heard := f.heard
@@ -367,10 +367,10 @@ func (c *Copier) describe(f *follower, config *jsapi.StreamSource) *jsapi.Stream
 	case f.external != nil:
 		// Every delivery and heartbeat counts, but not the open request.
 	case f.token != 0 && f.to == c.config.Server:
-		heard = c.world.Now()
+		heard = c.step.Mono
 	case f.token != 0:
-		heard = max(heard, c.world.Heard(f.to)) // a pending long poll counts as active
+		heard = max(heard, c.env.Heard(f.to)) // a pending long poll counts as active
 	}
-	info.Active = time.Duration(max(c.world.Now()-heard, 1)) // 0 would mean never
+	info.Active = time.Duration(max(c.step.Mono-heard, 1)) // 0 would mean never
 	return info
 }

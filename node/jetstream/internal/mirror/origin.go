@@ -19,14 +19,14 @@ const (
 	ReadsMax = 16
 	// busyNanos is the delay for a request while its server or the disk is overloaded.
 	busyNanos = int64(50e6)
-	// messageRoom estimates the per-message overhead in a response.
-	messageRoom = 64
+	// messageOverhead estimates the per-message overhead in a response.
+	messageOverhead = 64
 )
 
 // take queues a request for Flush, replacing any earlier one from the same follower.
 func (c *Copier) take(q *request) {
 	q.patterns = subject.NewPatterns(q.filters)
-	if c.world.Term(q.group) == 0 {
+	if c.env.Term(q.group) == 0 {
 		c.respond(q, &response{unknown: true})
 		return
 	}
@@ -43,7 +43,7 @@ func (c *Copier) Flush() (more bool) {
 		q := c.due[0]
 		c.due[0] = nil
 		c.due = c.due[1:]
-		if q.from != c.config.Server && !c.world.KeepsUp(q.from) || !c.world.Synced(q.group) {
+		if q.from != c.config.Server && !c.env.KeepsUp(q.from) || !c.env.Synced(q.group) {
 			c.postpone(q)
 			continue
 		}
@@ -57,19 +57,19 @@ func (c *Copier) postpone(q *request) {
 	c.due = append(c.due, q)
 	if !c.armed {
 		c.armed = true
-		c.timers.Push(timer{at: c.world.Now() + busyNanos, group: postponed})
+		c.timers.Push(timer{at: c.step.Mono + busyNanos, group: postponed})
 	}
 }
 
 // answer answers a request, or keeps it until there is something new. It reports whether the search for messages has to go
 // on in another step.
 func (c *Copier) answer(q *request) (more bool) {
-	term := c.world.Term(q.group)
+	term := c.env.Term(q.group)
 	if term == 0 {
 		c.respond(q, &response{unknown: true})
 		return false
 	}
-	origin, incarnation := c.world.Stream(q.group), c.world.Incarnation(uint64(q.group))
+	origin, incarnation := c.env.Stream(q.group), c.env.Incarnation(uint64(q.group))
 	feed, ready := c.feed(q, origin)
 	if !ready {
 		return false
@@ -141,7 +141,7 @@ type read struct {
 	err   error
 }
 
-// add adds a message to the response and reports false if it has no room.
+// add adds a message to the response and reports false if the response is full.
 func (r *reading) add(m stream.Meta) bool {
 	if r.feed != nil && !r.feed.Owes(m.Seq) {
 		return true // before the consumer's start, or already acknowledged
@@ -156,7 +156,7 @@ func (r *reading) add(m stream.Meta) bool {
 
 // read reads the messages of a response.
 func (c *Copier) read(r *reading) {
-	if !c.world.CanFetch(r.request.group) {
+	if !c.env.CanFetch(r.request.group) {
 		c.postpone(r.request)
 		return
 	}
@@ -164,7 +164,7 @@ func (c *Copier) read(r *reading) {
 	r.msgs = make([]read, len(r.known))
 	r.open = len(r.known) + 1 // this call holds one count, since reads may complete immediately
 	for i := range r.known {
-		c.world.Fetch(r.request.group, r.known[i].Seq, func(m *msgstore.Msg, err error) {
+		c.env.Fetch(r.request.group, r.known[i].Seq, func(m *msgstore.Msg, err error) {
 			r.msgs[i].err = err
 			if m != nil {
 				r.msgs[i].msg, r.msgs[i].found = *m, true
@@ -182,13 +182,13 @@ func (c *Copier) wasRead(r *reading) {
 	}
 	c.reads--
 	group := r.request.group
-	if c.world.Term(group) != r.term {
+	if c.env.Term(group) != r.term {
 		// The stream has left this server meanwhile. What was not found here may well exist elsewhere.
 		c.respond(r.request, &response{unknown: true})
 		return
 	}
-	out := response{incarnation: c.world.Incarnation(uint64(group)), through: r.through}
-	out.batch = command.AppendHeader(make([]byte, 0, command.HeaderSize+r.bytes+len(r.known)*messageRoom), 0, 0)
+	out := response{incarnation: c.env.Incarnation(uint64(group)), through: r.through}
+	out.batch = command.AppendHeader(make([]byte, 0, command.HeaderSize+r.bytes+len(r.known)*messageOverhead), 0, 0)
 	for i := range r.msgs {
 		read, known := &r.msgs[i], &r.known[i]
 		if read.err != nil {
@@ -206,7 +206,7 @@ func (c *Copier) wasRead(r *reading) {
 			Subject: []byte(known.Subject), Header: read.msg.Header, Payload: read.msg.Payload,
 		})
 	}
-	out.lag = c.world.Stream(group).Behind(out.through)
+	out.lag = c.env.Stream(group).Behind(out.through)
 	c.respond(r.request, &out)
 }
 
@@ -217,7 +217,7 @@ func (c *Copier) respond(q *request, r *response) {
 		c.receive(q.from, r)
 		return
 	}
-	if !c.world.Send(q.from, r.frame()) {
+	if !c.env.Send(q.from, r.frame()) {
 		c.postpone(q)
 	}
 }

@@ -68,8 +68,8 @@ func (q *request) frame() *peerwire.Frame {
 	}
 }
 
-// Request takes a frame of kind Follow from another server. After an error the session has to end.
-func (c *Copier) Request(from ident.Server, f *peerwire.Frame) error {
+// HandleRequest takes a frame of kind Follow from another server. After an error the session has to end.
+func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 	r := fields.NewReader(f.Payload)
 	q := request{
 		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Filters)), behind: f.Mirror.NoWait,
@@ -91,8 +91,8 @@ func (r *response) frame() *peerwire.Frame {
 	}
 }
 
-// Response takes a frame of kind Copies from another server.
-func (c *Copier) Response(from ident.Server, f *peerwire.Frame) {
+// HandleResponse takes a frame of kind Copies from another server.
+func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	c.receive(from, &response{
 		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: uint64(f.Group), through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
 	})

@@ -140,7 +140,7 @@ func TestBusyMirrorHasOneTimer(t *testing.T) {
 	c := w.server(2).copier
 	first := c.Deadline()
 	for range 1000 {
-		w.now++
+		w.step.Mono++
 		w.byName("O").propose(&command.Command{Kind: command.Publish, Subject: []byte("o")}, nil)
 		w.settle()
 		if n := c.timers.Len(); n != 1 {
@@ -150,8 +150,8 @@ func TestBusyMirrorHasOneTimer(t *testing.T) {
 	if held := len(w.byName("M").stored); held != 1000 || c.Deadline() != first {
 		t.Fatalf("%d messages are copied, the timer is at %d instead of %d", held, c.Deadline(), first)
 	}
-	w.tick(first - w.now)
-	if next := c.Deadline(); next <= first || next > w.now+requestNanos {
+	w.tick(first - w.step.Mono)
+	if next := c.Deadline(); next <= first || next > w.step.Mono+requestNanos {
 		t.Fatalf("the timer is set again for %d", next)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -30,7 +31,7 @@ type fakeStream struct {
 type fakeWorld struct {
 	servers  []*fakeServer
 	streams  []*fakeStream // in the order of their creation
-	now      int64
+	step     step.Context
 	groups   ident.Group
 	log      []string // frames that travelled
 	cold     bool     // messages are read in a later step
@@ -58,10 +59,10 @@ type sentFrame struct {
 }
 
 func newWorld() *fakeWorld {
-	w := &fakeWorld{now: 1e9, groups: 16}
+	w := &fakeWorld{step: step.Context{Mono: 1e9}, groups: 16}
 	for id := range 3 {
 		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1)}
-		s.copier = New(s, Config{Server: s.id, Boot: 1})
+		s.copier = New(s, &w.step, Config{Server: s.id, Boot: 1})
 		w.servers = append(w.servers, s)
 	}
 	return w
@@ -86,8 +87,6 @@ func (w *fakeWorld) byName(name string) *fakeStream {
 	}
 	panic("there is no stream " + name)
 }
-
-func (w *fakeWorld) Now() int64 { return w.now }
 
 func (s *fakeServer) Stream(group ident.Group) *stream.Machine {
 	if found := s.byGroup(group); found != nil {
@@ -135,11 +134,11 @@ func (s *fakeServer) Copiers(group ident.Group) (list []*jsapi.Copier) {
 	return list
 }
 
-func (s *fakeServer) Current(then func(ok bool)) { then(true) }
+func (s *fakeServer) CatalogReadBarrier(then func(ok bool)) { then(true) }
 
-func (s *fakeServer) Takes(ident.Group) bool { return true }
+func (s *fakeServer) CanPropose(ident.Group) bool { return true }
 
-func (s *fakeServer) StoresMessages(ident.Group) bool { return !s.full }
+func (s *fakeServer) CanStore(ident.Group) bool { return !s.full }
 
 func (s *fakeServer) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	s.byGroup(group).propose(c, done)
@@ -176,7 +175,7 @@ func (s *fakeServer) Fetch(group ident.Group, seq uint64, done func(*msgstore.Ms
 
 func (s *fakeServer) KeepsUp(ident.Server) bool { return !s.slow }
 
-func (s *fakeServer) Heard(ident.Server) int64 { return s.now }
+func (s *fakeServer) Heard(ident.Server) int64 { return s.step.Mono }
 
 func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	text := fmt.Sprintf("%d asks %d for what follows %d", s.id, to, f.Mirror.Seq)
@@ -214,8 +213,8 @@ func (w *fakeWorld) settle() {
 			for i := range frames {
 				busy = true
 				if frames[i].frame.Kind == peerwire.Copies {
-					s.copier.Response(frames[i].from, &frames[i].frame)
-				} else if err := s.copier.Request(frames[i].from, &frames[i].frame); err != nil {
+					s.copier.HandleResponse(frames[i].from, &frames[i].frame)
+				} else if err := s.copier.HandleRequest(frames[i].from, &frames[i].frame); err != nil {
 					panic(err)
 				}
 			}
@@ -236,7 +235,7 @@ func (w *fakeWorld) apply(f *fakeStream) bool {
 	var out effect.List
 	batch, done := f.batch, f.done
 	f.batch, f.done = nil, nil
-	command.SetTime(batch, w.now)
+	command.SetTime(batch, w.step.Mono)
 	f.machine.Apply(f.machine.Applied()+1, batch, &out)
 	var stored, changed bool
 	for i := range out.Effects {
@@ -338,14 +337,14 @@ func (w *fakeWorld) remove(name string) {
 
 // tick moves the time on, from one deadline to the next.
 func (w *fakeWorld) tick(nanos int64) {
-	for end := w.now + nanos; w.now < end; {
+	for end := w.step.Mono + nanos; w.step.Mono < end; {
 		next := end
 		for _, s := range w.servers {
 			if at := s.copier.Deadline(); at != 0 {
-				next = min(next, max(at, w.now))
+				next = min(next, max(at, w.step.Mono))
 			}
 		}
-		w.now = next
+		w.step.Mono = next
 		for _, s := range w.servers {
 			s.copier.Tick()
 		}

@@ -32,7 +32,7 @@ const (
 // Cluster gives access to the other servers. Package api documents the methods.
 type Cluster interface {
 	Servers() []ident.Server
-	Ask(q *api.Question, done func(answer []byte))
+	Query(q *api.Query, done func(answer []byte))
 }
 
 // Rescuer executes one server's part of a rescue. It has no state of its own.
@@ -43,7 +43,7 @@ type Rescuer struct {
 	Cluster Cluster
 }
 
-// order is the body of api.AskRescue. The answer is a report, or with TakeOver a jsapi.RescueResponse.
+// order is the body of api.QueryRescue. The answer is a report, or with TakeOver a jsapi.RescueResponse.
 type order struct {
 	Group    ident.Group `json:"group"`
 	View     meta.View   `json:"view"` // Online are the survivors
@@ -72,7 +72,7 @@ func (r *Rescuer) Coordinate(group ident.Group, view *meta.View, quorum int, don
 	o := order{Group: group, View: *view, Quorum: quorum}
 	reports, open := make([]report, len(o.View.Online)), len(o.View.Online)
 	for i, server := range o.View.Online {
-		r.ask(server, o, surveyNanos, func(answer []byte) {
+		r.query(server, o, surveyNanos, func(answer []byte) {
 			reports[i].server = server
 			if json.Unmarshal(answer, &reports[i]) != nil {
 				reports[i].Objection = fmt.Sprintf("server %s does not answer", r.name(server))
@@ -100,7 +100,7 @@ func (r *Rescuer) appoint(o order, reports []report, done func(*jsapi.RescueResp
 		done(refusal(fmt.Sprintf("server %s has the most recent log but no vote; stop it to continue from an older log", r.name(best.server))))
 	default:
 		o.TakeOver = true
-		r.ask(best.server, o, takeOverNanos+surveyNanos, func(answer []byte) {
+		r.query(best.server, o, takeOverNanos+surveyNanos, func(answer []byte) {
 			response := new(jsapi.RescueResponse)
 			if json.Unmarshal(answer, response) != nil {
 				response = refusal(interrupted)
@@ -110,8 +110,8 @@ func (r *Rescuer) appoint(o order, reports []report, done func(*jsapi.RescueResp
 	}
 }
 
-func (r *Rescuer) ask(server ident.Server, o order, wait int64, done func([]byte)) {
-	r.Cluster.Ask(&api.Question{What: api.AskRescue, Server: server, Body: jsapi.AppendJSON(nil, o), WaitNanos: wait}, done)
+func (r *Rescuer) query(server ident.Server, o order, wait int64, done func([]byte)) {
+	r.Cluster.Query(&api.Query{Topic: api.QueryRescue, Server: server, Body: jsapi.AppendJSON(nil, o), WaitNanos: wait}, done)
 }
 
 func (r *Rescuer) name(id ident.Server) string {

@@ -16,8 +16,8 @@ import (
 
 const interrupted = "it was interrupted and may have taken effect in part; repeat the request"
 
-// Answer answers api.AskRescue.
-func (r *Rescuer) Answer(body []byte, done func([]byte)) {
+// HandleQuery answers api.QueryRescue.
+func (r *Rescuer) HandleQuery(body []byte, done func([]byte)) {
 	var o order
 	if json.Unmarshal(body, &o) != nil {
 		done(nil)

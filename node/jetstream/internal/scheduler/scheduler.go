@@ -1,10 +1,10 @@
 // Package scheduler publishes the messages of schedules (ADR-51), and the dead letters of consumers, in the streams that this server leads.
 //
-// The state machine knows when schedules are due but holds no payloads. A Runner reads the due schedules, or the last messages of their
-// sources, and proposes copies (command.Fire). The state machine accepts each firing once, so the Runner's state is soft: a new leader
+// The state machine knows when schedules are due but holds no payloads. A Scheduler reads the due schedules, or the last messages of their
+// sources, and proposes copies (command.Fire). The state machine accepts each copy once, so the Scheduler's state is soft: a new leader
 // starts over with what is still due.
 //
-// The owner calls Run once the time that Deadline returns has come. A Runner reads no clock.
+// The owner calls Run once the time that Deadline returns has come. A Scheduler reads no clock.
 package scheduler
 
 import (
@@ -26,16 +26,16 @@ const (
 	retryNanos = int64(1e9)
 )
 
-// World is the part of the server that a Runner uses. Streams are identified by their groups.
-type World interface {
+// Env is the part of the server that a Scheduler uses. Streams are identified by their groups.
+type Env interface {
 	// Stream returns the applied state of a stream, for reading.
 	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
 	Term(group ident.Group) uint64
 	// Time is the time that the next entry of a stream will carry, unix nanoseconds.
 	Time(group ident.Group) int64
-	// StoresMessages reports whether commands that store messages can be proposed to a stream now.
-	StoresMessages(group ident.Group) bool
+	// CanStore reports whether commands that store messages can be proposed to a stream now.
+	CanStore(group ident.Group) bool
 	// CanFetch reports whether further reads of a stream can be queued.
 	CanFetch(group ident.Group) bool
 	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.
@@ -46,13 +46,13 @@ type World interface {
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
 	// Attach is like Propose, but adds the command to the entry of the one that was just proposed.
 	Attach(group ident.Group, c *command.Command, done func(*effect.Effect))
-	// Takes reports whether this server leads a stream and commands can be proposed to it now.
-	Takes(group ident.Group) bool
+	// CanPropose reports whether this server leads a stream and commands can be proposed to it now.
+	CanPropose(group ident.Group) bool
 }
 
-// Runner fires the schedules of streams. It is not safe for concurrent use.
-type Runner struct {
-	world  World
+// Scheduler fires the schedules of streams. It is not safe for concurrent use.
+type Scheduler struct {
+	env    Env
 	rounds map[ident.Group]*round // by group
 	// failing holds the messages whose last failure is being read or proposed. CanFetch and StoresMessages bound it.
 	failing map[failure]*lastFailure
@@ -71,20 +71,20 @@ type round struct {
 	sourceBytes int
 }
 
-// New returns a Runner.
-func New(world World) *Runner {
-	return &Runner{world: world, rounds: make(map[ident.Group]*round), failing: make(map[failure]*lastFailure)}
+// New returns a Scheduler.
+func New(env Env) *Scheduler {
+	return &Scheduler{env: env, rounds: make(map[ident.Group]*round), failing: make(map[failure]*lastFailure)}
 }
 
 // Deadline is when Run is to be called for a stream that is led here, unix nanoseconds; 0: it has no schedule. It can change
 // whenever an entry was applied.
-func (r *Runner) Deadline(group ident.Group) int64 {
-	machine := r.world.Stream(group)
+func (s *Scheduler) Deadline(group ident.Group) int64 {
+	machine := s.env.Stream(group)
 	at := machine.ScheduleDeadline()
-	if machine.HasDeadLetters() && len(machine.FailedMessages(r.world.Time(group), 1)) > 0 {
+	if machine.HasDeadLetters() && len(machine.FailedMessages(s.env.Time(group), 1)) > 0 {
 		at = 1 // dead letters are due at once
 	}
-	if last := r.rounds[group]; at != 0 && last != nil {
+	if last := s.rounds[group]; at != 0 && last != nil {
 		return max(at, last.again)
 	}
 	return at
@@ -94,24 +94,24 @@ func (r *Runner) Deadline(group ident.Group) int64 {
 const skipNanos = int64(1e6)
 
 // Run fires the schedules of a stream that are due, if it can store messages.
-func (r *Runner) Run(group ident.Group) {
-	now := r.world.Time(group)
-	if at := r.Deadline(group); at == 0 || at > now {
+func (s *Scheduler) Run(group ident.Group) {
+	now := s.env.Time(group)
+	if at := s.Deadline(group); at == 0 || at > now {
 		return
 	}
-	term := r.world.Term(group)
-	if last := r.rounds[group]; last != nil && last.open > 0 && last.term == term {
+	term := s.env.Term(group)
+	if last := s.rounds[group]; last != nil && last.open > 0 && last.term == term {
 		last.again = now + retryNanos // the disk is slow, or a majority is missing
 		return
 	}
 	current := &round{group: group, term: term, open: 1, again: now + retryNanos} // this call holds one count, since reads may complete immediately
-	r.rounds[group] = current
-	defer r.done(current)
-	if !r.world.StoresMessages(group) || !r.world.CanFetch(group) {
+	s.rounds[group] = current
+	defer s.done(current)
+	if !s.env.CanStore(group) || !s.env.CanFetch(group) {
 		current.failed = true
 		return
 	}
-	machine, bytes := r.world.Stream(group), 0
+	machine, bytes := s.env.Stream(group), 0
 	schedules := machine.DueSchedules(now, CountMax)
 	if at := machine.ScheduleDeadline(); len(schedules) == 0 && at != 0 && at <= now {
 		// The deadline is that of a purged schedule. Each round skips a bounded number of these, so the next belongs in a later step.
@@ -121,81 +121,81 @@ func (r *Runner) Run(group ident.Group) {
 		if bytes += due.Size; i > 0 && bytes > BytesMax {
 			break
 		}
-		r.fire(current, due)
+		s.fire(current, due)
 	}
 	for i, failed := range machine.FailedMessages(now, CountMax) {
 		if bytes += failed.Size; i > 0 && bytes > BytesMax {
 			break
 		}
-		r.deadLetter(current, failed)
+		s.deadLetter(current, failed)
 	}
 }
 
 // fire reads a schedule and publishes its copy.
-func (r *Runner) fire(in *round, due stream.DueSchedule) {
+func (s *Scheduler) fire(in *round, due stream.DueSchedule) {
 	in.open++
-	r.world.Fetch(in.group, due.Seq, func(m *msgstore.Msg, err error) {
+	s.env.Fetch(in.group, due.Seq, func(m *msgstore.Msg, err error) {
 		if m == nil || err != nil {
-			r.fail(in) // removed or unreadable; the next round finds out
+			s.fail(in) // removed or unreadable; the next round finds out
 			return
 		}
 		kept := *m
-		source, found := r.source(in.group, m.Header)
+		source, found := s.source(in.group, m.Header)
 		if !found {
-			r.publish(in, due, &kept, &kept)
+			s.publish(in, due, &kept, &kept)
 			return
 		}
 		if in.sourceBytes > BytesMax {
-			r.done(in) // it stays due for the next round
+			s.done(in) // it stays due for the next round
 			return
 		}
 		in.sourceBytes += source.Size
-		r.world.Fetch(in.group, source.Seq, func(content *msgstore.Msg, err error) {
+		s.env.Fetch(in.group, source.Seq, func(content *msgstore.Msg, err error) {
 			if content == nil || err != nil {
-				r.fail(in)
+				s.fail(in)
 				return
 			}
-			r.publish(in, due, &kept, content)
+			s.publish(in, due, &kept, content)
 		})
 	})
 }
 
 // source returns the message that a schedule publishes instead of its own content.
-func (r *Runner) source(group ident.Group, hdr []byte) (last stream.Meta, found bool) {
+func (s *Scheduler) source(group ident.Group, hdr []byte) (last stream.Meta, found bool) {
 	from := schedule.Source(hdr)
-	if !subject.ValidLiteral(from) || r.world.Term(group) == 0 {
+	if !subject.ValidLiteral(from) || s.env.Term(group) == 0 {
 		return last, false
 	}
-	return r.world.Stream(group).LastBySubject(string(from))
+	return s.env.Stream(group).LastBySubject(string(from))
 }
 
 // publish proposes the copy of a schedule with the content of a message.
-func (r *Runner) publish(in *round, due stream.DueSchedule, scheduled, content *msgstore.Msg) {
-	if r.world.Term(in.group) != in.term {
-		r.done(in) // the term has changed
+func (s *Scheduler) publish(in *round, due stream.DueSchedule, scheduled, content *msgstore.Msg) {
+	if s.env.Term(in.group) != in.term {
+		s.done(in) // the term has changed
 		return
 	}
-	if !r.world.StoresMessages(in.group) {
-		r.fail(in) // earlier copies of this round have used up the space
+	if !s.env.CanStore(in.group) {
+		s.fail(in) // earlier copies of this round have used up the space
 		return
 	}
-	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: r.world.Time(in.group)}
+	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: s.env.Time(in.group)}
 	c := command.Command{Kind: command.Fire, StreamSeq: due.Seq, Due: due.Due}
 	if target, hdr, ok := d.Message(content.Header); ok {
 		c.Subject, c.Header, c.Payload = target, hdr, content.Payload
 	}
-	r.world.Propose(in.group, &c, func(*effect.Effect) { r.done(in) })
+	s.env.Propose(in.group, &c, func(*effect.Effect) { s.done(in) })
 }
 
 // fail marks a schedule as finished without firing.
-func (r *Runner) fail(in *round) {
+func (s *Scheduler) fail(in *round) {
 	in.failed = true
-	r.done(in)
+	s.done(in)
 }
 
 // done counts a schedule of a round that is done. After the last one the next round may begin at once.
-func (r *Runner) done(in *round) {
-	if in.open--; in.open == 0 && !in.failed && r.rounds[in.group] == in {
-		delete(r.rounds, in.group)
+func (s *Scheduler) done(in *round) {
+	if in.open--; in.open == 0 && !in.failed && s.rounds[in.group] == in {
+		delete(s.rounds, in.group)
 	}
 }

@@ -28,7 +28,7 @@ type fakeWorld struct {
 	done     []func(*effect.Effect)
 }
 
-func newWorld(t *testing.T) (*fakeWorld, *Runner) {
+func newWorld(t *testing.T) (*fakeWorld, *Scheduler) {
 	config := jsapi.StreamConfig{
 		Name: "S", Subjects: []string{"S.>"}, Storage: jsapi.FileStorage, AllowMsgSchedules: true, Replicas: 1,
 		MaxMsgs: -1, MaxBytes: -1, MaxMsgSize: -1, MaxMsgsPerSubject: -1, MaxConsumers: -1, AllowRollup: true,
@@ -41,7 +41,7 @@ func newWorld(t *testing.T) (*fakeWorld, *Runner) {
 func (w *fakeWorld) Stream(ident.Group) *stream.Machine { return w.machine }
 func (w *fakeWorld) Term(ident.Group) uint64            { return w.term }
 func (w *fakeWorld) Time(ident.Group) int64             { return w.now * int64(time.Second) }
-func (w *fakeWorld) StoresMessages(ident.Group) bool    { return !w.full }
+func (w *fakeWorld) CanStore(ident.Group) bool          { return !w.full }
 func (w *fakeWorld) CanFetch(ident.Group) bool          { return true }
 
 func (w *fakeWorld) Fetch(_ ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
@@ -64,7 +64,7 @@ func (w *fakeWorld) Attach(g ident.Group, c *command.Command, done func(*effect.
 	w.Propose(g, c, done)
 }
 
-func (w *fakeWorld) Takes(ident.Group) bool { return w.term != 0 }
+func (w *fakeWorld) CanPropose(ident.Group) bool { return w.term != 0 }
 
 // read carries out the reads that wait, and those that follow from them.
 func (w *fakeWorld) read() {

@@ -3,6 +3,7 @@ package msgget
 import (
 	"math"
 
+	"weir/disk/msgstore"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/stream"
@@ -55,8 +56,10 @@ type batch struct {
 // slot is one message of a window.
 type slot struct {
 	known stream.Meta
-	msg   Message
-	read  Reading
+	msg   msgstore.Msg
+	// deleted says that the message was removed before it was read, err that it is stored and cannot be read.
+	deleted bool
+	err     error
 }
 
 func (g *Get) newBatch(r *jsapi.MsgGetRequest) *batch {
@@ -109,7 +112,7 @@ func (b *batch) run(s Stream) {
 	for spent := int64(0); ; {
 		for ; b.at < len(b.window); b.at++ {
 			if spent >= batchStepNanos {
-				b.rest(spent)
+				b.yield(spent)
 				return
 			}
 			at := &b.window[b.at]
@@ -146,8 +149,8 @@ func (b *batch) abandoned() bool {
 	return true
 }
 
-// rest yields and continues the batch in a later step.
-func (b *batch) rest(spent int64) {
+// yield yields and continues the batch in a later step.
+func (b *batch) yield(spent int64) {
 	b.charge(spent)
 	b.get.later(func(s Stream) {
 		if !b.abandoned() {
@@ -161,8 +164,12 @@ func (b *batch) read() {
 	b.reading, b.waiting = true, len(b.window)
 	for i := range b.window {
 		at := &b.window[i]
-		b.get.Node.Fetch(b.get.Entry.Group, at.known.Seq, func(m Message, read Reading) {
-			at.msg, at.read = m, read
+		b.get.Node.Fetch(b.get.Entry.Group, at.known.Seq, func(m *msgstore.Msg, err error) {
+			if m != nil && err == nil {
+				at.msg = *m
+			}
+			at.deleted = m == nil
+			at.err = err
 			b.fetched()
 		})
 	}
@@ -203,13 +210,13 @@ func (b *batch) find(s Stream) (stream.Meta, bool) {
 
 // send sends a message that was read, and reports whether the batch ends with it.
 func (b *batch) send(at *slot) bool {
-	switch at.read {
-	case ReadGone:
-		return false // removed since it was found
-	case ReadFailed:
+	switch {
+	case at.err != nil:
 		b.get.status(statusUnreadable)
 		b.broken = true
 		return true
+	case at.deleted:
+		return false
 	}
 	b.sendOne(at)
 	return b.bytesLeft <= 0 || b.countLeft <= 0
@@ -222,7 +229,7 @@ func (b *batch) sendOne(at *slot) {
 		if b.pending > 0 {
 			b.pending--
 		}
-		hdr = AppendOrigin(make([]byte, 0, len(at.msg.Header)+headerRoom), at.msg.Header, b.get.Entry.Name, &at.known)
+		hdr = AppendOrigin(make([]byte, 0, len(at.msg.Header)+headerOverhead), at.msg.Header, b.get.Entry.Name, &at.known)
 		hdr = header.AppendUintField(hdr, header.NumPending, b.pending)
 		hdr = header.AppendUintField(hdr, header.LastSequence, b.lastSeq)
 		hdr = header.AppendEnd(hdr)

@@ -5,14 +5,15 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/disk/msgstore"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/subject"
 )
 
-// headerRoom is the expected size of the fields that a direct get adds.
-const headerRoom = 192
+// headerOverhead is the expected size of the fields that a direct get adds.
+const headerOverhead = 192
 
 // Direct answers DIRECT.GET.stream. It does not keep body.
 func (g *Get) Direct(body []byte) {
@@ -73,12 +74,12 @@ func (g *Get) direct(r *jsapi.MsgGetRequest) {
 
 // directOne answers with one message.
 func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
-	g.One(s, r, func(known stream.Meta, m Message, err *jsapi.Error) {
+	g.One(s, r, func(known stream.Meta, m msgstore.Msg, err *jsapi.Error) {
 		switch {
 		case err == nil && r.NoHeaders:
 			g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, m.Payload)
 		case err == nil:
-			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerRoom), m.Header, g.Entry.Name, &known)
+			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerOverhead), m.Header, g.Entry.Name, &known)
 			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
 		case jsapi.CodeNoMessageFound.Is(err):
 			g.status(jsapi.StatusMessageNotFound)

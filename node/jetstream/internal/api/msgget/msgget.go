@@ -6,6 +6,7 @@
 package msgget
 
 import (
+	"weir/disk/msgstore"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
@@ -17,7 +18,7 @@ import (
 // Node is the part of the server that a Get uses. Package api documents the methods.
 type Node interface {
 	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
-	Fetch(group ident.Group, seq uint64, done func(Message, Reading))
+	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
 	Charge(account string, nanos int64)
@@ -50,26 +51,6 @@ type Get struct {
 
 	attempts int  // how often a message was removed while it was being read
 	running  bool // the request has passed Batches
-}
-
-//go:generate go tool stringer -type=Reading -output=enum_string.go
-
-// Reading is the outcome of a Fetch.
-type Reading uint8
-
-// The outcomes of a Fetch. A message that cannot be read is not absent, and is never answered as if it were.
-const (
-	// ReadOK: the message is given.
-	ReadOK Reading = iota
-	// ReadGone: it was removed meanwhile.
-	ReadGone
-	// ReadFailed: it is stored and cannot be read.
-	ReadFailed
-)
-
-// Message is a stored message. Its slices are immutable.
-type Message struct {
-	Header, Payload []byte
 }
 
 // Stream finds the messages of a stream. Patterns have to be valid.
@@ -124,7 +105,7 @@ func (g *Get) guarded(read func()) (ok bool) {
 	return true
 }
 
-// enter starts a batch once the account has room for another one and it is the account's turn.
+// enter starts a batch once the account may run another one and it is the account's turn.
 func (g *Get) enter(start func(Stream)) {
 	if !g.Batches.Enter(g.Entry.Account, g.RequestBytes, func() {
 		g.running = true
@@ -135,7 +116,7 @@ func (g *Get) enter(start func(Stream)) {
 	}
 }
 
-// leave makes room for the next batch. It does nothing for other requests.
+// leave lets the next batch start. It does nothing for other requests.
 func (g *Get) leave() {
 	if g.running {
 		g.running = false

@@ -3,6 +3,7 @@ package msgget
 import (
 	"slices"
 
+	"weir/disk/msgstore"
 	"weir/model/jsapi"
 	"weir/model/stream/query"
 	"weir/model/subject"
@@ -19,7 +20,7 @@ const foundNanos = int64(300)
 // memory, so two searches suffice unless the disk is far behind.
 type multi struct {
 	*batch
-	read   map[uint64]Message
+	read   map[uint64]msgstore.Msg
 	search *query.LastSearch
 	gone   bool // a message vanished while the others were read
 }
@@ -36,7 +37,7 @@ func (g *Get) directMulti(s Stream, r *jsapi.MsgGetRequest) {
 			return
 		}
 	}
-	m := &multi{batch: g.newBatch(r), read: map[uint64]Message{}}
+	m := &multi{batch: g.newBatch(r), read: map[uint64]msgstore.Msg{}}
 	m.begin(s)
 }
 
@@ -98,7 +99,7 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 		m.window = append(m.window, slot{known: known})
 		bytes += len(known.Subject) + known.Size
 	}
-	kept := make(map[uint64]Message, len(m.window))
+	kept := make(map[uint64]msgstore.Msg, len(m.window))
 	m.waiting = len(m.window) + 1
 	for i := range m.window {
 		seq := m.window[i].known.Seq
@@ -107,14 +108,14 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 			m.waiting--
 			continue
 		}
-		m.get.Node.Fetch(m.get.Entry.Group, seq, func(msg Message, read Reading) {
-			switch read {
-			case ReadOK:
-				kept[seq] = msg
-			case ReadGone:
+		m.get.Node.Fetch(m.get.Entry.Group, seq, func(msg *msgstore.Msg, err error) {
+			switch {
+			case err != nil:
+				m.broken = true
+			case msg == nil:
 				m.gone = true
 			default:
-				m.broken = true
+				kept[seq] = *msg
 			}
 			m.arrived()
 		})

@@ -1,6 +1,7 @@
 package msgget
 
 import (
+	"weir/disk/msgstore"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/stream/query"
@@ -11,7 +12,7 @@ var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
 
 // One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
 // caller has passed a barrier of the stream. The search for a pattern may continue in later steps.
-func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, Message, *jsapi.Error)) {
+func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, msgstore.Msg, *jsapi.Error)) {
 	(&pick{get: g, request: r, then: then}).begin(s)
 }
 
@@ -21,10 +22,10 @@ type pick struct {
 	request *jsapi.MsgGetRequest
 	search  *query.Search // nil when seq selects the message
 	seq     uint64
-	then    func(stream.Meta, Message, *jsapi.Error)
+	then    func(stream.Meta, msgstore.Msg, *jsapi.Error)
 }
 
-func (p *pick) fail(err *jsapi.Error) { p.then(stream.Meta{}, Message{}, err) }
+func (p *pick) fail(err *jsapi.Error) { p.then(stream.Meta{}, msgstore.Msg{}, err) }
 
 // resume calls step with the present state of the stream.
 func (p *pick) resume(step func(Stream)) {
@@ -85,11 +86,11 @@ func (p *pick) look(s Stream) {
 }
 
 func (p *pick) read(known stream.Meta) {
-	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m Message, read Reading) {
+	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m *msgstore.Msg, err error) {
 		switch {
-		case read == ReadOK:
-			p.then(known, m, nil)
-		case read == ReadGone && p.get.again():
+		case err == nil && m != nil:
+			p.then(known, *m, nil)
+		case err == nil && p.get.again():
 			// No new barrier is needed: the applied state only gets newer.
 			p.resume(p.begin)
 		default:

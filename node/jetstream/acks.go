@@ -1,0 +1,129 @@
+package jetstream
+
+import (
+	"bytes"
+	"strings"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
+	"weir/node/multiraft"
+)
+
+// acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
+func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, path forward.Path) bool {
+	ack, ok := r.acks.Parse(m.Subject)
+	if !ok || !r.inScope(account, &ack) {
+		return false
+	}
+	g := r.streamNamed(account.Name(), ack.Stream)
+	if g == nil {
+		return false
+	}
+	if r.forwarder.Request(g, account, m, path) {
+		return true
+	}
+	consumer := g.Stream.ConsumerByName(ack.Consumer)
+	if consumer == nil || !consumer.Config().AckedByReply() {
+		return false
+	}
+	if (r.config.Linked || account.Leafs() > 0) && r.isForeign(g, &ack) {
+		return false
+	}
+	r.dispatcher.Active(r.step.Mono, g.ID, consumer.ID())
+	if r.groups.CheckWritable(g) != nil {
+		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
+		return true
+	}
+	body := jsapi.ParseAckBody(m.Payload)
+	c := command.Command{
+		Consumer: consumer.ID(), StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered,
+	}
+	switch body.Kind {
+	case jsapi.AckAck, jsapi.AckNext:
+		c.Kind = command.Ack
+	case jsapi.AckNak:
+		c.Kind, c.Delay = command.Nak, max(body.Delay, 0)
+	case jsapi.AckProgress:
+		c.Kind = command.Progress
+	case jsapi.AckTerm:
+		c.Kind, c.Reason = command.Term, body.Reason
+	default:
+		confirmAck(account, m.Reply)
+		return true
+	}
+	next := body.Kind == jsapi.AckNext
+	var done func(*effect.Effect)
+	if len(m.Reply) > 0 && !next {
+		done = confirmation(account, bytes.Clone(m.Reply))
+	}
+	switch {
+	case consumer.Failures().Enabled() && r.scheduler.ProposeAck(g.ID, consumer, &c, done):
+	case done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending():
+		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
+		r.groups.ProposeLazily(g, m.From, &c, done)
+	default:
+		r.groups.Propose(g, &c, done)
+	}
+	if next {
+		r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{
+			Group: g.ID, Consumer: consumer.ID(), Reply: string(m.Reply), Body: body.Next,
+		})
+	}
+	return true
+}
+
+// inScope reports whether an ack in the long form names this domain and account. With other tokens in their place, it would pass for
+// an ack of another stream when permissions and exports are checked.
+func (r *requests) inScope(account *multiraft.Account, ack *jsapi.AckReply) bool {
+	if ack.Domain == "" {
+		return true
+	}
+	own, known := r.scopes[account]
+	if !known {
+		own.domain, own.hash, _ = strings.Cut(strings.TrimSuffix(jsapi.ReplyScope(r.config.Domain, account.Name()), "."), ".")
+		if r.scopes == nil {
+			r.scopes = map[*multiraft.Account]scope{}
+		}
+		r.scopes[account] = own
+	}
+	return own == scope{ack.Domain, ack.AccountHash}
+}
+
+// scope holds the tokens of jsapi.ReplyScope.
+type scope struct{ domain, hash string }
+
+// isForeign reports whether an ack came over a leaf link for a stream and consumer of the same names in another system. The message's
+// timestamp tells them apart.
+func (r *requests) isForeign(g *multiraft.Group, ack *jsapi.AckReply) bool {
+	stored, held := g.Stream.Get(ack.StreamSeq)
+	return held && stored.Time != ack.TimeNanos
+}
+
+// confirmation returns a callback that confirms an acknowledgement once it is recorded.
+func confirmation(a *multiraft.Account, reply []byte) func(*effect.Effect) {
+	return func(result *effect.Effect) {
+		if result != nil && result.Err == nil && result.Confirm {
+			confirmAck(a, reply)
+		}
+	}
+}
+
+// confirmAck confirms an acknowledgement with an empty message.
+func confirmAck(a *multiraft.Account, reply []byte) {
+	if len(reply) > 0 {
+		a.Send(reply, nil, nil)
+	}
+}
+
+// streamNamed returns the group of a stream that can be used, or nil.
+func (r *requests) streamNamed(account, name string) *multiraft.Group {
+	g := r.groups.Named(account, name)
+	if g == nil || g.Offline() {
+		return nil
+	}
+	return g
+}

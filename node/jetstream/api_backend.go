@@ -1,0 +1,166 @@
+package jetstream
+
+import (
+	"errors"
+
+	"weir/disk/msgstore"
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/jetstream/internal/api"
+	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
+	"weir/node/jetstream/internal/mirror"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// apiBackend executes the reads and writes of the JetStream API on the groups of a server. It maps conditions such as a missing or stopped
+// replica to the errors that clients expect. It implements api.State, api.Groups, api.Broker and api.Cluster.
+type apiBackend struct {
+	*shared
+	deliveries *deliveries
+	mirrors    *mirror.Copier
+	forwarder  *forward.Forwarder
+	// redispatch dispatches a request as if it had just arrived.
+	redispatch func(*api.Request)
+
+	waiting map[string]*int // by account, the size of the requests that wait at a barrier
+	subject []byte          // scratch
+}
+
+// errNotReadable is the result of reading a message of a stream whose replica here is gone, stopped or overloaded.
+var errNotReadable = errors.New("the messages of the stream cannot be read on this server now")
+
+func (b *apiBackend) Catalog() *meta.Machine { return b.groups.Catalog() }
+
+func (b *apiBackend) Stream(id ident.Group) (api.Stream, bool) {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || g.Stream == nil {
+		return nil, false
+	}
+	return g.Stream, true
+}
+
+func (b *apiBackend) Activity(id ident.Group, consumer uint64) (waiting int, bound bool) {
+	return b.deliveries.dispatcher.Activity(id, consumer)
+}
+
+func (b *apiBackend) Pin(id ident.Group, consumer uint64) (pinID string, since jsapi.Time) {
+	return b.deliveries.pin(id, consumer)
+}
+
+func (b *apiBackend) Unpin(id ident.Group, consumer uint64, priorityGroup string) {
+	b.deliveries.dispatcher.Unpin(b.step.Mono, id, consumer, priorityGroup)
+}
+
+func (b *apiBackend) Limits(account string) (*jsapi.Limits, bool) {
+	limits := b.accounts.Account(account).Limits()
+	return limits, limits != nil
+}
+
+func (b *apiBackend) Barrier(id ident.Group, account string, bytes int, then func(*jsapi.Error)) {
+	g := b.groups.Get(id)
+	switch {
+	case g == nil:
+		then(jsapi.CodeClusterNotAvail.Err())
+	case g.Health.Stopped():
+		then(jsapi.CodeStreamOffline.Err())
+	case g.Replica == nil:
+		then(jsapi.CodeClusterNotAvail.Err())
+	default:
+		held, size := b.heldBy(account), waitingSize(id, bytes)
+		if account != "" && *held > 0 && *held+size > WaitingBytesMax {
+			then(jsapi.CodeInsufficientResources.Err())
+			return
+		}
+		*held += size
+		b.groups.ClientReadBarrier(g, func(ok bool) {
+			*held -= size
+			if !ok {
+				then(jsapi.CodeClusterNotAvail.Err())
+				return
+			}
+			then(nil)
+		})
+	}
+}
+
+func (b *apiBackend) ConfirmLeadership(id ident.Group, done func(bool)) {
+	b.groups.ConfirmLeadership(b.groups.Get(id), done)
+}
+
+func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
+	g := b.groups.Get(id)
+	if g == nil || !g.Health.Stopped() && g.Replica == nil || !b.groups.Bootstrapped(g) {
+		done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()})
+		return
+	}
+	refused := multiraft.CheckProposalSize(c)
+	if refused == nil {
+		refused = b.groups.CheckWritable(g)
+	}
+	if refused == nil {
+		refused = b.exceedsShare(g, c)
+	}
+	if refused != nil {
+		done(&effect.Effect{Kind: effect.Result, Err: refused})
+		return
+	}
+	b.groups.Propose(g, c, func(result *effect.Effect) {
+		if result == nil {
+			result = &effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}
+		}
+		done(result)
+	})
+}
+
+func (b *apiBackend) Fetch(id ident.Group, seq uint64, done func(*msgstore.Msg, error)) {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || !b.groups.CanFetch(g) {
+		done(nil, errNotReadable)
+		return
+	}
+	b.groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
+		b.accounts.WorkFor(g.Account)
+		done(m, err)
+	})
+}
+
+func (b *apiBackend) Reply(account, subject string, header, body []byte) {
+	b.forwarder.Reply(b.accounts.Account(account), subject, header, body)
+}
+
+func (b *apiBackend) HasInterest(account, subject string) bool {
+	b.subject = append(b.subject[:0], subject...)
+	return b.accounts.Account(account).HasInterest(b.subject)
+}
+
+func (b *apiBackend) Pull(id ident.Group, consumer uint64, r *api.Request) {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() {
+		return
+	}
+	b.deliveries.dispatcher.Pull(b.step.Mono, delivery.PullRequest{Group: id, Consumer: consumer, Reply: r.Reply, Body: r.Body})
+}
+
+func (b *apiBackend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.mirrors.Info(id) }
+
+func (b *apiBackend) Sources(id ident.Group) []*jsapi.StreamSourceInfo { return b.mirrors.Sources(id) }
+
+func (b *apiBackend) Later(account string, bytes int, then func()) bool {
+	return b.accounts.Defer(account, bytes, then)
+}
+
+func (b *apiBackend) Turn(account string) bool {
+	ready := b.accounts.Turns.Ready(account, b.step.Mono)
+	if ready {
+		b.accounts.Admit(account)
+	}
+	return ready
+}
+
+func (b *apiBackend) Charge(account string, nanos int64) {
+	b.accounts.Turns.Charge(account, b.step.Mono, nanos)
+}

@@ -1,0 +1,147 @@
+package jetstream
+
+import (
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/jetstream/internal/api"
+	"weir/node/jetstream/internal/rescue"
+	"weir/spec/ident"
+)
+
+func (b *apiBackend) Members(id ident.Group) *jsapi.ClusterInfo {
+	return b.monitor.Members(id)
+}
+
+func (b *apiBackend) Leads(id ident.Group) bool {
+	g := b.groups.Get(id)
+	return g != nil && !g.Health.Stopped() && g.Leads()
+}
+
+func (b *apiBackend) CanPropose(id ident.Group) bool {
+	g := b.groups.Get(id)
+	return g != nil && !g.Health.Stopped() && b.groups.CanPropose(g)
+}
+
+func (b *apiBackend) Leader(id ident.Group) ident.Server { return b.groups.Leader(id) }
+
+func (b *apiBackend) Servers() []ident.Server {
+	ids := []ident.Server{b.config.Server}
+	for _, p := range b.peers.All() {
+		if !p.Silent && p.Hello.JetStream {
+			ids = append(ids, p.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// deletedNanos is the timeout of AwaitDeleted.
+const deletedNanos = int64(5e9)
+
+func (b *apiBackend) AwaitDeleted(group ident.Group, index uint64, done func(bool)) {
+	b.awaits.Add(b.step.Mono+deletedNanos, func() bool {
+		return b.groups.Catalog().Applied() >= index && !b.groups.Dropping(group)
+	}, done)
+}
+
+func (b *apiBackend) AwaitLeaseExpiry(done func()) {
+	over := b.groups.LeasesEnd()
+	if over == 0 {
+		done()
+		return
+	}
+	b.awaits.Add(over, func() bool { return false }, func(bool) { done() })
+}
+
+// stepDownNanos is the timeout of a leadership transfer.
+const stepDownNanos = int64(3e9)
+
+func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)) {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || !g.Replica.IsLeader() {
+		done(jsapi.CodeClusterNotAvail.Err())
+		return
+	}
+	preferred := ident.Server(0)
+	if to != "" {
+		for _, s := range b.groups.Catalog().Servers() {
+			if s.Name == to {
+				preferred = s.ID
+			}
+		}
+	}
+	someone, begun := b.groups.StepDown(g, preferred)
+	if !someone {
+		done(jsapi.CodeClusterNoPeers.With("no replacement peer connected"))
+		return
+	}
+	if !begun {
+		done(jsapi.CodeRaftGeneral.With("the leadership can not be moved now"))
+		return
+	}
+	b.awaits.Add(b.step.Mono+stepDownNanos, func() bool {
+		leader := b.groups.Leader(g.ID)
+		return leader != 0 && leader != b.config.Server
+	}, func(moved bool) {
+		if !moved {
+			done(jsapi.CodeRaftGeneral.With("no other replica took the leadership over in time"))
+			return
+		}
+		done(nil)
+	})
+}
+
+// routesBy reports whether this server routes by the given version of a stream's configuration or a later one. With a replica it routes by
+// the applied configuration, otherwise by the catalog (see capture in package groups).
+func (b *apiBackend) routesBy(r *api.Routed) bool {
+	if b.groups.Catalog().Applied() < r.Index {
+		return false
+	}
+	g := b.groups.Get(r.Group)
+	if g != nil && g.Account != nil && g.Account.Capturing(g.ID) {
+		return false
+	}
+	return g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.ConfigVersion() >= r.Version
+}
+
+// AwaitRouted implements api.Groups. On timeout done is not called. That takes a replica or catalog that lags, so the caller is a cluster's
+// server, which has its own deadline.
+func (b *apiBackend) AwaitRouted(r api.Routed, done func()) {
+	routes, deadline := func() bool { return b.routesBy(&r) }, b.step.Mono+waitRoutedNanos
+	b.awaits.Add(b.step.Mono+waitCaptureNanos, routes, func(met bool) {
+		// One long step is better than a response that is lost, or sent while subjects are missing.
+		if g := b.groups.Get(r.Group); !met && g != nil && g.Account != nil {
+			g.Account.FinishCapture(g.ID)
+		}
+		b.awaits.Add(deadline, routes, func(met bool) {
+			if met {
+				done()
+			}
+		})
+	})
+}
+
+const (
+	// waitRoutedNanos is the timeout of AwaitRouted.
+	waitRoutedNanos = int64(2e9)
+	// waitCaptureNanos is how long AwaitRouted waits for a capture in slices. It is half of what the server that asks allows.
+	waitCaptureNanos = int64(500e6)
+)
+
+func (b *apiBackend) Query(q *api.Query, done func([]byte)) { b.forwarder.Query(q, done) }
+
+func (b *apiBackend) Forward(r *api.Request) { b.redispatch(r) }
+
+func (b *apiBackend) Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse)) {
+	b.rescuer().Coordinate(group, view, quorum, done)
+}
+
+func (b *apiBackend) HandleRescueQuery(body []byte, done func([]byte)) {
+	b.rescuer().HandleQuery(body, done)
+}
+
+func (b *apiBackend) rescuer() *rescue.Rescuer {
+	return &rescue.Rescuer{Step: b.step, Groups: b.groups, Awaits: &b.awaits, Cluster: b}
+}

@@ -1,0 +1,152 @@
+package jetstream
+
+import (
+	"weir/disk/msgstore"
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/event"
+	"weir/node/internal/step"
+	"weir/node/jetstream/internal/backup"
+	"weir/spec/ident"
+)
+
+// backups runs the sessions of package backup against the streams, clients and disk of a server. It implements api.Backups and backup.Env.
+type backups struct {
+	*shared
+	sessions *backup.Sessions
+	packs    map[event.Ticket]func(*event.Completion) // operations under way
+	// chunks and watched map each backup session to the tokens of its subscription and its interest watch.
+	chunks, watched map[uint64]uint64
+	// holds are emitted before all other operations of the step, because they protect blocks that the step may remove.
+	holds []event.Op
+	// lookAt is the monotonic time of the last timer for abandoned restores.
+	lookAt int64
+}
+
+func newBackups(s *shared) *backups {
+	b := &backups{shared: s, packs: map[event.Ticket]func(*event.Completion){}, chunks: map[uint64]uint64{}, watched: map[uint64]uint64{}}
+	b.sessions = backup.New(b, s.step)
+	return b
+}
+
+// flush emits the operations that must precede all others of the step.
+func (b *backups) flush(out *event.Outputs) {
+	out.Storage = append(out.Storage, b.holds...)
+	clear(b.holds)
+	b.holds = b.holds[:0]
+}
+
+func (b *backups) Backup(order *backup.Backup) {
+	g := b.groups.Get(order.Group)
+	var blocks []msgstore.BlockWrite
+	order.View, blocks, order.Current = b.groups.MessageView(g)
+	if len(blocks) > 0 {
+		// The backup reads from disk, so write the blocks before this step can remove messages.
+		b.holds = append(b.holds, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
+	}
+	b.sessions.Send(order)
+}
+
+func (b *backups) Restore(order *backup.Restore) (string, error) {
+	return b.sessions.Receive(order)
+}
+
+func (b *backups) CheckStorage(id ident.Group, bytes int) *jsapi.Error {
+	g := b.groups.Get(id)
+	if g == nil || !g.Leads() {
+		return jsapi.CodeClusterNotAvail.Err()
+	}
+	if refused := b.groups.CheckPublishable(g); refused != nil {
+		return refused
+	}
+	if g.Replica.Proposals.Full() {
+		return jsapi.CodeStreamTooManyRequests.Err()
+	}
+	return b.groups.CheckStorageLimits(g, uint64(bytes))
+}
+
+// unfinished returns the streams of abandoned restores, left by a former catalog leader, a restart or a failed cleanup. The catalog
+// leader deletes them when elected and then periodically: unfinished sets a timer while there are any. Streams younger than age
+// nanoseconds are spared, since their restore may be starting.
+func (b *backups) unfinished(age int64) (abandoned []ident.Group) {
+	restoring := b.groups.Catalog().Restoring()
+	if len(restoring) == 0 || !b.groups.CatalogGroup().Leads() {
+		return nil
+	}
+	for _, entry := range restoring {
+		if !b.sessions.Restores(entry.Group) && (age == 0 || entry.Created+age <= b.step.Wall) {
+			abandoned = append(abandoned, entry.Group)
+		}
+	}
+	if b.lookAt <= b.step.Mono {
+		b.lookAt = b.step.Mono + unfinishedNanos
+		b.step.Timers.Set(b.lookAt, step.TimerArchives, 0)
+	}
+	return abandoned
+}
+
+// unfinishedNanos is the interval between checks for abandoned restores. It exceeds the time that a restore takes to start.
+const unfinishedNanos = int64(10e9)
+
+// complete dispatches the completion of an archive operation.
+func (b *backups) complete(c *event.Completion) {
+	done := b.packs[c.Ticket]
+	delete(b.packs, c.Ticket)
+	if done != nil {
+		done(c)
+	}
+}
+
+func (b *backups) Shared() bool { return b.accounts.Shared() }
+
+func (b *backups) Publish(account string, m *backup.Message) bool {
+	to := []byte(m.Subject)
+	return b.accounts.Account(account).Publish(to, bridge.Message{Subject: to, Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload}) > 0
+}
+
+func (b *backups) Congested(account, subject string) bool {
+	return b.accounts.Account(account).Congested([]byte(subject))
+}
+
+func (b *backups) HasInterest(account, subject string) bool {
+	return b.accounts.Account(account).HasInterest([]byte(subject))
+}
+
+func (b *backups) Watch(account, subject string, session uint64) (interested bool) {
+	b.watched[session], interested = b.callbacks.Watch(b.accounts.Account(account), &bridge.Watch{Subject: subject}, func(interested bool) {
+		b.sessions.Interest(session, interested)
+	})
+	return interested
+}
+
+func (b *backups) Unwatch(session uint64) {
+	b.callbacks.Unwatch(b.watched[session])
+	delete(b.watched, session)
+}
+
+func (b *backups) Listen(account, pattern string, session uint64) {
+	b.chunks[session] = b.callbacks.Subscribe(b.accounts.Account(account), pattern, func(m *bridge.Message) bool {
+		if !m.FromClient() {
+			return false
+		}
+		b.sessions.Received(session, &backup.Message{Reply: string(m.Reply), Payload: m.Payload})
+		return true
+	})
+}
+
+func (b *backups) Unlisten(session uint64) {
+	b.callbacks.Unsubscribe(b.chunks[session])
+	delete(b.chunks, session)
+}
+
+func (b *backups) Submit(op *event.Op, done func(*event.Completion)) {
+	if done != nil {
+		op.Ticket = b.groups.Ticket()
+		b.packs[op.Ticket] = done
+	}
+	if op.Kind == event.Hold {
+		b.holds = append(b.holds, *op)
+		return
+	}
+	b.groups.Submit(*op)
+}

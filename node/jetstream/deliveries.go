@@ -1,0 +1,207 @@
+package jetstream
+
+import (
+	"weir/disk/msgstore"
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
+	"weir/node/broker/bridge"
+	"weir/node/internal/fairshare"
+	"weir/node/internal/step"
+	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/mirror"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// deliveries implements delivery.Env and holds the Dispatcher that runs on it. It provides the state of consumers and stored messages,
+// proposes commands, and publishes deliveries. It retries failed reads, so that a consumer never skips a message.
+type deliveries struct {
+	*shared
+	mirrors    *mirror.Copier
+	dispatcher *delivery.Dispatcher
+
+	unreadable []unreadable           // failed reads that consumers are waiting for
+	watches    map[consumerKey]uint64 // tokens of the watches of deliver subjects
+}
+
+func newDeliveries(s *shared, mirrors *mirror.Copier) *deliveries {
+	d := &deliveries{shared: s, mirrors: mirrors, watches: map[consumerKey]uint64{}}
+	d.dispatcher = delivery.New(d, &s.step.Random, delivery.Config{Boot: s.config.Boot})
+	return d
+}
+
+// pin returns a consumer's pinned client, or "", and when it was pinned.
+func (d *deliveries) pin(id ident.Group, consumer uint64) (pinID string, since jsapi.Time) {
+	pinID, at := d.dispatcher.Pin(id, consumer)
+	if pinID == "" {
+		return "", 0
+	}
+	return pinID, jsapi.Time(d.step.Wall - (d.step.Mono - at))
+}
+
+func (d *deliveries) Consumer(id ident.Group, consumer uint64) *consumer.State {
+	g := d.groups.Get(id)
+	if g == nil || g.Stream == nil {
+		return nil
+	}
+	return g.Stream.Consumer(consumer)
+}
+
+func (d *deliveries) Consumers(id ident.Group) []*consumer.State {
+	return d.groups.Get(id).Stream.Consumers()
+}
+
+func (d *deliveries) Fetch(id ident.Group, seq, ticket uint64) (msgstore.Msg, delivery.Presence) {
+	g := d.groups.Get(id)
+	if g == nil {
+		return msgstore.Msg{}, delivery.Deleted
+	}
+	if m, ok := g.Index.Cached(seq); ok {
+		return m, delivery.Cached
+	}
+	if _, ok := g.Index.Lookup(seq); !ok {
+		return msgstore.Msg{}, delivery.Deleted
+	}
+	d.fetchFor(g, seq, ticket)
+	return msgstore.Msg{}, delivery.Loading
+}
+
+// readRetryNanos is the delay before a failed message read is retried.
+const readRetryNanos = int64(1e9)
+
+// fetchFor reads a message for delivery. A consumer must not skip an unreadable message, so the read is retried until it succeeds or the
+// message is removed.
+func (d *deliveries) fetchFor(g *multiraft.Group, seq, ticket uint64) {
+	d.groups.Fetch(g, seq, func(m *msgstore.Msg, err error) {
+		if err == nil {
+			d.dispatcher.Fetched(d.step.Mono, ticket, m)
+			return
+		}
+		if len(d.unreadable) == 0 { // one timer retries them all
+			d.step.Timers.Set(d.step.Mono+readRetryNanos, step.TimerUnreadable, 0)
+		}
+		d.unreadable = append(d.unreadable, unreadable{g, seq, ticket})
+	})
+}
+
+// unreadable is a message that a consumer waits for.
+type unreadable struct {
+	group       *multiraft.Group
+	seq, ticket uint64
+}
+
+// retryReads retries the failed reads that consumers are still waiting for.
+func (d *deliveries) retryReads() {
+	again := d.unreadable
+	d.unreadable = nil
+	for _, u := range again {
+		if d.dispatcher.Awaits(u.ticket) && d.groups.Get(u.group.ID) == u.group && u.group.Index != nil {
+			d.fetchFor(u.group, u.seq, u.ticket)
+		}
+	}
+}
+
+func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
+	g := d.groups.Get(id)
+	if g == nil || !g.Leads() || d.groups.CheckWritable(g) != nil {
+		return false
+	}
+	var done func(*effect.Effect)
+	if c.Kind == command.Deliver {
+		consumer, token := c.Consumer, c.Token
+		done = func(result *effect.Effect) {
+			if result == nil {
+				d.dispatcher.Dropped(d.step.Mono, id, consumer, token)
+			}
+		}
+	}
+	d.groups.Propose(g, c, done)
+	return true
+}
+
+func (d *deliveries) ReplyScope(id ident.Group) string {
+	if !d.config.ScopedReplies {
+		return ""
+	}
+	return jsapi.ReplyScope(d.config.Domain, d.groups.Get(id).Account.Name())
+}
+
+func (d *deliveries) Feeds(group ident.Group, id uint64) bool { return d.mirrors.Feeds(group, id) }
+
+func (d *deliveries) HasInterest(id ident.Group, subject []byte) bool {
+	g := d.groups.Get(id)
+	return g != nil && g.Account.HasInterest(subject)
+}
+
+func (d *deliveries) Congested(id ident.Group, subject []byte) bool {
+	g := d.groups.Get(id)
+	return g != nil && g.Account.Congested(subject)
+}
+
+func (d *deliveries) ThrottleDelay(id ident.Group) int64 {
+	if g := d.groups.Get(id); g != nil {
+		return d.accounts.Turns.Rest(g.Account.Name(), d.step.Mono)
+	}
+	return 0
+}
+
+func (d *deliveries) Send(id ident.Group, subject []byte, m *bridge.Message) int {
+	g := d.groups.Get(id)
+	if g == nil {
+		return 0
+	}
+	d.accounts.WorkFor(g.Account)
+	if d.accounts.Shared() {
+		d.accounts.Turns.Charge(g.Account.Name(), d.step.Mono, fairshare.DeliveryNanos)
+	}
+	m.Stream = id
+	return g.Account.Publish(subject, *m)
+}
+
+func (d *deliveries) Watch(group ident.Group, id uint64, subject, queue string) (interested bool) {
+	key := consumerKey{group, id}
+	d.callbacks.Unwatch(d.watches[key])
+	delete(d.watches, key)
+	if subject == "" {
+		return false
+	}
+	w := &bridge.Watch{Subject: subject, Group: queue, Except: uint64(group)}
+	d.watches[key], interested = d.callbacks.Watch(d.groups.Get(group).Account, w, func(interested bool) {
+		d.dispatcher.Interest(d.step.Mono, group, id, interested)
+	})
+	return interested
+}
+
+type consumerKey struct {
+	group    ident.Group
+	consumer uint64
+}
+
+func (d *deliveries) Pinned(id ident.Group, consumer uint64, priorityGroup, pinID string) {
+	d.advisePin(id, consumer, advisory.SubjectConsumerPinned, advisory.PinEvent{
+		Event: advisory.Event{Type: advisory.TypePinned}, Group: priorityGroup, PinnedID: pinID,
+	})
+}
+
+func (d *deliveries) Unpinned(id ident.Group, consumer uint64, priorityGroup, reason string) {
+	d.advisePin(id, consumer, advisory.SubjectConsumerUnpinned, advisory.PinEvent{
+		Event: advisory.Event{Type: advisory.TypeUnpinned}, Group: priorityGroup, Reason: reason,
+	})
+}
+
+func (d *deliveries) advisePin(id ident.Group, consumer uint64, subject string, pin advisory.PinEvent) {
+	g, state := d.groups.Get(id), d.Consumer(id, consumer)
+	if g == nil || state == nil {
+		return
+	}
+	pin.Account, pin.Stream, pin.Consumer = g.Account.Name(), g.Entry.Name, state.Name()
+	pin.Domain = d.config.Domain
+	d.accounts.PublishEvent(g.Account, subject+pin.Stream+"."+pin.Consumer, func(event advisory.Event) any {
+		event.Type = pin.Type
+		pin.Event = event
+		return pin
+	})
+}

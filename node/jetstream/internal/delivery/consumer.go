@@ -1,0 +1,346 @@
+package delivery
+
+import (
+	"slices"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// activeConsumer is the leader's delivery state for one consumer.
+type activeConsumer struct {
+	*shared
+	key key
+	// stream and name stand in the subjects for acks and flow control. The first scopeBytes of stream are Env.ReplyScope.
+	stream, name string
+	scopeBytes   int
+	config       *jsapi.ConsumerConfig
+
+	pull puller  // stays empty for a push consumer
+	push *pusher // nil for a pull consumer
+	rate rateLimiter
+	out  outbox
+
+	// proposals are the Delivers in flight, InFlightMax at most. Requests do not expire while there are any, because they may
+	// bring messages for them.
+	proposals []proposal
+	// active is when a client last showed interest, delivered when a message was last sent.
+	active, delivered int64
+	// armed is the deadline in the heap that counts, 0 for none; ticked is when tick was last called.
+	armed, ticked int64
+	// retryAt is when proposals may be made again after one was refused; 0 when they may be made.
+	retryAt int64
+	// overdue says that requests may have expired while a proposal was under way.
+	overdue bool
+	// expected says that a message for the consumer was proposed in this step; see Dispatcher.Expect.
+	expected bool
+	// marked says that the consumer is in the list of those that may propose.
+	marked, closed bool
+}
+
+func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer {
+	scope := s.env.ReplyScope(k.group)
+	c := &activeConsumer{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now, delivered: s.now}
+	c.pull = puller{shared: s, consumer: c}
+	c.rate = newRateLimiter(c, state)
+	c.out = outbox{shared: s, consumer: c}
+	return c
+}
+
+// state returns the applied state of the consumer, or nil if it was deleted.
+func (c *activeConsumer) state() *consumer.State { return c.env.Consumer(c.key.group, c.key.id) }
+
+// configure takes over the configuration of the consumer.
+func (c *activeConsumer) configure(state *consumer.State) {
+	before := c.config
+	c.config = state.Config()
+	if before != nil && before.InactiveThreshold != c.config.InactiveThreshold {
+		c.active = c.now // otherwise a new inactive threshold could delete an idle consumer immediately
+		if c.push != nil {
+			c.push.idleSince = c.now
+		}
+	}
+	if c.config.PriorityPolicy != jsapi.PriorityPinnedClient {
+		c.pull.pin = pin{}
+	}
+	c.rate.configure()
+	if c.config.Push() {
+		c.configurePush()
+	}
+	c.mark()
+	c.rearm()
+}
+
+// mark notes that a consumer may have something to propose.
+func (c *activeConsumer) mark() {
+	if !c.marked {
+		c.marked = true
+		c.ready = append(c.ready, c)
+	}
+}
+
+// proposal is a Deliver that was proposed and not yet applied.
+type proposal struct {
+	token uint64
+	// count is how many more messages it may bring.
+	count int
+	// exclusive is the only request that the proposal serves, or nil if it is shared. An exclusive proposal is the only one in flight.
+	exclusive *request
+}
+
+// proposed returns the proposal with the token, nil when it is not under way.
+func (c *activeConsumer) proposed(token uint64) *proposal {
+	for i := range c.proposals {
+		if c.proposals[i].token == token {
+			return &c.proposals[i]
+		}
+	}
+	return nil
+}
+
+// withdraw forgets the proposal with the token.
+func (c *activeConsumer) withdraw(token uint64) {
+	c.proposals = slices.DeleteFunc(c.proposals, func(p proposal) bool { return p.token == token })
+}
+
+// promised is how many messages the proposals under way may bring.
+func (c *activeConsumer) promised() int {
+	total := 0
+	for i := range c.proposals {
+		total += c.proposals[i].count
+	}
+	return total
+}
+
+// exclusive returns the request that has a proposal of its own under way, or nil.
+func (c *activeConsumer) exclusive() *request {
+	if len(c.proposals) == 0 {
+		return nil
+	}
+	return c.proposals[0].exclusive
+}
+
+// pump proposes a Deliver if a client is waiting and messages are available.
+func (c *activeConsumer) pump() {
+	expected := c.expected
+	c.expected = false
+	if c.withoutAcks() {
+		c.out.confirmSent()
+	}
+	switch {
+	case len(c.proposals) == InFlightMax || c.exclusive() != nil:
+		return
+	case c.rate.waitUntil > c.now && !c.rate.inGap: // a gap is measured again, as another message may be next by now
+		return
+	case c.overdue || c.retryAt != 0 || c.out.len() > OutgoingMax || !c.out.retryReleases():
+		return
+	}
+	state := c.state()
+	if state == nil {
+		return
+	}
+	expected = expected && c.waits(state)
+	if c.push != nil {
+		c.push.pump(state, expected)
+		return
+	}
+	c.pull.pump(state, expected)
+}
+
+// allowed returns how many of the wanted messages may be proposed now.
+func (c *activeConsumer) allowed(state *consumer.State, wanted int) int {
+	if state.NumAckPending() >= consumer.AckPendingMax && state.AtMaxAckPending() {
+		// Deliver does not enforce this bound, and would continue with new messages after the redeliveries.
+		if wanted = min(wanted, state.NumQueued()-c.promised()); wanted <= 0 {
+			return 0
+		}
+	}
+	return c.rate.replaying(state, wanted)
+}
+
+// propose proposes a Deliver with the given limits on messages and bytes.
+func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) {
+	c.lastToken++
+	token := c.lastToken
+	count = min(count, DeliverBatchMax)
+	assert.True(exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
+	c.proposals = append(c.proposals, proposal{token: token, count: count, exclusive: exclusive})
+	c.command = command.Command{Kind: command.Deliver, Consumer: c.key.id, Token: token, Count: uint64(count),
+		MaxBytes: uint64(maxBytes), Span: consumer.SpanMax}
+	if !c.env.Propose(c.key.group, &c.command) {
+		c.retryLater(token)
+	}
+}
+
+// retryLater gives a proposal of the consumer up and tries again after a while.
+func (c *activeConsumer) retryLater(token uint64) {
+	c.withdraw(token)
+	c.retryAt = c.now + RetryNanos
+	c.arm(c.retryAt)
+}
+
+// Dropped reports that a Deliver will never be applied or that its outcome is unknown.
+func (d *Dispatcher) Dropped(now int64, group ident.Group, id, token uint64) {
+	d.now = now
+	c := d.find(group, id)
+	if c == nil || c.proposed(token) == nil {
+		return
+	}
+	c.retryLater(token)
+	c.catchUp()
+}
+
+// catchUp runs the work that was deferred until no proposal is in flight.
+func (c *activeConsumer) catchUp() {
+	if c.overdue && len(c.proposals) == 0 {
+		c.overdue = false
+		c.pull.expire()
+		c.rearm()
+	}
+	c.mark()
+}
+
+// tick acts on the deadlines of a consumer that have passed.
+func (c *activeConsumer) tick() {
+	c.ticked = c.now
+	if c.retryAt != 0 && c.now >= c.retryAt {
+		c.retryAt = 0
+		c.mark()
+	}
+	if c.rate.waitUntil != 0 && c.now >= c.rate.waitUntil {
+		c.rate.waitUntil = 0
+		c.mark()
+	}
+	if c.out.heldUntil != 0 && c.now >= c.out.heldUntil {
+		c.out.drain()
+	}
+	c.pull.expirePin()
+	if len(c.proposals) > 0 {
+		c.overdue = true
+	} else {
+		c.pull.expire()
+	}
+	if c.push != nil {
+		c.push.heartbeat()
+	} else {
+		c.pull.heartbeat()
+	}
+	c.retire()
+	c.rearm()
+}
+
+// deadline is the earliest time at which tick has something to do; 0 when there is none.
+func (c *activeConsumer) deadline() int64 {
+	next := c.retryAt
+	at := func(t int64) {
+		if t != 0 && (next == 0 || t < next) {
+			next = t
+		}
+	}
+	at(c.rate.waitUntil)
+	at(c.out.heldUntil)
+	at(c.pull.pin.until)
+	for _, r := range c.pull.waiting.all() {
+		if !c.overdue {
+			at(r.expiresAt)
+		}
+		at(r.heartbeatAt)
+	}
+	if c.push != nil {
+		at(c.push.heartbeatAt)
+	}
+	at(c.idleAt())
+	return next
+}
+
+// threshold returns for how long the consumer may be idle, or 0 for ever. As in nats-server, the client of a pull consumer has some time
+// for its next request however short the configured threshold is.
+func (c *activeConsumer) threshold() int64 {
+	threshold := int64(c.config.InactiveThreshold)
+	if threshold > 0 && c.push == nil {
+		return max(threshold, pullIdleNanosMin)
+	}
+	return threshold
+}
+
+// idleAt is when the consumer has to be looked at for inactivity; 0 when it never ends by itself.
+func (c *activeConsumer) idleAt() int64 {
+	threshold := c.threshold()
+	switch {
+	case threshold <= 0 || c.push != nil && c.push.active:
+		return 0
+	case c.push != nil:
+		return after(c.push.idleSince, threshold)
+	case c.pull.waiting.len() > 0:
+		return after(c.now, threshold)
+	}
+	return after(c.active, threshold)
+}
+
+// retire proposes to delete a consumer that has been idle for its inactive threshold. Messages that a pull client may still be processing
+// extend the threshold by their ack wait.
+func (c *activeConsumer) retire() {
+	threshold := c.threshold()
+	if threshold <= 0 {
+		return
+	}
+	if c.push != nil {
+		if c.push.active || c.now < after(c.push.idleSince, threshold) {
+			return
+		}
+		c.push.idleSince = c.now
+		if c.env.Feeds(c.key.group, c.key.id) {
+			return
+		}
+	} else {
+		if c.now < after(c.active, threshold) {
+			return
+		}
+		c.pull.dropUninterested(c.pull.waiting.len())
+		if c.pull.waiting.len() > 0 {
+			c.active = c.now // there is interest: the threshold counts from when it ends
+			return
+		}
+		state := c.state()
+		if state != nil && state.NumAckPending() > 0 && c.now < after(after(c.delivered, longestWait(c.config)), threshold) {
+			c.active = after(c.delivered, longestWait(c.config))
+			return
+		}
+		c.active = c.now
+	}
+	c.command = command.DeleteConsumerArgs{Name: c.name, ID: c.key.id}.Command()
+	c.env.Propose(c.key.group, &c.command)
+}
+
+// longestWait is the longest time that the consumer gives a client to acknowledge.
+func longestWait(config *jsapi.ConsumerConfig) int64 {
+	wait := config.AckWait
+	for _, d := range config.BackOff {
+		wait = max(wait, d)
+	}
+	return int64(wait)
+}
+
+// after returns at+nanos, saturating on overflow.
+func after(at, nanos int64) int64 {
+	const never = 1<<63 - 1
+	if nanos > never-max(at, 0) {
+		return never
+	}
+	return at + nanos
+}
+
+// Active reports that a client of a consumer did something, such as an acknowledgement.
+func (d *Dispatcher) Active(now int64, group ident.Group, id uint64) {
+	if c := d.find(group, id); c != nil {
+		c.active = now
+	}
+}
+
+// nothingLeft reports whether a consumer has neither new messages nor redeliveries.
+func nothingLeft(state *consumer.State) bool {
+	return state.NumPending() == 0 && state.NumQueued() == 0
+}

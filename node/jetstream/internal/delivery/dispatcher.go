@@ -1,0 +1,315 @@
+// Package delivery holds a stream leader's soft state about the clients of its consumers: waiting pull requests, bound push subscriptions,
+// flow control, heartbeats and inactivity (ADR-13, ADR-15). The state may be lost at any time.
+//
+// It guarantees that a request never gets more messages or bytes than it asked for; that a message is recorded as delivered before it is
+// sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
+// subscriber is released; and that waiting requests are ended with the same statuses as in the reference server.
+//
+// It makes no durable decisions: it proposes Deliver, Release and DeleteConsumer commands and executes the resulting Handoff effects. It
+// reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
+//
+// A Dispatcher is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
+// by Tick. Each may send at once. Proposals are made by Flush only, so that whatever comes together in one step is
+// proposed together; the owner calls it at the end of a step.
+//
+// The Dispatcher only routes these events. Each consumer is served by an activeConsumer, which proposes deliveries and keeps the
+// deadlines. It has a puller (waiting requests, priority groups) or a pusher (interest, flow control), a rateLimiter (rate limit,
+// original replay) and an outbox (reading and sending in order).
+package delivery
+
+import (
+	"slices"
+
+	"weir/disk/msgstore"
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/node/broker/bridge"
+	"weir/node/internal/step"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+const (
+	// DeliverBatchMax bounds the messages of one Deliver.
+	DeliverBatchMax = 512
+	// InFlightMax bounds the Delivers of one consumer that are proposed and not yet applied.
+	InFlightMax = 2
+	// OutgoingMax bounds the messages of one consumer that wait to be sent: beyond it nothing more is proposed.
+	OutgoingMax = 256
+	// queuedMax bounds the statuses that wait behind the messages of other requests. Further ones are sent ahead of these.
+	queuedMax = 4096
+	// heartbeatNanosMin is the shortest interval between the heartbeats of a pull request.
+	heartbeatNanosMin = 1_000_000
+	// pullIdleNanosMin is the shortest inactive threshold in effect for a pull consumer.
+	pullIdleNanosMin = 100_000_000
+	// FetchesMax bounds the reads under way for one consumer.
+	FetchesMax = 16
+	// RetryNanos is how long a refused proposal waits for the next attempt.
+	RetryNanos = 50_000_000
+	// CongestedNanos is how long messages wait for a congested client.
+	CongestedNanos = 20_000_000
+	// UncheckedBytesMax is how much a consumer sends before it looks again whether its clients keep up.
+	UncheckedBytesMax = 64 << 10
+	// WaitingDefaultMax bounds the waiting requests of a consumer whose configuration does not.
+	WaitingDefaultMax = 512
+	// WaitingMax bounds the waiting requests of a consumer whatever its configuration says.
+	WaitingMax = 1 << 16
+	// sweepMax is how many waiting requests are examined per new request. A consumer with more than WaitingDefaultMax of them pauses
+	// restNanos per request between full scans, so that a long queue does not keep the server busy.
+	sweepMax       = 128
+	scanPauseNanos = 1000
+)
+
+//go:generate go tool stringer -type=Presence,itemPhase,status -output=enum_string.go
+
+// Presence is the outcome of a Fetch.
+type Presence uint8
+
+const (
+	// Cached: the bytes were in memory.
+	Cached Presence = iota
+	// Loading: they are being read; Fetched follows with the ticket.
+	Loading
+	// Deleted: the message is gone.
+	Deleted
+)
+
+// Env is the part of the server that a Dispatcher uses.
+type Env interface {
+	// Consumer returns the applied state of a consumer, for reading; nil when there is none.
+	Consumer(group ident.Group, id uint64) *consumer.State
+	// Consumers returns the states of all consumers of a stream, in an order that depends on the stream alone.
+	Consumers(group ident.Group) []*consumer.State
+	// Fetch gets the bytes of a message. What it returns is valid until the next call of any method.
+	Fetch(group ident.Group, seq, ticket uint64) (msgstore.Msg, Presence)
+	// Propose adds a command to the group's next entry and reports whether it was accepted. It does not retain c. If the outcome of a
+	// Deliver becomes unknown, Dropped is called.
+	Propose(group ident.Group, c *command.Command) bool
+	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.
+	Feeds(group ident.Group, id uint64) bool
+	// HasInterest reports whether the subject has a subscriber.
+	HasInterest(group ident.Group, subject []byte) bool
+	// Congested reports whether all subscribers of the subject have too much pending output to take more.
+	Congested(group ident.Group, subject []byte) bool
+	// ThrottleDelay returns for how many nanoseconds the stream's account should leave the server to other accounts; usually 0.
+	ThrottleDelay(group ident.Group) int64
+	// Send publishes m to the subject and returns how many subscriptions took it. Nothing of m is kept.
+	Send(group ident.Group, subject []byte, m *bridge.Message) int
+	// Watch asks for calls of Interest when the interest in a literal subject changes: of plain subscriptions, or of one
+	// queue group. It replaces the watch that the consumer had and returns the present interest; an empty subject ends it.
+	Watch(group ident.Group, id uint64, subject, queue string) bool
+	// ReplyScope returns the tokens that stand before the stream's name in reply subjects, each followed by a dot; usually "".
+	ReplyScope(group ident.Group) string
+	// Pinned and Unpinned report that a consumer has pinned or unpinned a client of a priority group.
+	Pinned(group ident.Group, id uint64, priorityGroup, pinID string)
+	Unpinned(group ident.Group, id uint64, priorityGroup, reason string)
+}
+
+// Config is the fixed part of a Dispatcher.
+type Config struct {
+	// Boot distinguishes this run of the process from all earlier ones of the same data.
+	Boot uint64
+}
+
+// key names a consumer in one map.
+type key struct {
+	group ident.Group
+	id    uint64
+}
+
+// Dispatcher serves the consumers of the streams that are led here. It is not safe for concurrent use.
+type Dispatcher struct {
+	shared
+	groups    map[ident.Group]*ledStream
+	consumers map[key]*activeConsumer
+	last      *activeConsumer // the consumer of the last lookup
+	// postponed are the pull requests that arrived while a message was being sent.
+	postponed []postponed
+}
+
+// shared is the state that all consumers of a Dispatcher have in common: the node, the time, the indexes by which the Dispatcher routes
+// events back to a consumer, and scratch memory.
+type shared struct {
+	env    Env
+	random *step.Random
+	now    int64 // of the current call
+
+	timers  timers
+	ready   []*activeConsumer          // consumers that may have something to propose, each once
+	tickets map[uint64]*activeConsumer // by the ticket of a read in progress
+	flows   map[string]*activeConsumer // by the reply subject of an unanswered flow control request
+
+	uncheckedMax          int // UncheckedBytesMax, except in tests
+	lastToken, lastTicket uint64
+	sending               int // depth of the calls to Env.Send in progress
+
+	spare   []*request
+	command command.Command
+	message bridge.Message
+	reply   []byte
+	header  []byte
+	pinned  []byte // the header of a message to a pinned client
+}
+
+// ledStream is one stream that is led here, with its consumers in their order.
+type ledStream struct{ consumers []*activeConsumer }
+
+// New returns a Dispatcher with no streams. It draws the ids of pins and flow control requests from random.
+func New(env Env, random *step.Random, config Config) *Dispatcher {
+	return &Dispatcher{
+		groups: make(map[ident.Group]*ledStream), consumers: make(map[key]*activeConsumer),
+		shared: shared{
+			env: env, random: random, tickets: make(map[uint64]*activeConsumer), flows: make(map[string]*activeConsumer),
+			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax,
+		},
+	}
+}
+
+func (d *Dispatcher) find(group ident.Group, id uint64) *activeConsumer {
+	k := key{group, id}
+	if d.last != nil && d.last.key == k {
+		return d.last
+	}
+	c := d.consumers[k]
+	if c != nil {
+		d.last = c
+	}
+	return c
+}
+
+// StreamLed starts to serve the consumers of a stream: this node leads it and has applied everything before its term.
+func (d *Dispatcher) StreamLed(now int64, group ident.Group) {
+	d.now = now
+	if d.groups[group] != nil {
+		return
+	}
+	d.groups[group] = &ledStream{}
+	for _, state := range d.env.Consumers(group) {
+		d.open(group, state)
+	}
+}
+
+// Serves reports whether the consumers of a stream are served here.
+func (d *Dispatcher) Serves(group ident.Group) bool { return d.groups[group] != nil }
+
+// StreamLost stops serving a stream after a leader change and notifies the waiting requests.
+func (d *Dispatcher) StreamLost(now int64, group ident.Group) {
+	d.closeStream(now, group, statusLeadershipChange)
+}
+
+// StreamDeleted stops serving a deleted stream and notifies the waiting requests.
+func (d *Dispatcher) StreamDeleted(now int64, group ident.Group) {
+	d.closeStream(now, group, statusConsumerDeleted)
+}
+
+func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
+	d.now = now
+	g := d.groups[group]
+	if g == nil {
+		return
+	}
+	delete(d.groups, group)
+	for _, c := range g.consumers {
+		d.close(c, why)
+	}
+}
+
+// Shutdown notifies all waiting requests of the server's shutdown. The consumers are still served afterwards.
+func (d *Dispatcher) Shutdown(now int64) {
+	d.now = now
+	ids := make([]ident.Group, 0, len(d.groups))
+	for group := range d.groups { // order-free: sorted below
+		ids = append(ids, group)
+	}
+	slices.Sort(ids)
+	for _, group := range ids {
+		for _, c := range d.groups[group].consumers {
+			c.pull.dismiss(statusServerShutdown)
+		}
+	}
+}
+
+// Activity returns the number of waiting requests of a consumer, and whether the deliver subject of a push consumer has interest. It first
+// drops requests whose inbox has no subscriber.
+func (d *Dispatcher) Activity(group ident.Group, id uint64) (waiting int, bound bool) {
+	c := d.find(group, id)
+	if c == nil {
+		return 0, false
+	}
+	if c.push != nil {
+		return 0, c.push.active || d.env.Feeds(group, id)
+	}
+	c.pull.dropUninterested(c.pull.waiting.len())
+	return c.pull.waiting.len(), false
+}
+
+// open starts to serve a consumer.
+func (d *Dispatcher) open(group ident.Group, state *consumer.State) {
+	g := d.groups[group]
+	k := key{group, state.ID()}
+	assert.True(d.consumers[k] == nil, "a consumer is opened once", uint64(group), state.ID())
+	c := newActiveConsumer(&d.shared, k, state)
+	d.consumers[k] = c
+	g.consumers = append(g.consumers, c)
+	c.configure(state)
+}
+
+// close stops serving a consumer and ends its waiting requests with the given status.
+func (d *Dispatcher) close(c *activeConsumer, why status) {
+	c.pull.dismiss(why)
+	c.out.dismiss(why)
+	if c.push != nil {
+		c.forgetFlow()
+		d.env.Watch(c.key.group, c.key.id, "", "")
+	}
+	c.closed = true
+	delete(d.tickets, c.pull.measured.ticket)
+	for _, it := range c.out.items[c.out.head:] {
+		if it.phase == itemReading {
+			delete(d.tickets, it.ticket)
+		}
+	}
+	c.out.reset()
+	delete(d.consumers, c.key)
+	if d.last == c {
+		d.last = nil
+	}
+}
+
+// Flush makes the proposals that are due. The owner calls it at the end of each step, before it hands out the entries.
+func (d *Dispatcher) Flush(now int64) {
+	d.now = now
+	due := len(d.postponed)
+	for _, p := range d.postponed[:due] {
+		d.Pull(now, PullRequest{Group: p.key.group, Consumer: p.key.id, Reply: p.reply, Body: []byte(p.body)})
+	}
+	d.postponed = append(d.postponed[:0], d.postponed[due:]...)
+	for i := 0; i < len(d.ready); i++ {
+		c := d.ready[i]
+		d.ready[i] = nil
+		c.marked = false
+		if !c.closed {
+			c.pump()
+		}
+	}
+	d.ready = d.ready[:0]
+	d.timers.compact(d.consumers)
+}
+
+// Deadline is the time at which the Dispatcher wants a Tick; 0 when it does not.
+func (d *Dispatcher) Deadline() int64 { return d.timers.next() }
+
+// Tick acts on the deadlines that have passed.
+func (d *Dispatcher) Tick(now int64) {
+	d.now = now
+	for {
+		t, due := d.timers.pop(now)
+		if !due {
+			return
+		}
+		if c := d.consumers[t.key]; c != nil && c.armed == t.at {
+			c.armed = 0
+			c.tick()
+		}
+	}
+}

@@ -1,0 +1,335 @@
+package delivery
+
+import (
+	"weir/disk/msgstore"
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// itemPhase is the read state of an outgoing message's bytes.
+type itemPhase uint8
+
+const (
+	// itemNew: they have not been asked for.
+	itemNew itemPhase = iota
+	// itemReading: they are being read.
+	itemReading
+	// itemRead: they are in stored.
+	itemRead
+	// itemDeleted: the message is gone.
+	itemDeleted
+)
+
+// item is one message or status on its way out.
+type item struct {
+	// request is the recipient; nil for a push consumer.
+	request *request
+	// status is the status to send; statusNone for a message.
+	status status
+	phase  itemPhase
+	// ticket identifies the read, and stored holds its result.
+	ticket uint64
+	stored msgstore.Msg
+	// The handoff: which message, in which delivery, how many are left, when it was stored.
+	streamSeq, consumerSeq, deliveries, pending uint64
+	timeNanos                                   int64
+}
+
+// outbox sends the messages and statuses of one consumer in order, reading messages from the disk where necessary.
+type outbox struct {
+	*shared
+	consumer *activeConsumer
+
+	// items[head:] is the queue; reading counts its items in phase itemReading.
+	items   []item
+	head    int
+	reading int
+	// releases are Release commands that were refused. Nothing new is proposed while there are any, which bounds them.
+	releases []command.Command
+	// sentStream is the sequence of the message that was sent last.
+	sentStream uint64
+	// confirmed is the last message of a consumer without acks that was reported to the stream as sent.
+	confirmed uint64
+	// handed is the consumer sequence of the last handoff. skipped counts the handoffs of a consumer without acks whose message
+	// was removed before it could be sent; see number.
+	handed, skipped uint64
+	// heldUntil is when a congested client is checked again, 0 if none is; unchecked counts the bytes sent since the last check.
+	heldUntil int64
+	unchecked int
+}
+
+func (o *outbox) len() int { return len(o.items) - o.head }
+
+func (o *outbox) push(it item) {
+	if o.head > 0 && len(o.items) == cap(o.items) {
+		n := copy(o.items, o.items[o.head:])
+		clear(o.items[n:])
+		o.items, o.head = o.items[:n], 0
+	}
+	o.items = append(o.items, it)
+}
+
+func (o *outbox) pop() {
+	o.items[o.head] = item{}
+	o.head++
+	if o.head == len(o.items) {
+		o.reset()
+	}
+}
+
+func (o *outbox) reset() {
+	clear(o.items)
+	o.items, o.head = o.items[:0], 0
+}
+
+// firstMessage returns the first message that is not sent yet, or nil.
+func (o *outbox) firstMessage() *item {
+	for i := o.head; i < len(o.items); i++ {
+		if o.items[i].status == statusNone {
+			return &o.items[i]
+		}
+	}
+	return nil
+}
+
+// dismiss ends the requests that have left the waiting queue and whose messages or final status will not be sent any more.
+func (o *outbox) dismiss(why status) {
+	for i := o.head; i < len(o.items); i++ {
+		it := &o.items[i]
+		if r := it.request; r != nil && !r.lost && (!r.ended || it.status != statusNone) {
+			r.ended = true
+			o.consumer.pull.sendStatus(r, why)
+		}
+	}
+}
+
+// drain sends what is at the head of the queue until something has to be read first, or a client does not keep up.
+func (o *outbox) drain() {
+	o.heldUntil = 0
+	for !o.consumer.closed && o.len() > 0 {
+		it := &o.items[o.head]
+		if it.status != statusNone {
+			o.consumer.pull.sendStatus(it.request, it.status)
+			o.recycle(it.request)
+			o.pop()
+			continue
+		}
+		if o.hold(it) {
+			return
+		}
+		if it.phase != itemReading && o.overtaken(it) {
+			it.phase = itemDeleted
+		}
+		switch it.phase {
+		case itemNew:
+			if !o.fetch(it) {
+				o.readAhead()
+				return
+			}
+		case itemReading:
+			o.readAhead()
+			return
+		case itemRead:
+			o.deliver(it, it.stored)
+		case itemDeleted:
+			o.miss(it)
+		default:
+			assert.Unreachable("phase of an outgoing message", uint64(it.phase))
+		}
+		if !o.consumer.closed {
+			o.pop()
+		}
+	}
+	o.consumer.mark()
+}
+
+// overtaken reports whether a redelivery is no longer due: the message was acknowledged while its bytes were read or the
+// consumer was held. What was confirmed must not come again.
+func (o *outbox) overtaken(it *item) bool {
+	if it.deliveries <= 1 {
+		return false // A message that was never delivered cannot have been acknowledged.
+	}
+	state := o.consumer.state()
+	return state == nil || !state.Outstanding(it.streamSeq, it.deliveries)
+}
+
+// fetch gets the bytes of the message at the head and sends it, and reports false when they have to be read first.
+func (o *outbox) fetch(it *item) bool {
+	o.lastTicket++
+	stored, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
+	switch there {
+	case Cached:
+		o.deliver(it, stored)
+	case Deleted:
+		o.miss(it)
+	case Loading:
+		o.startRead(it)
+		return false
+	default:
+		assert.Unreachable("presence of a message", uint64(there))
+	}
+	return true
+}
+
+func (o *outbox) startRead(it *item) {
+	it.phase, it.ticket = itemReading, o.lastTicket
+	o.tickets[it.ticket] = o.consumer
+	o.reading++
+}
+
+// readAhead starts to read the messages behind the one that the queue waits for.
+func (o *outbox) readAhead() {
+	for i := o.head + 1; i < len(o.items) && o.reading < FetchesMax && i < o.head+FetchesMax; i++ {
+		it := &o.items[i]
+		if it.status != statusNone || it.phase != itemNew {
+			continue
+		}
+		o.lastTicket++
+		_, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
+		switch there {
+		case Cached: // Fetch it again when its turn comes: the bytes are valid only until the next call.
+		case Deleted:
+			it.phase = itemDeleted
+		case Loading:
+			o.startRead(it)
+		default:
+			assert.Unreachable("presence of a message", uint64(there))
+		}
+	}
+}
+
+// Awaits reports whether a consumer still waits for the read with the ticket.
+func (d *Dispatcher) Awaits(ticket uint64) bool { return d.tickets[ticket] != nil }
+
+// Fetched completes a read. The Dispatcher takes ownership of the bytes; m is nil if the message is gone.
+func (d *Dispatcher) Fetched(now int64, ticket uint64, m *msgstore.Msg) {
+	d.now = now
+	c := d.tickets[ticket]
+	if c == nil {
+		return
+	}
+	delete(d.tickets, ticket)
+	var stored msgstore.Msg
+	if m != nil {
+		stored = *m
+	}
+	if c.pull.measured.ticket == ticket {
+		c.pull.finishMeasurement(stored)
+		c.mark()
+		return
+	}
+	c.out.reading--
+	for i := c.out.head; i < len(c.out.items); i++ {
+		it := &c.out.items[i]
+		if it.phase != itemReading || it.ticket != ticket {
+			continue
+		}
+		it.phase, it.stored = itemRead, stored
+		if m == nil {
+			it.phase = itemDeleted
+		}
+		break
+	}
+	c.out.drain()
+}
+
+// deliver sends one message. If its request has lost interest, the message goes to another request.
+func (o *outbox) deliver(it *item, stored msgstore.Msg) {
+	o.reply = jsapi.AppendAckReply(o.reply[:0], &jsapi.AckReply{
+		Stream: o.consumer.stream, Consumer: o.consumer.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
+		ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
+	})
+	if o.consumer.config.HeadersOnly {
+		o.header = appendHeadersOnly(o.header[:0], stored.Header, len(stored.Payload))
+		stored.Header, stored.Payload = o.header, nil
+	}
+	o.message = bridge.Message{Subject: stored.Subject, Reply: o.reply, Header: stored.Header, Payload: stored.Payload}
+	size := len(stored.Subject) + len(o.reply) + len(stored.Header) + len(stored.Payload)
+	// Without acks a message cannot be released, and exceeding max_bytes is better than losing it.
+	if r := it.request; o.consumer.config.HeadersOnly && r != nil && r.bounded && size > r.bytesLeft && o.consumer.config.AckPolicy != jsapi.AckNone {
+		o.release(it)
+		o.consumer.pull.refuseOversized(r)
+		return
+	}
+	o.sentStream, o.consumer.delivered = it.streamSeq, o.now
+	o.unchecked += size
+	if it.request == nil {
+		switch push := o.consumer.push; {
+		case o.send(o.consumer.key.group, push.subject) > 0:
+			push.sent(size)
+		case !o.env.HasInterest(o.consumer.key.group, push.subject):
+			o.release(it) // not if a subscriber refuses it, for example for lack of permission: it would come again without end
+		}
+		return
+	}
+	if it.request.terms.pin != "" && o.consumer.config.PriorityPolicy == jsapi.PriorityPinnedClient {
+		o.pinned = appendPin(o.pinned[:0], o.message.Header, it.request.terms.pin)
+		o.message.Header, o.consumer.pull.pin.served = o.pinned, true
+	}
+	for it.request != nil {
+		r := it.request
+		if !r.lost && o.send(o.consumer.key.group, r.inbox) > 0 {
+			o.consumer.pull.sent(r, size)
+			return
+		}
+		o.consumer.pull.abandon(r)
+		it.request = o.consumer.pull.substitute()
+	}
+	o.release(it)
+}
+
+// send sends s.message. Pull requests triggered by the send are postponed, because they use the same buffers.
+func (s *shared) send(group ident.Group, to []byte) int {
+	s.sending++
+	taken := s.env.Send(group, to, &s.message)
+	s.sending--
+	return taken
+}
+
+// release releases a message that reached no subscriber, so that it is redelivered with the same delivery count.
+func (o *outbox) release(it *item) {
+	if o.consumer.config.AckPolicy == jsapi.AckNone {
+		return
+	}
+	o.command = command.Command{Kind: command.Release, Consumer: o.consumer.key.id, StreamSeq: it.streamSeq,
+		ConsumerSeq: it.consumerSeq, Deliveries: it.deliveries}
+	if len(o.releases) == 0 && o.env.Propose(o.consumer.key.group, &o.command) {
+		return
+	}
+	o.releases = append(o.releases, o.command)
+	o.consumer.retryAt = after(o.now, RetryNanos)
+	o.consumer.arm(o.consumer.retryAt)
+}
+
+// retryReleases retries refused Release commands and reports false if any remain.
+func (o *outbox) retryReleases() bool {
+	for i := range o.releases {
+		if !o.env.Propose(o.consumer.key.group, &o.releases[i]) {
+			o.releases = append(o.releases[:0], o.releases[i:]...)
+			o.consumer.retryAt = after(o.now, RetryNanos)
+			o.consumer.arm(o.consumer.retryAt)
+			return false
+		}
+	}
+	o.releases = o.releases[:0]
+	return true
+}
+
+// number maps a consumer sequence of the replicated state to the one that clients see. Clients of a consumer without acks treat a gap as
+// message loss and recreate the consumer, so messages removed before they could be sent are not counted. That happens to keys overwritten
+// while a watcher reads the bucket from disk. With acks the sequence is unchanged, because the state looks up deliveries by it. A new
+// leader starts from the state's numbering: clients see one gap, as they do when the old leader's unsent messages are lost.
+func (o *outbox) number(consumerSeq uint64) uint64 { return consumerSeq - min(o.skipped, consumerSeq) }
+
+// miss passes over a message that was removed before it could be sent, and gives its request the turn back.
+func (o *outbox) miss(it *item) {
+	if o.consumer.config.AckPolicy == jsapi.AckNone {
+		o.skipped++
+	}
+	if it.request != nil {
+		o.consumer.pull.unassign(it.request)
+	}
+}

@@ -1,0 +1,29 @@
+package jetstream
+
+import (
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+// FillStreamInfo adds what only a stream's leader knows: the progress of its mirror and its sources.
+func (s *Service) FillStreamInfo(stream ident.Group, info *jsapi.StreamInfo) {
+	info.Mirror = s.copies.mirrors.Info(stream)
+	info.Sources = s.copies.mirrors.Sources(stream)
+}
+
+// FillConsumerInfo adds what only a stream's leader knows: the waiting, bound and pinned clients of a consumer.
+func (s *Service) FillConsumerInfo(stream ident.Group, consumer uint64, info *jsapi.ConsumerInfo) {
+	info.NumWaiting, info.PushBound = s.deliveries.dispatcher.Activity(stream, consumer)
+	info.PriorityGroups = info.Config.GroupStates(s.deliveries.pin(stream, consumer))
+}
+
+// APIStats counts the API requests of an account; "" stands for all accounts.
+func (s *Service) APIStats(account string) jsapi.APIStats {
+	if account == "" {
+		return s.api.Total()
+	}
+	return s.api.Stats(account)
+}
+
+// WaitingForLeaders returns the number of publishes and requests that wait to be forwarded.
+func (s *Service) WaitingForLeaders() int { return s.forwarder.Relay.Waiting() }

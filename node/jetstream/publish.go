@@ -1,0 +1,138 @@
+package jetstream
+
+import (
+	"bytes"
+	"slices"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/subject"
+	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/batch"
+	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
+	"weir/node/multiraft"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+// ingest is the publisher's side of all streams of a server. It proposes captured messages, alone or in batches, and sends their PubAcks
+// once they are applied.
+//
+// It rejects only what the server has no capacity for. Everything that depends on the contents of the stream is decided by the state
+// machine, in log order.
+type ingest struct {
+	*shared
+	dispatcher *delivery.Dispatcher
+	forwarder  *forward.Forwarder
+	scratch    []byte // for encoding replies
+
+	limits batch.Limits
+	atomic *batch.Stage
+	armed  int64 // monotonic time of the timer for idle batches; 0 if there is none
+	// The numbers of open fast batches: by stream with a replica here, by account, and in total.
+	fast      map[ident.Group]int
+	fastOf    map[*multiraft.Account]int
+	fastTotal int
+}
+
+func newIngest(s *shared, dispatcher *delivery.Dispatcher, forwarder *forward.Forwarder) *ingest {
+	return &ingest{
+		shared: s, dispatcher: dispatcher, forwarder: forwarder, limits: s.config.Batches, atomic: batch.NewStage(s.config.Batches),
+		fast: map[ident.Group]int{}, fastOf: map[*multiraft.Account]int{},
+	}
+}
+
+// Captured implements bridge.Streams.
+func (in *ingest) Captured(stream ident.Group, m *bridge.Message) bool {
+	if m.Stream != 0 {
+		in.accounts.ChargeGenerated(in.groups.Get(m.Stream))
+	}
+	g := in.groups.Get(stream)
+	if g == nil {
+		return false
+	}
+	m = undisguised(g, m)
+	if m.Trace != nil {
+		return in.capturedTraced(g, m)
+	}
+	return in.publish(g, m)
+}
+
+// undisguised returns the message to store. A delivery shows its stored subject, which a transform, an archive or a leaf node can make
+// anything. Permissions and exports were checked for the subject that it is sent to, so it must not pass for a publish to another
+// subject of this stream. Only for a leaf node of the stream's own account was the shown subject checked too.
+func undisguised(g *multiraft.Group, m *bridge.Message) *bridge.Message {
+	if m.Stream == 0 && !m.Imported && !m.Exported || bytes.Equal(m.Subject, m.To) || !captures(g.Entry.Config, m.Subject) {
+		return m
+	}
+	own := *m
+	own.Subject = m.To
+	return &own
+}
+
+// captures reports whether a subject is one of a stream's own.
+func captures(config *jsapi.StreamConfig, to []byte) bool {
+	return slices.ContainsFunc(config.Subjects, func(pattern string) bool { return subject.Matches(to, pattern) })
+}
+
+// StoredBytesMax limits a stored message regardless of max_payload, so that it fits in one log entry with the rest of its batch.
+const StoredBytesMax = command.BatchSizeMax - 2*replica.BatchBytesMax
+
+// publish proposes a message to its stream or forwards it to the leader. It returns false if the stream has no leader and no quorum.
+func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
+	if len(m.Subject)+len(m.Header)+len(m.Payload) > StoredBytesMax {
+		in.sendPubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())
+		return true
+	}
+	if in.forwarder.Local(g) || g.Offline() {
+		return in.store(g, m)
+	}
+	return in.forwarder.Publish(g, m)
+}
+
+// store proposes a message to its stream, which this server leads.
+func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
+	if g.Replica == nil && !g.Health.Stopped() {
+		return false
+	}
+	if refused := in.groups.CheckPublishable(g); refused != nil {
+		in.sendPubAckError(g, m.Reply, refused)
+		return true
+	}
+	if g.Replica.Proposals.Full() {
+		in.sendPubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
+		return true
+	}
+	size := g.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
+	if refused := in.groups.CheckStorageLimits(g, size); refused != nil {
+		in.refuseUnlessStored(g, m, refused)
+		return true
+	}
+	if in.publishInBatch(g, m, size) {
+		return true
+	}
+	in.groups.Publish(g, &replica.Published{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From})
+	if g.Replica.Proposals.Lone() {
+		in.dispatcher.Expect(g.ID, m.Subject)
+	}
+	if in.accounts.Shared() {
+		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
+	}
+	return true
+}
+
+// storeForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
+// still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
+// itself in the relay.
+func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message) bool {
+	if captures(g.Entry.Config, m.To) {
+		return in.store(g, m)
+	}
+	m.Stream = g.ID // leaves this stream out
+	taken := g.Account.RouteHome(m) > 0
+	if g.Stream != nil && captures(g.Stream.Config(), m.To) {
+		return in.store(g, m) || taken
+	}
+	return taken
+}

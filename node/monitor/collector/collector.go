@@ -1,0 +1,92 @@
+// Package collector observes a running server. It takes the snapshots that package monitor renders, describes streams and their replicas,
+// explains health problems, and answers requests on $SYS.
+//
+// Its only state is the history of closed connections and some counters. It sees the server through Env, which subsystems.go implements.
+package collector
+
+import (
+	"weir/model/jsapi"
+	"weir/node/event"
+	"weir/node/internal/step"
+	"weir/node/monitor"
+)
+
+// Collector observes one server. It is not safe for concurrent use.
+type Collector struct {
+	env       Env
+	step      *step.Context
+	closed    closedClients
+	responses uint64 // numbers the answers on $SYS
+	// commits is how long entries took that this server proposed.
+	commits monitor.Histogram
+}
+
+// New returns the collector of a server.
+func New(deps Deps) *Collector { return newCollector(&subsystems{deps}, deps.Step) }
+
+func newCollector(env Env, context *step.Context) *Collector {
+	return &Collector{env: env, step: context}
+}
+
+// Snapshot collects the monitoring data selected by want.
+func (v *Collector) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
+	return (&survey{Collector: v, want: want}).snapshot(now)
+}
+
+func (v *survey) snapshot(now event.Time) monitor.Snapshot {
+	s, want := monitor.Snapshot{NowNanos: now.Wall}, &v.want
+	s.Traffic = monitor.Traffic{
+		SlowConsumers: v.closed.slow, StaleConnections: v.closed.stale,
+		TotalConnections: v.closed.opened, OpenConnections: int(v.closed.opened - v.closed.ended),
+	}
+	accounts := v.env.Accounts()
+	s.Tenants = make([]monitor.Tenant, len(accounts))
+	for i := range accounts {
+		t := &accounts[i].Tenant
+		s.Tenants[i] = *t
+		s.Traffic.InMsgs += t.InMsgs
+		s.Traffic.InBytes += t.InBytes
+		s.Traffic.OutMsgs += t.OutMsgs
+		s.Traffic.OutBytes += t.OutBytes
+	}
+	for i := range accounts {
+		table := accounts[i].Routes
+		routes := table.Stats()
+		s.Tenants[i].Interest = monitor.Interest{
+			Count: table.Len(), Inserts: routes.Inserts, Removes: routes.Removes, Matches: routes.Matches, Hits: routes.Hits,
+		}
+		s.Subscriptions.Count += table.Len()
+		s.Subscriptions.Inserts += routes.Inserts
+		s.Subscriptions.Removes += routes.Removes
+		s.Subscriptions.Matches += routes.Matches
+		s.Subscriptions.Hits += routes.Hits
+	}
+	switch {
+	case want.List != nil:
+		s.Connections = v.subscriptions(want.List)
+	case want.Select != nil:
+		s.Connections = v.selected(now.Wall)
+	default:
+		v.all(&s)
+	}
+	if want.Links {
+		s.Links = v.links()
+	}
+	if j := v.env.JetStream(); j != nil {
+		s.JetStream = v.jetStream(j, accounts)
+	}
+	if c := v.env.Cluster(); c != nil {
+		s.Cluster = v.cluster(c)
+	}
+	if want.Remote {
+		s.Remote = remoteInterest(accounts)
+	}
+	if want.Raft {
+		s.Raft = v.raftGroups(want.Account)
+	}
+	s.Commits, s.Queues = v.commits, v.env.Queues()
+	return s
+}
+
+// now returns the cluster time as a JSON timestamp.
+func (v *Collector) now() jsapi.Time { return jsapi.Time(v.step.Wall) }
