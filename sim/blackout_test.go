@@ -6,8 +6,6 @@ import (
 	"weir/sim/plan"
 )
 
-// This file has all servers of a cluster lose power at once.
-
 // TestBlackoutCostsTheNewestMessages has servers that sync at an interval lose power together: what they had acknowledged before the last
 // sync is there afterwards, and everything that they acknowledge then.
 func TestBlackoutCostsTheNewestMessages(t *testing.T) {

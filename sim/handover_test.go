@@ -7,8 +7,6 @@ import (
 	"weir/sim/plan"
 )
 
-// This file tests what clients feel of planned changes of leaders, in simulated clusters without other faults.
-
 // TestRequestsAreAnsweredWhileLeadersStepDown has leaders of streams and of the catalog asked to step down all the time, without
 // any fault.
 func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {

@@ -148,7 +148,7 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.repair(); f != nil {
 		return f
 	}
-	if f := r.settle(); f != nil {
+	if f := r.converge(); f != nil {
 		return f
 	}
 	if f := r.dissolve(); f != nil {
@@ -209,18 +209,18 @@ func (r *run) dissolve() []verdict.Finding {
 	return nil
 }
 
-// settleEvery is the interval between checks for a quiescent cluster, which are expensive.
-const settleEvery = second / 10
+// convergedEvery is the interval between checks for a quiescent cluster, which are expensive.
+const convergedEvery = second / 10
 
-// settle lets a cluster come to rest.
-func (r *run) settle() []verdict.Finding {
+// converge waits until the replicas of a cluster are those that the catalog wants, and equal.
+func (r *run) converge() []verdict.Finding {
 	limit := r.world.Now() + SettleMax
 	missing := ""
 	for r.world.Now() < limit && !r.stopped() {
-		if missing = r.world.Invariants.Unsettled(); missing == "" {
+		if missing = r.world.Invariants.Unconverged(); missing == "" {
 			return nil
 		}
-		r.world.RunUntil(r.world.Now()+settleEvery, func() bool { return r.world.Invariants.Violated() != nil })
+		r.world.RunUntil(r.world.Now()+convergedEvery, func() bool { return r.world.Invariants.Violated() != nil })
 	}
 	if f := r.trouble("replicas", true); f != nil || r.stopped() { // a server may refuse to start on a damaged disk
 		return f
@@ -255,8 +255,8 @@ func (r *run) trouble(what string, done bool) []verdict.Finding {
 	default:
 		finding.Class = "no-progress"
 		finding.Detail = fmt.Sprintf("%s did not come to rest; nodes up: %d;%s", what, r.world.Up(), r.load.Waiting())
-		if unsettled := r.world.Invariants.Unsettled(); unsettled != "" {
-			finding.Detail += "; " + unsettled
+		if unconverged := r.world.Invariants.Unconverged(); unconverged != "" {
+			finding.Detail += "; " + unconverged
 		}
 	}
 	return []verdict.Finding{finding}

@@ -65,8 +65,8 @@ func (s *script) frames(segment uint64, at int64, victim ident.Group) ([]byte, e
 		return nil, err
 	}
 	own := wal.Write{Group: 1 << 50, Meta: []byte("m"), Entries: []wal.Entry{{Index: 1, Term: 1}}}
-	if room := at - log.Stats().Offset; room > 0 {
-		own.Entries[0].Data = make([]byte, room)
+	if gap := at - log.Stats().Offset; gap > 0 {
+		own.Entries[0].Data = make([]byte, gap)
 	}
 	stolen := wal.Write{Group: victim, HasHardState: true, HardState: wal.HardState{Term: 99, Vote: 9}, Meta: []byte("forged")}
 	if err := log.Append([]wal.Write{own}); err != nil {

@@ -63,48 +63,50 @@ func (s *Sourcing) validate() error {
 var retentions = []string{"limits", "interest", "workqueue"}
 
 // addApps adds each application of package scenario to a share of the plans.
-func addApps(p *Plan) {
-	p.Jobs, p.Backup = drawJobs(p), drawBackup(p)
-	if r, ok := drawApp(p, "sourcing", 120); ok {
-		p.Sourcing = drawSourcing(p, r)
-		dropDeliveries(p, r)
+func (g *generator) addApps() {
+	g.Jobs, g.Backup = g.drawJobs(), g.drawBackup()
+	if r, ok := g.drawApp("sourcing", 120); ok {
+		g.Sourcing = g.drawSourcing(r)
+		g.dropDeliveries(r)
 	}
-	if r, ok := drawApp(p, "objects", 60); ok {
-		p.Objects = spreadScript(p, r, r.Between(4, 12))
+	if r, ok := g.drawApp("objects", 60); ok {
+		g.Objects = g.spreadScript(r, r.Between(4, 12))
 	}
-	if r, ok := drawApp(p, "async", 80); ok && !p.lasting() { // such a stream has one replica
-		p.Async = spreadScript(p, r, r.Between(8, 30))
+	if r, ok := g.drawApp("async", 80); ok && !g.destroysData() { // such a stream has one replica
+		g.Async = g.spreadScript(r, r.Between(8, 30))
 	}
 }
 
-func removeApps(p *Plan) { p.Jobs, p.Backup, p.Sourcing, p.Objects, p.Async = nil, nil, nil, nil, nil }
+func (g *generator) removeApps() {
+	g.Jobs, g.Backup, g.Sourcing, g.Objects, g.Async = nil, nil, nil, nil, nil
+}
 
 // drawApp reports whether a plan runs the named application, and returns a random source that only this application uses.
 // A plan with a planted fault runs it if the name of the fault begins with that of the application.
-func drawApp(p *Plan, name string, perMille int) (*keyed.Rand, bool) {
-	r := keyed.Key(p.Seed).Rand(name)
-	return r, strings.HasPrefix(p.Plant, name+"-") || p.Plant == "" && !p.Porcupine && r.Chance(perMille)
+func (g *generator) drawApp(name string, perMille int) (*keyed.Rand, bool) {
+	r := g.rand(name)
+	return r, strings.HasPrefix(g.Plant, name+"-") || g.Plant == "" && !g.Porcupine && r.Chance(perMille)
 }
 
 // spreadScript returns a script whose steps are spread over the time of the faults.
-func spreadScript(p *Plan, r *keyed.Rand, steps int) *Script {
-	s := &Script{EveryMillis: p.HealMillis / int64(steps*r.Between(1, 2))}
+func (g *generator) spreadScript(r *keyed.Rand, steps int) *Script {
+	s := &Script{EveryMillis: g.HealMillis / int64(steps*r.Between(1, 2))}
 	for range steps {
 		s.Steps = append(s.Steps, r.Uint64()>>32)
 	}
 	return s
 }
 
-func drawSourcing(p *Plan, r *keyed.Rand) *Sourcing {
+func (g *generator) drawSourcing(r *keyed.Rand) *Sourcing {
 	s := &Sourcing{
 		Via: keyed.Pick(r, "", ViaAccount, ViaAccount, ViaDomain), Retention: keyed.Pick(r, retentions...),
 		Mirror: r.Chance(350), Durable: r.Chance(400), Count: r.Between(15, 50),
 	}
 	s.Split = !s.Mirror && !s.Durable && r.Chance(600)
-	s.EveryMillis = p.HealMillis / int64(s.Count)
-	if p.Nodes > 1 {
+	s.EveryMillis = g.HealMillis / int64(s.Count)
+	if g.Nodes > 1 {
 		for range r.Below(5) {
-			s.StepMillis = append(s.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+			s.StepMillis = append(s.StepMillis, int64(r.Below(int(g.HealMillis)+1)))
 		}
 	}
 	return s
@@ -112,16 +114,16 @@ func drawSourcing(p *Plan, r *keyed.Rand) *Sourcing {
 
 // dropDeliveries makes an external origin lose deliveries without losing its leader, which random faults rarely do: frames to one
 // server are held for a moment, and then its sessions are reset.
-func dropDeliveries(p *Plan, r *keyed.Rand) {
-	if p.Nodes < 2 || p.Sourcing.Via == "" || len(p.Faults) < 2 { // plans that isolate one fault stay as they are
+func (g *generator) dropDeliveries(r *keyed.Rand) {
+	if g.Nodes < 2 || g.Sourcing.Via == "" || len(g.Faults) < 2 { // plans that isolate one fault stay as they are
 		return
 	}
-	hold := min(p.Sourcing.EveryMillis+p.Cluster.TickMillis, p.HealMillis/8)
-	for node := range p.Nodes {
-		at := p.HealMillis/2 + int64(r.Below(int(p.HealMillis/3)))
-		p.Faults = append(p.Faults,
+	hold := min(g.Sourcing.EveryMillis+g.Cluster.TickMillis, g.HealMillis/8)
+	for node := range g.Nodes {
+		at := g.HealMillis/2 + int64(r.Below(int(g.HealMillis/3)))
+		g.Faults = append(g.Faults,
 			Fault{AtMillis: at, DurMillis: hold + 1, Kind: FaultPartition, On: ShapeIn, Hold: true, Nodes: 1 << node},
 			Fault{AtMillis: at + hold, Kind: FaultSessions, Nodes: 1 << node})
 	}
-	p.inOrder()
+	g.sortByTime()
 }

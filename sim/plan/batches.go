@@ -43,24 +43,24 @@ const (
 	BatchAgain = "batch-again"
 )
 
-// batches draws whether there are batches. It has its own random key, so that other plans are unaffected.
-func (p *Plan) batches() {
-	r := keyed.Key(p.Seed).Rand("batches")
-	wanted := p.Plant == HalfBatch || p.Plant == BatchAgain
-	if !wanted && (p.Plant != "" || p.Porcupine || !r.Chance(300)) {
+// addBatches draws whether there are batches.
+func (g *generator) addBatches() {
+	r := g.rand("batches")
+	wanted := g.Plant == HalfBatch || g.Plant == BatchAgain
+	if !wanted && (g.Plant != "" || g.Porcupine || !r.Chance(300)) {
 		return
 	}
 	b := &Batches{Name: "BATCHES"}
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		b.Replicas = 3
 	}
 	for range r.Between(4, 24) {
 		batch := Batch{
-			AtMillis: int64(r.Below(int(p.HealMillis) + 1)), GapMillis: int64(keyed.Pick(r, 0, 0, r.LogBetween(1, 300))),
+			AtMillis: int64(r.Below(int(g.HealMillis) + 1)), GapMillis: int64(keyed.Pick(r, 0, 0, r.LogBetween(1, 300))),
 			Count: r.Between(1, 6), Fast: r.Chance(300),
 		}
 		if !batch.Fast {
-			batch.End, batch.Plain = r.Chance(300), r.Chance(300) || p.Plant == BatchAgain
+			batch.End, batch.Plain = r.Chance(300), r.Chance(300) || g.Plant == BatchAgain
 			if r.Chance(250) {
 				batch.Spoiled = r.Between(1, batch.Count)
 			} else if r.Chance(200) {
@@ -69,7 +69,7 @@ func (p *Plan) batches() {
 		}
 		b.Batches = append(b.Batches, batch)
 	}
-	p.Batches = b
+	g.Batches = b
 }
 
 func validateBatches(p *Plan) error {

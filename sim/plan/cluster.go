@@ -52,16 +52,16 @@ func clusterTuned() []profile {
 	}
 }
 
-// cluster draws the knobs of a cluster and the replicas of its streams.
-func (p *Plan) cluster(r *keyed.Rand, nodes int) {
-	p.Nodes = nodes
-	p.Cluster = Cluster{
+// drawCluster draws the knobs of a cluster and the replicas of its streams.
+func (g *generator) drawCluster(r *keyed.Rand, nodes int) {
+	g.Nodes = nodes
+	g.Cluster = Cluster{
 		TickMillis: int64(r.LogBetween(10, 100)), ElectionTicks: r.Between(5, 12),
 		LogTailBytes:     keyed.Pick(r, 1<<10, 8<<10, 64<<10, 1<<20),
 		LatencyMinMicros: int64(r.LogBetween(20, 500)), LatencyMeanMicros: int64(r.LogBetween(50, 5_000)),
 		Ordered: r.Chance(500),
 	}
-	c := &p.Cluster
+	c := &g.Cluster
 	if !c.Ordered {
 		c.LossPerMille = uint64(keyed.Pick(r, 0, 0, r.LogBetween(1, 200)))
 		c.DupPerMille = uint64(keyed.Pick(r, 0, 0, r.LogBetween(1, 300)))
@@ -72,8 +72,8 @@ func (p *Plan) cluster(r *keyed.Rand, nodes int) {
 	if r.Chance(200) {
 		c.ResetPerMille = uint64(r.LogBetween(1, 5))
 	}
-	if p.Node.DriftPPM != 0 {
-		p.Node.DriftPPM = 0
+	if g.Node.DriftPPM != 0 {
+		g.Node.DriftPPM = 0
 		for range nodes {
 			c.DriftsPPM = append(c.DriftsPPM, int64(r.Between(-200_000, 200_000)))
 		}
@@ -84,82 +84,81 @@ func (p *Plan) cluster(r *keyed.Rand, nodes int) {
 			c.DriftsPPM[i] /= 4
 		}
 	}
-	for i := range p.Streams {
-		p.Streams[i].Replicas = keyed.Pick(r, 1, 3, 3, 3, nodes)
+	for i := range g.Streams {
+		g.Streams[i].Replicas = keyed.Pick(r, 1, 3, 3, 3, nodes)
 	}
-	if p.Profile == reads {
-		p.Streams[0].Keys, p.Streams[0].Replicas = min(p.Streams[0].Keys, 3), 3
+	if g.Profile == reads {
+		g.Streams[0].Keys, g.Streams[0].Replicas = min(g.Streams[0].Keys, 3), 3
 	}
-	if p.Profile == snapshots {
-		p.Node.CheckpointBytes, c.LogTailBytes = keyed.Pick(r, 1<<10, 4<<10), 1<<10
+	if g.Profile == snapshots {
+		g.Node.CheckpointBytes, c.LogTailBytes = keyed.Pick(r, 1<<10, 4<<10), 1<<10
 	}
 }
 
-// victims confines durable damage to one server, and keeps all streams at three or more replicas so that they tolerate it.
-func (p *Plan) victims(r *keyed.Rand) {
+// confineDamage confines durable damage to one server, and keeps all streams at three or more replicas so that they tolerate it.
+func (g *generator) confineDamage(r *keyed.Rand) {
 	damaged := false
-	for i := range p.Faults {
-		damaged = damaged || p.Faults[i].Damages()
+	for i := range g.Faults {
+		damaged = damaged || g.Faults[i].Damages()
 	}
-	victim := uint64(1) << r.Below(p.Nodes)
+	victim := uint64(1) << r.Below(g.Nodes)
 	if r.Chance(150) {
 		damaged = true
-		p.replace(r, victim)
+		g.replaceServer(r, victim)
 	} else if r.Chance(200) {
 		damaged = true
-		p.Gone = victim
+		g.Gone = victim
 	}
 	if !damaged {
 		return
 	}
-	for i := range p.Faults {
-		if f := &p.Faults[i]; f.Damages() {
+	for i := range g.Faults {
+		if f := &g.Faults[i]; f.Damages() {
 			f.Nodes, f.Leads = victim, 0
 		}
 	}
-	for i := range p.Streams {
-		p.Streams[i].Replicas = max(p.Streams[i].Replicas, 3)
+	for i := range g.Streams {
+		g.Streams[i].Replicas = max(g.Streams[i].Replicas, 3)
 	}
-	for i := range p.Ops {
-		if op := &p.Ops[i]; op.Kind == OpScale {
+	for i := range g.Ops {
+		if op := &g.Ops[i]; op.Kind == OpScale {
 			op.N = max(op.N, 3)
 		}
 	}
 }
 
-// replace makes a server leave permanently and a new one join in its place.
-func (p *Plan) replace(r *keyed.Rand, victim uint64) {
-	p.Spares = 1
-	leave := Fault{AtMillis: int64(r.Below(int(p.HealMillis))), Kind: FaultLeave, Nodes: victim}
-	join := Fault{AtMillis: int64(r.Below(int(p.HealMillis))), Kind: FaultJoin, Nodes: 1 << p.Nodes}
+// replaceServer makes a server leave permanently and a new one join in its place.
+func (g *generator) replaceServer(r *keyed.Rand, victim uint64) {
+	g.Spares = 1
+	leave := Fault{AtMillis: int64(r.Below(int(g.HealMillis))), Kind: FaultLeave, Nodes: victim}
+	join := Fault{AtMillis: int64(r.Below(int(g.HealMillis))), Kind: FaultJoin, Nodes: 1 << g.Nodes}
 	// A cluster is founded by all its servers: none leaves before that.
-	leave.AtMillis = max(leave.AtMillis, p.HealMillis/2)
+	leave.AtMillis = max(leave.AtMillis, g.HealMillis/2)
 	// A server that joined earlier would found the cluster with some of the others.
-	join.AtMillis = max(join.AtMillis, p.HealMillis/4)
-	p.Faults = append(p.Faults, leave, join)
-	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+	join.AtMillis = max(join.AtMillis, g.HealMillis/4)
+	g.Faults = append(g.Faults, leave, join)
+	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 }
 
 // The minimum cluster size for a server without JetStream, and the share of plans, per mille, that have one.
 const (
-	bareNodes = 5
-	bareOf    = 250
+	bareNodes    = 5
+	barePerMille = 250
 )
 
-// bare disables JetStream on one server of some clusters: its clients reach streams through the others. It has its own random key, so that
-// other plans are unaffected.
-func (p *Plan) bare() {
-	r := keyed.Key(p.Seed).Rand("bare")
-	if p.Nodes < bareNodes || !r.Chance(bareOf) {
+// drawServerWithoutJetStream disables JetStream on one server of some clusters: its clients reach streams through the others.
+func (g *generator) drawServerWithoutJetStream() {
+	r := g.rand("bare")
+	if g.Nodes < bareNodes || !r.Chance(barePerMille) {
 		return
 	}
-	p.Cluster.Bare = 1 + r.Below(p.Nodes)
-	for i := range p.Streams {
-		p.Streams[i].Replicas = min(p.Streams[i].Replicas, p.Founders())
+	g.Cluster.Bare = 1 + r.Below(g.Nodes)
+	for i := range g.Streams {
+		g.Streams[i].Replicas = min(g.Streams[i].Replicas, g.Founders())
 	}
-	for i := range p.Ops {
-		if op := &p.Ops[i]; op.Kind == OpScale {
-			op.N = min(op.N, p.Founders())
+	for i := range g.Ops {
+		if op := &g.Ops[i]; op.Kind == OpScale {
+			op.N = min(op.N, g.Founders())
 		}
 	}
 }
@@ -170,23 +169,23 @@ const (
 	firstGroup   = 16
 )
 
-// aim draws the target servers of a fault.
-func (p *Plan) aim(r *keyed.Rand, f *Fault) {
-	if p.Profile == reads && f.Kind != FaultClock {
-		p.depose(r, f)
+// aimFault draws the target servers of a fault.
+func (g *generator) aimFault(r *keyed.Rand, f *Fault) {
+	if g.Profile == reads && f.Kind != FaultClock {
+		g.aimAtLeader(r, f)
 		return
 	}
 	switch r.Below(10) {
 	case 0, 1, 2:
-		f.Leads = uint64(firstGroup + r.Below(len(p.Streams)))
+		f.Leads = uint64(firstGroup + r.Below(len(g.Streams)))
 	case 3:
 		f.Leads = catalogGroup
 	case 4, 5, 6:
-		f.Nodes = 1 << r.Below(p.Nodes)
+		f.Nodes = 1 << r.Below(g.Nodes)
 	case 7:
-		f.Nodes = 1<<p.Nodes - 1
+		f.Nodes = 1<<g.Nodes - 1
 	default:
-		f.Nodes = 1 + uint64(r.Below(1<<p.Nodes-1))
+		f.Nodes = 1 + uint64(r.Below(1<<g.Nodes-1))
 	}
 	switch f.Kind {
 	case FaultPartition:
@@ -210,11 +209,11 @@ func (p *Plan) aim(r *keyed.Rand, f *Fault) {
 	}
 }
 
-// depose aims a fault at the leader of the first stream for about an election timeout, to provoke stale answers from a
+// aimAtLeader aims a fault at the leader of the first stream for about an election timeout, to provoke stale answers from a
 // deposed leader.
-func (p *Plan) depose(r *keyed.Rand, f *Fault) {
+func (g *generator) aimAtLeader(r *keyed.Rand, f *Fault) {
 	f.Leads, f.Nodes = firstGroup, 0
-	timeout := int(p.Cluster.TickMillis) * p.Cluster.ElectionTicks
+	timeout := int(g.Cluster.TickMillis) * g.Cluster.ElectionTicks
 	f.DurMillis = int64(r.Between(timeout/2, 5*timeout))
 	if f.Kind == FaultPartition {
 		f.On = keyed.Pick(r, ShapeBoth, ShapeBoth, ShapeIn, ShapeOut)
@@ -222,16 +221,16 @@ func (p *Plan) depose(r *keyed.Rand, f *Fault) {
 	}
 }
 
-// administer fills in the operations that only clusters have.
-func (p *Plan) administer(r *keyed.Rand, op *Op) {
+// fillAdminOp fills in the operations that only clusters have.
+func (g *generator) fillAdminOp(r *keyed.Rand, op *Op) {
 	op.Key = 0
 	switch op.Kind {
 	case OpStepDown, OpMetaStepDown:
-		op.N = r.Below(p.Nodes + 1)
+		op.N = r.Below(g.Nodes + 1)
 	case OpScale:
-		op.N = keyed.Pick(r, 1, 3, 3, p.Nodes)
+		op.N = keyed.Pick(r, 1, 3, 3, g.Nodes)
 	case OpPeerRemove:
-		op.N = r.Below(p.Nodes)
+		op.N = r.Below(g.Nodes)
 	}
 }
 

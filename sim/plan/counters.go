@@ -3,8 +3,6 @@ package plan
 import (
 	"fmt"
 	"strings"
-
-	"weir/sim/internal/keyed"
 )
 
 // Counters is a counter stream. The n-th addition adds 4^n, so the base-4 digits of a total show how often each was applied.
@@ -29,22 +27,22 @@ const additionsMax = 100
 // counterPlants is the name prefix of planted faults that need counters to show.
 const counterPlants = "counter-"
 
-// counters draws whether there is a stream that counts. It has its own random key, so that other plans are unaffected.
-func (p *Plan) counters() {
-	r := keyed.Key(p.Seed).Rand("counters")
-	if !strings.HasPrefix(p.Plant, counterPlants) && (p.Plant != "" || p.Porcupine || !r.Chance(150)) {
+// addCounters draws whether there is a stream that counts.
+func (g *generator) addCounters() {
+	r := g.rand("counters")
+	if !strings.HasPrefix(g.Plant, counterPlants) && (g.Plant != "" || g.Porcupine || !r.Chance(150)) {
 		return
 	}
 	c := &Counters{Name: "COUNTERS"}
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		c.Replicas = 3
 	}
 	for range r.Between(4, 40) {
-		add := Addition{AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Batch: r.Chance(500)}
+		add := Addition{AtMillis: int64(r.Below(int(g.HealMillis) + 1)), Batch: r.Chance(500)}
 		add.Spoiled = add.Batch && r.Chance(300)
 		c.Adds = append(c.Adds, add)
 	}
-	p.Counters = c
+	g.Counters = c
 }
 
 func validateCounters(p *Plan) error {

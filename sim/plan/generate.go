@@ -68,108 +68,122 @@ func Generate(seed uint64, options Options) *Plan {
 	if options.Ordinary {
 		about.Plant = ""
 	}
-	p := generate(seed, about)
-	p.Plant = options.Plant
-	return p
+	g := &generator{Plan: &Plan{V: Version, Seed: seed, Plant: about.Plant}, options: about}
+	g.generate()
+	g.Plant = options.Plant
+	return g.Plan
 }
 
-func generate(seed uint64, options Options) *Plan {
-	r := keyed.Key(seed).Rand("plan")
-	p := &Plan{V: Version, Seed: seed, Plant: options.Plant}
-	chosen := p.choose(r, options)
-	p.Profile = chosen.name
-	p.Porcupine = r.Chance(100)
-	p.knobs(r)
-	if p.Profile == checkpoints {
-		p.Node.CheckpointBytes, p.Node.CacheBytes = 1<<10, 1
+// generator fills in a plan. Its methods named draw... and add... decide by the seed whether the plan gets something; those named make...
+// rewrite it into one scenario.
+type generator struct {
+	*Plan
+	options Options
+}
+
+// rand returns the draws of one part of the plan. Each part has a domain of its own, so that a new part leaves the others as they were.
+func (g *generator) rand(domain string, ids ...uint64) *keyed.Rand {
+	return keyed.Key(g.Seed).Rand(domain, ids...)
+}
+
+func (g *generator) generate() {
+	r := g.rand("plan")
+	chosen := g.chooseProfile(r)
+	g.Profile = chosen.name
+	g.Porcupine = r.Chance(100)
+	g.drawKnobs(r)
+	if g.Profile == checkpoints {
+		g.Node.CheckpointBytes, g.Node.CacheBytes = 1<<10, 1
 	}
-	p.streams(r)
-	if options.Nodes > 1 {
-		p.cluster(r, options.Nodes)
+	g.drawStreams(r)
+	if g.options.Nodes > 1 {
+		g.drawCluster(r, g.options.Nodes)
 	}
-	p.consumers(r)
-	p.Clients = r.Between(3, 9)
+	g.drawConsumers(r)
+	g.Clients = r.Between(3, 9)
 	count := max(10, chosen.ops/2+r.Below(chosen.ops))
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		count *= clusterDensity
-		p.Clients = r.Between(4, 12)
-		p.AnswerMillis = int64(keyed.Pick(r, 400, 1_000, 4_000))
+		g.Clients = r.Between(4, 12)
+		g.AnswerMillis = int64(keyed.Pick(r, 400, 1_000, 4_000))
 	}
-	if p.Porcupine {
-		p.Clients, count = r.Between(2, 4), r.Between(30, 120)
+	if g.Porcupine {
+		g.Clients, count = r.Between(2, 4), r.Between(30, 120)
 	}
-	p.operations(r, &chosen, count)
-	p.faults(r, &chosen)
-	if p.Porcupine {
-		p.calm()
+	g.drawOps(r, &chosen, count)
+	g.drawFaults(r, &chosen)
+	if g.Porcupine {
+		g.thinFaults()
 	}
-	p.reserve()
-	p.crowd()
-	changeBetweenStarts(p)
-	if p.Nodes > 1 {
-		addClusterScenarios(p, r, options)
+	g.reserveSpace()
+	g.drawCrowdedBucket()
+	g.changeBetweenStarts()
+	if g.Nodes > 1 {
+		g.addClusterScenarios(r)
 	}
-	if options.Profile == hour {
-		stretch(p)
-		return p // side streams poll, so nothing would become idle
+	if g.options.Profile == hour {
+		g.stretch()
+		return // side streams poll, so nothing would become idle
 	}
-	p.mirrors()
-	failReadsOfMirrors(p)
-	p.queues()
-	p.batches()
-	p.solos()
-	p.medley()
-	p.lives()
-	p.schedules()
-	p.counters()
-	p.moves()
-	addScripts(p)
-	addApps(p)
-	if p.Nodes > 1 {
-		p.lazy()
-		p.grown()
+	g.addMirrors()
+	g.failReadsOfMirrors()
+	g.addQueues()
+	g.addBatches()
+	g.addSingleClients()
+	g.addRandomConfig()
+	g.addTTLStream()
+	g.addSchedules()
+	g.addCounters()
+	g.addMove()
+	g.addScripts()
+	g.addApps()
+	if g.Nodes > 1 {
+		g.drawLazySync()
+		g.drawGrowth()
+		g.drawBlackout()
 	}
-	if p.Nodes > 1 {
-		beyond(p)
-	}
-	return p
+}
+
+func (g *generator) sortByTime() {
+	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+	slices.SortStableFunc(g.Ops, func(a, b Op) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 }
 
 // addClusterScenarios adds, each to a share of the plans, the combinations of faults that independent draws rarely produce.
-func addClusterScenarios(p *Plan, r *keyed.Rand, options Options) {
-	p.occasions()
-	decayed := p.decay()
-	p.deceive()
-	p.comeAndGo()
-	p.fill()
-	p.victims(r)
-	if decayed {
-		p.leadDecayed()
+func (g *generator) addClusterScenarios(r *keyed.Rand) {
+	g.drawLeaderChanges()
+	rotten := g.drawBlockRot()
+	g.drawLyingDisk()
+	g.drawAbsences()
+	g.drawFullDisks()
+	g.confineDamage(r)
+	if rotten {
+		g.leadRotten()
 	}
-	p.bare()
-	p.spoil()
-	p.spoilStream(options)
-	p.fastClock()
-	p.blind()
-	p.still()
-	p.silence()
-	p.shrunk()
+	g.drawServerWithoutJetStream()
+	g.drawCatalogCorruption()
+	g.drawStreamCorruption()
+	g.drawWrongClock()
+	g.drawCatalogDamage()
+	g.drawFaultFree()
+	g.drawSilence()
+	g.drawShrink()
 }
 
-// choose picks the profile of the plan.
-func (p *Plan) choose(r *keyed.Rand, options Options) profile {
+// chooseProfile picks the profile of the plan.
+func (g *generator) chooseProfile(r *keyed.Rand) profile {
 	profiles := tuned()
-	if options.Nodes > 1 {
+	if g.options.Nodes > 1 {
 		profiles = clusterTuned()
 	}
 	for _, chosen := range profiles {
-		if chosen.name == options.Profile {
+		if chosen.name == g.options.Profile {
 			return chosen
 		}
 	}
-	swarms := options.Swarm && r.Chance(500)
+	swarms := g.options.Swarm && r.Chance(500)
 	switch {
-	case options.Nodes > 1 && swarms:
+	case g.options.Nodes > 1 && swarms:
 		return swarm(r, allClusterFaults, allClusterOps, everyClusterOp())
 	case swarms:
 		return swarm(r, allFaults, allOps, everyOp())
@@ -178,39 +192,39 @@ func (p *Plan) choose(r *keyed.Rand, options Options) profile {
 	}
 }
 
-// reserve configures reserved disk space in most plans with a full disk.
-func (p *Plan) reserve() {
-	if slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultNoSpace }) {
-		p.Node.ReserveBytes = keyed.Pick(keyed.Key(p.Seed).Rand("reserve"), 0, 8<<10, 64<<10)
+// reserveSpace configures reserved disk space in most plans with a full disk.
+func (g *generator) reserveSpace() {
+	if slices.ContainsFunc(g.Faults, func(f Fault) bool { return f.Kind == FaultNoSpace }) {
+		g.Node.ReserveBytes = keyed.Pick(g.rand("reserve"), 0, 8<<10, 64<<10)
 	}
 }
 
 // CrowdedKeys is the number of keys of a bucket whose values do not fit into memory.
 const CrowdedKeys = 24
 
-// crowd lets some plans have a bucket with more values than are kept in memory, and a disk that reads one at a time: reads
+// drawCrowdedBucket lets some plans have a bucket with more values than are kept in memory, and a disk that reads one at a time: reads
 // of many keys take long, while the keys are written again.
-func (p *Plan) crowd() {
-	r := keyed.Key(p.Seed).Rand("crowd")
-	at := slices.IndexFunc(p.Streams, func(s Stream) bool { return s.KV })
-	if at < 0 || p.Porcupine || !r.Chance(250) {
+func (g *generator) drawCrowdedBucket() {
+	r := g.rand("crowd")
+	at := slices.IndexFunc(g.Streams, func(s Stream) bool { return s.KV })
+	if at < 0 || g.Porcupine || !r.Chance(250) {
 		return
 	}
-	p.Streams[at].Keys, p.Streams[at].MaxMsgsPerSubject = CrowdedKeys, 1
-	p.Node.Reads, p.Node.CacheBytes, p.Node.CheckpointBytes = 1, 1, 1<<10
+	g.Streams[at].Keys, g.Streams[at].MaxMsgsPerSubject = CrowdedKeys, 1
+	g.Node.Reads, g.Node.CacheBytes, g.Node.CheckpointBytes = 1, 1, 1<<10
 	const readMicros = 3_000 // clients that read everything back wait for all reads before theirs
-	p.Disk.WorkMeanMicros = min(p.Disk.WorkMeanMicros, readMicros)
+	g.Disk.WorkMeanMicros = min(g.Disk.WorkMeanMicros, readMicros)
 }
 
 // porcupineFaults bounds the faults of a plan for Porcupine.
 const porcupineFaults = 3
 
-// calm removes the faults that cause many unknown outcomes, which make Porcupine's search too slow.
-func (p *Plan) calm() {
-	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
+// thinFaults removes the faults that cause many unknown outcomes, which make Porcupine's search too slow.
+func (g *generator) thinFaults() {
+	g.Faults = slices.DeleteFunc(g.Faults, func(f Fault) bool {
 		return f.Kind == FaultError || f.Kind == FaultNoSpace || f.Kind == FaultRot || f.Kind == FaultPause || f.Kind == FaultWipe || f.Kind == FaultStray
 	})
-	p.Faults = p.Faults[:min(len(p.Faults), porcupineFaults)]
+	g.Faults = g.Faults[:min(len(g.Faults), porcupineFaults)]
 }
 
 // swarm enables each kind with probability 1/2 and draws its weight.
@@ -249,10 +263,10 @@ func draw(r *keyed.Rand, order []string, weights map[string]int) string {
 	panic("plan: a draw below the sum of weights hits none")
 }
 
-func (p *Plan) streams(r *keyed.Rand) {
-	p.Streams = append(p.Streams, Stream{Name: "ORDERS", Prefix: "orders", Keys: r.LogBetween(1, 16)})
+func (g *generator) drawStreams(r *keyed.Rand) {
+	g.Streams = append(g.Streams, Stream{Name: "ORDERS", Prefix: "orders", Keys: r.LogBetween(1, 16)})
 	if r.Chance(600) {
-		p.Streams = append(p.Streams, Stream{
+		g.Streams = append(g.Streams, Stream{
 			Name: "KV_bucket", Prefix: "$KV.bucket", Keys: r.LogBetween(1, 8), KV: true,
 			MaxMsgsPerSubject: keyed.Pick(r, 1, 1, 2, 5),
 		})
@@ -269,10 +283,10 @@ func (p *Plan) streams(r *keyed.Rand) {
 		case 3:
 			s.MaxAgeMillis = int64(r.LogBetween(200, 4_000))
 		}
-		p.Streams = append(p.Streams, s)
+		g.Streams = append(g.Streams, s)
 	}
-	for i := range p.Streams {
-		if s := &p.Streams[i]; !s.KV && (s.MaxAgeMillis == 0 || s.MaxAgeMillis > 1000) && r.Chance(300) {
+	for i := range g.Streams {
+		if s := &g.Streams[i]; !s.KV && (s.MaxAgeMillis == 0 || s.MaxAgeMillis > 1000) && r.Chance(300) {
 			s.WindowMillis = int64(r.LogBetween(100, 2_000))
 			if s.MaxAgeMillis != 0 {
 				s.WindowMillis = min(s.WindowMillis, s.MaxAgeMillis)
@@ -281,9 +295,9 @@ func (p *Plan) streams(r *keyed.Rand) {
 	}
 }
 
-func (p *Plan) consumers(r *keyed.Rand) {
+func (g *generator) drawConsumers(r *keyed.Rand) {
 	for i := range r.Below(4) {
-		stream := r.Below(len(p.Streams))
+		stream := r.Below(len(g.Streams))
 		c := Consumer{
 			Stream: stream, Name: fmt.Sprintf("c%d", i), Key: -1,
 			AckWaitMillis: int64(r.LogBetween(50, 5_000)),
@@ -291,7 +305,7 @@ func (p *Plan) consumers(r *keyed.Rand) {
 			MaxAckPending: r.LogBetween(1, 100),
 		}
 		if r.Chance(300) {
-			c.Key = r.Below(p.Streams[stream].Keys)
+			c.Key = r.Below(g.Streams[stream].Keys)
 		}
 		if r.Chance(200) {
 			for n := range r.Between(1, 3) {
@@ -303,27 +317,27 @@ func (p *Plan) consumers(r *keyed.Rand) {
 			c.VanishPerMille, c.NakPerMille = uint64(r.Below(300)), uint64(r.Below(300))
 			c.TermPerMille = uint64(r.Below(50))
 		}
-		p.Consumers = append(p.Consumers, c)
+		g.Consumers = append(g.Consumers, c)
 	}
 }
 
 // idReuse is how many of 1000 publishes with an id reuse a recent one.
 const idReuse = 250
 
-func (p *Plan) operations(r *keyed.Rand, chosen *profile, count int) {
+func (g *generator) drawOps(r *keyed.Rand, chosen *profile, count int) {
 	mix := make(map[string]int, len(chosen.mix))
 	for _, kind := range allClusterOps {
 		mix[kind] = chosen.mix[kind]
 	}
-	if len(p.Consumers) == 0 {
+	if len(g.Consumers) == 0 {
 		mix[OpFetch], mix[OpConsumer] = 0, 0
 	}
 	gap := r.LogBetween(500, 60_000) // microseconds
 	at, burst := 0, 0
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		// A cluster forms first, and its faults need time to have consequences.
 		gap = r.LogBetween(1_000, 30_000)
-		at = int(p.Cluster.TickMillis) * p.Cluster.ElectionTicks * 3000
+		at = int(g.Cluster.TickMillis) * g.Cluster.ElectionTicks * 3000
 	}
 	ids := 0
 	for range count {
@@ -336,14 +350,14 @@ func (p *Plan) operations(r *keyed.Rand, chosen *profile, count int) {
 			burst--
 		}
 		op := Op{
-			AtMillis: int64(at / 1000), Client: r.Below(p.Clients), Kind: draw(r, allClusterOps, mix),
-			Stream: r.Below(len(p.Streams)),
+			AtMillis: int64(at / 1000), Client: r.Below(g.Clients), Kind: draw(r, allClusterOps, mix),
+			Stream: r.Below(len(g.Streams)),
 		}
-		stream := &p.Streams[op.Stream]
+		stream := &g.Streams[op.Stream]
 		op.Key = min(r.Exp(max(1, stream.Keys/2)), stream.Keys-1)
 		switch op.Kind {
 		case OpPub:
-			p.publish(r, &op, &ids)
+			g.fillPublish(r, &op, &ids)
 		case OpGet, OpMsgGet, OpWatch, OpPurge:
 			if r.Chance(200) {
 				op.Key = -1
@@ -354,29 +368,29 @@ func (p *Plan) operations(r *keyed.Rand, chosen *profile, count int) {
 		case OpUpdate:
 			op.Key = 0
 		case OpStepDown, OpMetaStepDown, OpScale, OpPeerRemove:
-			p.administer(r, &op)
+			g.fillAdminOp(r, &op)
 		case OpSeq, OpDelete:
 			op.Key, op.Delta = 0, r.Exp(6)
 		case OpScratch:
 			op.Stream, op.Key, op.N = 0, 0, r.Between(0, 5)
 		case OpConsumer:
-			op.Consumer = r.Below(len(p.Consumers))
-			op.Stream, op.Key = p.Consumers[op.Consumer].Stream, 0
+			op.Consumer = r.Below(len(g.Consumers))
+			op.Stream, op.Key = g.Consumers[op.Consumer].Stream, 0
 		case OpFetch:
-			op.Consumer = r.Below(len(p.Consumers))
-			op.Stream, op.Key = p.Consumers[op.Consumer].Stream, 0
+			op.Consumer = r.Below(len(g.Consumers))
+			op.Stream, op.Key = g.Consumers[op.Consumer].Stream, 0
 			op.N = r.LogBetween(1, 30)
 			op.Wait = int64(keyed.Pick(r, 0, r.Between(20, 1500), r.Between(20, 1500)))
 		}
 		if stream.KV && op.Kind == OpDelete {
 			op.Kind = OpGet // A bucket denies deletes.
 		}
-		p.Ops = append(p.Ops, op)
+		g.Ops = append(g.Ops, op)
 	}
-	p.HealMillis = int64(at/1000) + 500
+	g.HealMillis = int64(at/1000) + 500
 }
 
-func (p *Plan) publish(r *keyed.Rand, op *Op, ids *int) {
+func (g *generator) fillPublish(r *keyed.Rand, op *Op, ids *int) {
 	op.N = r.Exp(120)
 	switch r.Below(10) {
 	case 0, 1:
@@ -399,12 +413,12 @@ func (p *Plan) publish(r *keyed.Rand, op *Op, ids *int) {
 			op.Delta = r.Between(-2, 2)
 		}
 	}
-	if p.Streams[op.Stream].KV && r.Chance(40) {
+	if g.Streams[op.Stream].KV && r.Chance(40) {
 		op.Rollup = true
 	}
 }
 
-func (p *Plan) faults(r *keyed.Rand, chosen *profile) {
+func (g *generator) drawFaults(r *keyed.Rand, chosen *profile) {
 	if chosen.faults == 0 {
 		return
 	}
@@ -413,32 +427,32 @@ func (p *Plan) faults(r *keyed.Rand, chosen *profile) {
 		if kind == "" {
 			return
 		}
-		f := p.fault(r, kind)
-		if p.Nodes > 1 {
-			p.aim(r, &f)
+		f := g.drawFault(r, kind)
+		if g.Nodes > 1 {
+			g.aimFault(r, &f)
 		}
-		p.Faults = append(p.Faults, f)
+		g.Faults = append(g.Faults, f)
 	}
-	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
-	for i := range p.Faults {
-		p.HealMillis = max(p.HealMillis, p.Faults[i].AtMillis+p.Faults[i].DurMillis+10)
+	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+	for i := range g.Faults {
+		g.HealMillis = max(g.HealMillis, g.Faults[i].AtMillis+g.Faults[i].DurMillis+10)
 	}
 }
 
 // sparesLog is the share of disk errors, per mille, that spare the log. The others usually end the process.
 const sparesLog = 500
 
-func (p *Plan) fault(r *keyed.Rand, kind string) Fault {
-	f := Fault{AtMillis: int64(20 + r.Below(int(p.HealMillis))), Kind: kind}
+func (g *generator) drawFault(r *keyed.Rand, kind string) Fault {
+	f := Fault{AtMillis: int64(20 + r.Below(int(g.HealMillis))), Kind: kind}
 	switch kind {
-	case FaultPartition, FaultGray, FaultLoss, FaultSessions, FaultWipe, FaultStray: // aim draws the rest
+	case FaultPartition, FaultGray, FaultLoss, FaultSessions, FaultWipe, FaultStray: // aimFault draws the rest
 	case FaultCrash:
 		f.DurMillis = int64(r.LogBetween(1, 1_000))
 		f.Disk = keyed.Pick(r, memfs.Strategies()...).String()
 		if r.Chance(150) {
 			f.Again = uint64(1 + r.Exp(20))
 		}
-		if p.Profile == checkpoints || r.Chance(400) {
+		if g.Profile == checkpoints || r.Chance(400) {
 			f.On = keyed.Pick(r, "save", "save", "save", "append")
 		}
 	case FaultError:
@@ -459,7 +473,7 @@ func (p *Plan) fault(r *keyed.Rand, kind string) Fault {
 	case FaultClock:
 		f.N = int64(keyed.Pick(r, -3_600_000, 3_600_000, r.Between(-5_000, 5_000), r.Between(-50, 50)))
 	case FaultReset:
-		f.N = int64(r.Between(-1, p.Clients-1))
+		f.N = int64(r.Between(-1, g.Clients-1))
 	case FaultStop:
 		f.DurMillis = int64(r.LogBetween(1, 300))
 	case FaultPause:

@@ -8,16 +8,16 @@ const hour = "hour"
 const hourBursts = 12
 
 // stretch inserts idle time into a plan until it lasts an hour, and sets the timing of Raft to that of production.
-func stretch(p *Plan) {
-	burst, idle := p.HealMillis/hourBursts+1, (HealMillisMax-p.HealMillis)/hourBursts
+func (g *generator) stretch() {
+	burst, idle := g.HealMillis/hourBursts+1, (HealMillisMax-g.HealMillis)/hourBursts
 	// What comes after the healing belongs to the last burst; it would otherwise lie beyond the end of the run.
 	delay := func(at int64) int64 { return min(at/burst, hourBursts-1) * idle }
-	for i := range p.Ops {
-		p.Ops[i].AtMillis += delay(p.Ops[i].AtMillis)
+	for i := range g.Ops {
+		g.Ops[i].AtMillis += delay(g.Ops[i].AtMillis)
 	}
-	for i := range p.Faults {
-		p.Faults[i].AtMillis += delay(p.Faults[i].AtMillis)
+	for i := range g.Faults {
+		g.Faults[i].AtMillis += delay(g.Faults[i].AtMillis)
 	}
-	p.HealMillis = HealMillisMax
-	p.Cluster.TickMillis, p.Cluster.ElectionTicks = 100, 10
+	g.HealMillis = HealMillisMax
+	g.Cluster.TickMillis, g.Cluster.ElectionTicks = 100, 10
 }

@@ -40,29 +40,29 @@ const (
 )
 
 // drawJobs returns the Jobs of a plan, or nil. Planted faults whose names begin with "jobs-" need them.
-func drawJobs(p *Plan) *Jobs {
-	r, ok := drawApp(p, "jobs", 200)
+func (g *generator) drawJobs() *Jobs {
+	r, ok := g.drawApp("jobs", 200)
 	if !ok {
 		return nil
 	}
 	count := r.Between(5, 30)
 	return &Jobs{
-		Name: "JOBS", Replicas: min(max(p.Nodes, 1), 3), Count: count, Keys: r.Between(1, 4), Workers: r.Between(2, 3),
-		EveryMillis: int64(r.Below(int(p.HealMillis)/count + 1)), Ordered: r.Chance(700),
+		Name: "JOBS", Replicas: min(max(g.Nodes, 1), 3), Count: count, Keys: r.Between(1, 4), Workers: r.Between(2, 3),
+		EveryMillis: int64(r.Below(int(g.HealMillis)/count + 1)), Ordered: r.Chance(700),
 		Policy: keyed.Pick(r, "", "overflow", "prioritized", "pinned_client"),
 	}
 }
 
 // drawBackup returns the Backup of a plan, or nil. Planted faults of backups and restores need one.
-func drawBackup(p *Plan) *Backup {
-	r := keyed.Key(p.Seed).Rand("backup")
-	needed := strings.HasPrefix(p.Plant, "backup-") || strings.HasPrefix(p.Plant, "restore-")
-	if !needed && (p.Plant != "" || p.Porcupine || !r.Chance(150)) {
+func (g *generator) drawBackup() *Backup {
+	r := g.rand("backup")
+	needed := strings.HasPrefix(g.Plant, "backup-") || strings.HasPrefix(g.Plant, "restore-")
+	if !needed && (g.Plant != "" || g.Porcupine || !r.Chance(150)) {
 		return nil
 	}
 	return &Backup{
-		Name: "BACKUP", Replicas: min(max(p.Nodes, 1), 3), Count: r.Between(backupCountMin, 16),
-		AtMillis: int64(r.Below(int(p.HealMillis)*2/3 + 1)), EveryMillis: int64(r.LogBetween(5, 1000)),
+		Name: "BACKUP", Replicas: min(max(g.Nodes, 1), 3), Count: r.Between(backupCountMin, 16),
+		AtMillis: int64(r.Below(int(g.HealMillis)*2/3 + 1)), EveryMillis: int64(r.LogBetween(5, 1000)),
 	}
 }
 

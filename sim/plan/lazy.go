@@ -4,57 +4,56 @@ import (
 	"slices"
 
 	"weir/disk/memfs"
-	"weir/sim/internal/keyed"
 )
 
-// lazies is the share of cluster plans, per mille, in which servers run in lazy mode and lose power one at a time.
-const lazies = 50
+// lazySyncPerMille is the share of cluster plans, per mille, in which servers run in lazy mode and lose power one at a time.
+const lazySyncPerMille = 50
 
-// lazy applies this scenario to a share of the plans. It has its own random key, so that other plans are unaffected.
-func (p *Plan) lazy() {
-	if keyed.Key(p.Seed).Rand("sync interval").Chance(lazies) && !p.Porcupine {
-		p.Lazy()
+// drawLazySync applies this scenario to a share of the plans.
+func (g *generator) drawLazySync() {
+	if g.rand("sync interval").Chance(lazySyncPerMille) && !g.Porcupine {
+		g.makeLazySync()
 	}
 }
 
-// Lazy turns the plan into one in which servers sync at an interval and lose power one at a time. Each stays down long
+// makeLazySync turns the plan into one in which servers sync at an interval and lose power one at a time. Each stays down long
 // enough for the others to elect a leader. It has no other faults.
-func (p *Plan) Lazy() {
-	r := keyed.Key(p.Seed).Rand("how lazy")
-	p.Still()
-	p.Cluster.LazyMillis = int64(r.LogBetween(50, 2_000))
-	p.replicate()
-	p.Ops = slices.DeleteFunc(p.Ops, func(o Op) bool { return o.Kind == OpScale || o.Kind == OpPeerRemove })
-	unit := p.ElectionMillis()
+func (g *generator) makeLazySync() {
+	r := g.rand("how lazy")
+	g.makeFaultFree()
+	g.Cluster.LazyMillis = int64(r.LogBetween(50, 2_000))
+	g.replicateAll()
+	g.Ops = slices.DeleteFunc(g.Ops, func(o Op) bool { return o.Kind == OpScale || o.Kind == OpPeerRemove })
+	unit := g.ElectionMillis()
 	at := formedMillis + 4*unit
 	for range r.Between(2, 5) {
 		f := Fault{AtMillis: at, DurMillis: int64(r.Between(int(2*unit), int(4*unit))), Kind: FaultCrash, Disk: memfs.LoseAll.String()}
-		if f.Nodes = 1 << r.Below(p.Nodes); r.Chance(500) {
+		if f.Nodes = 1 << r.Below(g.Nodes); r.Chance(500) {
 			f.Nodes, f.Leads = 0, firstGroup
 		}
-		p.Faults = append(p.Faults, f)
+		g.Faults = append(g.Faults, f)
 		at += f.DurMillis + int64(r.Between(int(unit), int(8*unit)))
 	}
-	p.HealMillis = max(p.HealMillis, at)
+	g.HealMillis = max(g.HealMillis, at)
 }
 
-// replicate gives every stream three replicas, since data held by a single server would be lost with it.
-func (p *Plan) replicate() {
-	p.Async = nil // it can have only one
-	for i := range p.Streams {
-		p.Streams[i].Replicas = 3
+// replicateAll gives every stream three replicas, since data held by a single server would be lost with it.
+func (g *generator) replicateAll() {
+	g.Async = nil // it can have only one
+	for i := range g.Streams {
+		g.Streams[i].Replicas = 3
 	}
-	for i := range p.Mirrors {
-		p.Mirrors[i].Replicas = 3
+	for i := range g.Mirrors {
+		g.Mirrors[i].Replicas = 3
 	}
-	for i := range p.Rebirths {
-		p.Rebirths[i].Replicas = 3
+	for i := range g.Rebirths {
+		g.Rebirths[i].Replicas = 3
 	}
-	for i := range p.Queues {
-		p.Queues[i].Replicas = 3
+	for i := range g.Queues {
+		g.Queues[i].Replicas = 3
 	}
-	for i := range p.Solos {
-		s := &p.Solos[i]
+	for i := range g.Solos {
+		s := &g.Solos[i]
 		s.AccountBytes, s.Replicas = s.AccountBytes/max(s.Replicas, 1)*3, 3 // an account is charged for each replica
 	}
 }

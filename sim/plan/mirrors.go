@@ -26,8 +26,8 @@ type Mirror struct {
 	StepMillis []int64 `json:"step_ms,omitempty"`
 }
 
-// Rebirth is a stream that is deleted and created again while it has a mirror.
-type Rebirth struct {
+// Recreation is a stream that is deleted and created again while it has a mirror.
+type Recreation struct {
 	// Name is the name of the stream; the mirror is "M"+Name. Count is the number of messages in its first incarnation; the second has one
 	// more.
 	Name  string `json:"name"`
@@ -57,55 +57,54 @@ const (
 	SourceRepeats  = "source-repeats"
 )
 
-// mirrors draws whether streams have mirrors. It has its own random key, so that other plans stay what they were, and
-// those with a planted fault have mirrors only when the fault is about them.
-func (p *Plan) mirrors() {
-	r := keyed.Key(p.Seed).Rand("mirrors")
-	if p.Plant != MirrorOfCached && p.Plant != MirrorByName && p.Plant != SourceRepeats && (p.Plant != "" || p.Porcupine || !r.Chance(300)) {
+// addMirrors draws whether streams have mirrors. Plans made for a planted fault have them only if the fault is about them.
+func (g *generator) addMirrors() {
+	r := g.rand("mirrors")
+	if g.Plant != MirrorOfCached && g.Plant != MirrorByName && g.Plant != SourceRepeats && (g.Plant != "" || g.Porcupine || !r.Chance(300)) {
 		return
 	}
 	if r.Chance(300) {
-		b := Rebirth{Name: "PHOENIX", Count: r.Below(6), AtMillis: int64(r.Below(int(p.HealMillis) + 1)), PurgeMirror: r.Chance(300)}
-		if p.Nodes > 1 {
+		b := Recreation{Name: "PHOENIX", Count: r.Below(6), AtMillis: int64(r.Below(int(g.HealMillis) + 1)), PurgeMirror: r.Chance(300)}
+		if g.Nodes > 1 {
 			b.Replicas = 3
 		}
-		p.Rebirths = append(p.Rebirths, b)
+		g.Rebirths = append(g.Rebirths, b)
 	}
 	for i := range r.Between(1, 2) {
 		m := Mirror{
-			Name: fmt.Sprintf("MIRROR%d", i), Stream: r.Below(len(p.Streams)), Key: -1,
-			AtMillis: int64(r.Below(int(p.HealMillis*3/4) + 1)),
+			Name: fmt.Sprintf("MIRROR%d", i), Stream: r.Below(len(g.Streams)), Key: -1,
+			AtMillis: int64(r.Below(int(g.HealMillis*3/4) + 1)),
 		}
-		if p.Nodes > 1 {
+		if g.Nodes > 1 {
 			m.Replicas = keyed.Pick(r, 1, 3, 3)
-			if p.lasting() {
+			if g.destroysData() {
 				m.Replicas = 3
 			}
 			for range r.Below(4) {
-				m.StepMillis = append(m.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+				m.StepMillis = append(m.StepMillis, int64(r.Below(int(g.HealMillis)+1)))
 			}
 		}
 		if r.Chance(250) {
-			m.Key = r.Below(p.Streams[m.Stream].Keys)
+			m.Key = r.Below(g.Streams[m.Stream].Keys)
 		}
 		if r.Chance(150) {
 			m.StartSeq = uint64(r.Between(1, 40))
 		}
-		form := keyed.Key(p.Seed).Rand(m.Name)
+		form := g.rand(m.Name)
 		m.Renames = form.Chance(300)
-		m.Gathers = form.Chance(400) && p.Plant == "" || p.Plant == SourceRepeats
-		p.Mirrors = append(p.Mirrors, m)
+		m.Gathers = form.Chance(400) && g.Plant == "" || g.Plant == SourceRepeats
+		g.Mirrors = append(g.Mirrors, m)
 	}
 }
 
-// lasting reports whether the plan destroys durable data, so that one replica is not enough.
-func (p *Plan) lasting() bool {
-	for i := range p.Faults {
-		if p.Faults[i].Damages() {
+// destroysData reports whether the plan destroys durable data, so that one replica is not enough.
+func (g *generator) destroysData() bool {
+	for i := range g.Faults {
+		if g.Faults[i].Damages() {
 			return true
 		}
 	}
-	return p.Gone != 0 || p.Spares > 0
+	return g.Gone != 0 || g.Spares > 0
 }
 
 func validateMirrors(p *Plan) error {
@@ -123,17 +122,17 @@ func validateMirrors(p *Plan) error {
 
 // failReadsOfMirrors makes reads of message blocks fail while some mirrors catch up. Random faults rarely hit that short time, in which
 // a server reads more from its disk than at any other.
-func failReadsOfMirrors(p *Plan) {
-	r := keyed.Key(p.Seed).Rand("mirror reads")
-	if len(p.Mirrors) == 0 || len(p.Faults) == 0 || p.lasting() || !r.Chance(300) {
+func (g *generator) failReadsOfMirrors() {
+	r := g.rand("mirror reads")
+	if len(g.Mirrors) == 0 || len(g.Faults) == 0 || g.destroysData() || !r.Chance(300) {
 		return
 	}
-	m := &p.Mirrors[0]
+	m := &g.Mirrors[0]
 	f := Fault{AtMillis: m.AtMillis, DurMillis: int64(r.Between(100, 500)), Kind: FaultError, Disk: "read", On: "groups"}
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		f.Leads = uint64(firstGroup + m.Stream)
 	}
-	p.Node.CacheBytes, p.Node.CheckpointBytes = 1, 2<<10
-	p.Faults, p.HealMillis = append(p.Faults, f), max(p.HealMillis, f.AtMillis+f.DurMillis+10)
-	p.inOrder()
+	g.Node.CacheBytes, g.Node.CheckpointBytes = 1, 2<<10
+	g.Faults, g.HealMillis = append(g.Faults, f), max(g.HealMillis, f.AtMillis+f.DurMillis+10)
+	g.sortByTime()
 }

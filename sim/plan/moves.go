@@ -3,8 +3,6 @@ package plan
 import (
 	"fmt"
 	"strings"
-
-	"weir/sim/internal/keyed"
 )
 
 // Move is a stream whose messages another stream takes over: a work queue, or a stream with interest retention.
@@ -28,22 +26,22 @@ const movesMax = 128
 // movePlants is the name prefix of planted faults that need a Move to show.
 const movePlants = "move-"
 
-// moves draws whether there is a Move. It has its own random key, so that other plans are unaffected.
-func (p *Plan) moves() {
-	r := keyed.Key(p.Seed).Rand("moves")
-	if !strings.HasPrefix(p.Plant, movePlants) && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {
+// addMove draws whether there is a Move.
+func (g *generator) addMove() {
+	r := g.rand("moves")
+	if !strings.HasPrefix(g.Plant, movePlants) && (g.Plant != "" || g.Porcupine || !r.Chance(200)) {
 		return
 	}
 	m := &Move{
-		Name: "MOVED", Count: r.LogBetween(4, 64), Interest: r.Chance(400), Mirrors: r.Chance(300), AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)),
+		Name: "MOVED", Count: r.LogBetween(4, 64), Interest: r.Chance(400), Mirrors: r.Chance(300), AtMillis: int64(r.Below(int(g.HealMillis/2) + 1)),
 	}
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		m.Replicas = 3
 		for range r.Below(5) {
-			m.StepMillis = append(m.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+			m.StepMillis = append(m.StepMillis, int64(r.Below(int(g.HealMillis)+1)))
 		}
 	}
-	p.Move = m
+	g.Move = m
 }
 
 func validateMove(p *Plan) error {

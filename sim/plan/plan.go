@@ -56,12 +56,12 @@ type Plan struct {
 	Streams   []Stream   `json:"streams"`
 	Consumers []Consumer `json:"consumers,omitempty"`
 	// Mirrors, Rebirths, Queues and Solos are created during the run.
-	Mirrors  []Mirror  `json:"mirrors,omitempty"`
-	Rebirths []Rebirth `json:"rebirths,omitempty"`
-	Queues   []Queue   `json:"queues,omitempty"`
-	Solos    []Solo    `json:"solos,omitempty"`
+	Mirrors  []Mirror       `json:"mirrors,omitempty"`
+	Rebirths []Recreation   `json:"rebirths,omitempty"`
+	Queues   []Queue        `json:"queues,omitempty"`
+	Solos    []SingleClient `json:"solos,omitempty"`
 	// Medley is a fully randomized stream; nil is none.
-	Medley *Medley `json:"medley,omitempty"`
+	Medley *RandomConfig `json:"medley,omitempty"`
 	// Pipeline publishes and consumes without waiting for answers, PubSub uses core subscriptions and queue groups, and Bounds tries
 	// sizes around the server's limits. Each may be nil.
 	Pipeline *Script `json:"pipeline,omitempty"`
@@ -70,7 +70,7 @@ type Plan struct {
 	// Batches is a stream that gets batches; nil is none.
 	Batches *Batches `json:"batches,omitempty"`
 	// Lives is a stream whose messages have TTLs; nil is none.
-	Lives *Lives `json:"lives,omitempty"`
+	Lives *TTLStream `json:"lives,omitempty"`
 	// Schedules is a stream with scheduled messages; nil is none.
 	Schedules *Schedules `json:"schedules,omitempty"`
 	// Move is a stream whose messages another one takes over; nil is none.
@@ -484,8 +484,8 @@ func (p *Plan) Validate() error {
 		}
 	}
 	return errors.Join(
-		validateQueues(p), validateBatches(p), validateLives(p), validateSchedules(p), validateMove(p),
-		validateCounters(p), validateSolos(p), validateMedley(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
+		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
+		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
 		p.Sourcing.validate(),
 	)
 }

@@ -58,33 +58,33 @@ const (
 )
 
 // aboutQueues reports whether the planted fault of the plan is one of those.
-func (p *Plan) aboutQueues() bool {
-	switch p.Plant {
+func (g *generator) aboutQueues() bool {
+	switch g.Plant {
 	case RemovedOnDelivery, InterestRace, UnwantedKept, DeliveriesForgot, PauseEndsEarly:
 		return true
 	}
 	return false
 }
 
-// queues draws whether there are queues. As for mirrors the draws have a key of their own, and planted faults that are about
+// addQueues draws whether there are queues. As for mirrors the draws have a key of their own, and planted faults that are about
 // something else leave them out.
-func (p *Plan) queues() {
-	r := keyed.Key(p.Seed).Rand("queues")
-	if !p.aboutQueues() && (p.Plant != "" || p.Porcupine || !r.Chance(300)) {
+func (g *generator) addQueues() {
+	r := g.rand("queues")
+	if !g.aboutQueues() && (g.Plant != "" || g.Porcupine || !r.Chance(300)) {
 		return
 	}
 	for i := range r.Between(1, queuesMax) {
 		q := Queue{
 			Name: fmt.Sprintf("QUEUE%d", i), Work: r.Chance(500), Count: r.LogBetween(4, 60), Keys: r.Between(1, 3),
-			AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 200)),
+			AtMillis: int64(r.Below(int(g.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 200)),
 		}
-		if p.Nodes > 1 {
+		if g.Nodes > 1 {
 			q.Replicas = keyed.Pick(r, 1, 3, 3)
-			if p.lasting() {
+			if g.destroysData() {
 				q.Replicas = 3
 			}
 			for range r.Below(4) {
-				q.StepMillis = append(q.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+				q.StepMillis = append(q.StepMillis, int64(r.Below(int(g.HealMillis)+1)))
 			}
 		}
 		q.consumers(r)
@@ -95,7 +95,7 @@ func (p *Plan) queues() {
 			q.PauseMillis = q.AtMillis + int64(r.Below(int(q.EveryMillis)*q.Count+1000))
 			q.PauseForMillis = int64(r.LogBetween(100, 5_000))
 		}
-		p.Queues = append(p.Queues, q)
+		g.Queues = append(g.Queues, q)
 	}
 }
 

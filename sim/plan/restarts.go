@@ -4,21 +4,21 @@ import "weir/sim/internal/keyed"
 
 // Shares of plans, per mille, in which servers restart with another configuration, and on a copy of their data directory.
 const (
-	reconfiguredShare = 300
-	restoredShare     = 80
+	reconfiguredPerMille = 300
+	restoredPerMille     = 80
 )
 
 // changeBetweenStarts adds an operator's changes to some plans.
-func changeBetweenStarts(p *Plan) {
-	r := keyed.Key(p.Seed).Rand("between starts")
-	if p.Plant != "" || len(p.Faults) == 0 {
+func (g *generator) changeBetweenStarts() {
+	r := g.rand("between starts")
+	if g.Plant != "" || len(g.Faults) == 0 {
 		return
 	}
-	p.Node.Reconfigured = r.Chance(reconfiguredShare)
-	if r.Chance(restoredShare) && !p.Porcupine {
-		f := Fault{AtMillis: p.HealMillis/3 + int64(r.Below(int(p.HealMillis/2))), DurMillis: int64(r.LogBetween(20, 3000)), Kind: FaultRestore}
-		p.Faults, p.HealMillis = append(p.Faults, f), max(p.HealMillis, f.AtMillis+f.DurMillis+10)
-		p.inOrder()
+	g.Node.Reconfigured = r.Chance(reconfiguredPerMille)
+	if r.Chance(restoredPerMille) && !g.Porcupine {
+		f := Fault{AtMillis: g.HealMillis/3 + int64(r.Below(int(g.HealMillis/2))), DurMillis: int64(r.LogBetween(20, 3000)), Kind: FaultRestore}
+		g.Faults, g.HealMillis = append(g.Faults, f), max(g.HealMillis, f.AtMillis+f.DurMillis+10)
+		g.sortByTime()
 	}
 }
 

@@ -3,8 +3,6 @@ package plan
 import (
 	"fmt"
 	"strings"
-
-	"weir/sim/internal/keyed"
 )
 
 // Schedules is a stream with scheduled messages. Each schedule has a subject of its own, and publishes to another one.
@@ -31,23 +29,23 @@ const schedulesMax = 32
 // schedulePlants is the name prefix of planted faults that need schedules to show.
 const schedulePlants = "schedule-"
 
-// schedules draws whether there are schedules. It has its own random key, so that other plans are unaffected.
-func (p *Plan) schedules() {
-	r := keyed.Key(p.Seed).Rand("schedules")
-	if !strings.HasPrefix(p.Plant, schedulePlants) && (p.Plant != "" || p.Porcupine || !r.Chance(200)) {
+// addSchedules draws whether there are schedules.
+func (g *generator) addSchedules() {
+	r := g.rand("schedules")
+	if !strings.HasPrefix(g.Plant, schedulePlants) && (g.Plant != "" || g.Porcupine || !r.Chance(200)) {
 		return
 	}
 	s := &Schedules{Name: "SCHEDULES"}
-	if p.Nodes > 1 {
+	if g.Nodes > 1 {
 		s.Replicas = 3
 	}
 	for range r.Between(1, 8) {
 		s.Each = append(s.Each, Schedule{
-			AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Seconds: r.LogBetween(1, 20), Repeats: r.Chance(500),
+			AtMillis: int64(r.Below(int(g.HealMillis) + 1)), Seconds: r.LogBetween(1, 20), Repeats: r.Chance(500),
 			Sourced: r.Chance(300),
 		})
 	}
-	p.Schedules = s
+	g.Schedules = s
 }
 
 func validateSchedules(p *Plan) error {

@@ -22,42 +22,42 @@ const scriptStepsMax = 1000
 func (p *Plan) SafeReplicas() int { return min(max(p.Nodes, 1), 3) }
 
 // addScripts adds each kind of script to a share of the plans.
-func addScripts(p *Plan) {
-	if p.Plant != "" || p.Porcupine {
+func (g *generator) addScripts() {
+	if g.Plant != "" || g.Porcupine {
 		return
 	}
 	script := func(name string, perMille, stepsMin, stepsMax int) *Script {
-		r := keyed.Key(p.Seed).Rand(name)
+		r := g.rand(name)
 		if !r.Chance(perMille) {
 			return nil
 		}
-		s := &Script{AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(2, 100))}
+		s := &Script{AtMillis: int64(r.Below(int(g.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(2, 100))}
 		for range r.Between(stepsMin, stepsMax) {
 			s.Steps = append(s.Steps, r.Uint64()>>32)
 		}
 		return s
 	}
-	p.Pipeline, p.PubSub = script("pipeline", 300, 20, 80), script("pubsub", 300, 20, 80)
-	if p.Pipeline != nil && len(p.Faults) > 1 { // plans that isolate one fault stay as they are
-		slowDown(p, p.Pipeline)
+	g.Pipeline, g.PubSub = script("pipeline", 300, 20, 80), script("pubsub", 300, 20, 80)
+	if g.Pipeline != nil && len(g.Faults) > 1 { // plans that isolate one fault stay as they are
+		g.slowDown(g.Pipeline)
 	}
-	p.Bounds = script("bounds", 60/p.SafeReplicas(), 2, 4) // its messages are many or large, and each replica multiplies the cost
+	g.Bounds = script("bounds", 60/g.SafeReplicas(), 2, 4) // its messages are many or large, and each replica multiplies the cost
 }
 
 // slowDown delays part of the system while a script runs, so that operations in flight can overtake each other: some links
 // of a cluster, or the reads of a single server.
-func slowDown(p *Plan, s *Script) {
-	r := keyed.Key(p.Seed).Rand("slow down")
+func (g *generator) slowDown(s *Script) {
+	r := g.rand("slow down")
 	switch {
 	case r.Chance(500):
-	case p.Nodes > 1:
-		p.Faults = append(p.Faults, Fault{
-			AtMillis: s.AtMillis, DurMillis: p.HealMillis - s.AtMillis - 1, Kind: FaultGray, On: keyed.Pick(r, ShapeIn, ShapeOut, ShapeBridge),
-			Nodes: 1 << r.Below(p.Nodes), N: int64(r.LogBetween(5, 50)),
+	case g.Nodes > 1:
+		g.Faults = append(g.Faults, Fault{
+			AtMillis: s.AtMillis, DurMillis: g.HealMillis - s.AtMillis - 1, Kind: FaultGray, On: keyed.Pick(r, ShapeIn, ShapeOut, ShapeBridge),
+			Nodes: 1 << r.Below(g.Nodes), N: int64(r.LogBetween(5, 50)),
 		})
-		p.inOrder()
+		g.sortByTime()
 	default:
-		p.Node.CacheBytes, p.Node.CheckpointBytes = 1, 2<<10
+		g.Node.CacheBytes, g.Node.CheckpointBytes = 1, 2<<10
 	}
 }
 

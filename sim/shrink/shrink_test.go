@@ -57,7 +57,7 @@ func TestPublishersAreLeftOut(t *testing.T) {
 	p := plan.Generate(2, plan.Options{})
 	p.Ops, p.Faults, p.Solos = nil, nil, nil
 	p.Batches = &plan.Batches{Name: "BATCHES", Batches: []plan.Batch{{Count: 1}, {Count: 2}, {Count: 3}}}
-	p.Lives = &plan.Lives{Name: "LIVES", Messages: []plan.Life{{Seconds: 1}, {Seconds: 2}, {Seconds: 3}}}
+	p.Lives = &plan.TTLStream{Name: "LIVES", Messages: []plan.TTLMessage{{Seconds: 1}, {Seconds: 2}, {Seconds: 3}}}
 	small, _ := Shrink(p, "broken", 600, func(p *plan.Plan) string {
 		for _, l := range lives(p) {
 			if l.Seconds == 2 {
@@ -79,7 +79,7 @@ func TestBudgetIsKept(t *testing.T) {
 	}
 }
 
-func lives(p *plan.Plan) []plan.Life {
+func lives(p *plan.Plan) []plan.TTLMessage {
 	if p.Lives == nil {
 		return nil
 	}
@@ -102,7 +102,7 @@ func TestOperationsThatOnlyFillTheLogAreLeftOut(t *testing.T) {
 }
 
 func TestSizeCountsSideWorkloads(t *testing.T) {
-	p := &plan.Plan{Ops: make([]plan.Op, 2), Gone: 1, Queues: []plan.Queue{{Count: 10}}, Medley: &plan.Medley{Steps: make([]uint64, 3)}}
+	p := &plan.Plan{Ops: make([]plan.Op, 2), Gone: 1, Queues: []plan.Queue{{Count: 10}}, Medley: &plan.RandomConfig{Steps: make([]uint64, 3)}}
 	if faults, ops := Size(p); faults != 1 || ops != 2+1+10+1+3 {
 		t.Errorf("got %d faults and %d operations", faults, ops)
 	}

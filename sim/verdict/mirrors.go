@@ -63,9 +63,9 @@ func repeats(m *plan.Mirror, final *workload.MirrorFinal) []Finding {
 	return nil
 }
 
-// reborn checks the mirror of a recreated stream. It must hold a prefix of one incarnation, and report that it has stopped if that is the
+// recreated checks the mirror of a recreated stream. It must hold a prefix of one incarnation, and report that it has stopped if that is the
 // first.
-func reborn(b *workload.Reborn) []Finding {
+func recreated(b *workload.Recreated) []Finding {
 	if !b.Read {
 		return nil
 	}

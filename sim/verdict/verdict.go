@@ -33,7 +33,7 @@ const restMillis = 200_000
 // Judge returns all violations.
 func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	if _, _, any := p.Forgiven(); any {
-		return beyond(p, o)
+		return blackout(p, o)
 	}
 	var found []Finding
 	for i := range p.Streams {
@@ -62,12 +62,12 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 		found = append(found, mirror(p, o, i)...)
 	}
 	found = append(found, batches(p, o)...)
-	found = append(found, lives(p, o)...)
+	found = append(found, ttls(p, o)...)
 	found = append(found, schedules(p, o)...)
 	found = append(found, move(p, o)...)
 	found = append(found, counters(p, o)...)
 	for _, b := range o.Rebirths {
-		found = append(found, reborn(b)...)
+		found = append(found, recreated(b)...)
 	}
 	for _, q := range o.Queues {
 		found = append(found, queue(q, clocksOf(p))...)

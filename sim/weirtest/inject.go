@@ -166,7 +166,7 @@ func (c *Cluster) apply() {
 		} else {
 			s.on()
 		}
-		s.fill(in[DiskFull] && s.node != nil) // leave room for the writes of a start
+		s.fill(in[DiskFull] && s.node != nil) // leave space for the writes of a start
 		s.slow = int64(slow)
 		s.pause(in[Pause])
 	}

@@ -18,8 +18,8 @@ type client struct {
 	index  int
 	number int // in the history; new after an unknown outcome
 	user   string
-	// selfJudged is set for the clients of side streams that check all their answers themselves.
-	selfJudged bool
+	// checksItself is set for the clients of side streams that check all their answers themselves.
+	checksItself bool
 
 	link      *world.Link
 	parser    *wire.Parser

@@ -29,7 +29,7 @@ type MirrorFinal struct {
 // startMirrors lets the administrator create the mirrors at their times, and ask their leaders to step down.
 func (l *Workload) startMirrors() {
 	for i := range l.plan.Rebirths {
-		b := &Reborn{load: l, spec: &l.plan.Rebirths[i]}
+		b := &Recreated{load: l, spec: &l.plan.Rebirths[i]}
 		l.Rebirths = append(l.Rebirths, b)
 		l.at(b.spec.AtMillis*1_000_000, b.begin)
 	}
@@ -102,7 +102,7 @@ type mirrorState struct {
 
 func (l *Workload) readMirror(i int, done *bool) {
 	if i == len(l.plan.Mirrors) {
-		l.readReborn(0, done)
+		l.readRecreated(0, done)
 		return
 	}
 	again := func() { l.later(func() { l.readMirror(i, done) }) }

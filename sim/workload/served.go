@@ -30,7 +30,7 @@ func (l *Workload) served(k *call, m *message) {
 	if strings.Contains(k.subject, ".PEER.REMOVE.") || strings.Contains(k.subject, ".LEADER.STEPDOWN.") {
 		return // there may be no server for another replica, or no other that can lead
 	}
-	if k.client.selfJudged {
+	if k.client.checksItself {
 		return // these clients also publish without interest, and check the answer themselves
 	}
 	if l.plan.DisksMayStall() && l.world.Invariants.DeposedSince(k.at) {

@@ -13,21 +13,15 @@ func (l *Workload) startSideStreams() {
 		l.Queues = append(l.Queues, scenario.StartQueue(admin, &l.plan.Queues[i]))
 	}
 	l.Batches = scenario.StartBatches(admin, l.plan.Batches)
-	for i, c := range l.soloClients {
-		l.awaited = append(l.awaited, scenario.StartSolo(sideClient{c}, l.plan, &l.plan.Solos[i]))
+	for i, c := range l.singleClients {
+		l.awaited = append(l.awaited, scenario.StartSingleClient(sideClient{c}, l.plan, &l.plan.Solos[i]))
 	}
-	l.Lives = scenario.StartLives(admin, l.plan.Lives)
-	l.Move = scenario.StartMove(l.plan.Move, &scenario.Load{
-		Ask: func(subject string, header, body []byte, done func(status int, payload []byte)) {
-			l.ask(request{subject: subject, header: header, body: body}, func(m *message) { done(m.status, m.payload) })
-		},
-		Once:  func(subject string) { admin.Once(scenario.Request{Subject: subject}, func(*scenario.Answer) {}) },
-		Later: l.later, At: l.at, Rotten: l.world.Rotten,
-	})
+	l.Lives = scenario.StartTTLStream(admin, l.plan.Lives)
+	l.Move = scenario.StartMove(admin, l.plan.Move)
 	l.Schedules = scenario.StartSchedules(admin, l.plan.Schedules)
 	l.Counters = scenario.StartCounters(admin, l.plan.Counters)
 	l.awaited = append(l.awaited, scenario.StartJobs(admin, l.plan.Jobs), scenario.StartBackup(admin, l.plan.Backup))
-	scenario.StartMedley(admin, l.plan.Medley)
+	scenario.StartRandomConfig(admin, l.plan.Medley)
 	if l.plan.Pipeline != nil {
 		l.awaited = append(l.awaited, scenario.StartPipeline(l.connect(), l.plan))
 	}
@@ -53,7 +47,7 @@ func (l *Workload) connect() sideClient { return l.connectAs("") }
 
 // connectAs is like connect for the user of an account; "" is the global account.
 func (l *Workload) connectAs(user string) sideClient {
-	c := &client{load: l, index: len(l.clients), user: user, selfJudged: true}
+	c := &client{load: l, index: len(l.clients), user: user, checksItself: true}
 	l.clients = append(l.clients, c)
 	c.dial()
 	return sideClient{c}

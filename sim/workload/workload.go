@@ -51,15 +51,15 @@ type Observations struct {
 	// Batches is the stream with batches; nil without one.
 	Batches *scenario.Batches
 	// Lives is the stream with TTLs; nil without one.
-	Lives *scenario.Lives
+	Lives *scenario.TTLStream
 	// Move is the plan's move; nil without one.
-	Move *scenario.Moving
+	Move *scenario.Move
 	// Schedules is the stream with schedules, nil without one.
 	Schedules *scenario.Schedules
 	// Counters is the counter stream; nil without one.
 	Counters *scenario.Counters
-	// Rebirths holds the outcomes of the plan's rebirths, by index.
-	Rebirths []*Reborn
+	// Rebirths holds the outcomes of the plan's recreated streams, by index.
+	Rebirths []*Recreated
 	// Queues holds the outcomes of the plan's queues, by index.
 	Queues []*scenario.Queue
 	// Consumers are the last states of the plan's consumers, by index; nil when not available. States are those that
@@ -167,18 +167,18 @@ type ConsumerState struct {
 // Workload drives the clients of one run.
 type Workload struct {
 	Observations
-	plan        *plan.Plan
-	world       *world.World
-	trace       *trace.Trace
-	clients     []*client
-	system      *client                    // the operator of a cluster; nil for a single server
-	adminAt     int                        // index of the administrator in clients
-	awaited     []interface{ Done() bool } // side streams that must end before the read-back
-	soloClients []*client
-	ids         uint64
-	numbers     int // client numbers of the history
-	calls       map[uint64]*call
-	tokens      uint64
+	plan          *plan.Plan
+	world         *world.World
+	trace         *trace.Trace
+	clients       []*client
+	system        *client                    // the operator of a cluster; nil for a single server
+	adminAt       int                        // index of the administrator in clients
+	awaited       []interface{ Done() bool } // side streams that must end before the read-back
+	singleClients []*client
+	ids           uint64
+	numbers       int // client numbers of the history
+	calls         map[uint64]*call
+	tokens        uint64
 
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
@@ -219,10 +219,10 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	}
 	for i := range p.Solos {
 		admin := l.clients[len(l.clients)-1]
-		c := &client{load: l, index: admin.index, user: p.Solos[i].Account, selfJudged: true}
+		c := &client{load: l, index: admin.index, user: p.Solos[i].Account, checksItself: true}
 		admin.index++
 		l.clients = append(l.clients[:c.index:c.index], c, admin)
-		l.soloClients = append(l.soloClients, c)
+		l.singleClients = append(l.singleClients, c)
 	}
 	l.adminAt = len(l.clients) - 1
 	for i := range p.Ops {

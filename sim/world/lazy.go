@@ -38,7 +38,7 @@ func (m *machine) syncLazily() {
 // tolerableLoss returns the strategy for a crash. Lazy mode tolerates one power loss at a time, so a crash only kills the process until the
 // cluster has converged again.
 func (m *machine) tolerableLoss(strategy memfs.Strategy) memfs.Strategy {
-	if m.w.plan.Cluster.LazyMillis > 0 && m.w.Invariants.Unsettled() != "" {
+	if m.w.plan.Cluster.LazyMillis > 0 && m.w.Invariants.Unconverged() != "" {
 		m.w.trace.Note("not now: power loss")
 		return memfs.KeepAll
 	}

@@ -326,7 +326,7 @@ func (m *machine) clustered(c *node.Config) {
 
 // step passes the pending write completions and then the inputs to the node, and checks the invariants.
 func (m *machine) step(in ...event.Input) {
-	m.inputs = m.readers.Settle(m.inputs[:0]) // which writes
+	m.inputs = m.readers.Drain(m.inputs[:0]) // which writes
 	m.inputs = append(append(m.inputs, m.written...), in...)
 	m.written = m.written[:0]
 	m.Node.StepAll(m.inputs)

@@ -12,7 +12,7 @@ import (
 	"weir/transport/wire"
 )
 
-// This file routes messages between the clients of a simulated server without its engine, as the readers of their connections do in
+// A readerPool routes messages between the clients of a simulated server without its engine, as the readers of their connections do in
 // production (package fastpath).
 //
 // There several readers work side by side. Here one works after the other, but what clients get of its messages is handed over later, client by
@@ -123,8 +123,8 @@ func (r *readerPool) finish(i int) {
 	}
 }
 
-// Settle has all readers hand over everything, and appends what the engine has to hear of it. It is called before each step of the engine.
-func (r *readerPool) Settle(inputs []event.Input) []event.Input {
+// Drain has all readers hand over everything, and appends what the engine has to hear of it. It is called before each step of the engine.
+func (r *readerPool) Drain(inputs []event.Input) []event.Input {
 	for len(r.busy) > 0 {
 		r.hand(r.any())
 	}

@@ -79,7 +79,7 @@ func (*fakeNetwork) Spare(dst [][]byte) [][]byte { return dst }
 func (s *server) step(in ...event.Input) {
 	var inputs []event.Input
 	if s.readers != nil {
-		inputs = s.readers.Settle(inputs)
+		inputs = s.readers.Drain(inputs)
 	}
 	inputs = append(append(inputs, s.written...), in...)
 	s.written = nil

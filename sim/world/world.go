@@ -317,7 +317,7 @@ func (m *machine) handle(e *sched.Event) {
 	}
 }
 
-// RecordHealth implements invariant.World.
+// RecordHealth implements invariant.Env.
 func (w *World) RecordHealth(health *invariant.HealthHistory) {
 	health.Now = w.now
 	for i, m := range w.machines {

@@ -67,7 +67,7 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 }
 
 // number gives the clients the numbers that they begin with: one after the other, behind the plan's clients an operator in a cluster, one for each
-// solo, and the administrator.
+// single client, and the administrator.
 func (b *builder) number() {
 	n := b.plan.Clients + 1 + len(b.plan.Solos)
 	if b.plan.Machines() > 1 {

@@ -26,8 +26,8 @@ const Dir = "data"
 // CatalogGroup is the Raft group of the catalog.
 const CatalogGroup = 1
 
-// World is the simulation as the checker sees it.
-type World interface {
+// Env is the simulation as the checker sees it.
+type Env interface {
 	// Now returns the virtual time in nanoseconds.
 	Now() int64
 	// RecordHealth records which machines and links are free of faults now.
@@ -86,7 +86,7 @@ type Violation struct {
 
 // Checker checks the invariants of one run.
 type Checker struct {
-	world World
+	world Env
 	plan  *plan.Plan
 	trace *trace.Trace
 
@@ -109,7 +109,7 @@ type Checker struct {
 }
 
 // New returns the checker for a run of p. The caller must Add each of the plan's machines, in order.
-func New(p *plan.Plan, tr *trace.Trace, world World) *Checker {
+func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 	n := p.Machines()
 	return &Checker{
 		world: world, plan: p, trace: tr, servers: map[ident.Server]int{}, disks: map[ident.Server]uint64{},

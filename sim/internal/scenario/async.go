@@ -30,7 +30,7 @@ type asyncAck struct {
 }
 
 // StartAsync runs a script on a client that nothing else uses. crashes returns the number of server crashes so far.
-func StartAsync(client AppClient, spec *plan.Script, crashes func() int) *Async {
+func StartAsync(client Client, spec *plan.Script, crashes func() int) *Async {
 	a := &Async{script: script{client: client}, spec: spec, crashes: crashes}
 	client.At(spec.AtMillis*millisecond, func() {
 		a.call(apiRequest("STREAM.CREATE."+asyncStream, object{"name": asyncStream, "persist_mode": "async"}), 0, func(*reply) { a.step(0) })
@@ -47,7 +47,7 @@ func (a *Async) step(at int) {
 		a.sent++
 		a.open++
 		payload, before := strconv.Itoa(a.sent), a.crashes()
-		a.client.Once(request{Subject: asyncStream, Body: []byte(payload)}, func(m *answer) {
+		a.client.Once(Request{Subject: asyncStream, Body: []byte(payload)}, func(m *Answer) {
 			a.open--
 			if r, ok := succeeded(m); ok {
 				a.acked = append(a.acked, asyncAck{payload, r.Seq, before, a.crashes()})

@@ -26,7 +26,7 @@ const (
 )
 
 // StartBackup creates and fills the original.
-func StartBackup(client AppClient, spec *plan.Backup) *Backup {
+func StartBackup(client Client, spec *plan.Backup) *Backup {
 	b := &Backup{script: script{client: client, finished: spec == nil}, spec: spec}
 	if spec != nil {
 		b.call(apiRequest("STREAM.CREATE."+spec.Name, b.config(spec.Name)), 0, func(*reply) { b.publish(0) })
@@ -54,13 +54,13 @@ func (b *Backup) publish(n int) {
 		payload[i] = byte(b.client.Key().Below(256, "backup", uint64(n), uint64(i)))
 	}
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", backupFirstSeq-1+n)
-	b.call(request{Subject: fmt.Sprint(name, ".", n%3), Header: header, Body: payload}, wrongLastSequence, func(*reply) { b.publish(n + 1) })
+	b.call(Request{Subject: fmt.Sprint(name, ".", n%3), Header: header, Body: payload}, wrongLastSequence, func(*reply) { b.publish(n + 1) })
 }
 
 // pull takes messages without acknowledging them, until max_ack_pending is reached.
 func (b *Backup) pull() {
 	consumer := b.spec.Name + ".c"
-	b.client.Pull(Pull{Consumer: consumer, Inbox: "_B.p", Batch: backupPending, ExpiresNanos: second, Each: func(*answer) {}}, func(*answer) {
+	b.client.Pull(Pull{Consumer: consumer, Inbox: "_B.p", Batch: backupPending, ExpiresNanos: second, Each: func(*Answer) {}}, func(*Answer) {
 		b.call(apiRequest("CONSUMER.INFO."+consumer, nil), 0, func(r *reply) {
 			if r.AckPending < backupPending {
 				b.retry(b.pull)
@@ -80,7 +80,7 @@ func (b *Backup) snapshot() {
 		b.attempts++
 		inbox := fmt.Sprint("_B.s", b.attempts)
 		var data []byte
-		b.client.Subscribe(inbox, inbox, func(m *answer) {
+		b.client.Subscribe(inbox, inbox, func(m *Answer) {
 			data = append(data, m.Payload...)
 			if len(m.Reply) > 0 {
 				b.client.Respond(m, "")
@@ -91,7 +91,7 @@ func (b *Backup) snapshot() {
 			}
 		})
 		options := object{"deliver_subject": inbox, "chunk_size": backupChunk, "window_size": backupChunk}
-		b.client.Once(apiRequest("STREAM.SNAPSHOT."+b.spec.Name, options), func(*answer) {
+		b.client.Once(apiRequest("STREAM.SNAPSHOT."+b.spec.Name, options), func(*Answer) {
 			b.client.At(b.client.Now()+2*second, func() { b.retry(b.snapshot) })
 		})
 	})
@@ -114,7 +114,7 @@ func (b *Backup) restore() {
 			b.compare()
 			return
 		}
-		b.client.Once(apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.config(b.copyName())}), func(a *answer) {
+		b.client.Once(apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.config(b.copyName())}), func(a *Answer) {
 			begun, ok := succeeded(a)
 			if !ok {
 				b.retry(b.restore)
@@ -128,7 +128,7 @@ func (b *Backup) restore() {
 // send sends the rest of the archive in chunks, and then the empty message that ends it.
 func (b *Backup) send(to string, rest []byte) {
 	n := min(len(rest), backupChunk)
-	b.client.Once(request{Subject: to, Body: rest[:n]}, func(a *answer) {
+	b.client.Once(Request{Subject: to, Body: rest[:n]}, func(a *Answer) {
 		switch _, ok := succeeded(a); {
 		case n == 0 && ok:
 			b.compare() // the restore was acknowledged, so the copy must exist

@@ -1,6 +1,9 @@
-// Package scenario exercises one feature per stream, beside the operations whose history is checked for linearizability: batches,
-// counters, message TTLs, schedules, queues, and streams that are compared with the oracle (solos and medleys). Each is started with a
-// Client and its part of the plan, and records what package verdict needs.
+// Package scenario holds the clients that run beside the operations whose history is checked for linearizability. Each has streams of its
+// own, and is started with a Client and its part of the plan.
+//
+// Some exercise one feature and record what package verdict needs: batches, counters, message TTLs, schedules, queues, a move. Some are
+// compared with the oracle: a single client, and a stream with a random configuration. The others are small applications that check their
+// own results: a job queue, a backup, an object store, a stream that copies another one, and a publisher with persist_mode async.
 package scenario
 
 import (

@@ -8,7 +8,7 @@ import (
 	"weir/sim/plan"
 )
 
-//go:generate go tool stringer -type=AdditionSeen,LifeState -output=enum_string.go
+//go:generate go tool stringer -type=AdditionSeen,TTLState -output=enum_string.go
 
 // AdditionSeen is the answer that the publisher of an addition got.
 type AdditionSeen uint8

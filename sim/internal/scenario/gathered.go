@@ -5,9 +5,6 @@ import (
 	"strings"
 )
 
-// This file is the workload for streams that copy others: it traces the origin of their messages, and runs a work queue that another
-// stream drains.
-
 // Gathered is a message that a stream has of one of its sources: the source and the sequence there.
 type Gathered struct {
 	Stream    string

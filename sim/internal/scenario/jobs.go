@@ -33,7 +33,7 @@ type jobDelivery struct {
 const jobDeliveriesMax = 3
 
 // StartJobs creates the queue and starts its publisher and workers.
-func StartJobs(client AppClient, spec *plan.Jobs) *Jobs {
+func StartJobs(client Client, spec *plan.Jobs) *Jobs {
 	j := &Jobs{script: script{client: client, finished: spec == nil}, spec: spec}
 	if spec == nil {
 		return j
@@ -69,7 +69,7 @@ func (j *Jobs) publish(n int) {
 		return
 	}
 	subject := fmt.Sprint(j.spec.Name, ".job.", j.client.Key().Below(uint64(j.spec.Keys), "job", uint64(n)))
-	j.client.Once(request{Subject: subject, Body: []byte(subject)}, func(a *answer) {
+	j.client.Once(Request{Subject: subject, Body: []byte(subject)}, func(a *Answer) {
 		if result, ok := succeeded(a); ok {
 			j.published = append(j.published, result.Seq)
 		}
@@ -85,7 +85,7 @@ func (j *Jobs) work(worker int) {
 	if j.drained {
 		return
 	}
-	pull := Pull{Consumer: j.consumer(), Inbox: "_J.j", Batch: 3, ExpiresNanos: second, Each: func(m *answer) { j.delivered(worker, m) }}
+	pull := Pull{Consumer: j.consumer(), Inbox: "_J.j", Batch: 3, ExpiresNanos: second, Each: func(m *Answer) { j.delivered(worker, m) }}
 	switch j.spec.Policy {
 	case "overflow":
 		pull.Members = fmt.Sprintf(`,"group":"g","min_pending":%d`, worker)
@@ -94,7 +94,7 @@ func (j *Jobs) work(worker int) {
 	case "pinned_client":
 		pull.Members = fmt.Sprintf(`,"group":"g","id":%q`, j.pins[worker])
 	}
-	j.client.Pull(pull, func(last *answer) {
+	j.client.Pull(pull, func(last *Answer) {
 		if last != nil && last.Status == 423 {
 			j.pins[worker] = ""
 		}
@@ -102,7 +102,7 @@ func (j *Jobs) work(worker int) {
 	})
 }
 
-func (j *Jobs) delivered(worker int, m *answer) {
+func (j *Jobs) delivered(worker int, m *Answer) {
 	meta, ok := response.ParseDelivery(m.Reply)
 	j.expect(ok && meta.Count <= jobDeliveriesMax, "max-deliver", "%s: delivery %s", j.spec.Name, m.Reply)
 	j.deliveries = append(j.deliveries, jobDelivery{meta, string(m.Payload)})

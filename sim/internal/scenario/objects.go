@@ -50,7 +50,7 @@ func (v version) metadata() []byte {
 func metadataSubject(name int) string { return fmt.Sprint("$O.files.M.", name) }
 
 // StartObjects runs p.Objects on a client that nothing else uses.
-func StartObjects(client AppClient, p *plan.Plan) *Objects {
+func StartObjects(client Client, p *plan.Plan) *Objects {
 	o := &Objects{script: script{client: client}, spec: p.Objects, abandoned: map[string]bool{}, config: object{
 		"name": objectStream, "subjects": []string{"$O.files.C.>", "$O.files.M.>"}, "num_replicas": p.SafeReplicas(),
 		"discard": "new", "allow_rollup_hdrs": true, "allow_direct": true,
@@ -86,7 +86,7 @@ func (o *Objects) upload(chunks int, done func(version)) {
 	var publishes []func(func())
 	for i := range chunks {
 		publishes = append(publishes, func(answered func()) {
-			o.client.Once(request{Subject: v.subject(), Body: v.chunk(i)}, func(a *answer) {
+			o.client.Once(Request{Subject: v.subject(), Body: v.chunk(i)}, func(a *Answer) {
 				if _, ok := succeeded(a); !ok {
 					o.abandoned[v.subject()] = true
 				}
@@ -106,7 +106,7 @@ func (o *Objects) upload(chunks int, done func(version)) {
 // replace makes v the current version of the object whose metadata has the sequence seq.
 func (o *Objects) replace(name int, v version, seq uint64, done func()) {
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Rollup: sub\r\nNats-Expected-Last-Subject-Sequence: %d\r\n\r\n", seq)
-	o.call(request{Subject: metadataSubject(name), Header: header, Body: v.metadata()}, wrongLastSequence, func(*reply) {
+	o.call(Request{Subject: metadataSubject(name), Header: header, Body: v.metadata()}, wrongLastSequence, func(*reply) {
 		previous := o.current[name]
 		o.current[name] = v
 		o.purge(previous, done)
@@ -129,7 +129,7 @@ func (o *Objects) download(v version, done func()) {
 				o.retry(next)
 			}
 		}
-		o.client.Subscribe(inbox, inbox, func(m *answer) {
+		o.client.Subscribe(inbox, inbox, func(m *Answer) {
 			d, ok := response.ParseDelivery(m.Reply)
 			if ended || !ok || d.ConsumerSeq != uint64(received+1) {
 				return
@@ -144,7 +144,7 @@ func (o *Objects) download(v version, done func()) {
 		o.client.Once(apiRequest("CONSUMER.CREATE."+objectStream, object{"stream_name": objectStream, "config": object{
 			"deliver_subject": inbox, "filter_subject": v.subject(), "ack_policy": "none", "max_deliver": 1,
 			"flow_control": true, "idle_heartbeat": 5 * second, "mem_storage": true, "num_replicas": 1,
-		}}), func(*answer) {
+		}}), func(*Answer) {
 			o.client.At(o.client.Now()+AnswerMax, func() { end(func() { o.download(v, done) }) })
 		})
 	})

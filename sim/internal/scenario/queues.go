@@ -89,7 +89,7 @@ func (q *Queue) Done() bool { return q.busy == 0 }
 func (q *Queue) insist(subject string, config map[string]any, done func()) {
 	body, err := json.Marshal(config)
 	if err != nil {
-		panic("sidestreams: a configuration of a queue cannot be encoded: " + err.Error())
+		panic("scenario: a configuration of a queue cannot be encoded: " + err.Error())
 	}
 	q.client.Once(Request{Subject: subject, Body: body}, func(m *Answer) {
 		answered := m != nil && m.Status != response.NoResponders

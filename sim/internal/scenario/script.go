@@ -6,17 +6,6 @@ import (
 	"weir/sim/internal/response"
 )
 
-// This file holds small applications that run through the faults of a simulation and check their own results: a job queue, a backup,
-// an object store, a stream that copies another one, and a publisher to a stream with persist_mode async.
-
-// Applications use the same client as side streams.
-type (
-	// AppClient is a connection to the simulated servers.
-	AppClient = Client
-	request   = Request
-	answer    = Answer
-)
-
 // Durations in virtual nanoseconds.
 const (
 	millisecond = int64(1_000_000)
@@ -34,7 +23,7 @@ const (
 
 // script runs a sequence of requests through faults. It gives up once the disks are rotten.
 type script struct {
-	client   AppClient
+	client   Client
 	finished bool
 }
 
@@ -59,8 +48,8 @@ type reply struct {
 }
 
 // apiRequest returns a request to the JetStream API. A nil body is sent as an empty one.
-func apiRequest(subject string, body object) request {
-	r := request{Subject: "$JS.API." + subject}
+func apiRequest(subject string, body object) Request {
+	r := Request{Subject: "$JS.API." + subject}
 	if body != nil {
 		r.Body = encodeObject(body)
 	}
@@ -70,13 +59,13 @@ func apiRequest(subject string, body object) request {
 func encodeObject(body object) []byte {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("apps: a request cannot be encoded: " + err.Error())
+		panic("scenario: a request cannot be encoded: " + err.Error())
 	}
 	return data
 }
 
 // succeeded parses a JetStream response. It reports false for an error, a status or a missing answer.
-func succeeded(a *answer) (r reply, ok bool) {
+func succeeded(a *Answer) (r reply, ok bool) {
 	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &r) == nil && r.Error == nil
 	return r, ok
 }
@@ -85,8 +74,8 @@ func succeeded(a *answer) (r reply, ok bool) {
 func (s *script) after(millis int64, f func()) { s.client.At(s.client.Now()+millis*millisecond, f) }
 
 // call repeats a request until it succeeds or fails with the expected error code, which is 0 for none.
-func (s *script) call(r request, expected int, done func(*reply)) {
-	s.client.Ask(r, func(a *answer) {
+func (s *script) call(r Request, expected int, done func(*reply)) {
+	s.client.Ask(r, func(a *Answer) {
 		var got reply
 		if a.Status != 0 || json.Unmarshal(a.Payload, &got) != nil || got.Error != nil && got.Error.ErrCode != expected {
 			s.retry(func() { s.call(r, expected, done) })

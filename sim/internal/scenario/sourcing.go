@@ -37,7 +37,7 @@ type arrival struct {
 }
 
 // StartSourcing runs p.Sourcing with one client in the account of the origin and one in that of the copy.
-func StartSourcing(origin, copier AppClient, p *plan.Plan) *Sourcing {
+func StartSourcing(origin, copier Client, p *plan.Plan) *Sourcing {
 	s := &Sourcing{
 		script: script{client: copier}, origin: script{client: origin}, spec: p.Sourcing, replicas: p.SafeReplicas(), republished: map[arrival]bool{},
 	}
@@ -51,7 +51,7 @@ func StartSourcing(origin, copier AppClient, p *plan.Plan) *Sourcing {
 		if i%2 == 1 {
 			client, name = copier, copyStream
 		}
-		client.At(at*millisecond, func() { client.Once(apiRequest("STREAM.LEADER.STEPDOWN."+name, nil), func(*answer) {}) })
+		client.At(at*millisecond, func() { client.Once(apiRequest("STREAM.LEADER.STEPDOWN."+name, nil), func(*Answer) {}) })
 	}
 	return s
 }
@@ -110,7 +110,7 @@ func (s *Sourcing) servesOrigin() bool { return s.spec.Mirror && s.spec.Via == p
 // readThroughMirror reads the last message under the name of the origin. The mirror may lag, but must not go back.
 func (s *Sourcing) readThroughMirror() {
 	floor := s.mirrored
-	s.client.Once(apiRequest("DIRECT.GET."+plan.Origin, object{"last_by_subj": plan.Origin + ".*"}), func(a *answer) {
+	s.client.Once(apiRequest("DIRECT.GET."+plan.Origin, object{"last_by_subj": plan.Origin + ".*"}), func(a *Answer) {
 		if a == nil || a.Status != 0 && a.Status != 404 {
 			return
 		}
@@ -141,8 +141,8 @@ func (s *Sourcing) awaitInterest() {
 }
 
 // numbered returns message n. Its header makes retries idempotent, and must not be judged again by the copy.
-func numbered(subject string, n uint64) request {
-	return request{Subject: subject, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", n-1), Body: fmt.Append(nil, n)}
+func numbered(subject string, n uint64) Request {
+	return Request{Subject: subject, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", n-1), Body: fmt.Append(nil, n)}
 }
 
 // publish sends the first message that is not known to be stored. It does not wait for the answer, because a timeout would stop the flow
@@ -162,7 +162,7 @@ func (s *Sourcing) publish(attempt int) {
 	}
 	client.WhenReady(func() {
 		client.Subscribe("republished", "republished.*", s.checkRepublished)
-		client.Once(message, func(a *answer) {
+		client.Once(message, func(a *Answer) {
 			if r, ok := succeeded(a); ok || r.Error != nil && r.Error.ErrCode == wrongLastSequence {
 				s.published = max(s.published, n)
 			}
@@ -171,7 +171,7 @@ func (s *Sourcing) publish(attempt int) {
 	})
 }
 
-func (s *Sourcing) checkRepublished(m *answer) {
+func (s *Sourcing) checkRepublished(m *Answer) {
 	seq := response.Field(m.Header, "Nats-Sequence")
 	s.expect(seq == string(m.Payload), "republish", "message %s was republished with sequence %q", m.Payload, seq)
 	at := arrival{seq, s.origin.client.Server()}

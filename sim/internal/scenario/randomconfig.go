@@ -14,10 +14,10 @@ import (
 	"weir/sim/world"
 )
 
-// medley is the client of a fully randomized stream.
-type medley struct {
+// randomConfig is the client of a stream with a random configuration.
+type randomConfig struct {
 	client Client
-	spec   *plan.Medley
+	spec   *plan.RandomConfig
 	config map[string]any
 	// seq is the newest sequence that the client was told, heard the time of the newest message that it got, in server time.
 	seq   uint64
@@ -28,12 +28,12 @@ type medley struct {
 	open []string
 }
 
-// StartMedley creates the stream and sends drawn requests at the times of the plan. It does nothing without a plan.
-func StartMedley(client Client, spec *plan.Medley) {
+// StartRandomConfig creates the stream and sends drawn requests at the times of the plan. It does nothing without a plan.
+func StartRandomConfig(client Client, spec *plan.RandomConfig) {
 	if spec == nil {
 		return
 	}
-	m := &medley{client: client, spec: spec, consumers: map[string]map[string]any{}}
+	m := &randomConfig{client: client, spec: spec, consumers: map[string]map[string]any{}}
 	client.At(spec.AtMillis*1_000_000, func() {
 		m.configure(keyed.Key(spec.Config).Rand("medley"))
 		m.api("STREAM.CREATE."+spec.Name, m.config, func(json.RawMessage) { m.step(0) })
@@ -41,7 +41,7 @@ func StartMedley(client Client, spec *plan.Medley) {
 }
 
 // step executes the steps from one on.
-func (m *medley) step(at int) {
+func (m *randomConfig) step(at int) {
 	if at == len(m.spec.Steps) || m.client.Rotten() {
 		return
 	}
@@ -52,10 +52,10 @@ func (m *medley) step(at int) {
 }
 
 // api sends a request to the API. done is called when it was served.
-func (m *medley) api(subject string, body any, done func(answer json.RawMessage)) {
+func (m *randomConfig) api(subject string, body any, done func(answer json.RawMessage)) {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("sidestreams: a request of a medley cannot be encoded: " + err.Error())
+		panic("scenario: a request of a random configuration cannot be encoded: " + err.Error())
 	}
 	m.client.Once(Request{Subject: "$JS.API." + subject, Body: data}, func(a *Answer) {
 		if !refused(a) && done != nil {
@@ -64,7 +64,7 @@ func (m *medley) api(subject string, body any, done func(answer json.RawMessage)
 	})
 }
 
-func (m *medley) perform(r *keyed.Rand) {
+func (m *randomConfig) perform(r *keyed.Rand) {
 	name := m.spec.Name
 	switch what := m.choose(r, "action", 100); {
 	case m.spec.Rare && r.Chance(200):
@@ -107,12 +107,12 @@ func (m *medley) perform(r *keyed.Rand) {
 	}
 }
 
-// favourites is the number of values that a medley prefers in each of its choices.
+// favourites is the number of values that the client prefers in each of its choices.
 const favourites = 4
 
-// choose returns a number below n. Every third draw is one of a few that are fixed for the medley, so that each run repeats some rare
+// choose returns a number below n. Every third draw is one of a few that are fixed for the stream, so that each run repeats some rare
 // actions often enough for them to interact (swarm testing).
-func (m *medley) choose(r *keyed.Rand, choice string, n int) int {
+func (m *randomConfig) choose(r *keyed.Rand, choice string, n int) int {
 	if r.Below(3) == 0 {
 		return int(keyed.Key(m.spec.Config).Below(uint64(n), choice, uint64(r.Below(favourites))))
 	}
@@ -123,16 +123,16 @@ func (m *medley) choose(r *keyed.Rand, choice string, n int) int {
 func serverTime(nanos int64) string { return time.Unix(0, nanos).UTC().Format(time.RFC3339Nano) }
 
 // consumer draws one of the consumers.
-func (m *medley) consumer(r *keyed.Rand) string {
+func (m *randomConfig) consumer(r *keyed.Rand) string {
 	return keyed.Pick(r, slices.Sorted(maps.Keys(m.consumers))...)
 }
 
-func (m *medley) subject(r *keyed.Rand) string {
+func (m *randomConfig) subject(r *keyed.Rand) string {
 	return m.spec.Name + "." + keyed.Pick(r, "a", "b", "a.b", "c.b", "c")
 }
 
 // header draws the header of a message.
-func (m *medley) header(r *keyed.Rand) string {
+func (m *randomConfig) header(r *keyed.Rand) string {
 	var lines []string
 	for range r.Below(3) {
 		near := max(int(m.seq)-r.Below(4), 0)
@@ -150,18 +150,18 @@ func (m *medley) header(r *keyed.Rand) string {
 	return "NATS/1.0\r\n" + strings.Join(lines, "\r\n") + "\r\n\r\n"
 }
 
-func (m *medley) told(a *Answer) {
+func (m *randomConfig) told(a *Answer) {
 	if result, ok := ackOf(a); ok {
 		m.seq = max(m.seq, result.Seq)
 	}
 }
 
-func (m *medley) publish(r *keyed.Rand) {
+func (m *randomConfig) publish(r *keyed.Rand) {
 	m.client.Once(Request{Subject: m.subject(r), Header: []byte(m.header(r)), Body: make([]byte, r.LogBetween(1, 60))}, m.told)
 }
 
 // batch publishes an atomic batch, whose messages now and then do not follow each other.
-func (m *medley) batch(r *keyed.Rand) {
+func (m *randomConfig) batch(r *keyed.Rand) {
 	id, count := r.Below(1_000_000), r.Between(1, 4)
 	for i := 1; i <= count; i++ {
 		header := fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: b%d\r\nNats-Batch-Sequence: %d\r\n", id, i)
@@ -180,7 +180,7 @@ func (m *medley) batch(r *keyed.Rand) {
 }
 
 // pull asks a consumer for messages.
-func (m *medley) pull(r *keyed.Rand) {
+func (m *randomConfig) pull(r *keyed.Rand) {
 	m.client.Pull(Pull{
 		Consumer: m.spec.Name + "." + m.consumer(r), Inbox: "_M.m", Batch: r.LogBetween(1, 8),
 		ExpiresNanos: millis(keyed.Pick(r, 0, r.LogBetween(5, 2000))), MaxBytes: keyed.Pick(r, 0, 0, r.Between(50, 500)),
@@ -194,7 +194,7 @@ func (m *medley) pull(r *keyed.Rand) {
 }
 
 // acknowledge answers one of the newest deliveries, which may have an answer already.
-func (m *medley) acknowledge(r *keyed.Rand) {
+func (m *randomConfig) acknowledge(r *keyed.Rand) {
 	to := m.open[max(len(m.open)-1-r.Below(6), 0)]
 	body := keyed.Pick(r, "+ACK", "+ACK", "+ACK", "+ACK", "-NAK", "-NAK", `-NAK {"delay":700000000}`, "+TERM", "+WPI")
 	m.client.Publish(Request{Subject: to, Body: []byte(body)})

@@ -6,17 +6,17 @@ import (
 	"weir/sim/internal/keyed"
 )
 
-// A medley with plan.Medley.Rare also uses the features that no other client does. The oracle judges what they do to the stream.
+// A stream with plan.RandomConfig.Rare also uses the features that no other client does. The oracle judges what they do to the stream.
 
 // configureRare adds the options that performRare needs, and some that only have to survive faults.
-func (m *medley) configureRare(r *keyed.Rand) {
+func (m *randomConfig) configureRare(r *keyed.Rand) {
 	c := m.config
 	c["allow_msg_schedules"], c["allow_msg_ttl"], c["discard"], c["discard_new_per_subject"] = true, true, "old", false
 	c["compression"], c["max_consumers"] = keyed.Pick(r, "none", "s2"), keyed.Pick(r, -1, 3)
 	c["consumer_limits"] = object{"max_ack_pending": keyed.Pick(r, 0, 1000)}
 }
 
-func (m *medley) performRare(r *keyed.Rand) {
+func (m *randomConfig) performRare(r *keyed.Rand) {
 	publish := func(fields string) {
 		m.client.Once(Request{Subject: m.subject(r), Header: []byte("NATS/1.0\r\n" + fields + "\r\n\r\n")}, m.told)
 	}
@@ -37,7 +37,7 @@ func (m *medley) performRare(r *keyed.Rand) {
 }
 
 // putPacedConsumer creates or updates a push consumer that replays at the original pace, under a rate limit.
-func (m *medley) putPacedConsumer(r *keyed.Rand) {
+func (m *randomConfig) putPacedConsumer(r *keyed.Rand) {
 	const inbox = "_M.paced"
 	if m.client.Connection() != 0 {
 		m.client.Subscribe("paced", inbox, func(a *Answer) { m.open = append(m.open, string(a.Reply)) })

@@ -13,8 +13,8 @@ import (
 	"weir/spec/oracle"
 )
 
-// soloConsumer is a pull consumer of a solo's stream.
-type soloConsumer struct {
+// modelConsumer is a pull consumer of the stream of a SingleClient.
+type modelConsumer struct {
 	name   string
 	config map[string]any // as last requested
 	model  *oracle.Consumer
@@ -33,12 +33,12 @@ type handoff struct {
 // shutdown is the status of a request for messages that a server has ended because it shuts down.
 const shutdown = 409
 
-// soloConsumersMax bounds the consumers of a solo that are in use at a time.
-const soloConsumersMax = 3
+// modelConsumersMax bounds the consumers of a single client that are in use at a time.
+const modelConsumersMax = 3
 
 // consume executes a step that is about consumers.
-func (s *Solo) consume(kind string, r *keyed.Rand) {
-	if kind == plan.SoloConsumer && (len(s.consumers) == 0 || len(s.consumers) < soloConsumersMax && r.Chance(500)) {
+func (s *SingleClient) consume(kind string, r *keyed.Rand) {
+	if kind == plan.StepConsumer && (len(s.consumers) == 0 || len(s.consumers) < modelConsumersMax && r.Chance(500)) {
 		s.createConsumer(r)
 		return
 	}
@@ -48,9 +48,9 @@ func (s *Solo) consume(kind string, r *keyed.Rand) {
 	}
 	c := keyed.Pick(r, s.consumers...)
 	switch kind {
-	case plan.SoloConsumer:
+	case plan.StepConsumer:
 		s.updateConsumer(c, r)
-	case plan.SoloFetch:
+	case plan.StepFetch:
 		s.fetch(c, r.Between(1, 6))
 	default:
 		s.acknowledge(c, r)
@@ -58,7 +58,7 @@ func (s *Solo) consume(kind string, r *keyed.Rand) {
 }
 
 // filters draws what a consumer wants.
-func (s *Solo) filters(r *keyed.Rand, config map[string]any) {
+func (s *SingleClient) filters(r *keyed.Rand, config map[string]any) {
 	name := s.spec.Name
 	delete(config, "filter_subject")
 	delete(config, "filter_subjects")
@@ -70,9 +70,9 @@ func (s *Solo) filters(r *keyed.Rand, config map[string]any) {
 	}
 }
 
-func (s *Solo) createConsumer(r *keyed.Rand) {
+func (s *SingleClient) createConsumer(r *keyed.Rand) {
 	s.ids++
-	c := &soloConsumer{name: fmt.Sprintf("c%d", s.ids)}
+	c := &modelConsumer{name: fmt.Sprintf("c%d", s.ids)}
 	c.config = map[string]any{
 		"durable_name": c.name, "ack_policy": keyed.Pick(r, "explicit", "explicit", "all", "none"), "ack_wait": never,
 		"deliver_policy": keyed.Pick(r, "all", "all", "all", "last", "new", "by_start_sequence", "last_per_subject"),
@@ -96,7 +96,7 @@ func (s *Solo) createConsumer(r *keyed.Rand) {
 }
 
 // updateConsumer changes what a consumer wants and how much may be pending.
-func (s *Solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
+func (s *SingleClient) updateConsumer(c *modelConsumer, r *keyed.Rand) {
 	if c.fixed {
 		s.proceed()
 		return
@@ -121,9 +121,9 @@ func (s *Solo) updateConsumer(c *soloConsumer, r *keyed.Rand) {
 }
 
 // putConsumer asks for the consumer's configuration, and compares what the consumer says then.
-func (s *Solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
+func (s *SingleClient) putConsumer(c *modelConsumer, apply func(*jsapi.ConsumerConfig)) {
 	body := map[string]any{"stream_name": s.spec.Name, "config": c.config}
-	s.api("CONSUMER.DURABLE.CREATE."+s.spec.Name+"."+c.name, body, func(a *soloAnswer) {
+	s.api("CONSUMER.DURABLE.CREATE."+s.spec.Name+"."+c.name, body, func(a *singleClientAnswer) {
 		config := new(jsapi.ConsumerConfig)
 		c.fixed = s.repeated
 		switch {
@@ -139,8 +139,8 @@ func (s *Solo) putConsumer(c *soloConsumer, apply func(*jsapi.ConsumerConfig)) {
 	})
 }
 
-func (s *Solo) consumerInfo(c *soloConsumer, done func()) {
-	s.api("CONSUMER.INFO."+s.spec.Name+"."+c.name, nil, func(a *soloAnswer) {
+func (s *SingleClient) consumerInfo(c *modelConsumer, done func()) {
+	s.api("CONSUMER.INFO."+s.spec.Name+"."+c.name, nil, func(a *singleClientAnswer) {
 		if slices.Contains(s.consumers, c) {
 			s.compare(c, a)
 		}
@@ -149,7 +149,7 @@ func (s *Solo) consumerInfo(c *soloConsumer, done func()) {
 }
 
 // compare compares a consumer's info with the model.
-func (s *Solo) compare(c *soloConsumer, a *soloAnswer) {
+func (s *SingleClient) compare(c *modelConsumer, a *singleClientAnswer) {
 	m := c.model
 	got := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", a.Delivered, a.AckFloor, a.AckPending, a.Redelivered, a.Pending, a.code())
 	want := fmt.Sprintf("delivered %v, floor %v, ack pending %d, redelivered %d, pending %d, error %d", m.Delivered, m.Floor, len(m.Pending), m.NumRedelivered(), m.NumPending(), 0)
@@ -159,12 +159,12 @@ func (s *Solo) compare(c *soloConsumer, a *soloAnswer) {
 }
 
 // forget gives up a consumer whose deliveries may have been lost on their way.
-func (s *Solo) forget(c *soloConsumer) {
-	s.consumers = slices.DeleteFunc(s.consumers, func(other *soloConsumer) bool { return other == c })
+func (s *SingleClient) forget(c *modelConsumer) {
+	s.consumers = slices.DeleteFunc(s.consumers, func(other *modelConsumer) bool { return other == c })
 }
 
 // fetch asks for messages without waiting, and compares those that come.
-func (s *Solo) fetch(c *soloConsumer, count int) {
+func (s *SingleClient) fetch(c *modelConsumer, count int) {
 	var got []handoff
 	s.client.Pull(Pull{Consumer: s.spec.Name + "." + c.name, Inbox: "_S.s", Batch: count, Each: func(m *Answer) {
 		if meta, ok := response.ParseDelivery(m.Reply); ok {
@@ -180,7 +180,7 @@ func (s *Solo) fetch(c *soloConsumer, count int) {
 
 // fetched compares the deliveries of a request, whose last message is m; nil when there was none. Between servers messages may
 // be lost without a sign, and then the consumer is not compared any more.
-func (s *Solo) fetched(c *soloConsumer, count int, got []handoff, m *Answer) {
+func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *Answer) {
 	if m == nil || m.Status == response.NoResponders {
 		s.forget(c)
 		return
@@ -188,7 +188,7 @@ func (s *Solo) fetched(c *soloConsumer, count int, got []handoff, m *Answer) {
 	if s.restarted(); !slices.Contains(s.consumers, c) {
 		return
 	}
-	want, _ := c.model.Deliver(soloTime, count, 0)
+	want, _ := c.model.Deliver(modelTime, count, 0)
 	same := slices.EqualFunc(got, want, func(a handoff, b oracle.Handoff) bool { return a.Handoff == b })
 	if same {
 		c.open = append(c.open, got...)
@@ -202,7 +202,7 @@ func (s *Solo) fetched(c *soloConsumer, count int, got []handoff, m *Answer) {
 }
 
 // acknowledge confirms a delivery, with ack policy all every one before it too.
-func (s *Solo) acknowledge(c *soloConsumer, r *keyed.Rand) {
+func (s *SingleClient) acknowledge(c *modelConsumer, r *keyed.Rand) {
 	c.open = slices.DeleteFunc(c.open, func(h handoff) bool {
 		return !slices.ContainsFunc(c.model.Pending, func(p oracle.Pending) bool { return p.Seq == h.Seq })
 	})

@@ -31,9 +31,9 @@ func (ch *Checker) replicas() (groups []ident.Group, of map[ident.Group][]hosted
 	return groups, of
 }
 
-// Unsettled explains why the cluster has not converged. It returns "" for a single server, and once every group has a
+// Unconverged explains why the cluster has not converged. It returns "" for a single server, and once every group has a
 // leader, the members that the catalog asks for, and the same state on all running members.
-func (ch *Checker) Unsettled() string {
+func (ch *Checker) Unconverged() string {
 	if len(ch.machines) == 1 {
 		return ""
 	}
@@ -42,14 +42,14 @@ func (ch *Checker) Unsettled() string {
 		return "no server has the catalog"
 	}
 	for _, group := range groups {
-		if text := ch.unsettledGroup(group, of[group]); text != "" {
+		if text := ch.unconvergedGroup(group, of[group]); text != "" {
 			return text
 		}
 	}
-	return ch.unsettledCatalog(of)
+	return ch.unconvergedCatalog(of)
 }
 
-func (ch *Checker) unsettledGroup(group ident.Group, all []hosted) string {
+func (ch *Checker) unconvergedGroup(group ident.Group, all []hosted) string {
 	at := ch.Leader(group)
 	if ch.hidden(group) {
 		return ""
@@ -121,8 +121,8 @@ func progress(leader *replica.Replica, id uint64) replica.Progress {
 	return p
 }
 
-// unsettledCatalog compares what the catalog asks for with what there is.
-func (ch *Checker) unsettledCatalog(of map[ident.Group][]hosted) string {
+// unconvergedCatalog compares what the catalog asks for with what there is.
+func (ch *Checker) unconvergedCatalog(of map[ident.Group][]hosted) string {
 	catalog, ok := of[CatalogGroup][0].replica.Machine().(*meta.Machine)
 	if !ok {
 		return "group 1 is not the catalog"

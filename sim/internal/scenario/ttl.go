@@ -9,59 +9,59 @@ import (
 	"weir/sim/plan"
 )
 
-// LifeSeen holds the observations of one message with a TTL. Times are virtual nanoseconds.
-type LifeSeen struct {
+// TTLSeen holds the observations of one message with a TTL. Times are virtual nanoseconds.
+type TTLSeen struct {
 	// SentAt is when it was published, AckedAt when it was acknowledged; 0: never.
 	SentAt, AckedAt int64
 	// GoneAt is when the first answer came that did not show the message any more; 0: all did.
 	GoneAt int64
 	// Final is the final state of its subject, FinalAt when that was read.
-	Final   LifeState
+	Final   TTLState
 	FinalAt int64
 }
 
-// LifeState is the state of a message's subject.
-type LifeState uint8
+// TTLState is the state of a message's subject.
+type TTLState uint8
 
 // The states of a subject that had one message.
 const (
-	LifeNone   LifeState = iota // nothing
-	LifeStored                  // the message
-	LifeMarked                  // the marker that took its place
+	TTLNone   TTLState = iota // nothing
+	TTLStored                 // the message
+	TTLMarked                 // the marker that took its place
 )
 
-// LivesFinal is the read-back of the stream with TTLs.
-type LivesFinal struct {
-	Seen []*LifeSeen
+// TTLFinal is the read-back of the stream with TTLs.
+type TTLFinal struct {
+	Seen []*TTLSeen
 	// Last is the last sequence of the stream.
 	Last uint64
 }
 
-// LifeOverdue is how long after its end a message may still be there: a cluster may have to elect a leader first.
-const LifeOverdue = 60 * second
+// TTLOverdue is how long after its end a message may still be there: a cluster may have to elect a leader first.
+const TTLOverdue = 60 * second
 
-// Lives publishes the messages of the plan that have TTLs.
-type Lives struct {
+// TTLStream publishes the messages of the plan that have TTLs.
+type TTLStream struct {
 	// Final is the read-back; nil before Read has ended, or when it was not available.
-	Final *LivesFinal
+	Final *TTLFinal
 
 	client Client
-	spec   *plan.Lives
-	seen   []*LifeSeen
+	spec   *plan.TTLStream
+	seen   []*TTLSeen
 	busy   int
 }
 
-// StartLives creates the stream and publishes the messages at their times. It returns nil without a plan.
-func StartLives(client Client, spec *plan.Lives) *Lives {
+// StartTTLStream creates the stream and publishes the messages at their times. It returns nil without a plan.
+func StartTTLStream(client Client, spec *plan.TTLStream) *TTLStream {
 	if spec == nil {
 		return nil
 	}
-	v := &Lives{client: client, spec: spec, busy: 1}
+	v := &TTLStream{client: client, spec: spec, busy: 1}
 	v.create()
 	return v
 }
 
-func (v *Lives) create() {
+func (v *TTLStream) create() {
 	body := fmt.Appendf(nil, `{"name":%q,"subjects":["%s.>"],"storage":"file","allow_direct":true,"num_replicas":%d,"max_msgs_per_subject":1,`+
 		`"allow_msg_ttl":true,"subject_delete_marker_ttl":%d}`, v.spec.Name, v.spec.Name, max(v.spec.Replicas, 1), 3600*second)
 	v.client.Ask(Request{Subject: "$JS.API.STREAM.CREATE." + v.spec.Name, Body: body}, func(m *Answer) {
@@ -71,16 +71,16 @@ func (v *Lives) create() {
 		}
 		v.busy--
 		for i := range v.spec.Messages {
-			v.seen = append(v.seen, &LifeSeen{})
+			v.seen = append(v.seen, &TTLSeen{})
 			v.busy++
 			v.client.At(v.spec.Messages[i].AtMillis*1_000_000, func() { v.publish(i) })
 		}
 	})
 }
 
-func (v *Lives) subject(i int) string { return fmt.Sprintf("%s.%d", v.spec.Name, i) }
+func (v *TTLStream) subject(i int) string { return fmt.Sprintf("%s.%d", v.spec.Name, i) }
 
-func (v *Lives) publish(i int) {
+func (v *TTLStream) publish(i int) {
 	ttl := "never"
 	if seconds := v.spec.Messages[i].Seconds; seconds > 0 {
 		ttl = fmt.Sprint(seconds)
@@ -96,11 +96,11 @@ func (v *Lives) publish(i int) {
 			}
 			seen.AckedAt = v.client.Now()
 			// Shortly before its end, and far from it, the message has to be there.
-			life := int64(v.spec.Messages[i].Seconds) * second
-			for _, part := range []int64{life / 2, life - second/4} {
-				if at := seen.SentAt + part; life > 0 && at > seen.AckedAt {
+			ttl := int64(v.spec.Messages[i].Seconds) * second
+			for _, part := range []int64{ttl / 2, ttl - second/4} {
+				if at := seen.SentAt + part; ttl > 0 && at > seen.AckedAt {
 					v.busy++
-					v.client.At(at, func() { v.look(i, func(LifeState) { v.busy-- }) })
+					v.client.At(at, func() { v.look(i, func(TTLState) { v.busy-- }) })
 				}
 			}
 		})
@@ -108,21 +108,21 @@ func (v *Lives) publish(i int) {
 }
 
 // look reads what is on the subject of a message.
-func (v *Lives) look(i int, done func(LifeState)) {
+func (v *TTLStream) look(i int, done func(TTLState)) {
 	ask := Request{Subject: "$JS.API.DIRECT.GET." + v.spec.Name, Body: fmt.Appendf(nil, `{"last_by_subj":%q}`, v.subject(i))}
 	v.client.Ask(ask, func(m *Answer) {
 		if m.Status != 0 && m.Status != 404 { // an error says nothing about the message
 			v.client.Later(func() { v.look(i, done) })
 			return
 		}
-		state := LifeNone
+		state := TTLNone
 		switch {
 		case string(m.Payload) == "alive":
-			state = LifeStored
+			state = TTLStored
 		case strings.Contains(string(m.Header), "Nats-Marker-Reason: MaxAge"):
-			state = LifeMarked
+			state = TTLMarked
 		}
-		if seen := v.seen[i]; state != LifeStored && seen.GoneAt == 0 {
+		if seen := v.seen[i]; state != TTLStored && seen.GoneAt == 0 {
 			seen.GoneAt = v.client.Now()
 		}
 		done(state)
@@ -130,7 +130,7 @@ func (v *Lives) look(i int, done func(LifeState)) {
 }
 
 // Read reads the TTL stream back once every expiring message is gone or overdue.
-func (v *Lives) Read(done func()) {
+func (v *TTLStream) Read(done func()) {
 	if v == nil || v.client.Rotten() {
 		done()
 		return
@@ -147,11 +147,11 @@ func (v *Lives) Read(done func()) {
 }
 
 // end waits until a message has ended, or should have.
-func (v *Lives) end(i int, done func()) {
-	v.look(i, func(state LifeState) {
+func (v *TTLStream) end(i int, done func()) {
+	v.look(i, func(state TTLState) {
 		seen, now := v.seen[i], v.client.Now()
-		life := int64(v.spec.Messages[i].Seconds) * second
-		if state == LifeStored && life > 0 && now <= max(seen.AckedAt, seen.SentAt)+life+LifeOverdue {
+		ttl := int64(v.spec.Messages[i].Seconds) * second
+		if state == TTLStored && ttl > 0 && now <= max(seen.AckedAt, seen.SentAt)+ttl+TTLOverdue {
 			v.client.At(now+second, func() { v.end(i, done) })
 			return
 		}
@@ -160,7 +160,7 @@ func (v *Lives) end(i int, done func()) {
 	})
 }
 
-func (v *Lives) readLast(done func()) {
+func (v *TTLStream) readLast(done func()) {
 	v.client.Ask(Request{Subject: "$JS.API.STREAM.INFO." + v.spec.Name}, func(m *Answer) {
 		var info struct {
 			Error *response.Error      `json:"error"`
@@ -170,7 +170,7 @@ func (v *Lives) readLast(done func()) {
 			v.client.Later(func() { v.readLast(done) })
 			return
 		}
-		v.Final = &LivesFinal{Seen: v.seen, Last: info.State.Last}
+		v.Final = &TTLFinal{Seen: v.seen, Last: info.State.Last}
 		done()
 	})
 }

@@ -8,14 +8,14 @@ import (
 	"weir/sim/plants"
 )
 
-// soloSearch is how many seeds may pass before the clients of solos notice a fault that concerns them.
-const soloSearch = 100
+// singleClientSearch is how many seeds may pass before single clients notice a fault that concerns them.
+const singleClientSearch = 100
 
-func TestClientsOfSolosNoticePlants(t *testing.T) {
+func TestSingleClientsNoticePlants(t *testing.T) {
 	for _, plant := range []string{"purge-moves-cursor", "ack-floor-ahead"} {
 		t.Run(plant, func(t *testing.T) {
 			plants.Put(t, plant)
-			for seed := range uint64(soloSearch) {
+			for seed := range uint64(singleClientSearch) {
 				p := plan.Generate(seed, plan.Options{})
 				if len(p.Solos) == 0 {
 					continue
@@ -26,7 +26,7 @@ func TestClientsOfSolosNoticePlants(t *testing.T) {
 					return
 				}
 			}
-			t.Fatalf("not noticed within %d seeds", soloSearch)
+			t.Fatalf("not noticed within %d seeds", singleClientSearch)
 		})
 	}
 }

@@ -15,16 +15,16 @@ import (
 	"weir/spec/oracle"
 )
 
-// Solo is the only client of a stream. Every request is idempotent and repeated until it gets a definite answer, so the client always knows
+// SingleClient is the only client of a stream. Every request is idempotent and repeated until it gets a definite answer, so the client always knows
 // the stream's state and can compare each answer with the oracle's.
-type Solo struct {
+type SingleClient struct {
 	client Client
-	spec   *plan.Solo
+	spec   *plan.SingleClient
 	plan   *plan.Plan
 
 	model     *oracle.Stream
 	config    map[string]any // as last requested
-	consumers []*soloConsumer
+	consumers []*modelConsumer
 	step      int
 	ids       int
 	lastID    string // header of the last message that was stored
@@ -39,30 +39,30 @@ type Solo struct {
 	done bool
 }
 
-// soloTime is the time of everything in the model: nothing that depends on time is compared.
-const soloTime = 1
+// modelTime is the time of everything in the model: nothing that depends on time is compared.
+const modelTime = 1
 
 // never is a duration that no run reaches, also when its clocks are set forward: 100 days in nanoseconds.
 const never = 100 * 24 * 3600 * second
 
-// StartSolo runs one of the solos of p on a client that nothing else uses.
-func StartSolo(client Client, p *plan.Plan, spec *plan.Solo) *Solo {
-	s := &Solo{client: client, plan: p, spec: spec}
+// StartSingleClient runs one of the single clients of p on a client that nothing else uses.
+func StartSingleClient(client Client, p *plan.Plan, spec *plan.SingleClient) *SingleClient {
+	s := &SingleClient{client: client, plan: p, spec: spec}
 	client.At(spec.AtMillis*1_000_000, s.create)
 	return s
 }
 
 // Done reports whether all steps and the final comparison have ended.
-func (s *Solo) Done() bool { return s.done }
+func (s *SingleClient) Done() bool { return s.done }
 
 // wrong notes an answer that is not that of the model, and ends the comparison.
-func (s *Solo) wrong(class, format string, args ...any) {
+func (s *SingleClient) wrong(class, format string, args ...any) {
 	s.client.Wrong(class, s.spec.Name+": "+format, args...)
 	s.over = true
 }
 
 // insist sends a request until decided accepts an answer. Without any fault in the run every request is served the first time.
-func (s *Solo) insist(r Request, decided func(m *Answer) bool) {
+func (s *SingleClient) insist(r Request, decided func(m *Answer) bool) {
 	s.client.Once(r, func(m *Answer) {
 		if m != nil {
 			s.restarted()
@@ -84,16 +84,16 @@ func (s *Solo) insist(r Request, decided func(m *Answer) bool) {
 }
 
 // api sends a request to the API until an answer decides it.
-func (s *Solo) api(subject string, body any, next func(a *soloAnswer)) {
+func (s *SingleClient) api(subject string, body any, next func(a *singleClientAnswer)) {
 	data, err := json.Marshal(body)
 	if err != nil {
-		panic("sidestreams: a request of a solo cannot be encoded: " + err.Error())
+		panic("scenario: a request of a single client cannot be encoded: " + err.Error())
 	}
 	if body == nil {
 		data = nil
 	}
 	s.insist(Request{Subject: "$JS.API." + subject, Body: data}, func(m *Answer) bool {
-		var a soloAnswer
+		var a singleClientAnswer
 		if !a.decode(m) || a.Error != nil && a.Error.ErrCode == response.NoPeers {
 			return false
 		}
@@ -102,8 +102,8 @@ func (s *Solo) api(subject string, body any, next func(a *soloAnswer)) {
 	})
 }
 
-// soloAnswer is the answer to a request of a solo.
-type soloAnswer struct {
+// singleClientAnswer is the answer to a request of a single client.
+type singleClientAnswer struct {
 	Error     *response.Error      `json:"error"`
 	Seq       uint64               `json:"seq"`
 	Duplicate bool                 `json:"duplicate"`
@@ -119,12 +119,12 @@ type soloAnswer struct {
 }
 
 // decode reports whether the message decides the request.
-func (a *soloAnswer) decode(m *Answer) bool {
+func (a *singleClientAnswer) decode(m *Answer) bool {
 	return m.Status == 0 && json.Unmarshal(m.Payload, a) == nil && (a.Error == nil || a.Error.Definite())
 }
 
 // code is the error code of the answer, 0 when there is no error.
-func (a *soloAnswer) code() int {
+func (a *singleClientAnswer) code() int {
 	if a.Error == nil {
 		return 0
 	}
@@ -132,7 +132,7 @@ func (a *soloAnswer) code() int {
 }
 
 // restarted empties the model of a memory stream when the single server that holds it was started again.
-func (s *Solo) restarted() {
+func (s *SingleClient) restarted() {
 	if life := s.client.Incarnation(); life != s.life {
 		s.life = life
 		if s.spec.Memory && s.model != nil && s.plan.Machines() == 1 {
@@ -142,7 +142,7 @@ func (s *Solo) restarted() {
 	}
 }
 
-func (s *Solo) create() {
+func (s *SingleClient) create() {
 	storage := "file"
 	if s.spec.Memory {
 		storage = "memory"
@@ -151,7 +151,7 @@ func (s *Solo) create() {
 		"name": s.spec.Name, "subjects": []string{s.spec.Name + ".>"}, "storage": storage, "retention": "limits", "discard": "old",
 		"allow_direct": true, "num_replicas": max(s.spec.Replicas, 1), "duplicate_window": never,
 	}
-	s.api("STREAM.CREATE."+s.spec.Name, s.config, func(a *soloAnswer) {
+	s.api("STREAM.CREATE."+s.spec.Name, s.config, func(a *singleClientAnswer) {
 		if config := s.configured(a, "create"); config != nil {
 			s.model = oracle.New(config)
 		}
@@ -160,7 +160,7 @@ func (s *Solo) create() {
 }
 
 // configured returns the configuration in an answer, or nil if it differs from the requested one.
-func (s *Solo) configured(a *soloAnswer, what string) *jsapi.StreamConfig {
+func (s *SingleClient) configured(a *singleClientAnswer, what string) *jsapi.StreamConfig {
 	config := new(jsapi.StreamConfig)
 	if a.Error != nil || json.Unmarshal(a.Config, config) != nil {
 		s.wrong("solo-refused", "step %d: %s of %v was answered with %+v", s.step, what, s.config, a.Error)
@@ -189,7 +189,7 @@ func differing(asked map[string]any, answered json.RawMessage) string {
 }
 
 // proceed begins the next step, at once when the faults are over.
-func (s *Solo) proceed() {
+func (s *SingleClient) proceed() {
 	if s.over || s.step == len(s.spec.Steps) {
 		s.finish()
 		return
@@ -205,19 +205,19 @@ func (s *Solo) proceed() {
 	})
 }
 
-func (s *Solo) perform(kind string, r *keyed.Rand) {
+func (s *SingleClient) perform(kind string, r *keyed.Rand) {
 	switch kind {
-	case plan.SoloPublish:
+	case plan.StepPublish:
 		s.publish(r)
-	case plan.SoloRead:
+	case plan.StepRead:
 		s.read(uint64(r.Between(1, int(s.model.Last)+1)), s.proceed)
-	case plan.SoloInfo:
+	case plan.StepInfo:
 		s.info(s.proceed)
-	case plan.SoloUpdate:
+	case plan.StepUpdate:
 		s.update(r)
-	case plan.SoloPurge:
+	case plan.StepPurge:
 		s.purge(r)
-	case plan.SoloDelete:
+	case plan.StepDelete:
 		s.remove(r)
 	default:
 		s.consume(kind, r)
@@ -225,7 +225,7 @@ func (s *Solo) perform(kind string, r *keyed.Rand) {
 }
 
 // finish compares everything that the stream holds in the end.
-func (s *Solo) finish() {
+func (s *SingleClient) finish() {
 	if s.over || s.model == nil {
 		s.done = true
 		return
@@ -241,24 +241,26 @@ func (s *Solo) finish() {
 }
 
 // subject draws one of the subjects that the stream may capture.
-func (s *Solo) subject(r *keyed.Rand) string { return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c") }
+func (s *SingleClient) subject(r *keyed.Rand) string {
+	return s.spec.Name + "." + keyed.Pick(r, "a", "b", "c")
+}
 
 // captures reports whether the stream captures a subject.
-func (s *Solo) captures(subject string) bool {
+func (s *SingleClient) captures(subject string) bool {
 	return slices.ContainsFunc(s.model.Config.Subjects, func(p string) bool { return p == subject || p == s.spec.Name+".>" })
 }
 
 // reusedIDs is how many of 1000 publishes have the id of the one before.
 const reusedIDs = 80
 
-func (s *Solo) publish(r *keyed.Rand) {
+func (s *SingleClient) publish(r *keyed.Rand) {
 	if s.ids == 0 || !r.Chance(reusedIDs) {
 		s.ids++
 	}
 	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), r.Exp(60))
 	header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.ids)
 	s.insist(Request{Subject: subject, Header: []byte(header), Body: payload}, func(m *Answer) bool {
-		var a soloAnswer
+		var a singleClientAnswer
 		captured := s.captures(subject)
 		switch {
 		case m.Status == response.NoResponders && !captured:
@@ -275,13 +277,13 @@ func (s *Solo) publish(r *keyed.Rand) {
 		ack, refused := s.store(subject, header, string(payload))
 		code := 0
 		if a.code() == int(jsapi.CodeAccountResourcesExceeded) && s.repeated {
-			s.over = true // the first attempt may have taken the room
+			s.over = true // the first attempt may have taken the space
 			s.proceed()
 			return true
 		}
 		if refused != nil {
 			code = int(refused.ErrCode)
-			s.over = s.repeated // the first may arrive when there is room
+			s.over = s.repeated // the first may arrive when there is space
 		}
 		if a.code() != code || a.Seq != ack.Seq {
 			s.wrong("solo-publish", "step %d: a message on %s was answered with %s, want %+v %v", s.step, subject, m.Payload, ack, refused)
@@ -292,13 +294,13 @@ func (s *Solo) publish(r *keyed.Rand) {
 }
 
 // store publishes to the model, within what the account may store.
-func (s *Solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
+func (s *SingleClient) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
 	size := (s.model.Bytes() + s.model.Size(subject, header, payload)) * uint64(max(s.spec.Replicas, 1))
 	before := s.model.Last
 	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) && !s.stored(header) {
 		return oracle.PubAck{Seq: 0}, jsapi.CodeAccountResourcesExceeded.Err()
 	}
-	ack, refused := s.model.Publish(soloTime, subject, header, payload)
+	ack, refused := s.model.Publish(modelTime, subject, header, payload)
 	if s.model.Last > before {
 		s.lastID = header
 	}
@@ -306,10 +308,10 @@ func (s *Solo) store(subject, header, payload string) (oracle.PubAck, *jsapi.Err
 }
 
 // stored reports whether a message with the header, which is an id alone, is known.
-func (s *Solo) stored(header string) bool { return header == s.lastID }
+func (s *SingleClient) stored(header string) bool { return header == s.lastID }
 
 // read reads a message by its sequence.
-func (s *Solo) read(seq uint64, done func()) {
+func (s *SingleClient) read(seq uint64, done func()) {
 	ask := Request{Subject: "$JS.API.DIRECT.GET." + s.spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
 	s.insist(ask, func(m *Answer) bool {
 		if m.Status != 0 && m.Status != 404 {
@@ -328,8 +330,8 @@ func (s *Solo) read(seq uint64, done func()) {
 	})
 }
 
-func (s *Solo) info(done func()) {
-	s.api("STREAM.INFO."+s.spec.Name, nil, func(a *soloAnswer) {
+func (s *SingleClient) info(done func()) {
+	s.api("STREAM.INFO."+s.spec.Name, nil, func(a *singleClientAnswer) {
 		want := response.StreamState{Messages: uint64(len(s.model.Messages)), Bytes: s.model.Bytes(), First: s.model.First, Last: s.model.Last}
 		if a.Error != nil || a.State != want {
 			s.wrong("solo-state", "step %d: the state is %+v %+v, want %+v", s.step, a.State, a.Error, want)
@@ -341,7 +343,7 @@ func (s *Solo) info(done func()) {
 }
 
 // update changes subjects and limits.
-func (s *Solo) update(r *keyed.Rand) {
+func (s *SingleClient) update(r *keyed.Rand) {
 	if s.fixed {
 		s.proceed()
 		return
@@ -356,7 +358,7 @@ func (s *Solo) update(r *keyed.Rand) {
 	case 1:
 		s.config["max_msgs"] = keyed.Pick(r, -1, r.Between(1, 12))
 	case 2:
-		s.config["max_bytes"] = keyed.Pick(r, -1, r.Between(100, plan.SoloMaxBytes))
+		s.config["max_bytes"] = keyed.Pick(r, -1, r.Between(100, plan.SingleClientMaxBytes))
 	case 3:
 		s.config["max_msgs_per_subject"] = keyed.Pick(r, -1, r.Between(1, 4))
 	case 4:
@@ -365,7 +367,7 @@ func (s *Solo) update(r *keyed.Rand) {
 	s.config["discard"] = keyed.Pick(r, "old", "old", "new")
 	limited, _ := s.config["max_msgs_per_subject"].(int)
 	s.config["discard_new_per_subject"] = s.config["discard"] == "new" && limited > 0 && r.Chance(500)
-	s.api("STREAM.UPDATE."+name, s.config, func(a *soloAnswer) {
+	s.api("STREAM.UPDATE."+name, s.config, func(a *singleClientAnswer) {
 		s.fixed = s.repeated
 		if config := s.configured(a, "update"); config != nil {
 			s.model.Update(config)
@@ -375,9 +377,9 @@ func (s *Solo) update(r *keyed.Rand) {
 }
 
 // purge removes what lies below a sequence, of one subject or of all.
-func (s *Solo) purge(r *keyed.Rand) {
+func (s *SingleClient) purge(r *keyed.Rand) {
 	seq, filter := uint64(r.Between(2, int(s.model.Last)+3)), keyed.Pick(r, "", "", s.subject(r))
-	s.api("STREAM.PURGE."+s.spec.Name, map[string]any{"seq": seq, "filter": filter}, func(a *soloAnswer) {
+	s.api("STREAM.PURGE."+s.spec.Name, map[string]any{"seq": seq, "filter": filter}, func(a *singleClientAnswer) {
 		purged, refused := s.model.Purge(filter, seq, 0)
 		if a.Error != nil || refused != nil || a.Purged != purged && !s.repeated {
 			s.wrong("solo-purge", "step %d: the purge of %q below %d was answered with %d %+v, want %d %v", s.step, filter, seq, a.Purged, a.Error, purged, refused)
@@ -387,9 +389,9 @@ func (s *Solo) purge(r *keyed.Rand) {
 	})
 }
 
-func (s *Solo) remove(r *keyed.Rand) {
+func (s *SingleClient) remove(r *keyed.Rand) {
 	seq := uint64(r.Between(1, int(s.model.Last)+1))
-	s.api("STREAM.MSG.DELETE."+s.spec.Name, map[string]any{"seq": seq}, func(a *soloAnswer) {
+	s.api("STREAM.MSG.DELETE."+s.spec.Name, map[string]any{"seq": seq}, func(a *singleClientAnswer) {
 		refused := s.model.Delete(seq)
 		if (a.Error == nil) != (refused == nil) && !s.repeated {
 			s.wrong("solo-delete", "step %d: the deletion of %d was answered with %+v, want %v", s.step, seq, a.Error, refused)

@@ -7,8 +7,8 @@ import (
 	"weir/sim/internal/keyed"
 )
 
-// Solo is a stream with a single client, which can therefore predict every answer, also across updates of the configuration.
-type Solo struct {
+// SingleClient is a stream with a single client, which can therefore predict every answer, also across updates of the configuration.
+type SingleClient struct {
 	// Name is its name and the first token of its subjects.
 	Name string `json:"name"`
 	// Account names the stream's account and that account's user; "" is the account of all other streams. AccountBytes is the account's
@@ -23,74 +23,74 @@ type Solo struct {
 	AtMillis    int64 `json:"at_ms"`
 	EveryMillis int64 `json:"every_ms"`
 	// Steps are its client's requests, in order.
-	Steps []SoloStep `json:"steps"`
+	Steps []SingleClientStep `json:"steps"`
 }
 
-// SoloStep is one request of the client of a Solo.
-type SoloStep struct {
+// SingleClientStep is one request of the client of a SingleClient.
+type SingleClientStep struct {
 	Kind string `json:"k"`
 	// Draw keys everything else about the step.
 	Draw uint64 `json:"d"`
 }
 
-// The kinds of steps of a Solo.
+// The kinds of steps of a SingleClient.
 const (
-	SoloPublish  = "publish"
-	SoloRead     = "read"
-	SoloInfo     = "info"
-	SoloUpdate   = "update"
-	SoloPurge    = "purge"
-	SoloDelete   = "delete"
-	SoloConsumer = "consumer" // creates or updates one
-	SoloFetch    = "fetch"
-	SoloAck      = "ack"
+	StepPublish  = "publish"
+	StepRead     = "read"
+	StepInfo     = "info"
+	StepUpdate   = "update"
+	StepPurge    = "purge"
+	StepDelete   = "delete"
+	StepConsumer = "consumer" // creates or updates one
+	StepFetch    = "fetch"
+	StepAck      = "ack"
 )
 
 var (
-	soloKinds   = []string{SoloPublish, SoloRead, SoloInfo, SoloUpdate, SoloPurge, SoloDelete, SoloConsumer, SoloFetch, SoloAck}
-	soloWeights = map[string]int{
-		SoloPublish: 40, SoloRead: 6, SoloInfo: 4, SoloUpdate: 12, SoloPurge: 2, SoloDelete: 3, SoloConsumer: 12, SoloFetch: 15, SoloAck: 12,
+	stepKinds   = []string{StepPublish, StepRead, StepInfo, StepUpdate, StepPurge, StepDelete, StepConsumer, StepFetch, StepAck}
+	stepWeights = map[string]int{
+		StepPublish: 40, StepRead: 6, StepInfo: 4, StepUpdate: 12, StepPurge: 2, StepDelete: 3, StepConsumer: 12, StepFetch: 15, StepAck: 12,
 	}
 )
 
-// SoloMaxBytes is the highest max_bytes that the client of a solo asks for: an account has to allow that much.
-const SoloMaxBytes = 800
+// SingleClientMaxBytes is the highest max_bytes that the client of a SingleClient asks for: an account has to allow that much.
+const SingleClientMaxBytes = 800
 
-// solosMax bounds the solos of a plan, soloStepsMax the steps of each.
+// singleClientsMax bounds the single clients of a plan, singleClientStepsMax the steps of each.
 const (
-	solosMax     = 4
-	soloStepsMax = 1000
+	singleClientsMax     = 4
+	singleClientStepsMax = 1000
 )
 
-// solosOf is how many of 1000 plans have solos.
-const solosOf = 250
+// singleClientsPerMille is how many of 1000 plans have single clients.
+const singleClientsPerMille = 250
 
-// solos draws whether there are solos. It has its own random key, so that other plans are unaffected.
-func (p *Plan) solos() {
-	r := keyed.Key(p.Seed).Rand("solos")
-	if p.Plant != "" || p.Porcupine || !r.Chance(solosOf) {
+// addSingleClients draws whether there are single clients.
+func (g *generator) addSingleClients() {
+	r := g.rand("solos")
+	if g.Plant != "" || g.Porcupine || !r.Chance(singleClientsPerMille) {
 		return
 	}
 	for i := range r.Between(1, 2) {
-		s := Solo{
+		s := SingleClient{
 			Name: fmt.Sprintf("SOLO%d", i), Memory: r.Chance(400),
-			AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 60)),
+			AtMillis: int64(r.Below(int(g.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 60)),
 		}
-		if p.Nodes > 1 {
+		if g.Nodes > 1 {
 			s.Replicas = keyed.Pick(r, 1, 3, 3)
-			if p.lasting() {
+			if g.destroysData() {
 				s.Replicas = 3
 			}
 		}
 		if r.Chance(400) {
 			// Reuse the name of a stream in the other account to test isolation.
-			s.Name, s.Account = p.Streams[0].Name, fmt.Sprintf("TENANT%d", i)
-			s.AccountBytes = r.LogBetween(SoloMaxBytes, 6*SoloMaxBytes) * max(s.Replicas, 1)
+			s.Name, s.Account = g.Streams[0].Name, fmt.Sprintf("TENANT%d", i)
+			s.AccountBytes = r.LogBetween(SingleClientMaxBytes, 6*SingleClientMaxBytes) * max(s.Replicas, 1)
 		}
 		for range r.LogBetween(10, 60) {
-			s.Steps = append(s.Steps, SoloStep{Kind: draw(r, soloKinds, soloWeights), Draw: r.Uint64() >> 32})
+			s.Steps = append(s.Steps, SingleClientStep{Kind: draw(r, stepKinds, stepWeights), Draw: r.Uint64() >> 32})
 		}
-		p.Solos = append(p.Solos, s)
+		g.Solos = append(g.Solos, s)
 	}
 }
 
@@ -122,12 +122,12 @@ func (p *Plan) Faultless() bool {
 	return len(p.Faults) == 0 && p.Gone == 0 && p.Spares == 0 && c.LossPerMille+c.ResetPerMille+c.LatePerMille == 0
 }
 
-func validateSolos(p *Plan) error {
-	if len(p.Solos) > solosMax {
+func validateSingleClients(p *Plan) error {
+	if len(p.Solos) > singleClientsMax {
 		return fmt.Errorf("%w: %d solos", ErrInvalid, len(p.Solos))
 	}
 	for i := range p.Solos {
-		if s := &p.Solos[i]; len(s.Steps) > soloStepsMax || s.AtMillis < 0 || s.AtMillis > HealMillisMax || s.EveryMillis < 0 {
+		if s := &p.Solos[i]; len(s.Steps) > singleClientStepsMax || s.AtMillis < 0 || s.AtMillis > HealMillisMax || s.EveryMillis < 0 {
 			return fmt.Errorf("%w: solo %d with %d steps", ErrInvalid, i, len(s.Steps))
 		}
 	}

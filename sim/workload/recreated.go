@@ -11,16 +11,16 @@ import (
 	"weir/sim/plan"
 )
 
-// Reborn is a mirrored stream that is deleted and created again. It is abandoned after an unanswered request, which could
+// Recreated is a mirrored stream that is deleted and created again. It is abandoned after an unanswered request, which could
 // still take effect at any time.
-type Reborn struct {
+type Recreated struct {
 	load *Workload
-	spec *plan.Rebirth
+	spec *plan.Recreation
 	// Life is the latest incarnation known to exist, Sent the number of its acknowledged messages. GivenUp is set after an unanswered
 	// request.
 	Life, Sent int
 	GivenUp    bool
-	// Purged says that the mirror was purged after the second life had begun, if it had to be.
+	// Purged says that the mirror was purged after the second incarnation had begun, if it had to be.
 	Purged bool
 
 	// Read is set once the mirror was read back: its sequences, their incarnations, and the error that it reports.
@@ -30,13 +30,18 @@ type Reborn struct {
 	Error string
 }
 
-// Name is the name of the stream.
-func (b *Reborn) Name() string { return b.spec.Name }
+// Reborn is the former name of Recreated.
+//
+// Deprecated: use Recreated.
+type Reborn = Recreated
 
-func (b *Reborn) mirror() string { return "M" + b.spec.Name }
+// Name is the name of the stream.
+func (b *Recreated) Name() string { return b.spec.Name }
+
+func (b *Recreated) mirror() string { return "M" + b.spec.Name }
 
 // ask sends a request and passes the answer to next, unless the outcome is unknown.
-func (b *Reborn) ask(subject, body string, next func(*response.Result)) {
+func (b *Recreated) ask(subject, body string, next func(*response.Result)) {
 	c := b.load.admin()
 	c.whenReady(func() {
 		c.request(request{subject: subject, body: []byte(body)}, func(m *message) {
@@ -50,16 +55,16 @@ func (b *Reborn) ask(subject, body string, next func(*response.Result)) {
 	})
 }
 
-func (b *Reborn) begin() {
+func (b *Recreated) begin() {
 	b.create(func() {
 		body := fmt.Sprintf(`{"name":%q,"mirror":{"name":%q},"storage":"file","allow_direct":true,"num_replicas":%d}`,
 			b.mirror(), b.Name(), max(b.spec.Replicas, 1))
-		b.ask("$JS.API.STREAM.CREATE."+b.mirror(), body, func(*response.Result) { b.publish(b.spec.Count, b.rebirth) })
+		b.ask("$JS.API.STREAM.CREATE."+b.mirror(), body, func(*response.Result) { b.publish(b.spec.Count, b.recreate) })
 	})
 }
 
 // create creates an incarnation of the stream.
-func (b *Reborn) create(then func()) {
+func (b *Recreated) create(then func()) {
 	body := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"storage":"file","num_replicas":%d}`, b.Name(), b.Name(), max(b.spec.Replicas, 1))
 	b.ask("$JS.API.STREAM.CREATE."+b.Name(), body, func(*response.Result) {
 		b.Life, b.Sent = b.Life+1, 0
@@ -67,7 +72,7 @@ func (b *Reborn) create(then func()) {
 	})
 }
 
-func (b *Reborn) publish(count int, then func()) {
+func (b *Recreated) publish(count int, then func()) {
 	if b.Sent == count {
 		then()
 		return
@@ -78,7 +83,7 @@ func (b *Reborn) publish(count int, then func()) {
 	})
 }
 
-func (b *Reborn) rebirth() {
+func (b *Recreated) recreate() {
 	b.ask("$JS.API.STREAM.DELETE."+b.Name(), "", func(*response.Result) {
 		b.create(func() { b.publish(b.spec.Count+1, b.purge) })
 	})
@@ -86,7 +91,7 @@ func (b *Reborn) rebirth() {
 
 // purge purges the mirror once it reports that it needs that. A mirror with no messages of the first incarnation follows the second on its
 // own.
-func (b *Reborn) purge() {
+func (b *Recreated) purge() {
 	if !b.spec.PurgeMirror {
 		return
 	}
@@ -105,14 +110,14 @@ func (b *Reborn) purge() {
 	})
 }
 
-// readReborn reads the mirrors of reborn streams back once they are at rest, and everything after them.
-func (l *Workload) readReborn(i int, done *bool) {
+// readRecreated reads the mirrors of recreated streams back once they are at rest, and everything after them.
+func (l *Workload) readRecreated(i int, done *bool) {
 	if i == len(l.Rebirths) || l.Rebirths[i].GivenUp {
 		*done = true
 		return
 	}
 	b := l.Rebirths[i]
-	again := func() { l.later(func() { l.readReborn(i, done) }) }
+	again := func() { l.later(func() { l.readRecreated(i, done) }) }
 	if b.Life < 2 || b.Sent <= b.spec.Count || b.spec.PurgeMirror && !b.Purged {
 		again() // the scenario is still running
 		return
@@ -133,12 +138,12 @@ func (l *Workload) readReborn(i int, done *bool) {
 		case info.State.Last < uint64(b.Sent) && (b.Purged || !strings.Contains(b.Error, "was recreated")) && !l.world.Rotten():
 			again()
 		default:
-			b.readAll(&info, func() { l.readReborn(i+1, done) })
+			b.readAll(&info, func() { l.readRecreated(i+1, done) })
 		}
 	})
 }
 
-func (b *Reborn) readAll(info *mirrorState, done func()) {
+func (b *Recreated) readAll(info *mirrorState, done func()) {
 	var reads []func(done func())
 	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
 		reads = append(reads, func(done func()) { b.readSeq(seq, done) })
@@ -149,7 +154,7 @@ func (b *Reborn) readAll(info *mirrorState, done func()) {
 	})
 }
 
-func (b *Reborn) readSeq(seq uint64, done func()) {
+func (b *Recreated) readSeq(seq uint64, done func()) {
 	ask := request{subject: "$JS.API.DIRECT.GET." + b.mirror(), body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
 	b.load.ask(ask, func(m *message) {
 		if m.status != 0 && m.status != 404 && !b.load.world.Rotten() {

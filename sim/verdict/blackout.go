@@ -6,8 +6,8 @@ import (
 	"weir/sim/workload"
 )
 
-// beyond checks a run in which a majority lost its newest acknowledged writes: all other messages must be at their acknowledged sequences.
-func beyond(p *plan.Plan, o *workload.Observations) []Finding {
+// blackout checks a run in which a majority lost its newest acknowledged writes: all other messages must be at their acknowledged sequences.
+func blackout(p *plan.Plan, o *workload.Observations) []Finding {
 	const millisecond = 1_000_000
 	from, to, _ := p.Forgiven()
 	var found []Finding

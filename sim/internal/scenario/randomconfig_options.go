@@ -15,7 +15,7 @@ type object = map[string]any
 func millis(n int) int64 { return int64(n) * 1_000_000 }
 
 // configure draws the configuration of the stream.
-func (m *medley) configure(r *keyed.Rand) {
+func (m *randomConfig) configure(r *keyed.Rand) {
 	m.config = map[string]any{
 		"name": m.spec.Name, "subjects": []string{m.spec.Name + ".>"}, "storage": "file", "num_replicas": max(m.spec.Replicas, 1),
 		"retention": keyed.Pick(r, "limits", "limits", "interest", "workqueue"), "first_seq": keyed.Pick(r, 0, 0, 50, 65_500),
@@ -31,7 +31,7 @@ func (m *medley) configure(r *keyed.Rand) {
 }
 
 // limit draws what an update may change.
-func (m *medley) limit(r *keyed.Rand) {
+func (m *randomConfig) limit(r *keyed.Rand) {
 	c := m.config
 	c["discard"] = keyed.Pick(r, "old", "old", "new")
 	c["max_msgs"], c["max_bytes"] = keyed.Pick(r, -1, -1, r.LogBetween(1, 20)), keyed.Pick(r, -1, -1, r.Between(200, 2000))
@@ -49,7 +49,7 @@ func (m *medley) limit(r *keyed.Rand) {
 	}
 }
 
-func (m *medley) update(r *keyed.Rand) {
+func (m *randomConfig) update(r *keyed.Rand) {
 	before := maps.Clone(m.config)
 	m.limit(r)
 	if before["retention"] != "workqueue" {
@@ -59,7 +59,7 @@ func (m *medley) update(r *keyed.Rand) {
 }
 
 // putConsumer creates a consumer, or changes one.
-func (m *medley) putConsumer(r *keyed.Rand) {
+func (m *randomConfig) putConsumer(r *keyed.Rand) {
 	name := keyed.Pick(r, "c1", "c2", "c3")
 	config := map[string]any{
 		"durable_name": name, "ack_policy": keyed.Pick(r, "explicit", "explicit", "explicit", "all", "none"), "ack_wait": millis(r.LogBetween(100, 10_000)),
