@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"weir/spec/assert"
+	"weir/spec/splitmix"
 )
 
 // Strategy chooses which unsynced sectors and directory entries survive a crash.
@@ -228,22 +229,15 @@ func older(b []byte, pieces []write, key uint64) []byte {
 // Hash is the keyed hash that all choices of this package and of its users come from: equal arguments, equal result on
 // every machine. It is not meant to resist an adversary.
 func Hash(key uint64, text string, nums ...uint64) uint64 {
-	h := mix(key ^ 0x9e3779b97f4a7c15)
+	h := splitmix.Mix(key ^ splitmix.Gamma)
 	for i := range len(text) {
 		h = (h ^ uint64(text[i])) * 0x100000001b3
 	}
-	h = mix(h ^ uint64(len(text)))
+	h = splitmix.Mix(h ^ uint64(len(text)))
 	for _, n := range nums {
-		h = mix(h ^ mix(n+0x9e3779b97f4a7c15))
+		h = splitmix.Mix(h ^ splitmix.Mix(n+splitmix.Gamma))
 	}
 	return h
-}
-
-// mix is the finalizer of splitmix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators).
-func mix(z uint64) uint64 {
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return z ^ z>>31
 }
 
 // Unsynced returns how many sectors and how many directory changes a crash may lose. When both are zero every strategy

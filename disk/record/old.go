@@ -1,6 +1,10 @@
 package record
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"weir/spec/splitmix"
+)
 
 // Frames of version 1 have a header of 16 bytes: its CRC-32C, the length, the type (4 bytes each), the CRC-32C of the payload. The
 // first checksum starts from a value that depends on the segment and the offset. Anyone can compute it.
@@ -15,10 +19,7 @@ const oldHeaderBytes = 16
 
 // Seed returns the value that checksums of version 1 start from at the place.
 func (p Place) Seed() uint32 {
-	z := p.Segment*0x9e3779b97f4a7c15 + uint64(p.Offset)
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return uint32(z ^ z>>31)
+	return uint32(splitmix.Mix(p.Segment*splitmix.Gamma + uint64(p.Offset)))
 }
 
 // parseOld checks and reads the header at data[0].

@@ -7,6 +7,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"weir/linearizability/history"
+	"weir/spec/splitmix"
 )
 
 // key is the state of one subject.
@@ -149,8 +150,5 @@ func (k key) pin(rev uint64, before map[uint64]uint64) (bool, key) {
 
 // mix folds a number into a hash (the finaliser of splitmix64).
 func mix(h, v uint64) uint64 {
-	h ^= v + 0x9e3779b97f4a7c15 + h<<6 + h>>2
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	return h ^ h>>31
+	return splitmix.Mix(h ^ (v + splitmix.Gamma + h<<6 + h>>2))
 }

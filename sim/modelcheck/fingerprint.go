@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/spec/assert"
+	"weir/spec/splitmix"
 )
 
 // ignoredFields are left out of fingerprints. Every other field counts, so state that is added to a replica is covered without a change here.
@@ -21,13 +22,8 @@ type fingerprinter struct {
 	open   []reflect.Value        // the pointers that lead to the current value
 }
 
-// mix adds a word to a hash, with the finalizer of SplitMix64.
-func mix(h, word uint64) uint64 {
-	h = (h ^ word) + 0x9e3779b97f4a7c15
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	return h ^ h>>31
-}
+// mix adds a word to a hash.
+func mix(h, word uint64) uint64 { return splitmix.Mix((h ^ word) + splitmix.Gamma) }
 
 func mixBytes(h uint64, data []byte) uint64 {
 	h = mix(h, uint64(len(data)))

@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"io"
 	"strings"
+
+	"weir/spec/splitmix"
 )
 
 // Code says what a record is about.
@@ -177,10 +179,4 @@ func hashBytes(h uint64, data []byte) uint64 {
 	return mix(h ^ tail)
 }
 
-// mix is the finalizer of splitmix64 (Steele, Lea, Flood: Fast Splittable Pseudorandom Number Generators).
-func mix(z uint64) uint64 {
-	z += 0x9e3779b97f4a7c15
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return z ^ z>>31
-}
+func mix(z uint64) uint64 { return splitmix.Mix(z + splitmix.Gamma) }

@@ -22,7 +22,7 @@ var layers = map[string][]string{
 }
 
 // leaves import nothing of this module, and every package may import them.
-var leaves = []string{"spec/assert", "spec/ident"}
+var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix"}
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
 var edges = []string{"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/remotes", "sim/weirtest", "sim/weirtest/faultgen"}
@@ -87,7 +87,7 @@ func checkInside(r *report, s *source, pos token.Pos, target string) {
 	if names := layers[own]; len(names) > 0 {
 		allowed = strings.Join(names, ", ")
 	}
-	r.add(s, pos, "layer", own+" imports "+target+"; "+own+" may import itself, spec/assert, spec/ident and "+allowed+
+	r.add(s, pos, "layer", own+" imports "+target+"; "+own+" may import itself, spec/assert, spec/ident, spec/splitmix and "+allowed+
 		": move the code up, or the shared part down")
 }
 

@@ -1,5 +1,7 @@
 package step
 
+import "weir/spec/splitmix"
+
 // This file supplies the random numbers of an engine: reproducible in simulation, unpredictable in production.
 
 // Random is a generator of uniform numbers.
@@ -16,9 +18,5 @@ func (r *Random) Uint64() uint64 {
 	if r.secure != nil {
 		return r.secure()
 	}
-	r.state += 0x9e3779b97f4a7c15
-	z := r.state
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return z ^ z>>31
+	return splitmix.Next(&r.state)
 }

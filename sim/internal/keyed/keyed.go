@@ -10,6 +10,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/spec/assert"
+	"weir/spec/splitmix"
 )
 
 // Key is a seed from which everything random of one run is drawn.
@@ -58,11 +59,7 @@ type Rand struct{ state uint64 }
 
 // Uint64 returns the next uniform number.
 func (r *Rand) Uint64() uint64 {
-	r.state += 0x9e3779b97f4a7c15
-	z := r.state
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return z ^ z>>31
+	return splitmix.Next(&r.state)
 }
 
 // Below returns a uniform number in [0, n).
