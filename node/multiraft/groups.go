@@ -120,11 +120,11 @@ func New(config Config, deps Deps) *Groups {
 // connectParts creates the parts that depend on each other, and gives each one access to the state that it reads.
 func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	c := &gs.config
-	gs.journal = journal.New(journalEnv{gs}, &gs.step.Timers, c.electionNanos())
+	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
 	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
-	gs.snapshots = snap.New(snapEnv{gs}, c.electionNanos())
-	gs.repairs = repair.New(repairEnv{gs}, c.repairs())
-	gs.placement = placement.New(placementEnv{gs}, c.placement(), gs.peers, uplinks)
+	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos())
+	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
+	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers, uplinks)
 
 	gs.usage = usage{step: gs.step, config: c, groups: &gs.registry, peers: gs.peers}
 	gs.proposer = proposer{

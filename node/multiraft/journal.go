@@ -26,9 +26,6 @@ func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
 // journalEnv lets the groups react to the state of the log.
 type journalEnv struct{ *Groups }
 
-func (e journalEnv) Now() int64                         { return e.step.Mono }
-func (e journalEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
-
 // Failed stops all proposals. The applied state stays readable.
 func (e journalEnv) Failed(err error) {
 	for _, g := range e.running {

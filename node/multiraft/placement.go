@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"weir/model/command"
-	"weir/node/event"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -23,9 +22,6 @@ func (gs *Groups) FillHello(h *peerwire.Hello) { gs.placement.FillHello(h) }
 
 // placementEnv adapts Groups to placement.Env.
 type placementEnv struct{ *Groups }
-
-func (e placementEnv) Now() int64                         { return e.step.Mono }
-func (e placementEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
 
 func (e placementEnv) Hello() peerwire.Hello { return e.hello() }
 

@@ -12,7 +12,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file carries Raft messages between the local replicas and other servers, and receives the replicas' changes of role.
+// Groups is the replica.Sink of all replicas. Their Raft messages and changes of role are handled here, applied entries in apply.go.
 
 // Send implements replica.Sink. The heartbeats of one step are coalesced per server.
 func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {

@@ -15,9 +15,6 @@ func (gs *Groups) armScrub() { gs.step.Timers.Set(gs.step.Mono+repair.ScrubNanos
 // repairEnv adapts Groups to repair.Env.
 type repairEnv struct{ *Groups }
 
-func (e repairEnv) Now() int64                         { return e.step.Mono }
-func (e repairEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
-
 func (e repairEnv) Name(id ident.Group) string { return e.byID[id].describe() }
 
 func (e repairEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }

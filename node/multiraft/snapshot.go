@@ -89,9 +89,6 @@ func (gs *Groups) switchReplica(g *Group, installation *replica.Installation, fo
 // snapEnv adapts Groups to snap.Env.
 type snapEnv struct{ *Groups }
 
-func (e snapEnv) Now() int64                         { return e.step.Mono }
-func (e snapEnv) Log(level event.Level, text string) { e.step.Log(level, text) }
-
 func (e snapEnv) Name(id ident.Group) string {
 	if g := e.byID[id]; g != nil {
 		return g.describe()

@@ -7,7 +7,7 @@ import (
 )
 
 // What an atomic batch with many rollups or searches costs depends on the messages ahead of it. Such a batch waits in the queue until few of
-// them are left to apply, and is judged only then. This also spreads the estimates for a burst of batches over several steps.
+// them are left to apply, and is admitted or refused only then. This also spreads the estimates for a burst of batches over several steps.
 
 const (
 	// admissionVisits is the work of estimates after which the following commands wait for another step.
@@ -29,17 +29,18 @@ type Verdict struct {
 }
 
 // AdmitLater ends the entry of the atomic batch that was added last, which must have begun it. It is proposed once at most unapplied earlier
-// messages and other commands have yet to be applied, and judge has seen it. judge may be called again, and must not propose anything.
-func (p *Proposals) AdmitLater(unapplied int, judge func(command.Members) Verdict) {
-	assert.True(p.open != nil && p.open.Len() == 1, "a batch that is judged later has an entry of its own")
-	p.open.admit, p.open.tolerated = judge, unapplied
+// messages and other commands have yet to be applied, and admit has seen it. admit may be called again, and must not propose anything.
+func (p *Proposals) AdmitLater(unapplied int, admit func(command.Members) Verdict) {
+	assert.True(p.open != nil && p.open.Len() == 1, "a batch that is admitted later has an entry of its own")
+	p.open.admit = admit
+	p.open.tolerated = unapplied
 	p.close()
 }
 
-// Refused returns the error with which the atomic batch of this entry was refused by JudgeLater, or nil.
+// Refused returns the error with which the atomic batch of this entry was refused by AdmitLater, or nil.
 func (b *Batch) Refused() *jsapi.Error { return b.refused }
 
-// admitNext judges b, the next entry to propose, and returns false if it has to wait instead. With hurry it never waits.
+// admitNext admits or refuses b, the next entry to propose, and returns false if it has to wait instead. With hurry it never waits.
 func (p *Proposals) admitNext(b *Batch, hurry bool) bool {
 	unapplied := 0
 	for _, ahead := range p.closed[:p.proposed] {
@@ -52,7 +53,8 @@ func (p *Proposals) admitNext(b *Batch, hurry bool) bool {
 	r, err := command.Read(b.data)
 	assert.True(err == nil && r.Next(&c), "a batch can read its own command")
 	v := b.admit(c.Members())
-	if p.admissionWork += estimateVisits + b.members + v.Visits; v.Fragile && unapplied > 0 && !hurry {
+	p.admissionWork += estimateVisits + b.members + v.Visits
+	if v.Fragile && unapplied > 0 && !hurry {
 		b.tolerated = 0
 		return false
 	}

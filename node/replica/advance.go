@@ -16,7 +16,7 @@ import (
 func (r *Replica) Dirty() bool { return r.Proposals.unproposed() || r.Reads.needRound() }
 
 // Flush starts a round for pending reads, and proposes pending commands unless group commit holds them back. It reports whether it
-// did either. Commands wait on a replica that is about to lead, and are undone if another replica may be the leader.
+// did either. Commands wait on a replica that is about to lead, and are dropped if another replica may be the leader.
 func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	if r.broken != nil || !r.Dirty() {
 		return false

@@ -42,7 +42,7 @@ type Batch struct {
 	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
 
 	members int // number of messages in atomic batches
-	// admit is set until the entry has been judged, for which at most tolerated others may be unapplied; see Proposals.AdmitLater.
+	// admit is set until the entry has been admitted or refused, for which at most tolerated others may be unapplied; see Proposals.AdmitLater.
 	admit     func(command.Members) Verdict
 	tolerated int
 	refused   *jsapi.Error

@@ -126,7 +126,7 @@ type Config struct {
 	Postpones func(data []byte) bool
 	// Prepares is like Postpones for an entry that needs long preparation. It is in effect regardless of Shares.
 	Prepares func(data []byte) bool
-	// Estimator returns the current judge of where entries should end.
+	// Estimator returns the cost model that decides where a leader ends a log entry.
 	Estimator func() Estimator
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
 	BatchBytes int

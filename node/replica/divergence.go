@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// This file detects that a majority of a group has lost committed entries.
+// Logs diverge if a majority of a group loses committed entries.
 //
 // With sync_interval, a power loss on all servers can destroy the latest entries. A server that kept more then has committed entries that
 // the new leader lacks. Raft assumes that this is impossible and would count that server's acknowledgements for different entries. These

@@ -109,7 +109,7 @@ type leaderTransfer struct {
 	started   bool   // Raft has been told
 	ticks     int
 	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
-	// commands that were accepted in between would be undone.
+	// commands that were accepted in between would be dropped.
 	grace int
 }
 
@@ -127,7 +127,7 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 	}
 }
 
-// Transferring reports whether a leadership transfer is in progress. Commands that are added now are undone if it succeeds.
+// Transferring reports whether a leadership transfer is in progress. Commands that are added now are dropped if it succeeds.
 func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 
 // Transfer starts a leadership transfer, which takes at most three election timeouts. It returns false unless this replica is the

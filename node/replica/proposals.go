@@ -53,7 +53,7 @@ const lateElections = 10
 // Proposals queues the commands that a replica has accepted until their outcome is known.
 //
 // A batch is first open, then closed, then proposed, and is resolved when its entry is applied. If the replica loses leadership,
-// batches that were not proposed are undone at once. Proposed ones become late: the next leader may commit or overwrite them, and
+// batches that were not proposed are dropped at once. Proposed ones become late: the next leader may commit or overwrite them, and
 // the entries that this replica applies afterwards show which.
 type Proposals struct {
 	config      *Config
@@ -75,7 +75,7 @@ type Proposals struct {
 	storing       uint64
 	pausedUntil   int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
 	pauses        int64       // sum of the pauses of the batches that are not yet proposed
-	admissionWork int         // work of judgeNext since it last caused a pause
+	admissionWork int         // work of admitNext since it last caused a pause
 	lastBytes     int         // size of the last closed batch
 	message       *pb.Message // reused for every proposal
 }
@@ -188,7 +188,7 @@ func (p *Proposals) Pause(until int64) {
 
 // Full reports whether the backlog of the group or of the server is so large that messages must be refused.
 func (p *Proposals) Full() bool {
-	// Among several accounts a group takes no more of the server's backlog than it leaves free, so that others still find room.
+	// Among several accounts a group takes no more of the server's backlog than it leaves free, so that others still get a share.
 	crowding := p.bytes >= LoadBytesMax-p.config.Load.bytes && p.config.Shares != nil && p.config.Shares()
 	if crowding || p.pauses > pausesNanosMax {
 		return true
@@ -399,9 +399,9 @@ func (p *Proposals) resolve(e *pb.Entry) *Batch {
 
 // resolveLate removes and returns the late batch of the applied entry e, or nil. It undoes late batches of terms before that of e:
 // terms never decrease along a log, so these can no longer be committed.
-func (p *Proposals) resolveLate(e *pb.Entry, undone func(*Batch)) *Batch {
+func (p *Proposals) resolveLate(e *pb.Entry, dropped func(*Batch)) *Batch {
 	for len(p.late) > 0 && p.late[0].endedTerm < e.GetTerm() {
-		p.undo(shift(&p.late), undone)
+		p.drop(shift(&p.late), dropped)
 	}
 	if len(p.late) == 0 || p.late[0].endedTerm != e.GetTerm() || !p.late[0].matches(e) {
 		return nil
@@ -412,7 +412,7 @@ func (p *Proposals) resolveLate(e *pb.Entry, undone func(*Batch)) *Batch {
 }
 
 // stepDown makes the batches proposed in term late, and undoes those that were not proposed.
-func (p *Proposals) stepDown(term uint64, undone func(*Batch)) {
+func (p *Proposals) stepDown(term uint64, dropped func(*Batch)) {
 	p.pausedUntil, p.pauses = 0, 0
 	p.close()
 	closed, proposed := p.closed, p.proposed
@@ -423,14 +423,14 @@ func (p *Proposals) stepDown(term uint64, undone func(*Batch)) {
 		p.lateTicks = 0
 	}
 	for _, b := range closed[proposed:] {
-		p.undo(b, undone)
+		p.drop(b, dropped)
 	}
 }
 
-// undo reports a batch that will never be applied, and releases it.
-func (p *Proposals) undo(b *Batch, undone func(*Batch)) {
+// drop reports a batch that will never be applied, and releases it.
+func (p *Proposals) drop(b *Batch, dropped func(*Batch)) {
 	p.countBytes(-b.bytes())
-	undone(b)
+	dropped(b)
 	b.abandon()
 	p.recycle(b)
 }

@@ -10,13 +10,13 @@ import (
 
 // TestFirstStartsOnAFullDiskLeaveNoDamage: a data directory whose creation ran out of space is not mistaken for a damaged one.
 func TestFirstStartsOnAFullDiskLeaveNoDamage(t *testing.T) {
-	for room := int64(1); room < 12_000; room += 1 + room/60 {
+	for space := int64(1); space < 12_000; space += 1 + space/60 {
 		disk := memfs.New(memfs.Options{})
 		options := func(start byte) Options {
 			return Options{Log: wal.Options{SegmentBytes: 16 << 10}, Seed: record.Seed{start}, NewServer: 7, ReserveBytes: 4 << 10, LogReserveBytes: 4 << 10}
 		}
 		for start := range byte(3) {
-			disk.SetCapacity(room + int64(start)*64)
+			disk.SetCapacity(space + int64(start)*64)
 			if s, _, err := Open(disk, "data", options(start)); err == nil {
 				if err := s.Close(); err != nil {
 					t.Fatal(err)
@@ -26,10 +26,10 @@ func TestFirstStartsOnAFullDiskLeaveNoDamage(t *testing.T) {
 		disk.SetCapacity(0)
 		s, groups, err := Open(disk, "data", options(3))
 		if err != nil {
-			t.Fatalf("room for %d bytes: %v", room, err)
+			t.Fatalf("space for %d bytes: %v", space, err)
 		}
 		if s.Hidden() != nil || len(groups) > 0 || s.Server() != 7 {
-			t.Fatalf("room for %d bytes: server %d has %d groups; %v", room, s.Server(), len(groups), s.Hidden())
+			t.Fatalf("space for %d bytes: server %d has %d groups; %v", space, s.Server(), len(groups), s.Hidden())
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)

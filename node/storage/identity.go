@@ -29,7 +29,7 @@ func (s *Storage) identify() error {
 	data, err := vfs.ReadFile(s.fs, name)
 	if err == nil {
 		if s.server, err = ParseIdentity(data); err == nil {
-			return s.settleIdentity(name)
+			return s.syncIdentity(name)
 		}
 	}
 	if errors.Is(err, vfs.ErrIO) {
@@ -78,8 +78,8 @@ func (s *Storage) refuseForeign() error {
 	return nil
 }
 
-// settleIdentity syncs an identity file that a killed process may have left unsynced.
-func (s *Storage) settleIdentity(name string) error {
+// syncIdentity syncs an identity file that a killed process may have left unsynced.
+func (s *Storage) syncIdentity(name string) error {
 	file, err := s.fs.Open(name)
 	if err == nil {
 		err = errors.Join(file.Sync(), file.Close())

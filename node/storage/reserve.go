@@ -10,7 +10,7 @@ import (
 	"weir/node/event"
 )
 
-// A full disk must not prevent its own cleanup: a purge needs a log entry and then a checkpoint. Two zero-filled files reserve room for
+// A full disk must not prevent its own cleanup: a purge needs a log entry and then a checkpoint. Two zero-filled files reserve space for
 // that. One is released for a checkpoint that frees more than it takes, the other for a log append. Storage then reports that space is
 // short until the file can be recreated.
 
@@ -47,7 +47,7 @@ func (r *reserve) open() {
 	}
 }
 
-// make creates the reserve if there is room. Failure is harmless until the disk is full.
+// make creates the reserve if there is space. Failure is harmless until the disk is full.
 func (r *reserve) make() {
 	if r.held || r.bytes == 0 {
 		return
@@ -88,7 +88,7 @@ func (r *reserve) giveUp() error {
 	return r.fs.SyncDir(path.Dir(r.path))
 }
 
-// saveWithReserve makes a checkpoint durable, with the room of the reserve if it takes that.
+// saveWithReserve makes a checkpoint durable, with the space of the reserve if it takes that.
 func (s *Storage) saveWithReserve(op *event.Op) error {
 	err := s.save(op)
 	if errors.Is(err, vfs.ErrNoSpace) && s.saveReserve.held {
@@ -111,7 +111,7 @@ func (s *Storage) saveWithReserve(op *event.Op) error {
 	return err
 }
 
-// appendWithReserve appends to the log, with the room of the reserve if it takes that.
+// appendWithReserve appends to the log, with the space of the reserve if it takes that.
 func (s *Storage) appendWithReserve(m *merge) error {
 	err := m.append(s.log)
 	if errors.Is(err, vfs.ErrNoSpace) && s.logReserve.held && s.logReserve.giveUp() == nil {

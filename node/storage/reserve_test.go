@@ -79,7 +79,7 @@ func TestAFullDiskStillTakesAppends(t *testing.T) {
 	appendSome(false)
 	fs.SetCapacity(fs.Used())
 	for !appendOne() {
-		continue // what its files have already is room for some
+		continue // what its files have already is space for some
 	}
 	appendSome(true)
 	probe(true)

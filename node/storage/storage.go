@@ -10,8 +10,8 @@
 //	format              the version of the layout
 //	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server
-//	reserve             room for a checkpoint on a full disk
-//	log-reserve         room for the log on a full disk
+//	reserve             space for a checkpoint on a full disk
+//	log-reserve         space for the log on a full disk
 //	wal/                the write-ahead log (package wal)
 //	drafts/             message blocks that hold payloads of log entries (drafts.go)
 //	groups/G/checkpoint the checkpoint of group G (package checkpoint), G in hexadecimal
@@ -55,7 +55,7 @@ type Options struct {
 	// Patient makes Open fail with an error that wraps vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts
 	// as damaged.
 	Patient bool
-	// ReserveBytes and LogReserveBytes are the room that is held in readiness for checkpoints and for the log on a full
+	// ReserveBytes and LogReserveBytes are the space that is held in readiness for checkpoints and for the log on a full
 	// disk; 0: none.
 	ReserveBytes, LogReserveBytes int64
 	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.

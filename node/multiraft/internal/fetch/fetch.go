@@ -73,8 +73,8 @@ func (r *read) answer(err error) {
 }
 
 // New returns a queue with at most the given number of reads in flight.
-func New(world Env, most int) *Queue {
-	return &Queue{env: world, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{}}
+func New(env Env, most int) *Queue {
+	return &Queue{env: env, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{}}
 }
 
 // Waiting returns the number of queued reads.
@@ -111,7 +111,7 @@ func (q *Queue) Add(r Request, done func(m *msgstore.Msg, err error)) {
 	q.waiting++
 }
 
-// next dequeues the oldest read of the account with the fewest bytes in flight, if there is room for it.
+// next dequeues the oldest read of the account with the fewest bytes in flight, if the limits allow it.
 func (q *Queue) next() (read, bool) {
 	if len(q.ready) == 0 || len(q.inFlight) >= q.most {
 		return read{}, false

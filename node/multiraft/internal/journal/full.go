@@ -29,7 +29,7 @@ func (j *Journal) Failure() error { return j.failure }
 // Full returns the out-of-space error that currently blocks the log, or nil.
 func (j *Journal) Full() error { return j.full }
 
-// Short returns an error while the log has room only for writes that free space, and nil otherwise.
+// Short returns an error while the log has space only for writes that free space, and nil otherwise.
 func (j *Journal) Short() error {
 	if j.short {
 		return errShort
@@ -54,8 +54,8 @@ func (j *Journal) failed(p persisting, err error) {
 	}
 	j.failure = err
 	j.stalled = nil
-	j.world.Log(event.Error, "Log write failed; JetStream rejects writes until the server is restarted: "+err.Error())
-	j.world.Failed(err)
+	j.step.Log(event.Error, "Log write failed; JetStream rejects writes until the server is restarted: "+err.Error())
+	j.env.Failed(err)
 }
 
 // awaitSpace keeps an append that waits for space.
@@ -71,18 +71,18 @@ func (j *Journal) awaitSpace(p persisting) {
 func (j *Journal) noteFull(err error) {
 	j.full = err
 	if j.fullNanos == 0 {
-		j.world.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
+		j.step.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
 	}
 	j.fullNanos = min(max(2*j.fullNanos, j.electionNanos), retryElectionsMax*j.electionNanos)
-	j.timers.Set(j.world.Now()+j.fullNanos, step.TimerAppendRetry, 0)
-	j.world.Full()
+	j.step.Timers.Set(j.step.Mono+j.fullNanos, step.TimerAppendRetry, 0)
+	j.env.Full()
 }
 
 // noteSpace notes that an append was successful.
 func (j *Journal) noteSpace() {
 	if j.fullNanos != 0 && j.full == nil && len(j.stalled) == 0 {
 		j.fullNanos = 0
-		j.world.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
+		j.step.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
 	}
 }
 
@@ -90,18 +90,18 @@ func (j *Journal) noteSpace() {
 func (j *Journal) NoteShort(short bool) {
 	if short && !j.probing {
 		j.probing = true
-		j.timers.Set(j.world.Now()+probeNanos, step.TimerSpaceProbe, 0)
+		j.step.Timers.Set(j.step.Mono+probeNanos, step.TimerSpaceProbe, 0)
 	}
 	if short == j.short {
 		return
 	}
 	j.short = short
 	if !short {
-		j.world.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
+		j.step.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
 		return
 	}
-	j.world.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
-	j.world.Short()
+	j.step.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
+	j.env.Short()
 }
 
 // Probe makes the next Flush check whether space is still low.
@@ -113,7 +113,7 @@ func (j *Journal) Retry() {
 		return
 	}
 	if len(j.appends) > 0 {
-		j.timers.Set(j.world.Now()+j.electionNanos, step.TimerAppendRetry, 0)
+		j.step.Timers.Set(j.step.Mono+j.electionNanos, step.TimerAppendRetry, 0)
 		return
 	}
 	// Ticket order restores the original order of failed and buffered appends.

@@ -20,10 +20,6 @@ import (
 
 // Env is the interface to the groups that write.
 type Env interface {
-	// Now is the monotone time of the step.
-	Now() int64
-	// Log tells the operator something.
-	Log(level event.Level, text string)
 	// Failed reports that the log has failed permanently.
 	Failed(err error)
 	// Full reports that the disk is full. Nothing is acknowledged until there is space.
@@ -34,8 +30,8 @@ type Env interface {
 
 // Journal is the log of one server.
 type Journal struct {
-	world         Env
-	timers        *step.Timers
+	step          *step.Context
+	env           Env
 	electionNanos int64
 	load          replica.Load
 
@@ -76,8 +72,8 @@ type persisting struct {
 }
 
 // New returns the log of a server that has just started. electionNanos is the election timeout of its groups.
-func New(world Env, deadlines *step.Timers, electionNanos int64) *Journal {
-	return &Journal{world: world, timers: deadlines, electionNanos: electionNanos, dropping: map[ident.Group]event.Ticket{}}
+func New(ctx *step.Context, env Env, electionNanos int64) *Journal {
+	return &Journal{step: ctx, env: env, electionNanos: electionNanos, dropping: map[ident.Group]event.Ticket{}}
 }
 
 // StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
@@ -109,8 +105,8 @@ func (j *Journal) AddPrewritten(d *msgstore.Draft) {
 	}
 }
 
-// Share charges a write to an account (nil for none); see package journal.
-func (j *Journal) Share(a *SyncAccount, w *wal.Write) { j.syncs.Write(a, j.world.Now(), w) }
+// Share charges a write to an account (nil for none); see syncs.go.
+func (j *Journal) Share(a *SyncAccount, w *wal.Write) { j.syncs.Write(a, j.step.Mono, w) }
 
 // Append adds a write without a callback.
 func (j *Journal) Append(w wal.Write) {
@@ -141,8 +137,8 @@ func (j *Journal) Deadline() int64 { return j.syncs.Deadline() }
 // Flush emits this step's append unless it should wait for another account's writes. last disables the wait.
 func (j *Journal) Flush(out *event.Outputs, last bool) {
 	j.flushRetries(out)
-	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.world.Now(), j.load.SyncNanos())) {
-		p := persisting{accounts: j.syncs.Begin(), ticket: j.ticket, writers: j.writers, writes: j.writes, bytes: j.writeBytes, began: j.world.Now()}
+	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())) {
+		p := persisting{accounts: j.syncs.Begin(), ticket: j.ticket, writers: j.writers, writes: j.writes, bytes: j.writeBytes, began: j.step.Mono}
 		j.writes, j.writers, j.writeBytes = nil, nil, 0
 		if j.full != nil {
 			j.awaitSpace(p)
@@ -170,7 +166,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	n := copy(j.appends, j.appends[1:])
 	j.appends[n] = persisting{}
 	j.appends = j.appends[:n]
-	j.syncs.End(p.accounts, j.world.Now())
+	j.syncs.End(p.accounts, j.step.Mono)
 	p.accounts = nil
 	if c.Err != nil {
 		j.failed(p, c.Err)
@@ -184,7 +180,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	maps.DeleteFunc(j.dropping, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
 	j.noteDuration(p.began)
 	j.turn = true
-	j.load.NoteSync(p.began, j.world.Now(), j.lastTicket)
+	j.load.NoteSync(p.began, j.step.Mono, j.lastTicket)
 	for _, done := range p.writers {
 		done(c.Ticket)
 	}
@@ -192,8 +188,9 @@ func (j *Journal) Persisted(c *event.Completion) {
 
 // noteDuration tells the operator if the disk had stalled before an append completed.
 func (j *Journal) noteDuration(began int64) {
-	took := j.world.Now() - max(began, j.endedAt)
-	if j.endedAt = j.world.Now(); took > replica.StalledElections*j.electionNanos {
-		j.world.Log(event.Warn, fmt.Sprintf("The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
+	took := j.step.Mono - max(began, j.endedAt)
+	j.endedAt = j.step.Mono
+	if took > replica.StalledElections*j.electionNanos {
+		j.step.Log(event.Warn, fmt.Sprintf("The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
 	}
 }

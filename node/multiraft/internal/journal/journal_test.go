@@ -20,18 +20,27 @@ import (
 // stage records the journal's disk operations, its callbacks to groups, and its log lines.
 type stage struct {
 	journal *Journal
-	timers  step.Timers
-	now     int64
+	step    step.Context
 	log     []string
 }
 
-func (s *stage) say(format string, args ...any) { s.log = append(s.log, fmt.Sprintf(format, args...)) }
+func (s *stage) say(format string, args ...any) {
+	s.collectLogs()
+	s.log = append(s.log, fmt.Sprintf(format, args...))
+}
 
-func (s *stage) Now() int64                     { return s.now }
-func (s *stage) Log(_ event.Level, text string) { s.say("log: %s", text) }
-func (s *stage) Failed(error)                   { s.say("groups are told that the log has failed") }
-func (s *stage) Full()                          { s.say("groups are told that the disk is full") }
-func (s *stage) Short()                         { s.say("groups are told that space is short") }
+// collectLogs adds what the journal has logged to the story.
+func (s *stage) collectLogs() {
+	var out event.Outputs
+	s.step.Flush(&out)
+	for _, line := range out.Logs {
+		s.log = append(s.log, "log: "+line.Text)
+	}
+}
+
+func (s *stage) Failed(error) { s.say("groups are told that the log has failed") }
+func (s *stage) Full()        { s.say("groups are told that the disk is full") }
+func (s *stage) Short()       { s.say("groups are told that space is short") }
 func (s *stage) number(d *datadriven.TestData) uint64 {
 	n, _ := strconv.ParseUint(d.CmdArgs[0].Key, 10, 64)
 	return n
@@ -47,10 +56,11 @@ func (s *stage) number(d *datadriven.TestData) uint64 {
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &stage{}
-		s.journal = New(s, &s.timers, 1e9)
+		s.journal = New(&s.step, s, 1e9)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.log = nil
 			s.run(t, d)
+			s.collectLogs()
 			if len(s.log) == 0 {
 				return "nothing\n"
 			}
@@ -100,8 +110,8 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		if err != nil {
 			d.Fatalf(t, "%v", err)
 		}
-		s.now += int64(nanos)
-		for timer, ok := s.timers.Pop(s.now); ok; timer, ok = s.timers.Pop(s.now) {
+		s.step.Mono += int64(nanos)
+		for timer, ok := s.step.Timers.Pop(s.step.Mono); ok; timer, ok = s.step.Timers.Pop(s.step.Mono) {
 			if timer.Kind == step.TimerAppendRetry {
 				s.journal.Retry()
 			} else {

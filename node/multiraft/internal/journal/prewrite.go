@@ -10,8 +10,8 @@ import (
 	"weir/node/replica"
 )
 
-// This file predicts which messages an append to the log will store, so that their payloads can be written once, straight into
-// a message block. See msgstore.Draft for the mechanism, and node/storage for the order of the writes.
+// If the messages that an append will store can be predicted, their payloads are written only once, into a draft: a message block that is
+// written ahead of its entries. See msgstore.Draft for the mechanism, and node/storage for the order of the writes.
 
 const (
 	// PrewriteBytesDefault is the default size from which an append is drafted. A draft costs a new file and two more syncs; for less data it

@@ -6,13 +6,10 @@ import (
 	"weir/disk/wal"
 )
 
-// This file has accounts share the syncs of the log.
+// An append of heavy writers waits briefly for a light writer, so that both share one fsync.
 //
 // The log syncs one append at a time. A synchronous publisher returns just after a sync; if another account's append has started by then,
-// it waits for two syncs per message. An append with only heavy writers therefore waits for a light writer that is expected back before the
-// sync would end, and both share it.
-//
-// Times and sizes come from the caller, so the package is deterministic.
+// it waits for two syncs per message. The wait is therefore for a light writer that is expected back before the sync would end.
 
 const (
 	// SyncWaitMax bounds how long an append waits, in nanoseconds.
@@ -95,7 +92,8 @@ func (l *SyncSharing) Begin() []*SyncAccount {
 // End notes that an append with writes of these accounts has ended.
 func (l *SyncSharing) End(accounts []*SyncAccount, now int64) {
 	for _, a := range accounts {
-		if a.pending--; a.pending == 0 && !a.gathered {
+		a.pending--
+		if a.pending == 0 && !a.gathered {
 			a.endedAt = now
 		}
 	}
@@ -131,7 +129,8 @@ func (l *SyncSharing) waitUntil(now, sync int64) (until int64) {
 			until = max(until, a.expected(now, sync))
 		}
 	}
-	if until = min(until, l.since+SyncWaitMax); until <= now {
+	until = min(until, l.since+SyncWaitMax)
+	if until <= now {
 		return 0
 	}
 	return until

@@ -34,7 +34,7 @@ type Writer struct {
 	done       func(event.Ticket) // persisted, bound once to save an allocation per write
 }
 
-// NewWriter returns the Writer of a replica. draftBytes is the threshold of drafts.planPrewrite.
+// NewWriter returns the Writer of a replica. draftBytes is the threshold of planPrewrite.
 func (j *Journal) NewWriter(r *replica.Replica, group Group, owner Owner, draftBytes int) *Writer {
 	w := &Writer{journal: j, replica: r, group: group, owner: owner, draftBytes: draftBytes}
 	w.done = w.persisted

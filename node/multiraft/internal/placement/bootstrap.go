@@ -134,7 +134,7 @@ func (c *Controller) logLost(server string) {
 		return
 	}
 	c.toldLost = true
-	c.env.Log(event.Error, fmt.Sprintf("No server has the stream catalog; not creating a new one, because that would delete the streams of "+
+	c.step.Log(event.Error, fmt.Sprintf("No server has the stream catalog; not creating a new one, because that would delete the streams of "+
 		"server %q, which cannot read its copy: restore the data directory of a server from a copy", server))
 }
 
@@ -142,10 +142,10 @@ func (c *Controller) logLost(server string) {
 func (c *Controller) bootstrap(servers int) {
 	own := replica.Member{ID: c.replica, Server: c.config.Server}
 	if err := c.env.Start(&InitialState{Founder: c.config.Server, Replica: own.ID, Members: []replica.Member{own}, Servers: servers}); err != nil {
-		c.env.Log(event.Error, "Failed to create the stream catalog: "+err.Error())
+		c.step.Log(event.Error, "Failed to create the stream catalog: "+err.Error())
 		return
 	}
-	c.env.Log(event.Info, fmt.Sprintf("JetStream cluster %q bootstrapped by this server", c.config.Cluster))
+	c.step.Log(event.Info, fmt.Sprintf("JetStream cluster %q bootstrapped by this server", c.config.Cluster))
 	c.Introduce()
 }
 
@@ -195,7 +195,7 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 		return fmt.Errorf("%w: members of the catalog: %w", peerwire.ErrMalformed, err)
 	}
 	if err := c.env.Start(initial); err != nil {
-		c.env.Log(event.Error, "Failed to join the stream catalog: "+err.Error())
+		c.step.Log(event.Error, "Failed to join the stream catalog: "+err.Error())
 		return nil
 	}
 	c.Introduce()

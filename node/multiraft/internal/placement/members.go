@@ -158,10 +158,10 @@ func (c *Controller) reportConverged(group ident.Group) {
 	if group == catalog || entry.IsSettled() || !c.env.Replica(group).MembersSettled() {
 		return
 	}
-	if told := c.reported[group]; told.placement == entry.Placement && c.env.Now() < told.until {
+	if told := c.reported[group]; told.placement == entry.Placement && c.step.Mono < told.until {
 		return
 	}
-	c.reported[group] = convergenceReport{entry.Placement, c.env.Now() + retryNanos}
+	c.reported[group] = convergenceReport{entry.Placement, c.step.Mono + retryNanos}
 	view := c.View()
 	settled := view.Settled(entry.Group, entry.Placement)
 	c.env.Propose(&settled)

@@ -7,7 +7,7 @@ import (
 	"weir/spec/ident"
 )
 
-// This file plans the membership changes of a Raft group: one at a time, and never one that would cost the group its quorum.
+// The membership changes of a Raft group are planned one at a time, and never one that would cost the group its quorum.
 //
 // The catalog has the desired members and the group's log the actual ones. A new replica joins as a learner and is promoted once it has
 // caught up; unwanted replicas are removed last. The planner is stateless, so calling it on each tick converges despite rejected changes

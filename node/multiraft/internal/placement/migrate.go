@@ -28,7 +28,7 @@ func (c *Controller) migrate() {
 	if c.ticks%migrateTicks != 0 || c.uplinks == nil || len(c.uplinks.MigrateAfterNanos()) == 0 {
 		return
 	}
-	before, now, left := c.unlinked, c.env.Now(), migrateMax
+	before, now, left := c.unlinked, c.step.Mono, migrateMax
 	c.unlinked = map[ident.Group]int64{}
 	for _, entry := range c.env.Catalog().All() {
 		to := c.linkedSuccessor(entry)

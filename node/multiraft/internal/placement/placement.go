@@ -8,8 +8,8 @@ package placement
 import (
 	"weir/model/command"
 	"weir/model/meta"
-	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -23,10 +23,6 @@ const retryNanos = int64(1e9)
 
 // Env is the part of the server that a Controller uses.
 type Env interface {
-	// Now is the monotone time of the step in nanoseconds.
-	Now() int64
-	// Log writes a line for the operator.
-	Log(level event.Level, text string)
 	// Hello returns this server's current handshake.
 	Hello() peerwire.Hello
 	// Unclaimed returns the number of recovered groups that no catalog has claimed yet.
@@ -88,6 +84,7 @@ type Config struct {
 
 // Controller executes one server's part of placement. It is not safe for concurrent use.
 type Controller struct {
+	step   *step.Context
 	env    Env
 	config Config
 	peers  *peers.Table
@@ -108,9 +105,9 @@ type Controller struct {
 }
 
 // New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
-func New(world Env, config Config, others *peers.Table, uplinks Uplinks) *Controller {
+func New(ctx *step.Context, env Env, config Config, others *peers.Table, uplinks Uplinks) *Controller {
 	return &Controller{
-		env: world, config: config, peers: others, uplinks: uplinks,
+		step: ctx, env: env, config: config, peers: others, uplinks: uplinks,
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, reported: map[ident.Group]convergenceReport{},
 		rolls: map[ident.Group]rollCall{},
 	}

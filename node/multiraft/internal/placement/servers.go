@@ -42,10 +42,10 @@ func (c *Controller) Register(h *peerwire.Hello) {
 	if known := c.env.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
 		return
 	}
-	if !c.env.CanChange(catalog) || c.registering[s.ID] > c.env.Now() {
+	if !c.env.CanChange(catalog) || c.registering[s.ID] > c.step.Mono {
 		return
 	}
-	c.registering[s.ID] = c.env.Now() + retryNanos
+	c.registering[s.ID] = c.step.Mono + retryNanos
 	view := c.View()
 	register := view.Register(&s)
 	c.env.Propose(&register)
@@ -83,7 +83,7 @@ func (c *Controller) invite(p *peers.Peer) {
 func (c *Controller) logForeign(p *peers.Peer) {
 	if !p.Catalog.Foreign {
 		p.Catalog.Foreign = true
-		c.env.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
+		c.step.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
 			p.Hello.Name))
 	}
 }
@@ -97,7 +97,7 @@ func (c *Controller) Bootstrapped() bool {
 // form proposes FormCatalog once all founding servers have joined.
 func (c *Controller) form() {
 	known := c.env.Catalog()
-	if c.Bootstrapped() || c.formsAt > c.env.Now() || !c.env.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
+	if c.Bootstrapped() || c.formsAt > c.step.Mono || !c.env.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
 		return
 	}
 	voters := 0
@@ -107,7 +107,7 @@ func (c *Controller) form() {
 		}
 	}
 	if voters >= min(c.founders(), len(known.Servers())) {
-		c.formsAt = c.env.Now() + retryNanos
+		c.formsAt = c.step.Mono + retryNanos
 		form := meta.Form()
 		c.env.Propose(&form)
 	}
@@ -139,6 +139,6 @@ func (c *Controller) NoteRemoved() {
 		return
 	}
 	c.removed = true
-	c.env.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
+	c.step.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
 		"to rejoin, wait until it holds no streams, stop it and remove its data directory", c.config.Cluster))
 }

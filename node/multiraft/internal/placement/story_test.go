@@ -40,7 +40,7 @@ func TestStories(t *testing.T) {
 				return ""
 			}
 			w.run(t, d, append(args, "", ""))
-			w.settle()
+			w.deliver()
 			return w.show()
 		})
 	})

@@ -10,6 +10,7 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -35,6 +36,7 @@ type fakeGroup struct {
 // fakeServer is one server as its Controller sees it.
 type fakeServer struct {
 	*fakeWorld
+	step       *step.Context
 	id         ident.Server
 	name       string
 	controller *Controller
@@ -50,12 +52,12 @@ type fakeServer struct {
 func newWorld(names []string) *fakeWorld {
 	w := &fakeWorld{now: 1e9, catalog: meta.New(), groups: map[ident.Group]*fakeGroup{}}
 	for i, name := range names {
-		s := &fakeServer{fakeWorld: w, id: ident.Server(i + 1), name: name, expected: len(names)}
+		s := &fakeServer{fakeWorld: w, step: &step.Context{Mono: w.now}, id: ident.Server(i + 1), name: name, expected: len(names)}
 		s.peers = peers.New(peers.Config{
-			Log: s.Log, Buffer: func() []byte { return nil },
+			Log: s.step.Log, Buffer: func() []byte { return nil },
 			Take: func(p *peers.Peer, f *peerwire.Frame) error { return s.controller.Introduced(p, f) },
 		})
-		s.controller = New(s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers, w)
+		s.controller = New(s.step, s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers, w)
 		s.controller.Await(uint64(s.id), false)
 		w.servers = append(w.servers, s)
 	}
@@ -72,12 +74,28 @@ func (w *fakeWorld) named(name string) *fakeServer {
 }
 
 func (w *fakeWorld) note(format string, args ...any) {
+	w.collectLogs()
 	w.log = append(w.log, fmt.Sprintf(format, args...))
 }
 
-func (w *fakeWorld) Now() int64 { return w.now }
+// setNow sets the clock of all servers.
+func (w *fakeWorld) setNow(now int64) {
+	w.now = now
+	for _, s := range w.servers {
+		s.step.Mono = now
+	}
+}
 
-func (s *fakeServer) Log(_ event.Level, text string) { s.note("%s logs: %s", s.name, text) }
+// collectLogs adds what the servers have logged to the story.
+func (w *fakeWorld) collectLogs() {
+	for _, s := range w.servers {
+		var out event.Outputs
+		s.step.Flush(&out)
+		for _, line := range out.Logs {
+			w.log = append(w.log, fmt.Sprintf("%s logs: %s", s.name, line.Text))
+		}
+	}
+}
 
 func (s *fakeServer) Hello() peerwire.Hello {
 	h := peerwire.Hello{Version: peerwire.Version, ID: s.id, Name: s.name, Cluster: "C", JetStream: true, Expected: s.expected}
@@ -231,11 +249,11 @@ func (w *fakeWorld) meet() {
 			s.controller.BootstrapIfDue()
 		}
 	}
-	w.settle()
+	w.deliver()
 }
 
-// settle delivers the frames of all servers.
-func (w *fakeWorld) settle() {
+// deliver delivers the frames of all servers.
+func (w *fakeWorld) deliver() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.servers {
@@ -254,7 +272,7 @@ func (w *fakeWorld) settle() {
 
 func (w *fakeWorld) tick(times uint64) {
 	for range times {
-		w.now += 50e6
+		w.setNow(w.now + 50e6)
 		for _, s := range w.servers {
 			if s.down {
 				continue
@@ -265,13 +283,14 @@ func (w *fakeWorld) tick(times uint64) {
 					s.controller.Reconcile(id)
 				}
 			}
-			w.settle()
+			w.deliver()
 		}
 	}
 }
 
 // show returns the log, and the members of all groups; the leader comes first, and learners have a plus.
 func (w *fakeWorld) show() string {
+	w.collectLogs()
 	out := strings.Join(append(w.log, ""), "\n")
 	w.log = nil
 	for id := catalog; id < 32; id++ {

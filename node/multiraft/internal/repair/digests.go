@@ -77,7 +77,7 @@ func (r *Repairer) compareDigests(group ident.Group, index uint64) {
 		// There is no majority, so the wrong replica is unknown. Stopping all of them would only cost availability.
 		if h.undecided == nil {
 			h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
-			r.env.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.env.Name(group), h.undecided))
+			r.step.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.env.Name(group), h.undecided))
 		}
 	case verdict == tallyAgreed && digest == right:
 		h.undecided = nil
@@ -99,7 +99,7 @@ func (r *Repairer) overrule(index, right uint64) {
 		}
 	}
 	err := fmt.Errorf("its state at entry %d differs from that of the other servers", index)
-	r.env.Log(event.Error, "Stream catalog differs from the majority; replacing it with the leader's copy: "+err.Error())
+	r.step.Log(event.Error, "Stream catalog differs from the majority; replacing it with the leader's copy: "+err.Error())
 	h.note(overruled, err)
 	r.fetchLater(catalog, h)
 }
@@ -109,7 +109,7 @@ func (r *Repairer) dispute() {
 	h := r.groups[catalog]
 	err := fmt.Errorf("its state at entry %d differs from the leader's", r.env.Replica(catalog).Machine().Applied())
 	if h.note(contradicted, err) {
-		r.env.Log(event.Error, "Stream catalog is disputed; keeping the local copy until a majority decides: "+err.Error())
+		r.step.Log(event.Error, "Stream catalog is disputed; keeping the local copy until a majority decides: "+err.Error())
 	}
 	r.env.Postpone(catalog, retryNanos)
 	r.exchangeDigests(catalog)

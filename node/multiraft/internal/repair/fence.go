@@ -19,7 +19,7 @@ func (r *Repairer) Fence(group ident.Group, why error) {
 	if !r.groups[group].note(fenced, why) {
 		return
 	}
-	r.env.Log(event.Error, fmt.Sprintf("The replica of %s on this server is stopped: %v", r.env.Name(group), why))
+	r.step.Log(event.Error, fmt.Sprintf("The replica of %s on this server is stopped: %v", r.env.Name(group), why))
 	r.env.Stop(group, why)
 	r.groups[group].askAt = 0
 	if !slices.Contains(r.stopped, group) {
@@ -38,8 +38,8 @@ func (r *Repairer) replaceStopped() {
 		return h == nil || !h.Stopped()
 	})
 	for _, group := range r.stopped {
-		if h := r.groups[group]; h.askAt <= r.env.Now() && r.env.Replace(group) {
-			h.askAt = r.env.Now() + retryNanos
+		if h := r.groups[group]; h.askAt <= r.step.Mono && r.env.Replace(group) {
+			h.askAt = r.step.Mono + retryNanos
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -30,10 +31,7 @@ const retryNanos = int64(1e9)
 
 // Env is the part of the server that a Repairer uses.
 type Env interface {
-	// Now is the monotone time of the step in nanoseconds.
-	Now() int64
-	// Log writes a line for the operator, in which Name describes a group.
-	Log(level event.Level, text string)
+	// Name describes a group in log lines.
 	Name(group ident.Group) string
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
 	Send(to ident.Server, f *peerwire.Frame)
@@ -87,6 +85,7 @@ type Config struct {
 
 // Repairer monitors the data of one server. It is not safe for concurrent use.
 type Repairer struct {
+	step   *step.Context
 	env    Env
 	config Config
 	groups map[ident.Group]*Health
@@ -97,8 +96,8 @@ type Repairer struct {
 }
 
 // New returns a Repairer without groups.
-func New(world Env, config Config) *Repairer {
-	return &Repairer{env: world, config: config, groups: map[ident.Group]*Health{}}
+func New(ctx *step.Context, env Env, config Config) *Repairer {
+	return &Repairer{step: ctx, env: env, config: config, groups: map[ident.Group]*Health{}}
 }
 
 // Watch starts monitoring a group, or resets its health for a new replica. The returned Health stays valid until Forget.
@@ -124,7 +123,7 @@ func (r *Repairer) Tick() {
 // ReadFailed handles a failed read. what names the data for the log.
 func (r *Repairer) ReadFailed(group ident.Group, what string, err error) {
 	if h := r.groups[group]; h != nil && h.note(readFailed, err) {
-		r.env.Log(event.Error, fmt.Sprintf("%s of %s cannot be read: %v", what, r.env.Name(group), err))
+		r.step.Log(event.Error, fmt.Sprintf("%s of %s cannot be read: %v", what, r.env.Name(group), err))
 	}
 	r.Failed(group, err)
 }
@@ -150,7 +149,7 @@ func (r *Repairer) Failed(group ident.Group, err error) {
 		found = repairNeeded
 	}
 	if h.note(found, err) {
-		r.env.Log(event.Error, fmt.Sprintf("Data of %s is damaged on the disk: %v", r.env.Name(group), err))
+		r.step.Log(event.Error, fmt.Sprintf("Data of %s is damaged on the disk: %v", r.env.Name(group), err))
 	}
 	r.fetchLater(group, h)
 }
@@ -177,18 +176,18 @@ func (r *Repairer) Installed(group ident.Group, whole bool) {
 		whole = true                      // it has no blocks that may be damaged still
 	}
 	if whole && h.note(repaired, nil) {
-		r.env.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.env.Name(group)))
+		r.step.Log(event.Info, fmt.Sprintf("Data of %s has been repaired", r.env.Name(group)))
 	}
 }
 
-// Saved records that a checkpoint is durable. whole means that it was written by World.ForceCheckpoint. That repairs the catalog; a
+// Saved records that a checkpoint is durable. whole means that it was written by Env.ForceCheckpoint. That repairs the catalog; a
 // stream may have damaged blocks as well. unerased is the failure of an erase before it, or nil.
 func (r *Repairer) Saved(group ident.Group, whole bool, unerased error) {
 	if unerased != nil {
-		r.env.Log(event.Warn, fmt.Sprintf("A deleted message of %s may not have been erased: %v", r.env.Name(group), unerased))
+		r.step.Log(event.Warn, fmt.Sprintf("A deleted message of %s may not have been erased: %v", r.env.Name(group), unerased))
 	}
 	if h := r.groups[group]; whole && group == catalog && h.state == Repairing && h.note(repaired, nil) {
-		r.env.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.env.Name(group)))
+		r.step.Log(event.Info, fmt.Sprintf("Data of %s has been repaired from memory", r.env.Name(group)))
 	}
 }
 

@@ -36,7 +36,7 @@ func TestStories(t *testing.T) {
 		w := newWorld()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.run(t, d)
-			w.settle()
+			w.deliver()
 			return w.show()
 		})
 	})
@@ -73,7 +73,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 	case "scrub":
 		for range args[1] {
 			w.servers[args[0]-1].repairer.Scrub()
-			w.settle()
+			w.deliver()
 		}
 		return
 	case "down", "up":

@@ -9,12 +9,13 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// fakeWorld is three servers with a clock. Frames and disk operations wait until settle carries them out.
+// fakeWorld is three servers with a clock. Frames and disk operations wait until deliver carries them out.
 type fakeWorld struct {
 	servers []*fakeServer
 	now     int64
@@ -24,6 +25,7 @@ type fakeWorld struct {
 // fakeServer is one server as its Repairer sees it.
 type fakeServer struct {
 	*fakeWorld
+	step      *step.Context
 	id        ident.Server
 	repairer  *Repairer
 	replicas  map[ident.Group]*fakeReplica
@@ -54,20 +56,36 @@ type fakeReplica struct {
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
-		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, postponed: map[ident.Group]int64{}}
-		s.repairer = New(s, Config{Server: s.id, DigestEvery: 16})
+		s := &fakeServer{fakeWorld: w, step: &step.Context{Mono: w.now}, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, postponed: map[ident.Group]int64{}}
+		s.repairer = New(s.step, s, Config{Server: s.id, DigestEvery: 16})
 		w.servers = append(w.servers, s)
 	}
 	return w
 }
 
-func (w *fakeWorld) Now() int64 { return w.now }
-
-func (w *fakeWorld) note(format string, args ...any) {
-	w.log = append(w.log, fmt.Sprintf(format, args...))
+// setNow sets the clock of all servers.
+func (w *fakeWorld) setNow(now int64) {
+	w.now = now
+	for _, s := range w.servers {
+		s.step.Mono = now
+	}
 }
 
-func (s *fakeServer) Log(_ event.Level, text string) { s.note("%d logs: %s", s.id, text) }
+// collectLogs adds what the servers have logged to the story.
+func (w *fakeWorld) collectLogs() {
+	for _, s := range w.servers {
+		var out event.Outputs
+		s.step.Flush(&out)
+		for _, line := range out.Logs {
+			w.log = append(w.log, fmt.Sprintf("%d logs: %s", s.id, line.Text))
+		}
+	}
+}
+
+func (w *fakeWorld) note(format string, args ...any) {
+	w.collectLogs()
+	w.log = append(w.log, fmt.Sprintf(format, args...))
+}
 
 func (s *fakeServer) Name(group ident.Group) string {
 	if group == catalog {
@@ -77,6 +95,7 @@ func (s *fakeServer) Name(group ident.Group) string {
 }
 
 func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
+	s.collectLogs() // before those that the frame causes
 	if other := s.servers[to-1]; !s.down && !other.down {
 		other.in = append(other.in, fakeFrame{s.id, *f})
 	}
@@ -204,7 +223,7 @@ func (w *fakeWorld) apply(group ident.Group, index uint64) {
 				applied = true
 			}
 		}
-		w.settle()
+		w.deliver()
 	}
 }
 
@@ -219,8 +238,8 @@ func (s *fakeServer) fetched(group ident.Group) {
 	s.repairer.Installed(group, true)
 }
 
-// settle runs all pending work without advancing time.
-func (w *fakeWorld) settle() {
+// deliver runs all pending work without advancing time.
+func (w *fakeWorld) deliver() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.servers {
@@ -252,18 +271,19 @@ func (w *fakeWorld) settle() {
 func (w *fakeWorld) tick(nanos int64) {
 	const step = int64(100e6)
 	for end := w.now + nanos; w.now < end; {
-		w.now += step
+		w.setNow(w.now + step)
 		for _, s := range w.servers {
 			if !s.down {
 				s.repairer.Tick()
 			}
 		}
-		w.settle()
+		w.deliver()
 	}
 }
 
 // show returns the log, in which equal lines are counted, and what is not whole.
 func (w *fakeWorld) show() string {
+	w.collectLogs()
 	var out strings.Builder
 	for i := 0; i < len(w.log); {
 		n := 1

@@ -81,7 +81,7 @@ func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Mess
 	}
 }
 
-// Repair begins to fetch the data of a group from the server that leads it, if there is room and nothing of the group is being fetched yet.
+// Repair begins to fetch the data of a group from the server that leads it, if the limit on transfers allows it and nothing of the group is being fetched yet.
 // Only what is damaged here, or missing, comes over the network.
 func (t *Transfers) Repair(group ident.Group, from ident.Server) {
 	if t.receivingOf(group) == nil {
@@ -104,7 +104,7 @@ type pause struct {
 
 // Suspend suspends snapshot fetches for a group.
 func (t *Transfers) Suspend(group ident.Group, nanos int64) {
-	t.spared[group] = pause{until: t.env.Now() + nanos}
+	t.spared[group] = pause{until: t.step.Mono + nanos}
 }
 
 // Suspended reports whether snapshot fetches for a group are suspended.
@@ -112,7 +112,7 @@ func (t *Transfers) Suspended(group ident.Group) bool { return t.suspendedFor(gr
 
 func (t *Transfers) suspendedFor(group ident.Group, from ident.Server) bool {
 	p, spared := t.spared[group]
-	if spared && t.env.Now() >= p.until {
+	if spared && t.step.Mono >= p.until {
 		delete(t.spared, group)
 		return false
 	}
@@ -150,15 +150,15 @@ func (t *Transfers) receivingOf(group ident.Group) *receiving {
 
 func (t *Transfers) askManifest(r *receiving) {
 	r.pin, r.missing, r.next, r.asked, r.newest = 0, nil, 0, 0, 0
-	r.until = t.env.Now() + IdleNanos
+	r.until = t.step.Mono + IdleNanos
 	t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
 }
 
 // refused ends a transfer that the sender has aborted.
 func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 	if !r.installing && !f.OK {
-		t.env.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.env.Name(r.group), f.Reason))
-		t.spared[r.group] = pause{t.env.Now() + refusedBackoff*t.electionNanos, r.from}
+		t.step.Log(event.Warn, fmt.Sprintf("Server %q refused to send a snapshot of %s: %s", p.Hello.Name, t.env.Name(r.group), f.Reason))
+		t.spared[r.group] = pause{t.step.Mono + refusedBackoff*t.electionNanos, r.from}
 		t.endReceiving(r, nil)
 	}
 }
@@ -168,7 +168,7 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 	if r.installing {
 		return nil
 	}
-	r.until = t.env.Now() + IdleNanos
+	r.until = t.step.Mono + IdleNanos
 	if string(f.Topic) == string(textManifest) {
 		m, err := snapshot.ParseManifest(f.Payload)
 		if err != nil {
@@ -221,7 +221,7 @@ func (t *Transfers) staged(c *event.Completion) {
 	if !slices.Contains(t.receivings, r) {
 		return // it was given up meanwhile
 	}
-	r.until = t.env.Now() + IdleNanos
+	r.until = t.step.Mono + IdleNanos
 	if c.Kind == event.StagePart {
 		r.staging--
 	}
@@ -284,7 +284,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		}
 		return
 	}
-	t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.env.Name(r.group), err))
+	t.step.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.env.Name(r.group), err))
 	if errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		t.endReceiving(r, textDamaged)
 		return
@@ -356,7 +356,7 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 		return
 	}
 	if errors.Is(err, event.ErrUnusable) {
-		t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s is rejected, and its sender is told to step down: %v", t.env.Name(r.group), err))
+		t.step.Log(event.Error, fmt.Sprintf("A snapshot of %s is rejected, and its sender is told to step down: %v", t.env.Name(r.group), err))
 		t.endReceiving(r, textUnusable)
 		return
 	}

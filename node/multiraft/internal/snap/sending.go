@@ -55,11 +55,11 @@ func (t *Transfers) Offer(group ident.Group, to ident.Server, member uint64) {
 	if s == nil {
 		s = t.send(group, to)
 	}
-	s.member, s.until = member, t.env.Now()+IdleNanos
+	s.member, s.until = member, t.step.Mono+IdleNanos
 }
 
 // Busy notes that clients publish.
-func (t *Transfers) Busy() { t.busyUntil = t.env.Now() + busyNanos }
+func (t *Transfers) Busy() { t.busyUntil = t.step.Mono + busyNanos }
 
 // Saved notes that a checkpoint of a group has become durable.
 func (t *Transfers) Saved(group ident.Group) {
@@ -114,7 +114,7 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 		}
 		s = t.send(group, from)
 	}
-	s.until = t.env.Now() + IdleNanos
+	s.until = t.step.Mono + IdleNanos
 	if string(f.Topic) == string(textManifest) {
 		t.manifest(s)
 		return
@@ -140,7 +140,7 @@ func (t *Transfers) refuse(to ident.Server, group ident.Group, why string) {
 
 // readRequested reads the requested pieces as far as the rate limit allows.
 func (t *Transfers) readRequested(s *sending) {
-	n, now := 0, t.env.Now()
+	n, now := 0, t.step.Mono
 	for ; n < len(s.asked) && s.freeAt <= now; n++ {
 		r := s.asked[n]
 		ticket := t.env.Submit(event.Op{
@@ -188,7 +188,7 @@ func (t *Transfers) pinned(c *event.Completion) {
 	over := !slices.Contains(t.sendings, s) // given up meanwhile, by either server
 	if c.Err != nil {
 		if !errors.Is(c.Err, event.ErrNoCheckpoint) && !errors.Is(c.Err, event.ErrPinned) {
-			t.env.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be sent: %v", t.env.Name(s.group), c.Err))
+			t.step.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be sent: %v", t.env.Name(s.group), c.Err))
 			t.env.ReadFailed(s.group, c.Err)
 		}
 		if !over {
@@ -227,10 +227,10 @@ func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	t.endSending(s, f.OK)
 	switch name := t.env.Name(s.group); {
 	case string(f.Reason) == string(textDamaged):
-		t.env.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
+		t.step.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
 		t.env.Refused(s.group, Damaged)
 	case string(f.Reason) == string(textUnusable) && t.env.Leads(s.group):
-		t.env.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))
+		t.step.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))
 		t.env.Refused(s.group, Unusable)
 	}
 }

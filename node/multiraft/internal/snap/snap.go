@@ -4,7 +4,7 @@
 // then the parts that it lacks. It controls the pace and resumes after interruptions.
 //
 // A snapshot is installed only if all parts match the manifest and the replica has not advanced past it. Switching the replica to the new
-// state is left to World.
+// state is left to Env.
 package snap
 
 import (
@@ -14,6 +14,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -21,10 +22,7 @@ import (
 
 // Env is the part of the server that Transfers uses.
 type Env interface {
-	// Now is the monotone time of the step in nanoseconds.
-	Now() int64
-	// Log writes a line for the operator, in which Name describes a group.
-	Log(level event.Level, text string)
+	// Name describes a group in log lines.
 	Name(group ident.Group) string
 	// Online reports whether there is a session with another server.
 	Online(server ident.Server) bool
@@ -81,7 +79,7 @@ type Snapshot struct {
 	Repair bool
 	// State is the group's new on-disk state.
 	State *event.Group
-	// Loaded is the result of World.Loader, into which State has been loaded.
+	// Loaded is the result of Env.Loader, into which State has been loaded.
 	Loaded event.Loader
 }
 
@@ -112,6 +110,7 @@ const IdleNanos = int64(20e9)
 
 // Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
 type Transfers struct {
+	step          *step.Context
 	env           Env
 	electionNanos int64
 
@@ -127,9 +126,9 @@ type Transfers struct {
 }
 
 // New returns an idle Transfers. electionNanos is the election timeout of the groups.
-func New(world Env, electionNanos int64) *Transfers {
+func New(ctx *step.Context, env Env, electionNanos int64) *Transfers {
 	return &Transfers{
-		env: world, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
+		step: ctx, env: env, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
 		spared: map[ident.Group]pause{}, electionNanos: electionNanos,
 	}
 }
@@ -155,7 +154,7 @@ func (t *Transfers) Take(p *peers.Peer, f *peerwire.Frame) error {
 	return nil
 }
 
-// Done takes the end of an operation that World.Submit handed out.
+// Done takes the end of an operation that Env.Submit handed out.
 func (t *Transfers) Done(c *event.Completion) {
 	switch c.Kind {
 	case event.Pin:
@@ -170,12 +169,12 @@ func (t *Transfers) Done(c *event.Completion) {
 // Tick aborts stalled transfers and those with disconnected servers. It is called on every Raft tick.
 func (t *Transfers) Tick() {
 	for _, s := range slices.Clone(t.sendings) {
-		if s.until <= t.env.Now() || !t.env.Online(s.to) || t.env.Replica(s.group) == nil {
+		if s.until <= t.step.Mono || !t.env.Online(s.to) || t.env.Replica(s.group) == nil {
 			t.endSending(s, false)
 		}
 	}
 	for _, r := range slices.Clone(t.receivings) {
-		if !r.installing && (r.until <= t.env.Now() || !t.env.Online(r.from)) {
+		if !r.installing && (r.until <= t.step.Mono || !t.env.Online(r.from)) {
 			t.endReceiving(r, nil)
 		}
 	}

@@ -42,7 +42,7 @@ func TestStories(t *testing.T) {
 		w := newWorld()
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.run(t, d)
-			w.settle()
+			w.deliver()
 			return w.show()
 		})
 	})
@@ -155,7 +155,7 @@ func TestPiecesGoAtAPaceWhileClientsPublish(t *testing.T) {
 		if x.Deadline() <= w.now {
 			t.Fatal("pieces wait, and nobody is told when they may go")
 		}
-		w.now = x.Deadline()
+		w.setNow(x.Deadline())
 		x.Wake()
 		if most := paceSlackNanos + w.now - began; int64(len(w.servers[0].ops)-1)*each > most {
 			t.Fatalf("%d pieces are read within %d ns", len(w.servers[0].ops), w.now-began)

@@ -10,12 +10,13 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// fakeWorld is three servers with a clock. Frames and disk operations wait until settle carries them out.
+// fakeWorld is three servers with a clock. Frames and disk operations wait until deliver carries them out.
 type fakeWorld struct {
 	servers []*fakeServer
 	now     int64
@@ -25,6 +26,7 @@ type fakeWorld struct {
 // fakeServer is one server as its Transfers see it.
 type fakeServer struct {
 	*fakeWorld
+	step      *step.Context
 	id        ident.Server
 	transfers *Transfers
 	replicas  map[ident.Group]*fakeReplica
@@ -57,20 +59,36 @@ type fakeReplica struct {
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
-		s := &fakeServer{fakeWorld: w, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
-		s.transfers = New(s, 1e9)
+		s := &fakeServer{fakeWorld: w, step: &step.Context{Mono: w.now}, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
+		s.transfers = New(s.step, s, 1e9)
 		w.servers = append(w.servers, s)
 	}
 	return w
 }
 
-func (w *fakeWorld) Now() int64 { return w.now }
-
-func (w *fakeWorld) note(format string, args ...any) {
-	w.log = append(w.log, fmt.Sprintf(format, args...))
+// setNow sets the clock of all servers.
+func (w *fakeWorld) setNow(now int64) {
+	w.now = now
+	for _, s := range w.servers {
+		s.step.Mono = now
+	}
 }
 
-func (s *fakeServer) Log(_ event.Level, text string) { s.note("%d logs: %s", s.id, text) }
+// collectLogs adds what the servers have logged to the story.
+func (w *fakeWorld) collectLogs() {
+	for _, s := range w.servers {
+		var out event.Outputs
+		s.step.Flush(&out)
+		for _, line := range out.Logs {
+			w.log = append(w.log, fmt.Sprintf("%d logs: %s", s.id, line.Text))
+		}
+	}
+}
+
+func (w *fakeWorld) note(format string, args ...any) {
+	w.collectLogs()
+	w.log = append(w.log, fmt.Sprintf(format, args...))
+}
 
 func (s *fakeServer) Name(group ident.Group) string { return fmt.Sprint("group ", group) }
 
@@ -169,8 +187,8 @@ func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
 	r.note("%d tells Raft how %d took it: %v", r.id, member, ok)
 }
 
-// settle runs all pending work without advancing time.
-func (w *fakeWorld) settle() {
+// deliver runs all pending work without advancing time.
+func (w *fakeWorld) deliver() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.servers {
@@ -269,19 +287,20 @@ func (w *fakeWorld) tick(nanos int64) {
 				next = min(next, max(at, w.now))
 			}
 		}
-		w.now = next
+		w.setNow(next)
 		for _, s := range w.servers {
 			if at := s.transfers.Deadline(); at != 0 && at <= w.now {
 				s.transfers.Wake()
 			}
 			s.transfers.Tick()
 		}
-		w.settle()
+		w.deliver()
 	}
 }
 
 // show returns the log, in which equal lines are counted, and what is still under way.
 func (w *fakeWorld) show() string {
+	w.collectLogs()
 	var out strings.Builder
 	for i := 0; i < len(w.log); {
 		n := 1

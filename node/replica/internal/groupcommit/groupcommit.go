@@ -92,7 +92,7 @@ type Delay struct {
 	mergingAt  int64  // when awaitsAll began to wait, or 0
 }
 
-// NewDelay returns the pacer of a group that writes to disk.
+// NewDelay returns the commit delay of a group that writes to disk.
 func NewDelay(disk *Disk) Delay { return Delay{disk: disk} }
 
 // Deadline returns when a batch that was held back must be proposed even if nothing else happens, or 0.
