@@ -49,7 +49,6 @@ func (c *copies) Term(id ident.Group) uint64 {
 	return 0
 }
 
-// Time implements firing.Env.
 func (c *copies) Time(id ident.Group) int64 { return c.groups.Time(c.group(id)) }
 
 func (c *copies) Incarnation(id uint64) uint64 {
@@ -112,7 +111,6 @@ func (c *copies) Propose(id ident.Group, cmd *command.Command, done func(*effect
 	c.accounts.ChargeGenerated(g)
 }
 
-// Attach implements firing.Env.
 func (c *copies) Attach(id ident.Group, cmd *command.Command, done func(*effect.Effect)) {
 	c.group(id).Replica.Proposals.AttachNext()
 	c.Propose(id, cmd, done)

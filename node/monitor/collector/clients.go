@@ -232,7 +232,8 @@ func (v *survey) matches(p *monitor.SubscriptionPage) (matches []match) {
 		if most := a.Routes.Len(); most > subsAtOnce {
 			v.aside(func() { subs = slices.Grow(subs, most) })
 		}
-		if subs = a.Routes.AppendMatches(subs, []byte(p.Test)); len(subs) > subsAtOnce {
+		subs = a.Routes.AppendMatches(subs, []byte(p.Test))
+		if len(subs) > subsAtOnce {
 			v.aside(func() { matches = slices.Grow(matches, len(subs)) })
 		}
 		for i, sub := range subs {
@@ -332,7 +333,8 @@ func remoteInterest(accounts []Account) map[ident.Server][]monitor.RemoteInteres
 				return found
 			}
 			found[server] = append(found[server], monitor.RemoteInterest{Account: a.Name, Subject: sub.Pattern, Queue: sub.Queue})
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return found
 			}
 		}

@@ -92,7 +92,8 @@ func (v *Collector) announceRejection(s *session.Session) {
 		return
 	}
 	e := v.disconnectEvent(s)
-	if e.Client.Account = account; callout != "" && s.Refusal() != nil {
+	e.Client.Account = account
+	if callout != "" && s.Refusal() != nil {
 		e.Client.User, e.Reason = s.Connect().User, s.Refusal().Error() // the service has seen both
 	}
 	v.publish(at, to, e)

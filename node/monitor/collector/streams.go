@@ -161,7 +161,8 @@ func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.Consume
 	shown := make([]jsapi.ConsumerInfo, 0, len(all))
 	for _, before := range all {
 		if v.yield() {
-			if g = v.env.Group(id); g == nil || g.Replica == nil || g.Damaged != nil {
+			g = v.env.Group(id)
+			if g == nil || g.Replica == nil || g.Damaged != nil {
 				break
 			}
 		}

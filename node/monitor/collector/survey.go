@@ -49,7 +49,8 @@ func (v *survey) eachStream(account string, visit func(*meta.Stream)) {
 	for entries := v.env.Catalog().Streams(account); len(entries) > 0; {
 		name, pauses := entries[0].Name, v.pauses
 		visit(entries[0])
-		if v.yield(); v.pauses == pauses {
+		v.yield()
+		if v.pauses == pauses {
 			entries = entries[1:]
 			continue
 		}

@@ -51,7 +51,8 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
 			if answer != nil && json.Unmarshal(answer, &list) == nil {
 				add(list)
 			}
-			if waiting--; waiting == 0 {
+			waiting--
+			if waiting == 0 {
 				done(of)
 			}
 		})

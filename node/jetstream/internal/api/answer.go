@@ -51,7 +51,8 @@ func (c *call) build(build func() (any, *jsapi.Error)) {
 	var refused *jsapi.Error
 	ok := c.api.guarded(c.subject, func() {
 		var response any
-		if response, refused = build(); refused == nil {
+		response, refused = build()
+		if refused == nil {
 			body = jsapi.AppendJSON(nil, response)
 		}
 	})

@@ -172,7 +172,8 @@ func (c *call) serverEvacuate(body []byte) {
 	open, kept := 1, 0
 	var failed *jsapi.Error
 	done := func() {
-		if open--; open > 0 {
+		open--
+		if open > 0 {
 			return
 		}
 		if failed != nil {

@@ -24,7 +24,8 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 	servers := a.backend.Servers()
 	open := len(servers) + 1
 	answered := func([]byte) {
-		if open--; open == 0 {
+		open--
+		if open == 0 {
 			done()
 		}
 	}

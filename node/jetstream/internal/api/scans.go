@@ -228,7 +228,8 @@ func (k *checking) abandon() {}
 
 func (k *checking) step() (done bool) {
 	k.call.backend.Charge(k.call.account, int64(k.call.bytes)*checkNanos)
-	if done = len(k.checks) == 0; done {
+	done = len(k.checks) == 0
+	if done {
 		k.then()
 	} else if k.checks[0](scanBudget) {
 		k.checks = k.checks[1:]

@@ -67,7 +67,8 @@ func (c *call) normalize(request *jsapi.StreamConfigRequest, then func(*jsapi.Er
 	}
 	c.check(fits, func() {
 		var err *jsapi.Error
-		if c.limits, err = c.limits.For(request.Replicas); err == nil {
+		c.limits, err = c.limits.For(request.Replicas)
+		if err == nil {
 			err = request.NormalizeWith(c.limits, request.Pedantic, subjects, others)
 		}
 		then(err)

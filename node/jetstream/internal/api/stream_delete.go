@@ -113,10 +113,10 @@ func (a *API) StreamDeleting(entry *meta.Stream, s Stream) {
 	}
 }
 
-// ConfirmDeletion calls done once enough servers know of a stream's deletion, at the given catalog index, that the rest cannot serve the stream. The
-// deletion must not be confirmed earlier. On timeout, done gets the missing servers. An absent server that was removed or replaced is not
-// counted: by removing it, the operator asserted that it serves no clients. A leader with a read lease needs no majority, so ConfirmDeletion also
-// waits for leases to expire unless all servers know.
+// ConfirmDeletion calls done once enough servers know of a stream's deletion, at the given catalog index, that the rest cannot serve the
+// stream. The deletion must not be confirmed earlier. On timeout, done gets the missing servers. An absent server that was removed or
+// replaced is not counted: by removing it, the operator asserted that it serves no clients. A leader with a read lease needs no majority,
+// so ConfirmDeletion also waits for leases to expire unless all servers know.
 func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missing []ident.Server)) {
 	if !a.clustered() {
 		done(nil)

@@ -262,7 +262,8 @@ func (s *Stage) remove(b *open) {
 	s.unlink(b)
 	delete(s.batches, b.key)
 	s.use(b, -1, -len(b.members))
-	if s.perStream[b.key.stream]--; s.perStream[b.key.stream] == 0 {
+	s.perStream[b.key.stream]--
+	if s.perStream[b.key.stream] == 0 {
 		delete(s.perStream, b.key.stream)
 	}
 }

@@ -37,7 +37,8 @@ func (s *Stage) use(b *open, batches, bytes int) {
 		of = &share{}
 		s.shares[b.account] = of
 	}
-	if of.batches, of.bytes = of.batches+batches, of.bytes+bytes; of.batches == 0 {
+	of.batches, of.bytes = of.batches+batches, of.bytes+bytes
+	if of.batches == 0 {
 		delete(s.shares, b.account)
 	}
 }

@@ -32,7 +32,8 @@ func (o *outbox) hold(it *item) bool {
 // congested reports whether the client of a request is behind. As long as it is, it is checked before each of its messages.
 func (o *outbox) congested(r *request) bool {
 	behind := o.env.Congested(o.consumer.key.group, r.inbox)
-	if r.unchecked = 0; behind {
+	r.unchecked = 0
+	if behind {
 		r.unchecked = o.uncheckedMax
 	}
 	return behind
@@ -81,7 +82,7 @@ func (o *outbox) passOn(it *item) bool {
 	return false
 }
 
-// retryHeld continues a held consumer of a pull consumer at once, because it has a new request or new messages.
+// retryHeld continues a held pull consumer at once, because it has a new request or new messages.
 func (o *outbox) retryHeld() {
 	if o.heldUntil != 0 && o.consumer.push == nil {
 		o.drain()

@@ -154,7 +154,8 @@ func (c *activeConsumer) pump() {
 func (c *activeConsumer) allowed(state *consumer.State, wanted int) int {
 	if state.NumAckPending() >= consumer.AckPendingMax && state.AtMaxAckPending() {
 		// Deliver does not enforce this bound, and would continue with new messages after the redeliveries.
-		if wanted = min(wanted, state.NumQueued()-c.promised()); wanted <= 0 {
+		wanted = min(wanted, state.NumQueued()-c.promised())
+		if wanted <= 0 {
 			return 0
 		}
 	}

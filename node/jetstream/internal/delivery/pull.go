@@ -72,7 +72,8 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	if refusal != "" {
 		return refusal
 	}
-	if refusal = p.admitPinned(&parsed); refusal != "" {
+	refusal = p.admitPinned(&parsed)
+	if refusal != "" {
 		return refusal
 	}
 	p.consumer.active = p.now
@@ -191,7 +192,8 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		if p.waiting.len() == 1 {
 			count = head.left
 		}
-		if count = p.consumer.allowed(state, count); count > 0 {
+		count = p.consumer.allowed(state, count)
+		if count > 0 {
 			p.proposeAlone(head, count)
 		}
 		return

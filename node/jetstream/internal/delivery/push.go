@@ -100,7 +100,8 @@ func (p *pusher) pump(state *consumer.State, expected bool) {
 			return
 		}
 		// A window that is exactly used up lets one more message through.
-		if left = max(left, 1); allowed == 0 || left < allowed {
+		left = max(left, 1)
+		if allowed == 0 || left < allowed {
 			allowed = left
 		}
 	}

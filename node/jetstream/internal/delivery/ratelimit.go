@@ -42,7 +42,8 @@ type rateLimiter struct {
 	storedAt, handedAt int64
 }
 
-// newRateLimiter returns the rateLimiter of a consumer that is opened. A replay covers what the stream holds when this node begins to serve the consumer.
+// newRateLimiter returns the rateLimiter of a consumer that is opened. A replay covers what the stream holds when this node begins to serve
+// the consumer.
 func newRateLimiter(c *activeConsumer, state *consumer.State) rateLimiter {
 	p := rateLimiter{shared: c.shared, consumer: c}
 	if state.Config().ReplayPolicy == jsapi.ReplayOriginal {

@@ -62,7 +62,8 @@ func (c *activeConsumer) arm(at int64) {
 		return
 	}
 	if n := c.pull.waiting.len(); n > WaitingDefaultMax && c.ticked != 0 {
-		if at = max(at, c.ticked+int64(n)*scanPauseNanos); c.armed != 0 && c.armed <= at {
+		at = max(at, c.ticked+int64(n)*scanPauseNanos)
+		if c.armed != 0 && c.armed <= at {
 			return
 		}
 	}

@@ -12,10 +12,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Self implements relay.relayEnv.
 func (fw *Forwarder) Self() ident.Server { return fw.Server }
 
-// Leader implements relay.relayEnv.
 func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 	if !fw.JetStream {
 		leader, _ := fw.Groups.AnnouncedLeader(id)
@@ -28,7 +26,6 @@ func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 	return fw.Groups.Leader(g.ID)
 }
 
-// Execute implements relay.relayEnv.
 func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 	g, a := fw.Groups.Get(id), fw.Accounts.Account(m.Account)
 	routed := fw.incoming.Get(bridge.Message{
@@ -49,7 +46,6 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 	}
 }
 
-// Pass implements relay.relayEnv.
 func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	fw.account = append(fw.account[:0], m.Account...)
 	fw.frame = peerwire.Frame{
@@ -75,7 +71,6 @@ const (
 	overdueNanos = int64(30e9)
 )
 
-// SendBarrier implements relay.relayEnv.
 func (fw *Forwarder) SendBarrier(server ident.Server, id ident.Group) {
 	fw.sendBarrier(server, id, barrierNanos)
 }
@@ -98,7 +93,6 @@ func (fw *Forwarder) sendBarrier(server ident.Server, id ident.Group, waitNanos 
 	})
 }
 
-// Refuse implements relay.relayEnv.
 func (fw *Forwarder) Refuse(_ ident.Group, m *Message) {
 	a := fw.Accounts.Account(m.Account)
 	if a == nil {

@@ -97,7 +97,8 @@ func (qs *Queries) send(q *query) {
 	}
 }
 
-// HandleResponse handles a response. A nil answer means that the server could not answer, and the next Tick retries. Late responses are ignored.
+// HandleResponse handles a response. A nil answer means that the server could not answer, and the next Tick retries. Late responses are
+// ignored.
 func (qs *Queries) HandleResponse(from ident.Server, token uint64, answer []byte) {
 	q := qs.open[token]
 	switch {
@@ -111,7 +112,8 @@ func (qs *Queries) HandleResponse(from ident.Server, token uint64, answer []byte
 
 func (qs *Queries) finish(q *query, answer []byte) {
 	delete(qs.open, q.token)
-	if qs.counts[q.Account]--; qs.counts[q.Account] == 0 {
+	qs.counts[q.Account]--
+	if qs.counts[q.Account] == 0 {
 		delete(qs.counts, q.Account)
 	}
 	q.done(answer)

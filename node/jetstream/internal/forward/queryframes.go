@@ -85,24 +85,19 @@ func (fw *Forwarder) FlushPeer(server ident.Server, done func()) {
 	fw.Query(q, func([]byte) { done() })
 }
 
-// queryTransport adapts Deps to inquiry.queryEnv.
+// queryTransport adapts Deps to queryEnv.
 type queryTransport struct{ *Deps }
 
-// Leader implements inquiry.queryEnv.
 func (w queryTransport) Leader(group ident.Group) ident.Server {
 	return w.Groups.Leader(group)
 }
 
-// Deleted implements inquiry.queryEnv.
 func (w queryTransport) Deleted(group ident.Group) bool {
 	return w.Groups.Catalog().ByGroup(group) == nil
 }
 
-// Reachable implements inquiry.queryEnv.
 func (w queryTransport) Reachable(server ident.Server) bool { return w.Peers.Get(server) != nil }
 
-// Send implements inquiry.queryEnv.
 func (w queryTransport) Send(to ident.Server, f *peerwire.Frame) { w.Peers.Send(to, f) }
 
-// Handle implements inquiry.queryEnv.
 func (w queryTransport) Handle(q *api.Query, done func([]byte)) { w.Handler.HandleQuery(q, done) }

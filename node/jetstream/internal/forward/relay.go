@@ -250,7 +250,7 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	return true
 }
 
-// keep queues a message if there is room.
+// keep queues a message if the limits allow it.
 func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 	if !r.admits(m, 1) && !r.accounts[m.Account].admits(m, reserveDivisor) {
 		r.env.Refuse(group, m)

@@ -157,7 +157,8 @@ func (c *Copier) Configure(group ident.Group) {
 		}
 		c.releaseConsumer(f)
 	}
-	if c.followers[group] = all; len(all) == 0 {
+	c.followers[group] = all
+	if len(all) == 0 {
 		delete(c.followers, group)
 	}
 	others := 0

@@ -80,7 +80,8 @@ func (c *Copier) requestExternal(f *follower, q *request) {
 	a.waiting = q
 	begun := q.incarnation != 0 && q.incarnation == a.incarnation
 	elsewhere := begun && (q.after < a.base || q.after > a.through)
-	if a.recreated = a.recreated && !begun; begun && !elsewhere {
+	a.recreated = a.recreated && !begun
+	if begun && !elsewhere {
 		a.drop(q.after)
 	}
 	c.setAlarm(f, silenceNanos)
@@ -105,7 +106,8 @@ func (a *external) disconnect() {
 
 // reconnect disconnects, and connects again once the buffer has been copied.
 func (c *Copier) reconnect(a *external) {
-	if a.disconnect(); a.waiting != nil {
+	a.disconnect()
+	if a.waiting != nil {
 		a.waiting = nil
 		c.retry(a.f)
 	}
@@ -140,7 +142,8 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 	})
 	a.kept = append(a.kept, keptMessage{at.StreamSeq, at.Pending, message})
-	if a.keptBytes += len(message); len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax {
+	a.keptBytes += len(message)
+	if len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax {
 		a.disconnect()
 	}
 	c.serveBuffered(a)
@@ -159,7 +162,8 @@ func (c *Copier) handleStatus(a *external, m *bridge.Message) {
 	if !a.isFlowSubject(reply) || string(reply) == a.flowReply {
 		return
 	}
-	if a.flowReply, a.flowAt = string(reply), a.last; a.waiting != nil {
+	a.flowReply, a.flowAt = string(reply), a.last
+	if a.waiting != nil {
 		c.setAlarm(a.f, 1) // answer in another step: the consumer may be on this server, and is still sending
 	}
 }

@@ -48,7 +48,8 @@ func (c *Copier) connect(a *external, q *request) {
 	f := a.f
 	a.disconnect()
 	var try attempt
-	if a.base = 0; !a.recreated {
+	a.base = 0
+	if !a.recreated {
 		a.base, try.incarnation = q.after, q.incarnation
 	}
 	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.step.Mono
@@ -150,13 +151,15 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		c.failExternal(a, reasonAckPolicy)
 	default:
 		a.disconnect()
-		if a.incarnation = cmp.Or(try.incarnation, anonymousIncarnation(f.config)); try.incarnation == 0 && identity != "" {
+		a.incarnation = cmp.Or(try.incarnation, anonymousIncarnation(f.config))
+		if try.incarnation == 0 && identity != "" {
 			a.incarnation = binary.BigEndian.Uint64([]byte(identity))
 		}
 		if a.consumer != "" && a.consumer != try.consumer {
 			c.deleteConsumer(f, a.consumer) // its successor exists, so the origin keeps the messages
 		}
-		if a.consumer = ""; acked {
+		a.consumer = ""
+		if acked {
 			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
 		}
 		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields

@@ -230,8 +230,8 @@ func feedsOf(copiers []*jsapi.Copier, origin string, yield func(jsapi.CopyConsum
 	return true
 }
 
-// allHaveFeeds reports whether every copier of the origin has its feed. After an update the new feed must exist before the old one is removed, or
-// messages in between would be dropped for lack of interest.
+// allHaveFeeds reports whether every copier of the origin has its feed. After an update the new feed must exist before the old one is
+// removed, or messages in between would be dropped for lack of interest.
 func allHaveFeeds(origin *stream.Machine, copiers []*jsapi.Copier) bool {
 	return feedsOf(copiers, origin.Name(), func(f jsapi.CopyConsumer) bool { return f.Own || origin.ConsumerByName(f.Name) != nil })
 }

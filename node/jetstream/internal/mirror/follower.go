@@ -240,7 +240,8 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	var batch command.Reader
 	if len(r.batch) > 0 {
 		var err error
-		if batch, err = command.Read(r.batch); err != nil {
+		batch, err = command.Read(r.batch)
+		if err != nil {
 			c.retry(f)
 			return
 		}

@@ -177,7 +177,8 @@ func (c *Copier) read(r *reading) {
 
 // wasRead notes the end of one read, and sends the response after the last one.
 func (c *Copier) wasRead(r *reading) {
-	if r.open--; r.open > 0 {
+	r.open--
+	if r.open > 0 {
 		return
 	}
 	c.reads--
@@ -193,7 +194,8 @@ func (c *Copier) wasRead(r *reading) {
 		read, known := &r.msgs[i], &r.known[i]
 		if read.err != nil {
 			// A message that cannot be read is not gone: the response ends before it.
-			if out.through = known.Seq - 1; i == 0 {
+			out.through = known.Seq - 1
+			if i == 0 {
 				out.failed = "a message of the stream cannot be read"
 			}
 			break

@@ -77,7 +77,8 @@ func (r *Rescuer) Coordinate(group ident.Group, view *meta.View, quorum int, don
 			if json.Unmarshal(answer, &reports[i]) != nil {
 				reports[i].Objection = fmt.Sprintf("server %s does not answer", r.name(server))
 			}
-			if open--; open == 0 {
+			open--
+			if open == 0 {
 				r.appoint(o, reports, done)
 			}
 		})

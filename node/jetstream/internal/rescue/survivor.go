@@ -98,7 +98,8 @@ func (o *order) count(own *replica.Replica) (voters, surviving int) {
 		if m.Learner {
 			continue
 		}
-		if voters++; slices.Contains(o.View.Online, m.Server) {
+		voters++
+		if slices.Contains(o.View.Online, m.Server) {
 			surviving++
 		}
 	}
@@ -142,7 +143,8 @@ func (r *Rescuer) takeOver(g *multiraft.Group, o *order, done func(*jsapi.Rescue
 	}
 	r.Step.Log(event.Error, fmt.Sprintf("Rescuing %s without the servers %q; changes that only they had are lost", what, response.Lost))
 	finish := func(ok bool) {
-		if own.Rescue.End(); !ok {
+		own.Rescue.End()
+		if !ok {
 			response = refusal(interrupted)
 		}
 		done(response)

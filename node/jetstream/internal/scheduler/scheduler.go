@@ -118,13 +118,15 @@ func (s *Scheduler) Run(group ident.Group) {
 		current.failed, current.again = true, now+skipNanos
 	}
 	for i, due := range schedules {
-		if bytes += due.Size; i > 0 && bytes > BytesMax {
+		bytes += due.Size
+		if i > 0 && bytes > BytesMax {
 			break
 		}
 		s.fire(current, due)
 	}
 	for i, failed := range machine.FailedMessages(now, CountMax) {
-		if bytes += failed.Size; i > 0 && bytes > BytesMax {
+		bytes += failed.Size
+		if i > 0 && bytes > BytesMax {
 			break
 		}
 		s.deadLetter(current, failed)
@@ -187,7 +189,7 @@ func (s *Scheduler) publish(in *round, due stream.DueSchedule, scheduled, conten
 	s.env.Propose(in.group, &c, func(*effect.Effect) { s.done(in) })
 }
 
-// fail marks a schedule as finished without firing.
+// fail marks a schedule as finished although it has not fired.
 func (s *Scheduler) fail(in *round) {
 	in.failed = true
 	s.done(in)
@@ -195,7 +197,8 @@ func (s *Scheduler) fail(in *round) {
 
 // done counts a schedule of a round that is done. After the last one the next round may begin at once.
 func (s *Scheduler) done(in *round) {
-	if in.open--; in.open == 0 && !in.failed && s.rounds[in.group] == in {
+	in.open--
+	if in.open == 0 && !in.failed && s.rounds[in.group] == in {
 		delete(s.rounds, in.group)
 	}
 }

@@ -131,7 +131,8 @@ func (b *batch) run(s Stream) {
 			b.end(s)
 			return
 		}
-		if b.read(); b.waiting > 0 {
+		b.read()
+		if b.waiting > 0 {
 			b.charge(spent)
 			return
 		}

@@ -126,7 +126,8 @@ func (m *multi) fetch(s Stream, seqs []uint64) {
 
 // arrived records a completed read. After the last one it sends the response or repeats the search.
 func (m *multi) arrived() {
-	if m.waiting--; m.waiting > 0 {
+	m.waiting--
+	if m.waiting > 0 {
 		return
 	}
 	s, ok := m.get.stream()
