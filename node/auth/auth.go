@@ -50,6 +50,10 @@ type Identity struct {
 
 	// signed is the account as it was when the user was admitted; nil without operators.
 	signed *Account
+	// sentinel is the default JWT if the client logged in with that.
+	sentinel string
+	// grant is the response of the callout service if Delegated is set.
+	grant *calloutGrant
 }
 
 // User is one configured user.
@@ -300,7 +304,7 @@ func (a *Authenticator) HasOperators() bool { return a.trust != nil }
 func (a *Authenticator) Signs() bool { return a.trust != nil || a.nkeys }
 
 // Revoked reports whether the client was rejected because its credentials have been revoked.
-func (p *Proof) Revoked() bool { return errors.Is(p.Refusal, errRevoked) }
+func (p *Proof) Revoked() bool { return errors.Is(p.Refusal, ErrRevoked) }
 
 // Required reports whether a client has to send credentials before anything else.
 func (a *Authenticator) Required(w ConnType) bool {
@@ -339,7 +343,8 @@ func (a *Authenticator) decide(result *AuthResult) (Identity, bool) {
 	c, p := &result.connect, &result.proof
 	if a.trust != nil {
 		var identity Identity
-		if identity, p.Refusal = a.trust.authenticate(c, p); p.Refusal != nil {
+		identity, p.Refusal = a.trust.authenticate(c, p)
+		if p.Refusal != nil {
 			return identity, false
 		}
 		return a.trust.delegate(result, identity)

@@ -1,12 +1,13 @@
 package auth
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"weir/transport/wire"
 )
@@ -39,6 +40,8 @@ type CalloutRequest struct {
 	Proof   Proof
 	// Operators says that accounts are signed by operators: the account of the service may sign with other keys of its own.
 	Operators bool
+	// Client is who the configuration or the user JWT says that the client is; zero if it is unknown.
+	Client Identity
 
 	account *Account // with Operators
 }
@@ -46,6 +49,20 @@ type CalloutRequest struct {
 // Signs reports whether the key may sign responses to the request.
 func (q *CalloutRequest) Signs(key string) bool {
 	return key == q.Issuer || q.Operators && q.account.Claims.SigningKeys.Contains(key)
+}
+
+// Target returns the account in which a user from the service's response would be placed, so that it can be looked up first. It returns ""
+// without operators, and if the service may not place clients there.
+func (q *CalloutRequest) Target(user *jwt.UserClaims) string {
+	account := accountKey(user)
+	if !q.Operators || !q.mayPlaceIn(account) || !nkeys.IsValidPublicAccountKey(account) {
+		return ""
+	}
+	return account
+}
+
+func (q *CalloutRequest) mayPlaceIn(account string) bool {
+	return account == q.Account || slices.Contains(q.Delegated, account) || slices.Contains(q.Delegated, jwt.AnyAccount)
 }
 
 var errUnanswered = errors.New("authorization callout: no answer")
@@ -58,7 +75,10 @@ func (r *AuthResult) CalloutAccount() string {
 	if r.request != nil {
 		return r.request.Account
 	}
-	return r.calloutAccount
+	if r.answered != nil {
+		return r.answered.Account
+	}
+	return ""
 }
 
 // Respond records the service's response: a user, or the reason for rejection.
@@ -67,11 +87,25 @@ func (r *AuthResult) Respond(user *jwt.UserClaims, err error) {
 	if q == nil {
 		return
 	}
-	r.request, r.calloutAccount = nil, q.Account
+	r.request = nil
+	r.answered = q
+	r.granted, r.denied = user, err
 	if err == nil {
 		r.identity, err = r.by.place(q, user)
 	}
 	r.ok, r.proof.Refusal = err == nil, err
+}
+
+// Reuse answers the pending callout request with the response that an earlier attempt of the same login got, if the same service would be
+// asked. So a reload during a login does not repeat the callout.
+func (r *AuthResult) Reuse(earlier *AuthResult) {
+	if r.request == nil || earlier == nil || earlier.answered == nil || earlier.connect != r.connect {
+		return
+	}
+	was, now := earlier.answered, r.request
+	if was.Account == now.Account && was.Issuer == now.Issuer && was.Key == now.Key && was.account == now.account {
+		r.Respond(earlier.granted, earlier.denied)
+	}
 }
 
 // delegate turns a decision into a callout request when a service has to be asked about the client.
@@ -80,11 +114,31 @@ func (a *Authenticator) delegate(result *AuthResult, identity Identity, ok bool)
 	switch {
 	case ok && slices.Contains(c.Users, identity.User):
 		return denyCallout(identity, c.Account), true
+	case !ok && a.namesAuthUser(result):
+		return Identity{}, false // or the service could let a client pass for itself
 	case ok && identity.Account != GlobalAccount && !result.proof.ConnType.Leaf() && len(c.Delegated) > 0 && !slices.Contains(c.Delegated, identity.Account):
 		return identity, true
 	}
-	result.request = &CalloutRequest{Callout: *c, Connect: result.connect, Proof: result.proof}
+	result.request = &CalloutRequest{Callout: *c, Connect: result.connect, Proof: result.proof, Client: identity}
+	// The service learns which user a certificate or no_auth_user stands for.
+	switch user := a.users[identity.User]; {
+	case user == nil:
+	case user.nkey:
+		result.request.Connect.Nkey = identity.User
+	default:
+		result.request.Connect.User = identity.User
+	}
 	return Identity{}, false
+}
+
+// namesAuthUser reports whether the client claims to be one of the users that bypass the callout.
+func (a *Authenticator) namesAuthUser(result *AuthResult) bool {
+	c := &result.connect
+	name := c.User
+	if a.byKey(&a.policies[result.proof.ConnType], c) {
+		name = c.Nkey
+	}
+	return a.users[name] != nil && slices.Contains(a.callout.Users, name)
 }
 
 // delegate does the same in operator mode, for accounts with external authorization. The account has already accepted the user JWT.
@@ -99,8 +153,9 @@ func (t *trust) delegate(result *AuthResult, identity Identity) (Identity, bool)
 	}
 	result.request = &CalloutRequest{
 		Callout: Callout{Account: a.Claims.Subject, Issuer: a.Claims.Subject, Key: external.XKey, Delegated: external.AllowedAccounts},
-		Connect: result.connect, Proof: result.proof, Operators: true, account: a,
+		Connect: result.connect, Proof: result.proof, Operators: true, Client: identity, account: a,
 	}
+	result.request.Connect.JWT = cmp.Or(identity.sentinel, result.connect.JWT)
 	return Identity{}, false
 }
 
@@ -122,35 +177,59 @@ func denyCallout(identity Identity, account string) Identity {
 	return identity
 }
 
+// calloutGrant is a user that a callout service has signed. It outlives the login, so that changes of the account can be applied to it.
+type calloutGrant struct {
+	user *jwt.UserClaims // read-only
+	// service is the account of the service.
+	service string
+	// proof describes the connection at its login.
+	proof Proof
+}
+
 // place builds an identity from the user JWT that the service returned.
-func (a *Authenticator) place(q *CalloutRequest, user *jwt.UserClaims) (identity Identity, err error) {
-	if q.Operators {
-		identity, err = a.trust.place(q, user)
-	} else {
-		identity, err = a.placeHere(q, user)
+func (a *Authenticator) place(q *CalloutRequest, user *jwt.UserClaims) (Identity, error) {
+	if q.Operators && !q.mayPlaceIn(accountKey(user)) {
+		return Identity{}, fmt.Errorf("authorization callout: the service of account %s may not place clients in account %.100q", q.Account, accountKey(user))
 	}
+	identity, err := a.identityFor(&calloutGrant{user: user, service: q.Account, proof: q.Proof}, q.Proof.Wall)
 	if err != nil {
 		return Identity{}, fmt.Errorf("authorization callout: %w", err)
 	}
-	if user.Name != "" {
-		identity.User = user.Name
-	}
-	identity.Delegated = true
-	return denyCallout(identity, q.Account), nil
+	return identity, nil
 }
 
-func (a *Authenticator) placeHere(q *CalloutRequest, user *jwt.UserClaims) (Identity, error) {
-	account, there := q.Accounts[user.Audience]
+// identityFor applies the current accounts to a grant, at a time in unix nanoseconds.
+func (a *Authenticator) identityFor(g *calloutGrant, wall int64) (identity Identity, err error) {
+	proof := g.proof
+	proof.Wall = wall
+	user := *g.user // a role overwrites its permissions and limits
+	if a.trust != nil {
+		identity, err = a.trust.place(&user, &proof)
+	} else {
+		identity, err = a.placeInConfigured(&user, &proof)
+	}
+	if err != nil {
+		return Identity{}, err
+	}
+	identity.User = cmp.Or(user.Name, identity.User)
+	identity.Delegated = true
+	identity.grant = g
+	return denyCallout(identity, g.service), nil
+}
+
+// placeInConfigured places a user in the account that its audience names.
+func (a *Authenticator) placeInConfigured(user *jwt.UserClaims, p *Proof) (Identity, error) {
+	account, there := a.callout.Accounts[user.Audience]
 	switch {
 	case user.IssuerAccount != "":
 		return Identity{}, errors.New("only operators allow an issuer account")
-	case user.Issuer != q.Issuer:
+	case user.Issuer != a.callout.Issuer:
 		return Identity{}, errIssuer
 	case !there:
 		return Identity{}, fmt.Errorf("there is no account %q", user.Audience)
 	}
 	zones := trust{TrustConfig: TrustConfig{Zone: a.zone}}
-	end, err := zones.span(user, &q.Proof)
+	end, err := zones.span(user, p)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -159,8 +238,9 @@ func (a *Authenticator) placeHere(q *CalloutRequest, user *jwt.UserClaims) (Iden
 		return Identity{}, errJWT
 	}
 	if permissions == nil {
-		permissions = q.Defaults[user.Audience]
+		permissions = a.callout.Defaults[user.Audience]
 	}
+	liftAbsentLimits(user)
 	limits := Limits{Subscriptions: user.Subs, PayloadBytes: user.Limits.Payload, Connections: -1}
 	if account != nil {
 		limits = Limits{lower(limits.Subscriptions, account.Subscriptions), lower(limits.PayloadBytes, account.PayloadBytes), account.Connections}
@@ -171,51 +251,25 @@ func (a *Authenticator) placeHere(q *CalloutRequest, user *jwt.UserClaims) (Iden
 	}, nil
 }
 
-// place checks the user's issuer and account, which must be the service's own or one that it may place clients in.
-func (t *trust) place(q *CalloutRequest, user *jwt.UserClaims) (Identity, error) {
-	a, err := t.accountOf(user, q.Proof.Wall)
+// place places a user in the account that has issued it.
+func (t *trust) place(user *jwt.UserClaims, p *Proof) (Identity, error) {
+	a, err := t.accountOf(user, p.Wall)
 	if err != nil {
 		return Identity{}, err
-	}
-	if name := a.Claims.Subject; name != q.Account && !slices.Contains(q.Delegated, name) && !slices.Contains(q.Delegated, jwt.AnyAccount) {
-		return Identity{}, fmt.Errorf("the service of account %s may not place clients in account %s", q.Account, name)
 	}
 	if err := applyScope(user, a); err != nil {
 		return Identity{}, err
 	}
-	end, err := t.span(user, &q.Proof)
+	end, err := t.span(user, p)
 	if err != nil {
 		return Identity{}, err
 	}
-	return identityOf(user, a, q.Proof.ConnType, end)
+	liftAbsentLimits(user)
+	return identityOf(user, a, p.ConnType, end)
 }
 
-// Keeps reports whether an identity assigned by callout survives a reload. The service is not asked again.
-func (a *Authenticator) Keeps(identity *Identity) bool {
-	switch {
-	case !identity.Delegated:
-		return false
-	case a.trust != nil:
-		return a.trust.keeps(identity)
-	}
-	if a.callout == nil {
-		return false
-	}
-	_, there := a.callout.Accounts[identity.Account]
-	return there
-}
-
-// keeps reports whether the account still stands behind an identity: it has not withdrawn or changed the key that signed the user, has the
-// same default permissions, and does not end earlier.
-func (t *trust) keeps(identity *Identity) bool {
-	was, a := identity.signed, t.accounts[identity.Account]
-	if was == nil || a == nil || len(t.Pinned) > 0 && !slices.Contains(t.Pinned, identity.Account) {
-		return false
-	}
-	if end := endNanos(a.Claims.Expires); end != 0 && (identity.AccountEndNanos == 0 || end < identity.AccountEndNanos) {
-		return false
-	}
-	before, _ := was.Claims.SigningKeys.GetScope(identity.Issuer)
-	scope, known := a.Claims.SigningKeys.GetScope(identity.Issuer)
-	return (known || identity.Issuer == identity.Account) && reflect.DeepEqual(before, scope) && was.permissions.SameRules(a.permissions)
+// liftAbsentLimits treats the limits that a service has left out, which decode as 0, as none. Only the Go library writes -1 by default.
+func liftAbsentLimits(user *jwt.UserClaims) {
+	user.Subs = cmp.Or(user.Subs, jwt.NoLimit)
+	user.Limits.Payload = cmp.Or(user.Limits.Payload, jwt.NoLimit)
 }

@@ -23,7 +23,7 @@ func TestCalloutAuthenticatesAllOtherUsers(t *testing.T) {
 		user    string
 	}{
 		{wire.Connect{User: "service", Password: "s"}, false, "service"},
-		{wire.Connect{User: "service", Password: "x"}, true, ""},
+		{wire.Connect{User: "service", Password: "x"}, false, ""},
 		{wire.Connect{User: "a", Password: "a"}, false, "a"}, // of an account that is not delegated
 		{wire.Connect{User: "b", Password: "b"}, true, ""},
 		{wire.Connect{User: "stranger"}, true, ""},

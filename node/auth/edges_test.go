@@ -3,6 +3,7 @@ package auth
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 
@@ -81,6 +82,8 @@ func TestAccountUpdatesReachDelegatedUsers(t *testing.T) {
 		"key withdrawn":       {func(r *realm) { r.accountClaims.SigningKeys.Remove(r.signing.public) }, false},
 		"key given a role":    {func(r *realm) { r.role = r.signing; r.scoped(func(*jwt.UserScope) {}) }, false},
 		"default permissions": {func(r *realm) { r.accountClaims.DefaultPermissions.Pub.Deny.Add(">") }, false},
+		"all revoked":         {func(r *realm) { r.accountClaims.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, false},
+		"user revoked":        {func(r *realm) { r.accountClaims.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, false},
 		"not pinned":          {func(r *realm) { r.config.Pinned = []string{r.role.public} }, false},
 	} {
 		r := newRealm(t)

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"crypto/sha256"
 
 	"github.com/nats-io/jwt/v2"
@@ -22,8 +21,10 @@ type AuthResult struct {
 
 	// request is the pending callout request, or nil.
 	request *CalloutRequest
-	// calloutAccount is the account of the service that has answered, or "".
-	calloutAccount string
+	// answered is the request to which the service has responded with granted or denied, or nil.
+	answered *CalloutRequest
+	granted  *jwt.UserClaims
+	denied   error
 
 	decided  bool
 	identity Identity
@@ -63,17 +64,18 @@ func (r *AuthResult) Costly() bool {
 	return user != nil && user.hash != nil && (r.proven == nil || *r.proven != sha256.Sum256([]byte(given)))
 }
 
-// Account returns the unverified account that the client's JWT names, or "" if the JWT or the account's key is malformed.
+// Account returns the unverified account that the client's JWT names, or "" if the JWT or the account's key is malformed, or if the
+// users of that account may not log in anyway.
 func (r *AuthResult) Account() string {
 	if r.by.trust == nil {
 		return ""
 	}
-	user, err := jwt.DecodeUserClaims(cmp.Or(r.connect.JWT, r.by.trust.Sentinel))
+	user, _, err := r.by.trust.userOf(&r.connect)
 	if err != nil {
 		return ""
 	}
 	// Anybody can sign such a JWT, and the name becomes part of a subject in the system account, or of a URL.
-	if account := cmp.Or(user.IssuerAccount, user.Issuer); nkeys.IsValidPublicAccountKey(account) {
+	if account := accountKey(user); nkeys.IsValidPublicAccountKey(account) && r.by.trust.pins(account) {
 		return account
 	}
 	return ""

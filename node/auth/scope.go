@@ -3,6 +3,7 @@ package auth
 import (
 	"fmt"
 	"strings"
+	"unicode"
 
 	"github.com/nats-io/jwt/v2"
 
@@ -60,7 +61,7 @@ func (t *template) expand(list jwt.StringList, strict bool) (jwt.StringList, err
 			out = append(out, entry)
 			continue
 		}
-		filled, err := t.fill(entry, strict)
+		filled, err := t.fill(entry, map[string]string{}, strict)
 		if err != nil {
 			return nil, err
 		}
@@ -83,9 +84,10 @@ func (t *template) expand(list jwt.StringList, strict bool) (jwt.StringList, err
 	return out, nil
 }
 
-// fill returns an entry once for each combination of values of its functions. A value that is no literal subject is left out; strictly,
-// it is an error, since a shorter deny list permits more.
-func (t *template) fill(entry string, strict bool) ([]string, error) {
+// fill returns an entry once for each combination of values of its functions. A function that occurs twice has the same value in both
+// places; chosen holds those of the text before entry. An unusable value is left out; strictly, it is an error, since a shorter deny list
+// permits more.
+func (t *template) fill(entry string, chosen map[string]string, strict bool) ([]string, error) {
 	before, rest, found := strings.Cut(entry, "{{")
 	if !found {
 		return []string{entry}, nil
@@ -98,20 +100,26 @@ func (t *template) fill(entry string, strict bool) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	tails, err := t.fill(rest, strict)
-	if err != nil {
-		return nil, err
-	}
-	if len(values)*len(tails) > expansionsMax {
-		return nil, fmt.Errorf("%w: more than %d subjects", errJWT, expansionsMax)
+	if value, repeated := chosen[call]; repeated {
+		values = []string{value}
+	} else {
+		defer delete(chosen, call)
 	}
 	var out []string
 	for _, value := range values {
-		if !plain(value) {
+		if !usable(call, value) {
 			if strict {
-				return nil, fmt.Errorf("%w: a value for %q is no literal subject", errJWT, call)
+				return nil, fmt.Errorf("%w: a value for %q can not be part of a subject", errJWT, call)
 			}
 			continue
+		}
+		chosen[call] = value
+		tails, err := t.fill(rest, chosen, strict)
+		if err != nil || len(tails) == 0 {
+			return nil, err // the other values would find no tail either
+		}
+		if len(out)+len(tails) > expansionsMax {
+			return nil, fmt.Errorf("%w: more than %d subjects", errJWT, expansionsMax)
 		}
 		for _, tail := range tails {
 			out = append(out, before+value+tail)
@@ -120,8 +128,14 @@ func (t *template) fill(entry string, strict bool) ([]string, error) {
 	return out, nil
 }
 
-// plain reports whether a value is a literal subject, which cannot widen the template.
-func plain(value string) bool { return subject.ValidLiteral(value) }
+// usable reports whether the value of a function may be filled in. A tag may hold wildcards, since it is written to grant subjects. A name
+// may not: it often comes from the user, who could widen the template with it.
+func usable(call, value string) bool {
+	if strings.Contains(strings.ToLower(call), "tag(") {
+		return !strings.ContainsFunc(value, unicode.IsSpace) // a space would begin the name of a queue group
+	}
+	return subject.ValidLiteral(value)
+}
 
 // values are those of one function.
 func (t *template) values(call string) ([]string, error) {

@@ -20,11 +20,13 @@ import (
 type TrustConfig struct {
 	// Keys are the public keys trusted to sign accounts.
 	Keys []string
+	// StrictKeys are those of Keys whose operator demands signing keys: the accounts that they sign may not sign users with their own key.
+	StrictKeys []string
 	// Accounts are the known accounts. Those without a trusted signature reject all users.
 	Accounts []*Account
 	// Texts are their JWTs, in the same order.
 	Texts []string
-	// Sentinel is the default JWT for clients without one, or "".
+	// Sentinel is the default JWT for clients that present no user JWT, or "".
 	Sentinel string
 	// Pinned, when there are any, are the only accounts whose users may connect.
 	Pinned []string
@@ -69,11 +71,14 @@ var (
 	errBearer     = errors.New("account does not allow bearer tokens")
 	errWay        = errors.New("connection type not allowed")
 	errSignature  = errors.New("signature not verified")
-	errRevoked    = errors.New("user authentication revoked")
+	errStrict     = errors.New("the operator requires that a signing key of the account issues the user JWT")
 	errSource     = errors.New("address of the client is not allowed")
 	errDayTime    = errors.New("outside of the times to connect")
 	errProxy      = errors.New("user has to connect through a proxy, which this version does not know")
 )
+
+// ErrRevoked is the reason for rejecting a user that its account has revoked.
+var ErrRevoked = errors.New("user authentication revoked")
 
 // secondNanos converts the times of JWTs.
 const secondNanos = int64(time.Second)
@@ -88,13 +93,12 @@ func endNanos(expires int64) int64 {
 
 // authenticate verifies the user JWT and returns its identity.
 func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
-	text := cmp.Or(c.JWT, t.Sentinel)
-	if text == "" {
-		return Identity{}, errNoJWT
-	}
-	user, err := jwt.DecodeUserClaims(text)
+	user, sentinel, err := t.userOf(c)
 	if err != nil {
-		return Identity{}, errJWT // omit the cause, which may quote client input
+		return Identity{}, err
+	}
+	if !t.pins(accountKey(user)) {
+		return Identity{}, errPinned
 	}
 	results := jwt.CreateValidationResults()
 	user.User.Validate(results)
@@ -115,7 +119,34 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	return identityOf(user, a, p.ConnType, end)
+	identity, err := identityOf(user, a, p.ConnType, end)
+	identity.sentinel = sentinel
+	return identity, err
+}
+
+// userOf decodes the client's JWT. If that is no user JWT, such as a token meant for a callout service, it decodes the sentinel and returns
+// its text too.
+func (t *trust) userOf(c *wire.Connect) (user *jwt.UserClaims, sentinel string, err error) {
+	if c.JWT == "" && t.Sentinel == "" {
+		return nil, "", errNoJWT
+	}
+	user, err = jwt.DecodeUserClaims(c.JWT)
+	if err == nil {
+		return user, "", nil
+	}
+	user, err = jwt.DecodeUserClaims(t.Sentinel)
+	if err != nil {
+		return nil, "", errJWT // omit the cause, which may quote client input
+	}
+	return user, t.Sentinel, nil
+}
+
+// accountKey returns the account that a user JWT claims to belong to.
+func accountKey(user *jwt.UserClaims) string { return cmp.Or(user.IssuerAccount, user.Issuer) }
+
+// pins reports whether users of an account may log in.
+func (t *trust) pins(account string) bool {
+	return len(t.Pinned) == 0 || slices.Contains(t.Pinned, account)
 }
 
 // validAt reports whether the claims are valid at the given time.
@@ -126,24 +157,28 @@ func validAt(c *jwt.ClaimsData, wall int64) bool {
 
 // accountOf returns the user's account after verifying the chain of signatures.
 func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
-	name := user.IssuerAccount
-	if name == "" {
-		name = user.Issuer
-	}
-	a := t.accounts[name]
-	switch {
-	case len(t.Pinned) > 0 && !slices.Contains(t.Pinned, name):
-		return nil, errPinned
-	case a == nil:
-		return nil, errAccount
-	case !slices.Contains(t.Keys, a.Claims.Issuer):
-		return nil, errOperator
-	case user.Issuer != name && !a.Claims.SigningKeys.Contains(user.Issuer):
-		return nil, errIssuer
-	case !validAt(a.Claims.Claims(), wall):
-		return nil, errAccountEnd
+	a := t.accounts[accountKey(user)]
+	if err := t.checkChain(a, user.Issuer, wall); err != nil {
+		return nil, err
 	}
 	return a, nil
+}
+
+// checkChain verifies that an account, which may be nil, is trusted and valid, and that the issuer may sign its users.
+func (t *trust) checkChain(a *Account, issuer string, wall int64) error {
+	switch {
+	case a == nil:
+		return errAccount
+	case !slices.Contains(t.Keys, a.Claims.Issuer):
+		return errOperator
+	case issuer == a.Claims.Subject && slices.Contains(t.StrictKeys, a.Claims.Issuer):
+		return errStrict
+	case issuer != a.Claims.Subject && !a.Claims.SigningKeys.Contains(issuer):
+		return errIssuer
+	case !validAt(a.Claims.Claims(), wall):
+		return errAccountEnd
+	}
+	return nil
 }
 
 // check performs the remaining checks on a user. It returns the connection's expiry in unix nanoseconds, or 0.
@@ -154,7 +189,7 @@ func (t *trust) check(user *jwt.UserClaims, a *Account, c *wire.Connect, p *Proo
 	case !user.BearerToken && !signed(user.Subject, p.Nonce, c.Sig):
 		return 0, errSignature
 	case a.revoked(user.Subject, user.IssuedAt):
-		return 0, errRevoked
+		return 0, ErrRevoked
 	case !fromSource(user.Src, p.Address):
 		return 0, errSource
 	}
@@ -215,6 +250,7 @@ func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 		at, err := time.Parse(time.TimeOnly, clock)
 		return time.Date(year, month, day+days, at.Hour(), at.Minute(), at.Second(), 0, zone), err == nil
 	}
+	latest := int64(0) // ranges may overlap
 	for _, span := range user.Times {
 		for _, first := range []int{-1, 0} { // a span may have begun the day before
 			start, ok := on(span.Start, first)
@@ -222,15 +258,15 @@ func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 			if !ok || !also {
 				break
 			}
-			if !start.Before(end) {
+			if start.After(end) { // a range with equal ends is empty
 				end, _ = on(span.End, first+1)
 			}
 			if !now.Before(start) && now.Before(end) {
-				return end.UnixNano()
+				latest = max(latest, end.UnixNano())
 			}
 		}
 	}
-	return 0
+	return latest
 }
 
 // identityOf builds the identity of a verified user.

@@ -182,13 +182,22 @@ func TestSignedClaimsDecide(t *testing.T) {
 		"other account":         {change: func(r *realm) { r.issuer = newSigner(r.t, nkeys.CreateAccount) }, want: errAccount},
 		"other operator":        {change: func(r *realm) { r.approver = newSigner(r.t, nkeys.CreateOperator) }, want: errOperator},
 		"self-made account":     {change: func(r *realm) { r.approver = r.account }, want: errOperator},
-		"pinned":                {change: func(r *realm) { r.config.Pinned = []string{r.account.public} }},
-		"not pinned":            {change: func(r *realm) { r.config.Pinned = []string{r.signing.public} }, want: errPinned},
-		"revoked":               {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, want: errRevoked},
-		"revoked before":        {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, noon.Add(-1e6*time.Hour)) }},
-		"all revoked":           {change: func(r *realm) { r.accountClaims.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, want: errRevoked},
-		"other revoked":         {change: func(r *realm) { r.accountClaims.RevokeAt(r.signing.public, time.Now().Add(time.Hour)) }},
-		"by WebSocket only":     {change: func(r *realm) { r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket) }, want: errWay},
+		"strict":                {change: func(r *realm) { r.config.StrictKeys = r.config.Keys }, want: errStrict},
+		"strict, signing key":   {change: func(r *realm) { r.config.StrictKeys = r.config.Keys; r.by(r.signing) }},
+		"strict, own key named": {change: func(r *realm) { r.config.StrictKeys = r.config.Keys; r.by(r.account) }, want: errStrict},
+		"another is strict":     {change: func(r *realm) { r.config.StrictKeys = []string{newSigner(r.t, nkeys.CreateOperator).public} }},
+		"sentinel for a foreign JWT": {change: func(r *realm) {
+			r.claims.BearerToken = true
+			r.config.Sentinel, _ = r.claims.Encode(r.issuer)
+			r.connect.JWT = "eyJhbGciOiJub25lIn0.e30.x"
+		}},
+		"pinned":            {change: func(r *realm) { r.config.Pinned = []string{r.account.public} }},
+		"not pinned":        {change: func(r *realm) { r.config.Pinned = []string{r.signing.public} }, want: errPinned},
+		"revoked":           {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, want: ErrRevoked},
+		"revoked before":    {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, noon.Add(-1e6*time.Hour)) }},
+		"all revoked":       {change: func(r *realm) { r.accountClaims.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, want: ErrRevoked},
+		"other revoked":     {change: func(r *realm) { r.accountClaims.RevokeAt(r.signing.public, time.Now().Add(time.Hour)) }},
+		"by WebSocket only": {change: func(r *realm) { r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket) }, want: errWay},
 		"by WebSocket": {change: func(r *realm) {
 			r.claims.AllowedConnectionTypes.Add(jwt.ConnectionTypeMqtt, jwt.ConnectionTypeWebsocket)
 			r.proof.ConnType = WebSocket
@@ -202,12 +211,16 @@ func TestSignedClaimsDecide(t *testing.T) {
 		"at noon, not for long": {change: func(r *realm) { hours(r, "11:00:00", "13:00:00"); r.claims.Expires = at(time.Minute) }, end: at(time.Minute)},
 		"over midnight":         {change: func(r *realm) { hours(r, "11:00:00", "01:00:00") }, end: at(13 * time.Hour)},
 		"since yesterday":       {change: func(r *realm) { hours(r, "12:30:00", "12:10:00") }, end: at(10 * time.Minute)},
-		"in the morning":        {change: func(r *realm) { hours(r, "08:00:00", "12:00:00") }, want: errDayTime},
-		"at noon elsewhere":     {change: func(r *realm) { hours(r, "14:00:00", "14:30:00"); r.claims.Locale = "Europe/Berlin" }, end: at(30 * time.Minute)},
-		"at noon nowhere":       {change: func(r *realm) { hours(r, "00:00:00", "23:00:00"); r.claims.Locale = "Nowhere" }, want: errJWT},
-		"without clocks":        {change: func(r *realm) { hours(r, "00:00:00", "23:00:00"); r.config.Zone = nil }, want: errDayTime},
-		"role":                  {change: func(r *realm) { r.scoped(func(*jwt.UserScope) {}) }},
-		"role and more":         {change: func(r *realm) { r.scoped(func(*jwt.UserScope) {}); r.claims.Pub.Allow.Add("x") }, want: errJWT},
+		"equal ends":            {change: func(r *realm) { hours(r, "11:00:00", "11:00:00") }, want: errDayTime},
+		"overlapping hours": {change: func(r *realm) {
+			r.claims.Times = []jwt.TimeRange{{Start: "11:00:00", End: "13:00:00"}, {Start: "10:00:00", End: "15:00:00"}}
+		}, end: at(3 * time.Hour)},
+		"in the morning":    {change: func(r *realm) { hours(r, "08:00:00", "12:00:00") }, want: errDayTime},
+		"at noon elsewhere": {change: func(r *realm) { hours(r, "14:00:00", "14:30:00"); r.claims.Locale = "Europe/Berlin" }, end: at(30 * time.Minute)},
+		"at noon nowhere":   {change: func(r *realm) { hours(r, "00:00:00", "23:00:00"); r.claims.Locale = "Nowhere" }, want: errJWT},
+		"without clocks":    {change: func(r *realm) { hours(r, "00:00:00", "23:00:00"); r.config.Zone = nil }, want: errDayTime},
+		"role":              {change: func(r *realm) { r.scoped(func(*jwt.UserScope) {}) }},
+		"role and more":     {change: func(r *realm) { r.scoped(func(*jwt.UserScope) {}); r.claims.Pub.Allow.Add("x") }, want: errJWT},
 		"role by WebSocket": {change: func(r *realm) {
 			r.scoped(func(s *jwt.UserScope) { s.Template.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket) })
 		}, want: errWay},
@@ -225,7 +238,7 @@ func TestSignedClaimsDecide(t *testing.T) {
 			if !errors.Is(err, c.want) || c.want == nil && err != nil {
 				t.Fatalf("got %v, want %v", err, c.want)
 			}
-			if r.proof.Revoked() != (c.want == errRevoked) {
+			if r.proof.Revoked() != (c.want == ErrRevoked) {
 				t.Errorf("revoked %v", r.proof.Revoked())
 			}
 			if err != nil {
@@ -249,7 +262,10 @@ func TestRolesAreFilledIn(t *testing.T) {
 		{"a.b", "", "joe", "a.b"},
 		{"{{name()}}.{{ account-name() }}.>", "", "joe", "joe.acme.>"},
 		{"u.{{subject()}}.{{account-subject()}}", "", "joe", "u." + r.user.public + "." + r.account.public},
-		{"{{tag(team)}}.x.{{tag(team)}}", "team:red,team:blue,other:x", "joe", "red.x.red red.x.blue blue.x.red blue.x.blue"},
+		{"{{tag(team)}}.x.{{tag(team)}}", "team:red,team:blue,other:x", "joe", "red.x.red blue.x.blue"},
+		{"{{tag(team)}}.{{tag(other)}}", "team:red,team:blue,other:x,other:y", "joe", "red.x red.y blue.x blue.y"},
+		{"{{tag(pub)}}", "pub:orders.>,pub:a.*.b", "joe", "orders.> a.*.b"},
+		{"{{tag(pub)}}.x", "pub:orders.>,pub:a q,pub:", "joe", ""},
 		{"{{Tag(Team)}}.{{name()}}", "team:a.b", "joe", "a.b.joe"},
 		{"{{account-tag(dc)}}", "", "joe", "east"},
 		{"x.{{tag(team)}}", "", "joe", ""},
@@ -271,10 +287,11 @@ func TestRolesAreFilledIn(t *testing.T) {
 		}
 	}
 	for i := range 100 {
-		r.claims.Tags = append(r.claims.Tags, "t:"+strings.Repeat("x", i+1))
+		value := strings.Repeat("x", i+1)
+		r.claims.Tags = append(r.claims.Tags, "t:"+value, "u:"+value, "v:"+value)
 	}
 	list := template{user: r.claims, account: &Account{Claims: r.accountClaims}}
-	if _, err := list.expand(jwt.StringList{"{{tag(t)}}.{{tag(t)}}.{{tag(t)}}"}, false); !errors.Is(err, errJWT) {
+	if _, err := list.expand(jwt.StringList{"{{tag(t)}}.{{tag(u)}}.{{tag(v)}}"}, false); !errors.Is(err, errJWT) {
 		t.Errorf("a million subjects: %v", err)
 	}
 	r = newRealm(t)

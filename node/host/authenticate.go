@@ -76,46 +76,49 @@ const RejudgementsMax = AuthRestartsMax
 
 // authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
 func (h *Host) authenticate(id ident.Conn, args []byte) *auth.AuthResult {
-	result := h.authenticateOnce(id, args)
-	// The engine discards a result that a reload has overtaken, and cannot wait for a callout itself.
+	result := h.authenticateOnce(id, args, nil)
+	// The engine decides again if a reload has overtaken the result, which takes its time, and it cannot wait for a callout.
 	for i := 0; i < AuthRestartsMax && result != nil; i++ {
 		if current, _ := h.consider(id, args); !current.Outdates(result) {
 			break
 		}
-		result = h.authenticateOnce(id, args)
+		result = h.authenticateOnce(id, args, result)
 	}
 	return result
 }
 
-// authenticateOnce is one attempt of authenticate.
-func (h *Host) authenticateOnce(id ident.Conn, args []byte) *auth.AuthResult {
+// authenticateOnce is one attempt of authenticate. earlier is the result of the attempt before, or nil.
+func (h *Host) authenticateOnce(id ident.Conn, args []byte, earlier *auth.AuthResult) *auth.AuthResult {
 	result, address := h.consider(id, args)
 	if result == nil || !result.Costly() {
 		return nil
 	}
-	h.lookUp(result, address)
+	if h.options.FindAccount != nil { // Account verifies a signature
+		h.lookUp(result.Account(), address)
+	}
 	h.authSlots.begin(address)
 	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
 	if result, _ = h.consider(id, args); result != nil {
 		result.Decide()
 	}
 	h.authSlots.end() // a callout does not need the slot
-	if result != nil {
-		h.delegate(id, result, address)
+	if result == nil {
+		return nil
 	}
+	result.Reuse(earlier)
+	// If the lookup finds the account, that is a reload, and the next attempt places the client in it.
+	h.lookUp(h.delegate(id, result), address)
 	return result
 }
 
-// lookUp resolves the client's account. A client that names unknown accounts does not delay other addresses.
-func (h *Host) lookUp(result *auth.AuthResult, address string) {
-	if h.options.FindAccount == nil {
+// lookUp resolves an account unless it is "". A client that names unknown accounts does not delay other addresses.
+func (h *Host) lookUp(account, address string) {
+	if h.options.FindAccount == nil || account == "" {
 		return
 	}
-	if account := result.Account(); account != "" {
-		h.lookups.begin(address)
-		defer h.lookups.end()
-		h.options.FindAccount(account)
-	}
+	h.lookups.begin(address)
+	defer h.lookups.end()
+	h.options.FindAccount(account)
 }
 
 func (h *Host) consider(id ident.Conn, args []byte) (*auth.AuthResult, string) {
@@ -144,7 +147,7 @@ func (h *Host) reauthenticate(users *auth.Authenticator) map[ident.Conn]*auth.Au
 			h.authSlots.begin("")
 			results[id].Decide()
 			h.authSlots.end()
-			h.delegate(id, results[id], "")
+			h.delegate(id, results[id]) // no lookup: it would wait for this reload
 		}
 	}
 	return results

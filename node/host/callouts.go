@@ -1,6 +1,9 @@
 package host
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"time"
@@ -18,21 +21,24 @@ const CalloutTimeoutDefault = 2 * time.Second
 
 var errCalloutLate = errors.New("authorization callout: no answer in time")
 
-// delegate completes an authentication by auth callout, if the configuration requires one.
-func (h *Host) delegate(id ident.Conn, result *auth.AuthResult, address string) {
+// delegate completes an authentication by auth callout, if the configuration requires one. In operator mode it returns the account in which
+// the service places the client, otherwise "".
+func (h *Host) delegate(id ident.Conn, result *auth.AuthResult) (account string) {
 	q := result.CalloutRequest()
 	if q == nil || h.options.Callout == nil {
-		return
+		return ""
 	}
-	user, err := h.requestCallout(id, q, address)
-	if err != nil {
-		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", address, q.Proof.ConnType.Short(), id, err))
-	}
+	user, err := h.requestCallout(id, q)
 	result.Respond(user, err)
+	if err != nil {
+		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", q.Proof.Address, q.Proof.ConnType.Short(), id, err))
+		return ""
+	}
+	return q.Target(user)
 }
 
 // requestCallout sends the callout request and waits for the response. It blocks only the reader of the client's connection.
-func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest, address string) (*jwt.UserClaims, error) {
+func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest) (*jwt.UserClaims, error) {
 	pair, err := nkeys.CreateUser()
 	if err != nil {
 		return nil, err
@@ -43,18 +49,24 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest, address str
 	}
 	h.mu.Lock()
 	timeout := time.Duration(h.options.Node.Engine.Limits.AuthTimeoutNanos)
+	server := *h.options.Callout
+	server.ID.Tags = h.calloutTags
+	var state *tls.ConnectionState
+	if c := h.conns[id]; c != nil {
+		state = c.tls
+	}
 	h.mu.Unlock()
 	if timeout <= 0 {
 		timeout = CalloutTimeoutDefault
 	}
-	client := jwt.ClientInformation{Host: address, ID: uint64(id), User: q.Connect.User, Name: q.Connect.Name, Kind: "Client", Type: "nats"}
+	client := jwt.ClientInformation{Host: q.Proof.Address, ID: uint64(id), Name: q.Connect.Name, Kind: "Client", Type: "nats"}
 	switch q.Proof.ConnType {
 	case auth.WebSocket:
 		client.Type = "websocket"
 	case auth.LeafNode, auth.LeafWebSocket:
 		client.Kind, client.Type = "Leafnode", ""
 	}
-	request, err := h.options.Callout.Ask(q, &client, key, time.Now().Add(timeout).UnixNano())
+	request, err := server.AskWithTLS(q, &client, clientTLS(state), key, time.Now().Add(timeout).UnixNano())
 	if err != nil {
 		return nil, fmt.Errorf("authorization callout: %w", err)
 	}
@@ -74,4 +86,26 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest, address str
 	case <-h.quit:
 		return nil, errCalloutLate
 	}
+}
+
+// clientTLS describes a TLS session to a callout service; nil for none.
+func clientTLS(state *tls.ConnectionState) *jwt.ClientTLS {
+	if state == nil {
+		return nil
+	}
+	described := &jwt.ClientTLS{Version: versionName(state.Version), Cipher: tls.CipherSuiteName(state.CipherSuite)}
+	for _, chain := range state.VerifiedChains {
+		described.VerifiedChains = append(described.VerifiedChains, encodePEM(chain))
+	}
+	if len(state.VerifiedChains) == 0 {
+		described.Certs = encodePEM(state.PeerCertificates)
+	}
+	return described
+}
+
+func encodePEM(certificates []*x509.Certificate) (texts []string) {
+	for _, c := range certificates {
+		texts = append(texts, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})))
+	}
+	return texts
 }

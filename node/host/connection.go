@@ -1,6 +1,7 @@
 package host
 
 import (
+	"crypto/tls"
 	"math/rand/v2"
 	"net"
 	"runtime"
@@ -21,6 +22,8 @@ type connection struct {
 	host *Host
 	// feedback passes orders to the dialer of a remote; nil for accepted connections.
 	feedback func(*event.LeafOrder)
+	// tls is the state after the TLS handshake of an accepted connection, or nil. Host.mu guards it.
+	tls *tls.ConnectionState
 
 	// mu guards the client's session while several readers route messages to it, see route.
 	mu sync.Mutex

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,8 @@ type Options struct {
 	Web *Web
 	// LeafNodes configures leaf connections, or is nil.
 	LeafNodes *LeafNodes
-	// Claims, if not nil, answers system requests about account JWTs and the process. Each call has its own goroutine.
+	// Claims, if not nil, answers system requests about account JWTs and the process. Each call has its own goroutine; those about
+	// account JWTs follow each other in the order of the requests.
 	Claims func(event.Claims)
 	// Monitor, if not nil, is the source for monitoring requests on $SYS, which are then answered outside of the lock. It should take its
 	// snapshots with Host.Snapshot.
@@ -90,6 +92,10 @@ type Host struct {
 	wakeAt  int64
 	touched []*tcp.Conn // to be flushed after mu is released
 	inputs  []event.Input
+	// calloutTags are the current tags of the server in callout requests.
+	calloutTags []string
+	// claimsDone is closed when the latest request about account JWTs has been answered; nil before the first.
+	claimsDone chan struct{}
 	// Shutdown stages (stop.go): Shutdown has been called; client input is ignored; the node accepts only disk completions.
 	ending, ended, sealed bool
 
@@ -130,6 +136,9 @@ func New(options Options) (*Host, error) {
 		quit:      make(chan struct{}),
 		authSlots: newAuthSlots(authSlotsMax()),
 		lookups:   newAuthSlots(lookupsMax),
+	}
+	if options.Callout != nil {
+		h.calloutTags = options.Callout.ID.Tags
 	}
 	h.routers = newRouters(h.buffer)
 	h.tracer.Store(newTracer(options.Log, options.Trace))
@@ -401,13 +410,25 @@ func (h *Host) syncLog() {
 	h.log.noteSync(begin)
 }
 
+// takeClaims passes on a request or a response for the host. mu is held.
 func (h *Host) takeClaims(request event.Claims) {
-	if h.requests.take(&request) {
+	if h.requests.take(&request) || h.options.Claims == nil {
 		return
 	}
-	if h.options.Claims != nil {
+	if !strings.Contains(request.Subject, ".CLAIMS.") {
 		go h.options.Claims(request)
+		return
 	}
+	// The last update of an account wins, so an earlier one must not overtake it and undo a revocation.
+	earlier, done := h.claimsDone, make(chan struct{})
+	h.claimsDone = done
+	go func() {
+		defer close(done)
+		if earlier != nil {
+			<-earlier
+		}
+		h.options.Claims(request)
+	}()
 }
 
 func (h *Host) logLine(line event.LogLine) {

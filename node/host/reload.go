@@ -45,6 +45,7 @@ func (h *Host) Reload(change Change) {
 	h.mu.Lock()
 	h.options.Guard, h.options.WriteDeadline, h.options.Trace = change.Guard, change.WriteDeadline, change.Trace
 	h.options.Node.Engine.Limits.AuthTimeoutNanos = change.Clients.AuthTimeoutNanos // for callouts
+	h.calloutTags = change.Clients.Tags
 	if web := h.options.Web; web != nil {
 		next := *web
 		next.Guard = change.WebGuard

@@ -44,7 +44,9 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 		host.options.Log.Debug(fmt.Sprintf("%s - TLS handshake complete: version %s, cipher suite %s", host.clientName(conn),
 			in.TLS.Version, in.TLS.Cipher))
 	}
-	host.step(in)
+	host.mu.Lock()
+	c.tls = h.State
+	host.stepLocked(0, in)
 }
 
 // versionName returns a TLS version in the form "1.3".

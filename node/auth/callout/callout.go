@@ -35,12 +35,21 @@ type Request struct {
 	Header, Body []byte
 }
 
-// Ask writes the request. User is a new public key, so that an answer fits no other request; the client has the given time, in unix
-// nanoseconds, to be let in.
+// Ask is AskWithTLS for a connection without TLS.
 func (s *Server) Ask(q *auth.CalloutRequest, client *jwt.ClientInformation, user string, until int64) (*Request, error) {
+	return s.AskWithTLS(q, client, nil, user, until)
+}
+
+// AskWithTLS writes the request. User is a new public key, so that an answer fits no other request; the client has the given time, in unix
+// nanoseconds, to be let in.
+func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformation, tls *jwt.ClientTLS, user string, until int64) (*Request, error) {
 	claims := jwt.NewAuthorizationRequestClaims(q.Issuer)
 	claims.Audience, claims.UserNkey, claims.Server, claims.Expires = audience, user, s.ID, until/int64(time.Second)
 	claims.ClientInformation = *client
+	claims.ClientInformation.User = userName(q)
+	claims.ClientInformation.NameTag = q.Client.Name
+	claims.ClientInformation.Tags = q.Client.Tags
+	claims.TLS = tls
 	c := &q.Connect
 	claims.ConnectOptions = jwt.ConnectOptions{
 		JWT: c.JWT, Nkey: c.Nkey, SignedNonce: c.Sig, Token: c.Token, Username: c.User, Password: c.Password,
@@ -67,6 +76,21 @@ func (s *Server) Ask(q *auth.CalloutRequest, client *jwt.ClientInformation, user
 		r.Body, err = s.Curve.Seal(r.Body, q.Key)
 	}
 	return r, err
+}
+
+// userName returns the name under which the client presents itself. A token is not repeated there.
+func userName(q *auth.CalloutRequest) string {
+	switch c := &q.Connect; {
+	case c.Nkey != "":
+		return c.Nkey
+	case c.User != "":
+		return c.User
+	case c.JWT != "" && q.Operators:
+		return q.Client.User
+	case c.JWT == "" && c.Token != "":
+		return "[REDACTED]"
+	}
+	return ""
 }
 
 // jwtStart begins every JWT; encrypted answers begin otherwise.
@@ -97,8 +121,10 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 		return nil, errors.New("the answer is about another client")
 	case response.Audience != r.server.ID.ID:
 		return nil, errors.New("the answer is for another server")
-	case !sealed && !r.login.Signs(response.Issuer), response.IssuerAccount != "" && response.IssuerAccount != r.login.Issuer:
+	case !sealed && !r.login.Signs(response.Issuer):
 		return nil, errors.New("the key that signed the answer is unknown")
+	case !sealed && r.login.Operators && response.IssuerAccount != "" && response.IssuerAccount != r.login.Issuer:
+		return nil, errors.New("the answer is issued for another account than that of the service")
 	case response.Error != "":
 		return nil, fmt.Errorf("the service refuses the client: %s", response.Error)
 	}
