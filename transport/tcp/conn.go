@@ -6,6 +6,7 @@
 package tcp
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -36,7 +37,7 @@ type Handler interface {
 	Closed(id ident.Conn, reason wire.Reason)
 	// Greet asks for INFO when a TLS-first listener falls back for a silent client. It precedes Secured.
 	Greet(id ident.Conn)
-	// Secured reports the outcome of the TLS and WebSocket handshakes. If there are any, it is called once before Ops, unless Refused or
+	// Secured reports the outcome of the PROXY, TLS and WebSocket handshakes. If there are any, it is called once before Ops, unless Refused or
 	// Closed comes instead.
 	Secured(id ident.Conn, h Handshake)
 	// Written reports n bytes handed to the kernel, and gives back the buffer that held the last of them, if any.
@@ -46,13 +47,15 @@ type Handler interface {
 // Conn is one client connection.
 type Conn struct {
 	id       ident.Conn
-	address  net.Addr
+	address  atomic.Pointer[net.Addr] // a proxy's header replaces it
 	sock     net.Conn
+	base     net.Conn // the socket below all layers
 	handler  Handler
 	deadline time.Duration // of a blocked write
 	parser   *wire.Parser
 	guard    *Guard      // nil: the connection stays plain
 	web      *WebSockets // nil: not a WebSocket
+	proxied  bool        // a header of the PROXY protocol may come next; owned by the reader
 
 	mu      sync.Mutex
 	queue   [][]byte // not being written yet; the last one may still grow
@@ -62,6 +65,7 @@ type Conn struct {
 	held    bool     // output waits for the WebSocket upgrade
 	closed  bool
 	reason  wire.Reason
+	policy  WritePolicy
 	control func(*wire.Parser) // applied by the reader before it parses more
 	stall   time.Duration      // delay before the next read
 	paused  chan struct{}      // if not nil, the reader waits until it is closed
@@ -87,7 +91,8 @@ func (c *Conn) Web() bool { return c.web != nil }
 
 // NewConn wraps a socket. The caller must call Serve. writeDeadline bounds each blocked write.
 func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline time.Duration) (*Conn, error) {
-	c := &Conn{id: id, address: sock.RemoteAddr(), sock: sock, handler: handler, deadline: writeDeadline}
+	c := &Conn{id: id, sock: sock, base: sock, handler: handler, deadline: writeDeadline}
+	c.address.Store(new(sock.RemoteAddr()))
 	if err := c.direct.open(sock); err != nil {
 		return nil, err
 	}
@@ -99,7 +104,7 @@ func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline ti
 func (c *Conn) ID() uint64 { return uint64(c.id) }
 
 // Address returns the remote address.
-func (c *Conn) Address() net.Addr { return c.address }
+func (c *Conn) Address() net.Addr { return *c.address.Load() }
 
 // Control schedules f to modify the parser before more input is parsed.
 func (c *Conn) Control(f func(*wire.Parser)) {
@@ -153,6 +158,14 @@ func (c *Conn) Serve() {
 		if !goesOn || !c.parse(begun, &ops) {
 			return
 		}
+	case c.proxied:
+		begun, err := c.peek(proxyTimeout)
+		if err != nil {
+			c.readFailed(err)
+			return
+		}
+		c.handler.Secured(c.id, Handshake{})
+		c.begun = begun
 	case c.web != nil:
 		if !c.finishHandshake(Handshake{}) {
 			return
@@ -190,7 +203,11 @@ func (c *Conn) Serve() {
 // readFailed closes the connection. After a half-close by the peer, queued output is still written.
 func (c *Conn) readFailed(err error) {
 	var wrong *frameError
+	var header *ProxyError
 	switch {
+	case errors.As(err, &header):
+		c.handler.Secured(c.id, Handshake{Err: err})
+		c.end(wire.ProtocolViolation)
 	case errors.As(err, &wrong) || errors.Is(err, s2.ErrCRC) || errors.Is(err, s2.ErrUnsupported):
 		c.end(wire.ProtocolViolation)
 	case errors.Is(err, io.EOF):
@@ -270,6 +287,15 @@ func (c *Conn) Close(reason wire.Reason, abort bool) {
 	if !waits {
 		c.end(reason)
 	}
+}
+
+// Abandon closes the socket at once. Unlike Close it may be called under a lock that the Handler takes.
+func (c *Conn) Abandon(reason wire.Reason) {
+	c.mu.Lock()
+	c.reason = cmp.Or(c.reason, reason)
+	c.mu.Unlock()
+	_ = c.base.Close() // nothing more is read or written, and it cannot block
+	go c.end(reason)
 }
 
 // Part half-closes the connection after flushing it. Input is still processed until the client closes its side. A WebSocket is closed

@@ -78,7 +78,7 @@ func ReadThrough(r io.Reader, delimiter string, limit int) ([]byte, error) {
 	var read []byte
 	for one := make([]byte, 1); !bytes.HasSuffix(read, []byte(delimiter)); read = append(read, one[0]) {
 		if len(read) == limit {
-			return nil, fmt.Errorf("the response exceeds %d bytes", limit)
+			return nil, fmt.Errorf("it exceeds %d bytes", limit)
 		}
 		if _, err := io.ReadFull(r, one); err != nil {
 			return nil, err

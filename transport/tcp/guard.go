@@ -23,6 +23,8 @@ type Guard struct {
 	Fallback time.Duration
 	// Optional also accepts plain connections, except with First and no Fallback.
 	Optional bool
+	// Pins are the keys that Config enforces. They also apply to the open connections when the Guard replaces another.
+	Pins Pins
 	// PerSecond bounds the handshakes per second; 0 means no limit.
 	PerSecond int64
 
@@ -90,6 +92,12 @@ func (c *Conn) secure(g *Guard) (begun []byte, goesOn bool) {
 			return begun, true
 		}
 	}
+	if c.proxied { // nothing has been read yet
+		if begun, err = c.peek(g.Timeout); err != nil {
+			c.readFailed(err)
+			return nil, false
+		}
+	}
 	if !g.admit(time.Now()) {
 		c.handler.Refused(c.id, wire.FailureThrottled)
 		return nil, false
@@ -97,8 +105,22 @@ func (c *Conn) secure(g *Guard) (begun []byte, goesOn bool) {
 	return nil, c.handshakeTLS(g, begun, first)
 }
 
-// peek reads the client's first bytes. It returns none after the timeout.
+// peek reads the client's first bytes, which may follow the header of a proxy. It returns none after the timeout.
 func (c *Conn) peek(wait time.Duration) ([]byte, error) {
+	begun, err := c.readWithin(wait)
+	if err != nil || !c.proxied || len(begun) == 0 {
+		return begun, err
+	}
+	c.proxied = false
+	begun, err = c.skipProxyHeader(begun)
+	if err != nil || len(begun) > 0 {
+		return begun, err
+	}
+	return c.readWithin(wait)
+}
+
+// readWithin reads up to peekBytes, or none if they do not come in time.
+func (c *Conn) readWithin(wait time.Duration) ([]byte, error) {
 	if err := c.sock.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return nil, err
 	}

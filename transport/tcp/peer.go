@@ -54,6 +54,8 @@ type PeerOptions struct {
 	Timeout time.Duration
 	// WriteDeadline bounds a blocked write.
 	WriteDeadline time.Duration
+	// WritePolicy says when that deadline is missed.
+	WritePolicy WritePolicy
 	// Silence is the read timeout of a session, which may be exceeded by an eighth; 0 means none.
 	Silence time.Duration
 	// Avoid lists addresses, as "ip:port", that DialPeer skips among those of a name.
@@ -154,6 +156,14 @@ func (p *PeerConn) protect(sock *tls.Conn) error {
 
 // Address returns the remote address.
 func (p *PeerConn) Address() net.Addr { return p.sock.RemoteAddr() }
+
+// TLS returns the state of the TLS session, or nil for a plain connection.
+func (p *PeerConn) TLS() *tls.ConnectionState {
+	if sock, ok := p.sock.(*tls.Conn); ok {
+		return new(sock.ConnectionState())
+	}
+	return nil
+}
 
 // Greet sends a greeting.
 func (p *PeerConn) Greet(g *peerwire.Greeting) error {

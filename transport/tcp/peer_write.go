@@ -139,8 +139,8 @@ func (p *PeerConn) advance(buffers [][]byte, n int) [][]byte {
 // writeBlocked writes taken, and then the queue, with blocking writes.
 func (p *PeerConn) writeBlocked(taken [][]byte) {
 	for {
-		for len(taken) > 0 {
-			n, err := p.writeChunk(taken)
+		for first := true; len(taken) > 0; first = false {
+			n, err := p.writeChunk(taken, first)
 			taken = p.advance(taken, n)
 			if err != nil {
 				p.Close(err)
@@ -156,17 +156,13 @@ func (p *PeerConn) writeBlocked(taken [][]byte) {
 // joinedBelowBytes is the size of a full TLS record. A buffer of that size is worth a write of its own, which saves copying it.
 const joinedBelowBytes = 16 << 10
 
-// writeChunk writes the start of the buffers in one call, so that TLS records are large. It does not extend the deadline of a closing
-// connection.
-func (p *PeerConn) writeChunk(buffers [][]byte) (int, error) {
-	p.mu.Lock()
-	if !p.closing {
-		if err := p.sock.SetWriteDeadline(time.Now().Add(p.options.WriteDeadline)); err != nil {
-			p.mu.Unlock()
-			return 0, err
-		}
+// writeChunk writes the start of the buffers in one call, so that TLS records are large. first is set for the first chunk of what was
+// taken from the queue.
+func (p *PeerConn) writeChunk(buffers [][]byte, first bool) (int, error) {
+	policy := p.options.WritePolicy
+	if first || policy != WriteOrClose {
+		p.extendDeadline()
 	}
-	p.mu.Unlock()
 	chunk := buffers[0]
 	if len(buffers) > 1 && len(chunk) < joinedBelowBytes {
 		p.joined = p.joined[:0]
@@ -178,5 +174,12 @@ func (p *PeerConn) writeChunk(buffers [][]byte) (int, error) {
 		}
 		chunk = p.joined
 	}
-	return p.sock.Write(chunk[:min(len(chunk), ChunkBytesMax)])
+	return policy.writer(p.sock, p.extendDeadline).Write(chunk[:min(len(chunk), ChunkBytesMax)])
+}
+
+// extendDeadline begins a new write deadline. It reports false for a closing connection, whose deadline stays, and for a closed socket.
+func (p *PeerConn) extendDeadline() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.closing && p.sock.SetWriteDeadline(time.Now().Add(p.options.WriteDeadline)) == nil
 }

@@ -147,8 +147,8 @@ func (c *Conn) advance(buffers [][]byte, n int) [][]byte {
 // writeBlocked writes taken, and then the queue, with blocking writes.
 func (c *Conn) writeBlocked(taken [][]byte) {
 	for {
-		for len(taken) > 0 {
-			n, err := c.writeChunk(taken[0])
+		for first := true; len(taken) > 0; first = false {
+			n, err := c.writeChunk(taken[0], first)
 			if n > 0 {
 				taken = c.advance(taken, n)
 			}
@@ -167,20 +167,32 @@ func (c *Conn) writeBlocked(taken [][]byte) {
 	}
 }
 
-// writeChunk writes the start of b. It does not extend the deadline of a closing connection.
-func (c *Conn) writeChunk(b []byte) (int, error) {
+// writeChunk writes the start of b. first is set for the first chunk of what was taken from the queue.
+func (c *Conn) writeChunk(b []byte, first bool) (int, error) {
 	c.mu.Lock()
-	if !c.closing {
-		if err := c.sock.SetWriteDeadline(time.Now().Add(c.deadline)); err != nil {
-			c.mu.Unlock()
-			return 0, err
-		}
-	}
-	sock := c.sock
+	sock, policy := c.sock, c.policy
 	c.mu.Unlock()
-	b = b[:min(len(b), ChunkBytesMax)]
-	if _, web := sock.(*framed); c.compressor.active() && !web {
-		return c.compressor.write(sock, b)
+	if first || policy != WriteOrClose {
+		c.extendDeadline()
 	}
-	return sock.Write(b)
+	b = b[:min(len(b), ChunkBytesMax)]
+	to := policy.writer(sock, c.extendDeadline)
+	if _, web := sock.(*framed); c.compressor.active() && !web {
+		return c.compressor.write(to, b)
+	}
+	return to.Write(b)
+}
+
+// extendDeadline begins a new write deadline. It reports false for a closing connection, whose deadline stays, and for a closed socket.
+func (c *Conn) extendDeadline() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.closing && c.sock.SetWriteDeadline(time.Now().Add(c.deadline)) == nil
+}
+
+// SetWritePolicy replaces the policy, which is WriteInChunks at first.
+func (c *Conn) SetWritePolicy(p WritePolicy) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.policy = p
 }
